@@ -15,6 +15,7 @@ import (
 
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/testkit/engines"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -163,4 +164,12 @@ func TestUnity(t *testing.T) {
 	if err := c.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "set catalog.token") {
 		t.Error(err)
 	}
+}
+
+func TestUnityGetsTheWholeDescriptionOfAColumn(t *testing.T) {
+	t.Parallel()
+
+	const second = `{"name":"b","type":"long","nullable":true,"metadata":{}}`
+	columns := unityColumns(Table{Schema: `{"type":"struct","fields":[{"name":"a","type":"string"},` + second + `]}`})
+	expect.Equal(t, columns[1], unityColumn{Name: "b", TypeText: "bigint", TypeName: "LONG", TypeJSON: second, Position: 1, Nullable: true})
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -134,4 +135,16 @@ func TestAnOutageIsReportedFromAnyStep(t *testing.T) {
 	expect.Error(t, down("db").Check(t.Context(), someTable.Namespace, "s3://lake/t"), "load the namespace db")
 	expect.Error(t, down("tables").Check(t.Context(), someTable.Namespace, "s3://lake/t"), "create db."+probeName)
 	expect.Error(t, down("commit").CommitAll(t.Context(), []Change{{Name: someTable}}), "commit to db.t")
+}
+
+func TestIncompleteSettingsForAuthenticationAreRefused(t *testing.T) {
+	t.Parallel()
+
+	for query, want := range map[string]string{
+		"sigv4=":                                "must name the AWS service",
+		"oauth2-server-uri=ftp://login.invalid": "must begin with https://",
+	} {
+		_, err := newRESTAuth("https://catalog.invalid", expect.Must(url.ParseQuery(query)), Config{})
+		expect.Error(t, err, want, query)
+	}
 }

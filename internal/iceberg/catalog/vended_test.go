@@ -108,3 +108,11 @@ func TestOnlyADeniedCurrentSnapshotFailsTheCheckOfCredentials(t *testing.T) {
 		expect.Equal(t, r.routes.Load().settings["s3.endpoint"], r.url, "the lake's endpoint is the default")
 	}
 }
+
+func TestCredentialsAreNotUsedForAnotherKindOfStore(t *testing.T) {
+	t.Parallel()
+
+	for _, key := range []string{"s3.access-key-id", "gcs.oauth2.token", "adls.sas-token.a.invalid"} {
+		expect.Equal(t, expect.Must(storageRequest(t.Context(), "hdfs://c@a.invalid/f", map[string]string{key: "1"})), nil, key)
+	}
+}

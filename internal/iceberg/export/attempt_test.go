@@ -284,3 +284,30 @@ func TestTimesOfALaterVersionAreForgotten(t *testing.T) {
 		expect.Equal(t, len(expect.Must(a.lastTimes(t.Context(), Topic{Name: "t", Partitions: 1}, s, 0))), want, known)
 	}
 }
+
+func TestOnlyAKnownPartitionFieldKeepsItsIDAndOnlyAHiddenOneItsName(t *testing.T) {
+	t.Parallel()
+
+	a := newFixture(t).attempt()
+	a.base.LastPartitionID = 1001
+	a.exporter.partition = []partitionField{
+		{Name: "new_day", Transform: "day", SourceID: 3},
+		{Name: "at_day", Transform: "day", SourceID: 1},
+		{Name: "renamed", Transform: identity, SourceID: 2},
+	}
+	a.chooseSpec([]partitionSpec{specWith(0, "theirs", "day", 1), specWith(1, "region", identity, 2)})
+
+	for i, want := range []string{"new_day 1002", "theirs 1000", "renamed 1001"} {
+		expect.Equal(t, fmt.Sprint(a.exporter.partition[i].Name, " ", a.exporter.partition[i].ID), want)
+	}
+}
+
+func TestAnEntryThatHasLostItsLocationGetsNoDataPathYet(t *testing.T) {
+	t.Parallel()
+
+	a := newFixture(t).attempt()
+	a.Path = "silver/t"
+	a.to.Catalog = &published{vends: true}
+	a.base.Properties[catalog.LocationProperty] = "s3://lake/silver/t"
+	expect.Equal(t, expect.Must(a.dataPathUpdates(t.Context())), nil)
+}

@@ -278,3 +278,16 @@ func TestAnExportKeepsTheLastHundredReplacedSnapshots(t *testing.T) {
 		expect.Equal(t, next.Snapshots, earlier.Snapshots[2:])
 	})
 }
+
+func TestAnExportOfAnOlderFormatOrFromAFastClockIsNotRecent(t *testing.T) {
+	t.Parallel()
+
+	ex := &exporter{readAt: time.UnixMilli(2000)}
+	for _, c := range []struct {
+		format, readAt string
+		want           bool
+	}{{format, "2000", true}, {format, "2001", false}, {"", "2000", false}} {
+		s := &snapshot{Sequence: 4, Summary: map[string]string{formatKey: c.format, readAtKey: c.readAt, versionKey: "3"}}
+		expect.Equal(t, ex.isRecent(s, 3, time.UnixMilli(1000)), c.want, c)
+	}
+}

@@ -80,3 +80,14 @@ func TestAnEntryHasTransformsInPlaceOfDerivedColumns(t *testing.T) {
 		}
 	})
 }
+
+func TestAFormerSpecHidesNoColumn(t *testing.T) {
+	t.Parallel()
+
+	a := newFixture(t).attempt()
+	a.base.Specs = []partitionSpec{specWith(0, "at_day", "day", 1), specWith(1, "at_hour", "hour", 1), specWith(2, "at", identity, 1)}
+	for id, want := range []string{"[at_day]", "[at_hour]", "[]"} {
+		a.base.SpecID = id
+		expect.Prints(t, a.derivedColumns([]part{{id: 1, path: "at\x00"}}), want)
+	}
+}

@@ -1,15 +1,19 @@
 package export
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/sinkcatalog"
@@ -309,5 +313,97 @@ func TestAnEntryKeepsThreeThousandSnapshotsAndReportsThatLimit(t *testing.T) {
 			expect.Prints(t, removed, c.removed, c.snapshots)
 			expect.Equal(t, a.Reach, c.reach, c.snapshots)
 		}
+	})
+}
+
+func TestAHistoryBeginsAgainAfterDamageButNotAfterAnOutage(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		entry := p.change("+a").publish()
+		a := p.change("+b").attempt()
+		a.base = *entry
+		list := a.keyOf(entry.current().ManifestList)
+		a.to.Lake = storetest.Wrap(p.bucket).Fail(storetest.Read, list, store.ErrPermission)
+		expect.Error(t, a.advance(p.Context()), store.ErrPermission.Error())
+
+		p.must(p.bucket.Put(p.Context(), list, []byte("damaged")))
+		expect.Equal(t, p.history(), "|append a b")
+	})
+}
+
+func TestARemovedTagIsReportedOnceWhateverBecameOfTheFirstCommit(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		p.change("+a").publish()
+		p.entry = []byte(strings.Replace(string(p.entry), `"refs":{`, `"refs":{"remains":{"snapshot-id":1},`, 1))
+		p.doomedTags = []string{"remains", "gone"} // The answer to the commit that removes them was lost.
+		for _, want := range []string{"[gone]", "[]"} {
+			p.publish()
+			expect.Prints(t, p.RemovedTags, want)
+		}
+	})
+}
+
+func TestAnIdleTableNoticesThatItsEntryHasAnotherSchema(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		entry := p.change("+a").publish()
+		a := p.attempt()
+		a.Publication, a.base = &p.Publication, *entry
+		expect.Equal(t, expect.Must(a.isUnchanged(p.Context())), true)
+
+		a.base.SchemaID++
+		expect.Equal(t, expect.Must(a.isUnchanged(p.Context())), false)
+	})
+}
+
+func TestAnEntryPassesToANewTableOnlyAtTheSamePath(t *testing.T) {
+	t.Parallel()
+
+	for location, want := range map[string]string{"s3://lake/silver/t": "", "s3://lake/silver/gone": "shows the table"} {
+		a := newFixture(t).attempt()
+		a.to.IsGone = func(context.Context, string) bool { return true }
+		a.base.Properties = map[string]string{catalog.LocationProperty: location, catalog.TableProperty: "a former table"}
+		expect.Error(t, a.checkOurs(t.Context()), want, location)
+	}
+}
+
+func TestAnEntryThatWasDroppedIsCreatedAgain(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		p.change("+a").publish()
+		p.entry = nil
+		expect.Equal(t, p.history(), "|append a")
+	})
+}
+
+func TestOnlySluicesOwnSnapshotShowsThatALakeHasMoved(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		a := p.attempt()
+		a.base = *p.change("+a").publish()
+		a.base.current().ManifestList = "s3://elsewhere/list"
+		expect.Equal(t, a.hasMoved(), true)
+
+		a.base.current().Summary = nil
+		expect.Equal(t, a.hasMoved(), false)
+	})
+}
+
+func TestTheNewestVersionIsPublishedIfThatOfTheStateHasLostItsFiles(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		p.State = new(p.change("+a").now())
+		p.change("-a +b")
+		time.Sleep(delta.MinVersionAge)
+
+		expect.Equal(t, p.history(), "|append b")
+		expect.Equal(t, p.publish().current().whole(), false)
 	})
 }

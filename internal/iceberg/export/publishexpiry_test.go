@@ -7,6 +7,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // attemptWith returns an attempt for an entry that wants snapshots for some minutes, of a table that keeps its files within two limits.
@@ -67,5 +71,71 @@ func TestTheTightestLimitIsBlamedForAShortHistory(t *testing.T) {
 				t.Errorf("%+v: the reach is %+v", c, got)
 			}
 		})
+	}
+}
+
+func TestASweepThatFailsIsPlannedAgain(t *testing.T) {
+	t.Parallel()
+
+	for name, failed := range map[string]storetest.Op{"reading": storetest.Read, "listing": storetest.List, "deleting": storetest.Delete} {
+		publishing(t, delta.CreateOptions{}, func(p *published) {
+			a := p.attempt()
+			a.Publication, a.base = &p.Publication, *p.change("+a").publish()
+			unused := a.exporter.key(lakenames.PublishedPrefix(a.entryID()) + "unused.avro")
+			p.must(p.bucket.Put(p.Context(), unused, nil))
+
+			for i, lake := range []store.Bucket{storetest.Wrap(p.bucket).Fail(failed, "", store.ErrPermission), p.bucket} {
+				time.Sleep(time.Until(a.sweepAt))
+				a.to.Lake = lake
+				a.sweep(p.Context())
+				expect.Equal(t, expect.Must(a.exists(p.Context(), unused)), i == 0, name)
+			}
+			expect.Equal(t, p.history(), "|append a", name)
+		})
+	}
+}
+
+func TestAnOutageDoesNotCountAsTheLossOfASnapshot(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		a := p.attempt()
+		for _, words := range []string{"+a", "+b", "+c"} {
+			a.base = *p.change(words).publish()
+		}
+
+		a.to.Lake = storetest.Wrap(p.bucket).Fail(storetest.Stat, a.keyOf(a.base.Snapshots[0].ManifestList), store.ErrPermission)
+		expect.Error(t, a.expire(p.Context(), a.base.Snapshots, 0), store.ErrPermission.Error())
+		expect.Equal(t, len(a.updates), 0)
+	})
+}
+
+func TestOnlyAnOwnSnapshotThatCanBeRemovedWaitsForItsExpiry(t *testing.T) {
+	t.Parallel()
+
+	for name, change := range map[string]func(*remote){
+		"an own one":       func(*remote) {},
+		"another engine's": func(r *remote) { delete(r.Snapshots[0].Summary, contentKey) },
+		"in Nessie":        func(r *remote) { r.Properties["nessie.commit.id"] = "1" },
+	} {
+		publishing(t, delta.CreateOptions{}, func(p *published) {
+			p.change("+a").publish()
+			a := p.attempt()
+			a.base = *p.change("+b").publish()
+			change(&a.base)
+
+			p.must(a.expire(p.Context(), a.base.Snapshots, 0))
+			expect.Equal(t, !a.next.expireAt.IsZero(), name == "an own one", name)
+		})
+	}
+}
+
+func TestSnapshotsAreWantedForAtMostAYear(t *testing.T) {
+	t.Parallel()
+
+	const day = 24 * time.Hour
+	for ms, want := range map[string]time.Duration{"-1": day, "0": 0, "9223372036854775807": 365 * day} {
+		entry := remote{Properties: map[string]string{maxAgeKey: ms}}
+		expect.Equal(t, entry.wantedAge(), want, ms)
 	}
 }

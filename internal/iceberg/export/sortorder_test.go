@@ -43,3 +43,12 @@ func TestAUsersOrderIsStaleOnlyIfItsOwnColumnHasAnUnrelatedType(t *testing.T) {
 		expect.Equal(t, a.hasStaleSortOrder(map[int]part{1: {id: 1, typ: types[0]}}, []part{{id: 1, typ: types[1]}}), want, types)
 	}
 }
+
+func TestANewSortOrderFollowsTheHighestID(t *testing.T) {
+	t.Parallel()
+
+	a := newFixture(t).attempt()
+	a.base.SortOrders = []sortOrder{{ID: 4, Fields: []sortField{{SourceID: 2}}}, {ID: unsorted}}
+	a.useSortOrder([]sortField{{SourceID: 1}})
+	expect.Contains(t, jsonText(a.updates), `"order-id":5`)
+}

@@ -64,3 +64,37 @@ func TestTheLastRecordsInBronzeCountWhileTheyCanBeRead(t *testing.T) {
 		})
 	}
 }
+
+func TestKnownTimesOutlastAnExpiredCommitButNotTheirTable(t *testing.T) {
+	t.Parallel()
+
+	f := newFixture(t)
+	f.add(1)
+	f.add(1)
+	expect.Must(f.table.Checkpoint(t.Context(), f.table.Cached(), delta.CheckpointOptions{}))
+	f.remove("_delta_log/00000000000000000000")
+	f.remove("_delta_log/00000000000000000001")
+	f.table = expect.Must(delta.Open(t.Context(), f.bucket, "silver/t"))
+
+	for id, want := range map[string]lastRecords{f.now().ID: {0: {5, 6}}, "a former table": {}} {
+		a := f.attempt()
+		a.times = &timesByTopic{"t": {id, 0, lastRecords{0: {5, 6}}}}
+		expect.Equal(t, expect.Must(a.lastOfTopic(t.Context(), Topic{Name: "t", Partitions: 2}, nil)), want, id)
+		expect.Equal(t, (*a.times)["t"], topicTimes{f.now().ID, 2, want}, id)
+	}
+}
+
+func TestATopicThatIsDeletedOrNotMergedLeavesTheTimeOfTheParent(t *testing.T) {
+	t.Parallel()
+
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		for _, topic := range []Topic{{Name: "deleted"}, {Name: "not merged", Bronze: "b", Partitions: 1}} {
+			for _, want := range []map[string]string{{}, {validThroughKey: "noon"}} {
+				a, summary := p.attempt(), map[string]string{}
+				a.Inputs = &Inputs{Topics: []Topic{topic}, Merged: func(*delta.Snapshot) map[string]int64 { return nil }}
+				p.must(a.addValidThrough(p.Context(), summary, &snapshot{Summary: want}))
+				expect.Equal(t, summary, want, topic)
+			}
+		}
+	})
+}

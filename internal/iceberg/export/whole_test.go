@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/lakestate"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // stateList has the version of a table in each state, the oldest first.
@@ -266,4 +267,31 @@ func (f *fixture) vacuum() {
 	f.must(err)
 	_, err = vacuum.Execute(f.Context(), f.table, plan, vacuum.Options{})
 	f.must(err)
+}
+
+func TestAWithdrawnExportLeavesOnlyTheDeleteFilesThatTheTableStillUses(t *testing.T) {
+	t.Parallel()
+
+	f := newFixture(t)
+	f.add(3)
+	f.add(4)
+	f.deleteRows(roaring64.BitmapOf(1))
+	ex := newExporter(f.table, root)
+	expect.Must(ex.load(t.Context(), time.Now()))
+	f.must(ex.deleteWritten(t.Context(), f.table.Cached()))
+	expect.Equal(t, f.keys("_iceberg/"), slices.Sorted(slices.Values(ex.deleteFiles)))
+
+	f.dropHistory()
+	f.must(ex.deleteWritten(t.Context(), f.table.Cached()))
+	expect.Equal(t, f.keys("_iceberg/"), nil)
+}
+
+func TestAStateThatIsAheadOfItsTableShowsARestore(t *testing.T) {
+	t.Parallel()
+
+	f := newFixture(t)
+	state := f.now()
+	state.Version++
+	_, err := LoadPinned(t.Context(), f.table, root, state)
+	expect.Error(t, err, "recreated or restored")
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // cluster has three nodes that publish the silver tables of a world in one catalog, and its gold tables in another.
@@ -212,4 +214,54 @@ func TestLeaderReportsAndEndsTheWorkOfOtherNodes(t *testing.T) {
 
 		c.after(func() { c.leader, c.old = "n2", "" }, "n2 n2")
 	})
+}
+
+func TestAGrantEndsWithItsLeaderOrItsTime(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		c, d := &cluster{leader: "n1"}, Destination{Lake: "a"}
+		p := NewPeers(Options{}, nil, func() Cluster { return member{c, "n2"} })
+		p.catalogs = Catalogs{"a": d}
+		p.accept(&grant{Leader: "n1", Catalogs: []string{"a"}})
+		time.Sleep(grantLasts)
+		expect.Equal(t, p.o.Leads(d), true)
+
+		c.leader = "n3"
+		expect.Equal(t, p.o.Leads(d), false, "another leader")
+
+		c.leader = "n1"
+		time.Sleep(time.Millisecond)
+		expect.Equal(t, p.o.Leads(d), false, "expired")
+	})
+}
+
+func TestNoSearchBeginsWhileAProbeHangs(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		var probes atomic.Int64
+		c := &stagedCluster{members: []ownership.Member{{ID: "n2", Alive: true}}}
+		c.answer = func(string, request) any {
+			probes.Add(1)
+			time.Sleep(time.Hour)
+			return true
+		}
+		p := c.peers(Options{}, nil)
+		p.own.Failing = []probe{{Catalog: "a"}}
+
+		for round := range int64(2) {
+			p.seekDelegates(t.Context())
+			time.Sleep(time.Minute)
+			p.seekDelegates(t.Context())
+			p.probing.Wait()
+			expect.Equal(t, probes.Load(), round+1)
+		}
+	})
+}
+
+func TestANodeDoesNotReachACatalogThatWasRemoved(t *testing.T) {
+	t.Parallel()
+
+	expect.Equal(t, (&stagedCluster{}).peers(Options{}, nil).reaches(t.Context(), probe{Catalog: "removed"}), false)
 }

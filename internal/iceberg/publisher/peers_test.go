@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
@@ -163,4 +164,40 @@ func TestAFlushReachesEachNodeThatPublishesForTheLeader(t *testing.T) {
 	p.reported = map[string]report{"n2": {}, "n3": {}}
 	p.flush(t.Context(), Change{Path: "silver/t"})
 	expect.Equal(t, maps.Collect(flushed.Range), map[any]any{"n2": "silver/t", "n3": "silver/t"})
+}
+
+func TestTheLeaderReportsEveryProblemOfEveryNode(t *testing.T) {
+	t.Parallel()
+
+	c := &stagedCluster{}
+	p := c.peers(Options{}, nil)
+	p.own.Findings = []string{"first"}
+	p.noteStatus("n2", &Status{Findings: []string{"second", "third"}, Problems: map[string]Trouble{"a": {}, "b": {}}})
+	expect.Prints(t, slices.Sorted(maps.Keys(p.ClusterStatus().Problems)), "[a b]")
+
+	c.answer = func(_ string, q request) any {
+		return json.RawMessage(expect.Must(p.Answer(t.Context(), expect.Must(json.Marshal(envelope{q})))))
+	}
+	expect.Prints(t, p.Diagnose(t.Context()), "[first second third]")
+
+	c.answer = func(string, request) any { return []any{finding{Problem: "first"}, "damaged"} }
+	expect.Equal(t, p.Diagnose(t.Context()), nil)
+}
+
+func TestAWorkerRestsDuringAnOutageAndAfterItHasLostItsCatalog(t *testing.T) {
+	simulate(t, func(w *world) {
+		for leads, pause := range map[bool]time.Duration{true: time.Second, false: 0} {
+			o := w.o
+			o.Leads = func(Destination) bool { return leads }
+			o.Lake = func(context.Context, string) (store.Bucket, string, error) {
+				w.Errorf("the lake was opened, with a pause of %s", pause)
+				return nil, "", store.ErrPermission
+			}
+
+			resting := newWorker(o, w.target.Destination, nil)
+			resting.outage.retryAt = time.Now().Add(pause)
+			resting.round(w.Context())
+			expect.Equal(t, resting.status.complete, false)
+		}
+	})
 }
