@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/taskkit/idle"
@@ -117,4 +118,30 @@ func watchOfAGap(t *testing.T, topic string) GapWatch {
 		NewDecoder: func() (connectors.Decoder, error) { return nil, nil },
 		Log:        slog.New(slog.DiscardHandler),
 	}
+}
+
+func TestASilentSourceIsAskedAgainAfterAPauseAndNeverForAnAppendedTopic(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		w, questions := watchOfAGap(t, "shop.public.orders"), 0
+		w.Connectors = func() []ownership.Connector {
+			return []ownership.Connector{{Name: "db", Config: settingsIn("topic.prefix=shop")}}
+		}
+		expect.Equal(t, w.requestSnapshot(t.Context()), false, "no way to ask")
+
+		w.AskSource = func(context.Context, ownership.Connector, string, []string) (json.RawMessage, error) {
+			questions++
+			return nil, errors.New("the task does not run")
+		}
+
+		for _, cfg := range []*config.Sink{w.Config, appendingSink(t, "")} {
+			w.Config = cfg
+			for range 2 * askIntervals {
+				w.requestSnapshot(t.Context())
+				time.Sleep(w.Interval)
+			}
+			expect.Equal(t, questions, 2)
+		}
+	})
 }

@@ -1,6 +1,13 @@
 package sink
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/testkit/expect"
+)
 
 func TestAnExcludedMemberRefusesOnlyKeysThatHaveMembers(t *testing.T) {
 	t.Parallel()
@@ -26,4 +33,22 @@ func TestAnExclusionIsFoundInAnyColumnOfAKey(t *testing.T) {
 		table.merge(log.change("a", "t", "c", row, "", row))
 		table.wantLetter(`empties key column "` + column + `"`)
 	}
+}
+
+func TestAnExcludedKeyIsRefusedForEachTableOfATopic(t *testing.T) {
+	t.Parallel()
+
+	s := newFilledScene(t, routed+"silver.keys=n")
+	changed := s.with("cdc.format=debezium silver.keys= bronze.columns.exclude=n")
+	wantText(t, fmt.Sprint(changed.excludedKeys(t.Context(), s.lake, []string{"v"})), "**column n of s/b**column n of s/c**", "")
+}
+
+func TestANameHasNeverMatchedOnlyIfTheLakeShowsThat(t *testing.T) {
+	t.Parallel()
+
+	s := newEmptyScene(t, "").play("zip missed")
+	expect.Equal(t, s.sink.hasNeverMatched(t.Context(), s.lake, "zip", "u", "t"), true)
+
+	unreadable := storetest.Wrap(s.lake).Fail(storetest.List, "", store.ErrPermission)
+	expect.Equal(t, s.sink.hasNeverMatched(t.Context(), unreadable, "zip", "u", "t"), false)
 }

@@ -62,3 +62,19 @@ func TestOnlyTheFirstOffsetOfAContinuedTableLeavesNoGap(t *testing.T) {
 		expect.Equal(t, len(s.board.All()), c.gaps, name)
 	}
 }
+
+func TestAResetWaitsUntilEachOfItsTopicsHasLeftBronze(t *testing.T) {
+	t.Parallel()
+
+	s := newRebuildScene(t, noBronze)
+	tables := map[string]*delta.Snapshot{"t": s.progressOf("t").Cached(), "u": newEmptyScene(t, "").progressOf("u").Cached()}
+	expect.Error(t, s.sink.prepareReset(t.Context(), s.node, tables, []string{"t", "u"}), "topic u has not left")
+}
+
+func TestAnOffsetCanBeRemovedIfNoOtherWriterHasReadItsPartition(t *testing.T) {
+	t.Parallel()
+
+	s, offsets := newRebuildScene(t, ""), []class.Offset{{Topic: "t", Next: -1}}
+	expect.NoError(t, s.sink.keepAfterSwitch(t.Context(), s.node, offsets))
+	expect.Equal(t, offsets[0].Next, -1)
+}

@@ -1,6 +1,8 @@
 package sink
 
 import (
+	"errors"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors/delta"
@@ -65,4 +67,52 @@ func TestEachHeldColumnChangesTheDigestOfACopy(t *testing.T) {
 		digests[expect.Must(restore.OwnRowsDigest(t.Context()))] = true
 	}
 	expect.Equal(t, len(digests), 4)
+}
+
+func TestADamagedStateDoesNotPreventARebuild(t *testing.T) {
+	t.Parallel()
+
+	s := newFilledScene(t, "")
+	table := s.newest()
+	for o, err := range s.lake.List(t.Context(), "s/", "") {
+		expect.NoError(t, errors.Join(err, s.lake.Put(t.Context(), o.Key, []byte("damaged"))))
+	}
+
+	_, err := findingsOf(t.Context(), table)
+	expect.NoError(t, err)
+}
+
+func TestOwnRowsAreNotUsedWithoutAConfigurationOrATopic(t *testing.T) {
+	t.Parallel()
+
+	s := newRebuildScene(t, "")
+	expect.Equal(t, Restore{Table: s.newest(), Config: s.sink.Sink}.UsesOwnRows(), false)
+	expect.Equal(t, Restore{Table: s.newest(), topics: s.sink.Topics}.UsesOwnRows(), false)
+}
+
+func TestARefillNeedsANewBronzeTableOnlyIfThereIsOrWasOne(t *testing.T) {
+	t.Parallel()
+
+	for name, s := range map[string]*rebuildScene{
+		"now":      newRebuildScene(t, ""),
+		"formerly": newFilledScene(t, "").play("put " + noBronze),
+		"never":    newRebuildScene(t, noBronze),
+	} {
+		text := s.sink.refillAdvice(t.Context(), s.node, s.plan())
+		expect.Equal(t, strings.Contains(text, "u.bronze.path="), name != "never", name)
+		expect.Equal(t, strings.Contains(text, "auto.offset.reset"), false, name)
+	}
+}
+
+func TestLostRecordsAreBlamedOnTheFormatOnlyIfThatChanges(t *testing.T) {
+	t.Parallel()
+
+	s := newFilledScene(t, "").play("no bronze of u")
+	for format, want := range map[string]string{"append": "bronze no longer has their events from u", "debezium": keepAppending} {
+		restore := RestoreFrom(s.newest(), s.with("cdc.format="+format).Sink, s.sink.Topics, s.Connectors)
+		expect.Error(t, restore.checkRows(t.Context(), expect.Must(restore.readableFeeds(t.Context()))), want, format)
+	}
+
+	empty := newRebuildScene(t, "").play("imported")
+	expect.NoError(t, Restore{Table: empty.newest()}.checkRows(t.Context(), nil))
 }

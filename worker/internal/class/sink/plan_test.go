@@ -1,10 +1,13 @@
 package sink
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
@@ -121,4 +124,14 @@ func TestATaskHasItsStageAndItsSettings(t *testing.T) {
 	expect.Equal(t, c.forTask(ownership.Task{ID: id}), c)
 	expect.Equal(t, expect.Must(c.Silver(ownership.Task{ID: id})), nil)
 	expect.Equal(t, c.forTask(ownership.Task{ID: ownership.TaskID{Kind: ownership.TableTask, Table: "former"}, Topics: c.Topics}), nil)
+}
+
+func TestWrongSettingsForKafkaAreInvalidButAnOutageIsNot(t *testing.T) {
+	t.Parallel()
+
+	for cause, want := range map[error]bool{&kafka.ConfigError{}: true, errors.New("no broker"): false} {
+		node := class.Node{Kafka: func(context.Context, map[string]string) (*kafka.Client, error) { return nil, cause }}
+		_, err := newEmptyScene(t, "").sink.findTopics(t.Context(), node)
+		expect.Equal(t, errors.Is(err, ownership.ErrInvalid), want, cause)
+	}
 }

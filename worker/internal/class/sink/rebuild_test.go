@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -308,4 +310,28 @@ func TestOneOfManyTablesHasTheSettingsOfTheTopicsThatFedIt(t *testing.T) {
 	for topics, want := range map[string]string{"w u": "", "w": "after.n>1"} {
 		expect.Equal(t, configOfRows(s.sink.Sink, s.newest(), strings.Fields(topics)).SilverFilter, want, topics)
 	}
+}
+
+func TestASecondOrderKeepsTheRetentionThatTheRowsHaveHad(t *testing.T) {
+	t.Parallel()
+
+	s := newFilledScene(t, "").play("rebuild " + oneDay + "; rebuild silver.retention.ms=172800000")
+	had, isRecorded := rebuildlog.Of(s.newest()).Retention()
+	expect.Equal(t, []any{had, isRecorded}, []any{rebuildlog.Retention{}, true})
+}
+
+func TestADeferredChangeStoresNoSecret(t *testing.T) {
+	t.Parallel()
+
+	p := newRebuildScene(t, salted).plan()
+	p.patch = rebuild.Patch{config.SaltKey: new("other"), "silver.partition.by": new("n")}
+	expect.Prints(t, patchWords(p.deferredChanges(nil).Revert()), "[silver.partition.by=]")
+}
+
+func TestATableOfChangesIsRebuiltOnlyFromBronze(t *testing.T) {
+	t.Parallel()
+
+	s := newRebuildScene(t, "")
+	changes := expect.Must(delta.Create(t.Context(), s.lake, "changes", delta.CreateOptions{Schema: s.newest().Schema()}))
+	expect.Contains(t, expect.Must(announceRebuild(t.Context(), s.node, s.sink.agreed, changes.Cached())), "from all records in bronze")
 }

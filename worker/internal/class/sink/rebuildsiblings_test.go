@@ -4,7 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 )
@@ -101,4 +103,16 @@ func TestASiblingIsNotUndoneFirstIfThatLosesValues(t *testing.T) {
 	s.edit(func(p rebuildlog.Properties) { p[delta.PropHistoryDropped] = "1" })
 	_, err := s.play("table s/b").request("--undo")
 	expect.NoError(t, err)
+}
+
+func TestTopicsThatShareATableDoNotGetEachOthersPaths(t *testing.T) {
+	t.Parallel()
+
+	s := newFilledScene(t, routed)
+	for key, want := range map[string]int{"silver.keys": 3, "silver.path": 1, config.TableRenamesKey: 1} {
+		p := s.plan()
+		p.patch = rebuild.Patch{config.OverrideKey("t", key): nil}
+		s.sink.extendToPeers(t.Context(), p, s.sink.Topics)
+		expect.Equal(t, len(p.patch), want, key)
+	}
 }

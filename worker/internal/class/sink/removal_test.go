@@ -16,8 +16,10 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
@@ -320,4 +322,74 @@ func TestATopicWithManyTablesIsTakenOverWithItsBronzeTable(t *testing.T) {
 		p.Writers = []claim.Writer{{Name: c.writer, Claims: []claim.Claim{c.claim}}}
 		expect.Equal(t, p.hasNewWriter(topic), c.want, name)
 	}
+}
+
+func TestTheNoticeOfARebuildStaysWhileItsTableMayGetATask(t *testing.T) {
+	t.Parallel()
+
+	for name, c := range map[string]struct {
+		tasks     []ownership.Task
+		finishing []string
+		want      int
+	}{
+		"no task remains":         {[]ownership.Task{}, nil, 0},
+		"the tasks are kept":      {nil, nil, 1},
+		"a topic is finishing":    {[]ownership.Task{}, []string{"v"}, 1},
+		"the topic is read again": {[]ownership.Task{}, []string{"u"}, 0},
+	} {
+		s := newRebuildScene(t, "")
+		s.sink.agreed.Removals = []ownership.Removal{{Config: s.with("topics=t,u,v").agreed.Config, Topics: c.finishing, Finishing: c.finishing}}
+		s.raise(rebuild.KindRunning)
+		s.sink.endFormerRebuilds(s.node, c.tasks)
+		expect.Equal(t, len(s.board.All()), c.want, name)
+	}
+}
+
+func TestARemovalWaitsForATaskThatStillHasTheTopicAmongOthers(t *testing.T) {
+	t.Parallel()
+
+	s := newRemovalScene(t)
+	s.createTables()
+	task := ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask}, Topics: []string{"a", "gone", "kept"}}
+	s.input.Assigned = []ownership.Assignment{{Task: task}}
+	wantText(t, s.plan(), "waits **", "")
+}
+
+func TestARemovalBringsBackNoneOfTheDroppedTablesOfATopic(t *testing.T) {
+	t.Parallel()
+
+	for dropped, want := range map[string]string{"s/b/": "its table does not exist", "s/c/": "its table does not exist", "s/d/": ""} {
+		s := newFilledScene(t, routed)
+		s.storeInBronze("v", letter.Place{Offset: 7})
+		for o, err := range s.lake.List(t.Context(), dropped, "") {
+			expect.NoError(t, errors.Join(err, s.lake.Delete(t.Context(), o.Key)))
+		}
+
+		left := expect.Must(removedTopic{name: "v", former: s.sink}.readBacklog(t.Context(), s.node))
+		expect.Equal(t, left.obstacle, want, dropped)
+	}
+}
+
+func TestARemovedTopicWithManyTablesYieldsToATopicThatHasMovedAmongThem(t *testing.T) {
+	t.Parallel()
+
+	const moved = "topic.override.t.silver.path=s/a"
+	for had, want := range map[string]string{"": "have new settings", moved: ""} {
+		s := newEmptyScene(t, routed+had)
+		p := &removalPlan{sink: s.with("topics=t " + moved)}
+		p.Tasks = tasksOf(p.sink.Sink, []ownership.Topic{{Name: "t", Partitions: 1}})
+		id := ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: s.sink.SilverTable("u")}
+		expect.Contains(t, p.conflict(removedTopic{name: "u", former: s.sink, task: id}), want, had)
+	}
+}
+
+func TestARemovedTopicJoinsTheOtherTopicsOfItsTaskInOrder(t *testing.T) {
+	t.Parallel()
+
+	p := &removalPlan{sink: newEmptyScene(t, "").sink, configOf: map[ownership.TaskID]*connector{}}
+	p.Tasks = []ownership.Task{{Topics: []string{"t", "u"}}}
+	topic := removedTopic{name: "gone"}
+	p.addToTask(topic)
+	expect.Prints(t, p.Tasks[0].Topics, "[gone t u]")
+	expect.Prints(t, p.otherTopics(topic), "[t u]")
 }

@@ -9,12 +9,16 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 func TestAnOriginIsTheTableAtTheRequest(t *testing.T) {
@@ -141,5 +145,80 @@ func TestAnUndoNeedsTheDeletionVectorOfEachFile(t *testing.T) {
 		_, err = Reversal{Table: s.newest()}.oldVersion(t.Context(), s.newest().Version)
 		expect.Error(t, err, "the deletion vector of "+f.Path)
 		f.DeletionVector = nil
+	}
+}
+
+func TestAnUndoRefusesADamagedVersion(t *testing.T) {
+	t.Parallel()
+
+	s := newFilledScene(t, "")
+	expect.Must(s.table.Checkpoint(t.Context(), s.newest(), delta.CheckpointOptions{}))
+	expect.NoError(t, s.lake.Put(t.Context(), "s/_delta_log/00000000000000000000.json", []byte("damaged")))
+	_, err := Reversal{Table: s.play("table s").newest()}.oldVersion(t.Context(), 0)
+	expect.Error(t, err, "Only a backup has them")
+}
+
+func TestAnUndoRefusesADamagedDeletionVector(t *testing.T) {
+	t.Parallel()
+
+	s := newFilledScene(t, "")
+	vectors, _, err := dv.Write(t.Context(), s.lake, "s", []*roaring64.Bitmap{roaring64.BitmapOf(0)})
+	expect.NoError(t, err)
+	vectors[0].SizeInBytes--
+	for f := range s.newest().Files() {
+		f.DeletionVector = &vectors[0]
+	}
+
+	_, err = Reversal{Table: s.newest()}.oldVersion(t.Context(), s.newest().Version)
+	expect.Error(t, err, "is missing or damaged")
+}
+
+func TestAnErasureWhoseReachCannotBeReadPreventsAnUndo(t *testing.T) {
+	t.Parallel()
+
+	const refused = "an erasure is under way"
+	for unreadable, want := range map[string]string{"nothing": "", lakenames.ErasureReceipts: refused, lakenames.Erased + "t": refused} {
+		s := newRebuildScene(t, "")
+		s.put(lakenames.ErasuresDue + "1")
+		expect.NoError(t, s.lake.Put(t.Context(), lakenames.ErasureReceipts+"1", []byte(`{"connector":"other"}`)))
+		s.lake = storetest.Wrap(s.lake).Fail(storetest.Any, unreadable, store.ErrPermission)
+		expect.Error(t, s.play("table s").checkUndo(), want, unreadable)
+	}
+}
+
+func TestAnUndoDoesNotApplyToARebuildThatHasOvertakenIt(t *testing.T) {
+	t.Parallel()
+
+	s := newFilledScene(t, "").play("rebuild; finished")
+	late := s.plan()
+	s.play("rebuild; finished")
+	expect.NoError(t, late.requestUndo(t.Context(), s.node, s))
+	expect.Equal(t, rebuildlog.Of(s.newest()).Undo(), nil)
+}
+
+func TestAConfigurationMustFitATableAgainOnceItsOldRowsAreBack(t *testing.T) {
+	t.Parallel()
+
+	s := newFilledScene(t, "")
+	for restored := range int64(2) {
+		s.edit(func(p rebuildlog.Properties) { p.SetUndo(&rebuildlog.Undo{Restored: restored}) })
+		expect.Equal(t, nextTable(t.Context(), s.lake, "s") != nil, restored > 0)
+	}
+}
+
+func TestAnUndoRefusesABronzeTableThatHasReplacedTheMergedOne(t *testing.T) {
+	t.Parallel()
+
+	for _, want := range []string{"", "bronze/u was deleted or replaced"} {
+		s := newFilledScene(t, "")
+		merged, c := progress.Of(s.newest(), "c"), s.table.NewCommit(s.newest())
+		merged.Turn("bronze/u", s.progressOf("u").Cached().Metadata.ID, nil, s.progressOf("u").Cached().Version)
+		merged.Put(c, merged.Next(nil))
+		expect.NoError(t, c.Do(t.Context()).Err)
+		if want != "" {
+			s.play("no bronze of u").progressOf("u")
+		}
+
+		expect.Error(t, Reversal{Table: s.newest(), Config: s.sink.Sink}.checkBronze(t.Context(), s.newest(), "u", nil), want)
 	}
 }

@@ -3,6 +3,7 @@ package continuation
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -368,4 +369,29 @@ func TestADeltaColumnMayBeContinuedByItsPeriod(t *testing.T) {
 	old := &oldTable{name: "/old", path: "silver/t", delta: table, columns: table.Schema(), partitionBy: []string{"at_day"}}
 	expect.Equal(t, h.checkSettings(old), nil)
 	expect.Equal(t, len(expect.Must(old.generatedChecks(h.cfg))), 0, "the column is not generated")
+}
+
+func TestAnUnreadableOriginalIsNamedOnce(t *testing.T) {
+	t.Parallel()
+
+	for _, err := range []error{refusef("a.parquet: no access"), errors.New("no access")} {
+		expect.Prints(t, unreadable("a.parquet", err), "a.parquet: no access")
+	}
+}
+
+func TestAStoppedTaskBeginsNoFurtherFile(t *testing.T) {
+	t.Parallel()
+
+	ctx, stop := context.WithCancel(t.Context())
+	stop()
+	old := &oldTable{files: make([]foreign.File, 2)}
+	expect.Equal(t, old.eachFile(ctx, func(context.Context, int) error { return errors.New("begun") }), context.Canceled)
+}
+
+func TestAColumnWithoutStatisticsIsNotCounted(t *testing.T) {
+	t.Parallel()
+
+	leaves := []foreign.Leaf{{Physical: []string{"a"}}, {Physical: []string{"b"}}}
+	_, values := countsIn(&delta.Add{Stats: `{"numRecords":5,"nullCount":{"b":2}}`}, leaves)
+	expect.Equal(t, values, []int64{foreign.Uncounted, 3})
 }

@@ -281,3 +281,20 @@ func TestOldOffsetsDoNotApplyToARecreatedTopic(t *testing.T) {
 	expect.Equal(t, firstUnset([]kafka.Topic{{Name: "t", Partitions: 1}, {Name: "u", Partitions: 2}}, byTopic{"t": {0: 1}, "u": {0: 0}}),
 		"u/1")
 }
+
+func TestASwitchCannotUseTheOffsetsOfADeletedTopic(t *testing.T) {
+	t.Parallel()
+
+	s := newIngestedTable(t)
+	s.must(s.h.kafka.DeleteTopic(t.Context(), "t"))
+	_, err := s.h.survey(t.Context(), s.progress())
+	expect.Equal(t, isRefusal(err), true, err)
+}
+
+func TestEachGroupOfTheOldSinksIsCheckedOnce(t *testing.T) {
+	t.Parallel()
+
+	s := newStoppedSink(t)
+	tables := expect.Must(s.h.survey(t.Context(), s.progress())).tables
+	expect.Prints(t, expect.Must(s.h.stoppedGroups(t.Context(), tables)), "[connect-c old]")
+}

@@ -233,3 +233,57 @@ func TestStartOffsetsYieldToACommitThatComesFirst(t *testing.T) {
 		expect.Prints(t, bronze.Offsets(expect.Must(table.Snapshot(ctx)), "c", "t"), c.want, name)
 	}
 }
+
+// lakeHost lends a task a lake, and no broker.
+type lakeHost struct {
+	*taskHost
+	lake store.Bucket
+}
+
+func (h lakeHost) Lake(context.Context, string) (store.Bucket, error) { return h.lake, nil }
+
+func TestStartsAreLostOnlyIfTheProgressIsKnownToBeGone(t *testing.T) {
+	t.Parallel()
+
+	s := newIngestedTable(t)
+	s.prepare(ownership.TableTask)
+	task := s.task(ownership.PartitionTask)
+	for unreachable, want := range map[string]bool{"nothing": true, "bronze": false, "silver": false} {
+		task.Host = lakeHost{&taskHost{}, storetest.Wrap(s.lake).Fail(storetest.Any, unreachable, store.ErrPermission)}
+		expect.Equal(t, hasLostStarts(t.Context(), task, s.h.cfg), want, unreachable)
+	}
+	expect.Equal(t, hasLostStarts(t.Context(), s.task(ownership.TableTask), s.h.cfg), false, "a table task")
+
+	s.prepare(ownership.PartitionTask)
+	expect.Equal(t, hasLostStarts(t.Context(), s.task(ownership.PartitionTask), s.h.cfg), false, "stored")
+}
+
+func TestATaskStartsWithADamagedTableButNotWithAnUnreachableOne(t *testing.T) {
+	t.Parallel()
+
+	ctx, cfg, lake := t.Context(), newFixture(t, false).handover().cfg, mem.New("lake")
+	expect.NoError(t, lake.Put(ctx, "silver/t/_delta_log/00000000000000000000.json", []byte("damaged")))
+	for want, bucket := range map[string]store.Bucket{"": lake, "busy": storetest.Wrap(lake).Fail(storetest.Any, "", errors.New("busy"))} {
+		_, err := configFor(ctx, &class.Task{Host: lakeHost{lake: bucket}}, cfg, "t")
+		expect.Error(t, err, want)
+	}
+}
+
+func TestATableWithADamagedOriginInheritsNothing(t *testing.T) {
+	t.Parallel()
+
+	f := newFixture(t, false)
+	cfg, table := f.handover().cfg, f.table.Cached()
+	table.Metadata.Configuration[continued.Property] = "damaged"
+	expect.Equal(t, Inherit(cfg, "silver/t", table), cfg)
+}
+
+func TestAStartDoesNotReplaceAnOffsetOfZero(t *testing.T) {
+	t.Parallel()
+
+	s := newIngestedTable(t)
+	s.prepare(ownership.TableTask)
+	s.moveOffsets(setByUser, "t", 0)
+	s.prepare(ownership.PartitionTask)
+	expect.Prints(t, bronze.Offsets(s.progressTable("t"), "c", "t"), "map[0:0 1:1]")
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
@@ -142,4 +143,11 @@ func TestAKeyIsNewUnlessTheTableHasIt(t *testing.T) {
 	for settings, want := range map[string]bool{"": false, "keys=n": false, "keys=n,zip": true} {
 		expect.Equal(t, o.sourceWith(settings).HasNewKey(), want, settings)
 	}
+}
+
+func TestOnlyTheConvertedMembersOfThisTableAreFinalChanges(t *testing.T) {
+	t.Parallel()
+
+	changes := finalChanges(storedColumns, "t", []smt.Recipe{{}}, smt.Recipe{Types: "other/a.b:long,t/a.c:long"})
+	expect.Equal(t, changes, []string{"have a.c converted to long (its original form is lost)"})
 }

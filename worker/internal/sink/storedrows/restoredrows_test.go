@@ -280,3 +280,17 @@ func TestARescuedObjectReplacesThePartOfItThatWasStored(t *testing.T) {
 		expect.Equal(t, len(row.Rescued()), 0)
 	}
 }
+
+func TestANullElementOfAListStaysNull(t *testing.T) {
+	t.Parallel()
+
+	for _, kind := range []schema.Kind{schema.Struct, schema.Double} {
+		expect.Equal(t, string(appendJSON(nil, connectors.NullValue(), schema.Of(kind))), "null", kind)
+	}
+}
+
+func TestAColumnThatATableLacksIsNull(t *testing.T) {
+	t.Parallel()
+
+	expect.Equal(t, new(storedRow).value(-1), connectors.NullValue())
+}

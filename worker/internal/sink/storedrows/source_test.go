@@ -1,6 +1,7 @@
 package storedrows
 
 import (
+	"context"
 	"strings"
 	"testing"
 
@@ -9,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver/admin"
 	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
@@ -81,4 +83,42 @@ func TestAnEraWithoutShortfallsHidesNoLaterOne(t *testing.T) {
 
 	s := sourceOfEras(t, "", "", "columns.mask=b")
 	expect.Equal(t, len(expect.Must(s.Shortfalls(t.Context(), s.Config))), 1)
+}
+
+func TestASearchThatRunsOutOfTimeReturnsTheShortfallsThatItHasFound(t *testing.T) {
+	t.Parallel()
+
+	for name, c := range map[string]struct {
+		found  []int
+		isLate bool
+		want   string
+	}{
+		"late with a result": {[]int{0}, true, ""},
+		"late without one":   {nil, true, "read the events"},
+		"an outage":          {[]int{0}, false, "read the events"},
+	} {
+		old := newOldTable(t, "columns.mask=zip", firstFile, secondFile)
+		old.spoil("unreachable")
+		s := old.sourceWith("")
+		s.recipes.Eras = append(s.recipes.Eras, admin.Era{Recipe: smt.Recipe{Masks: []string{"n"}}})
+		s.groups, s.unread = c.found, []*delta.Add{old.file("b")}
+		ctx, cancel := context.WithCancel(t.Context())
+		if c.isLate {
+			cancel()
+		}
+
+		all, err := s.Shortfalls(ctx, s.Config)
+		cancel()
+		expect.Error(t, err, c.want, name)
+		expect.Equal(t, len(all), len(c.found), name)
+	}
+}
+
+func TestAnExpressionThatOnlyLateRowsHaveHadCannotReadTheirHashes(t *testing.T) {
+	t.Parallel()
+
+	const later = "columns.computed={'c':int(after.b)} columns.mask=b"
+	s := sourceOfEras(t, later, "", later)
+	s.recipes.Eras[0].Late = -1
+	expect.Contains(t, fatalTexts(s.shortfallsOf(0, s.Config)), "needs")
 }
