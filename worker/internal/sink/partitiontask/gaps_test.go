@@ -210,3 +210,52 @@ func TestAnEventStoreHasNoGapsAndIsNotAdvisedToSkip(t *testing.T) {
 	loss := &kafka.PartitionError{Err: kafka.ErrRetentionLoss}
 	expect.Equal[error](t, withSkipAdvice(cfg, loss), loss)
 }
+
+func TestOnlyTheRetentionLossOfAPartitionExtendsAGap(t *testing.T) {
+	for _, cause := range []error{kafka.ErrRetentionLoss, &kafka.PartitionError{Topic: "t", Offset: 2, Start: 5}} {
+		expect.Equal(t, new(pump).extendGap(t.Context(), nil, cause), cause)
+		expect.Equal(t, withSkipAdvice(&config.Sink{}, cause), cause)
+	}
+}
+
+func TestABatchWithoutRecordsDoesNotDecideAboutAGap(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		p := r.joinPumps()[0]
+		p.unverifiedStart = 5
+		p.writer.Load().Begin(5)
+
+		r.Must(p.add(r.ctx, p.writer.Load(), kafka.Batch{Next: 6}))
+		expect.Equal(t, p.unverifiedStart, 5)
+		r.WantGaps("t", "")
+	})
+}
+
+func TestALateStartIsStoredByThePumpIfItsTaskHasNotDoneSo(t *testing.T) {
+	simulate(t, latest, func(t *testing.T, r *rig) {
+		r.Produce("t", 1, "a1 a2")
+		client, release, err := r.node.Host.Kafka(r.ctx, r.Config.ConsumerOverride)
+		r.Must(err)
+		defer release()
+
+		p := r.joinPumps()[1]
+		p.client = client
+		_, err = p.chooseStart(r.ctx, p.writer.Load())
+		expect.Error(t, err, bronze.ErrReseek.Error())
+		expect.Prints(t, bronze.Offsets(r.Snapshot("bronze/t"), "c", "t"), "map[1:2]")
+	})
+}
+
+func TestANewPartitionOfARecreatedTopicBeginsAtItsBase(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		r.Produce("t", 1, "a1")
+		r.start(1)
+		r.task.Stop()
+		r.recreateTopic(nil)
+		feed, topic := r.Snapshot("bronze/t").Table(), expect.Must(r.client().Topics(r.ctx, "t"))[0]
+		expect.Must(bronze.BeginGeneration(r.ctx, feed, bronze.Continuation{Connector: "c", Topic: topic, Lossless: true}))
+		base := bronze.CurrentBase(feed.Cached(), "t")
+
+		p := r.joinPumps()[2]
+		expect.Equal(t, expect.Must(p.chooseStart(r.ctx, p.writer.Load())), base)
+	})
+}

@@ -101,3 +101,26 @@ func TestAnOpenTransactionHasANoticeUntilItEnds(t *testing.T) {
 		expect.Equal(t, r.task.Watchdog.Progress().Reached["2"], 3)
 	})
 }
+
+func TestTheNoticeOfATransactionEndsWithItAlthoughAnotherOneIsOpen(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		r.Produce("t", 2, "a1")
+		var producers []*kgo.Client
+		for _, id := range []string{"first", "second"} {
+			producer := r.Broker.NewClient(kgo.TransactionalID(id), kgo.TransactionTimeout(time.Minute))
+			r.Must(producer.BeginTransaction())
+			r.Must(producer.ProduceSync(r.ctx, broker.Rec("t", 2, "", "{}")).FirstErr())
+			producers = append(producers, producer)
+		}
+
+		r.start(2)
+		r.wantHealthy("")
+		r.WantNotices("transaction-open:t")
+
+		r.Must(producers[0].EndTransaction(r.ctx, kgo.TryAbort))
+		sinktest.Pass(3 * time.Second)
+		r.WantNotices("")
+		r.wantHealthy("")
+		expect.Contains(t, r.Notice(kindTransactionOpen, "t").Text, "at offset 2 of t-2")
+	})
+}

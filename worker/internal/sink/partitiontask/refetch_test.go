@@ -1,11 +1,14 @@
 package partitiontask
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
@@ -53,5 +56,54 @@ func TestRunningPumpsCarryOutTheResetOfAnUndo(t *testing.T) {
 
 		r.send(2, "a4")
 		r.WantRows("s/a", "2 3 4")
+	})
+}
+
+func TestAResetInterruptsOnlyThePumpsThatDoNotKnowOfIt(t *testing.T) {
+	simulate(t, sinktest.NoBronze+sinktest.ManyAppended, func(t *testing.T, r *rig) {
+		for partition := range int32(sinktest.Partitions) {
+			r.node.Append("t", partition, "a1 a2")
+		}
+		r.Reset("t", map[int32]int64{0: 1})
+		pumps := r.joinPumps()
+		r.Reset("t", map[int32]int64{2: 1})
+		interruptIfReset(r.ctx, pumps) // None has begun to read.
+
+		causes := make([]error, len(pumps))
+		for i, p := range pumps {
+			interrupt := context.CancelCauseFunc(func(cause error) { causes[i] = cause })
+			p.interrupt.Store(&interrupt)
+		}
+
+		interruptIfReset(r.ctx, pumps)
+		expect.Equal(t, causes, []error{nil, nil, errWasReset})
+	})
+}
+
+func TestTheGroupOffsetOfAPartitionIsNotCorrectedDuringItsReset(t *testing.T) {
+	simulate(t, "", func(_ *testing.T, r *rig) {
+		r.node.Append("t", 0, "a1 a2")
+		r.node.Append("t", 2, "a3 a4 a5")
+		r.Reset("t", map[int32]int64{0: 1})
+		pumps := r.joinPumps()
+
+		release := r.node.GroupOffsets.Own(pumps[0].client, "connect-c", "t", []int32{0, 1, 2})
+		completeOffsets(r.ctx, pumps)
+		release(r.ctx)
+		r.wantGroupOffsets("map[2:3]")
+	})
+}
+
+func TestATaskAwaitsNoTurnWhileOneOfItsPumpsCarriesOutAReset(t *testing.T) {
+	simulate(t, "commit.interval.ms=60000", func(t *testing.T, r *rig) {
+		r.node.Append("t", 0, "a1")
+		pumps := r.joinPumps()
+		batch := kafka.Batch{Next: 2, Records: []connectors.Record{{Topic: "t", Offset: 1}}}
+		r.Must(pumps[0].writer.Load().Add(r.ctx, batch))
+		sinktest.Pass(time.Millisecond)
+		expect.Equal(t, awaitedTurn(pumps[0].group, pumps) > 0, true)
+
+		pumps[2].refetching.Store(true)
+		expect.Equal(t, awaitedTurn(pumps[0].group, pumps), 0)
 	})
 }

@@ -103,3 +103,23 @@ func (r *rig) wantStalled(doing activity) {
 	verdict := r.task.Watchdog.Check()
 	expect.Equal(r.T, []any{verdict.Stalled, verdict.Doing}, []any{true, activityTexts[doing]})
 }
+
+// joinPumps returns a pump for each partition. They have joined the Appender, but read nothing.
+func (r *rig) joinPumps() (pumps []*pump) {
+	client := r.client()
+	topic := expect.Must(client.Topics(r.ctx, "t"))[0]
+	run := r.node.NewRun(sinktest.PartitionTask("t", 0, 1, 2))
+	group := expect.Must(r.node.Groups.Join(run.TaskRun, run.Config, client, topic))
+	r.T.Cleanup(func() { r.node.Groups.Leave(group) })
+
+	for _, partition := range run.Task.Partitions {
+		writer := expect.Must(group.Appender.Join(run.Ctx, partition, run.Epoch))
+		r.T.Cleanup(writer.Drop)
+
+		p := &pump{env: run.TaskRun, cfg: run.Config, group: group, client: client, topic: topic, partition: partition}
+		p.writer.Store(writer)
+		pumps = append(pumps, p)
+	}
+
+	return pumps
+}

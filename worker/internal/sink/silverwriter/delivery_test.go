@@ -287,3 +287,13 @@ func TestOffsetsStartOverWhenTheirTableIsRecreated(t *testing.T) {
 		n.wantOffsets("map[1:1]")
 	})
 }
+
+func TestRecordsThatHaveCreatedNoTableLeaveNoTrace(t *testing.T) {
+	n := newNode(t, mem.New("lake"), "")
+	b := n.NewBuffer(0, false)
+	n.add(b, nil)
+
+	receipt := n.commit(n.uploadBuffers([]bronze.OutputBuffer{b}, 1))
+	expect.Equal(t, receipt.HasOffsets, false)
+	expect.Equal(t, len(n.tables), 0)
+}

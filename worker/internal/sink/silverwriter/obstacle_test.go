@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/sink/deferral"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -98,4 +99,29 @@ func TestAConflictBeforeTheFirstRowLastsUntilThereIsATable(t *testing.T) {
 
 	newNode(t, n.lake, "").write(firstChunk...)
 	n.wantObstacle(0, "")
+}
+
+func TestAConflictFollowsATableThatIsDroppedAndCreatedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, mem.New("lake"), "")
+		n.write(firstChunk...)
+		o := &obstacle{path: onlyTable}
+		expect.Must(n.newest(t.Context(), o))
+
+		n.drop(onlyTable)
+		time.Sleep(time.Minute) // An open table checks only now and then whether it still exists.
+		expect.Equal(t, expect.Must(n.newest(t.Context(), o)), nil)
+
+		newNode(t, n.lake, "").write(firstChunk...)
+		expect.Equal(t, expect.Must(n.newest(t.Context(), o)) != nil, true)
+	})
+}
+
+func TestTheColumnsOfATableAreForgottenWhenItsObstacleEnds(t *testing.T) {
+	n := newNode(t, mem.New("lake"), "")
+	n.write(firstChunk...)
+	n.noteObstacle(onlyTable, silver.ErrRebuilding)
+
+	n.wantObstacle(0, "")
+	expect.Equal(t, n.layout(onlyTable), nil)
 }

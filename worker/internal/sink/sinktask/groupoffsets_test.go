@@ -135,3 +135,38 @@ func TestRefusedGroupOffsetsAreWrittenLaterUnlessTheirPartitionHasLeft(t *testin
 		expect.Prints(t, b.GroupOffsets("g"), "map[a:map[1:2] b:map[0:3]]")
 	})
 }
+
+func TestAFailedWriteKeepsTheNewerOffsetsOfAllTopicsUntilTheyAreReleased(t *testing.T) {
+	g, key := newGroupOffsets(slog.New(slog.DiscardHandler)), consumerGroup{group: "g"}
+	for _, topic := range []string{"a", "b"} {
+		g.Own(nil, "g", topic, []int32{0})
+		g.Set(nil, "g", topic, map[int32]int64{0: 9})
+	}
+
+	g.restore(key, map[string]map[int32]int64{"a": {0: 1, 1: 2}, "b": {0: 3, 1: 4}})
+	expect.Prints(t, g.due[key], "map[a:map[0:9] b:map[0:9]]")
+
+	g.disown(key, "a", []int32{0})
+	g.disown(key, "b", []int32{0})
+	expect.Equal(t, len(g.due)+len(g.owners), 0)
+}
+
+func TestARunThatEndsWritesNoOffsetsOfAnotherClient(t *testing.T) {
+	g, other := newGroupOffsets(slog.New(slog.DiscardHandler)), new(kafka.Client)
+	g.Own(other, "g", "a", []int32{0})
+	g.Set(other, "g", "a", map[int32]int64{0: 9})
+
+	release := g.Own(new(kafka.Client), "g", "a", []int32{0})
+	release(t.Context())
+	expect.Prints(t, g.due[consumerGroup{other, "g"}], "map[a:map[0:9]]")
+}
+
+func TestRefusedGroupOffsetsAreLoggedOnceAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroupOffsets(slog.New(slog.DiscardHandler))
+		for _, want := range []bool{true, false, true} {
+			expect.Equal(t, g.mayLog(consumerGroup{group: "g"}), want)
+			time.Sleep(time.Minute / 2)
+		}
+	})
+}

@@ -1,9 +1,12 @@
 package sinktask_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
+	"time"
 
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
@@ -59,4 +62,30 @@ func TestWhyATopicCannotLeaveBronze(t *testing.T) {
 			expect.Contains(t, expect.Must(n.HandOver(t.Context(), c.Lake, c.Config, "t")), want.reason, name)
 		})
 	}
+}
+
+func TestATopicLeavesABronzeTableWhoseRecordsHaveAllExpired(t *testing.T) {
+	onNode(t, sinktest.Appended, func(t *testing.T, c *sinktest.Cluster, n *sinktest.Node) {
+		n.Append("t", 0, "a1")
+		s := c.Snapshot("bronze/t")
+		expect.Must(bronze.Expire(t.Context(), s, "t", time.Now().Add(time.Hour), bronze.Offsets(s, "c", "t")))
+
+		c.Configure(sinktest.NoBronze)
+		expect.Equal(t, expect.Must(n.HandOver(t.Context(), c.Lake, c.Config, "t")), "")
+	})
+}
+
+func TestACompletedHandoverIsNotRepeated(t *testing.T) {
+	onNode(t, sinktest.Appended, func(t *testing.T, c *sinktest.Cluster, n *sinktest.Node) {
+		for _, settings := range []string{sinktest.NoBronze, ""} {
+			c.Configure(settings)
+			n.Append("t", 0, "a1")
+			c.Delete("bronze/t/")
+
+			other := c.NewNode("other")
+			other.Requests.Fail(storetest.Write, "", errors.New("there is nothing to write"))
+			_, err := other.HandOver(t.Context(), other.Requests, c.Config, "t")
+			expect.NoError(t, err)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // otherNodes is a cluster whose tasks all run on other nodes.
@@ -73,4 +74,25 @@ func TestATaskLooksAtItsOwnSinkWhenItEnds(t *testing.T) {
 			t.Errorf("%s: the removed topics, and whether it rests, are %s, want %s", name, got, want)
 		}
 	}
+}
+
+// loneNode is a node that knows only its own tasks.
+type loneNode []ownership.Assignment
+
+func (n loneNode) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+	return nil, n, nil
+}
+
+func TestANodeWithoutAClusterWaitsForItsOwnPartitionTasks(t *testing.T) {
+	id := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t"}
+	r := &Runner{Options: Options{Ownership: loneNode{{Task: ownership.Task{ID: id}}}}}
+	expect.Equal(t, r.IsAppending("c", []string{"t"}), true)
+	expect.Equal(t, r.HasRunningPartitions("c", []string{"t"}), false)
+}
+
+func TestTheOnlyConnectorOfAClusterCanLoseATopic(t *testing.T) {
+	props := map[string]string{"connector.class": config.LakehouseClass, "topics": "a", "lake.url": "mem://lake"}
+	r := &Runner{Options: Options{Ownership: otherNodes{connectors: []ownership.Connector{{Name: "c", Config: props, Version: 2}}}}}
+	run := &TaskRun{Runner: r, version: 1, Task: ownership.Task{ID: ownership.TaskID{Connector: "c"}, Topics: []string{"a", "b"}}}
+	expect.Equal(t, run.RemovedTopics(), []string{"b"})
 }

@@ -250,3 +250,36 @@ func TestAStepOfABacklogEndsWhenReadingTakesLong(t *testing.T) {
 		r.WantRows("s/a", "1")
 	})
 }
+
+func TestABacklogAfterAnEarlierReleaseOutlastsTheMergedVersion(t *testing.T) {
+	simulate(t, "silver.tombstone.retention.ms=60000", func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+		r.send("t", 1, "a2")
+		r.Must(r.open("").tables.merge(r.ctx, batchesOf("bronze/t", 2, nil))) // An earlier release moves only the version.
+		r.stop()
+
+		r.send("t", 0, "a3")
+		r.open("").inputs[0].needsBacklog = true
+		r.step()
+		r.stop()
+
+		r.expireLog("bronze/t")
+		time.Sleep(time.Hour)
+		r.open("").inputs[0].needsBacklog = true
+		r.Must(r.stepUntilIdle())
+		r.WantRows("s/a", "1 3")
+	})
+}
+
+func TestASecondBacklogReadsTheNewestFiles(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.beginBacklog()
+		r.Must(r.stepUntilIdle())
+		r.send("u", 1, "a5")
+
+		input := r.run.inputs[1]
+		r.Must(r.run.openBacklog(r.ctx, input))
+		expect.Equal(t, input.backlog.rows.Upto(), r.Snapshot("bronze/u").Version)
+	})
+}

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/testkit/cdctest"
@@ -345,5 +346,70 @@ func TestExcludingAHeldColumnRaisesNoNoticeAboutItsName(t *testing.T) {
 		r.send("t", 0, "a3")
 		r.mergeAll("silver.columns.exclude=pin")
 		expect.Equal(t, r.unknownNames(), "")
+	})
+}
+
+func TestTheMissesOfAnEarlierRunAreRecalledAfterAnOutage(t *testing.T) {
+	simulate(t, manyTables+"silver.columns.exclude=card,pin", func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.start("")
+		names := expect.Must(r.open("").columnNames())
+		names.open[0].found = true
+
+		time.Sleep(otherTablesGrace)
+		r.owner.Requests.Fail(storetest.Any, "", errLake)
+		names.recall(r.ctx)
+		r.owner.Requests.Unhook()
+
+		time.Sleep(foundPoll)
+		r.Must(names.whenIdle(r.ctx, nil))
+		expect.Equal(t, r.unknownNames(), "silver.columns.exclude=pin")
+	})
+}
+
+func TestANameIsReportedOnlyWhenTheLakeCanTellThatNoTableHasIt(t *testing.T) {
+	for name, unreadable := range map[string]func(*columnName) string{
+		"its matches": (*columnName).foundPrefix,
+		"its misses":  func(n *columnName) string { return n.missedPrefix() + "-" },
+	} {
+		simulateCase(t, name, manyTables+"silver.columns.exclude=pin", func(t *testing.T, r *rig) {
+			r.send("t", 0, "a1")
+			r.start("")
+			names := expect.Must(r.open("").columnNames())
+			names.open[0].missed = true
+
+			r.owner.Requests.Fail(storetest.Any, unreadable(names.open[0]), errLake)
+			for range 3 {
+				names.report(r.ctx)
+				time.Sleep(foundPoll)
+			}
+			expect.Equal(t, r.unknownNames(), "")
+
+			r.owner.Requests.Unhook()
+			names.report(r.ctx)
+			expect.Equal(t, r.unknownNames(), "silver.columns.exclude=pin")
+		})
+	}
+}
+
+func TestDamagedMissesAndThoseOfALaterReleaseAreIgnored(t *testing.T) {
+	simulate(t, "silver.columns.exclude=pin", func(t *testing.T, r *rig) {
+		names := expect.Must(r.open("").columnNames())
+		for suffix, text := range map[string]string{"-a": `{"version":1,"table":5}`, "-b": `{"version":2}`, "-c": `{"version":1,"table":"s"}`} {
+			r.Must(r.Lake.Put(r.ctx, names.open[0].missedPrefix()+suffix, []byte(text)))
+		}
+		expect.Equal(t, expect.Must(names.tablesWithout(r.ctx, names.open[0])), []missedIn{{Version: 1, Table: "s"}})
+	})
+}
+
+func TestAMatchCountsOnlyInATopicThatStillHasTheName(t *testing.T) {
+	simulate(t, manyTables+"silver.columns.exclude=pin topic.override.u.silver.columns.exclude=card", func(t *testing.T, r *rig) {
+		names := expect.Must(r.open("").columnNames())
+		pin := names.open[0]
+		for _, topic := range []string{"removed", "u", "t"} {
+			r.Must(r.Lake.Put(r.ctx, pin.foundPrefix()+topic, nil))
+			expect.Equal(t, names.foundElsewhere(r.ctx, pin) == nil, topic == "t", topic)
+			expect.Equal(t, pin.removedTopic, "removed")
+		}
 	})
 }

@@ -1,6 +1,7 @@
 package tabletask
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -228,5 +229,97 @@ func TestWritersAreStoppedForAShortRoundOrAfterSeveralSlowOnes(t *testing.T) {
 		for i := 1; i < len(rounds); i++ {
 			expect.Equal(t, state.isTimeToSwitch(rounds[i-1], rounds[i]), i == len(rounds)-1, name, i)
 		}
+	}
+}
+
+func TestWritersStayStoppedWhenARunEndsInTheLastRound(t *testing.T) {
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		r.beginOnlineCopy("")
+		r.step()
+		r.send("t", 1, "a2")
+		r.step()
+		r.crash()
+
+		table := r.open("").tables.all[0]
+		expect.Must(table.hasOwnRows(r.ctx))
+		expect.Equal(t, silver.IsBeingRebuilt(r.Snapshot("s/a")), true)
+		expect.Equal(t, table.copy.round.IsLast, true)
+	})
+}
+
+func TestATableWhoseWritersWaitIsCopiedBeforeTheOthers(t *testing.T) {
+	simulate(t, noBronze+manyAppended, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1 b2")
+		r.submit("s/a", lifecycle.Rebuild)
+		r.submit("s/b", lifecycle.Rebuild)
+		if len(r.open("").tables.all) == 0 {
+			r.step()
+		}
+
+		online, stopped := r.run.tables.all[0], r.run.tables.all[1]
+		r.Must(stopped.stopWriters(r.ctx, r.Snapshot("s/b").Table()))
+		expect.Must(r.run.copyOwnRows(r.ctx))
+		r.WantRows(online.mergePath(), "")
+		r.WantRows(stopped.mergePath(), "2")
+	})
+}
+
+func TestChangesStayDeferredWhileEitherPartOfTheirRequestIsStored(t *testing.T) {
+	for name, request := range map[string]func(*rig){
+		"the request": func(r *rig) { r.submit("s/a", lifecycle.Rebuild) },
+		"the order": func(r *rig) {
+			r.Edit("s/a", func(p rebuildlog.Properties) { p.SetOrder(rebuildlog.Order{StoredMs: time.Now().UnixMilli()}) })
+		},
+	} {
+		simulateCase(t, name, noBronze, func(t *testing.T, r *rig) {
+			r.send("t", 0, "a1"+zip)
+			r.Defer("s/a", zipAsLong)
+			request(r)
+
+			r.open("")
+			expect.Equal(t, len(r.properties("s/a").Deferred()), 1)
+		})
+	}
+}
+
+func TestATableThatReturnsToBronzeDefersNoChanges(t *testing.T) {
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1"+zip)
+		r.Defer("s/a", zipAsLong)
+		expect.Equal(t, r.open(zipAsLong).tables.all[0].former != nil, true)
+		expect.Equal(t, r.open(zipAsLong + "bronze.enabled=true").tables.all[0].former, nil)
+	})
+}
+
+func TestARunThatEndsWhileItWaitsForOtherNodesRaisesNoFence(t *testing.T) {
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		r.beginOnlineCopy(zipAsLong)
+		table := r.run.tables.all[0]
+		expect.Must(table.hasOwnRows(r.ctx))
+
+		ctx, cancel := context.WithTimeout(r.ctx, fenceDelay/2)
+		defer cancel()
+		expect.Error(t, table.fenceFormerConfig(ctx), context.DeadlineExceeded.Error())
+		expect.Equal(t, r.properties("s/a")[ownership.FenceProperty], "")
+	})
+}
+
+func TestWhenAnUndoReturnsToTheLastVersionOfTheOldTable(t *testing.T) {
+	for name, c := range map[string]struct {
+		layout, change string
+		want           bool
+	}{
+		"one of many tables without a new property": {manyAppended, "", true},
+		"the deferred changes were not in force":    {oneTable, zipAsLong, false},
+	} {
+		simulateCase(t, name, noBronze+c.layout, func(t *testing.T, r *rig) {
+			r.beginOnlineCopy(c.change)
+			requested := r.properties("s/a").Order().Origin.Version
+			r.stepUntilCopied()
+			r.run.tables.all[0].former = nil
+
+			r.Must(r.stepUntilIdle())
+			expect.Equal(t, r.properties("s/a").Origin().Version > requested, c.want)
+		})
 	}
 }

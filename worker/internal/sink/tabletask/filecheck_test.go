@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/health/filecheck"
@@ -87,5 +88,30 @@ func TestAQuietTableIsOpenedWhenAnotherWriterHasTakenItsRows(t *testing.T) {
 			expect.Must(table.newest(r.ctx))
 			expect.Equal(t, table.merger != nil, table.path == "s/b", table.path)
 		}
+	})
+}
+
+func TestTheFilesOfATableAreNotCheckedWhileItIsRebuilt(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.beginRebuild("")
+		expect.Equal(t, expect.Must(r.run.tables.all[0].newest(r.ctx)) == nil, true)
+	})
+}
+
+func TestTheCheckOfBronzeEndsTheRunOnlyIfItsTableIsGone(t *testing.T) {
+	simulate(t, "topics=t", func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		checks := bronzeChecks{r.open("")}
+		r.step()
+
+		time.Sleep(time.Minute)
+		r.owner.Requests.Fail(storetest.Any, "bronze/", errLake)
+		r.Must(checks.afterStep(r.ctx, nil))
+		r.owner.Requests.Unhook()
+
+		r.Delete("bronze/t/")
+		time.Sleep(time.Minute)
+		expect.Error(t, checks.afterStep(r.ctx, nil), delta.ErrReplaced.Error())
+		r.WantNotices("")
 	})
 }

@@ -2,17 +2,21 @@ package tabletask
 
 import (
 	"cmp"
+	"context"
 	"strings"
 	"testing"
 	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
@@ -289,5 +293,121 @@ func TestARetryFindsTheLaterTombstonesOfEachPartition(t *testing.T) {
 		r.mergeAll("silver.columns.computed={'m':1/(after.kind=='a'?0:1)}")
 		r.retry("", "t/0@0 t/0@1 t/2@0 t/2@1")
 		r.WantRows("silver/c/db.a", "2 3")
+	})
+}
+
+func TestARetryMovesItsFeedAlthoughAFormerOwnersClockWasAhead(t *testing.T) {
+	ahead := time.Now().AddDate(1, 0, 0).UnixMicro()
+	expect.Equal(t, nextRetryVersion(ahead), ahead+1)
+}
+
+// revokingCluster is a cluster that takes all tasks from their owners.
+type revokingCluster struct{ *sinktest.Cluster }
+
+func (c revokingCluster) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+	all, assignments, changed := c.Cluster.Owned()
+	for i := range assignments {
+		assignments[i].Revoked = true
+	}
+	return all, assignments, changed
+}
+
+func TestARetryIsLeftToTheNextOwnerOfARevokedTask(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1 a2")
+		r.mergeAll(refusesEven)
+		r.requestRetry("t/0@1")
+
+		r.owner.Options.Ownership = revokingCluster{r.Cluster}
+		r.mergeAll("")
+		r.WantRows("s/a", "1")
+	})
+}
+
+func TestOnlyAnAppendedTableWithoutAKeyRetriesARecordOfATimeWithoutBronze(t *testing.T) {
+	for settings, want := range map[string]letter.Outcome{
+		oneTable:                    {Missing: 1},
+		appended + "silver.keys=id": {Missing: 1},
+		appended:                    {Resolved: 1},
+	} {
+		simulate(t, settings, func(t *testing.T, r *rig) {
+			r.Configure(noBronze + refusesEven + "silver.keys=")
+			r.send("t", 0, "a2")
+			expect.Equal(t, r.retry("", "t/0@0"), want, settings)
+		})
+	}
+}
+
+func TestARetryDoesNotWaitForRecordsThatArriveAfterItWasFound(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1 a2")
+		r.mergeAll(refusesEven)
+		states := r.open("").letterStates
+		r.step()
+		r.requestRetry("t/0@1")
+		r.Must(states.findRetry(r.ctx))
+
+		r.send("t", 0, "a3")
+		r.Must(states.findRetry(r.ctx))
+		r.Must(states.doRetry(r.ctx))
+		r.WantRows("s/a", "1 2")
+	})
+}
+
+func TestARetryMayLoseTheRaceToListATable(t *testing.T) {
+	simulate(t, noBronze+manyAppended, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.open("")
+		offsets, hasLost := r.Config.OffsetsTable("t"), false
+		r.owner.Requests.Before(storetest.PutIfAbsent, func(_ context.Context, q storetest.Request) error {
+			if strings.HasPrefix(q.Key, offsets) && !hasLost {
+				hasLost = true
+				r.Commit(offsets, commit.Step{App: layout.Of(r.Config, "t").Mark("s/b"), From: -1, To: 0})
+			}
+			return nil
+		})
+
+		r.Must(r.run.markTable(r.ctx, "t", "s/b"))
+		expect.Equal(t, hasLost, true)
+	})
+}
+
+func TestARetryRefusesEachWantedRecordOfWhichATableMayHaveAPart(t *testing.T) {
+	simulate(t, noBronze+"format.append.split=array", func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1 ~2 ~3 ~4 a5")
+		box := r.reader.Letters.Box(r.Lake, r.Config, "s/a", &notice.List{})
+		for _, offset := range []int64{1, 2, 3} {
+			record := &connectors.Record{Topic: "t", Offset: offset, Value: []byte(`{"id":2}`)}
+			r.Must(box.Write(r.ctx, []connectors.DeadLetter{{Connector: "c", Stage: connectors.StageApply, Record: record}}, nil))
+		}
+
+		expect.Equal(t, r.retry("", "t/0@1 t/0@3").Refused, 2)
+		r.WantRows("s/a", "1 5")
+	})
+}
+
+func TestOnlyRowsWithAKeyCanHaveLaterTombstones(t *testing.T) {
+	change := func(key string, offset int64) connectors.Change {
+		return connectors.Change{Kind: connectors.RowChange, Record: &connectors.Record{Topic: "t", Key: []byte(key), Offset: offset}}
+	}
+	changes := []connectors.Change{change("", 1), change("k", 2), change("k", 5), change("k", 3), change("k", 4)}
+	changes[1].Kind = connectors.Tombstone
+
+	expect.Equal(t, firstOffsets(packed.Of(changes)), map[recordKey]int64{recordKeyOf(changes[3].Record): 3})
+}
+
+func TestARebuildForgetsTheDeadLettersThatAnEarlierOneHasApplied(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1 a2 a4")
+		r.mergeAll(refusesEven)
+		r.submit("s/a", lifecycle.Rebuild)
+		run := r.open("")
+		r.EditLetters(func(s *letters.State) {
+			s.Rebuilds["s/a"] = letters.Rebuild{Folder: "earlier", Applied: sinktest.Places("t/0@1")}
+		})
+
+		m := &trackedMerger{t: run, path: "s/a", folder: r.state("s/a").Dir}
+		r.Must(m.announce(r.ctx, sinktest.Places("t/0@2")))
+		expect.Equal(t, r.Letters().State.Rebuilds["s/a"], letters.Rebuild{Folder: m.folder, Applied: sinktest.Places("t/0@2")})
 	})
 }

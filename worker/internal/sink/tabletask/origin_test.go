@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 )
 
 type emptyCluster struct{}
@@ -79,4 +80,29 @@ func (r *rig) mergeAroundExpiry() {
 	r.expire("t")
 	r.send("t", 0, "a2")
 	r.mergeAll("")
+}
+
+func TestARebuildOfADeletedTableLacksTheExpiredRecords(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.mergeAroundExpiry()
+		r.submit("s/a", lifecycle.Rebuild)
+		r.Delete("s/a/_delta_log/")
+
+		run := r.open("")
+		r.Must(run.tables.all[0].noteShortBronze(r.ctx, run.inputs[0]))
+		r.WantNotices("bronze-expired:s/a rebuild-running:s/a")
+	})
+}
+
+func TestATableLacksTheExpiredRecordsOfATopicThatIsAdded(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.send("u", 0, "a2")
+		r.expire("u")
+		r.send("u", 0, "a3")
+		r.mergeAll("topics=t")
+
+		r.mergeAll("")
+		r.WantNotices("bronze-expired:s/a")
+	})
 }

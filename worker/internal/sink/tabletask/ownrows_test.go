@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
@@ -14,6 +15,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -196,5 +198,62 @@ func TestARebuildWithoutBronzeCanBeCancelledAfterItsTableIsDeleted(t *testing.T)
 
 		r.mergeAll("")
 		expect.Equal(t, r.state("s/a"), lifecycle.State{})
+	})
+}
+
+func TestARebuildOfAnAppendedTableThatWasDeletedReadsOnlyBronze(t *testing.T) {
+	simulate(t, appended, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1 a2")
+		r.send("t", 0, "a3")
+		r.mergeAll("")
+		r.submit("s/a", lifecycle.Rebuild)
+		r.Delete("s/a/_delta_log/")
+
+		table := r.open("").tables.all[0]
+		r.run.mergeBudget = 2
+		expect.Equal(t, expect.Must(table.hasOwnRows(r.ctx)), true)
+		expect.Must(r.run.mergeNewest(r.ctx))
+		r.WantRows(table.mergePath(), "1 2")
+	})
+}
+
+func TestCopiedRowsThatHaveChangedATypeAreReadAgain(t *testing.T) {
+	simulate(t, appended, func(_ *testing.T, r *rig) {
+		r.beginCopy("")
+		m := r.run.tables.all[0].merger
+		working := m.TableMerger
+		m.TableMerger = failingMerger{working, silver.ErrOutdated}
+		r.step()
+
+		m.TableMerger = working
+		r.Must(r.stepUntilIdle())
+		r.WantRows("s/a", "1 2 3 4")
+		r.wantLive("s/a", 1)
+	})
+}
+
+func TestARecordThatIsRefusedAfterTheCopyIsADeadLetter(t *testing.T) {
+	simulate(t, appended, func(_ *testing.T, r *rig) {
+		r.beginCopy("")
+		r.step()
+		r.Must(r.run.tables.refuseCopiedRows("s/a", []connectors.DeadLetter{{Record: &connectors.Record{Topic: "t"}}}))
+	})
+}
+
+func TestAnEventStoreCopiesNoRows(t *testing.T) {
+	simulate(t, appended, func(t *testing.T, r *rig) {
+		r.beginCopy("")
+		r.run.policy = lifecycle.Automatic
+		expect.Equal(t, expect.Must(r.run.copyOwnRows(r.ctx)), false)
+	})
+}
+
+func TestARebuildWithoutAReplacementHasNoRowsToAccountFor(t *testing.T) {
+	simulate(t, appended, func(_ *testing.T, r *rig) {
+		r.beginCopy("")
+		table := r.run.tables.all[0]
+		r.Must(table.beginCopy(r.ctx))
+		r.Must(table.accountForRows(r.ctx))
+		r.WantRows("s/a", "1 2 3 4")
 	})
 }

@@ -1,11 +1,13 @@
 package tabletask
 
 import (
+	"context"
 	"testing"
 	"time"
 
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/silver"
 )
@@ -102,4 +104,73 @@ func TestTheLastMergeOfARemovedTopicDoesNotRepeatAPermanentError(t *testing.T) {
 		r.run.mergeLastRecords()
 		expect.Equal(t, time.Since(began), 0)
 	})
+}
+
+func TestARunThatHasFailedMergesNoLastRecords(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.send("u", 0, "a1")
+		r.open("")
+		r.Configure("topics=t")
+		r.run.mergeLastRecords()
+		r.WantRows("s/a", "")
+	})
+}
+
+func TestARunWithNothingToMergeDoesNotDelayAPause(t *testing.T) {
+	for name, c := range map[string]struct {
+		layout, change string
+		isEventStore   bool
+	}{
+		"a blocked table": {change: "silver.scd.type=2"},
+		"no bronze":       {layout: noBronze},
+		"an event store":  {isEventStore: true},
+	} {
+		simulateCase(t, name, c.layout, func(t *testing.T, r *rig) {
+			r.send("t", 0, "a1")
+			r.mergeAll("")
+			r.open(c.change).cfg.OfEventStore = c.isEventStore
+			r.reader.NewRun(sinktest.PartitionTask("t", 0))
+			r.SetTarget(ownership.TargetPaused)
+			r.task.Finish()
+
+			began := time.Now()
+			r.run.mergeLastRecords()
+			expect.Equal(t, time.Since(began), 0)
+		})
+	}
+}
+
+func TestASinkThatWasResumedLeavesItsRecordsToTheNextRun(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.Must(r.open("").mergeWhileResting(r.ctx))
+		r.WantRows("s/a", "")
+	})
+}
+
+func TestTheLastMergeOfARemovedTopicRepeatsThePieceOfABacklogThatHasFailed(t *testing.T) {
+	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+		r.beginBacklog()
+		r.Configure("topics=t")
+		m := r.run.tables.all[0].merger
+		m.TableMerger = &onceFailingMerger{TableMerger: m.TableMerger}
+
+		r.Must(r.run.mergeToEnd(r.ctx, []string{"u"}))
+		r.WantRows("s/a", "2 3 4")
+	})
+}
+
+// onceFailingMerger is a Merger whose first merge fails.
+type onceFailingMerger struct {
+	sinktask.TableMerger
+	hasFailed bool
+}
+
+func (m *onceFailingMerger) Merge(ctx context.Context, batches []silver.Batch) (silver.Result, error) {
+	if m.hasFailed {
+		return m.TableMerger.Merge(ctx, batches)
+	}
+
+	m.hasFailed = true
+	return silver.Result{}, errLake
 }

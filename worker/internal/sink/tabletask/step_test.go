@@ -194,3 +194,17 @@ func TestADelayedMergeBeginsWhenMoreVersionsWaitThanThereAreWriters(t *testing.T
 	expect.Equal(t, run.shouldDelayMerge(now, 4), true)
 	expect.Equal(t, run.shouldDelayMerge(now, 3), false)
 }
+
+func TestAStepSeesTheVersionThatHasEndedAReset(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1 a2")
+		r.Reset("t", map[int32]int64{0: 0})
+		input := r.open("").inputs[0]
+		r.step()
+
+		r.Commit("bronze/t", bronze.WithdrawResetSteps(r.Snapshot("bronze/t"), "t", 0)...)
+		time.Sleep(time.Minute)
+		expect.Equal(t, expect.Must(r.run.awaitsReset(r.ctx, input)), false)
+		expect.Equal(t, input.newest, r.Snapshot("bronze/t").Version)
+	})
+}

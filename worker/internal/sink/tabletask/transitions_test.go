@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
@@ -208,4 +209,52 @@ func TestOnlyASinkGivesUpARebuildAfterRecordsHaveExpired(t *testing.T) {
 			r.wantLive("s/a", rebuilds)
 		})
 	}
+}
+
+func TestWhichErrorsDuringARebuildGetNoAdviceToCancelIt(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.beginRebuild("")
+		expect.Equal(t, r.run.tables.withAdvice(errRestart), errRestart)
+
+		r.run.policy = lifecycle.Automatic
+		expect.Equal(t, r.run.tables.withAdvice(errLake), errLake)
+	})
+}
+
+func TestATableThatCannotBeOpenedIsNotTakenForAMisfit(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		table := r.open("").tables.all[0]
+		expect.Equal(t, table.handleMisfit(r.ctx, errLake), errLake)
+		expect.Equal(t, table.isBlocked(), false)
+	})
+}
+
+func TestOnlyAMigrationEndsTheNoticeOfChangedColumns(t *testing.T) {
+	for want, migration := range map[string]*admin.Migration{
+		"schema-changed:s/a schema-changed:s/b": nil,
+		"schema-changed:s/b":                    {Topic: "t", Since: "7"},
+	} {
+		simulate(t, oneTable, func(_ *testing.T, r *rig) {
+			r.beginRebuild("")
+			for _, path := range []string{"s/a", "s/b"} {
+				r.Notices.Raise(notice.Notice{Key: notice.Key{Kind: "schema-changed", Table: path}})
+			}
+
+			r.run.tables.all[0].state.Migration = migration
+			r.Must(r.stepUntilIdle())
+			r.WantNotices(want)
+		})
+	}
+}
+
+func TestAReplacementThatIsBehindTheOldTableGoesOnMerging(t *testing.T) {
+	simulate(t, oneTable, func(t *testing.T, r *rig) {
+		r.beginRebuild("")
+		r.Must(r.run.tables.all[0].replace(r.ctx))
+		expect.Equal(t, r.state("s/a").Phase, lifecycle.Rebuilding)
+		r.WantRows("s/a", "1 2 3")
+
+		r.Must(r.stepUntilIdle())
+		r.wantLive("s/a", 1)
+	})
 }

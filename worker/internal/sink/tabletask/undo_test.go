@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
@@ -196,5 +197,74 @@ func TestTheEndOfAnUndoLeavesANewerRequest(t *testing.T) {
 		r.Must((&undos{run: r.run, hasMergedBronze: true}).afterStep(r.ctx, r.run.tables.all))
 		expect.Equal(t, r.run.tables.all[0].undone, nil)
 		expect.Equal(t, r.properties("s/a").Undo(), newer)
+	})
+}
+
+func TestAnUndoThatHasRestoredItsTableOutlastsAChangeOfTheConfiguration(t *testing.T) {
+	simulate(t, appended, func(t *testing.T, r *rig) {
+		r.regretRebuild()
+		r.open("")
+		r.stop()
+
+		time.Sleep(undoRequestTimeout)
+		r.open("silver.filter=after.id>0")
+		expect.Equal(t, r.properties("s/a").Undo().HasRestored(), true)
+	})
+}
+
+func TestAnUndoDoesNotEndWhileItsTableTakesNoRows(t *testing.T) {
+	for name, interrupt := range map[string]func(*rig){
+		"a conflict": func(r *rig) { r.open("silver.partition.by=id") },
+		"a rebuild":  func(r *rig) { r.run.tables.all[0].state = lifecycle.State{Phase: lifecycle.Rebuilding, Dir: "another"} },
+	} {
+		simulateCase(t, name, appended, func(t *testing.T, r *rig) {
+			r.regretRebuild()
+			r.open("")
+			interrupt(r)
+
+			r.Must((&undos{run: r.run, hasMergedBronze: true}).afterStep(r.ctx, r.run.tables.all))
+			expect.Equal(t, r.properties("s/a").Undo().HasRestored(), true)
+		})
+	}
+}
+
+func TestAnUndoResetsNoTopicThatHasReturnedToBronze(t *testing.T) {
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1 a2")
+		undo := &rebuildlog.Undo{Restored: 1, From: rebuildlog.Offsets{"t": {0: 1}}, Until: rebuildlog.Offsets{"t": {0: 2}}}
+		r.Edit("s/a", func(p rebuildlog.Properties) { p.SetUndo(undo) })
+
+		table := r.open("bronze.enabled=true").tables.all[0]
+		expect.Equal(t, expect.Must(table.refetch(r.ctx, r.Snapshot("s/a"), "t")), true)
+		expect.Equal(t, bronze.IsBeingReset(r.Snapshot(r.Config.OffsetsTable("t")), "t"), false)
+	})
+}
+
+func TestATableKnowsOnlyTheConfigurationThatTheUndoOfASiblingHasLeft(t *testing.T) {
+	simulate(t, appended, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+		table := r.open("").tables.all[0]
+		expect.Equal(t, table.isRevertedBySibling(r.Snapshot("s/a")), false)
+
+		for digest, want := range map[string]bool{r.digest("s/a"): true, "another": false} {
+			r.Edit("s/a", func(p rebuildlog.Properties) { p.SetOrigin(&rebuildlog.Origin{RevertedConfig: digest}) })
+			expect.Equal(t, table.isRevertedBySibling(r.Snapshot("s/a")), want)
+		}
+	})
+}
+
+func TestAnUndoResetsARecreatedTopicOnlyToItsBeginning(t *testing.T) {
+	simulate(t, noBronze+manyAppended, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1 a2")
+		offsets := r.Config.OffsetsTable("t")
+		r.Commit(offsets, commit.Step{App: "sluice-generation/t/100", From: -1, To: 7})
+		r.Commit(offsets, commit.Step{App: bronze.AppID("c", "t", 0), From: 2, To: 103})
+		undo := &rebuildlog.Undo{Restored: 1, From: rebuildlog.Offsets{"t": {0: 1}}}
+		r.Edit("s/a", func(p rebuildlog.Properties) { p.SetUndo(undo) })
+
+		r.mergeAll("")
+		r.WantGaps("t", "0:100-103")
+		expect.Prints(t, bronze.Cursors(r.Snapshot(offsets), "c", "t"), "map[0:0]")
 	})
 }

@@ -1,11 +1,19 @@
 package tabletask
 
 import (
+	"context"
 	"testing"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/sink/sinktask"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -52,4 +60,79 @@ func TestAnUndoNeverLowersTheFenceOfItsCluster(t *testing.T) {
 			t.Errorf("raising a/5 to %q gives %s, want %s", fence, got, want)
 		}
 	}
+}
+
+func TestAWithdrawnUndoStopsNoWriters(t *testing.T) {
+	simulate(t, appended, func(t *testing.T, r *rig) {
+		r.regretRebuild()
+		outdated := r.Snapshot("s/a").Table()
+		r.Edit("s/a", rebuildlog.Properties.WithdrawUndo)
+
+		r.Must(stopWritersForUndo(r.ctx, outdated))
+		expect.Equal(t, silver.IsBeingRebuilt(r.Snapshot("s/a")), false)
+	})
+}
+
+func TestAnUndoDoesNotGoOnBeforeTheWritersHaveHadTimeToStop(t *testing.T) {
+	simulate(t, appended, func(t *testing.T, r *rig) {
+		r.regretRebuild()
+		table := expect.Must(delta.Open(r.ctx, r.owner.Requests, "s/a"))
+		r.owner.Requests.Fail(storetest.Any, "", errLake)
+		expect.Error(t, stopWritersForUndo(r.ctx, table), errLake.Error())
+		r.owner.Requests.Unhook()
+
+		ctx, cancel := context.WithTimeout(r.ctx, fenceDelay/2)
+		defer cancel()
+		expect.Error(t, stopWritersForUndo(ctx, table), context.DeadlineExceeded.Error())
+	})
+}
+
+func TestAnUndoKeepsTheNewestMergeStateIfTheOldOneIsGone(t *testing.T) {
+	simulate(t, appended, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.send("u", 0, "a2")
+		r.mergeAll("")
+		table, now := r.open("").tables.all[0], r.Snapshot("s/a")
+		app := r.progress("t").StateID()
+
+		r.Commit("bronze/u", commit.Step{App: app, From: -1, To: 99}) // This stands for an old version whose state does not exist.
+		expect.NoError(t, table.restoreState(r.ctx, now.Table().NewCommit(now), r.Snapshot("bronze/u")))
+	})
+}
+
+func TestAnUndoPassesOverABronzeTableThatWasDeleted(t *testing.T) {
+	simulate(t, appended, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+		table, now := r.open("").tables.all[0], r.Snapshot("s/a")
+
+		r.Delete("bronze/t/")
+		expect.NoError(t, table.restoreProgress(r.ctx, now.Table().NewCommit(now), now))
+	})
+}
+
+func TestAnUndoMergesATopicWhoseFirstRecordHasJustArrived(t *testing.T) {
+	simulate(t, appended, func(_ *testing.T, r *rig) {
+		r.send("u", 0, "a2")
+		r.mergeAll("")
+		r.orderRebuild("s/a", mistake)
+		r.mergeAll(mistake)
+
+		r.requestUndo("s/a")
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+		r.WantRows("s/a", "1 2")
+		r.WantNotices("")
+	})
+}
+
+func TestOnlyAnExistingConnectorOfAClusterHasAFence(t *testing.T) {
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		env := r.open("").env
+		deleted := &tableRun{env: env, cfg: &config.Sink{Name: "deleted"}}
+		expect.Equal(t, deleted.configFence(), ownership.Fence{})
+
+		env.Runner.Options.Ownership = struct{ sinktask.Ownership }{r.Cluster} // It has no ClusterID.
+		expect.Equal(t, r.run.configFence(), ownership.Fence{})
+	})
 }
