@@ -6,6 +6,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/logpos"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/silver/internal/watch"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -64,5 +65,37 @@ func TestANewTableWaitsForTheFirstRecordOfItsGeneration(t *testing.T) {
 		a.Superseded = true
 		c.change(a)
 		expect.Equal(t, a.beforeGeneration(), c.waits, name)
+	}
+}
+
+func TestARebuildInheritsNothingFromADamagedTable(t *testing.T) {
+	t.Parallel()
+
+	m := withoutTable(t, "bronze.enabled=false")
+	expect.NoError(t, m.inheritLosses(t.Context(), oldTable{}))
+	expect.NoError(t, m.inheritGenerations(t.Context(), oldTable{}))
+	expect.Equal(t, m.isCompared || m.Unsaved, false)
+}
+
+func TestARebuildStoresTheLossesThatItCannotRestore(t *testing.T) {
+	t.Parallel()
+
+	lost := []watch.Loss{{Version: 1, Cause: "FSCK", Rows: 3}}
+	for name, c := range map[string]struct {
+		bronze           string
+		losses           []watch.Loss
+		wasUnsaved, want bool
+	}{
+		"without bronze":    {"false", lost, false, true},
+		"with bronze":       {"true", lost, false, false},
+		"an earlier change": {"false", nil, true, true},
+	} {
+		old := oldTable{snap: dueToBeSorted(t, 100).Snap, state: state.New()}
+		watch.NoteLosses(&old.state.Findings, c.losses)
+
+		m := withoutTable(t, "bronze.enabled="+c.bronze)
+		m.Unsaved = c.wasUnsaved
+		expect.NoError(t, m.inheritLosses(t.Context(), old))
+		expect.Equal(t, m.Unsaved, c.want, name)
 	}
 }

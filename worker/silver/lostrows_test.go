@@ -97,3 +97,22 @@ func TestARebuildFromStoredRowsStillLacksFilteredEvents(t *testing.T) {
 		x.expect(filter, 2, want...)
 	}
 }
+
+func TestARestoreThatBringsRowsBackDoesNotOffsetALoss(t *testing.T) {
+	t.Parallel()
+
+	x := newAppended(t, noBronze)
+	x.merge(x.events(`{"n":1}`, `{"n":2}`)...)
+	files := slices.Collect(x.newest().Files())
+	x.merge(x.events(`{"n":3}`, `{"n":4}`, `{"n":5}`)...)
+	x.commit(func(c *delta.Commit, _ *delta.Snapshot) { c.Remove(files[0]) })
+	x.lose(3)
+	x.commit(func(c *delta.Commit, _ *delta.Snapshot) {
+		c.Append(*files[0])
+		c.Info(delta.CommitInfo{Operation: "RESTORE"})
+	})
+
+	x.open("silver/t")
+	x.merge(x.events(`{"n":6}`)...)
+	x.expect("a new owner", 3, "missing 3 of its rows")
+}

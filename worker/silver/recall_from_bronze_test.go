@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -246,4 +248,24 @@ func TestDoubtsEnd(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestADoubtOutlastsItsLastSearchIfTheCorrectionLosesARace(t *testing.T) {
+	x := newDoubtful(t)
+	x.wait(2 * time.Hour)
+	expect.NoError(t, x.m.Idle(t.Context()))
+	close(x.gate)
+	x.m.AwaitSearch()
+
+	x.commit(func(c *delta.Commit, s *delta.Snapshot) {
+		metadata := s.Metadata.Clone()
+		metadata.Configuration["owner"] = "ann"
+		c.SetMetadata(metadata)
+	})
+	expect.NoError(t, x.m.Idle(t.Context()))
+	x.wantRow2(`"big":null,"id":2,"n":0`)
+
+	expect.Must(x.m.Refresh(t.Context()))
+	x.recall()
+	x.wantRow2(`"big":"first","id":2,"n":0`)
 }

@@ -85,3 +85,24 @@ func TestOnlyTheTablesOwnTaskForgetsARefusedSetting(t *testing.T) {
 		}
 	}
 }
+
+func TestNoRowsAreEncodedWhileATableIsChanging(t *testing.T) {
+	t.Parallel()
+
+	for name, change := range map[string]func(*Merger){
+		"a lost race":       func(m *Merger) { m.ready = false },
+		"an unknown key":    func(m *Merger) { m.Decided = false },
+		"a pending default": func(m *Merger) { m.Columns.Source[0].Backfill = &evolve.Backfill{Pending: true} },
+	} {
+		m := dueToBeSorted(t, 100)
+		expect.Equal(t, m.Layout("t") != nil, true, name)
+		change(m)
+		expect.Equal(t, m.Layout("t") != nil, false, name)
+	}
+}
+
+func TestATableThatIsGoneTakesNoEncodedRows(t *testing.T) {
+	t.Parallel()
+
+	expect.Equal(t, withoutTable(t, "").takesFilesOf(dueToBeSorted(t, 100).Snap), false)
+}

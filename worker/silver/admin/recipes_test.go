@@ -1,14 +1,21 @@
 package admin
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"testing"
+	"testing/synctest"
 
+	"github.com/apache/arrow/go/v17/arrow"
+
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -80,4 +87,34 @@ func TestOnlyTheNewestEarlierRecipesAreKept(t *testing.T) {
 	}
 	expect.Equal(t, len(r.Earlier), maxRecipes)
 	expect.Equal(t, r.Earlier[0], masking("1"))
+}
+
+func TestNeitherAnAppendNorARefusalMakesAChangeOfPropertiesStartOver(t *testing.T) {
+	t.Parallel()
+
+	for _, refusal := range []string{"", "access denied"} {
+		synctest.Test(t, func(t *testing.T) {
+			shared, edits := tableOf(t, map[string]string{"owner": "ann"}), 0
+			err := editProperties(t.Context(), shared, func(s *delta.Snapshot, properties map[string]string) error {
+				edits++
+				properties["owner"] = "bob"
+				if refusal != "" {
+					shared.Bucket().(*storetest.Bucket).Fail(storetest.Write, "s/", errors.New(refusal))
+					return nil
+				}
+
+				b := columnar.NewBuilder(s.Schema())
+				b.AppendInt(0, 1)
+				batches := func(yield func(arrow.Record, error) bool) { yield(b.NewRecord(), nil) }
+
+				c := shared.NewCommit(s)
+				c.Append(expect.Must(rows.WriteFile(t.Context(), s, fmt.Sprint(edits), s.Schema(), batches, rows.WriteOptions{})))
+				return c.Do(t.Context()).Err
+			})
+
+			expect.Error(t, err, refusal)
+			expect.Equal(t, edits, 1, refusal)
+			expect.Equal(t, lastCommit(t, shared).Operation == "SET TBLPROPERTIES", refusal == "")
+		})
+	}
 }

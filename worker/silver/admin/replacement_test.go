@@ -1,14 +1,18 @@
 package admin
 
 import (
+	"errors"
 	"log/slog"
 	"testing"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
 )
 
@@ -47,5 +51,46 @@ func TestAReplacementLacksTheSameRecordsAsAnUndoneTable(t *testing.T) {
 		old := &delta.Snapshot{Metadata: &delta.Metadata{Configuration: before}}
 		expect.NoError(t, describeCopiedRows(&delta.Metadata{Configuration: after}, progress.New("c"), old, old))
 		expect.Equal(t, after.Undo() != nil, want)
+	}
+}
+
+func TestADamagedRequestIsNoMigration(t *testing.T) {
+	t.Parallel()
+
+	lake := mem.New("lake")
+	expect.NoError(t, lake.Put(t.Context(), "s/"+rebuildObject, []byte(`{"version":"x","migration":{}}`)))
+	expect.Equal(t, expect.Must(MigrationOf(t.Context(), lake, "s")), nil)
+}
+
+func TestARebuildThatIsBehindItsTableDoesNotReplaceIt(t *testing.T) {
+	t.Parallel()
+
+	ctx, old := t.Context(), tableOf(t, nil)
+	folder := expect.Must(BeginRebuild(ctx, old.Bucket(), "s", nil))
+	rebuilt := expect.Must(delta.Create(ctx, old.Bucket(), "s/"+folder, delta.CreateOptions{Schema: old.Cached().Schema()}))
+	for merged, version := range map[*delta.Table]int64{old: 5, rebuilt: 4} {
+		done, c := progress.New("c"), merged.NewCommit(expect.Must(merged.Snapshot(ctx)))
+		done.Turn("bronze/t", "id", nil, version)
+		done.Put(c, map[string]int64{"bronze/t": version})
+		expect.NoError(t, c.Do(ctx).Err)
+	}
+
+	expect.Equal(t, expect.Must(TakePlace(ctx, old.Bucket(), "s", folder, "c", slog.Default())), false)
+}
+
+func TestOnlyAnUnreachableFileStopsTheCountOfRowsThatARebuildWouldLose(t *testing.T) {
+	t.Parallel()
+
+	options := delta.CreateOptions{Files: []*delta.Add{{Path: "f", Size: 20}}}
+	options.Schema.Fields = []schema.Field{{Name: evolve.ColEventID, Type: schema.Of(schema.String), Nullable: true}}
+
+	for cause, want := range map[error]string{nil: "", store.ErrNotFound: "", errors.New("access denied"): "access denied"} {
+		lake := storetest.Wrap(mem.New("lake"))
+		s := expect.Must(delta.Create(t.Context(), lake, "s", options)).Cached()
+		expect.NoError(t, lake.Put(t.Context(), "s/f", make([]byte, 20)))
+		lake.Fail(storetest.Get|storetest.ReadRange, "s/f", cause)
+
+		_, err := Losses(t.Context(), s, func(Event) bool { return true })
+		expect.Error(t, err, want, cause)
 	}
 }

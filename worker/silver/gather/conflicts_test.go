@@ -67,3 +67,38 @@ func TestATextColumnHoldsNoNestedValuesAfterAMigration(t *testing.T) {
 	expect.Equal(t, holds(text, schema.ArrayOf(text)), false)
 	expect.Equal(t, holds(text, schema.StructOf(columnOf("a", schema.Long))), false)
 }
+
+func TestAnUnexpectedKeyNeitherReplacesAConflictNorStopsAReplay(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith("silver.keys=id silver.keys.former=old")
+	unexpected := insert("new=1", "id=1", fromPostgres, inGeneration("1-5-0"))
+	m.next(insert("id=1", "", fromPostgres))
+	m.Conflict = &Conflict{Text: "the first"}
+	m.Add(changes{unexpected})
+	expect.Equal(t, m.Conflict.Text, "the first")
+
+	m.again(unexpected)
+	expect.Equal(t, m.Conflict, nil)
+}
+
+func TestAMigrationHoldsARenamedColumnOnlyIfASchemaShowsIt(t *testing.T) {
+	t.Parallel()
+
+	marked := inGeneration("1-5-0")
+	for name, c := range map[string]struct {
+		settings string
+		change   connectors.Change
+		holds    int
+	}{
+		"a schema":    {"", insert("id=1", "code=1", marked, fromPostgres), 1},
+		"no schema":   {"", insert("id=1", "code=1", marked), 0},
+		"a delete":    {"", deletion("id=1", marked), 0},
+		"no guessing": {"columns.new=allow", insert("id=1", "code=1", marked, fromPostgres), 0},
+	} {
+		m := awaitingCopy("silver.columns.mask=pin " + c.settings)
+		m.Table.Migrating, m.Table.FormerColumns = true, []string{"id", "pin"}
+		m.next(c.change)
+		expect.Equal(t, len(m.Holds), c.holds, name)
+	}
+}

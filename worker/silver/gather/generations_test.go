@@ -107,3 +107,11 @@ func TestADescriptionGivesATableItsKeyUnlessItLacksAConfiguredColumn(t *testing.
 		expect.Prints(t, []any{m.Described, m.Table.Keys, len(m.Table.Columns.Source)}, want, settings)
 	}
 }
+
+func TestAReplayedDescriptionChangesNoColumns(t *testing.T) {
+	t.Parallel()
+
+	m := mergesWith("")
+	m.again(insert("id=1", "n=2", fromPostgres, describes("{}")))
+	expect.Equal(t, len(m.Table.Columns.Source), 0)
+}

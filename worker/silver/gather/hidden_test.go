@@ -161,3 +161,38 @@ func TestInheritedDecisionsAreAChangeEvenIfTheIDsAreKnown(t *testing.T) {
 	expect.Equal(t, InheritReviewed(&rebuilt, old), true)
 	expect.Equal(t, InheritReviewed(&rebuilt, old), false)
 }
+
+func TestNothingIsHeldWhileATableWaits(t *testing.T) {
+	t.Parallel()
+
+	fromDMS := func(c *connectors.Change) { c.Source.Connector, c.Omitted = "dms", connectors.OmittedNull }
+	for name, source := range map[string]option{"whole rows": fromPostgres, "sparse rows": fromDMS} {
+		for conflict, want := range map[*Conflict]int{nil: 1, {Text: "a new key"}: 0} {
+			m := mergesWith("silver.columns.mask=pin")
+			m.next(insert("id=1", "pin=1", source, atSecond(1)), insert("id=1", "code=1", source, atSecond(2)))
+			m.Conflict = conflict
+			m.CheckHidden(nil, nil)
+			expect.Equal(t, len(m.Holds), want, name)
+		}
+	}
+}
+
+func TestChecksWithoutNewsKeepTheStateMarkedAsChanged(t *testing.T) {
+	t.Parallel()
+
+	for name, check := range map[string]func(*merges){
+		"fields":      func(m *merges) { m.checkFields("silver.columns.mask", []string{"pin"}) },
+		"sparse rows": func(m *merges) { m.putSparseNames("", []string{"pin"}) },
+		"columns":     func(m *merges) { m.CheckHidden(nil, nil) },
+	} {
+		m := mergesWith("silver.columns.mask=pin")
+		m.next(insert("id=1", "pin=1", fromPostgres))
+		check(m)
+
+		for _, wasChanged := range []bool{false, true} {
+			m.StateChanged = wasChanged
+			check(m)
+			expect.Equal(t, m.StateChanged, wasChanged, name)
+		}
+	}
+}

@@ -92,3 +92,24 @@ func TestAPlannerWaitsForTwoCommitsAndShrinksItsRunsForASmallDisk(t *testing.T) 
 }
 
 func atHour(hour int) time.Time { return midnight.Add(time.Duration(hour) * time.Hour) }
+
+func TestAFileWithOnlyOneBoundCountsFromWhenItWasWritten(t *testing.T) {
+	t.Parallel()
+
+	for _, missing := range []string{"minValues", "maxValues"} {
+		add := fileOf("_cdc_timestamp", -40, -30)
+		add.Stats = strings.Replace(add.Stats, missing, "unknown", 1)
+		oldest, newest := expect.Must(newDescriber(tableWith(t, ""))).timesOf(&file{Add: add})
+		expect.Equal(t, oldest.Equal(midnight) && newest.Equal(midnight), true, missing)
+	}
+}
+
+func TestEachFullDiskHalvesTheRunsUpToSixTimes(t *testing.T) {
+	t.Parallel()
+
+	var p Planner
+	for _, want := range "1234566" {
+		p.Shrink()
+		expect.Prints(t, p.halvings, string(want))
+	}
+}

@@ -1,6 +1,7 @@
 package sorting
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -14,7 +15,9 @@ import (
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/table"
@@ -72,4 +75,50 @@ func TestAJobWritesTheLiveRowsOfEachRunInFilesOfEqualSize(t *testing.T) {
 	for info := range lake.List(ctx, "s/opt-", "") {
 		t.Errorf("%s is left", info.Key)
 	}
+}
+
+// jobFor returns a job with a run of one file for each list of numbers.
+func jobFor(t *testing.T, lake store.Bucket, files ...[]int64) Job {
+	created := expect.Must(delta.Create(t.Context(), lake, "s", delta.CreateOptions{Schema: numbers}))
+	order := OrderOf(&config.Sink{Format: config.AppendFormat, Raw: map[string]string{sortorder.Key: "n"}}, numbers, nil)
+	job := Job{Order: order, Memory: 16 << 20, Dir: t.TempDir()}
+
+	c := created.NewCommit(created.Cached())
+	for _, values := range files {
+		f := writeNumbers(t, created.Cached(), values...)
+		c.Append(*f)
+		job.Runs = append(job.Runs, []*delta.Add{f})
+	}
+
+	expect.NoError(t, c.Do(t.Context()).Err)
+	job.Files.Snap = created.Cached()
+	return job
+}
+
+func TestDiscardSkipsFilesThatAreGoneButReportsARefusal(t *testing.T) {
+	t.Parallel()
+
+	ctx, lake := t.Context(), storetest.Wrap(mem.New("lake"))
+	job := jobFor(t, lake, []int64{2, 1}, []int64{3})
+	expect.NoError(t, job.Run(ctx))
+
+	lake.Fail(storetest.Delete, "s/", store.ErrNotFound)
+	expect.NoError(t, job.Discard(ctx))
+	expect.Equal(t, lake.Count(storetest.Delete), 2)
+
+	lake.Fail(storetest.Delete, "s/", errors.New("access denied"))
+	expect.Error(t, job.Discard(ctx), "access denied")
+}
+
+func TestAJobSortsAllBatchesOfAFileAndFailsIfThatIsGone(t *testing.T) {
+	t.Parallel()
+
+	ctx, lake := t.Context(), mem.New("lake")
+	job := jobFor(t, lake, make([]int64, 70000))
+	late := job
+	expect.NoError(t, job.Run(ctx))
+	expect.Equal(t, job.Written[0].Rows, 70000)
+
+	expect.NoError(t, lake.Delete(ctx, "s/"+job.Runs[0][0].Path))
+	expect.Equal(t, errors.Is(late.Run(ctx), store.ErrNotFound), true)
 }

@@ -62,3 +62,14 @@ func TestATableThatWasSetBackHasItsNoticeAtOnce(t *testing.T) {
 	expect.Equal(t, n.Key, notice.Key{Kind: kindLostRows, Table: "s"})
 	expect.Equal(t, []any{n.Text, n.Repair, n.Reopens, n.Count}, []any{LostRows("a RESTORE").Text, wt.rebuild(), true, int64(1)})
 }
+
+func TestALossWithoutACountIsInheritedOnce(t *testing.T) {
+	t.Parallel()
+
+	var rebuilt state.Findings
+	for _, cause := range []string{"FSCK", "a RESTORE"} {
+		old := state.Findings{LostRows(cause)}
+		expect.Equal(t, InheritLosses(&rebuilt, old), true, cause)
+		expect.Equal(t, InheritLosses(&rebuilt, old), false, cause)
+	}
+}

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/privacy/bans"
@@ -189,5 +191,34 @@ func TestValuesInBronzeAreReportedUntilEachTopicHasErasedThem(t *testing.T) {
 
 		expect.NoError(t, wt.recheckBronze(t.Context(), state.Finding{Kind: kindReadable, Subject: subjectOldVersions, Values: []string{"a"}}))
 		expect.Equal(t, len(wt.table.State.Findings), want, topics)
+	}
+}
+
+func TestAMigrationAcceptsOnlyAColumnThatWasMergedBefore(t *testing.T) {
+	t.Parallel()
+
+	wt := watcherWith(t, "silver.columns.mask=a")
+	wt.table.FormerColumns, wt.table.DroppedColumns = []string{"former"}, []string{"dropped"}
+	w := workOn(wt)
+	w.State.Findings.PutGeneration(state.Generation{Topic: "t"})
+	for column, want := range map[string]bool{"former": true, "dropped": true, "new": false} {
+		expect.Equal(t, accepted(w, "a", column), want, column)
+	}
+}
+
+func TestOldVersionsStayReportedWhileTheStoreFails(t *testing.T) {
+	t.Parallel()
+
+	for _, failing := range []storetest.Op{storetest.Stat, storetest.List | storetest.Get} {
+		wt := watcherWith(t, "silver.columns.exclude=a")
+		wt.now = time.Now
+		wt.bucket = storetest.Wrap(wt.bucket).Fail(failing, "", errors.New("access denied"))
+		m := wt.table
+		m.Delta = m.Snap.Table()
+		m.State.Topics = []state.Topic{{Name: "t"}}
+		m.State.Findings.Put(state.Finding{Kind: kindReadable, Subject: subjectOldVersions, Text: "file\ncommit", Values: []string{"a"}})
+
+		expect.Error(t, wt.recheckOldVersions(t.Context()), "access denied", failing)
+		expect.Equal(t, len(m.State.Findings), 1, failing)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/decide"
+	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/state"
@@ -172,4 +173,19 @@ func TestAFindingKeepsItsFirstEvent(t *testing.T) {
 		{Kind: kindUnset, Subject: "a", Values: []string{"first"}},
 		{Kind: kindUnreadable, Subject: "a", Values: []string{"t-0-0"}},
 	})
+}
+
+func TestAnIncompleteSnapshotIsReportedOnceItsPartitionsHaveHadTheirTime(t *testing.T) {
+	t.Parallel()
+
+	wt := watcherWith(t, "")
+	end := connectors.Change{Record: &connectors.Record{Topic: "t"}, Source: &connectors.Source{Table: "t"}}
+	wt.table.SnapshotWait = time.Second
+	wt.table.State.Sweeps = []state.Sweep{{Wait: state.NewWait(&end, fold.Stamp{Epoch: 1, Pos: "5"}, 0), Missing: 7, Rows: 9}}
+	wt.table.State.Lineages.Parts = map[fold.PartKey]*fold.PartLineage{{Topic: "t", Partition: 1}: {MaxPos: "4"}}
+
+	for ms, want := range map[int64]string{999: "!missing", 1000: "missing 7 of its 9 rows"} {
+		wt.now = func() time.Time { return time.UnixMilli(ms) }
+		wantParts(t, fmt.Sprint(wt.sweepNotices()), want)
+	}
 }
