@@ -26,7 +26,7 @@ func TestDryRunSaysWhyRecordsWouldWait(t *testing.T) {
 
 	s.run(0, rebuildVisits+with+"partition.by=ok")
 	s.run(0, "table rebuild silver/others --yes")
-	s.run(0, undoVisits+"--yes", "until you have also rebuilt silver/others", "shows what that waits for")
+	s.run(0, undoVisits+"--yes", "until you have also undone the rebuild of.* silver/others", "shows what that waits for")
 }
 
 func TestOnlyAConflictThatExistsMakesRecordsWait(t *testing.T) {

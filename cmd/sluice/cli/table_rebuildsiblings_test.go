@@ -46,13 +46,15 @@ func TestRebuildsOfSiblingsAreUndoneOneAfterTheOther(t *testing.T) {
 			if c.isSiblingFirst {
 				s.run(0, undoOthers, "undo the rebuild of silver/visits", "!connector put")
 				s.until("connector notices visits", "(?s)rebuild-needed.*silver/others")
-				s.run(0, undoVisits+"--yes", "!also rebuilt", "!undo the rebuild of")
+				s.run(0, undoVisits+"--yes", "!until you have also", "!undo the rebuild of")
 			} else {
-				s.run(0, undoVisits+"--yes", "undo the rebuild of silver/others")
+				s.run(0, undoVisits+"--yes", "undo the rebuild of silver/others", "!also rebuilt")
+				s.run(1, "table rebuild silver/others --yes", "`sluice "+undoOthers+"` first")
 				if !changesValues {
 					s.until("connector notices visits", "silver/others.* --connector visits --yes --undo")
 				}
 				s.run(0, undoOthers, "undone: 6 rows", "are not fetched again", "!undo the rebuild of")
+				s.run(0, "table rebuild silver/others --dry-run")
 			}
 
 			s.sendVisits(25, 36)

@@ -78,6 +78,12 @@ func (p *rebuildPlan) check(ctx context.Context, n class.Node, r rebuild.Request
 	limited, cancel := context.WithTimeout(ctx, checkBronzeTimeout)
 	defer cancel()
 
+	if p.isRequested {
+		if err := p.checkAwaitedUndo(limited, n, r); err != nil {
+			return err
+		}
+	}
+
 	p.warnOfUnknownColumns(limited)
 	err := p.checkBronze(limited, n)
 	if IsRefusal(err) {

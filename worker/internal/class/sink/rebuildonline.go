@@ -120,9 +120,14 @@ func (p *rebuildPlan) warnOfWaiting(ctx context.Context, n class.Node, restore R
 
 // warnOfSiblings adds a warning if other tables would stop the plan's topics, and reports whether it has.
 func (p *rebuildPlan) warnOfSiblings(ctx context.Context) bool {
+	action := "rebuilt"
+	if len(p.rebuiltSiblings) > 0 {
+		action = "undone the rebuild of, or else rebuilt,"
+	}
+
 	siblings := p.conflictingSiblings(ctx)
 	if len(siblings) > 0 {
-		p.warnf("New records wait in Kafka until you have also rebuilt %s, which the properties do not fit. %s", strings.Join(siblings, ", "),
+		p.warnf("New records wait in Kafka until you have also %s %s, which the properties do not fit. %s", action, strings.Join(siblings, ", "),
 			outlastAdvice)
 	}
 	return len(siblings) > 0

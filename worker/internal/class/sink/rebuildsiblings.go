@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
@@ -204,10 +205,42 @@ func (p *rebuildPlan) checkUndoOrder(ctx context.Context, r rebuild.Request, con
 
 		path := sibling.table.Path()
 		return refusef("its newer records would be stored for good with the masks, exclusions or conversions that the rebuild of %s has "+
-			"set. Run `%s` first, and then repeat this command", path, notice.Command("sluice", "table", "rebuild", path, "--undo", "--yes"))
+			"set. Run `%s` first, and then repeat this command", path, undoCommand(path))
 	}
 
 	return nil
+}
+
+// checkAwaitedUndo refuses a rebuild if the undo of a sibling has reverted the table's properties, and its own undo is still possible.
+// Without raw records, a rebuild would copy the masked or converted values, and end the only way to get the original ones back.
+func (p *rebuildPlan) checkAwaitedUndo(ctx context.Context, n class.Node, r rebuild.Request) error {
+	s, origin := p.connector, rebuildlog.Of(p.table).Origin()
+	awaitsUndo := origin != nil && origin.RevertedConfig == ConfigDigest(p.presentConfig())
+	if !awaitsUndo || layout.AllHaveRawRecords(s.Sink, p.topics) {
+		return nil
+	}
+
+	reverted, err := s.patched(ctx, origin.Revert, r)
+	if err != nil {
+		return nil // The former properties are no longer valid, so no undo can restore them.
+	}
+
+	connect := func() (*kafka.Client, error) { return n.Kafka(ctx, s.ConsumerOverride) }
+	_, _, err = Reversal{Table: p.table, Config: reverted, Topics: p.topics, Kafka: connect}.Check(ctx)
+	if IsRefusal(err) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("check whether the last rebuild of %s can be undone: %w", p.path, err)
+	}
+
+	return class.Invalidf("%s was last rebuilt with properties that the undo of another table has reverted. It has no raw records, so "+
+		"another rebuild would make the changes to its rows final. Run `%s` first, and then repeat this command if it is still needed",
+		p.path, undoCommand(p.path))
+}
+
+func undoCommand(path string) string {
+	return notice.Command("sluice", "table", "rebuild", path, "--undo", "--yes")
 }
 
 // keepSiblingsUndoable records in the rebuilt siblings which configuration an undo is about to give them.

@@ -105,6 +105,31 @@ func TestASiblingIsNotUndoneFirstIfThatLosesValues(t *testing.T) {
 	expect.NoError(t, err)
 }
 
+func TestATableThatAwaitsItsUndoIsNotRebuilt(t *testing.T) {
+	t.Parallel()
+
+	const had, awaits = routed + noBronze, sortAll + rebuildSiblings + "rebuild --undo; table s/b;"
+	const refused = "refused: ** Run `sluice table rebuild s/b --undo --yes` first, and then repeat this command if it is still needed"
+	wantWarnings(t, map[string]sceneCase{
+		"no property": {had, awaits, "", refused},
+		"a property":  {had, awaits, "topic.override.t.silver.columns.types=b/zip:string", refused},
+		"a dry run":   {had, awaits, "--dry-run", refused},
+	})
+
+	erased := newFilledScene(t, had).play(awaits)
+	erased.edit(func(p rebuildlog.Properties) { p[delta.PropHistoryDropped] = "1" })
+
+	for name, s := range map[string]*rebuildScene{
+		"after an erasure":       erased,
+		"after a further change": newFilledScene(t, had).play(awaits + "put topic.override.t.silver.sort.by=zip"),
+		"before the first undo":  newFilledScene(t, had).play(sortAll + rebuildSiblings + "table s/b"),
+		"with bronze":            newFilledScene(t, routed).play(awaits),
+	} {
+		_, err := s.request("")
+		expect.Equal(t, err, nil, name)
+	}
+}
+
 func TestTopicsThatShareATableDoNotGetEachOthersPaths(t *testing.T) {
 	t.Parallel()
 

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/taskkit/advice"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
@@ -219,11 +220,19 @@ func describeHidden(m *known.Table) (text, repair string) {
 
 	text = fmt.Sprintf("A mask or an exclusion of %s was removed or changed, so new rows may show the values. Rows that were merged "+
 		"earlier keep their hashes, replacements or NULLs. ", strings.Join(names, ", "))
+
 	if advice.IsOnlyCopy(m.Snap) {
-		return text + "The table has no raw records, so only a new table can get their values, from the records that Kafka still has.",
+		remedy := "only a new table can get their values, from the records that Kafka still has."
+		if origin := rebuildlog.Of(m.Snap).Origin(); origin != nil && origin.RevertedConfig != "" {
+			remedy = fmt.Sprintf("another rebuild cannot restore their values. If the last one has hidden them, run `%s`.",
+				notice.Command("sluice", "table", "rebuild", m.Path, "--undo", "--yes"))
+		}
+
+		return text + "The table has no raw records, so " + remedy,
 			"# To keep the rows as they are:\n# " +
 				notice.Command("sluice", "connector", "notices", m.Connector, "--dismiss", kindLostRows, "--table", m.Path)
 	}
+
 	return text + "A rebuild restores their values if bronze has them.", notice.Rebuild(m.Lake, m.Path, m.Connector)
 }
 

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -82,6 +83,18 @@ func TestCoversThatOlderRowsKeepAreReported(t *testing.T) {
 
 	last := afterMerges(t, "silver.columns.mask=a", replaces+"b")
 	expect.Prints(t, []bool{last.mayBeCovered("a"), last.mayBeCovered("b"), last.mayBeCovered("c")}, "[true true false]")
+}
+
+func TestCoversOfATableThatAwaitsItsUndoAreReportedWithThatCommand(t *testing.T) {
+	t.Parallel()
+
+	m := afterMerges(t, "silver.columns.mask=a", noBronze).table
+	revert := func(p rebuildlog.Properties) { p.SetOrigin(&rebuildlog.Origin{RevertedConfig: "d"}) }
+	expect.NoError(t, rebuildlog.Edit(t.Context(), m.Snap.Table(), revert))
+	m.Snap = m.Snap.Table().Cached()
+
+	text, _ := describeHidden(m)
+	expect.Contains(t, text, "run `sluice table rebuild s --undo --yes`")
 }
 
 func TestOnlyBothEndsOfASnapshotReplaceCoveredRows(t *testing.T) {
