@@ -17,7 +17,9 @@ import (
 // table, and only then do the checks of a configuration find it.
 func (s *shop) awaitListed(bronze, silver string) {
 	s.t.Helper()
-	lists := func(commit string) bool { return strings.Contains(string(expect.Must(os.ReadFile(commit))), silver+`"`) }
+	lists := func(commit string) bool {
+		return strings.Contains(string(expect.Must(os.ReadFile(commit))), silver+`"`)
+	}
 
 	proc.Eventually(s.t, time.Minute, bronze+" lists "+silver, func() (bool, string) {
 		commits := expect.Must(filepath.Glob(filepath.Join(s.table(bronze), "_delta_log", "0*.json")))
