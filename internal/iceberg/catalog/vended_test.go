@@ -116,3 +116,19 @@ func TestCredentialsAreNotUsedForAnotherKindOfStore(t *testing.T) {
 		expect.Equal(t, expect.Must(storageRequest(t.Context(), "hdfs://c@a.invalid/f", map[string]string{key: "1"})), nil, key)
 	}
 }
+
+func TestARequestIsSignedForTheVendedRegion(t *testing.T) {
+	t.Parallel()
+
+	for _, c := range []struct{ ofClient, ofS3, want string }{
+		{"", "", "us-east-1"},
+		{"", "eu-west-1", "eu-west-1"},
+		{"eu-north-1", "eu-west-1", "eu-north-1"},
+	} {
+		settings := map[string]string{"s3.access-key-id": "k", "s3.secret-access-key": "s", "client.region": c.ofClient, "s3.region": c.ofS3}
+		settings["s3.endpoint"] = "http://s3.invalid"
+
+		request := expect.Must(storageRequest(t.Context(), "s3://b/f", settings))
+		expect.Contains(t, request.Header.Get("Authorization"), "/"+c.want+"/s3/aws4_request", c)
+	}
+}

@@ -323,3 +323,18 @@ func TestWhenAnUndoReturnsToTheLastVersionOfTheOldTable(t *testing.T) {
 		})
 	}
 }
+
+func TestWritersWaitFromTheFirstRoundWhileAFormerBronzeTableIsRead(t *testing.T) {
+	simulate(t, noBronze, func(t *testing.T, r *rig) {
+		r.Configure("bronze.enabled=true")
+		r.send("u", 0, "a2")
+		r.mergeAll("bronze.enabled=true")
+
+		r.Configure("")
+		r.beginOnlineCopy("")
+		expect.Equal(t, r.run.bronzePaths(), []string{"bronze/u"})
+
+		r.step()
+		expect.Equal(t, silver.IsBeingRebuilt(r.Snapshot("s/a")), true)
+	})
+}
