@@ -47,7 +47,7 @@ func TestALongerNameMayHaveMoreTypingErrors(t *testing.T) {
 	t.Parallel()
 
 	columns := []string{"zip", "mail", "country", "customer", "shipping_address"}
-	for name, want := range map[string]string{"zap": "", "meil": "mail", "kountri": "", "kustomar": "customer", "shippng_adres": ""} {
+	for name, want := range map[string]string{"zap": "", "meil": "mail", "kountri": "", "kustomar": "customer", "shippng_addrs": ""} {
 		expect.Equal(t, SimilarColumn(name, columns), want, name)
 	}
 }
