@@ -90,6 +90,9 @@ func (sr *search) mentionsKey(r *connectors.Record) bool {
 func extendGuesses(guesses []map[string]string, column string, values []string) (longer []map[string]string) {
 	isTried := map[string]bool{}
 	for _, value := range values {
+		if len(longer) == maxGuesses {
+			break
+		}
 		if isTried[value] {
 			continue
 		}

@@ -38,10 +38,11 @@ func (s *Selection) IsMentionedIn(rec *connectors.Record) bool {
 // Mentions returns what may be values in the key, the headers and the text of a record that cannot be decoded. Complete members of the
 // text do not count, since their names show what they are: {"n":7,"user":"8 mentions 8, but not 7.
 func Mentions(rec *connectors.Record) (values []string) {
-	texts := []string{string(rec.Key), scalarMember.ReplaceAllString(string(rec.Value), ",")}
+	texts := []string{string(rec.Key)}
 	for _, header := range rec.Headers {
 		texts = append(texts, string(header.Value))
 	}
+	texts = append(texts, scalarMember.ReplaceAllString(string(rec.Value), ",")) // A caller may try only the first values.
 
 	for _, text := range texts {
 		if text != "" {

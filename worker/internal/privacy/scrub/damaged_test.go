@@ -51,3 +51,10 @@ func TestAnIDSelectsOnlyItsOwnDamagedRecord(t *testing.T) {
 		expect.Equal(t, expect.Must(s.WithoutEvents(rec, selection)) == nil, c.isErased, name)
 	}
 }
+
+func TestHeadersAreMentionedBeforeTheWordsOfALongValue(t *testing.T) {
+	t.Parallel()
+
+	record := &connectors.Record{Value: []byte("many words"), Headers: []connectors.Header{{Key: "user", Value: []byte("7")}}}
+	expect.Equal(t, Mentions(record)[0], "7")
+}
