@@ -154,10 +154,6 @@ func (p *rebuildPlan) requestUndo(ctx context.Context, n class.Node, to rebuild.
 		return fmt.Errorf("a rebuild can be undone once all nodes are upgraded: %w", err)
 	}
 
-	if err := p.keepSiblingsUndoable(ctx); err != nil {
-		return err
-	}
-
 	request := &rebuildlog.Undo{Config: ConfigDigest(p.nextConfig()), RequestedMs: time.Now().UnixMilli()}
 	err := rebuildlog.Edit(ctx, p.table.Table(), func(properties rebuildlog.Properties) {
 		if origin := properties.Origin(); origin != nil && origin.Version == rebuildlog.Of(p.table).Origin().Version {
@@ -173,6 +169,9 @@ func (p *rebuildPlan) requestUndo(ctx context.Context, n class.Node, to rebuild.
 		// Validation follows the request, because it would otherwise compare the old properties with the rebuilt table.
 		if err := to.Validate(ctx, s.Name, p.patch); err != nil {
 			return errors.Join(err, rebuildlog.Edit(ctx, p.table.Table(), rebuildlog.Properties.WithdrawUndo))
+		}
+		if err := p.keepSiblingsUndoable(ctx); err != nil {
+			return err
 		}
 		if err := to.Store(ctx, s.Name, p.patch); err != nil {
 			return err
