@@ -22,6 +22,7 @@ const (
 	typeMapVersion   = 9                      // the release 62faff77
 	appendVersion    = stage.AppendVersion    // the release 4f1660ad
 	directVersion    = stage.DirectVersion    // the release 5808bb17
+	sortVersion      = stage.SortVersion      // the release b8fd84ea
 	nextVersion      = stage.NextVersion
 )
 

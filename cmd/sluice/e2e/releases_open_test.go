@@ -35,6 +35,7 @@ func TestReleasesOpen(t *testing.T) {
 		{fourthRelease, recent},
 		{fifthRelease, recent},
 		{sixthRelease, recent},
+		{seventhRelease, recent},
 		{lastRelease, recent},
 	} {
 		t.Run(c.release, func(t *testing.T) {

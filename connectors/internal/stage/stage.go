@@ -9,7 +9,8 @@ const (
 	HoistVersion     = 7
 	AppendVersion    = 10
 	DirectVersion    = 11
-	NextVersion      = 12
+	SortVersion      = 12
+	NextVersion      = 13
 )
 
 // Class is a class of transforms.
