@@ -8,14 +8,15 @@ COMMIT ?= $(shell git describe --always --dirty --abbrev=8 --exclude='*' 2>/dev/
 # keep every method of every type. LDFLAGS= TAGS= builds with both.
 LDFLAGS := -s -w
 TAGS := grpcnotrace
-BUILD = $(GO) build -ldflags '$(LDFLAGS) -X main.version=$(VERSION)$(COMMIT:%=+%)'
+# Collecting garbage less often saves the compiler a fifth of its time.
+BUILD = GOGC=400 $(GO) build -ldflags '$(LDFLAGS) -X main.version=$(VERSION)$(COMMIT:%=+%)'
 # make install uses the same folder as go install.
 BINDIR ?= $(or $(shell $(GO) env GOBIN),$(firstword $(subst :, ,$(shell $(GO) env GOPATH)))/bin)
 # Platforms of make packages. The binaries have no paths of this machine, so equal sources result in equal binaries.
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 # make install, the packages and the image are optimized with a profile. It is not named default.pgo, or every build would compile all
-# libraries again.
-PACKAGEFLAGS ?= -pgo=cmd/sluice/cpu.pgo
+# libraries again. These builds also inline functions in the COLD packages below.
+PACKAGEFLAGS ?= -pgo=cmd/sluice/cpu.pgo -gcflags=all=$(NO_DWARF)
 # More flags for go test, such as -v or -run.
 TESTFLAGS ?=
 # Most tests wait more than they compute, so more packages and tests run at once than there are cores. make lint runs go vet.
@@ -60,8 +61,15 @@ export CGO_ENABLED = 0
 
 # All targets compile with the same flags, so that they share the build cache, also with a clone in another directory (-trimpath).
 # Tables for debuggers take an eighth of the compiler's time, and the linker leaves them out of the binary and the tests anyway.
-NO_DWARF := $(if $(filter -w,$(LDFLAGS)),-gcflags=all=-dwarf=false)
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -buildvcs=false -trimpath -tags=$(TAGS) $(NO_DWARF)
+NO_DWARF := $(if $(filter -w,$(LDFLAGS)),-dwarf=false)
+# These packages work for each request, and not for each record, so they are compiled faster without inlining (-l).
+COLD := cloud.google.com go.opentelemetry.io go.uber.org google.golang.org/api google.golang.org/grpc \
+	$(addprefix github.com/,aws Azure AzureAD IBM andybalholm antlr4-go apache/arrow/go/v17/parquet apache/thrift bufbuild felixge goccy \
+		google/s2a-go hashicorp jackc/pgx/v5/pgtype jcmturner twmb/franz-go/pkg/kgo vektah) \
+	$(addprefix sluice.io/sluice/,api cmd coordinator internal/iceberg internal/testkit worker/internal/backup worker/internal/class \
+		worker/internal/controlplane worker/internal/erase worker/internal/health)
+GCFLAGS := -gcflags=all=$(NO_DWARF) $(foreach tree,$(COLD),"-gcflags=$(tree)/...=-l $(NO_DWARF)")
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -buildvcs=false -trimpath -tags=$(TAGS) $(GCFLAGS)
 
 .DEFAULT_GOAL := help
 
@@ -333,7 +341,7 @@ bench-go: ## Run the Go benchmarks
 
 .PHONY: env
 env: ## Print the variables with which go commands share the build cache of make: eval "$(make -s env)"
-	@echo "export CGO_ENABLED=0 GOFLAGS='$(GOFLAGS)' RAPID_SEED=$(RAPID_SEED)"
+	@echo "export CGO_ENABLED=0 GOFLAGS='$$GOFLAGS' RAPID_SEED=$(RAPID_SEED)"
 
 .PHONY: clean
 clean: ## Remove what was built (data/ stays)
