@@ -85,7 +85,7 @@ func TestOnlyTheFileThatSparkMisreadsIsReplacedAndNotDuringABacklog(t *testing.T
 
 	x.copies(func(c *delta.Commit, old, twin *delta.Add) {
 		data := expect.Must(x.b.Get(t.Context(), "silver/t/"+old.Path))
-		data = expect.Must(parquetpages.Misread(t.Context(), data, "_event_id"))
+		data = expect.Must(parquetpages.Misread(data, "_event_id"))
 		expect.NoError(t, x.b.Put(t.Context(), "silver/t/"+twin.Path, data))
 		twin.Size, twin.Tags = int64(len(data)), nil
 		twin.Written = &delta.Written{Size: twin.Size, Rows: 199}

@@ -18,7 +18,7 @@ func TestOptimizeReplacesAMisreadFileThatNeedsNoCompaction(t *testing.T) {
 
 	path := filepath.Join(dir, "part-0.parquet")
 	plain := expect.Must(os.ReadFile(path))
-	misread := expect.Must(parquetpages.Misread(t.Context(), plain, "name"))
+	misread := expect.Must(parquetpages.Misread(plain, "name"))
 	expect.NoError(t, os.WriteFile(path, misread, 0o600))
 	editLog(t, dir, fmt.Sprint(`"size":`, len(plain)), fmt.Sprint(`"size":`, len(misread)))
 

@@ -41,7 +41,7 @@ func tableWith(t *testing.T, lake store.Bucket, letters string) *delta.Table {
 	sample := expect.Must(rows.WriteFile(t.Context(), table.Cached(), "sample", columns, batches, rows.WriteOptions{}))
 
 	plain := expect.Must(lake.Get(t.Context(), "t/sample"))
-	misread := expect.Must(parquetpages.Misread(t.Context(), plain, "text"))
+	misread := expect.Must(parquetpages.Misread(plain, "text"))
 	contents := map[rune][]byte{'p': plain, 't': plain, 'l': plain, 'm': misread, 'd': make([]byte, len(plain))}
 
 	var actions strings.Builder

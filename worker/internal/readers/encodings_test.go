@@ -134,7 +134,7 @@ func (p *pipeline) spoil(path, column string) {
 	for a := range s.Files() {
 		data, err := p.lake.Get(ctx, path+"/"+a.Path)
 		p.must(err)
-		data, err = parquetpages.Misread(ctx, data, column)
+		data, err = parquetpages.Misread(data, column)
 		p.must(err)
 
 		spoiled := *a

@@ -43,7 +43,7 @@ func checkSparkReadsCopies(t *testing.T, spark *engines.Engine) {
 		}
 	}
 
-	old, err := parquetpages.Misread(t.Context(), files["uncompressed"], "event_id")
+	old, err := parquetpages.Misread(files["uncompressed"], "event_id")
 	if err != nil {
 		t.Fatal(err)
 	}
