@@ -61,6 +61,7 @@ type totals struct {
 	DelayMs     int64   `json:"delay_ms"`
 	WritesADay  int64   `json:"store_writes_a_day"`
 	DollarsADay float64 `json:"store_dollars_a_day"`
+	BurstADay   int64   `json:"store_burst_writes_a_day,omitempty"`
 }
 
 // The history has a point for each historyStep of the last historySpan.
@@ -125,6 +126,7 @@ func (s *Server) tablesOf(c ownership.Connector, tasks []ownTask, now time.Time,
 		if f := t.Figures; f != nil {
 			sum.WritesADay += f.WritesADay
 			sum.DollarsADay += f.DollarsADay
+			sum.BurstADay += f.BurstADay
 		}
 		if t.Kind != "table" {
 			continue

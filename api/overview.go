@@ -40,6 +40,8 @@ type taskFigures struct {
 	// Of all tasks of the connector on the node, with the first of them.
 	WritesADay  int64   `json:"store_writes_a_day"`
 	DollarsADay float64 `json:"store_dollars_a_day"`
+	BurstADay   int64   `json:"store_burst_writes_a_day,omitempty"`
+	CostLimit   int64   `json:"store_writes_limit,omitempty"`
 
 	unmeasured bool // its lag is ownership.LagUnmeasured
 }
@@ -68,7 +70,7 @@ func (s *Server) measured(ctx context.Context, connector string) map[ownership.T
 
 	for _, f := range s.Figures(ctx, connector) {
 		out[f.ID] = &taskFigures{f.Records, known(f.Lag), known(f.Rows), f.DeadLetters, f.Reason, f.P50Ms, f.P99Ms, f.LastCommitMs,
-			f.Expired, f.WritesADay, f.DollarsADay, f.Lag == ownership.LagUnmeasured}
+			f.Expired, f.WritesADay, f.DollarsADay, f.BurstADay, f.CostLimit, f.Lag == ownership.LagUnmeasured}
 	}
 	return out
 }

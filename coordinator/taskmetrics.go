@@ -71,6 +71,8 @@ func (c *Coordinator) serveMetrics(req *peerv1.FiguresRequest) *peerv1.Response 
 			LastCommitUnixMs: f.LastCommitMs,
 			WritesADay:       f.WritesADay,
 			MicrodollarsADay: int64(f.DollarsADay * 1e6),
+			BurstADay:        f.BurstADay,
+			CostLimit:        f.CostLimit,
 		})
 	}
 
@@ -91,5 +93,7 @@ func figuresFromProto(f *peerv1.TaskFigures) ownership.TaskFigures {
 		LastCommitMs: f.GetLastCommitUnixMs(),
 		WritesADay:   f.GetWritesADay(),
 		DollarsADay:  float64(f.GetMicrodollarsADay()) / 1e6,
+		BurstADay:    f.GetBurstADay(),
+		CostLimit:    f.GetCostLimit(),
 	}
 }

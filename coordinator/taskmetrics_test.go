@@ -28,6 +28,8 @@ func TestNodesReportTaskActivity(t *testing.T) {
 			LastCommitMs: 7,
 			WritesADay:   8,
 			DollarsADay:  9.5,
+			BurstADay:    3,
+			CostLimit:    10,
 		}
 	}
 

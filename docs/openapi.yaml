@@ -2567,6 +2567,8 @@ components:
         last_commit_ms: {type: integer, format: int64}
         store_writes_a_day: {type: integer, format: int64}
         store_dollars_a_day: {type: number}
+        store_burst_writes_a_day: {type: integer, format: int64}
+        store_writes_limit: {type: integer, format: int64}
     Partition:
       type: object
       required: [topic, partition, next, start, end, lag]

@@ -210,7 +210,8 @@ func TestTheWritesOfASinkAreCountedOnAllItsNodes(t *testing.T) {
 			report := round.Report{Spending: map[string]round.Spending{}}
 			for _, sink := range request.SpendingOf {
 				asked = append(asked, node+" "+sink)
-				report.Spending[sink] = round.Spending{Commits: seconds, Writes: seconds * perSecond[node+" "+sink]}
+				writes := seconds * perSecond[node+" "+sink]
+				report.Spending[sink] = round.Spending{Counters: round.Counters{Commits: seconds, Writes: writes, CommitWrites: writes}}
 			}
 			return json.Marshal(report)
 		}
@@ -256,7 +257,7 @@ func TestANodeReportsItsOwnSpendingEvenIfItCannotAskOthers(t *testing.T) {
 		pass(2 * time.Second)
 
 		report := n.rt.AnswerRound(t.Context(), RoundRequest{SpendingOf: []string{t.Name()}})
-		expect.Equal(t, report.Spending, map[string]round.Spending{t.Name(): {}})
+		expect.Equal(t, report.Spending[t.Name()].IsDetailed(), true)
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 
 // commit.cost.limit applies to a whole sink, whose tasks may run on several nodes. So each of them regularly asks the others how many
 // commits and writes they have made for it, and gives the answers to its own account of that sink, the *bill*. From these counters, the
-// bill derives the *price* of a commit: how many writes to object storage it causes.
+// bill derives how often each topic may commit.
 
 // spendingEvery is how often the nodes of a sink with a commit.cost.limit exchange their counters, and how long each waits for the others.
 const spendingEvery = time.Second
@@ -62,7 +62,7 @@ func (r *Runtime) observeSpending(ctx context.Context, sinks []string) {
 				counters[node] = spending
 			}
 		}
-		r.sinks.Bills.Of(sink).Observe(counters, len(counters) == len(nodesOf[sink]), time.Now())
+		r.sinks.Bills.Of(sink).Observe(nodesOf[sink], counters, time.Now())
 	}
 }
 

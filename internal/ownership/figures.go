@@ -28,4 +28,6 @@ type TaskFigures struct {
 	// reported with the first of them.
 	WritesADay  int64
 	DollarsADay float64
+	// BurstADay is the part of WritesADay that will not last, and CostLimit the connector's commit.cost.limit, or 0 if none applies.
+	BurstADay, CostLimit int64
 }

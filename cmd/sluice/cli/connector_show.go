@@ -516,19 +516,3 @@ func (a *app) watched(ctx context.Context, again bool, lines func(context.Contex
 		}
 	}
 }
-
-// costText returns what a connector's commits cost in an object store, or "" for a disk.
-func costText(tasks []live.Task) string {
-	writes, dollars := int64(0), 0.0
-	for _, t := range tasks {
-		if t.Figures != nil {
-			writes, dollars = writes+t.Figures.WritesADay, dollars+t.Figures.DollarsADay
-		}
-	}
-
-	if dollars == 0 {
-		return ""
-	}
-	return fmt.Sprintf("object storage requests at the current rate: %s writes a day, %.2f dollars a day in total, with old deletion vectors",
-		countText(writes), dollars)
-}

@@ -18,3 +18,16 @@ func TestCostText(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestCostTextNamesABurstAndAnExcess(t *testing.T) {
+	for _, c := range []struct {
+		burst, limit        int64
+		hasBurst, hasExcess bool
+	}{{0, 0, false, false}, {5, 190, false, false}, {30, 200, true, false}, {30, 150, true, true}} {
+		node := live.Task{Figures: &live.Figures{WritesADay: 100, DollarsADay: 1, BurstADay: c.burst, CostLimit: c.limit}}
+		got := costText([]live.Task{node, node})
+		if strings.Contains(got, "60 of these writes are a burst") != c.hasBurst || strings.Contains(got, "commit.cost.limit") != c.hasExcess {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}

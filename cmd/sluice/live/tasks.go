@@ -36,6 +36,8 @@ type Figures struct {
 	// What the connector's tasks on the node ask of the store, reported with the first of them.
 	WritesADay  int64   `json:"store_writes_a_day"`
 	DollarsADay float64 `json:"store_dollars_a_day"`
+	BurstADay   int64   `json:"store_burst_writes_a_day,omitempty"`
+	CostLimit   int64   `json:"store_writes_limit,omitempty"`
 }
 
 // Rates remembers counters and computes how fast they grow.

@@ -2667,7 +2667,10 @@ type TaskFigures struct {
 	WritesADay       int64 `protobuf:"varint,10,opt,name=writes_a_day,json=writesADay,proto3" json:"writes_a_day,omitempty"`
 	MicrodollarsADay int64 `protobuf:"varint,11,opt,name=microdollars_a_day,json=microdollarsADay,proto3" json:"microdollars_a_day,omitempty"`
 	// Events that were left out, because they were already older than the retention.
-	Expired       int64 `protobuf:"varint,12,opt,name=expired,proto3" json:"expired,omitempty"`
+	Expired int64 `protobuf:"varint,12,opt,name=expired,proto3" json:"expired,omitempty"`
+	// The part of writes_a_day that will not last, and the connector's commit.cost.limit.
+	BurstADay     int64 `protobuf:"varint,13,opt,name=burst_a_day,json=burstADay,proto3" json:"burst_a_day,omitempty"`
+	CostLimit     int64 `protobuf:"varint,14,opt,name=cost_limit,json=costLimit,proto3" json:"cost_limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2782,6 +2785,20 @@ func (x *TaskFigures) GetMicrodollarsADay() int64 {
 func (x *TaskFigures) GetExpired() int64 {
 	if x != nil {
 		return x.Expired
+	}
+	return 0
+}
+
+func (x *TaskFigures) GetBurstADay() int64 {
+	if x != nil {
+		return x.BurstADay
+	}
+	return 0
+}
+
+func (x *TaskFigures) GetCostLimit() int64 {
+	if x != nil {
+		return x.CostLimit
 	}
 	return 0
 }
@@ -2984,7 +3001,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\vWorkRequest\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\"\"\n" +
 	"\fWorkResponse\x12\x12\n" +
-	"\x04body\x18\x01 \x01(\fR\x04body\"\xfb\x02\n" +
+	"\x04body\x18\x01 \x01(\fR\x04body\"\xba\x03\n" +
 	"\vTaskFigures\x12*\n" +
 	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x18\n" +
 	"\arecords\x18\x02 \x01(\x03R\arecords\x12!\n" +
@@ -2999,7 +3016,10 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	" \x01(\x03R\n" +
 	"writesADay\x12,\n" +
 	"\x12microdollars_a_day\x18\v \x01(\x03R\x10microdollarsADay\x12\x18\n" +
-	"\aexpired\x18\f \x01(\x03R\aexpiredB'Z%sluice.io/sluice/proto/peer/v1;peerv1b\x06proto3"
+	"\aexpired\x18\f \x01(\x03R\aexpired\x12\x1e\n" +
+	"\vburst_a_day\x18\r \x01(\x03R\tburstADay\x12\x1d\n" +
+	"\n" +
+	"cost_limit\x18\x0e \x01(\x03R\tcostLimitB'Z%sluice.io/sluice/proto/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_peer_v1_peer_proto_rawDescOnce sync.Once

@@ -111,7 +111,7 @@ func (c *compactor) compact(ctx context.Context, path string) (took time.Duratio
 
 // compactTable merges small files if that is due, and replaces some of those that Spark misreads.
 func (c *compactor) compactTable(ctx context.Context, t *delta.Table) (bool, error) {
-	merged, err := bronze.Compact(ctx, t)
+	merged, err := bronze.Compact(sinktask.ForCompaction(ctx), t)
 	if err != nil {
 		return merged, err
 	}

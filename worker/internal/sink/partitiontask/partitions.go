@@ -221,6 +221,7 @@ func (p *pump) readKafka(ctx context.Context, writer *bronze.Partition) error {
 			return err
 		}
 
+		p.group.NoteUnread(batch.HighWater - batch.Next)
 		recordsEnd := sinktask.RecordsEnd(batch) // in Kafka's offsets, which the next line changes
 		err = p.add(ctx, writer, toBronzeOffsets(batch, base))
 		batch.Release()

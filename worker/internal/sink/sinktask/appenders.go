@@ -64,8 +64,9 @@ type AppenderGroup struct {
 	stop  context.CancelFunc
 	done  chan struct{} // closed when the Appender has ended
 
-	Due      atomic.Int64    // when the next commit is due, in Unix ns
-	Turn     atomic.Int64    // how long the current chunk waits for that in all, in ns; 0 if a source or a conductor decides
+	Due      atomic.Int64 // when the next commit is due, in Unix ns
+	Turn     atomic.Int64 // Pace.Turn, in ns
+	pace     atomic.Pointer[Pace]
 	Barrier  atomic.Int64    // since when a direct source has been waiting for a commit, in Unix ns; 0 if it is not
 	Requests *watchdog.Watch // knows which of the Appender's requests the lake has not answered
 }
@@ -159,7 +160,7 @@ func (groups *appenderGroups) appenderOptions(group *AppenderGroup, env *TaskRun
 		Uploaded: group.schedule.uploaded,
 		Refused: func() {
 			runner.Statistics.refusedBronze.Add(1)
-			group.schedule.resume()
+			group.schedule.refused()
 		},
 
 		NewDecoder:   func() (connectors.Decoder, error) { return group.Deferred.Decoder(cfg, topic.Name, env.Decoder) },
@@ -218,12 +219,14 @@ func (groups *appenderGroups) start(group *AppenderGroup) {
 	// The Appender's requests count towards the costs of its connector.
 	ctx := groups.runner.Bills.pays(groups.runner.hard, connector)
 	Charge(ctx, group.schedule.cfg, topic)
+	ctx, endCommits := ForCommit(ctx)
 	ctx = watchdog.With(ctx, group.Requests)
 	ctx, group.stop = context.WithCancel(ctx)
 
 	go watchdog.Label(ctx, AppenderLabel(connector, topic), func() {
 		defer close(group.done)
-		defer group.schedule.release()
+		defer group.schedule.close()
+		defer endCommits()
 		if group.Output != nil {
 			defer group.Output.Close()
 		}
@@ -235,16 +238,35 @@ func (groups *appenderGroups) start(group *AppenderGroup) {
 
 // cutTime implements bronze.Options.Due. It also publishes the time, so that the tasks can tell the watchdog why their records wait.
 func (g *AppenderGroup) cutTime(first time.Time, isDirect bool) time.Time {
-	var due time.Time
+	var pace Pace
 	if isDirect {
-		due = g.directDue(g.schedule, first)
+		pace = g.directDue(g.schedule, first)
 	} else {
-		due = g.schedule.due(first)
-		g.Turn.Store(int64(g.schedule.wait()))
+		pace = g.schedule.due(first)
 	}
 
-	g.Due.Store(due.UnixNano())
-	return g.schedule.nextCheck(due)
+	g.pace.Store(&pace)
+	g.Turn.Store(int64(pace.Turn))
+	g.Due.Store(pace.Until.UnixNano())
+	return g.schedule.nextCheck(pace)
+}
+
+// Pace returns what the buffered rows wait for. It has no meaning while there are none.
+func (g *AppenderGroup) Pace() Pace {
+	if pace := g.pace.Load(); pace != nil {
+		return *pace
+	}
+	return Pace{}
+}
+
+// backlogRecords is the number of unread records from which a partition has a backlog.
+const backlogRecords = 10_000
+
+// NoteUnread takes the number of records in Kafka that follow those which a partition is adding.
+func (g *AppenderGroup) NoteUnread(records int64) {
+	if records >= backlogRecords {
+		g.schedule.hasBacklog.Store(true)
+	}
 }
 
 func (g *AppenderGroup) hasEnded() bool {

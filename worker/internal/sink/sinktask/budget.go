@@ -15,13 +15,10 @@ type survey struct {
 	billed    bool // a connector had used an object store
 	takenAt   time.Time
 	fresh     bool // the last call of Budget has taken it
-
-	parts map[string]float64 // the part of each connector's partitions that this node reads
-	split map[string]bool    // as in placement
 }
 
-// Budget updates with each tick what commits cost, which part of each connector's partitions this node reads, and with whom it shares
-// topics. It wakes the idle tasks that are affected, or that have a notice. started are the tasks of this node that have a run.
+// Budget updates with each tick what commits cost, and with whom this node shares topics. It wakes the idle tasks that are affected, or
+// that have a notice. started are the tasks of this node that have a run.
 func (r *Runner) Budget(started []ownership.Task) {
 	r.Paces.measure(r.Statistics.commits())
 	r.Bills.measure(time.Now())
@@ -30,10 +27,6 @@ func (r *Runner) Budget(started []ownership.Task) {
 	r.survey.fresh = r.surveyDue()
 	if r.survey.fresh {
 		r.takeSurvey(started)
-	}
-
-	for connector, part := range r.survey.parts {
-		r.Bills.Of(connector).here(part, r.survey.split[connector])
 	}
 }
 
@@ -80,33 +73,23 @@ func (r *Runner) takeSurvey(started []ownership.Task) {
 	}
 
 	whole := map[topicKey]bool{}
-	s.parts = map[string]float64{}
 	for c := range connectors {
-		here, all := 0, 0
 		for _, t := range cluster.Topics(c) {
 			n := mine[topicKey{c, t.Name}]
-			here += n
-			all += int(t.Partitions)
 			whole[topicKey{c, t.Name}] = n > 0 && n == int(t.Partitions)
-		}
-
-		if all > 0 {
-			s.parts[c] = float64(here) / float64(all)
 		}
 	}
 
-	l := r.placement()
-	s.split = l.split
-	for _, topic := range r.Paces.places(whole, l.writers) {
+	for _, topic := range r.Paces.places(whole, r.writers()) {
 		r.Polls.Wake(topic)
 	}
 }
 
-// placement returns where the tasks of the cluster are. It is empty unless this node uses an object store.
-func (r *Runner) placement() placement {
+// writers returns the nodes that append to each topic. It is empty unless this node uses an object store.
+func (r *Runner) writers() map[topicKey]writers {
 	cluster, ok := r.Options.Ownership.(interface{ Assignments() []ownership.Assignment })
 	if !ok || !r.Bills.anyBilled() {
-		return placement{}
+		return nil
 	}
-	return placementOf(r.Options.Node, cluster.Assignments())
+	return writersByTopic(r.Options.Node, cluster.Assignments())
 }

@@ -19,13 +19,13 @@ func (p *partitionFigures) StartAt(committed int64) {
 
 // directDue returns when to cut a chunk of a direct source. In an object store only the source's barriers do that, since it spaces
 // them by their cost.
-func (g *AppenderGroup) directDue(cuts *schedule, first time.Time) time.Time {
+func (g *AppenderGroup) directDue(cuts *schedule, first time.Time) Pace {
 	if at := g.Barrier.Load(); at != 0 {
-		return time.Unix(0, at)
+		return Pace{Cause: AwaitsRound, Until: time.Unix(0, at)}
 	}
 	if cuts.bill == nil {
-		return cuts.due(first)
+		return Pace{Cause: AwaitsRound, Until: cuts.due(first).Until}
 	}
 	cuts.bill.Billed.Store(true)
-	return first.Add(maxUncommitted)
+	return Pace{Cause: AwaitsRound, Until: first.Add(maxUncommitted)}
 }

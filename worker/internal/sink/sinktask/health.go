@@ -267,6 +267,7 @@ func (r *Runner) figures(stats *Stats, connector string) []ownership.TaskFigures
 		if asked := stats.Requests[t.Task.Connector]; !counted[t.Task.Connector] {
 			counted[t.Task.Connector] = true
 			f.WritesADay, f.DollarsADay = asked.WritesADay, asked.DollarsADay
+			f.BurstADay, f.CostLimit = asked.BurstADay, asked.CostLimit
 		}
 		out = append(out, f)
 	}

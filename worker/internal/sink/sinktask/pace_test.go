@@ -3,69 +3,15 @@ package sinktask
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/source/round"
 )
-
-// takeTurn queues a commit, and returns the time of its turn.
-func takeTurn(a *account, now time.Time) time.Time {
-	return a.queue.timeOf(a.queue.join(a.commitWrites(), now, now), now)
-}
-
-// TestPaceKeepsTheBudget checks that the commits of a day stay within the request budget for any number of tables, and
-// that they are on time if the budget is sufficient.
-func TestPaceKeepsTheBudget(t *testing.T) {
-	t.Parallel()
-	const limit = 200_000
-	for _, tables := range []int{1, 10, 300} {
-		a := &account{part: 1, perDay: limit}
-		a.updateRate()
-		now := time.Unix(1_790_000_000, 0)
-		begin, next := now, make([]time.Time, tables)
-		for i := range next {
-			next[i] = now.Add(time.Duration(i) * time.Second / time.Duration(tables))
-		}
-
-		commits := 0
-		for range 200 * tables { // each table has one record per second; the oldest chunk is committed first
-			i := 0
-			for k := range next {
-				if next[k].Before(next[i]) {
-					i = k
-				}
-			}
-
-			now = next[i]
-			turn := now.Add(time.Second / 2)
-			if free := takeTurn(a, now); free.After(turn) {
-				turn = free
-			}
-			next[i] = turn.Add(time.Second / 2)
-			commits++
-		}
-
-		last := now
-		for _, n := range next {
-			if n.After(last) {
-				last = n
-			}
-		}
-
-		share := float64(last.Sub(begin)) / float64(day)
-		if got, most := float64(firstWrites*commits), limit*(share+1.0/savedOfDay)*1.05+firstWrites; got > most {
-			t.Errorf("%d tables: %.0f requests in %s, of %.0f", tables, got, last.Sub(begin), most)
-		}
-	}
-}
 
 // TestTurnsComeBack checks that chunks that are full before their turn do not cost others theirs.
 func TestTurnsComeBack(t *testing.T) {
@@ -111,9 +57,9 @@ func TestWhoseCommitsAreSpaced(t *testing.T) {
 		{parse("commit.cost.limit", "1000"), true, true},
 		{parse("commit.cost.limit", "1000", "commit.interval.ms", "5000"), true, true},
 	} {
-		a := &account{part: 1}
+		a := &account{}
 		a.early.Store(c.early)
-		if got := a.limited(c.cfg, nil); got != c.want || a.Spaced() != c.want {
+		if got := a.limited(c.cfg, nil); got != c.want {
 			t.Errorf("limit %d (given: %t), an older connector: %t: spaced %t, want %t", c.cfg.CommitCostLimit, c.cfg.CommitCostGiven, c.early,
 				got, c.want)
 		}
@@ -142,7 +88,7 @@ func TestTablesKeepTheirPace(t *testing.T) {
 	}
 
 	cfg := &config.Sink{CommitCostLimit: 1000}
-	a, b := &account{part: 1}, &account{part: 1}
+	a, b := &account{}, &account{}
 	if !a.limited(cfg, table("new", false)) {
 		t.Error("a connector of this release is not limited")
 	}
@@ -155,7 +101,7 @@ func TestTablesKeepTheirPace(t *testing.T) {
 // them.
 func TestRequestsADay(t *testing.T) {
 	t.Parallel()
-	a := &account{part: 1}
+	a := &account{}
 	now := time.Unix(1_790_000_000, 0)
 	for range 30 {
 		a.measure(now)
@@ -201,98 +147,4 @@ func TestThePriceOfACommitFollowsItsProcessorTimeWithinLimits(t *testing.T) {
 		p.measure(p.commits + 1e9)
 	}
 	wantWork(minWork)
-}
-
-// limitedSchedules returns a node, and a function that starts a schedule on it. Its budget is used up, and allows a commit in 5 seconds.
-func limitedSchedules(t *testing.T, cfg config.Sink) (*Runner, func() *schedule) {
-	r := newRunner(t)
-	r.Bills.Of("c").queue.paidUntil = time.Now().Add(5 * time.Second)
-	cfg.Name = "c"
-	cfg.CommitInterval = time.Second
-	cfg.CommitCostLimit = 86_400
-
-	lake := storetest.Wrap(mem.New("lake")).WithURL("s3://bucket")
-	expect.Must(r.Tables.OpenOrCreate(t.Context(), lake, "bronze/t", bronze.TableOptions("t")))
-	return r, func() *schedule { return r.schedule(&cfg, lake, "t", "bronze/t") }
-}
-
-func TestAChunkKeepsItsTurnUntilItIsReleased(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, newSchedule := limitedSchedules(t, config.Sink{})
-		first, second, began := newSchedule(), newSchedule(), time.Now()
-		for range 2 {
-			expect.Equal(t, first.due(began).Sub(began), 5*time.Second)
-			expect.Equal(t, second.due(began).Sub(began), 10*time.Second)
-		}
-		expect.Equal(t, second.wait(), 10*time.Second)
-		expect.Equal(t, second.nextCheck(second.at), began.Add(turnRecheck))
-		expect.Equal(t, second.nextCheck(began), began)
-
-		time.Sleep(time.Microsecond)
-		expect.Equal(t, first.due(time.Now()).Sub(began), 10*time.Second, "the chunk after one that was full before its turn")
-		expect.Equal(t, second.due(began).Sub(began), 5*time.Second)
-
-		first.release()
-		first.release()
-		expect.Equal(t, r.Paces.work.free, began.Add(r.Paces.work.price))
-		expect.Equal(t, first.nextCheck(second.at), second.at)
-	})
-}
-
-func TestRecordsThatWereReadBeforeGoAheadInTheQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, newSchedule := limitedSchedules(t, config.Sink{})
-		quiet, dropped := newSchedule(), newSchedule()
-		time.Sleep(2 * resumeWindow)
-		began := time.Now()
-		r.Bills.Of("c").queue.paidUntil = began.Add(5 * time.Second)
-
-		quiet.due(began)
-		expect.Equal(t, dropped.due(began).Sub(began), 10*time.Second)
-		dropped.resume()
-		expect.Equal(t, dropped.due(began).Sub(began), 5*time.Second)
-		expect.Equal(t, newSchedule().due(began).Sub(began), 10*time.Second, "a new owner")
-	})
-}
-
-func TestAChunkTakesNoTurnWhileRoundsPaceItsTopic(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r, newSchedule := limitedSchedules(t, config.Sink{TransactionsSource: "db"})
-		s, began := newSchedule(), time.Now()
-		expect.Equal(t, s.due(began).Sub(began), 5*time.Second)
-
-		r.Round(t.Context(), round.Request{Sink: "c", Limits: round.Ends{"t": {}}})
-		expect.Equal(t, s.due(began).Sub(began), 2*time.Second)
-		expect.Equal(t, s.wait(), 0)
-	})
-}
-
-func TestOnlyTheFirstHoursExcessOverTheLimitIsNotExtrapolated(t *testing.T) {
-	for name, c := range map[string]struct {
-		minutes      int
-		ofOthers     int64
-		isEarly      bool
-		perDay, want int64
-	}{
-		"a burst":                         {minutes: 20, want: 72_000},
-		"a burst of two nodes":            {minutes: 20, ofOthers: 100, want: 36_000},
-		"a lasting excess":                {minutes: 80, want: 144_000},
-		"an old sink that keeps its pace": {minutes: 20, isEarly: true, want: 144_000},
-		"an old sink with a limit":        {minutes: 20, isEarly: true, perDay: 72_000, want: 72_000},
-	} {
-		a, now := &account{perDay: c.perDay}, someTime
-		a.Billed.Store(true)
-		a.Limit.Store(72_000)
-		a.early.Store(c.isEarly)
-		a.Observe(map[string]round.Spending{"other": {}}, true, now)
-
-		for minute := range int64(c.minutes) {
-			a.measure(now)
-			now = now.Add(time.Minute)
-			a.writes.Add(100)
-			a.charged.Add(100)
-			a.Observe(map[string]round.Spending{"other": {Commits: (minute + 1) * c.ofOthers, Writes: (minute + 1) * c.ofOthers}}, true, now)
-		}
-		expect.Equal(t, (a.total(now).WritesADay+5)/10*10, c.want, name)
-	}
 }

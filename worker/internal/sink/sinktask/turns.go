@@ -30,44 +30,22 @@ func (w writers) slot(after time.Time, interval time.Duration, path string) time
 	return after.Add(period - (time.Duration(after.UnixNano())-shift)%period)
 }
 
-// placement is where the tasks of the cluster are, from the view of one node.
-type placement struct {
-	writers map[topicKey]writers
-	// split has the connectors for which this node runs only a part of a family: of a table and the partitions that feed it.
-	split map[string]bool
-}
-
-// placementOf returns the placement for a node.
-func placementOf(node string, all []ownership.Assignment) placement {
-	readers, users := map[topicKey][]string{}, map[topicKey][]string{}
-	add := func(to map[topicKey][]string, k topicKey, node string) {
-		if i, there := slices.BinarySearch(to[k], node); !there {
-			to[k] = slices.Insert(to[k], i, node)
-		}
-	}
-
+// writersByTopic returns the writers of each topic, from the view of one node.
+func writersByTopic(node string, all []ownership.Assignment) map[topicKey]writers {
+	readers := map[topicKey][]string{}
 	for _, a := range all {
-		id := a.Task.ID
-		if id.Kind == ownership.PartitionTask {
-			add(readers, topicKey{id.Connector, id.Topic}, a.Node)
-			add(users, topicKey{id.Connector, id.Topic}, a.Node)
-		}
-		for _, topic := range a.Task.Topics {
-			add(users, topicKey{id.Connector, topic}, a.Node)
+		key := topicKey{a.Task.ID.Connector, a.Task.ID.Topic}
+		if a.Task.ID.Kind == ownership.PartitionTask && !slices.Contains(readers[key], a.Node) {
+			readers[key] = append(readers[key], a.Node)
 		}
 	}
 
-	l := placement{writers: make(map[topicKey]writers, len(readers)), split: map[string]bool{}}
-	for k, nodes := range readers {
-		l.writers[k] = writers{len(nodes), slices.Index(nodes, node)}
+	byTopic := make(map[topicKey]writers, len(readers))
+	for key, nodes := range readers {
+		slices.Sort(nodes)
+		byTopic[key] = writers{len(nodes), slices.Index(nodes, node)}
 	}
-	for k, nodes := range users {
-		if len(nodes) > 1 && slices.Contains(nodes, node) {
-			l.split[k.connector] = true
-		}
-	}
-
-	return l
+	return byTopic
 }
 
 // CountWriters returns the number of nodes that append to each of some topics, summed over the topics.

@@ -1,6 +1,7 @@
 package sinktask
 
 import (
+	"context"
 	"maps"
 	"math"
 	"time"
@@ -19,18 +20,16 @@ const storagePrice = 0.023 / 30
 type vectorCost struct {
 	writes float64
 	at     time.Time
-	paid   bool // it has been added to the price of a commit to bronze
 }
 
 // negligibleWrites is the cost below which a merge does not affect the pace. Most tables stay below it, and so need no entry.
 const negligibleWrites = 0.01
 
-// KeepVectors records that a merge into a table wrote deletion vectors, which the lake will keep for some time. limited says whether
-// commit.cost.limit applies to the table.
+// KeepVectors records that a merge into a table wrote deletion vectors, which the lake will keep for some time. ctx is that of the merge,
+// and limited says whether commit.cost.limit applies to the table.
 //
-// Only the last merge of each table affects the pace. Otherwise a table that has caught up with a backlog would wait until all of those
-// merges were paid for.
-func (a *account) KeepVectors(table string, bytes int64, kept time.Duration, limited bool, now time.Time) {
+// The many merges of a rebuild do not affect the pace, and a round pays only for the last merge of each table.
+func (a *account) KeepVectors(ctx context.Context, table string, bytes int64, kept time.Duration, limited bool, now time.Time) {
 	dollars := float64(bytes) / 1e9 * float64(kept) / float64(day) * storagePrice
 	writes := dollars / writesPrice * 1e6
 	a.mu.Lock()
@@ -40,6 +39,10 @@ func (a *account) KeepVectors(table string, bytes int64, kept time.Duration, lim
 	if !limited || writes < negligibleWrites {
 		delete(a.vectors, table)
 		return
+	}
+
+	if purposeOf(ctx) == committing {
+		a.spent.VectorWrites += writes
 	}
 	if a.vectors == nil {
 		a.vectors = map[string]vectorCost{}
@@ -65,18 +68,6 @@ func (a *account) vectorWritesOf(table string) float64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.vectors[table].writes
-}
-
-// takeUnpaidVectors returns the cost, in writes, that no commit to bronze has paid yet. The caller holds a.mu.
-func (a *account) takeUnpaidVectors() (writes float64) {
-	for table, cost := range a.vectors {
-		if !cost.paid {
-			writes += cost.writes
-			cost.paid = true
-			a.vectors[table] = cost
-		}
-	}
-	return writes
 }
 
 // expireVectors forgets the tables that are idle or gone. The caller holds a.mu.

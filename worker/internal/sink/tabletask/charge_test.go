@@ -54,8 +54,8 @@ func TestMergesAreChargedForTheirVectors(t *testing.T) {
 		}
 
 		now := time.Unix(1_790_000_000, 0)
-		m.chargeDeletionVectors("silver/t", res, now)
-		m.chargeDeletionVectors("silver/t", res, now.Add(time.Minute))
+		m.chargeDeletionVectors(t.Context(), "silver/t", res, now)
+		m.chargeDeletionVectors(t.Context(), "silver/t", res, now.Add(time.Minute))
 		if got := runner.Bills.Of("c").VectorWrites(now); got != c.want {
 			t.Errorf("%s: the vectors cost %d writes, want %d", c.name, got, c.want)
 		}

@@ -245,6 +245,9 @@ func (table *silverTable) close(ctx context.Context) error {
 // merge calls Merge through mergeInTurn, and records the metrics and costs of the result.
 func (m *merger) merge(ctx context.Context, table string, batches []silver.Batch) error {
 	runner := m.run.env.Runner
+	if m.rebuilding || !m.hasTable {
+		ctx = sinktask.ForOtherWork(ctx)
+	}
 
 	// The metric counts commits that lose against another writer (D2), even if the run is stopped before it can report that.
 	watched, fence := commit.Watch(ctx)
@@ -262,19 +265,19 @@ func (m *merger) merge(ctx context.Context, table string, batches []silver.Batch
 
 	m.recordMerge(result, batches, time.Now())
 	m.logIfSlow(result, len(batches))
-	m.chargeDeletionVectors(table, result, time.Now())
+	m.chargeDeletionVectors(ctx, table, result, time.Now())
 	return nil
 }
 
 // chargeDeletionVectors adds the price of storing the deletion vectors of a merge to the costs of the connector.
-func (m *merger) chargeDeletionVectors(table string, result silver.Result, now time.Time) {
+func (m *merger) chargeDeletionVectors(ctx context.Context, table string, result silver.Result, now time.Time) {
 	run := m.run
 	if !result.Committed || !class.Costs(run.lake.URL()) {
 		return
 	}
 	kept := result.Retention.KeptFor(now.Sub(m.committedAt))
 	m.committedAt = now
-	run.env.Runner.Bills.Of(run.cfg.Name).KeepVectors(table, result.VectorBytes, kept, run.cfg.CommitCostLimit > 0, now)
+	run.env.Runner.Bills.Of(run.cfg.Name).KeepVectors(ctx, table, result.VectorBytes, kept, run.cfg.CommitCostLimit > 0, now)
 }
 
 // recordSize updates the metrics of the table's size.

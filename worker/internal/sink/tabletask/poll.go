@@ -20,17 +20,19 @@ func (run *tableRun) pollIntervals() (poll, ask time.Duration) {
 		// With transactions.source, all tables advance together in rounds, which set the pace because the others wait for this one.
 		return min(run.pollInterval, interval), interval
 	}
-	if run.hasCostLimit() || run.appendsAllRecords() {
+	if run.appendsAllRecords() {
 		return run.pollInterval, max(run.pollInterval, sinktask.RestingPoll)
 	}
-	return run.pollInterval, 0
+
+	ask = sinktask.RestingPoll
+	for _, topic := range run.env.Task.Topics {
+		ask = min(ask, run.env.Runner.PromisedTurn(run.cfg, topic)/asksPerTurn)
+	}
+	return run.pollInterval, ask
 }
 
-// hasCostLimit reports whether commit.cost.limit spaces the commits of all topics of the task.
-func (run *tableRun) hasCostLimit() bool {
-	isUnlimited := func(topic string) bool { return run.cfg.For(topic).CommitCostLimit == 0 }
-	return run.env.Runner.Bills.Of(run.cfg.Name).Spaced() && !slices.ContainsFunc(run.env.Task.Topics, isUnlimited)
-}
+// asksPerTurn is how often a run asks for the commits of other nodes in the time between two of them, unless it polls less often.
+const asksPerTurn = 8
 
 // appendsAllRecords reports whether this node reads all partitions of the task's topics, and so knows every new version of bronze.
 func (run *tableRun) appendsAllRecords() bool {

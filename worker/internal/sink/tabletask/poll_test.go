@@ -37,7 +37,7 @@ func TestSilverWaitsForARound(t *testing.T) {
 }
 
 func TestHowOftenATaskAsksTheLakeForNewVersions(t *testing.T) {
-	const limited = sinktest.Billed + "commit.cost.limit=1000000 "
+	const limited = sinktest.Billed + "commit.cost.limit=1000 "
 	const limitsOnlyT = sinktest.Billed + manyTables + "commit.interval.ms= topic.override.u.commit.interval.ms=1000"
 
 	for name, c := range map[string]struct {
@@ -49,6 +49,7 @@ func TestHowOftenATaskAsksTheLakeForNewVersions(t *testing.T) {
 		"a short interval":        {"commit.interval.ms=10", false, 250 * time.Millisecond},
 		"the only writer":         {"", true, sinktask.RestingPoll},
 		"a cost limit":            {limited, false, sinktask.RestingPoll},
+		"a turn of 16 seconds":    {sinktest.Billed + "commit.cost.limit=27000", false, 2 * time.Second},
 		"a topic without a limit": {limitsOnlyT, false, 500 * time.Millisecond},
 		"a cost limit on a disk":  {"commit.cost.limit=1000000", false, 500 * time.Millisecond},
 	} {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -168,7 +169,7 @@ func (run *tableRun) mergeNext(ctx context.Context) (stepResult, error) {
 	}
 
 	run.env.Watchdog.Doing("merging")
-	prefetched, err = run.mergeAndPrefetch(ctx, func() error { return run.tables.merge(ctx, changes.batches) })
+	prefetched, err = run.mergeAndPrefetch(ctx, func() error { return run.mergeBatches(ctx, changes.batches) })
 	if err != nil {
 		return result, err
 	}
@@ -184,6 +185,17 @@ func (run *tableRun) mergeNext(ctx context.Context) (stepResult, error) {
 		input.advance(changes.batches)
 	}
 	return result, nil
+}
+
+// mergeBatches merges the batches of a step. Unless they are a backlog, the writes are part of the price of their commits to bronze.
+func (run *tableRun) mergeBatches(ctx context.Context, batches []silver.Batch) error {
+	if slices.ContainsFunc(run.inputs, (*bronzeInput).readsBacklog) {
+		return run.tables.merge(ctx, batches)
+	}
+
+	ctx, end := sinktask.ForCommit(ctx)
+	defer end()
+	return run.tables.merge(ctx, batches)
 }
 
 // readNext reads the changes of one step from all bronze tables of the task.

@@ -3,6 +3,8 @@ package tabletask
 import (
 	"context"
 	"time"
+
+	"sluice.io/sluice/worker/internal/sink/sinktask"
 )
 
 // upkeepSpan is about how long tables are maintained before the task looks for changes again.
@@ -16,6 +18,7 @@ type upkeep struct {
 
 // whenIdle maintains one table after the other until the span is over. It continues where the last call stopped.
 func (h *upkeep) whenIdle(ctx context.Context, quiet []*silverTable) error {
+	ctx = sinktask.ForCompaction(ctx)
 	began := time.Now()
 	next, found := searchTables(quiet, h.last)
 	if found {

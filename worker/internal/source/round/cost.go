@@ -17,12 +17,6 @@ const (
 	MaxSpacing = 30 * time.Minute
 )
 
-// Spending counts what a node has done under a sink's commit.cost.limit since it has started.
-type Spending struct {
-	Commits int64 `json:"commits"`
-	Writes  int64 `json:"writes"`
-}
-
 // Budget spaces the rounds of a sink, or the checkpoints of a direct source. Each pays the usual cost of its commits, and whatever the
 // previous one has written beyond that. The zero value has paid nothing.
 type Budget struct {

@@ -1,0 +1,148 @@
+package sinktask
+
+import (
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/source/round"
+)
+
+// This file connects the ledger of a sink to the Appenders of this node, and to the other nodes.
+
+// PromisedTurn returns the time between two commits of a topic that the manual promises: its turn under commit.cost.limit, or its commit
+// interval if that is longer. It does not apply while a conductor or a direct source times the commits.
+func (r *Runner) PromisedTurn(cfg *config.Sink, topic string) time.Duration {
+	cfg = cfg.For(topic)
+	bill := r.Bills.Of(cfg.Name)
+	if !class.Costs(cfg.LakeURL) || !bill.limited(cfg, nil) {
+		return cfg.CommitInterval
+	}
+
+	turn, _ := bill.pace(cfg.CommitCostLimit)
+	return max(turn, cfg.CommitInterval)
+}
+
+// limited reports whether commit.cost.limit spaces the commits of a topic on object storage. A connector that was created by a release
+// without this feature keeps its pace until its configuration sets a limit. table is the topic's bronze table, or nil if it is not known.
+func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
+	a.Billed.Store(true)
+	if cfg.CommitCostLimit <= 0 {
+		return false
+	}
+
+	if table != nil && !a.early.Load() {
+		if s := table.Cached(); s != nil {
+			_, isPaced := s.Property(bronze.PropPace)
+			a.early.Store(!isPaced)
+		}
+	}
+
+	keepsOldPace := a.early.Load() && !cfg.CommitCostGiven
+	a.keepsOldPace.Store(keepsOldPace)
+	return !keepsOldPace
+}
+
+// pace returns the sink's turn, and the pause that an Appender must make now.
+func (a *account) pace(limit int64) (turn, pause time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.ledger.turn(float64(limit)), a.ledger.pause(float64(limit))
+}
+
+// demand describes how often an Appender has something to commit.
+type demand struct {
+	gap    time.Duration // from a commit to the next record, the last time that one arrived
+	seenAt time.Time     // when records were last waiting
+}
+
+// busy returns the part of the turns in which the Appender commits. With a turn of 20 s and a record every 200 s, that is a tenth.
+func (d demand) busy(turn time.Duration, now time.Time) float64 {
+	quiet := max(d.gap, now.Sub(d.seenAt))
+	if quiet <= turn {
+		return 1
+	}
+	return float64(turn) / float64(quiet)
+}
+
+func (a *account) setDemand(of *schedule, d demand) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.demands == nil {
+		a.demands = map[*schedule]demand{}
+	}
+	a.demands[of] = d
+}
+
+func (a *account) removeDemand(of *schedule) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.demands, of)
+}
+
+// spend counts something that this node has done under the limit.
+func (a *account) spend(done round.Counters) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.spent = a.spent.Plus(done)
+}
+
+// spending returns the report of this node.
+func (a *account) spending(now time.Time) round.Spending {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	report := round.Spending{Counters: a.spent, Price: a.ledger.commitPrice(), Balance: a.ledger.balance}
+	if !a.ledger.began.IsZero() {
+		report.SinceMs = a.ledger.began.UnixMilli()
+	}
+
+	turn := a.ledger.turn(float64(max(a.Limit.Load(), 1)))
+	for _, d := range a.demands {
+		report.Busy += d.busy(turn, now)
+	}
+	return report
+}
+
+// Observe updates the ledger. others are the other nodes that have tasks of the sink. answers has the reports of those that have
+// answered, and Observe takes over that map.
+func (a *account) Observe(others []string, answers map[string]round.Spending, now time.Time) {
+	answers[thisNode] = a.spending(now)
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.ledger.update(others, answers, float64(a.Limit.Load()), now)
+}
+
+// Written returns the writes on all nodes that the sink's rounds must pay for, since this node began to observe them.
+func (a *account) Written() int64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return int64(a.ledger.written)
+}
+
+// OwnWrites returns all writes of the connector on this node.
+func (a *account) OwnWrites() int64 { return a.writes.Load() }
+
+// Spending returns the reports of this node about some sinks.
+func (as *accounts) Spending(sinks []string) map[string]round.Spending {
+	reports := map[string]round.Spending{}
+	for _, sink := range sinks {
+		reports[sink] = as.Of(sink).spending(time.Now())
+	}
+	return reports
+}
+
+// Limited returns the sinks on object storage that have a commit.cost.limit.
+func (as *accounts) Limited() (sinks []string) {
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	for name, a := range as.m {
+		if a.Billed.Load() && a.Limit.Load() > 0 {
+			sinks = append(sinks, name)
+		}
+	}
+	return sinks
+}

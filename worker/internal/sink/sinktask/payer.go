@@ -1,0 +1,108 @@
+package sinktask
+
+import (
+	"context"
+	"sync/atomic"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/source/round"
+)
+
+// The context of a request says which connector pays for it, whether commit.cost.limit applies, and what the request is for.
+
+type (
+	payerKey   struct{}
+	purposeKey struct{}
+)
+
+// payer is the account of a context.
+type payer struct {
+	*account
+	isCharged atomic.Bool // commit.cost.limit applies to the context's writes
+}
+
+// pays attributes the requests made with the returned context to a connector.
+func (as *accounts) pays(ctx context.Context, connector string) context.Context {
+	return context.WithValue(ctx, payerKey{}, &payer{account: as.Of(connector)})
+}
+
+// Charge makes the writes of a task's context count towards commit.cost.limit, unless all its topics have their own interval.
+func Charge(ctx context.Context, cfg *config.Sink, topics ...string) {
+	p, ok := ctx.Value(payerKey{}).(*payer)
+	if !ok {
+		return
+	}
+
+	for _, topic := range topics {
+		if limit := cfg.For(topic).CommitCostLimit; limit > 0 {
+			p.isCharged.Store(true)
+			p.Limit.Store(limit)
+			p.publicationLimit.Store(cfg.PublicationCostLimit)
+		}
+	}
+}
+
+// purpose is what an object is written for. Only commits and their compaction set the price of a commit.
+type purpose int
+
+const (
+	otherWork purpose = iota
+	committing
+	compacting
+)
+
+// ForCommit returns a context for committing or merging new records. The caller calls end when that is done. A job that goes on in the
+// background then counts as compaction.
+func ForCommit(ctx context.Context) (_ context.Context, end func()) {
+	var hasEnded atomic.Bool
+	current := func() purpose {
+		if hasEnded.Load() {
+			return compacting
+		}
+		return committing
+	}
+	return context.WithValue(ctx, purposeKey{}, current), func() { hasEnded.Store(true) }
+}
+
+// ForCompaction returns a context for the maintenance that commits make necessary.
+func ForCompaction(ctx context.Context) context.Context {
+	return context.WithValue(ctx, purposeKey{}, func() purpose { return compacting })
+}
+
+// ForOtherWork undoes ForCommit for work that happens only once.
+func ForOtherWork(ctx context.Context) context.Context {
+	return context.WithValue(ctx, purposeKey{}, func() purpose { return otherWork })
+}
+
+func purposeOf(ctx context.Context) purpose {
+	if current, ok := ctx.Value(purposeKey{}).(func() purpose); ok {
+		return current()
+	}
+	return otherWork
+}
+
+// countUpload counts an attempt to write an object. One that has failed is other work, since an outage would otherwise raise the price.
+func (p *payer) countUpload(ctx context.Context, err error) {
+	if err != nil {
+		p.countWrite(otherWork)
+		return
+	}
+	p.countWrite(purposeOf(ctx))
+}
+
+// countWrite counts an upload or a listing.
+func (p *payer) countWrite(why purpose) {
+	p.writes.Add(1)
+	if !p.isCharged.Load() {
+		return
+	}
+
+	switch why {
+	case committing:
+		p.spend(round.Counters{Writes: 1, CommitWrites: 1})
+	case compacting:
+		p.spend(round.Counters{Writes: 1, CompactionWrites: 1})
+	case otherWork:
+		p.spend(round.Counters{Writes: 1})
+	}
+}
