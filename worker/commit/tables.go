@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 )
 
 // Tables keeps the Delta tables of a node open, and lets its writers append to them one at a time. It is safe for concurrent use.
@@ -31,6 +32,7 @@ type tableKey struct {
 type tableEntry struct {
 	table    atomic.Pointer[delta.Table] // nil unless it is open
 	openLock chan struct{}
+	opener   tableprobe.Opener // guarded by openLock
 
 	// commitLock is held during a commit, so that the writers of a node do not race each other. It guards the next two fields.
 	commitLock      chan struct{}
@@ -120,7 +122,11 @@ func (t *Tables) get(ctx context.Context, bucket store.Bucket, path string, crea
 	}
 
 	for {
-		table, err := delta.Open(ctx, bucket, path, delta.WithLogger(t.log))
+		if create != nil { // Only a listing shows the remains of another table.
+			entry.opener.Reset()
+		}
+
+		table, err := entry.opener.Open(ctx, bucket, path, delta.WithLogger(t.log))
 		if errors.Is(err, delta.ErrNotTable) && create != nil {
 			table, err = delta.Create(ctx, bucket, path, *create, delta.WithLogger(t.log))
 			if errors.Is(err, delta.ErrTableExists) {
@@ -131,6 +137,7 @@ func (t *Tables) get(ctx context.Context, bucket store.Bucket, path string, crea
 		if err != nil {
 			return nil, err
 		}
+		entry.opener.Reset()
 		entry.table.Store(table)
 		return table, nil
 	}

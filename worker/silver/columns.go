@@ -138,6 +138,7 @@ func (m *Merger) createOptions(ctx context.Context, by []string) delta.CreateOpt
 
 // create creates the table.
 func (m *Merger) create(ctx context.Context, by []string) error {
+	m.opener.Reset()
 	t, err := delta.Create(ctx, m.options.Bucket, m.options.Path, m.createOptions(ctx, by), delta.WithLogger(m.Log))
 	if errors.Is(err, delta.ErrTableExists) {
 		m.ready = false

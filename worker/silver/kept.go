@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/internal/indexcache"
 	"sluice.io/sluice/worker/silver/state"
@@ -29,6 +31,14 @@ func Warm(ctx context.Context, o Options, k *Kept) error {
 	if current || (err != nil && !replaced(err)) {
 		return err
 	}
+
+	// The table of an empty topic may be missing for years, and each attempt to open it would take two listings.
+	if store.Remote(o.Bucket) && !replaced(err) {
+		if found, err := tableprobe.Finds(ctx, o.Bucket, o.Path); !found {
+			return err
+		}
+	}
+
 	m, err := open(ctx, o, k, true)
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 	"sluice.io/sluice/worker/internal/taskkit/upstream"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/decide"
@@ -71,6 +72,9 @@ type Merger struct {
 	suspended *suspension
 	// awaitsLoad is set from Suspend, or from a failure of FitIndex, until a load has succeeded.
 	awaitsLoad bool
+
+	// opener opens the table. Without bronze, the Merger polls for it until another node has created it.
+	opener tableprobe.Opener
 }
 
 // Open returns a Merger for a table, which need not exist. It reads the keys of the files that no run of the index covers.
@@ -162,7 +166,7 @@ func (m *Merger) load(ctx context.Context) error {
 	start := m.now()
 
 	if m.Delta == nil {
-		t, err := delta.Open(ctx, m.options.Bucket, m.options.Path, delta.WithLogger(m.Log))
+		t, err := m.opener.Open(ctx, m.options.Bucket, m.options.Path, delta.WithLogger(m.Log))
 		if errors.Is(err, delta.ErrNotTable) {
 			return m.loadNone(ctx)
 		}

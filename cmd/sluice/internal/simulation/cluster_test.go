@@ -32,6 +32,8 @@ type clusterSetup struct {
 	latency time.Duration
 	// tinyLimits lets the leader move only one task at a time, and makes the nodes trim their Raft logs to a few entries.
 	tinyLimits bool
+	// withoutConnectors leaves out the source, its sink and the gold table.
+	withoutConnectors bool
 }
 
 // cluster is a world in which several nodes run the source, the sink and the gold table, with Kafka between the first two.
@@ -101,7 +103,9 @@ func inCluster(t *testing.T, port int, seed uint64, s clusterSetup, run func(*cl
 		}
 
 		c.chooseNode()
-		c.createConnectors()
+		if !s.withoutConnectors {
+			c.createConnectors()
+		}
 		run(c)
 	})
 }

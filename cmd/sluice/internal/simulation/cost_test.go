@@ -18,33 +18,16 @@ import (
 
 const (
 	costLimit = 43_200
-	// burstFor is the time in which the sinks spend their savings, and billFor that in which their writes are counted afterwards.
+	// burstFor is the time in which the sinks create their tables, and billFor that in which their writes are counted afterwards.
 	burstFor, billFor = 4 * time.Minute, 15 * time.Minute
 	// costGroups is the number of partitions or tables that each commit touches.
 	costGroups = 8
-	// moveBurst is the most that a sink may spend in addition when tasks move, since their new node starts with a credit.
-	moveBurst = costLimit / 100
 )
 
 // checkCosts waits for the end of the first burst, and then compares the real writes of some sinks with their limit. The key of each object
-// contains one of its sink's marks. ownersOf describes where a sink's tasks are, which depends on the real CPU time, and so on the machine.
-func (w *world) checkCosts(marks map[string][]string, ownersOf func(sink string) string) {
-	owners, moves := map[string]string{}, map[string]int{}
-	countMoves := func(d time.Duration) {
-		for range d / time.Minute {
-			w.wait(time.Minute)
-			for sink := range marks {
-				now := ownersOf(sink)
-				if before, ok := owners[sink]; ok && before != now {
-					moves[sink]++
-				}
-				owners[sink] = now
-			}
-		}
-	}
-
-	w.wait(burstFor - 2*time.Minute)
-	countMoves(2 * time.Minute)
+// contains one of its sink's marks.
+func (w *world) checkCosts(marks map[string][]string) {
+	w.wait(burstFor)
 	writes := map[string]*atomic.Int64{}
 	for sink := range marks {
 		writes[sink] = &atomic.Int64{}
@@ -57,14 +40,13 @@ func (w *world) checkCosts(marks map[string][]string, ownersOf func(sink string)
 			}
 		}
 	}))
-	countMoves(billFor)
+	w.wait(billFor)
 
 	allowed := costLimit * billFor.Hours() / 24
 	for sink, count := range writes {
 		got := float64(count.Load())
-		bursts := float64(moves[sink] * moveBurst)
-		w.t.Logf("%s has made %.0f of %.0f writes, with %d moves", sink, got, allowed, moves[sink])
-		if got > 1.1*allowed+bursts || got < 0.6*allowed {
+		w.t.Logf("%s has made %.0f of %.0f writes", sink, got, allowed)
+		if got > 1.1*allowed || got < 0.6*allowed {
 			w.t.Errorf("%s does not keep to its limit", sink)
 		}
 	}
@@ -93,7 +75,7 @@ func TestAMirrorKeepsItsCostLimit(t *testing.T) {
 			inWorld(t, ports.Free(t), 2, costlySetup(variablePath), func(w *world) {
 				w.everyTick = w.supervise
 				w.start(w.tempDir())
-				w.checkCosts(map[string][]string{sinkName: databaseMarks}, func(string) string { return "the only node" })
+				w.checkCosts(map[string][]string{sinkName: databaseMarks})
 			})
 		})
 	}
@@ -137,16 +119,7 @@ func TestEachKindOfSinkKeepsItsCostLimit(t *testing.T) {
 			marks[name] = []string{name}
 		}
 
-		c.wait(30 * time.Second)
-		for name := range sinks {
-			c.checkDailyWrites(name, s.founders)
-		}
-
-		c.checkCosts(marks, func(sink string) string {
-			tasks, err := c.assignments(sink)
-			c.must(err)
-			return fmt.Sprint(tasks)
-		})
+		c.checkCosts(marks)
 	})
 }
 
@@ -168,21 +141,24 @@ func (c *cluster) sendToAllGroups(ctx context.Context, producer *kgo.Client) {
 	}
 }
 
-// checkDailyWrites checks that the status of a new sink does not present its first burst as its daily cost, which would be about thirty
-// times the limit. A node does not know what the others wrote before it first asked them, so at first each may claim the whole limit.
-func (c *cluster) checkDailyWrites(sink string, nodes int) {
+// checkDailyWrites checks that the status of a new sink shows its real rate of writes, and calls all that is beyond its limit a burst.
+func (c *cluster) checkDailyWrites(sink string, want, limit float64) {
 	var tasks []struct {
 		Figures struct {
 			WritesADay float64 `json:"store_writes_a_day"`
+			BurstADay  float64 `json:"store_burst_writes_a_day"`
 		}
 	}
 	c.call("GET", "/sluice/v1/connectors/"+sink+"/tasks", nil, &tasks)
 
-	writes := 0.0
+	var writes, burst float64
 	for _, task := range tasks {
 		writes += task.Figures.WritesADay
+		burst += task.Figures.BurstADay
 	}
-	if writes < 0.2*costLimit || writes > 1.2*costLimit*float64(nodes) {
-		c.t.Errorf("the status of %s shows %.0f writes a day, with a limit of %d", sink, writes, costLimit)
+
+	c.t.Logf("the status shows %.0f of %.0f writes a day, with a burst of %.0f", writes, want, burst)
+	if lasting := writes - burst; writes < 0.9*want || writes > 1.1*want || lasting < 0.5*limit || lasting > 1.1*limit {
+		c.t.Errorf("the status of %s is wrong", sink)
 	}
 }

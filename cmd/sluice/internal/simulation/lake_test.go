@@ -62,6 +62,7 @@ func (l processLake) to(key string) store.Bucket {
 
 // reach applies the faults of the process's machine to a request.
 func (l processLake) reach(key string, writes bool) error {
+	l.world.lakeRequests.Add(1)
 	if l.process.machine == nil {
 		return nil
 	}

@@ -86,6 +86,8 @@ type world struct {
 	closed atomic.Int64 // how often a table was closed because of closesTables
 	// onBilled is called with the key of each write and listing, for which an object store charges. It may be nil.
 	onBilled atomic.Pointer[func(key string)]
+	// lakeRequests counts the requests of all kinds.
+	lakeRequests atomic.Int64
 
 	setup
 	t          *testing.T

@@ -22,6 +22,7 @@ type survey struct {
 func (r *Runner) Budget(started []ownership.Task) {
 	r.Paces.measure(r.Statistics.commits())
 	r.Bills.measure(time.Now())
+	r.views.Expire()
 	r.wakeNoticed()
 	r.IndexBudget.reclaim()
 	r.survey.fresh = r.surveyDue()

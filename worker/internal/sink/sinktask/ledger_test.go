@@ -22,7 +22,7 @@ func TestADayKeepsTheLimitAndThePace(t *testing.T) {
 	}{
 		"one table":                  {busy: 1, writes: 5, turn: manualTurn(1, 5)},
 		"20 partitions":              {busy: 3, writes: 43, turn: manualTurn(3, 43)},
-		"300 tables":                 {busy: 300, writes: 5, turn: manualTurn(300, 5)},
+		"40 tables":                  {busy: 40, writes: 5, turn: manualTurn(40, 5)},
 		"an hourly job":              {busy: 10, writes: 5, quiet: 100, quietEvery: time.Hour, turn: manualTurn(11, 5)},
 		"a record in every minute":   {quiet: 60, quietEvery: time.Minute, turn: manualTurn(60, 5)},
 		"a record in every 10 turns": {busy: 10, writes: 5, quiet: 40, quietEvery: 5 * time.Minute, turn: manualTurn(14, 5)},

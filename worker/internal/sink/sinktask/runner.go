@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/taskkit/idle"
+	"sluice.io/sluice/worker/internal/taskkit/lakeview"
 )
 
 // Host is the part of the runtime that the tasks need.
@@ -95,6 +96,7 @@ type Runner struct {
 	Polls  idle.Scheduler
 	boards sync.Map // a notice.Board for each connector that has tasks here, by its name
 	survey survey
+	views  lakeview.Views
 
 	Pools pools
 

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/taskkit/lakeview"
 )
 
 // The tasks of all classes share the node's figures, its signal for commits and its turns at upkeep with the tasks of sinks.
@@ -22,9 +23,9 @@ func (r *Runner) CountRequests(open func(context.Context, string) (store.Bucket,
 	return r.Bills.count(open)
 }
 
-// Pays attributes the requests made with the returned context to a connector.
+// Pays attributes the requests made with the returned context to a connector, and lets it save some through the node's views.
 func (r *Runner) Pays(ctx context.Context, connector string) context.Context {
-	return r.Bills.pays(ctx, connector)
+	return r.Bills.pays(lakeview.With(ctx, &r.views), connector)
 }
 
 // NoteConflict counts a commit that has found its version taken.

@@ -40,6 +40,9 @@ func (n *columnNames) recall(ctx context.Context) {
 	}
 }
 
+// billedFoundPoll replaces foundPoll on object storage once the notice has been raised.
+const billedFoundPoll = 6 * time.Hour
+
 // report raises and clears the notices. If the store fails, it tries again later.
 func (n *columnNames) report(ctx context.Context) {
 	n.open = slices.DeleteFunc(n.open, func(x *columnName) bool {
@@ -64,6 +67,8 @@ func (n *columnNames) report(ctx context.Context) {
 			_ = n.storeMisses(ctx, x) // raise tries again
 		case x.raised < 2 && n.raise(ctx, x) == nil: // twice: another task may have raised it at the same time
 			x.raised++
+		case x.raised >= 2 && store.Remote(n.run.lake): // A task that finds the name clears the notice itself, and listings cost money.
+			x.due = time.Now().Add(billedFoundPoll)
 		}
 
 		return err == nil

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/silver"
 )
@@ -37,6 +38,7 @@ type bronzeInput struct {
 	newest   int64
 	polledAt time.Time // when the task last looked for newer versions
 	askedAt  time.Time // when it last did that with a request to the lake
+	missedAt time.Time // when it last found no table
 
 	// needsBacklog reports that the next version cannot be read by itself, usually because its files have expired.
 	needsBacklog bool
@@ -143,11 +145,18 @@ func (run *tableRun) findVersions(ctx context.Context, input *bronzeInput) error
 		return nil
 	}
 
+	// A missing table is looked for as often as a new version would be, unless this node has opened it.
+	isMissing := !isOpen && run.env.Runner.Tables.Opened(run.lake, input.path) == nil
+	if isMissing && class.Costs(run.lake.URL()) && time.Since(input.missedAt) < askInterval {
+		return nil
+	}
+
 	exists, err := run.openBronze(ctx, input)
 	if err != nil {
 		return err
 	}
 	if !exists {
+		input.missedAt = time.Now()
 		return nil
 	}
 

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/source/pipe"
+	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
@@ -118,7 +119,7 @@ func (r *pathRouter) start(ctx context.Context) error {
 // missing returns those of some paths that have no table.
 func (r *pathRouter) missing(ctx context.Context, paths []string) (gone []string, err error) {
 	for _, path := range paths {
-		there, err := anyObject(ctx, r.run.lake, path+"/_delta_log/")
+		there, err := hasLog(ctx, r.run.lake, path)
 		if err != nil {
 			return nil, err
 		}
@@ -128,6 +129,18 @@ func (r *pathRouter) missing(ctx context.Context, paths []string) (gone []string
 	}
 
 	return gone, nil
+}
+
+// hasLog reports whether anything is left of a table's log. That takes no listing if the table is intact.
+func hasLog(ctx context.Context, b store.Bucket, path string) (bool, error) {
+	found, err := tableprobe.Finds(ctx, b, path)
+	if err != nil {
+		return false, err
+	}
+	if found {
+		return true, nil
+	}
+	return anyObject(ctx, b, path+"/_delta_log/")
 }
 
 func anyObject(ctx context.Context, b store.Bucket, prefix string) (bool, error) {

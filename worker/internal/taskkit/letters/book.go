@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 )
 
 // appPrefix, followed by the name of a connector, is the txn that has the number of its state's object.
@@ -49,7 +50,8 @@ type Book struct {
 	view atomic.Pointer[map[string]*Letters] // by connector
 
 	turn      chan struct{} // guards what follows
-	table     *delta.Table  // nil: there is none
+	opener    tableprobe.Opener
+	table     *delta.Table // nil: there is none
 	at        *delta.Snapshot
 	files     map[string]*summary
 	refreshed time.Time // when the last successful look began
@@ -112,7 +114,7 @@ func (b *Book) snapshot(ctx context.Context) (*delta.Snapshot, error) {
 		b.table, b.at = nil, nil
 	}
 
-	t, err := delta.Open(ctx, b.lake, deadletter.Path)
+	t, err := b.opener.Open(ctx, b.lake, deadletter.Path)
 	if errors.Is(err, delta.ErrNotTable) {
 		return nil, nil
 	}

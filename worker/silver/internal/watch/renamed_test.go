@@ -67,7 +67,7 @@ func TestATableIsNotComparedIfItsTopicNowFeedsAnother(t *testing.T) {
 		expect.NoError(t, lake.Put(t.Context(), "likes/old", expect.Must(json.Marshal(old))))
 		lake.TakeRequests()
 
-		_, _, err := wt.comparePast(t.Context(), "likes/old", &beginning{})
+		_, _, err := wt.comparePast(t.Context(), lake, "likes/old", &beginning{})
 		expect.NoError(t, err)
 		expect.Equal(t, len(lake.TakeRequests()) > 1, isOpened, path)
 	}
