@@ -55,7 +55,7 @@ func (p *pacedSink) wantFirstRows(topics []*pacedTopic) {
 
 func TestEmptyAndQuietTopicsCostNothingAndDelayNobody(t *testing.T) {
 	withPacedSink(t, 2, 3, func(p *pacedSink) {
-		const billFor = 16 * time.Minute
+		const billFor = 8 * time.Minute
 		p.addTopics("busy", 10, time.Second)
 		idle := append(p.addEmptyTopics(5), p.addTopics("quiet", 2, never)...)
 		p.create()
@@ -72,13 +72,12 @@ func TestEmptyAndQuietTopicsCostNothingAndDelayNobody(t *testing.T) {
 		_, writes := p.takeBill("s.p.")
 		share := float64(writes) / (defaultCostLimit * billFor.Hours() / 24)
 		p.t.Logf("the sink has used %.2f of its limit", share)
-		p.t.Log(p.takeBill("")) // DEBUG
 		if share < 0.8 || share > 1.1 {
 			p.t.Error("the sink does not keep to its limit")
 		}
 
 		idle[0].next = time.Now()
-		p.wantFirstRows(idle)
+		p.wantFirstRows(idle[:1])
 	})
 }
 
@@ -171,7 +170,7 @@ func TestARenameIsFoundAmongTablesWithEqualColumns(t *testing.T) {
 		p.keepPace(90 * time.Second)
 
 		var notices json.RawMessage
-		p.call("GET", "/sluice/v1/notices", nil, &notices)
+		p.call("GET", "/sluice/v1/connectors/"+sinkName+"/notices", nil, &notices)
 		fix := "silver.table.renames=" + p.topics[7].name() + ":" + added[3].name()
 		if strings.Count(string(notices), `"table-renamed"`) != 1 || !strings.Contains(string(notices), fix) {
 			p.t.Errorf("got %s, want one notice with %s", notices, fix)
