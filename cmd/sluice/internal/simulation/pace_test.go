@@ -90,8 +90,9 @@ func TestFortyNewTablesKeepTheirPace(t *testing.T) {
 					giveEqualColumns(p.topics)
 				}
 
-				began := time.Now()
 				p.create()
+				p.takeBill("") // Validation has looked for the tables before the sink existed.
+				began := time.Now()
 				p.wantFirstRows(p.topics)
 				p.keepPace(4 * time.Minute)
 

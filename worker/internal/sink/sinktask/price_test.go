@@ -5,6 +5,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/source/round"
 )
 
 func TestATopicWithItsOwnIntervalIsNotCharged(t *testing.T) {
@@ -32,4 +34,22 @@ func TestATopicWithItsOwnIntervalIsNotCharged(t *testing.T) {
 	if a := bills.Of("c"); a.spending(someTime).Writes != 1 || a.OwnWrites() != 3 {
 		t.Errorf("%d of %d writes are charged, want 1 of 3", a.spending(someTime).Writes, a.OwnWrites())
 	}
+}
+
+func TestOnlySuccessfulUploadsCountAsTheWritesOfACommit(t *testing.T) {
+	t.Parallel()
+	bills, lake := newAccounts(), &counted{Bucket: mem.New("lake")}
+	ctx, end := ForCommit(bills.pays(t.Context(), "c"))
+	Charge(ctx, &config.Sink{CommitCostLimit: 1000}, "t")
+
+	expect.NoError(t, lake.PutIfAbsent(ctx, "commit", nil))
+	expect.Equal(t, lake.PutIfAbsent(ctx, "commit", nil) != nil, true)
+	expect.NoError(t, lake.Put(ForOtherWork(ctx), "rebuild", nil))
+	for _, err := range lake.List(ctx, "", "") {
+		expect.NoError(t, err)
+	}
+
+	end()
+	expect.NoError(t, lake.Put(ctx, "background", nil))
+	expect.Equal(t, bills.Of("c").spending(someTime).Counters, round.Counters{Writes: 5, CommitWrites: 1, CompactionWrites: 1})
 }
