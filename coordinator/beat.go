@@ -55,8 +55,8 @@ func (c *Coordinator) beatOnce(ctx context.Context, usage *usageSent) (refused b
 
 	sent := time.Now()
 	req := c.heartbeat()
-	if usage.term != c.node.Term() || sent.Sub(usage.at) >= c.timing.Balance/2 {
-		req.Usage = c.usage()
+	if measured := c.measured.Load(); usage.term != c.node.Term() || usage.measured != measured {
+		req.Usage = measured
 		req.Writes = c.writes()
 	}
 	var resp *peerv1.Response
@@ -82,7 +82,7 @@ func (c *Coordinator) beatOnce(ctx context.Context, usage *usageSent) (refused b
 	switch resp.GetCode() {
 	case "":
 		if req.GetUsage() != nil {
-			*usage = usageSent{term: resp.GetHeartbeat().GetTerm(), at: sent}
+			*usage = usageSent{term: resp.GetHeartbeat().GetTerm(), measured: req.GetUsage()}
 		}
 		alone := false
 		if c.node.IsLeader() {
@@ -225,7 +225,7 @@ func (c *Coordinator) serveHeartbeat(req *peerv1.HeartbeatRequest) *peerv1.Respo
 	return &peerv1.Response{Body: &peerv1.Response_Heartbeat{Heartbeat: &peerv1.HeartbeatResponse{
 		Term:            l.term,
 		LeaseMs:         uint32(c.timing.Lease.Milliseconds()),
-		Index:           view(c.m, (*state.State).Index),
+		Index:           c.StateIndex(),
 		Standbys:        l.standbysOf(req.GetNodeId()),
 		OthersLackKafka: !others.Kafka,
 		OthersLackLake:  !others.Lake,

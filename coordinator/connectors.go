@@ -14,7 +14,7 @@ import (
 
 // Connectors returns all connectors, sorted by name, as this node knows them.
 func (c *Coordinator) Connectors() []ownership.Connector {
-	return view(c.m, (*state.State).Connectors)
+	return slices.Clone(cachedView(c.m, viewKey{what: "connectors"}, (*state.State).Connectors))
 }
 
 // Connector returns one connector, or ErrNotFound.
@@ -31,6 +31,11 @@ func (c *Coordinator) Status(name string) (ownership.ConnectorStatus, error) {
 	out, ok := view2(c.m, func(s *state.State) (ownership.ConnectorStatus, bool) { return s.Status(name) })
 	if !ok {
 		return out, fmt.Errorf("connector %s: %w", name, ownership.ErrNotFound)
+	}
+
+	// The leader runs all connectors. Storing that would take an entry for each of them after every election.
+	if leader, _ := c.node.Leader(); leader != "" && out.Node != "" {
+		out.Node = leader
 	}
 	out.CutOff = !c.HoldsLease()
 	return out, nil
@@ -59,12 +64,17 @@ func (c *Coordinator) ActiveTopics(name string) []string {
 
 // Assignments lists all assignments by task.
 func (c *Coordinator) Assignments() []ownership.Assignment {
-	return slices.Clone(cachedView(c.m, viewKey{what: "assignments"}, (*state.State).Assignments))
+	return slices.Clone(c.sharedAssignments())
+}
+
+// sharedAssignments is Assignments for callers that do not change the result.
+func (c *Coordinator) sharedAssignments() []ownership.Assignment {
+	return cachedView(c.m, viewKey{what: "assignments"}, (*state.State).Assignments)
 }
 
 // Idle reports whether no node holds a task of the connector any more, so that it really has stopped.
 func (c *Coordinator) Idle(name string) bool {
-	return !slices.ContainsFunc(c.Assignments(), func(a ownership.Assignment) bool { return a.Task.ID.Connector == name })
+	return !slices.ContainsFunc(c.sharedAssignments(), func(a ownership.Assignment) bool { return a.Task.ID.Connector == name })
 }
 
 // Sync waits until this node has applied everything that the cluster had agreed on when Sync was called.

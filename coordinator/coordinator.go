@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/standin"
+	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -44,8 +45,10 @@ type Coordinator struct {
 	refusals  int
 	refusedBy string
 
+	reported  reportedStatuses
 	outgoing  outgoingNotices
 	addresses addressBook
+	measured  atomic.Pointer[peerv1.Usage]
 	awaited   atomic.Pointer[string]    // see Awaited
 	resigned  atomic.Pointer[time.Time] // when this node resigned, unless it has seen another leader since
 
@@ -66,9 +69,8 @@ type Coordinator struct {
 		hurries  bool // its tasks must not wait for their next owners
 		standbys []ownership.Standby
 		faults   map[string]string // the leader's verdicts, by node
-		reported map[ownership.TaskID]ownership.TaskStatus
-		lead     *leadership // nil while this node does not lead
-		stage    string      // what forming the cluster waits for, for people
+		lead     *leadership       // nil while this node does not lead
+		stage    string            // what forming the cluster waits for, for people
 	}
 	owned  signal // the result of Owned has changed because of the lease
 	report signal // there are statuses to deliver
@@ -102,7 +104,7 @@ func New(o Options) (*Coordinator, error) {
 		fatal:       make(chan error, 1),
 	}
 
-	c.mu.reported = map[ownership.TaskID]ownership.TaskStatus{}
+	c.reported.byTask = map[ownership.TaskID]ownership.TaskStatus{}
 	c.mu.stage = "starting"
 
 	var err error
@@ -174,6 +176,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 
 	g.Go(func() error { return c.form(ctx) })
 	g.Go(func() error { c.beat(ctx); return nil })
+	g.Go(func() error { c.measure(ctx); return nil })
 	g.Go(func() error { c.watchLease(ctx); return nil })
 	g.Go(func() error { c.deliver(ctx); return nil })
 	g.Go(func() error { c.deliverNotices(ctx); return nil })
@@ -220,6 +223,9 @@ func (c *Coordinator) PeerAddress() string { return c.opts.PeerAdvertised }
 
 // ClusterID names the cluster, empty before it is known.
 func (c *Coordinator) ClusterID() string {
+	if c.isReady() { // The id is stored by now, and heartbeats must not wait for the state.
+		return c.cluster.get()
+	}
 	if id := view(c.m, (*state.State).ClusterID); id != "" {
 		return id
 	}

@@ -10,13 +10,13 @@ import (
 func TestNodeWithUnsteadyContactSuspectsNoTask(t *testing.T) {
 	for ago, want := range map[time.Duration]uint32{0: 1, time.Hour: 2} {
 		c := &Coordinator{}
-		c.mu.reported = map[ownership.TaskID]ownership.TaskStatus{}
+		c.reported.byTask = map[ownership.TaskID]ownership.TaskStatus{}
 		c.mu.lostAt = time.Now().Add(-ago)
 		status := ownership.TaskStatus{Deaths: ownership.Deaths{Count: 1, Suspicion: ownership.Suspected}}
 		if err := c.Report(t.Context(), []ownership.TaskStatus{status}); err != nil {
 			t.Fatal(err)
 		}
-		if got := c.mu.reported[status.ID].Deaths.AfterDeath().Count; got != want {
+		if got := c.reported.byTask[status.ID].Deaths.AfterDeath().Count; got != want {
 			t.Errorf("%s after a lost lease, a death makes the count %d, want %d", ago, got, want)
 		}
 	}

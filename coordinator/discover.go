@@ -9,7 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -20,10 +23,14 @@ const discoverTimeout = 20 * time.Second
 // eagerPeriod is how long a new connector is asked about more often: its topics are often created at about the same time.
 const eagerPeriod = time.Minute
 
+// resultsAtOnce limits the results that are stored at the same time. Raft writes concurrent entries to its disks together.
+const resultsAtOnce = 64
+
 // discoverer requests the topics of connectors, each connector in its own goroutine, so that one that hangs does not delay
-// the others.
+// the others. The regular requests of all connectors start together, in a round, so that each Kafka client asks its brokers only once.
 type discoverer struct {
 	coordinator *Coordinator
+	began       time.Time
 	wg          sync.WaitGroup
 
 	mu         sync.Mutex
@@ -59,11 +66,18 @@ type discoveryResult struct {
 func (r *discoveryResult) hasPlan() bool { return r.err == nil || r.tasks != nil }
 
 func newDiscoverer(c *Coordinator) *discoverer {
-	return &discoverer{coordinator: c, connectors: map[string]*discoveryState{}}
+	return &discoverer{coordinator: c, began: time.Now(), connectors: map[string]*discoveryState{}}
 }
 
 // wait returns when all requests have ended.
 func (d *discoverer) wait() { d.wg.Wait() }
+
+// size returns the number of connectors that it has asked about.
+func (d *discoverer) size() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.connectors)
+}
 
 // nextResult returns a channel that is closed when the state has the answer to a request that starts after this call. It is
 // never closed if the connector is not asked about any more.
@@ -85,35 +99,70 @@ func (d *discoverer) stateOf(name string) *discoveryState {
 	return d.connectors[name]
 }
 
-// startIfDue starts a request for c if one is due. It is due at once if somebody waits for it, or if another task has failed:
-// the topic may have been deleted and created again, and whoever restarts the task should know that.
-func (d *discoverer) startIfDue(ctx context.Context, c ownership.Connector, run uint64, failed int, wake func()) {
+// connectorRun is a connector with what the leader needs to know about its current run.
+type connectorRun struct {
+	ownership.Connector
+	run         uint64
+	state       ownership.State
+	node        string // the leader that has stored the state, or ""
+	failedTasks int
+}
+
+func connectorRuns(s *state.State) []connectorRun {
+	connectors := s.Connectors()
+	runs := make([]connectorRun, len(connectors))
+	for i, c := range connectors {
+		run, st, node, _, _ := s.Run(c.Name)
+		runs[i] = connectorRun{Connector: c, run: run, state: st, node: node, failedTasks: s.FailedTasks(c.Name)}
+	}
+	return runs
+}
+
+// startDue starts the requests that are due.
+func (d *discoverer) startDue(ctx context.Context, connectors []*connectorRun, wake func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	known := d.stateOf(c.Name)
-	if known.inFlight || known.result != nil {
-		return
-	}
+	now := time.Now()
+	round := controlround.Begin(ctx)
+	for _, c := range connectors {
+		known := d.stateOf(c.Name)
+		if known.inFlight || known.result != nil {
+			continue
+		}
 
+		// If another task has failed, its topic may have been deleted and created again, and whoever restarts the task should know that.
+		urgent := known.run != c.run || known.awaited != nil || c.failedTasks > known.failedTasks
+		known.failedTasks = c.failedTasks
+		if urgent {
+			d.start(ctx, c, now, wake)
+		} else if d.roundIsDue(known, now) {
+			d.start(round, c, now, wake)
+		}
+	}
+}
+
+// roundIsDue reports whether a new interval has begun since a connector's last request. All connectors count their intervals from the same
+// moment, whenever they were created.
+func (d *discoverer) roundIsDue(known *discoveryState, now time.Time) bool {
 	interval := d.coordinator.timing.Discover
-	if known.run == run && time.Since(known.firstAskedAt) < eagerPeriod {
+	if now.Sub(known.firstAskedAt) < eagerPeriod {
 		interval /= 4
 	}
+	return now.Sub(d.began)/interval > known.askedAt.Sub(d.began)/interval
+}
 
-	moreFailures := failed > known.failedTasks
-	known.failedTasks = failed
-	if known.run == run && !moreFailures && known.awaited == nil && time.Since(known.askedAt) < interval {
-		return
-	}
-	if known.run != run || known.firstAskedAt.IsZero() {
-		known.firstAskedAt = time.Now()
+// start starts a request. The caller holds d.mu.
+func (d *discoverer) start(ctx context.Context, c *connectorRun, now time.Time, wake func()) {
+	known := d.stateOf(c.Name)
+	if known.run != c.run {
+		known.firstAskedAt = now
 	}
 
-	result := &discoveryResult{connector: c, run: run, applied: known.awaited}
+	result := &discoveryResult{connector: c.Connector, run: c.run, applied: known.awaited}
 	known.inFlight = true
-	known.run = run
-	known.askedAt = time.Now()
+	known.run = c.run
+	known.askedAt = now
 	known.awaited = nil
 	d.wg.Go(func() {
 		dctx, cancel := context.WithTimeout(ctx, discoverTimeout)
@@ -172,48 +221,43 @@ func (d *discoverer) forgetOthers(names map[string]bool) {
 
 // discover requests what the connectors consist of and applies the answers.
 func (l *leadership) discover(ctx context.Context) error {
-	names := map[string]bool{}
-	for _, c := range view(l.c.m, (*state.State).Connectors) {
+	connectors := cachedView(l.c.m, viewKey{what: "runs"}, connectorRuns)
+	names := make(map[string]bool, len(connectors))
+	running := make([]*connectorRun, 0, len(connectors))
+	var storing errgroup.Group
+	storing.SetLimit(resultsAtOnce)
+
+	for i := range connectors {
+		c := &connectors[i]
 		names[c.Name] = true
-		var run uint64
-		var st ownership.State
-		var node string
-		view(l.c.m, func(s *state.State) bool {
-			run, st, node, _, _ = s.Run(c.Name)
-			return true
-		})
 
 		switch {
-		case c.Target == ownership.TargetPaused && st != ownership.Failed && (st != ownership.Paused || node != l.c.opts.NodeID):
-			if err := l.setConnectorStatus(ctx, c, run, ownership.Paused, ""); err != nil {
-				return err
-			}
+		case c.Target == ownership.TargetPaused && c.state != ownership.Failed && (c.state != ownership.Paused || c.node == ""):
+			storing.Go(func() error { return l.setConnectorStatus(ctx, c.Connector, c.run, ownership.Paused, "") })
 		case c.Target != ownership.TargetRunning:
-		case st == ownership.Failed && l.discoverer.hasAsked(c.Name, run):
+		case c.state == ownership.Failed && l.discoverer.hasAsked(c.Name, c.run):
 			// It waits for a restart or another configuration.
-		case l.c.opts.Discovery == nil:
-			if st != ownership.Running || node != l.c.opts.NodeID {
-				if err := l.setConnectorStatus(ctx, c, run, ownership.Running, ""); err != nil {
-					return err
-				}
-			}
-		default:
-			failed := cachedView(l.c.m, viewKey{"failed tasks", c.Name}, func(s *state.State) int { return s.FailedTasks(c.Name) })
-			l.discoverer.startIfDue(ctx, c, run, failed, l.wake)
+		case l.c.opts.Discovery != nil:
+			running = append(running, c)
+		case c.state != ownership.Running:
+			storing.Go(func() error { return l.setConnectorStatus(ctx, c.Connector, c.run, ownership.Running, "") })
 		}
 	}
 
+	l.discoverer.startDue(ctx, running, l.wake)
 	l.discoverer.forgetOthers(names)
+
 	for _, result := range l.discoverer.takeResults() {
-		if err := l.applyDiscovery(ctx, result); err != nil {
+		storing.Go(func() error {
+			err := l.applyDiscovery(ctx, result)
+			if err == nil && result.applied != nil {
+				close(result.applied)
+			}
 			return err
-		}
-		if result.applied != nil {
-			close(result.applied)
-		}
+		})
 	}
 
-	return nil
+	return storing.Wait()
 }
 
 // refresh waits until the state has the current topics of a connector with failed tasks, which are about to be
@@ -252,21 +296,8 @@ func (d *discoverer) hasAsked(name string, run uint64) bool {
 func (l *leadership) applyDiscovery(ctx context.Context, result *discoveryResult) error {
 	c := result.connector
 	if result.hasPlan() {
-		cmd := &raftv1.SetTasks{Connector: c.Name, Version: c.Version, UnfinishedTopics: result.unfinished}
-		slices.SortFunc(result.topics, func(x, y ownership.Topic) int { return strings.Compare(x.Name, y.Name) })
-		slices.SortFunc(result.tasks, func(x, y ownership.Task) int { return x.ID.Compare(y.ID) })
-		for _, t := range result.topics {
-			cmd.Topics = append(cmd.Topics, state.TopicToProto(t))
-		}
-
-		for i := range result.tasks {
-			result.tasks[i].ID.Connector = c.Name
-			cmd.Tasks = append(cmd.Tasks, state.TaskToProto(result.tasks[i]))
-		}
-		if !l.c.stateMatches(result) {
-			if err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_SetTasks{SetTasks: cmd}}); err != nil {
-				return err
-			}
+		if err := l.storePlan(ctx, result); err != nil {
+			return err
 		}
 	}
 
@@ -290,6 +321,28 @@ func (l *leadership) applyDiscovery(ctx context.Context, result *discoveryResult
 	return l.setConnectorStatus(ctx, c, result.run, st, trace)
 }
 
+// storePlan stores the topics and tasks of a result, unless the state has them.
+func (l *leadership) storePlan(ctx context.Context, result *discoveryResult) error {
+	c := result.connector
+	for i := range result.tasks {
+		result.tasks[i].ID.Connector = c.Name
+	}
+	slices.SortFunc(result.topics, func(x, y ownership.Topic) int { return strings.Compare(x.Name, y.Name) })
+	slices.SortFunc(result.tasks, func(x, y ownership.Task) int { return x.ID.Compare(y.ID) })
+	if l.c.stateMatches(result) {
+		return nil
+	}
+
+	cmd := &raftv1.SetTasks{Connector: c.Name, Version: c.Version, UnfinishedTopics: result.unfinished}
+	for _, t := range result.topics {
+		cmd.Topics = append(cmd.Topics, state.TopicToProto(t))
+	}
+	for _, t := range result.tasks {
+		cmd.Tasks = append(cmd.Tasks, state.TaskToProto(t))
+	}
+	return l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_SetTasks{SetTasks: cmd}})
+}
+
 // stateMatches reports whether the replicated state already has what was found.
 func (c *Coordinator) stateMatches(result *discoveryResult) bool {
 	if !slices.Equal(result.unfinished, result.connector.RemovedTopics()) {
@@ -310,11 +363,11 @@ func (c *Coordinator) stateMatches(result *discoveryResult) bool {
 	})
 }
 
-// setConnectorStatus stores a connector's own state if it has changed.
+// setConnectorStatus stores a connector's own state if it has changed. A new leader is no such change: see Coordinator.Status.
 func (l *leadership) setConnectorStatus(ctx context.Context, c ownership.Connector, run uint64, st ownership.State, trace string) error {
 	unchanged := view(l.c.m, func(s *state.State) bool {
 		r, have, node, why, ok := s.Run(c.Name)
-		return !ok || r != run || (have == st && node == l.c.opts.NodeID && why == trace)
+		return !ok || r != run || (have == st && node != "" && why == trace)
 	})
 	if unchanged {
 		return nil

@@ -182,7 +182,7 @@ func TestWhenTheTopicsOfAConnectorAreRequestedAgain(t *testing.T) {
 			{"a new connector", 0, 1, 0, false, true},
 			{"too soon", time.Second - 1, 1, 0, false, false},
 			{"a quarter of the interval", 1, 1, 0, false, true},
-			{"the end of the first minute", 58 * time.Second, 1, 0, false, true},
+			{"the end of the first minute", 59 * time.Second, 1, 0, false, true},
 			{"a quarter is no longer enough", time.Second, 1, 0, false, false},
 			{"the whole interval", 3 * time.Second, 1, 0, false, true},
 			{"a task has failed", 0, 1, 1, false, true},
@@ -197,9 +197,11 @@ func TestWhenTheTopicsOfAConnectorAreRequestedAgain(t *testing.T) {
 				d.nextResult("b")
 			}
 
+			var connectors []*connectorRun
 			for _, name := range []string{"b", "a"} {
-				d.startIfDue(t.Context(), ownership.Connector{Name: name}, step.run, step.failed, func() {})
+				connectors = append(connectors, &connectorRun{Connector: ownership.Connector{Name: name}, run: step.run, failedTasks: step.failed})
 			}
+			d.startDue(t.Context(), connectors, func() {})
 			d.wait()
 
 			answered := ""

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/standin"
@@ -30,6 +31,7 @@ type leadership struct {
 	revoked    map[ownership.TaskID]revocation
 	balanced   time.Time
 	planned    uint64    // number of changes after which there was nothing to place, plus one
+	nextPlanAt time.Time // the changes until then share one plan
 	checked    time.Time // for overdue releases
 	handedOver time.Time // the end of the last attempt
 	takers     string
@@ -150,7 +152,8 @@ func (l *leadership) establish(ctx context.Context) error {
 
 // run is the loop of the leader: examine, decide, propose. It runs after every relevant change and at every tick.
 func (l *leadership) run(ctx context.Context) {
-	tick := time.NewTicker(max(l.c.timing.Heartbeat/4, 5*time.Millisecond))
+	interval := max(l.c.timing.Heartbeat/4, 5*time.Millisecond)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 
 	for l.c.node.IsLeader() && l.c.node.Term() == l.term {
@@ -165,6 +168,8 @@ func (l *leadership) run(ctx context.Context) {
 			}
 		}
 
+		// Each answer of a discovery wakes the loop, and each step passes over all connectors.
+		delay.Sleep(ctx, min(controlround.Pause(l.discoverer.size()), interval))
 		select {
 		case <-changed:
 		case <-l.poke:

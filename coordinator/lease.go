@@ -3,8 +3,6 @@ package coordinator
 import (
 	"context"
 	"time"
-
-	"sluice.io/sluice/coordinator/state"
 )
 
 // continuationVersion is the version of commands from which erasures fence former owners. Until every member knows it, an erasure may take
@@ -51,7 +49,7 @@ func (c *Coordinator) MayContinue() bool {
 }
 
 // StateIndex returns the index of the last command that this node has applied.
-func (c *Coordinator) StateIndex() uint64 { return view(c.m, (*state.State).Index) }
+func (c *Coordinator) StateIndex() uint64 { return c.m.index.Load() }
 
 // MembersChangedAt returns an index of the log after which no other node has joined, returned or been declared dead, as far as this node
 // knows. A node that has applied the log up to there runs no task that was taken from it. The result is 0 if there was never another node.

@@ -95,8 +95,8 @@ func (c *Coordinator) handOver(ctx context.Context) error {
 		}
 	}
 
-	owned := view(c.m, func(s *state.State) []ownership.Assignment { return s.Owned(c.opts.NodeID) })
-	if len(owned) > 0 && c.anyOther(func(m state.Member) bool { return m.Alive && !m.Draining && !m.Leaving }) {
+	owned := cachedView(c.m, viewKey{what: "owned"}, func(s *state.State) int { return len(s.Owned(c.opts.NodeID)) })
+	if owned > 0 && c.anyOther(func(m state.Member) bool { return m.Alive && !m.Draining && !m.Leaving }) {
 		return errHasTasks
 	}
 	return nil

@@ -46,6 +46,9 @@ type machine struct {
 	// derived has the results of cachedView by their viewKey. It is cleared whenever st changes.
 	derived sync.Map
 
+	// index is that of st. Heartbeats read it here, so that they do not wait behind a long view and the entry that follows it.
+	index atomic.Uint64
+
 	applied signal // after every entry
 	changed signal // sent after changes of ownership or of configurations
 	// changes counts them, so that pollers know whether to look.
@@ -65,6 +68,7 @@ func (m *machine) Apply(index uint64, data []byte) (any, error) {
 	m.mu.Lock()
 	res, events, err := m.st.ApplyBytes(index, data)
 	m.derived.Clear()
+	m.index.Store(m.st.Index())
 	m.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -127,6 +131,7 @@ func (m *machine) Restore(r io.Reader) error {
 
 	m.mu.Lock()
 	m.st = st
+	m.index.Store(st.Index())
 	m.derived.Clear()
 	m.mu.Unlock()
 	m.changes.Add(1)
@@ -146,7 +151,7 @@ func view[T any](m *machine, f func(*state.State) T) T {
 func (m *machine) waitIndex(ctx context.Context, index uint64) error {
 	for {
 		ch := m.applied.wait()
-		if view(m, (*state.State).Index) >= index {
+		if m.index.Load() >= index {
 			return nil
 		}
 		select {

@@ -172,7 +172,7 @@ func (b board) Clear(k notice.Key) {
 	maps.DeleteFunc(o.changes, func(other noticeID, _ noticeChange) bool {
 		return other.connector == id.connector && other.key == k && other.version < id.version
 	})
-	if _, ok := b.agreed(k); !ok && len(o.sending) == 0 {
+	if _, ok := b.agreed(k); !ok && !o.isSending(b.connector, k) {
 		delete(o.changes, id)
 		return
 	}
@@ -207,6 +207,16 @@ func (b board) Outdated() bool {
 
 func (b board) agreed(k notice.Key) (notice.Notice, bool) {
 	return view2(b.c.m, func(s *state.State) (notice.Notice, bool) { return s.Notice(b.connector, k) })
+}
+
+// isSending reports whether a change of a notice is on its way, from any version of its connector. The caller holds o.mu.
+func (o *outgoingNotices) isSending(connector string, k notice.Key) bool {
+	for id := range o.sending {
+		if id.connector == connector && id.key == k {
+			return true
+		}
+	}
+	return false
 }
 
 // set stores a change. The caller holds o.mu.
@@ -263,29 +273,32 @@ func (c *Coordinator) takeNotices() (out []*raftv1.NoticeChange) {
 	return out
 }
 
-// awaitNoticesOf waits briefly until the cluster has the changes that a task has made, since it ignores them once the task has moved.
-func (c *Coordinator) awaitNoticesOf(ctx context.Context, task ownership.TaskID) {
+// awaitNoticesOf waits briefly until the cluster has the changes that some tasks have made, since it ignores them after a move.
+func (c *Coordinator) awaitNoticesOf(ctx context.Context, epochs map[ownership.TaskID]uint64) {
 	ctx, cancel := context.WithTimeout(ctx, c.timing.Lease)
 	defer cancel()
 
-	for c.outgoing.hasChangesOf(task) {
+	for c.outgoing.hasChangesOf(epochs) {
 		if !delay.Sleep(ctx, c.timing.Heartbeat/10) {
 			return
 		}
 	}
 }
 
-func (o *outgoingNotices) hasChangesOf(task ownership.TaskID) bool {
+func (o *outgoingNotices) hasChangesOf(epochs map[ownership.TaskID]uint64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
 	for _, changes := range []map[noticeID]noticeChange{o.sending, o.changes} {
 		for _, change := range changes {
-			if change.by.task == task || change.clearedBy.task == task {
+			_, raised := epochs[change.by.task]
+			_, cleared := epochs[change.clearedBy.task]
+			if raised || cleared {
 				return true
 			}
 		}
 	}
+
 	return false
 }
 

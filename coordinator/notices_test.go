@@ -274,7 +274,7 @@ func TestATaskWaitsBrieflyForItsOwnNotices(t *testing.T) {
 			c.outgoing.changes = map[noticeID]noticeChange{{version: 1}: {}, {version: 2}: test.waiting}
 
 			began := time.Now()
-			c.awaitNoticesOf(t.Context(), own.task)
+			c.awaitNoticesOf(t.Context(), map[ownership.TaskID]uint64{own.task: own.epoch})
 			expect.Equal(t, time.Since(began), test.want, name)
 		})
 	}
@@ -292,7 +292,7 @@ func TestAReleaseWaitsForTheNoticesOfItsTask(t *testing.T) {
 
 		began := time.Now()
 		expect.NoError(t, c.Release(t.Context(), a.Task.ID, a.Epoch))
-		if c.outgoing.hasChangesOf(a.Task.ID) && time.Since(began) < c.timing.Lease {
+		if c.outgoing.hasChangesOf(map[ownership.TaskID]uint64{a.Task.ID: a.Epoch}) && time.Since(began) < c.timing.Lease {
 			t.Error("the task was released before its change was sent")
 		}
 	})

@@ -148,7 +148,7 @@ type Options struct {
 	// OthersReach is told what the other live nodes reach, after every heartbeat that the leader answers. The first call comes
 	// before the node is ready. It must not block, and may be nil.
 	OthersReach func(ownership.Reached)
-	// Usage returns how busy this node and its tasks are. It must not block; nil: all tasks count the same.
+	// Usage returns how busy this node and its tasks are; nil: all tasks count the same.
 	Usage func() ownership.Usage
 	// Writes returns which tables this node commits to, and which it fails to write. It must not block; nil: that is not recorded.
 	Writes func() []ownership.TableWrites

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/coordinator/internal/trials"
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/standin"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -19,6 +20,10 @@ const movesAtOnce = 500
 // plan places tasks without owner and balances the load from time to time.
 func (l *leadership) plan(ctx context.Context) error {
 	now := time.Now()
+	if now.Before(l.nextPlanAt) {
+		return nil
+	}
+
 	changes := l.c.m.changes.Load()
 	due := now.Sub(l.balanced) >= l.c.timing.Balance && now.Sub(l.since) >= 2*l.c.timing.Heartbeat
 	if l.pulses.news.Swap(false) {
@@ -78,6 +83,8 @@ func (l *leadership) plan(ctx context.Context) error {
 	in.Rebalance = !busy && due && !outage
 	moves, standbys := l.scheduler.Plan(in)
 	l.standbys.Store(&standbys)
+	l.nextPlanAt = time.Now().Add(controlround.Pause(len(in.Tasks)))
+	l.c.log.Debug("planned the tasks", "tasks", len(in.Tasks), "moves", len(moves))
 	if due && !busy {
 		l.balanced = now
 	}
@@ -117,7 +124,7 @@ func (l *leadership) overdue(ctx context.Context) error {
 	l.checked = now
 	cmd := &raftv1.Release{}
 	seen := map[ownership.TaskID]bool{}
-	for _, a := range l.c.Assignments() {
+	for _, a := range l.c.sharedAssignments() {
 		if !a.Revoked {
 			continue
 		}

@@ -2,9 +2,13 @@ package coordinator
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"sync"
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -34,13 +38,31 @@ func (c *Coordinator) Owned() ([]ownership.Connector, []ownership.Assignment, <-
 // Release releases a task. It returns when the cluster has agreed, so that the next owner may start. It is not an error
 // if this node does not own the task under that epoch.
 func (c *Coordinator) Release(ctx context.Context, id ownership.TaskID, epoch uint64) error {
-	c.awaitNoticesOf(ctx, id)
+	return c.ReleaseAll(ctx, map[ownership.TaskID]uint64{id: epoch})
+}
 
-	_, err := c.command(ctx, &raftv1.Command{Body: &raftv1.Command_Release{Release: &raftv1.Release{
-		Node:  c.opts.NodeID,
-		Items: []*raftv1.Release_Item{{Task: state.TaskIDToProto(id), Epoch: epoch}},
-	}}})
+// ReleaseAll is like Release for several tasks, which share one entry in the log.
+func (c *Coordinator) ReleaseAll(ctx context.Context, epochs map[ownership.TaskID]uint64) error {
+	c.awaitNoticesOf(ctx, epochs)
+
+	release := &raftv1.Release{Node: c.opts.NodeID}
+	for _, id := range slices.SortedFunc(maps.Keys(epochs), ownership.TaskID.Compare) {
+		release.Items = append(release.Items, &raftv1.Release_Item{Task: state.TaskIDToProto(id), Epoch: epochs[id]})
+	}
+	_, err := c.command(ctx, &raftv1.Command{Body: &raftv1.Command_Release{Release: release}})
 	return err
+}
+
+// reportedStatuses has the newest status of each task of this node. It has its own lock, since heartbeats need Coordinator.mu.
+type reportedStatuses struct {
+	mu     sync.Mutex
+	byTask map[ownership.TaskID]ownership.TaskStatus
+}
+
+func (r *reportedStatuses) count() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.byTask)
 }
 
 // unsteadyFor is how long a node suspects no task after it has lost its lease. The leader cannot tell silence from death, and a node
@@ -51,18 +73,22 @@ const unsteadyFor = time.Minute
 // the cluster has them.
 func (c *Coordinator) Report(_ context.Context, statuses []ownership.TaskStatus) error {
 	c.mu.Lock()
+	unsteady := time.Since(c.mu.lostAt) < unsteadyFor
+	c.mu.Unlock()
+
+	c.reported.mu.Lock()
 	for _, s := range statuses {
 		s.Node = c.opts.NodeID
 		s.State = state.StateFromProto(state.StateToProto(s.State)) // the closed list
 		if s.State == ownership.Stopped {
 			s.State = ownership.Unassigned // tasks are never STOPPED
 		}
-		if s.Deaths.Suspicion == ownership.Suspected && time.Since(c.mu.lostAt) < unsteadyFor {
+		if s.Deaths.Suspicion == ownership.Suspected && unsteady {
 			s.Deaths.Suspicion = ownership.Undecided
 		}
-		c.mu.reported[s.ID] = s
+		c.reported.byTask[s.ID] = s
 	}
-	c.mu.Unlock()
+	c.reported.mu.Unlock()
 	c.report.broadcast()
 	return nil
 }
@@ -72,6 +98,7 @@ func (c *Coordinator) deliver(ctx context.Context) {
 	for {
 		again := c.report.wait()
 		changed := c.m.changed.wait()
+		pause := controlround.Pause(c.reported.count())
 
 		if due := c.undelivered(); len(due) > 0 {
 			cmd := &raftv1.ReportTasks{}
@@ -80,7 +107,7 @@ func (c *Coordinator) deliver(ctx context.Context) {
 			}
 
 			_, err := c.command(ctx, &raftv1.Command{Body: &raftv1.Command_ReportTasks{ReportTasks: cmd}})
-			pause := c.timing.Heartbeat / 20 // collects statuses that come in quick succession
+			pause = max(pause, c.timing.Heartbeat/20) // collects statuses that come in quick succession
 			if err != nil {
 				pause = c.timing.Heartbeat
 			}
@@ -90,6 +117,7 @@ func (c *Coordinator) deliver(ctx context.Context) {
 			continue
 		}
 
+		delay.Sleep(ctx, pause)
 		select {
 		case <-again:
 		case <-changed:
@@ -101,20 +129,20 @@ func (c *Coordinator) deliver(ctx context.Context) {
 
 // undelivered returns the statuses that the replicated state still lacks, and forgets those of runs that have ended.
 func (c *Coordinator) undelivered() []ownership.TaskStatus {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.mu.reported) == 0 {
+	c.reported.mu.Lock()
+	defer c.reported.mu.Unlock()
+	if len(c.reported.byTask) == 0 {
 		return nil
 	}
 	c.m.mu.RLock()
 	defer c.m.mu.RUnlock()
 
 	var due []ownership.TaskStatus
-	for id, s := range c.mu.reported {
+	for id, s := range c.reported.byTask {
 		a, ok := c.m.st.Assignment(id)
 		have, known := c.m.st.TaskStatus(id)
 		if !ok || a.Node != c.opts.NodeID || a.Epoch > s.Epoch {
-			delete(c.mu.reported, id)
+			delete(c.reported.byTask, id)
 			continue
 		}
 

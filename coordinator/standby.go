@@ -18,19 +18,14 @@ func (c *Coordinator) Standbys() []ownership.Standby {
 		return nil
 	}
 
-	tasks := map[ownership.TaskID]ownership.Task{}
-	for _, a := range view(c.m, (*state.State).Assignments) {
-		tasks[a.Task.ID] = a.Task
-	}
-
-	var out []ownership.Standby
-	for _, s := range list {
-		if t, ok := tasks[s.Task.ID]; ok {
-			out = append(out, ownership.Standby{Task: t, Next: s.Next})
+	return view(c.m, func(s *state.State) (out []ownership.Standby) {
+		for _, standby := range list {
+			if a, ok := s.Assignment(standby.Task.ID); ok {
+				out = append(out, ownership.Standby{Task: a.Task, Next: standby.Next})
+			}
 		}
-	}
-
-	return out
+		return out
+	})
 }
 
 // setStandbys takes what the leader has answered to a heartbeat.
@@ -146,7 +141,7 @@ func (l *leadership) connectorNeeds() map[string]ownership.Needs {
 
 	known, out := l.needs, map[string]ownership.Needs{}
 	l.needs = map[string]connectorNeeds{}
-	for _, c := range view(l.c.m, (*state.State).Connectors) {
+	for _, c := range l.c.Connectors() {
 		n, ok := known[c.Name]
 		if !ok || n.version != c.Version {
 			n = connectorNeeds{c.Version, l.c.opts.Placement(c)}

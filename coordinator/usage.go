@@ -2,12 +2,13 @@ package coordinator
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
@@ -34,10 +35,20 @@ func usageFromProto(u *peerv1.Usage) ownership.Usage {
 	return out
 }
 
-// usageSent is when a leader last received this node's usage. It lists every task, so most heartbeats leave it out.
+// measure keeps the usage for heartbeats until ctx ends. They do not measure it themselves, since that waits for locks of the worker.
+func (c *Coordinator) measure(ctx context.Context) {
+	for {
+		c.measured.Store(c.usage())
+		if !delay.Sleep(ctx, c.timing.Balance/2) {
+			return
+		}
+	}
+}
+
+// usageSent is the usage that a leader last received from this node. It lists every task, so most heartbeats leave it out.
 type usageSent struct {
-	term uint64
-	at   time.Time
+	term     uint64
+	measured *peerv1.Usage
 }
 
 // addLoads gives a plan the latest measurements. A task that has moved keeps those of its former owner until the new one has its own.
@@ -64,7 +75,7 @@ func (p *pulses) addLoads(in *placement.Input) {
 func (c *Coordinator) sumTables(conditions []ownership.Condition) {
 	type name struct{ connector, name string }
 	feeds := map[name]string{}
-	for _, a := range slices.Backward(view(c.m, (*state.State).Assignments)) {
+	for _, a := range slices.Backward(c.sharedAssignments()) {
 		for _, topic := range a.Task.Topics {
 			feeds[name{a.Task.ID.Connector, topic}] = a.Task.ID.Table
 		}

@@ -307,7 +307,7 @@ func (c *Coordinator) validate(ctx context.Context, candidate ownership.Connecto
 		return nil
 	}
 	var others []ownership.Connector
-	for _, o := range view(c.m, (*state.State).Connectors) {
+	for _, o := range c.Connectors() {
 		if o.Name != candidate.Name {
 			others = append(others, o)
 		}

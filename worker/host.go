@@ -52,19 +52,10 @@ func (run *taskRun) forClass() *class.Task {
 		MemoryLimit: run.runtime.opts.MemoryLimit,
 		DataDir:     run.runtime.opts.DataDir,
 		Crash:       run.runtime.opts.Crash,
-		Connectors:  run.runtime.connectors,
+		Connectors:  run.runtime.sinks.AllConnectors,
 		Versions:    run.runtime.versions,
 		Published:   run.runtime.opts.Published,
 	}
-}
-
-// connectors returns all connectors of the cluster.
-func (r *Runtime) connectors() []ownership.Connector {
-	if cluster, ok := r.opts.Ownership.(interface{ Connectors() []ownership.Connector }); ok {
-		return cluster.Connectors() // cheaper than Owned, which also sorts all tasks of the node
-	}
-	connectors, _, _ := r.opts.Ownership.Owned()
-	return connectors
 }
 
 // status implements class.Status.

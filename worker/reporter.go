@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/internal/controlround"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -137,18 +139,9 @@ func (p *reporter) send(ctx context.Context, last bool) bool {
 		}
 	}
 
-	for id, epoch := range releases {
-		if err := p.port.Release(ctx, id, epoch); err != nil {
-			ok = false
-			p.log.Debug("the task will be released later", "task", id.String(), "error", err)
-			continue
-		}
-
-		p.mu.Lock()
-		if p.releases[id] == epoch {
-			delete(p.releases, id)
-		}
-		p.mu.Unlock()
+	if err := p.sendReleases(ctx, releases); err != nil {
+		ok = false
+		p.log.Debug("the tasks will be released later", "tasks", len(releases), "error", err)
 	}
 
 	for connector, names := range topics {
@@ -164,4 +157,38 @@ func (p *reporter) send(ctx context.Context, last bool) bool {
 	}
 
 	return ok || last
+}
+
+// sendReleases releases tasks, and forgets them once the cluster has agreed.
+func (p *reporter) sendReleases(ctx context.Context, epochs map[ownership.TaskID]uint64) error {
+	if len(epochs) == 0 {
+		return nil
+	}
+	if err := releaseAll(ctx, p.port, epochs); err != nil {
+		return err
+	}
+
+	p.mu.Lock()
+	maps.DeleteFunc(p.releases, func(id ownership.TaskID, epoch uint64) bool { return epochs[id] == epoch })
+	remaining := len(p.newest)
+	p.mu.Unlock()
+
+	delay.Sleep(ctx, controlround.Pause(remaining)) // The tasks that end meanwhile share the next entry in the Raft log.
+	return nil
+}
+
+// releaseAll releases tasks with one request, if the Ownership supports that.
+func releaseAll(ctx context.Context, port Ownership, epochs map[ownership.TaskID]uint64) error {
+	cluster, ok := port.(interface {
+		ReleaseAll(ctx context.Context, epochs map[ownership.TaskID]uint64) error
+	})
+	if ok {
+		return cluster.ReleaseAll(ctx, epochs)
+	}
+
+	var errs []error
+	for id, epoch := range epochs {
+		errs = append(errs, port.Release(ctx, id, epoch))
+	}
+	return errors.Join(errs...)
 }

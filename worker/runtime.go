@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
@@ -208,11 +209,13 @@ func (r *Runtime) Run(ctx context.Context) error {
 
 		// Handle events until the assignments change, or until it is time to read them again in any case.
 		reconcileDue := time.After(r.opts.reconcileInterval())
+		earliest := time.Now().Add(controlround.Pause(len(r.tasks)))
 	events:
 		for {
 			select {
 			case <-changed:
-				break events
+				changed = nil
+				reconcileDue = time.After(time.Until(earliest))
 			case <-reconcileDue:
 				break events
 			case <-ctx.Done():

@@ -25,7 +25,7 @@ type reply[T any] struct {
 // and after each nextAfter. It then waits up to silentAfter for the rest of the first ones, unless they were silent already. It returns
 // at least one answer, or else the errors.
 func askSeveral[T any](
-	ctx context.Context, c *Client, addrs []string, width int, call func(*sarama.Broker) (T, error),
+	ctx context.Context, c *Client, use purpose, addrs []string, width int, call func(*sarama.Broker) (T, error),
 ) ([]reply[T], error) {
 	if len(addrs) == 0 {
 		return nil, ErrUnreachable
@@ -44,7 +44,7 @@ func askSeveral[T any](
 		addr := addrs[sent]
 		sent++
 		wg.Go(func() {
-			value, err := ask(ctx, c, addr, call)
+			value, err := askAt(ctx, c, endpoint{addr, use}, call)
 			replies <- reply[T]{addr, value, err}
 		})
 	}
@@ -97,13 +97,13 @@ func askSeveral[T any](
 
 // askAny returns the first answer of any broker. It begins with the preferred address, unless that is empty or silent.
 func askAny[T any](ctx context.Context, c *Client, preferred string, call func(*sarama.Broker) (T, error)) (T, error) {
-	first, err := askFirst(ctx, c, append([]string{preferred}, c.addresses()...), call)
+	first, err := askFirst(ctx, c, forLookups, append([]string{preferred}, c.addresses()...), call)
 	return first.value, err
 }
 
 // askFirst returns the first answer from one of the addresses.
-func askFirst[T any](ctx context.Context, c *Client, addrs []string, call func(*sarama.Broker) (T, error)) (reply[T], error) {
-	answers, err := askSeveral(ctx, c, c.silentLast(addrs), 1, call)
+func askFirst[T any](ctx context.Context, c *Client, use purpose, addrs []string, call func(*sarama.Broker) (T, error)) (reply[T], error) {
+	answers, err := askSeveral(ctx, c, use, c.silentLast(addrs), 1, call)
 	if err != nil {
 		return reply[T]{}, err
 	}
@@ -116,7 +116,7 @@ func askController[T any](ctx context.Context, c *Client, meta *sarama.MetadataR
 	addrs := c.silentLast(append([]string{addressOf(meta, meta.ControllerID)}, c.addresses()...))
 	var last error
 	for {
-		alive, err := askFirst(ctx, c, addrs, ping)
+		alive, err := askFirst(ctx, c, forLookups, addrs, ping)
 		if err != nil {
 			var zero T
 			return zero, cmp.Or(last, err)
@@ -133,7 +133,7 @@ func askController[T any](ctx context.Context, c *Client, meta *sarama.MetadataR
 
 // findCoordinator returns the address of the broker that manages a group or a transactional id.
 func (c *Client) findCoordinator(ctx context.Context, kind sarama.CoordinatorType, key string) (string, error) {
-	return askAny(ctx, c, "", func(b *sarama.Broker) (string, error) {
+	first, err := askFirst(ctx, c, forGroup(key), c.addresses(), func(b *sarama.Broker) (string, error) {
 		resp, err := b.FindCoordinator(&sarama.FindCoordinatorRequest{Version: 2, CoordinatorKey: key, CoordinatorType: kind})
 		switch {
 		case err != nil:
@@ -146,4 +146,5 @@ func (c *Client) findCoordinator(ctx context.Context, kind sarama.CoordinatorTyp
 
 		return resp.Coordinator.Addr(), nil
 	})
+	return first.value, err
 }

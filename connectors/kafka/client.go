@@ -51,6 +51,12 @@ type Client struct {
 	attaching    sync.Mutex    // held while a reader is attached to a fetcher
 	checkedAt    time.Time     // when the router last checked the attached readers
 
+	metadataRequests combiner[metadataScope, string, *metadataAnswer]
+	offsetRequests   combiner[offsetQuery, partitionKey, *sarama.OffsetResponse]
+	groupRequests    combiner[string, partitionKey, *sarama.OffsetFetchResponse] // by group
+	rounds           roundMetadata
+	patterns         patternMatches
+
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -60,6 +66,7 @@ type Client struct {
 	clusterID  string           // empty if the brokers do not have one
 	brokers    map[int32]string // addresses by broker id, from the newest metadata
 	peers      map[endpoint]*peer
+	failed     map[string]bool // whether the last request got no answer, by address
 	fetchers   map[lane]*fetcher
 	readers    map[*Reader]struct{}
 	unassigned map[*Reader]struct{} // readers that need a leader
@@ -104,6 +111,7 @@ func Dial(ctx context.Context, p Properties, o Options) (*Client, error) {
 		direct:     o.Direct,
 		brokers:    map[int32]string{},
 		peers:      map[endpoint]*peer{},
+		failed:     map[string]bool{},
 		fetchers:   map[lane]*fetcher{},
 		readers:    map[*Reader]struct{}{},
 		unassigned: map[*Reader]struct{}{},

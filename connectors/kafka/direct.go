@@ -61,11 +61,16 @@ func (c *Client) directTopics(ctx context.Context, names []string) ([]Topic, err
 	return c.withBrokerTopics(ctx, found, others, needed)
 }
 
-// allTopics returns the topics of the brokers and of direct sources.
+// allTopics returns the topics of the brokers and of direct sources. The caller must not change the result.
 func (c *Client) allTopics(ctx context.Context) ([]Topic, error) {
 	if c.direct == nil {
-		return c.brokerTopics(ctx, nil)
+		answer, err := c.sharedMetadata(ctx, nil)
+		if err != nil {
+			return nil, fmt.Errorf("list topics: %w", err)
+		}
+		return answer.topics()
 	}
+
 	found, err := c.direct.Topics(ctx)
 	if err != nil {
 		return nil, err

@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 
@@ -54,9 +53,9 @@ func (c *Client) Readable(ctx context.Context, topics ...string) (map[string]map
 				}
 
 				for _, id := range ids {
-					start, hasStart := listedOffset(starts.GetBlock(topic, id))
-					end, hasEnd := listedOffset(ends.GetBlock(topic, id))
-					if hasStart && hasEnd {
+					start, startErr := offsetIn(starts, topic, id)
+					end, endErr := offsetIn(ends, topic, id)
+					if startErr == nil && endErr == nil {
 						out[topic][id] = Offsets{Start: start, End: end}
 					}
 				}
@@ -102,15 +101,4 @@ func (c *Client) listAllOffsets(ctx context.Context, addr string, partitions map
 		}
 		return b.GetAvailableOffsets(req)
 	})
-}
-
-// listedOffset returns the offset in the answer for a partition, if there is one.
-func listedOffset(block *sarama.OffsetResponseBlock) (offset int64, ok bool) {
-	switch {
-	case block == nil || !errors.Is(block.Err, sarama.ErrNoError):
-		return 0, false
-	case len(block.Offsets) > 0:
-		return block.Offsets[0], true
-	}
-	return block.Offset, true
 }

@@ -37,10 +37,22 @@ func (c *Client) SetGroupOffset(ctx context.Context, group, topic string, partit
 	return c.commitOffsets(ctx, group, map[string]map[int32]int64{topic: {partition: next}}, strings.TrimSpace(mirrored+" "+purpose))
 }
 
-// groupOffsets returns the offsets that a group has stored. Partitions may have errors of their own.
+// groupOffsets returns the offsets that a group has stored. Partitions may have errors of their own. The answer may include the
+// partitions of other callers.
 func (c *Client) groupOffsets(ctx context.Context, group, topic string, partitions ...int32) (*sarama.OffsetFetchResponse, error) {
+	return c.groupRequests.ask(ctx, group, partitionKeys(topic, partitions), func(all []partitionKey) (*sarama.OffsetFetchResponse, error) {
+		return c.requestGroupOffsets(ctx, group, all)
+	})
+}
+
+func (c *Client) requestGroupOffsets(ctx context.Context, group string, partitions []partitionKey) (*sarama.OffsetFetchResponse, error) {
+	byTopic := map[string][]int32{}
+	for _, p := range partitions {
+		byTopic[p.topic] = append(byTopic[p.topic], p.partition)
+	}
+
 	return askGroup(ctx, c, group, func(b *sarama.Broker) (*sarama.OffsetFetchResponse, error) {
-		resp, err := b.FetchOffset(sarama.NewOffsetFetchRequest(c.settings.conf.Version, group, map[string][]int32{topic: partitions}))
+		resp, err := b.FetchOffset(sarama.NewOffsetFetchRequest(c.settings.conf.Version, group, byTopic))
 		if err != nil {
 			return nil, err
 		}
@@ -49,7 +61,7 @@ func (c *Client) groupOffsets(ctx context.Context, group, topic string, partitio
 		}
 
 		for _, p := range partitions { // before 0.10.2 brokers report errors of the group here
-			if at := resp.GetBlock(topic, p); at != nil && unsettled(at.Err) {
+			if at := resp.GetBlock(p.topic, p.partition); at != nil && unsettled(at.Err) {
 				return nil, at.Err
 			}
 		}

@@ -38,8 +38,8 @@ func (c *Client) listed() []string {
 	return addrs
 }
 
-// metadata asks several brokers, and returns the newest that they know. nil means all topics; an empty list means none, only the brokers.
-func (c *Client) metadata(ctx context.Context, topics []string) (*sarama.MetadataResponse, error) {
+// requestMetadata asks several brokers, and returns the newest that they know. nil means all topics, and an empty list only the brokers.
+func (c *Client) requestMetadata(ctx context.Context, use purpose, topics []string) (*sarama.MetadataResponse, error) {
 	req := sarama.NewMetadataRequest(c.settings.conf.Version, topics)
 	if topics != nil && len(topics) == 0 {
 		// Sarama cannot express "no topics", so ask for a name that cannot exist.
@@ -59,7 +59,7 @@ func (c *Client) metadata(ctx context.Context, topics []string) (*sarama.Metadat
 
 	began := time.Now()
 	addrs := c.silentLast(append(listed, bootstrap...))
-	answers, err := askSeveral(ctx, c, addrs, width, func(b *sarama.Broker) (*sarama.MetadataResponse, error) {
+	answers, err := askSeveral(ctx, c, use, addrs, width, func(b *sarama.Broker) (*sarama.MetadataResponse, error) {
 		r := *req
 		resp, err := b.GetMetadata(&r)
 		if err != nil {

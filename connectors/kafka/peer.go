@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"time"
 
@@ -13,22 +14,41 @@ import (
 // silentAfter is the time after which a broker that has not answered a request is asked last, and is no longer waited for.
 const silentAfter = time.Second
 
+// purpose selects one of the connections to a broker, each of which is opened when it is first needed. A broker answers the requests of a
+// connection in order, so those that must not wait for each other have different purposes.
+type purpose uint32
+
+const (
+	// forRecords is for writing records, which waits for replicas.
+	forRecords purpose = iota
+	// forLookups is for metadata, offsets and administration.
+	forLookups
+	// forProbes is for finding out whether a broker answers.
+	forProbes
+	// forGroups is the first of groupConnections purposes. Each connector has a group, and their requests cannot be combined.
+	forGroups
+)
+
+const groupConnections = 4
+
+// forGroup returns the purpose of the requests about a group or a transactional id. It is always the same, so they stay in order.
+func forGroup(name string) purpose {
+	return forGroups + purpose(crc32.ChecksumIEEE([]byte(name))%groupConnections)
+}
+
 // endpoint identifies a connection for short requests.
 type endpoint struct {
 	addr string
-	// produces is set for the connection that writes records. Those requests wait for replicas, and must not delay the others.
-	produces bool
+	use  purpose
 }
 
-// peer is the connection to an endpoint, and the record of how it has answered. It serves one request at a time, so a broker that hangs
-// holds one goroutine, however often it is asked.
+// peer is the connection to an endpoint. It serves one request at a time, so a broker that hangs holds only one of its goroutines,
+// however often it is asked.
 type peer struct {
 	turn   chan struct{}  // contains a value during a request
 	broker *sarama.Broker // belongs to the request; nil if there is no connection
 
-	// Client.mu guards these.
-	began  time.Time // of the request in progress, or zero
-	failed bool      // the last request got no answer
+	began time.Time // of the request in progress, or zero; guarded by Client.mu
 }
 
 // peer returns the peer of an endpoint. The caller holds c.mu.
@@ -39,11 +59,17 @@ func (c *Client) peer(at endpoint) *peer {
 	return c.peers[at]
 }
 
-// hangs reports whether a broker has left a request unanswered for at least d.
+// hangs reports whether a broker has left a request unanswered for at least d. Writes of records do not count.
 func (c *Client) hangs(addr string, d time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.peer(endpoint{addr: addr}).waitsFor(d)
+
+	for use := forLookups; use < forGroups+groupConnections; use++ {
+		if c.peer(endpoint{addr, use}).waitsFor(d) {
+			return true
+		}
+	}
+	return false
 }
 
 // waitsFor reports whether the request in progress has lasted at least d. The caller holds Client.mu.
@@ -52,9 +78,9 @@ func (p *peer) waitsFor(d time.Duration) bool { return !p.began.IsZero() && time
 // silent reports whether a broker has failed to answer the last request, or is late with the present one.
 func (c *Client) silent(addr string) bool {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	p := c.peer(endpoint{addr: addr})
-	return p.failed || p.waitsFor(silentAfter)
+	failed := c.failed[addr]
+	c.mu.Unlock()
+	return failed || c.hangs(addr, silentAfter)
 }
 
 // silentLast returns the addresses without duplicates, and with those of silent brokers at the end.
@@ -75,7 +101,7 @@ func (c *Client) silentLast(addrs []string) []string {
 
 // ask sends a request to the broker at addr.
 func ask[T any](ctx context.Context, c *Client, addr string, call func(*sarama.Broker) (T, error)) (T, error) {
-	return askAt(ctx, c, endpoint{addr: addr}, call)
+	return askAt(ctx, c, endpoint{addr, forLookups}, call)
 }
 
 // askAt sends a request as soon as the connection is free. When ctx ends, a request that has begun continues in the background.
@@ -99,7 +125,9 @@ func askAt[T any](ctx context.Context, c *Client, at endpoint, call func(*sarama
 		defer func() {
 			c.mu.Lock()
 			p.began = time.Time{}
-			p.failed = p.broker == nil
+			if at.use != forRecords {
+				c.failed[at.addr] = p.broker == nil
+			}
 			c.mu.Unlock()
 			<-p.turn
 		}()

@@ -14,9 +14,10 @@ func ping(b *sarama.Broker) (*sarama.ApiVersionsResponse, error) {
 	return b.ApiVersions(&sarama.ApiVersionsRequest{})
 }
 
-// Ping returns nil if any broker answers. It usually costs one small request, which needs no permissions.
+// Ping returns nil if any broker answers. It usually costs one small request, which needs no permissions. Like Unreachable, it
+// never waits behind the Client's other requests.
 func (c *Client) Ping(ctx context.Context) error {
-	_, err := askAny(ctx, c, "", ping)
+	_, err := askFirst(ctx, c, forProbes, c.addresses(), ping)
 	return err
 }
 
@@ -33,11 +34,11 @@ func (c *Client) Unreachable(ctx context.Context, within time.Duration) (map[str
 	errs := make([]error, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
-		wg.Go(func() { _, errs[i] = ask(limited, c, addr, ping) })
+		wg.Go(func() { _, errs[i] = askAt(limited, c, endpoint{addr, forProbes}, ping) })
 	}
 
 	wg.Wait()
-	resp, err := c.metadata(ctx, []string{})
+	resp, err := c.requestMetadata(ctx, forProbes, []string{})
 	if err != nil {
 		return nil, fmt.Errorf("list the brokers: %w", err)
 	}

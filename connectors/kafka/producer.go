@@ -229,7 +229,7 @@ func (c *Client) sendBatch(ctx context.Context, addr string, to partitionKey, ba
 	req := &sarama.ProduceRequest{Version: mostProduceVersion, RequiredAcks: conf.RequiredAcks, Timeout: int32(conf.Timeout.Milliseconds())}
 	req.AddBatch(to.topic, to.partition, batch)
 	resp, err := whileLeader(ctx, c, addr, []partitionKey{to}, func(ctx context.Context) (*sarama.ProduceResponse, error) {
-		return askAt(ctx, c, endpoint{addr: addr, produces: true}, func(b *sarama.Broker) (*sarama.ProduceResponse, error) {
+		return askAt(ctx, c, endpoint{addr: addr, use: forRecords}, func(b *sarama.Broker) (*sarama.ProduceResponse, error) {
 			return b.Produce(req)
 		})
 	})

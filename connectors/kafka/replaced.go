@@ -74,7 +74,9 @@ func askCoordinator[T any](
 		current, err := c.findCoordinator(ctx, kind, key)
 		return err == nil && current != addr
 	}
-	return unlessReplaced(ctx, addr, replaced, func(ctx context.Context) (T, error) { return ask(ctx, c, addr, call) })
+	return unlessReplaced(ctx, addr, replaced, func(ctx context.Context) (T, error) {
+		return askAt(ctx, c, endpoint{addr, forGroup(key)}, call)
+	})
 }
 
 // followLeader runs a call that looks up leaders and asks them. It repeats the call if a leader is replaced meanwhile.

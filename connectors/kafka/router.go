@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -329,35 +330,32 @@ type limits struct {
 	err        error
 }
 
-// ends asks a leader for the limits of the readers' partitions, with two requests for each topic.
+// ends asks a leader for the limits of the readers' partitions, with two requests.
 func (c *Client) ends(ctx context.Context, addr string, readers []*Reader) map[*Reader]limits {
 	ctx, cancel := context.WithTimeout(ctx, c.settings.requestTimeout)
 	defer cancel()
 
-	byTopic := map[string][]*Reader{}
-	for _, r := range readers {
-		byTopic[r.topic] = append(byTopic[r.topic], r)
+	partitions := make([]partitionKey, len(readers))
+	for i, r := range readers {
+		partitions[i] = partitionKey{r.topic, r.partition}
+	}
+
+	var ends *sarama.OffsetResponse
+	starts, err := c.requestOffsets(ctx, offsetQuery{addr, sarama.OffsetOldest, sarama.ReadUncommitted}, partitions)
+	if err == nil {
+		ends, err = c.requestOffsets(ctx, offsetQuery{addr, sarama.OffsetNewest, sarama.ReadUncommitted}, partitions)
 	}
 
 	out := make(map[*Reader]limits, len(readers))
-	var err error
-	for topic, readers := range byTopic {
-		partitions := make([]int32, len(readers))
-		for i, r := range readers {
-			partitions[i] = r.partition
+	for _, r := range readers {
+		if err != nil {
+			out[r] = limits{err: fmt.Errorf("offsets of %s: %w", r.topic, err)}
+			continue
 		}
 
-		var starts, ends map[int32]int64
-		if !errors.Is(err, errReplaced) { // otherwise the remaining topics need new metadata, too
-			starts, err = c.listOffsets(ctx, addr, topic, partitions, sarama.OffsetOldest, sarama.ReadUncommitted)
-		}
-		if err == nil {
-			ends, err = c.listOffsets(ctx, addr, topic, partitions, sarama.OffsetNewest, sarama.ReadUncommitted)
-		}
-
-		for _, r := range readers {
-			out[r] = limits{starts[r.partition], ends[r.partition], err}
-		}
+		start, startErr := offsetIn(starts, r.topic, r.partition)
+		end, endErr := offsetIn(ends, r.topic, r.partition)
+		out[r] = limits{start, end, cmp.Or(startErr, endErr)}
 	}
 
 	return out

@@ -12,6 +12,7 @@ import (
 
 	"github.com/IBM/sarama"
 
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/guard"
 )
@@ -55,9 +56,7 @@ func (c *Client) MatchingTopics(ctx context.Context, pattern string) ([]Topic, e
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(all, func(t Topic) bool {
-		return t.Internal || !re.MatchString(t.Name)
-	}), nil
+	return c.patterns.filter(all, re), nil
 }
 
 func (c *Client) topicsOf(resp *sarama.MetadataResponse) ([]Topic, error) {
@@ -252,37 +251,18 @@ func (c *Client) findOffset(
 func (c *Client) listOffsets(
 	ctx context.Context, addr, topic string, partitions []int32, when int64, isolation sarama.IsolationLevel,
 ) (map[int32]int64, error) {
-	req := sarama.NewOffsetRequest(c.settings.conf.Version)
-	req.IsolationLevel = isolation
-	var led []partitionKey
-	for _, p := range partitions {
-		req.AddBlock(topic, p, when, 1)
-		led = append(led, partitionKey{topic, p})
-	}
-
-	resp, err := whileLeader(ctx, c, addr, led, func(ctx context.Context) (*sarama.OffsetResponse, error) {
-		return ask(ctx, c, addr, func(b *sarama.Broker) (*sarama.OffsetResponse, error) { return b.GetAvailableOffsets(req) })
-	})
+	resp, err := c.requestOffsets(ctx, offsetQuery{addr, when, isolation}, partitionKeys(topic, partitions))
 	if err != nil {
 		return nil, fmt.Errorf("offsets of %s: %w", topic, err)
 	}
 
 	out := make(map[int32]int64, len(partitions))
 	for _, p := range partitions {
-		block := resp.GetBlock(topic, p)
-		if block == nil {
-			return nil, fmt.Errorf("offsets of %s-%d: %w", topic, p, sarama.ErrIncompleteResponse)
-		}
-		if !errors.Is(block.Err, sarama.ErrNoError) {
-			return nil, fmt.Errorf("offsets of %s-%d: %w", topic, p, unknownTopic(block.Err))
-		}
-
-		out[p] = block.Offset
-		if len(block.Offsets) > 0 {
-			out[p] = block.Offsets[0]
+		out[p], err = offsetIn(resp, topic, p)
+		if err != nil {
+			return nil, err
 		}
 	}
-
 	return out, nil
 }
 
@@ -312,6 +292,7 @@ func (c *Client) CreateTopic(ctx context.Context, name string, partitions int32,
 // decides how many are possible: metadata lacks the brokers that are down, and a controller of KRaft places replicas on those, too.
 func (c *Client) createTopic(ctx context.Context, name string, partitions int32, replicas, least int16,
 	settings func(replicas int16) map[string]*string) error {
+	controlround.End(ctx)
 	resp, err := c.metadata(ctx, []string{name})
 	if err != nil {
 		return fmt.Errorf("create topic %s: %w", name, err)

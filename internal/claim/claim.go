@@ -125,6 +125,37 @@ func Overlaps(w Writer, others []Writer) []Overlap {
 	return out
 }
 
+// Sharers returns the names of the writers that claim the same place as another claim does. Only they can have a certain Overlap.
+func Sharers(writers []Writer) map[string]bool {
+	lakes := lakes{}
+	claimants := map[string][]string{}
+	exclusive := map[string]bool{}
+	for _, w := range writers {
+		for i := range w.Claims {
+			c := &w.Claims[i]
+			if c.varies() {
+				continue
+			}
+
+			place := lakes.place(c)
+			claimants[place] = append(claimants[place], w.Name)
+			if c.Kind != Letters {
+				exclusive[place] = true
+			}
+		}
+	}
+
+	sharers := map[string]bool{}
+	for place, names := range claimants {
+		if len(names) > 1 && exclusive[place] {
+			for _, name := range names {
+				sharers[name] = true
+			}
+		}
+	}
+	return sharers
+}
+
 // Index remembers the claims of connectors, since parsing a configuration costs much more than comparing. The zero value is empty.
 // It is safe for concurrent use.
 type Index struct {

@@ -37,7 +37,8 @@ func (d discovery) Discover(ctx context.Context, c ownership.Connector) ([]owner
 // under other rules can do so.
 func (n *Node) noteStrays(c ownership.Connector, d config.Defaults) {
 	var open []notice.Notice
-	for _, s := range config.Strays(c.Named().Config, d) {
+	strays := n.strays.Get(c, func() ([]config.Stray, bool) { return config.Strays(c.Named().Config, d), true })
+	for _, s := range strays {
 		hosts := append(slices.Clone(n.o.Settings.CredentialHosts), cmp.Or(strings.Join(s.Hosts, ","), "HOST"))
 		open = append(open, notice.Notice{
 			Key:            notice.Key{Kind: strayKind, Subject: s.Key},

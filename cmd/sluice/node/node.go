@@ -30,6 +30,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/coordinator"
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/release"
 	"sluice.io/sluice/internal/trace"
@@ -84,6 +85,7 @@ type Node struct {
 	api        *api.Server
 	names      *namedLake
 	restoring  restoring
+	strays     controlround.Memo[[]config.Stray]
 	registrar  *registrar
 	publishing *publishing
 	ln         net.Listener

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
@@ -90,7 +91,11 @@ func (cs *Connectors) noteOverlap(c ownership.Connector) {
 	}
 
 	board := cs.Cluster.Board(c.Name, c.Version)
-	found := claim.Overlaps(claim.Writer{Name: c.Name, Claims: cs.claims(c)}, cs.writers(cs.Cluster.Connectors()))
+	var found []claim.Overlap
+	if cs.maySharePlace(c.Name, now.stamp) {
+		found = claim.Overlaps(claim.Writer{Name: c.Name, Claims: cs.claims(c)}, cs.writers(cs.Cluster.Connectors()))
+	}
+
 	if i := slices.IndexFunc(found, func(o claim.Overlap) bool { return o.Certain() && o.Mine.Patch != "" }); i < 0 {
 		board.Clear(key)
 	} else {
@@ -108,6 +113,31 @@ func (cs *Connectors) noteOverlap(c ownership.Connector) {
 	}
 
 	cs.shared.Store(c.Name, now)
+}
+
+// sharers is the result of claim.Sharers, with the stamps of the connectors that it was derived from.
+type sharers struct {
+	mu     sync.Mutex
+	stamps map[string]string
+	names  map[string]bool
+}
+
+// maySharePlace reports whether a connector with some stamp is worth comparing with all others. One pass answers that for all connectors,
+// which a new leader would otherwise compare in pairs.
+func (cs *Connectors) maySharePlace(connector, stamp string) bool {
+	known := &cs.sharers
+	known.mu.Lock()
+	defer known.mu.Unlock()
+
+	if known.stamps[connector] != stamp {
+		all := cs.Cluster.Connectors()
+		known.stamps = make(map[string]string, len(all))
+		for _, c := range all {
+			known.stamps[c.Name] = cs.stamp(c)
+		}
+		known.names = claim.Sharers(cs.writers(all))
+	}
+	return known.names[connector]
 }
 
 // lakeOf returns the URL of the lake that claims are in.

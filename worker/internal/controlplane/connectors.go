@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/classes"
@@ -39,6 +40,8 @@ type Connectors struct {
 
 	index   claim.Index
 	graphs  graphCache
+	parsed  controlround.Memo[class.Connector]
+	sharers sharers
 	shared  sync.Map // what noteOverlap has found (overlapNote), by connector
 	planned sync.Map // the version of each connector that was last planned
 }
@@ -48,17 +51,14 @@ const checkTimeout = 4 * time.Second
 
 // Discover returns the topics and tasks of a connector.
 func (cs *Connectors) Discover(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
-	conn, _, err := classes.Parse(c, cs.Defaults.ForTasks())
+	conn, err := cs.parseForPlan(c)
 	if err != nil {
 		return nil, nil, err
 	}
 
 	cs.noteOverlap(c)
 	topics, tasks, err := conn.Plan(ctx, cs.Node)
-	g := cs.graphs.large(cs.Cluster.Connectors(), c.Name, tasks)
-	if g == nil {
-		g = cs.planningGraph()
-	}
+	g := cs.graphAfterPlan(c.Name, tasks)
 
 	cs.clearDeletedSources(g, c)
 	if err != nil {
@@ -69,6 +69,15 @@ func (cs *Connectors) Discover(ctx context.Context, c ownership.Connector) ([]ow
 	}
 	cs.noteAbandonedInputs(ctx, g, c)
 	return topics, tasks, inheritedTrace(g, c.Name)
+}
+
+// parseForPlan parses a connector, unless a recent round has done so.
+func (cs *Connectors) parseForPlan(c ownership.Connector) (conn class.Connector, err error) {
+	conn = cs.parsed.Get(c, func() (parsed class.Connector, valid bool) {
+		parsed, _, err = classes.Parse(c, cs.Defaults.ForTasks())
+		return parsed, err == nil
+	})
+	return conn, err
 }
 
 // MinVersion returns the version of commands that every node must know before a connector with this configuration may exist.

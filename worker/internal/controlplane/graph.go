@@ -58,10 +58,14 @@ type cachedFlows struct {
 
 // Graph returns the lineage of all tables and topics, with the current statuses of their connectors. It uses only the agreed state.
 func (cs *Connectors) Graph() *lineage.Graph {
-	cache := &cs.graphs
-	cache.mu.Lock()
-	defer cache.mu.Unlock()
+	cs.graphs.mu.Lock()
+	defer cs.graphs.mu.Unlock()
+	return cs.buildGraph()
+}
 
+// buildGraph is Graph for a caller that holds the lock of the cache.
+func (cs *Connectors) buildGraph() *lineage.Graph {
+	cache := &cs.graphs
 	var all []lineage.Connector
 	current := map[string]cachedFlows{}
 	for _, c := range cs.Cluster.Connectors() {
@@ -88,21 +92,41 @@ func (cs *Connectors) Graph() *lineage.Graph {
 func (cs *Connectors) recentGraph() *lineage.Graph {
 	cache := &cs.graphs
 	cache.mu.Lock()
-	g := cache.graph
-	reusable := g != nil && time.Since(cache.builtAt) < graphReuse
-	cache.mu.Unlock()
-	if reusable {
-		return g
+	defer cache.mu.Unlock()
+
+	if cache.graph != nil && time.Since(cache.builtAt) < graphReuse {
+		return cache.graph
 	}
-	return cs.Graph()
+	return cs.buildGraph()
 }
 
 // planningGraph returns the graph for one round of planning of one connector.
 func (cs *Connectors) planningGraph() *lineage.Graph {
-	if len(cs.Cluster.Connectors()) > manyConnectors {
+	cs.graphs.mu.Lock()
+	defer cs.graphs.mu.Unlock()
+
+	if len(cs.graphs.flows) > manyConnectors && time.Since(cs.graphs.builtAt) < graphReuse {
+		return cs.graphs.graph
+	}
+	return cs.buildGraph()
+}
+
+// graphAfterPlan is planningGraph for a connector whose tasks were just planned.
+func (cs *Connectors) graphAfterPlan(connector string, tasks []ownership.Task) *lineage.Graph {
+	if cs.graphs.hasManyConnectors() {
 		return cs.recentGraph()
 	}
-	return cs.Graph()
+	if g := cs.graphs.large(cs.Cluster.Connectors(), connector, tasks); g != nil {
+		return g
+	}
+	return cs.planningGraph()
+}
+
+// hasManyConnectors reports whether the last graph had more than manyConnectors.
+func (cache *graphCache) hasManyConnectors() bool {
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	return len(cache.flows) > manyConnectors
 }
 
 // large returns the last graph if it is too large to be built again yet, and otherwise nil. Only its statuses may be old: it has the
