@@ -32,6 +32,8 @@ type stack struct {
 	disks bool // the lake and the data of each node have small file systems of their own, if the test may mount them
 
 	broker *proc.Kafka // a running Apache Kafka to use, without a fault proxy
+	// brokerListener, unless it is nil, wraps the listener of kfake.
+	brokerListener func(net.Listener) net.Listener
 }
 
 // newCluster prepares nodes n1, n2, … and a broker; the nodes are started by the test.
@@ -52,7 +54,7 @@ func prepare(tb testing.TB, size int, on stack) *cluster {
 	case on.kafka:
 		servers = c.realKafka(tb)
 	default:
-		servers = c.fakeKafka(tb)
+		servers = c.fakeKafka(tb, on.brokerListener)
 	}
 
 	dir := tb.TempDir()
@@ -137,13 +139,16 @@ func (c *cluster) ids() []string {
 }
 
 // fakeKafka starts a broker in this process behind a fault proxy.
-func (c *cluster) fakeKafka(tb testing.TB) string {
+func (c *cluster) fakeKafka(tb testing.TB, wrap func(net.Listener) net.Listener) string {
 	b := broker.Start(tb, broker.Listen(func(network, address string) (net.Listener, error) {
 		ln, err := faultproxy.Before(network, address, c.owner)
 		if err != nil {
 			return nil, err
 		}
 		c.kafka = ln.Proxy
+		if wrap != nil {
+			return wrap(ln), nil
+		}
 		return ln, nil
 	}))
 

@@ -145,7 +145,7 @@ func startLarge(b *testing.B, r *report, rows int, onS3 bool) *large {
 	l.load = &shopLoad{}
 	b.Setenv("SLUICE_MEMORY_LIMIT", cmp.Or(os.Getenv("SLUICE_BENCH_MEMORY"), "25%"))
 	if onS3 {
-		l.useS3()
+		l.slow = l.useSlowS3(b)
 	}
 
 	l.wide = newWide(b, l.cluster, 1, 4, rows)
@@ -166,25 +166,29 @@ func startLarge(b *testing.B, r *report, rows int, onS3 bool) *large {
 	return l
 }
 
-// useS3 puts the lake into an object store. Only the nodes reach it through the proxy that delays and counts.
-func (l *large) useS3() {
+// useSlowS3 puts the lake into an object store. Only the nodes reach it through the proxy that delays and counts.
+func (c *cluster) useSlowS3(b *testing.B) *s3.Slow {
 	server := &s3.Server{Endpoint: os.Getenv("SLUICE_BENCH_ENDPOINT")}
 	if server.Endpoint == "" {
-		server = s3.Start(l.b, "minio")
+		server = s3.Start(b, "minio")
 	}
-	l.slow = s3.Slowed(l.b, server.Endpoint)
+	slow := s3.Slowed(b, server.Endpoint)
 	for k, v := range server.Env() {
-		l.b.Setenv(k, v)
+		b.Setenv(k, v)
 	}
 
 	at := server.URL(fmt.Sprint("bench-", time.Now().UnixMilli()))
-	for _, n := range l.nodes {
-		n.lake, n.env = at, []string{"SLUICE_LAKE_URL=" + at + "?endpoint=" + l.slow.Endpoint}
+	for _, n := range c.nodes {
+		n.lake, n.env = at, []string{"SLUICE_LAKE_URL=" + at + "?endpoint=" + slow.Endpoint}
 	}
-	bucket, err := stores.Open(l.b.Context(), at)
-	l.check(err)
-	l.b.Cleanup(func() { _ = bucket.Close() })
-	l.lake.bucket = bucket
+
+	bucket, err := stores.Open(b.Context(), at)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { _ = bucket.Close() })
+	c.lake.bucket = bucket
+	return slow
 }
 
 func (l *large) check(err error) {

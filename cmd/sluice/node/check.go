@@ -164,15 +164,28 @@ type lakes struct {
 	journal *publisher.Journal // nil: changes are not recorded
 	cache   *cache.Cache       // of the node; nil: none
 
+	// opening is held while a lake is opened, which may take long. The node's probe uses a lake that is open, and must not wait for that.
+	opening sync.Mutex
+
 	mu   sync.Mutex
 	open map[string]store.Bucket
 }
 
-func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
+// opened returns a lake if it is open, and otherwise nil.
+func (l *lakes) opened(url string) store.Bucket {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.open[url]
+}
 
-	if b := l.open[url]; b != nil {
+func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
+	if b := l.opened(url); b != nil {
+		return b, nil
+	}
+
+	l.opening.Lock()
+	defer l.opening.Unlock()
+	if b := l.opened(url); b != nil {
 		return b, nil
 	}
 
@@ -180,6 +193,9 @@ func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.open == nil {
 		l.open = map[string]store.Bucket{}
 	}
@@ -204,8 +220,11 @@ func (l *lakes) watching(open lakeOpener) lakeOpener {
 }
 
 func (l *lakes) close() error {
+	l.opening.Lock()
+	defer l.opening.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	var errs []error
 	for _, b := range l.open {
 		errs = append(errs, b.Close())
