@@ -16,6 +16,7 @@ import (
 func (c *Coordinator) beat(ctx context.Context) {
 	var usage usageSent
 	for {
+		began := time.Now()
 		refused := c.beatOnce(ctx, &usage)
 		pause := c.timing.Heartbeat
 		if refused {
@@ -25,7 +26,8 @@ func (c *Coordinator) beat(ctx context.Context) {
 			pause = min(pause, 20*time.Millisecond)
 		}
 
-		timer := time.NewTimer(pause)
+		// The pause includes the attempt, so that one slow heartbeat leaves the next enough of the lease.
+		timer := time.NewTimer(pause - time.Since(began))
 		select {
 		case <-timer.C:
 		case <-ctx.Done():

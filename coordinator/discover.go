@@ -35,12 +35,12 @@ type discoverer struct {
 
 	mu         sync.Mutex
 	connectors map[string]*discoveryState
+	checkedAt  time.Time // the last call of startDue
 }
 
 // discoveryState is what the discoverer knows of a connector.
 type discoveryState struct {
-	run          uint64 // run of the connector at the last request; each restart or new configuration begins a run
-	askedAt      time.Time
+	run          uint64    // run of the connector at the last request; each restart or new configuration begins a run
 	firstAskedAt time.Time // of the first request for that run
 	// failedTasks is the number of failed tasks at that time.
 	failedTasks int
@@ -140,16 +140,18 @@ func (d *discoverer) startDue(ctx context.Context, connectors []*connectorRun, w
 			d.start(round, c, now, wake)
 		}
 	}
+
+	d.checkedAt = now
 }
 
-// roundIsDue reports whether a new interval has begun since a connector's last request. All connectors count their intervals from the same
-// moment, whenever they were created.
+// roundIsDue reports whether a new interval has just begun for a connector. All count their intervals from the same moment. One that is
+// still busy then waits for the next, since stragglers with rounds of their own would make a slow broker ever slower.
 func (d *discoverer) roundIsDue(known *discoveryState, now time.Time) bool {
 	interval := d.coordinator.timing.Discover
 	if now.Sub(known.firstAskedAt) < eagerPeriod {
 		interval /= 4
 	}
-	return now.Sub(d.began)/interval > known.askedAt.Sub(d.began)/interval
+	return now.Sub(d.began)/interval > d.checkedAt.Sub(d.began)/interval
 }
 
 // start starts a request. The caller holds d.mu.
@@ -162,7 +164,6 @@ func (d *discoverer) start(ctx context.Context, c *connectorRun, now time.Time, 
 	result := &discoveryResult{connector: c.Connector, run: c.run, applied: known.awaited}
 	known.inFlight = true
 	known.run = c.run
-	known.askedAt = now
 	known.awaited = nil
 	d.wg.Go(func() {
 		dctx, cancel := context.WithTimeout(ctx, discoverTimeout)

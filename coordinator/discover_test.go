@@ -2,11 +2,13 @@ package coordinator
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -214,5 +216,33 @@ func TestWhenTheTopicsOfAConnectorAreRequestedAgain(t *testing.T) {
 
 		d.forgetOthers(map[string]bool{"a": true})
 		expect.Equal(t, []bool{d.hasAsked("a", 2), d.hasAsked("a", 3), d.hasAsked("b", 2)}, []bool{true, false, false})
+	})
+}
+
+func TestConnectorsOfAnyAgeShareTheirRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		rounds := map[*controlround.Round]bool{}
+		slow := DiscoveryFunc(func(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+			time.Sleep(time.Duration(len(c.Name)) * 130 * time.Millisecond) // Most take longer than a round.
+			mu.Lock()
+			defer mu.Unlock()
+			if round := controlround.Of(ctx); round != nil {
+				rounds[round] = true
+			}
+			return nil, nil, nil
+		})
+
+		d := newDiscoverer(&Coordinator{timing: Timing{Discover: 4 * time.Second}, opts: Options{Discovery: slow}})
+		var connectors []*connectorRun
+		for step := range 101 {
+			connectors = append(connectors, &connectorRun{Connector: ownership.Connector{Name: strings.Repeat("c", step+1)}, run: 1})
+			d.takeResults()
+			d.startDue(t.Context(), connectors, func() {})
+			time.Sleep(100 * time.Millisecond)
+		}
+
+		d.wait()
+		expect.Equal(t, len(rounds), 10, "one in each second")
 	})
 }

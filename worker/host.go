@@ -34,11 +34,27 @@ func (run *taskRun) work() error {
 	leave := run.runtime.sinks.Runs.Enter(run.task.ID, run.watchdog)
 	defer leave()
 
-	conn, _, err := classes.Parse(run.connector, run.runtime.opts.Defaults)
+	conn, err := run.parseInTurn()
 	if err != nil {
 		return commit.Permanent(err)
 	}
 	return conn.Run(run.ctx, run.forClass())
+}
+
+// startTurnTimeout limits the wait for a turn to start, since the file of another connector's secret may hang.
+const startTurnTimeout = 10 * time.Second
+
+// parseInTurn parses the run's connector while no other run does. That spreads the starts of tasks that arrive together. A thousand busy
+// goroutines would keep the node's heartbeats from the processor until its lease has run out.
+func (run *taskRun) parseInTurn() (class.Connector, error) {
+	select {
+	case run.runtime.startTurn <- struct{}{}:
+		defer func() { <-run.runtime.startTurn }()
+	case <-time.After(startTurnTimeout):
+	}
+
+	conn, _, err := classes.Parse(run.connector, run.runtime.opts.Defaults)
+	return conn, err
 }
 
 // forClass returns the run as its class sees it.

@@ -51,6 +51,8 @@ type Runtime struct {
 	tenure     *tenure               // whether the node may still run its tasks
 	versions   class.VersionRequirer // may be nil
 
+	startTurn chan struct{} // see parseInTurn
+
 	events chan taskEvent
 	runs   sync.WaitGroup
 	hard   context.Context // ends when runs must drop everything
@@ -129,6 +131,7 @@ func New(opts Options) (*Runtime, error) {
 		opts:       opts,
 		log:        opts.Logger,
 		events:     make(chan taskEvent, 256),
+		startTurn:  make(chan struct{}, 1),
 		tasks:      map[ownership.TaskID]*taskState{},
 		goldMemory: spill.NewBudget(memshare.Gold.Of(opts.MemoryLimit)),
 		tenure:     newTenure(opts.Ownership),
@@ -491,6 +494,9 @@ var errEnded = errors.New("the task stopped unexpectedly")
 func (run *taskRun) setWaitReason(text string) {
 	run.mu.Lock()
 	defer run.mu.Unlock()
+	if text == run.waitReason {
+		return
+	}
 	if text == "" || commit.Shape(text) != commit.Shape(run.waitReason) {
 		run.waitReason = text
 	}

@@ -18,7 +18,7 @@ const (
 	// roundAnswerLasts is how long an answer serves its round. It is below leaderCheck, so that a replaced leader is still noticed.
 	roundAnswerLasts = 1500 * time.Millisecond
 	// roundTopicsLast is how long rounds go on requesting a topic that no connector has asked for.
-	roundTopicsLast = 10 * time.Second
+	roundTopicsLast = 30 * time.Second
 )
 
 // metadataScope says which callers can share a request.
@@ -125,7 +125,7 @@ func (r *roundMetadata) lookUp(scope metadataScope, names []string) *metadataAns
 	if scope.allTopics {
 		answer = r.all
 	}
-	if answer == nil || answer.scope != scope || now.Sub(answer.receivedAt) >= roundAnswerLasts {
+	if answer == nil || !answer.scope.round.Serves(scope.round) || now.Sub(answer.receivedAt) >= roundAnswerLasts {
 		return nil
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return answer.byName[name] == nil }) { // Brokers also list unknown topics.

@@ -231,12 +231,7 @@ func (s *State) Member(id string) (Member, bool) {
 
 // Owned lists the assignments of a node by task, revoked ones included.
 func (s *State) Owned(node string) []ownership.Assignment {
-	out := make([]ownership.Assignment, 0, len(s.byNode[node]))
-	for _, a := range s.byNode[node] {
-		out = append(out, *a)
-	}
-	ownership.SortAssignments(out)
-	return out
+	return sortedAssignments(s.byNode[node])
 }
 
 // Assignment returns a task's assignment.
@@ -250,11 +245,23 @@ func (s *State) Assignment(id ownership.TaskID) (ownership.Assignment, bool) {
 
 // Assignments lists all assignments by task.
 func (s *State) Assignments() []ownership.Assignment {
-	out := make([]ownership.Assignment, 0, len(s.assigned))
-	for _, a := range s.assigned {
-		out = append(out, *a)
+	return sortedAssignments(s.assigned)
+}
+
+// sortedAssignments sorts the tasks of each connector separately. That takes far fewer comparisons, during which no entry can be applied.
+func sortedAssignments(all map[ownership.TaskID]*ownership.Assignment) []ownership.Assignment {
+	byConnector := map[string][]*ownership.Assignment{}
+	for id, a := range all {
+		byConnector[id.Connector] = append(byConnector[id.Connector], a)
 	}
-	ownership.SortAssignments(out)
+
+	out := make([]ownership.Assignment, 0, len(all))
+	for _, group := range sorted(byConnector) {
+		slices.SortFunc(group, func(a, b *ownership.Assignment) int { return a.Task.ID.Compare(b.Task.ID) })
+		for _, a := range group {
+			out = append(out, *a)
+		}
+	}
 	return out
 }
 

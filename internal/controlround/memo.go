@@ -61,7 +61,8 @@ func (m *Memo[T]) Get(c ownership.Connector, derive func() (value T, keep bool))
 
 func lifetime(c ownership.Connector) time.Duration {
 	for _, value := range c.Config {
-		if strings.Contains(value, "${") {
+		_, rest, _ := strings.Cut(value, "${")
+		if strings.Contains(rest, ":") { // A reference has a provider, as in ${file:…}, unlike a variable such as ${topic}.
 			return keepReferencesFor
 		}
 	}

@@ -17,9 +17,9 @@ func TestWhenAResultIsDerivedAgain(t *testing.T) {
 			after                     time.Duration
 			want                      string // the step whose result is returned
 		}{
-			{"first", "a", "one", 0, "first"},
+			{"first", "a", "${topic}", 0, "first"},
 			{"another connector", "b", "one", 0, "another connector"},
-			{"unchanged", "a", "one", time.Minute, "first"},
+			{"unchanged", "a", "${topic}", time.Minute, "first"},
 			{"invalid", "a", "${file:db:password}", 0, "invalid"},
 			{"a reference", "a", "${file:db:password}", 0, "a reference"},
 			{"the next round", "a", "${file:db:password}", 3 * time.Second, "a reference"},

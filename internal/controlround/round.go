@@ -10,12 +10,20 @@ import (
 
 // Round is one pass of the leader over its connectors. It travels in their contexts, and tells a Kafka client that one answer may serve
 // them all.
-type Round struct{ ended atomic.Bool }
+type Round struct {
+	began time.Time
+	ended atomic.Bool
+}
+
+// Serves reports whether an answer that was requested during r is new enough for another Round.
+func (r *Round) Serves(other *Round) bool { return r == other || r.began.After(other.began) }
 
 type key struct{}
 
 // Begin returns a context with a new Round.
-func Begin(ctx context.Context) context.Context { return context.WithValue(ctx, key{}, &Round{}) }
+func Begin(ctx context.Context) context.Context {
+	return context.WithValue(ctx, key{}, &Round{began: time.Now()})
+}
 
 // Of returns the Round of a context, or nil if there is none or it has ended.
 func Of(ctx context.Context) *Round {

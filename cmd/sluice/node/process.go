@@ -46,13 +46,14 @@ func Discount(inFlight func() int64) (end func()) {
 
 // collect adapts GOGC to the live memory, now and after each collection.
 func collect() {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	// Go applies the percentage to the stacks too, which are large with thousands of tasks.
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}}
 	metrics.Read(live)
 	inFlight := int64(0)
 	if f := flying.Load(); f != nil {
 		inFlight = (*f)()
 	}
-	debug.SetGCPercent(percent(int64(live[0].Value.Uint64()), inFlight))
+	debug.SetGCPercent(percent(int64(live[0].Value.Uint64()+live[1].Value.Uint64()), inFlight))
 	runtime.AddCleanup(new([64]byte), func(struct{}) { collect() }, struct{}{})
 }
 

@@ -124,6 +124,11 @@ type admittedOwnership struct {
 
 var _ worker.Lease = admittedOwnership{}
 
+// Without this method, the worker would release its tasks one by one.
+var _ interface {
+	ReleaseAll(ctx context.Context, epochs map[ownership.TaskID]uint64) error
+} = admittedOwnership{}
+
 // Owned implements worker.Ownership.
 func (o admittedOwnership) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	connectors, assignments, changed := o.Coordinator.Owned()

@@ -123,6 +123,10 @@ func uncertainInputs(g *lineage.Graph, connector string) (tables []lineage.Place
 // Change calls change, which deletes or reconfigures a connector. If that leaves topics without their writer, it raises a notice on the
 // connectors that read them, since those cannot tell a deleted source from a quiet one.
 func (cs *Connectors) Change(name string, change func() error) error {
+	if _, err := cs.Cluster.Connector(name); err != nil { // A new connector has no topics to leave.
+		return change()
+	}
+
 	before := cs.Graph()
 	if !slices.ContainsFunc(before.Flows(name), func(w *lineage.Writer) bool { return w.Output.IsTopic() }) {
 		return change()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -62,6 +63,9 @@ type Recorder struct {
 
 	behindSince time.Time // only used by Run
 
+	publicConfigs controlround.Memo[map[string]string] // without their secrets
+	writesBegun   atomic.Uint64
+
 	mu      sync.Mutex
 	own     report
 	peers   map[string]report // of the nodes that answered in the last round
@@ -77,6 +81,8 @@ type Recorder struct {
 	others     neighbors
 	// failingSince is when saving began to fail, or zero.
 	failingSince time.Time
+	// lastWrite is the number, in writesBegun, of the last write that has succeeded.
+	lastWrite uint64
 }
 
 // New returns a Recorder, which does nothing until Run is called.

@@ -40,6 +40,7 @@ func (rec *Recorder) unlock() { <-rec.turn }
 
 // save writes the record and the heartbeat, if this node is the writer and the record has changed or the heartbeat is due.
 func (rec *Recorder) save(ctx context.Context, renew bool) {
+	earlier := rec.writesBegun.Load()
 	if writer, _ := rec.view(); writer != rec.Self.ID || !rec.Cluster.HoldsLease() || rec.lock(ctx) != nil {
 		return
 	}
@@ -51,10 +52,16 @@ func (rec *Recorder) save(ctx context.Context, renew bool) {
 
 	// A node that was declared dead while it is only cut off learns that from the heartbeat.
 	due := renew || time.Since(rec.savedAt) >= heartbeatInterval(lake) || rec.savedIndex < rec.Cluster.MembersChangedAt()
-	if !due && reflect.DeepEqual(rec.current(rec.saved), rec.saved) {
+	// A write that began after this call has saved the caller's change, so concurrent changes share it.
+	if !due && (rec.lastWrite > earlier || reflect.DeepEqual(rec.current(rec.saved), rec.saved)) {
 		return
 	}
+
+	number := rec.writesBegun.Add(1)
 	err = rec.write(ctx, lake)
+	if err == nil {
+		rec.lastWrite = number
+	}
 	if errors.Is(err, errUnsettled) || errors.Is(err, context.Canceled) {
 		return
 	}
@@ -165,9 +172,11 @@ func (rec *Recorder) current(old Record) Record {
 
 	tables := rec.Tables()
 	for _, c := range rec.Cluster.Connectors() {
-		saved := mirrorstate.Connector{Name: c.Name, Target: c.Target, Config: mirrorstate.WithoutSecrets(c.Config), Origin: c.Origin}
+		config := rec.publicConfigs.Get(c, func() (map[string]string, bool) { return mirrorstate.WithoutSecrets(c.Config), true })
+		saved := mirrorstate.Connector{Name: c.Name, Target: c.Target, Config: config, Origin: c.Origin}
 		r.Connectors = append(r.Connectors, Connector{Connector: saved, Tables: tables[c.Name]})
 	}
+
 	for _, d := range rec.Cluster.Dashboards() {
 		r.Dashboards = append(r.Dashboards, mirrorstate.Dashboard{Name: d.Name, Spec: d.Spec})
 	}

@@ -106,6 +106,10 @@ func completeOffsets(ctx context.Context, pumps []*pump) {
 			continue
 		}
 
+		if writer.Committed() <= writer.Base() { // The table has no record of the partition, so the group cannot be behind.
+			continue
+		}
+
 		stored, err := p.client.GroupOffset(ctx, p.cfg.GroupID, p.topic.Name, p.partition, "")
 		if err != nil {
 			p.env.Log.Debug("cannot determine whether the group's offsets are behind the table", "group", p.cfg.GroupID, "error", err)
