@@ -3,6 +3,7 @@ package simulation
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"iter"
@@ -11,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -55,12 +57,13 @@ type countedNode struct {
 func startCountedCluster(t *testing.T, port int, in installation) *countedCluster {
 	c := &countedCluster{installation: in, t: t, links: newNetwork(), lake: mem.New("lake"), counted: map[work]int{}}
 	t.Cleanup(func() { time.Sleep(time.Hour) }) // for goroutines that end with a timeout
-	c.startBroker(port)
 
 	for i := range c.nodes {
 		c.seeds = append(c.seeds, loopback(port+1+i))
 		c.nodes[i].dir = (&world{t: t}).tempDir()
 	}
+
+	c.startBroker(port)
 	for i := range c.nodes {
 		c.startNode(i)
 	}
@@ -85,14 +88,32 @@ func (c *countedCluster) must(err error) {
 }
 
 func (c *countedCluster) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	return (&endpoint{network: c.links}).dial(ctx, "", address)
+	conn, err := (&endpoint{network: c.links}).dial(ctx, "", address)
+	if err != nil {
+		return nil, err
+	}
+	if slices.Contains(c.seeds, address) {
+		return conn, nil
+	}
+	return distantConn{conn}, nil
+}
+
+// distantConn delays the requests to a broker. It spares the first of each connection, ApiVersions, for which Sarama waits with a lock that
+// would stop the simulated time.
+type distantConn struct{ net.Conn }
+
+func (c distantConn) Write(request []byte) (int, error) {
+	if kmsg.Key(binary.BigEndian.Uint16(request[4:])) != kmsg.ApiVersions {
+		time.Sleep(10 * time.Millisecond)
+	}
+	return c.Conn.Write(request)
 }
 
 func (c *countedCluster) startBroker(port int) {
-	distant := &endpoint{network: c.links, latency: 5 * time.Millisecond}
+	host := &endpoint{network: c.links}
 	noCompaction := kfake.BrokerConfigs(map[string]string{"log.cleaner.backoff.ms": "1000000000"})
 	var err error
-	c.broker, err = kfake.NewCluster(kfake.Ports(port), kfake.ListenFn(distant.listen), noCompaction,
+	c.broker, err = kfake.NewCluster(kfake.Ports(port), kfake.ListenFn(host.listen), noCompaction,
 		kfake.SeedTopics(int32(c.partitions), c.topics()...))
 	c.must(err)
 	c.t.Cleanup(c.broker.Close)
