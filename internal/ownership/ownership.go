@@ -145,6 +145,8 @@ type TaskStatus struct {
 	// Overdue reports that the task may not be stalled, but that its table has not been seen to advance for too long. The node that is asked
 	// sets it. It is neither reported nor agreed.
 	Overdue bool
+	// Wait is set like Overdue, on one task of each table for which records are waiting.
+	Wait *Wait
 }
 
 // Topic describes a topic that a connector reads.

@@ -15,13 +15,15 @@ type Progress struct {
 	Due time.Duration `json:"due,omitempty"`
 	// Held is like Due for single inputs. It omits those whose time has long passed.
 	Held map[string]time.Duration `json:"held,omitempty"`
-	// Turn is the whole time for which the run's current batch waits for its turn to commit, or 0. A new run begins a new wait, so Held
+	// Turn is the promised time between commits while the run's batch waits for one, or 0. A new run begins a new wait, so Held
 	// alone would excuse a table that is moved again and again, and never commits.
 	Turn time.Duration `json:"turn,omitempty"`
 	// Slack is how much longer than the usual limit the run may take for a step, because its steps are slow.
 	Slack time.Duration `json:"slack,omitempty"`
 	// Stuck reports that the run has shown no sign of progress within its limit.
 	Stuck bool `json:"stuck,omitempty"`
+	// Wait says why input waits, if any does.
+	Wait Wait `json:"wait,omitzero"`
 }
 
 // longWorkFraction is the part of the least limit from which a step counts as long work. The requests of shorter steps prove nothing, since
@@ -87,6 +89,7 @@ func (w *Watch) Progress() Progress {
 		Turn:    w.turn,
 		Slack:   limit - w.least,
 		Stuck:   time.Since(later(stepBegan, w.moved)) > limit,
+		Wait:    w.wait(),
 	}
 
 	for input, until := range w.held {

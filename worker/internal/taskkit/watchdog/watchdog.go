@@ -53,6 +53,10 @@ type Watch struct {
 	due     time.Time            // as reported to Due
 	held    map[string]time.Time // as reported to Hold
 	turn    time.Duration        // as reported to AwaitTurn
+
+	cause     Cause // as reported to Explain
+	causeEnds time.Time
+	blocks    []*Cause // as reported to Block, the oldest first
 }
 
 type request struct {
@@ -87,6 +91,8 @@ func (w *Watch) Begin() {
 	w.reached, w.held = nil, nil
 	w.due = time.Time{}
 	w.turn = 0
+	w.cause = ""
+	w.blocks = nil
 	clear(w.requests)
 	clear(w.seen)
 }

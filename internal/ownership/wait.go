@@ -1,0 +1,18 @@
+package ownership
+
+// Wait says why a table does not show some records yet. The REST API returns it in this form.
+type Wait struct {
+	Table string `json:"table"`
+	// Cause is a word for programs, such as "cost-limit". Reason completes the sentence "The records wait for".
+	Cause  string `json:"cause"`
+	Reason string `json:"reason"`
+	// Property is the connector's property or the node's setting that changes the wait, if there is one.
+	Property string `json:"property,omitempty"`
+	// SinceMs is when the oldest of the records was first seen, and UntilMs the expected end, or 0. Both are in milliseconds since 1970.
+	SinceMs int64 `json:"since_ms"`
+	UntilMs int64 `json:"until_ms,omitempty"`
+	// TurnMs is the time between the table's commits that its properties promise, or 0 if they promise none.
+	TurnMs int64 `json:"turn_ms,omitempty"`
+	// Behind reports that the oldest record has waited for longer than the turn explains.
+	Behind bool `json:"behind,omitempty"`
+}
