@@ -57,7 +57,7 @@ func (s *Server) seesAllRows(ctx context.Context) bool {
 }
 
 // harmless matches the beginnings of traces that have no values. Any error may have one, so all other text is withheld.
-var harmless = regexp.MustCompile(`^(?:` + ownership.TraceNoInput + `.*|waiting for a table.*|` +
+var harmless = regexp.MustCompile(`^(?:` + ownership.TraceNoInput + `.*|waiting for a table.*|` + ownership.TraceBehind + `.*|` +
 	ownership.TraceStalled + `(?:no progress since \S+ )?|waiting to retry: |(?:every|most) records? becomes? (?:a )?dead letters?: )?` +
 	`(?:record [\w.-]+ is a dead letter, and errors\.tolerance is none: )?`)
 

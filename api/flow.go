@@ -49,6 +49,8 @@ type shownTable struct {
 	// DelayMs is the time from Kafka to the table: the recent median, or how long input has waited in vain.
 	DelayMs      int64 `json:"delay_ms,omitempty"`
 	LastCommitMs int64 `json:"last_commit_ms,omitempty"`
+	// Wait is set while records are waiting.
+	Wait *ownership.Wait `json:"wait,omitempty"`
 }
 
 // totals are the figures of all connectors at a time.
@@ -243,6 +245,11 @@ func (s *Server) tableEntries(g *lineage.Graph, c ownership.Connector, st owners
 		}
 	}
 
+	waits := map[string]*ownership.Wait{}
+	for _, w := range st.Waits() {
+		waits[w.Table] = &w
+	}
+
 	reads, _ := s.Registry.Reads(c.Config) // the task reports a query that cannot be read
 	lake := config.Hide("lake.url", config.OwnLake(c.Config))
 	if !config.HasReference(lake) {
@@ -274,6 +281,7 @@ func (s *Server) tableEntries(g *lineage.Graph, c ownership.Connector, st owners
 			condition, abandoned := g.ConditionOrEnded(place)
 			x.setCondition(condition)
 			x.Abandoned = abandoned
+			x.Wait = waits[place.Path]
 			x.NoBronze = x.Path != "" && readsOnlyTopics(g, c.Name, x.Path)
 		}
 

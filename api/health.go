@@ -22,6 +22,8 @@ type health struct {
 	MirrorSink string `json:"mirror_sink,omitempty"`
 	// Tables is set on request. It has the worst health of the tables of each topic that the connector writes.
 	Tables map[string]string `json:"tables,omitempty"`
+	// Waits has the tables for which records are waiting. An overview leaves it out.
+	Waits []ownership.Wait `json:"waits,omitempty"`
 }
 
 func (s *Server) healthOf(g *lineage.Graph, st ownership.ConnectorStatus) health {
@@ -111,6 +113,7 @@ func (s *Server) connectorHealth(r request) (answer, error) {
 
 	g := s.graph()
 	out := s.healthOf(g, st)
+	out.Waits = st.Waits()
 	if r.flag("tables", false) {
 		out.Tables = s.tableHealths(g, st.Name)
 	}

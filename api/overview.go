@@ -164,7 +164,7 @@ func (s *Server) ownConnectors(r request) (answer, error) {
 	return answer{status: http.StatusOK, body: out}, nil
 }
 
-// summary combines the tasks of a connector. A failure has priority over a task that is only waiting.
+// summary combines the tasks of a connector. A failure has priority over a task that is only waiting, and that over one without input.
 func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTask) overview {
 	out := overview{Name: c.Name, State: string(st.State), Trouble: st.Trace, Tasks: len(tasks)}
 	var most int64
@@ -179,9 +179,11 @@ func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTas
 
 		if t.Trace != "" {
 			out.Troubled++
-			if isFailed := t.State == string(ownership.Failed); out.Trouble == "" || (isFailed && !failed) {
+			isFailed := t.State == string(ownership.Failed)
+			isHarmless := t.Health == ownership.HealthOK.String()
+			if out.Trouble == "" || (isFailed && !failed) || (out.Harmless && !isHarmless) {
 				out.Trouble, failed = t.Trace, isFailed
-				out.Harmless = t.Health == ownership.HealthOK.String()
+				out.Harmless = isHarmless
 			}
 		}
 

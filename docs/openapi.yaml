@@ -2488,6 +2488,24 @@ components:
           type: object
           description: With `tables=true`, the worst health of the tables of each topic that the connector writes.
           additionalProperties: {$ref: '#/components/schemas/Health'}
+        waits:
+          type: array
+          description: The tables for which records are waiting. The list of all connectors leaves it out.
+          items: {$ref: '#/components/schemas/Wait'}
+    Wait:
+      type: object
+      required: [table, cause, reason, since_ms]
+      properties:
+        table: {type: string}
+        cause:
+          type: string
+          enum: [interval, cost-limit, source, kafka, cpu, memory, store, registry, rebuild, reset, task]
+        reason: {type: string}
+        property: {type: string, description: The property or setting that changes the wait.}
+        since_ms: {type: integer, format: int64, description: When the oldest waiting record was first seen.}
+        until_ms: {type: integer, format: int64, description: The expected end.}
+        turn_ms: {type: integer, format: int64, description: The promised time between commits.}
+        behind: {type: boolean}
     ConnectorOverview:
       allOf:
         - type: object

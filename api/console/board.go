@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -29,6 +28,10 @@ type Entry struct {
 const (
 	pollInterval      = time.Second
 	heartbeatInterval = 15 * time.Second
+	// The updates of a large cluster are less frequent, so that an open page keeps a node busy for at most one part in busyShare of the time.
+	// They still happen every maxPollInterval, since a look is also slow while a node does not answer.
+	busyShare       = 5
+	maxPollInterval = 5 * time.Second
 	// maxStreams limits the number of pages that are kept up to date.
 	maxStreams = 500
 	// trailInterval is the interval between points in the graph of freshness, and trailFor how long they are kept.
@@ -51,7 +54,8 @@ type Board struct {
 
 	mu     sync.Mutex
 	at     time.Time
-	turn   uint64 // counts the looks
+	took   time.Duration // by the last update
+	turn   uint64        // counts the looks
 	known  map[string]*known
 	trails map[string][]point
 }
@@ -73,12 +77,14 @@ func (b *Board) refresh(ctx context.Context, now time.Time) {
 	defer b.refreshing.Unlock()
 
 	b.mu.Lock()
-	fresh := b.turn > 0 && now.Sub(b.at) < pollInterval*9/10
+	interval := min(max(pollInterval, busyShare*b.took), maxPollInterval)
+	fresh := b.turn > 0 && now.Sub(b.at) < interval*9/10
 	b.mu.Unlock()
 	if fresh {
 		return
 	}
 
+	began := time.Now()
 	entries := b.Look(ctx)
 	if ctx.Err() != nil {
 		return // answers of other nodes may be missing
@@ -110,6 +116,7 @@ func (b *Board) refresh(ctx context.Context, now time.Time) {
 	}
 
 	b.known, b.trails = next, trails
+	b.took = time.Since(began)
 }
 
 // trail adds a point if it is time for one, and removes old ones.
@@ -220,14 +227,19 @@ func (b *Board) news(l *listener) []byte {
 	b.mu.Lock()
 	all, trails, at := b.known, b.trails, b.at
 	b.mu.Unlock()
-	var out bytes.Buffer
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		k := all[id]
-		if since, has := l.sent[id]; !l.wants(id, k) || (has && since == k.turn) {
-			continue
+
+	var changed []string
+	for id, k := range all {
+		if l.wants(id, k) && l.sent[id] != k.turn {
+			changed = append(changed, id)
 		}
-		l.sent[id] = k.turn
-		part(&out, id, k.text)
+	}
+	slices.Sort(changed)
+
+	var out bytes.Buffer
+	for _, id := range changed {
+		l.sent[id] = all[id].turn
+		part(&out, id, all[id].text)
 	}
 
 	var gone []string

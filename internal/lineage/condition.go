@@ -239,6 +239,8 @@ func faultsOf(st ownership.ConnectorStatus) *faults {
 	for _, t := range st.Tasks {
 		if health := t.Health(); health >= ownership.HealthStalled {
 			out.tasks[t.ID] = fault{health: health, predicate: "has a " + health.String() + " task", detail: next()}
+		} else if t.IsBehind() {
+			out.tasks[t.ID] = fault{health: ownership.HealthAttention, predicate: "has a task that is behind", detail: next()}
 		} else if t.Overdue {
 			out.tasks[t.ID] = fault{health: ownership.HealthAttention, predicate: "has a task that is not known to advance", detail: next()}
 		}

@@ -35,13 +35,15 @@ func ParseHealth(word string) Health {
 	return HealthAttention
 }
 
-// The trace of a running task says what it waits for. Two beginnings have a meaning. They are text and not fields, since
+// The trace of a running task says what it waits for. Some beginnings have a meaning. They are text and not fields, since
 // nodes of all releases pass a trace on, and clients of Kafka Connect show it. Only the methods of TaskStatus decode them.
 const (
 	// TraceStalled begins the trace of a task that is stalled.
 	TraceStalled = "stalled: "
 	// TraceNoInput begins the trace of a task that has never had any input, which is no fault.
 	TraceNoInput = "nothing was appended to "
+	// TraceBehind begins the trace of a task whose records have waited for too long. Only the node that is asked sets it.
+	TraceBehind = "the table is behind: "
 	// TraceRetried is in the trace of a failed task that its owner keeps trying.
 	TraceRetried = "The task is retried until it has access"
 )
@@ -62,6 +64,9 @@ func (t TaskStatus) KeepsFailing() bool {
 
 // HasNoInput reports whether the task waits for its first input.
 func (t TaskStatus) HasNoInput() bool { return strings.HasPrefix(t.Trace, TraceNoInput) }
+
+// IsBehind reports whether the task has no other fault than that its records have waited for too long.
+func (t TaskStatus) IsBehind() bool { return strings.HasPrefix(t.Trace, TraceBehind) }
 
 // Health returns the health of a task.
 func (t TaskStatus) Health() Health {

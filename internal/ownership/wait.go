@@ -1,5 +1,10 @@
 package ownership
 
+import (
+	"cmp"
+	"slices"
+)
+
 // Wait says why a table does not show some records yet. The REST API returns it in this form.
 type Wait struct {
 	Table string `json:"table"`
@@ -15,4 +20,24 @@ type Wait struct {
 	TurnMs int64 `json:"turn_ms,omitempty"`
 	// Behind reports that the oldest record has waited for longer than the turn explains.
 	Behind bool `json:"behind,omitempty"`
+}
+
+// Text returns the reason and the property as a clause.
+func (w *Wait) Text() string {
+	if w.Property == "" {
+		return "records wait for " + w.Reason
+	}
+	return "records wait for " + w.Reason + " (" + w.Property + ")"
+}
+
+// Waits returns the longest wait of each table, by path. Several topics may share a bronze table.
+func (s ConnectorStatus) Waits() (waits []Wait) {
+	for _, t := range s.Tasks {
+		if t.Wait != nil {
+			waits = append(waits, *t.Wait)
+		}
+	}
+
+	slices.SortFunc(waits, func(a, b Wait) int { return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.SinceMs, b.SinceMs)) })
+	return slices.CompactFunc(waits, func(a, b Wait) bool { return a.Table == b.Table })
 }

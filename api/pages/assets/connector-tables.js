@@ -5,6 +5,7 @@ import {at, count, keyed, matcher, redraw, severity, tableCondition, tableLink, 
 import {breakable, byUrgency, compare, fullName, tableNames} from "./names.js";
 import {sorting} from "./sorting.js";
 import {copyProgress} from "./source.js";
+import {waitText} from "./wait.js";
 
 /** @typedef {import("./kit.js").Table} Table */
 
@@ -33,8 +34,9 @@ export function tableList(/** @type {HTMLElement} */ section) {
       const inputs = (t.reads ?? t.topics ?? []).join(", ");
       redraw(link, nameOf(t), () => breakable(nameOf(t)));
       redraw(state, [t.abandoned, t.health], () => tableCondition(t));
-      redraw(remark, [t.trouble, t.notices, t.dead_letters, t.topics, copy], () => [
+      redraw(remark, [t.trouble, t.notices, t.dead_letters, t.topics, copy, t.wait], () => [
         (!t.path || inputs !== fullName(t)) && h("div", {class: "muted clamp"}, t.path ? "from " + inputs : "bronze only"), copy && copyProgress(copy),
+        t.wait && h("div", {class: "muted"}, waitText(t.wait)),
         h("div", {class: "error clamp"}, [t.dead_letters && count(t.dead_letters, "dead letter"), t.notices && count(t.notices, "notice"), t.trouble]
           .filter(Boolean).join(" · "))]);
       const figures = [number(t.path ? t.rows : t.events), t.rate ? number(t.rate) : "–",

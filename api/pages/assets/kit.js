@@ -30,6 +30,7 @@ export const tableLink = (/** @type {Table} */ t) => (t.path && !(t.path + t.lak
  * @property {number} [dead_letters] @property {number} [rows] @property {number} [events] @property {number} [rate] @property {number} [lag]
  * @property {boolean} [no_bronze] @property {boolean} [abandoned] @property {string} [upstream] the connector that has caused its problem, if that is another one
  * @property {number} [delay_ms] @property {number} [last_commit_ms] @property {string} [behind] @property {string} [health_reason]
+ * @property {import("./wait.js").Wait} [wait]
  */
 
 // entries returns the values of one kind among those of a board.
@@ -148,10 +149,10 @@ export function joinMirrors(connectors) {
   return connectors.filter((c) => !byName.has(c.mirror_source)).map((c) => {
     const sink = byName.get(c.mirror_sink);
     if (!sink) return c;
-    const {health, health_reason, trouble} = severity(sink) > severity(c) ? sink : c, {lag, newest_ms, dead_letter_reason} = sink;
+    const {health, health_reason, trouble, trouble_harmless} = severity(sink) > severity(c) ? sink : c, {lag, newest_ms, dead_letter_reason} = sink;
     const sums = ["tasks", "running", "failed", "troubled", "notices", "dead_letters"].map((field) => [field, c[field] + sink[field]]);
     return {...c, ...Object.fromEntries(sums), class: "Mirror", state: c.state === "RUNNING" ? sink.state : c.state,
-      health, health_reason, trouble, lag, newest_ms, dead_letter_reason};
+      health, health_reason, trouble, trouble_harmless, lag, newest_ms, dead_letter_reason};
   });
 }
 

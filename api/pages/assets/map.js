@@ -1,33 +1,37 @@
 // The task map: the tasks of each node, their moves, and what they wait for.
 import {ask, badge, h, number, show, toast} from "./ui.js";
 import {at, board, button, dialog, how, keyed, limits, main, sluice} from "./kit.js";
+import {compare} from "./names.js";
+import {paging} from "./paging.js";
 
 const head = h("tr"), body = h("tbody"), table = h("div", {class: "panel flush scroll tall", tabindex: "0", role: "region", "aria-label": "Tasks by connector and node"},
   h("table", {class: "map"}, h("thead", {}, head), body));
 const waiting = h("ul", {class: "plain"}), moves = h("ul", {class: "plain", "aria-live": "polite"}), quiet = h("p", {class: "muted"}, "No task has moved since you opened this page.");
-const search = h("input", {type: "search", "aria-label": "Filter connectors", placeholder: "Filter connectors", oninput: filter});
+const pages = paging("connectors", arrange);
+const search = h("input", {type: "search", "aria-label": "Filter connectors", placeholder: "Filter connectors", oninput: pages.restart});
 const nowhere = "";
-let nodes = [], tasks = new Map(), before = new Map(), rows = new Map(), first = true;
+let nodes = [], tasks = new Map(), before = new Map(), byConnector = new Map(), lonely = false, first = true;
 
 const {live, lost} = board({of: "place,node"}, (all) => {
   nodes = [...all].filter(([id]) => id.startsWith("node/")).map(([, n]) => n).sort((a, b) => a.id.localeCompare(b.id));
   tasks = new Map([...all].filter(([id]) => id.startsWith("place/")));
+  byConnector = Map.groupBy(tasks, ([, t]) => t.connector);
+  lonely = [...tasks.values()].some((t) => !t.node);
   follow();
   heads();
   loads();
-  rows = draw([...new Set([...tasks.values()].map((t) => t.connector))].sort());
-  filter();
+  arrange();
   troubles();
   first = false;
 });
 
 const key = (kind, what) => h("span", {}, h("span", {class: "squares"}, h("i", {class: kind})), what);
 show(main, h("div", {class: "head"}, h("h1", {}, "Nodes and their tasks"), live), lost, limits("admin"),
-  h("div", {class: "tools-row"}, search, h("div", {class: "key-row"}, key("", "partitions"), key("table", "table"), key("idle", "paused"), key("wait", "waits"), key("bad", "failed"))), table,
+  h("div", {class: "tools-row"}, search, h("div", {class: "key-row"}, key("", "partitions"), key("table", "table"), key("idle", "paused"), key("wait", "waits"), key("bad", "failed")), pages.element), table,
   h("div", {class: "halves"}, h("section", {class: "panel group-list"}, h("h2", {}, "Waiting or failed"), waiting), h("section", {class: "panel group-list"}, h("h2", {}, "Moves"), quiet, moves)),
   how(sluice("cluster", "status"), sluice("cluster", "drain", "NODE"), sluice("cluster", "undrain", "NODE")));
 
-const kindOf = (t) => (t.state === "FAILED" || t.health === "stalled" ? "bad" : t.state === "PAUSED" ? "idle" : t.state !== "RUNNING" || t.trace ? "wait" : "");
+const kindOf = (t) => (t.state === "FAILED" || t.health === "stalled" ? "bad" : t.state === "PAUSED" ? "idle" : t.state !== "RUNNING" || t.health !== "ok" ? "wait" : "");
 const what = (t) => (t.kind === "source" ? "the database" : t.kind === "table" ? t.table : `${t.topic}/${(t.partitions ?? []).join(",")}`);
 
 // follow records which tasks have moved.
@@ -47,7 +51,6 @@ function follow() {
 let drawn = "";
 
 function heads() {
-  const lonely = [...tasks.values()].some((t) => !t.node);
   const now = JSON.stringify([nodes.map((n) => ({...n, load: null})), lonely]);
   if (now === drawn) return;
   drawn = now;
@@ -96,8 +99,8 @@ const draw = keyed(body, (name) => {
   const cells = h("tr", {}, h("th", {scope: "row"}, h("a", {href: at("console", "connectors", name)}, name)));
   let said = "";
   return {element: cells, set() {
-    const mine = [...tasks].filter(([, t]) => t.connector === name);
-    const places = [...nodes.map((n) => n.id), ...([...tasks.values()].some((t) => !t.node) ? [nowhere] : [])];
+    const mine = byConnector.get(name);
+    const places = [...nodes.map((n) => n.id), ...(lonely ? [nowhere] : [])];
     const now = JSON.stringify([places, places.map((node) => millicores(node, name)), mine.map(([, t]) => [t.node, t.state, t.trace, t.epoch])]);
     if (now === said) return;
     said = now;
@@ -113,9 +116,11 @@ const draw = keyed(body, (name) => {
   }};
 }, (name) => name);
 
-function filter() {
-  const word = search.value.toLowerCase();
-  for (const [name, row] of rows) row.element.hidden = !name.toLowerCase().includes(word);
+// arrange draws a page of the connectors that match. Those with a failed or stalled task come first.
+function arrange() {
+  const word = search.value.toLowerCase(), names = [...byConnector.keys()].filter((name) => name.toLowerCase().includes(word));
+  const bad = new Set([...tasks.values()].filter((t) => kindOf(t) === "bad").map((t) => t.connector));
+  draw(pages.current(names.sort((a, b) => bad.has(b) - bad.has(a) || compare(a, b))));
 }
 
 let told = "";
@@ -135,5 +140,6 @@ function troubles() {
   told = now;
   show(waiting, unfit.map((text) => h("li", {}, badge("unfit", "bad"), " ", text)),
     by.size === 0 ? h("li", {class: "muted"}, "All tasks are running.") : [...by].slice(0, 100).map(([k, list]) => h("li", {}, badge(kindOf(list[0]) === "bad" ? list[0].health : "waits", kindOf(list[0])), " ",
-    h("a", {href: at("console", "connectors", list[0].connector)}, list[0].connector), list.length > 3 ? ` ${list.length} tasks: ` : ` ${list.map(what).join(", ")}: `, k.split("\0")[1])));
+    h("a", {href: at("console", "connectors", list[0].connector)}, list[0].connector), list.length > 3 ? ` ${list.length} tasks: ` : ` ${list.map(what).join(", ")}: `, k.split("\0")[1])),
+    by.size > 100 && h("li", {}, h("a", {href: "/console"}, `and ${number(by.size - 100)} more`)));
 }

@@ -67,9 +67,11 @@ function distinctNames(tables) {
 // causes returns the connectors that are not healthy, without those that have only inherited the problem of another one among them.
 function causes(connectors, tables) {
   const ill = connectors.filter((c) => severity(c) > 0);
+  const culprits = new Set(ill.filter(hasOwnProblem).map((c) => c.name));
+  const illTables = Map.groupBy(tables.filter((t) => severity(t) > 0), (t) => t.connector);
   const inherited = (c) => {
-    const affected = tables.filter((t) => t.connector === c.name && severity(t) > 0);
-    return !hasOwnProblem(c) && affected.length > 0 && affected.every((t) => ill.some((other) => other.name === t.upstream && hasOwnProblem(other)));
+    const affected = illTables.get(c.name) ?? [];
+    return !hasOwnProblem(c) && affected.length > 0 && affected.every((t) => culprits.has(t.upstream));
   };
   return ill.filter((c) => !inherited(c));
 }
@@ -81,9 +83,10 @@ function figures(total, connectors, tables, nameOf) {
   const halted = tables.filter((t) => t.state !== "RUNNING" || severity(t) >= 2 || t.behind && !t.abandoned).length;
   const without = halted > 0 && `${count(halted, "table")} may be stale`;
   const slowest = total.delay_ms > 0 && tables.find((t) => t.delay_ms === total.delay_ms), busy = tables.filter((t) => t.rate > 0).length;
+  const limited = slowest?.wait?.cause === "cost-limit" ? ", paced by commit.cost.limit" : "";
   rate.set(points, busy > 0 ? "into " + count(busy, "table") : "no table is changing", false);
   lag.set(points, without || "records not in tables yet", !!without);
-  freshness.set(points, without || (slowest ? "slowest: " + nameOf(slowest) : "of the slowest table"), !!without);
+  freshness.set(points, without || (slowest ? "slowest: " + nameOf(slowest) + limited : "of the slowest table"), !!without);
 
   const held = sources.find((c) => c.log.held_by)?.log.held_by, postgres = connectors.filter((c) => c.source && /postgres/i.test(c.class));
   const unmeasured = postgres.find((c) => c.state !== "RUNNING");

@@ -8,10 +8,12 @@ import {snippets} from "./snippets.js";
 import {rowBrowser} from "./table-rows.js";
 import {tableHistory} from "./table-history.js";
 import {verificationText, verify} from "./verification.js";
+import {waitText} from "./wait.js";
 
 const path = decodeURIComponent(location.pathname.slice("/tables/".length)).replace(/\/+$/, ""), lake = new URLSearchParams(location.search).get("lake");
 const state = h("span"), kind = h("span"), buttons = h("div", {class: "row"}), warning = h("div", {class: "group-list"}), figures = h("div", {class: "group-list"});
 const why = h("div", {class: "group-list"}), verified = h("div", {class: "row verified", hidden: true});
+const waiting = h("p", {class: "notice", hidden: true});
 const tabs = h("nav", {class: "tabs", "aria-label": path}), section = h("section", {class: "group-list"}, h("p", {class: "muted"}, "Reading the log of the table…"));
 const sections = {
   rows: ["Rows", (t) => (t.query ? rowBrowser(t) : notice("This table is not in the lake of this node. Use `sluice table cat` to read it."))],
@@ -23,7 +25,7 @@ const shortName = path.slice(commonPrefix([path]).length);
 title(`${shortName} · ${path}`);
 show(main, h("div", {class: "head"}, h("div", {},
   h("div", {class: "row"}, h("h1", {}, h("a", {class: "crumb", href: "/tables"}, "Tables"), " / ", shortName), kind, state),
-  h("p", {class: "mono muted"}, breakable(path))), buttons), warning, why, figures, verified, tabs, section);
+  h("p", {class: "mono muted"}, breakable(path))), buttons), warning, why, waiting, figures, verified, tabs, section);
 addEventListener("hashchange", open);
 
 // Opening a large table takes a while, so there is only one request at a time. Callers share the one that is pending.
@@ -86,6 +88,9 @@ function watch(connector) {
       (mine.length > 0 ? mine : tables).map((t) => [t.path, t.last_commit_ms, t.events, t.health_reason])]);
     committed ||= now !== last;
     last = now;
+    const wait = mine[0]?.wait;
+    waiting.hidden = !wait;
+    redraw(waiting, wait, () => wait && waitText(wait));
     if (!followed && table.kind === "silver" && mine[0]?.source) followVerification(mine[0]);
   }, (doubt) => { state.hidden = doubt !== ""; });
   show(warning, lost);

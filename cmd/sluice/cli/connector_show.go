@@ -37,6 +37,7 @@ type connectorStatus struct {
 	} `json:"tasks"`
 	Type string `json:"type"`
 	health
+	Waits []ownership.Wait `json:"waits,omitempty"`
 }
 
 // overview is one connector of GET /sluice/v1/connectors.
@@ -130,7 +131,7 @@ func (a *app) connectorList(client clientFunc) *cobra.Command {
 			if a.output == "json" {
 				all, err := statuses(cmd.Context(), r)
 				for i := 0; i < len(all) && err == nil; i++ {
-					err = askOwn(cmd.Context(), r, all[i].Name, "/health", &all[i].health)
+					err = askOwn(cmd.Context(), r, all[i].Name, "/health", &all[i])
 				}
 				if err != nil {
 					return err
@@ -266,12 +267,17 @@ func (a *app) printStatus(ctx context.Context, r *restClient, names []string) er
 		return a.json(oneOrAll(all))
 	}
 
+	linesOf := statusLines
+	if isTerminal(a.Out) {
+		linesOf = briefStatusLines
+	}
+
 	for i, name := range names {
 		if i > 0 {
 			fmt.Fprintln(a.Out)
 		}
 
-		lines, err := statusLines(ctx, r, name, a.size().Width)
+		lines, err := linesOf(ctx, r, name, a.size().Width)
 		if err != nil {
 			return err
 		}
@@ -288,7 +294,7 @@ func askStatus(ctx context.Context, r *restClient, name string) (st connectorSta
 	if _, err := r.do(ctx, "GET", connectorPath(name, "/status"), nil, &st); err != nil {
 		return st, err
 	}
-	err = askOwn(ctx, r, name, "/health", &st.health)
+	err = askOwn(ctx, r, name, "/health", &st)
 	return st, err
 }
 
@@ -339,6 +345,14 @@ func tableLines(ctx context.Context, r *restClient, name string, rates *live.Rat
 	if !strings.HasSuffix(st.Connector.Trace, st.Why) {
 		v.Notes = append(v.Notes, st.Health+": "+st.Why)
 	}
+
+	for _, group := range groupBy(st.Waits, func(w ownership.Wait) string { return w.Text() }) {
+		tables := group[0].Table
+		if len(group) > 1 {
+			tables = fmt.Sprintf("%d tables", len(group))
+		}
+		v.Notes = append(v.Notes, tables+": "+group[0].Text())
+	}
 	return v.Lines(time.Now(), size), nil
 }
 
@@ -349,6 +363,22 @@ func statusLines(ctx context.Context, r *restClient, name string, width int) ([]
 		return nil, err
 	}
 
+	out := headLines(st, width)
+	notices, err := statusNotices(ctx, r, name, width)
+	if err != nil {
+		return nil, err
+	}
+	if len(tasks) == 0 {
+		return append(append(out, "no tasks"), notices...), nil
+	}
+
+	source, err := askSourceLines(ctx, r, name, tasks, width)
+	waits := waitLines(st.Waits, time.Now(), width, len(st.Waits))
+	return slices.Concat(out, taskTable(tasks), figureLines(tasks, width), traceLines(tasks, width), source, waits, notices), err
+}
+
+// headLines prints the state and the health of a connector.
+func headLines(st connectorStatus, width int) []string {
 	out := []string{fmt.Sprintf("%s: %s on %s", st.Name, st.Connector.State, st.Connector.WorkerID)}
 	for l := range strings.SplitSeq(st.Connector.Trace, "\n") {
 		if l != "" {
@@ -359,15 +389,11 @@ func statusLines(ctx context.Context, r *restClient, name string, width int) ([]
 	if st.Health != "" {
 		out = append(out, live.Wrap("health: "+healthText(st), "  ", width)...)
 	}
+	return out
+}
 
-	notices, err := statusNotices(ctx, r, name, width)
-	if err != nil {
-		return nil, err
-	}
-	if len(tasks) == 0 {
-		return append(append(out, "no tasks"), notices...), nil
-	}
-
+// taskTable prints a row for each task.
+func taskTable(tasks []live.Task) []string {
 	rows := [][]string{{"TASK", "STATE", "NODE", "WHAT", "LAG", "DEAD LETTERS"}}
 	for _, t := range tasks {
 		lag, dead := "-", "-"
@@ -380,7 +406,11 @@ func statusLines(ctx context.Context, r *restClient, name string, width int) ([]
 		rows = append(rows, []string{strconv.Itoa(t.ID), t.State, t.Node, whatText(t), lag, dead})
 	}
 
-	out = append(out, aligned(rows)...)
+	return aligned(rows)
+}
+
+// figureLines prints what tasks cost, and the events that they have left out.
+func figureLines(tasks []live.Task, width int) (out []string) {
 	if text := costText(tasks); text != "" {
 		out = append(out, text)
 	}
@@ -392,6 +422,11 @@ func statusLines(ctx context.Context, r *restClient, name string, width int) ([]
 		}
 	}
 
+	return out
+}
+
+// traceLines prints what tasks wait for or have failed with, and the reasons for their dead letters.
+func traceLines(tasks []live.Task, width int) (out []string) {
 	var texts []string
 	who := map[string][]string{} // groups tasks by their text
 	for _, t := range tasks {
@@ -424,8 +459,7 @@ func statusLines(ctx context.Context, r *restClient, name string, width int) ([]
 			out = append(out, "    "+line)
 		}
 	}
-	source, err := askSourceLines(ctx, r, name, tasks, width)
-	return slices.Concat(out, source, notices), err
+	return out
 }
 
 // healthText returns the health, with its reason unless other lines of a status have that.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/internal/notice"
@@ -87,6 +88,9 @@ func (a *app) namedStatus(ctx context.Context, r *restClient, names []string, wa
 
 // mirrorLines returns the status of a mirror, or that of a single connector if sink is empty.
 func mirrorLines(ctx context.Context, r *restClient, name, sink string, width int) ([]string, error) {
+	if sink == "" && width > 0 { // only a terminal has a width
+		return briefStatusLines(ctx, r, name, width)
+	}
 	if sink == "" {
 		return statusLines(ctx, r, name, width)
 	}
@@ -106,7 +110,7 @@ func mirrorLines(ctx context.Context, r *restClient, name, sink string, width in
 			return nil, err
 		}
 
-		tables = append(tables, lines...)
+		tables = slices.Concat(tables, lines, waitLines(st.Waits, time.Now(), width, briefWaits))
 		lines, err = statusNotices(ctx, r, part, width)
 		if err != nil {
 			return nil, err

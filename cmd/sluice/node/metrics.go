@@ -5,6 +5,7 @@ import (
 
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker"
 )
 
 var (
@@ -29,14 +30,15 @@ var (
 
 // clusterMetrics are the figures of this node's part in the cluster.
 type clusterMetrics struct {
-	c     observedCluster
-	graph func() *lineage.Graph
+	c       observedCluster
+	graph   func() *lineage.Graph
+	letters *worker.DeadLetters
 }
 
 // Describe implements prometheus.Collector.
 func (m clusterMetrics) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descLeader, descLease, descLost, descIndex, descTerm, descPeople, descHealth, descNotices,
-		descBusy, descFit, descTaskCPU} {
+		descBusy, descFit, descTaskCPU, descWait, descTurn, descOpenLetters} {
 		out <- d
 	}
 }
@@ -82,12 +84,17 @@ func (m clusterMetrics) Collect(out chan<- prometheus.Metric) {
 		one(descPeople, prometheus.GaugeValue, float64(n), s)
 	}
 
+	connectors := m.c.Connectors()
+	collectOpenLetters(m.letters, connectors, out)
+
 	g := m.graph()
-	for _, c := range m.c.Connectors() {
+	for _, c := range connectors {
 		st, err := m.c.Status(c.Name)
 		if err != nil {
 			continue // it was deleted meanwhile
 		}
+
+		collectWaits(st, out)
 		health, _ := g.Health(st)
 		for h := ownership.HealthOK; h <= ownership.HealthFailed; h++ {
 			one(descHealth, prometheus.GaugeValue, flag(h == health), c.Name, h.String())

@@ -322,7 +322,7 @@ func (n *Node) registerMetrics(defaults config.Defaults) error {
 	for _, collector := range []prometheus.Collector{
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		clusterMetrics{n.observed(), n.connectors.Graph},
+		clusterMetrics{n.observed(), n.connectors.Graph, n.letters},
 		hostMetrics{n.o.Settings},
 		newCertificateMetrics(n.o.Settings, n.coord.Connectors, defaults.Secrets),
 	} {

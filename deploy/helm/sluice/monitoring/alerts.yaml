@@ -101,7 +101,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.table }} is {{ $value }} records behind Kafka, and the lag is growing"
-          do: "log messages that begin with `batch` show what merges wait for. For more nodes or memory see docs/sizing.md"
+          do: "`sluice connector status {{ $labels.connector }}` shows what it waits for: docs/troubleshooting.md#a-table-is-behind"
       - alert: SluiceReadingFallsBehind
         expr: |
           sum by (job, connector, topic) (sluice_partition_end_offset - sluice_partition_committed_offset) > 100000
@@ -111,24 +111,20 @@ groups:
         annotations:
           summary: "{{ $labels.topic }} has {{ $value }} records that are not in bronze, and the number is growing"
           do: "the store or the broker is slow, or there are too few nodes: see docs/sizing.md. Records that Kafka deletes before they are read are lost"
-      # The window is much shorter than "for", so that the backlog after a restart leaves it before the alert fires.
+      # The turn is the time between commits that commit.interval.ms and commit.cost.limit promise. A table that is being rebuilt has none.
       - alert: SluiceStale
-        expr: |
-          histogram_quantile(0.99, sum by (job, connector, table, le) (rate(sluice_silver_freshness_seconds_bucket[3m]))) > 60
-        for: 10m
+        expr: max by (job, connector, table) (sluice_table_wait_seconds > 60 + 2 * sluice_table_turn_seconds)
+        for: 3m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.table }} shows changes {{ $value | humanizeDuration }} after they were in Kafka"
-          do: "`sluice connector status {{ $labels.connector }}`: is there lag? Then read the log messages that begin with `batch`"
+          summary: "{{ $labels.table }} is behind: its oldest record has been waiting for {{ $value | humanizeDuration }}"
+          do: "`sluice connector status {{ $labels.connector }}` shows what it waits for: docs/troubleshooting.md#a-table-is-behind"
       - alert: SluiceDeadLetters
-        expr: |
-          (sum by (job, connector) (increase(sluice_undecodable_records_total[15m])) > 0
-            or sum by (job, connector) (increase(sluice_silver_dead_letters_total[15m])) > 0)
-            and on (job, connector) sluice_connector_notices{kind="dead-letters"} > 0
+        expr: max by (job, connector) (sluice_dead_letters_open) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.connector }} has records that could not be decoded or applied"
-          do: "they are in the table of dead letters, with the reason: docs/troubleshooting.md#dead-letters"
+          summary: "{{ $labels.connector }} has {{ $value }} records that could not be decoded or applied"
+          do: "`sluice connector letters {{ $labels.connector }}` shows the reasons. Retry or dismiss them: docs/troubleshooting.md#dead-letters"
       - alert: SluiceIndexMismatch
         expr: sum by (job, connector, table) (increase(sluice_silver_index_mismatches_total[1h])) > 0
         labels: { severity: warning }

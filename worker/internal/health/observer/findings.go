@@ -1,6 +1,7 @@
 package observer
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ type findings struct {
 	at       time.Time
 	verdicts map[ownership.TaskID]Verdict
 	lags     map[ownership.TaskID]measuredLag
+	waits    map[ownership.TaskID]*ownership.Wait
 	tables   map[topicOf][]ownership.TaskID // the table tasks that show each topic
 }
 
@@ -20,16 +22,18 @@ type topicOf struct{ connector, topic string }
 
 // publish replaces the findings with those of the watches.
 func (ob *Observer) publish() {
+	now := time.Now()
 	f := &findings{
-		at:       time.Now(),
+		at:       now,
+		waits:    ob.tableWaits(now),
 		verdicts: map[ownership.TaskID]Verdict{},
 		lags:     map[ownership.TaskID]measuredLag{},
 		tables:   map[topicOf][]ownership.TaskID{},
 	}
 
 	for id, w := range ob.watches {
-		if w.verdict != (Verdict{}) {
-			f.verdicts[id] = w.verdict
+		if verdict := cmp.Or(w.verdict, w.behindVerdict(now)); verdict != (Verdict{}) {
+			f.verdicts[id] = verdict
 		}
 		if lag, ok := w.measureLag(); ok {
 			f.lags[id] = lag
@@ -42,6 +46,8 @@ func (ob *Observer) publish() {
 			}
 		}
 	}
+
+	ob.logWaits(f.waits, now)
 
 	ob.mu.Lock()
 	defer ob.mu.Unlock()
@@ -76,13 +82,17 @@ func (ob *Observer) CorrectStatus(st ownership.ConnectorStatus) ownership.Connec
 		st.Leaderless = true
 	}
 
-	if (len(f.verdicts) == 0 && !blind) || st.State == ownership.Paused || st.State == ownership.Stopped {
+	if (len(f.verdicts) == 0 && len(f.waits) == 0 && !blind) || st.State == ownership.Paused || st.State == ownership.Stopped {
 		return st
 	}
 
 	st.Tasks = slices.Clone(st.Tasks)
 	for i := range st.Tasks {
 		t := &st.Tasks[i]
+		if !blind {
+			t.Wait = f.waits[t.ID]
+		}
+
 		v, found := f.verdicts[t.ID]
 		if blind && !found {
 			v.Reason = "this node cannot examine the progress of tables at the moment; ask another node"

@@ -50,6 +50,7 @@ type Observer struct {
 	// These belong to Run.
 	watches map[ownership.TaskID]*watch
 	plans   map[string]*plan // by connector
+	logged  map[loggedWait]time.Time
 
 	mu       sync.Mutex
 	findings *findings // nil before the first round
@@ -68,7 +69,7 @@ func New(o Options) *Observer {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Observer{o: o}
+	return &Observer{o: o, logged: map[loggedWait]time.Time{}}
 }
 
 // Run examines the tasks in rounds until ctx ends.
@@ -131,6 +132,7 @@ func (ob *Observer) round(ctx context.Context) error {
 		}
 	}
 
+	ob.noteWaits(now, versions)
 	ob.publish()
 	return nil
 }

@@ -59,6 +59,11 @@ type watch struct {
 	// that a move may have cost. No later turn explains the wait.
 	awaitsTurn bool
 	turnsEnd   time.Time
+
+	run     watchdog.Progress // as reported in this round, or the zero value
+	turn    time.Duration     // the last one that a run has reported
+	backlog backlog
+	wait    wait
 }
 
 // failure is the last status in which a task was seen to have failed.
@@ -118,6 +123,10 @@ func (w *watch) update(status ownership.TaskStatus, stage *class.Stage, version 
 	if version != w.version || resting != w.resting || stage == nil {
 		w.stored = stored{}
 	}
+	if stage == nil {
+		w.wait = wait{}
+	}
+
 	w.status, w.stage = status, stage
 	w.version = version
 	w.resting = resting
@@ -156,6 +165,7 @@ func (w *watch) noteReport(now time.Time, rs reports, newest versions, limit tim
 	wasRunning := w.running
 
 	w.running, w.slack = false, 0
+	w.run = watchdog.Progress{}
 	switch {
 	case w.resting:
 		w.since = now
@@ -166,6 +176,7 @@ func (w *watch) noteReport(now time.Time, rs reports, newest versions, limit tim
 		w.stored = stored{}
 	default:
 		run, found := report.Runs[w.status.ID.String()]
+		w.run = run
 		if !found || run.Stuck {
 			break
 		}
@@ -201,6 +212,7 @@ func (w *watch) noteTurn(turn, limit time.Duration) {
 		return
 	}
 
+	w.turn = turn
 	if end := w.since.Add(2 * turn); end.After(w.turnsEnd) {
 		w.turnsEnd = end
 	}
@@ -219,35 +231,42 @@ func (w *watch) adopt(now time.Time, v Verdict) {
 
 // waiting returns the positions that a run has reached in those of its inputs that are known to have more.
 func (w *watch) waiting(reached map[string]int64, newest versions) (waiting map[string]int64) {
-	compare := func(input string, end int64) {
+	for input, end := range w.inputEnds(newest) {
 		position, known := reached[input]
 		if !known {
 			position = unknownPosition
 		}
 		if max(position, 0) >= end { // the first version of a bronze table has no rows
-			return
+			continue
 		}
+
 		if waiting == nil {
 			waiting = map[string]int64{}
 		}
 		waiting[input] = position
 	}
 
+	return waiting
+}
+
+// inputEnds returns the ends of the task's inputs, as far as they are known.
+func (w *watch) inputEnds(newest versions) map[string]int64 {
+	ends := map[string]int64{}
 	switch {
 	case w.stage == nil:
 	case w.stage.Kind == claim.Bronze:
 		for p, offsets := range w.ends {
-			compare(strconv.Itoa(int(p.id)), offsets.End)
+			ends[strconv.Itoa(int(p.id))] = offsets.End
 		}
 	default:
 		for i, path := range w.stage.Tables {
 			if w.mergesInput(i) {
-				compare(path, newest[w.stage.Lake][path])
+				ends[path] = newest[w.stage.Lake][path]
 			}
 		}
 	}
 
-	return waiting
+	return ends
 }
 
 // mergesInput reports whether the task must keep up with one of its stage's tables. The offsets table of a topic without bronze has no
@@ -267,7 +286,7 @@ func (w *watch) overdue(now time.Time) time.Duration {
 	return min(overdue, now.Sub(w.due)) - w.slack
 }
 
-const missedTurns = "records are waiting, and the table has missed its turns to commit; its task was probably moved or restarted, and " +
+const missedTurns = "records are waiting, and the table has missed its turns to commit; if its task was moved or restarted, " +
 	"`sluice cluster status` shows whether nodes are failing"
 
 // judge updates the verdict. A verdict stays until the task advances or explains itself, even if the evidence for it is lost.

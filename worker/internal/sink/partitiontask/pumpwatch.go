@@ -114,7 +114,9 @@ func watchProgress(env *sinktask.TaskRun, group *sinktask.AppenderGroup, pumps [
 		}
 
 		env.Watchdog.AwaitTurn(awaitedTurn(group, pumps))
+		env.Watchdog.Explain(pumpsWait(group, pumps))
 		env.Watchdog.Doing(activityTexts[doing])
+
 		if all {
 			env.Watchdog.Done(watchInterval + env.Runner.Polls.Cycle())
 			group.Requests.Done(0)
@@ -172,7 +174,7 @@ func (p *pump) reportPosition() {
 	if writer.Pending() {
 		next = writer.Committed()
 		p.env.Watchdog.Hold(input, time.Unix(0, p.group.Due.Load()))
-	} else if p.cfg.TransactionsSource != "" && p.env.Runner.Rounds.Paces(p.cfg.Name, p.topic.Name) {
+	} else if p.isPacedByRounds() {
 		p.env.Watchdog.Hold(input, time.Now()) // the conductor decides when it reads on, and its limits expire if it fails
 	}
 

@@ -34,6 +34,9 @@ func (c *coldRoom) take(ctx context.Context, n int64) error {
 		c.queue.Store(w, nil)
 		defer c.queue.Delete(w)
 		defer w.Doing("reading bronze")
+
+		unblock := w.Block(watchdog.Memory)
+		defer unblock()
 	}
 
 	select {

@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
 
 // The changes of merges have their own shares of the memory. A merge also needs memory for its events and for the file that it writes, and
@@ -99,5 +100,8 @@ func (u *TaskRun) AwaitTurn(ctx context.Context, lake string, bytes int64) (end 
 		}
 	})
 	defer reporter.Stop()
+
+	unblock := u.Watchdog.Block(watchdog.Memory)
+	defer unblock()
 	return u.Runner.turnsOf(lake).await(ctx, bytes)
 }

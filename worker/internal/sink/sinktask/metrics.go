@@ -141,7 +141,8 @@ func (s *statistics) Collect(out chan<- prometheus.Metric) {
 }
 
 // freshnessBounds are the buckets of the histogram, in milliseconds.
-var freshnessBounds = []int64{50, 100, 200, 300, 400, 600, 800, 1000, 1500, 2000, 3000, 5000, 10_000, 30_000, 60_000, 300_000, 3_600_000}
+var freshnessBounds = []int64{50, 100, 200, 300, 400, 600, 800, 1000, 1500, 2000, 3000, 5000, 10_000, 30_000, 60_000, 120_000, 300_000,
+	600_000, 1_200_000, 3_600_000}
 
 func (s *statistics) collectFreshness(out chan<- prometheus.Metric) {
 	s.mu.Lock()

@@ -201,6 +201,7 @@ func (run *tableRun) openAndMerge(ctx context.Context) error {
 
 	// If ctx has not ended, the table is blocked. Whatever an operator does about that restarts the task.
 	for ctx.Err() == nil {
+		run.explainWait()
 		run.reportProgress(sinktask.RestingPoll)
 		class.Sleep(ctx, sinktask.RestingPoll)
 	}
@@ -282,6 +283,7 @@ func (run *tableRun) mergeLoop(ctx context.Context) error {
 
 // stepWithHooks takes a step, and then calls the hooks that are due. backoff is the pause that will follow an error.
 func (run *tableRun) stepWithHooks(ctx context.Context, backoff time.Duration) (stepResult, error) {
+	run.explainWait()
 	result, err := run.step(ctx)
 	if err == nil && !run.isBlocked() {
 		err = run.runHooks(ctx, result, backoff)

@@ -43,7 +43,7 @@ func (w *Watch) Explain(cause Cause, until time.Time) {
 	w.causeEnds = until
 }
 
-// Block reports that a goroutine of the run is blocked until it calls unblock, which it must do once. w may be nil.
+// Block reports that a goroutine of the run is blocked until it calls unblock, which it may do more than once. w may be nil.
 func (w *Watch) Block(cause Cause) (unblock func()) {
 	if w == nil {
 		return func() {}

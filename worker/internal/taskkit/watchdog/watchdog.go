@@ -87,6 +87,7 @@ func From(ctx context.Context) *Watch {
 func (w *Watch) Begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	w.began, w.doing = time.Now(), "starting"
 	w.reached, w.held = nil, nil
 	w.due = time.Time{}

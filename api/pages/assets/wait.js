@@ -1,0 +1,14 @@
+// @ts-check
+// Why a table does not show some records yet.
+import {duration, h} from "./ui.js";
+
+/** @typedef {{cause: string, reason: string, property?: string, since_ms: number, until_ms?: number, turn_ms?: number, behind?: boolean}} Wait */
+
+const clock = (/** @type {number} */ ms) => (Math.abs(Date.now() - ms) < 43200000 ? new Date(ms).toLocaleTimeString() : new Date(ms).toLocaleString());
+
+/** waitText returns the reason for a wait, its expected end, and the property that changes it. */
+export function waitText(/** @type {Wait} */ w) {
+  const paced = w.turn_ms && (w.cause === "cost-limit" || w.cause === "interval");
+  return [`Records wait for ${w.reason}, from ${clock(w.since_ms)}`, w.until_ms ? ` until about ${clock(w.until_ms)}. ` : " on. ",
+    paced ? `A turn takes ${duration(w.turn_ms)}. ` : "", w.property ? ["To change that, set ", h("code", {}, w.property), "."] : ""];
+}

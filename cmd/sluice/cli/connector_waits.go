@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/internal/ownership"
+)
+
+// waitLines prints the tables for which records are waiting, by reason and the oldest first. It lists up to limit tables for each reason.
+func waitLines(waits []ownership.Wait, now time.Time, width, limit int) (out []string) {
+	waits = slices.SortedStableFunc(slices.Values(waits), func(a, b ownership.Wait) int { return cmp.Compare(a.SinceMs, b.SinceMs) })
+	for _, group := range groupBy(waits, func(w ownership.Wait) string { return w.Text() }) {
+		out = append(out, "")
+		out = append(out, live.Wrap(group[0].Text()+":", "  ", width)...)
+
+		rows := [][]string{{"TABLE", "WAITED", "ENDS", "TURN"}}
+		for _, w := range group[:min(len(group), limit)] {
+			rows = append(rows, waitRow(w, now))
+		}
+		out = append(out, indented(aligned(rows))...)
+		if len(group) > limit {
+			out = append(out, fmt.Sprintf("  and %d more", len(group)-limit))
+		}
+	}
+
+	return out
+}
+
+func waitRow(w ownership.Wait, now time.Time) []string {
+	waited := max(now.Sub(time.UnixMilli(w.SinceMs)), 0).Round(time.Second).String()
+	if w.Behind {
+		waited += " (behind)"
+	}
+
+	ends := "unknown"
+	if left := time.UnixMilli(w.UntilMs).Sub(now).Round(time.Second); left > 0 {
+		ends = "in " + left.String()
+	} else if w.UntilMs != 0 {
+		ends = "now"
+	}
+
+	turn := "-"
+	if w.TurnMs > 0 {
+		turn = max((time.Duration(w.TurnMs) * time.Millisecond).Round(time.Second), time.Second).String()
+	}
+	return []string{w.Table, waited, ends, turn}
+}
+
+// groupBy returns the items with equal keys, in the order of each key's first item.
+func groupBy[T any, K comparable](items []T, keyOf func(T) K) (groups [][]T) {
+	index := map[K]int{}
+	for _, item := range items {
+		key := keyOf(item)
+		if _, exists := index[key]; !exists {
+			index[key] = len(groups)
+			groups = append(groups, nil)
+		}
+		groups[index[key]] = append(groups[index[key]], item)
+	}
+
+	return groups
+}

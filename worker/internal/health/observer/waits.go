@@ -1,0 +1,180 @@
+package observer
+
+import (
+	"cmp"
+	"time"
+
+	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/source/pipe"
+	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+)
+
+// A table is behind when its oldest waiting record is older than behindAfter plus two turns. The alert SluiceStale has the same rule.
+const behindAfter = time.Minute
+
+// briefWait is the time below which a wait is not shown, unless the cost limit causes it.
+const briefWait = 2 * time.Second
+
+// wait is what the input of a task waits for. The zero value means that none waits.
+type wait struct {
+	cause watchdog.Cause
+	since time.Time     // when the oldest record has arrived
+	until time.Time     // zero if the end is unknown
+	turn  time.Duration // 0 if none is promised
+	// isShown is false for a wait that would be over before anybody reads of it.
+	isShown bool
+}
+
+func (w wait) isBehind(now time.Time) bool {
+	return w.turn > 0 && now.Sub(w.since) > behindAfter+2*w.turn
+}
+
+// readers has the watches of the tasks that read each topic.
+type readers map[topicOf][]*watch
+
+// of returns the watches of the tasks that read the topics of a stage.
+func (rs readers) of(w *watch) (all []*watch) {
+	for _, topic := range w.stage.Topics {
+		all = append(all, rs[topicOf{w.status.ID.Connector, topic.Name}]...)
+	}
+	return all
+}
+
+// stages returns the watches of the tasks that read Kafka, and those of the tasks that read tables.
+func (ob *Observer) stages() (rs readers, tables []*watch) {
+	rs = readers{}
+	for id, w := range ob.watches {
+		switch {
+		case w.stage == nil:
+		case w.stage.Kind == claim.Bronze:
+			topic := topicOf{id.Connector, w.stage.Topics[0].Name}
+			rs[topic] = append(rs[topic], w)
+		default:
+			tables = append(tables, w)
+		}
+	}
+
+	return rs, tables
+}
+
+// noteWaits updates the waits of all tasks.
+func (ob *Observer) noteWaits(now time.Time, newest versions) {
+	rs, tables := ob.stages()
+
+	// The tables come first. A new version of bronze has the records that waited for it in the last round, and they keep their age.
+	for _, w := range tables {
+		arrived := now
+		turn := w.stage.Interval
+		for _, reader := range rs.of(w) {
+			if reader.wait.turn > 0 && reader.wait.isShown {
+				arrived = earlier(arrived, reader.wait.since)
+				turn = max(turn, reader.wait.turn)
+			}
+		}
+		w.noteWait(now, arrived, turn, newest)
+	}
+
+	for _, ofTopic := range rs {
+		for _, w := range ofTopic {
+			w.noteWait(now, now, max(w.stage.Interval, w.turn), newest)
+		}
+	}
+}
+
+// noteWait updates the wait of a task. Input that is new in this round has arrived at the given time.
+func (w *watch) noteWait(now, arrived time.Time, turn time.Duration, newest versions) {
+	was := w.wait
+	w.wait = wait{}
+
+	// The ends may be out of date, as after a table was replaced. So a run that knows of no input is believed until the lake disagrees.
+	explained := w.explanation()
+	isIdle := w.running && explained.Cause == "" && len(w.stored.awaited) == 0
+	lakeShowsProgress := w.stored.examined.Equal(now) && w.since.Equal(now)
+	if w.backlog == nil || w.resting || isIdle || lakeShowsProgress {
+		w.backlog = backlog{}
+	}
+	if w.resting || isIdle {
+		return
+	}
+
+	w.backlog.note(w.inputEnds(newest), w.run.Reached, arrived)
+	since := w.backlog.oldest()
+	if since.IsZero() && w.stored.confirmed {
+		since = w.since
+	}
+	if explained.Cause == watchdog.Rebuild { // Readers see nothing of its progress until it ends.
+		since = earlier(since, was.since)
+	}
+	if since.IsZero() || (explained.Cause == "" && !w.stored.confirmed) {
+		return
+	}
+
+	w.wait = wait{cause: cmp.Or(explained.Cause, watchdog.Task), since: since, turn: turn}
+	w.wait.isShown = now.Sub(since)+explained.Left >= briefWait || explained.Cause == watchdog.CostLimit
+	if explained.Left > 0 {
+		w.wait.until = now.Add(explained.Left)
+	}
+
+	// The turn shrinks when other tables become quiet, which must not make a record late that has been queued behind them.
+	if since.Equal(was.since) {
+		w.wait.turn = max(turn, was.turn)
+	}
+	if !w.promisesTurn() {
+		w.wait.turn = 0
+	}
+}
+
+// explanation returns what the task's run says about its waiting input.
+func (w *watch) explanation() watchdog.Wait {
+	if w.run.Wait.Cause == "" && w.run.Due > 0 { // it rests until its next step is due
+		return watchdog.Wait{Cause: watchdog.Interval, Left: w.run.Due}
+	}
+	return w.run.Wait
+}
+
+// promisesTurn reports whether the task's properties determine how often it commits. A rebuild, a reset and a gold query take as long as
+// they need, and a source times the commits of its sinks.
+func (w *watch) promisesTurn() bool {
+	switch {
+	case w.wait.cause == watchdog.Rebuild, w.wait.cause == watchdog.Reset:
+		return false
+	case w.stage.Kind == claim.Bronze:
+		return w.stage.Topics[0].ID != pipe.TopicID && w.stage.Sink.TransactionsSource == ""
+	}
+	return w.stage.Kind != claim.Gold
+}
+
+// tableWaits returns the wait of each table, by the task that shows it. That is the table's own task, or one of the readers of a topic that
+// only goes to bronze.
+func (ob *Observer) tableWaits(now time.Time) map[ownership.TaskID]*ownership.Wait {
+	rs, tables := ob.stages()
+	waits := map[ownership.TaskID]*ownership.Wait{}
+	merged := map[topicOf]bool{}
+	for _, w := range tables {
+		if holder := longestWaiting(append(rs.of(w), w)); holder != nil && !w.resting {
+			waits[w.status.ID] = holder.describeWait(w.stage.Path, now)
+		}
+		for _, topic := range w.stage.Topics {
+			merged[topicOf{w.status.ID.Connector, topic.Name}] = true
+		}
+	}
+
+	for topic, ofTopic := range rs {
+		if holder := longestWaiting(ofTopic); holder != nil && !merged[topic] {
+			waits[holder.status.ID] = holder.describeWait(holder.stage.Path, now)
+		}
+	}
+	return waits
+}
+
+// longestWaiting returns the watch with the oldest waiting record, or nil if all waits are brief.
+func longestWaiting(watches []*watch) (longest *watch) {
+	for _, w := range watches {
+		if w.wait.isShown && (longest == nil || w.wait.since.Before(longest.wait.since)) {
+			longest = w
+		}
+	}
+
+	return longest
+}

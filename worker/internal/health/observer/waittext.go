@@ -1,0 +1,89 @@
+package observer
+
+import (
+	"cmp"
+	"maps"
+	"time"
+
+	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+)
+
+// causeTexts has ownership.Wait.Reason and ownership.Wait.Property for each cause.
+var causeTexts = map[watchdog.Cause]struct{ reason, property string }{
+	watchdog.Interval:  {"the next commit", "commit.interval.ms"},
+	watchdog.CostLimit: {"the table's turn under the cost limit", "commit.cost.limit"},
+	watchdog.Source:    {"the source to begin the next commit", "commit.interval.ms"},
+	watchdog.Kafka:     {"Kafka to deliver them", ""},
+	watchdog.CPU:       {"CPU time", ""},
+	watchdog.Memory:    {"memory", "memory.limit"},
+	watchdog.Store:     {"the lake's storage to answer", ""},
+	watchdog.Registry:  {"the schema registry", "value.converter.schema.registry.url"},
+	watchdog.Rebuild:   {"a rebuild of the table", ""},
+	watchdog.Reset:     {"a reset of the offsets", ""},
+	watchdog.Task:      {"a task that is not making progress", ""},
+}
+
+// describeWait returns the task's wait as that of a table.
+func (w *watch) describeWait(table string, now time.Time) *ownership.Wait {
+	cause := w.wait.cause
+	out := &ownership.Wait{
+		Table:    table,
+		Cause:    string(cause),
+		Reason:   cmp.Or(causeTexts[cause].reason, string(cause)), // a later release may have more causes
+		Property: causeTexts[cause].property,
+		SinceMs:  w.wait.since.UnixMilli(),
+		TurnMs:   w.wait.turn.Milliseconds(),
+		Behind:   w.wait.isBehind(now),
+	}
+	if !w.wait.until.IsZero() {
+		out.UntilMs = w.wait.until.UnixMilli()
+	}
+
+	switch {
+	case cause == watchdog.CPU, cause == watchdog.Memory:
+		out.Reason += " on node " + w.status.Node
+	case cause == watchdog.Interval && w.stage.Kind == claim.Gold:
+		out.Property = "gold.interval.ms"
+	}
+	return out
+}
+
+// behindVerdict returns the verdict on a task whose records are too old, although it may be advancing. Otherwise it is the zero Verdict.
+func (w *watch) behindVerdict(now time.Time) Verdict {
+	if !w.wait.isBehind(now) {
+		return Verdict{}
+	}
+	return Verdict{Since: w.wait.since, Reason: ownership.TraceBehind + w.describeWait("", now).Text()}
+}
+
+// logWaitEvery is how often the log repeats a reason for a connector.
+const logWaitEvery = time.Hour
+
+// loggedWait is what a line in the log has said.
+type loggedWait struct {
+	connector, cause string
+	behind           bool
+}
+
+// logWaits logs that the cost limit delays a connector, or that it is behind, with one of its tables as an example.
+func (ob *Observer) logWaits(waits map[ownership.TaskID]*ownership.Wait, now time.Time) {
+	maps.DeleteFunc(ob.logged, func(_ loggedWait, at time.Time) bool { return now.Sub(at) >= logWaitEvery })
+
+	for id, w := range waits {
+		line := loggedWait{id.Connector, w.Cause, w.Behind}
+		isNotable := w.Behind || w.Cause == string(watchdog.CostLimit)
+		if !isNotable || !ob.logged[line].IsZero() {
+			continue
+		}
+
+		ob.logged[line] = now
+		log := ob.o.Logger.With("connector", id.Connector, "table", w.Table, "turn", (time.Duration(w.TurnMs) * time.Millisecond).String())
+		if w.Behind {
+			log.Warn(ownership.TraceBehind + w.Text())
+		} else {
+			log.Info(w.Text())
+		}
+	}
+}
