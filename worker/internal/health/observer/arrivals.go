@@ -69,6 +69,13 @@ func (b backlog) note(ends, reached map[string]int64, at time.Time) {
 	}
 }
 
+// settle notes that nothing waits.
+func (b backlog) settle() {
+	for _, a := range b {
+		a.waiting = nil
+	}
+}
+
 // oldest returns when the oldest waiting record has arrived, or the zero time.
 func (b backlog) oldest() (at time.Time) {
 	for _, a := range b {

@@ -160,7 +160,7 @@ func (ob *Observer) updateWatches() {
 		for _, t := range tasks {
 			w := ob.watches[t.ID]
 			if w == nil {
-				w = &watch{since: time.Now(), isNew: true}
+				w = &watch{since: time.Now(), isNew: true, backlog: backlog{}}
 			}
 			resting := c.Target != ownership.TargetRunning || st.State == ownership.Failed || t.State == ownership.Failed
 			w.update(t, p.stages[t.ID], c.Version, resting)

@@ -86,19 +86,17 @@ func (ob *Observer) noteWaits(now time.Time, newest versions) {
 func (w *watch) noteWait(now, arrived time.Time, turn time.Duration, newest versions) {
 	was := w.wait
 	w.wait = wait{}
+	w.backlog.note(w.inputEnds(newest), w.run.Reached, arrived)
 
 	// The ends may be out of date, as after a table was replaced. So a run that knows of no input is believed until the lake disagrees.
 	explained := w.explanation()
 	isIdle := w.running && explained.Cause == "" && len(w.stored.awaited) == 0
-	lakeShowsProgress := w.stored.examined.Equal(now) && w.since.Equal(now)
-	if w.backlog == nil || w.resting || isIdle || lakeShowsProgress {
-		w.backlog = backlog{}
-	}
-	if w.resting || isIdle {
+	lakeShowsProgress := w.stored.examined.Equal(now) && w.since.Equal(now) && (!w.running || len(w.stored.awaited) == 0)
+	if w.resting || isIdle || lakeShowsProgress {
+		w.backlog.settle()
 		return
 	}
 
-	w.backlog.note(w.inputEnds(newest), w.run.Reached, arrived)
 	since := w.backlog.oldest()
 	if since.IsZero() && w.stored.confirmed {
 		since = w.since

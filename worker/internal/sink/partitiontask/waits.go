@@ -20,10 +20,12 @@ func pumpsWait(group *sinktask.AppenderGroup, pumps []*pump) (watchdog.Cause, ti
 		return watchdog.Reset, unknown
 	case blocker != "":
 		return blocker, unknown
-	case anyPump(func(p *pump) bool { return p.writer.Load() == nil }): // it reads its offset from the table
-		return watchdog.Store, unknown
+	case anyPump(func(p *pump) bool { return p.awaited.Load() != nil && p.writer.Load() != nil }): // it is in awaitTables
+		return watchdog.Rebuild, unknown
 	case anyPump(func(p *pump) bool { return p.awaited.Load() != nil }), group.Appender.Trouble() != "":
 		return watchdog.Task, unknown
+	case anyPump(func(p *pump) bool { return p.writer.Load() == nil }): // it reads its offset from the table
+		return watchdog.Store, unknown
 	case anyPump(func(p *pump) bool { return !p.idle.Load() }):
 		return watchdog.CPU, unknown
 	case anyPump(func(p *pump) bool { return p.writer.Load().Pending() && !p.hasBacklog() }):

@@ -236,6 +236,7 @@ func (run *tableRun) mergeLoop(ctx context.Context) error {
 	// Each input continues at the stored progress. Its feed passes on the versions that this node appends, which saves reading their files.
 	for _, input := range run.inputs {
 		input.Merged.Store(run.router.progress(input.path))
+		run.env.Watchdog.Reach(input.path, input.Merged.Load())
 		input.feed.Subscribe(&input.Subscriber)
 		defer input.feed.Unsubscribe(&input.Subscriber)
 		defer input.closeBacklog()
