@@ -84,7 +84,7 @@ function figures(total, connectors, tables, nameOf) {
   const without = halted > 0 && `${count(halted, "table")} may be stale`;
   const slowest = total.delay_ms > 0 && tables.find((t) => t.delay_ms === total.delay_ms), busy = tables.filter((t) => t.rate > 0).length;
   const limited = slowest?.wait?.cause === "cost-limit" ? ", paced by commit.cost.limit" : "";
-  rate.set(points, busy > 0 ? "into " + count(busy, "table") : "no table is changing", false);
+  rate.set(points, busy > 0 ? "into " + count(busy, "table") : tables.some((t) => t.wait) ? "records wait for their commits" : "no table is changing", false);
   lag.set(points, without || "records not in tables yet", !!without);
   freshness.set(points, without || (slowest ? "slowest: " + nameOf(slowest) + limited : "of the slowest table"), !!without);
 

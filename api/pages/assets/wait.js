@@ -9,6 +9,7 @@ const clock = (/** @type {number} */ ms) => (Math.abs(Date.now() - ms) < 4320000
 /** waitText returns the reason for a wait, its expected end, and the property that changes it. */
 export function waitText(/** @type {Wait} */ w) {
   const paced = w.turn_ms && (w.cause === "cost-limit" || w.cause === "interval");
-  return [`Records wait for ${w.reason}, from ${clock(w.since_ms)}`, w.until_ms ? ` until about ${clock(w.until_ms)}. ` : " on. ",
+  return [w.until_ms ? `Records wait for ${w.reason} until about ${clock(w.until_ms)}. `
+    : `Records have been waiting for ${w.reason} since ${clock(w.since_ms)}. `,
     paced ? `A turn takes ${duration(w.turn_ms)}. ` : "", w.property ? ["To change that, set ", h("code", {}, w.property), "."] : ""];
 }

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -40,11 +40,15 @@ func TestAlertsFireInPrometheus(t *testing.T) {
 	}))
 	t.Cleanup(registry.Close)
 
+	// The lake is a directory, which only the tasks take for object storage. With an s3 URL, the node itself would contact AWS.
+	open := func(ctx context.Context, dir string) (store.Bucket, error) {
+		lake, err := stores.Open(ctx, dir)
+		return storetest.Wrap(lake).WithURL("s3://lake"), err
+	}
+
 	var log lines
 	br := broker.Start(t)
-	lake := storetest.Wrap(mem.New("lake")).WithURL("s3://lake")
-	open := func(context.Context, string) (store.Bucket, error) { return lake, nil }
-	n := startNodeWith(t, Options{OpenLake: open, Log: slog.NewTextHandler(&log, nil)}, br.Servers(), "lake.url", "s3://lake")
+	n := startNodeWith(t, Options{OpenLake: open, Log: slog.NewTextHandler(&log, nil)}, br.Servers())
 	create := func(name string, more ...string) {
 		n.call("PUT", "/connectors/"+name+"/config", object(append(more, "connector.class", "LakehouseSink", "topics", name)...), 201)
 	}
