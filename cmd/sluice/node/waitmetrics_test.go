@@ -41,6 +41,8 @@ func TestAlertsFireInPrometheus(t *testing.T) {
 	t.Cleanup(registry.Close)
 
 	// The lake is a directory, which only the tasks take for object storage. With an s3 URL, the node itself would contact AWS.
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	t.Setenv("AWS_ENDPOINT_URL", registry.URL)
 	open := func(ctx context.Context, dir string) (store.Bucket, error) {
 		lake, err := stores.Open(ctx, dir)
 		return storetest.Wrap(lake).WithURL("s3://lake"), err
