@@ -201,6 +201,7 @@ func (run *tableRun) openAndMerge(ctx context.Context) error {
 
 	// If ctx has not ended, the table is blocked. Whatever an operator does about that restarts the task.
 	for ctx.Err() == nil {
+		run.explainWait()
 		run.reportProgress(sinktask.RestingPoll)
 		class.Sleep(ctx, sinktask.RestingPoll)
 	}
@@ -235,6 +236,7 @@ func (run *tableRun) mergeLoop(ctx context.Context) error {
 	// Each input continues at the stored progress. Its feed passes on the versions that this node appends, which saves reading their files.
 	for _, input := range run.inputs {
 		input.Merged.Store(run.router.progress(input.path))
+		run.env.Watchdog.Reach(input.path, input.Merged.Load())
 		input.feed.Subscribe(&input.Subscriber)
 		defer input.feed.Unsubscribe(&input.Subscriber)
 		defer input.closeBacklog()
@@ -282,6 +284,7 @@ func (run *tableRun) mergeLoop(ctx context.Context) error {
 
 // stepWithHooks takes a step, and then calls the hooks that are due. backoff is the pause that will follow an error.
 func (run *tableRun) stepWithHooks(ctx context.Context, backoff time.Duration) (stepResult, error) {
+	run.explainWait()
 	result, err := run.step(ctx)
 	if err == nil && !run.isBlocked() {
 		err = run.runHooks(ctx, result, backoff)
