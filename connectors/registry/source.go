@@ -142,6 +142,6 @@ func doesNotExist(ref registry.Ref, err error) error {
 	return &connectors.DecodeError{
 		Class:  connectors.ClassUnknown,
 		Err:    err,
-		Reason: ref.String() + " does not exist in the registry. Once it does, sluice table rebuild recovers the record",
+		Reason: ref.String() + " does not exist in the registry. Once it does, retry the dead letter",
 	}
 }

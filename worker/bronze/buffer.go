@@ -230,16 +230,20 @@ func (p *Partition) addOne(buf *buffer, original *connectors.Record) error {
 		return p.addToOutput(buf, rec, changes)
 	}
 
-	// The columns of bronze describe the first change. Unless they are enough to restore the record, its whole value is stored too.
-	newRow := row{record: rec}
-	if len(changes) > 0 {
-		newRow.change = &changes[0]
-		newRow.whole = len(changes) == 1 && (newRow.change.Raw.Complete || rec.Value == nil)
-	}
+	newRow := rowFor(rec, changes)
 	if buf.packer != nil {
 		buf.packer.Add(changes)
 	}
 	return p.addRow(buf, newRow)
+}
+
+// rowFor returns the row of a record. Its columns describe the first change. Unless they are enough to restore the record, its whole value
+// is stored too.
+func rowFor(rec *connectors.Record, changes []connectors.Change) row {
+	if len(changes) == 0 {
+		return row{record: rec}
+	}
+	return row{record: rec, change: &changes[0], whole: len(changes) == 1 && (changes[0].Raw.Complete || rec.Value == nil)}
 }
 
 // decode returns the changes of a record, which are valid until the next call. A dead letter may have both changes and an error.

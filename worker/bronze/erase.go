@@ -153,16 +153,17 @@ func (e *Eraser) file(ctx context.Context, s *delta.Snapshot, f *delta.Add) (n i
 		return 0, "", err
 	}
 
+	info := delta.CommitInfo{Operation: "ERASE", OperationMetrics: map[string]string{"numErasedRows": strconv.FormatInt(n, 10)}}
 	out, hasRows := rewritten.Output()
 	if !hasRows {
-		return 0, f.Path, replaceFile(ctx, s.Table(), f, nil, 0)
+		return 0, f.Path, replaceFile(ctx, s.Table(), f, nil, info)
 	}
-	return n, out.Path, replaceFile(ctx, s.Table(), f, &out, n)
+	return n, out.Path, replaceFile(ctx, s.Table(), f, &out, info)
 }
 
-// replaceFile commits the erased copy of a file, which is nil if all its rows were deleted. The error is delta.ErrConflict if another
+// replaceFile commits the edited copy of a file, which is nil if all its rows were deleted. The error is delta.ErrConflict if another
 // writer has changed the file. Rewritten.Commit would call the operation OPTIMIZE, but backups and Iceberg's history must see ERASE.
-func replaceFile(ctx context.Context, t *delta.Table, old, erased *delta.Add, erasedRows int64) error {
+func replaceFile(ctx context.Context, t *delta.Table, old, edited *delta.Add, info delta.CommitInfo) error {
 	now, err := t.Snapshot(ctx)
 	if err != nil {
 		return err
@@ -172,20 +173,24 @@ func replaceFile(ctx context.Context, t *delta.Table, old, erased *delta.Add, er
 	if live, ok := now.File(old.Path); ok && live.DVID() == old.DVID() {
 		c := t.NewCommit(now)
 		c.Remove(live)
-		if erased != nil {
-			c.Append(*erased)
+		if edited != nil {
+			c.Append(*edited)
 		}
 		c.Rearrange()
-		c.Info(delta.CommitInfo{Operation: "ERASE", OperationMetrics: map[string]string{"numErasedRows": strconv.FormatInt(erasedRows, 10)}})
+		c.Info(info)
 		res = c.Do(ctx)
 	}
 
-	if res.Kind == delta.Conflict && erased != nil {
-		if key, err := t.ObjectKey(erased.Path); err == nil {
-			_ = t.Bucket().Delete(ctx, key) // vacuum deletes it otherwise
-		}
+	if res.Kind == delta.Conflict && edited != nil {
+		deleteUncommitted(ctx, t, edited)
 	}
 	return res.Err
+}
+
+func deleteUncommitted(ctx context.Context, t *delta.Table, f *delta.Add) {
+	if key, err := t.ObjectKey(f.Path); err == nil {
+		_ = t.Bucket().Delete(ctx, key) // vacuum deletes it otherwise
+	}
 }
 
 // batch returns rows as they are after the erasure, and adds the number of changed ones to changed. They are copied, since a NULL over

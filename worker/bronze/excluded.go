@@ -22,9 +22,18 @@ func (a *Appender) emptiedGap(partition int32, column string, end int64) Gap {
 }
 
 // exclusionSteps returns the steps that record which columns a buffer's records have lost. Usually the table has that already.
-func (a *Appender) exclusionSteps(buf *buffer, s *delta.Snapshot) (steps []commit.Step) {
-	for _, column := range buf.excluded {
-		gap := a.emptiedGap(buf.partition.id, column, buf.endOffset)
+func (a *Appender) exclusionSteps(buf *buffer, s *delta.Snapshot) []commit.Step {
+	return exclusionSteps(s, TopicPartition{a.opts.Topic, buf.partition.id}, buf.excluded)
+}
+
+// RecordExclusions records which columns some retried records of a partition have lost.
+func RecordExclusions(ctx context.Context, t *delta.Table, of TopicPartition, columns []string) error {
+	return commitGaps(ctx, t, opRetry, func(s *delta.Snapshot) []commit.Step { return exclusionSteps(s, of, columns) })
+}
+
+func exclusionSteps(s *delta.Snapshot, of TopicPartition, columns []string) (steps []commit.Step) {
+	for _, column := range columns {
+		gap := Gap{Topic: of.Topic, Partition: of.Partition, Table: emptiedPrefix + column}
 		if count := max(gap.stored(s, gapExcluded), 0); count%2 == 0 {
 			steps = append(steps, gap.raise(s, gapExcluded, count+1)...)
 		}

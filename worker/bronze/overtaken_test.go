@@ -114,7 +114,7 @@ func TestAnErasureDoesNotRemoveAFileWhoseDeletionVectorHasChanged(t *testing.T) 
 
 		withDeletes := *file
 		withDeletes.DeletionVector = &dv.Descriptor{StorageType: "u"}
-		expect.Equal(t, replaceFile(t.Context(), s.Table(), &withDeletes, nil, 0), delta.ErrConflict)
+		expect.Equal(t, replaceFile(t.Context(), s.Table(), &withDeletes, nil, delta.CommitInfo{Operation: "ERASE"}), delta.ErrConflict)
 		wantTable(t, lake, "0@0", "map[0:1]")
 	})
 }

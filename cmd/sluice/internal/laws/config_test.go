@@ -136,6 +136,10 @@ func (f features) configure() properties {
 		delete(c.properties, "silver.partition.by")
 	}
 
+	if f["avro"] {
+		c.set(strings.ReplaceAll(avroProperties(""), " ", ";"))
+	}
+
 	c.addTransforms()
 	if key, list := f.hidingList(); key != "" && !f["hides-late"] {
 		c.properties[key] = list

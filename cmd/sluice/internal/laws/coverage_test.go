@@ -124,10 +124,10 @@ func TestEachPropertyIsGeneratedOrExcepted(t *testing.T) {
 		maps.Copy(generated, drawFeatures(seed).configure())
 	}
 
-	registry := config.NewRegistry("test")
+	classes := config.NewRegistry("test")
 	defined := map[string]bool{}
 	for _, class := range []string{"LakehouseSink", "org.apache.iceberg.connect.IcebergSinkConnector"} {
-		for _, d := range registry.Definitions(registry.Connector(class), config.Defaults{}) {
+		for _, d := range classes.Definitions(classes.Connector(class), config.Defaults{}) {
 			defined[d.Name] = true
 		}
 	}

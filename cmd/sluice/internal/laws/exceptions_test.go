@@ -61,6 +61,12 @@ func (s *sink) comparable(rows contents, outcomes ...*outcome) contents {
 		rows.dropColumn("doc.at_day_original")
 	}
 
+	// In JSON that cannot be decoded, all members with the name of an excluded one lose their values (hiding.md).
+	if s.meet("wrong-format bronze-exclude namesakes") {
+		rows.dropColumn(s.nameOf("info.secret"))
+		rows.dropColumn(s.nameOf("pin"))
+	}
+
 	for _, o := range outcomes {
 		for _, l := range o.letters {
 			if l.op == "d" && o.Health != "ok" {
@@ -134,7 +140,7 @@ silver.tombstone.retention.ms versions.max versions.retention.ms`,
 catalog.aws.credential catalog.interval catalog.tables iceberg.control.commit.interval-ms table.properties`,
 	"it only makes copies of dead letters": `errors.log.enable errors.log.include.messages errors.deadletterqueue.topic.name
 errors.deadletterqueue.topic.replication.factor errors.deadletterqueue.context.headers.enable`,
-	"only a decoder reads it, whose tests have the tool's real records": `key.converter value.converter format.flat.prefix
+	"only a decoder reads it, whose tests have the tool's real records": `key.converter format.flat.prefix
 format.flat.connector format.dms.before.field format.dms.before.prefix format.outbox.envelope format.goldengate.op.insert
 format.goldengate.op.update format.goldengate.op.delete format.goldengate.op.truncate silver.mongo.flatten silver.mongo.types`,
 	"it needs Sluice's own source, a migration or an erasure, which package simulation has": `transactions.source transactions.wait.ms

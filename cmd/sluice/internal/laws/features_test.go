@@ -140,6 +140,15 @@ var groups = []group{
 	single(15, "predicate", "events", "predicates=test;predicates.test.name=test;"+
 		"predicates.test.type="+connectPackage+"predicates.HasHeaderKey"),
 	single(50, "sorted", "events !hoist|flatten|structs", "silver.sort.by=<state>,<id> desc"),
+	single(60, "avro", "events|rows|debezium !misfits !split", ""),
+	single(80, "erases", "one-table|by-topic !hiding !extract !rename !hoist !review !keyless !road|fresh-load", ""),
+	{"fault", 75, []feature{
+		{"forgets-converter", "avro !erases !mistake", ""},
+		{"wrong-registry", "avro !erases !mistake", ""},
+		{"late-schema", "avro !mistake", ""},
+		{"wrong-format", "lakehouse " + debezium + "|dms|maxwell !avro !erases !mistake", ""},
+	}},
+	single(50, "retries-late", "fault !events|!keys", ""), // Of the events with one key, a table keeps the first that it gets.
 }
 
 // weights make some features more likely than the others of their group.

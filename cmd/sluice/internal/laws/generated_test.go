@@ -26,6 +26,9 @@ func TestMain(m *testing.M) {
 	simulatedOnly.RegisterProtocol("http", &web)
 	http.DefaultTransport = simulatedOnly
 
+	stopRegistry := registry.start()
+	defer stopRegistry()
+
 	debug.SetGCPercent(800) // the heap is small
 	m.Run()
 }
@@ -84,7 +87,7 @@ func shrink(s scenario, failure error, play func(scenario) error) (scenario, err
 	}
 
 	for i := len(s.history) - 1; i > 0; i-- { // The first row stays, since it has the columns that the properties name.
-		if s.history[i] != operatorStep || !s.features.meet("mistake") {
+		if s.history[i] != operatorStep || !s.features.meet("mistake|fault") {
 			try(scenario{s.features, slices.Delete(slices.Clone(s.history), i, i+1)})
 		}
 	}

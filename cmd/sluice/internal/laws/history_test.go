@@ -71,9 +71,9 @@ func drawHistory(seed uint64, f features) []string {
 // row has values by their dotted paths. It leaves out NULLs, except in a record.
 type row map[string]any
 
-// marker returns the text with which all values of a table's column begin.
+// marker returns the text with which all values of a table's column begin. It lacks the column's whole name, which would give it away.
 func marker(table int, path string) string {
-	return fmt.Sprintf("%s#%c#", strings.ToUpper(path), 'a'+table)
+	return fmt.Sprintf("%s#%c#", strings.ToUpper(path[:len(path)-1]), 'a'+table)
 }
 
 // sourceRow returns the row that an action writes. Simulated time begins with the year 2000.

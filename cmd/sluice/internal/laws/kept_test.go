@@ -36,6 +36,12 @@ var kept = map[string]struct{ features, history string }{
 	"typo just before a restart":          {"lakehouse debezium by-topic mask typo restart", "a1:put b1:put step"},
 	"snapshot after a dead letter":        {"lakehouse debezium by-source older-rows junk fresh-load", "a1:put a1:junk a8:older"},
 	"column of one of two keyless tables": {"lakehouse debezium one-table new-column keyless", "a1:put a2:alter step b1:put"},
+	"late schema after an erasure":        {"lakehouse events by-topic fresh-load avro erases late-schema", "a2:put b2:put step"},
+	"retry of Avro without bronze":        {"lakehouse events by-topic no-bronze avro forgets-converter", "a1:put b1:put step"},
+	"retry under an exclusion":            {"lakehouse rows by-topic bronze-exclude fresh-load avro forgets-converter", "a1:put a2:put step"},
+	"schema of the wrong registry":        {"lakehouse debezium one-table fresh-load avro wrong-registry", "a1:put b1:put step"},
+	"retry without a restart":             {"lakehouse rows by-topic avro late-schema", "a1:put a1:put a1:put a2:put step"},
+	"retry that a transform drops":        {"lakehouse events one-table predicate avro late-schema", "a1:put a2:put b1:put b1:put step"},
 	"delete before the second source is known": {
 		"tabular debezium-schemas by-field shared-topic empty-fillers repeats fresh-load",
 		"a1:put a2:put b1:put a2:delete step a1:repeat",

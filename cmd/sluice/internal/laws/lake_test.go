@@ -45,6 +45,13 @@ func (l *lake) remember(key string, data []byte) {
 	l.written = append(l.written, storedObject{key, bytes.Clone(data)})
 }
 
+// forget ends the memory of the objects that were written so far.
+func (l *lake) forget() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.written = nil
+}
+
 func (l *lake) objects() []storedObject {
 	l.mu.Lock()
 	defer l.mu.Unlock()

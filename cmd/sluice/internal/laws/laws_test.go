@@ -111,7 +111,7 @@ func (s *sink) nothingVanishes(o *outcome) error {
 
 // hiddenMeansHidden searches all objects that any sink has written.
 func (s *sink) hiddenMeansHidden() error {
-	if !s.meet("hiding|review") {
+	if !s.meet("hiding|review|erases") {
 		return nil
 	}
 
@@ -137,6 +137,10 @@ func (s *sink) forbiddenIn(key string) (markers []string) {
 		if s.hides(table) && !s.meet(storesBeforeHiding) && (!isBronze || s.meet("bronze-exclude")) {
 			markers = append(markers, marker(table, s.hiddenPath()))
 		}
+		if s.meet("erases") {
+			markers = append(markers, marker(table, "secret"))
+		}
+
 		isIncluded := s.meet("include") && s.hides(table)
 		if s.meet(holdsNewColumn) && !isIncluded && !s.isAdvised && !isBronze {
 			markers = append(markers, marker(table, "late"))
@@ -173,7 +177,8 @@ func (s *sink) retyped(a, b *outcome) string {
 
 // conditions has the conditions of docs/notices.md, for the kinds that a scenario can cause.
 var conditions = map[string]func(*sink, *outcome, notice) bool{
-	"dead-letters": func(_ *sink, o *outcome, _ notice) bool { return len(o.letters) > 0 },
+	"dead-letters":  func(_ *sink, o *outcome, _ notice) bool { return len(o.letters) > 0 },
+	"column-erased": func(s *sink, _ *outcome, _ notice) bool { return s.meet("erases") },
 	"column-held": func(s *sink, _ *outcome, n notice) bool {
 		return s.meet(holdsNewColumn) && strings.Contains(n.Text, "late")
 	},

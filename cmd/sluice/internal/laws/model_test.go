@@ -58,7 +58,7 @@ func (f features) silverRow(c change) row {
 	out := row{}
 	for path, value := range f.withAdditions(c.after) {
 		switch {
-		case value == nil:
+		case value == nil, path == "secret" && f["erases"]:
 		case path != f.hiddenPath() || !f.hides(c.table):
 			out[f.nameOf(path)] = value
 		case f["mask"]:

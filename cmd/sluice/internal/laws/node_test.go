@@ -68,6 +68,7 @@ type site struct {
 func newSite(t *testing.T, port int) *site {
 	s := &site{lake: &lake{Bucket: mem.New("lake")}}
 	web.site.Store(s)
+	registry.reset()
 	t.Cleanup(func() { time.Sleep(time.Hour) }) // for goroutines that end with a timeout
 
 	var err error

@@ -62,7 +62,7 @@ func (f features) recordsOf(c change) []*kgo.Record {
 		record.Headers = []kgo.RecordHeader{{Key: "test"}}
 	}
 
-	record.Value = toJSON(f.valueOf(c))
+	record.Value = f.encode(c)
 	switch {
 	case c.op == "junk":
 		record.Value = record.Value[:len(record.Value)-1]
@@ -73,6 +73,16 @@ func (f features) recordsOf(c change) []*kgo.Record {
 	}
 
 	return []*kgo.Record{&record}
+}
+
+// encode returns the value of a change's record.
+func (f features) encode(c change) []byte {
+	if !f["avro"] {
+		return toJSON(f.valueOf(c))
+	}
+
+	complete := change{table: c.table, op: "u", before: c.image(), after: c.image()}
+	return registry.encode(f.valueOf(c), f.without("null-fillers", "empty-fillers").valueOf(complete))
 }
 
 // isTest reports whether the record of a change has the header by which a transform drops it.

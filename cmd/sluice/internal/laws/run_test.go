@@ -67,6 +67,13 @@ func (r *run) play(s scenario) error {
 		}
 	}
 
+	if s.features["erases"] {
+		if err := r.eraseColumn(); err != nil {
+			return err
+		}
+	}
+
+	registry.setLagging(s.features["late-schema"])
 	for _, word := range s.history {
 		if word != operatorStep {
 			r.source.act(parseAction(word))
@@ -76,6 +83,11 @@ func (r *run) play(s scenario) error {
 	}
 
 	r.settle()
+	if s.features["retries-late"] {
+		if err := r.retryLetters(); err != nil {
+			return err
+		}
+	}
 	if s.features.meet("typo by-topic|no-bronze") {
 		time.Sleep(slowestPoll) // Each task adds its tables to the fix, and sees those of the others at its next poll.
 	}
@@ -103,7 +115,7 @@ func (r *run) checkRefused(f features) error {
 	return violated("no refusal with a reason", "%s: %d %s", f.refusal(), status, answer)
 }
 
-func (r *run) create(f features) error { return r.createWith(f, f.configure()) }
+func (r *run) create(f features) error { return r.createWith(f, f.misconfigure()) }
 
 func (r *run) createWith(f features, p properties) error {
 	s := &sink{run: r, features: f, name: []string{"first", "second"}[len(r.sinks)]}
@@ -124,7 +136,7 @@ func (r *run) send() {
 	for _, c := range r.source.log[r.sent:] {
 		for _, result := range r.producer.ProduceSync(context.Background(), r.source.recordsOf(c)...) {
 			must(result.Err)
-			r.changes[fmt.Sprintln(result.Record.Topic, result.Record.Partition, result.Record.Offset)] = c
+			r.changes[fmt.Sprintf("%s/%d@%d", result.Record.Topic, result.Record.Partition, result.Record.Offset)] = c
 		}
 	}
 	r.sent = len(r.source.log)
@@ -144,6 +156,17 @@ func (r *run) settle() {
 func (r *run) step() error {
 	r.send()
 	time.Sleep(mergeTime)
+	if r.source.meet("fault") {
+		if err := r.correctFault(); err != nil {
+			return err
+		}
+	}
+	if r.source.meet("fault !retries-late") {
+		if err := r.retryLetters(); err != nil {
+			return err
+		}
+	}
+
 	if r.source.meet("reboot") {
 		r.stopNode()
 		r.startNode()
@@ -237,14 +260,25 @@ func (s *sink) observe() *outcome {
 	}
 
 	if slices.Contains(s.lake.tables("bronze/"), "_dead_letters") {
-		stored, _ := s.lake.read("bronze/_dead_letters")
-		for _, one := range stored {
-			if one["connector"] == s.name {
-				o.letters = append(o.letters, letter{s.changes[fmt.Sprintln(one["topic"], one["partition"], one["offset"])], one["reason"]})
-			}
-		}
+		o.letters = s.deadLetters()
 	}
 	return o
+}
+
+// deadLetters returns the sink's letters, except for those of a fault that are resolved.
+func (s *sink) deadLetters() (all []letter) {
+	stored, _ := s.lake.read("bronze/_dead_letters")
+	resolved := s.resolvedLetters()
+	for _, one := range stored {
+		place := fmt.Sprintf("%v/%v@%v", one["topic"], one["partition"], one["offset"])
+		c := s.changes[place]
+		isRecovered := s.meet("fault") && c.op != "junk" && slices.Contains(resolved, place)
+		if one["connector"] == s.name && !isRecovered {
+			all = append(all, letter{c, one["reason"]})
+		}
+	}
+
+	return all
 }
 
 // alarms returns the kinds of the notices that lower health, in order.

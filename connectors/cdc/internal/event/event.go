@@ -137,6 +137,9 @@ func (e *Reader) Object(rec *connectors.Record) (f Fields, none bool, err error)
 func (e *Reader) Split(s string) (Fields, error) {
 	i := js.Space(s, 0)
 	if i >= len(s) || s[i] != '{' {
+		if err := MissingConverter(&connectors.Record{Value: []byte(s)}); err != nil {
+			return nil, err
+		}
 		return nil, connectors.Poison(connectors.ClassMalformed, "not a JSON object: %q", js.Excerpt(s, i))
 	}
 

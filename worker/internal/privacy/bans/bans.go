@@ -2,7 +2,7 @@
 // that leaves a description of what it has erased in the lake, a ban. A partition passes each record through Guard.Admit.
 //
 //   - bans.go stores and loads the bans, and has those of rows;
-//   - events.go removes values from a record;
+//   - events.go removes values from a record, and withheld.go its whole value if they cannot be found;
 //   - columns.go has the bans of columns, and emptied.go reports which columns have lost values;
 //   - watch.go looks for other columns that may have the same values: in the same table (renames.go), or in a new one (tables.go);
 //   - holds.go holds such a column until an operator has decided, and notices.go asks for that decision.

@@ -1,7 +1,6 @@
 package bans
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,6 +36,7 @@ func (g *Guard) decodeStorable(rec *connectors.Record) (*connectors.Record, []co
 func (g *Guard) decodeWithoutErased(rec *connectors.Record) (*connectors.Record, []connectors.Change, error) {
 	var err error
 	clean := rec
+	failures := g.scrubber.Failures()
 
 	// Events are removed first, because the column by which they were selected may have been erased since.
 	recent := g.changesAfterErasures(rec)
@@ -63,15 +63,24 @@ func (g *Guard) decodeWithoutErased(rec *connectors.Record) (*connectors.Record,
 		return rec, recent, nil
 	}
 
+	if scrub.IsRemoved(clean) {
+		return clean, nil, g.whyRemoved(rec)
+	}
+
+	known := schemasOf(clean)
 	changes, err := g.decode(clean)
+
+	// The scrubber and the decoder each ask the registry, so a schema may arrive between the two. The record carries it now.
+	if g.scrubber.Failures() > failures && schemasOf(clean) != known {
+		return g.decodeWithoutErased(clean)
+	}
 	if clean != rec && slices.ContainsFunc(changes, g.hasExcludedKey) {
 		return nil, nil, g.errExcludedKey(rec)
 	}
 
-	// A poison record is one that becomes a dead letter.
-	if poison, ok := connectors.IsPoison(err); ok && g.mayConceal(clean, poison) {
-		reason := "the value was removed, since it cannot be decoded and may have columns of " + config.BronzeExcludeKey
-		return scrub.Removed(clean), nil, &connectors.DecodeError{Stage: poison.Stage, Class: poison.Class, Reason: reason}
+	// A poison record is one that becomes a dead letter. One that is banned stays as it is, so that Admit recognizes it.
+	if poison, ok := connectors.IsPoison(err); ok && g.mayConceal(clean, poison) && !g.bans.Has(clean, nil) {
+		return scrub.Removed(clean), nil, withheld(poison)
 	}
 	if doubts := g.columns.doubtsAboutMalformed(clean, err); len(doubts) > 0 {
 		return g.decodeDoubtful(clean, doubts)
@@ -89,6 +98,10 @@ func (g *Guard) decodeDoubtful(rec *connectors.Record, doubts []doubt) (*connect
 	if err != nil {
 		return nil, nil, err
 	}
+	if scrub.IsRemoved(clean) {
+		return clean, nil, g.whyRemoved(rec)
+	}
+
 	changes, err := g.decode(clean)
 	return clean, changes, err
 }
@@ -207,15 +220,6 @@ func (g *Guard) errExcludedKey(rec *connectors.Record) error {
 		"tables, whereas %s replaces the list for this topic only. If it is only a stray record, move the connector's offset past it",
 		rec.EventID(), config.BronzeExcludeKey, strings.Join(g.topic.opts.Excluded.Names, ", "), config.MaskKey, ownList))
 	return &excludedKey{err, g.entriesIn(rec)}
-}
-
-// mayConceal reports whether a dead letter may have excluded values that cannot be found, as Avro without its schema or CSV does.
-func (g *Guard) mayConceal(rec *connectors.Record, poison *connectors.DecodeError) bool {
-	if len(g.topic.opts.Excluded.Names) == 0 || poison.Stage == connectors.StageTransform {
-		return false
-	}
-	hasNoNames := len(rec.Value) > 0 && !bytes.Contains(rec.Value, []byte("{"))
-	return hasNoNames || scrub.IsOpaque(rec)
 }
 
 // isBanned is like banned for a record that is not decoded yet.

@@ -48,6 +48,11 @@ type Topic struct {
 // NewTopic returns a Topic without reading the lake.
 func NewTopic(o Options) *Topic { return &Topic{opts: o} }
 
+// Stored returns the bans that the lake has now, or nil. It returns the same pointer until they change.
+func (t *Topic) Stored(ctx context.Context) (*Bans, error) {
+	return t.cache.load(ctx, t.opts.Bucket, t.opts.Topic)
+}
+
 func (t *Topic) newScrubber() (*scrub.Scrubber, error) {
 	if t.opts.NewScrubber == nil {
 		return nil, commit.Permanent(fmt.Errorf("values of %s were erased, and this writer cannot keep them out of bronze", t.opts.Topic))
@@ -122,6 +127,9 @@ func (g *Guard) Admit(original *connectors.Record) (*connectors.Record, []connec
 	return rec, changes, err
 }
 
+// Jump tells the Guard that the next record does not follow the previous one in its partition.
+func (g *Guard) Jump() { g.lastBanned = false }
+
 // Resolve reads and updates the bans in the lake, if an error of Admit asks for that. It returns nil if the record can be tried again, an
 // *Undecided if it must wait for an operator, and any other error as it is.
 func (g *Guard) Resolve(ctx context.Context, err error) error {
@@ -136,4 +144,13 @@ func (g *Guard) Resolve(ctx context.Context, err error) error {
 		return g.noteFound(ctx, stop)
 	}
 	return err
+}
+
+// Readmitter passes the records of retried dead letters through a Guard.
+type Readmitter interface {
+	// Readmit returns the record to store in place of one, which is stored itself to keep it, or nil if it was erased. There are no changes
+	// if it still cannot be decoded.
+	Readmit(ctx context.Context, stored *connectors.Record) (*connectors.Record, []connectors.Change, error)
+	// Confirm must succeed directly before results of Readmit are committed.
+	Confirm(ctx context.Context) error
 }

@@ -242,17 +242,17 @@ func TestOnlyExcludedColumnsThatHadValuesCountAsEmptied(t *testing.T) {
 	expect.Prints(t, p.guard.Excluded()[:3], "[ssn pin home_zip]")
 }
 
-func TestADeadLetterThatMayConcealExcludedValuesKeepsOnlyItsKindOfError(t *testing.T) {
+func TestADeadLetterThatMayConcealHiddenValuesKeepsOnlyItsReason(t *testing.T) {
 	t.Parallel()
 
 	p, csv := newPartition(t), recordAt(1, `{"ssn":"<ssn>","k":"<k>"}`, "1,<value>")
 	_, err := p.start("").admit(csv)
 	original, _ := connectors.IsPoison(err)
-	p.erase("t", "pin").start("").want(csv, "<ssn><k><value>")
+	p.erase("t", "pin").start("").want(csv, "<ssn><k>")
 
 	p.start("bronze.columns.exclude=ssn").want(csv, "<k>")
 	_, err = p.admit(csv)
-	reason := "the value was removed, since it cannot be decoded and may have columns of bronze.columns.exclude"
+	reason := "the value is not a JSON object: [hidden]" + onlyCopy
 	expect.Equal[error](t, err, &connectors.DecodeError{Stage: original.Stage, Class: original.Class, Reason: reason})
 	p.want(recordAt(1, "", `{"ssn":"<ssn>","mail":"<mail>"}`), "<mail>")
 }

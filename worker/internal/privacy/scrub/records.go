@@ -63,6 +63,8 @@ type Scrubber struct {
 	batchPath []string
 	// await, if it is set, reports whether a schema that is missing has arrived.
 	await func(connectors.Awaited) bool
+	// failures is the result of Failures.
+	failures int
 }
 
 // New returns a Scrubber for the records that a sink reads.
@@ -120,6 +122,7 @@ func (s *Scrubber) Decode(rec *connectors.Record) ([]connectors.Change, error) {
 		}
 
 		if _, isPoison := connectors.IsPoison(err); isPoison {
+			s.failures++
 			return nil, nil
 		}
 		return changes, err

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 )
 
@@ -52,18 +53,23 @@ func (l *letterBoxes) Box(lake store.Bucket, cfg *config.Sink, table string, boa
 // raiseLetters raises the notice that records are missing in a table, or in the tables of their topics if table is empty.
 func raiseLetters(board notice.Board, cfg *config.Sink, table string, kept []connectors.DeadLetter) {
 	by := map[string]letters.Set{}
+	isWithheld := map[string]bool{}
 	for i := range kept {
 		of := cmp.Or(table, kept[i].Record.Topic)
 		if by[of] == nil {
 			by[of] = letters.Set{}
 		}
 		by[of].Add(letters.PlaceOf(kept[i].Record))
+		isWithheld[of] = isWithheld[of] || scrub.IsRemoved(kept[i].Record)
 	}
 
 	for of, records := range by {
 		n := letters.OpenNotice(cfg.Name, of, records.Topics(), records.Len())
 		if cfg.ErrorsTolerance == "none" {
 			n.Repair = letters.StopRepair(cfg.Name, records.Topics())
+		}
+		if isWithheld[of] {
+			n.Text += " Kafka has the only copy of those that may contain erased or excluded data, so retry before Kafka deletes them."
 		}
 		board.Raise(n)
 	}
@@ -91,7 +97,18 @@ func (r *Runner) Assess(id ownership.TaskID, log *slog.Logger) string {
 	if fresh {
 		log.Warn(text)
 	}
+
+	// A retry may resolve the letters while the task goes on, and a quiet topic has no newer records by which to judge it.
+	if text != "" && !r.mayHaveOpenLetters(id.Connector) {
+		return ""
+	}
 	return text
+}
+
+func (r *Runner) mayHaveOpenLetters(connector string) bool {
+	stored, _ := r.boards.Load(connector)
+	board, isKnown := stored.(notice.Board)
+	return !isKnown || len(board.Keys(letters.KindOpen)) > 0
 }
 
 // dlqProducer writes to the dead-letter topic, which it creates if necessary.

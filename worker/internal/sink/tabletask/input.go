@@ -87,7 +87,7 @@ func (input *bronzeInput) isBeforeGoal() bool {
 
 // readsBacklog reports whether the next step reads the table's current files instead of its versions.
 func (input *bronzeInput) readsBacklog() bool {
-	return input.backlog != nil || input.needsBacklog || input.newest-input.Merged.Load() > backlogThreshold
+	return input.backlog != nil || input.needsBacklog || input.isBeforeAmendment() || input.newest-input.Merged.Load() > backlogThreshold
 }
 
 // newestKnown returns the newest version that is known without a request to the lake.

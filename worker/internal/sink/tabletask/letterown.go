@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/sink/readmit"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 )
@@ -21,7 +22,7 @@ import (
 // because a Merger looks for the rows of each record that is below the table's offsets.
 
 // retryFromLetters merges the wanted records of a topic that was read without bronze.
-func (s *letterStates) retryFromLetters(ctx context.Context, topic string, wanted letters.Set) error {
+func (s *letterStates) retryFromLetters(ctx context.Context, gate *readmit.Gate, topic string, wanted letters.Set) error {
 	passed, err := layout.Of(s.run.cfg, topic).PassedOffsets(layout.In(ctx, s.run.lake))
 	if err != nil {
 		return err
@@ -32,10 +33,6 @@ func (s *letterStates) retryFromLetters(ctx context.Context, topic string, wante
 
 	s.retry.readsLetters = true
 	defer func() { s.retry.readsLetters = false }()
-	dec, err := s.decoders(topic)
-	if err != nil {
-		return err
-	}
 
 	table, err := delta.Open(ctx, s.run.lake, deadletter.Path)
 	if err != nil {
@@ -45,7 +42,13 @@ func (s *letterStates) retryFromLetters(ctx context.Context, topic string, wante
 		return err
 	}
 
-	merge := s.newRetryMerge(func(ctx context.Context, packs []*packed.Pack) error { return s.mergeLate(ctx, topic, packs) })
+	merge := s.newRetryMerge(func(ctx context.Context, packs []*packed.Pack) error {
+		if err := gate.Confirm(ctx); err != nil {
+			return err
+		}
+		return s.mergeLate(ctx, topic, packs)
+	})
+
 	from, to := wanted.Span()
 	for l, err := range deadletter.Read(ctx, table.Cached(), topic, from, to) {
 		if err != nil {
@@ -64,13 +67,12 @@ func (s *letterStates) retryFromLetters(ctx context.Context, topic string, wante
 			continue
 		}
 
-		changes, err := dec.Decode(nil, l.Record)
-		if poison, isPoison := connectors.IsPoison(err); isPoison {
-			s.refuse([]connectors.DeadLetter{poison.Letter(l.Record, s.run.cfg.Name)})
-			continue
-		}
+		_, changes, err := gate.Readmit(ctx, l.Record)
 		if err != nil {
-			return fmt.Errorf("decode %s: %w", l.Record.EventID(), err)
+			return err
+		}
+		if s.refused.Has(place) {
+			continue
 		}
 		if err := merge.add(ctx, changes); err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/sink/readmit"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 	"sluice.io/sluice/worker/silver"
@@ -97,6 +98,12 @@ func (s *letterStates) doRetry(ctx context.Context) error {
 		}
 	}
 
+	// The first save of a new table forgets what was resolved at its path, so it must not come after the retry.
+	s.unsaved = true
+	if err := s.save(ctx); err != nil {
+		return err
+	}
+
 	s.run.env.Watchdog.Doing("retrying dead letters")
 	r.merging = true
 	r.found = letters.Set{}
@@ -132,33 +139,41 @@ func (s *letterStates) doRetry(ctx context.Context) error {
 
 // retryTopic merges the wanted records of a topic.
 func (s *letterStates) retryTopic(ctx context.Context, topic string, wanted letters.Set) error {
+	cfg := s.run.cfg.For(topic)
+	gate, err := readmit.Open(ctx, readmit.Options{Run: s.run.env, Lake: s.run.lake, Config: cfg, Topic: topic, Refuse: s.refuseRecord})
+	if err != nil {
+		return err
+	}
+	defer gate.Close()
+
 	if !layout.Of(s.run.cfg, topic).HasRawRecords() {
-		return s.retryFromLetters(ctx, topic, wanted)
+		return s.retryFromLetters(ctx, gate, topic, wanted)
 	}
 
 	for input, snapshot := range s.retry.bronze {
-		if err := s.retryFromBronze(ctx, input, snapshot, topic, wanted); err != nil {
+		admitted, err := s.amendBronze(ctx, gate, snapshot, topic, wanted)
+		if err != nil {
+			return err
+		}
+		if err := s.retryFromBronze(ctx, input, topic, admitted); err != nil {
 			return err
 		}
 	}
 
 	// Bronze does not have the records of a time in which it was turned off.
-	cfg := s.run.cfg.For(topic)
 	if missing := wanted.Without(s.retry.found); missing.Len() > 0 && cfg.Appends() && len(cfg.SilverKeys) == 0 {
-		return s.retryFromLetters(ctx, topic, missing)
+		return s.retryFromLetters(ctx, gate, topic, missing)
 	}
 	return nil
 }
 
-// retryFromBronze merges the wanted records of a topic that a bronze table has.
-func (s *letterStates) retryFromBronze(ctx context.Context, input *bronzeInput, in *delta.Snapshot, topic string,
-	wanted letters.Set) error {
-	dec, err := s.decoders(topic)
-	if err != nil {
-		return err
-	}
+func (s *letterStates) refuseRecord(rec *connectors.Record, reason string) {
+	s.retry.found.Add(letters.PlaceOf(rec))
+	s.refuse([]connectors.DeadLetter{{Record: rec, Reason: reason}})
+}
 
-	r := s.retry
+// pickOptions selects some records of a topic, and adds those that bronze has to found.
+func pickOptions(topic string, wanted, found letters.Set) bronze.PickOptions {
 	o := bronze.PickOptions{
 		Topic: topic,
 		Want: func(partition int32, offset int64) bool {
@@ -166,15 +181,50 @@ func (s *letterStates) retryFromBronze(ctx context.Context, input *bronzeInput, 
 			if !wanted.Has(p) {
 				return false
 			}
-			r.found.Add(p)
+			found.Add(p)
 			return true
 		},
 	}
 
 	o.From, o.To = wanted.Span()
+	return o
+}
+
+// amendBronze makes bronze store the wanted records as if they had just arrived. It returns those that it has, and that may be merged.
+func (s *letterStates) amendBronze(ctx context.Context, gate *readmit.Gate, in *delta.Snapshot, topic string,
+	wanted letters.Set) (letters.Set, error) {
+	stored := letters.Set{}
+	err := bronze.Amend(ctx, s.run.env.Runner.Tables, in, pickOptions(topic, wanted, stored), gate)
+	return stored.Without(s.refused), err
+}
+
+// isBeforeAmendment reports whether a retry has amended rows that the task has yet to merge, as in a rebuild.
+func (input *bronzeInput) isBeforeAmendment() bool {
+	if input.table == nil {
+		return false
+	}
+	s := input.table.Cached()
+	return s != nil && input.Merged.Load() < bronze.AmendedUpto(s)
+}
+
+// retryFromBronze merges some records of a topic that a bronze table has.
+func (s *letterStates) retryFromBronze(ctx context.Context, input *bronzeInput, topic string, wanted letters.Set) error {
+	if wanted.Len() == 0 {
+		return nil
+	}
+
+	dec, err := s.decoders(topic)
+	if err != nil {
+		return err
+	}
+	amended, err := input.table.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+
 	feed := lettersFeed(input.path)
 	merge := s.newRetryMerge(func(ctx context.Context, packs []*packed.Pack) error {
-		tombstones, err := s.laterTombstones(ctx, in, topic, packs)
+		tombstones, err := s.laterTombstones(ctx, s.retry.bronze[input], topic, packs)
 		if err != nil {
 			return err
 		}
@@ -185,7 +235,7 @@ func (s *letterStates) retryFromBronze(ctx context.Context, input *bronzeInput, 
 		return s.run.tables.merge(ctx, batchesOf(feed, nextRetryVersion(s.run.router.progress(feed)), packs))
 	})
 
-	for found, err := range bronze.Pick(ctx, in, dec, o) {
+	for found, err := range bronze.Pick(ctx, amended, dec, pickOptions(topic, wanted, s.retry.found)) {
 		if err != nil {
 			return err
 		}

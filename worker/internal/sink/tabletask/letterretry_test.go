@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/sink/readmit"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
@@ -74,6 +75,19 @@ func TestARetryFromBronzeReportsTheFateOfEachRecord(t *testing.T) {
 
 func TestARetryWithoutBronzeReportsTheFateOfEachRecord(t *testing.T) {
 	withBothRouters(t, noBronze, retryEachFate)
+}
+
+func TestARetryCommitsNothingThatANewErasureHasNotSeen(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.mergeAll("")
+		gate := expect.Must(readmit.Open(t.Context(), readmit.Options{Run: r.run.env, Lake: r.run.lake, Config: r.Config, Topic: "t"}))
+		defer gate.Close()
+		expect.NoError(t, gate.Confirm(t.Context()))
+
+		expect.NoError(t, bronze.NewBans().Save(t.Context(), r.run.lake, "t", "new"))
+		expect.Error(t, gate.Confirm(t.Context()), "starts again")
+	})
 }
 
 func TestARetryWithoutBronzeCreatesAndListsTables(t *testing.T) {
