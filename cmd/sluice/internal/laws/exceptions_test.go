@@ -38,6 +38,10 @@ const (
 	cannotRouteDeletes = "key-only-deletes by-field|by-pattern shared-topic"
 	// seemsToDropColumn: a column that only some source tables have looks dropped, which matters without a key (schema-changes.md).
 	seemsToDropColumn = "keyless new-column one-table"
+	// losesNamesakes: in JSON that cannot be decoded, all members with the name of an excluded one lose their values (hiding.md).
+	losesNamesakes = "wrong-format bronze-exclude namesakes"
+	// seemsToRenameTable: a table whose first inserts are dead letters begins with updates, as a renamed one does (notices.md).
+	seemsToRenameTable = "fault by-topic|by-source " + database
 )
 
 // mayBeDeadLetter reports whether a record is malformed, or a delete without its route in a topic of several tables (migrating.md).
@@ -61,8 +65,7 @@ func (s *sink) comparable(rows contents, outcomes ...*outcome) contents {
 		rows.dropColumn("doc.at_day_original")
 	}
 
-	// In JSON that cannot be decoded, all members with the name of an excluded one lose their values (hiding.md).
-	if s.meet("wrong-format bronze-exclude namesakes") {
+	if s.meet(losesNamesakes) {
 		rows.dropColumn(s.nameOf("info.secret"))
 		rows.dropColumn(s.nameOf("pin"))
 	}
@@ -92,7 +95,7 @@ func (s *sink) comparable(rows contents, outcomes ...*outcome) contents {
 
 // hasAdvice reports whether a notice has a fix. Nothing can fix a malformed record, or guess a column that has not appeared yet.
 func (n notice) hasAdvice() bool {
-	if n.Kind == "schema-changed" { // No scenario really drops a column.
+	if n.Kind == "schema-changed" || n.Kind == "table-renamed" { // No scenario really drops a column, or renames a table.
 		return false
 	}
 	return !n.Information && n.Kind != "dead-letters" && !(n.Kind == "column-unknown" && strings.HasSuffix(n.Subject, "late"))
@@ -123,7 +126,7 @@ func (s *sink) dependsOnRoad(kind string) bool {
 	if (kind == "dead-letters" && s.meet(cannotRouteDeletes)) || (kind == "schema-changed" && s.meet(seemsToDropColumn)) {
 		return true
 	}
-	return kind == "value-rescued" || (kind == "values-readable" && s.meet("fresh-load"))
+	return kind == "value-rescued" || kind == "table-renamed" || (kind == "values-readable" && s.meet("fresh-load"))
 }
 
 // notGenerated has the properties of a sink that no scenario sets, by the reason.

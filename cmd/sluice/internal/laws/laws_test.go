@@ -190,11 +190,13 @@ var conditions = map[string]func(*sink, *outcome, notice) bool{
 	},
 	"rows-lost": func(s *sink, _ *outcome, _ notice) bool { return s.meet("lifts-filter") },
 	"schema-changed": func(s *sink, _ *outcome, n notice) bool {
-		return (n.Information && s.meet("new-column|misfits")) || s.meet(seemsToDropColumn)
+		mayEvolve := s.meet("new-column|misfits") || s.meet(losesNamesakes)
+		return (n.Information && mayEvolve) || s.meet(seemsToDropColumn)
 	},
 	"source-table-incomplete": func(s *sink, _ *outcome, _ notice) bool {
 		return s.source.hasSent(func(c change) bool { return c.isUnseen })
 	},
+	"table-renamed": func(s *sink, _ *outcome, _ notice) bool { return s.meet(seemsToRenameTable) },
 	"value-rescued": func(s *sink, _ *outcome, _ notice) bool {
 		return s.source.hasSent(func(c change) bool { return c.after["amount"] == "many" })
 	},

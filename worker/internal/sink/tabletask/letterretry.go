@@ -38,6 +38,8 @@ type letterRetry struct {
 	why          map[string]string
 	// admitted has the keys of the retried records that each table has taken in the current merge.
 	admitted map[tableKey]bool
+	// newest has the last change in bronze for the keys of the current merge.
+	newest map[recordKey]newestChange
 }
 
 // lettersFeed returns the feed of retried records. Its progress is the time of the last merge, and only serves to fence it (D2). A feed is
@@ -279,6 +281,7 @@ func (m *retryMerge) flush(ctx context.Context) error {
 	}
 
 	m.retry.admitted = map[tableKey]bool{}
+	m.retry.newest = map[recordKey]newestChange{}
 	return m.merge(ctx, packs)
 }
 
@@ -293,6 +296,9 @@ func (r *letterRetry) admit(m *trackedMerger, batches []silver.Batch) []silver.B
 			}
 
 			why := m.whyNotLate(c)
+			if why == "" && r.newest[key.recordKey].isMergedDelete && m.hasSoftDeletes() {
+				why = "their rows were deleted since, and silver.delete.mode=soft has kept the values of that time"
+			}
 			if why == "" || r.readsLetters { // refuseSplit has decided about those
 				r.admitted[key] = true
 				return true

@@ -80,7 +80,7 @@ func TestARetryWithoutBronzeReportsTheFateOfEachRecord(t *testing.T) {
 func TestARetryCommitsNothingThatANewErasureHasNotSeen(t *testing.T) {
 	simulate(t, "", func(t *testing.T, r *rig) {
 		r.send("t", 0, "a1")
-		r.mergeAll("")
+		r.open("")
 		gate := expect.Must(readmit.Open(t.Context(), readmit.Options{Run: r.run.env, Lake: r.run.lake, Config: r.Config, Topic: "t"}))
 		defer gate.Close()
 		expect.NoError(t, gate.Confirm(t.Context()))
@@ -253,6 +253,7 @@ func TestWhichTombstonesAreMergedAgainWithARetry(t *testing.T) {
 		}
 
 		var offsets []int64
+		r.run.letterStates.retry = &letterRetry{newest: map[recordKey]newestChange{}}
 		for _, c := range expect.Must(r.run.letterStates.laterTombstones(r.ctx, r.Snapshot("bronze/t"), "t", retried)) {
 			offsets = append(offsets, c.Record.Offset)
 		}

@@ -39,10 +39,11 @@ func newLetterStates(run *tableRun) *letterStates {
 // trackedMerger notes the dead letters that a Merger applies.
 type trackedMerger struct {
 	sinktask.TableMerger
-	t            *tableRun
-	whyNotLate   func(*connectors.Change) string
-	path, folder string // folder is that of a rebuild, or empty
-	applied      letters.Set
+	t              *tableRun
+	whyNotLate     func(*connectors.Change) string
+	hasSoftDeletes func() bool
+	path, folder   string // folder is that of a rebuild, or empty
+	applied        letters.Set
 	// born reports that the table did not exist, so that the letters which an earlier one at its path has applied are open again.
 	born bool
 }
@@ -55,13 +56,14 @@ func (s *letterStates) book() *letters.Book { return s.run.env.Runner.Letters.Bo
 // track makes the merges of a table that was just opened resolve dead letters. m is its Merger.
 func (s *letterStates) track(ctx context.Context, table *silverTable, m *silver.Merger) error {
 	tracked := &trackedMerger{
-		TableMerger: table.merger.TableMerger,
-		t:           s.run,
-		whyNotLate:  m.WhyNotLate,
-		path:        table.path,
-		folder:      table.state.Dir,
-		applied:     letters.Set{},
-		born:        !table.state.Replacing() && !table.merger.hasTable,
+		TableMerger:    table.merger.TableMerger,
+		t:              s.run,
+		whyNotLate:     m.WhyNotLate,
+		hasSoftDeletes: func() bool { return m.Decided && m.Config.SilverDeleteMode == "soft" },
+		path:           table.path,
+		folder:         table.state.Dir,
+		applied:        letters.Set{},
+		born:           !table.state.Replacing() && !table.merger.hasTable,
 	}
 
 	table.merger.TableMerger = tracked

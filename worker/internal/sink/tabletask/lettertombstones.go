@@ -35,8 +35,25 @@ type tableKey struct {
 	recordKey
 }
 
+// newestChange is the last change of a record key.
+type newestChange struct {
+	offset int64
+	// isMergedDelete means that it deletes the row, and is not part of the retry.
+	isMergedDelete bool
+}
+
+func (r *letterRetry) noteIfNewest(c *connectors.Change) {
+	key := recordKeyOf(c.Record)
+	if c.Kind == connectors.Control || c.Record.Offset < r.newest[key].offset {
+		return
+	}
+
+	deletes := c.Op == connectors.Delete || c.Kind == connectors.Tombstone
+	r.newest[key] = newestChange{c.Record.Offset, deletes && !r.Wanted.Has(letters.PlaceOf(c.Record))}
+}
+
 // laterTombstones returns the tombstones in a bronze table that may delete some retried rows. Those that are dead letters themselves are
-// left to the operator.
+// left to the operator. It also fills letterRetry.newest.
 func (s *letterStates) laterTombstones(ctx context.Context, in *delta.Snapshot, topic string,
 	retried []*packed.Pack) ([]connectors.Change, error) {
 	cfg := s.run.cfg.For(topic)
@@ -71,10 +88,12 @@ func (s *letterStates) laterTombstones(ctx context.Context, in *delta.Snapshot, 
 		}
 
 		for _, c := range found.Changes {
+			s.retry.noteIfNewest(&c)
 			if c.Op == connectors.Delete && c.Record.Value != nil {
 				key := recordKeyOf(c.Record)
 				deletes[key] = append(deletes[key], c.Record.Offset)
 			}
+
 			// s.known has the records that are or were dead letters.
 			if c.Kind == connectors.Tombstone && !s.known.Has(letters.PlaceOf(c.Record)) {
 				own := c.Own() // The original would keep its whole batch in memory.
