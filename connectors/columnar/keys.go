@@ -21,15 +21,15 @@ func (k keySamples) add(root *parquet.Node, names []string) {
 			continue
 		}
 
-		// Floating-point numbers get no filter, because equal ones can have different hashes, as 0 and -0 do. Neither do dates and
-		// times, which engines convert between calendars and zones.
+		// A reader that hashes a value in another form than the stored one misses its row without an error. Released engines do so with
+		// decimals, and with integers whose column has been widened since. Equal floats can have different hashes, and engines convert
+		// dates and times between calendars and zones. That leaves text, bytes and longs. Silver widens a long key only by a rewrite.
 		switch {
-		case n.Logical == parquet.LogicalDate, n.Logical == parquet.LogicalTimestamp:
 		case n.Logical == parquet.LogicalString:
 			k[n.Column] = &bloom.Sample{Kind: bloom.Texts}
 		case n.Type == parquet.ByteArray:
 			k[n.Column] = &bloom.Sample{Kind: bloom.Unordered}
-		case n.Type == parquet.Int32, n.Type == parquet.Int64, n.Logical == parquet.LogicalDecimal:
+		case n.Type == parquet.Int64 && n.Logical == parquet.NoLogical:
 			k[n.Column] = &bloom.Sample{Kind: bloom.Numbers}
 		}
 	}

@@ -102,8 +102,8 @@ func TestWhichKeysGetAFilter(t *testing.T) {
 		number   func(row int64) int64
 		size     int
 	}{
-		{"integer", scrambled, 1024}, {"integer", serial, 0},
-		{"decimal(30,2)", scrambled, 1024}, {"decimal(30,2)", serial, 0},
+		{"long", scrambled, 1024}, {"long", func(row int64) int64 { return scrambled(row) << 32 }, 1024}, {"long", serial, 0},
+		{"integer", scrambled, 0}, {"decimal(18,0)", scrambled, 0}, {"decimal(20,0)", scrambled, 0},
 		{"string", scrambled, 1024}, {"string", serial, 0},
 		{"binary", serial, 2048},
 		{"long", among(64), 64}, {"long", among(63), 0},

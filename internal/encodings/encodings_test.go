@@ -21,3 +21,13 @@ func TestStoredTags(t *testing.T) {
 		}
 	}
 }
+
+func TestStoredTagOfFilters(t *testing.T) {
+	stored := map[string]string{"sluice.encodings": "plain", "sluice.filters": "1"}
+	if written := Plain.TagsWithKeys([]string{"id"}); !maps.Equal(written, stored) || !HasSafeFilters(stored) {
+		t.Errorf("a file with a key has the tags %v", written)
+	}
+	if written := Plain.TagsWithKeys(nil); !maps.Equal(written, Plain.Tags()) || HasSafeFilters(written) {
+		t.Errorf("a file without a key has the tags %v", written)
+	}
+}

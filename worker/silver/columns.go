@@ -62,6 +62,7 @@ func (m *Merger) policy() evolve.Policy {
 		CarryAbsent:     c.CDCAbsent == "unchanged" || (c.CDCAbsent == "" && c.Format == "goldengate"),
 		InfersStructs:   c.InfersStructs(),
 		MayWiden:        m.mayWiden,
+		MustDefer:       func(source string, from schema.Type) bool { return m.isLongKey(source, from) && !m.rewritesAtOnce() },
 		MaxColumns:      c.SilverColumnsMax,
 		Needed:          m.needsColumn,
 		Held:            m.Held,
@@ -368,7 +369,18 @@ func (m *Merger) alter(ctx context.Context, meta *delta.Metadata, operation stri
 
 // mayWiden reports whether a column is widened at once. Otherwise the table is rewritten in the background (widen.go).
 func (m *Merger) mayWiden(from, to schema.Type) bool {
-	return m.Snap == nil || m.Snap.SizeBytes() <= m.options.Upkeep.RewriteBytes || (m.full() && evolve.WidensInPlace(from, to))
+	return m.rewritesAtOnce() || (m.full() && evolve.WidensInPlace(from, to))
+}
+
+// rewritesAtOnce reports whether the table is small enough to be rewritten between two merges.
+func (m *Merger) rewritesAtOnce() bool {
+	return m.Snap == nil || m.Snap.SizeBytes() <= m.options.Upkeep.RewriteBytes
+}
+
+// isLongKey reports whether a source column of type t is a long in the key. Such a column is never widened in place: its files may have
+// Bloom filters, in which an engine would look for the hash of the wider type, and so miss rows.
+func (m *Merger) isLongKey(source string, t schema.Type) bool {
+	return t.Kind == schema.Long && slices.Contains(m.Keys, source)
 }
 
 // widen widens column types before rows of the new types are merged, rewriting the files if necessary.
@@ -396,7 +408,11 @@ func (m *Merger) widen(ctx context.Context) error {
 // widenInPlace widens column types without a rewrite, if silver.compatibility allows it and Delta supports all the
 // changes. done is false if it did nothing.
 func (m *Merger) widenInPlace(ctx context.Context) (done bool, err error) {
-	if !m.full() {
+	widensLongKey := slices.ContainsFunc(m.Columns.Source, func(c evolve.Column) bool {
+		from, isWidened := m.Columns.Widened[c.Name]
+		return isWidened && m.isLongKey(c.Source, from)
+	})
+	if !m.full() || widensLongKey {
 		return false, nil
 	}
 

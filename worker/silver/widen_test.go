@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
@@ -470,4 +471,35 @@ func TestPendingEventsAreRestored(t *testing.T) {
 			t.Errorf("a string: %v and %q", v, rescued)
 		}
 	})
+}
+
+// The files of a long key may have Bloom filters, which must not outlive its type.
+func TestALongKeyIsNeverWidenedInPlace(t *testing.T) {
+	t.Parallel()
+	wider := schema.DecimalOf(20, 0)
+	for _, key := range []string{"id", "v"} {
+		for _, isLarge := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				set := func(k *config.Sink) {
+					full(k)
+					k.SilverKeys = []string{key}
+				}
+
+				x := newBench(t, set)
+				if isLarge {
+					x.openLarge(set)
+				}
+				x.merge(typed(cOp, 1, 1, long(1), longType))
+				first := slices.Collect(x.snapshot().Files())[0]
+
+				x.merge(typed(cOp, 2, 2, connectors.Dec("\x02", 0), wider))
+				expect.Equal(t, evolve.HasDeferred(x.snapshot().Schema()), isLarge && key == "v", key, isLarge)
+
+				x.finishWidening(wider)
+				_, isKept := x.snapshot().File(first.Path)
+				expect.Equal(t, isKept, key != "v", key, isLarge)
+				x.want(`{"id":1,"v":"1"}`, `{"id":2,"v":"2"}`)
+			})
+		}
+	}
 }

@@ -29,18 +29,8 @@ func (c *ColumnWriter) sampleKeys(v *Vector) {
 
 // key returns the approximate position of a value in the order of its column.
 func (v *Vector) key(leaf *Node, i int) bloom.Key {
-	switch leaf.Type {
-	case Int32:
-		return bloom.Key{Number: float64(int32(v.W4[i]))}
-	case Int64:
+	if leaf.Type == Int64 {
 		return bloom.Key{Number: float64(int64(v.W8[i]))}
-	case FixedLenByteArray:
-		decimal := v.plainValue(leaf, i, nil)
-		number := float64(int8(decimal[0]))
-		for _, b := range decimal[1:] {
-			number = 256*number + float64(b)
-		}
-		return bloom.Key{Number: number}
 	}
 
 	text := v.plainValue(leaf, i, nil)
@@ -49,15 +39,10 @@ func (v *Vector) key(leaf *Node, i int) bloom.Key {
 
 // plainValue returns a value in the form that a Bloom filter hashes. It may use the memory of scratch.
 //
-// A Vector keeps numbers of four bytes in W4, those of eight bytes in W8, and byte arrays one after the other in Data.
+// Only longs and byte arrays get filters. A Vector keeps longs in W8, and byte arrays one after the other in Data.
 func (v *Vector) plainValue(leaf *Node, i int, scratch []byte) []byte {
-	switch leaf.Type {
-	case Int32:
-		return binary.LittleEndian.AppendUint32(scratch[:0], v.W4[i])
-	case Int64:
+	if leaf.Type == Int64 {
 		return binary.LittleEndian.AppendUint64(scratch[:0], v.W8[i])
-	case FixedLenByteArray:
-		return v.Data[i*int(leaf.TypeLength):][:leaf.TypeLength]
 	}
 	return v.Data[v.Offs[i]:v.Offs[i+1]]
 }

@@ -25,10 +25,11 @@ import (
 // The tables of this file have ten row groups.
 const lookupRows, lookupGroupRows = 3000, 300
 
-// lookupColumns follow the id. Each is a part of the key.
+// lookupColumns follow the id. Each is a part of the key, and the first three get Bloom filters.
 var lookupColumns = []schema.Field{
-	col("txt", of(schema.String)), col("bin", of(schema.Binary)), col("i32", of(schema.Integer)), col("i64", of(schema.Long)),
-	col("d9", schema.DecimalOf(9, 2)), col("d18", schema.DecimalOf(18, 0)), col("d30", schema.DecimalOf(30, 4)),
+	col("txt", of(schema.String)), col("bin", of(schema.Binary)), col("i64", of(schema.Long)), col("i32", of(schema.Integer)),
+	col("d9", schema.DecimalOf(9, 2)), col("d18", schema.DecimalOf(18, 0)), col("d20", schema.DecimalOf(20, 0)),
+	col("d30", schema.DecimalOf(30, 4)),
 }
 
 // keyOf turns a number of up to nine digits into a value of a type.
@@ -110,9 +111,9 @@ func (k *kit) widenKeys(to map[string]schema.Type) {
 	}, "typeWidening")
 }
 
+// widerKeys are the changes that silver makes to a key without rewriting its files.
 var widerKeys = map[string]schema.Type{
 	"i32": of(schema.Long),
-	"i64": schema.DecimalOf(22, 2),
 	"d9":  schema.DecimalOf(20, 5),
 	"d18": schema.DecimalOf(19, 0),
 	"d30": schema.DecimalOf(38, 6),
@@ -145,9 +146,6 @@ func (k *kit) wantSkipping(b *meteredBucket, columns []schema.Field, key func(sc
 		b.bytes.Store(0)
 		for i := 20; i < lookupRows; i += lookupGroupRows {
 			v := key(f.Type, i)
-			if now := k.s.Schema().Fields[k.s.Schema().Index(f.Name)].Type; now.Kind == schema.Decimal {
-				v, _ = rows.ParseValue(decimalText(v), now)
-			}
 			if n := k.count(rows.In(f.Name, v)); n != 1 {
 				k.Errorf("%s: %d rows have value %d, want 1", f.Name, n, i)
 			}
@@ -171,11 +169,7 @@ func TestLookupsUseBloomFilters(t *testing.T) {
 	for _, mapping := range []string{"", "name", "id"} {
 		b := &meteredBucket{Bucket: mem.New("lake")}
 		k := lookupTable(t, b, mapping, lookupColumns, randomKey)
-		k.wantSkipping(b, lookupColumns, randomKey)
-		if mapping == "" {
-			k.widenKeys(widerKeys)
-			k.wantSkipping(b, lookupColumns, randomKey)
-		}
+		k.wantSkipping(b, lookupColumns[:3], randomKey)
 	}
 }
 
@@ -236,13 +230,19 @@ func keyLiteral(engine string, v connectors.Value, t schema.Type) string {
 	return fmt.Sprint(v.Int)
 }
 
-func TestDuckDBFindsRandomKeys(t *testing.T)  { findRandomKeys(t, "duckdb") }
-func TestDeltaRsFindsRandomKeys(t *testing.T) { findRandomKeys(t, "delta-rs") }
-func TestSparkFindsRandomKeys(t *testing.T)   { findRandomKeys(t, "spark") }
+func TestDuckDBFindsRandomKeys(t *testing.T)  { findRandomKeys(t, engines.Start(t, "duckdb")) }
+func TestDeltaRsFindsRandomKeys(t *testing.T) { findRandomKeys(t, engines.Start(t, "delta-rs")) }
+func TestSparkFindsRandomKeys(t *testing.T)   { findRandomKeys(t, engines.Start(t, "spark")) }
+
+func TestOlderReadersFindRandomKeys(t *testing.T) {
+	for _, name := range []string{"duckdb", "delta-rs"} {
+		t.Run(name, func(t *testing.T) { findRandomKeys(t, engines.StartOlder(t, name)) })
+	}
+}
 
 // findRandomKeys has an engine look up keys of each type in a table with Bloom filters, also after the type has been widened.
-func findRandomKeys(t *testing.T, name string) {
-	engine, dir := engines.Start(t, name), t.TempDir()
+func findRandomKeys(t *testing.T, engine *engines.Engine) {
+	name, dir := engine.Name, t.TempDir()
 	b, err := file.Open(dir)
 	if err != nil {
 		t.Fatal(err)

@@ -3,7 +3,6 @@ package rows
 import (
 	"context"
 	"encoding/binary"
-	"math/big"
 	"slices"
 	"strings"
 
@@ -86,52 +85,15 @@ func rulesOut(filter bloom.Filter, values []connectors.Value, t schema.Type, lea
 	})
 }
 
-// storedForm returns the bytes that a leaf stores for a value of the table's type t. ok is false if they are not known.
-//
-// The leaf may be older than a widening of the column: the long 7 has four bytes in a file of integers. A value that does not fit the
-// leaf is cut off. No row of the file can equal it, so any answer of the filter is safe.
+// storedForm returns the bytes that a leaf stores for a value of the table's type t. ok is false for the types that get no filters, and
+// for a leaf that is older than a widening of the column.
 func storedForm(v connectors.Value, t schema.Type, leaf *parquet.Node) (_ []byte, ok bool) {
 	switch t.Kind {
 	case schema.String, schema.Binary:
 		return []byte(v.Str), leaf.Type == parquet.ByteArray
-	case schema.Byte, schema.Short, schema.Integer, schema.Long:
-		return storedInteger(v.Int, leaf)
-	case schema.Decimal:
-		return storedDecimal(v, leaf)
+	case schema.Long:
+		return binary.LittleEndian.AppendUint64(nil, uint64(v.Int)), leaf.Type == parquet.Int64
 	}
 
 	return nil, false
-}
-
-func storedInteger(n int64, leaf *parquet.Node) (_ []byte, ok bool) {
-	if leaf.Type == parquet.Int32 {
-		return binary.LittleEndian.AppendUint32(nil, uint32(n)), true
-	}
-	return binary.LittleEndian.AppendUint64(nil, uint64(n)), leaf.Type == parquet.Int64
-}
-
-// These are the limits of a decimal in a table.
-const maxDecimalScale, maxDecimalBytes = 38, 16
-
-// storedDecimal converts a decimal to the scale of a leaf, which is 0 for integers: 1.500 is stored as 150 in a decimal(9,2).
-func storedDecimal(v connectors.Value, leaf *parquet.Node) (_ []byte, ok bool) {
-	// A decimal value has its scale in Int, and its unscaled number in Str.
-	from, to := v.Int, int64(leaf.Scale)
-	if min(from, to) < 0 || max(from, to) > maxDecimalScale || leaf.TypeLength > maxDecimalBytes {
-		return nil, false
-	}
-
-	n := connectors.Unscaled(v.Str)
-	n.Mul(n, power(10, to))
-	n.Quo(n, power(10, from))
-	if leaf.Type != parquet.FixedLenByteArray {
-		return storedInteger(n.Int64(), leaf)
-	}
-
-	n.Mod(n, power(256, int64(leaf.TypeLength))) // This is the two's complement of a negative number.
-	return n.FillBytes(make([]byte, leaf.TypeLength)), true
-}
-
-func power(base, exponent int64) *big.Int {
-	return new(big.Int).Exp(big.NewInt(base), big.NewInt(exponent), nil)
 }

@@ -88,7 +88,7 @@ func scattered(row int64) int64 { return int64(rand.NewPCG(uint64(row), 1).Uint6
 func TestALookupSkipsTheRowGroupsWhoseFiltersLackItsKey(t *testing.T) {
 	t.Parallel()
 
-	for name := range strings.FieldsSeq("integer long string binary decimal(9,2) decimal(18,0) decimal(38,38)") {
+	for name := range strings.FieldsSeq("long string binary") {
 		typ := expect.Must(schema.ParsePrimitive(name))
 		key := func(row int64) connectors.Value { return valueOfType(typ, scattered(row)) }
 		s := damagedTable(t, typ, "sluice", key)
@@ -134,7 +134,7 @@ func TestFiltersOnlyDecideEqualities(t *testing.T) {
 	expect.Equal(t, matches(t, commit(t, c), And{Term{"added", Eq, key(0)}, sought}), 0, "a column that the file lacks")
 }
 
-func TestAKeyIsSoughtInTheFormOfAnOlderFile(t *testing.T) {
+func TestTheFilterOfAFileWithANarrowerTypeIsIgnored(t *testing.T) {
 	t.Parallel()
 
 	for name, c := range map[string]struct {
@@ -142,15 +142,10 @@ func TestAKeyIsSoughtInTheFormOfAnOlderFile(t *testing.T) {
 		leaf  parquet.Node
 		want  string // empty if no filter can rule the value out
 	}{
-		"a long among integers":    {connectors.Int(schema.Long, 7), parquet.Node{Type: parquet.Int32}, "07000000"},
-		"a decimal among integers": {decimalWith(700, 2), parquet.Node{Type: parquet.Int64}, "0700000000000000"},
-		"a smaller scale":          {decimalWith(-1500, 3), parquet.Node{Type: parquet.FixedLenByteArray, TypeLength: 3, Scale: 2}, "ffff6a"},
-		"a double among integers":  {connectors.Float(7), parquet.Node{Type: parquet.Int32}, ""},
-		"a negative scale":         {decimalWith(7, -1), parquet.Node{Type: parquet.Int32}, ""},
-		"a huge scale":             {decimalWith(7, 39), parquet.Node{Type: parquet.Int32}, ""},
-		"a negative one in a file": {decimalWith(7, 0), parquet.Node{Type: parquet.Int32, Scale: -1}, ""},
-		"a huge one in a file":     {decimalWith(7, 0), parquet.Node{Type: parquet.Int32, Scale: 39}, ""},
-		"a huge width":             {decimalWith(7, 0), parquet.Node{Type: parquet.FixedLenByteArray, TypeLength: 17}, ""},
+		"a long among longs":      {connectors.Int(schema.Long, 7), parquet.Node{Type: parquet.Int64}, "0700000000000000"},
+		"a long among integers":   {connectors.Int(schema.Long, 7), parquet.Node{Type: parquet.Int32}, ""},
+		"a decimal among longs":   {decimalWith(700, 2), parquet.Node{Type: parquet.Int64}, ""},
+		"a double among integers": {connectors.Float(7), parquet.Node{Type: parquet.Int32}, ""},
 	} {
 		filter, sought := bloom.New(1), []connectors.Value{c.value}
 		expect.Equal(t, rulesOut(filter, sought, schema.Of(c.value.Kind), &c.leaf), c.want != "", name)

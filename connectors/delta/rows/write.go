@@ -118,7 +118,7 @@ func WriteFile(ctx context.Context, s *delta.Snapshot, name string, sc schema.Sc
 		return slices.ContainsFunc(o.RowIDs, func(f schema.Field) bool { return f.Name == c.Name })
 	})
 
-	tags := encodings.Written(w.NoPacking).Tags()
+	tags := encodings.Written(w.NoPacking).TagsWithKeys(w.Keys)
 	maps.Copy(tags, o.Tags)
 
 	// The commit compares the columns that readers of Delta take from the file.

@@ -1,8 +1,9 @@
-// Package survey finds the encodings of a table's files, and replaces the files that Spark misreads.
+// Package survey finds the encodings of a table's files, and replaces the files that some engine misreads.
 //
 // Each file has a *class*. Every engine reads a Plain file. A Compact one may use the encodings of Parquet 2. A Misread one has
 // uncompressed DELTA_BYTE_ARRAY pages, from which Spark can return wrong text without an error. Newer files have their class as a *tag* in
-// the Delta log, while for the others it takes a read of the footer.
+// the Delta log, while for the others it takes a read of the footer. A file with an unsafe Bloom filter (filters.go) is replaced
+// like a Misread one.
 package survey
 
 import (
@@ -50,6 +51,8 @@ func ClassOf(footer *parquet.Meta) encodings.Class {
 // have tags costs no requests. The zero value is ready to use, by one goroutine.
 type Files struct {
 	byPath map[string]encodings.Class
+	// riskyKeys is set by a search for misread files. It stays empty for a caller that only asks about encodings.
+	riskyKeys riskyKeys
 }
 
 // known returns the class of a file if that takes no request.
@@ -57,7 +60,9 @@ func (c *Files) known(f *delta.Add) (_ encodings.Class, found bool) {
 	if class, found := c.byPath[f.Path]; found {
 		return class, true
 	}
-	return encodings.Tagged(f.Tags)
+
+	class, isTagged := encodings.Tagged(f.Tags)
+	return class, isTagged && !c.riskyKeys.mayAffect(f)
 }
 
 // find returns the class of a file, for which it reads the footer if necessary.
@@ -69,6 +74,8 @@ func (c *Files) find(ctx context.Context, s *delta.Snapshot, f *delta.Add) (enco
 	class := encodings.Compact
 	file, err := rows.OpenFile(ctx, s.Table(), f)
 	switch {
+	case err == nil && c.riskyKeys.haveUnsafeFilter(file.Meta()):
+		class = encodings.Misread
 	case err == nil:
 		class = ClassOf(file.Meta())
 	case errors.Is(err, store.ErrNotFound), errors.Is(err, parquet.ErrCorrupt), errors.Is(err, parquet.ErrUnsupported):
@@ -109,7 +116,12 @@ func (c *Files) ArePlain(ctx context.Context, s *delta.Snapshot) (bool, error) {
 
 // Misread returns the next files to replace. They are neighbors in one partition, in the order of their age. It reads only a few
 // footers, and returns no files as long as it is still searching.
-func (c *Files) Misread(ctx context.Context, s *delta.Snapshot) (files []*delta.Add, searching bool, _ error) {
+func (c *Files) Misread(ctx context.Context, s *delta.Snapshot) (files []*delta.Add, searching bool, err error) {
+	c.riskyKeys, err = riskyKeysOf(s)
+	if err != nil {
+		return nil, false, err
+	}
+
 	c.forgetRemoved(s)
 	footers, hasMisread := 0, false
 	for f := range s.Files() {

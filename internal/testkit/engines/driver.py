@@ -89,7 +89,7 @@ def reading_duck():
 
 def duck_read(path: str, version: int | None = None, text: str = "true"):
     at = "" if version is None else f", version => {version}"
-    return reading_duck().execute(f"SELECT * FROM delta_scan('{path}'{at}) WHERE {text}").to_arrow_table()
+    return reading_duck().sql(f"SELECT * FROM delta_scan('{path}'{at}) WHERE {text}").to_arrow_table()
 
 
 def iceberg_spark():

@@ -72,6 +72,16 @@ func Start(tb testing.TB, name string) *Engine {
 	return start(tb, Home(tb), name)
 }
 
+// StartOlder is like Start for an earlier release of delta-rs or duckdb, since few users run the newest one.
+func StartOlder(tb testing.TB, name string) *Engine {
+	tb.Helper()
+	dir := os.Getenv("SLUICE_OLDER_READERS")
+	if dir == "" {
+		tb.Skip("SKIPPED: SLUICE_OLDER_READERS names no folder; `.ci/stack/install older-readers` installs them, .ci/run full sets it")
+	}
+	return start(tb, dir, name)
+}
+
 // IcebergHome returns the folder of the readers of Iceberg tables, or skips the test.
 func IcebergHome(tb testing.TB) string {
 	tb.Helper()

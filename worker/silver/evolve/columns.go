@@ -54,6 +54,8 @@ type Policy struct {
 	CarryAbsent bool
 	// MayWiden, if set, reports whether a column may be widened now. Otherwise that is deferred (MetaWiden).
 	MayWiden func(from, to schema.Type) bool
+	// MustDefer, if set, reports whether any widening of a source column is deferred, whatever MayWiden says.
+	MustDefer func(source string, from schema.Type) bool
 	// MaxColumns is the number of columns beyond which fields without a declared type get none, or 0 for no limit. See Columns.Surplus.
 	MaxColumns int
 	// Needed, if set, reports whether a field identifies, orders, partitions or expires the rows. It gets a column even beyond MaxColumns.

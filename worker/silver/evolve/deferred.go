@@ -52,6 +52,10 @@ func (c *Columns) mayWidenNow(col int, to schema.Type) bool {
 	if c.fresh || Adds(from, to) {
 		return true
 	}
+	if c.policy.MustDefer != nil && c.policy.MustDefer(c.Source[col].Source, from) {
+		return false
+	}
+
 	_, waits := c.Deferred(col)
 	return !waits && (c.policy.MayWiden == nil || c.policy.MayWiden(from, to))
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/encodings/survey"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/health/filecheck"
 	"sluice.io/sluice/worker/silver"
@@ -36,6 +37,8 @@ type fileCheck struct {
 	filecheck.Scan
 	due     time.Time
 	noticed bool // the table had a notice about a missing file at the last look
+	// surveyed knows which files engines misread, until the table is open.
+	surveyed survey.Files
 }
 
 // checkPace returns the interval of a table's checks, and the number of files for each.
@@ -122,7 +125,7 @@ func (h *fileChecks) due(tables []*silverTable) (first *silverTable) {
 }
 
 // newest returns the newest version of the table, or nil if it does not exist or is being rebuilt. A table that is not open is opened only
-// if another writer has taken rows from it, or if an earlier run has left a widening unfinished.
+// if it needs maintenance.
 func (table *silverTable) newest(ctx context.Context) (*delta.Snapshot, error) {
 	if table.state.Replacing() {
 		return nil, nil
@@ -132,16 +135,32 @@ func (table *silverTable) newest(ctx context.Context) (*delta.Snapshot, error) {
 	}
 
 	stored, err := delta.Open(ctx, table.run.lake, table.path)
-	lost := false
+	isDue := false
 	if err == nil {
-		lost, err = silver.HasLostRows(ctx, stored.Cached())
+		isDue, err = table.check.needsMaintenance(ctx, stored.Cached())
 	}
 	if err != nil { // that is no reason to stop the other tables; the router notices one that is gone
 		table.run.env.Log.Debug("cannot read the log of a table to check it", "table", table.path, "error", err)
 		return nil, nil
 	}
-	if lost || evolve.HasDeferred(stored.Cached().Schema()) {
+	if isDue {
 		err = table.open(ctx)
 	}
 	return stored.Cached(), err
+}
+
+// needsMaintenance reports whether a table has work that must not wait for its next change: another writer has taken rows from it, an
+// earlier run has left a widening unfinished, or it may have files that engines misread.
+func (c *fileCheck) needsMaintenance(ctx context.Context, s *delta.Snapshot) (bool, error) {
+	lost, err := silver.HasLostRows(ctx, s)
+	if err != nil {
+		return false, err
+	}
+	if lost || evolve.HasDeferred(s.Schema()) {
+		return true, nil
+	}
+
+	// A long search is left to the Merger, since the checks are too rare for it.
+	misread, isSearching, err := c.surveyed.Misread(ctx, s)
+	return len(misread) > 0 || isSearching, err
 }
