@@ -130,12 +130,13 @@ func connect(ctx context.Context, o *capture.Options, replication bool) (*conn, 
 	c := &conn{pg: pg, types: map[uint32]*pgType{}, anyBytes: pg.ParameterStatus("server_encoding") == "SQL_ASCII"}
 
 	// Not every version has all of these. With row_security off, a query fails rather than leave rows out.
-	rows, err := c.exec(ctx, fmt.Sprintf(`SELECT set_config(name, value, false) FROM pg_settings JOIN (VALUES ('statement_timeout', '0'),
+	setup := fmt.Sprintf(`SELECT set_config(name, value, false) FROM pg_settings JOIN (VALUES ('statement_timeout', '0'),
 		('idle_in_transaction_session_timeout', '0'), ('idle_session_timeout', '0'), ('transaction_timeout', '0'), ('jit', 'off'),
 		('row_security', 'off'), ('max_parallel_workers_per_gather', '0'), ('lock_timeout', '%d'), ('wal_sender_timeout', '%d'))
 		AS v(name, value) USING (name) WHERE context = 'user';
 		SELECT current_setting('server_version_num')::int / 10000, scale(0::money::numeric)`,
-		lockTimeout.Milliseconds(), senderTimeout.Milliseconds()))
+		lockTimeout.Milliseconds(), senderTimeout.Milliseconds())
+	rows, err := c.execSeveral(ctx, setup)
 
 	c.zone = pg.ParameterStatus("TimeZone")
 	if err == nil && c.zone != "UTC" { // so that a time has the same text in the log and in a query
@@ -219,6 +220,22 @@ func (c *conn) close() {
 	case <-c.pg.CleanupDone():
 	case <-ctx.Done():
 	}
+}
+
+// execSeveral is exec for statements that may go to a replication session, and that have semicolons only between them. Before
+// PostgreSQL 14.2, such a session takes a second statement for a syntax error, so version 14 gets one at a time.
+func (c *conn) execSeveral(ctx context.Context, sql string) (rows [][]string, err error) {
+	if !strings.HasPrefix(c.pg.ParameterStatus("server_version"), "14") {
+		return c.exec(ctx, sql)
+	}
+
+	for statement := range strings.SplitSeq(sql, ";") {
+		rows, err = c.exec(ctx, statement)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
 }
 
 // exec runs statements, and returns the rows of the last one. NULL is an empty text.
