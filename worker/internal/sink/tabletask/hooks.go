@@ -36,7 +36,7 @@ func newHooks(ctx context.Context, run *tableRun) (hooks, error) {
 	}
 
 	return append(all, run.letterStates, &fileChecks{run: run}, bronzeChecks{run}, newVacuums(ctx, run), names, run.router,
-		&undos{run: run}, &upkeep{span: upkeepSpan}, run.memory), nil
+		newJoinedTopics(run), &undos{run: run}, &upkeep{span: upkeepSpan}, run.memory), nil
 }
 
 type (
