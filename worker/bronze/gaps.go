@@ -34,12 +34,16 @@ type Gap struct {
 	FoundMs int64
 	// Requested reports whether a source was asked for a snapshot because of this gap.
 	Requested bool
+	// OfCopies reports that its records were skipped at the start of a topic that has replaced another one. They are taken for the copies
+	// that a tool such as MirrorMaker has made of records that the table has.
+	OfCopies bool
 }
 
 // The fields of a gap. The last two hold the FoundMs of the gap to which they apply, so that they never affect a later one.
 const (
 	gapFrom      = "gap1-from"
 	gapEnd       = "gap1-end"
+	gapCopies    = "gap1-copies" // the End of the last gap with OfCopies. Later gaps leave it, and release 0.8 ignores it.
 	gapFound     = "gap1-found"
 	gapRequested = "gap1-snapshot-requested"
 	gapClosed    = "gap1-closed"
@@ -88,6 +92,9 @@ func (g Gap) Steps(s *delta.Snapshot, now time.Time) []commit.Step {
 	}
 
 	steps := append(g.raise(s, gapEnd, g.End), g.raise(s, gapFound, max(now.UnixMilli(), found+1))...)
+	if g.OfCopies {
+		steps = append(steps, g.raise(s, gapCopies, g.End)...)
+	}
 	if open || g.From <= 0 { // it includes the gap whose place it takes
 		return steps
 	}
@@ -116,6 +123,7 @@ func OpenGaps(s *delta.Snapshot, topic string) (gaps []Gap) {
 		}
 		g.From = max(g.stored(s, gapFrom), 0)
 		g.End = g.stored(s, gapEnd)
+		g.OfCopies = g.stored(s, gapCopies) == g.End
 		g.Requested = g.stored(s, gapRequested) >= g.FoundMs
 		gaps = append(gaps, g)
 	}
@@ -124,6 +132,12 @@ func OpenGaps(s *delta.Snapshot, topic string) (gaps []Gap) {
 		return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Partition, b.Partition))
 	})
 	return gaps
+}
+
+// CopiesEnd returns the offset, as Kafka counts it, below which the records of a partition were skipped as copies. It is 0 if the current
+// generation has none.
+func CopiesEnd(s *delta.Snapshot, topic string, partition int32) int64 {
+	return max(Gap{Topic: topic, Partition: partition}.stored(s, gapCopies)-CurrentBase(s, topic), 0)
 }
 
 // LastGapMs returns when the newest gap of a topic was found, whether it is open or not. It returns 0 if there never was one.

@@ -31,13 +31,14 @@ func TakeOver(ctx context.Context, t *delta.Table, from *delta.Snapshot, topic s
 			// A topic that is deleted and recreated begins a new generation, whose txn stores the ID of the new topic.
 			_, isGeneration := parseGeneration(x.AppID, x.Version, topic)
 			isID := isGeneration || (isProgress && what == "id")
+			isLoss := isGapField(x.AppID, topic) || strings.HasPrefix(x.AppID, shortenedPrefix+topic+"/")
 
 			stored, exists := s.Txn(x.AppID)
 			if !exists {
 				stored = -1
 			}
 			rises := stored < x.Version && (!isID || !exists) // A larger ID is not a newer one.
-			if rises && (isProgress || isGeneration || isGapField(x.AppID, topic) || keeps(x.AppID)) {
+			if rises && (isProgress || isGeneration || isLoss || keeps(x.AppID)) {
 				steps = append(steps, commit.Step{App: x.AppID, From: stored, To: x.Version})
 			}
 		}
@@ -73,16 +74,21 @@ func IsInUse(offsets *delta.Snapshot) bool {
 // SetInUse sets the result of IsInUse.
 func SetInUse(ctx context.Context, offsets *delta.Table, inUse bool) error {
 	return commitSteps(ctx, offsets, opTakeOver, "the offsets", func(s *delta.Snapshot) []commit.Step {
-		if IsInUse(s) == inUse {
-			return nil
-		}
-
-		switches, ok := s.Txn(inUseApp)
-		if !ok {
-			return []commit.Step{{App: inUseApp, From: -1, To: 1}}
-		}
-		return []commit.Step{{App: inUseApp, From: switches, To: switches + 1}}
+		return switchSteps(s, inUseApp, inUse)
 	})
+}
+
+// switchSteps returns the steps that set a switch. Its txn counts the changes, so it is odd while the switch is on.
+func switchSteps(s *delta.Snapshot, app string, on bool) []commit.Step {
+	changes, exists := s.Txn(app)
+	if (changes%2 == 1) == on {
+		return nil
+	}
+
+	if !exists {
+		return []commit.Step{{App: app, From: -1, To: 1}}
+	}
+	return []commit.Step{{App: app, From: changes, To: changes + 1}}
 }
 
 // WasWrittenBy reports whether a connector has appended a topic to a table.

@@ -43,6 +43,7 @@ func TestTakeOverCopiesWhatATableLacksOfItsTopic(t *testing.T) {
 		"sluice-generation/t/100":          {8, 5, 5},
 		"sluice-generation/t/200":          {6, none, 6},
 		"sluice-begin/t/1/" + gapFound:     {6, 2, 6},
+		"sluice-shortened1/t/0":            {1, none, 1},
 		"sluice-begin/t/1":                 {6, none, none},
 		"sluice-begin/other/1/" + gapFound: {6, none, none},
 		"sluice/c/other/0":                 {6, none, none},

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kversion"
 )
 
 // Simulated is a Broker on a network in memory, so that it works in the simulated time of testing/synctest.
@@ -14,17 +15,20 @@ type Simulated struct {
 	Network kfake.VirtualNetwork
 }
 
-// StartSimulated runs such a broker until the test ends.
-func StartSimulated(tb testing.TB) *Simulated {
+// StartSimulated runs such a broker until the test ends. The options are those of kfake.
+func StartSimulated(tb testing.TB, options ...kfake.Opt) *Simulated {
 	tb.Helper()
 	tb.Cleanup(func() { time.Sleep(time.Hour) }) // Some goroutines of the clients end only with a timeout.
 
 	s := &Simulated{}
 	noCompaction := kfake.BrokerConfigs(map[string]string{"log.cleaner.backoff.ms": "1000000000"})
-	s.Broker = Start(tb, kfake.Ports(9092), kfake.ListenFn(s.Network.Listen), noCompaction)
+	s.Broker = Start(tb, append(options, kfake.Ports(9092), kfake.ListenFn(s.Network.Listen), noCompaction)...)
 	s.Forget()
 	return s
 }
+
+// WithoutTopicIDs is the option for a broker whose protocol has no topic IDs.
+func WithoutTopicIDs() kfake.Opt { return kfake.MaxVersions(kversion.V2_7_0()) }
 
 // Forget replaces the broker's client, which remembers topic ids.
 func (s *Simulated) Forget() { s.cl = s.NewClient() }

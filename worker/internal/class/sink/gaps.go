@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/generation"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
@@ -103,6 +104,7 @@ func gapNotice(cfg *config.Sink, gaps []bronze.Gap, connectors []ownership.Conne
 	if unknown {
 		text = fmt.Sprintf("%s continues on a new topic %s %s. If the previous topic had records that were not read, the tables that are built "+
 			"from it may have missing or outdated rows.", layout.Of(cfg, topic).RecordsTable(), topic, describeFound(gaps))
+		text += describeCopies(gaps)
 	}
 
 	text += " This notice is cleared when a complete snapshot has arrived"
@@ -136,11 +138,16 @@ func eventGapNotice(n notice.Notice, cfg *config.Sink, gaps []bronze.Gap) notice
 	case onlyPrecedeGeneration(gaps):
 		n.Text = fmt.Sprintf("%s continues on a new topic %s %s. If the previous topic had records that were not read, their events are "+
 			"missing. %s", table, topic, describeFound(gaps), onlyTheProducer)
+		n.Text += describeCopies(gaps)
 	default:
 		_, isContinued := cfg.For(topic).Continues()
 		n.Repair = advice.RefetchTopics(cfg.Name, []string{topic}, isContinued) + "\n" + n.Repair
 		n.Text = fmt.Sprintf("%s is missing events of the topic %s %s, because they were skipped or Kafka has deleted them. %s If this notice "+
 			"stays, Kafka no longer has them. %s", table, topic, describeGaps(gaps), advice.Fetches, onlyTheProducer)
+		if gaps[0].End >= generation.Span {
+			n.Text += " Records are recognized by their offsets, so if you have skipped copies of the previous topic's records, dismiss this " +
+				"notice instead."
+		}
 		if !layout.Of(cfg, topic).HasRawRecords() {
 			n.Text += " If a rebuild is being undone, wait for that first: an undo raises this notice too, and fetches the events itself."
 		}
@@ -151,6 +158,15 @@ func eventGapNotice(n notice.Notice, cfg *config.Sink, gaps []bronze.Gap) notice
 
 const onlyTheProducer = "They never reached the lake, so only the producer or a backup of Kafka can supply them. Add only the missing " +
 	"events, since others may be stored twice, and then dismiss this notice."
+
+// describeCopies returns the sentences to append if some of the gaps consist of copies.
+func describeCopies(gaps []bronze.Gap) string {
+	if !slices.ContainsFunc(gaps, func(g bronze.Gap) bool { return g.OfCopies }) {
+		return ""
+	}
+	return " The records that were skipped at the start of the new topic count as copies of stored ones. If you have skipped too many, set " +
+		"the offset of the first missing record with `sluice connector offsets set`. If none is missing, dismiss this notice."
+}
 
 // namedGaps limits the partitions that a notice names.
 const namedGaps = 3

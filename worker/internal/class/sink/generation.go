@@ -99,8 +99,13 @@ func (s *connector) continueTopic(
 	return began, nil
 }
 
-// endsBelowProgress reports whether a partition is shorter than what the table has read of it, or is gone.
+// endsBelowProgress reports whether a partition is shorter than what the table has read of it or is gone, or whether a task has found
+// it so earlier.
 func (s *connector) endsBelowProgress(ctx context.Context, cl *kafka.Client, table *delta.Snapshot, topic string) (bool, error) {
+	if bronze.WasShortened(table, topic) {
+		return true, nil
+	}
+
 	ends, err := endsOf(ctx, cl, topic)
 	if err != nil || len(ends) == 0 {
 		return false, err
@@ -114,8 +119,23 @@ func (s *connector) endsBelowProgress(ctx context.Context, cl *kafka.Client, tab
 	return false, nil
 }
 
-// onlyPrecedeGeneration reports whether it is unknown if the gaps have any records. That is for an operator to say, so no source is asked
+// confirmSameTopic lets the tasks read a topic again that they have found shortened, if one of the requested offsets is the one that its
+// partition has. That is how an operator says that the topic was not recreated. table is nil if the topic was never read.
+func (s *connector) confirmSameTopic(ctx context.Context, table *delta.Snapshot, topic string, requested []class.Offset) error {
+	if table == nil || !bronze.WasShortened(table, topic) {
+		return nil
+	}
+
+	progress := bronze.KafkaOffsets(table, s.Name, topic)
+	confirms := func(o class.Offset) bool { return o.Topic == topic && o.Next > 0 && o.Next == progress[o.Partition] }
+	if !slices.ContainsFunc(requested, confirms) {
+		return nil
+	}
+	return bronze.SetShortened(ctx, table.Table(), topic, bronze.CurrentBase(table, topic), false)
+}
+
+// onlyPrecedeGeneration reports whether it is unknown if the tables lack any records. That is for an operator to say, so no source is asked
 // for a snapshot: a planned move to another Kafka cluster must not copy every table again.
 func onlyPrecedeGeneration(gaps []bronze.Gap) bool {
-	return !slices.ContainsFunc(gaps, func(g bronze.Gap) bool { return !g.PrecedesGeneration() })
+	return !slices.ContainsFunc(gaps, func(g bronze.Gap) bool { return !g.PrecedesGeneration() && !g.OfCopies })
 }

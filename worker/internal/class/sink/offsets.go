@@ -150,6 +150,9 @@ func (s *connector) Move(ctx context.Context, n class.Node, to []class.Offset) e
 		if err := s.moveTopic(ctx, n, topic, tables[topic], byTopic[topic]); err != nil {
 			return err
 		}
+		if err := s.confirmSameTopic(ctx, tables[topic], topic, to); err != nil {
+			return err
+		}
 	}
 
 	if len(rewound) > 0 {
@@ -200,6 +203,9 @@ func (s *connector) checkMove(ctx context.Context, n class.Node, cl *kafka.Clien
 		}
 	}
 
+	if table != nil {
+		keepAfterCopies(table, offsets, ends)
+	}
 	if err := s.keepAfterSwitch(ctx, n, offsets); err != nil {
 		return false, err
 	}
@@ -294,9 +300,14 @@ func (s *connector) skipSteps(ctx context.Context, n class.Node, snap *delta.Sna
 	}
 
 	loses, err := s.skipLoses(ctx, n, p, o)
-	if loses {
-		gap := bronze.Gap{Topic: o.Topic, Partition: o.Partition, From: max(p.Next, p.Base), End: next}
-		steps = append(steps, gap.Steps(snap, time.Now())...)
+	if err != nil {
+		return nil, err
 	}
-	return steps, err
+	if !loses {
+		return steps, nil
+	}
+
+	gap := bronze.Gap{Topic: o.Topic, Partition: o.Partition, From: max(p.Next, p.Base), End: next}
+	gap.OfCopies, err = s.skipsCopies(ctx, n, snap, p, o)
+	return append(steps, gap.Steps(snap, time.Now())...), err
 }

@@ -51,21 +51,21 @@ type recreatedError struct {
 func (e *recreatedError) Error() string { return e.text }
 func (e *recreatedError) Unwrap() error { return e.cause }
 
-// withContinueAdvice adds the way out to the error of a sink whose topic was recreated.
+// canContinue reports whether `sluice connector offsets continue` applies to a connector.
+func canContinue(cfg *config.Sink) bool { return sinktask.TracksGaps(cfg) && cfg.Format != events.Name }
+
+func continueAdvice(cfg *config.Sink) string {
+	return "To keep the tables and continue at the start of the new topic, run: " + notice.ContinueAdvice(cfg.Name)
+}
+
+// withContinueAdvice adds the way out to the error of a sink whose topic has another ID.
 func withContinueAdvice(cfg *config.Sink, topic kafka.Topic, err error) error {
-	if !sinktask.TracksGaps(cfg) || cfg.Format == events.Name {
+	hasOtherID := errors.Is(err, bronze.ErrTopicChanged) || errors.Is(err, kafka.ErrTopicRecreated)
+	if !hasOtherID || !canContinue(cfg) {
 		return err
 	}
 
-	advice := "To keep the tables and continue at the start of the new topic, run: " + notice.ContinueAdvice(cfg.Name)
-	switch {
-	case errors.Is(err, bronze.ErrTopicChanged), errors.Is(err, kafka.ErrTopicRecreated):
-		text := fmt.Sprintf("%s: the topic was deleted and created again, or this is a different Kafka cluster: %s contains the records of a "+
-			"topic with a different ID. %s", topic.Name, layout.Of(cfg, topic.Name).RecordsTable(), advice)
-		return &recreatedError{text: text, cause: err}
-	case errors.Is(err, kafka.ErrEndBelow) && topic.ID == "": // a broker without ids has no other sign of it
-		return fmt.Errorf("%w. %s", err, advice)
-	}
-
-	return err
+	text := fmt.Sprintf("%s: the topic was deleted and created again, or this is a different Kafka cluster: %s contains the records of a "+
+		"topic with a different ID. %s", topic.Name, layout.Of(cfg, topic.Name).RecordsTable(), continueAdvice(cfg))
+	return &recreatedError{text: text, cause: err}
 }

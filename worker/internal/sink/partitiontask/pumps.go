@@ -43,7 +43,7 @@ func runPumps(env *sinktask.TaskRun, cfg *config.Sink, group *sinktask.AppenderG
 				if err := prepare(); err != nil {
 					return err
 				}
-				return p.run(ctx)
+				return p.runUnlessShortened(ctx)
 			})
 		}
 
