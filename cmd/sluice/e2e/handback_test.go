@@ -13,14 +13,14 @@ import (
 )
 
 // TestHandBackRuns passes a table back and forth between the last release and the current binary, under load, with SIGKILL and SIGTERM.
-// Its key index does not fit in memory, so each owner looks keys up in runs that the other has written, and the current one builds filters
-// for them. Every row must end up with its last event.
+// Its key index does not fit in memory, so each owner looks keys up in runs that the other has written, and builds filters for them.
+// Every row must end up with its last event.
 func TestHandBackRuns(t *testing.T) {
 	if os.Getenv("SLUICE_REAL") == "" && os.Getenv("SLUICE_EARLIER") == "" {
 		t.Skip("rolls belong to the real-systems suite (SLUICE_REAL=1)")
 	}
 
-	// The last release grants an index 16 MiB in any case, which holds about 420,000 keys. A run takes 131,072 changes.
+	// An index gets at most a quarter of the memory limit, which holds about 420,000 keys. A run takes 131,072 changes.
 	const rows, changedByEach, partitions = 500_000, 140_000, 2
 	old, present := releasedBinary(t, lastRelease), proc.Sluice(t)
 	c := newCluster(t, 1)

@@ -46,6 +46,7 @@ func TestTrino(t *testing.T) {
 
 	t.Run("published tables", s.testPublishedTables)
 	t.Run("compressed text", s.testCompressedText)
+	t.Run("random keys", s.testRandomKeys)
 	t.Run("vended credentials", s.testVendedCredentials)
 	t.Run("switch", s.testSwitch)
 }
