@@ -61,6 +61,7 @@ func lakehousePlugin(version string) Plugin {
 			e.transactions()
 			e.catalogRules()
 			e.warnOfNestedColumns()
+			e.warnOfPresenceTests()
 		},
 		compile: func(e *evaluation) {
 			e.canRun()
