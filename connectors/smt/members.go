@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/fieldid"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // This file masks, excludes, selects and converts nested members in place. A path passes through arrays, and matches names in any case.
@@ -105,12 +106,12 @@ func (e *memberEditor) maskMember(m member) connectors.Value {
 func (e *memberEditor) narrow(selectors []selector, name string) (whole int, inner []selector) {
 	whole = noSelector
 	for _, s := range selectors {
-		if strings.EqualFold(s.rest, name) {
+		if spelling.Matches(s.rest, name) {
 			whole = s.path
 			e.found[s.path] = 1
 		}
 		for head, rest := range splits(s.rest) {
-			if strings.EqualFold(head, name) {
+			if spelling.Matches(head, name) {
 				inner = append(inner, selector{s.path, rest})
 			}
 		}
@@ -367,8 +368,9 @@ func (e *memberEditor) spellings(path string) []string {
 // flattensTo reports whether flattening moves the member at a path, or one of its own members, into a column.
 func (e *memberEditor) flattensTo(path, name string) bool {
 	return slices.ContainsFunc(e.delimiters, func(delimiter string) bool {
-		flat := strings.ToLower(strings.ReplaceAll(path, ".", delimiter))
-		return strings.EqualFold(name, flat) || strings.HasPrefix(strings.ToLower(name), flat+strings.ToLower(delimiter))
+		flat := strings.ReplaceAll(path, ".", delimiter)
+		_, isInside := spelling.CutPrefix(name, flat+delimiter)
+		return isInside || spelling.Matches(flat, name)
 	})
 }
 

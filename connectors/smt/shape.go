@@ -3,7 +3,6 @@ package smt
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
@@ -50,7 +49,7 @@ func lists(names []string, s *connectors.Shape, i int) bool {
 }
 
 func means(name string, s *connectors.Shape, i int) bool {
-	former := func(alias string) bool { return strings.EqualFold(alias, name) }
+	former := func(alias string) bool { return spelling.Matches(name, alias) }
 	return spelling.Lists([]string{name}, s.Names[i], s.Names) ||
 		(slices.ContainsFunc(s.Declared[s.Names[i]].Aliases, former) && s.Index(name) < 0)
 }

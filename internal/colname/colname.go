@@ -14,16 +14,17 @@ func Allowed(name string) bool { return !strings.ContainsFunc(name, forbidden) }
 // Escape writes the forbidden characters of a name as _xHHHH_, which is the code point in four or more upper-case hex digits, as in XML
 // names. It does the same with the leading underscore of a reserved name, and of anything that looks like such an escape.
 func Escape(name string, reserved bool) string {
+	if name != "" && !reserved && Allowed(name) && Unescape(name) == name {
+		return name
+	}
+	return EscapeStrictly(name, reserved)
+}
+
+// EscapeStrictly is like Escape, but also changes a name that merely contains _x_. Tables from before release 0.9 have such columns, as in
+// http_x005F_x_forwarded_for.
+func EscapeStrictly(name string, reserved bool) string {
 	if name == "" {
 		return "_x_"
-	}
-
-	clean := !reserved
-	for i := 0; clean && i < len(name); i++ {
-		clean = !forbidden(rune(name[i])) && !(name[i] == '_' && escapeLen(name[i:]) > 0)
-	}
-	if clean {
-		return name
 	}
 
 	// An escape begins with an underscore, which can make the text before it look like an escape too, as in "_x0000 ".
@@ -46,7 +47,7 @@ func Escape(name string, reserved bool) string {
 	return b.String()
 }
 
-// Unescape is the inverse of Escape.
+// Unescape is the inverse of Escape and EscapeStrictly.
 func Unescape(col string) string {
 	if !strings.Contains(col, "_x") {
 		return col

@@ -3,10 +3,26 @@ package spelling
 import (
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/internal/colname"
 )
 
+// Unescaped returns the source's spelling of a name that may have been copied from a table, such as unit_x0020_price. Some catalogs show
+// names in lower case.
+func Unescaped(name string) string {
+	if !strings.Contains(name, "_x00") {
+		return name
+	}
+	return colname.Unescape(strings.ReplaceAll(name, "_x005f_", "_x005F_"))
+}
+
+// Matches reports whether a name in a setting is that of a column or member, apart from case and escapes.
+func Matches(name, column string) bool {
+	return strings.EqualFold(name, column) || (len(name) > len(column) && strings.EqualFold(Unescaped(name), column))
+}
+
 // Index returns the index of the column that a name in a setting means: the one with that name, or else the only one that differs from it
-// in case. It returns -1 if there is none.
+// in case or escapes. It returns -1 if there is none.
 func Index(columns []string, name string) int {
 	at := slices.Index(columns, name)
 	if at >= 0 {
@@ -14,7 +30,7 @@ func Index(columns []string, name string) int {
 	}
 
 	for i, c := range columns {
-		if strings.EqualFold(c, name) {
+		if Matches(name, c) {
 			if at >= 0 {
 				return -1
 			}
@@ -37,9 +53,9 @@ func Spell(columns, names []string) []string {
 }
 
 // Means reports whether a name in a setting stands for a column. A name that no column has exactly, which exists tells, stands for all
-// columns that differ from it in case, so that a list of columns to hide never hides too few.
+// columns that differ from it in case or escapes, so that a list of columns to hide never hides too few.
 func Means(name, column string, exists func(name string) bool) bool {
-	return name == column || (strings.EqualFold(name, column) && !exists(name))
+	return name == column || (Matches(name, column) && !exists(name))
 }
 
 // Lists reports whether one of names Means column, which is one of columns.
@@ -48,8 +64,18 @@ func Lists(names []string, column string, columns []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return Means(name, column, exists) })
 }
 
-// CutPrefix is like strings.CutPrefix, but ignores case.
+// CutPrefix is like strings.CutPrefix, but ignores case and escapes.
 func CutPrefix(s, prefix string) (rest string, ok bool) {
+	if rest, ok := cutFolded(s, prefix); ok {
+		return rest, true
+	}
+	if rest, ok := cutFolded(Unescaped(s), Unescaped(prefix)); ok {
+		return rest, true
+	}
+	return s, false
+}
+
+func cutFolded(s, prefix string) (rest string, ok bool) {
 	if len(s) < len(prefix) || !strings.EqualFold(s[:len(prefix)], prefix) {
 		return s, false
 	}

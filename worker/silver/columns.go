@@ -65,6 +65,7 @@ func (m *Merger) policy() evolve.Policy {
 		MaxColumns:      c.SilverColumnsMax,
 		Needed:          m.needsColumn,
 		Held:            m.Held,
+		Replaced:        func() schema.Schema { return m.replaced },
 	}
 
 	s := m.Current()

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
@@ -180,15 +181,24 @@ func (m *Merger) parseKey(texts map[string]string) (h fold.Hash, key []connector
 	}
 
 	want := strings.Join(m.Keys, ", ")
-	for name := range texts {
-		if !slices.Contains(m.Keys, name) {
+	byColumn := map[string]string{}
+	for name, text := range texts {
+		column := name
+		if !slices.Contains(m.Keys, column) {
+			column = spelling.Unescaped(name)
+		}
+		if !slices.Contains(m.Keys, column) {
 			return h, nil, badQuestion("%q is not a key column; the key of %s is (%s)", name, m.options.Path, want)
 		}
+		if _, isRepeated := byColumn[column]; isRepeated {
+			return h, nil, badQuestion("the key column %q is given in two spellings: remove one of them", column)
+		}
+		byColumn[column] = text
 	}
 
 	var b []byte
 	for i, name := range m.Keys {
-		text, ok := texts[name]
+		text, ok := byColumn[name]
 		if !ok {
 			return h, nil, badQuestion("the value of %q is missing; the key of %s is (%s)", name, m.options.Path, want)
 		}

@@ -49,6 +49,8 @@ type Merger struct {
 	watcher *watch.Watcher // nil: no notices
 	auditor *audit.Auditor // nil: no audit
 	topics  upstream.Topics
+	// replaced has the columns of the old table during a rebuild.
+	replaced schema.Schema
 	// isCompared means that checkNewTable has accepted a row, or need not.
 	isCompared bool
 	// signalTopics has the topics that have brought signals while the table did not exist.

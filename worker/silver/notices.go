@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/upstream"
@@ -63,6 +64,8 @@ func (m *Merger) inherit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	m.replaced = old.columns()
+
 	if old.state != nil {
 		m.continueColumnIDs(old.snap)
 	}
@@ -87,6 +90,8 @@ func (m *Merger) inheritAgain(ctx context.Context, hasMerged bool) error {
 	if err != nil {
 		return err
 	}
+	m.replaced = old.columns()
+
 	if err := m.inheritLosses(ctx, old); err != nil {
 		return err
 	}
@@ -105,14 +110,21 @@ type oldTable struct {
 	state *state.State
 }
 
-// oldTable returns the table that is rebuilt. A damaged one has little to pass on, and that may be the reason for the rebuild. If columns
-// are hidden, any other error is returned, because the notices about their readable values would be lost.
+func (t oldTable) columns() schema.Schema {
+	if t.snap == nil {
+		return schema.Schema{}
+	}
+	return t.snap.Schema()
+}
+
+// oldTable returns the table that is rebuilt. A damaged one has little to pass on, and that may be the reason for the rebuild. Any other
+// error is returned if the names of its columns would be lost, or the notices about the readable values of hidden ones.
 func (m *Merger) oldTable(ctx context.Context) (oldTable, error) {
 	old, err := m.readTable(ctx, admin.Home(m.options.Path))
 	if err == nil {
 		return old, nil
 	}
-	if Hides(m.Config) && !damage.Is(err) {
+	if (old.snap == nil || Hides(m.Config)) && !damage.Is(err) {
 		return old, fmt.Errorf("read the table that is rebuilt: %w", err)
 	}
 	m.Log.Debug("cannot read the state of the table that is rebuilt", "error", err)

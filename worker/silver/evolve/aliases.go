@@ -181,7 +181,7 @@ func (c *Columns) Rename() (old map[string]string) {
 		col := &c.Source[i]
 		n := len(col.Names) - 1
 		if n < 1 || (c.policy.Add != "" && c.policy.Add != Evolve && !c.fresh) || c.Lists(c.policy.Partition, col.Source, nil) ||
-			!slices.ContainsFunc(col.Names[:n], func(name string) bool { return col.Name == name || col.Name == EscapeName(name) }) {
+			!slices.ContainsFunc(col.Names[:n], func(name string) bool { return col.Name == name || col.Name == strictName(name) }) {
 			continue
 		}
 

@@ -66,6 +66,8 @@ type Policy struct {
 	MaxID int
 	// Seed makes the physical names differ from those of other tables.
 	Seed string
+	// Replaced, if set, returns the columns of the table that this one replaces in a rebuild. They keep the spelling of their names.
+	Replaced func() schema.Schema
 }
 
 // Column is one column of the source in the table.

@@ -13,18 +13,21 @@ import (
 
 func TestEscapedNamesRoundTrip(t *testing.T) {
 	for name, want := range map[string]string{
-		"id":            "id",
-		"Ledger No":     "Ledger_x0020_No",
-		"a=b":           "a_x003D_b",
-		"_x0020_":       "_x005F_x0020_",
-		"":              "_x_",
-		"_x_":           "_x005F_x_",
-		"_cdc_sequence": "_x005F_cdc_sequence",
-		"_CDC_Sequence": "_x005F_CDC_Sequence",
-		"über,x":        "über_x002C_x",
-		"a_b":           "a_b",
-		"_x12_":         "_x12_",
-		"_x0000 ":       "_x005F_x0000_x0020_",
+		"id":             "id",
+		"Ledger No":      "Ledger_x0020_No",
+		"a=b":            "a_x003D_b",
+		"_x0020_":        "_x005F_x0020_",
+		"":               "_x_",
+		"_x_":            "_x005F_x_",
+		"_cdc_sequence":  "_x005F_cdc_sequence",
+		"_CDC_Sequence":  "_x005F_CDC_Sequence",
+		"über,x":         "über_x002C_x",
+		"a_b":            "a_b",
+		"http_x_real_ip": "http_x_real_ip",
+		"_x_x_":          "_x_x_",
+		"a_x_b c":        "a_x005F_x_b_x0020_c",
+		"_x12_":          "_x12_",
+		"_x0000 ":        "_x005F_x0000_x0020_",
 	} {
 		if got := EscapeName(name); got != want {
 			t.Errorf("EscapeName(%q) = %q, want %q", name, got, want)

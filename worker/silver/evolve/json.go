@@ -160,11 +160,12 @@ func (r *Rescue) PutRaw(column, raw string) {
 
 // Of returns the rescued value of a column and the name it is stored under, which may predate a rename of the column.
 func (r Rescue) Of(f *schema.Field) (name, raw string, ok bool) {
-	source := ""
-	if len(r) > 0 {
-		source = SourceName(f)
+	if len(r) == 0 {
+		return "", "", false
 	}
-	for _, name := range []string{f.Name, source, EscapeName(source)} {
+
+	source := SourceName(f)
+	for _, name := range []string{f.Name, source, strictName(source)} {
 		if raw, ok := r[name]; ok {
 			return name, raw, true
 		}

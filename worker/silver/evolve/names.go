@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors/columnar"
@@ -60,6 +61,29 @@ func EscapeName(name string) string { return colname.Escape(name, Reserved(name)
 
 // UnescapeName returns the source's name of a column.
 func UnescapeName(col string) string { return colname.Unescape(col) }
+
+// strictName is the result of EscapeName in releases before 0.9.
+func strictName(source string) string { return colname.EscapeStrictly(source, Reserved(source)) }
+
+// keepsStrictName reports whether a new column or member gets its strictName, because the queries of the table already use that.
+func (c *Columns) keepsStrictName(source string) bool {
+	name := strictName(source)
+	if name == EscapeName(source) {
+		return false
+	}
+	return hasEscaped(c.Schema.Fields, name) || (c.policy.Replaced != nil && hasEscaped(c.policy.Replaced().Fields, name))
+}
+
+// hasEscaped reports whether a field at any depth has a name, and is called differently in the source.
+func hasEscaped(fields []schema.Field, name string) bool {
+	return slices.ContainsFunc(fields, func(f schema.Field) bool {
+		inner := f.Type
+		for inner.Elem != nil {
+			inner = *inner.Elem
+		}
+		return (strings.EqualFold(f.Name, name) && SourceName(&f) != f.Name) || hasEscaped(inner.Fields, name)
+	})
+}
 
 // caseName returns the name for a column that differs from an existing one only by case. It appends a hash of the exact name,
 // so the result does not depend on when the column appears.

@@ -310,6 +310,9 @@ func (c *Columns) name(others []schema.Field, source string) string {
 	if c.policy.Mapped && source != "" && !Reserved(source) {
 		name = source
 	}
+	if c.keepsStrictName(source) {
+		name = strictName(source)
+	}
 	if (schema.Schema{Fields: others}).IndexFold(name) >= 0 { // Delta forbids names that differ only by case, even with mapping
 		name = caseName(name)
 	}
