@@ -87,7 +87,10 @@ const maxShared = 64
 
 // sharedEvents returns all events of a key from its base on if rows have shared it, because a delete may yet choose between them.
 func (w *Work) sharedEvents(c *currentKey, atMs int64) (events []state.Event) {
-	if (!c.keep && !c.line.Shared) || len(c.line.Events) > maxShared {
+	// Late events may have shown that the rows never met. A tombstone cannot record that, so a repeated insert would seem to share the key.
+	endsDeleted := c.line.Row == nil && slices.ContainsFunc(w.pending(c.h), isShared)
+	isNeeded := c.keep || c.line.Shared || endsDeleted
+	if !isNeeded || len(c.line.Events) > maxShared {
 		return nil
 	}
 	made := map[*replay.Event]*fold.Image{}

@@ -4,6 +4,7 @@ import (
 	"container/heap"
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/silver/fold"
@@ -285,7 +286,7 @@ func (l *Line) begin(r *Row, e *Event) {
 
 func (p *player) remove(l *Line, e *Event) {
 	s := &l.now
-	if l.Row != nil && len(s.shadowed) > 0 && e.Tx != "" && s.tx == e.Tx {
+	if l.Row != nil && s.isSharedIn(e.Tx) {
 		p.removeShared(l, e)
 		return
 	}
@@ -321,6 +322,17 @@ func (p *player) remove(l *Line, e *Event) {
 	l.Row, s.shadowed, s.tx = nil, nil, ""
 	s.since, s.origin = e.Stamp, ""
 	l.Stamp, l.Seen = e.Stamp, true
+}
+
+// isSharedIn reports whether rows share the key in a transaction. A delete that was restored from a tombstone knows its transaction only by
+// the prefix of its position, even if the source names transactions.
+func (s *cursor) isSharedIn(tx string) bool {
+	if len(s.shadowed) == 0 || tx == "" {
+		return false
+	}
+
+	insert := s.shadowed[0].EndBy
+	return s.tx == tx || strings.HasPrefix(insert.Stamp.Pos, tx)
 }
 
 // deletesOtherRow reports whether e moves away a row that is not known yet: one that differs from r, and shared the key with it after r
