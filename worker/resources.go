@@ -21,14 +21,14 @@ type lakes struct {
 	taken     func() // a commit met another
 	committed func(lake, path string)
 	cache     *cache.Cache // nil: none
-	lease     Lease
+	tenure    *tenure
 	versions  lastVersions
 	mu        sync.Mutex
 	m         map[string]store.Bucket
 }
 
 func newLakes(open func(context.Context, string) (store.Bucket, error), taken func(), committed func(lake, path string)) *lakes {
-	return &lakes{open: open, taken: taken, committed: committed, lease: standalone{}, m: map[string]store.Bucket{}}
+	return &lakes{open: open, taken: taken, committed: committed, tenure: newTenure(nil), m: map[string]store.Bucket{}}
 }
 
 func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
@@ -43,7 +43,8 @@ func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lake.url %s: %w", url, err)
 	}
-	b = l.cache.Wrap(&signalling{commit.Fenced(leasedLake{b, l.lease}, l.taken), l.committed, &l.versions})
+	b = leasedLake{withdrawingLake{b, l.tenure}, l.tenure.Lease}
+	b = l.cache.Wrap(&signalling{commit.Fenced(b, l.taken), l.committed, &l.versions})
 	l.m[url] = b
 	return b, nil
 }

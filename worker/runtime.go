@@ -166,7 +166,7 @@ func New(opts Options) (*Runtime, error) {
 
 	r.lakes = newLakes(r.sinks.CountRequests(opts.OpenLake), r.sinks.NoteConflict, r.sinks.NoteCommit)
 	r.lakes.cache = opts.Cache
-	r.lakes.lease = r.tenure.Lease
+	r.lakes.tenure = r.tenure
 	r.status = newReporter(opts)
 	r.disks = &diskWatch{o: &r.opts, lakes: r.localLakes, usage: diskspace.Of}
 

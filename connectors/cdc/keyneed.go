@@ -7,8 +7,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/connectors/internal/destination"
-	"sluice.io/sluice/connectors/internal/recordmeta"
 	"sluice.io/sluice/internal/recordkey"
+	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/spelling"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/internal/recordmeta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/spelling"
 )
 

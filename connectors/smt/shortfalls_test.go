@@ -10,9 +10,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/destination"
-	"sluice.io/sluice/connectors/internal/recordmeta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/derived"
-	"sluice.io/sluice/connectors/internal/recordmeta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/recordmeta"
 )
 
 // A rebuild without bronze applies the present configuration to a table's own rows. Their *Recipe* has the properties with which they were

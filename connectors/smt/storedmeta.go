@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/internal/recordmeta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/generation"
+	"sluice.io/sluice/internal/recordmeta"
 )
 
 // format.append.metadata adds parts of a record to its row. A rebuild from a table's own rows has no records, but each row still shows the

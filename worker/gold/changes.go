@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/apache/arrow/go/v17/arrow"
-	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/cdf"
@@ -82,7 +81,7 @@ func (d *difference) writeChanges(ctx context.Context, c *delta.Commit) error {
 		}
 	}
 
-	x, err := cdf.WriteFile(ctx, d.snap, "gold-"+uuid.NewString()+".parquet", d.query.Schema(), recs, rows.WriteOptions{})
+	x, err := cdf.WriteFile(ctx, d.snap, d.newFileName(), d.query.Schema(), recs, rows.WriteOptions{})
 	if err == nil {
 		c.AppendCDC(x)
 	}

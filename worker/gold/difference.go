@@ -126,9 +126,15 @@ func (d *difference) delete(p place) {
 	d.deleted++
 }
 
+// newFileName returns a name with the version that the file is meant for, by which an erasure recognizes a late upload.
+func (d *difference) newFileName() string {
+	id := uuid.New()
+	return fmt.Sprintf("gold-%020d-%x.parquet", d.snap.Version+1, id[:])
+}
+
 // appendFile writes the new file.
 func (k *Keeper) appendFile(ctx context.Context, c *delta.Commit, d *difference, recs iter.Seq2[arrow.Record, error]) error {
-	name, fields := "gold-"+uuid.NewString()+".parquet", d.query.Schema()
+	name, fields := d.newFileName(), d.query.Schema()
 	size, stats, err := rows.WriteRaw(ctx, d.snap, name, fields, recs, rows.WriteOptions{})
 	if err != nil {
 		return err

@@ -82,6 +82,9 @@ func (n *columnNames) addTable(s *delta.Snapshot, cfg *config.Sink) {
 	for _, r := range hiding.Renames(cfg) {
 		n.pairs[[2]string{r.From, r.To}] = true
 	}
+	for column, header := range headerColumns(cfg) {
+		n.pairs[[2]string{header, column}] = true
+	}
 }
 
 // addChange adds what the shape of a row shows. Changes must come in about the order in which they happened.
@@ -185,8 +188,10 @@ func (n *columnNames) resolve(column string) (certain, doubtful []string) {
 	all := n.known()
 	if i := spelling.Index(all, column); i >= 0 {
 		certain[0] = all[i]
+	} else if path := spelling.Unescaped(column); path != column {
+		certain = append(certain, path)
 	}
-	own := certain[:1]
+	own := slices.Clip(certain)
 
 	// The members of a nested column are renamed with it.
 	if outer, inner, isPath := strings.Cut(column, "."); isPath {
@@ -199,7 +204,7 @@ func (n *columnNames) resolve(column string) (certain, doubtful []string) {
 	for _, layout := range n.layouts {
 		together := slices.DeleteFunc(slices.Clone(certain), func(name string) bool { return !slices.Contains(layout, name) })
 		if len(together) > 1 { // a row with two of the names has two columns
-			return own, n.withGuesses(certain)[1:]
+			return own, n.withGuesses(certain)[len(own):]
 		}
 	}
 

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/internal/pgcolumn"
+	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
@@ -64,6 +65,7 @@ type trial struct {
 	events   int
 	// hasValues reports whether a value was seen. A record also changes if it only quotes a statement.
 	hasValues bool
+	headers   headerCopies
 	problem   error
 }
 
@@ -132,7 +134,7 @@ func (j *job) searchColumn(ctx context.Context, sc *scope) (*found, error) {
 			return nil, err
 		}
 
-		x.trial = trial{}
+		x.trial = trial{headers: headerCopies{}}
 		clear(x.searched)
 		if err := x.eachRecord(ctx, x.scrubber, x.try); err != nil {
 			return nil, err
@@ -249,6 +251,9 @@ func (cs *columnSearch) try(r *connectors.Record, wasDecoded bool) error {
 	if len(changes) == 0 || imageOf(&changes[0]).IsZero() {
 		cs.hasValues = cs.hasValues || cs.column.IsNamedIn(string(r.Value))
 	}
+
+	cs.hasValues = cs.hasValues || slices.ContainsFunc(r.Headers, cs.column.IsHeader)
+	cs.headers.compare(r, changes, &cs.column)
 
 	repeatsInKey := len(changes) > 0 && cs.repeatsInKey(r, changes[0].After)
 	isOpaque := len(changes) == 0 && scrub.IsOpaque(r)
@@ -390,6 +395,10 @@ func (cs *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 	if cs.records > 0 && cs.inKey*2 > cs.records {
 		cs.miss("the keys of the Kafka records, which repeat them: erase the rows, or set bronze.retention.ms")
 	}
+	if err := cs.inHeaders(ctx); err != nil {
+		return err
+	}
+
 	cs.found.Column = &cs.column
 	cs.found.Layouts = cs.names.lastLayouts(cs.own.Cached())
 	if err := cs.addExpiredLayouts(ctx); err != nil {
@@ -414,7 +423,7 @@ func (cs *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 
 // addExpiredLayouts uses the columns of the silver table for those of its source tables whose events have all expired.
 func (cs *columnSearch) addExpiredLayouts(ctx context.Context) error {
-	if !cs.found.Expired {
+	if !cs.found.Expired || strings.HasPrefix(cs.receipt.Column, recordmeta.HeaderPrefix) { // A header is in no layout.
 		return nil
 	}
 	keys, err := sourceTables(ctx, cs.own)

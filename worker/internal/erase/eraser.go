@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -25,7 +24,7 @@ import (
 
 // Node is what an Eraser needs of its node.
 type Node interface {
-	// Lakes returns the lake of the node and those of all connectors.
+	// Lakes returns the lake of the node and those of all connectors, as far as they can be read.
 	Lakes(ctx context.Context) []store.Bucket
 	// Writers returns the connectors that write to a lake, as the cluster has agreed on them now.
 	Writers(ctx context.Context, lake store.Bucket) ([]ownership.Connector, error)
@@ -43,6 +42,8 @@ type Options struct {
 	Formats *cdc.Registry
 	// FormerOwners waits until nodes that are cut off have stopped their tasks, and returns the fence against them. It may be nil.
 	FormerOwners func(context.Context) (ownership.Fence, error)
+	// UnreachableReaders returns the connectors that read one of some topics into a lake that cannot be read now. It may be nil.
+	UnreachableReaders func(ctx context.Context, topics []string) []string
 	// Publish updates a table in the user's Iceberg catalog, and does not wait long for that. It may be nil.
 	Publish func(ctx context.Context, lake store.Bucket, path string)
 	// TempDir is a directory for copies of key indexes while they are rewritten. It may be empty.
@@ -59,8 +60,8 @@ type Eraser struct {
 	tidied map[string]time.Time
 	// waiting has the erasures about which this node has raised a notice, by their ids. It belongs to Run.
 	waiting map[string]*job
-	// cutLogs has the logs that may still get late commits, by the URLs of their tables. It belongs to Run.
-	cutLogs map[string]*cutLog
+	// rechecks has the cleaned tables that may still get late writes. It belongs to Run.
+	rechecks map[string]*recheck
 	// maxComparedRows limits the rows of one table that are kept in memory to look for them in another.
 	maxComparedRows int
 }
@@ -76,7 +77,7 @@ func New(o Options) *Eraser {
 		wake:            make(chan struct{}, 1),
 		tidied:          map[string]time.Time{},
 		waiting:         map[string]*job{},
-		cutLogs:         map[string]*cutLog{},
+		rechecks:        map[string]*recheck{},
 		maxComparedRows: 1 << 20,
 	}
 }
@@ -190,7 +191,7 @@ func (e *Eraser) Run(ctx context.Context) {
 			}
 		}
 
-		untilRecheck := e.recheckLogs(ctx)
+		untilRecheck := e.runRechecks(ctx)
 		timer := time.NewTimer(min(pause, untilRecheck))
 		select {
 		case <-e.wake:
@@ -275,6 +276,7 @@ func (j *job) attempt(ctx context.Context) bool {
 
 	if !j.receipt.ended() {
 		err = class.Beside(ctx, j.runAndFindOriginals, j.report)
+		j.scope = nil // Rechecks keep the job in memory, but do not need the tables of the lake.
 		if ctx.Err() != nil {
 			return false
 		}
@@ -292,9 +294,10 @@ func (j *job) attempt(ctx context.Context) bool {
 				err = nil
 			} else if err != nil {
 				r.State, r.Problem = Waiting, err.Error()
-			} else if f := j.order.Found; f != nil && len(f.Missed) > 0 {
-				r.State = Incomplete
-				r.Problem = "the " + j.receipt.subject() + " may remain in " + strings.Join(f.Missed, "; and in ")
+			} else if f := j.order.Found; f != nil {
+				for _, place := range f.Missed {
+					r.addRemainder(place)
+				}
 			}
 		})
 

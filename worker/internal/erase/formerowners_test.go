@@ -2,8 +2,6 @@ package erase
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -11,7 +9,6 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/deadletter"
@@ -116,18 +113,22 @@ func TestABackupThatIsRestoredAfterAnErasureKeepsItsLog(t *testing.T) {
 	})
 }
 
-func TestEachCutLogIsCheckedWithGrowingPausesForADay(t *testing.T) {
+func TestACleanedTableIsCheckedWithGrowingPausesForADay(t *testing.T) {
 	t.Parallel()
 
 	synctest.Test(t, func(t *testing.T) {
-		lake, e := storetest.Wrap(mem.New("lake")), New(Options{})
-		cut := func(age, wait time.Duration) *cutLog {
-			return &cutLog{lake: lake, cutAt: time.Now().Add(-age), due: time.Now().Add(wait)}
-		}
-		e.cutLogs = map[string]*cutLog{"young": cut(time.Minute, 0), "not due": cut(0, time.Hour), "old": cut(13*time.Hour, 0)}
+		e, began := New(Options{}), time.Now()
+		table := expect.Must(delta.Create(t.Context(), mem.New("lake"), "t", delta.CreateOptions{Schema: deadletter.Schema()}))
+		var checks []time.Duration
+		e.scheduleRechecks("t", table, func(context.Context, *delta.Table) error {
+			checks = append(checks, time.Since(began))
+			return nil
+		})
 
-		expect.Equal(t, e.recheckLogs(t.Context()), time.Minute)
-		expect.Equal(t, lake.Count(storetest.List), 2)
-		expect.Prints(t, slices.Sorted(maps.Keys(e.cutLogs)), "[not due young]")
+		for range 30 {
+			time.Sleep(e.runRechecks(t.Context()))
+		}
+		expect.Prints(t, checks[:3], "[2s 4s 8s]")
+		expect.Prints(t, checks[len(checks)-1], "18h12m16s")
 	})
 }

@@ -184,6 +184,8 @@ func (j *job) dropOldFiles(ctx context.Context, t *delta.Table, e *bronze.Eraser
 		}
 	}
 
+	late := &lateRecords{Eraser: j.Eraser, erasure: j.id, erased: e, kept: used}
+	j.scheduleRechecks(t.URL()+" "+j.id, t, late.recheck)
 	return len(old), j.deleteAll(ctx, old)
 }
 
@@ -254,7 +256,7 @@ func (j *job) dropHistory(ctx context.Context, t *delta.Table, c *Cleaned) error
 		return err
 	}
 	c.FilesDeleted, c.FirstVersion = len(all), first.Version
-	return j.dropLog(ctx, first)
+	return j.dropLog(ctx, first, used)
 }
 
 // withLateExports adds the Iceberg files that were written after the listing and may show a version before first. The catalog exports

@@ -60,13 +60,13 @@ func TestALateCommitIsDeletedOnlyFromTheTableThatWasCut(t *testing.T) {
 		s := w.snapshot("copy")
 		for id, kept := range map[string]int{"another": 1, s.Metadata.ID: 0} {
 			w.write(commitKey("copy", 0), late)
-			log := &cutLog{lake: w.lake, path: "copy", tableID: id, first: s.ErasedVersions().Successor}
-			w.must(log.dropLateCommits(t.Context()))
+			log := &cutLog{lake: w.lake, path: "copy", first: s.ErasedVersions().Successor}
+			w.must((&recheck{lake: w.lake, path: "copy", tableID: id, clean: log.dropLateWrites}).run(t.Context()))
 			expect.Equal(t, len(w.list(commitKey("copy", 0))), kept, id)
 		}
 
 		w.write(strings.TrimSuffix(commitKey("dropped", 0), "json")+"crc", nil)
-		w.must((&cutLog{lake: w.lake, path: "dropped", first: 2}).dropLateCommits(t.Context()))
+		w.must((&recheck{lake: w.lake, path: "dropped"}).run(t.Context()))
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // runAndFindOriginals is like run, and then reports the files from which the scope's tables were copied (silver.continue). Those belong to
-// the user, so Sluice never deletes them.
+// the user, so Sluice never deletes them. It also reports the lakes that have the same topics and cannot be read.
 func (j *job) runAndFindOriginals(ctx context.Context) error {
 	if err := j.run(ctx); err != nil {
 		return err
@@ -29,7 +29,21 @@ func (j *job) runAndFindOriginals(ctx context.Context) error {
 		}
 	}
 
+	j.reportUnreachable(ctx)
 	return nil
+}
+
+func (j *job) reportUnreachable(ctx context.Context) {
+	if j.UnreachableReaders == nil {
+		return
+	}
+
+	for _, connector := range j.UnreachableReaders(ctx, j.scope.topics) {
+		text := fmt.Sprintf("the lake of the connector %s, which reads the same topics: that lake cannot be read, so repeat the erasure for "+
+			"its table when it is back", connector)
+		j.order.Found.Missed = append(j.order.Found.Missed, text)
+		j.cannotReach("%s", text)
+	}
 }
 
 func (j *job) reportOriginals(ctx context.Context, table string, origin *continued.Origin) {

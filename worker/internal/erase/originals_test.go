@@ -1,6 +1,7 @@
 package erase
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -38,5 +39,14 @@ func TestAnErasureIsIncompleteWhileTheOriginalsOfAnyTableExist(t *testing.T) {
 		}))
 
 		w.wantNotReached(w.await(w.request(w.rebuilt(), "id=7"), Incomplete), "the original files that silver/db has copied")
+	})
+}
+
+func TestAnErasureIsIncompleteIfAnUnreachableLakeHasItsTopic(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		ids := w.smallLake()
+		w.eraser.UnreachableReaders = func(_ context.Context, topics []string) []string { return []string{"of-" + topics[0]} }
+		w.wantProblem(w.request("silver/db", "id=7"), Incomplete, "the lake of the connector of-db")
+		w.wantSmallLakeErased(ids)
 	})
 }

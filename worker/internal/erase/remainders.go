@@ -27,6 +27,26 @@ func (cs *columnSearch) noteRemainder(t *delta.Table, column string) {
 	cs.found.Remainders = append(cs.found.Remainders, remainder{Table: t.Path(), Column: column, Command: columnCommand(t, column)})
 }
 
+// addRemainder makes an erasure that has ended incomplete, because of a place that may have its values.
+func (r *Receipt) addRemainder(place string) {
+	if r.State == Incomplete {
+		r.Problem += "; and in " + place
+		return
+	}
+
+	r.State = Incomplete
+	r.Problem = "the " + r.subject() + " may remain in " + place
+}
+
+func (r *Receipt) incompleteNotice(key notice.Key, advice string) notice.Notice {
+	return notice.Notice{
+		Key:      key,
+		Standing: true,
+		Repair:   notice.Command("sluice", "table", "erasures", r.ID),
+		Text:     fmt.Sprintf("The erasure %s is incomplete: %s. %s", r.ID, r.Problem, advice),
+	}
+}
+
 // reportRemainders clears the notice about a column that has just been erased, and raises those about what the erasure has left.
 func (j *job) reportRemainders() {
 	r := &j.receipt
@@ -39,14 +59,7 @@ func (j *job) reportRemainders() {
 	}
 
 	board, found := j.Cluster.Board(c.Name, c.Version), j.order.Found
-	raise := func(key notice.Key, advice string) {
-		board.Raise(notice.Notice{
-			Key:      key,
-			Standing: true,
-			Repair:   notice.Command("sluice", "table", "erasures", r.ID),
-			Text:     fmt.Sprintf("The erasure %s is incomplete: %s. %s", r.ID, r.Problem, advice),
-		})
-	}
+	raise := func(key notice.Key, advice string) { board.Raise(r.incompleteNotice(key, advice)) }
 
 	if r.Column == "" {
 		if r.State == Incomplete {

@@ -10,10 +10,10 @@ import (
 	"sluice.io/sluice/connectors/cdc/internal/event"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/internal/recordmeta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/generation"
 	"sluice.io/sluice/internal/recordkey"
+	"sluice.io/sluice/internal/recordmeta"
 )
 
 // metadata adds the columns of format.append.metadata to rows.

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/spelling"
 )
 
 // The errors of a Scrubber. Like all its errors, they quote no value.
@@ -154,9 +155,14 @@ func (s *Scrubber) without(rec *connectors.Record, c *Column) (*connectors.Recor
 	if err != nil {
 		return nil, err
 	}
+
 	if len(changes) > 0 && !slices.ContainsFunc(changes, c.appliesTo) && !slices.ContainsFunc(s.Open(changes), c.appliesTo) {
+		if rec.Value == nil { // A tombstone record has no row, but it has the headers of its delete.
+			return c.withoutHeaders(rec), nil
+		}
 		return rec, nil
 	}
+
 	if slices.ContainsFunc(changes, func(x connectors.Change) bool { return c.In(x.Key) }) {
 		return nil, ErrKey
 	}
@@ -212,7 +218,11 @@ func (c *Column) lastNames() (names []string) {
 			name = parts[len(parts)-1]
 		}
 		names = append(names, name)
+		if inSource := spelling.Unescaped(name); inSource != name {
+			names = append(names, inSource)
+		}
 	}
+
 	return names
 }
 
@@ -228,11 +238,7 @@ func (c *Column) mayBeIn(rec *connectors.Record) bool {
 	text := string(rec.Value)
 	hasEscapes := strings.Contains(text, `\`)
 	hasStatement := strings.Contains(text, `query"`) || strings.Contains(text, `"sql"`)
-	return hasEscapes || hasStatement || c.IsNamedIn(text) || slices.ContainsFunc(rec.Headers, c.isHeader)
-}
-
-func (c *Column) isHeader(h connectors.Header) bool {
-	return slices.ContainsFunc(c.Names, func(name string) bool { return strings.EqualFold(strings.TrimPrefix(h.Key, "__"), name) })
+	return hasEscapes || hasStatement || c.IsNamedIn(text) || slices.ContainsFunc(rec.Headers, c.IsHeader)
 }
 
 // edited returns a copy of a record whose JSON is edited, and reports whether its value is JSON or can be converted to it.
@@ -283,10 +289,7 @@ func (s *Scrubber) edit(rec *connectors.Record, c *Column, f func(payload string
 	out, isJSON := s.edited(rec, func(text string) string {
 		return editValues(text, func(value string) string { return editPayload(value, f) })
 	})
-	if slices.ContainsFunc(out.Headers, c.isHeader) {
-		out.Headers = slices.DeleteFunc(slices.Clone(out.Headers), c.isHeader)
-	}
-	return out, isJSON
+	return c.withoutHeaders(out), isJSON
 }
 
 // undecodableWithout is Without for a dead letter. Nothing says where its rows are, so every member with the column's name loses its value.

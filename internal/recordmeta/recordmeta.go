@@ -73,10 +73,20 @@ func parseEntry(entry string) (Column, error) {
 	}
 
 	if name == "" {
-		column.Name = "_kafka_" + strings.NewReplacer(".", "_", "-", "_").Replace(part)
+		column.Name = defaultName(part)
 	}
 	return column, nil
 }
+
+var separators = strings.NewReplacer(".", "_", "-", "_")
+
+func defaultName(part string) string { return "_kafka_" + separators.Replace(part) }
+
+// HeaderPrefix begins each result of HeaderColumn.
+const HeaderPrefix = "_kafka_header_"
+
+// HeaderColumn returns the default name of the column for a header.
+func HeaderColumn(header string) string { return HeaderPrefix + separators.Replace(header) }
 
 // HasKey reports whether a valid value of the property lists the key of the record.
 func HasKey(text string) bool {

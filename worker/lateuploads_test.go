@@ -1,0 +1,76 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/bronze"
+)
+
+func TestAFrozenNodeDeletesAnUploadThatAnErasureHasOvertaken(t *testing.T) {
+	t.Parallel()
+
+	newer := ownership.Fence{Cluster: "ours", Index: 8}
+	for name, c := range map[string]struct {
+		key       string
+		fence     ownership.Fence
+		isDeleted bool
+	}{
+		"a data file":             {"silver/t/late.parquet", newer, true},
+		"a change file":           {"silver/t/_change_data/late.parquet", newer, true},
+		"a committed file":        {"silver/t/committed.parquet", newer, false},
+		"a part of a checkpoint":  {"silver/t/_delta_log/_sidecars/a.parquet", newer, false},
+		"another table":           {"silver/u/late.parquet", newer, false},
+		"a known fence":           {"silver/t/late.parquet", ownership.Fence{Cluster: "ours", Index: 7}, false},
+		"another cluster's fence": {"silver/t/late.parquet", ownership.Fence{Cluster: "theirs", Index: 8}, false},
+	} {
+		for _, streams := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				bucket, lease := storetest.Wrap(lakeWithFence(t, c.fence)), &testLease{}
+				all := newLakes(func(context.Context, string) (store.Bucket, error) { return bucket, nil }, func() {}, func(string, string) {})
+				all.tenure = &tenure{Lease: lease}
+				all.tenure.settled.Store(7)
+				lake := expect.Must(all.get(t.Context(), bucket.URL()))
+
+				bucket.Before(storetest.Write, func(context.Context, storetest.Request) error {
+					time.Sleep(72 * time.Hour)
+					lease.lost.Store(true)
+					return nil
+				})
+
+				var err error
+				if streams {
+					err = expect.Must(lake.Create(t.Context(), c.key)).Close()
+				} else {
+					err = lake.Put(t.Context(), c.key, []byte("rows"))
+				}
+				expect.Equal(t, err != nil, c.isDeleted, name, err)
+
+				_, err = bucket.Stat(t.Context(), c.key)
+				expect.Equal(t, errors.Is(err, store.ErrNotFound), c.isDeleted, name)
+			})
+		}
+	}
+}
+
+// lakeWithFence returns a lake whose table silver/t has a fence and the file committed.parquet.
+func lakeWithFence(t *testing.T, fence ownership.Fence) store.Bucket {
+	lake, options := mem.New("lake"), bronze.TableOptions("t")
+	options.Configuration[ownership.FenceProperty] = fence.String()
+	table := expect.Must(delta.Create(t.Context(), lake, "silver/t", options))
+
+	c := table.NewCommit(table.Cached())
+	written := &delta.Written{Size: 4, Rows: 1}
+	c.Append(delta.Add{Path: "committed.parquet", Size: 4, DataChange: true, Stats: `{"numRecords":1}`, Written: written})
+	expect.NoError(t, c.Do(t.Context()).Err)
+	return lake
+}
