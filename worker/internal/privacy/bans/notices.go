@@ -133,7 +133,7 @@ func clearSettled(o *Options, bans []*ColumnBan) {
 
 	notice.ClearIf(board, kindColumnErased, func(k notice.Key) bool { return k.Table == o.Topic && !isErased(k.Subject) })
 	notice.ClearIf(board, kindColumnHeld, func(k notice.Key) bool {
-		return k.Table == o.Topic && k.Subject != "" && (endsHold(o, bans, k.Subject) || o.verdict(k.Subject) != approval.Undecided)
+		return k.Table == o.Topic && k.Subject != "" && (endsHold(bans, k.Subject) || o.verdict(k.Subject) != approval.Undecided)
 	})
 
 	// Version 0.6 has reported held columns with these kinds, which silver raises too.
@@ -144,9 +144,9 @@ func clearSettled(o *Options, bans []*ColumnBan) {
 
 // endsHold reports whether an erasure among some bans settles the notice about a held column.
 //
-// The notice does not name its source table, so it may be about people.ssn while only users.ssn was erased. Usually the waiting partition
-// just raises it again. Under review, however, only that notice keeps the column waiting (Options.verdict).
-func endsHold(o *Options, bans []*ColumnBan, column string) bool {
+// The notice does not name its source table, so it may be about people.ssn while only users.ssn was erased. It must stay then, although
+// the waiting partition would raise it again: a review may begin first, and only the notice keeps the column waiting (Options.verdict).
+func endsHold(bans []*ColumnBan, column string) bool {
 	return slices.ContainsFunc(bans, func(ban *ColumnBan) bool {
 		if !ban.Covers(column) {
 			return false
@@ -155,7 +155,7 @@ func endsHold(o *Options, bans []*ColumnBan, column string) bool {
 			return slices.ContainsFunc(bans, ban.isErasedBy)
 		}
 
-		return len(ban.Tables) == 0 || o.Decisions.Mode != approval.Review
+		return len(ban.Tables) == 0
 	})
 }
 

@@ -306,7 +306,7 @@ func TestARowThatTheDecoderOmitsIsExaminedSinceBronzeStoresIt(t *testing.T) {
 	}
 }
 
-func TestUnderReviewOnlyAnErasureFromItsOwnTableEndsTheHoldOfAColumn(t *testing.T) {
+func TestOnlyAnErasureFromItsOwnTableEndsTheHoldOfAColumn(t *testing.T) {
 	t.Parallel()
 
 	held := banInUsers("ssn")
@@ -320,7 +320,7 @@ func TestUnderReviewOnlyAnErasureFromItsOwnTableEndsTheHoldOfAColumn(t *testing.
 		"an erasure from all tables":     {approval.Review, []*ColumnBan{banOf("ssn")}, "[]"},
 		"one from some table":            {approval.Review, []*ColumnBan{banInUsers("ssn")}, "[ssn]"},
 		"one from the table of the hold": {approval.Review, []*ColumnBan{banInUsers("ssn"), held}, "[]"},
-		"no review":                      {approval.Guess, []*ColumnBan{banInUsers("ssn")}, "[]"},
+		"no review":                      {approval.Guess, []*ColumnBan{banInUsers("ssn")}, "[ssn]"},
 	} {
 		o := &Options{Topic: "t", Notices: &notice.List{}, Decisions: approval.Decisions{Mode: c.mode}}
 		o.Notices.Raise(waitingNotice(o, held, "ssn"))
@@ -367,4 +367,20 @@ func TestAColumnKeepsWaitingThroughTheRestartsOfAReviewUntilItIsDecided(t *testi
 		p.want(event("c", "users", 200, "mail ssn pin"), "<mail><pin>")
 		expect.Equal(t, HeldIn(&p.notices, "t"), nil, decision)
 	}
+}
+
+func TestAColumnStaysHeldIfAnotherPartitionJoinsJustBeforeAReview(t *testing.T) {
+	t.Parallel()
+
+	copied := event("c", "people", 200, "mail ssn pin")
+	p := newPartition(t).erase("t", "ssn")
+	p.start("").want(copied, "waits for ssn")
+	p.start("").want(event("c", "users", 200, "mail ssn pin"), "<mail><pin>")
+	p.start("columns.new=review").want(copied, "waits for ssn")
+}
+
+func TestAnExclusionFromBronzeMayBeSpeltAsInATable(t *testing.T) {
+	t.Parallel()
+
+	newPartition(t).start("bronze.columns.exclude=http_x005F_x_ip").want(event("c", "users", 200, "mail http_x_ip"), "<mail>")
 }
