@@ -189,8 +189,12 @@ func (a *app) printList(lake string, rows []tableRow) error {
 			lines = append(lines, []string{orDot(r.Path), "-", "-", "-", "-", r.Error})
 			continue
 		}
+
 		line := []string{orDot(r.Path), strconv.FormatInt(r.Version, 10), rowsText(r.Rows, r.RowsExact),
 			countText(int64(r.Files)), sizeText(r), timeText(r.Committed), tableCondition(r.Health, r.abandoned)}
+		if r.Committed.UnixMilli() == 0 { // The node cannot read the table, so its zeros mean nothing.
+			copy(line[1:], []string{"-", "-", "-", "-", "-"})
+		}
 		lines = append(lines, line[:len(header)])
 	}
 

@@ -109,13 +109,17 @@ func (f *tableFinder) find(ctx context.Context, name string) (lakeTable, error) 
 		}
 	}
 
-	if len(found) == 0 {
+	isShort := len(found) == 0
+	if isShort {
 		found = filter(tables, func(t lakeTable) bool { return slices.Contains(sql.ShortNames(t.Path), name) })
 	}
 	if len(found) == 0 {
 		found = filter(tables, func(t lakeTable) bool {
 			return slices.ContainsFunc(sql.ShortNames(t.Path), func(n string) bool { return strings.EqualFold(n, name) })
 		})
+	}
+	if isShort && len(found) > 0 {
+		found = append(found, filter(tables, func(t lakeTable) bool { return mayBeCalled(t.Path, name) })...)
 	}
 
 	isFormerBronze := func(t lakeTable) bool { return t.Kind == "bronze" && t.Abandoned }
@@ -148,6 +152,13 @@ func (f *tableFinder) find(ctx context.Context, name string) (lakeTable, error) 
 		}
 	}
 	return lakeTable{}, usagef("%d tables are called %s; specify one: %s", len(found), name, someOf(names))
+}
+
+// mayBeCalled reports whether a path has variables, and can become that of a table with a short name. A node lists such paths in place of
+// the tables in a lake that it cannot read.
+func mayBeCalled(template, name string) bool {
+	fits := func(short string) bool { return config.PathMatches(short, name) }
+	return strings.Contains(template, "${") && slices.ContainsFunc(sql.ShortNames(template), fits)
 }
 
 // standsInForSilver reports whether a name has found a bronze table only because its silver table does not exist yet. The reader would

@@ -72,3 +72,21 @@ func TestWhenANameMeansABronzeTable(t *testing.T) {
 		}
 	}
 }
+
+func TestAPathWithVariablesCountsForTheShortNamesThatItMayHave(t *testing.T) {
+	t.Parallel()
+
+	f := tableFinder{
+		lake: "own",
+		tables: []lakeTable{
+			{Lake: "own", Path: "silver/shop.orders", Kind: "silver"},
+			{Lake: "own", Path: "silver/shop.orders_eu", Kind: "silver"},
+			{Lake: "away", Path: "silver/crm.${table}_eu", Kind: "silver"},
+		},
+	}
+
+	for name, want := range map[string]string{"orders": "", "silver/shop.orders_eu": "", "orders_eu": "2 tables are called"} {
+		_, err := f.find(t.Context(), name)
+		expect.Error(t, err, want, name)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
@@ -32,6 +34,7 @@ type Table struct {
 
 // Tables returns the existing tables that connectors write, the abandoned ones that they still read, and their former bronze tables,
 // sorted. A table whose log cannot be read is included with the health failed, so that it hides no other table and keeps its short names.
+// So are the tables that connectors write in a lake that cannot be read.
 func (cs *Connectors) Tables(ctx context.Context) ([]Table, error) {
 	return cs.tables(ctx, tableList{})
 }
@@ -50,20 +53,17 @@ func (cs *Connectors) tables(ctx context.Context, list tableList) ([]Table, erro
 	list.cs = cs
 	list.graph = cs.Graph()
 	list.seen = map[tableAt]bool{}
+	list.down = cs.findOutages(ctx)
 
 	all := cs.Cluster.Connectors()
-	for _, w := range cs.writers(all) {
-		for _, c := range w.Claims {
-			if !c.IsTable() {
-				continue
-			}
-			if err := list.add(ctx, lineage.Place{Lake: c.Lake, Path: c.Path}, w.Name, c.Kind); err != nil {
-				return nil, err
-			}
-		}
+	if err := list.addClaimed(ctx, cs.writers(all)); err != nil {
+		return nil, err
 	}
 
 	for _, c := range all {
+		for _, w := range list.graph.Flows(c.Name) {
+			list.addIfUnreachable(ctx, w)
+		}
 		if err := list.addDirect(ctx, c); err != nil {
 			return nil, err
 		}
@@ -96,12 +96,54 @@ type tableList struct {
 	cs     *Connectors
 	graph  *lineage.Graph
 	seen   map[tableAt]bool
+	down   outages
 	tables []Table
 	// marked are the silver tables that bronze tables and offsets tables have recorded. No configuration names them.
 	marked []lineage.Place
 	// withSizes is set if the stored sizes are needed.
 	withSizes     bool
 	withAbandoned bool
+}
+
+// parallelReads is the number of tables that addClaimed reads at once.
+const parallelReads = 16
+
+// addClaimed adds the tables that connectors claim to an empty list. Each takes several requests, so they are read in parallel, into lists
+// of their own. A table that several connectors claim belongs to the first.
+func (l *tableList) addClaimed(ctx context.Context, writers []claim.Writer) error {
+	reads, ctx := guard.WithContext(ctx)
+	reads.SetLimit(parallelReads)
+
+	var parts []*tableList
+	claimed := map[tableAt]bool{}
+	for _, w := range writers {
+		for _, c := range w.Claims {
+			if !c.IsTable() {
+				continue
+			}
+			at := tableAt{l.cs.shownLake(ctx, c.Lake), c.Path}
+			if claimed[at] {
+				continue
+			}
+
+			claimed[at] = true
+			part := *l
+			part.seen = map[tableAt]bool{}
+			parts = append(parts, &part)
+			reads.Go(func() error { return part.add(ctx, lineage.Place{Lake: c.Lake, Path: c.Path}, w.Name, c.Kind) })
+		}
+	}
+
+	if err := reads.Wait(); err != nil {
+		return err
+	}
+
+	for _, part := range parts {
+		maps.Copy(l.seen, part.seen)
+		l.tables = append(l.tables, part.tables...)
+		l.marked = append(l.marked, part.marked...)
+	}
+	return nil
 }
 
 // searchTimeout limits the search for abandoned tables.
@@ -120,6 +162,9 @@ func (l *tableList) addAbandoned(ctx context.Context, connectors []ownership.Con
 	delete(writers, "") // Sources have no lake.
 
 	for lake, names := range writers {
+		if l.down[lake] != nil {
+			continue
+		}
 		b, err := l.cs.Lake(ctx, lake)
 		if err != nil {
 			continue
@@ -140,6 +185,13 @@ func (l *tableList) addAbandoned(ctx context.Context, connectors []ownership.Con
 // add adds the table at a place, unless it is missing, foreign or in the list already. claimant is the connector that claims it as a
 // table of some kind, if any.
 func (l *tableList) add(ctx context.Context, place lineage.Place, claimant, kind string) error {
+	if l.down[place.Lake] != nil {
+		if claimant != "" && l.graph.Writer(place) == nil { // Its connector has not found its topics yet.
+			l.addIfUnreachable(ctx, &lineage.Writer{Connector: claimant, Flow: lineage.Flow{Output: place, Kind: kind}})
+		}
+		return nil
+	}
+
 	b, err := l.cs.Lake(ctx, place.Lake)
 	if err != nil {
 		return err
@@ -192,6 +244,27 @@ func (l *tableList) add(ctx context.Context, place lineage.Place, claimant, kind
 		}
 	}
 	return nil
+}
+
+// addIfUnreachable adds the table of a flow if its lake cannot be read. Only that lake knows what has become of a path with variables, so
+// such a path is listed as it is.
+func (l *tableList) addIfUnreachable(ctx context.Context, w *lineage.Writer) {
+	if l.down[w.Output.Lake] == nil {
+		return
+	}
+	at := tableAt{l.cs.shownLake(ctx, w.Output.Lake), w.Output.Path}
+	if l.seen[at] {
+		return
+	}
+
+	report := lineage.NewReport(lineage.Condition{
+		Health:    ownership.HealthFailed,
+		Connector: w.Connector,
+		Cause:     "the lake of the connector " + w.Connector + " cannot be read",
+		Detail:    "check the storage and the credentials of its lake.url",
+	}, w.Inputs)
+	l.seen[at] = true
+	l.tables = append(l.tables, Table{Path: at.path, Lake: at.lake, Kind: w.Kind, Connector: w.Connector, Report: report})
 }
 
 // isUnreadableLog reports whether an error is caused by the log of one table, as opposed to the store.
@@ -286,8 +359,9 @@ func (cs *Connectors) named(ctx context.Context, url string) (b store.Bucket, ow
 		if lakeOf(w.Claims) == "" {
 			continue
 		}
-		if b, err := cs.Lake(ctx, lakeOf(w.Claims)); err == nil && b.URL() == url {
-			return b, false, nil
+		if cs.shownLake(ctx, lakeOf(w.Claims)) == url {
+			b, err := cs.Lake(ctx, lakeOf(w.Claims))
+			return b, false, err
 		}
 	}
 

@@ -39,6 +39,7 @@ type Connectors struct {
 
 	index   claim.Index
 	graphs  graphCache
+	silent  silentLakes
 	shared  sync.Map // what noteOverlap has found (overlapNote), by connector
 	planned sync.Map // the version of each connector that was last planned
 }

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/class/sink"
@@ -63,15 +64,16 @@ type Erasures struct {
 func NewErasures(o ErasureOptions) *Erasures {
 	n := erasingNode{o}
 	return &Erasures{n, erase.New(erase.Options{
-		Node:         n,
-		NodeID:       o.Node,
-		Cluster:      o.Connectors.Cluster,
-		Log:          o.Logger,
-		TempDir:      o.DataDir,
-		Formats:      o.Formats,
-		FormerOwners: o.FormerOwners,
-		Publish:      o.Publish,
-		Crash:        o.Crash,
+		Node:               n,
+		NodeID:             o.Node,
+		Cluster:            o.Connectors.Cluster,
+		Log:                o.Logger,
+		TempDir:            o.DataDir,
+		Formats:            o.Formats,
+		FormerOwners:       o.FormerOwners,
+		UnreachableReaders: o.Connectors.unreachableReaders,
+		Publish:            o.Publish,
+		Crash:              o.Crash,
 	})}
 }
 
@@ -138,7 +140,8 @@ func (e *Erasures) table(ctx context.Context, r ErasureRequest) (*delta.Snapshot
 	}
 
 	var found *delta.Snapshot
-	for _, lake := range e.node.Lakes(ctx) {
+	down := e.node.Connectors.findOutages(ctx)
+	for _, lake := range e.node.lakesExcept(ctx, down) {
 		if r.Lake != "" && lake.URL() != r.Lake {
 			continue
 		}
@@ -157,6 +160,11 @@ func (e *Erasures) table(ctx context.Context, r ErasureRequest) (*delta.Snapshot
 		found = t.Cached()
 	}
 
+	if found == nil || r.TableID == "" {
+		if err := e.checkReachable(ctx, down, r.Lake, path); err != nil {
+			return nil, err
+		}
+	}
 	if found == nil {
 		return nil, ownership.Errorf(ownership.ErrNotFound, "%s is not a table in the lakes of this cluster; GET /sluice/v1/tables lists them",
 			path)
@@ -164,10 +172,27 @@ func (e *Erasures) table(ctx context.Context, r ErasureRequest) (*delta.Snapshot
 	return found, nil
 }
 
+// checkReachable returns an error if a request may mean a table in a lake that cannot be read. named is its lake, or empty.
+func (e *Erasures) checkReachable(ctx context.Context, down outages, named, path string) error {
+	cs := e.node.Connectors
+	for lake, reason := range down {
+		if named == cs.shownLake(ctx, lake) {
+			return reason
+		}
+		if w := cs.Graph().Writer(lineage.Place{Lake: lake, Path: path}); w != nil && named == "" {
+			return fmt.Errorf("%s may be a table of the connector %s, but %w; if you mean a table in another lake, specify its URL, or ?lake=",
+				path, w.Connector, reason)
+		}
+	}
+
+	return nil
+}
+
 // Receipt returns the receipt of an erasure.
 func (e *Erasures) Receipt(ctx context.Context, id string) (*Receipt, error) {
-	var failed error
-	for _, lake := range e.node.Lakes(ctx) {
+	down := e.node.Connectors.findOutages(ctx)
+	failed := down.err()
+	for _, lake := range e.node.lakesExcept(ctx, down) {
 		r, err := erase.ReadReceipt(ctx, lake, id)
 		if err == nil {
 			return r, nil
@@ -183,7 +208,7 @@ func (e *Erasures) Receipt(ctx context.Context, id string) (*Receipt, error) {
 	return nil, ownership.Errorf(ownership.ErrNotFound, "there is no erasure %s; `sluice table erasures` lists them", id)
 }
 
-// Receipts returns the receipts of all erasures.
+// Receipts returns the receipts of all erasures in the lakes that can be read.
 func (e *Erasures) Receipts(ctx context.Context) ([]*Receipt, error) {
 	all := []*Receipt{}
 	for _, lake := range e.node.Lakes(ctx) {
@@ -201,8 +226,12 @@ func (e *Erasures) Receipts(ctx context.Context) ([]*Receipt, error) {
 // erasingNode implements erase.Node.
 type erasingNode struct{ ErasureOptions }
 
-// Lakes implements erase.Node. A lake that cannot be opened is left out: its tasks report that.
-func (n erasingNode) Lakes(ctx context.Context) (lakes []store.Bucket) {
+// Lakes implements erase.Node. A lake that cannot be read is left out: its tasks report that.
+func (n erasingNode) Lakes(ctx context.Context) []store.Bucket {
+	return n.lakesExcept(ctx, n.Connectors.findOutages(ctx))
+}
+
+func (n erasingNode) lakesExcept(ctx context.Context, down outages) (lakes []store.Bucket) {
 	cs := n.Connectors
 	urls := []string{cs.Defaults.LakeURL}
 	for _, w := range cs.writers(cs.Cluster.Connectors()) {
@@ -210,7 +239,7 @@ func (n erasingNode) Lakes(ctx context.Context) (lakes []store.Bucket) {
 	}
 
 	for _, url := range urls {
-		if url == "" {
+		if url == "" || down[url] != nil {
 			continue
 		}
 		if b, err := cs.Lake(ctx, url); err == nil && !slices.ContainsFunc(lakes, func(x store.Bucket) bool { return x.URL() == b.URL() }) {
@@ -232,8 +261,7 @@ func (n erasingNode) Writers(ctx context.Context, lake store.Bucket) ([]ownershi
 	elsewhere := map[string]bool{}
 	for _, w := range cs.writers(all) {
 		if url := lakeOf(w.Claims); url != "" {
-			b, err := cs.Lake(ctx, url)
-			elsewhere[w.Name] = err == nil && b.URL() != lake.URL()
+			elsewhere[w.Name] = cs.shownLake(ctx, url) != lake.URL()
 		}
 	}
 

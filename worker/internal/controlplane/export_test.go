@@ -11,3 +11,6 @@ var (
 
 // NoteGoneTopics is the part of Discover that reports the topics which the broker no longer lists.
 var NoteGoneTopics = (*Connectors).noteGoneTopics
+
+// UnreachableReaders is what an erasure asks at its end.
+var UnreachableReaders = (*Connectors).unreachableReaders

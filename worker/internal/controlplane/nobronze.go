@@ -68,7 +68,7 @@ func (l *tableList) addDirect(ctx context.Context, c ownership.Connector) error 
 		if err := l.add(ctx, topic.formerBronze(), "", ""); err != nil {
 			return err
 		}
-		if !layout.Of(topic.sink, topic.name).HasManyTables() {
+		if !layout.Of(topic.sink, topic.name).HasManyTables() || l.down[topic.sink.LakeURL] != nil {
 			continue
 		}
 
