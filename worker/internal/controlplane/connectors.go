@@ -42,6 +42,7 @@ type Connectors struct {
 	graphs  graphCache
 	parsed  controlround.Memo[class.Connector]
 	sharers sharers
+	silent  silentLakes
 	shared  sync.Map // what noteOverlap has found (overlapNote), by connector
 	planned sync.Map // the version of each connector that was last planned
 }
