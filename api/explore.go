@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/forecast"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/spelling"
 )
@@ -26,6 +27,8 @@ type Explorer struct {
 	Topics func(ctx context.Context, overrides map[string]string) ([]Topic, error)
 	// Sample returns a record of a topic and the table that a sink would make of it, as a value that becomes JSON.
 	Sample func(ctx context.Context, sink *config.Sink, topic string) (any, error)
+	// Forecast returns what a sink would do with the newest records of its topics. It may be nil.
+	Forecast func(ctx context.Context, sink *config.Sink) (*forecast.Forecast, error)
 	// Tables lists the tables that a source would read.
 	Tables func(ctx context.Context, c ownership.Connector) ([]capture.Entry, error)
 	// FromURL returns the configuration of a source for the URL of a database, and remarks on the parts of the URL that are ignored.
@@ -132,6 +135,30 @@ func (s *Server) sample(r request) (answer, error) {
 		return answer{}, err
 	}
 	return ok(out)
+}
+
+// forecastTimeout limits the sample of a validation.
+const forecastTimeout = 10 * time.Second
+
+// forecast returns what a valid sink would do with the newest records of its topics, or nil for a connector of another class.
+func (s *Server) forecast(ctx context.Context, props map[string]*string) *forecast.Forecast {
+	if s.explorer.Forecast == nil {
+		return nil
+	}
+	sink, err := config.Parse(withName(props), s.Defaults)
+	if err != nil {
+		return nil
+	}
+
+	doing(ctx, "sampling the topics of connector %s", sink.Name)
+	ctx, cancel := context.WithTimeout(ctx, forecastTimeout)
+	defer cancel()
+
+	result, err := s.explorer.Forecast(ctx, sink)
+	if err != nil {
+		return &forecast.Forecast{Topics: []string{}, Problems: []string{"the topics could not be sampled: " + err.Error()}}
+	}
+	return result
 }
 
 // databaseTable is one table of POST /sluice/v1/database/tables.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/forecast"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
 )
@@ -57,9 +58,10 @@ type reportBody struct {
 	ErrorCount int          `json:"error_count"`
 	Groups     []string     `json:"groups"`
 	Configs    []configBody `json:"configs"`
-	// Warnings and Suggestions are set only on request, since Kafka Connect's clients do not know them.
-	Warnings    []string `json:"warnings,omitempty"`
-	Suggestions []string `json:"suggestions,omitempty"`
+	// Warnings, Suggestions and Sample are set only on request, since Kafka Connect's clients do not know them.
+	Warnings    []string           `json:"warnings,omitempty"`
+	Suggestions []string           `json:"suggestions,omitempty"`
+	Sample      *forecast.Forecast `json:"sample,omitempty"`
 }
 
 type configBody struct {
@@ -122,7 +124,8 @@ func (s *Server) pluginConfig(r request) (answer, error) {
 
 // validate answers 200 with the errors in the body. A body that is no configuration at all is 400, as in create. It has
 // parameters of its own: reach=false does not contact lake and broker, for clients that validate while the user types;
-// warnings=true adds warnings and suggestions; connector names the connector that has the secrets for values of [hidden].
+// warnings=true adds warnings and suggestions; sample=true tries the newest records of a sink's topics, whatever reach is;
+// connector names the connector that has the secrets for values of [hidden].
 func (s *Server) validate(r request) (answer, error) {
 	in, err := readObject(r.Request)
 	if err != nil {
@@ -157,10 +160,14 @@ func (s *Server) validate(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+
 	body := report(rep)
+	if rep.ErrorCount == 0 && r.flag("sample", false) {
+		body.Sample = s.forecast(r.Context(), props)
+	}
 
 	if r.flag("warnings", false) {
-		body.Warnings = slices.Concat(rep.Warnings, exclusionWarnings(props))
+		body.Warnings = slices.Concat(body.Sample.Warnings(), rep.Warnings, exclusionWarnings(props))
 		if rep.ErrorCount == 0 && r.flag("reach", true) {
 			body.Warnings = append(body.Warnings, s.absentTopics(r.Context(), props)...)
 			body.Suggestions = s.suggestions(r.Context(), props, rep)

@@ -32,12 +32,24 @@ const f = form({values, about: () => ({name: name.value.trim(), class: kind}), a
   if (found.class && found.class !== kind) choose(found.class);
   settings.open = true; // it has the text that was pasted
 }, changed(problems, report) {
-  const blank = readsDatabase() && Object.keys(values).length === 0;
-  text(count, !report ? "" : blank ? "Enter the URL of the database" : problems.length > 1 ? `${problems.length} things are missing or wrong` : problems.length === 1 ? "One thing is missing or wrong"
-    : !report.reached ? "Checking…" : report.warnings.length > 0 ? "Valid, but " + report.warnings[0] : "Ready");
-  topics?.update(problems.every(([key]) => key === "name" || key === "topics"));
+  checked = {problems, report};
+  topics?.update(problems.every(([key]) => key === "name"));
+  showStatus();
   say();
 }});
+
+let checked = {}; // the result of the form's last check
+
+function showStatus() { text(count, status(checked, topics?.verdict() ?? {})); }
+
+function status({problems, report}, sample) {
+  if (!report) return "";
+  if (readsDatabase() && Object.keys(values).length === 0) return "Enter the URL of the database";
+  if (problems.length > 0) return problems.length > 1 ? `${problems.length} things are missing or wrong` : "One thing is missing or wrong";
+  if (!report.reached || sample.pending) return "Checking…";
+  const doubt = sample.doubt ?? report.warnings[0];
+  return doubt ? "Valid, but " + doubt : "Ready";
+}
 
 const draft = {
   config: () => ({...values, "connector.class": kind, ...(name.value.trim() && {name: name.value.trim()})}),
@@ -51,7 +63,7 @@ const draft = {
 function choose(c) {
   kind = c;
   for (const i of choices.querySelectorAll("input")) i.checked = i.value === c;
-  topics = c === "LakehouseSink" ? topicPicker(draft) : null;
+  topics = c === "LakehouseSink" ? topicPicker(draft, showStatus) : null;
   database = readsDatabase() ? databasePicker(draft, adoptURL) : null;
   show(above, (topics ?? database)?.element);
   if (database) settings.append(f.element);

@@ -30,7 +30,8 @@ export function form({values, about, connector, adopt, changed}) {
   const asText = h("div", {class: "group-list", hidden: true}, h("p", {class: "small muted"}, "Paste a connector here, as JSON, YAML or .properties."), area, faults);
   const modes = h("div", {class: "row", role: "group", "aria-label": "How to edit"}, ["Fields", "Text"].map((t) =>
     h("button", {type: "button", "aria-pressed": String(t === "Fields"), onclick: (e) => mode(t === "Text", e.target)}, t)));
-  const element = h("div", {class: "panel group-list"}, modes, fault, fields, asText);
+  const review = h("div", {class: "group-list review", hidden: true});
+  const element = h("div", {class: "panel group-list"}, modes, fault, review, fields, asText);
   const have = new Map(), sections = new Map(), extra = new Map();
   let strict = !!connector, asked = 0, report = null, quick = null, slow = null, drawn = null, reached = false;
 
@@ -71,10 +72,14 @@ export function form({values, about, connector, adopt, changed}) {
 
   async function check(reach) {
     const turn = ++asked, {name, class: kind} = about();
-    const path = `/connector-plugins/${encodeURIComponent(kind)}/config/validate?warnings=true&reach=${reach}` + (connector ? "&connector=" + encodeURIComponent(connector) : "");
+    const path = `/connector-plugins/${encodeURIComponent(kind)}/config/validate?warnings=true` + (connector ? "&connector=" + encodeURIComponent(connector) : "");
     try {
-      const r = await ask(path, {method: "PUT", body: {...values, "connector.class": kind, ...(name && {name})}});
+      const body = {...values, "connector.class": kind, ...(name && {name})};
+      const r = await ask(path + "&reach=" + reach, {method: "PUT", body});
+      const maskWarning = r.warnings?.find((w) => w.includes("columns.new=review"));
+      const reviewed = maskWarning && await ask(path + "&reach=false", {method: "PUT", body: {...body, "columns.new": "review"}});
       if (turn !== asked) return false;
+      warnOfMasks(maskWarning, reviewed && reviewed.error_count <= r.error_count);
       report = r;
       show(fault);
       reached = reach;
@@ -87,6 +92,22 @@ export function form({values, about, connector, adopt, changed}) {
     }
     changed?.(problems(), report && {warnings: report.warnings ?? [], reached});
     return report?.error_count === 0;
+  }
+
+  // warnOfMasks shows the warning that a migration can reveal a masked column above the fields, since its own field may be in a closed group.
+  function warnOfMasks(warning, mayReview) {
+    const said = warning ? warning + mayReview : "";
+    if (review.dataset.said === said) return; // a new button would lose the focus
+    review.dataset.said = said;
+    review.hidden = !warning;
+
+    const begin = () => {
+      values["columns.new"] = "review";
+      mode(fields.hidden, modes.querySelector('[aria-pressed="true"]')); // this updates the text or the fields
+    };
+    show(review, warning && notice(warning + ".", "wait"), mayReview && h("div", {class: "row"},
+      h("span", {}, "Under review, each column without a mask, including the key, stays out of silver until you list it in columns.approved."),
+      h("button", {type: "button", onclick: begin}, "Set columns.new=review")));
   }
 
   // problems returns the errors as [key, sentence]. The first error of a key usually causes the following ones.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/forecast"
 )
 
 func (a *app) connectorCommand() *cobra.Command {
@@ -84,7 +85,7 @@ func (a *app) connectorCreate(client clientFunc) *cobra.Command {
 				d.Config["connector.class"] = "LakehouseSink"
 			}
 
-			a.warn(configReport{Warnings: earlyWarnings(cmd.Context(), r, args[0], d.Config, false)})
+			early := earlyWarnings(cmd.Context(), r, args[0], d.Config, false)
 
 			body := map[string]any{"name": args[0], "config": d.Config}
 			if state := cmp.Or(state, d.Initial); state != "" {
@@ -92,10 +93,12 @@ func (a *app) connectorCreate(client clientFunc) *cobra.Command {
 			}
 			var made json.RawMessage
 			if _, err := r.do(cmd.Context(), "POST", "/connectors", body, &made); err != nil {
+				a.warn(configReport{Warnings: early})
 				return err
 			}
 
 			d.Config["name"] = args[0]
+			a.warn(configReport{Warnings: append(sampleWarnings(cmd.Context(), r, d.Config), early...)})
 			a.warnAbout(cmd.Context(), r, d.Config)
 			if a.output == "json" {
 				return a.json(made)
@@ -299,8 +302,10 @@ func (a *app) connectorRestart(client clientFunc) *cobra.Command {
 func (a *app) connectorValidate(client clientFunc) *cobra.Command {
 	var file string
 	c := &cobra.Command{
-		Use:     "validate [key=value …]",
-		Short:   "Check a configuration without creating anything",
+		Use:   "validate [key=value …]",
+		Short: "Check a configuration without creating anything",
+		Long: "Check a configuration without creating anything. For a sink, the node also tries the newest records of up to 10 topics,\n" +
+			"and reports how many would become rows, and why the others would not. The command prints no values of records.",
 		Example: "  sluice connector validate -f shop-lake.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
@@ -320,7 +325,7 @@ func (a *app) connectorValidate(client clientFunc) *cobra.Command {
 				config["name"] = "unnamed" // a configuration is valid under any name
 			}
 
-			report, err := validate(cmd.Context(), r, config, "")
+			report, err := validate(cmd.Context(), r, config, "&sample=true")
 			if err != nil {
 				return err
 			}
@@ -351,8 +356,9 @@ type configReport struct {
 	Errors   int      `json:"error_count"`
 	Warnings []string `json:"warnings,omitempty"`
 	// Suggestions are only printed by validate, since other commands would repeat them with each change.
-	Suggestions []string `json:"suggestions,omitempty"`
-	Class       string   `json:"name"`
+	Suggestions []string           `json:"suggestions,omitempty"`
+	Sample      *forecast.Forecast `json:"sample,omitempty"`
+	Class       string             `json:"name"`
 	Configs     []struct {
 		Definition struct {
 			Doc string `json:"documentation"`
@@ -408,6 +414,9 @@ func (a *app) warn(report configReport) {
 // printValid prints the report about a configuration without errors.
 func (a *app) printValid(report configReport) error {
 	a.warn(report)
+	for _, line := range report.Sample.Lines() {
+		fmt.Fprintln(a.Err, "sample:", line)
+	}
 	for _, suggestion := range report.Suggestions {
 		fmt.Fprintln(a.Err, "suggestion:", suggestion)
 	}

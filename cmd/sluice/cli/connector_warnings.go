@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/restapi"
@@ -76,4 +77,22 @@ func earlyWarnings(ctx context.Context, r *restClient, name string, update map[s
 		}
 	}
 	return warnings
+}
+
+// sampleWait is how long a command waits for the sample of a sink that it has already created.
+const sampleWait = 3 * time.Second
+
+// sampleWarnings returns a warning if none of the newest records of a sink would become a row. It returns none if the sample is late.
+func sampleWarnings(ctx context.Context, r *restClient, props map[string]string) []string {
+	if props["topics"]+props["topics.regex"] == "" { // It is not a sink.
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, sampleWait)
+	defer cancel()
+
+	report, err := validate(ctx, r, props, "&reach=false&sample=true")
+	if err != nil {
+		return nil
+	}
+	return report.Sample.Warnings()
 }

@@ -5,9 +5,12 @@ import (
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/cmd/sluice/database"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/registry"
+	"sluice.io/sluice/internal/forecast"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -27,13 +30,29 @@ func (n *Node) serveExplorer() {
 			topics, err := client.MatchingTopics(ctx, ".*")
 			return convert(topics, func(t kafka.Topic) api.Topic { return api.Topic{Name: t.Name, Partitions: t.Partitions} }), err
 		},
+		Forecast: func(ctx context.Context, sink *config.Sink) (*forecast.Forecast, error) {
+			return withOwnFormats(func(all *cdc.Registry) (*forecast.Forecast, error) { return n.connectors.Forecast(ctx, all, sink) })
+		},
 		Sample: func(ctx context.Context, sink *config.Sink, topic string) (any, error) {
 			if n.o.Settings.Queries == "false" {
 				return nil, ownership.Errorf(ownership.ErrInvalid, "%w", errQueriesOff)
 			}
-			return n.connectors.Sample(ctx, formats.Default(), sink, topic)
+			return withOwnFormats(func(all *cdc.Registry) (any, error) { return n.connectors.Sample(ctx, all, sink, topic) })
 		},
 	})
+}
+
+// withOwnFormats calls sample with formats that have their own clients of schema registries. Those of the tasks would keep a client for
+// every draft of a configuration.
+func withOwnFormats[T any](sample func(*cdc.Registry) (T, error)) (result T, err error) {
+	registries := registry.New()
+	defer registries.Close()
+
+	all := formats.Default()
+	if err := registries.Register(all); err != nil {
+		return result, err
+	}
+	return sample(all)
 }
 
 // sourceFromURL implements api.Explorer.FromURL.

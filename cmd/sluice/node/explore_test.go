@@ -1,6 +1,9 @@
 package node
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,6 +21,14 @@ func TestExploreTopics(t *testing.T) {
 	br.Topic("visits", 1)
 	br.Put(broker.Rec("visits", 0, "", `{"at":"2026-03-14T09:26:53Z","code":"20260314","note":"2026-03-14T09:26:53Z"}`))
 	br.Put(broker.Rec("visits", 0, "", `{"at":"2026-03-14T10:26:53.5+01:00","note":"none"}`))
+
+	br.Topic("weights", 1)
+	br.Put(broker.Rec("weights", 0, "", "\x00\x00\x00\x00\x01\x54")) // 42 in Avro, with the schema 1
+	schemas := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, object("schema", `{"type":"record","name":"Weight","fields":[{"name":"kg","type":"long"}]}`))
+	}))
+	defer schemas.Close()
+
 	n := startNode(t, br.Servers(), nil)
 	const validate, sample = "/connector-plugins/LakehouseSink/config/validate?warnings=true", "/sluice/v1/topics/orders/sample"
 	const fromURL = "/sluice/v1/database/config"
@@ -55,6 +66,10 @@ func TestExploreTopics(t *testing.T) {
 		{"PUT", validate, sink("topics", "quiet,ordrs"), 200, `"warnings":["topics lists ordrs, but the broker has no such topic, ` +
 			`so the connector waits for it. Did you mean orders?"]`},
 		{"PUT", validate, sink("topics.regex", "order"), 200, "topics.regex matches no topic"},
+		{"PUT", validate + "&sample=true", sink("topics.regex", "vis.*", "nonsense", "1"), 200, `"warnings":["no sampled record would become`},
+		{"PUT", validate + "&sample=true", sink("topics", "orders,visits"), 200, `"records":3,"rows":1,`},
+		{"POST", "/sluice/v1/topics/weights/sample", sink("cdc.format", "append", "value.converter", "io.confluent.connect.avro.AvroConverter",
+			"value.converter.schema.registry.url", schemas.URL), 200, `"rows":[["42"`},
 		{"GET", "/sluice/v1/tables", "", 200, "[]"},
 	} {
 		if got := n.call(x.method, x.path, x.body, x.status); !strings.Contains(got, x.want) {
@@ -62,7 +77,8 @@ func TestExploreTopics(t *testing.T) {
 		}
 	}
 
-	if got := n.call("PUT", validate, sink("topics", "orders"), 200); strings.Contains(got, `"warnings"`) {
-		t.Error("a topic that exists has a warning")
+	got := n.call("PUT", validate, sink("topics", "orders"), 200)
+	if strings.Contains(got, `"warnings"`) || strings.Contains(got, `"sample"`) {
+		t.Error("a topic that exists has a warning, or a sample that was not requested")
 	}
 }

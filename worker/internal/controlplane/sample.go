@@ -1,26 +1,24 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"maps"
+	"encoding/json"
+	"fmt"
 	"regexp"
 	"slices"
-	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/forecast"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class/sink"
-	"sluice.io/sluice/worker/internal/sink/layout"
-	"sluice.io/sluice/worker/internal/source/pipe"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/internal/sink/dryrun"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -31,7 +29,7 @@ type Sample struct {
 	Records int    `json:"records"`
 	Letters int    `json:"dead_letters"`
 	Reason  string `json:"dead_letter_reason,omitempty"`
-	// Record is the newest of them that has a value, or nil.
+	// Record is the newest of them that has a value, without what was erased. It is nil if the sink hides or holds columns.
 	Record *SampleRecord `json:"record"`
 	// Table is the path of the silver table. Columns is empty if no record has become a row.
 	Table   string         `json:"table,omitempty"`
@@ -39,7 +37,25 @@ type Sample struct {
 	Columns []delta.Column `json:"columns,omitempty"`
 	// Timestamps names the columns of text in which every value is a time, so that silver.columns.types can make them timestamps.
 	Timestamps []string `json:"timestamps,omitempty"`
+	// Preview has the rows, and the fate of each record.
+	Preview samplePreview `json:"preview"`
 }
+
+type samplePreview struct {
+	// Rows has a value for each of Sample.Columns as JSON text, which is cut off after maxValueLength characters.
+	Rows  [][]string   `json:"rows"`
+	Held  []string     `json:"held"`
+	Fates []recordFate `json:"fates"`
+}
+
+type recordFate struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+	forecast.Outcome
+	Detail string `json:"detail,omitempty"`
+}
+
+const maxValueLength = 200
 
 // SampleRecord is a record of a Sample.
 type SampleRecord struct {
@@ -49,66 +65,41 @@ type SampleRecord struct {
 	Value     []byte `json:"value"`
 }
 
-// A sample has at most sampleRecords records, and waits at most sampleWait for those of a partition.
-const sampleRecords, sampleWait = 20, 5 * time.Second
-
-// Sample merges the newest records of a topic into a table in memory. It writes nothing to Kafka or to the lake.
+// Sample takes the newest records of a topic through a sink, and shows their values. It writes nothing to Kafka or to the lake.
 func (cs *Connectors) Sample(ctx context.Context, formats *cdc.Registry, cfg *config.Sink, topic string) (*Sample, error) {
-	client, err := cs.Kafka(ctx, cfg.ConsumerOverride)
+	sampler, err := cs.newSampler(ctx, formats, cfg)
 	if err != nil {
 		return nil, err
 	}
 
-	records, err := newestRecords(ctx, client, topic)
-	if errors.Is(err, kafka.ErrDirect) {
-		records, err = cs.newestInBronze(ctx, formats, pipe.Of(client).Sinks(), topic)
+	found, err := sampler.client.Topics(ctx, topic)
+	if err != nil {
+		return nil, err
 	}
-	if errors.Is(err, kafka.ErrUnknownTopic) {
+	if len(found) == 0 {
 		return nil, ownership.Errorf(ownership.ErrNotFound, "the broker has no topic %s", topic)
 	}
+
+	records, err := sampler.newestRecords(ctx, found[0])
 	if err != nil {
 		return nil, err
 	}
-
-	cfg = cfg.For(topic)
-	dec, err := sink.Decoder(formats, cfg)
+	result, err := sampler.try(ctx, found[0], records)
 	if err != nil {
 		return nil, ownership.Errorf(ownership.ErrInvalid, "%w", err)
 	}
 
-	s := &Sample{Records: len(records)}
+	s := &Sample{Records: len(records), Table: cfg.SilverTable(topic)}
 	var changes []connectors.Change
-	for i := range records {
-		r := &records[i]
-		if r.Value != nil {
-			s.Record = &SampleRecord{r.Partition, r.Offset, r.Key, r.Value}
-		}
-
-		more, err := dec.Decode(nil, r)
-		if poison, ok := connectors.IsPoison(err); ok {
-			s.refuse(poison.Letter(r, cfg.Name))
-		} else if err != nil {
-			return nil, ownership.Errorf(ownership.ErrInvalid, "the record %s cannot be read: %w", r.EventID(), err)
-		} else {
-			changes = append(changes, more...)
-		}
+	for i, verdict := range result.Verdicts {
+		s.addVerdict(&records[i], verdict)
+		changes = append(changes, verdict.Changes...)
 	}
 
-	if !cfg.SilverEnabled {
-		return s, nil
-	}
-	s.Table = cfg.SilverTable(topic)
-
-	if sampled := layout.Of(cfg, topic); sampled.HasManyTables() { // show the table of the last change
-		changes = slices.DeleteFunc(changes, func(c connectors.Change) bool { return c.Source == nil || c.After.IsZero() })
-		if len(changes) > 0 {
-			s.Table = sampled.TableOf(&changes[len(changes)-1])
-			changes = slices.DeleteFunc(changes, func(c connectors.Change) bool { return sampled.TableOf(&c) != s.Table })
+	if result.Table != nil && result.Table.Snapshot != nil {
+		if err := s.addTable(ctx, result.Table); err != nil {
+			return nil, err
 		}
-	}
-
-	if err := s.merge(ctx, cfg, changes); err != nil {
-		return nil, ownership.Errorf(ownership.ErrInvalid, "%w", err)
 	}
 	s.Timestamps = textTimestamps(s.Columns, changes)
 	return s, nil
@@ -139,75 +130,68 @@ func textTimestamps(columns []delta.Column, changes []connectors.Change) (names 
 	return names
 }
 
-func (s *Sample) refuse(letters ...connectors.DeadLetter) {
-	if s.Letters == 0 && len(letters) > 0 {
-		s.Reason = letters[0].Reason
+func (s *Sample) addVerdict(original *connectors.Record, verdict dryrun.Verdict) {
+	s.Preview.Fates = append(s.Preview.Fates, recordFate{original.Partition, original.Offset, verdict.Outcome, verdict.Detail})
+	if r := verdict.Record; r != nil && r.Value != nil {
+		s.Record = &SampleRecord{r.Partition, r.Offset, r.Key, r.Value}
 	}
-	s.Letters += len(letters)
+	if verdict.Fate == forecast.DeadLetter {
+		s.Letters++
+		s.Reason = cmp.Or(s.Reason, verdict.Detail, "the records would "+verdict.Reason)
+	}
 }
 
-// merge sets the columns and the key from a table that has the changes.
-func (s *Sample) merge(ctx context.Context, cfg *config.Sink, changes []connectors.Change) error {
-	if len(changes) == 0 {
-		return nil
-	}
-
-	lake := mem.New("sample")
-	m, err := silver.Open(ctx, silver.Options{
-		Bucket:      lake,
-		Path:        s.Table,
-		Connector:   cfg.Name,
-		Config:      cfg,
-		DeadLetters: func(_ context.Context, letters []connectors.DeadLetter) error { s.refuse(letters...); return nil },
-	})
-	if err != nil {
-		return err
-	}
-
-	_, err = m.Merge(ctx, []silver.Batch{{Feed: "sample", Changes: changes}})
-	if err = errors.Join(err, m.Close(ctx)); err != nil {
-		return err
-	}
-
-	t, err := delta.Open(ctx, lake, s.Table)
-	if errors.Is(err, delta.ErrNotTable) {
-		return nil // no change has become a row
-	}
-	if err != nil {
-		return err
-	}
-
-	s.Columns = delta.Describe(t.Cached()).Columns
-	if text, ok := t.Cached().Property(table.PropKeys); ok {
+// addTable adds the key, the columns and the first rows of a table, without its held columns.
+func (s *Sample) addTable(ctx context.Context, t *dryrun.Table) (err error) {
+	s.Table = t.Path
+	s.Preview.Held = t.Held
+	if text, ok := t.Snapshot.Property(table.PropKeys); ok {
 		s.Key, err = table.DecodeKeys(text)
+		if err != nil {
+			return err
+		}
 	}
-	return err
+
+	isHeld := func(column delta.Column) bool { return slices.Contains(t.Held, evolve.UnescapeName(column.Name)) }
+	s.Columns = slices.DeleteFunc(delta.Describe(t.Snapshot).Columns, isHeld)
+
+	for batch, err := range rows.Scan(ctx, t.Snapshot, rows.Options{Parallel: 1}) {
+		if err != nil {
+			return err
+		}
+
+		for row := range min(int(batch.Record.NumRows()), sampleRecords-len(s.Preview.Rows)) {
+			object, err := columnar.AppendCanonicalJSON(nil, batch.Record, t.Snapshot.Schema(), row)
+			if err != nil {
+				return err
+			}
+			if err := s.addRow(object); err != nil {
+				return err
+			}
+		}
+	}
+
+	return nil
 }
 
-// newestRecords returns the last records of the first partition that has some.
-func newestRecords(ctx context.Context, client *kafka.Client, topic string) (records []connectors.Record, err error) {
-	all, err := client.AllOffsets(ctx, topic)
-	if err != nil {
-		return nil, err
+// addRow adds a row that is given as a JSON object. Its values stay text, since a browser would round large numbers.
+func (s *Sample) addRow(object []byte) error {
+	var members map[string]json.RawMessage
+	if err := json.Unmarshal(object, &members); err != nil {
+		return err
 	}
 
-	for _, p := range slices.Sorted(maps.Keys(all)) {
-		limited, cancel := context.WithTimeout(ctx, sampleWait)
-		err = client.Scan(limited, topic, p, max(all[p].Start, all[p].End-sampleRecords), all[p].End, func(more []connectors.Record) error {
-			records = append(records, more...)
-			return nil
-		})
-
-		cancel()
-		if len(records) > 0 {
-			return records, nil // the rest may belong to an open transaction
-		}
-		if err != nil {
-			return nil, err
+	values := make([]string, len(s.Columns))
+	for i, column := range s.Columns {
+		whole := string(members[column.Name])
+		values[i] = fmt.Sprintf("%.*s", maxValueLength, whole)
+		if values[i] != whole {
+			values[i] += "…"
 		}
 	}
 
-	return nil, nil
+	s.Preview.Rows = append(s.Preview.Rows, values)
+	return nil
 }
 
 // tableLister is a connector that can list the tables of its database.

@@ -120,10 +120,10 @@ func TestConsole(t *testing.T) {
 	fill(t, p, "#key-cdc\\.format", "debezum")
 	p.Wait(t, says("#key-cdc\\.format-error", "debezium"))
 	fill(t, p, "#key-cdc\\.format", "debezium")
-	p.Wait(t, `document.querySelector(".checklist input:checked")?.value === "orders" && `+says(".preview tbody", "who string"))
+	p.Wait(t, `document.querySelector(".checklist input:checked")?.value === "orders" && `+says(".preview thead", "who string"))
 	fill(t, p, "#key-silver\\.keys", "number")
 	fill(t, p, "#key-commit\\.interval\\.ms", "50")
-	p.Wait(t, says(".preview", "3 of the newest 3 records would be dead letters")+" && "+says(status, "^Ready$"))
+	p.Wait(t, says(".preview", "3 of the records in orders would be dead letters")+" && "+says(status, "no sampled record"))
 	inspect("create")
 	click(t, p, "Create")
 

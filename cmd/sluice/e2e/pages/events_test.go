@@ -19,10 +19,18 @@ func TestPreviewOfPlainEvents(t *testing.T) {
 	p := browser.Start(t).Open(t, base+"/", browser.Look{})
 	click(t, p, "New connector")
 	press(t, p, ".checklist input")
+	p.Wait(t, says(".actions [role=status]", "no sampled record would become a row"))
+
 	click(t, p, "Set cdc.format=append")
-	p.Wait(t, says(".preview tbody", "at string"))
+	p.Wait(t, says(".preview thead", "at string")+" && "+says(".preview tbody", "09:26:53")+" && "+says(".actions [role=status]", "^Ready$"))
 	click(t, p, "Make at a timestamp")
-	p.Wait(t, says(".preview tbody", "at timestamp")+" && !"+button("Make at a timestamp"))
-	p.Wait(t, `document.getElementById("key-bronze.enabled").value === "false"`)
+	p.Wait(t, says(".preview thead", "at timestamp")+" && !"+button("Make at a timestamp"))
+	p.Wait(t, `document.getElementById("key-bronze.enabled").value === ""`)
+
+	fill(t, p, "#key-silver\\.columns\\.mask\\.salt", "pepper")
+	fill(t, p, "#key-silver\\.columns\\.mask", "page")
+	p.Wait(t, says(".review", "A migration can"))
+	click(t, p, "Set columns.new=review")
+	p.Wait(t, `document.getElementById("key-columns.new").value === "review" && !`+button("Set columns.new=review"))
 	sound(t, p, base)
 }

@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestASampleWithoutRowsIsTheFirstWarning(t *testing.T) {
+	t.Parallel()
+
+	sample := &forecast.Forecast{}
+	sample.Add("t", forecast.Outcome{Fate: forecast.DeadLetter, Reason: "be dead letters"})
+	n := newScriptedNode(script{
+		"POST /connectors": {"{}"},
+		validationRoute:    {configReport{Sample: sample, Warnings: []string{restapi.RevealWarning + "mail"}}},
+	})
+
+	first, rest, _ := strings.Cut(n.run(t, exitOK, "connector create shop topics.regex=t"), "\n")
+	expect.Equal(t, first, "warning: no sampled record would become a row: 1 of the records in t would be dead letters")
+	wantParts(t, rest, "readable: mail", "shop was created")
+
+	wantParts(t, n.run(t, exitOK, "connector validate topics=t"), "sample: 0 of 1 records would become rows valid")
+	expect.Contains(t, n.queries[validationRoute], "sample=true")
+}
+
+func TestASlowSampleDoesNotDelayARegistration(t *testing.T) {
+	t.Parallel()
+
+	var isCreated atomic.Bool
+	node := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		expect.Must(io.ReadAll(r.Body))
+		if r.Method == http.MethodPost {
+			isCreated.Store(true)
+		}
+		if r.URL.Query().Has("sample") {
+			expect.Equal(t, isCreated.Load(), true)
+			<-r.Context().Done()
+		}
+	}))
+	defer node.Close()
+
+	var out strings.Builder
+	code := Main(Streams{Out: &out, Err: &out}, []string{"SLUICE_URL=" + node.URL}, strings.Fields("connector create shop topics=t"), "test")
+	expect.Equal(t, code, exitOK, out.String())
+}

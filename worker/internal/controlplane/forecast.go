@@ -1,0 +1,112 @@
+package controlplane
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/redact"
+)
+
+// A forecast samples up to forecastTopics topics, which it chooses among forecastCandidates.
+const forecastTopics, forecastCandidates = 10, 200
+
+// Forecast is like Sample for several topics of a sink, but its result contains no values. A topic that fails, or is not done when ctx
+// ends, becomes one of the result's problems.
+func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *config.Sink) (*forecast.Forecast, error) {
+	sampler, err := cs.newSampler(ctx, formats, cfg)
+	if err != nil {
+		return nil, err
+	}
+	all, err := sampler.client.MatchingTopics(ctx, cmp.Or(cfg.TopicsRegex, ".*"))
+	if err != nil {
+		return nil, err
+	}
+
+	all = slices.DeleteFunc(slices.Clone(all), func(t kafka.Topic) bool { return !cfg.Reads(t.Name) })
+	topics := sampler.chooseTopics(ctx, all)
+	outcomes := make([][]forecast.Outcome, len(topics))
+	errs := make([]error, len(topics))
+
+	var running sync.WaitGroup
+	for i, topic := range topics {
+		sample := func() (err error) {
+			outcomes[i], err = sampler.outcomes(ctx, topic)
+			return err
+		}
+		running.Go(func() { errs[i] = guard.Do(sample) })
+	}
+	running.Wait()
+
+	result := &forecast.Forecast{Topics: topicNames(topics), MoreTopics: len(all) - len(topics)}
+	for i, topic := range topics {
+		if errs[i] != nil {
+			result.Problems = append(result.Problems, fmt.Sprintf("%s could not be sampled: %s", topic.Name, redact.Text(errs[i])))
+		}
+		for _, outcome := range outcomes[i] {
+			result.Add(topic.Name, outcome)
+		}
+	}
+
+	return result, nil
+}
+
+func (s *sampler) outcomes(ctx context.Context, topic kafka.Topic) (outcomes []forecast.Outcome, err error) {
+	records, err := s.newestRecords(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+
+	result, err := s.try(ctx, topic, records)
+	for _, verdict := range result.Verdicts {
+		outcomes = append(outcomes, verdict.Outcome)
+	}
+	return outcomes, err
+}
+
+// chooseTopics returns the topics to sample. If there are too many, it prefers those with records.
+func (s *sampler) chooseTopics(ctx context.Context, all []kafka.Topic) []kafka.Topic {
+	if len(all) <= forecastTopics {
+		return all
+	}
+
+	candidates := spread(all, forecastCandidates)
+	offsets, _ := s.client.Readable(ctx, topicNames(candidates)...) // A partial answer is enough to choose by.
+	filled := slices.DeleteFunc(candidates, func(topic kafka.Topic) bool {
+		for _, partition := range offsets[topic.Name] {
+			if partition.End > partition.Start {
+				return false
+			}
+		}
+		return true
+	})
+
+	if len(filled) == 0 {
+		return spread(all, forecastTopics)
+	}
+	return spread(filled, forecastTopics)
+}
+
+// spread returns up to n topics at even distances, since topics with similar names tend to have similar records.
+func spread(topics []kafka.Topic, n int) []kafka.Topic {
+	chosen := make([]kafka.Topic, min(n, len(topics)))
+	for i := range chosen {
+		chosen[i] = topics[i*len(topics)/len(chosen)]
+	}
+	return chosen
+}
+
+func topicNames(topics []kafka.Topic) []string {
+	names := make([]string, len(topics))
+	for i, topic := range topics {
+		names[i] = topic.Name
+	}
+	return names
+}

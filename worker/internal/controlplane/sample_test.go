@@ -1,0 +1,174 @@
+package controlplane_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/privacy/bans"
+	"sluice.io/sluice/worker/internal/privacy/scrub"
+)
+
+const masksEmail = "cdc.format=debezium silver.keys=id silver.columns.mask=email silver.columns.mask.salt=s"
+
+func insertOf(id int, members string) string {
+	const event = `{"op":"c","after":{"id":%d,%s},"source":{"connector":"postgresql","db":"d","table":"t","lsn":%[1]d,"ts_ms":%[1]d}}`
+	return fmt.Sprintf(event, id, members)
+}
+
+func (l *lakehouse) objects() (all []string) {
+	for info, err := range l.lake.List(l.t.Context(), "", "") {
+		expect.NoError(l.t, err)
+		all = append(all, fmt.Sprint(info))
+	}
+	return all
+}
+
+// wantSample checks that the sample of a topic contains some texts, shows no value with the word "secret", and writes nothing.
+func (l *lakehouse) wantSample(cfg *config.Sink, topic string, want ...string) {
+	l.t.Helper()
+
+	before := l.objects()
+	s := expect.Must(l.Answers.Sample(l.t.Context(), formats.Default(), cfg, topic))
+	expect.Equal(l.t, l.objects(), before)
+
+	text := string(expect.Must(json.Marshal(s)))
+	if s.Record != nil {
+		text += string(s.Record.Value)
+	}
+
+	for _, part := range want {
+		expect.Contains(l.t, text, part)
+	}
+	expect.Equal(l.t, strings.Contains(text, "secret"), false, text)
+}
+
+func (l *lakehouse) forecast(cfg *config.Sink) string {
+	f := expect.Must(l.Answers.Forecast(l.t.Context(), formats.Default(), cfg))
+	return strings.Join(append(f.Warnings(), f.Lines()...), "\n")
+}
+
+func TestAForecastExplainsEachRecordWithoutItsValues(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	b := l.startBroker()
+	b.Topic("a", 3)
+	b.Topic("b", 1)
+	b.Put(broker.Rec("a", 0, `{"id":1}`, insertOf(1, `"n":1`)), broker.Rec("a", 0, `{"id":1}`, ""),
+		broker.Rec("a", 2, `{"id":2}`, insertOf(2, `"n":-1`)), broker.Rec("a", 2, "", "secret"),
+		broker.Rec("b", 0, "", `{"page":"secret","at":"2001-01-01T00:00:00Z"}`))
+
+	for settings, wants := range map[string][]string{
+		"cdc.format=auto silver.filter=after.n>0": {
+			"1 of 5 records would become rows",
+			"1 of the records in a would be treated as deletes",
+			"1 of the records in a would be left out, because silver.filter",
+			"1 of the records in a would be dead letters, because they are malformed",
+			"1 of the records in b would be dead letters, because they are not change events",
+		},
+		"cdc.format=auto silver.keys=absent":                     {"no sampled record would become a row: ", "key"},
+		"cdc.format=auto columns.new=review":                     {"no sampled record", "wait for an operator"},
+		"cdc.format=auto errors.tolerance=none topics.exclude=a": {"stop their task", "0 of 1 records"},
+		"bronze.enabled=false":                                   {"3 of 5 records", "they have no value"},
+		"topics.exclude=a silver.columns.types=at:timestamp silver.retention.column=at silver.retention.ms=86400000": {"older than"},
+	} {
+		got := l.forecast(l.sink("s", settings, "a", "b"))
+		for _, want := range wants {
+			expect.Contains(t, got, want, settings)
+		}
+		expect.Equal(t, strings.Contains(got, "secret"), false, got)
+	}
+
+	expect.Equal(t, len(l.objects()), 0)
+}
+
+func TestAForecastIsLimitedAndPrefersTopicsWithRecords(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	b := l.startBroker()
+	for i := range 30 {
+		b.Topic(fmt.Sprint("t", i), 2)
+	}
+	for range 25 {
+		b.Put(broker.Rec("t9", 1, "", "{"))
+	}
+	b.Put(broker.Rec("t9", 0, "", `{"n":1}`))
+
+	got := l.forecast(l.sink("s", "", "t.*"))
+	expect.Contains(t, got, "1 of 20 records would become rows")
+	expect.Contains(t, got, "1 of 30 topics were sampled")
+}
+
+func TestASampleLacksWhatWasErased(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	b := l.startBroker()
+	b.Topic("t", 1)
+	b.Put(broker.Rec("t", 0, `{"id":1}`, insertOf(1, `"name":"ana","pin":"secret"`)),
+		broker.Rec("t", 0, `{"id":2}`, insertOf(2, `"name":"secret","pin":"secret"`)))
+
+	rows := bans.New()
+	rows.BanKey([]byte(`{"id":2}`), "", time.Now())
+	expect.NoError(t, rows.Save(t.Context(), l.lake, "t", "row"))
+
+	layouts := map[string][]string{scrub.TableName(&connectors.Source{DB: "d", Table: "t"}): {"id", "name", "pin"}}
+	column := &bans.ColumnBan{Column: scrub.Column{Names: []string{"pin"}}, Layouts: layouts}
+	expect.NoError(t, column.Save(t.Context(), l.lake, "t", "column"))
+
+	cfg := l.sink("s", "cdc.format=debezium", "t")
+	l.wantSample(cfg, "t", `[["1","\"ana\""`, "their rows were erased")
+
+	// A partition task would store the layout with the added column, and wait at the renamed one.
+	b.Put(broker.Rec("t", 0, `{"id":3}`, insertOf(3, `"name":"bo","pin":"secret","age":1`)),
+		broker.Rec("t", 0, `{"id":4}`, insertOf(4, `"name":"cy","code":"secret","age":1`)))
+	l.wantSample(cfg, "t", "the column code of t may have erased values")
+}
+
+func TestASampleLacksWhatIsMaskedOrHeld(t *testing.T) {
+	t.Parallel()
+
+	old, renamed := insertOf(1, `"name":"ana","email":"secret"`), insertOf(2, `"name":"ana","mail":"secret"`)
+	for name, c := range map[string]struct{ merged, inKafka []string }{
+		"the sample has the rename":          {nil, []string{old, "a damaged secret", renamed}},
+		"the table has yet to see it":        {[]string{old}, []string{renamed}},
+		"the table holds the column already": {[]string{old, renamed}, []string{renamed}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLakehouse(t)
+			b := l.startBroker()
+			b.Topic("t", 1)
+			for _, event := range c.inKafka {
+				b.Put(broker.Rec("t", 0, "", event))
+			}
+
+			cfg := l.sink("s", masksEmail, "t")
+			l.merge(cfg, "t", c.merged...)
+			l.wantSample(cfg, "t", `"held":["mail"]`, "ana")
+		})
+	}
+}
+
+func TestASampleHoldsWhatAnotherTableMasks(t *testing.T) {
+	t.Parallel()
+
+	const members = `"name":"ana","city":"Oslo","email":"secret"`
+	l := newLakehouse(t)
+	cfg := l.sink("s", "cdc.format=debezium silver.keys=id topic.override.t.silver.columns.mask=email silver.columns.mask.salt=s", "t", "u")
+	l.merge(cfg, "t", insertOf(1, members))
+
+	b := l.startBroker()
+	b.Topic("u", 1)
+	update := strings.NewReplacer(`"table":"t"`, `"table":"u"`, `"op":"c"`, `"op":"u"`).Replace(insertOf(2, members))
+	b.Put(broker.Rec("u", 0, `{"id":2}`, update))
+	l.wantSample(cfg, "u", `"held":["email"]`, "Oslo")
+}

@@ -1,0 +1,93 @@
+package dryrun
+
+import (
+	"cmp"
+	"strings"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/worker/silver"
+)
+
+var (
+	becomesRow = forecast.Outcome{Fate: forecast.Row}
+	deletes    = forecast.Outcome{Fate: forecast.Delete, Reason: "be treated as deletes"}
+	erased     = skipped("their rows were erased")
+)
+
+func skipped(because string) forecast.Outcome {
+	return forecast.Outcome{Fate: forecast.Skipped, Reason: "be left out, because " + because}
+}
+
+func blocked(why string) forecast.Outcome {
+	return forecast.Outcome{Fate: forecast.Blocked, Reason: "wait for an operator: " + strings.TrimSuffix(why, ".")}
+}
+
+// outcomeOf returns the outcome of a change that is no dead letter, given the result of merging its record.
+func outcomeOf(cfg *config.Sink, c *connectors.Change, merged silver.Result) forecast.Outcome {
+	switch {
+	case c.Filtered:
+		return skipped("silver.filter or a transform drops them")
+	case c.ControlKind == connectors.Unrouted:
+		return skipped("they match no route to a table")
+	case c.Kind != connectors.RowChange && c.Record.Value == nil && (cfg.Appends() || c.Record.Key == nil):
+		return skipped("they have no value")
+	case c.Kind == connectors.Control:
+		return skipped("they are heartbeats, schema changes or other events without a row")
+	case c.Kind != connectors.RowChange || c.Op == connectors.Delete:
+		return deletes
+	case merged.Upserted == 0 && merged.Expired > 0:
+		return skipped("they are older than " + config.RetentionKey)
+	case merged.Upserted == 0 && merged.Duplicates+merged.Stale > 0:
+		return skipped("they are duplicates, or older than their rows")
+	}
+
+	return becomesRow
+}
+
+// causes explains the classes of dead letters.
+var causes = map[string]string{
+	connectors.ClassMalformed:   "they are malformed, or not in the format that value.converter and cdc.format expect",
+	connectors.ClassUnknown:     "their format, operation or schema is unknown",
+	connectors.ClassIncomplete:  "a key column, or a field that cdc.format requires, is missing",
+	connectors.ClassBadValue:    "a value does not fit its type",
+	connectors.ClassBadPosition: "their position in the source's log is invalid",
+	connectors.ClassTooLarge:    "they are too large",
+	connectors.ClassTransform:   "a transform, a filter or a column setting fails on them",
+	connectors.ClassApply:       "they do not fit the table's key or columns",
+}
+
+// advisedProperties are those that the reasons of dead letters refer to.
+var advisedProperties = []string{
+	"key.converter", "value.converter", "schema.registry.url", "cdc.format", "silver.keys", "silver.path", "silver.filter",
+	"silver.sequence.by", "silver.columns.types", "silver.columns.computed", "silver.truncate.mode", "schema.evolution",
+}
+
+// isPlainEvent reports whether a decoder has refused a record because it is not a change event.
+func isPlainEvent(letter connectors.DeadLetter) bool {
+	return letter.Class == connectors.ClassUnknown && strings.Contains(letter.Reason, "cdc.format="+config.AppendFormat)
+}
+
+// refusal returns the outcome for a dead letter. The letter's own reason may quote the record, so only fixed texts are used.
+func refusal(cfg *config.Sink, letter connectors.DeadLetter) forecast.Outcome {
+	var advised []string
+	for _, property := range advisedProperties {
+		if strings.Contains(letter.Reason, property) {
+			advised = append(advised, property)
+		}
+	}
+
+	cause := cmp.Or(causes[letter.Class], letter.Class)
+	if isPlainEvent(letter) {
+		cause = "they are not change events (set cdc.format=append to keep every record, or silver.keys to keep the latest of each key)"
+	} else if len(advised) > 0 {
+		cause += " (check " + strings.Join(advised, " and ") + ")"
+	}
+
+	effect := "be dead letters"
+	if cfg.ErrorsTolerance == "none" {
+		effect = "be dead letters and stop their task"
+	}
+	return forecast.Outcome{Fate: forecast.DeadLetter, Reason: effect + ", because " + cause}
+}
