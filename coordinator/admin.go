@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/nodeid"
 	"sluice.io/sluice/internal/ownership"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -258,7 +259,7 @@ func Recover(o Options) error {
 	}
 
 	dir := filepath.Join(o.DataDir, "raft")
-	if was, err := folderOf(dir); err != nil {
+	if was, err := nodeid.Read(dir); err != nil {
 		return err
 	} else if was != "" && was != o.NodeID {
 		return &FolderError{Dir: dir, Was: was, Node: o.NodeID}

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/coordinator/raftnode"
+	"sluice.io/sluice/internal/nodeid"
 )
 
 // identity stores on disk which cluster this node's data belongs to. The log has that as well, but only once it has
@@ -77,17 +78,6 @@ func writeSmall(path, text string) error {
 	return os.Rename(path+".tmp", path)
 }
 
-const nodeFile = "node" // in data.dir/raft; the node.id that the log and votes belong to
-
-// folderOf returns the node that a Raft folder belongs to, or "" if that is not recorded.
-func folderOf(dir string) (string, error) {
-	data, err := os.ReadFile(filepath.Join(dir, nodeFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("read the node id: %w", err)
-	}
-	return strings.TrimSpace(string(data)), nil
-}
-
 // keepName ensures that the Raft folder of a member is always used with the same node.id: its votes count for that name
 // only, and Raft would not recognise the owner of the log under another one. A node that has not joined a cluster may
 // still be renamed.
@@ -95,7 +85,7 @@ func (c *Coordinator) keepName(dir string) error {
 	if dir == "" {
 		return nil
 	}
-	was, err := folderOf(dir)
+	was, err := nodeid.Read(dir)
 	if err != nil || was == c.opts.NodeID {
 		return err
 	}
@@ -113,7 +103,7 @@ func (c *Coordinator) keepName(dir string) error {
 			return err
 		}
 	}
-	if err := writeSmall(filepath.Join(dir, nodeFile), c.opts.NodeID); err != nil {
+	if err := writeSmall(filepath.Join(dir, nodeid.File), c.opts.NodeID); err != nil {
 		return fmt.Errorf("write the node id: %w", err)
 	}
 	return nil
@@ -175,7 +165,7 @@ type FolderError struct {
 
 // Error implements error.
 func (e *FolderError) Error() string {
-	return fmt.Sprintf("%s is the Raft directory of node %s, but node.id is now %s: set node.id to %s (by default it is the host's name), "+
+	return fmt.Sprintf("%s is the Raft directory of node %s, but node.id is now %s: set node.id to %s or leave it unset, "+
 		"or give this node an empty data.dir of its own",
 		e.Dir, e.Was, e.Node, e.Was)
 }

@@ -62,11 +62,16 @@ func (c *Coordinator) rejoinStep(ctx context.Context) error {
 }
 
 // peersAmong returns the other nodes of this cluster that have answered, and notes their addresses. It is an error if a node that is
-// starting has a seed in another cluster.
+// starting has a seed in another cluster, or finds another process with its own identity.
 func (c *Coordinator) peersAmong(answers []seed) (peers []seed, err error) {
 	for _, s := range answers {
 		switch {
-		case s.err != nil || s.status.GetNodeId() == c.opts.NodeID:
+		case s.err != nil:
+		case s.status.GetNodeId() == c.opts.NodeID:
+			if !s.self && !c.isReady() && s.status.GetClusterId() == c.ClusterID() {
+				return nil, ownership.Errorf(ownership.ErrConflict, "node.id %s is in use by the node at %s, so this data.dir is probably a copy "+
+					"of that node's: stop that node first, or give this one an empty data.dir", c.opts.NodeID, s.address)
+			}
 		case !c.isForeign(s.status.GetClusterId()):
 			c.addresses.note(s.status.GetNodeId(), s.address)
 			peers = append(peers, s)

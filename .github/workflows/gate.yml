@@ -48,3 +48,11 @@ jobs:
           path: ~/.cache/sluice
           key: sluice-${{ matrix.name }}-${{ hashFiles('.ci/stack/**') }}
       - run: ${{ matrix.run }}
+  # Only this job has Docker and a registry, so it covers the Dockerfile's build stage and the images of other projects.
+  compose:
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: .ci/compose
+      - run: docker save sluice -o "$RUNNER_TEMP/sluice.tar" && sudo .ci/containers "$RUNNER_TEMP/sluice.tar"

@@ -1,4 +1,5 @@
 # A tag such as v0.8.0 gets a release with the archives, the deb and rpm packages, and their checksums.
+# Its image is published as ghcr.io/OWNER/REPOSITORY:VERSION.
 name: release
 on:
   push:
@@ -27,3 +28,24 @@ jobs:
             gh release create "$GITHUB_REF_NAME" --verify-tag --title "Sluice ${GITHUB_REF_NAME#v}" \
               --notes "See [the changelog]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md)."
           gh release upload "$GITHUB_REF_NAME" --clobber dist/packages/*
+  image:
+    needs: release
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Log in to the registry
+        env:
+          TOKEN: ${{ github.token }}
+        run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+      - name: Build and publish the image
+        run: |
+          docker buildx create --use
+          docker buildx build --file deploy/docker/Dockerfile --platform linux/amd64,linux/arm64 \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
+            --tag "ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}" --push .

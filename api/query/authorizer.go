@@ -16,7 +16,7 @@ type Authorizer func(r *http.Request, table string) error
 type Door = Authorizer
 
 var errClosed = errors.New("authentication is not configured on this node, so its tables can be read only on localhost and without a " +
-	"proxy: set access.users")
+	"proxy: set access.users, or set query.enabled=true to let everybody who reaches the node read them")
 
 func closed(*http.Request, string) error {
 	return errors.New("reading tables is disabled on this node")

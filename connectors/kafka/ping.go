@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,10 +22,12 @@ func (c *Client) Ping(ctx context.Context) error {
 }
 
 // Unreachable returns the addresses of the cluster's brokers that do not answer within a time, each with the cause. Brokers that the
-// cluster itself considers down are not among them. It sends nothing to a cluster of one broker, for which Ping gives the answer.
+// cluster itself considers down are not among them. It sends nothing if the only broker advertises a bootstrap address, since Ping
+// then gives the answer.
 func (c *Client) Unreachable(ctx context.Context, within time.Duration) (map[string]error, error) {
 	addrs := c.listed()
-	if len(addrs) < 2 {
+	bootstrap, _ := c.bootstrap() // metadata reports the error
+	if len(addrs) == 0 || (len(addrs) == 1 && slices.Contains(bootstrap, addrs[0])) {
 		return nil, nil
 	}
 	limited, cancel := context.WithTimeout(ctx, within)

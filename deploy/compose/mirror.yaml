@@ -33,8 +33,6 @@ services:
 
   postgres:
     extends: { file: compose.yaml, service: postgres }
-    # The mirror's tables outlive the containers, so the database does too.
-    volumes: ["postgres:/var/lib/postgresql"]
 
 volumes:
   data:

@@ -35,7 +35,7 @@ func (a *app) devCommand() *cobra.Command {
 	}
 
 	sources := a.settingSources(c, map[string]string{
-		"rest.listen": "127.0.0.1:8083",
+		"rest.listen": a.sampleListen(),
 		"peer.listen": "127.0.0.1:8093",
 		"node.id":     "dev",
 		"log.level":   "warn",

@@ -31,10 +31,10 @@ func (a *app) doctorCommand() *cobra.Command {
 
 	client := a.restFlag(c)
 	sources := a.settingSources(c, nil)
-	c.Flags().BoolVar(&health, "health", false, "only ask whether the node at --url is healthy")
+	c.Flags().BoolVar(&health, "health", false, "only ask whether the node at --url, or else the one that runs here, is healthy")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		if health {
-			return a.askHealth(cmd.Context(), client)
+			return a.askHealth(cmd.Context(), sources)
 		}
 		findings, err := a.diagnose(cmd, client, sources)
 		if err != nil {
@@ -148,8 +148,8 @@ func askDoctor(ctx context.Context, client clientFunc, address string) ([]node.F
 	return append([]node.Finding{{What: "node", Note: "running at " + r.base + "; these are its settings"}}, findings...), nil
 }
 
-func (a *app) askHealth(ctx context.Context, client clientFunc) error {
-	r, err := client()
+func (a *app) askHealth(ctx context.Context, sources func() (settings.Sources, error)) error {
+	r, err := a.healthClient(sources)
 	if err != nil {
 		return err
 	}

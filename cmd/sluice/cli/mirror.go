@@ -85,6 +85,9 @@ func (a *app) mirrorCommand() *cobra.Command {
 		}
 		m.Version, m.Out = a.version, a.Out
 		m.LoadStored(cmd.Context())
+		if !drop {
+			a.warnOfUnpublishedMirror(m.Settings)
+		}
 
 		for _, d := range m.Databases {
 			d.Findings, err = a.checkMirrored(cmd.Context(), d)

@@ -47,16 +47,23 @@ func (a *app) restFlag(c *cobra.Command) clientFunc {
 
 // client returns a client for the node that --url, the environment or the chosen context names.
 func (a *app) client() (*restClient, error) {
-	at := cmp.Or(a.url, lookup(a.environ, "SLUICE_URL"))
-	if at == "" {
-		var err error
-		at, err = a.savedAddress()
-		if err != nil {
-			return nil, err
-		}
+	at, err := a.namedAddress()
+	if err != nil {
+		return nil, err
 	}
+	return a.clientAt(cmp.Or(at, "http://localhost:8083"), a.environ)
+}
 
-	at = cmp.Or(at, "http://localhost:8083")
+// namedAddress returns the address in --url, the environment or the chosen context, or "".
+func (a *app) namedAddress() (string, error) {
+	if at := cmp.Or(a.url, lookup(a.environ, "SLUICE_URL")); at != "" {
+		return at, nil
+	}
+	return a.savedAddress()
+}
+
+// clientAt returns a client for the node at an address, with the credentials in an environment.
+func (a *app) clientAt(at string, environ []string) (*restClient, error) {
 	if !strings.Contains(at, "://") {
 		at = "http://" + at
 	}
@@ -65,7 +72,7 @@ func (a *app) client() (*restClient, error) {
 		return nil, usagef("the node's address (--url, $SLUICE_URL or the chosen context) is invalid: use http://host:port")
 	}
 
-	own, transport, err := credentialsOf(a.environ)
+	own, transport, err := credentialsOf(environ)
 	if err != nil {
 		return nil, err
 	}

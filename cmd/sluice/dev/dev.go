@@ -88,9 +88,6 @@ func Run(ctx context.Context, o Options) error {
 	}
 
 	s := &sample{began: time.Now()}
-	if err := os.MkdirAll(o.Data, 0o755); err != nil {
-		return fmt.Errorf("--data is %s, but the directory cannot be created: %w", o.Data, err)
-	}
 	lock, err := node.LockDir(o.Data, "--data") // before the broker touches its files
 	if err != nil {
 		return err

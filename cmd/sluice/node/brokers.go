@@ -88,13 +88,34 @@ func (n *Node) findMissingBrokers(ctx context.Context) (*missingBrokers, error) 
 	return missing, nil
 }
 
-// silentBrokers returns a remark for the doctor about each broker that does not answer. The node can work with the others.
-func silentBrokers(ctx context.Context, client *kafka.Client) (remarks string) {
+// silentBrokers returns a remark for the doctor about each broker that does not answer. It is an error if no other broker leads a
+// partition of the topics, because the node could then read nothing.
+func silentBrokers(ctx context.Context, client *kafka.Client, topics []kafka.Topic) (remarks string, err error) {
 	unreachable, _ := client.Unreachable(ctx, brokerTimeout) // the caller has just checked Kafka as a whole
-	for _, address := range slices.Sorted(maps.Keys(unreachable)) {
+	if len(unreachable) == 0 {
+		return "", nil
+	}
+
+	addresses := slices.Sorted(maps.Keys(unreachable))
+	for _, address := range addresses {
 		remarks += fmt.Sprintf("; the broker %s does not answer, so its partitions cannot be used from here", address)
 	}
-	return remarks
+
+	leaders, err := client.Leaders(ctx, convert(topics, func(t kafka.Topic) string { return t.Name })...)
+	if err != nil {
+		return "", err
+	}
+
+	for _, partitions := range leaders {
+		for _, leader := range partitions {
+			if unreachable[leader] == nil {
+				return remarks, nil
+			}
+		}
+	}
+
+	return "", fmt.Errorf("the bootstrap server answers, but directs its clients to %s, which cannot be reached from here (%w): set the "+
+		"broker's advertised.listeners to an address that this node can reach", strings.Join(addresses, " and "), unreachable[addresses[0]])
 }
 
 // brokerNeed says which brokers a task needs, in addition to the leaders of its own partitions.

@@ -218,14 +218,17 @@ func (n *Node) diagnoseBroker(ctx context.Context) (note string, err error) {
 		return note, err
 	}
 
-	if cl, err := n.clients.get(ctx, &config.Sink{}); err == nil {
-		if topics, err := cl.MatchingTopics(ctx, ".*"); err == nil {
-			note = fmt.Sprintf("%s, %d topics", note, len(topics))
-		}
-		note += silentBrokers(ctx, cl)
+	client, err := n.clients.get(ctx, &config.Sink{})
+	if err != nil {
+		return note, err
+	}
+	topics, err := client.MatchingTopics(ctx, ".*")
+	if err == nil {
+		note = fmt.Sprintf("%s, %d topics", note, len(topics))
 	}
 
-	return note, nil
+	remarks, err := silentBrokers(ctx, client, topics)
+	return note + remarks, err
 }
 
 // nearestExisting returns a path, or else the directory in which it would be created. A check must not create the directories of a mirror:

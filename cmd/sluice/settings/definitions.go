@@ -83,8 +83,8 @@ var definitions = []Definition{
 	{
 		Name:        "node.id",
 		Kind:        Text,
-		DefaultText: "host name",
-		Help:        "name of this node in the cluster; it must not change between restarts",
+		DefaultText: "host name at the first start",
+		Help:        "name of this node in the cluster; it is stored in data.dir, and cannot change",
 		set:         as(nodeID, func(s *Settings) *string { return &s.NodeID }),
 	},
 	{

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/coordinator/peer"
 	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/nodeid"
 )
 
 // Settings of one node, checked.
@@ -138,7 +139,10 @@ func (s *Settings) complete() error {
 		host = "localhost"
 	}
 
-	s.NodeID = cmp.Or(s.NodeID, host)
+	// Each new container has another host name, so the name in the data directory comes first.
+	stored, _ := nodeid.Read(filepath.Join(s.DataDir, "raft")) // A node that cannot read it reports that when it starts.
+	s.NodeID = cmp.Or(s.NodeID, stored, host)
+
 	s.DataDir, err = filepath.Abs(s.DataDir)
 	if err != nil {
 		return fmt.Errorf("data.dir: %w", err)

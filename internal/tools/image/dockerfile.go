@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -50,7 +51,7 @@ func readDockerfile(path string) (containerConfig, error) {
 		var err error
 		switch in.word {
 		case "COPY":
-			if slices.Contains(words, fmt.Sprintf("--chown=%d:%d", user, user)) {
+			if slices.Contains(words, fmt.Sprintf("--chown=%d:0", user)) {
 				owned = append(owned, strings.TrimSuffix(words[len(words)-1], "/"))
 			}
 		case "USER":
@@ -70,8 +71,8 @@ func readDockerfile(path string) (containerConfig, error) {
 			}
 		case "VOLUME":
 			c.Volumes[in.rest] = struct{}{}
-			if !slices.Contains(owned, in.rest) {
-				err = fmt.Errorf("it belongs to root, and the image runs as %d: copy a folder there first, with --chown=%d:%d", user, user, user)
+			if !slices.Contains(owned, filepath.Dir(in.rest)) {
+				err = fmt.Errorf("it belongs to root, and the image runs as %d: copy its parent first, with --chown=%[1]d:0", user)
 			}
 		case "ENTRYPOINT":
 			err = json.Unmarshal([]byte(in.rest), &c.Entrypoint)

@@ -15,7 +15,7 @@ func TestDockerfile(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
-	if c.User != "65532:65532" || c.Entrypoint[0] != "/usr/local/bin/sluice" || c.Cmd[0] != "serve" || len(c.Env) != 3 ||
+	if c.User != "65532:65532" || c.Entrypoint[0] != "/usr/local/bin/sluice" || c.Cmd[0] != "serve" || len(c.Env) != 4 ||
 		len(c.ExposedPorts) != 2 || c.Healthcheck.Interval != 10*time.Second || c.Healthcheck.Test[0] != "CMD" ||
 		c.StopSignal != "SIGTERM" || c.WorkingDir == "" {
 		t.Errorf("read %+v", c)
@@ -27,7 +27,7 @@ func TestDockerfile(t *testing.T) {
 	}
 
 	for _, c := range []struct{ old, now, want string }{
-		{"--chown=65532:65532 ", "", "VOLUME /var/lib/sluice: it belongs to root"},
+		{"--chown=65532:0 ", "", "VOLUME /var/lib/sluice: it belongs to root"},
 		{"USER 65532:65532", "USER nonroot", "USER nonroot: the image has the user 65532"},
 		{"VOLUME /var/lib/sluice", "VOLUME /data", "VOLUME /data: it belongs to root"},
 		{"--timeout=3s", "--timeout=soon", "HEALTHCHECK"},

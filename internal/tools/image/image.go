@@ -225,10 +225,11 @@ func layer(binary, certs []byte) (plain, zipped []byte, err error) {
 	}
 
 	own := tar.Header{Mode: 0o750, Uid: user, Gid: user}
+	volume := tar.Header{Mode: 0o775, Uid: user, Gid: 0} // as in the Dockerfile
 	for _, d := range []struct {
 		name string
 		h    tar.Header
-	}{{"var/lib/sluice", own}, {"tmp", tar.Header{Mode: 0o1777}}, {"home/nonroot", own}} {
+	}{{"var/lib/sluice", volume}, {"tmp", tar.Header{Mode: 0o1777}}, {"home/nonroot", own}} {
 		if err := mkdir(d.name, d.h); err != nil {
 			return nil, nil, err
 		}

@@ -59,6 +59,7 @@ type Recorder struct {
 	Options
 	started  chan struct{} // closed after the first round that has come to a result
 	admitted atomic.Bool
+	fatal    atomic.Pointer[error] // why the node must stop
 
 	behindSince time.Time // only used by Run
 
@@ -74,6 +75,7 @@ type Recorder struct {
 	saved      Record
 	savedAt    time.Time
 	savedIndex uint64 // that of the last heartbeat
+	savedMs    int64  // likewise
 	others     neighbors
 	// failingSince is when saving began to fail, or zero.
 	failingSince time.Time
@@ -87,7 +89,7 @@ func New(o Options) *Recorder {
 	return k
 }
 
-// Run compares lakes and saves the record until ctx ends.
+// Run compares lakes and saves the record until ctx ends, or until the node turns out to be a copy of another.
 func (rec *Recorder) Run(ctx context.Context) error {
 	select {
 	case <-rec.Cluster.Ready():
@@ -98,6 +100,10 @@ func (rec *Recorder) Run(ctx context.Context) error {
 	start := sync.OnceFunc(func() { close(rec.started) })
 	for {
 		rec.round(ctx)
+		if err := rec.fatal.Load(); err != nil {
+			return *err
+		}
+
 		own := rec.report()
 		pause := startInterval
 		if own.Compared || own.Read == ownership.Unreachable {

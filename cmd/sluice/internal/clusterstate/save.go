@@ -104,6 +104,9 @@ func (rec *Recorder) write(ctx context.Context, lake store.Bucket) error {
 	if err != nil && !isNew && !errors.Is(err, errUnreadable) {
 		return err
 	}
+	if err := rec.checkNotCopy(stored, last); err != nil {
+		return err
+	}
 	if err := rec.others.refresh(ctx, lake, id); err != nil {
 		return err
 	}
@@ -128,6 +131,7 @@ func (rec *Recorder) write(ctx context.Context, lake store.Bucket) error {
 	rec.saved = record
 	rec.savedAt = time.Now()
 	rec.savedIndex = next.Index
+	rec.savedMs = next.UnixMs
 	if err := rec.others.expire(ctx, lake, record); err != nil {
 		rec.Log.Debug("cannot delete the record of a replaced cluster", "error", err)
 	}

@@ -1,0 +1,23 @@
+// Package nodeid reads which node a data directory belongs to.
+package nodeid
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// File is the name of the file in data.dir/raft with the node.id that the log and the votes belong to.
+const File = "node"
+
+// Read returns the node that a Raft directory belongs to, or "" if that is not recorded.
+func Read(raftDir string) (string, error) {
+	data, err := os.ReadFile(filepath.Join(raftDir, File))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("read the node id: %w", err)
+	}
+	return strings.TrimSpace(string(data)), nil
+}
