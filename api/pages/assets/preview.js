@@ -41,7 +41,9 @@ export function sinkPreview(draft, changed) {
     try {
       const path = "/connector-plugins/LakehouseSink/config/validate?reach=false&sample=true";
       const {sample = {topics: []}} = await ask(path, {method: "PUT", body: config(), signal});
-      const topics = [...new Set([...sample.topics, ...(sample.more_topics > 0 && config().topics?.split(/\s*,\s*/) || [])])];
+      // If the sample leaves out some listed topics, their rows can be shown nevertheless.
+      const listed = config().topics?.split(",").map((name) => name.trim());
+      const topics = listed && sample.more_topics > 0 ? listed : sample.topics;
       if (!topics.includes(topic)) topic = topics[0] ?? "";
 
       verdict = {doubt: doubtAbout(sample)};
@@ -121,16 +123,17 @@ function rows(s) {
   // Of Sluice's own columns, only those are shown that change the meaning of a row.
   const matters = (c, i) => /^(_rescued_data|_cdc_deleted|__END_AT)$/.test(c.name) && values.some((row) => row[i] !== "null");
   const isShown = (_, i) => !ownColumn(s.columns[i].name) || matters(s.columns[i], i);
+  const cell = (json) => h("span", {title: json, class: json === "null" && "muted"}, /^".*"$/.test(json) ? JSON.parse(json) : json);
   const heading = (c) => [c.name, " ", h("small", {}, c.type), " ", s.key?.includes(c.name) && h("span", {class: "tag"}, "key")];
   return h("div", {class: "letter sample-rows"}, h("h3", {}, "Rows of " + s.table),
     s.preview.held && notice(`These columns are held until you approve, mask or exclude them: ${s.preview.held.join(", ")}.`, "wait"),
-    grid("Rows", s.columns.filter(isShown).map(heading), values.map((row) => row.filter(isShown))));
+    grid("Rows", s.columns.filter(isShown).map(heading), values.map((row) => row.filter(isShown).map(cell))));
 }
 
 function otherRecords(s) {
   const others = s.preview.fates.filter((f) => f.fate !== "row");
   const line = (f) => [f.partition, f.offset, f.detail ? "Dead letter: " + f.detail : `Such records would ${f.reason}.`];
-  return others.length > 0 && h("details", {class: "sample-others", open: others.some((f) => f.detail)},
+  return others.length > 0 && h("details", {class: "sample-others", open: others.every((f) => f.detail)},
     h("summary", {}, `${count(others.length, "record")} without a row`), grid("Records without a row", ["Partition", "Offset", "Reason"], others.map(line)));
 }
 

@@ -75,7 +75,7 @@ func TestAForecastExplainsEachRecordWithoutItsValues(t *testing.T) {
 			"1 of the records in b would be dead letters, because they are not change events",
 		},
 		"cdc.format=auto silver.keys=absent":                     {"no sampled record would become a row: ", "key"},
-		"cdc.format=auto columns.new=review":                     {"no sampled record", "wait for an operator"},
+		"cdc.format=auto columns.new=review":                     {"no sampled record", "3 of the records in a would wait for an operator"},
 		"cdc.format=auto errors.tolerance=none topics.exclude=a": {"stop their task", "0 of 1 records"},
 		"bronze.enabled=false":                                   {"3 of 5 records", "they have no value"},
 		"topics.exclude=a silver.columns.types=at:timestamp silver.retention.column=at silver.retention.ms=86400000": {"older than"},

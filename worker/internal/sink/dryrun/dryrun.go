@@ -141,7 +141,7 @@ func newRun(o Options) (*run, error) {
 
 func (r *run) hidesColumns() bool {
 	for _, table := range r.tables {
-		if len(table.Held) > 0 {
+		if len(table.Held) > 0 || table.conflict != nil {
 			return true
 		}
 	}
@@ -249,7 +249,7 @@ func (r *run) merge(ctx context.Context, record *connectors.Record, changes []co
 
 		merged, err := table.merge(ctx, byTable[path])
 		if conflict, ok := errors.AsType[*silver.Conflict](err); ok {
-			return Verdict{Outcome: blocked(conflict.Text)}, nil
+			return Verdict{Outcome: blockedBy(conflict)}, nil
 		}
 		if err != nil {
 			return Verdict{}, err

@@ -21,7 +21,15 @@ func skipped(because string) forecast.Outcome {
 }
 
 func blocked(why string) forecast.Outcome {
-	return forecast.Outcome{Fate: forecast.Blocked, Reason: "wait for an operator: " + strings.TrimSuffix(why, ".")}
+	return forecast.Outcome{Fate: forecast.Blocked, Reason: "wait for an operator: " + why}
+}
+
+// blockedBy returns the outcome for a table that has stopped. The conflict's own text has commands for a sink that exists.
+func blockedBy(conflict *silver.Conflict) forecast.Outcome {
+	if conflict.IsHeld {
+		return blocked("the table needs a column that is held, such as its key (mask it, or list it in columns.approved as TOPIC.COLUMN)")
+	}
+	return blocked("the source's columns have changed in a way that the table cannot follow with these settings")
 }
 
 // outcomeOf returns the outcome of a change that is no dead letter, given the result of merging its record.
@@ -71,14 +79,14 @@ func isPlainEvent(letter connectors.DeadLetter) bool {
 
 // refusal returns the outcome for a dead letter. The letter's own reason may quote the record, so only fixed texts are used.
 func refusal(cfg *config.Sink, letter connectors.DeadLetter) forecast.Outcome {
+	cause := cmp.Or(causes[letter.Class], letter.Class)
 	var advised []string
 	for _, property := range advisedProperties {
-		if strings.Contains(letter.Reason, property) {
+		if strings.Contains(letter.Reason, property) && !strings.Contains(cause, property) {
 			advised = append(advised, property)
 		}
 	}
 
-	cause := cmp.Or(causes[letter.Class], letter.Class)
 	if isPlainEvent(letter) {
 		cause = "they are not change events (set cdc.format=append to keep every record, or silver.keys to keep the latest of each key)"
 	} else if len(advised) > 0 {

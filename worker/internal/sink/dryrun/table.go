@@ -34,6 +34,8 @@ type Table struct {
 	merger  *silver.Merger
 	merges  int64
 	letters map[string]connectors.DeadLetter // by the ID of the record
+	// conflict is set once the table waits for an operator. It takes no further records then.
+	conflict *silver.Conflict
 }
 
 // table returns the table at a path, and opens it if necessary.
@@ -119,6 +121,10 @@ func (t *Table) keepLetters(_ context.Context, letters []connectors.DeadLetter) 
 
 // merge merges the changes of one record, so that the result is about that record alone.
 func (t *Table) merge(ctx context.Context, changes []connectors.Change) (silver.Result, error) {
+	if t.conflict != nil {
+		return silver.Result{}, t.conflict
+	}
+
 	t.merges++
 	batches := []silver.Batch{{Feed: "sample", Version: t.merges, Changes: changes}}
 	result, err := t.merger.Merge(ctx, batches)
@@ -131,6 +137,7 @@ func (t *Table) merge(ctx context.Context, changes []connectors.Change) (silver.
 		result, err = t.merger.Merge(ctx, batches)
 	}
 
+	t.conflict, _ = errors.AsType[*silver.Conflict](err)
 	t.Snapshot = t.merger.Snap
 	t.noteHolds()
 	return result, err
