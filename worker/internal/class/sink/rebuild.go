@@ -84,8 +84,16 @@ func (p *rebuildPlan) check(ctx context.Context, n class.Node, r rebuild.Request
 		}
 	}
 
+	siblingLosses, err := p.siblingLosses(limited)
+	if err != nil {
+		return err
+	}
+
 	p.warnOfUnknownColumns(limited)
-	err := p.checkBronze(limited, n)
+	err = p.checkBronze(limited, n)
+	if IsRefusal(err) && siblingLosses != "" { // Whoever adds --drop-rows for this table must know what else it allows.
+		return class.Invalidf("%s: %w\n%s", p.path, err, siblingLosses)
+	}
 	if IsRefusal(err) {
 		return class.Invalidf("%s: %w", p.path, err)
 	}
@@ -94,6 +102,15 @@ func (p *rebuildPlan) check(ctx context.Context, n class.Node, r rebuild.Request
 	if err != nil && limited.Err() == nil {
 		return err
 	}
+
+	if siblingLosses != "" {
+		if !p.dropsRows {
+			return class.Invalidf("%s is not rebuilt. %s To keep them, leave the retention and its column as they are. %s", p.path,
+				siblingLosses, acceptLossAdvice)
+		}
+		p.warnf("%s An undo does not bring them back.", siblingLosses)
+	}
+
 	if len(p.patch) == 0 {
 		return nil
 	}

@@ -65,7 +65,7 @@ func (s *connector) siblingsWarning(ctx context.Context, p *rebuildPlan) string 
 	}
 
 	text := fmt.Sprintf("The properties are set for the whole topic, so they also apply to %s. Until you rebuild those tables too, the "+
-		"properties affect only their new changes, and a table that contradicts them stops.", listSiblings(siblings))
+		"properties affect only their new changes and their retention, and a table that contradicts them stops.", listSiblings(siblings))
 	if p.isFinalForSiblings() {
 		text += " Neither --undo nor --cancel restores the values that are masked, left out or converted in their new rows."
 	}

@@ -23,6 +23,26 @@ func TestARequestNamesTheOtherTablesOfItsTopics(t *testing.T) {
 	})
 }
 
+func TestARetentionThatDeletesRowsOfSiblingsNeedsConsent(t *testing.T) {
+	t.Parallel()
+
+	const set = "topic.override.t.silver."
+	const harmless = set + "retention.ms=86400000 "
+	const expiring = harmless + set + "retention.column=at "
+	const onlySiblings = expiring + set + "filter=after.n>4 " // The filter leaves no row of s/a to expire.
+	const counts = "The new retention applies to the whole topic, *: 2 of s/b, 1 of s/c."
+	const refused = "refused: s/a is not rebuilt. " + counts + " *. * --drop-rows"
+	const noLoss = "The retention of s/a changes *. The properties are set for the whole topic, *. *."
+	wantWarnings(t, map[string]sceneCase{
+		"only siblings lose":   {routed + noBronze, "", onlySiblings, refused},
+		"a dry run":            {routed + noBronze, "", onlySiblings + "--dry-run", refused},
+		"all tables lose":      {routed + noBronze, "", expiring, "refused: s/a: the rebuild would drop 4 rows ** --drop-rows\n" + counts},
+		"it is accepted":       {routed + noBronze, "", expiring + "--drop-rows", "These rows would go: 4 ** " + counts + " An undo **"},
+		"no row is that old":   {routed + noBronze, "", harmless, noLoss},
+		"bronze restores them": {routed, "", expiring, noLoss},
+	})
+}
+
 func TestAWarningListsTenSiblings(t *testing.T) {
 	t.Parallel()
 
