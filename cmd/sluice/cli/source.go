@@ -181,6 +181,9 @@ func (a *app) checkFile(ctx context.Context, file string, pairs []string) ([]cap
 		}
 	}
 
+	if debezium {
+		return database.ForDebezium(props, found), nil
+	}
 	return found, nil
 }
 

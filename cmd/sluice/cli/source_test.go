@@ -20,7 +20,7 @@ func TestSourceCheckOfDebezium(t *testing.T) {
 		"transforms.unwrap.type": "io.debezium.transforms.ExtractNewRecordState"}}`, ports.Free(t)))
 
 	o.run(exitFailure, "source check "+file, "skipped.operations=none", "publish.via.partition.root=true", "replace.null.with.default=false",
-		"Only Debezium can run this.*transforms", "cannot connect to PostgreSQL", "!hush")
+		"Only Debezium can run this.*transforms", "cannot connect to PostgreSQL", "ALTER PUBLICATION dbz_publication", "!hush")
 	o.run(exitFailure, "source check "+file+" skipped.operations=none", "!Truncates")
 	o.run(exitFailure, "source check "+file+" connector.class=io.debezium.connector.sqlserver.SqlServerConnector", "SQL Server itself")
 }
