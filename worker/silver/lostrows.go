@@ -188,9 +188,14 @@ func countLosses(ctx context.Context, s *delta.Snapshot, known int64) ([]watch.L
 }
 
 // inheritLosses keeps the notice about lost rows through a rebuild that cannot restore them. The old table may not have stored the last
-// losses yet.
+// losses yet. The same goes for the values that a migration has changed without events.
 func (m *Merger) inheritLosses(ctx context.Context, old oldTable) error {
-	if old.state == nil || !m.countsLosses() {
+	if old.state == nil {
+		return nil
+	}
+
+	watch.InheritAlterations(&m.Table, old.state.Findings)
+	if !m.countsLosses() {
 		return nil
 	}
 	losses, err := countLosses(ctx, old.snap, -1)

@@ -33,14 +33,21 @@ func (w *Work) endSnapshots() {
 }
 
 func (w *Work) endOrWait(x state.Wait) {
-	if !w.Table.Due(&x, w.NowMs) && !w.State.Lineages.Past(x.End.Record.Topic, gather.LogName(&x.End), x.Stamp) {
+	start, isCertain := w.SnapshotStart(x.End.Record, x.Stamp)
+	awaited := x.Stamp
+	if isCertain {
+		awaited = start
+	}
+
+	if !w.Table.Due(&x, w.NowMs) && !w.State.Lineages.Past(x.End.Record.Topic, gather.LogName(&x.End), awaited) {
 		w.State.Waits = append(w.State.Waits, x)
 		return
 	}
 
 	// Anything below the snapshot's first rows is older, in every partition. The deletes sort directly below them, so snapshot rows that
 	// arrive later still win.
-	end := gather.Truncate{Change: &x.End, Stamp: x.Stamp, After: len(w.Events)}
+	w.SettleSnapshot(x.End.Record)
+	end := gather.Truncate{Change: &x.End, Stamp: start, After: len(w.Events)}
 	if w.sweepsGhosts() {
 		w.sweeps = append(w.sweeps, end)
 	} else {

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/internal/memo"
 )
 
 // A source table that gets another key begins a new life: its earlier events cannot be matched with the later ones. silver.keys.former
@@ -129,15 +130,37 @@ func (g *Gatherer) withOwnKey(key connectors.Row, retyped int) string {
 	if own == "" {
 		own = config.NoKey
 	}
-	entries := slices.DeleteFunc(m.Config.FormerKeys(), func(entry string) bool { return entry == own || isKeyOfRow(entry, key) })
+
+	// A migration may pass through other keys, and the rebuilt table would adopt the first that is not listed.
+	entries := m.Config.FormerKeys()
+	for _, refused := range memo.RefusedKeys.Get(g.State.Findings, "") {
+		if !slices.Contains(entries, refused) {
+			entries = append(entries, refused)
+		}
+	}
+
+	entries = slices.DeleteFunc(entries, func(entry string) bool { return entry == own || isKeyOfRow(entry, key) })
 	return strings.Join(append(entries, own), ",")
+}
+
+// maxRefusedKeys limits memo.RefusedKeys (D9).
+const maxRefusedKeys = 16
+
+// noteRefusedKey remembers that the source has had another key than the table.
+func (g *Gatherer) noteRefusedKey(key connectors.Row) {
+	refused, entry := memo.RefusedKeys.Get(g.State.Findings, ""), KeyEntry(key)
+	if len(refused) < maxRefusedKeys && !slices.Contains(refused, entry) {
+		g.StateChanged = memo.RefusedKeys.Put(&g.State.Findings, "", append(slices.Clone(refused), entry)) || g.StateChanged
+	}
 }
 
 // takeSnapshot is the step before the command of newLife.
 const takeSnapshot = "take a snapshot of the table with the source connector (Sluice's own sources do this automatically)"
 
-// changedKey returns the message for an event whose key columns differ from the table's.
+// changedKey notes that the key columns of an event differ from the table's, and returns the message for it.
 func (g *Gatherer) changedKey(key connectors.Row) string {
+	g.noteRefusedKey(key)
+
 	m := g.Table
 	has := "the table's key is (" + strings.Join(m.Keys, ", ") + ")"
 	if !m.Keyed() {

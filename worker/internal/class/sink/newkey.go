@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
@@ -56,6 +57,11 @@ func (r Restore) CheckNewKey(ctx context.Context, cfg *config.Sink, newDecoder f
 	var waiting []string
 	for _, topic := range slices.Sorted(maps.Keys(changes)) {
 		rows := losses[topic].Rows - losses[topic].Past
+		if passed := changes[topic].passedKeys(); rows > 0 && len(passed) > 0 {
+			return refusef("the source has changed its key again, so the new table would refuse the newest events. Repeat the rebuild with %s=%s",
+				config.FormerKeysKey, strings.Join(append(cfg.FormerKeys(), passed...), ","))
+		}
+
 		lost += rows
 		resent += changes[topic].resentRows()
 		if rows > 0 && !changes[topic].hasSnapshot() {
@@ -82,6 +88,11 @@ type keyChange struct {
 	// An incremental snapshot has no end, so resent counts the rows that existed before their first event with the new key, by partition.
 	resent map[int32]int64
 	seen   map[uint64]bool // hashes of new keys
+
+	// unlisted has the keys that are not former ones, as entries of that list. newest is that of the event with the latest time, newestMs.
+	unlisted []string
+	newest   string
+	newestMs int64
 }
 
 // maxSeenKeys limits the memory of a keyChange (D9). Beyond it, only rows of snapshots are counted.
@@ -138,6 +149,7 @@ func (k *keyChange) add(c *connectors.Change) {
 			clear(k.seen)
 		}
 	default:
+		k.noteUnlisted(c)
 		if c.Snapshot == connectors.SnapshotLast || c.Snapshot == connectors.SnapshotLastInCollection {
 			k.endMs = max(k.endMs, r.TimestampMs)
 		}
@@ -145,6 +157,25 @@ func (k *keyChange) add(c *connectors.Change) {
 			k.resent[r.Partition]++
 		}
 	}
+}
+
+// maxUnlistedKeys limits keyChange.unlisted (D9).
+const maxUnlistedKeys = 16
+
+func (k *keyChange) noteUnlisted(c *connectors.Change) {
+	entry := strings.ToLower(gather.KeyEntry(c.Key))
+	if len(k.unlisted) < maxUnlistedKeys && !slices.Contains(k.unlisted, entry) {
+		k.unlisted = append(k.unlisted, entry)
+	}
+	if c.Record.TimestampMs >= k.newestMs {
+		k.newest = entry
+		k.newestMs = c.Record.TimestampMs
+	}
+}
+
+// passedKeys returns the keys that the source no longer has, and that are missing from the former ones.
+func (k *keyChange) passedKeys() []string {
+	return slices.DeleteFunc(slices.Clone(k.unlisted), func(entry string) bool { return entry == k.newest })
 }
 
 // resends reports whether a change is the first with the new key of a row that existed before.

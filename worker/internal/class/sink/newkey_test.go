@@ -24,11 +24,16 @@ func keyedRecord(topic string, offset int64, word string) connectors.Record {
 		snapshot = "last"
 	}
 
+	key := fmt.Appendf(nil, `{%q:%s}`, column, row)
+	if column == "" {
+		key = nil
+	}
+
 	return connectors.Record{
 		Topic:       topic,
 		Offset:      offset,
 		TimestampMs: 1 + offset,
-		Key:         fmt.Appendf(nil, `{%q:%s}`, column, row),
+		Key:         key,
 		Value: fmt.Appendf(nil, `{"op":%q,"after":{"id":%s,"code":%s},"source":{"connector":"postgresql","name":"shop","db":"shop",`+
 			`"schema":"public","table":"orders","ts_ms":1,"lsn":%d,"snapshot":%q}}`, op, row, row, 1+offset, snapshot),
 	}
@@ -49,6 +54,8 @@ func TestARebuildWithANewKeyWaitsUntilTheSourceHasSentAllRowsAgain(t *testing.T)
 		"one row three times":      {former, "code:r1 code:u1 code:u1", "would lose 2 rows"},
 		"new rows":                 {former, "code:c4 code:u4 code:c5", "would lose 3 rows"},
 		"the former key came back": {former, "code:r1 code:r2! id:u1 code:u2", "would lose 2 rows"},
+		"no key in between":        {former, ":c4 code:r1!", "with silver.keys.former=id," + config.NoKey},
+		"that is listed too":       {"silver.keys.former=id," + config.NoKey, ":c4 code:r1!", ""},
 		"a truncation":             {former, "code:t0", ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -52,6 +52,8 @@ type Change struct {
 	Filled bool
 	// Again reports whether an added column has the name of one that was dropped.
 	Again bool
+	// First is the oldest event of the merge that shows the change. It is nil if only values have shown it.
+	First *connectors.Change
 }
 
 // maxColumns limits the fields of documents that are remembered.
@@ -167,8 +169,13 @@ func (t *Tracker) Follow(w *gather.Gatherer) (changes []Change, fresh bool) {
 	f := follower{source: &s, cols: m.Columns, config: m.Config, all: sightings, creates: len(s.Columns) == 0, several: w.SeveralSources()}
 	before, knownType := slices.Clone(s.Columns), s.EventType
 	s.noteEventTypes(sightings)
+
 	for _, x := range sightings {
+		earlier := len(f.changes)
 		f.compare(x)
+		for i := earlier; i < len(f.changes); i++ {
+			f.changes[i].First = x.Change
+		}
 	}
 
 	f.compareStored()

@@ -17,6 +17,11 @@ const (
 	RecordTypes List = "record-types"
 	// SequenceFormat has the meaning and the pattern of the first text in a column of silver.sequence.by, which is its subject.
 	SequenceFormat List = "sequence-format"
+	// SnapshotLandmarks has the rows that bound the last snapshots of MySQL or MariaDB in a topic, which is its subject. 1 is the version of
+	// that format.
+	SnapshotLandmarks JSON = "snapshot-landmarks1"
+	// RefusedKeys has the keys for which events have become dead letters, as entries of silver.keys.former.
+	RefusedKeys List = "refused-keys"
 )
 
 // These kinds keep hidden columns hidden.
@@ -63,4 +68,8 @@ const (
 	Beginning JSON = "beginning"
 	// MergingSnapshot has the time of the snapshot that a table without a key is merging, or the position of the first that was added.
 	MergingSnapshot Text = "snapshot-merging"
+	// KeylessSnapshot describes the newest of Debezium's snapshots in a table without a key. 1 is the version of that format.
+	KeylessSnapshot JSON = "keyless-snapshot1"
+	// Alterations has the changes of columns after which older rows may be wrong. 1 is the version of that format.
+	Alterations JSON = "alterations1"
 )

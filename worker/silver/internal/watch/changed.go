@@ -57,6 +57,7 @@ func (wt *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
 	if c.Kind == drift.Dropped { // its older values do not matter any more
 		wt.board.Clear(wt.changeKey(subjectAdded + c.Column))
 		wt.board.Clear(wt.changeKey(subjectRetyped + c.Column))
+		wt.forgetAlterations(w, c.Column)
 	}
 
 	n := notice.Notice{
@@ -77,6 +78,9 @@ func (wt *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
 			"\n# That snapshot clears this notice. If you correct the older rows in another way, run afterwards:\n# " + wt.dismiss(kindChanged)
 	}
 
+	if needsSnapshot {
+		wt.noteAlteration(w, c, n)
+	}
 	wt.board.Raise(n)
 }
 
@@ -161,10 +165,32 @@ func (wt *Watcher) explainRetyped(c drift.Change, col *evolve.Column) explanatio
 		e.effect += " The source may have rounded its values, while older rows in the table keep theirs."
 		e.outdated = true
 	}
+	if reinterprets(from, to) {
+		e.effect += " The source has converted its values without sending events, and a rebuild cannot repeat that for older rows."
+		e.outdated = true
+	}
 	return wt.warnIfKeyless(e)
 }
 
 func isInteger(t schema.Type) bool { return t.Kind >= schema.Byte && t.Kind <= schema.Long }
+
+// reinterprets reports whether the values after a change of type depend on the migration's own expression, or on the database's formats.
+// Bytes that become JSON are an example, and seconds that become a timestamp.
+func reinterprets(from, to schema.Type) bool {
+	isTime := func(t schema.Type) bool {
+		return t.Kind == schema.Date || t.Kind == schema.Timestamp || t.Kind == schema.TimestampNTZ
+	}
+	isNested := func(t schema.Type) bool { return t.Kind == schema.Void } // It could not be parsed.
+
+	switch {
+	case from.Kind == schema.Date && to.Kind == schema.String:
+		return false
+	case from.Kind == schema.Binary, to.Kind == schema.Binary:
+		return from.Kind != to.Kind
+	}
+
+	return isTime(from) != isTime(to) || isNested(from) != isNested(to)
+}
 
 // rounds reports whether a database rounds the values of a column to change its type.
 func rounds(from, to schema.Type) bool {

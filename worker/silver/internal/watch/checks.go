@@ -41,7 +41,7 @@ type check struct {
 
 // checks lists all checks, in the order in which they run.
 var checks = []check{
-	{kind: kindDoubled, look: (*Watcher).checkCopy, looksWithoutEvents: true, describe: withoutRepair},
+	{kind: kindDoubled, look: (*Watcher).checkCopy, looksWithoutEvents: true, describe: (*Watcher).describeDoubled},
 	{kind: kindOverwritten, look: (*Watcher).checkAppends, inspect: (*Watcher).recheckAppends, describe: withRebuild},
 	{kind: kindEncoded, look: (*Watcher).checkEncoded, describe: (*Watcher).describeEncoded},
 	{kind: kindColumnLimit, look: (*Watcher).checkColumnLimit, describe: (*Watcher).describeColumnLimit},
@@ -60,7 +60,7 @@ var checks = []check{
 
 	// Watcher.Changed notes these while it describes a merge for the table's history.
 	{kind: kindUnmasked, describe: (*Watcher).describeUnmasked},
-	{kind: kindRenamed, describe: (*Watcher).describeRenamed},
+	{kind: kindRenamed, inspect: (*Watcher).settleAlterations, describe: (*Watcher).describeRenamed},
 	{kind: kindRescued, describe: (*Watcher).describeRescued},
 
 	// Other packages note these.
@@ -95,8 +95,6 @@ func (c check) notices(wt *Watcher) (open []notice.Notice) {
 
 	return open
 }
-
-func withoutRepair(_ *Watcher, f state.Finding) (text, repair string) { return f.Text, "" }
 
 func withRebuild(wt *Watcher, f state.Finding) (text, repair string) { return f.Text, wt.rebuild() }
 

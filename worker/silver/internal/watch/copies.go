@@ -25,6 +25,8 @@ func (wt *Watcher) checkCopy(w *decide.Work) {
 	if m.Keyed() {
 		return
 	}
+
+	wt.checkOverlap(w)
 	if len(w.Truncates) > 0 || gather.Keeps(m.Config) != "" { // the end of a snapshot is among the truncates
 		markChanged(w, memo.Remove(&w.State.Findings, memo.MergingSnapshot, ""))
 		retract(w, kindDoubled)

@@ -36,6 +36,9 @@ type sourceChanges struct {
 	began  memo.Cache[beginning]
 	search search
 	drift  drift.Tracker
+
+	alterations memo.Cache[[]alteration]
+	oldest      oldestRows
 }
 
 // Drift is what a merge has found out about the columns of the source.
@@ -63,6 +66,7 @@ func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []strin
 
 			if !c.Filled || wt.needsJoin(c.From, c.Column) {
 				note(w, state.Finding{Kind: kindRenamed, Subject: c.From, Values: []string{c.Column, tableOf(w)}})
+				wt.noteAlteration(w, c, notice.Notice{Key: wt.changeKey(subjectReplaced + c.From)})
 			} else if shown {
 				wt.board.Raise(notice.Notice{
 					Key:         wt.changeKey(c.From),
@@ -81,6 +85,7 @@ func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []strin
 		}
 	}
 
+	wt.followAlterations(w, shown)
 	for _, end := range slices.Concat(w.Ends, w.Truncates) {
 		if end.Change.Kind == connectors.RowChange && !end.Change.After.IsZero() && !w.SeveralSources() {
 			wt.endFilled(w, end.Change.After.Shape, shown)
@@ -221,14 +226,14 @@ func (wt *Watcher) describeRenamed(f state.Finding) (text, repair string) {
 	has := splitList(wt.table.Config.Raw[config.ColumnRenamesKey])
 	pairs := slices.Clone(has)
 	for _, o := range wt.table.State.Findings {
-		if o.Kind == kindRenamed && len(o.Values) == 2 {
+		if o.Kind == kindRenamed && len(o.Values) == 2 && !wt.isFilled(o) {
 			if pair := o.Values[1] + o.Subject + ":" + o.Values[0]; !slices.Contains(pairs, pair) {
 				pairs = append(pairs, pair)
 			}
 		}
 	}
 
-	if len(f.Values) != 2 || wt.table.Held.HasHold(f.Values[0]) {
+	if len(f.Values) != 2 || wt.table.Held.HasHold(f.Values[0]) || wt.isFilled(f) {
 		return "", ""
 	}
 
@@ -299,7 +304,47 @@ func (wt *Watcher) describeRescued(f state.Finding) (text, repair string) {
 	if to == "string" && (col.Type.Kind == schema.Decimal || col.Type.Kind == schema.Double || col.Type.Kind == schema.Float) {
 		text += " Other engines then compare its values as text, and sort 9.5 after 100."
 	}
-	return text + " To keep the current type, dismiss this notice.", wt.rebuildAs(f.Values[1]+f.Subject, to)
+
+	types := wt.migratedTypes()
+	if own := f.Values[1] + f.Subject + ":" + to; !slices.Contains(types, own) {
+		types = []string{own}
+	}
+	if len(types) > 1 {
+		text += " It also covers the other columns whose types the source has changed."
+	}
+
+	repair = wt.snapshotFirst() + m.Rebuild(config.ColumnTypesKey, admin.OtherTypes+strings.Join(types, ","))
+	return text + " To keep the current type, dismiss this notice.", repair
+}
+
+// migratedTypes returns entries of silver.columns.types for the columns whose values are rescued because the source has changed their type.
+func (wt *Watcher) migratedTypes() (entries []string) {
+	m := wt.table
+	for k, col := range m.Columns.Source {
+		f, _ := m.State.Findings.Get(kindRescued, col.Source)
+		if len(f.Values) != 2 || m.Columns.IsFixed(k) {
+			continue
+		}
+
+		declared, err := schema.ParsePrimitive(wt.drift.DeclaredType(m.State.Findings, col.Source))
+		_, isWidening := m.Columns.Deferred(k)
+		isMigrated := err == nil && declared.Kind != col.Type.Kind && !isWidening
+		if to := wt.holdingType(k); isMigrated && to != "" {
+			entries = append(entries, f.Values[1]+col.Source+":"+to)
+		}
+	}
+
+	return entries
+}
+
+// snapshotFirst returns the comment lines that precede a rebuild if that cannot correct all older rows, or else "".
+func (wt *Watcher) snapshotFirst() string {
+	for _, a := range wt.alterationsIn(wt.table.State.Findings) {
+		if a.isOpen() && a.Snapshot != "" {
+			return "# Older rows also need a snapshot, before or after the rebuild.\n" + a.Snapshot + "\n"
+		}
+	}
+	return ""
 }
 
 // rebuildAs returns the command that rebuilds the table with another type for a column. It keeps the other declared types.
