@@ -15,19 +15,19 @@ import (
 const requiredField = `{"field":"kind","type":"int32"}`
 
 // wantOpenKinds checks the kinds of the notices that are more than information.
-func (x *watched) wantOpenKinds(what string, want ...string) {
-	x.t.Helper()
-	x.rest()
+func (w *watched) wantOpenKinds(what string, want ...string) {
+	w.t.Helper()
+	w.rest()
 
 	var kinds []string
-	for _, n := range x.board.All() {
+	for _, n := range w.board.All() {
 		if !n.Information {
 			kinds = append(kinds, n.Kind)
 		}
 	}
 
 	slices.Sort(kinds)
-	expect.Equal(x.t, slices.Compact(kinds), want, what)
+	expect.Equal(w.t, slices.Compact(kinds), want, what)
 }
 
 func TestANoticeAboutOlderRowsStandsOnlyWhileOneExists(t *testing.T) {

@@ -120,6 +120,20 @@ func TestTheOnlyRowOfAnEarlierSnapshotIsSwept(t *testing.T) {
 	s.expect("replaced", 1)
 }
 
+func TestTheRowsOfASnapshotThatBrokeOffAreSwept(t *testing.T) {
+	t.Parallel()
+
+	for _, marker := range []connectors.SnapshotKind{connectors.SnapshotFirst, connectors.SnapshotTrue} {
+		s := blockingSource{newWatched(t), "mariadb", false}
+		broken, whole := s.snapshotOf(6, 100, 0, 1)[:5], s.snapshotOf(3, 500, 1, 100)
+		broken[0].Snapshot, whole[0].Snapshot = marker, marker
+
+		s.merge(broken...)
+		s.merge(whole...)
+		s.expect(fmt.Sprint("first rows are marked as ", marker), 3)
+	}
+}
+
 func TestRowsThatASnapshotDoublesAreReported(t *testing.T) {
 	t.Parallel()
 

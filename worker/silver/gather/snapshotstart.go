@@ -91,6 +91,11 @@ func (g *Gatherer) placeInSnapshot(c *connectors.Change, st fold.Stamp) string {
 		return st.Pos
 	}
 
+	// Kafka's times are a poor order across partitions, so they stand in for Debezium's only if the position is known to move.
+	if c.CaptureTsNs == 0 && !InterruptsBinlog(c) {
+		return st.Pos
+	}
+
 	run := snapshotRun{c.Record.Topic, g.SourceOf(c), st.Pos, c.SourceTsNs, c.Snapshot}
 	if run != g.lastRun || c.Snapshot != connectors.SnapshotTrue {
 		g.lastRun = run
@@ -166,11 +171,12 @@ func rowsBefore(earlier []landmark, row landmark) (rows []landmark) {
 
 		rows = append(rows, l)
 		if l.Role == firstRow {
-			break
+			return rows
 		}
 	}
 
-	return rows
+	// Without a first row, the others may be from an earlier snapshot that broke off.
+	return slices.DeleteFunc(rows, func(l landmark) bool { return !l.isNear(row) })
 }
 
 // snapshotOf returns the landmarks of a topic, and the index of a snapshot's last row among them, or -1.
