@@ -73,8 +73,10 @@ func approvalDefs(add addFunc, out *defs) {
 	modes := []string{string(approval.Review), string(approval.Allow)}
 
 	add(approval.ModeKey, String, Medium, nil, "New columns",
-		"review holds every column that is not approved, masked or excluded. allow holds none. By default, Sluice holds those that may be "+
-			"hidden columns under another name (docs/hiding.md).", optionalOneOf(modes...), modes...)
+		"With review, a column stays out of silver until you approve, mask or exclude it. With allow, new columns appear at once. "+
+			"By default, a column waits for your decision only if it may be a hidden one under another name (docs/hiding.md).",
+		optionalOneOf(modes...), modes...)
+
 	out.needs(anyValue(directVersion))
 	out.hides(HidesByRule)
 	add(approval.ApprovedKey, List, Low, text(""), "Approved columns",

@@ -113,6 +113,16 @@ bench-s3-backlog: ## The backlog of bench-backlog behind the delays of S3 (insta
 bench-s3-merge: ## 10 000 updates into 10^7 rows behind the delays of S3 (installs MinIO; SLUICE_BENCH_S3_ROWS=1000000)
 	$(MINIO) CGO_ENABLED=0 $(GO) test -v -run '^$$' -bench MergeOnS3 -benchtime 1x ./worker/silver/bench
 
+.PHONY: bench-fleet
+CONNECTORS ?= 1000
+STORE ?= disk,s3
+# It measures the binary that make install builds, or SLUICE_BINARY. More variables are in cmd/sluice/e2e/fleet_bench_test.go.
+bench-fleet: ## Three nodes with 1 000 connectors, idle and in a rolling restart (Linux; installs MinIO; CONNECTORS=100, STORE=disk)
+	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
+	$(if $(findstring s3,$(STORE)),$(if $(SLUICE_BENCH_ENDPOINT),,$(MINIO))) SLUICE_BINARY=$(abspath $(or $(SLUICE_BINARY),bin/sluice)) \
+		SLUICE_BENCH_CONNECTORS=$(CONNECTORS) SLUICE_BENCH_STORE=$(STORE) \
+		$(GO) test -v -vet=off -run '^$$' -bench 'Fleet$$' -benchtime 1x -timeout 60m ./cmd/sluice/e2e
+
 .PHONY: bench-erase
 EVENTS ?= 10000000
 bench-erase: ## Erase 1 000 keys from 10^7 events (EVENTS=1000000), beside one pass over their key column; peak memory

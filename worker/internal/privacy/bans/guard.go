@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/approval"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 )
 
@@ -37,6 +39,23 @@ type Options struct {
 	// Emptied is called, possibly several times, for a column that was stored as NULL until an operator ended its ban.
 	Emptied func(ctx context.Context, column Lifted) error
 	Now     func() time.Time
+}
+
+// OptionsOf returns the Options for records that pass outside of their partition's task, as in a retry or a preview. cfg has the settings
+// of the topic.
+func OptionsOf(cfg *config.Sink, topic string, lake store.Bucket, formats *cdc.Registry, notices notice.Board) Options {
+	return Options{
+		Connector:   cfg.Name,
+		Topic:       topic,
+		Bucket:      lake,
+		Excluded:    scrub.Column{Names: hiding.NeverStoredIn(cfg, topic), Separator: hiding.Separator(cfg)},
+		Decisions:   cfg.Decisions,
+		Sink:        cfg,
+		Notices:     notices,
+		NewScrubber: func() (*scrub.Scrubber, error) { return scrub.New(formats, cfg) },
+		Emptied:     func(context.Context, Lifted) error { return nil }, // The partitions record that.
+		Now:         time.Now,
+	}
 }
 
 // Topic has what the Guards of a topic's partitions share. It is safe for concurrent use.

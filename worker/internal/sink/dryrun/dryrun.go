@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
@@ -24,7 +23,6 @@ import (
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
-	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/silver"
@@ -113,25 +111,14 @@ func newRun(o Options) (*run, error) {
 		return nil, err
 	}
 
-	topicBans := bans.NewTopic(bans.Options{
-		Connector:   o.Config.Name,
-		Topic:       o.Topic.Name,
-		Partitions:  o.Topic.Partitions,
-		IsDirect:    pipe.For(o.Kafka, o.Topic) != nil,
-		Bucket:      newScratchLake(o.Lake, ""),
-		Excluded:    scrub.Column{Names: hiding.NeverStoredIn(o.Config, o.Topic.Name), Separator: hiding.Separator(o.Config)},
-		Decisions:   o.Config.Decisions,
-		Sink:        o.Config,
-		Notices:     readOnlyBoard{notice.Or(o.Notices)},
-		NewScrubber: func() (*scrub.Scrubber, error) { return scrub.New(o.Formats, o.Config) },
-		Emptied:     func(context.Context, bans.Lifted) error { return nil },
-		Now:         time.Now,
-	})
+	guarding := bans.OptionsOf(o.Config, o.Topic.Name, newScratchLake(o.Lake, ""), o.Formats, readOnlyBoard{notice.Or(o.Notices)})
+	guarding.Partitions = o.Topic.Partitions
+	guarding.IsDirect = pipe.For(o.Kafka, o.Topic) != nil
 
 	return &run{
 		Options: o,
 		decoder: decoder,
-		bans:    topicBans,
+		bans:    bans.NewTopic(guarding),
 		guards:  map[int32]*bans.Guard{},
 		waiting: map[int32]forecast.Outcome{},
 		spares:  columnar.NewSpares(spareBytes),

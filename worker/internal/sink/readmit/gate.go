@@ -23,7 +23,6 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/erase"
 	"sluice.io/sluice/worker/internal/privacy/bans"
-	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 )
@@ -68,18 +67,7 @@ func Open(ctx context.Context, o Options) (*Gate, error) {
 
 	g := &Gate{opts: o, originals: originals{Options: o}, unconfirmed: map[int32]bool{}}
 	g.erasedRows = sync.OnceValues(func() (*erase.ErasedRows, error) { return erase.LoadErasedRows(ctx, o.Lake, cfg, o.Topic) })
-	g.topic = bans.NewTopic(bans.Options{
-		Connector:   cfg.Name,
-		Topic:       o.Topic,
-		Bucket:      o.Lake,
-		Excluded:    scrub.Column{Names: hiding.NeverStoredIn(cfg, o.Topic), Separator: hiding.Separator(cfg)},
-		Decisions:   cfg.Decisions,
-		Sink:        cfg,
-		Notices:     o.Run.Notices,
-		NewScrubber: func() (*scrub.Scrubber, error) { return scrub.New(o.Run.Runner.Options.Formats, cfg) },
-		Emptied:     func(context.Context, bans.Lifted) error { return nil }, // The partitions record that.
-		Now:         time.Now,
-	})
+	g.topic = bans.NewTopic(bans.OptionsOf(cfg, o.Topic, o.Lake, o.Run.Runner.Options.Formats, o.Run.Notices))
 
 	g.bans, err = g.topic.Stored(ctx)
 	if err != nil {
