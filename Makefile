@@ -22,18 +22,21 @@ TESTFLAGS ?=
 # Most tests wait more than they compute, so more packages and tests run at once than there are cores. make lint runs go vet.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 # Collecting garbage less often saves the compiler and the tests CPU time.
-TEST = GOGC=300 $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 20m
+TEST = GOGC=400 $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 20m
 ARGS ?=
 # Rounds of each law in make histories.
 ROUNDS ?= 140
 # Property tests check the same cases in every run. With 0, as in make long, they choose a new seed.
 export RAPID_SEED ?= 20261123
 
-# make test leaves the tests and packages below to the targets slow, external and e2e, and to the tests with real systems.
+# The lists in .ci/tests divide the tests among the targets test, slow, external and e2e, and those with real systems.
 any_of = '^($(subst $() ,|,$(strip $1)))$$'
 listed = $(shell sed -n 's/^[a-z][^.]*\.//p' $(addprefix .ci/tests/,$1))
 SLOW_PACKAGES := ./cmd/sluice/bench ./connectors/delta/bench ./worker/silver/bench
-PACKAGES = $$($(GO) list ./... | grep -v -e /cmd/sluice/e2e -e /delta/foreign -e /delta/s3test $(SLOW_PACKAGES:.%=-e %))
+WITH_TESTS = $(patsubst sluice.io/sluice/%,./%,$(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
+PACKAGES = $(filter-out ./cmd/sluice/e2e% %/delta/foreign %/delta/s3test $(SLOW_PACKAGES),$(WITH_TESTS))
+FIRST_PACKAGES = $(shell sed -n 's|^[a-z]|./&|p' .ci/tests/packages)
+SHORT_TESTS = $(TEST) -skip $(call any_of,$(call listed,slow external)) $(TESTFLAGS)
 HISTORIES = GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m -run $(call any_of,$(call listed,histories)) $(TESTFLAGS) \
 	./worker/silver
 PAIRS = $(GO) test ./cmd/sluice/bench -v -vet=off -run '^$$' -benchtime 1x -timeout 60m
@@ -79,7 +82,8 @@ LIST_TARGETS = awk 'BEGIN {FS = ":.*\#\# "} /^\#\#@/ {printf "\n%s\n", substr($$
 
 .PHONY: build
 build: ## Build bin/sluice
-	$(BUILD) -o bin/sluice ./cmd/sluice
+	@echo 'Building bin/sluice. The first time, downloading and compiling take about five minutes on two cores.'
+	@$(BUILD) -o bin/sluice ./cmd/sluice
 
 .PHONY: run
 run: build ## Run the whole pipeline on a sample shop (sluice dev); ARGS="--fast" and others are passed on
@@ -111,24 +115,27 @@ image: ## Build the container image dist/sluice.tar, without a container daemon
 
 ##@ Change it
 
-.PHONY: quick
-quick: ## Run make test without its end-to-end test (Go's test cache answers for packages that have not changed)
-	@$(TEST) -skip $(call any_of,$(call listed,slow external)) $(TESTFLAGS) $(PACKAGES)
-
 # The end-to-end tests build the binary in a subprocess, which Go's test cache cannot see. That is why they need -count=1.
 .PHONY: test
-test: quick ## Run the regular tests, which need only Go
-	@$(TEST) -count=1 -run $(call any_of,TestClusterForms) $(TESTFLAGS) ./cmd/sluice/e2e
+test: ## Take every feature through a story, and a cluster through a kill (needs only Go)
+	@echo 'Testing $(words $(FIRST_PACKAGES)) packages, and then a cluster. After make run, this takes about six minutes on two cores.'
+	@$(SHORT_TESTS) $(FIRST_PACKAGES)
+	@SLUICE_CLUSTER_KILLS=1 $(TEST) -count=1 -run $(call any_of,TestClusterKill) $(TESTFLAGS) ./cmd/sluice/e2e
+
+.PHONY: quick
+quick: ## Run the short tests of all packages (Go's test cache answers for those that have not changed)
+	@$(SHORT_TESTS) $(PACKAGES)
 
 .PHONY: slow
-slow: ## Run the tests with large inputs, the properties of the merge, and the tests of the benchmarks
+slow: ## Run what make test leaves out: the other packages, simulations, large inputs and the properties of the merge
+	@$(SHORT_TESTS) $(filter-out $(FIRST_PACKAGES),$(PACKAGES))
 	.ci/tests/run slow env $(TEST) -skip $(call any_of,$(call listed,histories)) $(TESTFLAGS)
 	$(HISTORIES) -rapid.checks=10
 	$(TEST) $(TESTFLAGS) $(SLOW_PACKAGES)
 
 .PHONY: e2e
 e2e: ## Run the end-to-end tests: clusters of real processes, with kills and faults
-	$(TEST) -count=1 -skip $(call any_of,$(call listed,external) TestChart.* TestClusterForms) $(TESTFLAGS) ./cmd/sluice/e2e
+	$(TEST) -count=1 -skip $(call any_of,$(call listed,external) TestChart.*) $(TESTFLAGS) ./cmd/sluice/e2e
 
 .PHONY: external
 external: ## Run the tests that need data from outside the repository (SLUICE_SHARED)

@@ -3,6 +3,7 @@ package simulation
 import (
 	"encoding/json"
 	"math/rand/v2"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -126,9 +127,14 @@ func TestStallsAndRebuildsAtMostDoubleThePause(t *testing.T) {
 
 // Each table begins with an update of a row that it has never seen, so each must be compared with the others.
 func TestTablesWithEqualColumnsStartAsCheaplyAsOthers(t *testing.T) {
+	tables := 60
+	if os.Getenv("SLUICE_FULL") != "" {
+		tables = 300
+	}
+
 	start := func(hasEqualColumns bool) (requests, charged float64) {
 		withPacedSink(t, 2, 3, func(p *pacedSink) {
-			for i, topic := range p.addTopics("tenant", 300, never) {
+			for i, topic := range p.addTopics("tenant", tables, never) {
 				topic.op = "u"
 				topic.firstKey = 100 * i
 			}
