@@ -184,7 +184,7 @@ func (j *job) dropOldFiles(ctx context.Context, t *delta.Table, e *bronze.Eraser
 		}
 	}
 
-	late := &lateRecords{Eraser: j.Eraser, erasure: j.id, erased: e, kept: used}
+	late := &lateRecords{Eraser: j.Eraser, erasure: j.id, erased: e, first: before.Version, kept: used}
 	j.scheduleRechecks(t.URL()+" "+j.id, t, late.recheck)
 	return len(old), j.deleteAll(ctx, old)
 }

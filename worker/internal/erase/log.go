@@ -80,5 +80,5 @@ func (l *cutLog) dropLateWrites(ctx context.Context, t *delta.Table) error {
 	if _, err := t.Cleanup(ctx, plan); err != nil {
 		return err
 	}
-	return dropStrays(ctx, t, l.kept, l.predates)
+	return dropStrays(ctx, t, l.first, l.kept, l.predates)
 }

@@ -22,8 +22,8 @@ import (
 // strayTest reports whether a file that is not in a version cannot be in a later one either.
 type strayTest func(context.Context, *delta.Snapshot, *delta.Add) (bool, error)
 
-// dropStrays deletes the strays of a table that are obsolete. kept has the files that the erasure has left.
-func dropStrays(ctx context.Context, t *delta.Table, kept uses, isObsolete strayTest) error {
+// dropStrays deletes the strays of a table that are obsolete. kept has the files that the erasure has left, as of the version first.
+func dropStrays(ctx context.Context, t *delta.Table, first int64, kept uses, isObsolete strayTest) error {
 	listed, err := objects(ctx, t)
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func dropStrays(ctx context.Context, t *delta.Table, kept uses, isObsolete stray
 
 		obsolete, err := isObsolete(ctx, s, &delta.Add{Path: rows.EncodePath(name), Size: info.Size})
 		if obsolete && err == nil {
-			err = t.Bucket().Delete(ctx, info.Key)
+			err = dropUnlessCommitted(ctx, t, first, info.Key)
 		}
 		if !errors.Is(err, store.ErrNotFound) {
 			failures = append(failures, err)
@@ -58,6 +58,30 @@ func dropStrays(ctx context.Context, t *delta.Table, kept uses, isObsolete stray
 	}
 
 	return errors.Join(failures...)
+}
+
+// dropUnlessCommitted deletes a file unless a version from first on has added it. The newest version is not enough to tell, since it lacks
+// change files and expired tombstones.
+func dropUnlessCommitted(ctx context.Context, t *delta.Table, first int64, key string) error {
+	for commit, err := range t.Commits(ctx, first, -1) {
+		if err != nil {
+			return err
+		}
+
+		added := uses{}
+		for _, f := range commit.Adds {
+			added.add(t, f.Path, nil)
+		}
+
+		for _, f := range commit.CDC {
+			added.add(t, f.Path, nil)
+		}
+		if added[key] {
+			return nil
+		}
+	}
+
+	return t.Bucket().Delete(ctx, key)
 }
 
 // isOwnData reports whether a name is that of a data file or a change file. Those of a rebuild belong to a table with other versions.
@@ -76,6 +100,7 @@ type lateRecords struct {
 	*Eraser
 	erasure string
 	erased  *bronze.Eraser
+	first   int64
 	kept    uses
 	// suspects are the strays that had erased values at the last recheck.
 	suspects []string
@@ -87,7 +112,7 @@ func (l *lateRecords) recheck(ctx context.Context, t *delta.Table) error {
 	earlier := l.suspects
 	l.suspects = nil
 
-	return dropStrays(ctx, t, l.kept, func(ctx context.Context, s *delta.Snapshot, f *delta.Add) (bool, error) {
+	return dropStrays(ctx, t, l.first, l.kept, func(ctx context.Context, s *delta.Snapshot, f *delta.Add) (bool, error) {
 		// For an Eraser without records, only the offsets make a file obsolete.
 		isOvertaken, err := (&bronze.Eraser{Mark: l.erased.Mark}).Obsolete(ctx, s, f)
 		if err != nil {

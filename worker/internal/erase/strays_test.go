@@ -1,11 +1,13 @@
 package erase
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/deadletter"
 )
@@ -78,5 +80,20 @@ func TestALateUploadThatMightBeCommittedMakesTheErasureIncomplete(t *testing.T) 
 		expect.Equal(t, r.State, Incomplete)
 		expect.Equal(t, strings.Count(r.Problem, w.filesWith(deadletter.Path, secret)[0]), 1, r.Problem)
 		expect.Equal(t, len(w.notices.Keys(kindIncomplete)), 1)
+	})
+}
+
+func TestACommittedChangeFileIsNoStray(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a", "silver.change.data.feed=true")
+		w.send(w.insert(1, "Ann"))
+		w.send(w.update(1, "Ann", "Anna"))
+		committed := w.list("silver/db/_change_data/")
+		expect.Equal(t, len(committed) > 0, true)
+
+		w.write("silver/db/_change_data/late.parquet", nil)
+		always := func(context.Context, *delta.Snapshot, *delta.Add) (bool, error) { return true, nil }
+		w.must(dropStrays(t.Context(), w.snapshot("silver/db").Table(), 0, nil, always))
+		expect.Equal(t, w.list("silver/db/_change_data/"), committed)
 	})
 }
