@@ -23,6 +23,9 @@ const discoverTimeout = 20 * time.Second
 // eagerPeriod is how long a new connector is asked about more often: its topics are often created at about the same time.
 const eagerPeriod = time.Minute
 
+// eagerRounds is the number of its requests in each Timing.Discover meanwhile.
+const eagerRounds = 4
+
 // resultsAtOnce limits the results that are stored at the same time. Raft writes concurrent entries to its disks together.
 const resultsAtOnce = 64
 
@@ -36,6 +39,7 @@ type discoverer struct {
 	mu         sync.Mutex
 	connectors map[string]*discoveryState
 	checkedAt  time.Time // the last call of startDue
+	news       bool      // whether an answer has arrived, was taken or is awaited since then
 }
 
 // discoveryState is what the discoverer knows of a connector.
@@ -79,6 +83,13 @@ func (d *discoverer) size() int {
 	return len(d.connectors)
 }
 
+// hasWork reports whether a request may be due or an answer has arrived, although the state has not changed.
+func (d *discoverer) hasWork() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.news || d.intervalHasBegun(d.coordinator.timing.Discover/eagerRounds, time.Now())
+}
+
 // nextResult returns a channel that is closed when the state has the answer to a request that starts after this call. It is
 // never closed if the connector is not asked about any more.
 func (d *discoverer) nextResult(name string) <-chan struct{} {
@@ -88,6 +99,7 @@ func (d *discoverer) nextResult(name string) <-chan struct{} {
 	if known.awaited == nil {
 		known.awaited = make(chan struct{})
 	}
+	d.news = true
 	return known.awaited
 }
 
@@ -142,6 +154,7 @@ func (d *discoverer) startDue(ctx context.Context, connectors []*connectorRun, w
 	}
 
 	d.checkedAt = now
+	d.news = false
 }
 
 // roundIsDue reports whether a new interval has just begun for a connector. All count their intervals from the same moment. One that is
@@ -149,8 +162,12 @@ func (d *discoverer) startDue(ctx context.Context, connectors []*connectorRun, w
 func (d *discoverer) roundIsDue(known *discoveryState, now time.Time) bool {
 	interval := d.coordinator.timing.Discover
 	if now.Sub(known.firstAskedAt) < eagerPeriod {
-		interval /= 4
+		interval /= eagerRounds
 	}
+	return d.intervalHasBegun(interval, now)
+}
+
+func (d *discoverer) intervalHasBegun(interval time.Duration, now time.Time) bool {
 	return now.Sub(d.began)/interval > d.checkedAt.Sub(d.began)/interval
 }
 
@@ -172,6 +189,7 @@ func (d *discoverer) start(ctx context.Context, c *connectorRun, now time.Time, 
 		d.mu.Lock()
 		known.inFlight = false
 		known.result = result
+		d.news = true
 		d.mu.Unlock()
 		wake()
 	})
@@ -203,8 +221,10 @@ func (d *discoverer) takeResults() []*discoveryResult {
 		if known.result != nil {
 			out = append(out, known.result)
 			known.result = nil
+			d.news = true
 		}
 	}
+
 	slices.SortFunc(out, func(result, b *discoveryResult) int { return strings.Compare(result.connector.Name, b.connector.Name) })
 	return out
 }
@@ -222,6 +242,11 @@ func (d *discoverer) forgetOthers(names map[string]bool) {
 
 // discover requests what the connectors consist of and applies the answers.
 func (l *leadership) discover(ctx context.Context) error {
+	index := l.c.StateIndex()
+	if index == l.discoveredAt && !l.discoverer.hasWork() {
+		return nil
+	}
+
 	connectors := cachedView(l.c.m, viewKey{what: "runs"}, connectorRuns)
 	names := make(map[string]bool, len(connectors))
 	running := make([]*connectorRun, 0, len(connectors))
@@ -258,7 +283,11 @@ func (l *leadership) discover(ctx context.Context) error {
 		})
 	}
 
-	return storing.Wait()
+	if err := storing.Wait(); err != nil {
+		return err
+	}
+	l.discoveredAt = index
+	return nil
 }
 
 // refresh waits until the state has the current topics of a connector with failed tasks, which are about to be

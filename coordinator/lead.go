@@ -36,6 +36,8 @@ type leadership struct {
 	handedOver time.Time // the end of the last attempt
 	takers     string
 
+	discoveredAt uint64 // the index of the state at the last pass over the connectors
+
 	scheduler placement.Scheduler
 	needs     map[string]connectorNeeds
 	standbys  atomic.Pointer[map[string][]ownership.Standby] // by node, as of the last plan

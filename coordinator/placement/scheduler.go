@@ -8,6 +8,14 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
+// A node warms up a few tables at a time, so hundreds of small ones would use up the time in which their owner must stop. While more than
+// manyFamilies are to move, those with less than quickIndex bytes of key indexes do not wait, up to coldMovesAtOnce tasks in each plan.
+const (
+	manyFamilies    = 32
+	quickIndex      = 1 << 20
+	coldMovesAtOnce = 400
+)
+
 // Scheduler plans, and holds the move of a table back until its next owner has the key index. The other moves of its family wait with
 // it. It also chooses standbys. Nothing of that is in the Raft log: a new leader starts with the zero value, and arrives at the same
 // nodes because they report their indexes.
@@ -54,8 +62,11 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 
 	now, newGroups := s.planMoves(in)
 	s.held = nil
-	for _, group := range slices.Concat(groups, newGroups) {
-		if slices.ContainsFunc(group, in.waits) {
+	groups = slices.Concat(groups, newGroups)
+	for i, group := range groups {
+		inQueue := len(s.held)+len(groups)-i > manyFamilies
+		skipsWarmUp := inQueue && len(now) < coldMovesAtOnce && !slices.ContainsFunc(group, in.mayHaveLargeIndex)
+		if slices.ContainsFunc(group, in.waits) && !skipsWarmUp {
 			s.held = append(s.held, group)
 		} else {
 			now = append(now, group...)
@@ -115,6 +126,12 @@ func (in *Input) waits(move Move) bool {
 	index := to.Indexes[move.Task]
 	hurries := in.Reports[move.From].Hurries || in.Bars[Seat{move.Task, move.From}] == Failing
 	return move.Task.Kind == ownership.TableTask && to.Follows && !hurries && !index.Ready && index.Problem == ""
+}
+
+// mayHaveLargeIndex reports whether a move is that of a table whose key index is large, or has not been measured.
+func (in *Input) mayHaveLargeIndex(move Move) bool {
+	size, measured := in.Memory[move.Task]
+	return move.Task.Kind == ownership.TableTask && (!measured || size >= quickIndex)
 }
 
 // chooseStandbys gives each table its standbys. It prefers zones that have no copy of the index yet, then the standbys that the table has,

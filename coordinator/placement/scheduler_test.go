@@ -133,3 +133,34 @@ func TestATableThatFailsOnItsOwnerWaitsForNoKeyIndex(t *testing.T) {
 		expect.Equal(t, in.waits(move), want, bar)
 	}
 }
+
+func TestHundredsOfSmallTablesDoNotAllWaitForTheirNextOwners(t *testing.T) {
+	var topics []string
+	for i := range 600 {
+		topics = append(topics, fmt.Sprintf("t%03d", i))
+	}
+
+	c := newCluster(ownership.Needs{Together: true}, topics...)
+	remaining := func() (tables []ownership.TaskID) {
+		for _, a := range c.in.Current {
+			if a.Node == "a" && a.Task.ID.Kind == ownership.TableTask {
+				tables = append(tables, a.Task.ID)
+			}
+		}
+		return tables
+	}
+
+	tables := remaining()
+	large, unmeasured := tables[0], tables[1]
+	c.in.Memory = map[ownership.TaskID]int64{large: 1 << 20}
+	for _, id := range tables[2:] {
+		c.in.Memory[id] = 1000
+	}
+
+	c.in.Nodes[0].Draining = true
+	for _, want := range []int{66, 32, 32} { // Of 200 tables with three tasks each, the first plan moves 134.
+		c.plan()
+		expect.Equal(t, len(remaining()), want)
+	}
+	expect.Equal(t, remaining()[:2], []ownership.TaskID{large, unmeasured})
+}

@@ -138,13 +138,13 @@ func (f *fleet) request(n *node, method, path string) string {
 	return body
 }
 
-// register creates the connectors, ten at a time as deployment tools do.
+// register creates the connectors, 25 at a time.
 func (f *fleet) register() {
 	defer f.profile("start", f.nodes)()
 
 	took := f.timed(func() {
 		var clients errgroup.Group
-		clients.SetLimit(10)
+		clients.SetLimit(25)
 
 		for i := range f.connectors {
 			clients.Go(func() error {

@@ -55,6 +55,7 @@ type parsedSink struct {
 	sink    *config.Sink // nil: the connector is no sink, or its configuration cannot be read
 	version uint64
 	at      time.Time
+	refers  bool // to a secret
 }
 
 // reword adapts a text about a sink's catalog to the names of its properties.
@@ -101,9 +102,9 @@ func (p *publishing) currentSinks() map[string]parsedSink {
 	sinks := map[string]parsedSink{}
 	for _, c := range p.n.coord.Connectors() {
 		s, known := p.sinks[c.Name]
-		if !known || s.version != c.Version || (config.Refers(c.Config) && time.Since(s.at) > resolveEvery) {
+		if !known || s.version != c.Version || (s.refers && time.Since(s.at) > resolveEvery) {
 			// A secret that cannot be read for a moment must not move tables to another catalog.
-			s = parsedSink{cmp.Or(p.parse(c), s.sink), c.Version, time.Now()}
+			s = parsedSink{cmp.Or(p.parse(c), s.sink), c.Version, time.Now(), config.Refers(c.Config)}
 		}
 		sinks[c.Name] = s
 	}

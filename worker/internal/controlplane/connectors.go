@@ -59,7 +59,7 @@ func (cs *Connectors) Discover(ctx context.Context, c ownership.Connector) ([]ow
 
 	cs.noteOverlap(c)
 	topics, tasks, err := conn.Plan(ctx, cs.Node)
-	g := cs.graphAfterPlan(c.Name, tasks)
+	g := cs.graphAfterPlan(c, tasks)
 
 	cs.clearDeletedSources(g, c)
 	if err != nil {

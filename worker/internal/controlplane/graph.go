@@ -112,21 +112,36 @@ func (cs *Connectors) planningGraph() *lineage.Graph {
 }
 
 // graphAfterPlan is planningGraph for a connector whose tasks were just planned.
-func (cs *Connectors) graphAfterPlan(connector string, tasks []ownership.Task) *lineage.Graph {
-	if cs.graphs.hasManyConnectors() {
-		return cs.recentGraph()
+func (cs *Connectors) graphAfterPlan(c ownership.Connector, tasks []ownership.Task) *lineage.Graph {
+	g, many := cs.graphs.amongMany(c, tasks)
+	if !many {
+		g = cs.graphs.large(cs.Cluster.Connectors(), c.Name, tasks)
 	}
-	if g := cs.graphs.large(cs.Cluster.Connectors(), connector, tasks); g != nil {
-		return g
+	if g == nil {
+		return cs.planningGraph()
 	}
-	return cs.planningGraph()
+	return g
 }
 
-// hasManyConnectors reports whether the last graph had more than manyConnectors.
-func (cache *graphCache) hasManyConnectors() bool {
+// amongMany replaces large if the last graph had more than manyConnectors, which it reports. It compares only the given connector with
+// that graph. If another has changed, its own plan builds a new one.
+func (cache *graphCache) amongMany(c ownership.Connector, tasks []ownership.Task) (g *lineage.Graph, many bool) {
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
-	return len(cache.flows) > manyConnectors
+
+	if len(cache.flows) <= manyConnectors {
+		return nil, false
+	}
+	cached := cache.flows[c.Name]
+	recent := time.Since(cache.builtAt) < min(time.Duration(len(cache.flows))*reusePerTask, maxReuse)
+	if !recent || cached.version != c.Version || !cached.hasTasks(tasks) {
+		return nil, true
+	}
+	return cache.graph, true
+}
+
+func (f cachedFlows) hasTasks(tasks []ownership.Task) bool {
+	return slices.EqualFunc(f.tasks, tasks, func(id ownership.TaskID, t ownership.Task) bool { return id == t.ID })
 }
 
 // large returns the last graph if it is too large to be built again yet, and otherwise nil. Only its statuses may be old: it has the
@@ -145,8 +160,7 @@ func (cache *graphCache) large(all []ownership.Connector, connector string, task
 	}
 
 	recent := size > manyTasks && time.Since(cache.builtAt) < min(time.Duration(size)*reusePerTask, maxReuse)
-	sameTasks := slices.EqualFunc(cache.flows[connector].tasks, tasks, func(id ownership.TaskID, t ownership.Task) bool { return id == t.ID })
-	if !recent || !sameTasks || len(all) != len(cache.flows) {
+	if !recent || !cache.flows[connector].hasTasks(tasks) || len(all) != len(cache.flows) {
 		return nil
 	}
 	return cache.graph

@@ -32,7 +32,9 @@ const (
 
 	pollInterval  = time.Second
 	retryInterval = 30 * time.Second
-	timeout       = 10 * time.Second
+	// pollPerConnector lengthens pollInterval in a large cluster, since each poll reads the status of every connector.
+	pollPerConnector = 10 * time.Millisecond
+	timeout          = 10 * time.Second
 )
 
 type document struct {
@@ -99,7 +101,7 @@ func (s *Syncer) Run(ctx context.Context) error {
 		if !delay.Sleep(ctx, pause) {
 			return nil
 		}
-		pause = pollInterval
+		pause = max(pollInterval, time.Duration(len(saved))*pollPerConnector)
 
 		if !s.Leads() {
 			clear(saved)

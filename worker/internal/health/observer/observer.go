@@ -4,6 +4,7 @@ package observer
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -62,7 +63,10 @@ type plan struct {
 	topics  []ownership.Topic
 	made    time.Time
 	stages  map[ownership.TaskID]*class.Stage
+	final   bool // the configuration is valid, and refers to no secret
 }
+
+func (p *plan) hasExpired() bool { return !p.final && time.Since(p.made) >= parseEvery }
 
 // New returns an Observer, which finds nothing until Run is called.
 func New(o Options) *Observer {
@@ -174,7 +178,7 @@ func (ob *Observer) updateWatches() {
 // planOf returns the stages of a connector. It has none if its configuration is invalid on this node.
 func (ob *Observer) planOf(c ownership.Connector) *plan {
 	topics := ob.o.Cluster.Topics(c.Name)
-	if p := ob.plans[c.Name]; p != nil && p.version == c.Version && slices.Equal(p.topics, topics) && time.Since(p.made) < parseEvery {
+	if p := ob.plans[c.Name]; p != nil && p.version == c.Version && slices.Equal(p.topics, topics) && !p.hasExpired() {
 		return p
 	}
 
@@ -185,5 +189,7 @@ func (ob *Observer) planOf(c ownership.Connector) *plan {
 			p.stages[stage.Task] = &stage
 		}
 	}
+
+	p.final = err == nil && !slices.ContainsFunc(slices.Collect(maps.Values(c.Config)), config.HasReference)
 	return p
 }
