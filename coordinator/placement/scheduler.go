@@ -9,10 +9,9 @@ import (
 )
 
 // A node warms up a few tables at a time, so hundreds of small ones would use up the time in which their owner must stop. While more than
-// manyFamilies are to move, those with less than quickIndex bytes of key indexes do not wait, up to coldMovesAtOnce tasks in each plan.
+// manyFamilies are to move, those with less than smallIndex bytes of key indexes do not wait, up to coldMovesAtOnce tasks in each plan.
 const (
 	manyFamilies    = 32
-	quickIndex      = 1 << 20
 	coldMovesAtOnce = 400
 )
 
@@ -131,7 +130,7 @@ func (in *Input) waits(move Move) bool {
 // mayHaveLargeIndex reports whether a move is that of a table whose key index is large, or has not been measured.
 func (in *Input) mayHaveLargeIndex(move Move) bool {
 	size, measured := in.Memory[move.Task]
-	return move.Task.Kind == ownership.TableTask && (!measured || size >= quickIndex)
+	return move.Task.Kind == ownership.TableTask && (!measured || size >= smallIndex)
 }
 
 // chooseStandbys gives each table its standbys. It prefers zones that have no copy of the index yet, then the standbys that the table has,

@@ -23,6 +23,8 @@ const (
 	fleetPartitions = 5
 	// fleetTasks is the number of tasks of each connector.
 	fleetTasks = fleetPartitions + 1
+	// fleetSamples is how often the requests of an operator are timed.
+	fleetSamples = 3
 	// The leader looks for the topics of a new connector more often during its first minute, so the cluster is idle only after that.
 	fleetSettles, fleetIdles = time.Minute, 20 * time.Second
 )
@@ -44,7 +46,9 @@ func BenchmarkFleet(b *testing.B) {
 			time.Sleep(fleetSettles)
 
 			f.measureIdle()
-			f.measureRequests()
+			for i := range fleetSamples {
+				f.measureRequests(f.connectors + i)
+			}
 			f.restartAll()
 			f.checkRows(traffic())
 			f.reportIncidents()
@@ -92,7 +96,7 @@ func startFleet(b *testing.B, store string) *fleet {
 	for _, n := range f.nodes {
 		n.env = append(n.env, "SLUICE_KAFKA_CLIENT_ID="+n.id)
 	}
-	for i := range f.connectors + 1 {
+	for i := range f.connectors + fleetSamples {
 		f.topic(fleetName(i), fleetPartitions)
 	}
 	f.kafka.Set(faultproxy.Fault{Delay: 5 * time.Millisecond}) // each way
@@ -232,10 +236,10 @@ func (f *fleet) measureIdle() {
 	f.figure("idle cores: %.2f of the leader, %.2f of the others; MB of each node: %d", cores[0], cores[1:], megabytes)
 }
 
-// measureRequests times what an operator does, on a node that is not the leader.
-func (f *fleet) measureRequests() {
+// measureRequests times what an operator does with one more connector, on a node that is not the leader.
+func (f *fleet) measureRequests(i int) {
 	n := f.leaderFirst()[1]
-	path := "/connectors/" + fleetName(f.connectors)
+	path := "/connectors/" + fleetName(i)
 	await := func(state string) {
 		proc.Eventually(f.b, time.Minute, "the connector and its tasks are "+state, func() (bool, string) {
 			status := f.request(n, "GET", path+"/status")
@@ -243,7 +247,7 @@ func (f *fleet) measureRequests() {
 		})
 	}
 
-	registered := f.timed(func() { n.put(f.b, fleetName(f.connectors), fleetConfig(f.connectors)) })
+	registered := f.timed(func() { n.put(f.b, fleetName(i), fleetConfig(i)) })
 	running := registered + f.timed(func() { await("RUNNING") })
 	accepted := f.timed(func() { f.request(n, "PUT", path+"/pause") })
 	paused := accepted + f.timed(func() { await("PAUSED") })
