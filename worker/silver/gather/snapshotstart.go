@@ -91,8 +91,7 @@ func (g *Gatherer) placeInSnapshot(c *connectors.Change, st fold.Stamp) string {
 		return st.Pos
 	}
 
-	// Kafka's times are a poor order across partitions, so they stand in for Debezium's only if the position is known to move.
-	if c.CaptureTsNs == 0 && !InterruptsBinlog(c) {
+	if c.CaptureTsNs == 0 { // Without the envelope's time, nothing orders the rows of different partitions.
 		return st.Pos
 	}
 
@@ -133,7 +132,7 @@ func (g *Gatherer) landmarkOf(c *connectors.Change, st fold.Stamp) landmark {
 		Role:     middleRow,
 		Epoch:    st.Epoch,
 		Pos:      []byte(st.Pos),
-		ReadNs:   cmp.Or(c.CaptureTsNs, c.Record.TimestampMs*int64(time.Millisecond)),
+		ReadNs:   c.CaptureTsNs,
 		SourceNs: c.SourceTsNs,
 	}
 
