@@ -34,11 +34,27 @@ func (run *taskRun) work() error {
 	leave := run.runtime.sinks.Runs.Enter(run.task.ID, run.watchdog)
 	defer leave()
 
-	conn, _, err := classes.Parse(run.connector, run.runtime.opts.Defaults)
+	conn, err := run.parseInTurn()
 	if err != nil {
 		return commit.Permanent(err)
 	}
 	return conn.Run(run.ctx, run.forClass())
+}
+
+// startTurnTimeout limits the wait for a turn to start, since the file of another connector's secret may hang.
+const startTurnTimeout = 10 * time.Second
+
+// parseInTurn parses the run's connector while no other run does. That spreads the starts of tasks that arrive together. A thousand busy
+// goroutines would keep the node's heartbeats from the processor until its lease has run out.
+func (run *taskRun) parseInTurn() (class.Connector, error) {
+	select {
+	case run.runtime.startTurn <- struct{}{}:
+		defer func() { <-run.runtime.startTurn }()
+	case <-time.After(startTurnTimeout):
+	}
+
+	conn, _, err := classes.Parse(run.connector, run.runtime.opts.Defaults)
+	return conn, err
 }
 
 // forClass returns the run as its class sees it.
@@ -52,19 +68,10 @@ func (run *taskRun) forClass() *class.Task {
 		MemoryLimit: run.runtime.opts.MemoryLimit,
 		DataDir:     run.runtime.opts.DataDir,
 		Crash:       run.runtime.opts.Crash,
-		Connectors:  run.runtime.connectors,
+		Connectors:  run.runtime.sinks.AllConnectors,
 		Versions:    run.runtime.versions,
 		Published:   run.runtime.opts.Published,
 	}
-}
-
-// connectors returns all connectors of the cluster.
-func (r *Runtime) connectors() []ownership.Connector {
-	if cluster, ok := r.opts.Ownership.(interface{ Connectors() []ownership.Connector }); ok {
-		return cluster.Connectors() // cheaper than Owned, which also sorts all tasks of the node
-	}
-	connectors, _, _ := r.opts.Ownership.Owned()
-	return connectors
 }
 
 // status implements class.Status.

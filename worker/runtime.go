@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
@@ -49,6 +50,8 @@ type Runtime struct {
 	usage      usageMeter
 	tenure     *tenure               // whether the node may still run its tasks
 	versions   class.VersionRequirer // may be nil
+
+	startTurn chan struct{} // see parseInTurn
 
 	events chan taskEvent
 	runs   sync.WaitGroup
@@ -128,6 +131,7 @@ func New(opts Options) (*Runtime, error) {
 		opts:       opts,
 		log:        opts.Logger,
 		events:     make(chan taskEvent, 256),
+		startTurn:  make(chan struct{}, 1),
 		tasks:      map[ownership.TaskID]*taskState{},
 		goldMemory: spill.NewBudget(memshare.Gold.Of(opts.MemoryLimit)),
 		tenure:     newTenure(opts.Ownership),
@@ -166,7 +170,7 @@ func New(opts Options) (*Runtime, error) {
 
 	r.lakes = newLakes(r.sinks.CountRequests(opts.OpenLake), r.sinks.NoteConflict, r.sinks.NoteCommit)
 	r.lakes.cache = opts.Cache
-	r.lakes.lease = r.tenure.Lease
+	r.lakes.tenure = r.tenure
 	r.status = newReporter(opts)
 	r.disks = &diskWatch{o: &r.opts, lakes: r.localLakes, usage: diskspace.Of}
 
@@ -208,11 +212,13 @@ func (r *Runtime) Run(ctx context.Context) error {
 
 		// Handle events until the assignments change, or until it is time to read them again in any case.
 		reconcileDue := time.After(r.opts.reconcileInterval())
+		earliest := time.Now().Add(controlround.Pause(len(r.tasks)))
 	events:
 		for {
 			select {
 			case <-changed:
-				break events
+				changed = nil
+				reconcileDue = time.After(time.Until(earliest))
 			case <-reconcileDue:
 				break events
 			case <-ctx.Done():
@@ -488,6 +494,9 @@ var errEnded = errors.New("the task stopped unexpectedly")
 func (run *taskRun) setWaitReason(text string) {
 	run.mu.Lock()
 	defer run.mu.Unlock()
+	if text == run.waitReason {
+		return
+	}
 	if text == "" || commit.Shape(text) != commit.Shape(run.waitReason) {
 		run.waitReason = text
 	}

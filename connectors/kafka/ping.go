@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,17 +15,20 @@ func ping(b *sarama.Broker) (*sarama.ApiVersionsResponse, error) {
 	return b.ApiVersions(&sarama.ApiVersionsRequest{})
 }
 
-// Ping returns nil if any broker answers. It usually costs one small request, which needs no permissions.
+// Ping returns nil if any broker answers. It usually costs one small request, which needs no permissions. Like Unreachable, it
+// never waits behind the Client's other requests.
 func (c *Client) Ping(ctx context.Context) error {
-	_, err := askAny(ctx, c, "", ping)
+	_, err := askFirst(ctx, c, forProbes, c.addresses(), ping)
 	return err
 }
 
 // Unreachable returns the addresses of the cluster's brokers that do not answer within a time, each with the cause. Brokers that the
-// cluster itself considers down are not among them. It sends nothing to a cluster of one broker, for which Ping gives the answer.
+// cluster itself considers down are not among them. It sends nothing if the only broker advertises a bootstrap address, since Ping
+// then gives the answer.
 func (c *Client) Unreachable(ctx context.Context, within time.Duration) (map[string]error, error) {
 	addrs := c.listed()
-	if len(addrs) < 2 {
+	bootstrap, _ := c.bootstrap() // metadata reports the error
+	if len(addrs) == 0 || (len(addrs) == 1 && slices.Contains(bootstrap, addrs[0])) {
 		return nil, nil
 	}
 	limited, cancel := context.WithTimeout(ctx, within)
@@ -33,11 +37,11 @@ func (c *Client) Unreachable(ctx context.Context, within time.Duration) (map[str
 	errs := make([]error, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
-		wg.Go(func() { _, errs[i] = ask(limited, c, addr, ping) })
+		wg.Go(func() { _, errs[i] = askAt(limited, c, endpoint{addr, forProbes}, ping) })
 	}
 
 	wg.Wait()
-	resp, err := c.metadata(ctx, []string{})
+	resp, err := c.requestMetadata(ctx, forProbes, []string{})
 	if err != nil {
 		return nil, fmt.Errorf("list the brokers: %w", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 	"sluice.io/sluice/worker/internal/taskkit/upstream"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/decide"
@@ -49,6 +50,8 @@ type Merger struct {
 	watcher *watch.Watcher // nil: no notices
 	auditor *audit.Auditor // nil: no audit
 	topics  upstream.Topics
+	// replaced has the columns of the old table during a rebuild.
+	replaced schema.Schema
 	// isCompared means that checkNewTable has accepted a row, or need not.
 	isCompared bool
 	// signalTopics has the topics that have brought signals while the table did not exist.
@@ -71,6 +74,9 @@ type Merger struct {
 	suspended *suspension
 	// awaitsLoad is set from Suspend, or from a failure of FitIndex, until a load has succeeded.
 	awaitsLoad bool
+
+	// opener opens the table. Without bronze, the Merger polls for it until another node has created it.
+	opener tableprobe.Opener
 }
 
 // Open returns a Merger for a table, which need not exist. It reads the keys of the files that no run of the index covers.
@@ -162,7 +168,7 @@ func (m *Merger) load(ctx context.Context) error {
 	start := m.now()
 
 	if m.Delta == nil {
-		t, err := delta.Open(ctx, m.options.Bucket, m.options.Path, delta.WithLogger(m.Log))
+		t, err := m.opener.Open(ctx, m.options.Bucket, m.options.Path, delta.WithLogger(m.Log))
 		if errors.Is(err, delta.ErrNotTable) {
 			return m.loadNone(ctx)
 		}

@@ -67,9 +67,11 @@ function distinctNames(tables) {
 // causes returns the connectors that are not healthy, without those that have only inherited the problem of another one among them.
 function causes(connectors, tables) {
   const ill = connectors.filter((c) => severity(c) > 0);
+  const culprits = new Set(ill.filter(hasOwnProblem).map((c) => c.name));
+  const illTables = Map.groupBy(tables.filter((t) => severity(t) > 0), (t) => t.connector);
   const inherited = (c) => {
-    const affected = tables.filter((t) => t.connector === c.name && severity(t) > 0);
-    return !hasOwnProblem(c) && affected.length > 0 && affected.every((t) => ill.some((other) => other.name === t.upstream && hasOwnProblem(other)));
+    const affected = illTables.get(c.name) ?? [];
+    return !hasOwnProblem(c) && affected.length > 0 && affected.every((t) => culprits.has(t.upstream));
   };
   return ill.filter((c) => !inherited(c));
 }
@@ -81,9 +83,10 @@ function figures(total, connectors, tables, nameOf) {
   const halted = tables.filter((t) => t.state !== "RUNNING" || severity(t) >= 2 || t.behind && !t.abandoned).length;
   const without = halted > 0 && `${count(halted, "table")} may be stale`;
   const slowest = total.delay_ms > 0 && tables.find((t) => t.delay_ms === total.delay_ms), busy = tables.filter((t) => t.rate > 0).length;
-  rate.set(points, busy > 0 ? "into " + count(busy, "table") : "no table is changing", false);
+  const limited = slowest?.wait?.cause === "cost-limit" ? ", paced by commit.cost.limit" : "";
+  rate.set(points, busy > 0 ? "into " + count(busy, "table") : tables.some((t) => t.wait) ? "records wait for their commits" : "no table is changing", false);
   lag.set(points, without || "records not in tables yet", !!without);
-  freshness.set(points, without || (slowest ? "slowest: " + nameOf(slowest) : "of the slowest table"), !!without);
+  freshness.set(points, without || (slowest ? "slowest: " + nameOf(slowest) + limited : "of the slowest table"), !!without);
 
   const held = sources.find((c) => c.log.held_by)?.log.held_by, postgres = connectors.filter((c) => c.source && /postgres/i.test(c.class));
   const unmeasured = postgres.find((c) => c.state !== "RUNNING");
@@ -94,7 +97,9 @@ function figures(total, connectors, tables, nameOf) {
 
   space.set(disk);
   cost.element.hidden = disk !== null && total.store_dollars_a_day === 0; // a connector may have a lake of its own in object storage
-  cost.set(points, `${compact(total.store_writes_a_day)} writes to the store, at this pace`, false);
+  const burst = total.store_burst_writes_a_day ?? 0;
+  const remark = burst > total.store_writes_a_day / 10 ? `of which ${compact(burst)} are a burst` : "at this pace";
+  cost.set(points, `${compact(total.store_writes_a_day)} writes to the store, ${remark}`, false);
 }
 
 // diskUse shows the size of a lake in a directory, and how full its disk is.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -59,8 +60,12 @@ type Recorder struct {
 	Options
 	started  chan struct{} // closed after the first round that has come to a result
 	admitted atomic.Bool
+	fatal    atomic.Pointer[error] // why the node must stop
 
 	behindSince time.Time // only used by Run
+
+	publicConfigs controlround.Memo[map[string]string] // without their secrets
+	writesBegun   atomic.Uint64
 
 	mu      sync.Mutex
 	own     report
@@ -74,9 +79,12 @@ type Recorder struct {
 	saved      Record
 	savedAt    time.Time
 	savedIndex uint64 // that of the last heartbeat
+	savedMs    int64  // likewise
 	others     neighbors
 	// failingSince is when saving began to fail, or zero.
 	failingSince time.Time
+	// lastWrite is the number, in writesBegun, of the last write that has succeeded.
+	lastWrite uint64
 }
 
 // New returns a Recorder, which does nothing until Run is called.
@@ -87,7 +95,7 @@ func New(o Options) *Recorder {
 	return k
 }
 
-// Run compares lakes and saves the record until ctx ends.
+// Run compares lakes and saves the record until ctx ends, or until the node turns out to be a copy of another.
 func (rec *Recorder) Run(ctx context.Context) error {
 	select {
 	case <-rec.Cluster.Ready():
@@ -98,6 +106,10 @@ func (rec *Recorder) Run(ctx context.Context) error {
 	start := sync.OnceFunc(func() { close(rec.started) })
 	for {
 		rec.round(ctx)
+		if err := rec.fatal.Load(); err != nil {
+			return *err
+		}
+
 		own := rec.report()
 		pause := startInterval
 		if own.Compared || own.Read == ownership.Unreachable {

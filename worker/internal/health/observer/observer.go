@@ -50,6 +50,7 @@ type Observer struct {
 	// These belong to Run.
 	watches map[ownership.TaskID]*watch
 	plans   map[string]*plan // by connector
+	logged  map[loggedWait]time.Time
 
 	mu       sync.Mutex
 	findings *findings // nil before the first round
@@ -68,7 +69,7 @@ func New(o Options) *Observer {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Observer{o: o}
+	return &Observer{o: o, logged: map[loggedWait]time.Time{}}
 }
 
 // Run examines the tasks in rounds until ctx ends.
@@ -131,6 +132,7 @@ func (ob *Observer) round(ctx context.Context) error {
 		}
 	}
 
+	ob.noteWaits(now, versions)
 	ob.publish()
 	return nil
 }
@@ -158,7 +160,7 @@ func (ob *Observer) updateWatches() {
 		for _, t := range tasks {
 			w := ob.watches[t.ID]
 			if w == nil {
-				w = &watch{since: time.Now(), isNew: true}
+				w = &watch{since: time.Now(), isNew: true, backlog: backlog{}}
 			}
 			resting := c.Target != ownership.TargetRunning || st.State == ownership.Failed || t.State == ownership.Failed
 			w.update(t, p.stages[t.ID], c.Version, resting)

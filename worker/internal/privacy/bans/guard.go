@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/approval"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 )
 
@@ -39,6 +41,23 @@ type Options struct {
 	Now     func() time.Time
 }
 
+// OptionsOf returns the Options for records that pass outside of their partition's task, as in a retry or a preview. cfg has the settings
+// of the topic.
+func OptionsOf(cfg *config.Sink, topic string, lake store.Bucket, formats *cdc.Registry, notices notice.Board) Options {
+	return Options{
+		Connector:   cfg.Name,
+		Topic:       topic,
+		Bucket:      lake,
+		Excluded:    scrub.Column{Names: hiding.NeverStoredIn(cfg, topic), Separator: hiding.Separator(cfg)},
+		Decisions:   cfg.Decisions,
+		Sink:        cfg,
+		Notices:     notices,
+		NewScrubber: func() (*scrub.Scrubber, error) { return scrub.New(formats, cfg) },
+		Emptied:     func(context.Context, Lifted) error { return nil }, // The partitions record that.
+		Now:         time.Now,
+	}
+}
+
 // Topic has what the Guards of a topic's partitions share. It is safe for concurrent use.
 type Topic struct {
 	opts  Options
@@ -47,6 +66,11 @@ type Topic struct {
 
 // NewTopic returns a Topic without reading the lake.
 func NewTopic(o Options) *Topic { return &Topic{opts: o} }
+
+// Stored returns the bans that the lake has now, or nil. It returns the same pointer until they change.
+func (t *Topic) Stored(ctx context.Context) (*Bans, error) {
+	return t.cache.load(ctx, t.opts.Bucket, t.opts.Topic)
+}
 
 func (t *Topic) newScrubber() (*scrub.Scrubber, error) {
 	if t.opts.NewScrubber == nil {
@@ -122,6 +146,9 @@ func (g *Guard) Admit(original *connectors.Record) (*connectors.Record, []connec
 	return rec, changes, err
 }
 
+// Jump tells the Guard that the next record does not follow the previous one in its partition.
+func (g *Guard) Jump() { g.lastBanned = false }
+
 // Resolve reads and updates the bans in the lake, if an error of Admit asks for that. It returns nil if the record can be tried again, an
 // *Undecided if it must wait for an operator, and any other error as it is.
 func (g *Guard) Resolve(ctx context.Context, err error) error {
@@ -136,4 +163,13 @@ func (g *Guard) Resolve(ctx context.Context, err error) error {
 		return g.noteFound(ctx, stop)
 	}
 	return err
+}
+
+// Readmitter passes the records of retried dead letters through a Guard.
+type Readmitter interface {
+	// Readmit returns the record to store in place of one, which is stored itself to keep it, or nil if it was erased. There are no changes
+	// if it still cannot be decoded.
+	Readmit(ctx context.Context, stored *connectors.Record) (*connectors.Record, []connectors.Change, error)
+	// Confirm must succeed directly before results of Readmit are committed.
+	Confirm(ctx context.Context) error
 }

@@ -43,7 +43,7 @@ func runPumps(env *sinktask.TaskRun, cfg *config.Sink, group *sinktask.AppenderG
 				if err := prepare(); err != nil {
 					return err
 				}
-				return p.run(ctx)
+				return p.runUnlessShortened(ctx)
 			})
 		}
 
@@ -103,6 +103,10 @@ func completeOffsets(ctx context.Context, pumps []*pump) {
 	for _, p := range pumps {
 		writer := p.writer.Load()
 		if writer == nil || writer.Pending() || writer.IsBeingReset() {
+			continue
+		}
+
+		if writer.Committed() <= writer.Base() { // The table has no record of the partition, so the group cannot be behind.
 			continue
 		}
 
