@@ -33,9 +33,8 @@ func (c *Coordinator) Status(name string) (ownership.ConnectorStatus, error) {
 		return out, fmt.Errorf("connector %s: %w", name, ownership.ErrNotFound)
 	}
 
-	// The leader runs all connectors. Storing that would take an entry for each of them after every election.
-	if leader, _ := c.node.Leader(); leader != "" && out.Node != "" {
-		out.Node = leader
+	if out.Node == anyLeader {
+		out.Node, _ = c.node.Leader()
 	}
 	out.CutOff = !c.HoldsLease()
 	return out, nil

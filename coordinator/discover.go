@@ -116,7 +116,7 @@ type connectorRun struct {
 	ownership.Connector
 	run         uint64
 	state       ownership.State
-	node        string // the leader that has stored the state, or ""
+	node        string // see connectorNode
 	failedTasks int
 }
 
@@ -250,6 +250,7 @@ func (l *leadership) discover(ctx context.Context) error {
 	connectors := cachedView(l.c.m, viewKey{what: "runs"}, connectorRuns)
 	names := make(map[string]bool, len(connectors))
 	running := make([]*connectorRun, 0, len(connectors))
+	runner := l.c.connectorNode()
 	var storing errgroup.Group
 	storing.SetLimit(resultsAtOnce)
 
@@ -258,14 +259,14 @@ func (l *leadership) discover(ctx context.Context) error {
 		names[c.Name] = true
 
 		switch {
-		case c.Target == ownership.TargetPaused && c.state != ownership.Failed && (c.state != ownership.Paused || c.node == ""):
+		case c.Target == ownership.TargetPaused && c.state != ownership.Failed && (c.state != ownership.Paused || c.node != runner):
 			storing.Go(func() error { return l.setConnectorStatus(ctx, c.Connector, c.run, ownership.Paused, "") })
 		case c.Target != ownership.TargetRunning:
 		case c.state == ownership.Failed && l.discoverer.hasAsked(c.Name, c.run):
 			// It waits for a restart or another configuration.
 		case l.c.opts.Discovery != nil:
 			running = append(running, c)
-		case c.state != ownership.Running:
+		case c.state != ownership.Running || c.node != runner:
 			storing.Go(func() error { return l.setConnectorStatus(ctx, c.Connector, c.run, ownership.Running, "") })
 		}
 	}
@@ -393,11 +394,27 @@ func (c *Coordinator) stateMatches(result *discoveryResult) bool {
 	})
 }
 
-// setConnectorStatus stores a connector's own state if it has changed. A new leader is no such change: see Coordinator.Status.
+// anyLeader is stored as the node of a connector once all members know anyLeaderVersion. The leader runs all connectors, and storing its
+// name would take an entry for each of them after every election. No node has this name, since it contains a space.
+const (
+	anyLeader        = "the leader"
+	anyLeaderVersion = 13
+)
+
+// connectorNode returns the node that this leader stores with the state of a connector.
+func (c *Coordinator) connectorNode() string {
+	if c.CanRequire(anyLeaderVersion) {
+		return anyLeader
+	}
+	return c.opts.NodeID
+}
+
+// setConnectorStatus stores a connector's own state if it has changed.
 func (l *leadership) setConnectorStatus(ctx context.Context, c ownership.Connector, run uint64, st ownership.State, trace string) error {
+	runner := l.c.connectorNode()
 	unchanged := view(l.c.m, func(s *state.State) bool {
 		r, have, node, why, ok := s.Run(c.Name)
-		return !ok || r != run || (have == st && node != "" && why == trace)
+		return !ok || r != run || (have == st && node == runner && why == trace)
 	})
 	if unchanged {
 		return nil
@@ -408,7 +425,7 @@ func (l *leadership) setConnectorStatus(ctx context.Context, c ownership.Connect
 		Version:   c.Version,
 		Run:       run,
 		State:     state.StateToProto(st),
-		Node:      l.c.opts.NodeID,
+		Node:      runner,
 		Trace:     trace,
 	}}})
 }

@@ -307,6 +307,10 @@ func (f *fleet) reportIncidents() {
 		return lines
 	}
 
+	if count("node is up") != 2*len(f.nodes) {
+		f.b.Fatalf("%s does not have the logs of both runs of each node", f.output)
+	}
+
 	reports := count("this node cannot reach", "is stalled", "contact with the leader")
 	moves := count("; reassigning it", "half of shutdown.timeout has passed", "longer than shutdown.timeout")
 	elections := f.nodes[0].metric(f.b, "sluice_raft_term") - f.expectedTerm

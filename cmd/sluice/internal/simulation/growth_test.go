@@ -16,6 +16,8 @@ type installation struct {
 	// tables is their number in each sink, and partitions their number in each topic.
 	tables, partitions int
 	golds              int
+	// billed makes the lake look like object storage.
+	billed bool
 }
 
 // work is a kind of work that is counted.
@@ -41,7 +43,7 @@ const idlePhase, restartPhase = "idle time", "rolling restart"
 // sent for each of them where one would do.
 func TestCostsGrowNoFasterThanTheInstallation(t *testing.T) {
 	for name, ofSize := range map[string]func(n int) installation{
-		"connectors":     func(n int) installation { return installation{sinks: n, tables: 1, partitions: 5} },
+		"connectors":     func(n int) installation { return installation{sinks: n, tables: 1, partitions: 5, billed: true} },
 		"similar tables": func(n int) installation { return installation{sinks: 1, tables: n, partitions: 1} },
 		"partitions":     func(n int) installation { return installation{sinks: 3, tables: 1, partitions: n} },
 		"gold tables":    func(n int) installation { return installation{sinks: 3, tables: 1, partitions: 1, golds: n} },
@@ -62,10 +64,10 @@ func TestCostsGrowNoFasterThanTheInstallation(t *testing.T) {
 				t.Log(line)
 			}
 
-			// The members and their votes take some entries whatever the size is.
+			// The members and their votes take some entries whatever the size is, and their number varies.
 			restart := cost{restartPhase, raftEntries}
 			tasks := ofSize(10*size).tasks() - ofSize(size).tasks()
-			if entries := large[restart] - small[restart]; entries > tasks/2+small[restart] {
+			if entries := large[restart] - small[restart]; entries > (tasks+small[restart])/2 {
 				t.Errorf("%d more tasks add %d Raft entries to the %d of a rolling restart", tasks, entries, small[restart])
 			}
 		})
@@ -89,24 +91,27 @@ func costsOf(t *testing.T, in installation) map[cost]int {
 		c := startCountedCluster(t, port, in)
 		phase := func(name string, lasts time.Duration, do func()) {
 			before := c.counts()
-			end := time.After(lasts)
+			end := time.Now().Add(lasts)
 			do()
 			c.awaitTables()
-			<-end
+			if time.Now().After(end) {
+				t.Errorf("the phase %q of %+v takes longer than %s", name, in, lasts)
+			}
+			time.Sleep(time.Until(end))
 
 			for kind, count := range c.counts() {
 				costs[cost{name, kind}] = count - before[kind]
 			}
 		}
 
-		phase("start", 90*time.Second, func() {
+		phase("start", 75*time.Second, func() {
 			c.insertRows()
 			c.configure(1000)
 		})
 
-		phase(idlePhase, 30*time.Second, func() {})
-		phase("changed configuration", 30*time.Second, func() { c.configure(2000) })
-		phase(restartPhase, time.Minute, func() {
+		phase(idlePhase, 15*time.Second, func() {})
+		phase("changed configuration", 10*time.Second, func() { c.configure(2000) })
+		phase(restartPhase, 40*time.Second, func() {
 			c.restartNodes()
 			c.insertRows()
 		})

@@ -147,6 +147,9 @@ func (c *countedCluster) startNode(i int) {
 
 	c.must(err)
 	loaded.LakeURL = c.lake.URL()
+	if c.billed {
+		loaded.LakeURL = billedLake + "?endpoint=http://" + c.seeds[i] // in case a request bypasses the model
+	}
 
 	rest := &process{}
 	rest.client = &http.Client{Transport: &http.Transport{DialContext: rest.network.DialContext}}
@@ -319,8 +322,14 @@ func (l countedLake) request() store.Bucket {
 	return l.cluster.lake
 }
 
-func (l countedLake) URL() string { return l.cluster.lake.URL() }
-func (countedLake) Close() error  { return nil }
+func (l countedLake) URL() string {
+	if l.cluster.billed {
+		return billedLake
+	}
+	return l.cluster.lake.URL()
+}
+
+func (countedLake) Close() error { return nil }
 
 func (l countedLake) Get(ctx context.Context, key string) ([]byte, error) {
 	return l.request().Get(ctx, key)
