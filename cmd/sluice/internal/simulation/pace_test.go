@@ -115,14 +115,30 @@ func TestStallsAndRebuildsAtMostDoubleThePause(t *testing.T) {
 			p.stall(plain)
 			p.keepPace(6 * time.Second)
 		}
+
 		for _, topic := range p.topics {
 			p.call("POST", tableRoute(topic.path(), "rebuild"), nil, nil)
 		}
 		p.keepPace(time.Minute)
+		for _, topic := range p.topics {
+			p.wantRebuilt(topic)
+		}
 
 		p.restartNode(plain)
 		p.keepPace(time.Minute)
 	})
+}
+
+func (p *pacedSink) wantRebuilt(topic *pacedTopic) {
+	for object, err := range p.lake.List(p.t.Context(), topic.path()+"/_delta_log/", "") {
+		p.must(err)
+		commit, err := p.lake.Get(p.t.Context(), object.Key)
+		p.must(err)
+		if strings.Contains(string(commit), `"operation":"REBUILD"`) {
+			return
+		}
+	}
+	p.fatal("%s has not been rebuilt", topic.path())
 }
 
 // Each table begins with an update of a row that it has never seen, so each must be compared with the others.
