@@ -22,13 +22,13 @@ func costText(tasks []live.Task) string {
 		return ""
 	}
 
-	text := fmt.Sprintf("object storage requests at the current rate: %s writes a day, %.2f dollars a day in total, with old deletion vectors",
-		countText(sum.WritesADay), sum.DollarsADay)
+	text := fmt.Sprintf("object storage requests at the rate of the last ten minutes: %s writes a day, %.2f dollars a day in total, "+
+		"with old deletion vectors", countText(sum.WritesADay), sum.DollarsADay)
 	if sum.BurstADay > sum.WritesADay/10 {
 		text += fmt.Sprintf("\n%s of these writes are a burst, such as a start, a move, a rebuild or a backlog", countText(sum.BurstADay))
 	}
 	if sum.CostLimit > 0 && sum.WritesADay > sum.CostLimit+sum.CostLimit/10 {
-		text += fmt.Sprintf("\nthe rate is above commit.cost.limit=%d, because the tables keep their pace", sum.CostLimit)
+		text += fmt.Sprintf("\nthe rate is above commit.cost.limit=%d, which never delays a table for more than two turns", sum.CostLimit)
 	}
 	return text
 }

@@ -158,3 +158,12 @@ func TestDeadLettersAreCopiedToTheirTopicWithTheirHeaders(t *testing.T) {
 		expect.Equal(c.T, []any{string(copied.Value), len(copied.Headers) > 0}, []any{"{", true})
 	})
 }
+
+func TestTheFirstTurnOfASinkWithoutBronzeIsShorter(t *testing.T) {
+	for layout, want := range map[string]time.Duration{"": 5 * time.Second, sinktest.NoBronze: 2 * time.Second} {
+		onNode(t, layout+sinktest.Billed+"commit.cost.limit=86400", func(t *testing.T, c *sinktest.Cluster, n *sinktest.Node) {
+			n.Append("t", 0, "a1")
+			expect.Equal(t, n.PromisedTurn(c.Config, "t"), want)
+		})
+	}
+}

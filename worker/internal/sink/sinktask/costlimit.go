@@ -52,6 +52,13 @@ func (a *account) pace(limit int64) (turn, pause time.Duration) {
 	return a.ledger.turn(float64(limit)), a.ledger.pause(float64(limit))
 }
 
+// expectPrice sets the price of a commit until one has been measured.
+func (a *account) expectPrice(writes float64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.ledger.expected = writes
+}
+
 // demand describes how often an Appender has something to commit.
 type demand struct {
 	gap    time.Duration // from a commit to the next record, the last time that one arrived

@@ -37,6 +37,8 @@ type ledger struct {
 	total   round.Counters
 
 	measured price
+	// expected replaces usualPrice unless it is 0.
+	expected float64
 	// price is the number of writes of a commit, or 0 if no node has measured it.
 	price   float64
 	busy    float64
@@ -126,7 +128,7 @@ func (l *ledger) chargeRounds(done round.Counters, limit float64) {
 }
 
 // commitPrice returns the number of writes that a commit is taken to cost.
-func (l *ledger) commitPrice() float64 { return cmp.Or(l.price, usualPrice) }
+func (l *ledger) commitPrice() float64 { return cmp.Or(l.price, l.expected, usualPrice) }
 
 // turn returns the time in which a limit pays for one commit of each busy Appender.
 func (l *ledger) turn(limit float64) time.Duration {

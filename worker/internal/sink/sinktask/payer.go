@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
@@ -39,6 +40,10 @@ func Charge(ctx context.Context, cfg *config.Sink, topics ...string) {
 			p.Limit.Store(limit)
 			p.publicationLimit.Store(cfg.PublicationCostLimit)
 		}
+	}
+
+	if p.isCharged.Load() && !layout.AllHaveRawRecords(cfg, topics) {
+		p.expectPrice(usualPriceWithoutBronze)
 	}
 }
 

@@ -16,6 +16,8 @@ import (
 const (
 	// usualPrice applies until a lap has been measured: two writes for bronze, and about three for silver.
 	usualPrice = 5
+	// usualPriceWithoutBronze takes its place if a commit writes only a file of silver and the log.
+	usualPriceWithoutBronze = 2
 	// pricedLaps is the number of laps that are remembered.
 	pricedLaps = 12
 	// maxCompaction is the most that compaction adds to the price. More than that is a one-time job, such as the sorting of a whole table.

@@ -48,9 +48,11 @@ type schedule struct {
 	first     time.Time // when its first row arrived
 	processed time.Time // its turn at the node's processors
 	at        time.Time // when it is cut
+	askedAt   time.Time // the last call of due, which the cutter also makes just before it cuts
 
 	// These describe the previous chunk, and are zero if there was none.
 	previousFirst time.Time
+	previousCut   time.Time
 	written       time.Time // when its upload ended
 
 	// Any goroutine may set these.
@@ -92,6 +94,7 @@ func (s *schedule) uploaded() {
 	}
 
 	s.previousFirst = s.first
+	s.previousCut = s.askedAt
 	s.written = s.now()
 }
 
@@ -110,6 +113,7 @@ func (s *schedule) isStarting() bool {
 // In the rounds of a sink with transactions.source, a chunk is cut when it reaches the mark that the conductor has chosen. It is due only
 // if that takes unusually long.
 func (s *schedule) due(first time.Time) Pace {
+	s.askedAt = s.now()
 	if s.inRounds != nil && s.inRounds() {
 		return Pace{Cause: AwaitsRound, Until: first.Add(2 * s.cfg.CommitInterval)}
 	}
@@ -150,7 +154,7 @@ func (s *schedule) costTurn() (turn time.Duration, paid time.Time) {
 	}
 
 	s.bill.setDemand(s, demand{gap: s.first.Sub(s.written), seenAt: s.now()})
-	return turn, s.written.Add(pause)
+	return turn, s.previousCut.Add(pause) // Records that have waited for a slow upload do not wait for a whole turn again.
 }
 
 // cutTime returns when to cut the current chunk, if it has its turns at the given time. A chunk fills for half of the interval, since

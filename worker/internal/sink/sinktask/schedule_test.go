@@ -20,6 +20,7 @@ func TestWhatAChunkWaitsFor(t *testing.T) {
 		s := r.schedule(cfg, storetest.Wrap(mem.New("lake")).WithURL(cfg.LakeURL), "t", "bronze/t")
 		expect.Equal(t, r.PromisedTurn(cfg, "t"), turn)
 
+		var uploadTime time.Duration
 		commit := func(cause PaceCause, wait, nextCheck time.Duration) {
 			t.Helper()
 			now := time.Now()
@@ -27,6 +28,8 @@ func TestWhatAChunkWaitsFor(t *testing.T) {
 			expect.Equal(t, pace, Pace{Cause: cause, Until: now.Add(wait), Turn: turn})
 			expect.Equal(t, s.nextCheck(pace), now.Add(nextCheck))
 			time.Sleep(wait)
+			s.due(now)
+			time.Sleep(uploadTime)
 			s.uploaded()
 		}
 
@@ -35,6 +38,10 @@ func TestWhatAChunkWaitsFor(t *testing.T) {
 		s.refused()
 		commit(AwaitsInterval, time.Second, time.Second)
 		commit(AwaitsCostLimit, turn, turnRecheck)
+
+		uploadTime = time.Minute
+		commit(AwaitsCostLimit, turn, turnRecheck)
+		commit(AwaitsInterval, time.Second, time.Second)
 
 		r.Paces.work.setPrice(time.Minute)
 		r.Paces.work.take(time.Now())
