@@ -10,6 +10,9 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
+// shorteningChanges says for some causes how the property must change.
+var shorteningChanges = map[string]string{"cost-limit": "raise", "memory": "raise", "interval": "lower"}
+
 // waitLines prints the tables for which records are waiting, by reason and the oldest first. It lists up to limit tables for each reason.
 func waitLines(waits []ownership.Wait, now time.Time, width, limit int) (out []string) {
 	waits = slices.SortedStableFunc(slices.Values(waits), func(a, b ownership.Wait) int { return cmp.Compare(a.SinceMs, b.SinceMs) })
@@ -21,9 +24,13 @@ func waitLines(waits []ownership.Wait, now time.Time, width, limit int) (out []s
 		for _, w := range group[:min(len(group), limit)] {
 			rows = append(rows, waitRow(w, now))
 		}
+
 		out = append(out, indented(aligned(rows))...)
 		if len(group) > limit {
 			out = append(out, fmt.Sprintf("  and %d more", len(group)-limit))
+		}
+		if change, ok := shorteningChanges[group[0].Cause]; ok {
+			out = append(out, "  to shorten the wait, "+change+" "+group[0].Property)
 		}
 	}
 

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,8 +36,12 @@ func TestAlertsFireInPrometheus(t *testing.T) {
 		t.Skip("SLUICE_PROMETHEUS must name the binary of Prometheus")
 	}
 
+	var isDown atomic.Bool
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusServiceUnavailable)
+		if isDown.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		fmt.Fprint(w, "[]") // no subjects
 	}))
 	t.Cleanup(registry.Close)
 
@@ -62,10 +67,12 @@ func TestAlertsFireInPrometheus(t *testing.T) {
 		br.Put(broker.Rec("letters", 0, "", "no JSON"))
 	}
 
-	br.Put(broker.Rec("avro", 1, "", "\x00\x00\x00\x00\x01\x02"))
 	create("letters")
 	create("avro", "value.converter", "io.confluent.connect.avro.AvroConverter", "value.converter.schema.registry.url", registry.URL)
 	create("cheap", "commit.cost.limit", "100")
+
+	isDown.Store(true)
+	br.Put(broker.Rec("avro", 1, "", "\x00\x00\x00\x00\x01\x02"))
 
 	cheap := faultCase{testNode: n, broker: br, name: "cheap"}
 	cheap.await("the cost limit is named", func() bool {

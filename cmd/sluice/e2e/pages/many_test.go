@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/browser"
 	"sluice.io/sluice/internal/testkit/cdctest"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // TestConsoleWithManyConnectors turns the pages of the lists, finds a connector that is not on the first one, and reads why it waits.
@@ -30,8 +31,10 @@ func TestConsoleWithManyConnectors(t *testing.T) {
 		}
 
 		config := fmt.Sprintf(`{"connector.class":"LakehouseSink","topics":%q,"commit.interval.ms":"%d"}`, name, interval)
-		p.Eval(t, fmt.Sprintf(`fetch("/connectors/%s/config", {method: "PUT", headers: {"Content-Type": "application/json"}, body: %q})`,
-			name, config), nil)
+		var status int
+		p.Eval(t, fmt.Sprintf(`fetch("/connectors/%s/config", {method: "PUT", headers: {"Content-Type": "application/json"}, body: %q})`+
+			`.then((answer) => answer.status)`, name, config), &status)
+		expect.Equal(t, status, 201, name)
 	}
 
 	const rows = `document.querySelectorAll("tbody tr").length`

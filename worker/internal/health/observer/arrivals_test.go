@@ -41,4 +41,11 @@ func TestAWeekOfWaitingTakesLittleMemory(t *testing.T) {
 	if len(a.waiting) >= 100 {
 		t.Errorf("there are %d arrivals", len(a.waiting))
 	}
+
+	const day = 24 * 3600
+	a.end = 7 * day
+	a.reach(day)
+	if dated := (backlog{"a": &a}).oldest().Unix(); dated < day || dated > day*1.2 {
+		t.Errorf("the record of second %d is dated at %d", day, dated)
+	}
 }

@@ -176,6 +176,9 @@ func (p *pump) read(ctx context.Context, writer *bronze.Partition) error {
 	p.interrupt.Store(&cancel)
 
 	err := p.awaitTables(ctx)
+
+	// What blocks the pump from here on, such as memory or a registry, is a wait of the Appender.
+	ctx = watchdog.With(ctx, p.group.Requests)
 	hub := pipe.For(p.client, p.topic)
 	switch {
 	case err != nil:

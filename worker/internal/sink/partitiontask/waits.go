@@ -9,7 +9,7 @@ import (
 )
 
 // pumpsWait returns what the records of a task's partitions wait for, and until when if that is known. The oldest records are the furthest
-// on their way, so it asks the last stage first. A pump that is blocked by memory or by a registry tells the watchdog itself.
+// on their way, so it asks the last stage first. The Appender's blocker is the store, memory or a registry.
 func pumpsWait(group *sinktask.AppenderGroup, pumps []*pump) (watchdog.Cause, time.Time) {
 	var unknown time.Time
 	anyPump := func(is func(*pump) bool) bool { return slices.ContainsFunc(pumps, is) }
