@@ -86,11 +86,15 @@ func (ob *Observer) CorrectStatus(st ownership.ConnectorStatus) ownership.Connec
 		return st
 	}
 
+	isStalled := slices.ContainsFunc(st.Tasks, func(t ownership.TaskStatus) bool { return t.Health() == ownership.HealthStalled })
 	st.Tasks = slices.Clone(st.Tasks)
 	for i := range st.Tasks {
 		t := &st.Tasks[i]
 		if !blind {
 			t.Wait = f.waits[t.ID]
+		}
+		if isStalled && t.Wait != nil {
+			t.Wait = blameTaskIfExpired(*t.Wait)
 		}
 
 		v, found := f.verdicts[t.ID]

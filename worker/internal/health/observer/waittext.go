@@ -50,6 +50,20 @@ func (w *watch) describeWait(table string, now time.Time) *ownership.Wait {
 	return out
 }
 
+// expiredAfter is the time after a wait's expected end by which another round should have replaced it.
+const expiredAfter = 10 * time.Second
+
+// blameTaskIfExpired corrects a wait of a stalled connector. A lake that hangs also delays the rounds, so the reason may be out of date.
+func blameTaskIfExpired(w ownership.Wait) *ownership.Wait {
+	if w.UntilMs != 0 && time.Since(time.UnixMilli(w.UntilMs)) > expiredAfter {
+		w.Cause = string(watchdog.Task)
+		w.Reason = causeTexts[watchdog.Task].reason
+		w.Property = ""
+		w.UntilMs = 0
+	}
+	return &w
+}
+
 // behindVerdict returns the verdict on a task whose records are too old, although it may be advancing. Otherwise it is the zero Verdict.
 func (w *watch) behindVerdict(now time.Time) Verdict {
 	if !w.wait.isBehind(now) {

@@ -339,6 +339,8 @@ func (w *watch) culprit() string {
 		return "no node owns the task; `sluice cluster status` shows whether the nodes can run tasks"
 	case w.silent:
 		return "its owner " + node + " does not answer; `sluice cluster status` shows the state of that node"
+	case w.stored.err != nil:
+		return "its table cannot be read; check the storage and the credentials of lake.url"
 	case w.running:
 		return "the task on node " + node + " does not process its input; " + restart
 	default:

@@ -41,6 +41,10 @@ func pumpsWait(group *sinktask.AppenderGroup, pumps []*pump) (watchdog.Cause, ti
 
 // paceWait is pumpsWait for rows that are buffered.
 func paceWait(pace sinktask.Pace) (watchdog.Cause, time.Time) {
+	if time.Now().After(pace.Until) { // The commit is due and has no open request, so it is being encoded.
+		return watchdog.CPU, time.Time{}
+	}
+
 	switch pace.Cause {
 	case sinktask.AwaitsRound:
 		return watchdog.Source, time.Time{}
