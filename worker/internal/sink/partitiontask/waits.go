@@ -9,7 +9,7 @@ import (
 )
 
 // pumpsWait returns what the records of a task's partitions wait for, and until when if that is known. The oldest records are the furthest
-// on their way, so it asks the last stage first. A pump that is blocked by memory or by a registry tells the watchdog itself.
+// on their way, so it asks the last stage first. The Appender's blocker is the store, memory or a registry.
 func pumpsWait(group *sinktask.AppenderGroup, pumps []*pump) (watchdog.Cause, time.Time) {
 	var unknown time.Time
 	anyPump := func(is func(*pump) bool) bool { return slices.ContainsFunc(pumps, is) }
@@ -41,6 +41,10 @@ func pumpsWait(group *sinktask.AppenderGroup, pumps []*pump) (watchdog.Cause, ti
 
 // paceWait is pumpsWait for rows that are buffered.
 func paceWait(pace sinktask.Pace) (watchdog.Cause, time.Time) {
+	if time.Now().After(pace.Until) { // The commit is due and has no open request, so it is being encoded.
+		return watchdog.CPU, time.Time{}
+	}
+
 	switch pace.Cause {
 	case sinktask.AwaitsRound:
 		return watchdog.Source, time.Time{}
