@@ -126,7 +126,10 @@ func (s *sink) dependsOnRoad(kind string) bool {
 	if (kind == "dead-letters" && s.meet(cannotRouteDeletes)) || (kind == "schema-changed" && s.meet(seemsToDropColumn)) {
 		return true
 	}
-	return kind == "value-rescued" || kind == "table-renamed" || (kind == "values-readable" && s.meet("fresh-load"))
+	if kind == "table-renamed" {
+		return s.meet(seemsToRenameTable)
+	}
+	return kind == "value-rescued" || (kind == "values-readable" && s.meet("fresh-load"))
 }
 
 // notGenerated has the properties of a sink that no scenario sets, by the reason.

@@ -50,6 +50,7 @@ func (r *schemaRegistry) start() (stop func()) {
 func (r *schemaRegistry) reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.isDown.Store(false)
 	r.schemas = nil
 	r.isLagging = false
 }
