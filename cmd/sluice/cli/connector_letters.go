@@ -131,7 +131,7 @@ func (a *app) listLetters(ctx context.Context, l lettersRequest) error {
 	}
 
 	if len(report.Groups) > 0 {
-		out = append(out, "", "the original records are in "+report.Table)
+		out = append(out, "", "the dead letters are stored in "+report.Table)
 	}
 	if report.Open > 0 {
 		out = append(out, "once the cause is corrected: "+l.applyCommand(ctx), "if they are not needed:      "+l.command("--dismiss"))
