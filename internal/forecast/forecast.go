@@ -41,6 +41,8 @@ type Forecast struct {
 	Records int     `json:"records"`
 	Rows    int     `json:"rows"`
 	Others  []Group `json:"others,omitempty"`
+	// Doubts are warnings about the columns of the rows.
+	Doubts []string `json:"doubts,omitempty"`
 	// Problems says why topics could not be sampled.
 	Problems []string `json:"problems,omitempty"`
 }
@@ -66,12 +68,15 @@ func (f *Forecast) Add(topic string, outcome Outcome) {
 	}
 }
 
-// Warnings returns one warning if there are records, and none of them would become a row. f may be nil.
-func (f *Forecast) Warnings() []string {
-	if f == nil || f.Records == 0 || f.Rows > 0 {
+// Warnings returns the doubts, after a warning if there are records and none of them would become a row. f may be nil.
+func (f *Forecast) Warnings() (warnings []string) {
+	if f == nil {
 		return nil
 	}
-	return []string{"no sampled record would become a row: " + strings.Join(f.reasons(), "; ")}
+	if f.Records > 0 && f.Rows == 0 {
+		warnings = append(warnings, "no sampled record would become a row: "+strings.Join(f.reasons(), "; "))
+	}
+	return append(warnings, f.Doubts...)
 }
 
 // Lines returns what Warnings does not say. f may be nil.
@@ -90,7 +95,8 @@ func (f *Forecast) Lines() (lines []string) {
 		lines = append(lines, f.reasons()...)
 	}
 	if f.MoreTopics > 0 {
-		lines = append(lines, fmt.Sprintf("%d of %d topics were sampled", len(f.Topics), len(f.Topics)+f.MoreTopics))
+		lines = append(lines, fmt.Sprintf("%d of %d topics were sampled (%s); the others are empty, or beyond the limit",
+			len(f.Topics), len(f.Topics)+f.MoreTopics, strings.Join(f.Topics, ", ")))
 	}
 	return append(lines, f.Problems...)
 }

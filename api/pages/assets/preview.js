@@ -86,6 +86,7 @@ const isFailure = (outcome) => outcome.fate === "dead-letter" || outcome.fate ==
 function doubtAbout(sample) {
   if (sample.records > 0 && sample.rows === 0) return "no sampled record would become a row";
   if (sample.others?.some(isFailure)) return `only ${number(sample.rows)} of ${count(sample.records, "sampled record")} would become rows`;
+  if (sample.doubts) return sample.doubts[0];
   return sample.problems && "not all topics could be sampled";
 }
 
@@ -95,6 +96,7 @@ function counts(sample) {
     sample.records > 0 && h("p", {}, h("b", {}, `${number(sample.rows)} of ${count(sample.records, "sampled record")} would become rows.`),
       sample.more_topics > 0 && ` The sample covers ${sample.topics.length} of ${number(sample.topics.length + sample.more_topics)} topics.`),
     sample.others?.map((group) => isFailure(group) ? notice(sentence(group), "wait") : muted(sentence(group))),
+    sample.doubts?.map((doubt) => notice(doubt, "wait")),
     sample.problems?.map((problem) => notice(problem, "wait"))];
 }
 

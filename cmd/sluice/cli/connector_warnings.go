@@ -82,7 +82,7 @@ func earlyWarnings(ctx context.Context, r *restClient, name string, update map[s
 // sampleWait is how long a command waits for the sample of a sink that it has already created.
 const sampleWait = 3 * time.Second
 
-// sampleWarnings returns a warning if none of the newest records of a sink would become a row. It returns none if the sample is late.
+// sampleWarnings returns the warnings about the newest records of a sink. It returns none if the sample is late.
 func sampleWarnings(ctx context.Context, r *restClient, props map[string]string) []string {
 	if props["topics"]+props["topics.regex"] == "" { // It is not a sink.
 		return nil

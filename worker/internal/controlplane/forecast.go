@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/forecast"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/redact"
+	"sluice.io/sluice/worker/internal/sink/dryrun"
 )
 
 // A forecast samples up to forecastTopics topics, which it chooses among forecastCandidates.
@@ -32,13 +33,13 @@ func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *
 
 	all = slices.DeleteFunc(slices.Clone(all), func(t kafka.Topic) bool { return !cfg.Reads(t.Name) })
 	topics := sampler.chooseTopics(ctx, all)
-	outcomes := make([][]forecast.Outcome, len(topics))
+	runs := make([]dryrun.Result, len(topics))
 	errs := make([]error, len(topics))
 
 	var running sync.WaitGroup
 	for i, topic := range topics {
 		sample := func() (err error) {
-			outcomes[i], err = sampler.outcomes(ctx, topic)
+			runs[i], err = sampler.tryNewest(ctx, topic)
 			return err
 		}
 		running.Go(func() { errs[i] = guard.Do(sample) })
@@ -50,25 +51,24 @@ func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *
 		if errs[i] != nil {
 			result.Problems = append(result.Problems, fmt.Sprintf("%s could not be sampled: %s", topic.Name, redact.Text(errs[i])))
 		}
-		for _, outcome := range outcomes[i] {
-			result.Add(topic.Name, outcome)
+		for _, verdict := range runs[i].Verdicts {
+			result.Add(topic.Name, verdict.Outcome)
 		}
 	}
 
+	if result.MoreTopics == 0 { // Otherwise a name may be meant for one of the other topics.
+		result.Doubts = unmatchedNames(cfg, result.Topics, runs)
+	}
+	result.Doubts = append(result.Doubts, rescuedValues(result.Topics, runs)...)
 	return result, nil
 }
 
-func (s *sampler) outcomes(ctx context.Context, topic kafka.Topic) (outcomes []forecast.Outcome, err error) {
+func (s *sampler) tryNewest(ctx context.Context, topic kafka.Topic) (dryrun.Result, error) {
 	records, err := s.newestRecords(ctx, topic)
 	if err != nil {
-		return nil, err
+		return dryrun.Result{}, err
 	}
-
-	result, err := s.try(ctx, topic, records)
-	for _, verdict := range result.Verdicts {
-		outcomes = append(outcomes, verdict.Outcome)
-	}
-	return outcomes, err
+	return s.try(ctx, topic, records)
 }
 
 // chooseTopics returns the topics to sample. If there are too many, it prefers those with records.

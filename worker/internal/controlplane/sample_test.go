@@ -172,3 +172,30 @@ func TestASampleHoldsWhatAnotherTableMasks(t *testing.T) {
 	b.Put(broker.Rec("u", 0, `{"id":2}`, update))
 	l.wantSample(cfg, "u", `"held":["email"]`, "Oslo")
 }
+
+func TestAForecastWarnsOfMistakenSettings(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	b := l.startBroker()
+	values := map[string]string{"a": `{"n":1,"tz":"x","pin":2,"home":{"zip":3}}`, "b": `{"n":1}`, "c": "\x00\x00\x00\x00\x01T"}
+	for topic, value := range values {
+		b.Topic(topic, 1)
+		b.Put(broker.Rec(topic, 0, "", value))
+	}
+
+	const mask = "silver.columns.mask.salt=s silver.columns.mask="
+	for settings, want := range map[string]string{
+		mask + "tzz":                   `silver.columns.mask lists "tzz"`,
+		"silver.columns.exclude=pim":   `silver.columns.exclude lists "pim"`,
+		"silver.columns.types=tz:long": "some values in a do not fit",
+		"cdc.format=append":            "set value.converter to AvroConverter",
+		"cdc.format=auto":              "set value.converter to AvroConverter",
+	} {
+		expect.Contains(t, l.forecast(l.sink("s", settings, "a", "b", "c")), want, settings)
+	}
+
+	for _, settings := range []string{mask + "TZ,home.zip", "silver.columns.exclude=pin", "bronze.columns.exclude=pin"} {
+		expect.Equal(t, l.forecast(l.sink("s", settings, "a", "b")), "2 of 2 records would become rows", settings)
+	}
+}

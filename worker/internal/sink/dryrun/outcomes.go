@@ -68,7 +68,7 @@ var causes = map[string]string{
 
 // advisedProperties are those that the reasons of dead letters refer to.
 var advisedProperties = []string{
-	"key.converter", "value.converter", "schema.registry.url", "cdc.format", "silver.keys", "silver.path", "silver.filter",
+	"key.converter", "value.converter", "cdc.format", "silver.keys", "silver.path", "silver.filter",
 	"silver.sequence.by", "silver.columns.types", "silver.columns.computed", "silver.truncate.mode", "schema.evolution",
 }
 
@@ -87,9 +87,15 @@ func refusal(cfg *config.Sink, letter connectors.DeadLetter) forecast.Outcome {
 		}
 	}
 
-	if isPlainEvent(letter) {
+	switch {
+	case isPlainEvent(letter):
 		cause = "they are not change events (set cdc.format=append to keep every record, or silver.keys to keep the latest of each key)"
-	} else if len(advised) > 0 {
+	case strings.Contains(letter.Reason, "was framed for a schema registry"):
+		cause = "they were written with a schema registry (set value.converter to AvroConverter, ProtobufConverter or JsonSchemaConverter, " +
+			"and set value.converter.schema.registry.url; such keys need the same under key.converter)"
+	case strings.Contains(letter.Reason, "does not exist in the registry"):
+		cause = "the registry does not have their schema (check value.converter.schema.registry.url, and that of key.converter)"
+	case len(advised) > 0:
 		cause += " (check " + strings.Join(advised, " and ") + ")"
 	}
 
