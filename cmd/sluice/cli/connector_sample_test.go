@@ -34,7 +34,7 @@ func TestASampleWithoutRowsIsTheFirstWarning(t *testing.T) {
 func TestASlowSampleDoesNotDelayARegistration(t *testing.T) {
 	t.Parallel()
 
-	var isCreated atomic.Bool
+	var isCreated, isSampled atomic.Bool
 	node := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		expect.Must(io.ReadAll(r.Body))
 		if r.Method == http.MethodPost {
@@ -42,6 +42,7 @@ func TestASlowSampleDoesNotDelayARegistration(t *testing.T) {
 		}
 		if r.URL.Query().Has("sample") {
 			expect.Equal(t, isCreated.Load(), true)
+			isSampled.Store(true)
 			<-r.Context().Done()
 		}
 	}))
@@ -50,4 +51,5 @@ func TestASlowSampleDoesNotDelayARegistration(t *testing.T) {
 	var out strings.Builder
 	code := Main(Streams{Out: &out, Err: &out}, []string{"SLUICE_URL=" + node.URL}, strings.Fields("connector create shop topics=t"), "test")
 	expect.Equal(t, code, exitOK, out.String())
+	expect.Equal(t, isSampled.Load(), true)
 }
