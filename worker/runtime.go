@@ -212,7 +212,7 @@ func (r *Runtime) Run(ctx context.Context) error {
 
 		// Handle events until the assignments change, or until it is time to read them again in any case.
 		reconcileDue := time.After(r.opts.reconcileInterval())
-		earliest := time.Now().Add(controlround.Pause(len(r.tasks)))
+		earliest := time.Now().Add(controlround.Pause(len(r.tasks)).Truncate(time.Millisecond)) // A few tasks need no pause.
 	events:
 		for {
 			select {
