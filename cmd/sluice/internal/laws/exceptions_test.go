@@ -40,13 +40,17 @@ const (
 	seemsToDropColumn = "keyless new-column one-table"
 	// losesNamesakes: in JSON that cannot be decoded, all members with the name of an excluded one lose their values (hiding.md).
 	losesNamesakes = "wrong-format bronze-exclude namesakes"
+	// losesKey: that includes the members of its key, so the record stays a dead letter (hiding.md).
+	losesKey = "wrong-format bronze-exclude secret-key"
+	// retriesUnroutedDeletes: a delete without its route may stay a dead letter through a retry.
+	retriesUnroutedDeletes = "fault null-fillers by-field|by-pattern"
 	// seemsToRenameTable: a table whose first inserts are dead letters begins with updates, as a renamed one does (notices.md).
 	seemsToRenameTable = "fault by-topic|by-source " + database
 )
 
-// mayBeDeadLetter reports whether a record is malformed, or a delete without its route in a topic of several tables (migrating.md).
+// mayBeDeadLetter reports whether a record is malformed, or a delete that cannot be routed (migrating.md).
 func (s *sink) mayBeDeadLetter(c change) bool {
-	return c.op == "junk" || (c.op == "d" && s.meet(cannotRouteDeletes))
+	return c.op == "junk" || (c.op == "d" && (s.meet(cannotRouteDeletes) || s.meet(retriesUnroutedDeletes)))
 }
 
 // mustReportUnseen reports whether an update of an unknown row must raise a notice. The check does not cover filtered rows, and a snapshot

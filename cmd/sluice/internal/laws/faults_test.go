@@ -119,6 +119,9 @@ func (r *run) retryLetters() error {
 		}
 
 		for _, line := range rebuildCommand.FindAllString(output, -1) {
+			if strings.Contains(line, "=COLUMNS") { // Only a person can fill that in.
+				continue
+			}
 			if err := s.command(line + " --yes"); err != nil {
 				return violated("the rebuild after a retry fails", "%v", err)
 			}

@@ -83,6 +83,10 @@ func (s *sink) nothingVanishes(o *outcome) error {
 		return violated("the sink stops", "%s is %s: %s", s.name, o.Health, o.Reason)
 	}
 
+	if s.meet(losesKey) && len(o.letters) > 0 && o.Health == "attention" {
+		return nil
+	}
+
 	for _, l := range o.letters {
 		if !s.mayBeDeadLetter(l.change) {
 			return violated("a sound record is a dead letter", "change %d in %s: %v", l.position, s.name, l.reason)
