@@ -40,7 +40,7 @@ const (
 	seemsToDropColumn = "keyless new-column one-table"
 	// losesNamesakes: in JSON that cannot be decoded, all members with the name of an excluded one lose their values (hiding.md).
 	losesNamesakes = "wrong-format bronze-exclude namesakes"
-	// losesKey: that includes the members of its key, so the record stays a dead letter (hiding.md).
+	// losesKey: that includes the members of its key, so a retry cannot restore the row. Only the law of hiding holds.
 	losesKey = "wrong-format bronze-exclude secret-key"
 	// retriesUnroutedDeletes: a delete without its route may stay a dead letter through a retry.
 	retriesUnroutedDeletes = "fault null-fillers by-field|by-pattern"
@@ -129,6 +129,9 @@ func (s *sink) mayHaveEitherType(column string) bool {
 func (s *sink) dependsOnRoad(kind string) bool {
 	if (kind == "dead-letters" && s.meet(cannotRouteDeletes)) || (kind == "schema-changed" && s.meet(seemsToDropColumn)) {
 		return true
+	}
+	if kind == "dead-letters" {
+		return s.meet(retriesUnroutedDeletes)
 	}
 	if kind == "table-renamed" {
 		return s.meet(seemsToRenameTable)

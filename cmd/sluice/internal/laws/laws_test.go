@@ -20,6 +20,10 @@ func violated(kind, format string, args ...any) error {
 
 // checkLaws checks the sinks after the history, after the advice of their notices, and after a rebuild.
 func (r *run) checkLaws() error {
+	if r.sinks[0].meet(losesKey) {
+		return r.sinks[0].hiddenMeansHidden()
+	}
+
 	outcomes, err := r.awaitLawful()
 	if err != nil {
 		return err
@@ -81,10 +85,6 @@ func (s *sink) nothingVanishes(o *outcome) error {
 	}
 	if o.Health != "ok" && o.Health != "attention" {
 		return violated("the sink stops", "%s is %s: %s", s.name, o.Health, o.Reason)
-	}
-
-	if s.meet(losesKey) && len(o.letters) > 0 && o.Health == "attention" {
-		return nil
 	}
 
 	for _, l := range o.letters {
