@@ -26,7 +26,7 @@ func TestRecordsThatWaitForTheirCommitAreNoStall(t *testing.T) {
 		r.wantHealthy("")
 		progress := r.task.Watchdog.Progress()
 		expect.Prints(t, progress.Reached, "map[0:0 1:1 2:0]")
-		expect.Equal(t, progress.Turn, 20*time.Second)
+		expect.Equal(t, progress.Turn, 40*time.Second)
 		expect.Equal(t, progress.Held["1"].Round(2*time.Second), 6*time.Second)
 		expect.Equal(t, r.node.Stats().Topics[0].Lag, 2)
 
@@ -71,7 +71,7 @@ func TestRecordsWakeAnIdleTaskUntilTheyAreCommitted(t *testing.T) {
 		expect.Prints(t, r.task.Watchdog.Progress().Reached, "map[]", "an idle task does not report")
 
 		r.send(1, "a1")
-		expect.Equal(t, r.task.Watchdog.Progress().Turn, 16*time.Second)
+		expect.Equal(t, r.task.Watchdog.Progress().Turn, 32*time.Second)
 		r.node.Requests.Fail(storetest.Write, "", errors.New("the lake is away"))
 		sinktest.Pass(20 * time.Second)
 		expect.Contains(t, r.task.Report().Waiting, "the lake is away")
