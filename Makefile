@@ -8,15 +8,15 @@ COMMIT ?= $(shell git describe --always --dirty --abbrev=8 --exclude='*' 2>/dev/
 # keep every method of every type. LDFLAGS= TAGS= builds with both.
 LDFLAGS := -s -w
 TAGS := grpcnotrace
-# Collecting garbage less often saves the compiler a fifth of its time.
+# Collecting garbage less often saves the compiler CPU time.
 BUILD = GOGC=400 $(GO) build -ldflags '$(LDFLAGS) -X main.version=$(VERSION)$(COMMIT:%=+%)'
 # make install uses the same folder as go install.
 BINDIR ?= $(or $(shell $(GO) env GOBIN),$(firstword $(subst :, ,$(shell $(GO) env GOPATH)))/bin)
 # Platforms of make packages. The binaries have no paths of this machine, so equal sources result in equal binaries.
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 # make install, the packages and the image are optimized with a profile. It is not named default.pgo, or every build would compile all
-# libraries again. These builds also inline functions in the COLD packages below.
-PACKAGEFLAGS ?= -pgo=cmd/sluice/cpu.pgo -gcflags=all=$(NO_DWARF)
+# libraries again.
+PACKAGEFLAGS ?= -pgo=cmd/sluice/cpu.pgo
 # More flags for go test, such as -v or -run.
 TESTFLAGS ?=
 # Most tests wait more than they compute, so more packages and tests run at once than there are cores. make lint runs go vet.
@@ -64,15 +64,9 @@ export CGO_ENABLED = 0
 
 # All targets compile with the same flags, so that they share the build cache, also with a clone in another directory (-trimpath).
 # Tables for debuggers take an eighth of the compiler's time, and the linker leaves them out of the binary and the tests anyway.
-NO_DWARF := $(if $(filter -w,$(LDFLAGS)),-dwarf=false)
-# These packages work for each request, and not for each record, so they are compiled faster without inlining (-l).
-COLD := cloud.google.com go.opentelemetry.io go.uber.org google.golang.org/api google.golang.org/grpc \
-	$(addprefix github.com/,aws Azure AzureAD IBM andybalholm antlr4-go apache/arrow/go/v17/parquet apache/thrift bufbuild felixge goccy \
-		google/s2a-go hashicorp jackc/pgx/v5/pgtype jcmturner twmb/franz-go/pkg/kgo vektah) \
-	$(addprefix sluice.io/sluice/,api cmd coordinator internal/iceberg internal/testkit worker/internal/backup worker/internal/class \
-		worker/internal/controlplane worker/internal/erase worker/internal/health)
-GCFLAGS := -gcflags=all=$(NO_DWARF) $(foreach tree,$(COLD),"-gcflags=$(tree)/...=-l $(NO_DWARF)")
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -buildvcs=false -trimpath -tags=$(TAGS) $(GCFLAGS)
+# Flags for single packages, such as less inlining, save little, and make the go command a second slower for each large test.
+NO_DWARF := $(if $(filter -w,$(LDFLAGS)),-gcflags=all=-dwarf=false)
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -buildvcs=false -trimpath -tags=$(TAGS) $(NO_DWARF)
 
 LIST_TARGETS = awk 'BEGIN {FS = ":.*\#\# "} /^\#\#@/ {printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*\#\# / {printf "  %-18s %s\n", $$1, $$2}'
 
