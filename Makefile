@@ -76,7 +76,7 @@ LIST_TARGETS = awk 'BEGIN {FS = ":.*\#\# "} /^\#\#@/ {printf "\n%s\n", substr($$
 
 .PHONY: build
 build: ## Build bin/sluice
-	@echo 'Building bin/sluice. The first time, downloading and compiling take about five minutes on two cores.'
+	@echo 'Building bin/sluice. The first time, downloading and compiling take about six minutes on two cores.'
 	@$(BUILD) -o bin/sluice ./cmd/sluice
 
 .PHONY: run
