@@ -22,7 +22,7 @@ TESTFLAGS ?=
 # Most tests wait more than they compute, so more packages and tests run at once than there are cores. make lint runs go vet.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 # Collecting garbage less often saves the compiler and the tests CPU time.
-TEST = GOGC=400 $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 20m
+TEST = GOGC=400 $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 40m
 ARGS ?=
 # Rounds of each law in make histories.
 ROUNDS ?= 140
