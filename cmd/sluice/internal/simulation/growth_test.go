@@ -109,7 +109,8 @@ func costsOf(t *testing.T, in installation) map[cost]int {
 			c.configure(1000)
 		})
 
-		phase(idlePhase, 15*time.Second, func() {})
+		// A minute is a multiple of the intervals at which idle tasks poll, so their count does not depend on when they have started.
+		phase(idlePhase, time.Minute, func() {})
 		phase("changed configuration", 10*time.Second, func() { c.configure(2000) })
 		phase(restartPhase, 40*time.Second, func() {
 			c.restartNodes()

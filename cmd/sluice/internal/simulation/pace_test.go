@@ -143,7 +143,8 @@ func (p *pacedSink) wantRebuilt(topic *pacedTopic) {
 
 // Each table begins with an update of a row that it has never seen, so each must be compared with the others.
 func TestTablesWithEqualColumnsStartAsCheaplyAsOthers(t *testing.T) {
-	tables := 60
+	// The comparisons take about 5,000 requests at any size from 64 tables on, so the ratio only holds for many more than that.
+	tables := 150
 	if os.Getenv("SLUICE_FULL") != "" {
 		tables = 300
 	}
