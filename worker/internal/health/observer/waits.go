@@ -2,6 +2,7 @@ package observer
 
 import (
 	"cmp"
+	"maps"
 	"time"
 
 	"sluice.io/sluice/internal/claim"
@@ -86,7 +87,7 @@ func (ob *Observer) noteWaits(now time.Time, newest versions) {
 func (w *watch) noteWait(now, arrived time.Time, turn time.Duration, newest versions) {
 	was := w.wait
 	w.wait = wait{}
-	w.backlog.note(w.inputEnds(newest), w.run.Reached, arrived)
+	w.backlog.note(w.inputEnds(newest), w.positions(), arrived)
 
 	// The ends may be out of date, as after a table was replaced. So a run that knows of no input is believed until the lake disagrees.
 	explained := w.explanation()
@@ -121,6 +122,20 @@ func (w *watch) noteWait(now, arrived time.Time, turn time.Duration, newest vers
 	if !w.promisesTurn() {
 		w.wait.turn = 0
 	}
+}
+
+// positions returns how far the run has come in its inputs. A partition that holds its first records has no offset yet, and counts as 0.
+func (w *watch) positions() map[string]int64 {
+	if len(w.run.Held) == 0 {
+		return w.run.Reached
+	}
+
+	positions := map[string]int64{}
+	for input := range w.run.Held {
+		positions[input] = 0
+	}
+	maps.Copy(positions, w.run.Reached)
+	return positions
 }
 
 // explanation returns what the task's run says about its waiting input.
