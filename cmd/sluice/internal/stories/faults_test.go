@@ -30,6 +30,8 @@ func (m moment) includes(r storetest.Request) bool {
 
 // moments are those at which a story can hold the node.
 var moments = map[string]moment{
+	"stop":   {storetest.PutIfAbsent, `_delta_log/`, `"` + lakenames.PropRebuilding + `"`},
+	"begin":  {storetest.Write, regexp.QuoteMeta(lakenames.Rebuild), ""},
 	"copy":   {storetest.PutIfAbsent, `[^/]+/_delta_log/`, `{"add":`},
 	"switch": {storetest.PutIfAbsent, `_delta_log/`, `"operation":"REBUILD"`},
 	"append": {storetest.PutIfAbsent, `_delta_log/`, `{"add":`},

@@ -2,6 +2,7 @@ package rebuild
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
@@ -11,6 +12,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/rebuild/deferral"
 	"sluice.io/sluice/worker/internal/sink/rebuild/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -51,10 +53,8 @@ func (p *plan) deferring() deferral.Sink {
 	return deferral.Sink{Config: p.cfg, Props: rebuildapi.Patched(s.Agreed.Config, p.patch), Defaults: s.Defaults}
 }
 
-const outlastAdvice = "The topic's retention must outlast that."
-
-// warnOfWaiting adds a warning if new records must wait for the rebuild of a table without bronze.
-func (p *plan) warnOfWaiting(n class.Node, restore Restore) error {
+// whyWritersWait foresees the answer that the task will get from Restore.WhyWritersWait.
+func (p *plan) whyWritersWait(n class.Node, restore Restore) (string, error) {
 	s := p.connector
 	former := p.deferring().Without(p.deferred, p.table, p.topics)
 	if former != nil {
@@ -64,7 +64,7 @@ func (p *plan) warnOfWaiting(n class.Node, restore Restore) error {
 	isUpgraded := class.IsKnownByAll(n.Cluster, class.RebuildOrderVersion) && (!p.needsPoint || keepsPoints(n))
 	reason, err := restore.WhyWritersWait(former, isUpgraded)
 	if err != nil {
-		return err
+		return "", err
 	}
 
 	if reason == "" && !p.mayDefer() {
@@ -74,6 +74,33 @@ func (p *plan) warnOfWaiting(n class.Node, restore Restore) error {
 	blocked := n.Cluster.Board(s.Name, s.Agreed.Version).Keys(rebuildapi.KindNeeded)
 	if reason == "" && p.fits(p.presentConfig()) && slices.Contains(blocked, rebuildapi.NoticeKey(rebuildapi.KindNeeded, p.path)) {
 		reason = "the table conflicts with its records or properties"
+	}
+
+	return reason, nil
+}
+
+// stopWriters makes the records of a table without bronze wait from now on, if they must. If that were left to the task, the writers would
+// be faster to restart, and would give the old table rows with the new properties.
+func (p *plan) stopWriters(ctx context.Context, n class.Node) error {
+	restore := RestoreFrom(p.table, p.cfg, p.topics, n.Cluster.Connectors)
+	if layout.AllHaveRawRecords(p.cfg, p.topics) || !restore.UsesOwnRows() {
+		return nil
+	}
+
+	reason, err := p.whyWritersWait(n, restore)
+	if reason == "" {
+		return err
+	}
+	return rebuildlog.Edit(ctx, p.table.Table(), func(properties rebuildlog.Properties) { properties.StopForOrder(p.requestedMs) })
+}
+
+const outlastAdvice = "The topic's retention must outlast that."
+
+// warnOfWaiting adds a warning if new records must wait for the rebuild of a table without bronze.
+func (p *plan) warnOfWaiting(n class.Node, restore Restore) error {
+	reason, err := p.whyWritersWait(n, restore)
+	if err != nil {
+		return err
 	}
 
 	if reason != "" {

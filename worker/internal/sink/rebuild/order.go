@@ -83,6 +83,12 @@ func (j *job) store(ctx context.Context, n class.Node, to rebuildapi.Configurer)
 	if err := forEach(j.tables, func(p *plan) error { return p.submit(ctx) }); err != nil {
 		return err
 	}
+	if j.rebuild != nil {
+		if err := forEach(j.tables, func(p *plan) error { return p.stopWriters(ctx, n) }); err != nil {
+			return err
+		}
+	}
+
 	if len(named.patch) == 0 {
 		return nil
 	}
@@ -168,8 +174,12 @@ func (j *job) withdraw(ctx context.Context, earlier *point.Rebuild) error {
 				return err
 			}
 		}
+
 		order := rebuildlog.Of(p.table).Order()
-		return rebuildlog.Edit(ctx, p.table.Table(), func(properties rebuildlog.Properties) { properties.SetOrder(order) })
+		return rebuildlog.Edit(ctx, p.table.Table(), func(properties rebuildlog.Properties) {
+			properties.SetOrder(order)
+			properties.LiftOverdueStop()
+		})
 	})
 	if j.rebuild == nil {
 		return err

@@ -56,6 +56,9 @@ func (table *silverTable) resumeWriters(ctx context.Context) error {
 	if !silver.IsBeingRebuilt(old.Cached()) || rebuildlog.IsFenced(old.Cached(), table.state.Dir) {
 		return nil
 	}
+	if rebuildlog.Of(old.Cached()).IsStoppedForOrder() && table.run.rebuilds.AwaitsConfig(old.Cached()) { // The next run decides.
+		return nil
+	}
 	return admin.ResumeWriters(ctx, old)
 }
 

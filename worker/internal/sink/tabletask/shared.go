@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/sink/rebuild/point"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/silver"
 )
@@ -26,8 +27,8 @@ type sharedTables struct {
 	// committed has a signal when this node has added rows.
 	committed <-chan struct{}
 	askedAt   time.Time
-	// listed has the version of each topic's offsets table at which its silver tables were last read.
-	listed map[string]int64
+	// listed has the last listing of each topic.
+	listed map[string]listing
 	// counted is what the metrics have of each table's contributions.
 	counted map[*merger]silver.Contributions
 	// checkedAt is when the run last compared its inputs with the former bronze tables.
@@ -36,8 +37,20 @@ type sharedTables struct {
 	restsUntil time.Time
 }
 
+// listing says when the silver tables of a topic were read.
+type listing struct {
+	version    int64 // of the offsets table
+	at         time.Time
+	hasRebuild bool
+}
+
+// isCurrent reports whether the tables need not be read again. The request for a rebuild can stop their writers without moving any offset.
+func (l listing) isCurrent(offsets *delta.Snapshot) bool {
+	return l.version == offsets.Version && (!l.hasRebuild || time.Since(l.at) < confirmEvery)
+}
+
 func newSharedTables(ctx context.Context, run *tableRun) *sharedTables {
-	h := &sharedTables{run: run, listed: map[string]int64{}, counted: map[*merger]silver.Contributions{}, checkedAt: time.Now()}
+	h := &sharedTables{run: run, listed: map[string]listing{}, counted: map[*merger]silver.Contributions{}, checkedAt: time.Now()}
 	paths := []string{run.env.Task.ID.Table}
 	for _, topic := range run.env.Task.Topics {
 		if !layout.Of(run.cfg, topic).HasRawRecords() {
@@ -171,7 +184,7 @@ func (h *sharedTables) findNews(ctx context.Context) (hasNews bool, err error) {
 	return hasNews, nil
 }
 
-// addTablesOf opens the tables that the offsets table of a topic lists, and reports whether that has a new version.
+// addTablesOf opens the tables that the offsets table of a topic lists, and reports whether they may have new versions.
 func (h *sharedTables) addTablesOf(ctx context.Context, topic string) (isNewer bool, err error) {
 	run := h.run
 	offsets, err := run.env.Runner.Tables.Open(ctx, run.lake, run.cfg.OffsetsTable(topic))
@@ -183,7 +196,7 @@ func (h *sharedTables) addTablesOf(ctx context.Context, topic string) (isNewer b
 	}
 
 	s := offsets.Cached()
-	if version, ok := h.listed[topic]; ok && version == s.Version {
+	if last, ok := h.listed[topic]; ok && last.isCurrent(s) {
 		return false, nil
 	}
 
@@ -197,7 +210,7 @@ func (h *sharedTables) addTablesOf(ctx context.Context, topic string) (isNewer b
 		}
 	}
 
-	h.listed[topic] = s.Version
+	h.listed[topic] = listing{version: s.Version, at: time.Now(), hasRebuild: point.RecordIn(s).Rebuild != nil}
 	return true, nil
 }
 
@@ -213,6 +226,9 @@ func (h *sharedTables) follow(ctx context.Context, table *silverTable, hasNews b
 	if err != nil {
 		// A misfit is a setting that the existing table contradicts, such as another key. The table then needs a rebuild.
 		return table.handleMisfit(ctx, err)
+	}
+	if err := table.liftOverdueStop(ctx, s); err != nil {
+		return err
 	}
 
 	// Other Mergers have added the rows. What their totals have grown by since the last call is reported as one merge.

@@ -40,6 +40,26 @@ func (o Order) AwaitsConfig(digest string, now time.Time) bool {
 	return awaited != "" && awaited != digest && now.Sub(time.UnixMilli(o.StoredMs)) < configTimeout
 }
 
+// stoppedByRequest is the lakenames.PropRebuilding of a table whose writers wait for a rebuild that its task has not begun.
+const stoppedByRequest = "requested"
+
+// StopForOrder stops the writers if the table still has the Order that was stored at some time.
+func (p Properties) StopForOrder(storedMs int64) {
+	if p.Order().StoredMs == storedMs && p[lakenames.PropRebuilding] == "" {
+		p[lakenames.PropRebuilding] = stoppedByRequest
+	}
+}
+
+// IsStoppedForOrder reports whether StopForOrder is what the writers wait for.
+func (p Properties) IsStoppedForOrder() bool { return p[lakenames.PropRebuilding] == stoppedByRequest }
+
+// LiftOverdueStop takes StopForOrder back if the Order is gone, or if its request should have restarted the task by now.
+func (p Properties) LiftOverdueStop() {
+	if p.IsStoppedForOrder() && time.Since(time.UnixMilli(p.Order().StoredMs)) >= configTimeout {
+		delete(p, lakenames.PropRebuilding)
+	}
+}
+
 // Losses are the causes for which a rebuild may drop rows. They are those at the time of the request, so that --drop-rows does not cover a
 // file that is lost later, or another change of the retention.
 type Losses struct {
