@@ -49,3 +49,20 @@ func (g *Group) Go(f func() error) { g.g.Go(func() error { return Do(f) }) }
 
 // Wait is as errgroup's.
 func (g *Group) Wait() error { return g.g.Wait() }
+
+// Each calls do for up to limit items at the same time, and returns the error of each item. An error does not stop the others.
+func Each[T any](items []T, limit int, do func(T) error) []error {
+	errs := make([]error, len(items))
+	var group errgroup.Group
+	group.SetLimit(limit)
+
+	for i, item := range items {
+		group.Go(func() error {
+			errs[i] = Do(func() error { return do(item) })
+			return nil
+		})
+	}
+
+	_ = group.Wait() // The errors are in errs.
+	return errs
+}

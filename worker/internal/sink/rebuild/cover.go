@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
 	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
@@ -198,7 +199,7 @@ func (j *job) check(ctx context.Context, n class.Node, r rebuildapi.Request) err
 	}
 
 	var refusals []string
-	for _, err := range errorsOfEach(j.tables, checksAtOnce, func(p *plan) error { return p.check(limited, n, r) }) {
+	for _, err := range guard.Each(j.tables, checksAtOnce, func(p *plan) error { return p.check(limited, n, r) }) {
 		if errors.Is(err, ownership.ErrInvalid) {
 			refusals = append(refusals, err.Error())
 		} else if err != nil {

@@ -34,7 +34,7 @@ func (t *Task) CoverLatecomer(ctx context.Context, path string) (bool, error) {
 	mayHaveMissed := func(topic *point.Status) bool {
 		return lastRebuildOf(topic, path) != nil || lastUndoOf(topic, path) != nil
 	}
-	if !t.hasWriters() || !slices.ContainsFunc(t.statuses, mayHaveMissed) {
+	if !t.hasWriters() || !slices.ContainsFunc(t.statuses(), mayHaveMissed) {
 		return false, nil
 	}
 
@@ -91,7 +91,7 @@ func isSearched(topic *point.Status, requestedMs int64) bool {
 }
 
 func (t *Task) hasMissedRebuild(table *delta.Snapshot) bool {
-	return admin.Rebuilds(table) == 0 && slices.ContainsFunc(t.statuses, func(topic *point.Status) bool {
+	return admin.Rebuilds(table) == 0 && slices.ContainsFunc(t.statuses(), func(topic *point.Status) bool {
 		rebuild := lastRebuildOf(topic, table.Table().Path())
 		return rebuild != nil && t.isLatecomer(table, rebuild.RequestedMs, rebuild.Topics)
 	})
@@ -99,7 +99,7 @@ func (t *Task) hasMissedRebuild(table *delta.Snapshot) bool {
 
 // missedUndo returns the undo that a table has missed, or nil.
 func (t *Task) missedUndo(table *delta.Snapshot) *point.Undo {
-	for _, topic := range t.statuses {
+	for _, topic := range t.statuses() {
 		if undo := lastUndoOf(topic, table.Table().Path()); undo != nil && t.isLatecomer(table, undo.RequestedMs, undo.Late.Topics()) {
 			return undo
 		}

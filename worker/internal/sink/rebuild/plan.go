@@ -327,22 +327,5 @@ func (p *plan) describe() rebuildapi.Table {
 
 // forEach calls do for some tables at the same time, and returns the error of the first one that has any.
 func forEach[T any](tables []T, do func(T) error) error {
-	return cmp.Or(errorsOfEach(tables, point.TablesAtOnce, do)...)
-}
-
-// errorsOfEach calls do for up to limit tables at the same time, and returns the error of each.
-func errorsOfEach[T any](tables []T, limit int, do func(T) error) []error {
-	errs := make([]error, len(tables))
-	group := guard.New()
-	group.SetLimit(limit)
-
-	for i, table := range tables {
-		group.Go(func() error {
-			errs[i] = guard.Do(func() error { return do(table) })
-			return nil
-		})
-	}
-
-	_ = group.Wait() // The errors are in errs.
-	return errs
+	return cmp.Or(guard.Each(tables, point.TablesAtOnce, do)...)
 }

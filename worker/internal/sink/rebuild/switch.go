@@ -33,11 +33,14 @@ func (t *Task) PrepareSwitch(ctx context.Context, old, replacement *delta.Table,
 	origin, topics := rebuildlog.Of(final).Order().Origin, t.awaiting(old.Path())
 	dropped := rebuildlog.Of(final)[delta.PropHistoryDropped]
 
-	receipt := rebuildapi.Receipt{Rows: account}
 	for _, topic := range topics {
-		if err := t.advancePoint(ctx, topic); err != nil {
+		if err := t.change(ctx, topic.Name, func(status *point.Status) error { return t.advancePoint(ctx, status) }); err != nil {
 			return err
 		}
+	}
+
+	receipt := rebuildapi.Receipt{Rows: account}
+	for _, topic := range t.awaiting(old.Path()) {
 		if before := topic.Open; before != nil && before.Ended == "" && !before.IsErased(old.Path(), final.Metadata.ID, dropped) {
 			receipt.UndoUntil = before.UndoUntil(now)
 		}
@@ -138,10 +141,18 @@ func raiseFence(properties map[string]string, fence ownership.Fence) {
 
 // Switched tells the topics that a table was replaced, so that their writers give it the new properties.
 func (t *Task) Switched(ctx context.Context, path string) error {
-	defer t.publish()
+	t.switched.Store(path, true)
+	isUnswitched := func(path string) bool {
+		_, isSwitched := t.switched.Load(path)
+		return !isSwitched
+	}
 
+	// Each commit makes the writers start over, so one covers all the tables that were replaced side by side.
+	settle := func(status *point.Status) error {
+		return status.Settle(ctx, slices.DeleteFunc(status.WaitingTables(), isUnswitched)...)
+	}
 	for _, topic := range t.awaiting(path) {
-		if err := topic.Settle(ctx, path); err != nil {
+		if err := t.change(ctx, topic.Name, settle); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/rebuild/deferral"
 	"sluice.io/sluice/worker/internal/sink/rebuild/point"
@@ -27,7 +29,7 @@ import (
 )
 
 // Task is what one run of a table task knows about the rebuilds of its topics. It performs the steps of rebuilds and undos that concern the
-// properties, when lifecycle.Next calls for them. Except for Spares, it is not safe for concurrent use.
+// properties, when lifecycle.Next calls for them. It may be used for several tables at the same time.
 type Task struct {
 	deferral.Sink
 	Lake   store.Bucket
@@ -43,22 +45,29 @@ type Task struct {
 	Letters *letters.Book
 	Notices notice.Board
 
-	// statuses is nil until Load has succeeded.
-	statuses []*point.Status
+	// loaded is nil until Load has succeeded. A change replaces a Status instead of modifying it, and holds changing meanwhile.
+	loaded   atomic.Pointer[[]*point.Status]
+	changing standin.Mutex
 	deferred deferral.Tables
-	// refusals has the reason why the first table of an undo was refused, by the time of its request.
+	// switched has the paths of the tables that the run has replaced.
+	switched sync.Map
+
+	// deciding is held by the first table of an undo. It guards refusals, which has why that one was refused, by the time of its request.
+	deciding standin.Mutex
 	refusals map[int64]error
-	// records has those of the statuses, for other goroutines.
-	records atomic.Pointer[[]point.Record]
+	// reading is held while an undo reads the rows of a large table.
+	reading standin.Mutex
 }
 
 // Load must precede the run's first change of an appended table. It records the points of the topics whose properties are new.
 func (t *Task) Load(ctx context.Context) error {
-	if t.statuses != nil {
+	t.changing.Lock()
+	defer t.changing.Unlock()
+	if t.loaded.Load() != nil {
 		return nil
 	}
 
-	statuses := []*point.Status{}
+	var statuses []*point.Status
 	t.deferred = deferral.Tables{}
 	for _, topic := range t.Topics {
 		status, deferred, err := t.Begin(ctx, t.Lake, topic)
@@ -74,8 +83,7 @@ func (t *Task) Load(ctx context.Context) error {
 		maps.Copy(t.deferred, deferred)
 	}
 
-	t.statuses = statuses
-	t.publish()
+	t.loaded.Store(&statuses)
 	return nil
 }
 
@@ -107,23 +115,69 @@ func (t *Task) tidy(ctx context.Context, status *point.Status) error {
 	})
 }
 
-func (t *Task) publish() {
-	var records []point.Record
-	for _, status := range t.statuses {
-		records = append(records, status.Record)
+// statuses returns those of the run's topics, which the caller must not modify.
+func (t *Task) statuses() []*point.Status {
+	if loaded := t.loaded.Load(); loaded != nil {
+		return *loaded
 	}
-	t.records.Store(&records)
+	return nil
+}
+
+func (t *Task) indexOf(topic string) int {
+	return slices.IndexFunc(t.statuses(), func(status *point.Status) bool { return status.Name == topic })
+}
+
+// statusOf returns the Status of a topic, which need not be one of the run.
+func (t *Task) statusOf(ctx context.Context, topic string) (*point.Status, error) {
+	if i := t.indexOf(topic); i >= 0 {
+		return t.statuses()[i], nil
+	}
+	return t.Topic(t.Lake, topic).Read(ctx)
+}
+
+// change calls edit with a copy of a topic's Status, which then takes the place of that.
+func (t *Task) change(ctx context.Context, topic string, edit func(*point.Status) error) error {
+	t.changing.Lock()
+	defer t.changing.Unlock()
+
+	present, err := t.statusOf(ctx, topic)
+	if err != nil {
+		return err
+	}
+	changed := *present
+	if err := edit(&changed); err != nil {
+		return err
+	}
+
+	if i := t.indexOf(topic); i >= 0 {
+		statuses := slices.Clone(t.statuses())
+		statuses[i] = &changed
+		t.loaded.Store(&statuses)
+	}
+	return nil
+}
+
+// SmallTableBytes is the size up to which the rows of several tables are read at the same time.
+const SmallTableBytes = 4 << 20
+
+// awaitTurnToRead lets only one large table at a time use memory for its rows (D9). The caller must call end afterwards.
+func (t *Task) awaitTurnToRead(table *delta.Snapshot) (end func()) {
+	if table.SizeBytes() <= SmallTableBytes {
+		return func() {}
+	}
+
+	t.reading.Lock()
+	return t.reading.Unlock
 }
 
 // Spares implements retention.Options.Spares.
 func (t *Task) Spares(path string, now time.Time) bool {
-	records := t.records.Load()
-	return records != nil && slices.ContainsFunc(*records, func(r point.Record) bool { return r.Spares(path, now) })
+	return slices.ContainsFunc(t.statuses(), func(status *point.Status) bool { return status.Spares(path, now) })
 }
 
 // awaiting returns the topics whose unfinished rebuild has yet to replace a table.
 func (t *Task) awaiting(path string) []*point.Status {
-	return slices.DeleteFunc(slices.Clone(t.statuses), func(status *point.Status) bool {
+	return slices.DeleteFunc(slices.Clone(t.statuses()), func(status *point.Status) bool {
 		_, isWaiting := status.Awaits(path)
 		return !isWaiting
 	})
@@ -221,7 +275,7 @@ func (t *Task) KeepOldTable(ctx context.Context, table *delta.Table) error {
 // AwaitsUndo reports whether properties that have changed a table's values in its last rebuild were set back, by the user or by release
 // 0.8 for the undo of another table.
 func (t *Task) AwaitsUndo(table *delta.Snapshot) bool {
-	for _, topic := range t.statuses {
+	for _, topic := range t.statuses() {
 		changesValues := len(slices.DeleteFunc(topic.SetBack(), isPartitioning)) > 0
 		if changesValues && slices.Contains(fedBy(t.Config, table, t.topicsOf(table)), topic.Name) {
 			return true

@@ -144,6 +144,10 @@ func (t *Task) IsComplete(ctx context.Context, restored *delta.Snapshot) (bool, 
 	if err != nil {
 		return false, err
 	}
+
+	endTurn := t.awaitTurnToRead(now)
+	defer endTurn()
+
 	_, missing, err := t.missingRows(ctx, now, undo)
 	if IsRefusal(err) {
 		return false, nil
@@ -168,6 +172,10 @@ func (t *Task) ResolveLetters(ctx context.Context, table *delta.Table) error {
 	if err != nil {
 		return err
 	}
+
+	endTurn := t.awaitTurnToRead(now)
+	defer endTurn()
+
 	stored, err := newerRecords(ctx, nil, now)
 	if stored.Among(open).Len() == 0 {
 		return err

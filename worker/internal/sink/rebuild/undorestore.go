@@ -65,13 +65,6 @@ func (t *Task) confirmation(ctx context.Context, request *rebuildlog.Undo) (*poi
 	return &first.Undo, nil
 }
 
-func (t *Task) statusOf(ctx context.Context, topic string) (*point.Status, error) {
-	if i := slices.IndexFunc(t.statuses, func(status *point.Status) bool { return status.Name == topic }); i >= 0 {
-		return t.statuses[i], nil
-	}
-	return t.Topic(t.Lake, topic).Read(ctx)
-}
-
 // Restore performs lifecycle.Restore for a closed table, and returns the event that follows. That is nil if the request has gone.
 func (t *Task) Restore(ctx context.Context, table *delta.Table) (lifecycle.Event, error) {
 	err := t.restore(ctx, table)
@@ -140,6 +133,10 @@ func (t *Task) restore(ctx context.Context, table *delta.Table) error {
 // even if Kafka has deleted records since. So does a table that contradicts the reverted properties, which would stop its topic.
 func (t *Task) checkAndBegin(ctx context.Context, table *delta.Snapshot, request *rebuildlog.Undo,
 ) (old *delta.Snapshot, from rebuildlog.Offsets, err error) {
+	t.deciding.Lock()
+	decided := sync.OnceFunc(t.deciding.Unlock)
+	defer decided()
+
 	if refusal := t.refusals[request.RequestedMs]; refusal != nil {
 		return nil, nil, refusal
 	}
@@ -160,7 +157,11 @@ func (t *Task) checkAndBegin(ctx context.Context, table *delta.Snapshot, request
 	if err != nil {
 		return nil, nil, err
 	}
+
 	hasBegun := confirmed != nil && confirmed.HasBegun
+	if hasBegun {
+		decided()
+	}
 	if hasBegun || silver.Fits(table, table.Table().Path(), t.ownConfig(t.Config, table)) != nil {
 		reversal.Kafka = nil
 	}
@@ -185,30 +186,25 @@ func (t *Task) reversal(ctx context.Context, table *delta.Snapshot) (Reversal, f
 		}
 		return client, err
 	})
-	return Reversal{Table: table, Config: t.Config, Topics: t.topicsOf(table), Kafka: connect, known: t.statuses}, func() { release() }
+	return Reversal{Table: table, Config: t.Config, Topics: t.topicsOf(table), Kafka: connect, known: t.statuses()}, func() { release() }
 }
 
 // beginUndo ends the points of a request's topics. The commit to the first one competes with a cancellation.
 func (t *Task) beginUndo(ctx context.Context, request *rebuildlog.Undo) error {
-	defer t.publish()
-
 	var undo point.Undo
 	for i, topic := range request.Topics {
-		status, err := t.statusOf(ctx, topic)
-		if err != nil {
-			return err
-		}
+		err := t.change(ctx, topic, func(status *point.Status) error {
+			return status.Edit(ctx, func(r *point.Record) error {
+				if i == 0 {
+					undo = r.Undo
+				}
+				if undo.RequestedMs != request.RequestedMs {
+					return errors.New("the undo was cancelled or repeated")
+				}
 
-		err = status.Edit(ctx, func(r *point.Record) error {
-			if i == 0 {
-				undo = r.Undo
-			}
-			if undo.RequestedMs != request.RequestedMs {
-				return errors.New("the undo was cancelled or repeated")
-			}
-
-			r.BeginUndo(undo, status.Wanted)
-			return nil
+				r.BeginUndo(undo, status.Wanted)
+				return nil
+			})
 		})
 		if err != nil {
 			return err
@@ -260,6 +256,9 @@ func (t *Task) addRestore(ctx context.Context, c *delta.Commit, old *delta.Snaps
 	if err != nil {
 		return err
 	}
+
+	endTurn := t.awaitTurnToRead(now) // for the dead letters and the change data feed
+	defer endTurn()
 
 	if err := t.reopenLetters(ctx, old, now); err != nil {
 		return err

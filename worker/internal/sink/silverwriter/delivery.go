@@ -112,19 +112,7 @@ func (l *load) add(b *buffer, p *part, end int64) {
 // forEach calls do for all loads at once, and returns the path and the error of the first one that fails. It lets the others finish,
 // since a cancelled commit has an unknown outcome.
 func forEach(loads []*load, do func(*load) error) (path string, err error) {
-	errs := make([]error, len(loads))
-	group := guard.New()
-	for i, l := range loads {
-		group.Go(func() error {
-			errs[i] = do(l)
-			return nil
-		})
-	}
-
-	if panicked := group.Wait(); panicked != nil {
-		return "", panicked
-	}
-	for i, err := range errs {
+	for i, err := range guard.Each(loads, tablesAtOnce, do) {
 		if err != nil {
 			return loads[i].path, err
 		}

@@ -40,7 +40,7 @@ func (table *silverTable) accountForRows(ctx context.Context) error {
 		return table.abandon(ctx, fmt.Errorf("the file %s of the new table was deleted or truncated. Repeat the rebuild", missing[0].Path))
 	}
 
-	audit := storedrows.Audit{Old: old, New: replacement.Cached(), DeadLetters: run.letterStates.known, Moved: run.env.Watchdog.Moved}
+	audit := storedrows.Audit{Old: old, New: replacement.Cached(), DeadLetters: run.letterStates.all(), Moved: run.env.Watchdog.Moved}
 	account, err := audit.Account(ctx)
 	if err != nil {
 		return err

@@ -35,7 +35,7 @@ func (run *tableRun) readVersion(ctx context.Context, input *bronzeInput, versio
 	}
 
 	began := time.Now()
-	defer func() { run.readTime += time.Since(began) }()
+	defer func() { run.readTime.Add(int64(time.Since(began))) }()
 
 	id := versionID{input.table, version}
 	decoded, isPrefetched := run.prefetched[id]

@@ -160,13 +160,13 @@ type switchPace struct {
 	first, until time.Time
 }
 
-func (p *switchPace) count(now time.Time) {
+func (p *switchPace) count(switches int, now time.Time) {
 	if p.inARow == 0 {
 		p.first = now
 	}
 
-	p.inARow++
-	if p.inARow == switchesInARow || now.Sub(p.first) >= maxRest {
+	p.inARow += switches
+	if p.inARow >= switchesInARow || now.Sub(p.first) >= maxRest {
 		*p = switchPace{until: now.Add(min(now.Sub(p.first), maxRest))}
 	}
 }

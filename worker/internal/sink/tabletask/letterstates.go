@@ -10,11 +10,11 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/sink/rebuild"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -32,6 +32,9 @@ type letterStates struct {
 	retry    *letterRetry                                   // nil: none is in progress
 
 	readAt, lookedAt time.Time
+
+	// mu is taken by the methods that tables call side by side (see forEach). Nothing else uses the states during that time.
+	mu standin.Mutex
 }
 
 func newLetterStates(run *tableRun) *letterStates {
@@ -44,6 +47,7 @@ type trackedMerger struct {
 	t              *tableRun
 	whyNotLate     func(*connectors.Change) string
 	hasSoftDeletes func() bool
+	isCopying      func() bool
 	path, folder   string // folder is that of a rebuild, or empty
 	applied        letters.Set
 	// born reports that the table did not exist, so that the letters which an earlier one at its path has applied are open again.
@@ -62,11 +66,15 @@ func (s *letterStates) track(ctx context.Context, table *silverTable, m *silver.
 		t:              s.run,
 		whyNotLate:     m.WhyNotLate,
 		hasSoftDeletes: func() bool { return m.Decided && m.Config.SilverDeleteMode == "soft" },
+		isCopying:      func() bool { return table.copy.isMerging },
 		path:           table.path,
 		folder:         table.state.Dir,
 		applied:        letters.Set{},
 		born:           !table.state.Replacing() && !table.merger.hasTable,
 	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
 	table.merger.TableMerger = tracked
 	s.tables[table.path] = tracked
@@ -90,6 +98,13 @@ func (s *letterStates) read(ctx context.Context, since time.Time) error {
 	l, err := s.book().Read(ctx, s.run.cfg.Name, since)
 	s.known, s.readAt = l.All.Of(s.run.env.Task.Topics...), time.Now()
 	return err
+}
+
+// all returns the dead letters of the task's topics, in any state. The caller must not change them.
+func (s *letterStates) all() letters.Set {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.known
 }
 
 // refuse notes records that are not applied. It reports whether they are part of a retry.
@@ -127,7 +142,7 @@ func (s *letterStates) forgetRefused() {
 // Merge implements TableMerger.
 func (m *trackedMerger) Merge(ctx context.Context, batches []silver.Batch) (silver.Result, error) {
 	s := m.t.letterStates
-	if len(s.known) == 0 {
+	if m.isCopying() || len(s.known) == 0 { // A copied row resolves nothing: a record with several events may have both rows and a letter.
 		return m.TableMerger.Merge(ctx, batches)
 	}
 	if s.isRetrying() {
@@ -136,8 +151,7 @@ func (m *trackedMerger) Merge(ctx context.Context, batches []silver.Batch) (silv
 
 	met := letters.Set{}
 	for _, b := range batches {
-		isCopy := rebuildlog.HasCopiedRows(b.Feed) // A record with several events may have both rows and a letter.
-		if isCopy || b.Version <= m.Progress(b.Feed) {
+		if b.Version <= m.Progress(b.Feed) {
 			continue
 		}
 		for c := range s.known.Find(b.Pack) {
@@ -167,6 +181,9 @@ func (m *trackedMerger) Close(ctx context.Context) error {
 
 // saveOrLog is save for callers that go on after a failure.
 func (s *letterStates) saveOrLog(ctx context.Context) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
 	if err := s.save(ctx); err != nil {
 		s.run.env.Log.Info("cannot save the states of dead letters; some that were applied may stay open", "error", err)
 	}

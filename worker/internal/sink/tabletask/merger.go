@@ -253,7 +253,7 @@ func (table *silverTable) close(ctx context.Context) error {
 	defer m.release()
 	err := m.Close(ctx)
 	if err != nil {
-		table.run.tables.unflushed = true
+		table.run.tables.unflushed.Store(true)
 	}
 	return err
 }
@@ -323,8 +323,7 @@ const (
 
 // logIfSlow logs which part of a merge took longest, if the merge was slow.
 func (m *merger) logIfSlow(result silver.Result, batches int) {
-	result.Took.Read = m.run.readTime
-	m.run.readTime = 0
+	result.Took.Read = time.Duration(m.run.readTime.Swap(0))
 	total := result.Took.Total()
 	if total < max(SlowBatch, m.run.cfg.CommitInterval) || time.Since(m.loggedSlowAt) < slowLogInterval {
 		return

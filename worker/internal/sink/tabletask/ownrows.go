@@ -1,12 +1,10 @@
 package tabletask
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
@@ -46,43 +44,19 @@ type rowCopy struct {
 	isMerging bool
 }
 
-// maxCopyBytes limits the rows of one merge, and so the work that is repeated after a crash.
-const maxCopyBytes = 64 << 20
+// needsOwnRows reports whether the table is being rebuilt, and may need rows of the old one.
+func (table *silverTable) needsOwnRows() bool {
+	return table.state.Phase == lifecycle.Rebuilding && table.isAppended() && !table.copy.isNeedless
+}
 
-// copyOwnRows takes a step for a table whose rows remain to be copied, and reports whether there was one. Those for which records wait
-// come first.
-func (run *tableRun) copyOwnRows(ctx context.Context) (bool, error) {
-	var awaited, online *silverTable
-	for _, table := range run.tables.all {
-		isDone, err := table.hasOwnRows(ctx)
-		switch {
-		case err != nil:
-			return false, err
-		case !isDone && table.isCopiedOnline():
-			online = cmp.Or(online, table)
-		case !isDone && run.isShared(): // The loop goes on, to stop the writers of all tables that must wait.
-			awaited = cmp.Or(awaited, table)
-		case !isDone:
-			return true, table.copyNextRows(ctx)
-		case table.state.Replacing() && len(run.inputs) == 0: // Without bronze, nothing else reports that it has caught up.
-			return true, run.tables.reportCaughtUp(ctx)
-		}
-	}
-
-	if awaited != nil {
-		return true, awaited.copyNextRows(ctx)
-	}
-	if online == nil || run.switches.rests(time.Now()) {
-		return false, nil
-	}
-	return true, online.copyNextRows(ctx)
+// isCopied reports whether the replacement is open, and its copy has reached the end.
+func (table *silverTable) isCopied() bool {
+	return table.merger != nil && table.merger.Progress(silverprogress.CopyPositionFeed) == storedrows.End
 }
 
 // hasOwnRows reports whether the table that gets the changes has all the rows that it needs from the old one.
 func (table *silverTable) hasOwnRows(ctx context.Context) (bool, error) {
-	// Supervised is the policy of sinks, whose rebuilds must not lose rows.
-	isCandidate := table.state.Phase == lifecycle.Rebuilding && table.cfg.Appends() && table.run.policy == lifecycle.Supervised
-	if !isCandidate || table.copy.isNeedless {
+	if !table.needsOwnRows() {
 		return true, nil
 	}
 
@@ -94,7 +68,7 @@ func (table *silverTable) hasOwnRows(ctx context.Context) (bool, error) {
 			return false, err
 		}
 	}
-	return table.copy.isNeedless || table.merger.Progress(silverprogress.CopyPositionFeed) == storedrows.End, nil
+	return table.copy.isNeedless || table.isCopied(), nil
 }
 
 // beginCopy decides whether the writers of the old table go on, and checks that what an earlier run has copied is still valid.
@@ -192,17 +166,8 @@ func (table *silverTable) mayReplace(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
-// copyNextRows merges as many of the old rows as fit into the memory of a step.
-func (table *silverTable) copyNextRows(ctx context.Context) error {
-	run := table.run
-	budget, err := run.reserveForCopy(ctx)
-	defer run.releaseStepMemory(nil)
-
-	if err != nil {
-		return err
-	}
-
-	run.env.Watchdog.Doing("copying the rows that bronze does not have")
+// copyNextRows merges as many of the old rows as fit into some bytes of memory.
+func (table *silverTable) copyNextRows(ctx context.Context, budget int64) error {
 	batches, err := table.readOwnRows(ctx, budget)
 	if err == nil {
 		err = table.mergeCopies(ctx, batches)
@@ -218,29 +183,12 @@ func (table *silverTable) copyNextRows(ctx context.Context) error {
 		return err
 	}
 
-	isCopied := table.merger != nil && table.merger.Progress(silverprogress.CopyPositionFeed) == storedrows.End
-	if isCopied {
+	if table.isCopied() {
 		table.copy.reader = nil // It knows all offsets in bronze.
 	}
 
 	table.checkpointOldTable(ctx)
-	run.reportProgress(0)
-	run.env.Watchdog.ExcuseUntil(time.Now())
-	run.env.Status.Worked(budget)
-
-	if isCopied && len(run.inputs) == 0 { // Its writers wait, so the switch precedes the maintenance of the other tables.
-		run.releaseStepMemory(nil)
-		return run.tables.reportCaughtUp(ctx)
-	}
 	return nil
-}
-
-// reserveForCopy returns the bytes that one merge of stored rows may take, until releaseStepMemory.
-func (run *tableRun) reserveForCopy(ctx context.Context) (int64, error) {
-	budget := min(run.decodeBudget(), maxCopyBytes)
-	run.releaseStepMemory(nil)
-	_, err := run.decodeMemory.Reserve(ctx, budget, false)
-	return budget, err
 }
 
 // mergeCopies merges stored rows, none of which may become a dead letter.

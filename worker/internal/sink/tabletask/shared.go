@@ -152,8 +152,7 @@ func (h *sharedTables) checkInputs(ctx context.Context) error {
 
 // findNews reports whether the tables may have new versions, and adds those that are new to the run.
 func (h *sharedTables) findNews(ctx context.Context) (hasNews bool, err error) {
-	isRebuilt := func(table *silverTable) bool { return table.state.Replacing() }
-	if time.Now().Before(h.restsUntil) && slices.ContainsFunc(h.run.tables.all, isRebuilt) {
+	if time.Now().Before(h.restsUntil) && h.run.tables.replacing() != nil {
 		return false, nil
 	}
 
@@ -200,14 +199,8 @@ func (h *sharedTables) addTablesOf(ctx context.Context, topic string) (isNewer b
 		return false, nil
 	}
 
-	for _, path := range layout.Of(run.cfg, topic).TablesIn(s) {
-		table, err := run.tables.addWith(ctx, path, nil, run.cfg.ForTopics(topic))
-		if err != nil {
-			return false, err
-		}
-		if err := table.open(ctx); err != nil {
-			return false, err
-		}
+	if err := run.tables.openShared(ctx, topic, layout.Of(run.cfg, topic).TablesIn(s)); err != nil {
+		return false, err
 	}
 
 	h.listed[topic] = listing{version: s.Version, at: time.Now(), hasRebuild: point.RecordIn(s).Rebuild != nil}

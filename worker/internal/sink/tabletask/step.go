@@ -205,7 +205,7 @@ func (run *tableRun) mergeBatches(ctx context.Context, batches []silver.Batch) e
 
 // readNext reads the changes of one step from all bronze tables of the task.
 func (run *tableRun) readNext(ctx context.Context) (stepChanges, error) {
-	run.readTime = 0
+	run.readTime.Store(0)
 	run.env.Watchdog.Doing("reading bronze")
 
 	var changes stepChanges

@@ -15,7 +15,7 @@ func TestWritersGetATurnBetweenManySwitchesOrSlowOnes(t *testing.T) {
 		now, switches := time.Now(), 0
 		for ; !pace.rests(now) && switches < 100; switches++ {
 			now = now.Add(gap)
-			pace.count(now)
+			pace.count(1, now)
 		}
 
 		expect.Equal(t, switches, want)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors"
@@ -69,9 +70,9 @@ type tableRun struct {
 	// rounds coordinates the table with the others of its sink, so that they show whole transactions. It is nil without transactions.source.
 	rounds *sinktask.TableVersions
 
-	readTime        time.Duration // spent on reading the current step from files, until a merge reports it
-	nextMergeAt     time.Time     // see shouldDelayMerge
-	lastChangeAt    time.Time     // when a step last found changes
+	readTime        atomic.Int64 // nanoseconds spent on reading the current step from files, until a merge reports it
+	nextMergeAt     time.Time    // see shouldDelayMerge
+	lastChangeAt    time.Time    // when a step last found changes
 	lastIdleHooksAt time.Time
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
@@ -27,6 +28,7 @@ type silverTable struct {
 	cfg         *config.Sink
 	bronzePaths []string // the bronze tables that are known to feed it
 	state       lifecycle.State
+	isStarted   bool
 	// merger is nil until a change or a transition needs it, because a task can have hundreds of tables.
 	merger *merger
 	// holds has the columns that were left out to await an operator's decision when the table was last opened.
@@ -50,7 +52,7 @@ type tableSet struct {
 	all []*silverTable
 	// unflushed reports whether closing a table has failed, so that its last merges may not be stored. The task's progress must
 	// then not be saved either.
-	unflushed bool
+	unflushed atomic.Bool
 }
 
 func searchTables(tables []*silverTable, path string) (int, bool) {
@@ -65,8 +67,7 @@ func (s *tableSet) add(ctx context.Context, path string, feeds []string) (*silve
 
 // addWith is add with the settings of the table's topics.
 func (s *tableSet) addWith(ctx context.Context, path string, feeds []string, cfg *config.Sink) (*silverTable, error) {
-	i, known := searchTables(s.all, path)
-	if known {
+	if i, known := searchTables(s.all, path); known {
 		return s.all[i], s.all[i].addBronzePaths(feeds)
 	}
 
@@ -74,9 +75,39 @@ func (s *tableSet) addWith(ctx context.Context, path string, feeds []string, cfg
 	if err := table.start(ctx); err != nil {
 		return nil, err
 	}
+	s.insert(table)
+	return table, nil
+}
+
+// openShared adds and opens the tables at some paths, which a topic without bronze feeds.
+func (s *tableSet) openShared(ctx context.Context, topic string, paths []string) error {
+	run := s.run
+	var added, closed []*silverTable
+	for _, path := range paths {
+		if i, known := searchTables(s.all, path); !known {
+			added = append(added, &silverTable{run: run, path: path, cfg: run.cfg.ForTopics(topic).At(path)})
+		} else if s.all[i].merger == nil {
+			closed = append(closed, s.all[i])
+		}
+	}
+
+	err := run.forEach(added, func(table *silverTable) error { return table.start(ctx) })
+	for _, table := range added {
+		if table.isStarted {
+			s.insert(table)
+		}
+	}
+	if err != nil {
+		return err
+	}
+
+	return run.forEach(append(closed, added...), func(table *silverTable) error { return table.open(ctx) })
+}
+
+func (s *tableSet) insert(table *silverTable) {
+	i, _ := searchTables(s.all, table.path)
 	s.all = slices.Insert(slices.Clip(s.all), i, table)
 	s.run.hooks.tableAdded(table)
-	return table, nil
 }
 
 // addBronzePaths notes that some bronze tables feed the table.
@@ -108,7 +139,7 @@ func (s *tableSet) opened() iter.Seq[*silverTable] {
 
 // replacing returns the first table whose changes go to a replacement, or nil.
 func (s *tableSet) replacing() *silverTable {
-	if i := slices.IndexFunc(s.all, func(table *silverTable) bool { return table.state.Replacing() }); i >= 0 {
+	if i := slices.IndexFunc(s.all, (*silverTable).isReplacing); i >= 0 {
 		return s.all[i]
 	}
 	return nil
@@ -174,23 +205,27 @@ func bronzePathsOf(batches []silver.Batch) (feeds []string) {
 // reportCaughtUp tells each table that it has merged the versions of bronze that the run set out to reach. A table that is being rebuilt
 // then replaces the old one.
 func (s *tableSet) reportCaughtUp(ctx context.Context) error {
-	for _, table := range s.all {
-		if table.openWhenCaughtUp || table.state.Replacing() {
-			if err := table.open(ctx); err != nil {
-				return err
-			}
-		}
+	replacing := tablesWhere(s.all, (*silverTable).isReplacing)
+	err := s.run.forEach(s.all, func(table *silverTable) error { return table.reportCaughtUp(ctx) })
 
-		var event lifecycle.CaughtUp
-		if table.state.Replacing() {
-			event.Copy = table.merger.Copy()
-		}
-		if err := table.handle(ctx, event); err != nil {
+	if replaced := slices.DeleteFunc(replacing, (*silverTable).isReplacing); len(replaced) > 0 {
+		s.run.switches.count(len(replaced), time.Now())
+	}
+	return err
+}
+
+func (table *silverTable) reportCaughtUp(ctx context.Context) error {
+	if table.openWhenCaughtUp || table.state.Replacing() {
+		if err := table.open(ctx); err != nil {
 			return err
 		}
 	}
 
-	return nil
+	var event lifecycle.CaughtUp
+	if table.state.Replacing() {
+		event.Copy = table.merger.Copy()
+	}
+	return table.handle(ctx, event)
 }
 
 // flush commits the progress of versions that changed no row, which otherwise waits for the next commit with rows.
@@ -206,7 +241,7 @@ func (s *tableSet) flush(ctx context.Context) error {
 // close saves the progress and closes all tables.
 func (s *tableSet) close(ctx context.Context) error {
 	var errs []error
-	if !s.unflushed {
+	if !s.unflushed.Load() {
 		errs = append(errs, s.run.router.saveProgress(ctx))
 	}
 	for table := range s.opened() {

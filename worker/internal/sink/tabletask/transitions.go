@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
@@ -61,6 +60,8 @@ func (table *silverTable) start(ctx context.Context) error {
 	}
 
 	table.report() // the notices of an earlier run may be outdated
+	table.isStarted = true
+	table.run.env.Watchdog.Moved()
 	return nil
 }
 
@@ -263,7 +264,6 @@ func (table *silverTable) replace(ctx context.Context) error {
 		table.copy = rowCopy{}
 		if hasReplacement {
 			table.former = nil
-			run.switches.count(time.Now())
 			err = run.rebuilds.Switched(ctx, table.path)
 		} else {
 			err = table.keepOldTable(ctx)
@@ -316,6 +316,8 @@ func (table *silverTable) handleMisfit(ctx context.Context, opening error) error
 }
 
 func (table *silverTable) isBlocked() bool { return table.state.Phase == lifecycle.Blocked }
+
+func (table *silverTable) isReplacing() bool { return table.state.Replacing() }
 
 // report updates the notices that show the table's state, such as a rebuild in progress.
 func (table *silverTable) report() {

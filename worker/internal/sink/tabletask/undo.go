@@ -167,12 +167,10 @@ func (h *undos) afterStep(ctx context.Context, tables []*silverTable) error {
 		isDone = isDone && isFetched
 	}
 
-	for i := 0; isDone && i < len(waiting); i++ {
-		if err := waiting[i].reportRefetched(ctx); err != nil {
-			return err
-		}
+	if !isDone {
+		return nil
 	}
-	return nil
+	return h.reportRefetched(ctx, waiting)
 }
 
 // refetch calls Task.Refetch for a topic without bronze, and updates the notice of its gap.
@@ -196,17 +194,35 @@ func (h *undos) refetch(ctx context.Context, topic string, restored []*delta.Sna
 	return isDone, err
 }
 
-func (table *silverTable) reportRefetched(ctx context.Context) error {
+// reportRefetched ends the undos of some tables. Those that must regain rows do so one at a time, since that takes the memory of a step.
+func (h *undos) reportRefetched(ctx context.Context, tables []*silverTable) error {
+	if err := h.run.forEach(tables, func(table *silverTable) error { return table.endCompleteUndo(ctx) }); err != nil {
+		return err
+	}
+
+	for _, table := range tablesWhere(tables, func(table *silverTable) bool { return table.state.Undo == lifecycle.Refetching }) {
+		if err := table.open(ctx); err != nil {
+			return err
+		}
+		if err := table.handle(ctx, lifecycle.Refetched{IsComplete: false}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// endCompleteUndo ends the undo of a table if it has got all its newer records.
+func (table *silverTable) endCompleteUndo(ctx context.Context) error {
 	if err := table.run.rebuilds.ResolveLetters(ctx, table.undone.Table()); err != nil {
 		return err
 	}
 
 	isComplete, err := table.run.rebuilds.IsComplete(ctx, table.undone)
-	if err == nil && !isComplete {
-		err = table.open(ctx)
-	}
 	if err != nil {
 		return err
 	}
-	return table.handle(ctx, lifecycle.Refetched{IsComplete: isComplete})
+	if !isComplete {
+		return nil
+	}
+	return table.handle(ctx, lifecycle.Refetched{IsComplete: true})
 }
