@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/generation"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
@@ -68,9 +69,22 @@ func openGaps(cfg *config.Sink, table *delta.Snapshot, topic string) map[notice.
 
 // ReportGaps raises the notices about the open gaps of a topic in its bronze table. It sends no requests.
 func ReportGaps(board notice.Board, cfg *config.Sink, table *delta.Snapshot, topic string, connectors func() []ownership.Connector) {
-	for _, gaps := range openGaps(cfg, table, topic) {
-		board.Raise(gapNotice(cfg, gaps, connectors()))
+	for key, gaps := range openGaps(cfg, table, topic) {
+		if key.Kind != kindGap || !isRefetchedForUndo(board, cfg, table, topic) {
+			board.Raise(gapNotice(cfg, gaps, connectors()))
+		}
 	}
+}
+
+// isRefetchedForUndo reports whether an undo is fetching records of a topic again. They count as a gap until then, but the notice of the
+// undo already explains that, and the advice for a gap would disturb it.
+func isRefetchedForUndo(board notice.Board, cfg *config.Sink, offsets *delta.Snapshot, topic string) bool {
+	if layout.Of(cfg, topic).HasRawRecords() || !bronze.IsBeingReset(offsets, topic) {
+		return false
+	}
+
+	isOfTopic := func(k notice.Key) bool { return config.PathMatches(cfg.SilverTable(topic), k.Table) }
+	return slices.ContainsFunc(board.Keys(rebuildapi.KindRunning), isOfTopic)
 }
 
 // EndClosedGap ends the notice about the missing records of a topic if its table has no such gap. A GapWatch would do that only later.
@@ -155,9 +169,6 @@ func eventGapNotice(n notice.Notice, cfg *config.Sink, gaps []bronze.Gap) notice
 		if gaps[0].End >= generation.Span {
 			n.Text += " Records are recognized by their offsets, so if you have skipped copies of the previous topic's records, dismiss this " +
 				"notice instead."
-		}
-		if !layout.Of(cfg, topic).HasRawRecords() {
-			n.Text += " If a rebuild is being undone, wait for that first: an undo raises this notice too, and fetches the events itself."
 		}
 	}
 
