@@ -76,5 +76,8 @@ const UnknownColumnWarning = "unknown column: "
 // NewRowsWarning begins the warning of a validation that a change makes the new rows of existing tables differ from the stored ones.
 const NewRowsWarning = "new rows only: "
 
+// OverriddenWarning begins the warning of a validation that a changed property does not apply to a topic, which has its own value.
+const OverriddenWarning = "overridden: "
+
 // ConflictNote begins the note of a validation that lists the existing tables which contradict a property.
 const ConflictNote = "Tables that conflict with this configuration are not updated until they are rebuilt: "

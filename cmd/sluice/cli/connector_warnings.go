@@ -67,9 +67,11 @@ func earlyWarnings(ctx context.Context, r *restClient, name string, update map[s
 		return nil
 	}
 
+	prefixes := []string{
+		restapi.RevealWarning, restapi.UnknownColumnWarning, rollback.WarningPrefix, restapi.NewRowsWarning, restapi.OverriddenWarning,
+	}
 	warnings = filter(report.Warnings, func(warning string) bool {
-		return strings.HasPrefix(warning, restapi.RevealWarning) || strings.HasPrefix(warning, restapi.UnknownColumnWarning) ||
-			strings.HasPrefix(warning, rollback.WarningPrefix) || strings.HasPrefix(warning, restapi.NewRowsWarning)
+		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(warning, prefix) })
 	})
 
 	for _, note := range report.notes() {

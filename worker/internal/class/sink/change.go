@@ -166,7 +166,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	}
 
 	notes := slices.Concat(revealWarning(slices.Concat(revealed...)), slices.Concat(remarks...), unknownColumnWarnings(names))
-	notes = append(notes, newRowsNotes(slices.Concat(newRows...))...)
+	notes = slices.Concat(s.overriddenNotes(old), notes, newRowsNotes(slices.Concat(newRows...)))
 	return append(s.problems(lake.URL(), old, slices.Concat(found...)), notes[:min(len(notes), maxTables)]...)
 }
 
