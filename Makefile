@@ -140,6 +140,7 @@ external: ## Run the tests that need data from outside the repository (SLUICE_SH
 race: ## Run the tests of the concurrent packages with the race detector, with fewer random rounds
 	@CGO_ENABLED=1 $(TEST) -race -short -p 2 -parallel 2 -skip $(call any_of,$(call listed,slow external) $(RACE_SKIP) $(RACE_IN_RAFT)) \
 		$(TESTFLAGS) $(RACE)
+	@CGO_ENABLED=1 $(TEST) -race -run 'OperatorStories//side_by_side' $(TESTFLAGS) ./cmd/sluice/internal/stories
 
 .PHONY: long
 long: ## Run all tests with new seeds, and with many more rounds and kills

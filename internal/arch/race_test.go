@@ -2,6 +2,7 @@ package arch
 
 import (
 	"go/ast"
+	"go/types"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -45,7 +46,7 @@ func startsGoroutine(n ast.Node) bool {
 		return true
 	case *ast.CallExpr:
 		method, ok := n.Fun.(*ast.SelectorExpr)
-		return ok && method.Sel.Name == "Go"
+		return ok && (method.Sel.Name == "Go" || types.ExprString(method) == "guard.Each")
 	}
 	return false
 }

@@ -30,3 +30,13 @@ func TestPanicBecomesAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestEachItemHasItsOwnError(t *testing.T) {
+	plain := errors.New("plain")
+	calls := []func() error{func() error { panic("here") }, func() error { return nil }, func() error { return plain }}
+
+	errs := Each(calls, 2, func(call func() error) error { return call() })
+	if _, isPanic := errors.AsType[*PanicError](errs[0]); !isPanic || errs[1] != nil || !errors.Is(errs[2], plain) {
+		t.Fatalf("%v, want a panic, no error, and the plain one", errs)
+	}
+}

@@ -166,8 +166,8 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	}
 
 	notes := slices.Concat(revealWarning(slices.Concat(revealed...)), slices.Concat(remarks...), unknownColumnWarnings(names))
-	notes = slices.Concat(s.overriddenNotes(old), notes, newRowsNotes(slices.Concat(newRows...)))
-	return append(s.problems(lake.URL(), old, slices.Concat(found...)), notes[:min(len(notes), maxTables)]...)
+	notes = append(notes, newRowsNotes(slices.Concat(newRows...))...)
+	return slices.Concat(s.problems(lake.URL(), old, slices.Concat(found...)), notes[:min(len(notes), maxTables)], s.overriddenNotes(old))
 }
 
 // topicsToCheck returns the topics that a new configuration reads, as far as they are known.
@@ -267,7 +267,9 @@ func readTables(paths []string, read func(path string) *delta.Snapshot) iter.Seq
 				})
 			}
 
-			_ = group.Wait() // After a panic, the table counts as unreadable.
+			if panicked := group.Wait(); panicked != nil {
+				panic(panicked) // checkTables reports it, so that no warning is silently missing.
+			}
 			for i, table := range tables {
 				if !yield(first+i, table) {
 					return

@@ -77,9 +77,9 @@ func ReportGaps(board notice.Board, cfg *config.Sink, table *delta.Snapshot, top
 }
 
 // isRefetchedForUndo reports whether an undo is fetching records of a topic again. They count as a gap until then, but the notice of the
-// undo already explains that, and the advice for a gap would disturb it.
+// undo already explains that, and the advice for a gap would disturb it. Any gap that remains is reported afterwards.
 func isRefetchedForUndo(board notice.Board, cfg *config.Sink, offsets *delta.Snapshot, topic string) bool {
-	if layout.Of(cfg, topic).HasRawRecords() || !bronze.IsBeingReset(offsets, topic) {
+	if !bronze.IsBeingReset(offsets, topic) || !rebuild.HasResetForUndo(offsets) {
 		return false
 	}
 

@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/internal/restapi"
 )
 
-// overriddenNotes warns of each property that is set anew, while some topics keep another value. A rebuild stores its properties as such
+// overriddenNotes warns of each property that is changed while some topics keep another value. A rebuild stores its properties as such
 // overrides, so the user may never have seen them. old is nil for a new connector.
 func (s *connector) overriddenNotes(old *config.Sink) (notes []config.Problem) {
 	if old == nil {
@@ -20,8 +20,8 @@ func (s *connector) overriddenNotes(old *config.Sink) (notes []config.Problem) {
 	kept := map[string][]string{} // the names of the overrides, by their property
 	for _, name := range slices.Sorted(maps.Keys(s.Raw)) {
 		topic, key, isOverride := config.SplitOverride(name)
-		isSetAnew := s.Raw[key] != "" && s.Raw[key] != old.Raw[key]
-		if isOverride && isSetAnew && s.Reads(topic) && s.Raw[name] == old.Raw[name] && s.Raw[name] != s.Raw[key] {
+		isChanged := s.Raw[key] != "" && s.Raw[key] != old.Raw[key]
+		if isOverride && isChanged && s.Reads(topic) && s.Raw[name] == old.Raw[name] && s.Raw[name] != s.Raw[key] {
 			kept[key] = append(kept[key], name)
 		}
 	}

@@ -61,6 +61,18 @@ func TestATaskIsStalledWhileTheBrokerRefusesOnePartition(t *testing.T) {
 	})
 }
 
+func TestTheCommitsOfOnePartitionDoNotHideTheStallOfAnother(t *testing.T) {
+	simulate(t, sinktest.NoBronze, func(t *testing.T, r *rig) {
+		r.Broker.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Partitions: []int32{1}, Err: kerr.KafkaStorageError, Count: -1})
+		r.start()
+		for began := time.Now(); time.Since(began) < 3*sinktest.StallAfter; {
+			r.send(0, "a1")
+		}
+
+		expect.Equal(t, r.task.Watchdog.Check().Stalled, true, "the task is stalled")
+	})
+}
+
 func TestRecordsWakeAnIdleTaskUntilTheyAreCommitted(t *testing.T) {
 	simulate(t, "commit.interval.ms=32000", func(t *testing.T, r *rig) {
 		r.node.Crowd()

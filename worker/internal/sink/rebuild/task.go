@@ -45,7 +45,7 @@ type Task struct {
 	Letters *letters.Book
 	Notices notice.Board
 
-	// loaded is nil until Load has succeeded. A change replaces a Status instead of modifying it, and holds changing meanwhile.
+	// loaded is nil until Load has succeeded. Readers need no lock, since writers replace a Status instead of modifying it.
 	loaded   atomic.Pointer[[]*point.Status]
 	changing standin.Mutex
 	deferred deferral.Tables
@@ -55,8 +55,8 @@ type Task struct {
 	// deciding is held by the first table of an undo. It guards refusals, which has why that one was refused, by the time of its request.
 	deciding standin.Mutex
 	refusals map[int64]error
-	// reading is held while an undo reads the rows of a large table.
-	reading standin.Mutex
+
+	scans scanTurns
 }
 
 // Load must precede the run's first change of an appended table. It records the points of the topics whose properties are new.
@@ -155,19 +155,6 @@ func (t *Task) change(ctx context.Context, topic string, edit func(*point.Status
 		t.loaded.Store(&statuses)
 	}
 	return nil
-}
-
-// SmallTableBytes is the size up to which the rows of several tables are read at the same time.
-const SmallTableBytes = 4 << 20
-
-// awaitTurnToRead lets only one large table at a time use memory for its rows (D9). The caller must call end afterwards.
-func (t *Task) awaitTurnToRead(table *delta.Snapshot) (end func()) {
-	if table.SizeBytes() <= SmallTableBytes {
-		return func() {}
-	}
-
-	t.reading.Lock()
-	return t.reading.Unlock
 }
 
 // Spares implements retention.Options.Spares.

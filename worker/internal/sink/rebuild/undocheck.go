@@ -44,6 +44,7 @@ type Reversal struct {
 	Kafka func() (*kafka.Client, error)
 	// known has topics whose offsets tables are open already. Each of hundreds of siblings would otherwise read their logs again.
 	known []*point.Status
+	scans *scanTurns
 }
 
 // Check returns the version to restore, which is nil if the table is emptied, and the offsets from which the topics must then be read
@@ -220,6 +221,10 @@ func (r Reversal) lateRecords(ctx context.Context, old *delta.Snapshot) (letters
 	if old != nil && progress.Of(r.Table, "").LateMerges() == progress.Of(old, "").LateMerges() {
 		return nil, nil
 	}
+
+	endTurn := r.scans.await(old, r.Table)
+	defer endTurn()
+
 	return newerRecords(ctx, old, r.Table)
 }
 

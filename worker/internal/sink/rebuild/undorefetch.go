@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
@@ -19,7 +20,7 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/update"
 )
 
-// The third step of an undo makes rows of the newer records again. With bronze, the task merges them by itself. Without it, they must come
+// Step 5 of an undo makes rows of the newer records again. With bronze, the task merges them by itself. Without it, they must come
 // from Kafka, so the undo stores a reset in the topic's offsets table, which the pumps carry out.
 
 // Refetch resets a topic without bronze to the records that some restored tables lack, once. It reports whether the pumps are done.
@@ -104,6 +105,16 @@ func (t *Task) addReset(c *delta.Commit, topic string, restored []*delta.Snapsho
 	return true
 }
 
+// HasResetForUndo reports whether any undo has stored a reset in an offsets table.
+func HasResetForUndo(offsets *delta.Snapshot) bool {
+	for txn := range offsets.Txns() {
+		if strings.HasPrefix(txn.AppID, lakenames.TxnUndo) {
+			return true
+		}
+	}
+	return false
+}
+
 // IsComplete reports whether a restored table has got all its newer records, when the pumps are done.
 func (t *Task) IsComplete(ctx context.Context, restored *delta.Snapshot) (bool, error) {
 	undo := rebuildlog.Of(restored).Undo()
@@ -144,10 +155,6 @@ func (t *Task) IsComplete(ctx context.Context, restored *delta.Snapshot) (bool, 
 	if err != nil {
 		return false, err
 	}
-
-	endTurn := t.awaitTurnToRead(now)
-	defer endTurn()
-
 	_, missing, err := t.missingRows(ctx, now, undo)
 	if IsRefusal(err) {
 		return false, nil
@@ -173,7 +180,7 @@ func (t *Task) ResolveLetters(ctx context.Context, table *delta.Table) error {
 		return err
 	}
 
-	endTurn := t.awaitTurnToRead(now)
+	endTurn := t.scans.await(now)
 	defer endTurn()
 
 	stored, err := newerRecords(ctx, nil, now)

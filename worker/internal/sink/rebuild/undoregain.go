@@ -135,6 +135,9 @@ func (t *Task) missingRows(ctx context.Context, later *delta.Snapshot, undo *reb
 		return nil, nil, err
 	}
 
+	endTurn := t.scans.await(later, before)
+	defer endTurn()
+
 	gone, err := newerRecords(ctx, later, before)
 	if err != nil {
 		return nil, nil, err

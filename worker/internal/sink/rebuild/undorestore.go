@@ -20,7 +20,7 @@ import (
 	"sluice.io/sluice/worker/silver/admin"
 )
 
-// The second step of an undo brings back the old files of each table, in one commit. If the old version had a partition up to offset 100,
+// Step 4 of an undo brings back the old files of each table, in one commit. If the old version had a partition up to offset 100,
 // and the table has reached 130 since, the commit records that 100 to 129 must be added again.
 
 // undoRequestTimeout is the age at which a request is withdrawn if it is still incomplete.
@@ -186,7 +186,9 @@ func (t *Task) reversal(ctx context.Context, table *delta.Snapshot) (Reversal, f
 		}
 		return client, err
 	})
-	return Reversal{Table: table, Config: t.Config, Topics: t.topicsOf(table), Kafka: connect, known: t.statuses()}, func() { release() }
+
+	reversal := Reversal{Table: table, Config: t.Config, Topics: t.topicsOf(table), Kafka: connect, known: t.statuses(), scans: &t.scans}
+	return reversal, func() { release() }
 }
 
 // beginUndo ends the points of a request's topics. The commit to the first one competes with a cancellation.
@@ -257,7 +259,7 @@ func (t *Task) addRestore(ctx context.Context, c *delta.Commit, old *delta.Snaps
 		return err
 	}
 
-	endTurn := t.awaitTurnToRead(now) // for the dead letters and the change data feed
+	endTurn := t.scans.await(old, now) // for the dead letters and the change data feed
 	defer endTurn()
 
 	if err := t.reopenLetters(ctx, old, now); err != nil {

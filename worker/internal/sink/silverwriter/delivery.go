@@ -176,7 +176,7 @@ func (d *delivery) Commit(ctx context.Context) (receipt bronze.Receipt, err erro
 }
 
 // mergeAll merges some loads at once, and returns the path of a table that has failed. It reads all tables first: a rebuild stops the
-// writers of its tables in the order of their paths, and the later ones should not get its properties in the meantime.
+// writers of its tables one by one, and the others should not get ahead in the meantime.
 func (w *Writer) mergeAll(ctx context.Context, loads []*load) (path string, err error) {
 	if len(loads) > 1 {
 		if path, err := forEach(loads, func(l *load) error { return w.checkNotStopped(ctx, l.path) }); err != nil {

@@ -2,6 +2,7 @@ package tabletask
 
 import (
 	"context"
+	"time"
 
 	"sluice.io/sluice/worker/silver"
 )
@@ -19,7 +20,7 @@ func newHooks(ctx context.Context, run *tableRun) (hooks, error) {
 
 	var all hooks
 	if run.isShared() {
-		all = append(all, newSharedTables(ctx, run), &latecomers{run: run})
+		all = append(all, newSharedTables(ctx, run), &latecomers{run: run}, &overdueStops{run: run, checkedAt: time.Now()})
 	}
 	if run.rounds != nil {
 		all = append(all, &publisher{versions: run.rounds})
@@ -65,7 +66,7 @@ type (
 var (
 	_ = []tableHook{(*vacuums)(nil), (*latecomers)(nil)}
 	_ = []mergeHook{erasedRows{}, (*columnNames)(nil), (*unroutedRecords)(nil)}
-	_ = []stepHook{(*sharedTables)(nil), (*latecomers)(nil), (*undos)(nil)}
+	_ = []stepHook{(*sharedTables)(nil), (*latecomers)(nil), (*overdueStops)(nil), (*undos)(nil)}
 	_ = []caughtUpHook{(*forgetful)(nil), (*undos)(nil)}
 	_ = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}, (*memoryHook)(nil)}
 	_ = []idleHook{(*columnNames)(nil), (*pathRouter)(nil), (*upkeep)(nil), (*unroutedRecords)(nil)}

@@ -56,7 +56,9 @@ func (table *silverTable) resumeWriters(ctx context.Context) error {
 	if !silver.IsBeingRebuilt(old.Cached()) || rebuildlog.IsFenced(old.Cached(), table.state.Dir) {
 		return nil
 	}
-	if rebuildlog.Of(old.Cached()).IsStoppedForOrder() && table.run.rebuilds.AwaitsConfig(old.Cached()) { // The next run decides.
+
+	// The run that has the request's properties decides. If they never arrive, overdueStops does.
+	if rebuildlog.Of(old.Cached()).IsStoppedForOrder() && table.run.rebuilds.AwaitsConfig(old.Cached()) {
 		return nil
 	}
 	return admin.ResumeWriters(ctx, old)

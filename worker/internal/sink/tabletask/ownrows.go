@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	silverprogress "sluice.io/sluice/worker/silver/progress"
@@ -276,26 +275,6 @@ func (table *silverTable) keepOldTable(ctx context.Context) error {
 	}
 
 	return table.run.rebuilds.KeepOldTable(ctx, t)
-}
-
-// clearStaleStop is keepOldTable for a table that was just opened. One that is restored from a backup may have the property without its
-// rebuild.
-func (table *silverTable) clearStaleStop(ctx context.Context, opened *delta.Snapshot) error {
-	if opened == nil || table.state.Replacing() || !silver.IsBeingRebuilt(opened) {
-		return nil
-	}
-	if rebuildlog.Of(opened).IsStoppedForOrder() { // The request may be about to restart this run.
-		return table.liftOverdueStop(ctx, opened)
-	}
-	return table.keepOldTable(ctx)
-}
-
-// liftOverdueStop lets the writers go on if a request has stopped them, and has died before it could restart this run. newest may be nil.
-func (table *silverTable) liftOverdueStop(ctx context.Context, newest *delta.Snapshot) error {
-	if newest == nil || !rebuildlog.Of(newest).IsStoppedForOrder() {
-		return nil
-	}
-	return rebuildlog.Edit(ctx, newest.Table(), rebuildlog.Properties.LiftOverdueStop)
 }
 
 // adoptOrphan saves the rows that a rebuild has copied from a table whose log is gone, and then ends the run.

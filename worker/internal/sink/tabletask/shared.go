@@ -11,7 +11,6 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/internal/sink/layout"
-	"sluice.io/sluice/worker/internal/sink/rebuild/point"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/silver"
 )
@@ -27,8 +26,8 @@ type sharedTables struct {
 	// committed has a signal when this node has added rows.
 	committed <-chan struct{}
 	askedAt   time.Time
-	// listed has the last listing of each topic.
-	listed map[string]listing
+	// listed has the version of each topic's offsets table at which its silver tables were last read.
+	listed map[string]int64
 	// counted is what the metrics have of each table's contributions.
 	counted map[*merger]silver.Contributions
 	// checkedAt is when the run last compared its inputs with the former bronze tables.
@@ -37,20 +36,8 @@ type sharedTables struct {
 	restsUntil time.Time
 }
 
-// listing says when the silver tables of a topic were read.
-type listing struct {
-	version    int64 // of the offsets table
-	at         time.Time
-	hasRebuild bool
-}
-
-// isCurrent reports whether the tables need not be read again. The request for a rebuild can stop their writers without moving any offset.
-func (l listing) isCurrent(offsets *delta.Snapshot) bool {
-	return l.version == offsets.Version && (!l.hasRebuild || time.Since(l.at) < confirmEvery)
-}
-
 func newSharedTables(ctx context.Context, run *tableRun) *sharedTables {
-	h := &sharedTables{run: run, listed: map[string]listing{}, counted: map[*merger]silver.Contributions{}, checkedAt: time.Now()}
+	h := &sharedTables{run: run, listed: map[string]int64{}, counted: map[*merger]silver.Contributions{}, checkedAt: time.Now()}
 	paths := []string{run.env.Task.ID.Table}
 	for _, topic := range run.env.Task.Topics {
 		if !layout.Of(run.cfg, topic).HasRawRecords() {
@@ -183,7 +170,7 @@ func (h *sharedTables) findNews(ctx context.Context) (hasNews bool, err error) {
 	return hasNews, nil
 }
 
-// addTablesOf opens the tables that the offsets table of a topic lists, and reports whether they may have new versions.
+// addTablesOf opens the tables that the offsets table of a topic lists, and reports whether that has a new version.
 func (h *sharedTables) addTablesOf(ctx context.Context, topic string) (isNewer bool, err error) {
 	run := h.run
 	offsets, err := run.env.Runner.Tables.Open(ctx, run.lake, run.cfg.OffsetsTable(topic))
@@ -195,7 +182,7 @@ func (h *sharedTables) addTablesOf(ctx context.Context, topic string) (isNewer b
 	}
 
 	s := offsets.Cached()
-	if last, ok := h.listed[topic]; ok && last.isCurrent(s) {
+	if version, ok := h.listed[topic]; ok && version == s.Version {
 		return false, nil
 	}
 
@@ -203,7 +190,7 @@ func (h *sharedTables) addTablesOf(ctx context.Context, topic string) (isNewer b
 		return false, err
 	}
 
-	h.listed[topic] = listing{version: s.Version, at: time.Now(), hasRebuild: point.RecordIn(s).Rebuild != nil}
+	h.listed[topic] = s.Version
 	return true, nil
 }
 
@@ -220,9 +207,7 @@ func (h *sharedTables) follow(ctx context.Context, table *silverTable, hasNews b
 		// A misfit is a setting that the existing table contradicts, such as another key. The table then needs a rebuild.
 		return table.handleMisfit(ctx, err)
 	}
-	if err := table.liftOverdueStop(ctx, s); err != nil {
-		return err
-	}
+	table.noteOrder(s)
 
 	// Other Mergers have added the rows. What their totals have grown by since the last call is reported as one merge.
 	now, before := m.Stats().Contributed, h.counted[m]

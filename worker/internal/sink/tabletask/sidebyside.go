@@ -1,8 +1,8 @@
 package tabletask
 
 import (
-	"cmp"
-	"slices"
+	"context"
+	"errors"
 	"sync/atomic"
 
 	"sluice.io/sluice/internal/guard"
@@ -32,32 +32,65 @@ func (run *tableRun) forEach(tables []*silverTable, do func(*silverTable) error)
 	return nil
 }
 
+// sideBySide returns the most severe error, and logs the others.
 func (run *tableRun) sideBySide(tables []*silverTable, do func(*silverTable) error) error {
-	var hasFailed, mustRestart atomic.Bool
+	var hasFailed atomic.Bool
 	errs := guard.Each(tables, tablesAtOnce, func(table *silverTable) error {
 		if hasFailed.Load() {
 			return nil
 		}
 
-		err := do(table)
-		switch {
-		case err == errRestart: //nolint:errorlint // It is no failure unless it is wrapped, and one restart serves all tables.
-			mustRestart.Store(true)
-			return nil
-		case err != nil:
+		err := guard.Do(func() error { return do(table) })
+		if isFailure(err) {
 			hasFailed.Store(true)
 		}
 		return err
 	})
 
-	// An error that ends the run must not be hidden by one after which the step is repeated.
-	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil && !run.isRetriable(err) }); i >= 0 {
-		return errs[i]
+	worst := 0
+	for i, err := range errs {
+		if run.severity(err) > run.severity(errs[worst]) {
+			worst = i
+		}
 	}
-	if mustRestart.Load() {
-		return errRestart
+
+	for i, err := range errs {
+		if i != worst && isFailure(err) && !errors.Is(err, context.Canceled) {
+			run.env.Log.Warn("a step has failed for one of several tables", "table", tables[i].path, "error", err)
+		}
 	}
-	return cmp.Or(errs...)
+	return errs[worst]
+}
+
+// isFailure is false for a plain errRestart. The other tables go on after that, so that one restart serves them all.
+func isFailure(err error) bool {
+	return err != nil && err != errRestart //nolint:errorlint // It is a failure if it is wrapped.
+}
+
+// severity orders errors by what must follow them.
+type severity int
+
+const (
+	goOn severity = iota
+	repeatStep
+	restartRun
+	reportAndRestart
+	failTask
+)
+
+func (run *tableRun) severity(err error) severity {
+	switch {
+	case err == nil:
+		return goOn
+	case run.isRetriable(err):
+		return repeatStep
+	case !isFailure(err):
+		return restartRun
+	case needsRestart(err):
+		return reportAndRestart
+	}
+
+	return failTask
 }
 
 // tablesWhere returns those of some tables that meet a condition.

@@ -41,6 +41,8 @@ type silverTable struct {
 	copy             rowCopy
 	// former is nil unless the table that readers see keeps another configuration than cfg, until a rebuild replaces it.
 	former *config.Sink
+	// ordered is the table if it had the order of a rebuild when this run last read it, and otherwise nil.
+	ordered *delta.Table
 	// undone is a version with the table's undo, or nil.
 	undone *delta.Snapshot
 }
