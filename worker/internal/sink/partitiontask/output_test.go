@@ -38,6 +38,23 @@ func TestRecordsWaitInKafkaWhileTheirTableTakesNoRows(t *testing.T) {
 	})
 }
 
+func TestRecordsThatATableHasRefusedDoNotWaitForAnotherTurn(t *testing.T) {
+	simulate(t, sinktest.NoBronze+sinktest.Billed+"commit.interval.ms= commit.cost.limit=1000", func(t *testing.T, r *rig) {
+		r.Produce("t", 1, "a1")
+		r.start()
+		r.StopWriters("s/a")
+		r.send(1, "a2")
+		expect.Equal(t, r.task.Watchdog.Progress().Turn > time.Minute, true, "the cost limit applies")
+		for began := time.Now(); r.task.Report().Waiting == "" && time.Since(began) < time.Hour; {
+			sinktest.Pass(time.Second)
+		}
+
+		r.Must(admin.ResumeWriters(r.ctx, r.Snapshot("s/a").Table()))
+		sinktest.Pass(10 * time.Second)
+		r.WantRows("s/a", "1 2")
+	})
+}
+
 func TestNoPumpLeavesBronzeBeforeSilverHasMergedIt(t *testing.T) {
 	simulate(t, sinktest.Appended, func(t *testing.T, r *rig) {
 		r.Produce("t", 1, "a1")

@@ -144,13 +144,13 @@ func (d *delivery) Commit(ctx context.Context) (receipt bronze.Receipt, err erro
 	w.turn++
 	// While one table cannot take rows, as during some rebuilds, the records of the whole topic wait in Kafka.
 	if w.obstacle != nil {
-		return receipt, bronze.ErrReseek
+		return receipt, d.refuse()
 	}
 
 	for loads := range slices.Chunk(d.loads, tablesAtOnce) {
 		path, err := w.mergeAll(ctx, loads)
 		if w.noteObstacle(path, err) || errors.Is(err, silver.ErrOutdated) {
-			return receipt, bronze.ErrReseek
+			return receipt, d.refuse()
 		}
 		if err != nil {
 			return receipt, classify(err, w.opts.Config)
@@ -173,6 +173,22 @@ func (d *delivery) Commit(ctx context.Context) (receipt bronze.Receipt, err erro
 		}
 	}
 	return receipt, nil
+}
+
+// refuse returns bronze.ErrReseek. A rebuild or an undo changes many tables, so it also forgets the layouts of those that this delivery has
+// not read. They would otherwise refuse the next attempts, one after the other.
+func (d *delivery) refuse() error {
+	w := d.writer
+	for path, t := range w.tables {
+		if t.usedIn < w.turn && w.only == "" {
+			w.layouts.Delete(path)
+		}
+	}
+
+	if w.opts.Refused != nil {
+		w.opts.Refused()
+	}
+	return bronze.ErrReseek
 }
 
 // mergeAll merges some loads at once, and returns the path of a table that has failed. It reads all tables first: a rebuild stops the

@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -306,4 +307,28 @@ func TestNoTableGetsRowsAfterOneWhoseWritersAreStopped(t *testing.T) {
 
 	n.wantReseek(n.upload(secondChunk))
 	n.wantRecords(firstChunk...)
+}
+
+func TestManyChangedTablesRefuseTheirRecordsOnlyOnce(t *testing.T) {
+	t.Parallel()
+
+	const tables = 3 * tablesAtOnce
+	n := newNode(t, mem.New("lake"), byKind)
+	commitFrom := func(first int64) error {
+		b := n.NewBuffer(0, false)
+		for i := range int64(tables) {
+			n.add(b, n.decode(0, first+i, fmt.Sprintf(`{"kind":"k%02d"}`, i)))
+		}
+		_, err := n.uploadBuffers([]bronze.OutputBuffer{b}, first+tables).Commit(t.Context())
+		return err
+	}
+	n.must(commitFrom(0))
+
+	for i := tablesAtOnce; i < tables; i++ {
+		table := expect.Must(delta.Open(t.Context(), n.lake, fmt.Sprintf("silver/k%02d", i)))
+		n.must(rebuildlog.Edit(t.Context(), table, func(p rebuildlog.Properties) { p["comment"] = "changed" }))
+	}
+
+	expect.Equal(t, commitFrom(tables), bronze.ErrReseek)
+	n.must(commitFrom(tables))
 }

@@ -48,6 +48,8 @@ type Options struct {
 	Merged    func(ctx context.Context, merge Merge)
 	Blocked   func(path string, conflict *silver.Conflict)
 	Unblocked func(path string)
+	// Refused is called when the records of a chunk must be read again. It may be nil.
+	Refused func()
 }
 
 // Merge is what one chunk has added to one table.

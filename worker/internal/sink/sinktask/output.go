@@ -65,6 +65,7 @@ func (g *AppenderGroup) newOutput(env *TaskRun, cfg *config.Sink) (err error) {
 		Creating:  o.beforeCreating,
 		Merged:    o.merged,
 		Blocked:   o.blocked,
+		Refused:   g.schedule.refused,
 		Unblocked: func(path string) { env.Notices.Clear(rebuild.NoticeKey(rebuild.KindNeeded, path)) },
 	})
 	return nil
