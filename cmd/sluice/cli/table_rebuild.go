@@ -122,6 +122,17 @@ func parseSettings(words []string) (map[string]string, error) {
 	return settings, nil
 }
 
+// explainLostRebuild rewords the error of a request that a node may have received without answering.
+func explainLostRebuild(err error, request rebuild.Request) error {
+	silence, isSilent := errors.AsType[silenceError](err)
+	if !isSilent || request.DryRun {
+		return err
+	}
+	return fmt.Errorf("%s has not answered (%w), but the rebuild may have begun, possibly without its new properties. Check the "+
+		"connector's status and configuration, if necessary with the --url of another node, and repeat the command if the "+
+		"properties are missing", silence.base, silence.err)
+}
+
 // rebuild has a node rebuild a table, and waits for the result. A dry run ends with the request to confirm.
 func (a *app) rebuild(ctx context.Context, r *restClient, before *tablePage, request rebuild.Request) error {
 	var answer rebuild.Answer
@@ -131,7 +142,7 @@ func (a *app) rebuild(ctx context.Context, r *restClient, before *tablePage, req
 		answer, err = rebuildOnOldNode(ctx, r, before, request)
 	}
 	if err != nil {
-		return before.refusal(err, request.Settings)
+		return before.refusal(explainLostRebuild(err, request), request.Settings)
 	}
 
 	a.warnOfRebuild(answer)

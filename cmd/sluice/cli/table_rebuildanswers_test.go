@@ -159,13 +159,16 @@ func TestTheUndoOfAStalledTopicIsNotAwaited(t *testing.T) {
 	}
 }
 
-func TestOnlyAnUnansweredUndoMayHaveBegun(t *testing.T) {
+func TestOnlyAnUnansweredRequestMayHaveBegun(t *testing.T) {
 	t.Parallel()
 
 	var silence error = silenceError{"n1", io.EOF}
 	expect.Error(t, explainLostUndo(silence, rebuild.Request{}), "n1 has not answered (EOF), but the undo may have begun")
 	expect.Equal(t, explainLostUndo(silence, rebuild.Request{DryRun: true}), silence)
 	expect.Equal(t, explainLostUndo(errRestarting, rebuild.Request{}), errRestarting)
+
+	expect.Error(t, explainLostRebuild(silence, rebuild.Request{}), "n1 has not answered (EOF), but the rebuild may have begun")
+	expect.Equal(t, explainLostRebuild(silence, rebuild.Request{DryRun: true}), silence)
 }
 
 func TestTheResultOfARebuildComesFromItsReceipt(t *testing.T) {
