@@ -56,7 +56,7 @@ func (p *plan) deferring() deferral.Sink {
 // whyWritersWait foresees the answer that the task will get from Restore.WhyWritersWait.
 func (p *plan) whyWritersWait(n class.Node, restore Restore) (string, error) {
 	s := p.connector
-	former := p.deferring().Without(p.deferred, p.table, p.topics)
+	former := p.deferring().Without(p.deferred, p.table, fedBy(p.cfg, p.table, p.topics))
 	if former != nil {
 		former = former.At(p.path)
 	}
