@@ -52,6 +52,8 @@ type trackedMerger struct {
 	applied        letters.Set
 	// born reports that the table did not exist, so that the letters which an earlier one at its path has applied are open again.
 	born bool
+	// cancelled is the folder of a rebuild that is known not to have replaced the table. Each save would otherwise read its log again.
+	cancelled string
 }
 
 // Intervals at which a task looks at its notices, and reads the letters while some are open.
@@ -262,7 +264,7 @@ func (m *trackedMerger) save(ctx context.Context, state *letters.State) error {
 		resolved = nil
 	}
 
-	if began {
+	if began && replacement.Folder != m.cancelled {
 		table, err := delta.Open(ctx, m.t.lake, m.path)
 		if err != nil && !errors.Is(err, delta.ErrNotTable) {
 			return err
@@ -276,6 +278,8 @@ func (m *trackedMerger) save(ctx context.Context, state *letters.State) error {
 			}
 			resolved = replacement.Applied.With(replaced)
 			delete(state.Rebuilds, m.path)
+		} else {
+			m.cancelled = replacement.Folder
 		}
 	}
 

@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
@@ -104,4 +105,22 @@ func TestOnlyARebuildWaitsForTheStatesOfDeadLetters(t *testing.T) {
 		r.submit("s/a", lifecycle.Rebuild)
 		expect.Error(t, r.tryOpen(""), errLake.Error())
 	})
+}
+
+func TestOpeningATableDoesNotReadItsSiblingsForTheirCancelledRebuilds(t *testing.T) {
+	requestsFor := func(records string) (requests int) {
+		simulate(t, noBronze+manyAppended, func(t *testing.T, r *rig) {
+			r.send("u", 0, "a1 {broken")
+			r.EditLetters(func(s *letters.State) { s.Rebuilds["s/a"] = letters.Rebuild{Folder: "_rebuild-1"} })
+			r.open("")
+			r.step()
+
+			r.send("u", 0, records)
+			sinktest.Pass(sinktask.RestingPoll)
+			requests = r.countRequests("s/a/", func() { r.step() })
+		})
+		return requests
+	}
+
+	expect.Equal(t, requestsFor("b2 c3 d4 e5 f6"), requestsFor("b2"))
 }

@@ -83,6 +83,7 @@ func (h *sharedTables) afterStep(ctx context.Context, _ []*silverTable) error {
 		run.env.Runner.Statistics.Committed(run.cfg.Name, []string{topic}, run.cfg.OffsetsTable(topic)).Merged()
 	}
 
+	run.env.Watchdog.Doing("reading the logs of its tables")
 	began := time.Now()
 	hasNews, err := h.findNews(ctx)
 	if err != nil {

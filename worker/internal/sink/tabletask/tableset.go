@@ -103,7 +103,13 @@ func (s *tableSet) openShared(ctx context.Context, topic string, paths []string)
 		return err
 	}
 
-	return run.forEach(append(closed, added...), func(table *silverTable) error { return table.open(ctx) })
+	return run.forEach(append(closed, added...), func(table *silverTable) error {
+		err := table.open(ctx)
+		if table.merger != nil { // Opening many tables can take longer than a stall.
+			run.env.Watchdog.Moved()
+		}
+		return err
+	})
 }
 
 func (s *tableSet) insert(table *silverTable) {
