@@ -23,6 +23,7 @@ const (
 	appendVersion    = stage.AppendVersion    // the release 4f1660ad
 	directVersion    = stage.DirectVersion    // the release 5808bb17
 	sortVersion      = stage.SortVersion      // the release b8fd84ea
+	signalVersion    = stage.SignalVersion    // the release aeedddb9
 	nextVersion      = stage.NextVersion
 )
 

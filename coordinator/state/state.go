@@ -12,7 +12,7 @@ import (
 
 // CommandVersion is the newest version of commands that this binary applies. It is raised with every new command or
 // field that an older binary must not meet.
-const CommandVersion = 13
+const CommandVersion = 14
 
 // SnapshotFormat is the newest snapshot format that this binary reads and the one that it writes.
 const SnapshotFormat = 1

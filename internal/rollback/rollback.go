@@ -22,6 +22,7 @@ type release struct {
 var releases = []release{
 	{"0.7", 11},
 	{"0.8", 12},
+	{"0.9", 13},
 }
 
 // Cluster is the part of the coordinator that knows about versions of commands.

@@ -25,6 +25,7 @@ func TestAWarningNamesTheNewestReleaseThatIsLost(t *testing.T) {
 		{12, 12, ""},
 		{12, 13, "0.8"},
 		{13, 13, ""},
+		{13, 14, "0.9"},
 	} {
 		warning := WindowOf(clusterUsing(c.used)).Warning("it", c.needs)
 		lost, _, _ := strings.Cut(strings.TrimPrefix(warning, WarningPrefix), ",")

@@ -36,6 +36,7 @@ func TestReleasesOpen(t *testing.T) {
 		{fifthRelease, recent},
 		{sixthRelease, recent},
 		{seventhRelease, recent},
+		{eighthRelease, recent},
 		{lastRelease, recent},
 	} {
 		t.Run(c.release, func(t *testing.T) {

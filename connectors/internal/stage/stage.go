@@ -10,7 +10,8 @@ const (
 	AppendVersion    = 10
 	DirectVersion    = 11
 	SortVersion      = 12
-	NextVersion      = 13
+	SignalVersion    = 13
+	NextVersion      = 14
 )
 
 // Class is a class of transforms.
