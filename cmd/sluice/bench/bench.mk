@@ -134,6 +134,14 @@ bench-fleet: ## Three nodes with 1 000 connectors, idle and in a rolling restart
 		SLUICE_BENCH_CONNECTORS=$(CONNECTORS) SLUICE_BENCH_STORE=$(STORE) \
 		$(GO) test -v -vet=off -run '^$$' -bench 'Fleet$$' -benchtime 1x -timeout 60m ./cmd/sluice/e2e
 
+.PHONY: bench-freshness
+# More variables are in cmd/sluice/e2e/freshness_bench_test.go.
+bench-freshness: ## 300 busy topics on three nodes, S3 and a catalog: age of rows, dollars (Linux; installs servers; ARGS=routed)
+	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
+	$(if $(SLUICE_BENCH_ENDPOINT),,$(MINIO)) SLUICE_BINARY=$(abspath $(or $(SLUICE_BINARY),bin/sluice)) \
+		READERS_HOME=$$(.ci/stack/install readers | tail -n 1) SLUICE_ICEBERG=$$(.ci/stack/iceberg) \
+		$(GO) test -tags real,$(TAGS) -v -vet=off -run '^$$' -bench 'Freshness/$(or $(ARGS),topics)' -benchtime 1x -timeout 90m ./cmd/sluice/e2e
+
 .PHONY: bench-erase
 EVENTS ?= 10000000
 bench-erase: ## Erase 1 000 keys from 10^7 events (EVENTS=1000000), beside one pass over their key column; peak memory
