@@ -3,6 +3,7 @@ package stories
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -28,8 +29,6 @@ import (
 const (
 	sinkName = "lake"
 	salt     = "pepper"
-	// nodeURL exists only for web.
-	nodeURL = "http://node.invalid"
 )
 
 var isVerbose = os.Getenv("SLUICE_TEST_LOG") != ""
@@ -47,6 +46,10 @@ type fixture struct {
 	// lake is as other programs see it. Only the node's requests meet the faults.
 	lake   store.Bucket
 	faults faults
+
+	// nodeURL exists only for web.
+	nodeURL string
+	process atomic.Pointer[process]
 
 	// options are those of the command start.
 	options map[string]string
@@ -75,6 +78,7 @@ func newFixture(t *testing.T, r run) *fixture {
 	}
 	t.Cleanup(func() { f.must(os.RemoveAll(f.dir)) })
 
+	f.nodeURL = web.serve(f)
 	f.broker = broker.StartSimulated(t, kfake.Ports(r.brokerPort))
 	for topic, count := range partitionCounts {
 		f.broker.Topic(topic, count)
@@ -122,7 +126,7 @@ func (f *fixture) start(args []string) {
 	f.t.Cleanup(func() {
 		f.faults.end()
 		f.background.Wait()
-		web.process.Load().kill()
+		f.process.Load().kill()
 	})
 
 	f.createSink(args)
@@ -258,7 +262,7 @@ func (f *fixture) startNode() {
 		running.Wait()
 	}
 
-	web.process.Store(p)
+	f.process.Store(p)
 	<-p.node.Ready()
 }
 
@@ -267,7 +271,7 @@ func (f *fixture) restart(args []string) {
 	f.restarting.Lock()
 	defer f.restarting.Unlock()
 
-	web.process.Load().kill()
+	f.process.Load().kill()
 	options, _ := cutOptions(args)
 	maps.Copy(f.options, options)
 	if downtime := options["after"]; downtime != "" {
@@ -279,10 +283,28 @@ func (f *fixture) restart(args []string) {
 // web serves http.DefaultTransport, which the command line uses. It opens no socket.
 var web transport
 
-type transport struct{ process atomic.Pointer[process] }
+type transport struct {
+	count atomic.Int64
+	// fixtures has those that are running, by their host names.
+	fixtures sync.Map
+}
+
+// serve gives a fixture a URL of its own, until its test ends.
+func (t *transport) serve(f *fixture) (url string) {
+	host := fmt.Sprintf("node%d.invalid", t.count.Add(1))
+	t.fixtures.Store(host, f)
+	f.t.Cleanup(func() { t.fixtures.Delete(host) })
+	return "http://" + host
+}
 
 func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	p := t.process.Load()
+	found, _ := t.fixtures.Load(r.URL.Hostname())
+	f, isRunning := found.(*fixture)
+	if !isRunning {
+		return nil, fmt.Errorf("no story has the host %s", r.URL.Host)
+	}
+
+	p := f.process.Load()
 	if p.isDead.Load() {
 		return nil, errDead
 	}

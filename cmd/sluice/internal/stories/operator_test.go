@@ -58,7 +58,7 @@ func (f *fixture) forEachTopic(args []string) (spelled []string) {
 func (f *fixture) runCommandLine(args []string) result {
 	var output strings.Builder
 	streams := cli.Streams{In: strings.NewReader(""), Out: &output, Err: &output}
-	status := cli.Main(streams, []string{"SLUICE_URL=" + nodeURL, "HOME=" + f.dir}, args, "")
+	status := cli.Main(streams, []string{"SLUICE_URL=" + f.nodeURL, "HOME=" + f.dir}, args, "")
 	return result{output.String(), status}
 }
 
@@ -95,8 +95,8 @@ func (f *fixture) request(method, path string, body, answer any) {
 	f.restarting.Lock()
 	defer f.restarting.Unlock()
 
-	p := web.process.Load()
-	r := expect.Must(http.NewRequestWithContext(p.withStandIns(f.ctx), method, nodeURL+path, strings.NewReader(toJSON(body))))
+	p := f.process.Load()
+	r := expect.Must(http.NewRequestWithContext(p.withStandIns(f.ctx), method, f.nodeURL+path, strings.NewReader(toJSON(body))))
 	r.Header.Set("Content-Type", "application/json")
 	response, err := p.node.Client().Do(r)
 	f.must(err)

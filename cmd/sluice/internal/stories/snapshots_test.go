@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -14,16 +13,11 @@ import (
 	"sluice.io/sluice/internal/restapi"
 )
 
-func TestSnapshotStories(t *testing.T) {
-	forEachRun(t, "testdata/snapshots/*.txt", func(t *testing.T, r run) {
-		if os.Getenv("SLUICE_TEST_LONG") != "" {
-			r.playWithEachFault(t)
-			return
-		}
+func TestSnapshotStories(t *testing.T) { forEachRun(t, snapshotStories, oneLayout, playSnapshotStory) }
 
-		r.faultAt = 4 // the first write after the signal
-		r.play(t)
-	})
+func playSnapshotStory(t *testing.T, r run) {
+	const firstWriteAfterSignal = 4
+	r.playWithFaultAt(t, firstWriteAfterSignal)
 }
 
 // startBehindDebezium takes the place of start. With siblings, one task has both tables.
@@ -33,7 +27,7 @@ func (f *fixture) startBehindDebezium(args []string) {
 	f.t.Cleanup(func() {
 		f.faults.end()
 		f.background.Wait()
-		web.process.Load().kill()
+		f.process.Load().kill()
 	})
 
 	f.shop = newShop(f)

@@ -33,22 +33,30 @@ func TestMain(m *testing.M) {
 	simulatedOnly.RegisterProtocol("http", &web)
 	http.DefaultTransport = simulatedOnly
 
-	debug.SetGCPercent(800) // The heap is small.
+	debug.SetGCPercent(400) // The heap is small.
 	m.Run()
 }
 
-// TestOperatorStories runs each story in each of its layouts. With -short, it runs in only one of them, and the stories take turns.
-func TestOperatorStories(t *testing.T) {
-	forEachRun(t, "testdata/*.txt", func(t *testing.T, r run) {
-		if os.Getenv("SLUICE_TEST_LONG") != "" {
-			r.playWithEachFault(t)
-			return
-		}
+const operatorStories, snapshotStories = "testdata/*.txt", "testdata/snapshots/*.txt"
 
-		someWrites := []int{4, 9, 14, 19}
-		r.faultAt = someWrites[slices.Index(layouts, r.layout)]
-		r.play(t)
-	})
+// TestOperatorStories runs each story in one of its layouts. The stories take turns, so that all layouts are used.
+func TestOperatorStories(t *testing.T) {
+	forEachRun(t, operatorStories, oneLayout, playOperatorStory)
+}
+
+// TestOperatorStoriesInOtherLayouts runs what TestOperatorStories and TestSnapshotStories leave out.
+func TestOperatorStoriesInOtherLayouts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("with -short, each story runs in one layout")
+	}
+
+	forEachRun(t, operatorStories, otherLayouts, playOperatorStory)
+	forEachRun(t, snapshotStories, otherLayouts, playSnapshotStory)
+}
+
+func playOperatorStory(t *testing.T, r run) {
+	someWrites := []int{4, 9, 14, 19}
+	r.playWithFaultAt(t, someWrites[slices.Index(layouts, r.layout)])
 }
 
 // run is one case of a story in one layout.
@@ -61,7 +69,8 @@ type run struct {
 	brokerPort int
 }
 
-func forEachRun(t *testing.T, files string, test func(*testing.T, run)) {
+// forEachRun tests the stories of some files side by side, in the layouts that choose returns.
+func forEachRun(t *testing.T, files string, choose func(all []layout, turn int) []layout, test func(*testing.T, run)) {
 	port := ports.Free(t)
 	for _, path := range expect.Must(filepath.Glob(files)) {
 		for number, s := range readStories(t, path) {
@@ -70,26 +79,32 @@ func forEachRun(t *testing.T, files string, test func(*testing.T, run)) {
 				cases = [][]string{nil}
 			}
 
+			possible := slices.DeleteFunc(slices.Clone(layouts), func(l layout) bool { return !l.meets(s.only) })
 			for i, values := range cases {
-				for _, l := range layoutsOf(s, number+i) {
+				for _, l := range choose(possible, (number+i)%len(possible)) {
 					name := fmt.Sprintf("%s/%s/%s/%d", strings.TrimSuffix(filepath.Base(path), ".txt"), s.title, l, i+1)
-					t.Run(name, func(t *testing.T) { test(t, run{layout: l, steps: s.steps(l, values), brokerPort: port}) })
+					t.Run(name, func(t *testing.T) {
+						t.Parallel()
+						test(t, run{layout: l, steps: s.steps(l, values), brokerPort: port})
+					})
 				}
 			}
 		}
 	}
 }
 
-func layoutsOf(s *story, turn int) []layout {
-	all := slices.DeleteFunc(slices.Clone(layouts), func(l layout) bool { return !l.meets(s.only) })
-	if testing.Short() {
-		return []layout{all[turn%len(all)]}
-	}
-	return all
-}
+func oneLayout(all []layout, turn int) []layout { return all[turn : turn+1] }
 
-// playWithEachFault repeats a story that has the command at-any-write, once for each of its writes.
-func (r run) playWithEachFault(t *testing.T) {
+func otherLayouts(all []layout, turn int) []layout { return slices.Concat(all[:turn], all[turn+1:]) }
+
+// playWithFaultAt lets at-any-write strike at the write with a number. A long test repeats the story for each of its writes instead.
+func (r run) playWithFaultAt(t *testing.T, write int) {
+	if os.Getenv("SLUICE_TEST_LONG") == "" {
+		r.faultAt = write
+		r.play(t)
+		return
+	}
+
 	r.faultAt = 1
 	for r.play(t) && !t.Failed() {
 		r.faultAt++
