@@ -58,8 +58,9 @@ type reportBody struct {
 	ErrorCount int          `json:"error_count"`
 	Groups     []string     `json:"groups"`
 	Configs    []configBody `json:"configs"`
-	// Warnings, Suggestions and Sample are set only on request, since Kafka Connect's clients do not know them.
+	// Warnings, Effects, Suggestions and Sample are set only on request, since Kafka Connect's clients do not know them.
 	Warnings    []string           `json:"warnings,omitempty"`
+	Effects     []restapi.Effect   `json:"effects,omitzero"`
 	Suggestions []string           `json:"suggestions,omitempty"`
 	Sample      *forecast.Forecast `json:"sample,omitempty"`
 }
@@ -124,7 +125,7 @@ func (s *Server) pluginConfig(r request) (answer, error) {
 
 // validate answers 200 with the errors in the body. A body that is no configuration at all is 400, as in create. It has
 // parameters of its own: reach=false does not contact lake and broker, for clients that validate while the user types;
-// warnings=true adds warnings and suggestions; sample=true tries the newest records of a sink's topics, whatever reach is;
+// warnings=true adds warnings, effects and suggestions; sample=true tries the newest records of a sink's topics, whatever reach is;
 // connector names the connector that has the secrets for values of [hidden].
 func (s *Server) validate(r request) (answer, error) {
 	in, err := readObject(r.Request)
@@ -167,6 +168,11 @@ func (s *Server) validate(r request) (answer, error) {
 	}
 
 	if r.flag("warnings", false) {
+		body.Effects = []restapi.Effect{} // Only earlier releases omit the member.
+		for _, effect := range rep.Effects {
+			body.Effects = append(body.Effects, restapi.Effect{Kind: effect.Kind, Text: effect.Reason})
+		}
+
 		body.Warnings = slices.Concat(body.Sample.Warnings(), rep.Warnings, exclusionWarnings(props))
 		if rep.ErrorCount == 0 && r.flag("reach", true) {
 			body.Warnings = append(body.Warnings, s.absentTopics(r.Context(), props)...)

@@ -93,6 +93,8 @@ type Problem struct {
 	Reason string // a sentence with the way out; without secrets
 	// Note means that this is not an error, but a remark for the documentation of the key. Without a Key, it is the first warning.
 	Note bool
+	// Kind names the subject of a note about the effect of a change, so that clients need not recognize its text.
+	Kind string
 }
 
 // Reach tests the connections to the lake and the broker. It must honour ctx.
@@ -112,6 +114,8 @@ type Report struct {
 	Entries    []Entry
 	// Warnings are sentences about settings that are allowed but probably not intended.
 	Warnings []string
+	// Effects are the notes that have a Kind. Their texts are also in Warnings, or in the documentation of their keys.
+	Effects []Problem
 }
 
 // Entry is one key with its value.
@@ -182,6 +186,10 @@ func Check(ctx context.Context, p *Plugin, props map[string]*string, d Defaults,
 		defer cancel()
 
 		for _, problem := range p.Look(ctx, resolved) {
+			if problem.Kind != "" {
+				e.report.Effects = append(e.report.Effects, problem)
+			}
+
 			switch {
 			case !problem.Note:
 				e.fail(problem.Key, problem.Reason)

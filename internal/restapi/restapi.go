@@ -67,6 +67,27 @@ type Continued struct {
 	Missing   []string `json:"missing"`
 }
 
+// Effect is a warning of a validation about what storing the configuration would do. It cannot be found out afterwards.
+type Effect struct {
+	Kind string `json:"kind"`
+	Text string `json:"text"`
+}
+
+// The kinds of an Effect. Earlier clients recognize them by the beginnings of their texts instead, which follow.
+const (
+	EffectReveal        = "reveal"
+	EffectUnknownColumn = "unknown-column"
+	EffectFilter        = "filter"
+	EffectConversion    = "conversion"
+	EffectOverridden    = "overridden"
+	EffectConflict      = "conflict"
+	EffectRetention     = "retention"
+	EffectSortOrder     = "sort-order"
+	EffectRollback      = "rollback"
+	EffectSharedTask    = "shared-task"
+	EffectUnchecked     = "unchecked"
+)
+
 // RevealWarning begins the warning of a validation that a sink would show values which its existing tables hide.
 const RevealWarning = "hidden values become readable: "
 
