@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/sinkcatalog"
 	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/internal/sorting"
@@ -115,8 +116,12 @@ func (m *Merger) ensureMetadataColumns() {
 }
 
 // createOptions describes the table as it begins, partitioned by the given columns.
-func (m *Merger) createOptions(ctx context.Context, by []string) delta.CreateOptions {
-	conf := m.firstProperties(ctx)
+func (m *Merger) createOptions(ctx context.Context, by []string) (delta.CreateOptions, error) {
+	conf, err := m.firstProperties(ctx)
+	if err != nil {
+		return delta.CreateOptions{}, err
+	}
+
 	m.Describe(conf)
 	conf, _ = m.markWithoutBronze(conf)
 	conf, _ = m.withRetention(conf)
@@ -135,13 +140,18 @@ func (m *Merger) createOptions(ctx context.Context, by []string) delta.CreateOpt
 	if types := m.TypeMap(); len(types) > 0 {
 		conf[table.PropTypeMap] = types.String()
 	}
-	return delta.CreateOptions{Schema: m.Columns.Schema, PartitionColumns: by, Configuration: conf}
+	return delta.CreateOptions{Schema: m.Columns.Schema, PartitionColumns: by, Configuration: conf}, nil
 }
 
 // create creates the table.
 func (m *Merger) create(ctx context.Context, by []string) error {
+	options, err := m.createOptions(ctx, by)
+	if err != nil {
+		return err
+	}
+
 	m.opener.Reset()
-	t, err := delta.Create(ctx, m.options.Bucket, m.options.Path, m.createOptions(ctx, by), delta.WithLogger(m.Log))
+	t, err := delta.Create(ctx, m.options.Bucket, m.options.Path, options, delta.WithLogger(m.Log))
 	if errors.Is(err, delta.ErrTableExists) {
 		m.ready = false
 		return fmt.Errorf("another writer created the table concurrently: %w", err)
@@ -166,20 +176,19 @@ func (m *Merger) create(ctx context.Context, by []string) error {
 }
 
 // firstProperties returns the properties that a new table gets from table.properties, and from the table that it is a rebuild of.
-func (m *Merger) firstProperties(ctx context.Context) map[string]string {
+func (m *Merger) firstProperties(ctx context.Context) (map[string]string, error) {
 	conf := map[string]string{}
 	hadFieldIDs := false
 
 	if !m.rebuilding() {
 		conf[delta.PropCompressionCodec] = tableprop.DefaultCodec
 		conf[delta.PropParquetVersion] = tableprop.DefaultFormat
-	} else {
-		// A table that cannot be read has nothing to pass on, and that may be the reason for the rebuild.
-		if old, err := delta.Open(ctx, m.options.Bucket, admin.Home(m.options.Path)); err == nil {
-			tableprop.Inherit(conf, old.Cached().Metadata.Configuration)
-			admin.InheritImport(conf, old.Cached().Metadata.Configuration)
-			hadFieldIDs = derivedid.Enabled(old.Cached().Metadata.Configuration)
-		}
+	} else if old, err := delta.Open(ctx, m.options.Bucket, admin.Home(m.options.Path)); err == nil {
+		tableprop.Inherit(conf, old.Cached().Metadata.Configuration)
+		admin.InheritImport(conf, old.Cached().Metadata.Configuration)
+		hadFieldIDs = derivedid.Enabled(old.Cached().Metadata.Configuration)
+	} else if !damage.Is(err) { // A damaged table has nothing to pass on, and that may be the reason for the rebuild.
+		return nil, err
 	}
 
 	if !m.full() && (hadFieldIDs || m.published(ctx)) {
@@ -193,7 +202,7 @@ func (m *Merger) firstProperties(ctx context.Context) map[string]string {
 	}
 
 	conf, _ = tableprop.Apply(conf, m.configuredProperties())
-	return conf
+	return conf, nil
 }
 
 // published reports whether the table is published in an Iceberg catalog.

@@ -49,7 +49,11 @@ func Continue(ctx context.Context, o Options, old OldTable) error {
 	m.Columns = evolve.New(evolve.Fix(columns, m.hiddenPartitions(old.Origin)), policy)
 	m.ensureMetadataColumns()
 
-	create := m.createOptions(ctx, old.PartitionColumns)
+	create, err := m.createOptions(ctx, old.PartitionColumns)
+	if err != nil {
+		return err
+	}
+
 	create.Files = old.Files
 	create.Info.Operation = "CONTINUE TABLE"
 	create.Configuration[continued.Property] = old.Origin.Encode()
@@ -64,7 +68,7 @@ func Continue(ctx context.Context, o Options, old OldTable) error {
 		create.Configuration[admin.PropRecipes] = recipes.String()
 	}
 
-	_, err := delta.Create(ctx, o.Bucket, m.options.Path, create)
+	_, err = delta.Create(ctx, o.Bucket, m.options.Path, create)
 	return err
 }
 

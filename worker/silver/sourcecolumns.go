@@ -3,6 +3,8 @@ package silver
 import (
 	"context"
 
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/drift"
 )
@@ -25,7 +27,19 @@ func SourceColumns(ctx context.Context, o Options) (ColumnReport, error) {
 	if err != nil {
 		return ColumnReport{}, err
 	}
+	return m.columnReport(), nil
+}
 
+// SourceColumnsAt is SourceColumns for a version that the caller has already read.
+func SourceColumnsAt(ctx context.Context, s *delta.Snapshot, cfg *config.Sink) (ColumnReport, error) {
+	m, err := newMerger(Options{Bucket: s.Table().Bucket(), Path: s.Table().Path(), Connector: cfg.Name, Config: cfg}).viewAt(ctx, s)
+	if err != nil {
+		return ColumnReport{}, err
+	}
+	return m.columnReport(), nil
+}
+
+func (m *Merger) columnReport() ColumnReport {
 	report := ColumnReport{Held: map[string]string{}}
 	report.All, _ = drift.Names(m.State.Findings)
 	for _, col := range m.Columns.Source {
@@ -41,5 +55,5 @@ func SourceColumns(ctx context.Context, o Options) (ColumnReport, error) {
 	}
 
 	report.LastHidden = audit.LastHidden(&m.Table, report.All)
-	return report, nil
+	return report
 }
