@@ -15,7 +15,7 @@ import (
 var racedBy = map[string]string{
 	"cmd/sluice/internal/mirror":         "cmd/sluice/internal/simulation",
 	"worker/internal/sink/rebuild":       "cmd/sluice/internal/simulation",
-	"worker/internal/sink/rebuild/point": "cmd/sluice/internal/simulation",
+	"worker/internal/sink/layout":        "cmd/sluice/internal/simulation",
 	"worker/internal/class/sink":         "cmd/sluice/internal/simulation",
 	"worker/internal/class/source":       "cmd/sluice/internal/simulation",
 	"worker/internal/erase":              "cmd/sluice/internal/simulation",

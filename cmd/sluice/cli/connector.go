@@ -13,6 +13,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/internal/restapi"
 )
 
 func (a *app) connectorCommand() *cobra.Command {
@@ -85,7 +86,7 @@ func (a *app) connectorCreate(client clientFunc) *cobra.Command {
 				d.Config["connector.class"] = "LakehouseSink"
 			}
 
-			early := earlyWarnings(cmd.Context(), r, args[0], d.Config, false)
+			early, errEarly := earlyWarnings(cmd.Context(), r, args[0], d.Config, false)
 
 			body := map[string]any{"name": args[0], "config": d.Config}
 			if state := cmp.Or(state, d.Initial); state != "" {
@@ -99,6 +100,7 @@ func (a *app) connectorCreate(client clientFunc) *cobra.Command {
 
 			d.Config["name"] = args[0]
 			a.warn(configReport{Warnings: append(sampleWarnings(cmd.Context(), r, d.Config), early...)})
+			a.warnUnchecked(errEarly)
 			a.warnAbout(cmd.Context(), r, d.Config)
 			if a.output == "json" {
 				return a.json(made)
@@ -182,7 +184,8 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 			}
 
 			before := icebergConfigBefore(cmd.Context(), r, args[0], config)
-			a.warn(configReport{Warnings: earlyWarnings(cmd.Context(), r, args[0], config, patch)})
+			early, errEarly := earlyWarnings(cmd.Context(), r, args[0], config, patch)
+			a.warn(configReport{Warnings: early})
 
 			var info json.RawMessage
 			status, err := r.do(cmd.Context(), method, connectorPath(args[0], "/config"), body, &info)
@@ -190,6 +193,7 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 				return err
 			}
 
+			a.warnUnchecked(errEarly)
 			a.warn(configReport{Warnings: icebergRebuilds(args[0], before, info)})
 			a.warn(configReport{Warnings: reviewWarnings(cmd.Context(), r, args[0], config)})
 			if patch {
@@ -353,8 +357,9 @@ func (a *app) connectorValidate(client clientFunc) *cobra.Command {
 
 // configReport is the part of Kafka Connect's ConfigInfos that is printed.
 type configReport struct {
-	Errors   int      `json:"error_count"`
-	Warnings []string `json:"warnings,omitempty"`
+	Errors   int              `json:"error_count"`
+	Warnings []string         `json:"warnings,omitempty"`
+	Effects  []restapi.Effect `json:"effects,omitempty"`
 	// Suggestions are only printed by validate, since other commands would repeat them with each change.
 	Suggestions []string           `json:"suggestions,omitempty"`
 	Sample      *forecast.Forecast `json:"sample,omitempty"`
@@ -427,6 +432,9 @@ func (a *app) printValid(report configReport) error {
 // warnAbout prints the warnings of a configuration that was accepted. Broker and lake know if a topic or table is misspelt.
 func (a *app) warnAbout(ctx context.Context, r *restClient, config map[string]string) {
 	if report, err := validate(ctx, r, config, fmt.Sprintf("&reach=%t", config["topics"]+config["gold.query"] != "")); err == nil {
+		for _, effect := range report.Effects { // earlyWarnings has reported those of the change.
+			report.Warnings = filter(report.Warnings, func(text string) bool { return text != effect.Text })
+		}
 		a.warn(report)
 	}
 }

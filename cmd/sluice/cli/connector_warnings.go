@@ -2,16 +2,14 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/restapi"
-	"sluice.io/sluice/internal/rollback"
-	"sluice.io/sluice/internal/sortorder"
 )
 
 // This file prepares the warnings that the command line prints about a connector's configuration.
@@ -44,13 +42,13 @@ func joinIgnored(warnings []string) (lines []string) {
 	return lines
 }
 
-// earlyWarnings returns what a node says about the rows that a change of a connector would filter, convert, let expire or cannot sort,
-// the columns that it would reveal or cannot find, and the rollback that it would end. It must precede the change, which reports errors.
-func earlyWarnings(ctx context.Context, r *restClient, name string, update map[string]string, isPatch bool) (warnings []string) {
+// earlyWarnings returns what a node says about the effects of a change of a connector. It must precede the change. If that succeeds in
+// spite of an error, the caller passes the error to warnUnchecked.
+func earlyWarnings(ctx context.Context, r *restClient, name string, update map[string]string, isPatch bool) ([]string, error) {
 	next := map[string]string{}
 	if isPatch {
 		if _, err := r.do(ctx, "GET", connectorPath(name, "/config"), nil, &next); err != nil {
-			return nil
+			return nil, err
 		}
 	}
 
@@ -64,29 +62,29 @@ func earlyWarnings(ctx context.Context, r *restClient, name string, update map[s
 
 	report, err := validate(ctx, r, next, "&reach=false&connector="+url.QueryEscape(name))
 	if err != nil {
-		return nil
+		return nil, err
+	}
+	if report.Errors > 0 {
+		err = errors.New(strings.Join(report.problems(), "; "))
+	}
+	if report.Effects == nil { // Release 0.9 does not say which of its warnings are about the change.
+		return append(report.Warnings, report.notes()...), err
 	}
 
-	prefixes := []string{
-		restapi.RevealWarning, restapi.UnknownColumnWarning, rollback.WarningPrefix, restapi.NewRowsWarning, restapi.OverriddenWarning,
-	}
-	warnings = filter(report.Warnings, func(warning string) bool {
-		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(warning, prefix) })
-	})
-
-	for _, note := range report.notes() {
-		key, text, _ := strings.Cut(note, ": ")
-		if key == config.RetentionKey || key == sortorder.Key || strings.HasPrefix(text, restapi.ConflictNote) {
-			warnings = append(warnings, text)
+	var warnings []string
+	for _, effect := range report.Effects {
+		warnings = append(warnings, effect.Text)
+		if effect.Kind == restapi.EffectFilter { // Only records can show that a filter fails.
+			warnings = append(warnings, askForSample(ctx, r, next, "&connector="+url.QueryEscape(name))...)
 		}
 	}
+	return warnings, err
+}
 
-	// Only records can show that a filter fails.
-	hasNewFilter := func(warning string) bool { return strings.HasPrefix(warning, restapi.NewRowsWarning+"silver.filter") }
-	if slices.ContainsFunc(warnings, hasNewFilter) {
-		warnings = append(warnings, askForSample(ctx, r, next, "&connector="+url.QueryEscape(name))...)
+func (a *app) warnUnchecked(err error) {
+	if err != nil {
+		fmt.Fprintln(a.Err, "warning: not checked: the change may reveal hidden columns or delete rows, but its validation has failed:", err)
 	}
-	return warnings
 }
 
 // sampleWait is how long a command waits for the sample of a sink that it has already created.

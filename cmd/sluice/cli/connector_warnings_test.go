@@ -65,9 +65,15 @@ func validatingNode() *scriptedNode {
 	return newScriptedNode(script{
 		shopConfigRoute: {`{"connector.class":"LakehouseSink","topics":"t","a":"old"}`},
 		validationRoute: {map[string]any{
-			"name":        "LakehouseSink",
-			"configs":     entries,
-			"warnings":    []string{"a has no effect", restapi.RevealWarning + "mail", "b has no effect", rollback.WarningPrefix + "0.8"},
+			"name":     "LakehouseSink",
+			"configs":  entries,
+			"warnings": []string{"a has no effect", restapi.RevealWarning + "mail", "b has no effect", rollback.WarningPrefix + "0.8"},
+			"effects": []restapi.Effect{
+				{Kind: restapi.EffectReveal, Text: restapi.RevealWarning + "mail"},
+				{Kind: restapi.EffectRollback, Text: rollback.WarningPrefix + "0.8"},
+				{Kind: restapi.EffectRetention, Text: "about " + config.RetentionKey},
+				{Kind: "of-a-later-release", Text: "about " + sortorder.Key},
+			},
 			"suggestions": []string{"one", "two"},
 		}},
 	})
@@ -97,4 +103,19 @@ func TestAValidConfigurationHasAllWarningsAndSuggestions(t *testing.T) {
 
 	out := validatingNode().run(t, exitOK, "connector validate name=shop topics=t")
 	wantParts(t, out, "each of a, b has no effect", "readable: mail", "suggestion: one suggestion: two valid")
+}
+
+func TestAChangeIsNotSilentWithoutEffects(t *testing.T) {
+	t.Parallel()
+
+	put := func(answers script) string {
+		answers[shopConfigRoute] = []any{`{"connector.class":"LakehouseSink","topics":"t"}`}
+		answers["PATCH /connectors/shop/config"] = []any{"{}"}
+		return newScriptedNode(answers).run(t, exitOK, "connector put shop --patch silver.columns.mask=")
+	}
+
+	wantParts(t, put(script{}), "warning: not checked", "changed")
+
+	ofEarlierRelease := configReport{Warnings: []string{restapi.RevealWarning + "mail"}}
+	wantParts(t, put(script{validationRoute: {ofEarlierRelease}}), "readable: mail", "!not checked")
 }

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/rollback"
 )
 
@@ -41,7 +42,7 @@ func (cs *Connectors) rollbackNotes(props map[string]string) []config.Problem {
 	if warning == "" {
 		return nil
 	}
-	return []config.Problem{{Reason: warning, Note: true}}
+	return []config.Problem{{Reason: warning, Note: true, Kind: restapi.EffectRollback}}
 }
 
 // warnOfRollback adds a warning to the answer if a rebuild or its properties end a rollback. window is from before the request.

@@ -11,6 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -37,6 +38,7 @@ var moments = map[string]moment{
 	"append": {storetest.PutIfAbsent, `_delta_log/`, `{"add":`},
 	"list":   {storetest.PutIfAbsent, "", lakenames.FeedTable},
 	"read":   {storetest.Read, `.*\.parquet$`, ""},
+	"any":    {storetest.Any, "", ""},
 	"write":  {storetest.Write, "", ""},
 }
 
@@ -214,7 +216,13 @@ func (f *fixture) lakeOf(p *process) store.Bucket {
 			return errDead
 		}
 
-		time.Sleep(f.faults.latencyOf(r))
+		f.commitReads.add(r)
+		if latency := f.faults.latencyOf(r); r.Changes() {
+			time.Sleep(latency)
+		} else if latency > 0 && !delay.Sleep(ctx, latency) {
+			return ctx.Err()
+		}
+
 		if err := f.awaitGate(ctx, r); err != nil {
 			return err
 		}

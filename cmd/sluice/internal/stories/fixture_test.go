@@ -44,8 +44,9 @@ type fixture struct {
 	dir    string
 	broker *broker.Simulated
 	// lake is as other programs see it. Only the node's requests meet the faults.
-	lake   store.Bucket
-	faults faults
+	lake        store.Bucket
+	faults      faults
+	commitReads commitReads
 
 	// nodeURL exists only for web.
 	nodeURL string

@@ -138,6 +138,7 @@ var actions = map[string]func(*fixture, []string){
 	"send":           (*fixture).send,
 	"kafka":          (*fixture).alterKafka,
 	"expire":         (*fixture).expire,
+	"age":            (*fixture).age,
 	"lose":           (*fixture).lose,
 	"spark":          (*fixture).spark,
 	"hold":           (*fixture).hold,
@@ -163,6 +164,7 @@ var queries = map[string]func(*fixture, []string) string{
 	"notices":      (*fixture).describeNotices,
 	"properties":   (*fixture).describeProperties,
 	"objects":      (*fixture).listObjects,
+	"requests":     (*fixture).countRequests,
 	"grep":         (*fixture).searchLake,
 	"signals":      (*fixture).listSignals,
 	"compare":      (*fixture).compareWithDatabase,
@@ -215,6 +217,7 @@ func (f *fixture) try(text string, want []string) (output string, isRight bool) 
 		output = queries[name](f, args)
 		return output, (output == strings.Join(want, "\n")) != mustFail
 	case programs[name] != nil:
+		f.commitReads.take()
 		f.last = programs[name](f, args)
 		hasFailed := f.last.status != 0
 		output = fmt.Sprintf("%sexit status %d", f.last.output, f.last.status)

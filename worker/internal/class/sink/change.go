@@ -3,16 +3,12 @@ package sink
 import (
 	"context"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
@@ -66,27 +62,15 @@ func awaitPlan(ctx context.Context, t *class.Task) error {
 	return nil
 }
 
-// Limits of Check: the tables that are read at a time, the time for finding topics, and what a message names.
+// Limits of Check: the time for finding topics, and what a message names.
 const (
-	checksAtOnce = 16
-	findTimeout  = 2 * time.Second
-	maxTables    = 25
+	findTimeout = 2 * time.Second
+	maxTables   = 25
 )
 
-// contradiction is an existing table that a new configuration does not fit.
-type contradiction struct {
-	*silver.Misfit
-	table  *delta.Snapshot
-	path   string
-	topics []string
-	alone  bool // its topics feed no other table
-	// obstacle is the reason why a rebuild cannot give the table these settings, or nil.
-	obstacle error
-}
-
 // checkTables checks what exists. A table that contradicts new settings waits for a rebuild, so they are refused only if that is
-// impossible. What cannot be read in time is not refused: a lake that is down must not prevent changes, and the table's task makes the
-// same checks.
+// impossible. What cannot be read in time only causes a warning: a lake that is down must not prevent changes, and the table's
+// task makes the same checks.
 func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Problem {
 	var old *config.Sink
 	if c, err := n.Cluster.Connector(s.Name); err == nil {
@@ -96,147 +80,90 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 		return problems
 	}
 
-	topics := s.topicsToCheck(ctx, n, old)
+	topics, errTopics := s.topicsToCheck(ctx, n, old)
 	if problems := s.Disagreements(topics); len(problems) > 0 {
 		return problems
 	}
 
-	lake, err := n.Lake(ctx, s.LakeURL)
-	if err != nil {
-		return nil
-	}
+	r := &review{connector: s, old: old, node: n}
+	r.groupTopics(topics)
 
-	byPath := map[string][]string{}
-	for _, topic := range topics {
-		if path := s.SilverTable(topic); path != "" {
-			byPath[path] = append(byPath[path], topic)
+	if lake, err := n.Lake(ctx, s.LakeURL); err == nil {
+		r.lake = lake
+		r.readTables(ctx)
+	} else {
+		for _, g := range r.groups {
+			g.markUnread("the tables in the lake")
 		}
 	}
 
-	type job struct {
-		path   string
-		topics []string
+	if errTopics != nil {
+		r.addGroup("").markUnread("the topics of topics.regex")
 	}
-
-	var jobs []job
-	for _, path := range slices.Sorted(maps.Keys(byPath)) {
-		changed := slices.DeleteFunc(slices.Clone(byPath[path]), func(topic string) bool { return s.sameFor(old, topic) })
-		if layout.Of(s.Sink, byPath[path][0]).HasManyTables() {
-			for _, topic := range changed {
-				jobs = append(jobs, job{path, []string{topic}})
-			}
-		} else if len(changed) > 0 {
-			jobs = append(jobs, job{path, byPath[path]})
-		}
-	}
-
-	found, turn := make([][]contradiction, len(jobs)), make(chan struct{}, checksAtOnce)
-	refusals := make([][]config.Problem, len(jobs))
-	revealed := make([][]string, len(jobs))
-	newRows := make([][]string, len(jobs))
-	names := make([]nameCheck, len(jobs))
-	remarks := make([][]config.Problem, len(jobs))
-
-	g, _ := guard.WithContext(ctx)
-	for i, j := range jobs {
-		turn <- struct{}{}
-		g.Go(func() error {
-			defer func() { <-turn }()
-
-			unsortable, sortNotes := s.unsortableTables(ctx, lake, old, j.topics)
-			refusals[i] = append(s.excludedKeys(ctx, lake, j.topics), unsortable...)
-			found[i] = s.contradictions(ctx, lake, old, j.path, j.topics)
-			for k := range found[i] {
-				found[i][k].obstacle = s.obstacle(ctx, n, old, found[i][k], byPath[j.path])
-			}
-
-			remarks[i] = append(s.retentionNotes(ctx, lake, old, j.topics), sortNotes...)
-			revealed[i] = s.revealedColumns(ctx, lake, old, j.topics[0])
-			names[i] = s.checkNewNames(ctx, lake, old, j.topics)
-			newRows[i] = s.newRowsWarnings(ctx, lake, old, j.topics)
-			return nil
-		})
-	}
-
-	if err := g.Wait(); err != nil {
-		return []config.Problem{{Key: "silver.path", Reason: "the existing tables cannot be checked: " + err.Error()}}
-	}
-	if problems := slices.Concat(refusals...); len(problems) > 0 {
-		return problems[:min(len(problems), maxTables)]
-	}
-
-	notes := slices.Concat(revealWarning(slices.Concat(revealed...)), slices.Concat(remarks...), unknownColumnWarnings(names))
-	notes = append(notes, newRowsNotes(slices.Concat(newRows...))...)
-	return slices.Concat(s.problems(lake.URL(), old, slices.Concat(found...)), notes[:min(len(notes), maxTables)], s.overriddenNotes(old))
+	return r.findings()
 }
 
-// topicsToCheck returns the topics that a new configuration reads, as far as they are known.
-func (s *connector) topicsToCheck(ctx context.Context, n class.Node, old *config.Sink) []string {
+// topicsToCheck returns the topics that a new configuration reads. With an error, it returns those that are known without Kafka.
+func (s *connector) topicsToCheck(ctx context.Context, n class.Node, old *config.Sink) (_ []string, err error) {
 	topics := slices.Concat(s.Topics, s.Overridden())
 	known := n.Cluster.Topics(s.Name)
-	for _, t := range known {
-		topics = append(topics, t.Name)
-	}
-
 	if s.TopicsRegex != "" && (len(known) == 0 || old == nil || old.TopicsRegex != s.TopicsRegex ||
 		old.Raw["topics.exclude"] != s.Raw["topics.exclude"]) {
 		ctx, cancel := context.WithTimeout(ctx, findTimeout)
 		defer cancel()
-		if cl, err := n.Kafka(ctx, s.ConsumerOverride); err == nil {
-			found, _ := cl.MatchingTopics(ctx, s.TopicsRegex)
-			for _, t := range found {
-				topics = append(topics, t.Name)
-			}
-		}
+
+		var found []ownership.Topic
+		found, err = s.findTopics(ctx, n)
+		known = slices.Concat(known, found)
 	}
 
+	for _, t := range known {
+		topics = append(topics, t.Name)
+	}
 	slices.Sort(topics)
-	return slices.DeleteFunc(slices.Compact(topics), func(t string) bool { return !s.Reads(t) })
+	return slices.DeleteFunc(slices.Compact(topics), func(t string) bool { return !s.Reads(t) }), err
 }
 
-// contradictions returns the tables at a path that contradict the settings of their topics. One that contradicts the old configuration,
-// too, is left out, so that its connector can still be changed.
-func (s *connector) contradictions(ctx context.Context, lake store.Bucket, old *config.Sink, path string,
-	topics []string) (out []contradiction) {
-	paths := s.tablesOf(ctx, lake, topics[0])
-	for i, table := range readTables(paths, func(path string) *delta.Snapshot { return nextTable(ctx, lake, path) }) {
-		p := paths[i]
-		if table == nil {
-			continue
-		}
-
-		misfit := silver.Fits(table, p, continuation.Inherit(s.ForTopics(topics...), p, table).At(p))
-		if misfit == nil {
-			continue
-		}
-		if i := slices.IndexFunc(topics, func(t string) bool { return writes(old, t, path) }); i < 0 || old.LakeURL != s.LakeURL ||
-			silver.Fits(table, p, continuation.Inherit(old.For(topics[i]), p, table)) == nil {
-			out = append(out, contradiction{Misfit: misfit, table: table, path: p, topics: topics, alone: len(paths) == 1})
-		}
+// findContradiction ignores a table that contradicts the old configuration too, so that its connector can still be changed.
+func (c *tableCheck) findContradiction(table *delta.Snapshot) {
+	misfit := silver.Fits(table, c.path, continuation.Inherit(c.own, c.path, table).At(c.path))
+	if misfit == nil {
+		return
 	}
 
-	return out
+	i := slices.IndexFunc(c.topics, func(t string) bool { return writes(c.old, t, c.SilverTable(t)) })
+	if i < 0 || c.old.LakeURL != c.LakeURL || silver.Fits(table, c.path, continuation.Inherit(c.old.For(c.topics[i]), c.path, table)) == nil {
+		c.misfit = misfit
+		c.table = table
+	}
 }
 
-// obstacle returns why a rebuild from some topics cannot resolve a contradiction, or nil.
-func (s *connector) obstacle(ctx context.Context, n class.Node, old *config.Sink, c contradiction, topics []string) error {
-	if err := rebuild.HasKeys(c.table, s.Sink, c.topics); err != nil {
-		return err
-	}
-	known := n.Cluster.Topics(s.Name)
-	existing := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool {
-		found := slices.ContainsFunc(known, func(t ownership.Topic) bool { return t.Name == topic })
-		return len(known) > 0 && !found && old != nil && old.Reads(topic)
-	})
-
-	if c.table.Table().Path() != c.path { // it is the result of a rebuild so far, which starts over
+// findObstacle finds out whether a rebuild can resolve the table's contradiction, if it has one.
+func (c *tableCheck) findObstacle(ctx context.Context) error {
+	if c.misfit == nil {
 		return nil
 	}
-	err := rebuild.RestoreFrom(c.table, s.Sink, rebuild.TopicsOf(s.Sink, c.table, existing), n.Cluster.Connectors).Check(ctx)
-	if rebuild.IsRefusal(err) {
-		return err
+
+	c.obstacle = rebuild.HasKeys(c.table, c.Sink, c.topics)
+	isReplacement := c.table.Table().Path() != c.path // Its rebuild starts over.
+	if c.obstacle != nil || isReplacement {
+		return nil
 	}
-	return nil
+
+	known := c.node.Cluster.Topics(c.Name)
+	existing := slices.DeleteFunc(slices.Clone(c.byPath[c.SilverTable(c.topics[0])]), func(topic string) bool {
+		exists := slices.ContainsFunc(known, func(t ownership.Topic) bool { return t.Name == topic })
+		return len(known) > 0 && !exists && c.old != nil && c.old.Reads(topic)
+	})
+
+	restore := rebuild.RestoreFrom(c.table, c.Sink, rebuild.TopicsOf(c.Sink, c.table, existing), c.node.Cluster.Connectors)
+	restore.Recent = &c.progress
+	err := restore.Check(ctx)
+	if rebuild.IsRefusal(err) {
+		c.obstacle = err
+		return nil
+	}
+	return err
 }
 
 // writes reports whether a configuration, which may be nil, merges a topic into the tables at a path.
@@ -244,93 +171,53 @@ func writes(c *config.Sink, topic, path string) bool {
 	return c != nil && c.Reads(topic) && c.SilverTable(topic) == path
 }
 
-// tablesOf returns the silver tables of a topic, or none if the lake cannot be read.
-func (s *connector) tablesOf(ctx context.Context, lake store.Bucket, topic string) []string {
-	tables, err := layout.Of(s.Sink, topic).Tables(layout.In(ctx, lake))
-	if err != nil {
-		return nil
+// nextVersion returns what the next run of a table's task merges into, which is the new table during a rebuild. It is nil if the run will
+// begin with no table. table may be nil.
+func nextVersion(ctx context.Context, table *delta.Snapshot) (*delta.Snapshot, error) {
+	if table == nil || table.NumFiles() == 0 { // The task rebuilds an empty table that does not fit.
+		return nil, nil
 	}
-	return tables
+	if undo := rebuildlog.Of(table).Undo(); undo != nil && !undo.HasRestored() {
+		return nil, nil
+	}
+
+	lake, path := table.Table().Bucket(), table.Table().Path()
+	switch stored, err := lifecycle.Read(ctx, lake, path); {
+	case err != nil:
+		return nil, err
+	case stored.Pending == lifecycle.Rebuild:
+		return nil, nil
+	case stored.Rebuilds():
+		return layout.In(ctx, lake)(path + "/" + stored.Dir)
+	}
+
+	return table, nil
 }
 
-// readTables yields the index of each path and the result of read for it. It reads several at a time, because a check has only a few
-// seconds for all tables of a topic.
-func readTables(paths []string, read func(path string) *delta.Snapshot) iter.Seq2[int, *delta.Snapshot] {
-	return func(yield func(int, *delta.Snapshot) bool) {
-		for first := 0; first < len(paths); first += checksAtOnce {
-			tables := make([]*delta.Snapshot, min(checksAtOnce, len(paths)-first))
-			group := guard.New()
-			for i := range tables {
-				group.Go(func() error {
-					tables[i] = read(paths[first+i])
-					return nil
-				})
-			}
-
-			if panicked := group.Wait(); panicked != nil {
-				panic(panicked) // checkTables reports it, so that no warning is silently missing.
-			}
-			for i, table := range tables {
-				if !yield(first+i, table) {
-					return
-				}
-			}
-		}
-	}
-}
-
-// nextTable returns the table that the next run of a task merges into, which is the new one during a rebuild. It is nil if the run will
-// begin with no table, or if that is not known.
-func nextTable(ctx context.Context, lake store.Bucket, path string) *delta.Snapshot {
-	stored, err := lifecycle.Read(ctx, lake, path)
-	if err != nil || stored.Pending == lifecycle.Rebuild {
-		return nil
-	}
-
-	t, err := delta.Open(ctx, lake, path)
-	if err != nil || t.Cached().NumFiles() == 0 { // the task rebuilds an empty table that does not fit
-		return nil
-	}
-	if undo := rebuildlog.Of(t.Cached()).Undo(); undo != nil && !undo.HasRestored() {
-		return nil
-	}
-
-	if stored.Rebuilds() {
-		t, err = delta.Open(ctx, lake, path+"/"+stored.Dir)
-		if err != nil {
-			return nil
-		}
-	}
-
-	return t.Cached()
-}
-
-// problems returns, for each key that tables contradict, an error if one of them cannot be rebuilt with it, and otherwise a note.
-func (s *connector) problems(lake string, old *config.Sink, all []contradiction) (out []config.Problem) {
-	byKey := map[string][]contradiction{}
+// conflicts returns, for each key that tables contradict, an error if one of them cannot be rebuilt with it, and otherwise a note.
+func conflicts(all []*tableCheck) (out []config.Problem) {
+	byKey := map[string][]*tableCheck{}
 	for _, c := range all {
-		key := s.ForTopics(c.topics...).KeyName(c.Key)
+		key := c.own.KeyName(c.misfit.Key)
 		byKey[key] = append(byKey[key], c)
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		tables := byKey[key]
-		if i := slices.IndexFunc(tables, func(c contradiction) bool { return c.obstacle != nil }); i >= 0 {
-			out = append(out, config.Problem{Key: key, Reason: s.refusal(lake, old, tables[i], len(tables) > 1)})
+		if i := slices.IndexFunc(tables, func(c *tableCheck) bool { return c.obstacle != nil }); i >= 0 {
+			out = append(out, config.Problem{Key: key, Reason: tables[i].refusal(len(tables) > 1)})
 			continue
 		}
 		var facts []string
-		for _, c := range tables[:min(len(tables), maxTables)] {
-			facts = append(facts, c.path+" "+c.Fact)
+		for _, c := range tables {
+			facts = append(facts, c.path+" "+c.misfit.Fact)
 		}
 
-		if len(tables) > maxTables {
-			facts = append(facts, "…")
-		}
 		out = append(out, config.Problem{
 			Key:    config.PlainKey(key), // A note is added to the definition of its property, and an override has none.
 			Note:   true,
-			Reason: restapi.ConflictNote + strings.Join(facts, "; ") + ".",
+			Kind:   restapi.EffectConflict,
+			Reason: restapi.ConflictNote + listed(facts, "; ") + ".",
 		})
 	}
 
@@ -338,21 +225,20 @@ func (s *connector) problems(lake string, old *config.Sink, all []contradiction)
 }
 
 // refusal explains that a table cannot get the settings that it contradicts. others reports whether more tables contradict them.
-func (s *connector) refusal(lake string, old *config.Sink, c contradiction, others bool) string {
-	text := fmt.Sprintf("the table %s %s, and cannot be rebuilt with this setting", c.path, c.Fact)
-	own := s.ForTopics(c.topics...)
+func (c *tableCheck) refusal(others bool) string {
+	text := fmt.Sprintf("the table %s %s, and cannot be rebuilt with this setting", c.path, c.misfit.Fact)
 	switch {
-	case !slices.ContainsFunc(c.topics, func(t string) bool { return writes(old, t, s.SilverTable(t)) }) || old.LakeURL != s.LakeURL:
+	case !slices.ContainsFunc(c.topics, func(t string) bool { return writes(c.old, t, c.SilverTable(t)) }) || c.old.LakeURL != c.LakeURL:
 		text += ". The connector does not write it yet. To leave it as it is, add " +
-			notice.Command(own.Settings("silver.path", "${connector}/"+own.SilverPath)...)
-		if c.alone && rebuild.IsRefusal(c.obstacle) {
-			text += ". To replace it once bronze contains all its rows, add " + notice.Command(own.Settings("silver.enabled", "false")...) +
-				", and then run:\n" + own.RebuildCommand(lake, c.path, "silver.enabled", "true") + "\nAt present"
+			notice.Command(c.own.Settings("silver.path", "${connector}/"+c.own.SilverPath)...)
+		if len(c.tables) == 1 && rebuild.IsRefusal(c.obstacle) {
+			text += ". To replace it once bronze contains all its rows, add " + notice.Command(c.own.Settings("silver.enabled", "false")...) +
+				", and then run:\n" + c.own.RebuildCommand(c.lake.URL(), c.path, "silver.enabled", "true") + "\nAt present"
 			return text + " " + c.obstacle.Error()
 		}
 		text += ". The reason"
 	case others:
-		text += " (to change only some tables, set " + config.OverrideKey("<topic>", c.Key) + ")"
+		text += " (to change only some tables, set " + config.OverrideKey("<topic>", c.misfit.Key) + ")"
 	}
 
 	return text + ": " + c.obstacle.Error()

@@ -1,15 +1,17 @@
 package sink
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/restapi"
-	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/class"
 )
 
@@ -94,9 +96,24 @@ func TestValidationWarnsBeforeHiddenValuesBecomeReadable(t *testing.T) {
 		"its topics return":    {hides, "put topics=x " + shows, "topics=t,u", reveals("zip in s")},
 		"in many tables":       {routed + hides, "put topics=u", shows, reveals("zip in s/a; zip in s/b")},
 	})
+}
 
-	for n, want := range map[int]bool{maxTables: false, maxTables + 1: true} {
-		expect.Equal(t, strings.Contains(revealWarning(make([]string, n))[0].Reason, "…"), want, n)
+func TestValidationSaysWhatItCouldNotRead(t *testing.T) {
+	t.Parallel()
+
+	const hides, shows, mayHide = "silver.columns.exclude=zip", "silver.columns.exclude=", "**not checked may hide "
+	for _, c := range []struct{ had, change, unreadable, want string }{
+		{hides, shows, "s/b/", "**hide zip in s/a; zip in s/c; zip in s/d, " + mayHide + "zip, **not checked: s/b could **"},
+		{hides, shows, "s/c/_sluice", mayHide + "zip, **not checked: s/c could **"},
+		{hides, shows, "bronze/w/", mayHide + "zip, **not checked: the tables of w could **"},
+		{hides, shows + " topics= topics.regex=.*", "nothing", mayHide + "zip, **not checked: the topics of topics.regex could **"},
+		{"silver.columns.include=n", "silver.columns.include=n,zip", "s/", mayHide + "the columns outside the include list**"},
+		{hides, hides + ",typo", "s/b/", "[{ not checked: s/b could *. *. true unchecked}]"},
+		{"", oneDayByAt, "s/d/", "**s/a changes*deletes 4 rows**each may lose stored rows**not checked: s/d could **"},
+	} {
+		s := newFilledScene(t, routed+c.had)
+		s.lake = storetest.Wrap(s.lake).Fail(storetest.Any, c.unreadable, store.ErrPermission)
+		wantText(t, fmt.Sprint(s.with(c.change).Check(t.Context(), s.node)), c.want, c)
 	}
 }
 

@@ -47,7 +47,8 @@ func (s *connector) checkContinuations(ctx context.Context, n class.Node) (probl
 	}
 
 	byPath := map[string][]string{}
-	for _, topic := range s.topicsToCheck(ctx, n, nil) {
+	topics, _ := s.topicsToCheck(ctx, n, nil) // checkTables reports unknown topics.
+	for _, topic := range topics {
 		if s.continues(topic) {
 			byPath[s.SilverTable(topic)] = append(byPath[s.SilverTable(topic)], topic)
 		}

@@ -7,84 +7,74 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
-	"sluice.io/sluice/worker/silver"
 	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
 // This file checks a sink's masks and exclusions before its configuration is accepted. They must not empty a key or hide a generated
 // partition column, and the user is warned if values that are hidden so far would become readable.
 
-// excludedKeys returns a problem for each key column of some topics' tables that bronze would empty. Only the records show whether a key
-// has an excluded member, so their partition checks that.
-func (s *connector) excludedKeys(ctx context.Context, lake store.Bucket, topics []string) (problems []config.Problem) {
-	own := s.ForTopics(topics...)
-	excluded := hiding.NeverStored(own)
-	if len(excluded) == 0 {
-		return nil
+// checkExcludedKeys refuses each key column that bronze would empty. Only the records show whether a key has an excluded member, so their
+// partition checks that. table may be nil.
+func (c *tableCheck) checkExcludedKeys(table *delta.Snapshot) {
+	key := c.own.At(c.path).SilverKeys
+	if len(key) == 0 && !c.own.At(c.path).Appends() && table != nil {
+		text, _ := table.Property(silvertable.PropKeys)
+		key, _ = silvertable.DecodeKeys(text) // a table without the property has no key
 	}
 
-	for _, path := range s.tablesOf(ctx, lake, topics[0]) {
-		for _, column := range nextKey(ctx, lake, own.At(path), path) {
-			if spelling.Covers(excluded, column) {
-				problems = append(problems, config.Problem{
-					Key: own.KeyName(config.BronzeExcludeKey),
-					Reason: fmt.Sprintf("it would empty the key column %s of %s, so rows could not be identified: remove the column from this "+
-						"list. To hide it in silver, add it to %s and rebuild the table", column, path, config.MaskKey),
-				})
-			}
+	for _, column := range key {
+		if spelling.Covers(hiding.NeverStored(c.own), column) {
+			c.problems = append(c.problems, config.Problem{
+				Key: c.own.KeyName(config.BronzeExcludeKey),
+				Reason: fmt.Sprintf("it would empty the key column %s of %s, so rows could not be identified: remove the column from this "+
+					"list. To hide it in silver, add it to %s and rebuild the table", column, c.path, config.MaskKey),
+			})
 		}
 	}
-
-	return problems
 }
 
-// nextKey returns the key columns that a table will have under a configuration, or nil if they are unknown.
-func nextKey(ctx context.Context, lake store.Bucket, cfg *config.Sink, path string) []string {
-	if len(cfg.SilverKeys) > 0 || cfg.Appends() {
-		return cfg.SilverKeys
-	}
-
-	table := nextTable(ctx, lake, path)
-	if table == nil {
+// readColumns finds the table's columns, and those that it hides and the sink would show. The table is asked, since the old configuration
+// knows nothing about a topic that was removed together with its masks.
+func (c *tableCheck) readColumns(ctx context.Context, table *delta.Snapshot) error {
+	topic := c.topics[0]
+	mayReveal := !c.isWritten() || hiding.PolicyOf(c.old, topic).HidesMore(hiding.PolicyOf(c.Sink, topic))
+	if !mayReveal && len(c.newNames()) == 0 {
 		return nil
 	}
 
-	text, _ := table.Property(silvertable.PropKeys)
-	columns, _ := silvertable.DecodeKeys(text) // a table without the property has no key
-	return columns
+	columns, hidden, err := knownColumns(ctx, table, c.own)
+	c.columns = columns
+	if mayReveal {
+		c.revealed = slices.DeleteFunc(hidden, func(path string) bool { return c.hides(path) || c.HasNeverMatched(ctx, c.lake, path, topic) })
+	}
+	return err
 }
 
-// revealedColumns returns a phrase such as "email in silver/users" for each table of a topic that hides what the sink would show. It asks
-// the tables, since the old configuration knows nothing about a topic that was removed together with its masks.
-func (s *connector) revealedColumns(ctx context.Context, lake store.Bucket, old *config.Sink, topic string) (phrases []string) {
-	policy := hiding.PolicyOf(s.Sink, topic)
-	if writes(old, topic, s.SilverTable(topic)) && !hiding.PolicyOf(old, topic).HidesMore(policy) {
-		return nil
-	}
+// hides reports whether the new configuration hides a column or member. With columns.new=review, a column that no property names stays out
+// of silver too, until an operator approves it.
+func (g *topicGroup) hides(path string) bool {
+	policy := hiding.PolicyOf(g.Sink, g.topics[0])
+	column, _, _ := strings.Cut(path, ".")
+	return !policy.Shows(path) || (hiding.Reviews(g.own) && policy.Naming(column, nil) == "")
+}
 
-	own := s.ForTopics(topic)
-	// With columns.new=review, a column that no property names stays out of silver too, until an operator approves it.
-	staysHidden := func(path string) bool {
-		column, _, _ := strings.Cut(path, ".")
-		return !policy.Shows(path) || (hiding.Reviews(own) && policy.Naming(column, nil) == "") || s.HasNeverMatched(ctx, lake, path, topic)
-	}
+// unlisted returns what only the old configuration hides, whether or not the tables have such columns.
+func (g *topicGroup) unlisted() []string {
+	lists, topic := hiding.ListsOf(g.before), g.topics[0]
+	names := slices.DeleteFunc(slices.Concat(lists.Masked, lists.Excluded, hiding.ByTransforms(g.before, topic)), g.hides)
 
-	for _, table := range s.tablesOf(ctx, lake, topic) {
-		report, err := silver.SourceColumns(ctx, silver.Options{Bucket: lake, Path: table, Connector: s.Name, Config: own.At(table)})
-		if err != nil { // The table is new, or its task reports the error.
-			continue
-		}
-		if shown := slices.DeleteFunc(report.LastHidden, staysHidden); len(shown) > 0 {
-			phrases = append(phrases, strings.Join(shown, ", ")+" in "+table)
-		}
+	had, has := hiding.Included(g.before, topic), hiding.Included(g.own, topic)
+	isAdded := func(name string) bool { return !spelling.Covers(had, name) }
+	if len(had) > 0 && (len(has) == 0 || slices.ContainsFunc(has, isAdded)) {
+		names = append(names, "the columns outside the include list")
 	}
-
-	return phrases
+	return names
 }
 
 // HasNeverMatched reports whether the tasks of some topics have looked for a hidden name, and none has found it. No row hides anything
@@ -145,16 +135,28 @@ func hiddenPeriods(sink *config.Sink) (problems []config.Problem) {
 	return problems
 }
 
-// revealWarning returns the warning for some results of revealedColumns, if there are any.
-func revealWarning(phrases []string) []config.Problem {
-	if len(phrases) == 0 {
-		return nil
-	}
-	if len(phrases) > maxTables {
-		phrases = append(phrases[:maxTables], "…")
+// revealWarning warns of the hidden values that become readable. Where a table is unread, it compares the two configurations.
+func (r *review) revealWarning() (warnings []config.Problem) {
+	var stored, unlisted []string
+	for _, g := range r.groups {
+		if g.hasUnread {
+			unlisted = append(unlisted, g.unlisted()...)
+		}
+		for _, c := range g.tables {
+			if len(c.revealed) > 0 {
+				stored = append(stored, strings.Join(c.revealed, ", ")+" in "+c.path)
+			}
+		}
 	}
 
-	text := restapi.RevealWarning + "the stored rows hide " + strings.Join(phrases, "; ") + ", but new rows will not. To keep hiding " +
-		"these columns, list them in " + config.MaskKey + " or " + config.ExcludeKey
-	return []config.Problem{{Note: true, Reason: text}}
+	warn := func(subject string, phrases []string) {
+		if len(phrases) > 0 {
+			warnings = append(warnings, warning(restapi.EffectReveal, restapi.RevealWarning+subject+listed(phrases, "; ")+", but new rows will "+
+				"not. To keep hiding these columns, list them in "+config.MaskKey+" or "+config.ExcludeKey))
+		}
+	}
+
+	warn("the stored rows hide ", stored)
+	warn("the tables that were not checked may hide ", unlisted)
+	return warnings
 }

@@ -40,7 +40,7 @@ func TestAnExcludedKeyIsRefusedForEachTableOfATopic(t *testing.T) {
 
 	s := newFilledScene(t, routed+"silver.keys=n")
 	changed := s.with("cdc.format=debezium silver.keys= bronze.columns.exclude=n")
-	wantText(t, fmt.Sprint(changed.excludedKeys(t.Context(), s.lake, []string{"v"})), "**column n of s/b**column n of s/c**", "")
+	wantText(t, fmt.Sprint(changed.Check(t.Context(), s.node)), "**column n of s/b**column n of s/c**", "")
 }
 
 func TestANameHasNeverMatchedOnlyIfTheLakeShowsThat(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/restapi"
@@ -27,14 +26,9 @@ func (s *connector) overriddenNotes(old *config.Sink) (notes []config.Problem) {
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(kept)) {
-		names := kept[key]
-		if len(names) > maxTables {
-			names = append(names[:maxTables], "…")
-		}
-
 		text := fmt.Sprintf("the new %s does not apply to topics that have a value of their own, as they do after a rebuild. To apply it "+
-			"there too, change %s", key, strings.Join(names, ", "))
-		notes = append(notes, config.Problem{Note: true, Reason: restapi.OverriddenWarning + text})
+			"there too, change %s", key, listed(kept[key], ", "))
+		notes = append(notes, warning(restapi.EffectOverridden, restapi.OverriddenWarning+text))
 	}
 
 	return notes

@@ -12,7 +12,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/spelling"
@@ -99,20 +98,17 @@ func addedColumns(c *config.Sink) []string {
 	return names
 }
 
-// knownColumns returns the columns that some tables store or hide. Those that do not exist have none.
-func knownColumns(ctx context.Context, lake store.Bucket, cfg *config.Sink, paths ...string) (columns []string, err error) {
-	for _, path := range paths {
-		report, err := silver.SourceColumns(ctx, silver.Options{Bucket: lake, Path: path, Connector: cfg.Name, Config: cfg.At(path)})
-		if err != nil && !errors.Is(err, delta.ErrNotTable) {
-			return nil, err
-		}
-		columns = append(columns, slices.Concat(report.All, report.LastHidden)...)
+// knownColumns returns the columns that a table stores or hides, and those that its newest rows hide. Another program's table has none.
+func knownColumns(ctx context.Context, table *delta.Snapshot, cfg *config.Sink) (all, hidden []string, err error) {
+	report, err := silver.SourceColumnsAt(ctx, table, cfg.At(table.Table().Path()))
+	if errors.Is(err, silver.ErrNotSilver) {
+		return nil, nil, nil
 	}
-	return columns, nil
+	return slices.Concat(report.All, report.LastHidden), report.LastHidden, err
 }
 
 // UnknownColumns implements rebuild.Columns.
-func (s *connector) UnknownColumns(ctx context.Context, table *delta.Table, present, next *config.Sink) (warnings []string, _ error) {
+func (s *connector) UnknownColumns(ctx context.Context, table *delta.Snapshot, present, next *config.Sink) (warnings []string, _ error) {
 	refs := columnRefs(next)
 	if len(s.Topics) != 1 || layout.SharesTopics(s.Sink) { // The names that were there before may be meant for other tables.
 		earlier := columnRefs(present)
@@ -122,9 +118,9 @@ func (s *connector) UnknownColumns(ctx context.Context, table *delta.Table, pres
 		return nil, nil
 	}
 
-	columns, err := knownColumns(ctx, table.Bucket(), next, table.Path())
+	columns, _, err := knownColumns(ctx, table, next)
 	if err != nil { // A damaged table must not prevent its own rebuild.
-		return nil, nil
+		return []string{"The names in the properties were not checked, because the table's columns could not be read."}, nil
 	}
 
 	possible := append(addedColumns(next), columns...)
@@ -133,75 +129,49 @@ func (s *connector) UnknownColumns(ctx context.Context, table *delta.Table, pres
 			continue
 		}
 
-		warning := ref.warning(table.Path(), columns)
+		text := ref.warning(table.Table().Path(), columns)
 		isNewPartition := ref.property == partitionByKey && !slices.Contains(columnRefs(present), ref)
 		if isNewPartition && SimilarColumn(ref.column, columns) != "" {
 			return nil, class.Invalidf("%s All rows would be in one partition. If the column is yet to come, set the property with `%s`, and "+
-				"then rebuild the table", warning, notice.Command("sluice", "connector", "put", s.Name, "--patch"))
+				"then rebuild the table", text, notice.Command("sluice", "connector", "put", s.Name, "--patch"))
 		}
-		warnings = append(warnings, warning)
+		warnings = append(warnings, text)
 	}
 
 	return warnings, nil
 }
 
-// nameCheck is what the tables of one topic say about the names that a change of the configuration adds for it.
-type nameCheck struct {
-	// missed has the names that are not among columns, and possible all others.
-	missed, possible []columnRef
-	columns          []string
+// newNames returns the names that the change adds for the group. The earlier ones are left to the notice column-unknown.
+func (g *topicGroup) newNames() []columnRef {
+	earlier := columnRefs(g.before)
+	return slices.DeleteFunc(columnRefs(g.own), func(r columnRef) bool { return g.old != nil && slices.Contains(earlier, r) })
 }
 
-// checkNewNames returns the nameCheck for some topics with the same tables. old may be nil. Its names are left to column-unknown.
-func (s *connector) checkNewNames(ctx context.Context, lake store.Bucket, old *config.Sink, topics []string) nameCheck {
-	own := s.ForTopics(topics...)
-	refs := columnRefs(own)
-	if old != nil {
-		earlier := columnRefs(old.For(topics[0]))
-		refs = slices.DeleteFunc(refs, func(r columnRef) bool { return slices.Contains(earlier, r) })
-	}
-	if len(refs) == 0 {
-		return nameCheck{}
-	}
-
-	columns, err := knownColumns(ctx, lake, own, s.tablesOf(ctx, lake, topics[0])...)
-	switch {
-	case err != nil:
-		return nameCheck{possible: refs}
-	case len(columns) == 0 && !writes(old, topics[0], s.SilverTable(topics[0])): // The names have come with a new table.
-		return nameCheck{possible: refs}
-	case len(columns) == 0:
-		return nameCheck{}
-	}
-
-	check, possible := nameCheck{columns: columns}, append(addedColumns(own), columns...)
-	for _, ref := range refs {
-		if ref.isAmong(possible) {
-			check.possible = append(check.possible, ref)
-		} else {
-			check.missed = append(check.missed, ref)
+// unknownColumnWarnings warns of each new name that is possible in none of the topics to which it applies.
+func (r *review) unknownColumnWarnings() (warnings []config.Problem) {
+	isPossible := map[columnRef]bool{}
+	var missed []columnRef
+	var all []string
+	for _, g := range r.groups {
+		var columns []string
+		for _, c := range g.tables {
+			columns = append(columns, c.columns...)
 		}
-	}
-	return check
-}
+		all = append(all, columns...)
 
-// unknownColumnWarnings returns one warning for each name that is possible in none of the topics to which it applies.
-func unknownColumnWarnings(checks []nameCheck) (warnings []config.Problem) {
-	isSettled := map[columnRef]bool{}
-	var columns []string
-	for _, check := range checks {
-		columns = append(columns, check.columns...)
-		for _, ref := range check.possible {
-			isSettled[ref] = true
-		}
-	}
-
-	for _, check := range checks {
-		for _, ref := range check.missed {
-			if !isSettled[ref] {
-				warnings = append(warnings, config.Problem{Note: true, Reason: restapi.UnknownColumnWarning + ref.warning("its tables", columns)})
+		isNewTable := len(columns) == 0 && !g.isWritten()
+		for _, ref := range g.newNames() {
+			if g.hasUnread || isNewTable || ref.isAmong(append(addedColumns(g.own), columns...)) {
+				isPossible[ref] = true
+			} else if len(columns) > 0 && !slices.Contains(missed, ref) {
+				missed = append(missed, ref)
 			}
-			isSettled[ref] = true
+		}
+	}
+
+	for _, ref := range missed {
+		if !isPossible[ref] {
+			warnings = append(warnings, warning(restapi.EffectUnknownColumn, restapi.UnknownColumnWarning+ref.warning("its tables", all)))
 		}
 	}
 	return warnings

@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/iceberg/foreign"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/worker/internal/sink/layout"
 )
@@ -172,7 +173,8 @@ func (s Sink) Check(ctx context.Context, lake store.Bucket, client *kafka.Client
 		add(plan.describe(), true)
 	}
 	if t := plan.firstWithDifferences(); t != nil && s.Rollback.IsNarrowedBy(differencesVersion) {
-		out = append(out, config.Problem{Reason: s.Rollback.Warning("continuing "+t.name, differencesVersion), Note: true})
+		warning := s.Rollback.Warning("continuing "+t.name, differencesVersion)
+		out = append(out, config.Problem{Reason: warning, Note: true, Kind: restapi.EffectRollback})
 	}
 
 	// A note does not reject the configuration. Missing offsets must be a note, since they can be set only once the connector exists.

@@ -70,6 +70,11 @@ func In(ctx context.Context, lake store.Bucket) Open {
 	return func(path string) (*delta.Snapshot, error) { return NewestOrNil(delta.Open(ctx, lake, path)) }
 }
 
+// Through returns an Open that reads through a cache, given its method that is like delta.Open.
+func Through(ctx context.Context, lake store.Bucket, open func(context.Context, store.Bucket, string) (*delta.Table, error)) Open {
+	return func(path string) (*delta.Snapshot, error) { return NewestOrNil(open(ctx, lake, path)) }
+}
+
 // NewestOrNil returns the version of a table that was just opened, or nil if there is none.
 func NewestOrNil(table *delta.Table, err error) (*delta.Snapshot, error) {
 	if errors.Is(err, delta.ErrNotTable) {

@@ -105,7 +105,7 @@ func (j *job) covers(ctx context.Context, p *plan) (bool, error) {
 		return true, nil
 	}
 
-	restore := RestoreFrom(p.table, p.cfg, p.topics, nil)
+	restore := p.restore(nil)
 	feeds, err := restore.readableFeeds(ctx)
 	if IsRefusal(err) { // The check of the table reports it.
 		return true, nil
@@ -251,7 +251,7 @@ func isPartitioning(key string) bool {
 }
 
 // warning returns the warnings of the named table, and those in which its siblings differ.
-func (j *job) warning(ctx context.Context) string {
+func (j *job) warning() string {
 	named, covered := j.named, pathsOf(j.tables)
 	all := slices.Clone(named.warnings)
 	if len(covered) > 1 {
@@ -274,7 +274,7 @@ func (j *job) warning(ctx context.Context) string {
 	}
 	all = append(all, differing...)
 
-	others := slices.DeleteFunc(named.siblingsIn(ctx, named.changedTopics()), func(path string) bool { return slices.Contains(covered, path) })
+	others := slices.DeleteFunc(named.siblingsIn(named.changedTopics()), func(path string) bool { return slices.Contains(covered, path) })
 	if len(others) > 0 && layout.AllHaveRawRecords(named.cfg, named.topics) {
 		all = append(all, fmt.Sprintf("The properties are set for the whole topic, so they also apply to %s. Until you rebuild those tables "+
 			"too, the properties affect only their new changes and their retention, and a table that contradicts them stops.", listSiblings(others)))

@@ -82,7 +82,7 @@ func (p *plan) whyWritersWait(n class.Node, restore Restore) (string, error) {
 // stopWriters makes the records of a table without bronze wait from now on, if they must. If that were left to the task, the writers would
 // be faster to restart, and would give the old table rows with the new properties.
 func (p *plan) stopWriters(ctx context.Context, n class.Node) error {
-	restore := RestoreFrom(p.table, p.cfg, p.topics, n.Cluster.Connectors)
+	restore := p.restore(n.Cluster.Connectors)
 	if layout.AllHaveRawRecords(p.cfg, p.topics) || !restore.UsesOwnRows() {
 		return nil
 	}

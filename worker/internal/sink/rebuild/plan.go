@@ -3,6 +3,7 @@ package rebuild
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -17,8 +18,8 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/continuation"
 	"sluice.io/sluice/worker/internal/sink/layout"
-	"sluice.io/sluice/worker/internal/sink/rebuild/point"
 	"sluice.io/sluice/worker/internal/sink/rebuild/storedrows"
+	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
 )
@@ -46,6 +47,8 @@ type plan struct {
 
 	// existing are all topics of the connector.
 	existing []string
+	// tablesOf has the silver tables of the topics that listTables has read.
+	tablesOf map[string][]string
 	// deferred are the changes that the table gets only with its replacement.
 	deferred rebuildlog.Changes
 	// needsPoint reports whether the topic records the rebuild.
@@ -70,7 +73,7 @@ func (p *plan) ownConfig(cfg *config.Sink) *config.Sink {
 // planRebuild turns the settings of a request into a change of the configuration. known are topics that the caller has found.
 func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuildapi.Request, known ...string,
 ) (*plan, error) {
-	p := &plan{connector: s, table: table, path: table.Table().Path()}
+	p := &plan{connector: s, table: table, path: table.Table().Path(), tablesOf: map[string][]string{}}
 	if _, err := silver.Writers(table); err != nil {
 		return nil, class.Invalidf("%s: %w", p.path, err)
 	}
@@ -104,7 +107,10 @@ func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snaps
 		return nil, err
 	}
 
-	s.extendToPeers(ctx, p, p.existing)
+	if err := s.extendToPeers(ctx, p); err != nil {
+		return nil, err
+	}
+
 	p.cfg, err = s.patched(ctx, p.patch, r)
 	if err != nil {
 		return nil, err
@@ -113,7 +119,7 @@ func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snaps
 		return nil, class.Invalidf("%s: with these settings %s would not write this table; make such a change with sluice connector put",
 			p.path, s.Name)
 	}
-	return p, nil
+	return p, p.listTables(ctx, p.changedTopics()...)
 }
 
 // patched returns the configuration with a patch.
@@ -252,15 +258,7 @@ func oneTableAdvice(key string) string {
 
 // extendToPeers repeats the overrides of a plan for the topics that share tables with theirs, and so must have the same values. If rows
 // choose their tables, only the lake shows which topics those are, so neither a notice's fix nor validation can know them.
-func (s *Sink) extendToPeers(ctx context.Context, p *plan, topics []string) {
-	tables := map[string][]string{}
-	tablesOf := func(topic string) []string {
-		if _, ok := tables[topic]; !ok {
-			tables[topic] = s.tablesOf(ctx, p.table.Table().Bucket(), topic)
-		}
-		return tables[topic]
-	}
-
+func (s *Sink) extendToPeers(ctx context.Context, p *plan) error {
 	for queue := slices.Sorted(maps.Keys(p.patch)); len(queue) > 0; queue = queue[1:] {
 		topic, key, isOverride := config.SplitOverride(queue[0])
 		shapesTable := strings.HasPrefix(key, "silver.") && key != "silver.path" && key != config.TableRenamesKey
@@ -268,15 +266,48 @@ func (s *Sink) extendToPeers(ctx context.Context, p *plan, topics []string) {
 			continue
 		}
 
-		isShared := func(path string) bool { return slices.Contains(tablesOf(topic), path) }
-		for _, peer := range topics {
+		if err := p.listTables(ctx, append([]string{topic}, p.existing...)...); err != nil {
+			return err
+		}
+
+		isShared := func(path string) bool { return slices.Contains(p.tablesOf[topic], path) }
+		for _, peer := range p.existing {
 			name := config.OverrideKey(peer, key)
-			if _, isSet := p.patch[name]; !isSet && slices.ContainsFunc(tablesOf(peer), isShared) {
+			if _, isSet := p.patch[name]; !isSet && slices.ContainsFunc(p.tablesOf[peer], isShared) {
 				p.patch[name] = p.patch[queue[0]]
 				queue = append(queue, name)
 			}
 		}
 	}
+
+	return nil
+}
+
+// listTables adds some topics to tablesOf. A damaged list counts as empty, since it must not prevent the rebuild of other tables.
+func (p *plan) listTables(ctx context.Context, topics ...string) error {
+	for _, topic := range topics {
+		if _, isListed := p.tablesOf[topic]; isListed {
+			continue
+		}
+
+		paths, err := layout.Of(p.connector.Sink, topic).Tables(p.openProgress(ctx))
+		if err != nil && !damage.Is(err) {
+			return fmt.Errorf("list the tables of the topic %s: %w", topic, err)
+		}
+		p.tablesOf[topic] = paths
+	}
+
+	return nil
+}
+
+func (p *plan) openProgress(ctx context.Context) layout.Open {
+	return layout.Through(ctx, p.lake(), p.connector.progress.Open)
+}
+
+func (p *plan) restore(connectors func() []ownership.Connector) Restore {
+	r := RestoreFrom(p.table, p.cfg, p.topics, connectors)
+	r.Recent = &p.connector.progress
+	return r
 }
 
 // topicSettings is like Sink.Settings, but never returns the plain key, which a rebuild would take for a setting of one table.
@@ -327,5 +358,5 @@ func (p *plan) describe() rebuildapi.Table {
 
 // forEach calls do for some tables at the same time, and returns the error of the first one that has any.
 func forEach[T any](tables []T, do func(T) error) error {
-	return cmp.Or(guard.Each(tables, point.TablesAtOnce, do)...)
+	return cmp.Or(guard.Each(tables, layout.TablesAtOnce, do)...)
 }

@@ -43,7 +43,7 @@ func (s *Sink) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot,
 		return rebuildapi.Answer{}, err
 	}
 
-	answer.Warning = j.warning(ctx)
+	answer.Warning = j.warning()
 	answer.OwnRows = p.usesOwnRows
 	for _, covered := range j.tables {
 		answer.Tables = append(answer.Tables, covered.describe())
@@ -76,7 +76,7 @@ func (p *plan) check(ctx context.Context, n class.Node, r rebuildapi.Request) er
 	}
 
 	if p.isRequested {
-		warnings, err := p.connector.Columns.UnknownColumns(ctx, p.table.Table(), p.presentConfig(), p.nextConfig())
+		warnings, err := p.connector.Columns.UnknownColumns(ctx, p.table, p.presentConfig(), p.nextConfig())
 		if err != nil {
 			return err
 		}
@@ -95,7 +95,7 @@ func (p *plan) check(ctx context.Context, n class.Node, r rebuildapi.Request) er
 }
 
 func (p *plan) checkBronze(ctx context.Context, n class.Node) error {
-	restore := RestoreFrom(p.table, p.cfg, p.topics, n.Cluster.Connectors)
+	restore := p.restore(n.Cluster.Connectors)
 	if restore.UsesOwnRows() {
 		return p.checkOwnRows(ctx, n, restore)
 	}

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/continuation"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
@@ -54,6 +55,8 @@ type Restore struct {
 	Connectors func() []ownership.Connector
 	// Config has the properties with which the table is rebuilt, or is nil if they are not known.
 	Config *config.Sink
+	// Recent keeps the bronze tables for the checks of other silver tables. It may be nil.
+	Recent *class.RecentTables
 
 	topics []string
 }
@@ -132,7 +135,7 @@ func (r Restore) CheckFiles(ctx context.Context) error {
 // readableFeeds opens the bronze tables that exist, and refuses one that has lost a file.
 func (r Restore) readableFeeds(ctx context.Context) (feeds []feed, err error) {
 	for _, name := range slices.Sorted(maps.Keys(r.Feeds)) {
-		t, err := delta.Open(ctx, r.Table.Table().Bucket(), path.Join(r.Root, name))
+		t, err := r.Recent.Open(ctx, r.Table.Table().Bucket(), path.Join(r.Root, name))
 		if errors.Is(err, delta.ErrNotTable) {
 			continue
 		}

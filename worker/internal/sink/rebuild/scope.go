@@ -86,7 +86,7 @@ func (p *plan) tablesByTopic(ctx context.Context) (map[string][]string, error) {
 			continue
 		}
 
-		paths, err := layout.Of(s.Sink, topic).Tables(layout.In(ctx, p.lake()))
+		paths, err := layout.Of(s.Sink, topic).Tables(p.openProgress(ctx))
 		if err != nil {
 			return nil, fmt.Errorf("list the tables of the topic %s: %w", topic, err)
 		}
@@ -196,7 +196,7 @@ func (sc *scope) edit(ctx context.Context, edit func(*point.Status, *point.Recor
 
 // plans returns a plan like that of the named table for the newest version of each appended table, sorted by path.
 func (sc *scope) plans(ctx context.Context, named *plan) (plans []*plan, err error) {
-	err = point.EachTable(ctx, named.lake(), slices.Collect(maps.Keys(sc.feeders)), func(path string, table *delta.Snapshot) {
+	err = layout.ReadAll(ctx, named.lake(), slices.Collect(maps.Keys(sc.feeders)), func(path string, table *delta.Snapshot) {
 		if table != nil && table.PropertyIs(silvertable.PropAppend) {
 			plans = append(plans, named.forSibling(table, sc.topicsOf(named.connector, table)))
 		}
@@ -238,10 +238,10 @@ func listSiblings(paths []string) string {
 }
 
 // siblingsIn returns the sorted paths of the other tables of some topics.
-func (p *plan) siblingsIn(ctx context.Context, topics []string) (paths []string) {
+func (p *plan) siblingsIn(topics []string) (paths []string) {
 	for _, topic := range topics {
 		if layout.Of(p.connector.Sink, topic).HasManyTables() {
-			paths = append(paths, p.connector.tablesOf(ctx, p.table.Table().Bucket(), topic)...)
+			paths = append(paths, p.tablesOf[topic]...)
 		}
 	}
 

@@ -13,12 +13,11 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/rebuild/point"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 )
 
-// Sink is a connector that serves the requests about its tables.
+// Sink is a connector that serves one request about its tables.
 type Sink struct {
 	*config.Sink
 	// Agreed is the connector as the cluster has stored it, and Defaults are the node's values for the properties that it omits.
@@ -26,24 +25,18 @@ type Sink struct {
 	Defaults config.Defaults
 	Decoder  func(*config.Sink) (connectors.Decoder, error)
 	Columns  Columns
+
+	// progress keeps the bronze and offsets tables, which many silver tables may share.
+	progress class.RecentTables
 }
 
 // Columns has the checks of column names that a rebuild shares with the validation of a configuration.
 type Columns interface {
 	// UnknownColumns returns a warning for each name in the next configuration of a table that is none of its columns. It refuses a
 	// new partition column that is evidently misspelt.
-	UnknownColumns(ctx context.Context, table *delta.Table, present, next *config.Sink) ([]string, error)
+	UnknownColumns(ctx context.Context, table *delta.Snapshot, present, next *config.Sink) ([]string, error)
 	// HasNeverMatched reports whether no record of some topics has had a column that a mask or an exclusion names.
 	HasNeverMatched(ctx context.Context, lake store.Bucket, name string, topics ...string) bool
-}
-
-// tablesOf returns the silver tables of a topic, or none if the lake cannot be read.
-func (s *Sink) tablesOf(ctx context.Context, lake store.Bucket, topic string) []string {
-	tables, err := layout.Of(s.Sink, topic).Tables(layout.In(ctx, lake))
-	if err != nil {
-		return nil
-	}
-	return tables
 }
 
 // topic returns one of the sink's topics.

@@ -99,7 +99,7 @@ func (t *Task) tidy(ctx context.Context, status *point.Status) error {
 	}
 
 	hasOrders := false // The configuration of such a request may yet arrive.
-	err := point.EachTable(ctx, t.Lake, status.WaitingTables(), func(_ string, table *delta.Snapshot) {
+	err := layout.ReadAll(ctx, t.Lake, status.WaitingTables(), func(_ string, table *delta.Snapshot) {
 		hasOrders = hasOrders || (table != nil && rebuildlog.Of(table).Order() != rebuildlog.Order{})
 	})
 	if err != nil {

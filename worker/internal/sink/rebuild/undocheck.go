@@ -43,8 +43,9 @@ type Reversal struct {
 	// Kafka is called only for topics without bronze. If it is nil, their records are not checked.
 	Kafka func() (*kafka.Client, error)
 	// known has topics whose offsets tables are open already. Each of hundreds of siblings would otherwise read their logs again.
-	known []*point.Status
-	scans *scanTurns
+	known  []*point.Status
+	recent *class.RecentTables
+	scans  *scanTurns
 }
 
 // Check returns the version to restore, which is nil if the table is emptied, and the offsets from which the topics must then be read
@@ -245,7 +246,9 @@ func newerRecords(ctx context.Context, other, s *delta.Snapshot) (letters.Set, e
 
 // checkBronze returns a *Refusal unless the bronze table of a topic has its records from some offsets on.
 func (r Reversal) checkBronze(ctx context.Context, old *delta.Snapshot, topic string, from map[int32]int64) error {
-	feeds, err := RestoreFrom(r.Table, r.Config, []string{topic}, nil).readableFeeds(ctx)
+	restore := RestoreFrom(r.Table, r.Config, []string{topic}, nil)
+	restore.Recent = r.recent
+	feeds, err := restore.readableFeeds(ctx)
 	if err != nil {
 		return err
 	}

@@ -233,7 +233,8 @@ func (u *retreat) checkTables(ctx context.Context, n class.Node) error {
 	connect := func() (*kafka.Client, error) { return n.Kafka(ctx, u.named.connector.ConsumerOverride) }
 
 	return forEach(u.tables, func(t *restoration) (err error) {
-		t.old, _, err = Reversal{Table: t.table, To: t.to, Config: t.cfg, Topics: t.topics, Kafka: connect, known: u.topics}.Check(ctx)
+		r := Reversal{Table: t.table, To: t.to, Config: t.cfg, Topics: t.topics, Kafka: connect, known: u.topics, recent: &t.connector.progress}
+		t.old, _, err = r.Check(ctx)
 		if misfit := t.misfit(); misfit != nil && misfit.Key == config.SaltKey {
 			return refuseChanged([]string{misfit.Key})
 		}

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/source/pipe"
+	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/known"
@@ -172,7 +173,7 @@ func (table *silverTable) mayMisfit(ctx context.Context) bool {
 
 	stored, err := delta.Open(ctx, table.run.lake, table.path)
 	if err != nil {
-		return false
+		return !damage.Is(err) // A table that could not be read may not fit either.
 	}
 	return table.maySort(stored.Cached()) || silver.Fits(stored.Cached(), table.path, table.cfg) != nil
 }

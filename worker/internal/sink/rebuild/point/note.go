@@ -166,7 +166,7 @@ func (s *Status) survey(ctx context.Context, former Settings, known []string) (p
 
 	own := s.Config.For(s.Name)
 	isNew := func(i int) bool { return !slices.Contains(known, fingerprintsOf(own)[i]) }
-	err = EachTable(ctx, s.Lake, paths, func(path string, table *delta.Snapshot) {
+	err = layout.ReadAll(ctx, s.Lake, paths, func(path string, table *delta.Snapshot) {
 		if table == nil || !table.PropertyIs(silvertable.PropAppend) {
 			return
 		}

@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/sink/layout"
@@ -138,7 +136,7 @@ func (s *Status) Settle(ctx context.Context, paths ...string) error {
 			return nil
 		}
 
-		err := EachTable(ctx, s.Lake, paths, func(path string, table *delta.Snapshot) {
+		err := layout.ReadAll(ctx, s.Lake, paths, func(path string, table *delta.Snapshot) {
 			if waiting, isWaiting := r.Awaits(path); isWaiting && waiting.Identity != IdentityOf(table) {
 				delete(r.Rebuild.Waiting, path)
 				r.Rebuild.HasReplaced = true
@@ -186,30 +184,4 @@ func (p *Point) follow(previous *Point) {
 			earlier.Earlier = nil
 		}
 	}
-}
-
-// TablesAtOnce limits the tables of a topic that are read or changed at the same time.
-const TablesAtOnce = 16
-
-// EachTable calls visit with the newest version of some tables, one at a time. That is nil for a table that is missing or damaged.
-func EachTable(ctx context.Context, lake store.Bucket, paths []string, visit func(path string, table *delta.Snapshot)) error {
-	var mu sync.Mutex
-	group, ctx := guard.WithContext(ctx)
-	group.SetLimit(TablesAtOnce)
-
-	for _, path := range paths {
-		group.Go(func() error {
-			table, err := layout.In(ctx, lake)(path)
-			if err != nil && !damage.Is(err) {
-				return err
-			}
-
-			mu.Lock()
-			defer mu.Unlock()
-			visit(path, table)
-			return nil
-		})
-	}
-
-	return group.Wait()
 }
