@@ -1,9 +1,12 @@
 package silver
 
 import (
+	"errors"
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/logpos"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/internal/watch"
@@ -75,6 +78,17 @@ func TestARebuildInheritsNothingFromADamagedTable(t *testing.T) {
 	expect.NoError(t, m.inheritLosses(t.Context(), oldTable{}))
 	expect.NoError(t, m.inheritGenerations(t.Context(), oldTable{}))
 	expect.Equal(t, m.isCompared || m.Unsaved, false)
+}
+
+func TestAReplacementIsNotCreatedWhileItsTableCannotBeRead(t *testing.T) {
+	t.Parallel()
+
+	lake := storetest.Wrap(mem.New("lake"))
+	m := newMerger(Options{Bucket: lake, Path: "s/_rebuild-01234567", Connector: "c", Config: sinkWith("")})
+	expect.Must(m.firstProperties(t.Context())) // A missing table has nothing to pass on.
+
+	lake.Fail(storetest.Any, "s/_delta_log/", errors.New("slow down"))
+	expect.Error(t, m.create(t.Context(), nil), "slow down")
 }
 
 func TestARebuildStoresTheLossesThatItCannotRestore(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -123,6 +124,17 @@ func (f *fixture) describeNotices([]string) string {
 		}
 	}
 	return sortedLines(lines, "none")
+}
+
+// describeHealth lists the health of the tables at some paths.
+func (f *fixture) describeHealth(paths []string) string {
+	var words []string
+	for _, path := range paths {
+		var page struct{ Health string }
+		f.request("GET", "/sluice/v1/tables/"+url.PathEscape(path), nil, &page)
+		words = append(words, page.Health)
+	}
+	return strings.Join(words, " ")
 }
 
 // describeProperties lists the properties that differ from those at the start. An override that both topics have is shown without them.

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -59,4 +60,13 @@ func (f *fixture) age(args []string) {
 			f.must(c.Do(f.ctx).Err)
 		}
 	}
+}
+
+// validate prints the effects of changing some properties. Unlike the command line, it sends one request, and asks for no sample.
+func (f *fixture) validate(changes []string) result {
+	f.editFile(append(changes, "name="+sinkName))
+
+	var report struct{ Effects []restapi.Effect }
+	f.request("PUT", "/connector-plugins/LakehouseSink/config/validate?warnings=true", f.file, &report)
+	return result{output: fmt.Sprint(report.Effects)}
 }

@@ -165,6 +165,7 @@ var queries = map[string]func(*fixture, []string) string{
 	"properties":   (*fixture).describeProperties,
 	"objects":      (*fixture).listObjects,
 	"requests":     (*fixture).countRequests,
+	"health":       (*fixture).describeHealth,
 	"grep":         (*fixture).searchLake,
 	"signals":      (*fixture).listSignals,
 	"compare":      (*fixture).compareWithDatabase,
@@ -172,10 +173,11 @@ var queries = map[string]func(*fixture, []string) string{
 
 // programs have an exit status, and must print the phrases of the story.
 var programs = map[string]func(*fixture, []string) result{
-	"sluice": (*fixture).sluice,
-	"finish": (*fixture).finish,
-	"follow": (*fixture).follow,
-	"advice": (*fixture).readNotices,
+	"sluice":   (*fixture).sluice,
+	"validate": (*fixture).validate,
+	"finish":   (*fixture).finish,
+	"follow":   (*fixture).follow,
+	"advice":   (*fixture).readNotices,
 }
 
 // patience is how long a story waits for something, in simulated time.

@@ -168,6 +168,7 @@ func (r *review) findings() []config.Problem {
 
 	problems = slices.Concat(conflicts(contradictions), r.revealWarning(), problems, r.unknownColumnWarnings(), r.overriddenNotes(r.old))
 	if len(r.unread) > 0 {
+		slices.Sort(r.unread)
 		problems = append(problems, warning(restapi.EffectUnchecked, "not checked: "+listed(r.unread, ", ")+" could not be read, or not in "+
 			"time, so warnings about them may be missing. `sluice connector status` reports a table that is damaged or has stopped."))
 	}
@@ -202,9 +203,15 @@ func shortened(problems []config.Problem) (kept []config.Problem) {
 	return kept
 }
 
-// listed joins up to maxTables different phrases in their sorted order, and counts the others.
-func listed(phrases []string, separator string) string {
-	phrases = slices.Compact(slices.Sorted(slices.Values(phrases)))
+// listed joins the first maxTables different phrases, and counts the others.
+func listed(all []string, separator string) string {
+	var phrases []string
+	for _, phrase := range all {
+		if !slices.Contains(phrases, phrase) {
+			phrases = append(phrases, phrase)
+		}
+	}
+
 	if len(phrases) > maxTables {
 		phrases = append(phrases[:maxTables], fmt.Sprintf("and %d more", len(phrases)-maxTables))
 	}
