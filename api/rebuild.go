@@ -89,7 +89,8 @@ func readRebuildOptions(r request, req *rebuild.Request) error {
 	dec.DisallowUnknownFields() // a misspelt dry_run must not rebuild the table
 	if err := dec.Decode(req); err != nil || dec.More() {
 		return fail(http.StatusBadRequest, "the body must be one object with the optional members settings, table_id, connector, drop_rows, "+
-			"undo and dry_run, as in {\"settings\": {\"silver.keys\": \"tenant,id\"}, \"dry_run\": true}; the values of settings are strings")
+			"rebuild, undo and dry_run, as in {\"settings\": {\"silver.keys\": \"tenant,id\"}, \"dry_run\": true}; "+
+			"the values of settings are strings")
 	}
 	return nil
 }

@@ -2885,6 +2885,9 @@ components:
         undo:
           type: boolean
           description: Undoes the last rebuild of an appended table instead. See event-topics.md.
+        rebuild:
+          type: string
+          description: Names the rebuild to undo. A second undo needs it to reveal columns, and its refusal has the name.
       additionalProperties: false
     RebuildResult:
       type: object

@@ -60,6 +60,8 @@ type Request struct {
 	DropRows bool `json:"drop_rows,omitempty"`
 	// Undo asks to undo the last rebuild instead.
 	Undo bool `json:"undo,omitempty"`
+	// Rebuild, if set, must name the rebuild that the undo takes back. The refusal of a second undo has that name.
+	Rebuild string `json:"rebuild,omitempty"`
 	// Reveal allows a cancellation to revert properties that hide columns.
 	Reveal bool `json:"-"`
 	// Preview is a dry run for a caller that builds a copy of the table itself. It omits the checks that protect the present table.

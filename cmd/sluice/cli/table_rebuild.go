@@ -19,7 +19,7 @@ import (
 )
 
 func (a *app) tableRebuild() *cobra.Command {
-	var connector string
+	var connector, named string
 	var yes, dry, preview, keep, cancel, dropRows, undo bool
 	c := &cobra.Command{
 		Use:   "rebuild TABLE [key=value …]",
@@ -63,6 +63,8 @@ func (a *app) tableRebuild() *cobra.Command {
 			return usagef("--dry-run cannot be combined with --cancel or --preview")
 		case undo && (cancel || preview || dropRows || len(settings) > 0):
 			return usagef("--undo cannot be combined with --cancel, --preview, --drop-rows or settings")
+		case named != "" && !undo:
+			return usagef("--rebuild needs --undo")
 		case dropRows && (cancel || preview):
 			return usagef("--drop-rows cannot be combined with --cancel or --preview")
 		case preview && yes:
@@ -83,6 +85,7 @@ func (a *app) tableRebuild() *cobra.Command {
 
 		request := rebuild.Request{TableID: page.ID, Connector: connector, Settings: settings, DropRows: dropRows, Undo: undo, DryRun: dry}
 		if undo {
+			request.Rebuild = named
 			return a.undoRebuild(cmd.Context(), r, page, request, yes)
 		}
 		if dry {
@@ -101,6 +104,7 @@ func (a *app) tableRebuild() *cobra.Command {
 	c.Flags().BoolVar(&keep, "keep", false, "keep the table that --preview builds, so that you can query it")
 	c.Flags().BoolVar(&cancel, "cancel", false, "cancel the running rebuild and continue with the old table")
 	c.Flags().BoolVar(&undo, "undo", false, "undo the last rebuild or change of properties of an appended table")
+	c.Flags().StringVar(&named, "rebuild", "", "with --undo: the rebuild to undo, as the refusal of a second undo names it")
 	return c
 }
 

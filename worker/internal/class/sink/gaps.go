@@ -70,7 +70,7 @@ func openGaps(cfg *config.Sink, table *delta.Snapshot, topic string) map[notice.
 // ReportGaps raises the notices about the open gaps of a topic in its bronze table. It sends no requests.
 func ReportGaps(board notice.Board, cfg *config.Sink, table *delta.Snapshot, topic string, connectors func() []ownership.Connector) {
 	for key, gaps := range openGaps(cfg, table, topic) {
-		if key.Kind != kindGap || !isRefetchedForUndo(board, cfg, table, topic) {
+		if key.Kind != kindGap || !isRefetchedForUndo(board, cfg, table, gaps) {
 			board.Raise(gapNotice(cfg, gaps, connectors()))
 		}
 	}
@@ -78,8 +78,10 @@ func ReportGaps(board notice.Board, cfg *config.Sink, table *delta.Snapshot, top
 
 // isRefetchedForUndo reports whether an undo is fetching records of a topic again. They count as a gap until then, but the notice of the
 // undo already explains that, and the advice for a gap would disturb it. Any gap that remains is reported afterwards.
-func isRefetchedForUndo(board notice.Board, cfg *config.Sink, offsets *delta.Snapshot, topic string) bool {
-	if !bronze.IsBeingReset(offsets, topic) || !rebuild.HasResetForUndo(offsets) {
+func isRefetchedForUndo(board notice.Board, cfg *config.Sink, offsets *delta.Snapshot, gaps []bronze.Gap) bool {
+	topic := gaps[0].Topic
+	isFetching := bronze.IsBeingReset(offsets, topic) && rebuild.HasResetForUndo(offsets)
+	if !isFetching && slices.ContainsFunc(gaps, func(g bronze.Gap) bool { return !rebuild.IsGapOfUndo(offsets, g) }) {
 		return false
 	}
 

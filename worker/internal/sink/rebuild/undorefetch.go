@@ -11,10 +11,12 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/internal/taskkit/update"
@@ -60,12 +62,13 @@ func (t *Task) Refetch(ctx context.Context, offsets *delta.Table, topic string, 
 
 // addReset adds one reset for some restored tables to a commit of an offsets table, or returns false if that has it already.
 //
-// The records are also stored as a gap, which the reset closes. So a notice remains if Kafka deletes some first.
+// The records are also stored as a gap, which the reset closes. If Kafka deletes some first, CloseStoredGaps decides on it.
 func (t *Task) addReset(c *delta.Commit, topic string, restored []*delta.Snapshot) bool {
 	offsets, connector := c.Base(), t.Config.Name
 	ends := bronze.Offsets(offsets, connector, topic)
 	first, metadata := maps.Clone(ends), offsets.Metadata.Clone()
 
+	now := time.Now()
 	var steps []commit.Step
 	for _, table := range restored {
 		undo := rebuildlog.Of(table).Undo()
@@ -74,7 +77,7 @@ func (t *Task) addReset(c *delta.Commit, topic string, restored []*delta.Snapsho
 			continue
 		}
 
-		steps = append(steps, commit.Step{App: app, From: -1, To: 1})
+		steps = append(steps, commit.Step{App: app, From: -1, To: now.UnixMilli()})
 		for partition := range first {
 			first[partition] = min(first[partition], undo.From[topic][partition])
 		}
@@ -93,7 +96,7 @@ func (t *Task) addReset(c *delta.Commit, topic string, restored []*delta.Snapsho
 	for partition, end := range ends {
 		if from := max(first[partition], base); from < end {
 			targets[partition] = min(from-base, cursors[partition]) // An operator's reset may be pending.
-			steps = append(steps, bronze.Gap{Topic: topic, Partition: partition, From: from, End: end}.Steps(offsets, time.Now())...)
+			steps = append(steps, bronze.Gap{Topic: topic, Partition: partition, From: from, End: end}.Steps(offsets, now)...)
 		}
 	}
 
@@ -113,6 +116,67 @@ func HasResetForUndo(offsets *delta.Snapshot) bool {
 		}
 	}
 	return false
+}
+
+// IsGapOfUndo reports whether an undo has stored a gap. Its txn has the time of its gaps, or 1 before release 0.10.
+func IsGapOfUndo(offsets *delta.Snapshot, gap bronze.Gap) bool {
+	for txn := range offsets.Txns() {
+		if strings.HasPrefix(txn.AppID, lakenames.TxnUndo) && txn.Version == gap.FoundMs {
+			return true
+		}
+	}
+	return false
+}
+
+// CloseStoredGaps closes the gaps that the reset of an undo has left, if the lake has stored all their records. Those return as rows in
+// the next step, so nobody must send them again.
+func (t *Task) CloseStoredGaps(ctx context.Context, offsets *delta.Table, topic string) error {
+	newest := offsets.Cached()
+	gaps := slices.DeleteFunc(bronze.OpenGaps(newest, topic), func(g bronze.Gap) bool { return g.Table != "" || !IsGapOfUndo(newest, g) })
+	if len(gaps) == 0 {
+		return nil
+	}
+
+	dead, err := t.Letters.Read(ctx, t.Config.Name, time.Now())
+	if err != nil {
+		return err
+	}
+
+	stored := dead.Open.With(nil)
+	for _, path := range layout.Of(t.Config, topic).TablesIn(newest) {
+		if err := t.addRecords(ctx, stored, path); err != nil && !IsRefusal(err) && !damage.Is(err) { // Otherwise the gap stays.
+			return err
+		}
+	}
+
+	lacksRecord := func(g bronze.Gap) bool {
+		place := letter.Place{Topic: topic, Partition: g.Partition, Offset: g.From}
+		for place.Offset < g.End && stored.Has(place) {
+			place.Offset++
+		}
+		return place.Offset < g.End
+	}
+	return bronze.CoverGaps(ctx, offsets, slices.DeleteFunc(gaps, lacksRecord))
+}
+
+// addRecords adds the records to a set that have rows in a table, or had some before its undo.
+func (t *Task) addRecords(ctx context.Context, to letters.Set, path string) error {
+	now, err := layout.In(ctx, t.Lake)(path)
+	if now == nil {
+		return err
+	}
+
+	has, err := newerRecords(ctx, nil, now)
+	if err != nil {
+		return err
+	}
+	to.AddAll(has)
+
+	if undo := rebuildlog.Of(now).Undo(); undo.HasRestored() {
+		_, has, err = t.missingRows(ctx, now, undo)
+		to.AddAll(has)
+	}
+	return err
 }
 
 // IsComplete reports whether a restored table has got all its newer records, when the pumps are done.
@@ -150,7 +214,7 @@ func (t *Task) IsComplete(ctx context.Context, restored *delta.Snapshot) (bool, 
 		return true, nil
 	}
 
-	// The start of a gap never falls, so one that follows another may not have covered all records. Only the rows can tell.
+	// The start of a gap never falls, so it may not have covered all records. Or CloseStoredGaps has closed it. Only the rows can tell.
 	now, err := restored.Table().Snapshot(ctx)
 	if err != nil {
 		return false, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
@@ -33,6 +34,8 @@ type retreat struct {
 	all []*plan
 	// isOfTopics is false if one table returns to its origin with the present properties. isOfRebuild is that of point.Undo.
 	isOfTopics, isOfRebuild bool
+	// rebuiltMs is when the rebuild of the topics that is taken back was requested, or 0.
+	rebuiltMs int64
 	// keepsRebuild is that of rebuildapi.Answer.
 	keepsRebuild bool
 	// requestedMs identifies the undo once it is being stored.
@@ -77,6 +80,9 @@ func (s *Sink) Undo(ctx context.Context, n class.Node, table *delta.Snapshot, r 
 		return rebuildapi.Answer{}, err
 	}
 
+	if err := u.checkIsMeant(r.Rebuild); err != nil {
+		return rebuildapi.Answer{}, err
+	}
 	if s.isFromFile() && len(u.patch) > 0 {
 		return rebuildapi.Answer{}, class.Invalidf("%s", u.fileAdvice())
 	}
@@ -84,6 +90,30 @@ func (s *Sink) Undo(ctx context.Context, n class.Node, table *delta.Snapshot, r 
 		return u.describe(), nil
 	}
 	return u.describe(), u.submit(ctx, n, r.Config)
+}
+
+// checkIsMeant refuses a second undo that reveals columns, unless the request names its rebuild. The command may only have been repeated.
+func (u *retreat) checkIsMeant(requested string) error {
+	name, command := time.UnixMilli(u.rebuiltMs).UTC().Format(time.RFC3339Nano), undoCommand(u.named.path)
+	isAfterRebuild := func(t *point.Status) bool {
+		return t.Undo.HasBegun && t.Undo.Table != "" && t.Undo.RequestedMs > u.rebuiltMs
+	}
+	isSecond := u.rebuiltMs > 0 && (wasRestored(u.named.table) || slices.ContainsFunc(u.topics, isAfterRebuild))
+
+	switch reveals := u.reveals(); {
+	case requested != "" && requested != name:
+		return class.Invalidf("the last change of %s is not the rebuild of %s. `%s --dry-run` shows what an undo would take back", u.named.path,
+			requested, command)
+	case requested == "" && isSecond && len(reveals) > 0:
+		return class.Invalidf("the last change of %s was already undone. Another undo would take back the rebuild before it, which reveals %s. "+
+			"If you want that, run `%s --rebuild %s`", u.named.path, strings.Join(reveals, ", "), command, name)
+	}
+	return nil
+}
+
+// wasRestored reports whether it was an undo that last replaced the rows of a table.
+func wasRestored(table *delta.Snapshot) bool {
+	return admin.Rebuilds(table) > 0 && rebuildapi.ReceiptIn(rebuildlog.Of(table)) == nil
 }
 
 // needlessUndo is the error of planning an undo that another request has already started.
@@ -188,11 +218,13 @@ func (sc *scope) chooseRetreat(ctx context.Context, n class.Node, named *plan) (
 	if err := s.checkLaterChanges(rebuilt); err != nil && last.Ended == "" {
 		return nil, err
 	}
+
 	u, err := sc.toPoints(ctx, named, rebuilt, last.Rebuild.Changes)
 	if err != nil {
 		return nil, err
 	}
 	u.isOfRebuild = true
+	u.rebuiltMs = last.Rebuild.RequestedMs
 	return u, nil
 }
 
@@ -200,7 +232,7 @@ func (sc *scope) chooseRetreat(ctx context.Context, n class.Node, named *plan) (
 func (sc *scope) nothingToUndo(named *plan) error {
 	for _, topic := range sc.topics {
 		hasFailed := rebuildlog.Of(named.table)[rebuildapi.UndoFailureProperty] != ""
-		isRestored := !hasFailed && admin.Rebuilds(named.table) > 0 && rebuildapi.ReceiptIn(rebuildlog.Of(named.table)) == nil
+		isRestored := !hasFailed && wasRestored(named.table)
 		if undo := topic.Undo; undo.HasBegun && undo.Table != "" && undo.Table != named.path && isRestored {
 			return &needlessUndo{rebuildapi.Answer{Message: "The change was already undone, together with " + undo.Table + "."}}
 		}

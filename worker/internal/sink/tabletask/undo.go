@@ -170,6 +170,14 @@ func (h *undos) afterStep(ctx context.Context, tables []*silverTable) error {
 	if !isDone {
 		return nil
 	}
+
+	for _, topic := range run.env.Task.Topics {
+		if offsets := run.env.Runner.Tables.Opened(run.lake, run.cfg.OffsetsTable(topic)); offsets != nil { // refetch has opened it.
+			if err := run.rebuilds.CloseStoredGaps(ctx, offsets, topic); err != nil {
+				return err
+			}
+		}
+	}
 	return h.reportRefetched(ctx, waiting)
 }
 
