@@ -53,11 +53,12 @@ func (c Condition) inherited() Condition {
 func (g *Graph) Condition(p Place) Condition {
 	k := g.key(p)
 	c, known := g.conditions[k]
+	known = known && (len(g.feeds[k]) == 0 || len(g.byOutput[k]) > 0) // The feeds of one of many tables may be newer than its condition.
 	if known && c.healthy() {
 		return c
 	}
 
-	writers := g.writers(k)
+	writers := g.feeders(k)
 	if own := g.own(k, writers); !own.healthy() {
 		return own.beside(g.inheritedBy(writers, own.Connector))
 	}
@@ -165,7 +166,7 @@ func (g *Graph) assess(all []*Writer) {
 		if _, seen := g.conditions[k]; seen {
 			return
 		}
-		writers := g.writers(k)
+		writers := g.feeders(k)
 		own := g.own(k, writers)
 		g.conditions[k] = own
 		if !own.healthy() {

@@ -1,7 +1,7 @@
 // Package lineage answers three questions about a table or a topic: who writes it, what is it made of, and can it be trusted?
 //
-// A Graph is a function of the state that the cluster has agreed on, so every node gives the same answers. The package starts no
-// goroutines and sends no requests. It compares lakes as package claim does.
+// A Graph is a function of the state that the cluster has agreed on, and of Feeds, so every node gives the same answers. The package
+// starts no goroutines and sends no requests. It compares lakes as package claim does.
 package lineage
 
 import (
@@ -78,6 +78,7 @@ type Graph struct {
 	patterns    []*Writer // the flows whose outputs have variables
 	// conditions has every output and every input.
 	conditions map[key]Condition
+	feeds      map[key][]string
 }
 
 // key is equal for all spellings of a place.
@@ -87,7 +88,10 @@ type key struct {
 }
 
 // New returns the graph of some connectors. If several causes are equally bad, the order of the connectors decides which is reported.
-func New(all []Connector) *Graph {
+func New(all []Connector) *Graph { return NewWithFeeds(all, nil) }
+
+// NewWithFeeds is New for a caller that has read some tables.
+func NewWithFeeds(all []Connector, known Feeds) *Graph {
 	flows := 0
 	for _, c := range all {
 		flows += len(c.Flows)
@@ -104,6 +108,11 @@ func New(all []Connector) *Graph {
 			writers = append(writers, w)
 		}
 		g.byConnector[c.Status.Name] = slices.Clip(writers[first:])
+	}
+
+	g.feeds = make(map[key][]string, len(known))
+	for table, feeds := range known {
+		g.feeds[g.key(table)] = feeds
 	}
 
 	g.assess(writers)

@@ -45,6 +45,7 @@ type graphCache struct {
 	flows   map[string]cachedFlows // by connector
 	graph   *lineage.Graph
 	builtAt time.Time
+	feeds   lineage.Feeds // from WatchFeeds
 }
 
 type cachedFlows struct {
@@ -56,7 +57,7 @@ type cachedFlows struct {
 	expected []lineage.Flow
 }
 
-// Graph returns the lineage of all tables and topics, with the current statuses of their connectors. It uses only the agreed state.
+// Graph returns the lineage of all tables and topics, with the current statuses of their connectors. It sends no requests.
 func (cs *Connectors) Graph() *lineage.Graph {
 	cs.graphs.mu.Lock()
 	defer cs.graphs.mu.Unlock()
@@ -83,7 +84,7 @@ func (cs *Connectors) buildGraph() *lineage.Graph {
 	}
 
 	cache.flows = current
-	cache.graph = lineage.New(all)
+	cache.graph = lineage.NewWithFeeds(all, cache.feeds)
 	cache.builtAt = time.Now()
 	return cache.graph
 }
@@ -251,7 +252,7 @@ type tableLineage struct {
 // lineageOf describes the table at a place. It is the one answer that lists, pages, tiles and the readers of a table get.
 func (cs *Connectors) lineageOf(g *lineage.Graph, place lineage.Place, s *delta.Snapshot) tableLineage {
 	if w := writerOf(g, place, s); w != nil {
-		condition, abandoned := g.ConditionOrEnded(place)
+		condition, abandoned := g.Knowing(place, feedsOf(s)).ConditionOrEnded(place)
 		report := lineage.NewReport(condition, w.Inputs)
 		report.Abandoned = abandoned
 		return tableLineage{w.Kind, w.Connector, report}
