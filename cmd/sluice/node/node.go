@@ -201,6 +201,7 @@ func (n *Node) Run(ctx context.Context) error {
 	part("erasures", soft, n.runErasures)
 	part("sources", soft, n.idle.Run)
 	part("letters", soft, n.letters.Run)
+	part("feeds", soft, n.connectors.WatchFeeds)
 	part("dismissals", soft, n.keepDismissals)
 	part("missing files", soft, n.missing.Run)
 	part("observer", soft, n.runObserver)
