@@ -167,17 +167,21 @@ func rulesOf(props map[string]string) map[string]rule {
 		}
 	}
 
+	routers := ""
 	for _, alias := range proplist.Entries(props["transforms"]) {
 		prefix := "transforms." + alias + "."
 		class := strings.TrimSpace(props[prefix+"type"])
 		class = class[strings.LastIndexByte(class, '.')+1:]
 		kind, _, _ := strings.Cut(class, "$")
+		if kind == "RegexRouter" {
+			routers += " after routing " + props[prefix+"regex"] + " to " + props[prefix+"replacement"] + predicateOf(props, prefix, "")
+		}
 		if kind == "Filter" {
-			rules["the transform Filter"+predicateOf(props, prefix)] = rule{config.HidesListed, "the dropped records"}
+			rules["the transform Filter"+predicateOf(props, prefix, routers)] = rule{config.HidesListed, "the dropped records"}
 		}
 
 		for option, current := range hidingOptions[kind] {
-			name := fmt.Sprintf("the transform %s%s (%s)", class, predicateOf(props, prefix), current)
+			name := fmt.Sprintf("the transform %s%s (%s)", class, predicateOf(props, prefix, routers), current)
 			how := config.HidesListed
 			if current == "include" {
 				how = config.HidesOtherColumns
@@ -189,8 +193,8 @@ func rulesOf(props map[string]string) map[string]rule {
 	return rules
 }
 
-// predicateOf describes the predicate of a transform, if it has one.
-func predicateOf(props map[string]string, transform string) string {
+// predicateOf describes the predicate of a transform, if it has one. routers describes those that change the topic that it sees.
+func predicateOf(props map[string]string, transform, routers string) string {
 	alias := strings.TrimSpace(props[transform+"predicate"])
 	if alias == "" {
 		return ""
@@ -206,6 +210,9 @@ func predicateOf(props map[string]string, transform string) string {
 		}
 	}
 
+	if props["predicates."+alias+".pattern"] != "" {
+		text += routers
+	}
 	return text
 }
 

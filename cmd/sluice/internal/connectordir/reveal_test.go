@@ -19,6 +19,7 @@ func TestRevealed(t *testing.T) {
 	const (
 		mask      = "transforms.m.type=org.apache.kafka.connect.transforms.MaskField$Value transforms.m.fields=ssn "
 		replace   = "transforms=r transforms.r.type=ReplaceField$Value "
+		router    = " transforms.r.type=RegexRouter transforms.r.regex=a transforms.r.replacement=b transforms="
 		ofOrders  = "topic.override.orders.silver.columns.mask="
 		predicate = "transforms.m.predicate=p predicates.p.pattern=a"
 	)
@@ -57,6 +58,8 @@ func TestRevealed(t *testing.T) {
 		{mask + "transforms=m", mask, "removes ssn from the transform MaskField$Value (fields)"},
 		{mask + "transforms=m", mask + "transforms=m " + predicate, "removes ssn from the transform MaskField$Value (fields)"},
 		{mask + "transforms=m", "transforms=x transforms.x.type=MaskField$Value transforms.x.fields=ssn", ""},
+		{mask + predicate + router + "m", mask + predicate + router + "r,m", "removes ssn from the transform MaskField$Value if a (fields)"},
+		{mask + predicate + router + "m", mask + predicate + router + "m,r", ""},
 		{replace + "transforms.r.blacklist=a", replace + "transforms.r.exclude=a", ""},
 		{replace + "transforms.r.include=a", replace, "removes the transform ReplaceField$Value (include)"},
 	} {

@@ -100,7 +100,7 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	if errTopics != nil {
 		r.addGroup("").markUnread("the topics of topics.regex")
 	}
-	return r.findings()
+	return slices.Concat(r.findings(), r.routerWarnings(topics), r.sharedTaskWarnings(ctx))
 }
 
 // topicsToCheck returns the topics that a new configuration reads. With an error, it returns those that are known without Kafka.

@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -158,5 +159,20 @@ func (r *review) revealWarning() (warnings []config.Problem) {
 
 	warn("the stored rows hide ", stored)
 	warn("the tables that were not checked may hide ", unlisted)
+	return warnings
+}
+
+// routerWarnings warns of each transform that stops hiding columns because a router changes the name that its predicate sees.
+func (r *review) routerWarnings(topics []string) (warnings []config.Problem) {
+	bypassed := hiding.Bypassed(r.old, r.Sink, topics)
+	for _, t := range r.Transforms {
+		if len(bypassed[t.Alias]) > 0 {
+			text := fmt.Sprintf("the transform %s will not hide %s in %s, because its predicate sees the topic's name after the routers in "+
+				"front of it. Make predicates.%s.pattern fit that name, or move the RegexRouter to the end of transforms", t.Alias,
+				cmp.Or(listed(hiding.ByTransform(t), ", "), "columns"), listed(bypassed[t.Alias], ", "), t.Predicate)
+			warnings = append(warnings, warning(restapi.EffectReveal, restapi.RevealWarning+text))
+		}
+	}
+
 	return warnings
 }
