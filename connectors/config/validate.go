@@ -22,6 +22,9 @@ type Defaults struct {
 	PublishesBronze bool
 	// VersionsMax is the versions.max of connectors that write to LakeURL and do not set it; 0: none.
 	VersionsMax int64
+	// NewLake reports whether LakeURL was begun by release 0.10 or later, and so has the defaults that an upgrade must not bring. It is a
+	// function because a node learns that from the lake after it has started. If it is nil, the lake is an older one.
+	NewLake func() bool
 	// Dialect is the node's query.dialect, which new gold tables get unless they set gold.dialect; empty: the default dialect.
 	Dialect string
 	// KeyConverter, ValueConverter and HeaderConverter apply to connectors without a converter class. The default is
