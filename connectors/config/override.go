@@ -351,6 +351,7 @@ func (s *Sink) For(topic string) *Sink {
 		one.OnlyTopic = topic
 		one.overrides = o
 		one.Warnings = o.root.Warnings
+		one.Versions = o.root.Versions
 		one.topics = o.root.topics
 		one.excluded = o.root.excluded
 		if slices.Contains(o.keys[topic], "commit.interval.ms") {

@@ -121,6 +121,16 @@ var definitions = []Definition{
 		set:         asList(func(s *Settings) *[]string { return &s.LakeAllowed }),
 	},
 	{
+		Name:    "lake.check",
+		Kind:    Switch,
+		Default: "true",
+		Help:    "whether a cluster that has had tables refuses a lake.url without its record, such as a mistyped or unmounted one",
+		set: as(func(text string) (bool, error) {
+			checks, err := boolean(text)
+			return !checks, err
+		}, func(s *Settings) *bool { return &s.AcceptsAnyLake }),
+	},
+	{
 		Name:        "connectors.dir",
 		Kind:        Text,
 		DefaultText: "empty: none",

@@ -77,6 +77,8 @@ type Settings struct {
 	AllowOrigin, AllowMethods string
 	// LakeAllowed are beginnings of URLs to which connectors may write; empty: the folders of LakeURL, and any store.
 	LakeAllowed []string
+	// AcceptsAnyLake is the opposite of lake.check.
+	AcceptsAnyLake bool
 	// ConnectorsDir is the directory of connector files, or "".
 	ConnectorsDir string
 	// EventHandlers are the hosts that may decide on commands of event stores.

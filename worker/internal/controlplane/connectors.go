@@ -46,6 +46,9 @@ type Connectors struct {
 	listing readSlots
 	shared  sync.Map // what noteOverlap has found (overlapNote), by connector
 	planned sync.Map // the version of each connector that was last planned
+
+	// parsedInNewLake replaces parsed once the node has learned that its lake has other defaults.
+	parsedInNewLake controlround.Memo[class.Connector]
 }
 
 // checkTimeout limits the checks of a class for a new configuration.
@@ -75,7 +78,12 @@ func (cs *Connectors) Discover(ctx context.Context, c ownership.Connector) ([]ow
 
 // parseForPlan parses a connector, unless a recent round has done so.
 func (cs *Connectors) parseForPlan(c ownership.Connector) (conn class.Connector, err error) {
-	conn = cs.parsed.Get(c, func() (parsed class.Connector, valid bool) {
+	memo := &cs.parsed
+	if isNew := cs.Defaults.NewLake; isNew != nil && isNew() {
+		memo = &cs.parsedInNewLake
+	}
+
+	conn = memo.Get(c, func() (parsed class.Connector, valid bool) {
 		parsed, _, err = classes.Parse(c, cs.Defaults.ForTasks())
 		return parsed, err == nil
 	})
