@@ -91,6 +91,7 @@ func addOptionalRoutes(s *Server) {
 	s.ServeStates(States{})
 	s.ServeAdoption(nil)
 	s.ServeRestore(nil)
+	s.ServeAcceptLake(nil)
 	s.Explore(Explorer{})
 	s.Explain(Explainer{})
 	s.Erase(Eraser{})

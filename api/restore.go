@@ -24,6 +24,22 @@ func (s *Server) ServeRestore(restore func(ctx context.Context, cluster string) 
 	s.resources.Handle("/sluice/v1/cluster/restore", endpoint{server: s, methods: []method{does(http.MethodPost, access.Administer, handle)}})
 }
 
+// ServeAcceptLake adds the route of `sluice cluster accept-lake`. Erased rows can return after it, so it is for admins. It must be called
+// before the first request.
+func (s *Server) ServeAcceptLake(accept func(ctx context.Context) (message string, err error)) {
+	handle := func(r request) (answer, error) {
+		doing(r.Context(), "recording the cluster in the lake")
+		message, err := accept(r.Context())
+		if err != nil {
+			return answer{}, err
+		}
+		return ok(map[string]string{"message": message})
+	}
+
+	methods := []method{does(http.MethodPost, access.Administer, handle)}
+	s.resources.Handle("/sluice/v1/cluster/accept-lake", endpoint{server: s, methods: methods})
+}
+
 // problems returns the problems of the cluster as a whole.
 func (s *Server) problems(ctx context.Context) []string {
 	if s.Problems == nil {

@@ -29,3 +29,6 @@ func (c *Coordinator) CanRequire(version uint32) bool {
 func (c *Coordinator) UsedVersion() uint32 {
 	return view(c.m, func(s *state.State) uint32 { return max(s.FirstVersion(), s.FeatureVersion()) })
 }
+
+// FirstVersion returns the version of commands that the cluster was founded with, or 0 if its release did not record that.
+func (c *Coordinator) FirstVersion() uint32 { return view(c.m, (*state.State).FirstVersion) }

@@ -368,6 +368,26 @@ paths:
         '202':
           description: The leader will apply the version.
         default: {$ref: '#/components/responses/Error'}
+  /sluice/v1/cluster/accept-lake:
+    post:
+      operationId: acceptLake
+      tags: [Cluster]
+      summary: Start over in a lake that has no record of this cluster
+      description: >-
+        Confirms the nodes' lake.url while the cluster's lake is missing. The erasures of the former lake are forgotten.
+        Requires the admin role.
+      x-permission: admin
+      responses:
+        '200':
+          description: The cluster uses the lake.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [message]
+                properties:
+                  message: {type: string}
+        default: {$ref: '#/components/responses/Error'}
   /sluice/v1/cluster/restore:
     post:
       operationId: restoreFromLake

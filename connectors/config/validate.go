@@ -25,6 +25,8 @@ type Defaults struct {
 	// NewLake reports whether LakeURL was begun by release 0.10 or later, and so has the defaults that an upgrade must not bring. It is a
 	// function because a node learns that from the lake after it has started. If it is nil, the lake is an older one.
 	NewLake func() bool
+	// NewLakeVersionsMax is like VersionsMax for a new lake, but spares the connectors that need their old versions. It may be nil.
+	NewLakeVersionsMax func() int64
 	// Dialect is the node's query.dialect, which new gold tables get unless they set gold.dialect; empty: the default dialect.
 	Dialect string
 	// KeyConverter, ValueConverter and HeaderConverter apply to connectors without a converter class. The default is
@@ -188,7 +190,7 @@ func Check(ctx context.Context, p *Plugin, props map[string]*string, d Defaults,
 		ctx, cancel := context.WithTimeout(ctx, ReachTimeout)
 		defer cancel()
 
-		for _, problem := range p.Look(ctx, resolved) {
+		for _, problem := range slices.Concat(p.Look(ctx, resolved), e.versionLimitNotes()) {
 			if problem.Kind != "" {
 				e.report.Effects = append(e.report.Effects, problem)
 			}

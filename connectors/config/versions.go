@@ -1,12 +1,19 @@
 package config
 
-import "time"
+import (
+	"fmt"
+	"strings"
+	"time"
+)
 
 // The settings that limit the versions of a connector's tables.
 const (
 	VersionsMaxKey       = "versions.max"
 	VersionsRetentionKey = "versions.retention.ms"
 )
+
+// effectVersionLimit is the Problem.Kind of the warning that a connector gets the limit of a new lake.
+const effectVersionLimit = "version-limit"
 
 // maxRetentionMs is a hundred years, which a time.Duration can still hold.
 const maxRetentionMs = 100 * 365 * 24 * 3600 * 1000
@@ -41,8 +48,8 @@ func versionDefs() defs {
 		check:       optional(atLeast(0)),
 		since:       []since{anyValue(followVersion)},
 		Doc: "Number of versions that each table keeps for time travel, such as 1000. Older versions and their files are deleted, but " +
-			"versions from the last 30 minutes are always kept. By default, there is no limit until a local disk is nearly full. Set 0 for " +
-			"no limit even then (docs/sizing.md#old-versions).",
+			"versions from the last 30 minutes are always kept. In a new lake in a directory, the default is 1000 for most connectors. " +
+			"Otherwise there is no limit until a local disk is nearly full. Set 0 for no limit even then (docs/sizing.md#old-versions).",
 	}, {
 		Name:        VersionsRetentionKey,
 		Type:        Long,
@@ -63,5 +70,69 @@ func (e *evaluation) versions() Versions {
 	if limit.null && e.defaults.VersionsMax > 0 && e.get("lake.url").text == e.defaults.LakeURL {
 		limit = value{num: e.defaults.VersionsMax}
 	}
+	if inherited := e.newLakeLimit(); inherited > 0 {
+		limit = value{num: inherited}
+	}
 	return Versions{Max: limit.num, MaxGiven: !limit.null, Retention: time.Duration(e.get(VersionsRetentionKey).num) * time.Millisecond}
+}
+
+// newLakeLimit returns the versions.max that the connector inherits from a new lake, or 0.
+func (e *evaluation) newLakeLimit() int64 {
+	limit, isDefined := e.values[VersionsMaxKey]
+	if !isDefined || !limit.null || e.defaults.VersionsMax > 0 || e.defaults.NewLakeVersionsMax == nil || !e.inNewLake() {
+		return 0
+	}
+
+	for key := range e.props {
+		if needsOldVersions(PlainKey(key), e.get(key)) {
+			return 0
+		}
+	}
+	return e.defaults.NewLakeVersionsMax()
+}
+
+// needsOldVersions reports whether a property exempts its connector from the limit of a new lake.
+func needsOldVersions(key string, v value) bool {
+	if v.null {
+		return false
+	}
+
+	switch key {
+	// The changes would expire before a slow consumer has read them.
+	case "silver.change.data.feed", "gold.change.data.feed":
+		return v.num == 1
+
+	// Without complete bronze, only old versions can undo a mistake.
+	case BronzeEnabledKey:
+		return v.num == 0
+	case "bronze.retention.ms":
+		return v.num >= 0
+	case ContinueKey:
+		return v.text != "" && !strings.EqualFold(v.text, "false")
+
+	// The user has chosen how long versions stay.
+	case VersionsRetentionKey:
+		return true
+	case "bronze.vacuum.interval.ms", "silver.vacuum.interval.ms", "gold.vacuum.interval.ms":
+		return v.num == 0
+	case TablePropertiesKey:
+		return strings.Contains(v.text, "delta.deletedFileRetentionDuration") || strings.Contains(v.text, "delta.logRetentionDuration")
+	}
+
+	return false
+}
+
+// versionLimitNotes explains the limit of a new lake, if the connector does not have it yet.
+func (e *evaluation) versionLimitNotes() []Problem {
+	limit := e.newLakeLimit()
+	if limit == 0 {
+		return nil
+	}
+	if current := e.defaults.Current; current != nil && evaluate(e.plugin, pointersTo(current), e.defaults).versions().Max == limit {
+		return nil
+	}
+
+	text := fmt.Sprintf("to limit disk use, each table keeps its latest %d versions, and at least 30 minutes of them. Time travel and undo "+
+		"reach back only that far. Set versions.max=0 to keep seven days.", limit)
+	return []Problem{{Reason: text, Note: true, Kind: effectVersionLimit}}
 }

@@ -37,6 +37,7 @@ var noticeTests = map[string]string{
 	"heartbeats-stopped":         "cmd/sluice/node.TestHeartbeatsStop",
 	"input-abandoned":            "worker/internal/controlplane.TestATableThatItsSourceNoLongerReadsIsAbandoned",
 	"keys-collide":               "worker/silver.TestCollidingKeys",
+	"lake-missing":               "cmd/sluice/internal/clusterstate.TestAClusterWaitsForItsLake",
 	"large-values-lost":          "worker/silver.TestLargeValuesThatArriveAsNull",
 	"mask-lost":                  "worker/silver.TestLostMaskStaysUntilItIsApplied",
 	"memory-exceeded":            "worker.TestANodeReportsThatItExceedsItsMemory",

@@ -75,7 +75,7 @@ var LakeObjects = []Object{
 	{Clusters, Required, "each cluster", "its ID and its connectors, without secrets", "never"},
 	{Mirrors, Required, "each mirror", "its connectors and dashboards", "never"},
 	{Adopted, Required, "`cluster adopt`", "how far the adoption of a mirror has come", "never"},
-	{Defaults, Required, "`mirror` and `dev`", "the lake's default for `versions.max`", "never"},
+	{Defaults, Required, "whoever begins the lake", "the lake's defaults for costs and `versions.max`", "never"},
 	{Sources, Required, "each direct source", "its position in the database's log", "an hour after it is replaced"},
 	{Renames, Required, "each source", "the earlier names of tables, for erasures", "never"},
 	{States, Derived, "each sink with whole transactions", "versions of tables that belong together", "an hour after it is replaced"},

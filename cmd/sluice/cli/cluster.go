@@ -171,7 +171,8 @@ func (a *app) clusterCommand() *cobra.Command {
 				}
 				return "PUT", path
 			}),
-		a.clusterSnapshot(client), a.clusterRestoreCommand(client), a.clusterRecover(), a.clusterAdopt(client))
+		a.clusterSnapshot(client), a.clusterRestoreCommand(client), a.clusterRecover(), a.clusterAdopt(client),
+		a.clusterAcceptLakeCommand(client))
 	return c
 }
 

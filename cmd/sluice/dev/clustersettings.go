@@ -65,6 +65,7 @@ func (o Options) planNodes() ([]*clusterNode, error) {
 			"shutdown.timeout": nodeShutdownTimeout.String(),
 			"log.level":        "warn", // at info, the requests of the view would fill the log
 			"log.format":       "text",
+			"lake.check":       "false",
 		}
 
 		maps.Copy(n.settings, o.Cluster.given)

@@ -112,10 +112,12 @@ func Run(ctx context.Context, o Options) error {
 	}
 	defer s.lake.Close()
 
-	s.limits.versionsMax, err = lakedefaults.VersionsMax(ctx, s.lake)
+	hasRun := exists(filepath.Join(o.Data, "node")) || exists(filepath.Join(o.Data, "n1"))
+	defaults, err := lakedefaults.Standalone(ctx, s.lake, !hasRun)
 	if err != nil {
 		return err
 	}
+	s.limits.versionsMax = defaults.VersionsMax
 
 	s.source, err = feed.Open(ctx, feed.Options{
 		Brokers: []string{s.broker.Addr()},
@@ -164,6 +166,7 @@ func exists(path string) bool {
 func (o Options) runNode(ctx context.Context, s *sample) error {
 	w := newWatch(s.lake, s.source.Shop().Topics())
 	o.Settings.DataDir = filepath.Join(o.Data, "node")
+	o.Settings.AcceptsAnyLake = true
 	n, err := node.Start(ctx, node.Options{
 		Settings:        o.Settings,
 		Version:         o.Version,

@@ -106,8 +106,8 @@ func (a *adoption) command(connector, pair string) string {
 	return notice.Command("sluice", "cluster", "adopt", a.mirror, connector+":"+pair)
 }
 
-// keepVersionLimit writes the mirror's default for versions.max into a configuration that has inherited it. A cluster has no such default,
-// and would remove the limit from the tables.
+// keepVersionLimit writes the mirror's default for versions.max into a configuration that has inherited it. A cluster may have no such
+// default, and would remove the limit from the tables.
 func (a *adoption) keepVersionLimit(props map[string]string) {
 	defaults := a.n.connectors.Defaults
 	plugin := a.plugin(props)

@@ -24,6 +24,9 @@ func (n *Node) runRecord(ctx context.Context) error {
 	})
 
 	for pause := time.Second; !n.restoreIfBackup(ctx, admit) && ctx.Err() == nil; pause = delay.Double(pause, time.Minute) {
+		if n.memory.IsMissing() { // An attempt then costs no request.
+			pause = time.Second
+		}
 		delay.Sleep(ctx, pause)
 	}
 	n.backupChecked.Store(true)

@@ -102,6 +102,8 @@ func (n *Node) checkLake(ctx context.Context, url string) error {
 		return nil
 	case errors.Is(ctx.Err(), context.Canceled):
 		return fmt.Errorf("stopped while connecting to the lake: %w", ctx.Err())
+	case n.memory.IsMissing():
+		return errors.New(problem) // It names the addresses.
 	}
 
 	return fmt.Errorf("lake.url is %q: %s", url, problem)
@@ -163,6 +165,8 @@ func (n *Node) reachBroker(ctx context.Context, prefix string, over map[string]s
 type lakes struct {
 	journal *publisher.Journal // nil: changes are not recorded
 	cache   *cache.Cache       // of the node; nil: none
+	// guard returns why a lake must not be used; nil: all may.
+	guard func(ctx context.Context, url string) error
 
 	// opening is held while a lake is opened, which may take long. The node's probe uses a lake that is open, and must not wait for that.
 	opening sync.Mutex
@@ -178,7 +182,21 @@ func (l *lakes) opened(url string) store.Bucket {
 	return l.open[url]
 }
 
+func (l *lakes) check(ctx context.Context, url string) error {
+	if l.guard == nil {
+		return nil
+	}
+	return l.guard(ctx, url)
+}
+
 func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
+	if err := l.check(ctx, url); err != nil {
+		return nil, err
+	}
+	return l.getUnchecked(ctx, url)
+}
+
+func (l *lakes) getUnchecked(ctx context.Context, url string) (store.Bucket, error) {
 	if b := l.opened(url); b != nil {
 		return b, nil
 	}
@@ -235,12 +253,20 @@ func (l *lakes) close() error {
 
 // probe returns what is wrong with a lake and the way out, or "".
 func (l *lakes) probe(ctx context.Context, url string) string {
+	if err := l.check(ctx, url); err != nil {
+		return err.Error()
+	}
+	return l.probeUnchecked(ctx, url)
+}
+
+// probeUnchecked is probe without the guard. It writes a test object.
+func (l *lakes) probeUnchecked(ctx context.Context, url string) string {
 	if path, ok := localPath(url); ok {
 		if p := probeFolder(path); p != "" {
 			return p
 		}
 	}
-	b, err := l.get(ctx, url)
+	b, err := l.getUnchecked(ctx, url)
 	if err != nil {
 		return err.Error()
 	}

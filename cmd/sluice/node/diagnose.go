@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -53,7 +54,9 @@ func (n *Node) examine(ctx context.Context) any {
 
 	out = append(out, cluster)
 	for _, problem := range n.problems(ctx) {
-		out = append(out, Finding{What: "cluster", Problem: problem})
+		if !slices.ContainsFunc(out, func(f Finding) bool { return f.Problem == problem }) {
+			out = append(out, Finding{What: "cluster", Problem: problem})
+		}
 	}
 
 	for _, c := range n.coord.Connectors() {
@@ -145,6 +148,8 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 	}
 	n := &Node{o: Options{Settings: s}, log: slog.New(slog.DiscardHandler), lakes: &lakes{}}
 	defer func() { _ = n.lakes.close() }()
+	n.loadMemory()
+
 	base := kafka.Properties(s.Kafka)
 	n.clients = newClients(base, kafka.NewBudget(1<<20), n.log)
 	defer n.clients.close()

@@ -16,11 +16,7 @@ func (n *Node) isMirror() bool { return n.direct != nil || len(n.o.Settings.Mirr
 
 func (n *Node) createProbes() {
 	n.kafkaProbe = &probe{service: "Kafka", contact: n.checkBroker, check: n.pingBroker}
-	n.lakeProbe = &probe{
-		service: "the lake",
-		contact: func(ctx context.Context) error { return n.checkLake(ctx, n.o.Settings.LakeURL) },
-		check:   n.pingLake,
-	}
+	n.lakeProbe = &probe{service: "the lake", contact: n.contactLake, check: n.pingLake}
 }
 
 func (n *Node) pingBroker(ctx context.Context) error {
@@ -54,7 +50,7 @@ func (n *Node) runProbes(ctx context.Context) error {
 // retestWrites repeats the node's failed writes until ctx ends. A single node keeps its tasks, so their own attempts are enough.
 func (n *Node) retestWrites(ctx context.Context) {
 	for delay.Sleep(ctx, probeInterval) {
-		if len(n.coord.Members()) > 1 && n.coord.HoldsLease() {
+		if len(n.coord.Members()) > 1 && n.coord.HoldsLease() && !n.memory.IsMissing() {
 			n.writes.Retest(ctx, n.usesLake)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/api/loggers"
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/cmd/sluice/internal/connectordir"
+	"sluice.io/sluice/cmd/sluice/internal/lakememory"
 	"sluice.io/sluice/cmd/sluice/internal/writecheck"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/cdc"
@@ -53,6 +54,8 @@ type Options struct {
 	KeepVersionsFor time.Duration
 	// VersionsMax is that of config.Defaults. Only a node that runs alone may set it, since all nodes of a cluster must agree.
 	VersionsMax int64
+	// NewLake reports whether a mirror's lake is a new one (package lakedefaults). Other nodes find that out themselves.
+	NewLake bool
 	// Crash is called at the phases of commits, for the kill test.
 	Crash func(phase string)
 	// OpenLake opens the lakes of tasks; nil: stores.Open.
@@ -72,6 +75,7 @@ type Node struct {
 	metrics    *prometheus.Registry
 	clients    *clients
 	lakes      *lakes
+	memory     *lakememory.Memory
 	coord      *coordinator.Coordinator
 	worker     *worker.Runtime
 	direct     *worker.DirectSources // nil: sources write to Kafka
@@ -281,6 +285,9 @@ func (n *Node) defaults() config.Defaults {
 		Published:   s.Catalog.IsIceberg(),
 
 		PublishesBronze: s.Catalog.URL != "" && !s.HidesBronze,
+
+		NewLake:            n.hasNewLake,
+		NewLakeVersionsMax: n.newLakeVersionsMax,
 	}
 
 	converter := func(name string) config.Converter {

@@ -26,7 +26,7 @@ func (n *Node) recordedClusters(ctx context.Context) ([]coordinator.RecordedClus
 	if !n.keepsRecord() {
 		return nil, nil
 	}
-	lake, err := n.names.bucket(ctx)
+	lake, err := n.uncheckedLake(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -64,17 +64,20 @@ func (n *Node) createKeeper() (worker.Ownership, error) {
 
 	host, _ := os.Hostname() // without it, a lost cluster is recognized some seconds later
 	recorder := clusterstate.New(clusterstate.Options{
-		Self:    clusterstate.Node{ID: n.coord.NodeID(), Host: host, DataDir: dir},
-		Cluster: n.coord,
-		Lake:    n.names.bucket,
-		Tables:  n.connectors.ClaimedTables(),
-		Log:     n.log,
+		Self:         clusterstate.Node{ID: n.coord.NodeID(), Host: host, DataDir: dir},
+		Cluster:      n.coord,
+		Lake:         n.uncheckedLake,
+		Tables:       n.connectors.ClaimedTables(),
+		NeedsLake:    n.needsOwnLake,
+		HasCommitted: n.hasCommitted,
+		Memory:       n.memory,
+		Log:          n.log,
 	})
 
 	n.recorder.Store(recorder)
 	problems := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "sluice_cluster_problems",
-		Help: "Problems of the whole cluster: lost connectors, or connectors that are not saved in the lake.",
+		Help: "Problems of the whole cluster: a missing lake, lost connectors, or connectors that are not saved in the lake.",
 	}, func() float64 { return float64(len(recorder.Problems())) })
 	return admittedOwnership{n.coord, recorder}, n.metrics.Register(problems)
 }
@@ -100,6 +103,7 @@ func (n *Node) serveRecord() {
 		n.api.SaveChanges(recordBackup{recorder})
 	}
 	n.api.ServeRestore(n.restoreFromLake)
+	n.api.ServeAcceptLake(n.acceptLake)
 }
 
 // problems implements api.Options.Problems.
@@ -116,7 +120,8 @@ func (n *Node) problems(ctx context.Context) []string {
 }
 
 // admittedOwnership hides a node's tasks until it has compared its lake with those of the other nodes. A node that has restarted with a
-// different lake would otherwise write tables there before the leader moves its tasks.
+// different lake would otherwise write tables there before the leader moves its tasks. While the remembered lake is missing, it hides
+// the tasks that need it.
 type admittedOwnership struct {
 	*coordinator.Coordinator
 	recorder *clusterstate.Recorder
@@ -132,12 +137,19 @@ var _ interface {
 // Owned implements worker.Ownership.
 func (o admittedOwnership) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	connectors, assignments, changed := o.Coordinator.Owned()
-	if len(assignments) == 0 || o.recorder.Admitted() {
+	admitted := o.recorder.Admitted()
+	if len(assignments) == 0 || (admitted && !o.recorder.Memory.IsMissing()) {
 		return connectors, assignments, changed
 	}
+
+	mayRun := map[string]bool{}
+	for _, c := range connectors {
+		mayRun[c.Name] = admitted && !o.recorder.NeedsLake(c)
+	}
+
 	again := make(chan struct{})
 	time.AfterFunc(admissionPoll, func() { close(again) })
-	return connectors, slices.DeleteFunc(assignments, func(a ownership.Assignment) bool { return !a.Revoked }), again
+	return connectors, slices.DeleteFunc(assignments, func(a ownership.Assignment) bool { return !a.Revoked && !mayRun[a.Task.ID.Connector] }), again
 }
 
 // recordBackup saves changes before they are acknowledged. It never fails, because the Raft log has them.

@@ -163,6 +163,7 @@ func (n *Node) listenREST(ctx context.Context, guard *access.Guard) (*tls.Config
 func (n *Node) connectLakeAndBroker(ctx context.Context, defaults config.Defaults) error {
 	s := n.o.Settings
 	n.lakes = &lakes{cache: newCache(s.MemoryLimit, n.metrics), journal: publisher.NewJournal()}
+	n.loadMemory()
 	n.writes = writecheck.New(s.NodeID)
 	n.publishing = n.newPublishing()
 	n.names = n.namedLake()
@@ -176,7 +177,7 @@ func (n *Node) connectLakeAndBroker(ctx context.Context, defaults config.Default
 
 	for _, plugin := range defaults.Registry.Plugins(true) {
 		// Validation also checks what a configuration refers to, such as the tables of a query.
-		plugin.Look = n.connectors.Check
+		plugin.Look = n.checkConnector
 	}
 
 	if err := checkProperties(n.useDirectSources(kafkaProperties, defaults)); err != nil {
@@ -285,7 +286,7 @@ func (n *Node) createWorker(ctx context.Context, defaults config.Defaults) error
 		Node:            s.NodeID,
 		Ownership:       owner,
 		Kafka:           kafka.Properties(s.Kafka),
-		OpenLake:        n.lakes.watching(n.writes.Watch(openLake)),
+		OpenLake:        n.guardTasks(n.lakes.watching(n.writes.Watch(openLake))),
 		Formats:         n.formats,
 		Defaults:        defaults.ForTasks(),
 		DataDir:         s.DataDir,

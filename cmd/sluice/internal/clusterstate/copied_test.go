@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/lakememory"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -24,11 +25,13 @@ func TestACopyOfASingleNodeRunsOnlyWithoutTheOriginal(t *testing.T) {
 		runCopy := func() error {
 			cluster := &testCluster{id: "c", leader: "n1"}
 			copied := New(Options{
-				Self:    Node{ID: "n1", Host: "new", DataDir: t.TempDir()},
-				Cluster: laterMember{testMember{cluster, "n1"}},
-				Tables:  cluster.tables,
-				Lake:    func(context.Context) (store.Bucket, error) { return lake, nil },
-				Log:     slog.New(slog.DiscardHandler),
+				Memory:       expect.Must(lakememory.Load(lakememory.Options{Dir: t.TempDir()})),
+				HasCommitted: func(store.Bucket) bool { return false },
+				Self:         Node{ID: "n1", Host: "new", DataDir: t.TempDir()},
+				Cluster:      laterMember{testMember{cluster, "n1"}},
+				Tables:       cluster.tables,
+				Lake:         func(context.Context) (store.Bucket, error) { return lake, nil },
+				Log:          slog.New(slog.DiscardHandler),
 			})
 			cluster.nodes = map[string]*Recorder{"n1": copied}
 

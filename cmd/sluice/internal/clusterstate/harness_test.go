@@ -13,9 +13,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/lakememory"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // testCluster stands in for Raft, so that minutes pass at no cost. The tests of package node use the real coordinator.
@@ -30,6 +32,10 @@ type testCluster struct {
 	index, membersChangedAt atomic.Uint64
 	// cutOff has the index that each node without a lease had applied when it lost contact.
 	cutOff sync.Map
+	// isUpgraded reports that release 0.9 has founded the cluster, and isMixed that a member still runs it.
+	isUpgraded, isMixed bool
+	acceptsAnyLake      bool
+	hasCommitted        atomic.Bool
 
 	mu         sync.Mutex
 	leader     string
@@ -84,6 +90,10 @@ func (c *testCluster) start(node string, lake store.Bucket) {
 		Tables:  c.tables,
 		Lake:    func(context.Context) (store.Bucket, error) { return lake, nil },
 		Log:     slog.New(slog.DiscardHandler),
+
+		NeedsLake:    func(ownership.Connector) bool { return true },
+		HasCommitted: func(store.Bucket) bool { return node == "n1" && c.hasCommitted.Load() },
+		Memory:       expect.Must(lakememory.Load(lakememory.Options{Dir: c.dirs[node], Address: lake.URL(), AcceptsAny: c.acceptsAnyLake})),
 	})
 
 	c.locked(func() { c.nodes[node] = k })
@@ -169,6 +179,15 @@ func (c *testCluster) ClusterID() string                 { return c.id }
 func (c *testCluster) Dashboards() []ownership.Dashboard { return nil }
 func (c *testCluster) Board(string, uint64) notice.Board { return &c.notices }
 func (c *testCluster) Sync(context.Context) error        { return nil }
+
+func (c *testCluster) CanRequire(uint32) bool { return !c.isMixed }
+
+func (c *testCluster) FirstVersion() uint32 {
+	if c.isUpgraded {
+		return 13
+	}
+	return 14
+}
 
 // testMember is the cluster as one node sees it.
 type testMember struct {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/lakememory"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -40,6 +41,9 @@ type report struct {
 	// Compared reports whether the node knows if it has the right lake. If it has a different one, Witness is the evidence.
 	Compared bool     `json:"compared"`
 	Witness  *witness `json:"witness,omitempty"`
+	// Memory is what the node remembers, and Missing reports that its lake is not that one. Only reportForPeers sets them.
+	Memory  lakememory.Facts `json:"memory,omitzero"`
+	Missing bool             `json:"missing,omitempty"`
 	// Eligible reports whether the node could be the writer. The remaining fields only count for the writer.
 	Eligible  bool     `json:"eligible"`
 	SaveFails bool     `json:"save_fails"`
@@ -72,7 +76,10 @@ func (rec *Recorder) Answer(ctx context.Context, body []byte) (out []byte, mine 
 func (rec *Recorder) reportForPeers() report {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
+
 	r := rec.own
+	r.Memory = rec.Memory.Facts()
+	r.Missing = rec.Memory.IsMissing()
 	if time.Since(rec.roundAt) > roundTimeout+2*Interval {
 		r.Read = ownership.Unreachable
 		r.Eligible = false

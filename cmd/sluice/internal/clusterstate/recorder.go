@@ -2,11 +2,13 @@ package clusterstate
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/lakememory"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/delay"
@@ -32,6 +34,8 @@ type Cluster interface {
 	HoldsLease() bool
 	StateIndex() uint64
 	Term() uint64
+	FirstVersion() uint32
+	CanRequire(version uint32) bool
 	MembersChangedAt() uint64
 	Members() []ownership.Member
 	Connectors() []ownership.Connector
@@ -50,7 +54,12 @@ type Options struct {
 	Lake func(context.Context) (store.Bucket, error)
 	// Tables returns the sorted paths of the tables in that lake, by connector.
 	Tables func() map[string][]string
-	Log    *slog.Logger
+	// NeedsLake reports whether a connector writes to that lake, even if it has no tables yet.
+	NeedsLake func(ownership.Connector) bool
+	// HasCommitted reports whether the node has committed to a table in that lake.
+	HasCommitted func(store.Bucket) bool
+	Memory       *lakememory.Memory
+	Log          *slog.Logger
 }
 
 // Recorder is one node's part in keeping the record. Every node compares its lake with those of the others. One of the nodes that see the
@@ -61,8 +70,14 @@ type Recorder struct {
 	started  chan struct{} // closed after the first round that has come to a result
 	admitted atomic.Bool
 	fatal    atomic.Pointer[error] // why the node must stop
+	unbegun  atomic.Pointer[error] // why the defaults of a new lake are not recorded yet
 
-	behindSince time.Time // only used by Run
+	// Only Run uses these.
+	behindSince time.Time
+	hasDefaults bool
+	hasSearched bool // for tables
+	wasMissing  bool
+	memoryFails bool
 
 	publicConfigs controlround.Memo[map[string]string] // without their secrets
 	writesBegun   atomic.Uint64
@@ -119,6 +134,7 @@ func (rec *Recorder) Run(ctx context.Context) error {
 		}
 
 		if !delay.Sleep(ctx, pause) {
+			rec.remember(ctx) // The first table may be newer than the last round.
 			return nil
 		}
 	}
@@ -136,8 +152,10 @@ func (rec *Recorder) round(ctx context.Context) {
 	}
 
 	peers := rec.askPeers(ctx)
+	rec.learn(ctx, peers)
+	refused := rec.Memory.Err() != nil
 	current := rec.compare(ctx, peers)
-	rec.chooseWriter(current, peers)
+	rec.chooseWriter(current && !refused, peers)
 	rec.save(ctx, false)
 
 	// In a new cluster, the first probe has found no heartbeat. The node must have seen one before it runs tasks, or it could not continue
@@ -148,9 +166,13 @@ func (rec *Recorder) round(ctx context.Context) {
 
 	rec.update(func(own *report) {
 		// Without a heartbeat there is nothing to compare yet. If none can be written, as on a full disk, tasks must run nevertheless.
-		decided := own.Heartbeat.exists() || own.SaveFails || peers[rec.writer].SaveFails
+		decided := own.Heartbeat.exists() || own.SaveFails || peers[rec.writer].SaveFails || refused
 		own.Compared = own.Compared || own.Witness != nil || (current && decided)
 	})
+
+	rec.keepDefaults(ctx)
+	rec.remember(ctx)
+	rec.reportMissing()
 }
 
 // Probe reads the cluster's heartbeat, which also shows whether the node reaches the lake.
@@ -159,6 +181,7 @@ func (rec *Recorder) Probe(ctx context.Context) error {
 	h, err := rec.readHeartbeat(ctx)
 	if err == nil {
 		rec.noteSighting(ctx, h, began)
+		rec.recognize(ctx, h, began)
 	}
 	return err
 }
@@ -203,6 +226,10 @@ func (rec *Recorder) AwaitStart(ctx context.Context) {
 
 // Problems returns what is wrong with the cluster as a whole, each with its fix.
 func (rec *Recorder) Problems() []string {
+	if err := rec.Memory.Err(); errors.Is(err, lakememory.ErrMissing) {
+		return []string{err.Error()}
+	}
+
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	if rec.writer == rec.Self.ID {

@@ -33,11 +33,16 @@ type witness struct {
 func (rec *Recorder) Verdict() (verdict ownership.Reach, reason string) {
 	switch own := rec.report(); {
 	case own.Witness != nil:
-		return ownership.DifferentLake, fmt.Sprintf("it sees a different lake than node %s, so it gets no tasks: give all nodes the same "+
+		reason = fmt.Sprintf("it sees a different lake than node %s, so it gets no tasks: give all nodes the same "+
 			"lake.url, on object storage or a shared file system (deploy/runbooks/different-lake.md)", own.Witness.Node)
+		if rec.Memory.HasMoved() {
+			reason += fmt.Sprintf(". Its lake.url is %s, but the cluster's tables were in %s", rec.Memory.Address(), rec.Memory.Facts().Address)
+		}
+		return ownership.DifferentLake, reason
 	case !own.Compared:
 		return ownership.NotProbed, "it has not yet compared its lake with those of the other nodes"
 	}
+
 	return ownership.Reachable, ""
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/lakememory"
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/ownership"
@@ -62,7 +63,7 @@ func (rec *Recorder) save(ctx context.Context, renew bool) {
 	if err == nil {
 		rec.lastWrite = number
 	}
-	if errors.Is(err, errUnsettled) || errors.Is(err, context.Canceled) {
+	if errors.Is(err, errUnsettled) || errors.Is(err, lakememory.ErrMissing) || errors.Is(err, context.Canceled) {
 		return
 	}
 	rec.reportProblems(err)
@@ -111,6 +112,12 @@ func (rec *Recorder) write(ctx context.Context, lake store.Bucket) error {
 	if err != nil && !isNew && !errors.Is(err, errUnreadable) {
 		return err
 	}
+	if isNew {
+		if err := rec.Memory.Examine(ctx, lake); err != nil {
+			return err
+		}
+	}
+
 	if err := rec.checkNotCopy(stored, last); err != nil {
 		return err
 	}
@@ -120,6 +127,7 @@ func (rec *Recorder) write(ctx context.Context, lake store.Bucket) error {
 
 	record := rec.current(stored)
 	rec.others.settle(&record, isNew)
+	rec.learnPredecessors(record)
 	rec.reportConflicts(record)
 	if !reflect.DeepEqual(record, stored) {
 		if err := lake.Put(ctx, recordKey(id), encode(record)); err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/internal/lakememory"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
@@ -30,6 +31,9 @@ func recorderOf(tb testing.TB, lake store.Bucket, props map[string]string, table
 		Log:     slog.New(slog.DiscardHandler),
 		Lake:    func(context.Context) (store.Bucket, error) { return lake, nil },
 		Tables:  func() map[string][]string { return map[string][]string{"shop": tables} },
+
+		HasCommitted: func(store.Bucket) bool { return false },
+		Memory:       expect.Must(lakememory.Load(lakememory.Options{Dir: tb.TempDir(), Address: lake.URL()})),
 	})
 }
 

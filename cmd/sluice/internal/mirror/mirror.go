@@ -143,7 +143,7 @@ func (m *Mirror) startNode(ctx context.Context, declared []declaration, onDemand
 		err = saved.prepareNode()
 	}
 	if err == nil {
-		err = m.limitVersions(ctx, declared, saved)
+		err = m.applyLakeDefaults(ctx, declared, saved)
 	}
 	var n *node.Node
 
@@ -156,6 +156,7 @@ func (m *Mirror) startNode(ctx context.Context, declared []declaration, onDemand
 			EmbeddedBroker:  onDemand,
 			Timing:          coordinator.Timing{Discover: discoverEvery},
 			VersionsMax:     m.versionsMax,
+			NewLake:         m.hasNewLake,
 			KeepVersionsFor: m.keepVersionsFor,
 		})
 	}

@@ -33,8 +33,9 @@ type Options struct {
 	// Settle limits how long a stopping mirror waits for silver to catch up. The default is 5 s.
 	Settle time.Duration
 
-	// These are for node.Options. limitVersions sets versionsMax, and the soak benchmark shortens keepVersionsFor.
+	// These are for node.Options. applyLakeDefaults sets the first two, and the soak benchmark shortens keepVersionsFor.
 	versionsMax     int64
+	hasNewLake      bool
 	keepVersionsFor time.Duration
 }
 

@@ -2,17 +2,29 @@ package mirror
 
 import (
 	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"strconv"
 
 	"sluice.io/sluice/cmd/sluice/internal/lakedefaults"
 	"sluice.io/sluice/connectors/config"
 )
 
-// limitVersions finds the lake's default for versions.max, and shows it in the configuration of the sinks.
-func (m *Mirror) limitVersions(ctx context.Context, declared []declaration, saved *backup) error {
-	limit, err := lakedefaults.VersionsMax(ctx, saved.lake)
-	if err != nil || limit == 0 {
+// applyLakeDefaults finds the lake's defaults, and shows the one for versions.max in the configuration of the sinks.
+func (m *Mirror) applyLakeDefaults(ctx context.Context, declared []declaration, saved *backup) error {
+	_, err := os.Stat(filepath.Join(saved.dir, "raft"))
+	isFirstRun := errors.Is(err, fs.ErrNotExist) && saved.loaded == nil
+	defaults, err := lakedefaults.Standalone(ctx, saved.lake, isFirstRun)
+	if err != nil {
 		return err
+	}
+
+	m.hasNewLake = defaults.IsNew()
+	limit := defaults.VersionsMax
+	if limit == 0 {
+		return nil
 	}
 
 	m.versionsMax = limit

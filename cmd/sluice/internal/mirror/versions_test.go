@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"crypto/rand"
 	"os"
 	"path/filepath"
 	"testing"
@@ -24,24 +25,43 @@ func openLake(t *testing.T, url string) store.Bucket {
 func TestOnlyANewLakeInADirectoryLimitsVersions(t *testing.T) {
 	expect := func(url string, want int64) {
 		t.Helper()
-		if got, err := lakedefaults.VersionsMax(t.Context(), openLake(t, url)); got != want || err != nil {
-			t.Errorf("%s: got %d, %v; want %d", url, got, err, want)
+		if got, err := lakedefaults.Standalone(t.Context(), openLake(t, url), true); got.VersionsMax != want || err != nil {
+			t.Errorf("%s: got %d, %v; want %d", url, got.VersionsMax, err, want)
 		}
 	}
 
 	fresh, released := filepath.Join(t.TempDir(), "lake"), t.TempDir()
 	expect("file://"+fresh, 1000)
-	const stored = `{"version":1,"versions_max":1000}` + "\n"
+	const stored = `{"version":1,"versions_max":1000,"begun_with":14}` + "\n"
 	if text, err := os.ReadFile(filepath.Join(fresh, "_sluice", "defaults.json")); string(text) != stored {
 		t.Errorf("defaults.json is %s, %v", text, err)
 	}
 
 	for _, dir := range []string{fresh, released} {
-		must(t, os.MkdirAll(filepath.Join(dir, "bronze", "orders"), 0o755))
+		must(t, openLake(t, "file://"+dir).Put(t.Context(), "bronze/orders/_delta_log/00000000000000000000.json", []byte("{}")))
 	}
 	expect("file://"+fresh, 1000)
 	expect("file://"+released, 0)
 	expect("mem://"+t.Name(), 0)
+}
+
+func TestOnlyTheFirstRunOfAMirrorBeginsANewLake(t *testing.T) {
+	for _, isFirstRun := range []bool{true, false} {
+		for _, url := range []string{"file://" + t.TempDir(), "mem://" + rand.Text()} {
+			saved := &backup{lake: openLake(t, url), dir: t.TempDir()}
+			for _, hasRun := range []bool{!isFirstRun, true} {
+				if hasRun {
+					must(t, os.MkdirAll(filepath.Join(saved.dir, "raft"), 0o755))
+				}
+
+				m := &Mirror{}
+				must(t, m.applyLakeDefaults(t.Context(), nil, saved))
+				if m.hasNewLake != isFirstRun {
+					t.Errorf("%s is new: %t, want %t", url, m.hasNewLake, isFirstRun)
+				}
+			}
+		}
+	}
 }
 
 func TestMirrorKeepsTheUsersVersionLimit(t *testing.T) {
@@ -67,7 +87,7 @@ func TestMirrorKeepsTheUsersVersionLimit(t *testing.T) {
 			{name: "shop-lake", config: map[string]string{key: c.given}, defaults: map[string]string{}},
 		}
 
-		must(t, m.limitVersions(t.Context(), declared, &backup{lake: openLake(t, "file://"+t.TempDir()), loaded: c.last}))
+		must(t, m.applyLakeDefaults(t.Context(), declared, &backup{lake: openLake(t, "file://"+t.TempDir()), loaded: c.last}))
 		if was := c.last.Connector("shop-lake"); was != nil {
 			m.keepStored(declared[1], was.Config)
 		}
