@@ -12,7 +12,7 @@ const (
 	VersionsRetentionKey = "versions.retention.ms"
 )
 
-// effectVersionLimit is the Problem.Kind of the warning that a connector gets the limit of a new lake.
+// effectVersionLimit is the Problem.Kind of the note that a connector gets the limit of a new lake.
 const effectVersionLimit = "version-limit"
 
 // maxRetentionMs is a hundred years, which a time.Duration can still hold.
@@ -132,7 +132,7 @@ func (e *evaluation) versionLimitNotes() []Problem {
 		return nil
 	}
 
-	text := fmt.Sprintf("to limit disk use, each table keeps its latest %d versions, and at least 30 minutes of them. Time travel and undo "+
+	text := fmt.Sprintf("To limit disk use, each table keeps its latest %d versions, and at least 30 minutes of them. Time travel and undo "+
 		"reach back only that far. Set versions.max=0 to keep seven days.", limit)
-	return []Problem{{Reason: text, Note: true, Kind: effectVersionLimit}}
+	return []Problem{{Key: VersionsMaxKey, Reason: text, Note: true, Kind: effectVersionLimit}}
 }

@@ -97,7 +97,7 @@ func TestAllNodesStartOnAMistypedLake(t *testing.T) {
 	mistyped := h.lake + "x"
 	n = h.startAll("lake.url", "file://"+mistyped)
 	both := "its tables were in file://" + h.lake + ", but lake.url file://" + mistyped
-	for _, route := range []string{"cluster", "doctor", "connectors/shop/health"} {
+	for _, route := range []string{"cluster", "doctor", "connectors/shop/notices"} {
 		n.until("/sluice/v1/"+route, both)
 	}
 
@@ -121,7 +121,7 @@ func TestAnUnmountedLakeReturnsOrIsGivenUp(t *testing.T) {
 		h.stopAll()
 		h.must(os.Rename(h.lake, h.lake+".volume"))
 		n = h.startAll()
-		n.until("/sluice/v1/connectors/shop/health", "Mount or restore the lake")
+		n.until("/sluice/v1/connectors/shop/notices", "Mount or restore the lake")
 		h.wantAbsent(h.lake)
 	}
 
