@@ -279,7 +279,7 @@ func (s *Server) listTables(ctx context.Context, c ownership.Connector) ([]datab
 	return out, nil
 }
 
-// absentTopics returns warnings about the topics of a valid sink that the broker does not have. They are no errors, since a
+// absentTopics returns warnings about the topics of a valid sink that the broker does not list. They are no errors, since a
 // connector waits for its topics.
 func (s *Server) absentTopics(ctx context.Context, props map[string]*string) (warnings []string) {
 	sink, err := config.Parse(withName(props), s.Defaults)
@@ -299,14 +299,16 @@ func (s *Server) absentTopics(ctx context.Context, props map[string]*string) (wa
 		names[i] = t.Name
 	}
 	if sink.TopicsRegex != "" && !slices.ContainsFunc(names, sink.Reads) {
-		return []string{"topics.regex matches no topic of the broker, so the connector waits for one. It must match the whole name."}
+		return []string{"topics.regex matches no topic of the broker, so the connector waits for one. It must match the whole name, " +
+			"and Kafka's ACLs must allow Describe and Read on the topic."}
 	}
 
 	for _, name := range sink.Topics {
 		if slices.Contains(names, name) {
 			continue
 		}
-		text := fmt.Sprintf("topics lists %s, but the broker has no such topic, so the connector waits for it.", name)
+		text := fmt.Sprintf("topics lists %s, but the broker has no such topic, or its ACLs hide it from this user. "+
+			"Create the topic, or allow Describe and Read on it.", name)
 		if meant := spelling.Nearest(name, names, 1+len(name)/5); meant != "" {
 			text += " Did you mean " + meant + "?"
 		}
