@@ -17,6 +17,9 @@ import (
 // brokerTimeout is how long each broker may take to answer a probe.
 const brokerTimeout = 4 * time.Second
 
+// contactPoll is how often a starting node looks whether it has reached Kafka, and can go on to its brokers.
+const contactPoll = 50 * time.Millisecond
+
 // missingBrokers describes the brokers that the cluster of Kafka lists as running, but that this node does not reach.
 type missingBrokers struct {
 	addresses string
@@ -31,11 +34,13 @@ func (m *missingBrokers) reason() string {
 
 // watchBrokers probes each broker until ctx ends. The probe of Kafka as a whole is content with any of them.
 func (n *Node) watchBrokers(ctx context.Context) {
-	for {
-		if !delay.Sleep(ctx, probeInterval) {
-			return
+	for pause := time.Duration(0); delay.Sleep(ctx, pause); {
+		reach, _ := n.kafkaProbe.result()
+		pause = probeInterval
+		if reach == ownership.NotProbed {
+			pause = contactPoll
 		}
-		if reach, _ := n.kafkaProbe.result(); reach != ownership.Reachable {
+		if reach != ownership.Reachable {
 			continue
 		}
 
@@ -51,7 +56,22 @@ func (n *Node) watchBrokers(ctx context.Context) {
 		case missing == nil && before != nil:
 			n.log.Info("this node reaches all running Kafka brokers again")
 		}
+
+		if !n.kafkaProbe.brokersChecked.Load() && (missing == nil || n.othersMissBrokers(ctx)) {
+			n.kafkaProbe.brokersChecked.Store(true)
+		}
 	}
+}
+
+// othersMissBrokers reports whether other nodes reach some of the brokers, but none reaches all.
+func (n *Node) othersMissBrokers(ctx context.Context) bool {
+	reaches := map[ownership.Reach]bool{}
+	for _, c := range n.coord.Conditions(ctx) {
+		if c.Node != n.coord.NodeID() && c.Problem == "" {
+			reaches[c.Fitness.Kafka] = true
+		}
+	}
+	return reaches[ownership.Partial] && !reaches[ownership.Reachable]
 }
 
 // findMissingBrokers returns nil if all brokers answer.

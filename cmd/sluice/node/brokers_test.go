@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -17,23 +19,11 @@ import (
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/internal/testkit/faultproxy"
 	"sluice.io/sluice/internal/testkit/ports"
+	"sluice.io/sluice/internal/testkit/proc"
 )
-
-// withoutRoute is a test whose nodes cannot connect to one address.
-type withoutRoute struct {
-	testing.TB
-	address string
-}
-
-func (w withoutRoute) Context() context.Context {
-	return standin.With(w.TB.Context(), func(ctx context.Context, network, address string) (net.Conn, error) {
-		if address == w.address {
-			return nil, syscall.EHOSTUNREACH
-		}
-		return new(net.Dialer).DialContext(ctx, network, address)
-	})
-}
 
 func TestTasksLeaveANodeThatMissesTheirBroker(t *testing.T) {
 	t.Parallel()
@@ -47,7 +37,7 @@ func TestTasksLeaveANodeThatMissesTheirBroker(t *testing.T) {
 
 	// Balancing alone would leave one of the two topics of that broker on n1, or move nothing while their tasks are blocked.
 	o := Options{Timing: coordinator.Timing{Unfit: 300 * time.Millisecond, Balance: 200 * time.Millisecond}}
-	n1 := startNodeWith(withoutRoute{t, missed}, o, b.Servers(), "peer.listen", seed)
+	n1 := startNodeWith(&behindFirewall{TB: t, blocked: []string{missed}}, o, b.Servers(), "peer.listen", seed)
 	for topic := range leaders {
 		n1.createSink(topic, topic)
 		b.Put(broker.Rec(topic, 0, `{"id":1}`, cdctest.Event{After: `{"id":1}`, LSN: 1}.String()))
@@ -71,6 +61,53 @@ func TestTasksLeaveANodeThatMissesTheirBroker(t *testing.T) {
 	if slices.Sort(blocked); fmt.Sprint(blocked) != "[items/p/items/0 orders/p/orders/0]" {
 		t.Errorf("the blocked tasks are %v", blocked)
 	}
+}
+
+// behindFirewall is a test whose nodes cannot connect to some addresses until it is opened.
+type behindFirewall struct {
+	testing.TB
+	blocked []string
+	isOpen  atomic.Bool
+}
+
+func (f *behindFirewall) Context() context.Context {
+	return standin.With(f.TB.Context(), func(ctx context.Context, network, address string) (net.Conn, error) {
+		if !f.isOpen.Load() && slices.Contains(f.blocked, address) {
+			return nil, syscall.EHOSTUNREACH
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	})
+}
+
+func TestANodeThatAloneReachesOnlyTheBootstrapAddressIsNotReady(t *testing.T) {
+	t.Parallel()
+	b := broker.Start(t, kfake.NumBrokers(2))
+	bootstrap := expect.Must(faultproxy.Listen("127.0.0.1:0", b.ListenAddrs()[0], nil))
+	t.Cleanup(func() { _ = bootstrap.Close() })
+
+	seed, lake := ports.Address(t), "file://"+t.TempDir()
+	join := func(tb testing.TB, id string) *testNode {
+		return startNode(tb, bootstrap.Addr().String(), nil, "node.id", id, "lake.url", lake, "peer.listen", ports.Address(t),
+			"cluster.join", seed)
+	}
+
+	// A fault that all nodes share does not take them out of a load balancer.
+	firewall := &behindFirewall{TB: t, blocked: b.ListenAddrs()}
+	first := startNode(firewall, bootstrap.Addr().String(), nil, "lake.url", lake, "peer.listen", seed)
+	first.awaitReadiness(http.StatusOK, "ok")
+	join(firewall, "n2").awaitReadiness(http.StatusOK, "ok")
+	first.awaitReadiness(http.StatusOK, "ok")
+
+	join(t, "n3").awaitReadiness(http.StatusOK, "ok")
+	late := join(firewall, "n4")
+	proc.Eventually(t, time.Minute, "n4 has checked its lake and the brokers", func() (bool, string) {
+		f := late.fitness()
+		return f.Lake == ownership.Reachable && f.Kafka == ownership.Partial, fmt.Sprint(f)
+	})
+	expect.Contains(t, late.call("GET", "/readyz", "", http.StatusServiceUnavailable), "advertised.listeners")
+
+	firewall.isOpen.Store(true)
+	late.awaitReadiness(http.StatusOK, "ok")
 }
 
 func TestWhichTasksNeedABroker(t *testing.T) {

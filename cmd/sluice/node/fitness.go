@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -108,6 +109,11 @@ func (n *Node) checkFitness() error {
 	comparing := f.Lake == ownership.NotProbed && len(n.coord.Members()) > 1
 	if f.Lake == ownership.DifferentLake || comparing || n.kafkaProbe.onlyOthersReach() || n.lakeProbe.onlyOthersReach() {
 		return fmt.Errorf("%w: %s", api.ErrStarting, f.Reason)
+	}
+
+	// The bootstrap address may answer although the addresses that the brokers advertise do not.
+	if !n.kafkaProbe.brokersChecked.Load() && n.kafkaProbe.othersReach() {
+		return fmt.Errorf("%w: %s", api.ErrStarting, cmp.Or(f.Reason, "it is still connecting to Kafka's brokers"))
 	}
 	return nil
 }

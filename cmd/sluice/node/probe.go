@@ -33,6 +33,8 @@ type probe struct {
 	contact, check func(context.Context) error
 	// missing is set while the node reaches only some brokers of Kafka.
 	missing atomic.Pointer[missingBrokers]
+	// brokersChecked is set once the node has reached all running brokers, or has found that no other node does.
+	brokersChecked atomic.Bool
 
 	mu        sync.Mutex
 	contacted bool
@@ -118,6 +120,13 @@ func (p *probe) noteOthers(reach bool) {
 	if reach {
 		p.othersAt = time.Now()
 	}
+}
+
+// othersReach reports whether another node reaches the service.
+func (p *probe) othersReach() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return time.Since(p.othersAt) < othersMemory
 }
 
 // onlyOthersReach reports whether this node has not reached the service since it started, while another node does.
