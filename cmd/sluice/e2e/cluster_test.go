@@ -34,17 +34,28 @@ type cluster struct {
 	load   *shopLoad
 }
 
+// pidPending is the pid of a node whose process may already run, while the test does not know its number yet.
+const pidPending = -1
+
 // owner returns the name of the node that opened a connection, or "" for the test itself.
-func (c *cluster) owner(_, remote net.Addr) string {
+func (c *cluster) owner(local, remote net.Addr) string {
 	var pids []int
 	byPid := map[int]string{}
 	for _, n := range c.nodes {
-		if pid := int(n.pid.Load()); pid != 0 {
+		pid := int(n.pid.Load())
+		if pid == pidPending {
+			byPid[0] = faultproxy.Unidentified
+		} else if pid != 0 {
 			pids = append(pids, pid)
 			byPid[pid] = n.id
 		}
 	}
-	return byPid[faultproxy.Pid(remote, pids)]
+
+	pid, listed := faultproxy.Pid(local, remote, pids)
+	if !listed {
+		return faultproxy.Unidentified
+	}
+	return byPid[pid]
 }
 
 // startAll starts the nodes in any order and waits until all of them are ready.

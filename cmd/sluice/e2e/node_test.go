@@ -73,6 +73,7 @@ func (n *node) start(tb testing.TB) {
 	if n.manyRuns {
 		env = append([]string{"SLUICE_INDEX_BYTES=3200"}, env...)
 	}
+	n.pid.Store(pidPending)
 	n.Process = proc.Start(tb, strings.TrimSpace("sluice serve "+n.id), env, bin, n.args...)
 	n.pid.Store(int64(n.Pid()))
 }

@@ -131,6 +131,11 @@ func (p *Proxy) faultOf(who string) Fault {
 	if f, ok := p.by[who]; ok {
 		return f
 	}
+	for _, f := range p.by {
+		if f.Cut && who == Unidentified {
+			return f
+		}
+	}
 	return p.all
 }
 

@@ -102,14 +102,36 @@ func TestFaults(t *testing.T) {
 	}
 }
 
+func TestAnUnidentifiedCallerDoesNotPassACut(t *testing.T) {
+	p, err := Listen("127.0.0.1:0", echo(t).Addr().String(), func(_, _ net.Addr) string { return Unidentified })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+
+	c := dial(t, p)
+	if !hears(t, c, time.Minute) {
+		t.Fatal("nothing comes back without a fault")
+	}
+
+	p.SetFor("n2", Fault{Cut: true})
+	if hears(t, c, time.Minute) {
+		t.Fatal("a connection that may be of n2 is not cut")
+	}
+}
+
 func TestPid(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux says which process a connection belongs to")
 	}
 
 	found := make(chan int, 1)
-	p, err := Listen("127.0.0.1:0", echo(t).Addr().String(), func(_, remote net.Addr) string {
-		found <- Pid(remote, []int{1, os.Getpid()})
+	p, err := Listen("127.0.0.1:0", echo(t).Addr().String(), func(local, remote net.Addr) string {
+		if _, listed := Pid(&net.TCPAddr{Port: 1}, remote, []int{os.Getpid()}); listed {
+			t.Error("the connection is taken for one from the same port to another server")
+		}
+		pid, _ := Pid(local, remote, []int{1, os.Getpid()})
+		found <- pid
 		return ""
 	})
 	if err != nil {
