@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime/debug"
 	"strings"
 	"testing"
@@ -46,6 +47,26 @@ func TestEverythingHasTheSameNumber(t *testing.T) {
 				t.Errorf("%s does not contain %q", file, text)
 			}
 		}
+	}
+}
+
+func TestPackagesAndImageAreBuiltWithTheSameGo(t *testing.T) {
+	versionIn := func(file, before string) string {
+		content, err := os.ReadFile(filepath.Join(top, file))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		match := regexp.MustCompile(before + `(\d+\.\d+\.\d+)`).FindSubmatch(content)
+		if match == nil {
+			t.Fatalf("%s names no patch level of Go", file)
+		}
+		return string(match[1])
+	}
+
+	image := versionIn("deploy/docker/Dockerfile", "golang:")
+	if packages := versionIn(".github/workflows/release.yml", `go-version: "`); packages != image {
+		t.Errorf("the packages are built with Go %s, but the image with %s", packages, image)
 	}
 }
 
