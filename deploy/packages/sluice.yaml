@@ -2,7 +2,7 @@
 # This file can be read by all users. Secrets go to /etc/sluice/sluice.env (mode 0600), as SLUICE_… variables.
 data.dir: /var/lib/sluice
 # A folder that the user sluice may write to, or a bucket: s3://bucket/prefix?region=eu-central-1
-# With a directory, set versions.max=1000 on your sinks, or old table versions can fill the disk (docs/sizing.md#old-versions).
+# In a new directory, most tables keep only their latest 1,000 versions, so that they do not fill the disk (docs/sizing.md#old-versions).
 lake.url: file:///var/lib/sluice/lake
 kafka:
   bootstrap.servers: localhost:9092
