@@ -53,6 +53,7 @@ func TestGapEndsWhenTheVolumeIsMountedAgain(t *testing.T) {
 	volume := s.move("")
 	s.change(4, "late")
 	s.start()
+	s.sluice("cluster accept-lake")
 	s.awaitRows(gapSilver, map[int]string{4: "late"})
 	query := filepath.Join(s.dir, "gold.json")
 

@@ -392,7 +392,9 @@ var incidents = []incident{
 		},
 	},
 	{
-		name:   "gold loses a data file of its own",
+		name: "gold loses a data file of its own",
+		// A limit of versions would soon be stored in silver, upon which gold computes its rows again and so replaces the file.
+		config: []string{"silver.vacuum.interval.ms=0"},
 		notice: "file-missing",
 		inGold: true,
 		rows:   []int{1, 2, 3},
