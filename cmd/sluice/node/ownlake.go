@@ -65,11 +65,41 @@ func (n *Node) guardTasks(open lakeOpener) lakeOpener {
 	}
 
 	return func(ctx context.Context, url string) (store.Bucket, error) {
-		if err := recorder.CheckTasks(); err != nil && n.isInOwnLake(url) {
+		if !n.isInOwnLake(url) {
+			return open(ctx, url)
+		}
+		if err := recorder.CheckTasks(); err != nil {
 			return nil, err
 		}
-		return open(ctx, url)
+
+		lake, err := open(ctx, url)
+		if err != nil {
+			return nil, err
+		}
+		return guardedLake{lake, n}, nil
 	}
+}
+
+// guardedLake keeps running tasks from creating their tables again if the lake is unmounted. They would be faster than the next probe.
+type guardedLake struct {
+	store.Bucket
+	n *Node
+}
+
+// PutIfAbsent implements store.Bucket.
+func (b guardedLake) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	if strings.HasSuffix(key, "/_delta_log/00000000000000000000.json") {
+		lake, err := b.n.uncheckedLake(ctx)
+		if err != nil {
+			return err
+		}
+		_ = b.n.memory.Examine(ctx, lake) // Err has the outcome
+	}
+
+	if err := b.n.memory.Err(); errors.Is(err, lakememory.ErrMissing) {
+		return err
+	}
+	return b.Bucket.PutIfAbsent(ctx, key, data)
 }
 
 // isInOwnLake reports whether a URL names the node's lake, or a directory that would be unmounted together with it.

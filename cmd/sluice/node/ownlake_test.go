@@ -136,6 +136,26 @@ func TestAnUnmountedLakeReturnsOrIsGivenUp(t *testing.T) {
 	n.until("/sluice/v1/connectors/shop/health", `"health":"ok"`)
 }
 
+func TestRunningTasksDoNotFillALakeThatWasUnmounted(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, "n1")
+	h.startWithErasure()
+	n := h.startAll()
+	h.flows(n)
+
+	h.must(os.Rename(h.lake, h.lake+".volume"))
+	h.broker.Put(broker.Rec("orders", 0, cdctest.ID(h.rows), cdctest.Event{After: cdctest.ID(h.rows), LSN: h.rows}.String()))
+	n.until("/sluice/v1/connectors/shop/notices", "lake-missing")
+	h.stopAll()
+	for _, table := range []string{"bronze/orders", "silver/orders"} {
+		h.wantAbsent(filepath.Join(h.lake, table, "_delta_log/00000000000000000000.json"))
+	}
+
+	h.must(os.RemoveAll(h.lake))
+	h.must(os.Rename(h.lake+".volume", h.lake))
+	h.goesOnWithErasure(h.startAll())
+}
+
 // This follows deploy/runbooks/move-a-lake.md, including the restarts.
 func TestAMovedLakeNeedsNoConfirmation(t *testing.T) {
 	t.Parallel()
