@@ -149,7 +149,8 @@ func (o admittedOwnership) Owned() ([]ownership.Connector, []ownership.Assignmen
 
 	again := make(chan struct{})
 	time.AfterFunc(admissionPoll, func() { close(again) })
-	return connectors, slices.DeleteFunc(assignments, func(a ownership.Assignment) bool { return !a.Revoked && !mayRun[a.Task.ID.Connector] }), again
+	isHidden := func(a ownership.Assignment) bool { return !a.Revoked && !mayRun[a.Task.ID.Connector] }
+	return connectors, slices.DeleteFunc(assignments, isHidden), again
 }
 
 // recordBackup saves changes before they are acknowledged. It never fails, because the Raft log has them.
