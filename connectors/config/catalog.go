@@ -10,7 +10,7 @@ import (
 
 // catalogKeys are the properties that describe the catalog of a sink.
 var catalogKeys = []string{sinkcatalog.URLKey, sinkcatalog.CredentialKey, sinkcatalog.TokenKey, sinkcatalog.IntervalKey,
-	sinkcatalog.TablesKey, sinkcatalog.HeadersKey, sinkcatalog.AWSKeysKey}
+	sinkcatalog.TablesKey, sinkcatalog.HeadersKey, sinkcatalog.AWSKeysKey, sinkcatalog.StorageKey, sinkcatalog.FormatVersionKey}
 
 // newCatalogParameter matches the parameters of catalog.url that the last release does not know.
 var newCatalogParameter = regexp.MustCompile(`[?&](prefix|id)=`)
@@ -54,6 +54,22 @@ func catalogDefs(add addFunc, out *defs) {
 			_, err := sinkcatalog.ParseNames(v)
 			return err
 		}))
+
+	define(sinkcatalog.StorageKey, String, text(""), "Storage of new entries",
+		"Where the files of a new entry are: lake, or catalog for copies at a location that the catalog chooses. Default: the node's "+
+			"setting in the node's catalog, otherwise lake.", unlessBlank(func(v string) error {
+			_, err := sinkcatalog.ParseStorage(v)
+			return err
+		}))
+	out.needs(anyValue(nextVersion))
+
+	define(sinkcatalog.FormatVersionKey, String, text(""), "Format version of new entries",
+		"Iceberg format version of a new entry: 2 or 3. Default: the node's setting in the node's catalog, otherwise 2.",
+		unlessBlank(func(v string) error {
+			_, err := sinkcatalog.ParseFormatVersion(v)
+			return err
+		}))
+	out.needs(anyValue(nextVersion))
 }
 
 // unlessBlank returns a check that applies a function to values that are not blank.
@@ -79,6 +95,12 @@ func (e *evaluation) catalogRules() {
 	if address == "" {
 		e.refuseIdle("it has no effect without "+sinkcatalog.URLKey, "set that too, or remove this property", catalogKeys...)
 		return
+	}
+
+	if catalog := e.catalog(); catalog != nil {
+		if err := catalog.Entries.Check(address); err != nil {
+			e.message(sinkcatalog.StorageKey, invalid(*e.shownRaw(sinkcatalog.StorageKey), sinkcatalog.StorageKey, err.Error()))
+		}
 	}
 
 	u, err := url.Parse(address)

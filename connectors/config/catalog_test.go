@@ -18,6 +18,9 @@ func TestCatalogOfASink(t *testing.T) {
 		"catalog.credential": "${env:A}",
 		"catalog.interval":   "5s",
 		"catalog.tables":     "silver/t:db.t",
+
+		"catalog.storage":        "Catalog",
+		"catalog.format.version": "3",
 	}
 	if _, err := Parse(props, d); err == nil || !strings.Contains(err.Error(), "no effect without catalog.url") {
 		t.Errorf("without catalog.url: %v", err)
@@ -28,6 +31,9 @@ func TestCatalogOfASink(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
+	expect.Prints(t, s.Catalog.Entries, "{catalog 3}")
+	expect.Equal(t, NewRegistry("").MinVersion(props), nextVersion)
 
 	namespace, table := s.Catalog.Name(s.SilverTable("t"))
 	if s.Catalog.Credential != "id:secret" || s.Catalog.Interval != 5*time.Second || namespace[0] != "db" || table != "t" {
@@ -65,7 +71,7 @@ func TestNestedKeysOfPublishedTablesCauseAWarning(t *testing.T) {
 	}
 }
 
-func TestCredentialsThatACatalogWouldNotGetAreRefused(t *testing.T) {
+func TestPropertiesThatDoNotSuitACatalogAreRefused(t *testing.T) {
 	t.Parallel()
 
 	const rest, glue = "catalog.url=iceberg+https://catalog", "catalog.url=iceberg+glue://?region=r"
@@ -75,6 +81,11 @@ func TestCredentialsThatACatalogWouldNotGetAreRefused(t *testing.T) {
 		glue + " catalog.headers=A:b":                    "only a REST catalog",
 		glue + " catalog.aws.credential=a:b":             "",
 		rest + " catalog.aws.credential=a:b":             "requests are not signed",
+		"catalog.storage=catalog":                        "no effect without catalog.url",
+		rest + " catalog.storage=copy":                   "write lake or catalog",
+		rest + " catalog.format.version=1":               "write 2 or 3",
+		glue + " catalog.storage=catalog":                "no storage of its own",
+		glue + " catalog.format.version=3":               "",
 		"catalog.url=ftp://c catalog.aws.credential=a:b": "for configuration catalog.url",
 	} {
 		report := checkSink(t, settings, Defaults{})

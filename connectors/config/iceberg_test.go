@@ -137,7 +137,7 @@ func TestPropertiesThatChangeNoRowsCauseWarnings(t *testing.T) {
 	for given, want := range map[string]string{
 		"tables.default-partition-by=bucket(id,16)":                          "bucket(id,16) in iceberg.tables.default-partition-by is left out",
 		"tables.write-props.write.format.default=orc":                        "only Parquet",
-		"tables.auto-create-props.format-version=3":                          "only format version 2",
+		"tables.auto-create-props.format-version=3":                          "catalog.format.version sets",
 		"catalog.s3.sse.type=s3":                                             "default encryption",
 		"catalog.adls.connection-string.a=hush":                              "their own identity",
 		"catalog.client.factory=AssumeRole catalog.client.assume-role.arn=a": "their own identity",

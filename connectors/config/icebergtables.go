@@ -322,8 +322,8 @@ func (t *translation) tableProperty(key, name string) string {
 			t.tolerate(key, "Sluice writes only Parquet")
 		}
 	case name == "format-version":
-		if value != "2" {
-			t.tolerate(key, "Sluice publishes only format version 2")
+		if value != cmp.Or(t.given[sinkcatalog.FormatVersionKey], "2") {
+			t.tolerate(key, sinkcatalog.FormatVersionKey+" sets the format version of new tables, which is 2 or 3")
 		}
 	case name == "write.data.path" || name == "write.metadata.path" || name == "location":
 		t.refuse(key, "all files are stored in the lake: remove this property, and set lake.url")

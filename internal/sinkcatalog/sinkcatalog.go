@@ -24,6 +24,9 @@ const (
 	AWSKeysKey    = "catalog.aws.credential"
 	IntervalKey   = "catalog.interval"
 	TablesKey     = "catalog.tables"
+
+	StorageKey       = "catalog.storage"
+	FormatVersionKey = "catalog.format.version"
 )
 
 // TableProperty is true in a Delta table that a sink with a catalog of its own has written. It outlasts the sink.
@@ -42,6 +45,8 @@ type Config struct {
 	Headers, AWSKeys string
 	// Interval is the time between two publications of a changing table.
 	Interval time.Duration
+	// Entries has the properties that the sink sets. In the node's catalog, the node's settings are the defaults of the others.
+	Entries Entries
 	// Name returns the namespace levels and the name of the silver table at a path of the lake, such as silver/shop.orders.
 	Name func(path string) (namespace []string, table string)
 }
@@ -55,7 +60,9 @@ func Of(props map[string]string) (*Config, error) {
 
 	interval, intervalErr := ParseInterval(cmp.Or(get(IntervalKey), DefaultInterval))
 	names, namesErr := ParseNames(get(TablesKey))
-	if err := errors.Join(CheckURL(get(URLKey)), intervalErr, namesErr); err != nil {
+	storage, storageErr := ParseStorage(get(StorageKey))
+	version, versionErr := ParseFormatVersion(get(FormatVersionKey))
+	if err := errors.Join(CheckURL(get(URLKey)), intervalErr, namesErr, storageErr, versionErr); err != nil {
 		return nil, err
 	}
 
@@ -66,6 +73,7 @@ func Of(props map[string]string) (*Config, error) {
 		Headers:    get(HeadersKey),
 		AWSKeys:    get(AWSKeysKey),
 		Interval:   interval,
+		Entries:    Entries{storage, version},
 		Name:       names.Of,
 	}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/internal/sinkcatalog"
 	"sluice.io/sluice/internal/spelling"
 )
 
@@ -234,7 +235,7 @@ var definitions = []Definition{
 		Name:        "catalog.credential",
 		Kind:        Text,
 		DefaultText: "empty",
-		Help:        "OAuth2 client credentials for an Iceberg catalog, as ID:SECRET",
+		Help:        "OAuth2 client credentials for an Iceberg catalog or Unity Catalog, as ID:SECRET",
 		set:         asText(func(s *Settings) *string { return &s.Catalog.Credential }),
 		secret:      true,
 	},
@@ -253,14 +254,32 @@ var definitions = []Definition{
 		set:         asText(func(s *Settings) *string { return &s.Catalog.Prefix }),
 	},
 	{
-		Name:    "catalog.bronze",
-		Kind:    Switch,
-		Default: "true",
-		Help:    "whether bronze tables and dead letters, which masks do not cover, are in catalog.url and in the node's Iceberg catalog",
-		set: as(func(text string) (bool, error) {
+		Name:    "catalog.storage",
+		Kind:    Choice,
+		Default: "lake",
+		Choices: []string{"lake", "catalog"},
+		Help:    "where the files of a new entry in an Iceberg catalog are; catalog copies them to a location that the catalog chooses",
+		set:     as(sinkcatalog.ParseStorage, func(s *Settings) *sinkcatalog.Storage { return &s.CatalogEntries.Storage }),
+	},
+	{
+		Name:    "catalog.format.version",
+		Kind:    Choice,
+		Default: "2",
+		Choices: []string{"2", "3"},
+		Help:    "format version of a new entry in an Iceberg catalog",
+		set:     as(sinkcatalog.ParseFormatVersion, func(s *Settings) *int { return &s.CatalogEntries.FormatVersion }),
+	},
+	{
+		Name:        "catalog.bronze",
+		Kind:        Switch,
+		DefaultText: "true, but they are copied to a catalog's storage only if you set it",
+		Help:        "whether bronze tables and dead letters, which masks do not cover, are in catalog.url and in the node's Iceberg catalog",
+		set: func(s *Settings, _, text string) error {
 			publishes, err := boolean(text)
-			return !publishes, err
-		}, func(s *Settings) *bool { return &s.HidesBronze }),
+			s.HidesBronze = !publishes
+			s.CopiesBronze = publishes
+			return err
+		},
 	},
 	{
 		Name:    "peer.listen",

@@ -29,6 +29,34 @@ func TestBronzeIsInCatalogsUnlessItIsTurnedOff(t *testing.T) {
 	expect.Error(t, err, `catalog.bronze is "never"`)
 }
 
+func TestBronzeIsCopiedOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+
+	expect.Equal(t, expect.Must(Load(Sources{})).CopiesBronze, false)
+	expect.Equal(t, expect.Must(Load(Sources{Environ: []string{"SLUICE_CATALOG_BRONZE=false"}})).CopiesBronze, false)
+	expect.Equal(t, expect.Must(Load(Sources{Environ: []string{"SLUICE_CATALOG_BRONZE=true"}})).CopiesBronze, true)
+}
+
+func TestEntriesMustSuitTheCatalog(t *testing.T) {
+	t.Parallel()
+
+	for _, c := range []struct{ url, storage, version, want string }{
+		{"", "lake", "2", ""},
+		{"", "catalog", "2", "only for Iceberg catalogs"},
+		{"unity+https://host/main", "lake", "3", "only for Iceberg catalogs"},
+		{"iceberg+glue://?region=r", "lake", "3", ""},
+		{"iceberg+glue://?region=r", "catalog", "2", "no storage of its own"},
+		{"iceberg+https://host", "catalog", "3", ""},
+		{"iceberg+https://host", "catalog", "4", "one of 2, 3"},
+	} {
+		s, err := Load(Sources{Flags: map[string]string{"catalog.url": c.url, "catalog.storage": c.storage, "catalog.format.version": c.version}})
+		expect.Error(t, err, c.want, c)
+		if err == nil {
+			expect.Prints(t, s.CatalogEntries, "{"+c.storage+" "+c.version+"}")
+		}
+	}
+}
+
 func TestTLSForRESTNeedsACertificateAndItsKey(t *testing.T) {
 	t.Parallel()
 

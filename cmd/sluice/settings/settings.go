@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/coordinator/peer"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/nodeid"
+	"sluice.io/sluice/internal/sinkcatalog"
 )
 
 // Settings of one node, checked.
@@ -48,6 +49,10 @@ type Settings struct {
 	CatalogInterval time.Duration
 	// HidesBronze is the opposite of catalog.bronze.
 	HidesBronze bool
+	// CopiesBronze reports whether catalog.bronze=true is explicit, without which bronze is not copied to a catalog's storage.
+	CopiesBronze bool
+	// CatalogEntries has catalog.storage and catalog.format.version.
+	CatalogEntries sinkcatalog.Entries
 	// MySQLListen is empty if the MySQL protocol is off.
 	MySQLListen    string
 	PeerListen     string
@@ -166,6 +171,9 @@ func (s *Settings) complete() error {
 			"peer.tls.optional")
 	}
 	if _, err := catalog.Open(s.Catalog); err != nil {
+		return err
+	}
+	if err := s.CatalogEntries.Check(s.Catalog.URL); err != nil {
 		return err
 	}
 	if err := s.Mirror.check(); err != nil {

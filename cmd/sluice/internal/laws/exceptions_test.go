@@ -131,7 +131,8 @@ commit.cost.limit commit.max.bytes silver.standby.replicas errors.restart.enable
 	"it takes effect after hours or days": `bronze.vacuum.interval.ms bronze.retention.ms silver.vacuum.interval.ms
 silver.tombstone.retention.ms versions.max versions.retention.ms`,
 	"it concerns the publication or the files of a table, and not its rows": `catalog.url catalog.credential catalog.token catalog.headers
-catalog.aws.credential catalog.interval catalog.tables iceberg.control.commit.interval-ms table.properties`,
+catalog.aws.credential catalog.interval catalog.tables catalog.storage catalog.format.version iceberg.control.commit.interval-ms
+table.properties`,
 	"it only makes copies of dead letters": `errors.log.enable errors.log.include.messages errors.deadletterqueue.topic.name
 errors.deadletterqueue.topic.replication.factor errors.deadletterqueue.context.headers.enable`,
 	"only a decoder reads it, whose tests have the tool's real records": `key.converter format.flat.prefix
