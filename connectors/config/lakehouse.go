@@ -59,6 +59,7 @@ func lakehousePlugin(version string) Plugin {
 			e.debeziumRules()
 			e.topicOverrides()
 			e.hidingRules()
+			e.warnOfIgnoredCostMode()
 			e.transactions()
 			e.catalogRules()
 			e.warnOfNestedColumns()
@@ -174,8 +175,14 @@ func lakehouseDefs(d Defaults) defs {
 			"is the minimum time between two commits. Unless you set it, commit.cost.limit may lengthen it.", between(1, 24*3600*1000))
 	add("commit.cost.limit", Long, Medium, text("200000"), "Requests per day",
 		"Maximum number of PUT and LIST requests per day on object storage. Sluice commits less often to stay below this limit. The default "+
-			"costs about one dollar per day. Keeping old deletion vectors counts as the number of requests that have the same price. Set 0 for "+
-			"no limit.", between(0, 1e12))
+			"costs about one dollar per day, and commit.cost.mode may let it grow. Keeping old deletion vectors counts as the number of requests "+
+			"that have the same price. Set 0 for no limit.", between(0, 1e12))
+
+	add(costModeKey, String, Medium, nil, "Default cost limit",
+		"With per-table, the default of commit.cost.limit grows with the busy tables, so that readers see a change within about a minute. "+
+			"With fixed, it does not grow. The default is per-table in the node's lake if release 0.10 or later has begun it, and otherwise fixed.",
+		optionalOneOf(costPerTable, costFixed), costPerTable, costFixed)
+	out.needs(anyValue(nextVersion))
 
 	add("commit.max.bytes", Long, Medium, text("67108864"), "Commit size",
 		"Sluice commits before the interval has passed if this many bytes are waiting.", between(1024, 1<<40))

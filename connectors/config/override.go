@@ -35,7 +35,7 @@ func ConcernsAllTables(name string) bool {
 
 var overridable = sync.OnceValue(func() (keys []string) {
 	for _, d := range lakehouseDefs(Defaults{}) {
-		if hasAnyPrefix(d.Name, tableNamespaces...) && d.Name != "commit.cost.limit" { // all topics share that budget
+		if hasAnyPrefix(d.Name, tableNamespaces...) && !strings.HasPrefix(d.Name, "commit.cost.") { // all topics share that budget
 			keys = append(keys, d.Name)
 		}
 	}

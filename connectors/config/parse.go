@@ -98,6 +98,7 @@ func (e *evaluation) parsed() *Sink {
 		CommitMaxBytes:     get("commit.max.bytes").num,
 		CommitCostLimit:    get("commit.cost.limit").num,
 		CommitCostGiven:    e.props["commit.cost.limit"] != nil,
+		CommitCostPerTable: e.hasCostPerTable(),
 		BronzePath:         get("bronze.path").text,
 		SilverPath:         get("silver.path").text,
 		TransactionsSource: get(TransactionsSourceKey).text,

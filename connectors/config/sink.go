@@ -53,6 +53,9 @@ type Sink struct {
 	// commit.interval.ms is set. CommitCostGiven reports whether the configuration has the key.
 	CommitCostLimit int64
 	CommitCostGiven bool
+	// CommitCostPerTable reports whether CommitCostLimit and PublicationCostLimit may be exceeded so that readers see a change within about a
+	// minute. It is false if commit.cost.limit or commit.interval.ms is set.
+	CommitCostPerTable bool
 	// PublicationCostLimit is the part of commit.cost.limit for publications in Iceberg catalogs. CommitCostLimit does not include it.
 	PublicationCostLimit int64
 

@@ -126,7 +126,7 @@ var notGenerated = map[string]string{
 key.converter.plugin.version value.converter.plugin.version header.converter.plugin.version config.action.reload
 errors.retry.timeout errors.retry.delay.max.ms`,
 	"it decides when or where the work is done, which package simulation varies": `name tasks.max lake.url commit.interval.ms
-commit.cost.limit commit.max.bytes silver.standby.replicas errors.restart.enable errors.restart.max`,
+commit.cost.limit commit.cost.mode commit.max.bytes silver.standby.replicas errors.restart.enable errors.restart.max`,
 	"it only selects topics, or says how properties are read": `topics.regex topics.exclude config.literal.providers`,
 	"it takes effect after hours or days": `bronze.vacuum.interval.ms bronze.retention.ms silver.vacuum.interval.ms
 silver.tombstone.retention.ms versions.max versions.retention.ms`,
