@@ -47,6 +47,8 @@ type Settings struct {
 	Catalog catalog.Config
 	// CatalogInterval is the time between two publications of a changing table in an Iceberg catalog.
 	CatalogInterval time.Duration
+	// CatalogIntervalGiven reports whether the user has set it.
+	CatalogIntervalGiven bool
 	// HidesBronze is the opposite of catalog.bronze.
 	HidesBronze bool
 	// CopiesBronze reports whether catalog.bronze=true is explicit, without which bronze is not copied to a catalog's storage.
@@ -124,6 +126,8 @@ func Load(src Sources) (*Settings, error) {
 	if err := errors.Join(sorted(flatten(problems))...); err != nil {
 		return nil, err
 	}
+
+	s.CatalogIntervalGiven = values["catalog.interval"].where != "default"
 	return s, s.complete()
 }
 
