@@ -56,6 +56,8 @@ type parsedSink struct {
 	version uint64
 	at      time.Time
 	refers  bool // to a secret
+	// hasInterval reports whether the connector sets the interval of its catalog, and newLake whether the node's lake was known to be new.
+	hasInterval, newLake bool
 }
 
 // reword adapts a text about a sink's catalog to the names of its properties.
@@ -79,6 +81,8 @@ func (n *Node) newPublishing() *publishing {
 
 		OmitsProperties: func() bool { return n.coord.CanRequire(omitVersion) },
 		RemovedTags:     p.noteRemovedTags,
+		Cache:           n.lakes.cache,
+		MemoryLimit:     n.o.Settings.MemoryLimit,
 	}
 
 	p.publisher = publisher.NewPeers(options, n.lakes.journal, func() publisher.Cluster { return n.coord })
@@ -99,12 +103,13 @@ func (p *publishing) currentSinks() map[string]parsedSink {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
+	newLake := p.isNewLake()
 	sinks := map[string]parsedSink{}
 	for _, c := range p.n.coord.Connectors() {
 		s, known := p.sinks[c.Name]
-		if !known || s.version != c.Version || (s.refers && time.Since(s.at) > resolveEvery) {
+		if !known || s.version != c.Version || s.newLake != newLake || (s.refers && time.Since(s.at) > resolveEvery) {
 			// A secret that cannot be read for a moment must not move tables to another catalog.
-			s = parsedSink{cmp.Or(p.parse(c), s.sink), c.Version, time.Now(), config.Refers(c.Config)}
+			s = parsedSink{cmp.Or(p.parse(c), s.sink), c.Version, time.Now(), config.Refers(c.Config), setsInterval(c.Config), newLake}
 		}
 		sinks[c.Name] = s
 	}
@@ -158,6 +163,8 @@ func (p *publishing) router() publisher.Router {
 	sinks := p.currentSinks()
 	graph := p.n.connectors.Graph()
 	writersMissing := slices.ContainsFunc(p.n.coord.Connectors(), p.hasUnreadableCatalog)
+	paces := publicationPaces{p.n.o.Settings, sinks, graph}
+
 	return func(lake, path string, name lakenames.Name) publisher.Target {
 		own, hasOwn := p.ownDestination()
 		t := publisher.Target{
@@ -190,14 +197,14 @@ func (p *publishing) router() publisher.Router {
 				t.OfSink = true
 				t.Interval = sink.Catalog.Interval
 				t.Name.Namespace, t.Name.Name = sink.Catalog.Name(path)
-				return t
+				return paces.apply(t, writer)
 			}
 		}
 
 		if !hasOwn || p.n.staysOutOfCatalogs(graph, path, name) {
 			return publisher.Target{Connector: t.Connector}
 		}
-		return t
+		return paces.apply(t, writer)
 	}
 }
 

@@ -2,15 +2,10 @@ package publisher
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/export"
 )
 
@@ -20,9 +15,13 @@ const (
 	maxWait = 20 * time.Minute
 	// An idle table is compared with its entry at intervals that double up to maxCheckEvery. That finds changes by other programs.
 	maxCheckEvery = 15 * time.Minute
-	// parallelGroups is the number of groups that are published at once.
-	parallelGroups = 4
-	day            = 24 * time.Hour
+	// maxBronzeWait takes the place of maxWait for a prompt bronze table.
+	maxBronzeWait = 10 * time.Minute
+	// A prompt table is published after each commit while it has at most promptCommits in promptIntervals, for each of up to maxFeeds. That
+	// leaves room for a compaction or a restart between its regular commits.
+	promptCommits, promptIntervals, maxFeeds = 5, 3, 8
+
+	day = 24 * time.Hour
 	// savedBudget is how much of a connector's unused budget is saved for a burst of publications.
 	savedBudget = day / 100
 )
@@ -31,6 +30,7 @@ const (
 type table struct {
 	export.Publication
 	target Target
+	group  *group
 	// leftAt is when a sink with its own catalog stopped writing the table, or zero.
 	leftAt time.Time
 
@@ -40,6 +40,11 @@ type table struct {
 	checkEvery time.Duration
 	failures   int // in a row
 	problem    error
+
+	isBusy         bool      // an attempt is running
+	changedAgainAt time.Time // like changedAt, for the changes since the last attempt began
+	publishedAt    time.Time
+	delay          time.Duration // from changedAt to publishedAt
 }
 
 // A table is published in its sink's catalog for lastCommitsWait after the sink has left it, every lastCommitsEvery if it changes.
@@ -69,7 +74,7 @@ func (t *table) nextTarget(routed Target) Target {
 
 // due reports whether the table needs an attempt once its group may make one.
 func (t *table) due(now time.Time) bool {
-	if t.target.OfSink && t.Abandoned { // A check would undo the commits of a writer that has taken the entry over.
+	if t.target.OfSink && t.target.Connector == "" { // A check would undo the commits of a writer that has taken the entry over.
 		return !t.changedAt.IsZero()
 	}
 
@@ -77,18 +82,80 @@ func (t *table) due(now time.Time) bool {
 	return !t.changedAt.IsZero() || t.failures > 0 || tidy || now.Sub(t.checkedAt) >= t.checkEvery
 }
 
+// noteChange records that the table has changed at some time.
+func (t *table) noteChange(at time.Time) {
+	t.changedAt = cmp.Or(t.changedAt, at)
+	t.changedAgainAt = cmp.Or(t.changedAgainAt, at)
+}
+
+// maxCostWait returns how long the cost of publications may delay a table.
+func (t *Target) maxCostWait() time.Duration {
+	switch {
+	case !t.Prompt:
+		return maxWait
+	case t.Bronze:
+		return maxBronzeWait
+	}
+	return 0
+}
+
+// firstCheck returns how long a table must be idle before it is checked. A prompt one would be checked just before each of its commits.
+func (t *Target) firstCheck() time.Duration {
+	if t.Prompt {
+		return 2 * t.Interval
+	}
+	return t.Interval
+}
+
 // group has tables that are published together: those in the states of one sink, or else a single one. They have the same connector.
+// A *commit* of a group is a new state, or else a commit of its table.
 type group struct {
-	tables      []*table
-	states      *lakestate.Reader // nil: the group has no states
-	hasNewState bool
-	triedAt     time.Time
+	tables  []*table
+	states  *lakestate.Reader // nil: the group has no states
+	triedAt time.Time
+	isBusy  bool // an attempt is running
+	waiters []*waiter
+
+	commits   []time.Time // when the last ones were reported
+	hasCommit bool        // since the last attempt began
+	coveredAt time.Time   // when the last commit before that attempt was reported
+}
+
+func (g *group) target() *Target { return &g.tables[0].target }
+
+// promptLimit returns the most commits in promptIntervals that are each published.
+func (g *group) promptLimit() int { return promptCommits * min(max(g.target().Feeds, 1), maxFeeds) }
+
+func (g *group) noteCommit(at time.Time) {
+	g.commits = append(g.commits[max(0, len(g.commits)-g.promptLimit()):], at)
+	g.hasCommit = true
+}
+
+// followsCommit reports whether the last commit of a prompt group is published now. A group that commits often waits for an interval
+// from the last commit that readers have, since its oldest unpublished change may have arrived right after that.
+func (g *group) followsCommit(now time.Time) bool {
+	interval := g.target().Interval
+	isRare := len(g.commits) <= g.promptLimit() || now.Sub(g.commits[0]) > promptIntervals*interval
+	return isRare || now.Sub(g.coveredAt) >= interval
 }
 
 // due reports whether the group should be published. paidAt is when its connector can afford that.
 func (g *group) due(now, paidAt time.Time) bool {
-	wait := max(g.tables[0].target.Interval, min(paidAt.Sub(g.triedAt), maxWait))
-	wanted := g.hasNewState
+	if g.isBusy || slices.ContainsFunc(g.tables, func(t *table) bool { return t.isBusy }) {
+		return false
+	}
+	if len(g.waiters) > 0 {
+		return true
+	}
+
+	target, waited := g.target(), now.Sub(g.triedAt)
+	costWait := min(paidAt.Sub(g.triedAt), target.maxCostWait())
+	if target.Prompt && g.hasCommit && waited >= costWait && g.followsCommit(now) {
+		return true
+	}
+
+	wait := max(target.Interval, costWait)
+	wanted := g.hasCommit
 	for _, t := range g.tables {
 		if t.urgent || t.failures == 1 {
 			return true
@@ -96,168 +163,37 @@ func (g *group) due(now, paidAt time.Time) bool {
 		if t.Expires {
 			wait = min(wait, maxWait)
 		}
-		wanted = wanted || t.due(now)
+
+		// An attempt just before the next state would publish nothing, and delay that state.
+		awaitsState := target.Prompt && t.State != nil && waited < target.firstCheck()
+		wanted = wanted || (t.due(now) && !awaitsState)
 	}
 
-	return wanted && now.Sub(g.triedAt) >= wait
+	return wanted && waited >= wait
 }
 
-// outcome is the result of an attempt to publish a group.
-type outcome struct {
-	tables []*table
-	writes atomic.Int64
-}
+// rank orders the groups that are due; the earliest comes first. An erasure may be waiting for an urgent table. Bronze and the checks of
+// idle tables let others pass, but not for ever.
+func (g *group) rank() time.Time {
+	var first time.Time
+	for i, t := range g.tables {
+		if t.urgent {
+			return time.Time{}
+		}
 
-// publishDue publishes the groups that are due, and reports whether there were any. It returns an error that affects all of them.
-func (w *worker) publishDue(ctx context.Context) (tried bool, _ error) {
-	now := time.Now()
-	var due []*group
-	for _, g := range w.groups {
-		if g.due(now, w.paidAt[g.tables[0].target.Connector]) {
-			due = append(due, g)
+		at := cmp.Or(t.changedAt, t.checkedAt.Add(t.checkEvery+maxWait))
+		if t.target.Bronze {
+			at = at.Add(maxWait)
+		}
+		if t.failures > 0 {
+			at = g.triedAt.Add(t.target.Interval)
+		}
+		if i == 0 || at.Before(first) {
+			first = at
 		}
 	}
 
-	// An erasure may be waiting for an urgent table.
-	slices.SortFunc(due, func(a, b *group) int {
-		return cmp.Or(cmp.Compare(b.urgency(), a.urgency()), a.triedAt.Compare(b.triedAt))
-	})
-	outcomes := make([]outcome, len(due))
-	running, _ := guard.WithContext(ctx)
-	running.SetLimit(parallelGroups)
-
-	var stopped atomic.Bool
-	for i, g := range due {
-		running.Go(func() error {
-			if stopped.Load() {
-				return nil
-			}
-			w.publish(ctx, g, &outcomes[i])
-
-			for _, t := range outcomes[i].tables {
-				if catalog.AffectsAll(t.Err) {
-					stopped.Store(true)
-					return t.Err
-				}
-			}
-
-			return nil
-		})
-	}
-
-	err := running.Wait()
-	if ctx.Err() == nil {
-		for i, g := range due {
-			w.record(g, &outcomes[i], now)
-		}
-	}
-	return len(due) > 0, err
-}
-
-func (g *group) urgency() int {
-	if slices.ContainsFunc(g.tables, func(t *table) bool { return t.urgent }) {
-		return 1
-	}
-	return 0
-}
-
-// publish publishes the tables of a group that are due, and with them all that the newest state has moved.
-func (w *worker) publish(ctx context.Context, g *group, out *outcome) {
-	ctx, cancel := context.WithTimeout(context.WithValue(ctx, meterKey{}, &out.writes), requestTimeout)
-	defer cancel()
-
-	states, err := g.newestStates(ctx)
-	if err != nil {
-		out.tables = g.tables
-		for _, t := range g.tables {
-			t.Err = err
-			t.Committed = false
-		}
-		return
-	}
-
-	g.hasNewState = false
-	var publications []*export.Publication
-	for _, t := range g.tables {
-		var version *lakestate.Table
-		if state := states.Choose([]string{t.Path}); state != nil {
-			version = new(state.Tables[t.Path])
-		}
-		if moved := version != t.State && (version == nil || t.State == nil || *version != *t.State); moved {
-			t.changedAt = cmp.Or(t.changedAt, time.Now())
-		}
-
-		t.State = version
-		t.Changed = !t.changedAt.IsZero()
-		if t.due(time.Now()) {
-			out.tables = append(out.tables, t)
-			publications = append(publications, &t.Publication)
-		}
-	}
-
-	export.Publish(ctx, *w.to, publications)
-}
-
-// newestStates returns an empty object if the group has no states that can be read. Its tables are then published at their newest versions.
-func (g *group) newestStates(ctx context.Context) (*lakestate.Object, error) {
-	if g.states == nil {
-		return &lakestate.Object{}, nil
-	}
-	states, err := g.states.Newest(ctx)
-	if errors.Is(err, lakestate.ErrNone) || errors.Is(err, lakestate.ErrUnreadable) {
-		return &lakestate.Object{}, nil
-	}
-	return states, err
-}
-
-// record notes the outcome of an attempt that began at some time.
-func (w *worker) record(g *group, out *outcome, began time.Time) {
-	writes := out.writes.Load()
-	for _, t := range out.tables {
-		t.urgent = false
-		if t.Committed {
-			writes++ // for the metadata file
-		}
-		if catalog.AffectsAll(t.Err) && writes == 0 { // The worker retries when the outage is over.
-			continue
-		}
-		if t.Changed || t.Committed || t.Err != nil {
-			g.triedAt = began
-		}
-		w.recordTable(t, began)
-	}
-
-	w.pay(g.tables[0].target, writes)
-}
-
-func (w *worker) recordTable(t *table, began time.Time) {
-	if t.Err != nil {
-		t.failures++
-		t.problem = t.Err
-		if t.failures == 2 {
-			w.Log.Warn("the catalog is not up to date", "table", t.Path, "error", t.Err)
-		}
-		return
-	}
-
-	t.checkEvery = max(t.target.Interval, min(2*t.checkEvery, maxCheckEvery))
-	if t.Changed || t.Committed {
-		t.checkEvery = t.target.Interval
-	}
-
-	t.checkedAt = began
-	t.changedAt = time.Time{}
-	t.failures = 0
-	if t.Overwrote {
-		w.Overwrote(t.Path, t.target)
-	}
-	if len(t.RemovedTags) > 0 {
-		w.RemovedTags(t.Path, t.target, t.RemovedTags)
-	}
-	if t.Dropped {
-		delete(w.names, t.Path)
-		w.routedAt = time.Time{}
-	}
+	return first
 }
 
 // pay charges writes to the budget of a connector.

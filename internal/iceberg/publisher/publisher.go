@@ -9,9 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/cache"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/lakenames"
@@ -35,6 +34,11 @@ type Target struct {
 	Connector string
 	// CostLimit is the number of writes a day that the publications of the Connector may take; 0: no limit.
 	CostLimit int64
+	// Prompt reports whether the table is published after each commit, unless it commits much more often than once in an Interval for each
+	// of its Feeds, the topics from which it is made. The CostLimit then delays only a Bronze table.
+	Prompt bool
+	Feeds  int
+	Bronze bool
 	// InStates reports whether the table moves with the states of the Connector.
 	InStates bool
 	// Inputs are set for an appended silver table.
@@ -68,6 +72,9 @@ type Options struct {
 	// RemovedTags is called when a publication removes the snapshots of some of the user's tags.
 	RemovedTags func(path string, t Target, tags []string)
 	Log         *slog.Logger
+	// Cache is that of the node, and may be nil. MemoryLimit is the node's memory.limit.
+	Cache       *cache.Cache
+	MemoryLimit int64
 }
 
 // Publisher runs a goroutine for each Destination, so that a catalog that hangs delays no other. It is safe for concurrent use.
@@ -203,23 +210,4 @@ func (p *Publisher) refusedDataPaths() (all []Problem) {
 		w.mu.Unlock()
 	}
 	return all
-}
-
-var lagDescription = prometheus.NewDesc("sluice_catalog_lag_seconds",
-	"Age of the oldest change of a table that is not yet published in the Iceberg catalog.", []string{"lake", "table"}, nil)
-
-var _ prometheus.Collector = (*Publisher)(nil)
-
-// Describe implements prometheus.Collector.
-func (*Publisher) Describe(out chan<- *prometheus.Desc) { out <- lagDescription }
-
-// Collect implements prometheus.Collector.
-func (p *Publisher) Collect(out chan<- prometheus.Metric) {
-	lags := map[Change]time.Duration{} // A table that moves to another catalog has two workers for a moment.
-	for _, w := range p.workers() {
-		maps.Copy(lags, w.lags())
-	}
-	for table, lag := range lags {
-		out <- prometheus.MustNewConstMetric(lagDescription, prometheus.GaugeValue, lag.Seconds(), table.Lake, table.Path)
-	}
 }

@@ -42,13 +42,13 @@ func TestSnapshotsSayWhatChanged(t *testing.T) {
 		first := orders.entry().Current()
 		orders.add(5)
 		w.pass(30 * time.Second)
-		if lag := w.workers()[0].lags()[Change{w.lake.URL(), "silver/orders"}]; lag != 30*time.Second || len(orders.entry().Snapshots) != 1 {
+		if lag := w.timings()[Change{w.lake.URL(), "silver/orders"}].lag; lag != 30*time.Second || len(orders.entry().Snapshots) != 1 {
 			w.Errorf("within the interval, the lag is %s", lag)
 		}
 
 		w.settle()
 		wantSummary(w, orders.wantCurrent(2), "operation", "append", "added-records", "5", "total-records", "15")
-		if orders.entry().Current().ParentID != first.ID || w.workers()[0].lags()[Change{w.lake.URL(), "silver/orders"}] != 0 {
+		if orders.entry().Current().ParentID != first.ID || w.timings()[Change{w.lake.URL(), "silver/orders"}].lag != 0 {
 			w.Errorf("the entry is %+v", orders.entry())
 		}
 

@@ -24,7 +24,7 @@ func TestLastCommitsOfARemovedTopicArePublished(t *testing.T) {
 		removed.wantCurrent(2)
 
 		w.pass(lastCommitsWait + 2*routeEvery)
-		if lags := w.workers()[0].lags(); len(lags) > 0 {
+		if lags := w.timings(); len(lags) > 0 {
 			w.Errorf("these tables are still published: %v", lags)
 		}
 	})
@@ -38,7 +38,7 @@ func TestOnlyATableThatHasLeftItsSinksCatalogKeepsAQuickTarget(t *testing.T) {
 	expect.Equal(t, left.due(time.Now()), true)
 	expect.Equal(t, left.nextTarget(Target{}), Target{OfSink: true, Interval: time.Second})
 
-	left.Abandoned = true
+	left.target.Connector = ""
 	expect.Equal(t, left.due(time.Now()), false, "another writer may have the entry")
 	expect.Equal(t, left.nextTarget(of), of)
 	expect.Equal(t, left.leftAt.IsZero(), true)

@@ -3,21 +3,18 @@ package publisher
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"sync"
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/memshare"
 )
 
 const (
@@ -37,17 +34,21 @@ type worker struct {
 	destination Destination
 	stop        context.CancelFunc
 	wake        chan struct{}
+	opened      openTables
+	goroutines  sync.WaitGroup
 
 	// Only run uses these.
-	to       *export.Destination       // nil: the lake has not been opened
-	names    map[string]lakenames.Name // of all tables in the lake, by path
-	tables   map[string]*table         // those that are published here, by path
-	groups   map[string]*group
-	paidAt   map[string]time.Time // when the earlier publications of each connector are paid for
-	listedAt time.Time
-	routedAt time.Time
-	doubted  bool // the lake may have tables that names lacks
-	outage   outage
+	to        *export.Destination       // nil: the lake has not been opened
+	names     map[string]lakenames.Name // of all tables in the lake, by path
+	tables    map[string]*table         // those that are published here, by path
+	groups    map[string]*group
+	paidAt    map[string]time.Time // when the earlier publications of each connector are paid for
+	listedAt  time.Time
+	routedAt  time.Time
+	doubted   bool // the lake may have tables that names lacks
+	outage    outage
+	isListing bool
+	attempts  int // that are running
 
 	mu     sync.Mutex
 	inbox  inbox
@@ -59,14 +60,15 @@ type inbox struct {
 	changes             map[Change]time.Time // when each was first reported
 	incomplete, reroute bool
 	list                bool                     // the round searches the lake for tables
-	urgent              map[string]chan struct{} // by path; the round closes them
-	finished            []chan struct{}          // the round publishes all changes, and closes them
+	urgent              map[string]chan struct{} // by path; each is closed when its table has been tried
+	finished            []chan struct{}          // they are closed when all tables have been tried
+	results             []func()                 // they record the work that has ended
 }
 
 // status is what others may know of a worker.
 type status struct {
-	lake     string               // the URL of the bucket
-	behind   map[string]time.Time // since when each table has had unpublished changes, or zero
+	lake     string            // the URL of the bucket
+	tables   map[string]timing // by path
 	problems []Problem
 	short    []shortHistory
 	complete bool
@@ -80,6 +82,7 @@ type outage struct {
 	err      error
 	failures int
 	retryAt  time.Time
+	group    *group // whose attempt has failed last, or nil
 }
 
 // maxRetryPause limits the time between attempts during an outage.
@@ -126,7 +129,7 @@ func (w *worker) wakeUp() {
 
 func (w *worker) flush(ctx context.Context, c Change) {
 	w.mu.Lock()
-	_, published := w.status.behind[c.Path]
+	_, published := w.status.tables[c.Path]
 	if !published || w.status.lake != c.Lake || w.status.failing {
 		w.mu.Unlock()
 		return
@@ -169,34 +172,33 @@ func (w *worker) finishWithNewTables(ctx context.Context) {
 	w.finish(ctx)
 }
 
-// makeAllDue has the next round check every table, since nodes that have stopped report nothing. Known changes come first.
-func (w *worker) makeAllDue() {
-	w.outage.retryAt = time.Time{}
-	for _, g := range w.groups {
-		g.triedAt = time.Time{}
-	}
-	for _, t := range w.tables {
-		t.checkedAt = time.Time{}
-		t.urgent = !t.changedAt.IsZero()
-	}
-}
+// addWaiters makes the groups due for which an inbox waits. To finish, every table is checked, since nodes that have stopped report nothing.
+// Known changes come first.
+func (w *worker) addWaiters(in inbox) {
+	for path, done := range in.urgent {
+		t := w.tables[path]
+		if t == nil {
+			close(done)
+			continue
+		}
 
-// lags returns how far each table is behind. It includes the inbox, since a round may hang.
-func (w *worker) lags() map[Change]time.Duration {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	now := time.Now()
-	lags := map[Change]time.Duration{}
-	for path, since := range w.status.behind {
-		c := Change{w.status.lake, path}
-		lags[c] = now.Sub(cmp.Or(since, w.inbox.changes[c], now))
+		t.noteChange(time.Now())
+		t.urgent = true
+		(&waiter{done: done}).await(t.group)
 	}
-	return lags
+
+	for _, done := range in.finished {
+		for _, t := range w.tables {
+			t.urgent = !t.changedAt.IsZero()
+		}
+		(&waiter{done: done, checksAll: true}).await(slices.Collect(maps.Values(w.groups))...)
+	}
 }
 
 func (w *worker) run(ctx context.Context) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
+	defer w.goroutines.Wait()
 
 	for ctx.Err() == nil {
 		if err := guard.Do(func() error { w.round(ctx); return nil }); err != nil {
@@ -210,47 +212,40 @@ func (w *worker) run(ctx context.Context) {
 	}
 }
 
-// round publishes the groups that are due.
+// round records the attempts that have ended, and starts those that are due.
 func (w *worker) round(ctx context.Context) {
 	w.mu.Lock()
 	in := w.inbox
 	w.inbox = newInbox()
 	w.mu.Unlock()
-	defer func() {
-		for _, done := range in.urgent {
-			close(done)
-		}
-		for _, done := range in.finished {
-			close(done)
-		}
-	}()
 
+	for _, record := range in.results {
+		record()
+	}
 	w.take(in)
-	if len(in.finished) > 0 {
-		w.makeAllDue()
-	}
-	if time.Now().Before(w.outage.retryAt) || !w.Leads(w.destination) {
-		w.report(false)
-		return
+	w.opened.prune(memshare.Query.Of(w.MemoryLimit))
+
+	leads := w.Leads(w.destination)
+	mayStart := leads && (len(in.finished) > 0 || !time.Now().Before(w.outage.retryAt))
+	if mayStart && (in.list || w.names == nil) {
+		mayStart = w.listNow(ctx)
+	} else if mayStart && w.listingDue() {
+		w.listBeside(ctx)
 	}
 
-	var err error
-	listed, tried := in.list || w.listingDue(), false
-	if listed {
-		err = w.findTables(ctx)
+	w.addWaiters(in)
+	if mayStart {
+		w.startDue(ctx)
+	} else {
+		for _, g := range w.groups {
+			release(&g.waiters)
+		}
 	}
 
-	w.report(false)
-	if err == nil {
-		tried, err = w.publishDue(ctx)
+	if mayStart && len(w.tables) == 0 {
+		w.noteOutage(nil)
 	}
-	if ctx.Err() != nil {
-		return
-	}
-	if listed || tried || len(w.tables) == 0 {
-		w.noteOutage(err)
-	}
-	w.report(true)
+	w.report(leads && (mayStart || w.outage.failures > 0))
 }
 
 func (w *worker) noteOutage(err error) {
@@ -295,83 +290,12 @@ func (w *worker) take(in inbox) {
 
 	for path, at := range changes {
 		if t := w.tables[path]; t != nil {
-			t.changedAt = cmp.Or(t.changedAt, at)
+			t.noteChange(at)
 		}
-		if g := w.groups[path]; g != nil && g.states != nil {
-			g.hasNewState = true
-		}
-	}
-
-	for path := range in.urgent {
-		if t := w.tables[path]; t != nil {
-			t.changedAt = cmp.Or(t.changedAt, time.Now())
-			t.urgent = true
+		if g := w.groups[path]; g != nil {
+			g.noteCommit(at)
 		}
 	}
-}
-
-// discover names a new table without listing the lake, if that is possible, and reports whether it has done so.
-func (w *worker) discover(changed string) bool {
-	if lakenames.IsOffsets(changed) { // It may be older than the table in whose directory it is.
-		return false
-	}
-
-	for dir := changed; dir != "." && dir != "/"; dir = path.Dir(dir) {
-		if _, known := w.names[dir]; known || dir+"/" == lakenames.Own { // A table in another one's directory is a rebuild or a preview.
-			return false
-		}
-	}
-
-	name := lakenames.Of(changed)
-	for _, taken := range w.names {
-		if taken == name {
-			w.doubted = true
-			return false
-		}
-	}
-	w.names[changed] = name
-	return true
-}
-
-func (w *worker) listingDue() bool {
-	age := time.Since(w.listedAt)
-	return w.names == nil || age >= listEvery || (w.doubted && age >= listAfterDoubt)
-}
-
-// findTables opens the lake and lists it.
-func (w *worker) findTables(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-
-	if err := w.open(ctx); err != nil {
-		return err
-	}
-	paths, err := delta.FindOutermost(ctx, w.to.Lake)
-	if err != nil {
-		return fmt.Errorf("find the tables of %s: %w", w.to.Lake.URL(), err)
-	}
-
-	assigned, err := lakenames.Assign(paths, func(path string) (int64, error) {
-		t, err := w.to.Open(ctx, path)
-		if err != nil {
-			return 0, err
-		}
-		return t.Cached().Metadata.CreatedTime, nil
-	})
-	if err != nil {
-		return err
-	}
-	if w.names == nil {
-		w.names = map[string]lakenames.Name{}
-	}
-
-	for name, path := range assigned { // A table that is gone keeps its name until its entry has been emptied.
-		w.names[path] = name
-	}
-	w.listedAt = time.Now()
-	w.doubted = false
-	w.route()
-	return nil
 }
 
 func (w *worker) open(ctx context.Context) error {
@@ -388,8 +312,7 @@ func (w *worker) open(ctx context.Context) error {
 		return err
 	}
 
-	lake := metered{b}
-	tables := sql.NewTables(func(context.Context) (store.Bucket, error) { return lake, nil })
+	lake := w.Cache.Wrap(metered{b})
 	w.to = &export.Destination{
 		Catalog:         client,
 		ID:              w.destination.Catalog.URL,
@@ -400,7 +323,7 @@ func (w *worker) open(ctx context.Context) error {
 		OmitsProperties: w.OmitsProperties,
 		PeriodsOf:       func(path string) []string { return w.Router()(w.destination.Lake, path, lakenames.Of(path)).Periods },
 		IsGone:          func(ctx context.Context, url string) bool { return w.IsGone(ctx, w.destination.Lake, url) },
-		Open:            func(ctx context.Context, path string) (*delta.Table, error) { return tables.Table(ctx, []string{path}) },
+		Open:            func(ctx context.Context, path string) (*delta.Table, error) { return w.opened.get(ctx, lake, path) },
 	}
 	return nil
 }
@@ -422,14 +345,11 @@ func (w *worker) route() {
 		if t == nil || t.Name.String() != target.Name.String() || t.target.InStates != target.InStates {
 			t = &table{Publication: export.Publication{Path: path, Name: target.Name}, changedAt: time.Now()}
 		}
-		if t.Abandoned && target.Connector != "" { // It may have no entry yet.
-			t.changedAt = cmp.Or(t.changedAt, time.Now())
+		if t.target.Connector == "" && target.Connector != "" { // It may have no entry yet.
+			t.noteChange(time.Now())
 		}
 
 		t.target = target
-		t.Inputs = target.Inputs
-		t.Periods = target.Periods
-		t.Abandoned = target.Connector == ""
 		tables[path] = t
 		states := lakestate.Store{Lake: w.to.Lake, Connector: target.Connector}
 		key := path
@@ -446,7 +366,14 @@ func (w *worker) route() {
 			groups[key] = g
 		}
 
-		groups[key].tables = append(groups[key].tables, t)
+		t.group = groups[key]
+		t.group.tables = append(t.group.tables, t)
+	}
+
+	for key, g := range w.groups {
+		if groups[key] == nil {
+			release(&g.waiters)
+		}
 	}
 
 	w.tables, w.groups = tables, groups
@@ -455,11 +382,13 @@ func (w *worker) route() {
 
 // report updates the status. A single failure is no problem yet, since the next attempt follows at once.
 func (w *worker) report(afterRound bool) {
-	s := status{behind: make(map[string]time.Time, len(w.tables)), failing: w.outage.failures > 1}
+	now := time.Now()
+	s := status{tables: make(map[string]timing, len(w.tables)), failing: w.outage.failures > 1}
 	undecided := w.outage.failures == 1
 	for path, t := range w.tables {
-		s.behind[path] = t.changedAt
-		undecided = undecided || t.failures == 1
+		s.tables[path] = w.timingOf(t, now)
+		isUntried := t.checkedAt.IsZero() && t.failures == 0
+		undecided = undecided || isUntried || t.failures == 1
 		if t.Reach.Limit != 0 {
 			s.short = append(s.short, shortHistory{t.Reach, path, t.target.Connector, t.Inputs != nil})
 		}

@@ -123,6 +123,7 @@ func simulate(t *testing.T, test func(w *world)) {
 			Overwrote: func(string, Target) { w.overwrote.Add(1) },
 			Log:       slog.New(slog.DiscardHandler),
 
+			MemoryLimit:     1 << 30,
 			OmitsProperties: func() bool { return !w.mixed.Load() },
 			RemovedTags:     func(path string, t Target, tags []string) { w.tagNotices <- TagsRemoved(path, t.Name, tags).Text },
 		})
@@ -138,6 +139,7 @@ func (w *world) route(_, _ string, name lakenames.Name) Target {
 	}
 
 	t := w.target
+	t.Bronze = name.Namespace == "bronze"
 	t.Name = catalog.Identifier{Namespace: []string{name.Namespace}, Name: name.Table}
 	return t
 }

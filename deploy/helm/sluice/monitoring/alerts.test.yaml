@@ -151,3 +151,14 @@ tests:
       - { series: 'sluice_cluster_lease{job="sluice", instance="b"}', values: '1x30' }
     alert_rule_test:
       - { eval_time: 20m, alertname: SluiceNoLeader }
+  - name: one catalog falls behind, and another one has an interval of an hour
+    interval: 1m
+    input_series:
+      - { series: 'sluice_catalog_lag_seconds{job="behind", lake="l", table="t"}', values: '0+60x30' }
+      - { series: 'sluice_catalog_turn_seconds{job="behind", lake="l", table="t"}', values: '60x30' }
+      - { series: 'sluice_catalog_lag_seconds{job="hourly", lake="l", table="t"}', values: '0+60x30' }
+      - { series: 'sluice_catalog_turn_seconds{job="hourly", lake="l", table="t"}', values: '3600x30' }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="SluiceCatalogBehind", alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{ labels: '{job="behind"}', value: 1 }]

@@ -51,6 +51,14 @@ groups:
         annotations:
           summary: "{{ $labels.connector }} gets no heartbeats from Debezium, so all its tables may be stale"
           do: "check Debezium's connector in Kafka Connect, and restart it if it has failed. The tables catch up by themselves"
+      # A table may wait for its catalog.interval, or under a cost limit. That time does not count.
+      - alert: SluiceCatalogBehind
+        expr: max by (job, lake) (sluice_catalog_lag_seconds > 300 unless sluice_catalog_lag_seconds <= 300 + sluice_catalog_turn_seconds)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "tables of {{ $labels.lake }} are up to {{ $value | humanizeDuration }} behind in the Iceberg catalog, so its readers get stale rows"
+          do: "`sluice doctor` checks the catalog, and sluice_catalog_lag_seconds shows the tables. They catch up by themselves"
       - alert: SluiceNoLeader
         expr: max by (job) (sluice_cluster_leader) == 0 unless max by (job) (sluice_cluster_lease) == 1
         for: 2m
