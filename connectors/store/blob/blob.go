@@ -129,6 +129,14 @@ func plain(err error) error {
 	return err
 }
 
+// plainOptional is like plain, for listing and deleting. A store that does not offer these counts as one that forbids them.
+func plainOptional(err error) error {
+	if status := httpStatus(err); status == http.StatusMethodNotAllowed || status == http.StatusNotImplemented {
+		return fmt.Errorf("%w: %w", store.ErrPermission, err)
+	}
+	return plain(err)
+}
+
 // tooOld adds the way out to the error for expired credentials. The error is temporary: later attempts succeed once
 // there are new credentials.
 func tooOld(err error) error {
@@ -210,7 +218,7 @@ func plainPut(err error) error {
 
 // listError says what of a bucket could not be listed. A prefix without objects is not an error.
 func listError(url, prefix string, err error) error {
-	if err = plain(err); errors.Is(err, store.ErrNotFound) {
+	if err = plainOptional(err); errors.Is(err, store.ErrNotFound) {
 		err = fmt.Errorf("there is no such bucket: %w", err)
 	}
 	return fmt.Errorf("list %s: %w", strings.TrimSuffix(url+"/"+prefix, "/"), err)
@@ -359,7 +367,7 @@ func (b *Bucket) Delete(ctx context.Context, key string) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("delete %s: %w", key, err)
 	}
-	err := plain(b.objects.remove(ctx, b.prefix+key))
+	err := plainOptional(b.objects.remove(ctx, b.prefix+key))
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
 		return fmt.Errorf("delete %s: %w", key, err)
 	}

@@ -15,7 +15,7 @@ import (
 // there are new credentials or the clock is right. The others may also mean that the credentials are wrong for good.
 var (
 	expiredCodes = []string{"ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired", "RequestExpired", "RequestTimeTooSkewed"}
-	rotatedCodes = []string{"InvalidToken", "InvalidAccessKeyId", "InvalidClientTokenId", "UnrecognizedClientException"}
+	rotatedCodes = []string{"InvalidToken", "InvalidTokenId", "InvalidAccessKeyId", "InvalidClientTokenId", "UnrecognizedClientException"}
 )
 
 func hasCode(err error, codes []string) bool {

@@ -152,6 +152,27 @@ func OpenS3(ctx context.Context, u *url.URL) (*Bucket, error) {
 		cfg.Region = "us-east-1"
 	}
 
+	if loaded, ok := cfg.HTTPClient.(*awshttp.BuildableClient); ok { // unlike brief, it has the certificates of AWS_CA_BUNDLE
+		cfg.HTTPClient = loaded.WithTimeout(0).WithTransportOptions(func(t *http.Transport) { t.MaxIdleConnsPerHost = idleConnections })
+	}
+	cfg.HTTPClient = watched{cfg.HTTPClient.Do, timeout}
+
+	if !anonymous && cfg.Credentials != nil {
+		cfg.Credentials = &renewing{
+			from: cfg.Credentials,
+			load: func(ctx context.Context) (aws.CredentialsProvider, error) {
+				cfg, err := config.LoadDefaultConfig(ctx, load...)
+				return cfg.Credentials, err
+			},
+		}
+	}
+
+	s := newS3Service(cfg, u.Host, endpoint, pathStyle)
+	return &Bucket{url: "s3://" + u.Host + strings.TrimSuffix(u.Path, "/"), objects: escaped{service: s}, prefix: folderOf(u.Path)}, nil
+}
+
+// newS3Service returns the clients of a bucket. The endpoint is empty for Amazon's own.
+func newS3Service(cfg aws.Config, bucket, endpoint string, pathStyle bool) s3Service {
 	if endpoint != "" {
 		cfg.BaseEndpoint = aws.String(endpoint)
 		// Not all S3-compatible stores support the newer checksums.
@@ -159,33 +180,20 @@ func OpenS3(ctx context.Context, u *url.URL) (*Bucket, error) {
 		cfg.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 	}
 
-	if loaded, ok := cfg.HTTPClient.(*awshttp.BuildableClient); ok { // unlike brief, it has the certificates of AWS_CA_BUNDLE
-		cfg.HTTPClient = loaded.WithTimeout(0).WithTransportOptions(func(t *http.Transport) { t.MaxIdleConnsPerHost = idleConnections })
-	}
-	cfg.HTTPClient = watched{cfg.HTTPClient.Do, timeout}
 	style := func(o *s3.Options) { o.UsePathStyle = pathStyle }
 	renew := func(*s3.Options) {}
-
-	if !anonymous && cfg.Credentials != nil {
-		r := &renewing{
-			from: cfg.Credentials,
-			load: func(ctx context.Context) (aws.CredentialsProvider, error) {
-				cfg, err := config.LoadDefaultConfig(ctx, load...)
-				return cfg.Credentials, err
-			},
-		}
-		cfg.Credentials = r
+	if r, ok := cfg.Credentials.(*renewing); ok {
 		renew = func(o *s3.Options) { o.Retryer = &renewer{o.Retryer, r} }
 	}
 
 	client := s3.NewFromConfig(cfg, style, renew)
 	// The caller must see whether a failed write may have taken effect (D3), so the SDK must not retry.
 	once := s3.NewFromConfig(cfg, style, func(o *s3.Options) { o.Retryer = aws.NopRetryer{} }, renew)
-	s := s3Service{bucket: aws.String(u.Host), client: client, once: once}
+	s := s3Service{bucket: &bucket, client: client, once: once}
 	if cfg.RequestChecksumCalculation != aws.RequestChecksumCalculationWhenRequired {
 		s.checksum = types.ChecksumAlgorithmCrc32
 	}
-	return &Bucket{url: "s3://" + u.Host + strings.TrimSuffix(u.Path, "/"), objects: escaped{service: s}, prefix: folderOf(u.Path)}, nil
+	return s
 }
 
 // s3Service is a bucket of S3 or of a compatible store.

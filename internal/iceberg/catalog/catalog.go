@@ -13,6 +13,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
 	"time"
@@ -55,8 +56,10 @@ type Config struct {
 	URL, Token, Credential, Prefix string
 	// Headers and AWSKeys are catalog.headers and catalog.aws.credential, which only sinks have.
 	Headers, AWSKeys string
-	// StorageEndpoint is that of the lake, if it is not the provider's. Check uses it if the catalog vends credentials without one.
+	// StorageEndpoint is that of the lake, if it is not the provider's. It applies if the catalog names none.
 	StorageEndpoint string
+	// Checked is the kind of entry that Iceberg.Check tries.
+	Checked sinkcatalog.Entries
 }
 
 // awsIdentity returns the identity that signs requests: that of AWSKeys, or else the node's.
@@ -94,8 +97,6 @@ func Open(c Config) (Catalog, error) {
 	case c.IsIceberg():
 		_, err := OpenIceberg(c, nil)
 		return nil, err
-	case c.Credential != "":
-		return nil, errors.New("catalog.credential is only for Iceberg REST catalogs: remove it, or set catalog.url to iceberg+https://HOST/PATH")
 	case err == nil && u.User != nil:
 		return nil, errors.New("catalog.url has a user or password: remove them, and set catalog.token or the node's AWS identity")
 	case err == nil && u.Scheme == "glue":
@@ -186,6 +187,8 @@ func refusedAs(err error, part string) bool {
 const (
 	timeout   = 20 * time.Second
 	maxAnswer = 16 << 20
+	// timePerTable extends the timeout of a transaction, since some catalogs write the metadata of its tables one by one.
+	timePerTable = 500 * time.Millisecond
 )
 
 // client follows no redirects, which would take credentials elsewhere.
@@ -205,12 +208,19 @@ func call(ctx context.Context, method, address string, in, out any, prepare func
 	if err != nil {
 		return err
 	}
-	req.Close = true // calls are rare, and nobody would close an idle connection
 	if err := prepare(req, body); err != nil {
 		return err
 	}
 
-	resp, err := client.Do(req)
+	sender := *client
+	if t, ok := in.(transaction); ok {
+		sender.Timeout += time.Duration(len(t.Changes)) * timePerTable
+	}
+
+	resp, err := sender.Do(req)
+	if os.IsTimeout(err) { // With HTTP/2, the next request would use the same connection, which may be dead.
+		sender.CloseIdleConnections()
+	}
 	if err != nil {
 		return noAnswer{err}
 	}

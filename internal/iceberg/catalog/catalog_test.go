@@ -116,7 +116,7 @@ func TestGlueOnMoto(t *testing.T) {
 	entry("Name:price")
 }
 
-// TestUnity has a stand-in for the server, which is not to be had as a package.
+// TestUnity has a stand-in for a server that checks tokens and cannot update columns. TestUnityCatalog has the real one.
 func TestUnity(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex
@@ -161,7 +161,7 @@ func TestUnity(t *testing.T) {
 	mu.Unlock()
 	register(t, c, orders(price), ErrTaken)
 	c, _ = Open(Config{URL: "unity+" + server.URL + "/main", Token: "wrong"})
-	if err := c.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "set catalog.token") {
+	if err := c.Check(t.Context()); err == nil || !strings.Contains(err.Error(), "set a valid catalog.token") {
 		t.Error(err)
 	}
 }

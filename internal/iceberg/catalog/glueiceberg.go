@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"github.com/google/uuid"
+
+	"sluice.io/sluice/connectors/store"
 )
 
 // glueIceberg keeps Iceberg tables in Glue, which stores only the address of a table's metadata file. So the client applies the updates
@@ -17,7 +20,11 @@ type glueIceberg struct {
 	files Files
 }
 
-const metadataParameter = "metadata_location"
+const (
+	metadataParameter = "metadata_location"
+	// versionParameter keeps a format version above 2 in case the metadata file is lost.
+	versionParameter = "format-version"
+)
 
 func databaseOf(name Identifier) string { return strings.Join(name.Namespace, ".") }
 
@@ -48,15 +55,23 @@ func (g *glueIceberg) Load(ctx context.Context, name Identifier) (*Entry, error)
 	if err != nil {
 		return nil, fmt.Errorf("read the metadata of %s: %w", name, err)
 	}
+
 	if text == nil {
 		marks := map[string]string{LocationProperty: e.Parameters[LocationProperty], TableProperty: e.Parameters[TableProperty]}
-		text = newMetadata(NewTable{Schema: []byte(`{"type":"struct","schema-id":0,"fields":[]}`), Properties: marks}).encode()
+		empty := NewTable{Schema: []byte(`{"type":"struct","schema-id":0,"fields":[]}`), Properties: marks}
+		empty.FormatVersion, _ = strconv.Atoi(e.Parameters[versionParameter]) // It is missing for the default.
+		text = newMetadata(empty).encode()
 	}
+
 	return &Entry{Metadata: text, glue: e}, nil
 }
 
 // Create implements Iceberg.
 func (g *glueIceberg) Create(ctx context.Context, t NewTable) (*Entry, error) {
+	if t.Location == "" {
+		return nil, errGlueStorage
+	}
+
 	e := &glueEntry{
 		Name:          t.Name.Name,
 		TableType:     "EXTERNAL_TABLE",
@@ -82,6 +97,16 @@ func (g *glueIceberg) Create(ctx context.Context, t NewTable) (*Entry, error) {
 
 // MayVend implements Iceberg. Lake Formation goes by the locations that are registered with it, and not by properties.
 func (*glueIceberg) MayVend(context.Context, Identifier) (bool, error) { return false, nil }
+
+// CheckVended implements Iceberg.
+func (*glueIceberg) CheckVended(context.Context, Identifier) error { return nil }
+
+var errGlueStorage = fmt.Errorf("%w: Glue chooses no locations, so remove catalog.storage", ErrUnsupported)
+
+// Storage implements Iceberg.
+func (*glueIceberg) Storage(context.Context, Identifier, string) (store.Bucket, error) {
+	return nil, errGlueStorage
+}
 
 // Commit implements Iceberg.
 func (g *glueIceberg) Commit(ctx context.Context, c Change) error {
@@ -136,6 +161,10 @@ func (g *glueIceberg) store(ctx context.Context, m document, e *glueEntry) error
 	for _, mark := range []string{LocationProperty, TableProperty} {
 		e.Parameters[mark] = m.member("properties").text(mark)
 	}
+	if version := m.number("format-version"); version > 2 {
+		e.Parameters[versionParameter] = fmt.Sprint(version)
+	}
+
 	storage := object{}
 	maps.Copy(storage, e.StorageDescriptor)
 	storage["Location"] = m.text("location")

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
 )
 
@@ -19,6 +20,8 @@ const icebergScheme = "iceberg+"
 const (
 	// LocationProperty is the URL of the Delta table that an entry shows.
 	LocationProperty = lakenames.EntryLocation
+	// CopyProperty replaces it in an entry that lists copies of the table's files.
+	CopyProperty = "sluice.copy-of"
 	// TableProperty is the ID of that table.
 	TableProperty = idProperty
 )
@@ -60,12 +63,17 @@ func (e *Entry) IsInGlue() bool { return e.glue != nil }
 
 // NewTable describes an entry without partitions or snapshots. The catalog may assign other field IDs than those of the Schema.
 type NewTable struct {
-	Name         Identifier
+	Name Identifier
+	// Location is empty if the catalog chooses it.
 	Location     string
 	Schema       json.RawMessage
 	LastColumnID int
 	Properties   map[string]string
+	// FormatVersion is 0 for the default.
+	FormatVersion int
 }
+
+func (t NewTable) formatVersion() int { return max(t.FormatVersion, 2) }
 
 // Change is a commit to one table, in the terms of Iceberg's REST API.
 type Change struct {
@@ -80,7 +88,7 @@ type Change struct {
 // commit, only the next Load tells whether the commit has happened.
 type Iceberg interface {
 	// Check returns an error unless the catalog answers, allows Sluice to write tables in a namespace, and lets engines read them. It changes
-	// nothing. location is where such a table would be.
+	// nothing. location is where such a table would be in the lake.
 	Check(ctx context.Context, namespace []string, location string) error
 	// Load returns an entry, or nil if there is none.
 	Load(ctx context.Context, name Identifier) (*Entry, error)
@@ -88,6 +96,11 @@ type Iceberg interface {
 	Create(ctx context.Context, t NewTable) (*Entry, error)
 	// MayVend reports whether engines may get credentials from the catalog that depend on the DataPathProperty of an entry.
 	MayVend(ctx context.Context, name Identifier) (bool, error)
+	// CheckVended returns ErrNotVended if the credentials that the catalog vends cannot read the current snapshot of an entry.
+	CheckVended(ctx context.Context, name Identifier) error
+	// Storage opens the location of an entry with vended credentials, which it renews, or else with the AWS identity of the client. The
+	// bucket outlives ctx, and need not be closed.
+	Storage(ctx context.Context, name Identifier, location string) (store.Bucket, error)
 	// Commit changes one table.
 	Commit(ctx context.Context, c Change) error
 	// CommitAll changes several tables at once, or returns ErrNoTransactions.
@@ -141,6 +154,6 @@ func AffectsAll(err error) bool {
 // Refuses reports whether an error is the catalog's decision about one table, which a second attempt would not change.
 func Refuses(err error) bool {
 	final := []int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusUnprocessableEntity}
-	isOfEntry := errors.Is(err, ErrTaken) || errors.Is(err, ErrUnreadable) || errors.Is(err, ErrChanged)
+	isOfEntry := errors.Is(err, ErrTaken) || errors.Is(err, ErrUnreadable) || errors.Is(err, ErrChanged) || errors.Is(err, ErrUnsupported)
 	return isOfEntry || (slices.Contains(final, statusOf(err)) && !AffectsAll(err))
 }

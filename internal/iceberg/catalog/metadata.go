@@ -46,6 +46,8 @@ func (d document) number(name string) int64 {
 	return n
 }
 
+func (d document) setNumber(name string, n int64) { d[name] = json.Number(fmt.Sprint(n)) }
+
 // member returns an object, which it adds if it is missing.
 func (d document) member(name string) document {
 	if asDocument(d[name]) == nil {
@@ -77,8 +79,7 @@ func (d document) remove(list, member string, values []any) {
 
 // newMetadata returns the metadata of a table without partitions or snapshots.
 func newMetadata(t NewTable) document {
-	return decode(object{
-		"format-version":        2,
+	d := decode(object{
 		"table-uuid":            uuid.NewString(),
 		"location":              t.Location,
 		"last-sequence-number":  0,
@@ -97,6 +98,17 @@ func newMetadata(t NewTable) document {
 		"snapshot-log":          []any{},
 		"metadata-log":          []any{},
 	})
+
+	d.setVersion(int64(t.formatVersion()))
+	return d
+}
+
+// setVersion sets the format version. From version 3 on, a table counts the IDs of its rows.
+func (d document) setVersion(version int64) {
+	d.setNumber("format-version", version)
+	if version >= 3 && d["next-row-id"] == nil {
+		d.setNumber("next-row-id", 0)
+	}
 }
 
 // ApplyUpdates returns the metadata of a table after the updates that Sluice sends to catalogs.
@@ -141,6 +153,8 @@ func (d document) applyOne(u document) error {
 	}
 
 	switch action := u.text("action"); action {
+	case "upgrade-format-version":
+		d.setVersion(u.number("format-version"))
 	case "set-location":
 		d["location"] = u["location"]
 	case "set-properties":
@@ -175,6 +189,9 @@ func (d document) applyOne(u document) error {
 		d.add("snapshots", u["snapshot"])
 		d.add("snapshot-log", object{"snapshot-id": s["snapshot-id"], "timestamp-ms": s["timestamp-ms"]})
 		d["last-sequence-number"] = s["sequence-number"]
+		if s["first-row-id"] != nil {
+			d.setNumber("next-row-id", s.number("first-row-id")+s.number("added-rows"))
+		}
 	case "set-snapshot-ref":
 		d["current-snapshot-id"] = u["snapshot-id"]
 		d.member("refs").member("main")["snapshot-id"] = u["snapshot-id"]

@@ -3,27 +3,35 @@ package catalog
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
+	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
+
+	"sluice.io/sluice/internal/awsid"
+	"sluice.io/sluice/internal/sinkcatalog"
 )
 
 // restCatalog is a catalog with Iceberg's REST API.
 type restCatalog struct {
 	url, warehouse string
 	prefix         string // of the routes, unless the catalog overrides it
-	storage        string // Config.StorageEndpoint
 	auth           *restAuth
 	files          Files
 	routes         atomic.Pointer[routes] // nil: the catalog has not been asked yet
 	noTransactions atomic.Bool
+	checked        sinkcatalog.Entries
+
+	// These are for object storage, unless the catalog names an endpoint or a region, or vends credentials.
+	storage, region string
+	identity        *awsid.Identity
 }
 
 // routes is what a catalog says about its addresses.
@@ -56,8 +64,24 @@ func openREST(u *url.URL, c Config, files Files) (Iceberg, error) {
 		return nil, err
 	}
 
-	prefix := strings.Trim(q.Get("prefix"), "/")
-	return &restCatalog{url: address, warehouse: q.Get("warehouse"), prefix: prefix, storage: c.StorageEndpoint, auth: auth, files: files}, nil
+	r := &restCatalog{
+		url:       address,
+		warehouse: q.Get("warehouse"),
+		prefix:    strings.Trim(q.Get("prefix"), "/"),
+		auth:      auth,
+		files:     files,
+		checked:   c.Checked,
+		region:    cmp.Or(q.Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
+	}
+	if !cloudCatalog.MatchString(address) {
+		r.storage = strings.TrimSuffix(c.StorageEndpoint, "/")
+	}
+
+	r.identity, err = c.awsIdentity(r.region)
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
 }
 
 // configure returns the routes of the catalog, for which it asks once.
@@ -133,69 +157,10 @@ func escape(name string) string { return strings.ReplaceAll(url.QueryEscape(name
 // isMissing reports whether the catalog has answered that a table or a namespace does not exist.
 func isMissing(err error) bool { return statusOf(err) == http.StatusNotFound && !AffectsAll(err) }
 
-// Check implements Iceberg. A staged creation is authorized like a real one, and has no effect unless it is committed.
-func (r *restCatalog) Check(ctx context.Context, namespace []string, location string) error {
-	name := Identifier{namespace, probeName}
-	if _, err := r.Load(ctx, name); err != nil {
-		return err
-	}
-
-	placed, _, err := r.place(ctx, namespace, location)
-	if err != nil {
-		return err
-	}
-
-	staged := object{
-		"name":         probeName,
-		"stage-create": true,
-		"schema":       object{"type": "struct", "fields": []object{{"id": 1, "name": "id", "required": false, "type": "long"}}},
-	}
-
-	err = r.createTable(ctx, namespace, placed, staged, nil)
-	if status := statusOf(err); status == http.StatusForbidden || AffectsAll(err) {
-		return fmt.Errorf("create %s at %s: %w", name, cmp.Or(placed, "its default location"), err)
-	}
-
-	own, found := r.findOwnEntry(ctx, namespace, lakeOf(location))
-	if !found {
-		return nil
-	}
-	if err := r.checkUpdate(ctx, own); err != nil {
-		return err
-	}
-	return r.checkVended(ctx, own)
-}
-
-// checkUpdate sends a commit without updates whose requirement cannot hold. A catalog that allows updates answers with a conflict.
-func (r *restCatalog) checkUpdate(ctx context.Context, name Identifier) error {
-	impossible := object{"type": "assert-table-uuid", "uuid": "00000000-0000-0000-0000-000000000000"}
-	err := r.Commit(ctx, Change{Name: name, Requirements: []object{impossible}, Updates: []object{}})
-	if statusOf(err) == http.StatusForbidden || AffectsAll(err) {
-		return err
-	}
-	return nil
-}
-
-// findOwnEntry searches the first entries of a namespace for one that shows a table of the lake at root.
-func (r *restCatalog) findOwnEntry(ctx context.Context, namespace []string, root string) (name Identifier, found bool) {
-	const limit = 10
-	var list struct{ Identifiers []Identifier }
-	if r.callTables(ctx, http.MethodGet, namespace, "", nil, &list) != nil { // Sluice needs no permission to list tables.
-		return Identifier{}, false
-	}
-
-	for _, name := range list.Identifiers[:min(len(list.Identifiers), limit)] {
-		e, err := r.Load(ctx, name)
-		if AffectsAll(err) {
-			break
-		}
-		var m struct{ Properties map[string]string }
-		if e != nil && json.Unmarshal(e.Metadata, &m) == nil && strings.HasPrefix(m.Properties[LocationProperty], root+"/") {
-			return name, true
-		}
-	}
-
-	return Identifier{}, false
+// isUnimplemented reports whether the catalog has answered that it does not offer an operation.
+func isUnimplemented(err error) bool {
+	statuses := []int{http.StatusMethodNotAllowed, http.StatusNotAcceptable, http.StatusNotImplemented}
+	return slices.Contains(statuses, statusOf(err)) && !AffectsAll(err)
 }
 
 // Load implements Iceberg.
@@ -240,7 +205,7 @@ func (r *restCatalog) recoverEntry(ctx context.Context, t NewTable) (*Entry, err
 // metadataFileIn returns the URL of the uncompressed metadata file in a location that a refusal names, or "" if it names none.
 func metadataFileIn(err error, location string) string {
 	refused, ok := errors.AsType[*refusal](err)
-	if !ok {
+	if !ok || location == "" {
 		return ""
 	}
 
@@ -263,8 +228,12 @@ func (r *restCatalog) writeIfLost(ctx context.Context, file string, t NewTable) 
 
 // Create implements Iceberg.
 func (r *restCatalog) Create(ctx context.Context, t NewTable) (*Entry, error) {
+	if err := r.checkLocation(t.Location); err != nil {
+		return nil, err
+	}
+
 	var e Entry
-	properties := object{"format-version": "2"}
+	properties := object{"format-version": strconv.Itoa(t.formatVersion())}
 	for key, value := range t.Properties {
 		properties[key] = value
 	}
@@ -290,12 +259,12 @@ func (r *restCatalog) Create(ctx context.Context, t NewTable) (*Entry, error) {
 	case err == nil:
 		return &e, nil
 	case namespaceErr != nil && isMissing(err):
-		return nil, namespaceErr
+		return nil, withStorageAdvice(namespaceErr, t.Location)
 	case statusOf(err) == http.StatusConflict, refusedAs(err, "NotFoundException"): // The latter is about a metadata file.
 		return r.recoverEntry(ctx, t)
 	}
 
-	return nil, fmt.Errorf("create %s: %w", t.Name, err)
+	return nil, fmt.Errorf("create %s: %w", t.Name, withStorageAdvice(err, t.Location))
 }
 
 // createNamespace creates a namespace and its parents, unless they exist. Like place, it returns the location for a child, given its own.
@@ -345,6 +314,11 @@ func (r *restCatalog) Commit(ctx context.Context, c Change) error {
 	return nil
 }
 
+// transaction is the request of CommitAll.
+type transaction struct {
+	Changes []Change `json:"table-changes"`
+}
+
 // CommitAll implements Iceberg.
 func (r *restCatalog) CommitAll(ctx context.Context, changes []Change) error {
 	to, err := r.configure(ctx)
@@ -356,13 +330,13 @@ func (r *restCatalog) CommitAll(ctx context.Context, changes []Change) error {
 	}
 
 	err = commitOrStay(changes, func(changes []Change) error {
-		return r.auth.call(ctx, http.MethodPost, to.base+"/transactions/commit", object{"table-changes": changes}, nil)
+		return r.auth.call(ctx, http.MethodPost, to.base+"/transactions/commit", transaction{changes}, nil)
 	})
-	unsupported := []int{http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusNotAcceptable, http.StatusNotImplemented}
+
 	switch {
 	case err == nil:
 		return nil
-	case slices.Contains(unsupported, statusOf(err)) && !refusedAs(err, "NoSuch") && !AffectsAll(err):
+	case (isMissing(err) || isUnimplemented(err)) && !refusedAs(err, "NoSuch"):
 		r.noTransactions.Store(true)
 		return ErrNoTransactions
 	}

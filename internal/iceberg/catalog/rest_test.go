@@ -179,7 +179,7 @@ func TestIcebergSettingsAreChecked(t *testing.T) {
 		"complete address":  {URL: "iceberg+https:///path"},
 		"no catalog":        {URL: "iceberg+thrift://host"},
 		"AWS identity":      {URL: "iceberg+glue://", Credential: "SECRET"},
-		"only for Iceberg":  {URL: "unity+https://host/main", Credential: "SECRET"},
+		"HOST/CATALOG":      {URL: "unity+https://host/main?credential=SECRET"},
 	} {
 		if _, err := catalog.Open(c); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {
 			t.Errorf("%s: %v", c.URL, err)

@@ -34,6 +34,8 @@ type restAuth struct {
 	headers  http.Header
 	// secrets are removed from the catalog's answers.
 	secrets []string
+	// permissions says what the catalog must allow.
+	permissions string
 }
 
 func newRESTAuth(address string, q url.Values, c Config) (*restAuth, error) {
@@ -43,6 +45,7 @@ func newRESTAuth(address string, q url.Values, c Config) (*restAuth, error) {
 	}
 
 	a := &restAuth{token: c.Token, service: q.Get("sigv4"), headers: headers, tokenSetting: "catalog.url"}
+	a.permissions = "create namespaces, and to create, load and update tables"
 	for _, values := range headers {
 		for _, value := range values {
 			a.secrets = append(a.secrets, value, strings.TrimPrefix(value, "Bearer "))
@@ -135,7 +138,7 @@ func (a *restAuth) call(ctx context.Context, method, address string, in, out any
 	case a.identity != nil && refusesAWSKey(err):
 		return unusable{fmt.Errorf("%w; %s, and sigv4 and region in catalog.url", err, keyAdvice(a.identity))}
 	case statusOf(err) == http.StatusForbidden:
-		return fmt.Errorf("%w; allow Sluice to create namespaces, and to create, load and update tables", err)
+		return fmt.Errorf("%w; allow Sluice to %s", err, a.permissions)
 	}
 
 	return err
@@ -226,7 +229,7 @@ func (a *restAuth) currentToken(ctx context.Context, refused string) (string, er
 	case errors.Is(err, oauth.ErrNoAnswer):
 		err = fmt.Errorf("%w; %s", err, addressAdvice(a.tokenSetting))
 	case errors.Is(err, oauth.ErrScope):
-		err = fmt.Errorf("%w; check the scope in catalog.url, whose default is catalog", err)
+		err = fmt.Errorf("%w; check the scope in catalog.url, whose default is catalog, or all-apis for unity+https", err)
 	}
 
 	return "", unusable{fmt.Errorf("get a token for the catalog: %w", err)}

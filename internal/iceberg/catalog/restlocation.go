@@ -2,8 +2,10 @@ package catalog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,7 +16,7 @@ import (
 // in different ways, and this file chooses one that they accept.
 
 // place returns the location of a new table, or "" if the catalog chooses it. own is the table's location in the lake's directory for
-// catalogs, and exists reports whether the namespace is known to exist.
+// catalogs, or "" for a table in the catalog's storage. exists reports whether the namespace is known to exist.
 //
 // Polaris accepts only locations below that of the namespace. If that is in the lake, the catalog's choice could be the directory of a
 // Delta table, whose vacuum would delete the catalog's files. So the table then keeps its own name, which ends with a hash.
@@ -36,6 +38,7 @@ func (r *restCatalog) place(ctx context.Context, namespace []string, own string)
 
 	parent := strings.TrimSuffix(answer.Properties["location"], "/")
 	switch {
+	case own == "":
 	case parent == "" || IsOwnLocation(parent): // Sluice may have created it for a lake that has moved since.
 		return own, true, nil
 	case strings.HasPrefix(withoutScheme(parent)+"/", withoutScheme(lakeOf(own))+"/"):
@@ -67,6 +70,26 @@ func (r *restCatalog) createTable(ctx context.Context, namespace []string, locat
 		request["location"] = location
 	}
 	return r.callTables(ctx, http.MethodPost, namespace, "", request, out)
+}
+
+const storageAdvice = "set catalog.storage=catalog, so that Sluice copies the files to the catalog's storage"
+
+// withStorageAdvice adds the way out to the error of a creation at a location, which is empty if the catalog chooses it.
+func withStorageAdvice(err error, location string) error {
+	if location == "" || !Refuses(err) {
+		return err
+	}
+	return fmt.Errorf("%w. If the catalog chooses the locations of its tables, or has no access to the lake, %s", err, storageAdvice)
+}
+
+var s3Tables = regexp.MustCompile(`^https://s3tables\.[\w-]+\.amazonaws\.`)
+
+// checkLocation refuses a location in the lake for S3 Tables, which stages no creations, so that Check cannot ask it.
+func (r *restCatalog) checkLocation(location string) error {
+	if location != "" && s3Tables.MatchString(r.url) {
+		return unusable{errors.New("tables of S3 Tables cannot have files in the lake: " + storageAdvice)}
+	}
+	return nil
 }
 
 // RefusesProperty reports whether a catalog may have refused a request because of a table property. Polaris then answers with 403, and

@@ -7,44 +7,54 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 )
 
-// unity is a catalog of a Unity Catalog server. Its API cannot update a table, and deleting one breaks what depends on it.
-type unity struct{ base, catalog, token, prefix string }
+// unity is a catalog of a Unity Catalog server. Its API cannot move a table, and deleting one breaks what depends on it.
+type unity struct {
+	base, catalog, prefix string
+	auth                  *restAuth
+}
+
+var errUnityURL = errors.New("catalog.url of Unity Catalog has a host, the name of a catalog, and only the parameters scope and " +
+	"oauth2-server-uri: write unity+https://HOST/CATALOG")
 
 func openUnity(u *url.URL, c Config) (Catalog, error) {
 	name := strings.Trim(u.Path, "/")
-	if u.Host == "" || name == "" || strings.ContainsAny(name, "/.") || u.RawQuery != "" {
-		return nil, errors.New("catalog.url of Unity Catalog has a host and the name of a catalog: write unity+https://HOST/CATALOG")
+	if u.Host == "" || name == "" || strings.ContainsAny(name, "/.") {
+		return nil, errUnityURL
 	}
-	return &unity{strings.TrimPrefix(u.Scheme, "unity+") + "://" + u.Host + "/api/2.1/unity-catalog", name, c.Token, c.Prefix}, nil
+
+	given, err := url.ParseQuery(u.RawQuery)
+	if err != nil {
+		return nil, errUnityURL
+	}
+
+	// The defaults are those of Databricks' service principals.
+	server := strings.TrimPrefix(u.Scheme, "unity+") + "://" + u.Host
+	parameters := url.Values{"scope": {"all-apis"}, "oauth2-server-uri": {server + "/oidc/v1/token"}}
+	for parameter, values := range given {
+		if !parameters.Has(parameter) {
+			return nil, errUnityURL
+		}
+		parameters[parameter] = values
+	}
+
+	auth, err := newRESTAuth(server, parameters, c)
+	if err != nil {
+		return nil, err
+	}
+	auth.permissions = "create schemas and external tables in " + name
+	return &unity{base: server + "/api/2.1/unity-catalog", catalog: name, prefix: c.Prefix, auth: auth}, nil
 }
 
 func (u *unity) call(ctx context.Context, method, path string, in, out any) error {
-	err := call(ctx, method, u.base+path, in, out, func(r *http.Request, _ []byte) error {
-		r.Header.Set("Content-Type", "application/json")
-		if u.token != "" {
-			r.Header.Set("Authorization", "Bearer "+u.token)
-		}
-		return nil
-	})
-
-	switch {
-	case err == nil:
-		return nil
-	case hasStatus(err, http.StatusUnauthorized), hasStatus(err, http.StatusForbidden):
-		return fmt.Errorf("%s %s of Unity Catalog: %w; set catalog.token to a token that may create schemas and external tables in %s",
-			method, path, err, u.catalog)
+	if err := u.auth.call(ctx, method, u.base+path, in, out); err != nil {
+		return fmt.Errorf("%s %s of Unity Catalog: %w", method, path, err)
 	}
-
-	return fmt.Errorf("%s %s of Unity Catalog: %w", method, path, err)
-}
-
-func hasStatus(err error, status int) bool {
-	r, ok := errors.AsType[*refusal](err)
-	return ok && r.status == status
+	return nil
 }
 
 // Check implements Catalog.
@@ -60,6 +70,7 @@ type unityColumn struct {
 	Position       int    `json:"position"`
 	Nullable       bool   `json:"nullable"`
 	PartitionIndex *int   `json:"partition_index,omitempty"`
+	Comment        string `json:"comment,omitempty"`
 }
 
 // Register implements Catalog.
@@ -67,13 +78,14 @@ func (u *unity) Register(ctx context.Context, t Table) error {
 	schema, columns := u.prefix+t.Name.Namespace, unityColumns(t)
 	name := u.catalog + "." + schema + "." + t.Name.Table
 	var e struct {
+		ID         string `json:"table_id"`
 		Location   string `json:"storage_location"`
 		Columns    []unityColumn
 		Properties map[string]string
 	}
 
 	err := u.call(ctx, http.MethodGet, "/tables/"+url.PathEscape(name), nil, &e)
-	if hasStatus(err, http.StatusNotFound) {
+	if isMissing(err) {
 		return u.create(ctx, schema, t, columns)
 	}
 	if err == nil {
@@ -85,11 +97,75 @@ func (u *unity) Register(ctx context.Context, t Table) error {
 		return err
 	case !sameLocation(e.Location, t.Location):
 		return fmt.Errorf("%w: %s has the place from which the table was moved", ErrTaken, name)
-	case !slices.EqualFunc(columns, e.Columns, func(a, b unityColumn) bool { return a.Name == b.Name && a.TypeName == b.TypeName }):
-		return fmt.Errorf("%s: %w", name, ErrColumns)
+	case slices.EqualFunc(columns, e.Columns, unityColumn.equal):
+		return nil
 	}
 
-	return nil
+	// Not every server has the route, or offers it for external tables.
+	err = u.setColumns(ctx, schema, e.ID, t, e.Columns)
+	if Refuses(err) || isUnimplemented(err) {
+		return fmt.Errorf("%s: %w: %w", name, ErrColumns, err)
+	}
+	return err
+}
+
+// equal compares the types in their JSON form, since servers differ in how they write the text of a nested one.
+func (c unityColumn) equal(other unityColumn) bool {
+	sameType := c.TypeName == other.TypeName && c.fullType() == other.fullType()
+	return c.Name == other.Name && sameType && c.Nullable == other.Nullable && reflect.DeepEqual(c.PartitionIndex, other.PartitionIndex)
+}
+
+func (c unityColumn) fullType() string {
+	var f field
+	if json.Unmarshal([]byte(c.TypeJSON), &f) != nil {
+		return c.TypeText
+	}
+	return sqlType(f.Type, "timestamp_ntz")
+}
+
+// setColumns replaces the columns of the entry with an ID, through the server's API for Delta tables. It keeps the comments of old.
+func (u *unity) setColumns(ctx context.Context, schema, id string, t Table, old []unityColumn) error {
+	columns := decode(json.RawMessage(t.Schema))
+	renameTypeKeys(columns)
+	for _, f := range columns.list("fields") {
+		at := slices.IndexFunc(old, func(c unityColumn) bool { return c.Name == f.text("name") })
+		if at >= 0 && old[at].Comment != "" {
+			f.member("metadata")["comment"] = old[at].Comment
+		}
+	}
+
+	path := "/delta/v1/catalogs/" + escape(u.catalog) + "/schemas/" + escape(schema) + "/tables/" + escape(t.Name.Table)
+	return u.call(ctx, http.MethodPost, path, object{
+		"requirements": []object{{"type": "assert-table-uuid", "uuid": id}},
+		"updates": []object{
+			{"action": "set-columns", "columns": columns},
+			{"action": "set-partition-columns", "partition-columns": append([]string{}, t.PartitionColumns...)},
+		},
+	}, nil)
+}
+
+// unityTypeKeys are the names that this API has for the members of a nested type in the Delta log.
+var unityTypeKeys = map[string]string{
+	"elementType":       "element-type",
+	"containsNull":      "contains-null",
+	"keyType":           "key-type",
+	"valueType":         "value-type",
+	"valueContainsNull": "value-contains-null",
+}
+
+// renameTypeKeys applies unityTypeKeys to a type, which is nil unless it is nested.
+func renameTypeKeys(typ document) {
+	for _, f := range typ.list("fields") {
+		renameTypeKeys(asDocument(f["type"]))
+	}
+
+	for key, renamed := range unityTypeKeys {
+		if value, ok := typ[key]; ok {
+			renameTypeKeys(asDocument(value))
+			typ[renamed] = value
+			delete(typ, key)
+		}
+	}
 }
 
 func (u *unity) create(ctx context.Context, schema string, t Table, columns []unityColumn) error {
@@ -105,7 +181,7 @@ func (u *unity) create(ctx context.Context, schema string, t Table, columns []un
 			"properties":         object{idProperty: t.ID},
 		}, nil)
 	}
-	if err := create(); !hasStatus(err, http.StatusNotFound) {
+	if err := create(); !isMissing(err) {
 		return err
 	}
 

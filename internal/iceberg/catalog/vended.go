@@ -24,22 +24,36 @@ import (
 const DataPathProperty = "write.data.path"
 
 // VendingAdvice says how engines can read tables for which a catalog vends unsuitable credentials.
-const VendingAdvice = "In Polaris, set the catalog's property polaris.config.allow.unstructured.table.location=true. Otherwise give " +
-	"engines their own key for the lake, and turn off vending: set an empty header.X-Iceberg-Access-Delegation in PyIceberg and Spark, " +
+const VendingAdvice = "Set catalog.storage=catalog, so that Sluice copies the files to the catalog's storage. That applies only to new " +
+	"entries, so also choose other names, with the nodes' catalog.prefix or the sink's catalog.tables. Do not drop the old entry with " +
+	"purge, which can delete the lake's files. In Polaris, you can set polaris.config.allow.unstructured.table.location=true instead. " +
+	"Or give engines their own key for the lake, and set an empty header.X-Iceberg-Access-Delegation in PyIceberg and Spark, " +
 	"iceberg.rest-catalog.vended-credentials-enabled=false in Trino, or ACCESS_DELEGATION_MODE 'none' in DuckDB"
+
+// ErrNotVended means that object storage denies access to an entry's files with the credentials that the catalog vends for it.
+var ErrNotVended = errors.New("the credentials that the catalog vends do not cover its files")
 
 // vendKey marks the context of a request that asks for credentials.
 type vendKey struct{}
 
+func withVending(ctx context.Context) context.Context { return context.WithValue(ctx, vendKey{}, true) }
+
+// entryMetadata is the part of an entry's metadata that the checks need.
+type entryMetadata struct {
+	Location   string
+	Properties map[string]string
+	Current    int64 `json:"current-snapshot-id"`
+	Snapshots  []struct {
+		ID           int64  `json:"snapshot-id"`
+		ManifestList string `json:"manifest-list"`
+	}
+}
+
+func (m *entryMetadata) hasCopies() bool { return m.Properties[CopyProperty] != "" }
+
 // vendedTable is the answer that an engine gets when it loads a table.
 type vendedTable struct {
-	Metadata struct {
-		Current   int64 `json:"current-snapshot-id"`
-		Snapshots []struct {
-			ID           int64  `json:"snapshot-id"`
-			ManifestList string `json:"manifest-list"`
-		}
-	}
+	Metadata    entryMetadata
 	Config      map[string]string
 	Credentials []struct {
 		Prefix string
@@ -85,7 +99,7 @@ func (r *restCatalog) MayVend(ctx context.Context, name Identifier) (bool, error
 	}
 
 	var t vendedTable
-	err = r.callTables(context.WithValue(ctx, vendKey{}, true), http.MethodGet, name.Namespace, name.Name, nil, &t)
+	err = r.callTables(withVending(ctx), http.MethodGet, name.Namespace, name.Name, nil, &t)
 	if isUnanswered(err) {
 		return false, fmt.Errorf("load %s: %w", name, err)
 	}
@@ -97,15 +111,15 @@ func (r *restCatalog) MayVend(ctx context.Context, name Identifier) (bool, error
 	return len(t.Credentials) > 0 || slices.ContainsFunc(settings, vendingSetting.MatchString), nil
 }
 
-// checkVended reads the manifest list of a table with the credentials that the catalog vends. It checks nothing if there are none.
-func (r *restCatalog) checkVended(ctx context.Context, name Identifier) error {
+// CheckVended implements Iceberg. It reads the manifest list, and checks nothing if the catalog vends no credentials.
+func (r *restCatalog) CheckVended(ctx context.Context, name Identifier) error {
 	to, err := r.configure(ctx)
 	if err != nil {
 		return err
 	}
 
 	var t vendedTable
-	err = r.callTables(context.WithValue(ctx, vendKey{}, true), http.MethodGet, name.Namespace, name.Name, nil, &t)
+	err = r.callTables(withVending(ctx), http.MethodGet, name.Namespace, name.Name, nil, &t)
 	if AffectsAll(err) {
 		// The whole catalog is unusable at present, for example because it is down or throttles requests.
 		return err
@@ -114,12 +128,17 @@ func (r *restCatalog) checkVended(ctx context.Context, name Identifier) error {
 		return nil
 	}
 
+	advice := VendingAdvice
+	if t.Metadata.hasCopies() {
+		advice = "Allow the catalog's role to read " + t.Metadata.Location
+	}
+
 	for _, s := range t.Metadata.Snapshots {
 		if s.ID != t.Metadata.Current {
 			continue
 		}
 		if err := readVended(ctx, s.ManifestList, t.settingsFor(s.ManifestList, to.settings)); err != nil {
-			return fmt.Errorf("engines cannot read %s with the credentials that the catalog vends: %w. %s", name, err, VendingAdvice)
+			return fmt.Errorf("engines cannot read %s, since %w: %w. %s", name, ErrNotVended, err, advice)
 		}
 	}
 
@@ -158,7 +177,7 @@ func storageRequest(ctx context.Context, file string, settings map[string]string
 	container, account, _ := strings.Cut(bucket, "@")
 
 	switch {
-	case strings.HasPrefix(scheme, "s3") && settings["s3.access-key-id"] != "":
+	case strings.HasPrefix(scheme, "s3") && hasKeys(settings):
 		return s3Request(ctx, bucket, key, settings)
 	case scheme == "gs" && settings["gcs.oauth2.token"] != "":
 		req, err := newGet(ctx, cmp.Or(settings["gcs.service.host"], "https://storage.googleapis.com")+"/"+bucket+"/"+key)

@@ -104,7 +104,7 @@ func TestOnlyADeniedCurrentSnapshotFailsTheCheckOfCredentials(t *testing.T) {
 				expect.Equal(t, len(r.Header.Get("X-Amz-Content-Sha256")), 64)
 			}
 		})
-		expect.Error(t, r.checkVended(t.Context(), someTable), c.want, name)
+		expect.Error(t, r.CheckVended(t.Context(), someTable), c.want, name)
 		expect.Equal(t, r.routes.Load().settings["s3.endpoint"], r.url, "the lake's endpoint is the default")
 	}
 }

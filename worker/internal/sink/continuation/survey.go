@@ -122,7 +122,7 @@ func (h *handover) readIceberg(ctx context.Context, t *oldTable) (found bool, _ 
 	if err != nil {
 		return false, err
 	}
-	if location := t.iceberg.Properties[catalog.LocationProperty]; location != "" {
+	if location := cmp.Or(t.iceberg.Properties[catalog.LocationProperty], t.iceberg.Properties[catalog.CopyProperty]); location != "" {
 		return false, refusef("Sluice already publishes %s under that name: remove silver.continue", location)
 	}
 
