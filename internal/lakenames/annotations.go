@@ -48,6 +48,9 @@ var FileTags = []Stored{
 const (
 	EntryTable              = "sluice.table"
 	EntryLocation           = "sluice.location"
+	EntryCopyOf             = "sluice.copy-of"
+	EntryCopied             = "sluice.copied"
+	ManifestVectors         = "sluice.vectors"
 	EntrySorted             = "sluice.sorted"
 	EntryVectorizationOff   = "sluice.vectorization-off"
 	EntryKeptSnapshots      = "sluice.keep-snapshots-through"
@@ -69,6 +72,9 @@ const (
 var IcebergKeys = []Stored{
 	{EntryTable, "0.3", notInSilver, "publishing", "marks an entry of Sluice"},
 	{EntryLocation, "0.6", notInSilver, "publishing", "the URL of its Delta table"},
+	{EntryCopyOf, "0.10", notInSilver, "publishing", "the same, if the catalog stores copies"},
+	{EntryCopied, "0.10", notInSilver, "publishing", "what was last copied"},
+	{ManifestVectors, "0.10", notInSilver, "publishing", "identifies a manifest's deletion vectors"},
 	{EntrySorted, "0.8", notInSilver, "publishing", "Sluice has set its sort order"},
 	{EntryVectorizationOff, "0.8", notInSilver, "publishing", "Sluice has turned off vectorized reads"},
 	{EntryKeptSnapshots, "0.7", notInSilver, "publishing", "keeps the previous sink's snapshots"},
