@@ -25,7 +25,8 @@ var errLargeBlock = fmt.Errorf("it has a block of more than %d MiB", maxBlock>>2
 type Container struct {
 	// Schema is the type of the records, as decoded JSON.
 	Schema any
-	codec  string
+	// Header has the metadata of the file.
+	Header map[string]string
 	blocks *Reader
 }
 
@@ -43,7 +44,7 @@ func Open(file []byte) (*Container, error) {
 	})
 	r.Take(markerSize)
 
-	c := &Container{codec: header["avro.codec"], blocks: r}
+	c := &Container{Header: header, blocks: r}
 	if err := json.Unmarshal([]byte(header["avro.schema"]), &c.Schema); err != nil {
 		return nil, ErrDamaged
 	}
@@ -55,7 +56,7 @@ func (c *Container) EachBlock(read func(records *Reader, count int64) error) err
 	r := c.blocks
 	for len(r.rest) > 0 {
 		count := r.Long()
-		block, err := decompress(c.codec, r.Take(r.Long()))
+		block, err := decompress(c.Header["avro.codec"], r.Take(r.Long()))
 		if err != nil {
 			return err
 		}

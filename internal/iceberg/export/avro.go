@@ -25,6 +25,14 @@ func (a *avro) long(numbers ...int64) {
 	}
 }
 
+func (a *avro) optionalLong(n *int64) {
+	if n == nil {
+		a.long(null)
+	} else {
+		a.long(present, *n)
+	}
+}
+
 func (a *avro) text(s string) {
 	a.long(int64(len(s)))
 	*a = append(*a, s...)
@@ -55,7 +63,8 @@ func (a *avro) optionalArray(l *array) {
 
 // container is an Avro object container file that is being written.
 type container struct {
-	file   avro
+	header map[string]string
+	blocks avro
 	marker [16]byte
 	block  array
 	packer *flate.Writer
@@ -65,18 +74,10 @@ type container struct {
 const blockSize = 1 << 20
 
 func newContainer(recordSchema object, header map[string]string) *container {
-	c := &container{file: avro("Obj\x01")}
+	c := &container{header: header}
 	c.packer, _ = flate.NewWriter(nil, flate.BestSpeed) // the level is valid
 	_, _ = rand.Read(c.marker[:])                       // it never fails
 	header["avro.schema"], header["avro.codec"] = jsonText(recordSchema), "deflate"
-	c.file.long(int64(len(header)))
-
-	for _, k := range slices.Sorted(maps.Keys(header)) {
-		c.file.text(k)
-		c.file.text(header[k])
-	}
-	c.file.long(0)
-	c.file = append(c.file, c.marker[:]...)
 	return c
 }
 
@@ -93,8 +94,8 @@ func (c *container) endBlock() {
 	c.packer.Reset(&packed)
 	_, _ = c.packer.Write(c.block.items) // a buffer takes everything
 	_ = c.packer.Close()
-	c.file.long(c.block.n, int64(packed.Len()))
-	c.file = append(append(c.file, packed.Bytes()...), c.marker[:]...)
+	c.blocks.long(c.block.n, int64(packed.Len()))
+	c.blocks = append(append(c.blocks, packed.Bytes()...), c.marker[:]...)
 	c.block.n, c.block.items = 0, c.block.items[:0]
 }
 
@@ -103,7 +104,15 @@ func (c *container) bytes() []byte {
 	if c.block.n > 0 {
 		c.endBlock()
 	}
-	return c.file
+
+	head := avro("Obj\x01")
+	head.long(int64(len(c.header)))
+	for _, k := range slices.Sorted(maps.Keys(c.header)) {
+		head.text(k)
+		head.text(c.header[k])
+	}
+	head.long(0)
+	return slices.Concat(head, c.marker[:], c.blocks)
 }
 
 // object is a JSON object.
@@ -119,6 +128,11 @@ func jsonText(v any) string {
 
 func record(name string, fields ...object) object {
 	return object{"type": "record", "name": name, "fields": append([]object{}, fields...)}
+}
+
+func addFields(record object, fields ...object) {
+	earlier, _ := record["fields"].([]object)
+	record["fields"] = append(earlier, fields...)
 }
 
 func required(id int, name string, typ any) object {

@@ -12,7 +12,7 @@ import (
 var errDamaged = errors.New("the manifest is damaged")
 
 // avroField is a field of a record in an Avro schema.
-type avroField struct{ Type any }
+type avroField struct{ Name, Type any }
 
 // fieldsOf returns the fields of a record type.
 func fieldsOf(typ any) (fields []avroField) {
@@ -20,9 +20,16 @@ func fieldsOf(typ any) (fields []avroField) {
 	list, _ := t["fields"].([]any)
 	for _, f := range list {
 		members, _ := f.(object)
-		fields = append(fields, avroField{members["type"]})
+		fields = append(fields, avroField{members["name"], members["type"]})
 	}
 	return fields
+}
+
+func readOptionalLong(r *avroread.Reader) *int64 {
+	if r.Long() == null {
+		return nil
+	}
+	return new(r.Long())
 }
 
 // skipFields skips the values of some fields, and returns their bytes.

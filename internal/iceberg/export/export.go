@@ -59,6 +59,12 @@ type exporter struct {
 	root  string
 	id    int64 // of the new snapshot
 
+	target        target
+	copyNames     *copyNames // nil: the target is the lake
+	formatVersion int
+	sharesDeletes bool
+	nextRowID     int64 // in version 3
+
 	states States // nil: the newest version is exported
 	// whole reports whether a state named the version, and pinned whether the export gets names of its own.
 	whole, pinned bool
@@ -84,8 +90,11 @@ type exporter struct {
 }
 
 func newExporter(t *delta.Table, root string) *exporter {
-	return &exporter{table: t, root: strings.TrimSuffix(root, "/"), id: newSnapshotID()}
+	root = strings.TrimSuffix(root, "/")
+	return &exporter{table: t, root: root, id: newSnapshotID(), target: target{Bucket: t.Bucket(), root: root}, formatVersion: 2}
 }
+
+func (ex *exporter) isVersion3() bool { return ex.formatVersion == 3 }
 
 func newSnapshotID() int64 { return 1 + rand.Int64N(math.MaxInt64) }
 

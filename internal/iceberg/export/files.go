@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
@@ -23,9 +25,12 @@ type dataFile struct {
 	url     string
 	records int64
 	// The delete file, if there is a deletion vector.
+	deletesID   string // its name in a fileSet
 	deletesKey  string
 	deletesURL  string
 	deletesSize int64
+	vector      blob
+	sharers     []*dataFile // all files with the same delete file, if there are several
 }
 
 // maxRequests is the number of concurrent requests of an export.
@@ -36,6 +41,9 @@ func (ex *exporter) dataFiles(ctx context.Context) ([]dataFile, error) {
 	files := make([]dataFile, 0, ex.snapshot.NumFiles())
 	for a := range ex.snapshot.Files() {
 		files = append(files, dataFile{Add: a})
+	}
+	if ex.sharesDeletes {
+		shareDeletes(files)
 	}
 
 	return files, ex.completeAll(ctx, files)
@@ -64,13 +72,34 @@ func (ex *exporter) completeAll(ctx context.Context, files []dataFile) error {
 	return err
 }
 
-func (ex *exporter) complete(ctx context.Context, f *dataFile) error {
-	key, err := ex.table.ObjectKey(f.Path)
+// dataURL returns where readers find the data file with a path in the Delta log.
+func (ex *exporter) dataURL(path string) (string, error) {
+	if ex.copyNames != nil {
+		return ex.target.url(ex.copyNames.keyOf(copyName(ex.snapshot, path))), nil
+	}
+	key, err := ex.table.ObjectKey(path)
+	return ex.url(key), err
+}
+
+// deletesOf returns the name in a fileSet for a deletion vector, and in format version 2 the key of its delete file.
+func (ex *exporter) deletesOf(path, vectorID, dataURL string) (id, key string) {
+	switch {
+	case ex.isVersion3():
+		return digest(dataURL, vectorID), ""
+	case ex.copyNames != nil:
+		key = ex.copyNames.keyOf(digest(dataURL, vectorID) + "-deletes.parquet")
+	default:
+		key = ex.key(lakenames.DeleteFile(path, vectorID, dataURL))
+	}
+	return ex.target.url(key), key
+}
+
+func (ex *exporter) complete(ctx context.Context, f *dataFile) (err error) {
+	f.url, err = ex.dataURL(f.Path)
 	if err != nil {
 		return err
 	}
 
-	f.url = ex.url(key)
 	var known bool
 	f.records, known = f.NumRecords()
 	if !known {
@@ -85,17 +114,24 @@ func (ex *exporter) complete(ctx context.Context, f *dataFile) error {
 		return nil
 	}
 
-	key = ex.key(lakenames.DeleteFile(f.Path, f.DVID(), f.url))
-	f.deletesKey = key
-	f.deletesURL = ex.url(key)
-	if e, ok := ex.earlier[f.deletesURL]; ok {
+	if f.sharers == nil {
+		f.deletesID, f.deletesKey = ex.deletesOf(f.Path, f.DVID(), f.url)
+	}
+	if e, ok := ex.earlier[f.deletesID]; ok {
+		f.deletesURL = e.url
 		f.deletesSize = e.size
+		f.vector = e.vector
 		return nil
 	}
 
-	info, err := ex.table.Bucket().Stat(ctx, key)
-	if errors.Is(err, store.ErrNotFound) {
-		info, err = ex.putDeletes(ctx, f, key)
+	if f.deletesKey == "" { // The snapshot that adds the vector writes it.
+		return nil
+	}
+
+	f.deletesURL = f.deletesID
+	info, err := ex.target.Stat(ctx, f.deletesKey)
+	if errors.Is(deniedAsMissing(err), store.ErrNotFound) { // If access is really denied, the write reports it.
+		info, err = ex.putDeletes(ctx, f, f.deletesKey)
 	}
 	f.deletesSize = info.Size
 	return err
@@ -118,37 +154,59 @@ func deletesColumn(name string, kind schema.Kind, id int) schema.Field {
 var deletesSchema = schema.Schema{Fields: []schema.Field{
 	deletesColumn("file_path", schema.String, filePathID), deletesColumn("pos", schema.Long, positionID)}}
 
-// putDeletes writes the deletion vector of f as a position delete file.
-func (ex *exporter) putDeletes(ctx context.Context, f *dataFile, key string) (store.Info, error) {
-	deleted, err := rows.DeletedRows(ctx, ex.table, f.Add)
+// vectorsOf returns the deleted rows of each file.
+func (ex *exporter) vectorsOf(ctx context.Context, files []*dataFile) ([]*roaring64.Bitmap, error) {
+	adds := make([]*delta.Add, len(files))
+	for i, f := range files {
+		adds[i] = f.Add
+	}
+	return rows.DeletedRowsOf(ctx, ex.table, adds)
+}
+
+// encodeDeletes returns a position delete file with the deletion vectors of some files, which must be sorted by their URLs.
+func (ex *exporter) encodeDeletes(ctx context.Context, files []*dataFile) ([]byte, error) {
+	vectors, err := ex.vectorsOf(ctx, files)
 	if err != nil {
-		return store.Info{}, err
+		return nil, err
 	}
 	var file bytes.Buffer
 
 	// Readers of Iceberg read these files in batches whatever the table's properties say, and older ones then need plain encodings.
 	w, err := columnar.NewWriter(&file, deletesSchema, columnar.WriterOptions{Mapping: columnar.MapID, NoPacking: true, Compression: "zstd"})
 	if err != nil {
-		return store.Info{}, err
+		return nil, err
 	}
 
 	b := columnar.NewBuilder(deletesSchema)
-	for positions := deleted.Iterator(); positions.HasNext(); b.Reset() {
-		for positions.HasNext() && b.Len() < 4096 {
-			b.AppendString(0, f.url)
-			b.AppendInt(1, int64(positions.Next()))
-		}
-		if err := w.Write(b.View()); err != nil {
-			return store.Info{}, err
+	for i, deleted := range vectors {
+		for positions := deleted.Iterator(); positions.HasNext(); b.Reset() {
+			for positions.HasNext() && b.Len() < 4096 {
+				b.AppendString(0, files[i].url)
+				b.AppendInt(1, int64(positions.Next()))
+			}
+			if err := w.Write(b.View()); err != nil {
+				return nil, err
+			}
 		}
 	}
 
-	if _, err := w.Close(); err != nil {
+	_, err = w.Close()
+	return file.Bytes(), err
+}
+
+// putDeletes writes the deletion vector of f as a position delete file.
+func (ex *exporter) putDeletes(ctx context.Context, f *dataFile, key string) (store.Info, error) {
+	file, err := ex.encodeDeletes(ctx, []*dataFile{f})
+	if err != nil {
 		return store.Info{}, err
 	}
-	err = ex.table.Bucket().PutIfAbsent(ctx, key, file.Bytes())
-	if errors.Is(err, store.ErrExists) { // another node came first, perhaps of a release whose file has another size
-		return ex.table.Bucket().Stat(ctx, key)
+	if ex.copyNames != nil { // The catalog's storage may have no conditional writes.
+		return store.Info{Size: int64(len(file))}, ex.target.Put(ctx, key, file)
 	}
-	return store.Info{Size: int64(file.Len())}, err
+
+	err = ex.target.PutIfAbsent(ctx, key, file)
+	if errors.Is(err, store.ErrExists) { // another node came first, perhaps of a release whose file has another size
+		return ex.target.Stat(ctx, key)
+	}
+	return store.Info{Size: int64(len(file))}, err
 }

@@ -1,10 +1,13 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/internal/iceberg/avroread"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 // A new Iceberg snapshot builds on the files of the last one, so this file reads back what Sluice has published. A file in a manifest is
@@ -24,9 +27,10 @@ type listedManifest struct {
 	record []byte
 	// hasSummaries is false in the lists of release 0.6.
 	hasSummaries bool
+	firstRowID   *int64 // of a data manifest in format version 3
 }
 
-// entries are the live entries of a published snapshot, by the URLs of their files.
+// entries are the live entries of a published snapshot, by their names in a fileSet.
 type entries map[string]earlierEntry
 
 // earlierEntry is an entry of an earlier manifest, without the bounds of its columns.
@@ -35,23 +39,65 @@ type entries map[string]earlierEntry
 // lists deleted rows.
 type earlierEntry struct {
 	origin
-	content       content
+	listedFile
+	content  content
+	manifest string // the URL
+}
+
+// listedFile is what a manifest says about a file or a deletion vector.
+type listedFile struct {
+	url           string
 	partition     []byte // in Avro's encoding
 	records, size int64
-	manifest      string // the URL
+	refersTo      string // the URL of the data file whose rows it deletes
+	vector        blob
+	firstRowID    *int64 // nil: its rows have no IDs yet
+}
+
+func (f listedFile) isVector() bool { return f.vector != blob{} }
+
+func (f listedFile) contentSize() int64 { return cmp.Or(f.vector.length, f.size) }
+
+func (f listedFile) format() string {
+	if f.isVector() {
+		return "PUFFIN"
+	}
+	return "PARQUET"
+}
+
+// urls returns the URLs of the data files, delete files and Puffin files. The inventory may be nil.
+func (inv *inventory) urls() fileSet {
+	urls := fileSet{}
+	if inv != nil {
+		for _, e := range inv.entries {
+			urls[e.url] = true
+		}
+	}
+	return urls
+}
+
+// inventoryOf returns the inventory of a published snapshot, or nil if that is nil or has lost a manifest.
+func (a *attempt) inventoryOf(ctx context.Context, s *snapshot) (*inventory, error) {
+	if s == nil {
+		return nil, nil
+	}
+	found, err := a.readInventory(ctx, s.ManifestList)
+	if isLost(err) {
+		return nil, nil
+	}
+	return found, err
 }
 
 // readList reads a manifest list that this package has published.
 func (a *attempt) readList(ctx context.Context, url string) ([]listedManifest, error) {
-	list, err := a.to.Lake.Get(ctx, a.keyOf(url))
+	list, err := a.target().read(ctx, url)
 	if err != nil {
 		return nil, err
 	}
 	return decodeList(list)
 }
 
-// decodeList returns the manifests of a manifest list. It needs only the first field of each record, the URL, and the last one, the
-// summaries of the partitions. It keeps the record's bytes, so that the next list can repeat them.
+// decodeList returns the manifests of a manifest list. It keeps the bytes of their records, so that the next list can repeat them.
 func decodeList(list []byte) (manifests []listedManifest, err error) {
 	c, err := avroread.Open(list)
 	if err != nil {
@@ -65,10 +111,20 @@ func decodeList(list []byte) (manifests []listedManifest, err error) {
 
 	err = eachRecord(c, func(r *avroread.Reader) {
 		record := r.Rest()
-		url := r.Text()
-		skipFields(r, fields[1:len(fields)-1])
-		summaries := avroread.NewReader(skipFields(r, fields[len(fields)-1:]))
-		manifests = append(manifests, listedManifest{url, record[:len(record)-len(r.Rest())], summaries.Long() == present})
+		m := listedManifest{url: r.Text()}
+		for _, f := range fields[1:] {
+			switch f.Name {
+			case "partitions":
+				m.hasSummaries = avroread.NewReader(skipFields(r, []avroField{f})).Long() == present
+			case "first_row_id":
+				m.firstRowID = readOptionalLong(r)
+			default:
+				skip(r, f.Type)
+			}
+		}
+
+		m.record = record[:len(record)-len(r.Rest())]
+		manifests = append(manifests, m)
 	})
 	return manifests, err
 }
@@ -82,19 +138,19 @@ func (a *attempt) readInventory(ctx context.Context, listURL string) (*inventory
 
 	found := entries{}
 	for _, m := range manifests {
-		manifest, err := a.to.Lake.Get(ctx, a.keyOf(m.url))
+		manifest, err := a.target().read(ctx, m.url)
 		if err != nil {
 			return nil, err
 		}
-		if err := found.read(m.url, manifest); err != nil {
+		if err := found.read(m, manifest); err != nil {
 			return nil, err
 		}
 	}
 
 	// Users may delete the folder of the delete files, since it is derived. One request is enough to notice that.
-	for url, e := range found {
-		if e.content == deletes {
-			if _, err := a.to.Lake.Stat(ctx, a.keyOf(url)); err != nil {
+	for _, e := range found {
+		if e.content == deletes && a.copies == nil && strings.Contains(e.url, lakenames.DeletesFolder) {
+			if _, err := a.to.Lake.Stat(ctx, a.keyOf(e.url)); err != nil {
 				return nil, err
 			}
 			break
@@ -103,9 +159,11 @@ func (a *attempt) readInventory(ctx context.Context, listURL string) (*inventory
 	return &inventory{found, manifests}, nil
 }
 
-// read adds the live entries of a manifest. It relies on the order of the fields in newManifest.
-func (found entries) read(manifestURL string, manifest []byte) error {
-	const fileField, partitionField, firstMetric = 4, 3, 6
+// These are positions of fields in the records of newManifest.
+const fileField, partitionIndex, firstMetric = 4, 3, 6
+
+// read adds the live entries of a manifest.
+func (found entries) read(m listedManifest, manifest []byte) error {
 	c, err := avroread.Open(manifest)
 	if err != nil {
 		return errDamaged
@@ -120,25 +178,66 @@ func (found entries) read(manifestURL string, manifest []byte) error {
 		return errDamaged
 	}
 
+	vectors := strings.Fields(c.Header[lakenames.ManifestVectors])
+	nextRowID := m.firstRowID
 	return eachRecord(c, func(r *avroread.Reader) {
-		e := earlierEntry{manifest: manifestURL}
-		e.status = status(r.Long())
-		e.snapshot = r.OptionalLong()
-		e.sequence = r.OptionalLong()
-		r.OptionalLong() // The file's sequence number is the same.
-		e.content = content(r.Long())
-		url := r.Text()
-		r.Text() // The format is always Parquet.
-		e.partition = slices.Clone(skipFields(r, file[partitionField:partitionField+1]))
-		e.records = r.Long()
-		e.size = r.Long()
-		skipFields(r, file[firstMetric:])
-		if e.content != data && e.content != deletes {
-			r.Fail()
+		e := readEntry(r, file)
+		e.manifest = m.url
+		if e.status == deleted {
+			return
+		}
+		if e.firstRowID == nil && nextRowID != nil {
+			e.firstRowID = nextRowID
+			nextRowID = new(*nextRowID + e.records)
 		}
 
-		if e.status != deleted {
-			found[url] = e
+		switch {
+		case e.content == data:
+			found[e.url] = e
+		case !e.isVector():
+			found[nameOfDeletes(e.url)] = e
+		case len(vectors) == 0:
+			r.Fail()
+		default:
+			found[vectors[0]] = e
+			vectors = vectors[1:]
 		}
 	})
+}
+
+// readEntry reads an entry of a manifest. file has the fields of its data_file.
+func readEntry(r *avroread.Reader, file []avroField) (e earlierEntry) {
+	e.status = status(r.Long())
+	e.snapshot = r.OptionalLong()
+	e.sequence = r.OptionalLong()
+	r.OptionalLong() // The file's sequence number is the same.
+	e.content = content(r.Long())
+	if e.content != data && e.content != deletes {
+		r.Fail()
+	}
+
+	e.url = r.Text()
+	r.Text() // The format follows from the other fields.
+	e.partition = slices.Clone(skipFields(r, file[partitionIndex:partitionIndex+1]))
+	e.records = r.Long()
+	e.size = r.Long()
+
+	for _, f := range file[firstMetric:] {
+		switch f.Name {
+		case "referenced_data_file":
+			if r.Long() == present {
+				e.refersTo = r.Text()
+			}
+		case "first_row_id":
+			e.firstRowID = readOptionalLong(r)
+		case "content_offset":
+			e.vector.offset = r.OptionalLong()
+		case "content_size_in_bytes":
+			e.vector.length = r.OptionalLong()
+		default:
+			skip(r, f.Type)
+		}
+	}
+
+	return e
 }

@@ -27,6 +27,6 @@ func TestAManifestWithOtherRecordsIsDamaged(t *testing.T) {
 
 		_, err := decodeList(file.bytes())
 		expect.Equal(t, err, errDamaged, name)
-		expect.Equal(t, entries{}.read("m", file.bytes()), errDamaged, name)
+		expect.Equal(t, entries{}.read(listedManifest{}, file.bytes()), errDamaged, name)
 	}
 }

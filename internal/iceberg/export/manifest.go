@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"strings"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/internal/iceberg/avroread"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 // content is what the files of a manifest hold.
@@ -49,6 +51,8 @@ type manifest struct {
 	files, rows, bytes counts
 	oldest             int64              // the lowest sequence number of a live file
 	summaries          []partitionSummary // of each partition field
+	unnumbered         int64              // the live rows that inherit their IDs from the manifest
+	vectors            []string           // the names of its live deletion vectors in a fileSet
 
 	// The metrics of the next entry.
 	values, nulls, lower, upper array
@@ -78,6 +82,10 @@ func (ex *exporter) newManifest(c content) *manifest {
 		byColumn(125, "lower_bounds", 126, "bytes"), byColumn(128, "upper_bounds", 129, "bytes"), optional(131, "key_metadata", "bytes"),
 		optional(132, "split_offsets", listOf(133, "long")), optional(135, "equality_ids", listOf(136, "int")),
 		optional(140, "sort_order_id", "int"), optional(143, "referenced_data_file", "string"))
+	if ex.isVersion3() {
+		addFields(file, optional(142, "first_row_id", "long"), optional(144, "content_offset", "long"),
+			optional(145, "content_size_in_bytes", "long"))
+	}
 
 	entry := record("manifest_entry", required(0, "status", "int"), optional(1, "snapshot_id", "long"), optional(3, "sequence_number", "long"),
 		optional(4, "file_sequence_number", "long"), required(2, "data_file", file))
@@ -92,7 +100,7 @@ func (ex *exporter) newManifest(c content) *manifest {
 			"schema-id":         strconv.Itoa(m.SchemaID),
 			"partition-spec":    string(m.Specs[0].Fields),
 			"partition-spec-id": strconv.Itoa(m.SpecID),
-			"format-version":    "2",
+			"format-version":    strconv.Itoa(ex.formatVersion),
 			"content":           c.String(),
 		}),
 	}
@@ -117,13 +125,22 @@ func (m *manifest) addData(f *dataFile, bounds []rows.ColumnBounds) error {
 		}
 	}
 
-	return m.add(f.Add, f.url, f.records, f.Size, "")
+	return m.add(f.Add, f.url, listedFile{url: f.url, records: f.records, size: f.Size, firstRowID: m.exporter.earlier[f.url].firstRowID})
 }
 
 // addDeletes adds the delete file of a data file.
 func (m *manifest) addDeletes(f *dataFile) error {
-	m.addBounds(filePathID, f.url, f.url) // this ties it to one data file, for readers that do not know referenced_data_file
-	return m.add(f.Add, f.deletesURL, f.DeletionVector.Cardinality, f.deletesSize, f.url)
+	if f.sharers != nil {
+		return m.addSharedDeletes(f)
+	}
+
+	return m.add(f.Add, f.deletesID, listedFile{
+		url:      f.deletesURL,
+		records:  f.DeletionVector.Cardinality,
+		size:     f.deletesSize,
+		refersTo: f.url,
+		vector:   f.vector,
+	})
 }
 
 func (m *manifest) addBounds(id int64, lower, upper string) {
@@ -133,8 +150,8 @@ func (m *manifest) addBounds(id int64, lower, upper string) {
 	m.upper.items.text(upper)
 }
 
-// add adds an entry in the partition of a.
-func (m *manifest) add(a *delta.Add, url string, records, size int64, refersTo string) error {
+// add adds an entry in the partition of a. id is its name in a fileSet.
+func (m *manifest) add(a *delta.Add, id string, f listedFile) error {
 	var partition avro
 	for _, p := range m.exporter.partition {
 		v, err := p.valueIn(a, m.exporter.mapping)
@@ -144,7 +161,8 @@ func (m *manifest) add(a *delta.Add, url string, records, size int64, refersTo s
 		partition.optionalValue(v, p.valueType())
 	}
 
-	m.addEntry(m.exporter.originOf(url), url, partition, records, size, refersTo)
+	f.partition = partition
+	m.addEntry(m.exporter.originOf(id), id, f)
 	return nil
 }
 
@@ -155,23 +173,27 @@ func (m *manifest) count(s status, records, size int64) {
 }
 
 // addEntry adds an entry with the metrics that were collected for it.
-func (m *manifest) addEntry(o origin, url string, partition []byte, records, size int64, refersTo string) {
-	m.count(o.status, records, size)
+func (m *manifest) addEntry(o origin, id string, f listedFile) {
+	m.count(o.status, f.records, f.contentSize())
 	if o.status != deleted {
 		m.oldest = min(m.oldest, o.sequence)
 	}
 
-	values := avroread.NewReader(partition)
+	if f.refersTo != "" { // This ties it to one data file, for readers that do not know referenced_data_file.
+		m.addBounds(filePathID, f.refersTo, f.refersTo)
+	}
+
+	values := avroread.NewReader(f.partition)
 	for i, p := range m.exporter.partition {
 		m.summaries[i].add(values, p.valueType())
 	}
 
 	e := m.out.next()
 	e.long(int64(o.status), present, o.snapshot, present, o.sequence, present, o.sequence, int64(m.content))
-	e.text(url)
-	e.text("PARQUET")
-	*e = append(*e, partition...)
-	e.long(records, size, null)
+	e.text(f.url)
+	e.text(f.format())
+	*e = append(*e, f.partition...)
+	e.long(f.records, f.size, null)
 	e.optionalArray(&m.values)
 	e.optionalArray(&m.nulls)
 	e.long(null)
@@ -179,31 +201,71 @@ func (m *manifest) addEntry(o origin, url string, partition []byte, records, siz
 	e.optionalArray(&m.upper)
 	e.long(null, null, null, null)
 
-	if refersTo == "" {
+	if f.refersTo == "" {
 		e.long(null)
 	} else {
 		e.long(present)
-		e.text(refersTo)
+		e.text(f.refersTo)
 	}
+	if m.exporter.isVersion3() {
+		m.endEntry(e, o.status, id, f)
+	}
+}
+
+// endEntry adds the fields of format version 3.
+func (m *manifest) endEntry(e *avro, s status, id string, f listedFile) {
+	e.optionalLong(f.firstRowID)
+	if f.isVector() {
+		e.long(present, f.vector.offset, present, f.vector.length)
+	} else {
+		e.long(null, null)
+	}
+
+	switch {
+	case s == deleted:
+	case f.isVector():
+		m.vectors = append(m.vectors, id)
+	case f.firstRowID == nil:
+		m.unnumbered += f.records
+	}
+}
+
+// encode returns the manifest's file. No field of an entry can say which of Delta's vectors it has, so the header does.
+func (m *manifest) encode() []byte {
+	if len(m.vectors) > 0 {
+		m.out.header[lakenames.ManifestVectors] = strings.Join(m.vectors, " ")
+	}
+	return m.out.bytes()
 }
 
 func (ex *exporter) newManifestList() *container {
 	summary := record("r508", required(509, "contains_null", "boolean"), optional(518, "contains_nan", "boolean"),
 		optional(510, "lower_bound", "bytes"), optional(511, "upper_bound", "bytes"))
-	return newContainer(record("manifest_file", required(500, "manifest_path", "string"), required(501, "manifest_length", "long"),
+	file := record("manifest_file", required(500, "manifest_path", "string"), required(501, "manifest_length", "long"),
 		required(502, "partition_spec_id", "int"), required(517, "content", "int"), required(515, "sequence_number", "long"),
 		required(516, "min_sequence_number", "long"), required(503, "added_snapshot_id", "long"), required(504, "added_files_count", "int"),
 		required(505, "existing_files_count", "int"), required(506, "deleted_files_count", "int"), required(512, "added_rows_count", "long"),
 		required(513, "existing_rows_count", "long"), required(514, "deleted_rows_count", "long"),
-		optional(507, "partitions", listOf(508, summary))),
-		map[string]string{"snapshot-id": fmt.Sprint(ex.id), "sequence-number": fmt.Sprint(ex.sequence()), "format-version": "2"})
+		optional(507, "partitions", listOf(508, summary)))
+
+	header := map[string]string{
+		"snapshot-id":     fmt.Sprint(ex.id),
+		"sequence-number": fmt.Sprint(ex.sequence()),
+		"format-version":  fmt.Sprint(ex.formatVersion),
+	}
+
+	if ex.isVersion3() {
+		addFields(file, optional(520, "first_row_id", "long"))
+		header["first-row-id"] = fmt.Sprint(ex.nextRowID)
+	}
+	return newContainer(file, header)
 }
 
-// listIn adds the manifest, which is stored at url, to a manifest list.
-func (m *manifest) listIn(list *container, url string) {
+// listIn adds the manifest, which is stored at url, to a manifest list. It returns the first ID that its rows inherit, if they do.
+func (m *manifest) listIn(list *container, url string) (firstRowID *int64) {
 	e, ex := list.next(), m.exporter
 	e.text(url)
-	e.long(int64(len(m.out.bytes())), int64(ex.metadata.SpecID), int64(m.content), ex.sequence(), m.oldest, ex.id)
+	e.long(int64(len(m.encode())), int64(ex.metadata.SpecID), int64(m.content), ex.sequence(), m.oldest, ex.id)
 	e.long(m.files[added], m.files[existing], m.files[deleted], m.rows[added], m.rows[existing], m.rows[deleted])
 
 	var summaries array // Trino needs the list even if it is empty.
@@ -211,6 +273,16 @@ func (m *manifest) listIn(list *container, url string) {
 		m.summaries[i].appendTo(summaries.next())
 	}
 	e.optionalArray(&summaries)
+	if !ex.isVersion3() {
+		return nil
+	}
+
+	if m.content == data {
+		firstRowID = new(ex.nextRowID)
+		ex.nextRowID += m.unnumbered
+	}
+	e.optionalLong(firstRowID)
+	return firstRowID
 }
 
 // fillManifests returns manifests with the files of the snapshot, after it has written the delete files that are missing.
@@ -243,7 +315,7 @@ func (ex *exporter) fillManifests(ctx context.Context) (manifests [2]*manifest, 
 func (ex *exporter) putManifests(ctx context.Context, manifests [2]*manifest, nameOf func(id, version int64, kind string) string) (
 	string, error) {
 	put := func(kind string, c *container) (string, error) {
-		return ex.put(ctx, nameOf(ex.id, ex.snapshot.Version, kind), c)
+		return ex.put(ctx, ex.key(nameOf(ex.id, ex.snapshot.Version, kind)), c.bytes())
 	}
 
 	list := ex.newManifestList()
@@ -261,11 +333,10 @@ func (ex *exporter) putManifests(ctx context.Context, manifests [2]*manifest, na
 	return put("list", list)
 }
 
-// put stores a manifest or a manifest list under a name in the table's directory, and returns its URL.
-func (ex *exporter) put(ctx context.Context, name string, c *container) (url string, err error) {
-	key := ex.key(name)
+// put stores a manifest or a manifest list in the target, and returns its URL.
+func (ex *exporter) put(ctx context.Context, key string, file []byte) (url string, err error) {
 	ex.written = append(ex.written, key)
-	return ex.url(key), ex.table.Bucket().Put(ctx, key, c.bytes())
+	return ex.target.url(key), ex.target.Put(ctx, key, file)
 }
 
 // totals returns the entries of a summary that describe the whole table.

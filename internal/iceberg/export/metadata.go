@@ -64,6 +64,9 @@ type snapshot struct {
 	ManifestList string            `json:"manifest-list"`
 	SchemaID     int               `json:"schema-id"`
 	Summary      map[string]string `json:"summary"`
+	// In format version 3, the snapshot has given IDs to AddedRows rows, beginning with FirstRowID.
+	FirstRowID *int64 `json:"first-row-id,omitempty"`
+	AddedRows  *int64 `json:"added-rows,omitempty"`
 }
 
 // logEntry says from which time on a snapshot was current. Readers use the log for time travel.

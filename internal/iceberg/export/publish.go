@@ -5,7 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/lakestate"
@@ -37,8 +40,15 @@ type Destination struct {
 	ReusesManifests func() bool
 	// OmitsProperties reports whether entries may lose the properties that release 0.7 always sets. If it is nil, none does.
 	OmitsProperties func() bool
+	// SharesDeletes reports whether data files may share a delete file, which release 0.9 would replace. If it is nil, none do.
+	SharesDeletes func() bool
 	// PeriodsOf returns Publication.Periods for the present configuration of the table at a path. It may be nil.
 	PeriodsOf func(path string) []string
+	// Admit is asked before an entry with copies or of format version 3 is created, and before anything writes or deletes its files.
+	// CopiesAt is set by then. An error stops only that table. It may be nil.
+	Admit func(ctx context.Context, p *Publication) error
+	// Meter wraps the bucket of an entry with copies. It may be nil.
+	Meter func(store.Bucket) store.Bucket
 }
 
 func (d *Destination) reusesManifests() bool { return d.ReusesManifests != nil && d.ReusesManifests() }
@@ -59,6 +69,10 @@ type Publication struct {
 	Inputs *Inputs
 	// Periods are the partition columns that the sink derives from times, such as at_day for day(at).
 	Periods []string
+	// Copies makes a new entry list copies of the files, in the location that the catalog chooses.
+	Copies bool
+	// FormatVersion is that of a new entry; zero: 2.
+	FormatVersion int
 
 	// Publish sets the following fields.
 
@@ -77,6 +91,17 @@ type Publication struct {
 	DataPathErr error
 	// RemovedTags are the names of the user's tags and branches that have gone with their snapshots.
 	RemovedTags []string
+	// CopiesAt is the location of an entry with copies, and InLake reports whether the entry lists the lake's files instead.
+	CopiesAt string
+	InLake   bool
+	// Backlog is set if Err is ErrCopying because of this table. The caller must run it, and then publish again.
+	Backlog *Backlog
+	// UndidCompaction reports whether the commit has replaced the platform's compaction of the copies.
+	UndidCompaction bool
+	// Recopied is the number of bytes that were copied again for the commit, since the entry had lost them.
+	Recopied int64
+
+	copies *copies // nil: the entry has none, or has not been opened
 
 	dataPathRefusedAt time.Time
 	mayVend           bool // the catalog's last answer
@@ -94,6 +119,7 @@ type Publication struct {
 type shown struct {
 	snapshotID int64
 	schemaID   int
+	version    int64     // of the table
 	newest     int64     // the newest version of the table at that time
 	expireAt   time.Time // by when a snapshot must be removed; zero: there is only one
 }
@@ -101,8 +127,8 @@ type shown struct {
 // ErrNotLeader means that somebody else may be publishing.
 var ErrNotLeader = errors.New("this node is no longer the leader")
 
-// parallelTables is the number of tables of a transaction that are prepared at once.
-const parallelTables = 4
+// parallelTables is the number of tables of a transaction that are prepared or committed at once.
+const parallelTables = 16
 
 // Publish brings the entries of some tables up to date, and reports the outcome in each Publication. Several tables change in one commit if
 // the catalog can do that. A table with a lasting problem of its own is left out, and any other problem stops all of them.
@@ -114,14 +140,17 @@ func Publish(ctx context.Context, to Destination, tables []*Publication) {
 	attempts := make([]*attempt, len(tables))
 	g, preparing := guard.WithContext(ctx)
 	g.SetLimit(parallelTables)
+	copying := semaphore.NewWeighted(maxInlineBytes)
 
 	for i, p := range tables {
 		p.Err = nil
 		p.Committed, p.Overwrote = false, false
-		attempts[i] = &attempt{Publication: p, to: to}
+		p.UndidCompaction = false
+		p.Recopied = 0
+		attempts[i] = &attempt{Publication: p, to: to, copying: copying}
 		g.Go(func() error {
 			p.Err = attempts[i].prepare(preparing)
-			attempts[i].exporter = nil // A transaction may have many tables, whose snapshots would all stay in memory.
+			attempts[i].release()
 			switch {
 			case p.Err == nil, isLasting(p.Err):
 				return nil
@@ -141,7 +170,7 @@ func Publish(ctx context.Context, to Destination, tables []*Publication) {
 	var ready []*attempt
 	for _, a := range attempts {
 		switch {
-		case isLasting(a.Err):
+		case isLasting(a.Err), a.Backlog != nil:
 		case err != nil:
 			a.Err = err
 		case len(a.updates) > 0:
@@ -150,6 +179,7 @@ func Publish(ctx context.Context, to Destination, tables []*Publication) {
 	}
 
 	commit(ctx, to.Catalog, ready)
+	forEach(ctx, attempts, func(a *attempt) error { return a.completeCopies(ctx) })
 	for _, a := range attempts {
 		a.finish()
 	}
@@ -157,14 +187,15 @@ func Publish(ctx context.Context, to Destination, tables []*Publication) {
 
 func isLasting(err error) bool {
 	_, damaged := errors.AsType[*delta.CorruptError](err)
-	return damaged || catalog.Refuses(err) || errors.Is(err, ErrInexpressible)
+	waitsAlone := errors.Is(err, errCopyingAlone) || errors.Is(err, errNotAdmitted)
+	return damaged || waitsAlone || catalog.Refuses(err) || errors.Is(err, ErrInexpressible)
 }
 
 // commit sends the updates of some attempts. Their files stay whatever the answer is, since the commit may have happened.
 func commit(ctx context.Context, c catalog.Iceberg, attempts []*attempt) {
 	changes := make([]catalog.Change, len(attempts))
 	for i, a := range attempts {
-		changes[i] = a.change()
+		changes[i] = a.changes()[0]
 		a.Committed = true
 	}
 	err := catalog.ErrNoTransactions
@@ -172,15 +203,42 @@ func commit(ctx context.Context, c catalog.Iceberg, attempts []*attempt) {
 		err = c.CommitAll(ctx, changes)
 	}
 
-	// Without a transaction, the tables commit one by one. After an error that affects the whole catalog, the rest get it without a
-	// request.
-	separately := errors.Is(err, catalog.ErrNoTransactions)
-	for i, a := range attempts {
-		if separately && !catalog.AffectsAll(err) {
-			err = c.Commit(ctx, changes[i])
+	if !errors.Is(err, catalog.ErrNoTransactions) {
+		for _, a := range attempts {
+			a.Err = err
 		}
-		a.Err = err
+		return
 	}
+
+	// Without a transaction, each table commits by itself. After an error that affects the whole catalog, the rest get it without a request.
+	var outage atomic.Pointer[error]
+	forEach(ctx, attempts, func(a *attempt) error {
+		if err := outage.Load(); err != nil {
+			return *err
+		}
+		err := c.Commit(ctx, a.changes()[0])
+		if catalog.AffectsAll(err) {
+			outage.Store(&err)
+		}
+		return err
+	})
+}
+
+// forEach runs the next stage of the attempts that have not failed, and records their errors.
+func forEach(ctx context.Context, attempts []*attempt, stage func(*attempt) error) {
+	g, _ := guard.WithContext(ctx)
+	g.SetLimit(parallelTables)
+
+	for _, a := range attempts {
+		if a.Err == nil {
+			g.Go(func() error {
+				a.Err = guard.Do(func() error { return stage(a) })
+				return nil
+			})
+		}
+	}
+
+	_ = g.Wait() // The errors are in the attempts.
 }
 
 // attempt is one attempt to publish a table. It compares the Delta table with its entry, which is the Iceberg table in the catalog, and
@@ -189,19 +247,37 @@ type attempt struct {
 	*Publication
 	to       Destination
 	exporter *exporter
+	copying  *semaphore.Weighted // limits the bytes that the attempts of one call copy at once
 
 	origin  *continued.Origin // nil: the table continues no other
 	entry   *catalog.Entry
 	base    remote // the metadata of the entry
 	updates []object
-	// next and foreign apply if the attempt succeeds.
-	next    shown
-	foreign bool
+	parts   []part // of the schema that the updates set
+	// hasLostCopies reports whether the last publication or some of its files are gone.
+	hasLostCopies bool
+
+	// These apply if the attempt succeeds.
+	next             shown
+	foreign          bool
+	undoesCompaction bool
+	recopied         int64
 }
 
 func (a *attempt) update(action string, members object) {
 	members["action"] = action
 	a.updates = append(a.updates, members)
+}
+
+// release drops what the commit does not need. A transaction may have many tables, whose snapshots would all stay in memory.
+func (a *attempt) release() {
+	a.exporter = nil
+	if current := a.base.current(); current != nil {
+		a.base.Snapshots = []snapshot{*current}
+	}
+	if a.entry != nil && !a.entry.IsInGlue() {
+		a.entry = &catalog.Entry{}
+	}
 }
 
 func (a *attempt) keyOf(url string) string { return strings.TrimPrefix(url, a.to.Root+"/") }
@@ -211,6 +287,11 @@ func (a *attempt) entryID() string { return a.to.ID + " " + a.Name.String() }
 
 // prepare finds the updates that the entry needs, and writes the files to which they refer.
 func (a *attempt) prepare(ctx context.Context) error {
+	if a.Backlog != nil && !a.Backlog.hasRun.Load() {
+		return a.Backlog.reason
+	}
+	a.Backlog = nil
+
 	if err := ctx.Err(); err != nil {
 		return err
 	}
@@ -256,6 +337,13 @@ func (a *attempt) prepare(ctx context.Context) error {
 		return err
 	}
 
+	if err := a.chooseTarget(ctx); err != nil {
+		return err
+	}
+	if err := a.settleLayout(ctx); err != nil {
+		return err
+	}
+
 	a.sweep(ctx)
 	return a.advance(ctx)
 }
@@ -267,7 +355,12 @@ func (a *attempt) isUnchanged(ctx context.Context) (bool, error) {
 	if a.Changed || due || current == nil || current.ID != a.shown.snapshotID {
 		return false, nil
 	}
-	if a.base.SchemaID != a.shown.schemaID || a.base.Properties[gcKey] != "false" || len(a.vectorizationUpdates(a.base.Snapshots)) > 0 {
+	if a.base.SchemaID != a.shown.schemaID || (a.copies == nil && a.base.Properties[gcKey] != "false") {
+		return false, nil
+	}
+
+	wasUpgraded := a.base.FormatVersion > 2 && current.FirstRowID == nil
+	if current.published() && (wasUpgraded || len(a.vectorizationUpdates(a.base.Snapshots)) > 0) {
 		return false, nil
 	}
 
@@ -276,7 +369,6 @@ func (a *attempt) isUnchanged(ctx context.Context) (bool, error) {
 	expected := map[string]bool{
 		a.commitKey(a.shown.newest):     true,
 		a.commitKey(a.shown.newest + 1): false,
-		a.keyOf(current.ManifestList):   true,
 	}
 
 	for key, want := range expected {
@@ -285,7 +377,7 @@ func (a *attempt) isUnchanged(ctx context.Context) (bool, error) {
 		}
 	}
 
-	return true, nil
+	return a.target().has(ctx, current.ManifestList)
 }
 
 func (a *attempt) exists(ctx context.Context, key string) (bool, error) {
@@ -363,11 +455,16 @@ func (a *attempt) change() catalog.Change {
 func (a *attempt) finish() {
 	if a.Err != nil {
 		a.shown = shown{}
+		if a.copies != nil {
+			a.copies.hasFailed = true
+		}
 		return
 	}
 
 	a.shown = a.next
 	a.Overwrote = a.foreign
+	a.UndidCompaction = a.undoesCompaction
+	a.Recopied = a.recopied
 	a.RemovedTags = a.doomedTags
 	a.doomedTags = nil
 	a.TidyAt = a.sweepAt

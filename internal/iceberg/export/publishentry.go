@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/lakenames"
 )
@@ -36,6 +35,7 @@ type remote struct {
 	UUID            string            `json:"table-uuid"`
 	Location        string            `json:"location"`
 	LastSequence    int64             `json:"last-sequence-number"`
+	NextRowID       int64             `json:"next-row-id"`
 	LastUpdatedMs   int64             `json:"last-updated-ms"`
 	LastColumnID    int               `json:"last-column-id"`
 	SchemaID        int               `json:"current-schema-id"`
@@ -56,9 +56,20 @@ type ref struct {
 	SnapshotID int64 `json:"snapshot-id"`
 }
 
-func (r *remote) current() *snapshot {
+func (r *remote) schema() tableSchema {
+	for _, s := range r.Schemas {
+		if s.ID == r.SchemaID {
+			return s
+		}
+	}
+	return tableSchema{}
+}
+
+func (r *remote) current() *snapshot { return r.snapshot(r.SnapshotID) }
+
+func (r *remote) snapshot(id int64) *snapshot {
 	for i := range r.Snapshots {
-		if r.Snapshots[i].ID == r.SnapshotID {
+		if r.Snapshots[i].ID == id {
 			return &r.Snapshots[i]
 		}
 	}
@@ -96,6 +107,8 @@ func (a *attempt) load(ctx context.Context) error {
 }
 
 func (a *attempt) useEntry(entry *catalog.Entry) error {
+	defer a.forgetOtherCopies()
+
 	a.entry = entry
 	a.base = remote{}
 	if entry == nil {
@@ -133,6 +146,10 @@ func (a *attempt) isInTable(url string) bool {
 
 // create creates an entry without partitions or snapshots. It begins with the Delta table's field IDs, which the catalog may replace.
 func (a *attempt) create(ctx context.Context) error {
+	if err := a.admit(ctx, a.FormatVersion); err != nil {
+		return err
+	}
+
 	a.exporter.derived = a.derivedColumns(nil)
 	if err := a.exporter.describe(nil); err != nil {
 		return err
@@ -144,12 +161,18 @@ func (a *attempt) create(ctx context.Context) error {
 	properties["write.metadata.delete-after-commit.enabled"] = "true"
 	properties["write.metadata.previous-versions-max"] = strconv.Itoa(catalog.KeptMetadataFiles)
 
+	location := a.location()
+	if a.Copies {
+		location = "" // The catalog chooses it.
+	}
+
 	entry, err := a.to.Catalog.Create(ctx, catalog.NewTable{
-		Name:         a.Name,
-		Location:     a.location(),
-		Schema:       []byte(jsonText(m.Schemas[0])),
-		LastColumnID: m.LastColumnID,
-		Properties:   properties,
+		Name:          a.Name,
+		Location:      location,
+		FormatVersion: a.FormatVersion,
+		Schema:        []byte(jsonText(m.Schemas[0])),
+		LastColumnID:  m.LastColumnID,
+		Properties:    properties,
 	})
 	if err != nil {
 		return err
@@ -164,7 +187,10 @@ func (a *attempt) create(ctx context.Context) error {
 // properties returns the properties that Sluice sets. The entry keeps all others.
 func (a *attempt) properties() map[string]string {
 	properties := maps.Clone(a.exporter.metadata.Properties)
-	properties[catalog.LocationProperty] = a.exporter.location()
+	if a.hasCopies() { // The platform may delete these files.
+		delete(properties, gcKey)
+	}
+	properties[a.mark()] = a.exporter.location()
 	properties[catalog.TableProperty] = a.exporter.snapshot.Metadata.ID
 	return properties
 }
@@ -172,7 +198,7 @@ func (a *attempt) properties() map[string]string {
 // checkOurs returns an error unless the entry was created for a table at this path, or for this table at a place from which it is
 // gone. A copy of a lake has the same table IDs as the original.
 func (a *attempt) checkOurs(ctx context.Context) error {
-	location, id := a.base.Properties[catalog.LocationProperty], a.base.Properties[catalog.TableProperty]
+	location, id := a.base.Properties[a.mark()], a.base.Properties[catalog.TableProperty]
 	switch {
 	case location == "":
 		return fmt.Errorf("%w: Sluice did not create %s, and takes over an existing table only with silver.continue", catalog.ErrTaken, a.Name)
@@ -181,9 +207,9 @@ func (a *attempt) checkOurs(ctx context.Context) error {
 	case location != a.exporter.location() && !a.to.IsGone(ctx, location):
 		return fmt.Errorf("%w: %s shows %s. To publish both, give this lake another catalog.prefix, or the sink other catalog.tables. To "+
 			"replace the original, set the entry's property %s to %s",
-			catalog.ErrCopy, a.Name, location, catalog.LocationProperty, a.exporter.location())
-	case a.base.FormatVersion != 2:
-		return fmt.Errorf("%w: %s was changed to format version %d, and Sluice writes version 2", catalog.ErrTaken, a.Name, a.base.FormatVersion)
+			catalog.ErrCopy, a.Name, location, a.mark(), a.exporter.location())
+	case a.base.FormatVersion != 2 && a.base.FormatVersion != 3:
+		return fmt.Errorf("%w: %s has format version %d, and Sluice writes versions 2 and 3", catalog.ErrTaken, a.Name, a.base.FormatVersion)
 	}
 
 	return nil
@@ -203,36 +229,53 @@ func (a *attempt) advance(ctx context.Context) error {
 
 	current := a.base.current()
 	a.foreign = current != nil && !a.takesOver() && (!current.published() || a.base.hasOtherColumns(current))
-	continues := compatible && current != nil && a.isInTable(current.ManifestList) &&
-		current.Summary[catalog.TableProperty] == summary[catalog.TableProperty] && current.Summary[erasureKey] == summary[erasureKey]
+	a.next.schemaID = a.exporter.metadata.SchemaID
+	a.next.version = a.exporter.snapshot.Version
+	if a.copies != nil {
+		return a.advanceCopies(ctx, compatible, summary)
+	}
 
-	// The next snapshot follows parent. If that stays nil, the history begins again.
-	var parent *snapshot
-	earlier := newInventory()
-
-	if continues {
-		found, err := a.readInventory(ctx, current.ManifestList)
-		if err == nil {
-			parent, earlier = current, found
-		} else if !errors.Is(err, store.ErrNotFound) && !errors.Is(err, errDamaged) {
+	var earlier *inventory
+	if compatible && current.isContinuedBy(summary) && a.isInTable(current.ManifestList) {
+		earlier, err = a.inventoryOf(ctx, current)
+		if err != nil {
 			return err
 		}
 	}
+	return a.follow(ctx, current, earlier, summary)
+}
+
+// isContinuedBy reports whether a summary describes the same table as the snapshot, which may be nil, without an erasure in between.
+func (s *snapshot) isContinuedBy(summary map[string]string) bool {
+	return s != nil && s.Summary[catalog.TableProperty] == summary[catalog.TableProperty] && s.Summary[erasureKey] == summary[erasureKey]
+}
+
+// follow adds the snapshots that follow the last one, and removes old ones. If its inventory is nil, the history begins again.
+func (a *attempt) follow(ctx context.Context, last *snapshot, earlier *inventory, summary map[string]string) (err error) {
+	parent := last
+	if earlier == nil {
+		parent = nil
+		earlier = newInventory()
+	}
 
 	var added []snapshot
-	upToDate := parent != nil && parent.SchemaID == a.exporter.metadata.SchemaID && parent.Summary[versionKey] == summary[versionKey] &&
-		parent.Summary[contentKey] == summary[contentKey] && parent.isPlain() == (summary[plainKey] == "true")
+	upToDate := parent != nil && parent.ID == a.base.SnapshotID && a.exporter.hasLayoutOf(parent) &&
+		parent.Summary[versionKey] == summary[versionKey] && parent.Summary[contentKey] == summary[contentKey] &&
+		parent.isPlain() == (summary[plainKey] == "true")
 	if !upToDate {
 		added, err = a.addSnapshots(ctx, parent, earlier, summary)
+		if errors.Is(err, ErrCopying) {
+			return err
+		}
 		if err := a.exporter.withdrawIfErased(ctx, err); err != nil {
 			return fmt.Errorf("write the manifests of version %d: %w", a.exporter.snapshot.Version, err)
 		}
 	}
 
-	// Snapshots that follow the current one were rolled back by a user, or belong to another branch.
+	// Snapshots that follow the last one were rolled back, or belong to another branch.
 	var history []snapshot
 	for _, s := range a.base.Snapshots {
-		if current != nil && s.Sequence > current.Sequence {
+		if last != nil && s.Sequence > last.Sequence {
 			a.removeSnapshot(s.ID)
 		} else {
 			history = append(history, s)
@@ -241,7 +284,6 @@ func (a *attempt) advance(ctx context.Context) error {
 
 	history = append(history, added...)
 	a.next.snapshotID = history[len(history)-1].ID
-	a.next.schemaID = a.exporter.metadata.SchemaID
 	return a.expire(ctx, history, len(added))
 }
 
@@ -259,9 +301,17 @@ func (a *attempt) identify(ctx context.Context) (map[string]string, error) {
 		return h.Sum64()
 	}
 
+	vectors := 0
 	content := hash(s.Metadata.SchemaString)
 	for f := range s.Files() {
 		content += hash(f.Path + "\x00" + f.DVID()) // The sum does not depend on the order of the files.
+		if f.DeletionVector != nil {
+			vectors++
+		}
+	}
+
+	if a.exporter.sharesDeletes && a.InLake && vectors > 1 {
+		content++ // After a rollback, release 0.9 must replace this snapshot, since it would sweep shared delete files that are in use.
 	}
 
 	summary := map[string]string{
@@ -281,9 +331,15 @@ func (a *attempt) identify(ctx context.Context) (map[string]string, error) {
 
 // empty removes the snapshots of a table that was dropped. The entry stays, since it carries the user's grants.
 func (a *attempt) empty(ctx context.Context) error {
-	if a.base.Properties[catalog.LocationProperty] != a.to.Root+"/"+a.Path {
+	if !a.isMarked() {
 		return nil
 	}
+	if a.hasCopies() { // Storage that is not supported has no copies to delete.
+		if err := a.openCopies(ctx); err != nil && !errors.Is(err, catalog.ErrUnsupported) {
+			return err
+		}
+	}
+
 	for _, s := range a.base.Snapshots {
 		a.removeSnapshot(s.ID)
 	}

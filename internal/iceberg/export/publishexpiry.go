@@ -148,7 +148,7 @@ func (a *attempt) expiryOf(s, next *snapshot, newest int64) (due, latest time.Ti
 func (a *attempt) countLost(ctx context.Context, snapshots []snapshot) (lost int, err error) {
 	isWhole := func(i int) bool {
 		s := &snapshots[i]
-		found, problem := a.exists(ctx, a.keyOf(s.ManifestList))
+		found, problem := a.target().has(ctx, s.ManifestList)
 		if found && s.oldestVersion() < a.next.newest { // The files of a version expire with the commit that follows it.
 			found, problem = a.exists(ctx, a.commitKey(s.oldestVersion()+1))
 		}
@@ -203,6 +203,7 @@ func (a *attempt) removeSnapshot(id int64) {
 		return
 	}
 
+	a.retire(id)
 	a.update("remove-snapshots", object{"snapshot-ids": []int64{id}})
 	// A tag disappears with its snapshot, so its name is remembered in order to report that.
 	for name, r := range a.base.Refs {
@@ -237,6 +238,16 @@ func (a *attempt) sweep(ctx context.Context) {
 	}
 
 	a.sweepAt = time.Time{}
+	if a.copies != nil {
+		a.copies.isCheckDue = true
+		err := a.sweepCopies(ctx)
+		isDone := err == nil && len(a.copies.unusedSince) == 0 && a.copies.doubts <= 1
+		if !isDone {
+			a.planSweep()
+		}
+		return
+	}
+
 	used, err := a.usedManifests(ctx)
 	if err != nil {
 		a.planSweep()
@@ -257,8 +268,8 @@ func (a *attempt) sweep(ctx context.Context) {
 	}
 }
 
-// usedManifests returns the keys of the manifests that the entry uses, or their prefixes. A snapshot has only manifests of its own and of
-// its parent, so it is enough to read the lists of the snapshots whose parents are gone.
+// usedManifests returns the keys of the manifests and delete files that the entry uses, or their prefixes. A snapshot has only its own
+// and those of its parent, so it is enough to read the lists of the snapshots whose parents are gone.
 func (a *attempt) usedManifests(ctx context.Context) (map[string]bool, error) {
 	used, covered := map[string]bool{}, map[int64]bool{}
 	for _, s := range a.base.Snapshots {
@@ -279,11 +290,29 @@ func (a *attempt) usedManifests(ctx context.Context) (map[string]bool, error) {
 			return nil, err
 		}
 
-		covered[s.ID] = true
 		for _, m := range manifests {
 			used[a.keyOf(m.url)] = true
+		}
+		covered[s.ID], err = a.addDeleteFiles(ctx, used, &s)
+		if err != nil {
+			return nil, err
 		}
 	}
 
 	return used, nil
+}
+
+// addDeleteFiles adds the keys of a snapshot's delete files, and reports whether it has found all of them.
+func (a *attempt) addDeleteFiles(ctx context.Context, keys map[string]bool, s *snapshot) (bool, error) {
+	found, err := a.inventoryOf(ctx, s)
+	if found == nil {
+		return false, err
+	}
+
+	for _, e := range found.entries {
+		if e.content == deletes {
+			keys[a.keyOf(e.url)] = true
+		}
+	}
+	return true, nil
 }

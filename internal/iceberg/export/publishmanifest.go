@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
+	"strings"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
@@ -57,8 +59,8 @@ func (w *stepWriter) know(files []dataFile) {
 	for i := range files {
 		f := &files[i]
 		w.files[f.url] = cmp.Or(w.files[f.url], f)
-		if f.deletesURL != "" {
-			w.files[f.deletesURL] = f
+		if f.deletesID != "" {
+			w.files[f.deletesID] = f
 		}
 	}
 }
@@ -67,12 +69,18 @@ func (w *stepWriter) know(files []dataFile) {
 //
 // If a file was appended and then compacted between two publications, the append's snapshot still lists it, since streams read only
 // appends.
-func (w *stepWriter) addPassingFiles(ctx context.Context, steps []step, added map[string]*delta.Add) error {
+func (a *attempt) addPassingFiles(ctx context.Context, w *stepWriter, steps []step, added map[string]*delta.Add, parent *snapshot) error {
+	var adds []*delta.Add
 	var files []dataFile
 	for url, f := range added {
 		if w.files[url] == nil && slices.ContainsFunc(steps, func(s step) bool { return s.live[url] }) {
+			adds = append(adds, f)
 			files = append(files, dataFile{Add: f})
 		}
+	}
+
+	if err := a.copyFiles(ctx, adds, parent); err != nil {
+		return err
 	}
 
 	// This fills in the URLs of the files, and writes the delete files that are missing.
@@ -83,8 +91,52 @@ func (w *stepWriter) addPassingFiles(ctx context.Context, steps []step, added ma
 	return nil
 }
 
+// manifestKey returns the key of a snapshot's manifest or manifest list.
+func (w *stepWriter) manifestKey(s *snapshot, kind string) string {
+	name := lakenames.PublishedFile(w.entryID, s.ID, s.oldestVersion(), kind)
+	if names := w.exporter.copyNames; names != nil {
+		return "metadata/" + names.directory + "/" + path.Base(name)
+	}
+	return w.exporter.key(name)
+}
+
+// deletesKey returns the key of a file with several deletion vectors. In the lake, that is erased and swept like the snapshot's manifests.
+func (w *stepWriter) deletesKey(s *snapshot, kind, extension string) string {
+	key := strings.TrimSuffix(w.manifestKey(s, kind), ".avro") + extension
+	if names := w.exporter.copyNames; names != nil {
+		return names.keyOf(path.Base(key))
+	}
+	return key
+}
+
+// writeVectors writes the Puffin file or the shared delete files that a snapshot adds.
+func (w *stepWriter) writeVectors(ctx context.Context, s *snapshot, live fileSet) error {
+	var files []*dataFile
+	for _, id := range sortedURLs(live) {
+		_, known := w.inventory.entries[id]
+		if f := w.files[id]; !known && f.deletesID == id && f.deletesKey == "" {
+			files = append(files, f)
+		}
+	}
+
+	ex := w.exporter
+	if ex.isVersion3() && len(files) > 0 {
+		return ex.putVectors(ctx, w.deletesKey(s, "vectors", ".puffin"), files)
+	}
+
+	for _, f := range files {
+		f.deletesKey = w.deletesKey(s, f.deletesID, ".parquet")
+		ex.written = append(ex.written, f.deletesKey)
+	}
+	return inParallel(ctx, maxRequests, files, ex.putSharedDeletes)
+}
+
 // write stores the manifests of a step and their list, and completes its snapshot with them.
 func (w *stepWriter) write(ctx context.Context, s *snapshot, next step) error {
+	if err := w.writeVectors(ctx, s, next.live); err != nil {
+		return err
+	}
+
 	w.exporter.earlier = w.inventory.entries
 	reused := w.reusable(next.live)
 	manifests, err := w.fill(next.live, reused)
@@ -92,18 +144,17 @@ func (w *stepWriter) write(ctx context.Context, s *snapshot, next step) error {
 		return err
 	}
 
-	put := func(kind string, c *container) (string, error) {
-		return w.exporter.put(ctx, lakenames.PublishedFile(w.entryID, s.ID, s.oldestVersion(), kind), c)
-	}
+	firstRowID := w.exporter.nextRowID
 	maps.DeleteFunc(w.inventory.entries, func(_ string, e earlierEntry) bool { return !reused[e.manifest] })
 	list := w.exporter.newManifestList()
 	for i, m := range manifests {
-		url, err := put(m.content.String()+strconv.Itoa(i), m.out)
+		file := m.encode()
+		url, err := w.exporter.put(ctx, w.manifestKey(s, m.content.String()+strconv.Itoa(i)), file)
 		if err != nil {
 			return err
 		}
-		m.listIn(list, url)
-		if err := w.inventory.entries.read(url, m.out.bytes()); err != nil {
+		listed := listedManifest{url: url, firstRowID: m.listIn(list, url)}
+		if err := w.inventory.entries.read(listed, file); err != nil {
 			return err
 		}
 	}
@@ -115,11 +166,15 @@ func (w *stepWriter) write(ctx context.Context, s *snapshot, next step) error {
 		}
 	}
 
-	s.ManifestList, err = put("list", list)
+	s.ManifestList, err = w.exporter.put(ctx, w.manifestKey(s, "list"), list.bytes())
 	if err != nil {
 		return err
 	}
 
+	if w.exporter.isVersion3() {
+		s.FirstRowID = &firstRowID
+		s.AddedRows = new(w.exporter.nextRowID - firstRowID)
+	}
 	w.summarize(s.Summary, next.operation, manifests)
 	w.inventory.manifests, err = decodeList(list.bytes())
 	return err
@@ -195,13 +250,21 @@ func (w *stepWriter) fill(live fileSet, reused map[string]bool) ([]*manifest, er
 		}
 	}
 
+	inUse := fileSet{} // Puffin files
+	for id, e := range w.inventory.entries {
+		if e.isVector() && live[id] {
+			inUse[e.url] = true
+		}
+	}
+
 	// Entries without bounds are of files that are removed, or will be by a later step. Bounds could be the values of erased rows.
 	for _, url := range sortedURLs(earlier) {
 		switch e := earlier[url]; {
+		case !live[url] && inUse[e.url]: // An expiry that deletes the files of such entries would also delete the vectors beside this one.
 		case !live[url]:
-			ofOld[e.content].addEntry(origin{deleted, w.exporter.id, e.sequence}, url, e.partition, e.records, e.size, "")
+			ofOld[e.content].addEntry(origin{deleted, w.exporter.id, e.sequence}, url, e.listedFile)
 		case w.files[url] == nil:
-			ofOld[e.content].addEntry(w.exporter.originOf(url), url, e.partition, e.records, e.size, "")
+			ofOld[e.content].addEntry(w.exporter.originOf(url), url, e.listedFile)
 		default:
 			if err := w.addLive(ofOld, url); err != nil {
 				return nil, err
@@ -225,7 +288,7 @@ func (w *stepWriter) addLive(manifests [2]*manifest, url string) error {
 func (w *stepWriter) summarize(summary map[string]string, op operation, written []*manifest) {
 	whole := [2]*manifest{{}, {}}
 	for _, e := range w.inventory.entries {
-		whole[e.content].count(existing, e.records, e.size)
+		whole[e.content].count(existing, e.records, e.contentSize())
 	}
 	maps.Copy(summary, totals(whole))
 

@@ -80,14 +80,7 @@ func promotes(from, to string) bool {
 // still be read afterwards, which is not the case if a column is gone or has an unrelated type, or if the partitions have changed.
 func (a *attempt) evolve() (compatible bool, err error) {
 	base := &a.base
-	var current tableSchema
-	for _, s := range base.Schemas {
-		if s.ID == base.SchemaID {
-			current = s
-		}
-	}
-
-	oldParts, oldNames := partsOf(current)
+	oldParts, oldNames := partsOf(base.schema())
 	a.exporter.derived = a.derivedColumns(oldParts)
 	if err := a.describeAfter(oldParts, oldNames); err != nil {
 		return false, err
@@ -102,11 +95,12 @@ func (a *attempt) evolve() (compatible bool, err error) {
 	parts, _ := partsOf(m.Schemas[0])
 	old, now := byID(oldParts), byID(parts)
 
+	a.parts = parts
 	specs := a.removeStaleSpecs(parts)
 	a.chooseSchema(parts)
 	a.chooseSpec(specs)
 	a.chooseSortOrder(old, parts)
-	if a.hasMoved() {
+	if !a.hasCopies() && a.hasMoved() {
 		a.update("set-location", object{"location": a.location()})
 	}
 

@@ -17,6 +17,10 @@ func (a *attempt) addSnapshots(ctx context.Context, parent *snapshot, earlier *i
 	ex := a.exporter
 	// Schedule a cleanup of unused manifests first, since a failed attempt leaves some behind.
 	a.planSweep()
+	if err := a.copyFiles(ctx, slices.Collect(ex.snapshot.Files()), parent); err != nil {
+		return nil, err
+	}
+
 	ex.earlier = earlier.entries
 	files, err := ex.dataFiles(ctx)
 	if err != nil {
@@ -35,6 +39,17 @@ func (a *attempt) addSnapshots(ctx context.Context, parent *snapshot, earlier *i
 		return nil, err
 	}
 
+	if w.revivesRows() {
+		steps = nil
+	}
+
+	err = a.addPassingFiles(ctx, w, steps, log.added, parent)
+	if errors.Is(err, errSourceGone) {
+		steps = nil
+	} else if err != nil {
+		return nil, err
+	}
+
 	// Iceberg's incremental scan passes over an overwrite without an error, but fails if its position is no ancestor's parent.
 	if steps == nil {
 		parent = nil
@@ -44,9 +59,6 @@ func (a *attempt) addSnapshots(ctx context.Context, parent *snapshot, earlier *i
 	// Intermediate snapshots may list files that are gone by now. They count as plain only if those, too, have encodings that
 	// all engines read.
 	w.passesPlain = parent != nil && parent.isPlain() && areTaggedPlain(maps.Values(log.added))
-	if err := w.addPassingFiles(ctx, steps, log.added); err != nil {
-		return nil, err
-	}
 
 	// As with Iceberg's own sink, the summary says up to which time the table is complete.
 	if err := a.addValidThrough(ctx, summary, parent); err != nil {
@@ -96,9 +108,10 @@ func (a *attempt) writeSteps(ctx context.Context, w *stepWriter, steps []step, p
 	if parent != nil {
 		parentID, parentVersion = parent.ID, parent.oldestVersion()
 		timestamp = max(timestamp, parent.TimestampMs+1)
-		w.reuses = a.to.reusesManifests() && parent.SchemaID == ex.metadata.SchemaID
+		w.reuses = a.to.reusesManifests() && ex.hasLayoutOf(parent)
 	}
 
+	ex.nextRowID = a.base.NextRowID
 	var written []snapshot
 	for i, next := range steps {
 		ex.id = newSnapshotID()
@@ -131,6 +144,11 @@ func (a *attempt) writeSteps(ctx context.Context, w *stepWriter, steps []step, p
 	}
 
 	return written, nil
+}
+
+// hasLayoutOf reports whether the exporter writes the schema and the format version of a snapshot.
+func (ex *exporter) hasLayoutOf(s *snapshot) bool {
+	return s.SchemaID == ex.metadata.SchemaID && ex.isVersion3() == (s.FirstRowID != nil)
 }
 
 func setOf[V any](byURL map[string]V) fileSet {

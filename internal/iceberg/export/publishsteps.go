@@ -31,7 +31,8 @@ const maxSteps = 8
 // errUnexplained means that the log does not show how the published files have become the present ones by appends, compactions and deletes.
 var errUnexplained = errors.New("the changes of the table cannot be told apart")
 
-// fileSet has the URLs of data files and delete files.
+// fileSet has the URLs of data files and delete files. A vector in a Puffin file and a shared delete file have a digest instead, since
+// their URLs depend on the snapshot that writes them.
 type fileSet map[string]bool
 
 // step is a snapshot to publish, with the files that the table has after it.
@@ -89,16 +90,16 @@ func operationOf(c *delta.Actions, appended bool) operation {
 
 // urlsOf returns the URL of a data file, followed by that of its delete file if it has a deletion vector.
 func (ex *exporter) urlsOf(path, vectorID string) ([]string, error) {
-	key, err := ex.table.ObjectKey(path)
+	url, err := ex.dataURL(path)
 	if err != nil {
 		return nil, err
 	}
 
-	url := ex.url(key)
 	if vectorID == "" {
 		return []string{url}, nil
 	}
-	return []string{url, ex.url(ex.key(lakenames.DeleteFile(path, vectorID, url)))}, nil
+	id, _ := ex.deletesOf(path, vectorID, url)
+	return []string{url, id}, nil
 }
 
 // read reads the commits that follow a version, up to the snapshot of ex.

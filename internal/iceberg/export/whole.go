@@ -130,6 +130,10 @@ func (ex *exporter) withdrawIfErased(ctx context.Context, attemptErr error) erro
 
 // deleteWritten deletes the files of this attempt, except for the delete files that an export of the newest snapshot would share.
 func (ex *exporter) deleteWritten(ctx context.Context, newest *delta.Snapshot) error {
+	if ex.copyNames != nil { // The erasure calls Purge.
+		return nil
+	}
+
 	shared := map[string]bool{}
 	for f := range newest.Files() {
 		shared[lakenames.DeletesPrefix(f.Path, f.DVID())] = true

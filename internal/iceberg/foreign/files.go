@@ -40,7 +40,6 @@ const Uncounted = -1
 
 // Files returns the data files of the current snapshot. read returns the content of a manifest or of their list.
 func (t *Table) Files(ctx context.Context, read func(ctx context.Context, url string) ([]byte, error)) (files []File, _ error) {
-	const statusDeleted = 2
 	current := t.Current()
 	if current == nil {
 		return nil, nil

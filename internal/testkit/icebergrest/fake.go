@@ -16,6 +16,7 @@ type object = map[string]any
 
 // Metadata is the part of a table's metadata that tests inspect.
 type Metadata struct {
+	Version    int    `json:"format-version"`
 	UUID       string `json:"table-uuid"`
 	Location   string
 	SchemaID   int   `json:"current-schema-id"`
@@ -75,6 +76,9 @@ type Fault func(w http.ResponseWriter, r *http.Request, serve http.HandlerFunc)
 
 // Fake is a REST catalog in memory, which checks the requirements of commits. The zero value is empty.
 type Fake struct {
+	// Warehouse is the URL below which tables are created whose request has no location.
+	Warehouse string
+
 	mu      sync.Mutex
 	tables  map[string]json.RawMessage // by NAMESPACE.NAME
 	fault   Fault
@@ -159,8 +163,13 @@ func (f *Fake) create(name, location string, schema, properties object) {
 		f.tables = map[string]json.RawMessage{}
 	}
 
+	version := 2
+	if properties["format-version"] == "3" {
+		version = 3
+	}
+
 	f.tables[name], _ = json.Marshal(object{
-		"format-version":  2,
+		"format-version":  version,
 		"table-uuid":      name,
 		"location":        location,
 		"schemas":         []any{schema},
@@ -237,6 +246,9 @@ func (f *Fake) serve(w http.ResponseWriter, r *http.Request) {
 		Refuse(w, http.StatusConflict, "AlreadyExistsException", name)
 		return
 	case ofTables && table == "":
+		if body.Location == "" && f.Warehouse != "" {
+			body.Location = f.Warehouse + "/" + name
+		}
 		f.create(name, body.Location, body.Schema, body.Properties)
 		answer = object{"metadata": f.tables[name]}
 	case f.tables[name] == nil:
