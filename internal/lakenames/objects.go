@@ -21,6 +21,7 @@ const (
 	Erased          = Own + "erased/"
 	ErasureReceipts = Own + "erasures/receipts/"
 	ErasuresDue     = Own + "erasures/due/"
+	Copies          = Own + "copies/"
 	ErasureKeys     = Own + "erasures/keys/"
 )
 
@@ -89,6 +90,7 @@ var LakeObjects = []Object{
 	{Erased, Required, "erasures", "hashes and column names that keep erased values from returning", "never"},
 	{ErasureReceipts, Required, "erasures", "receipts", "never"},
 	{ErasuresDue, Required, "erasures", "the work that remains", "when the erasure is complete"},
+	{Copies, Required, "publications", "where catalogs store copies of tables, for erasures", "with the copies of a dropped table"},
 	{ErasureKeys, Required, "erasures", "hashes that recognize a repeated request", "never"},
 }
 
