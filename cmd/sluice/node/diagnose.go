@@ -183,7 +183,7 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 	}
 	if s.Catalog.IsIceberg() {
 		own := publisher.Destination{Lake: s.LakeURL, Catalog: s.Catalog}
-		add("catalog.url", s.Catalog.URL, n.checkCatalog(ctx, own, []string{s.Catalog.Prefix + "silver"}))
+		add("catalog.url", s.Catalog.URL, n.checkCatalog(ctx, own, s.CatalogEntries, []string{s.Catalog.Prefix + "silver"}))
 	}
 
 	out = append(out, diagnoseMemory(s))

@@ -20,6 +20,7 @@ func (n *Node) serveErasures() {
 		Crash:        n.o.Crash,
 		FormerOwners: n.formerOwners,
 		Publish:      n.publishing.flush,
+		Purge:        n.publishing.publisher.PurgeAnywhere,
 	})
 
 	n.api.Erase(api.Eraser{

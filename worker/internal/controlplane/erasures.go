@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
@@ -47,7 +48,9 @@ type ErasureOptions struct {
 	FormerOwners func(context.Context) (ownership.Fence, error)
 	// Publish updates a table in the user's Iceberg catalog before its old files are deleted. It may be nil.
 	Publish func(ctx context.Context, lake store.Bucket, path string)
-	Logger  *slog.Logger
+	// Purge asks for the old copies of a table in a catalog's storage to be deleted, and returns how far that is. It may be nil.
+	Purge  func(context.Context, copied.Purge) copied.Outcome
+	Logger *slog.Logger
 	// DataDir is a folder for temporary files. It may be empty.
 	DataDir string
 	// Crash is called between the steps, for the kill test. It may be nil.
@@ -73,6 +76,7 @@ func NewErasures(o ErasureOptions) *Erasures {
 		FormerOwners:       o.FormerOwners,
 		UnreachableReaders: o.Connectors.unreachableReaders,
 		Publish:            o.Publish,
+		Purge:              o.Purge,
 		Crash:              o.Crash,
 	})}
 }

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
@@ -46,6 +47,8 @@ type Options struct {
 	UnreachableReaders func(ctx context.Context, topics []string) []string
 	// Publish updates a table in the user's Iceberg catalog, and does not wait long for that. It may be nil.
 	Publish func(ctx context.Context, lake store.Bucket, path string)
+	// Purge asks for the old copies of a table in a catalog's storage to be deleted, and returns how far that is. It may be nil.
+	Purge func(context.Context, copied.Purge) copied.Outcome
 	// TempDir is a directory for copies of key indexes while they are rewritten. It may be empty.
 	TempDir string
 	// Crash is called between the steps, for the kill test. It may be nil.

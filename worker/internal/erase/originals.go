@@ -9,13 +9,17 @@ import (
 	"sluice.io/sluice/worker/internal/sink/continuation"
 )
 
-// runAndFindOriginals is like run, and then reports the files from which the scope's tables were copied (silver.continue). Those belong to
-// the user, so Sluice never deletes them. It also reports the lakes that have the same topics and cannot be read.
+// runAndFindOriginals is like run, and then turns to the files outside the lake. It purges the copies in catalogs, and reports the files
+// from which the scope's tables were copied (silver.continue). Those belong to the user, so Sluice never deletes them. It also reports the
+// lakes that have the same topics and cannot be read.
 func (j *job) runAndFindOriginals(ctx context.Context) error {
 	if err := j.run(ctx); err != nil {
 		return err
 	}
-	if j.order.Found == nil {
+	if err := j.purgeCopies(ctx); err != nil {
+		return err
+	}
+	if j.receipt.tidies() {
 		return nil
 	}
 
