@@ -81,6 +81,10 @@ func (n *Node) newPublishing() *publishing {
 
 		OmitsProperties: func() bool { return n.coord.CanRequire(omitVersion) },
 		RemovedTags:     p.noteRemovedTags,
+		SharesDeletes:   func() bool { return n.coord.CanRequire(copiesVersion) },
+		Admit:           p.admit,
+		CopiesBronze:    n.o.Settings.CopiesBronze,
+		Raise:           p.raise,
 		Cache:           n.lakes.cache,
 		MemoryLimit:     n.o.Settings.MemoryLimit,
 	}
@@ -130,7 +134,12 @@ func (p *publishing) parse(c ownership.Connector) *config.Sink {
 // ownDestination returns the node's Iceberg catalog, if it has one.
 func (p *publishing) ownDestination() (d publisher.Destination, ok bool) {
 	s := p.n.o.Settings
-	return publisher.Destination{Lake: s.LakeURL, Catalog: s.Catalog}, s.Catalog.IsIceberg()
+	return newDestination(s.LakeURL, s.Catalog), s.Catalog.IsIceberg()
+}
+
+func newDestination(lake string, c catalog.Config) publisher.Destination {
+	c.StorageEndpoint = storageEndpoint(lake)
+	return publisher.Destination{Lake: lake, Catalog: c}
 }
 
 // destinationOf returns the catalog that a sink names. The node's credentials are sent only to the node's own catalog.
@@ -140,7 +149,7 @@ func (p *publishing) destinationOf(sink *config.Sink) publisher.Destination {
 	if own := p.n.o.Settings.Catalog; c == (catalog.Config{URL: own.URL}) {
 		c = own
 	}
-	return publisher.Destination{Lake: sink.LakeURL, Catalog: c}
+	return newDestination(sink.LakeURL, c)
 }
 
 // catalogs returns all destinations.
@@ -169,6 +178,7 @@ func (p *publishing) router() publisher.Router {
 		own, hasOwn := p.ownDestination()
 		t := publisher.Target{
 			Destination: own,
+			Entries:     p.n.o.Settings.CatalogEntries,
 			Interval:    p.n.o.Settings.CatalogInterval,
 			Name:        catalog.Identifier{Namespace: []string{own.Catalog.Prefix + name.Namespace}, Name: name.Table},
 		}
@@ -195,6 +205,7 @@ func (p *publishing) router() publisher.Router {
 			if writer.Kind == claim.Silver && sink.Catalog != nil {
 				t.Destination = p.destinationOf(sink)
 				t.OfSink = true
+				t.Entries = p.entriesOf(sink)
 				t.Interval = sink.Catalog.Interval
 				t.Name.Namespace, t.Name.Name = sink.Catalog.Name(path)
 				return paces.apply(t, writer)
@@ -261,6 +272,7 @@ func (p *publishing) run(ctx context.Context) error {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 
+	ready := p.n.coord.Ready()
 	var routed map[string]parsedSink
 	for {
 		select {
@@ -269,6 +281,12 @@ func (p *publishing) run(ctx context.Context) error {
 		case limit := <-p.stopping:
 			p.finish(limit)
 			return nil
+		case <-ready:
+			ready = nil
+			if warning := p.settingsWarning(); warning != "" {
+				p.n.loggers.Logger("catalog").Warn(warning)
+			}
+			continue
 		case <-tick.C:
 		}
 
@@ -373,7 +391,8 @@ func (p *publishing) raise(t publisher.Target, n notice.Notice) {
 }
 
 // checkCatalog returns an error unless tables can be published in a namespace of a catalog.
-func (n *Node) checkCatalog(ctx context.Context, d publisher.Destination, namespace []string) error {
+func (n *Node) checkCatalog(ctx context.Context, d publisher.Destination, entries sinkcatalog.Entries, namespace []string) error {
+	d.Catalog.Checked = entries
 	d.Catalog.StorageEndpoint = storageEndpoint(d.Lake)
 	client, err := catalog.OpenIceberg(d.Catalog, nil)
 	if err != nil {
@@ -409,6 +428,10 @@ func storageEndpoint(lake string) string {
 
 // diagnose checks the catalogs that sinks name, and reports the tables that are not published.
 func (p *publishing) diagnose(ctx context.Context) (out []Finding) {
+	if warning := p.settingsWarning(); warning != "" {
+		out = append(out, Finding{What: "catalog.url", Note: warning, Caveat: true})
+	}
+
 	for _, c := range p.n.coord.Connectors() {
 		sink := p.parse(c)
 		if sink == nil || sink.Catalog == nil {
@@ -417,7 +440,7 @@ func (p *publishing) diagnose(ctx context.Context) (out []Finding) {
 
 		namespace, _ := sink.Catalog.Name(sink.SilverTable(cmp.Or(append(slices.Clone(sink.Topics), "table")...)))
 		f := Finding{What: "catalog.url", Note: "the catalog of connector " + c.Name}
-		if err := p.n.checkCatalog(ctx, p.destinationOf(sink), namespace); err != nil {
+		if err := p.n.checkCatalog(ctx, p.destinationOf(sink), p.entriesOf(sink), namespace); err != nil {
 			f.Problem = "connector " + c.Name + ": " + sink.Reword(err.Error())
 		}
 		out = append(out, f)

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // upgrading is a cluster whose oldest node knows some version.
@@ -28,4 +30,21 @@ func TestPublishingWaitsForTheUpgrade(t *testing.T) {
 	if upgraded := (&upgrading{known: 10}); !mayPublish(t.Context(), upgraded) || upgraded.required != 10 {
 		t.Errorf("tables are not published after the upgrade, or it required version %d", upgraded.required)
 	}
+}
+
+func (u *upgrading) UsedVersion() uint32 { return u.required }
+
+func TestCopiesWaitForTheUpgradeAndEndTheRollback(t *testing.T) {
+	cluster := &upgrading{known: 13, required: 13}
+	_, err := requireCopies(t.Context(), cluster)
+	expect.Error(t, err, "when all nodes run release 0.10")
+	expect.Equal(t, cluster.required, 13)
+
+	cluster.known = 14
+	expect.Contains(t, expect.Must(requireCopies(t.Context(), cluster)), "this ends the rollback to 0.9")
+	expect.Equal(t, expect.Must(requireCopies(t.Context(), cluster)), "")
+
+	cluster.err = context.DeadlineExceeded
+	_, err = requireCopies(t.Context(), cluster)
+	expect.Error(t, err, "out of the cluster")
 }

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/internal/iceberg/export"
 )
 
@@ -80,7 +81,7 @@ func (w *worker) startDue(ctx context.Context) {
 		a := g.begin(now)
 		a.retryAt = w.outage.retryAt
 		w.attempts++
-		w.beside(func() error { return w.publish(ctx, a) }, func(err error) { w.record(a, err) })
+		w.beside(func() error { return w.publish(ctx, a) }, func(err error) { w.record(ctx, a, err) })
 	}
 }
 
@@ -122,7 +123,11 @@ func (t *table) begin() *draft {
 	t.changedAgainAt = time.Time{}
 
 	d := &draft{table: *t, original: t}
+	t.purging.isDue = t.purging.isDue && t.isCopying() // Nothing can be purged during a copy.
+
 	d.Committed = false
+	d.Copies = t.target.Entries.Copies()
+	d.FormatVersion = t.target.Entries.FormatVersion
 	d.Inputs = t.target.Inputs
 	d.Periods = t.target.Periods
 	d.Abandoned = t.target.Connector == ""
@@ -157,7 +162,19 @@ func (w *worker) publish(ctx context.Context, a *attempt) error {
 		}
 	}
 
-	export.Publish(ctx, *w.to, publications)
+	to := *w.to
+	to.Admit = func(ctx context.Context, p *export.Publication) error { return w.admit(ctx, a, p) }
+	export.Publish(ctx, to, publications)
+
+	for _, d := range a.drafts {
+		if d.purging.isDue && d.purging.outcome.State != copied.Ended {
+			d.purging.outcome = d.purge(ctx, to)
+		}
+		if d.isTried && d.Err == nil && d.Dropped && d.CopiesAt != "" {
+			d.Err = d.forgetCopies(ctx, to)
+		}
+	}
+
 	return nil
 }
 
@@ -174,7 +191,7 @@ func (g *group) newestStates(ctx context.Context) (*lakestate.Object, error) {
 }
 
 // record notes the outcome of an attempt. err is the result of publish.
-func (w *worker) record(a *attempt, err error) {
+func (w *worker) record(ctx context.Context, a *attempt, err error) {
 	defer release(&a.waiters)
 	w.attempts--
 	a.group.isBusy = false
@@ -188,9 +205,13 @@ func (w *worker) record(a *attempt, err error) {
 			continue
 		}
 
-		t.Publication = d.Publication
-		t.Err = cmp.Or(err, t.Err)
-		t.changedAt = cmp.Or(d.changedAt, t.changedAt)
+		d.Err = cmp.Or(err, d.Err)
+		d.writeBack()
+		w.startCopying(ctx, t)
+		if d.purging.request != t.purging.request { // A purge has arrived during the attempt, and comes first.
+			t.stopCopying()
+		}
+
 		if t.Committed {
 			writes++ // for the metadata file
 		}
@@ -212,6 +233,17 @@ func (w *worker) record(a *attempt, err error) {
 	w.recordOutage(a, outageErr)
 }
 
+// writeBack gives the original what the attempt has found out.
+func (d *draft) writeBack() {
+	t := d.original
+	t.Publication = d.Publication
+	t.changedAt = cmp.Or(d.changedAt, t.changedAt)
+	t.isWithheld = errors.Is(d.Err, errWithheld) && d.target.Connector == t.target.Connector
+	if d.purging.request == t.purging.request {
+		t.purging.outcome = d.purging.outcome
+	}
+}
+
 // recordOutage counts the failures of concurrent attempts as one. An outage does not end while the group that has failed tries again.
 func (w *worker) recordOutage(a *attempt, err error) {
 	switch {
@@ -224,13 +256,24 @@ func (w *worker) recordOutage(a *attempt, err error) {
 	}
 }
 
+func (w *worker) recordFailure(t *table, err error) {
+	t.failures++
+	t.problem = err
+	if t.failures == 2 {
+		w.Log.Warn("the catalog is not up to date", "table", t.Path, "error", err)
+	}
+}
+
 func (w *worker) recordTable(t *table, began time.Time) {
+	if t.isWithheld {
+		return
+	}
+	if errors.Is(t.Err, export.ErrCopying) {
+		t.changedAt = cmp.Or(t.changedAt, began) // A check may have found the change.
+		return
+	}
 	if t.Err != nil {
-		t.failures++
-		t.problem = t.Err
-		if t.failures == 2 {
-			w.Log.Warn("the catalog is not up to date", "table", t.Path, "error", t.Err)
-		}
+		w.recordFailure(t, t.Err)
 		return
 	}
 
@@ -246,6 +289,7 @@ func (w *worker) recordTable(t *table, began time.Time) {
 	t.checkedAt = began
 	t.changedAt = t.changedAgainAt
 	t.failures = 0
+	w.reportRecopies(t)
 	if t.Overwrote {
 		w.Overwrote(t.Path, t.target)
 	}

@@ -2,6 +2,7 @@ package publisher
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -45,6 +46,12 @@ type table struct {
 	changedAgainAt time.Time // like changedAt, for the changes since the last attempt began
 	publishedAt    time.Time
 	delay          time.Duration // from changedAt to publishedAt
+
+	vending             vending
+	copying             copying
+	purging             purging
+	isWithheld          bool // see errWithheld
+	hasUndoneCompaction bool
 }
 
 // A table is published in its sink's catalog for lastCommitsWait after the sink has left it, every lastCommitsEvery if it changes.
@@ -148,6 +155,10 @@ func (g *group) due(now, paidAt time.Time) bool {
 		return true
 	}
 
+	if g.tables[0].isWithheld { // Such a table is alone in its group.
+		return false
+	}
+
 	target, waited := g.target(), now.Sub(g.triedAt)
 	costWait := min(paidAt.Sub(g.triedAt), target.maxCostWait())
 	if target.Prompt && g.hasCommit && waited >= costWait && g.followsCommit(now) {
@@ -156,7 +167,11 @@ func (g *group) due(now, paidAt time.Time) bool {
 
 	wait := max(target.Interval, costWait)
 	wanted := g.hasCommit
+	isCopying := slices.ContainsFunc(g.tables, (*table).isCopying)
 	for _, t := range g.tables {
+		if isCopying && !t.urgent && errors.Is(t.Err, export.ErrCopying) {
+			continue
+		}
 		if t.urgent || t.failures == 1 {
 			return true
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"strings"
 	"sync/atomic"
@@ -34,6 +35,12 @@ func (b metered) Put(ctx context.Context, key string, data []byte) error {
 func (b metered) PutIfAbsent(ctx context.Context, key string, data []byte) error {
 	count(ctx)
 	return b.Bucket.PutIfAbsent(ctx, key, data)
+}
+
+// Create implements store.Bucket.
+func (b metered) Create(ctx context.Context, key string) (io.WriteCloser, error) {
+	count(ctx)
+	return b.Bucket.Create(ctx, key)
 }
 
 // List implements store.Bucket.

@@ -14,7 +14,7 @@ import (
 func (t *source) wantDataPath(isSet bool) {
 	t.w.Helper()
 	path := t.entry().Properties[catalog.DataPathProperty]
-	text := describeRefusedDataPaths(t.w.refusedDataPaths())["shop"]
+	text := describeUnvended(t.w.observations().unvended)["shop"]
 	if (path == root+"/"+t.Path()) != isSet || strings.Contains(text, "X-Iceberg-Access-Delegation") == isSet {
 		t.w.Errorf("the data path is %q, and the notice %q", path, text)
 	}

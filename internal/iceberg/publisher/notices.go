@@ -42,6 +42,9 @@ type Status struct {
 	Histories map[string]string `json:"histories,omitempty"`
 	// Unvended says, for each connector, why the credentials that its catalog vends do not cover its tables.
 	Unvended map[string]string `json:"unvended,omitempty"`
+	// Checking reports whether Unvended may still grow.
+	Checking bool     `json:"checking,omitempty"`
+	Remarks  []remark `json:"remarks,omitempty"`
 	// Findings are for sluice doctor.
 	Findings []string `json:"findings,omitempty"`
 }
@@ -74,21 +77,31 @@ func (s Status) Post(connector string, board notice.Board) {
 	credentials := notice.Key{Kind: credentialsKind}
 	if text, ok := s.Unvended[connector]; ok {
 		board.Raise(notice.Notice{Key: credentials, Standing: true, Text: text, Repair: "sluice doctor"})
-	} else if s.Complete {
+	} else if s.Complete && !s.Checking {
 		board.Clear(credentials)
 	}
+
+	s.postRemarks(connector, board)
 }
 
-// describeRefusedDataPaths returns a text for each connector. It omits the catalog's answer, which may differ each time.
-func describeRefusedDataPaths(problems []Problem) map[string]string {
+// describeUnvended returns a text for each connector. It omits the catalog's answer, which may differ each time.
+func describeUnvended(problems []Problem) map[string]string {
 	slices.SortFunc(problems, func(a, b Problem) int { return cmp.Compare(b.Path, a.Path) }) // Silver comes before bronze.
 	texts := map[string]string{}
 	for _, p := range problems {
-		text := fmt.Sprintf("The Iceberg catalog refuses the property %s for this connector's tables, such as %s. They are published, but the "+
-			"credentials that the catalog vends do not cover their files. %s. Then dismiss this notice.",
-			catalog.DataPathProperty, p.Target.Name, catalog.VendingAdvice)
+		reason, advice := "The catalog refuses the property "+catalog.DataPathProperty, catalog.VendingAdvice
+		if errors.Is(p.Err, catalog.ErrNotVended) {
+			reason = "Object storage denies access"
+		}
+		if p.copiesAt != "" {
+			advice = "Allow the catalog's role to read " + p.copiesAt
+		}
+
+		text := fmt.Sprintf("This connector's tables, such as %s, are published, but the credentials that the Iceberg catalog vends do not "+
+			"cover their files. %s. %s. Then dismiss this notice.", p.Target.Name, reason, advice)
 		texts[p.Target.Connector] = cmp.Or(texts[p.Target.Connector], text)
 	}
+
 	return texts
 }
 

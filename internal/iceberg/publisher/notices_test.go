@@ -80,5 +80,5 @@ func TestEachConnectorIsToldOfItsFirstFailedTable(t *testing.T) {
 
 	both := []Problem{failed("c", "bronze/t", io.EOF), failed("c", "silver/t", io.EOF)}
 	expect.Prints(t, findingsOf(both), "[2 tables cannot be published, such as bronze/t: EOF]")
-	expect.Contains(t, describeRefusedDataPaths(both)["c"], "such as silver/t")
+	expect.Contains(t, describeUnvended(both)["c"], "such as silver/t")
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -78,6 +79,8 @@ type request struct {
 	Probe *probe `json:"probe,omitempty"`
 	// Flush asks for a table to be published now.
 	Flush *Change `json:"flush,omitempty"`
+	// Purge asks for the old copies of a table to be deleted.
+	Purge *copied.Purge `json:"purge,omitempty"`
 	// Diagnose asks the leader about the tables that cannot be published.
 	Diagnose bool `json:"diagnose,omitempty"`
 }
@@ -116,6 +119,8 @@ func (p *Peers) Answer(ctx context.Context, body []byte) ([]byte, error) {
 		return json.Marshal(p.reaches(ctx, *q.Probe))
 	case q.Flush != nil:
 		p.flush(ctx, *q.Flush)
+	case q.Purge != nil:
+		return json.Marshal(p.purge(ctx, *q.Purge))
 	case q.Diagnose:
 		var findings []finding
 		for _, text := range p.ClusterStatus().Findings {
@@ -162,8 +167,13 @@ func (p *Peers) Step(ctx context.Context, catalogs Catalogs, reword func(sink, t
 	problems, complete := p.Problems()
 	status := statusOf(problems, served, reword)
 	status.Complete = complete
-	status.Histories = describeHistories(p.shortHistories())
-	status.Unvended = describeRefusedDataPaths(p.refusedDataPaths())
+
+	observed := p.observations()
+	status.Histories = describeHistories(observed.short)
+	status.Unvended = describeUnvended(observed.unvended)
+	status.Checking = observed.isChecking
+	status.Remarks = observed.remarks
+
 	p.mu.Lock()
 	p.own = status
 	p.mu.Unlock()
@@ -308,6 +318,8 @@ func (p *Peers) ClusterStatus() Status {
 		all.Served = append(all.Served, s.Served...)
 		all.Failing = append(all.Failing, s.Failing...)
 		all.Findings = append(all.Findings, s.Findings...)
+		all.Remarks = append(all.Remarks, s.Remarks...)
+		all.Checking = all.Checking || s.Checking
 
 		for connector, text := range s.Histories {
 			all.Histories[connector] = cmp.Or(all.Histories[connector], text)

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/icebergrest"
@@ -164,6 +165,16 @@ func TestAFlushReachesEachNodeThatPublishesForTheLeader(t *testing.T) {
 	p.reported = map[string]report{"n2": {}, "n3": {}}
 	p.flush(t.Context(), Change{Path: "silver/t"})
 	expect.Equal(t, maps.Collect(flushed.Range), map[any]any{"n2": "silver/t", "n3": "silver/t"})
+}
+
+func TestAPurgeReachesTheNodeThatPublishesForTheLeader(t *testing.T) {
+	t.Parallel()
+
+	want := copied.Outcome{State: copied.Ended, Location: "s3://managed/t"}
+	c := &stagedCluster{answer: func(node string, _ request) any { return map[string]copied.Outcome{"n3": want}[node] }}
+	p := c.peers(Options{}, nil)
+	p.reported = map[string]report{"n2": {}, "n3": {}, "n4": {}}
+	expect.Equal(t, p.purge(t.Context(), copied.Purge{Table: "silver/t"}), want)
 }
 
 func TestTheLeaderReportsEveryProblemOfEveryNode(t *testing.T) {

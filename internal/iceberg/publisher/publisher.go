@@ -14,6 +14,8 @@ import (
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sinkcatalog"
 )
 
 // Destination is a catalog in which tables of a lake are published.
@@ -39,6 +41,8 @@ type Target struct {
 	Prompt bool
 	Feeds  int
 	Bronze bool
+	// Entries is the kind of entry that the table gets if it has none.
+	Entries sinkcatalog.Entries
 	// InStates reports whether the table moves with the states of the Connector.
 	InStates bool
 	// Inputs are set for an appended silver table.
@@ -65,6 +69,14 @@ type Options struct {
 	Upgraded func() bool
 	// OmitsProperties reports whether all nodes are newer than release 0.7.
 	OmitsProperties func() bool
+	// SharesDeletes reports whether all nodes are newer than release 0.9.
+	SharesDeletes func() bool
+	// Admit returns an error unless a table may have copies or format version 3. copiesAt is their location, once that is known.
+	Admit func(ctx context.Context, t Target, copiesAt string) error
+	// CopiesBronze allows copies of bronze and dead letters.
+	CopiesBronze bool
+	// Raise raises a notice at the connector of a table.
+	Raise func(Target, notice.Notice)
 	// Spent is told of the writes that publications have made for a connector.
 	Spent func(connector string, writes int64)
 	// Overwrote is called when a publication undoes a change by another engine.
@@ -172,6 +184,8 @@ type Problem struct {
 	Err    error
 	// Root is the URL of the lake for readers. It is set if the problem concerns only this table.
 	Root string
+
+	copiesAt string
 }
 
 // Problems returns the tables that could not be published. complete is false until every table has been tried.
@@ -193,21 +207,23 @@ type shortHistory struct {
 	isSilver        bool
 }
 
-func (p *Publisher) shortHistories() (all []shortHistory) {
-	for _, w := range p.workers() {
-		w.mu.Lock()
-		all = append(all, w.status.short...)
-		w.mu.Unlock()
-	}
-	return all
+// observations are what is worth telling about tables that have no Problem.
+type observations struct {
+	short      []shortHistory
+	unvended   []Problem // the tables that vended credentials do not cover
+	isChecking bool      // whether they cover some others
+	remarks    []remark
 }
 
-// refusedDataPaths returns the tables whose data path the catalog has refused.
-func (p *Publisher) refusedDataPaths() (all []Problem) {
+func (p *Publisher) observations() (all observations) {
 	for _, w := range p.workers() {
 		w.mu.Lock()
-		all = append(all, w.status.refusedDataPaths...)
+		all.short = append(all.short, w.status.short...)
+		all.unvended = append(all.unvended, w.status.unvended...)
+		all.isChecking = all.isChecking || w.status.isChecking
+		all.remarks = append(all.remarks, w.status.remarks...)
 		w.mu.Unlock()
 	}
+
 	return all
 }

@@ -536,7 +536,10 @@ func TestWholeTransactions(t *testing.T) {
 					if !transactions {
 						want = strings.ReplaceAll(want, " ", "] [")
 					}
-					if got := fmt.Sprint(w.catalog.Commits()); got != want {
+
+					commits := w.catalog.Commits()
+					slices.SortFunc(commits, slices.Compare) // Separate commits are sent at once.
+					if got := fmt.Sprint(commits); got != want {
 						w.Fatalf("the commits are %s, want %s", got, want)
 					}
 				}

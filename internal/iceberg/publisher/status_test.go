@@ -117,8 +117,8 @@ func TestEveryTableOfEveryCatalogIsReported(t *testing.T) {
 		p.running[Destination{Lake: lake}] = w
 	}
 
-	expect.Equal(t, len(p.shortHistories()), 6)
-	expect.Prints(t, slices.Sorted(maps.Keys(describeRefusedDataPaths(p.refusedDataPaths()))), "[a1 a2 b1 b2]")
+	expect.Equal(t, len(p.observations().short), 6)
+	expect.Prints(t, slices.Sorted(maps.Keys(describeUnvended(p.observations().unvended))), "[a1 a2 b1 b2]")
 }
 
 func TestALakeIsListedDailyOrSoonAfterADoubt(t *testing.T) {

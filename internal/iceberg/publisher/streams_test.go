@@ -260,7 +260,7 @@ func TestSnapshotsExpireBeforeTheirFiles(t *testing.T) {
 				clicks.wantReadable()
 			}
 
-			if text := describeHistories(w.shortHistories())["shop"]; !strings.Contains(text, want) {
+			if text := describeHistories(w.observations().short)["shop"]; !strings.Contains(text, want) {
 				w.Errorf("the notice is %q, want %q", text, want)
 			}
 		})

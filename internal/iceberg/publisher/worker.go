@@ -3,6 +3,7 @@ package publisher
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -10,8 +11,10 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/lakestate"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/memshare"
@@ -35,6 +38,7 @@ type worker struct {
 	stop        context.CancelFunc
 	wake        chan struct{}
 	opened      openTables
+	lanes       lanes
 	goroutines  sync.WaitGroup
 
 	// Only run uses these.
@@ -49,6 +53,7 @@ type worker struct {
 	outage    outage
 	isListing bool
 	attempts  int // that are running
+	checks    int // of vended credentials that are running
 
 	mu     sync.Mutex
 	inbox  inbox
@@ -62,6 +67,7 @@ type inbox struct {
 	list                bool                     // the round searches the lake for tables
 	urgent              map[string]chan struct{} // by path; each is closed when its table has been tried
 	finished            []chan struct{}          // they are closed when all tables have been tried
+	purges              map[string]copied.Purge  // by path
 	results             []func()                 // they record the work that has ended
 }
 
@@ -70,11 +76,11 @@ type status struct {
 	lake     string            // the URL of the bucket
 	tables   map[string]timing // by path
 	problems []Problem
-	short    []shortHistory
+	purges   map[string]purging // by path
 	complete bool
 	failing  bool // the catalog or the lake does not answer
 
-	refusedDataPaths []Problem
+	observations
 }
 
 // outage is a problem of the whole catalog or lake.
@@ -94,6 +100,7 @@ func newWorker(o Options, d Destination, stop context.CancelFunc) *worker {
 		destination: d,
 		stop:        stop,
 		wake:        make(chan struct{}, 1),
+		lanes:       newLanes(o.MemoryLimit),
 		inbox:       newInbox(),
 		tables:      map[string]*table{},
 		groups:      map[string]*group{},
@@ -102,7 +109,7 @@ func newWorker(o Options, d Destination, stop context.CancelFunc) *worker {
 }
 
 func newInbox() inbox {
-	return inbox{changes: map[Change]time.Time{}, urgent: map[string]chan struct{}{}}
+	return inbox{changes: map[Change]time.Time{}, urgent: map[string]chan struct{}{}, purges: map[string]copied.Purge{}}
 }
 
 func (w *worker) note(r Report) {
@@ -172,8 +179,8 @@ func (w *worker) finishWithNewTables(ctx context.Context) {
 	w.finish(ctx)
 }
 
-// addWaiters makes the groups due for which an inbox waits. To finish, every table is checked, since nodes that have stopped report nothing.
-// Known changes come first.
+// addWaiters makes the groups due for which an inbox waits. To finish, every table is checked, since nodes that have stopped report
+// nothing. Known changes come first.
 func (w *worker) addWaiters(in inbox) {
 	for path, done := range in.urgent {
 		t := w.tables[path]
@@ -236,6 +243,7 @@ func (w *worker) round(ctx context.Context) {
 	w.addWaiters(in)
 	if mayStart {
 		w.startDue(ctx)
+		w.checkVending(ctx)
 	} else {
 		for _, g := range w.groups {
 			release(&g.waiters)
@@ -296,6 +304,12 @@ func (w *worker) take(in inbox) {
 			g.noteCommit(at)
 		}
 	}
+
+	for path, q := range in.purges {
+		if t := w.tables[path]; t != nil {
+			t.notePurge(q)
+		}
+	}
 }
 
 func (w *worker) open(ctx context.Context) error {
@@ -321,6 +335,8 @@ func (w *worker) open(ctx context.Context) error {
 		Leads:           func() bool { return w.Leads(w.destination) },
 		ReusesManifests: w.Upgraded,
 		OmitsProperties: w.OmitsProperties,
+		SharesDeletes:   w.SharesDeletes,
+		Meter:           func(b store.Bucket) store.Bucket { return copyStorage{metered{b}, w.lanes.publications} },
 		PeriodsOf:       func(path string) []string { return w.Router()(w.destination.Lake, path, lakenames.Of(path)).Periods },
 		IsGone:          func(ctx context.Context, url string) bool { return w.IsGone(ctx, w.destination.Lake, url) },
 		Open:            func(ctx context.Context, path string) (*delta.Table, error) { return w.opened.get(ctx, lake, path) },
@@ -346,6 +362,7 @@ func (w *worker) route() {
 			t = &table{Publication: export.Publication{Path: path, Name: target.Name}, changedAt: time.Now()}
 		}
 		if t.target.Connector == "" && target.Connector != "" { // It may have no entry yet.
+			t.isWithheld = false
 			t.noteChange(time.Now())
 		}
 
@@ -370,6 +387,12 @@ func (w *worker) route() {
 		t.group.tables = append(t.group.tables, t)
 	}
 
+	for path, t := range w.tables {
+		if tables[path] != t {
+			t.stopCopying()
+		}
+	}
+
 	for key, g := range w.groups {
 		if groups[key] == nil {
 			release(&g.waiters)
@@ -380,27 +403,53 @@ func (w *worker) route() {
 	w.routedAt = time.Now()
 }
 
-// report updates the status. A single failure is no problem yet, since the next attempt follows at once.
+// problemOf returns why a table is not published, or nil. A single failure is no problem yet, since the next attempt follows at once. A
+// copy that keeps running has overcome the earlier failures.
+func (w *worker) problemOf(t *table) error {
+	switch {
+	case w.outage.failures > 1:
+		return w.outage.err
+	case t.failures <= 1, t.isCopying() && time.Since(t.copying.began) > requestTimeout:
+		return nil
+	}
+	return t.problem
+}
+
+func (o *observations) add(t *table) {
+	if t.Reach.Limit != 0 {
+		o.short = append(o.short, shortHistory{t.Reach, t.Path, t.target.Connector, t.Inputs != nil})
+	}
+	if err := cmp.Or(t.DataPathErr, t.vending.err); err != nil && t.failures == 0 { // Otherwise the catalog may refuse every commit.
+		o.unvended = append(o.unvended, Problem{Path: t.Path, Target: t.target, Err: err, copiesAt: t.CopiesAt})
+	}
+	o.isChecking = o.isChecking || (t.needsVendingCheck() && !t.vending.isAnswered)
+}
+
+// report updates the status.
 func (w *worker) report(afterRound bool) {
 	now := time.Now()
-	s := status{tables: make(map[string]timing, len(w.tables)), failing: w.outage.failures > 1}
+	s := status{tables: make(map[string]timing, len(w.tables)), purges: map[string]purging{}, failing: w.outage.failures > 1}
+	s.remarks = remarksOn(w.tables)
+
 	undecided := w.outage.failures == 1
 	for path, t := range w.tables {
-		s.tables[path] = w.timingOf(t, now)
-		isUntried := t.checkedAt.IsZero() && t.failures == 0
-		undecided = undecided || isUntried || t.failures == 1
-		if t.Reach.Limit != 0 {
-			s.short = append(s.short, shortHistory{t.Reach, path, t.target.Connector, t.Inputs != nil})
-		}
-		if t.DataPathErr != nil && t.failures == 0 { // Otherwise the catalog may refuse every commit.
-			s.refusedDataPaths = append(s.refusedDataPaths, Problem{Path: path, Target: t.target, Err: t.DataPathErr})
+		if t.isWithheld {
+			continue
 		}
 
-		switch {
+		s.tables[path] = w.timingOf(t, now)
+		s.add(t)
+		if t.purging.outcome.State != "" {
+			s.purges[path] = w.purgingOf(t)
+		}
+
+		isUntried := t.checkedAt.IsZero() && t.failures == 0
+		undecided = undecided || ((isUntried || t.failures == 1) && !errors.Is(t.Err, export.ErrCopying))
+		switch err := w.problemOf(t); {
 		case s.failing:
-			s.problems = append(s.problems, Problem{Path: path, Target: t.target, Err: w.outage.err})
-		case t.failures > 1:
-			s.problems = append(s.problems, Problem{Path: path, Target: t.target, Err: t.problem, Root: w.to.Root})
+			s.problems = append(s.problems, Problem{Path: path, Target: t.target, Err: err})
+		case err != nil:
+			s.problems = append(s.problems, Problem{Path: path, Target: t.target, Err: err, Root: w.to.Root})
 		}
 	}
 

@@ -2,6 +2,7 @@ package publisher
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -29,6 +30,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/icebergrest"
 )
 
@@ -81,6 +83,7 @@ type world struct {
 	originalGone     atomic.Bool
 	deposed, mixed   atomic.Bool
 	state            *lakestate.Object
+	raised           atomic.Pointer[notice.Notice]
 	tagNotices       chan string
 	// routesNothing means that no connector writes the tables any more.
 	routesNothing bool
@@ -124,6 +127,9 @@ func simulate(t *testing.T, test func(w *world)) {
 			Log:       slog.New(slog.DiscardHandler),
 
 			MemoryLimit:     1 << 30,
+			SharesDeletes:   func() bool { return !w.mixed.Load() },
+			Admit:           w.admit,
+			Raise:           func(_ Target, n notice.Notice) { w.raised.Store(&n) },
 			OmitsProperties: func() bool { return !w.mixed.Load() },
 			RemovedTags:     func(path string, t Target, tags []string) { w.tagNotices <- TagsRemoved(path, t.Name, tags).Text },
 		})
@@ -142,6 +148,13 @@ func (w *world) route(_, _ string, name lakenames.Name) Target {
 	t.Bronze = name.Namespace == "bronze"
 	t.Name = catalog.Identifier{Namespace: []string{name.Namespace}, Name: name.Table}
 	return t
+}
+
+func (w *world) admit(context.Context, Target, string) error {
+	if w.mixed.Load() {
+		return errors.New("a node is older")
+	}
+	return nil
 }
 
 // pass lets time pass, after the leader has learned of all changes.
@@ -279,8 +292,13 @@ func (t *source) wantCurrent(snapshots int) map[string]string {
 			len(m.Snapshots), summary, problems)
 	}
 
+	files, location := t.w.lake, root
+	if m.Properties[catalog.CopyProperty] != "" {
+		files, location = t.storage(), m.Location
+	}
+
 	for _, s := range m.Snapshots {
-		_, err := t.w.lake.Stat(t.w.Context(), strings.TrimPrefix(s.ManifestList, root+"/"))
+		_, err := files.Stat(t.w.Context(), strings.TrimPrefix(s.ManifestList, location+"/"))
 		t.w.must(err)
 	}
 	return summary

@@ -1,0 +1,98 @@
+// Package copied records in a lake where catalogs store copies of its tables, and has the messages with which an erasure reaches them.
+//
+// A record is written before the first file is copied. It outlasts the setting and the connector that have caused the copy.
+package copied
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
+)
+
+const formatVersion = 1
+
+// Record says that a location may have copies of a table's files.
+type Record struct {
+	Version int `json:"version"`
+	// Table is a path in the lake, and Entry its name in the catalog.
+	Table    string `json:"table"`
+	Entry    string `json:"entry"`
+	Location string `json:"location"`
+}
+
+// Key returns the key of the record in the lake.
+func (r Record) Key() string {
+	return lakenames.Copies + hash(r.Table) + "-" + hash(r.Location) + ".json"
+}
+
+func hash(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return fmt.Sprintf("%x", sum[:12])
+}
+
+// Save stores the record unless it exists.
+func (r Record) Save(ctx context.Context, lake store.Bucket) error {
+	if _, err := lake.Stat(ctx, r.Key()); !errors.Is(err, store.ErrNotFound) {
+		return err
+	}
+
+	r.Version = formatVersion
+	text, err := json.Marshal(r)
+	if err != nil {
+		return err
+	}
+	return lake.Put(ctx, r.Key(), text)
+}
+
+// All returns the records of a lake.
+func All(ctx context.Context, lake store.Bucket) (records []Record, _ error) {
+	for info, err := range lake.List(ctx, lakenames.Copies, "") {
+		if err != nil {
+			return nil, err
+		}
+		text, err := lake.Get(ctx, info.Key)
+		if err != nil {
+			return nil, err
+		}
+
+		var r Record
+		if json.Unmarshal(text, &r) != nil || r.Version != formatVersion {
+			return nil, fmt.Errorf("%s/%s is damaged or from a newer release: restore it from a backup, or upgrade this node", lake.URL(), info.Key)
+		}
+		records = append(records, r)
+	}
+
+	return records, nil
+}
+
+// Purge asks the publisher of a table to delete the copies of all versions before First. It is repeated until its Outcome is final.
+type Purge struct {
+	// Erasure is the ID of the erasure, and Lake the URL of the bucket.
+	Erasure string `json:"erasure"`
+	Lake    string `json:"lake"`
+	Table   string `json:"table"`
+	First   int64  `json:"first"`
+}
+
+// State says how far a Purge is. It is empty if no publisher has the table.
+type State string
+
+// A Purge is Working until it has Ended, and Failing while it is tried again.
+const (
+	Working State = "working"
+	Failing State = "failing"
+	Ended   State = "ended"
+)
+
+// Outcome is the answer to a Purge.
+type Outcome struct {
+	State State `json:"state,omitempty"`
+	// Location is that of the table's present copies, if it has any. They are clean if the Purge has Ended without a Problem.
+	Location string `json:"location,omitempty"`
+	Problem  string `json:"problem,omitempty"`
+}

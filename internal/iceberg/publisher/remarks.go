@@ -1,0 +1,95 @@
+package publisher
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/iceberg/export"
+	"sluice.io/sluice/internal/notice"
+)
+
+// These are the subjects of remarks.
+const (
+	firstCopySubject = "first copy"
+	storageSubject   = "storage"
+)
+
+// remark is information about the copies of a connector's tables. It lowers no health.
+type remark struct {
+	Connector string `json:"connector"`
+	Subject   string `json:"subject"`
+	Text      string `json:"text"`
+}
+
+func (s Status) postRemarks(connector string, board notice.Board) {
+	for _, subject := range []string{firstCopySubject, storageSubject} {
+		key := notice.Key{Kind: incompleteKind, Subject: subject}
+		if i := slices.IndexFunc(s.Remarks, func(r remark) bool { return r.Connector == connector && r.Subject == subject }); i >= 0 {
+			board.Raise(notice.Notice{Key: key, Standing: true, Information: true, Text: s.Remarks[i].Text})
+		} else if s.Complete {
+			board.Clear(key)
+		}
+	}
+}
+
+// remarksOn describes the first copies that are running, and the entries for which catalog.storage has come too late.
+func remarksOn(tables map[string]*table) (remarks []remark) {
+	copying, inLake := map[string][]*table{}, map[string][]*table{}
+	for _, t := range tables {
+		switch connector := t.target.Connector; {
+		case t.isCopying() && t.copying.IsFirst():
+			copying[connector] = append(copying[connector], t)
+		case t.target.Entries.Copies() && t.InLake && !t.target.Bronze:
+			inLake[connector] = append(inLake[connector], t)
+		}
+	}
+
+	for connector, tables := range copying {
+		remarks = append(remarks, remark{connector, firstCopySubject, describeFirstCopies(tables)})
+	}
+
+	for connector, tables := range inLake {
+		text := fmt.Sprintf("catalog.storage=catalog applies only to new entries, so %d of this connector's entries still list the lake's "+
+			"files, such as %s. To get copies, choose other names with the nodes' catalog.prefix or the sink's catalog.tables. Do not drop the "+
+			"old entries with purge, which can delete the lake's files.", len(tables), slices.MinFunc(tables, byPath).Name)
+		remarks = append(remarks, remark{connector, storageSubject, text})
+	}
+
+	return remarks
+}
+
+func byPath(a, b *table) int { return cmp.Compare(a.Path, b.Path) }
+
+// describeFirstCopies gives the progress in whole percent, since each new text is an entry in the Raft log.
+func describeFirstCopies(tables []*table) string {
+	var sum export.Progress
+	for _, t := range tables {
+		p := t.copying.Progress()
+		sum.Bytes += p.Bytes
+		sum.TotalBytes += p.TotalBytes
+		sum.TotalFiles += p.TotalFiles
+	}
+
+	return fmt.Sprintf("Sluice is copying %d of this connector's tables to the catalog's storage, such as %s, and has done %d%% of %d files "+
+		"with %.1f MB. Each table is published when its copy is complete.", len(tables), slices.MinFunc(tables, byPath).Path,
+		100*sum.Bytes/max(sum.TotalBytes, 1), sum.TotalFiles, float64(sum.TotalBytes)/1e6)
+}
+
+// recopied returns the notice that a platform's maintenance of some copies was wasted. bytes were copied again, and may be zero.
+func recopied(path string, name catalog.Identifier, bytes int64) notice.Notice {
+	text := fmt.Sprintf("The platform keeps compacting %s, and Sluice must list its own files again at the table's next change.", name)
+	if bytes > 0 {
+		text = fmt.Sprintf("The platform has removed files of %s, so Sluice has copied %.1f MB again.", name, float64(bytes)/1e6)
+	}
+
+	return notice.Notice{
+		Key:     notice.Key{Kind: overwrittenKind, Table: path, Subject: "copies"},
+		Reopens: true,
+		Text:    text + " Turn off the platform's compaction for this table, since Sluice does that itself. The suggested fix is for S3 Tables.",
+		Repair: notice.Command("aws", "s3tables", "put-table-maintenance-configuration", "--table-bucket-arn", "BUCKET_ARN", "--namespace",
+			strings.Join(name.Namespace, "."), "--name", name.Name, "--type", "icebergCompaction", "--value", "status=disabled"),
+	}
+}
