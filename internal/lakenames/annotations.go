@@ -74,6 +74,7 @@ var IcebergKeys = []Stored{
 	{EntryLocation, "0.6", notInSilver, "publishing", "the URL of its Delta table"},
 	{EntryCopyOf, "0.10", notInSilver, "publishing", "the same, if the catalog stores copies"},
 	{EntryCopied, "0.10", notInSilver, "publishing", "what was last copied"},
+	{CopiesPrefix, "0.10", notInSilver, "publishing", "begins the directories of its copies"},
 	{ManifestVectors, "0.10", notInSilver, "publishing", "identifies a manifest's deletion vectors"},
 	{EntrySorted, "0.8", notInSilver, "publishing", "Sluice has set its sort order"},
 	{EntryVectorizationOff, "0.8", notInSilver, "publishing", "Sluice has turned off vectorized reads"},

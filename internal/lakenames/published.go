@@ -12,6 +12,8 @@ const (
 	PublishedFolder = "_published/"
 	// CatalogFolder is relative to the lake. It contains the locations of published tables, where catalogs and other engines write.
 	CatalogFolder = "_catalog/"
+	// CopiesPrefix begins the names of the directories that Sluice writes in a location which a catalog has chosen.
+	CopiesPrefix = "sluice-"
 )
 
 // PublishedPrefix returns the beginning of the names of the manifests for one entry. The text identifies the catalog and the entry.

@@ -58,6 +58,14 @@ type copies struct {
 type copyNames struct {
 	directory string            // of the present generation
 	listed    map[string]string // the keys of the files that the entry has, by their base names
+	// byPath has the keys of copies by pathDigest, since a remove action in the log says too little for copyName.
+	byPath map[string]string
+}
+
+// notePath makes a key the one of its Delta file's path.
+func (n *copyNames) notePath(key string) {
+	ofPath, _, _ := strings.Cut(path.Base(key), "-")
+	n.byPath[ofPath] = key
 }
 
 func (n *copyNames) keyOf(name string) string {
@@ -69,10 +77,13 @@ func (n *copyNames) keyOf(name string) string {
 
 var unusualCharacter = regexp.MustCompile(`[^\w.-]`)
 
-// copyName returns the base name of a data file's copy. A table that is created again may repeat the paths of its predecessor.
-func copyName(s *delta.Snapshot, file string) string {
-	return digest(s.Metadata.ID, file)[:16] + "-" + unusualCharacter.ReplaceAllString(path.Base(file), "_")
+// copyName returns the base name of a data file's copy. A table that was restored or created again may repeat a path with other bytes.
+func copyName(f *delta.Add) string {
+	version := digest(fmt.Sprint(f.Size, " ", f.ModificationTime))[:8]
+	return pathDigest(f.Path) + "-" + version + "-" + unusualCharacter.ReplaceAllString(path.Base(f.Path), "_")
 }
+
+func pathDigest(file string) string { return digest(file)[:16] }
 
 func digest(texts ...string) string {
 	sum := sha256.Sum256([]byte(strings.Join(texts, "\x00")))
@@ -133,7 +144,7 @@ func (a *attempt) admit(ctx context.Context, formatVersion int) error {
 }
 
 func (r *remote) root() string       { return strings.TrimSuffix(r.Location, "/") }
-func (r *remote) copyPrefix() string { return "sluice-" + digest(r.UUID)[:8] + "-" }
+func (r *remote) copyPrefix() string { return lakenames.CopiesPrefix + digest(r.UUID)[:8] + "-" }
 
 // forgetOtherCopies drops what is known about the storage if the entry is gone, has been replaced, or has moved.
 func (a *attempt) forgetOtherCopies() {
@@ -208,7 +219,8 @@ func (a *attempt) chooseTarget(ctx context.Context) error {
 
 func (a *attempt) newCopyNames() *copyNames {
 	generation, _ := a.base.lastCopied()
-	return &copyNames{directory: a.copies.prefix + strconv.FormatInt(generation, 10), listed: map[string]string{}}
+	directory := a.copies.prefix + strconv.FormatInt(generation, 10)
+	return &copyNames{directory: directory, listed: map[string]string{}, byPath: map[string]string{}}
 }
 
 // copyFiles copies those of some data files that the entry does not have. If they are too many, it sets Backlog and returns ErrCopying.
@@ -237,6 +249,7 @@ func (a *attempt) copyFiles(ctx context.Context, files []*delta.Add, parent *sna
 
 	if count > maxInlineFiles || size > maxInlineBytes {
 		a.Backlog = b
+		a.copies.doubts = max(a.copies.doubts, 1)
 		return b.reason
 	}
 
@@ -253,7 +266,7 @@ func (a *attempt) planTransfers(files []*delta.Add) ([]*transfer, error) {
 
 	planned := map[string]*transfer{}
 	for _, f := range files {
-		name := copyName(ex.snapshot, f.Path)
+		name := copyName(f)
 		if ex.copyNames.listed[name] != "" {
 			continue
 		}
@@ -346,11 +359,25 @@ func (a *attempt) changes() []catalog.Change {
 			previous = u["snapshot-id"]
 		}
 
-		last := &changes[len(changes)-1]
-		last.Updates = append(last.Updates, u)
+		c := &changes[len(changes)-1]
+		if u["action"] == "remove-snapshots" { // A compaction must go as soon as the files that it marks as deleted are listed again.
+			c = &changes[0]
+		}
+		c.Updates = append(c.Updates, u)
 	}
 
 	return changes
+}
+
+// distrustCopies follows a failed attempt. The platform may remove its files as orphans, so the next one checks them again.
+func (a *attempt) distrustCopies() {
+	a.copies.hasFailed = true
+	if a.Backlog != nil { // It may be running.
+		return
+	}
+	for _, t := range a.copies.transfers {
+		t.isDone.Store(false)
+	}
 }
 
 // completeCopies does what follows the first commit of a successful attempt.

@@ -145,6 +145,56 @@ func TestEachFileIsCopiedOnceAndStorageLevelsOff(t *testing.T) {
 	}
 }
 
+func TestStreamsSurviveAKillBetweenTwoSteps(t *testing.T) {
+	t.Parallel()
+
+	inWorld(t, setup{appended: true}, func(w *world) {
+		w.insert(2).publish()
+		w.platformRewrites(opReplace)
+		w.around = func(apply func()) error {
+			apply()
+			return errors.New("killed")
+		}
+		expect.Error(t, w.insert(2).compact("0").try(), "killed")
+		w.check()
+
+		w.around = nil
+		w.restart()
+		w.insert(1).publish()
+		expect.Equal(t, w.operations(), "append append append replace")
+		expect.Equal(t, int(w.uploads.Load()), len(w.stored))
+	})
+}
+
+func TestTheCopiesOfAFailedCommitMayBeRemovedAsOrphans(t *testing.T) {
+	t.Parallel()
+
+	inWorld(t, setup{}, func(w *world) {
+		w.insert(2).publish()
+		w.around = func(func()) error { return errors.New("conflict") }
+		expect.Error(t, w.insert(2).try(), "conflict")
+
+		w.around = nil
+		w.platformRemovesOrphans()
+		w.publish()
+	})
+}
+
+func TestSweepsSpareCopiesThatAwaitTheirPublication(t *testing.T) {
+	t.Parallel()
+
+	inWorld(t, setup{}, func(w *world) {
+		for range 3 {
+			expect.Equal(t, errors.Is(w.insert(65).try(), ErrCopying), true)
+			w.must(w.p.Backlog.Run(w.Context()))
+			time.Sleep(keepAtLeast + expirySlack)
+		}
+
+		w.publish()
+		expect.Equal(t, int(w.uploads.Load()), len(w.stored))
+	})
+}
+
 func TestAFirstCopyResumes(t *testing.T) {
 	t.Parallel()
 
@@ -403,11 +453,26 @@ func TestARestoredVectorLeavesNoLargerOneInAPuffinFile(t *testing.T) {
 	})
 }
 
+func TestAPathThatIsUsedAgainAfterARestoreIsCopiedAgain(t *testing.T) {
+	t.Parallel()
+
+	inWorld(t, setup{}, func(w *world) {
+		w.insert(2).publish()
+		w.must(w.bucket.Delete(w.Context(), "silver/rows/_delta_log/00000000000000000001.json"))
+		w.table = expect.Must(delta.Open(w.Context(), w.bucket, "silver/rows"))
+		clear(w.stored)
+		clear(w.want)
+		time.Sleep(time.Minute)
+
+		w.insert(3).restart()
+		w.publish()
+	})
+}
+
 // Entries have files with these names, which later releases must recognize.
 func TestStoredNamesOfCopies(t *testing.T) {
 	t.Parallel()
 
-	s := &delta.Snapshot{Metadata: &delta.Metadata{ID: "table"}}
-	expect.Equal(t, copyName(s, "p=1/a%20b.parquet"), "02ee0f82cce44ec6-a_20b.parquet")
+	expect.Equal(t, copyName(&delta.Add{Path: "p=1/a%20b.parquet", Size: 1, ModificationTime: 2}), "c140685532f1761f-f71998fe-a_20b.parquet")
 	expect.Equal(t, (&remote{UUID: "entry"}).copyPrefix(), "sluice-923fe539-")
 }

@@ -9,7 +9,8 @@
 // A table whose newest version may contain parts of transactions is exported at another version (LoadWhole). The numbered metadata files
 // never go back to an earlier version, so a version that they have passed gets a pinned export, which has names of its own (LoadPinned).
 //
-// Publish keeps a table current in the user's own catalog instead. Its snapshots have parents, and are added by ordinary commits.
+// Publish keeps a table current in the user's own catalog instead. Its snapshots have parents, and are added by ordinary commits. Such an
+// entry may have format version 3, and may list copies of the files (DESIGN.md).
 //
 // A snapshot has a *manifest list*, and each *manifest* in it lists files. One publication may cover many Delta commits. It is split into
 // *steps*, each of which becomes a snapshot with one operation, so that a *stream*, a reader that follows the appends, sees each new row

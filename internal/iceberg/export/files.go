@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
@@ -72,12 +70,12 @@ func (ex *exporter) completeAll(ctx context.Context, files []dataFile) error {
 	return err
 }
 
-// dataURL returns where readers find the data file with a path in the Delta log.
-func (ex *exporter) dataURL(path string) (string, error) {
+// dataURL returns where readers find a data file.
+func (ex *exporter) dataURL(f *delta.Add) (string, error) {
 	if ex.copyNames != nil {
-		return ex.target.url(ex.copyNames.keyOf(copyName(ex.snapshot, path))), nil
+		return ex.target.url(ex.copyNames.keyOf(copyName(f))), nil
 	}
-	key, err := ex.table.ObjectKey(path)
+	key, err := ex.table.ObjectKey(f.Path)
 	return ex.url(key), err
 }
 
@@ -95,7 +93,7 @@ func (ex *exporter) deletesOf(path, vectorID, dataURL string) (id, key string) {
 }
 
 func (ex *exporter) complete(ctx context.Context, f *dataFile) (err error) {
-	f.url, err = ex.dataURL(f.Path)
+	f.url, err = ex.dataURL(f.Add)
 	if err != nil {
 		return err
 	}
@@ -154,18 +152,17 @@ func deletesColumn(name string, kind schema.Kind, id int) schema.Field {
 var deletesSchema = schema.Schema{Fields: []schema.Field{
 	deletesColumn("file_path", schema.String, filePathID), deletesColumn("pos", schema.Long, positionID)}}
 
-// vectorsOf returns the deleted rows of each file.
-func (ex *exporter) vectorsOf(ctx context.Context, files []*dataFile) ([]*roaring64.Bitmap, error) {
+func addsOf(files []*dataFile) []*delta.Add {
 	adds := make([]*delta.Add, len(files))
 	for i, f := range files {
 		adds[i] = f.Add
 	}
-	return rows.DeletedRowsOf(ctx, ex.table, adds)
+	return adds
 }
 
 // encodeDeletes returns a position delete file with the deletion vectors of some files, which must be sorted by their URLs.
 func (ex *exporter) encodeDeletes(ctx context.Context, files []*dataFile) ([]byte, error) {
-	vectors, err := ex.vectorsOf(ctx, files)
+	vectors, err := rows.DeletedRowsOf(ctx, ex.table, addsOf(files))
 	if err != nil {
 		return nil, err
 	}

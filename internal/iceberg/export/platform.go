@@ -155,6 +155,7 @@ func (a *attempt) findCopies(ctx context.Context, last *snapshot) (earlier *inve
 		key, isInside := c.keyOf(url)
 		if _, isOwn := c.generationOf(key); isInside && isOwn {
 			a.exporter.copyNames.listed[path.Base(key)] = key
+			a.exporter.copyNames.notePath(key)
 		}
 	}
 

@@ -456,7 +456,7 @@ func (a *attempt) finish() {
 	if a.Err != nil {
 		a.shown = shown{}
 		if a.copies != nil {
-			a.copies.hasFailed = true
+			a.distrustCopies()
 		}
 		return
 	}

@@ -83,8 +83,12 @@ func (a *attempt) planSteps(ctx context.Context, log *changes, parent *snapshot,
 	var steps []step
 	err := log.read(ctx, a.exporter, parent.oldestVersion())
 	if err == nil {
+		if parent.Summary[followsKey] != "" {
+			log.skipAppended(from)
+		}
 		steps, err = log.steps(from, to)
 	}
+
 	// Nessie keeps the history of a table itself, instead of as a list of snapshots.
 	if len(steps) > 1 && a.base.keepsOwnHistory() { // Such a catalog would show only the last one.
 		err = errUnexplained

@@ -90,11 +90,15 @@ func operationOf(c *delta.Actions, appended bool) operation {
 
 // urlsOf returns the URL of a data file, followed by that of its delete file if it has a deletion vector.
 func (ex *exporter) urlsOf(path, vectorID string) ([]string, error) {
-	url, err := ex.dataURL(path)
+	key, err := ex.table.ObjectKey(path)
 	if err != nil {
 		return nil, err
 	}
+	if ex.copyNames != nil {
+		key = ex.copyNames.byPath[pathDigest(path)]
+	}
 
+	url := ex.target.url(key)
 	if vectorID == "" {
 		return []string{url}, nil
 	}
@@ -149,6 +153,9 @@ func (c *changes) add(ex *exporter, op operation, commit *delta.Actions) error {
 	}
 
 	for _, f := range commit.Adds {
+		if names := ex.copyNames; names != nil {
+			names.notePath(names.keyOf(copyName(f)))
+		}
 		urls, err := ex.urlsOf(f.Path, f.DVID())
 		if err != nil {
 			return err
@@ -166,6 +173,11 @@ func (c *changes) add(ex *exporter, op operation, commit *delta.Actions) error {
 
 	c.commits = append(c.commits, next)
 	return nil
+}
+
+// skipAppended drops the appends of files that are published already, since the last publication has ended after its first step.
+func (c *changes) skipAppended(published fileSet) {
+	c.commits = slices.DeleteFunc(c.commits, func(commit change) bool { return commit.operation == opAppend && published[commit.added[0]] })
 }
 
 // steps returns the snapshots that lead from some files to others. The first has all appended files, even those that were compacted since.

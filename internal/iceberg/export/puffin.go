@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"sluice.io/sluice/connectors/delta/dv"
+	"sluice.io/sluice/connectors/delta/rows"
 )
 
 // In format version 3, deleted rows are listed by deletion vectors, which have Delta's encoding. They are blobs in a Puffin file, and each
@@ -57,7 +58,7 @@ func (ex *exporter) putVectors(ctx context.Context, key string, files []*dataFil
 
 // encodeVectors returns the blobs of some files, which will be stored at an offset. Decoding them first verifies their checksums.
 func (ex *exporter) encodeVectors(ctx context.Context, files []*dataFile, offset int64) (blobs []byte, _ error) {
-	vectors, err := ex.vectorsOf(ctx, files)
+	vectors, err := rows.DeletedRowsOf(ctx, ex.table, addsOf(files))
 	if err != nil {
 		return nil, err
 	}

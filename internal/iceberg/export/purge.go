@@ -172,7 +172,13 @@ func Purge(ctx context.Context, to Destination, p *Publication, first int64) err
 		}
 		return &RemainsError{p.CopiesAt, fmt.Errorf("the entry %s was dropped or replaced", p.Name)}
 	}
-	if err := a.openCopies(ctx); err != nil {
+
+	switch err := a.openCopies(ctx); {
+	case errors.Is(err, catalog.ErrUnsupported) && p.CopiesAt == "" && a.base.LastSequence == 0: // Nothing was ever copied.
+		return nil
+	case errors.Is(err, catalog.ErrUnsupported):
+		return &RemainsError{a.base.root(), err}
+	case err != nil:
 		return err
 	}
 
@@ -311,7 +317,7 @@ func (a *attempt) addAwaitedCopies(ctx context.Context, keys map[string]bool) er
 
 	names := a.newCopyNames()
 	for f := range newest.Files() {
-		keys[names.keyOf(copyName(newest, f.Path))] = true
+		keys[names.keyOf(copyName(f))] = true
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/derivedid"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/delta/rows"
@@ -60,31 +61,37 @@ type world struct {
 	want    map[int64]bool
 }
 
+// inWorld runs a test in simulated time.
 func inWorld(t *testing.T, s setup, test func(*world)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{fixture: newFixture(t), setup: s, location: chosenLocation, stored: map[string][]int64{}, want: map[int64]bool{}}
-		w.table = expect.Must(delta.Create(t.Context(), w.bucket, "silver/rows", delta.CreateOptions{
-			Schema:           schema.Schema{Fields: []schema.Field{idColumn, column("p", schema.Of(schema.String))}},
-			PartitionColumns: []string{"p"},
-			Configuration:    map[string]string{delta.PropEnableDVs: "true", lakenames.PropAppend: fmt.Sprint(s.appended)},
-		}))
-
-		yes := func() bool { return true }
-		w.storage = storetest.Wrap(mem.New("warehouse")).Around(storetest.Any, w.serveAsS3)
-		w.to = Destination{
-			Catalog:         w,
-			Lake:            w.bucket,
-			Root:            root,
-			Open:            func(ctx context.Context, path string) (*delta.Table, error) { return delta.Open(ctx, w.bucket, path) },
-			Leads:           yes,
-			ReusesManifests: yes,
-			OmitsProperties: yes,
-			SharesDeletes:   yes,
-		}
-
-		w.restart()
-		test(w)
+		f := newFixture(t)
+		test(newWorld(f, f.bucket, s))
 	})
+}
+
+func newWorld(f *fixture, lake store.Bucket, s setup) *world {
+	w := &world{fixture: f, setup: s, location: chosenLocation, stored: map[string][]int64{}, want: map[int64]bool{}}
+	w.table = expect.Must(delta.Create(f.Context(), lake, "silver/rows", delta.CreateOptions{
+		Schema:           schema.Schema{Fields: []schema.Field{idColumn, column("p", schema.Of(schema.String))}},
+		PartitionColumns: []string{"p"},
+		Configuration:    derivedid.Enable(map[string]string{delta.PropEnableDVs: "true", lakenames.PropAppend: fmt.Sprint(s.appended)}),
+	}))
+
+	yes := func() bool { return true }
+	w.storage = storetest.Wrap(mem.New("warehouse")).Around(storetest.Any, w.serveAsS3)
+	w.to = Destination{
+		Catalog:         w,
+		Lake:            lake,
+		Root:            root,
+		Open:            func(ctx context.Context, path string) (*delta.Table, error) { return delta.Open(ctx, lake, path) },
+		Leads:           yes,
+		ReusesManifests: yes,
+		OmitsProperties: yes,
+		SharesDeletes:   yes,
+	}
+
+	w.restart()
+	return w
 }
 
 func (w *world) serveAsS3(_ context.Context, r storetest.Request, do func() error) error {
@@ -249,7 +256,7 @@ func (w *world) deleteEvery(n int64) *world {
 			}
 
 			if len(w.want) < before {
-				d, _, err := dv.Write(w.Context(), w.bucket, w.table.Path(), []*roaring64.Bitmap{vector})
+				d, _, err := dv.Write(w.Context(), w.table.Bucket(), w.table.Path(), []*roaring64.Bitmap{vector})
 				w.must(err)
 				c.SetDV(f, d[0])
 			}
