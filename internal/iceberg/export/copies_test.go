@@ -195,6 +195,20 @@ func TestSweepsSpareCopiesThatAwaitTheirPublication(t *testing.T) {
 	})
 }
 
+func TestSweepsSpareTheFilesOfAllSnapshots(t *testing.T) {
+	t.Parallel()
+
+	inWorld(t, setup{version: 3}, func(w *world) {
+		for range 6 {
+			w.insert(2).compact("0").deleteEvery(4).publish()
+			time.Sleep(keepAtLeast + expirySlack)
+		}
+
+		expect.Equal(t, len(w.metadata().Snapshots), 6)
+		w.checkSnapshots()
+	})
+}
+
 func TestAFirstCopyResumes(t *testing.T) {
 	t.Parallel()
 
