@@ -173,3 +173,37 @@ func TestUnityGetsTheWholeDescriptionOfAColumn(t *testing.T) {
 	columns := unityColumns(Table{Schema: `{"type":"struct","fields":[{"name":"a","type":"string"},` + second + `]}`})
 	expect.Equal(t, columns[1], unityColumn{Name: "b", TypeText: "bigint", TypeName: "LONG", TypeJSON: second, Position: 1, Nullable: true})
 }
+
+func TestUnityGetsTheTokenOfAServicePrincipal(t *testing.T) {
+	t.Parallel()
+
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/oidc/v1/token" && r.FormValue("scope") == "all-apis" && r.FormValue("client_secret") == "secret":
+			fmt.Fprint(w, `{"access_token":"issued","token_type":"Bearer"}`)
+		case r.Header.Get("Authorization") == "Bearer issued":
+			fmt.Fprint(w, "{}")
+		default:
+			http.Error(w, `{"error":"invalid_client"}`, http.StatusUnauthorized)
+		}
+	}))
+	defer server.Close()
+
+	for credential, want := range map[string]string{"id:secret": "", "id:wrong": "catalog.credential"} {
+		c := expect.Must(Open(Config{URL: "unity+" + server.URL + "/main", Credential: credential}))
+		expect.Error(t, c.Check(t.Context()), want, credential)
+	}
+}
+
+func TestVersion3CountsRowIDs(t *testing.T) {
+	t.Parallel()
+
+	expect.Nil(t, newMetadata(NewTable{})["next-row-id"])
+	created := newMetadata(NewTable{FormatVersion: 3}).encode()
+	expect.Contains(t, string(created), `"next-row-id":0`)
+
+	snapshot := func(first, added int) object {
+		return object{"action": "add-snapshot", "snapshot": object{"first-row-id": first, "added-rows": added}}
+	}
+	expect.Contains(t, string(expect.Must(ApplyUpdates(created, []object{snapshot(0, 5), snapshot(5, 2)}))), `"next-row-id":7`)
+}
