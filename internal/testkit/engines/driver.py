@@ -105,7 +105,9 @@ def iceberg_duck(uri: str, variables: tuple[tuple[str, str], ...]):
     if s3:
         con.execute(f"CREATE SECRET (TYPE s3, KEY_ID '{s3['AWS_ACCESS_KEY_ID']}', SECRET '{s3['AWS_SECRET_ACCESS_KEY']}', USE_SSL false, "
                     f"ENDPOINT '{s3['AWS_ENDPOINT_URL'].removeprefix('http://')}', URL_STYLE 'path')")
-    con.execute(f"ATTACH '' AS lake (TYPE iceberg, ENDPOINT '{uri}', AUTHORIZATION_TYPE 'none', ACCESS_DELEGATION_MODE 'none')")
+    warehouse = s3.get("warehouse", "")
+    mode = "vended_credentials" if warehouse else "none"
+    con.execute(f"ATTACH '{warehouse}' AS lake (TYPE iceberg, ENDPOINT '{uri}', AUTHORIZATION_TYPE 'none', ACCESS_DELEGATION_MODE '{mode}')")
     return con
 
 
@@ -130,20 +132,25 @@ def glue_read(engine: str, endpoint: str, name: str):
 
 
 def iceberg_read(engine: str, uri: str, name: str, text: str | None, s3: dict[str, str]):
-    """A table of the REST catalog at uri, or of Glue at glue+ENDPOINT. s3 has the AWS_ variables of its store, if that is not a folder."""
+    """A table of the REST catalog at uri, or of Glue at glue+ENDPOINT. s3 has the AWS_ variables of its store, if that is not a folder.
+
+    If s3 also names a warehouse, the engine prefers vended credentials, and Spark gives that name to the catalog."""
+    warehouse = s3.get("warehouse")
     if uri.startswith("glue+"):
         return glue_read(engine, uri.removeprefix("glue+"), name)
     if engine == "pyiceberg":
         from pyiceberg.catalog import load_catalog
         store = s3 and {"s3.endpoint": s3["AWS_ENDPOINT_URL"], "s3.region": s3["AWS_REGION"], "s3.access-key-id": s3["AWS_ACCESS_KEY_ID"],
                         "s3.secret-access-key": s3["AWS_SECRET_ACCESS_KEY"]}
-        return load_catalog("sluice", uri=uri, **store).load_table(name).scan(row_filter=text or "true").to_arrow()
+        return load_catalog("sluice", uri=uri, warehouse=warehouse, **store).load_table(name).scan(row_filter=text or "true").to_arrow()
     quoted = ".".join(f"`{part}`" for part in name.split("."))
     if engine == "duckdb":
         con = iceberg_duck(uri, tuple(s3.items()))
         return con.execute(f"""SELECT * FROM lake.{quoted.replace('`', '"')} WHERE {text or 'true'}""").to_arrow_table()
-    spark, catalog = iceberg_spark(), f"c{zlib.crc32(uri.encode())}"
+    spark, catalog = iceberg_spark(), warehouse or f"c{zlib.crc32(uri.encode())}"
     conf = {"": "org.apache.iceberg.spark.SparkCatalog", ".type": "rest", ".uri": uri, ".cache-enabled": "false"}
+    if warehouse:
+        conf |= {".warehouse": warehouse, ".header.X-Iceberg-Access-Delegation": "vended-credentials"}
     if s3:
         conf |= {".s3.endpoint": s3["AWS_ENDPOINT_URL"], ".s3.path-style-access": "true", ".client.region": s3["AWS_REGION"],
                  ".s3.access-key-id": s3["AWS_ACCESS_KEY_ID"], ".s3.secret-access-key": s3["AWS_SECRET_ACCESS_KEY"]}
