@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/testkit/engines"
@@ -54,11 +55,28 @@ func TestCopiesInUnityCatalog(t *testing.T) {
 		c.awaitEqual(t)
 		c.wantNoCatalogProblems(t)
 
+		c.testUploadInParts(t)
+
 		receipt, _ := sluice(t, "table", "erase", "silver/users", "--key", "id=7", "--yes", "--url", c.n.rest)
 		expect.Contains(t, receipt, "incomplete")
 		expect.Contains(t, receipt, u.Storage.URL("limited"))
 		c.awaitEqual(t)
 	})
+}
+
+// testUploadInParts writes an object that is larger than any file of the tables, and checks that the policy is in force.
+func (c *copying) testUploadInParts(t *testing.T) {
+	settings := catalog.Config{URL: "iceberg+" + c.unity.IcebergURL + "?warehouse=" + c.warehouse, StorageEndpoint: c.unity.Storage.Endpoint}
+	client := expect.Must(catalog.OpenIceberg(settings, nil))
+	name := catalog.Identifier{Namespace: []string{"silver"}, Name: "clicks"}
+	var metadata struct{ Location string }
+	expect.NoError(t, json.Unmarshal(expect.Must(client.Load(t.Context(), name)).Metadata, &metadata))
+
+	const size = 17 << 20
+	bucket := expect.Must(client.Storage(t.Context(), name, metadata.Location))
+	expect.NoError(t, bucket.Put(t.Context(), "large", make([]byte, size)))
+	expect.Equal(t, expect.Must(bucket.Stat(t.Context(), "large")).Size, size)
+	expect.ErrorIs(t, bucket.Delete(t.Context(), "large"), store.ErrPermission)
 }
 
 // testLife compares the copies with the Delta tables after each thing that happens to a table.
