@@ -21,7 +21,7 @@ const (
 	// LocationProperty is the URL of the Delta table that an entry shows.
 	LocationProperty = lakenames.EntryLocation
 	// CopyProperty replaces it in an entry that lists copies of the table's files.
-	CopyProperty = "sluice.copy-of"
+	CopyProperty = lakenames.EntryCopyOf
 	// TableProperty is the ID of that table.
 	TableProperty = idProperty
 )
