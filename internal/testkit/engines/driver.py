@@ -107,7 +107,8 @@ def iceberg_duck(uri: str, variables: tuple[tuple[str, str], ...]):
                     f"ENDPOINT '{s3['AWS_ENDPOINT_URL'].removeprefix('http://')}', URL_STYLE 'path')")
     warehouse = s3.get("warehouse", "")
     mode = "vended_credentials" if warehouse else "none"
-    con.execute(f"ATTACH '{warehouse}' AS lake (TYPE iceberg, ENDPOINT '{uri}', AUTHORIZATION_TYPE 'none', ACCESS_DELEGATION_MODE '{mode}')")
+    con.execute(f"ATTACH '{warehouse}' AS lake (TYPE iceberg, ENDPOINT '{uri}', AUTHORIZATION_TYPE 'none', "
+                f"ACCESS_DELEGATION_MODE '{mode}')")
     return con
 
 
