@@ -42,6 +42,9 @@ type taskFigures struct {
 	DollarsADay float64 `json:"store_dollars_a_day"`
 	BurstADay   int64   `json:"store_burst_writes_a_day,omitempty"`
 	CostLimit   int64   `json:"store_writes_limit,omitempty"`
+	// These describe the whole connector.
+	Pace           string `json:"pace,omitempty"`
+	CatalogDelayMs int64  `json:"catalog_delay_ms,omitempty"`
 
 	unmeasured bool // its lag is ownership.LagUnmeasured
 }
@@ -70,7 +73,7 @@ func (s *Server) measured(ctx context.Context, connector string) map[ownership.T
 
 	for _, f := range s.Figures(ctx, connector) {
 		out[f.ID] = &taskFigures{f.Records, known(f.Lag), known(f.Rows), f.DeadLetters, f.Reason, f.P50Ms, f.P99Ms, f.LastCommitMs,
-			f.Expired, f.WritesADay, f.DollarsADay, f.BurstADay, f.CostLimit, f.Lag == ownership.LagUnmeasured}
+			f.Expired, f.WritesADay, f.DollarsADay, f.BurstADay, f.CostLimit, f.Pace, f.CatalogDelayMs, f.Lag == ownership.LagUnmeasured}
 	}
 	return out
 }

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -26,6 +28,22 @@ type shownConnector struct {
 	NewestMs int64 `json:"newest_ms"`
 	// Log is set for a running source. It is as old as the newest point of the history.
 	Log *retainedLog `json:"log,omitempty"`
+
+	Pace           string  `json:"pace,omitempty"`
+	DollarsADay    float64 `json:"store_dollars_a_day,omitempty"`
+	CatalogDelayMs int64   `json:"catalog_delay_ms,omitempty"`
+}
+
+// setPace takes the pace and its price from the figures of the connector's tasks.
+func (c *shownConnector) setPace(tasks []ownTask) {
+	for _, t := range tasks {
+		if f := t.Figures; f != nil {
+			c.Pace = cmp.Or(c.Pace, f.Pace)
+			c.DollarsADay += f.DollarsADay
+			c.CatalogDelayMs = max(c.CatalogDelayMs, f.CatalogDelayMs)
+		}
+	}
+	c.DollarsADay = math.Round(c.DollarsADay*100) / 100 // Each change of an entry is sent to the browser.
 }
 
 // shownTask is a task on the board.
@@ -65,6 +83,7 @@ func (s *Server) entries(ctx context.Context) []console.Entry {
 			all.State = string(ownership.Stopped)
 		}
 
+		all.setPace(tasks)
 		all.MirrorSource = s.mirrorSource(c.Name)
 		all.Log = s.flow.retainedLog(c.Name)
 		all.Trouble, all.Reason = sentence(all.Trouble), sentence(all.Reason)

@@ -73,6 +73,8 @@ func (c *Coordinator) serveMetrics(req *peerv1.FiguresRequest) *peerv1.Response 
 			MicrodollarsADay: int64(f.DollarsADay * 1e6),
 			BurstADay:        f.BurstADay,
 			CostLimit:        f.CostLimit,
+			Pace:             f.Pace,
+			CatalogDelayMs:   f.CatalogDelayMs,
 		})
 	}
 
@@ -81,19 +83,21 @@ func (c *Coordinator) serveMetrics(req *peerv1.FiguresRequest) *peerv1.Response 
 
 func figuresFromProto(f *peerv1.TaskFigures) ownership.TaskFigures {
 	return ownership.TaskFigures{
-		ID:           state.TaskIDFromProto(f.GetTask()),
-		Records:      f.GetRecords(),
-		Expired:      f.GetExpired(),
-		DeadLetters:  f.GetDeadLetters(),
-		Reason:       f.GetReason(),
-		Lag:          f.GetLag(),
-		Rows:         f.GetRows(),
-		P50Ms:        f.GetP50Ms(),
-		P99Ms:        f.GetP99Ms(),
-		LastCommitMs: f.GetLastCommitUnixMs(),
-		WritesADay:   f.GetWritesADay(),
-		DollarsADay:  float64(f.GetMicrodollarsADay()) / 1e6,
-		BurstADay:    f.GetBurstADay(),
-		CostLimit:    f.GetCostLimit(),
+		ID:             state.TaskIDFromProto(f.GetTask()),
+		Records:        f.GetRecords(),
+		Expired:        f.GetExpired(),
+		DeadLetters:    f.GetDeadLetters(),
+		Reason:         f.GetReason(),
+		Lag:            f.GetLag(),
+		Rows:           f.GetRows(),
+		P50Ms:          f.GetP50Ms(),
+		P99Ms:          f.GetP99Ms(),
+		LastCommitMs:   f.GetLastCommitUnixMs(),
+		WritesADay:     f.GetWritesADay(),
+		DollarsADay:    float64(f.GetMicrodollarsADay()) / 1e6,
+		BurstADay:      f.GetBurstADay(),
+		CostLimit:      f.GetCostLimit(),
+		Pace:           f.GetPace(),
+		CatalogDelayMs: f.GetCatalogDelayMs(),
 	}
 }

@@ -16,20 +16,22 @@ func TestNodesReportTaskActivity(t *testing.T) {
 	t.Parallel()
 	figures := func(i int, connector string) ownership.TaskFigures {
 		return ownership.TaskFigures{
-			ID:           ownership.TaskID{Connector: connector, Kind: ownership.PartitionTask, Topic: "t", Group: int32(i)},
-			Records:      1,
-			Expired:      3,
-			DeadLetters:  2,
-			Reason:       "why",
-			Lag:          -1,
-			Rows:         4,
-			P50Ms:        5,
-			P99Ms:        6,
-			LastCommitMs: 7,
-			WritesADay:   8,
-			DollarsADay:  9.5,
-			BurstADay:    3,
-			CostLimit:    10,
+			ID:             ownership.TaskID{Connector: connector, Kind: ownership.PartitionTask, Topic: "t", Group: int32(i)},
+			Records:        1,
+			Expired:        3,
+			DeadLetters:    2,
+			Reason:         "why",
+			Lag:            -1,
+			Rows:           4,
+			P50Ms:          5,
+			P99Ms:          6,
+			LastCommitMs:   7,
+			WritesADay:     8,
+			DollarsADay:    9.5,
+			BurstADay:      3,
+			CostLimit:      10,
+			Pace:           "fast",
+			CatalogDelayMs: 11,
 		}
 	}
 

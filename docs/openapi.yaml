@@ -2619,6 +2619,8 @@ components:
         store_dollars_a_day: {type: number}
         store_burst_writes_a_day: {type: integer, format: int64}
         store_writes_limit: {type: integer, format: int64}
+        pace: {type: string, description: Sentences about how often the connector commits to object storage.}
+        catalog_delay_ms: {type: integer, format: int64, description: The longest recent time from a commit to its publication.}
     Partition:
       type: object
       required: [topic, partition, next, start, end, lag]

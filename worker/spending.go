@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
@@ -74,6 +75,16 @@ func (h host) Written(sink *config.Sink) int64 {
 
 	// A source's node observes the sink even if it runs none of its tasks.
 	bill.Billed.Store(true)
-	bill.Limit.Store(sink.CommitCostLimit)
+	bill.SetSink(sink)
 	return bill.Written() + bills.Of(h.run.task.ID.Connector).OwnWrites()
+}
+
+// CommitWrites implements round.Accounts.
+func (h host) CommitWrites(sink string) int64 {
+	return h.run.runtime.sinks.Bills.Of(sink).CommitWrites()
+}
+
+// NoteRound implements round.Accounts.
+func (h host) NoteRound(sink string, load pacing.Load) {
+	h.run.runtime.sinks.Bills.Of(sink).NoteRound(load, time.Now())
 }

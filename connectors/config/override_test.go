@@ -63,7 +63,7 @@ func TestOverridesApplyToTheirTopic(t *testing.T) {
 
 func TestEveryKeyOfTablesCanBeOverridden(t *testing.T) {
 	for _, d := range lakehouseDefs(Defaults{}) {
-		whole := slices.Contains([]string{"lake.url", "topics.exclude", "commit.cost.limit", VersionsMaxKey, VersionsRetentionKey,
+		whole := slices.Contains([]string{"lake.url", "topics.exclude", "commit.cost.limit", costModeKey, VersionsMaxKey, VersionsRetentionKey,
 			TransactionsSourceKey, TransactionsWaitKey}, d.Name) || slices.Contains(catalogKeys, d.Name) ||
 			hasAnyPrefix(d.Name, "columns.", "debezium.", "verify.")
 		if topic, key, ok := SplitOverride(OverrideKey("a.b.c", d.Name)); ok == whole || (ok && (topic != "a.b.c" || key != d.Name)) {

@@ -15,6 +15,10 @@ const smallIndex = 512 << 10
 // A family may be divided when it alone uses more than divideAbove of its node's CPU. It is reunited below uniteBelow.
 const divideAbove, uniteBelow = 0.7, 0.45
 
+// A family that need not be together is spread over the nodes. If the lake charges for requests, each of them would pay for its own
+// commits, so that happens only when the family uses more than spreadAbove of a core. It is reunited below gatherBelow.
+const spreadAbove, gatherBelow = 0.2, 0.1
+
 // item is a task and its present place.
 type item struct {
 	task    ownership.Task
@@ -147,9 +151,12 @@ func families(items []*item) (out [][]*item) {
 
 // addFamily adds one unit for the tasks of a family that stay together, and one for each of the others.
 func (p *planner) addFamily(number int, family []*item) {
+	isLight := p.isLight(family)
 	var together, loose []*item
 	for _, it := range family {
-		if needs := p.in.Needs[it.task.ID.Connector]; needs.Together && (needs.Billed || !it.derived) {
+		needs := p.in.Needs[it.task.ID.Connector]
+		savesRequests := needs.Billed && (needs.Together || isLight)
+		if savesRequests || (needs.Together && !it.derived) {
 			together = append(together, it)
 		} else {
 			loose = append(loose, it)
@@ -181,6 +188,27 @@ func (p *planner) addUnit(family int, head *item, items []*item) *unit {
 	}
 	p.units = append(p.units, u)
 	return u
+}
+
+// isLight reports whether the partitions of a family have too little traffic to gain from several nodes. Those that are spread stay so
+// until they have been measured, since a new leader knows no loads.
+func (p *planner) isLight(family []*item) bool {
+	var load int64
+	nodes := map[int]bool{}
+	isMeasured := true
+	for _, it := range family {
+		if it.task.ID.Kind == ownership.PartitionTask && it.node != nowhere {
+			own, ok := p.in.Loads[it.task.ID]
+			load += own
+			nodes[it.node] = true
+			isMeasured = isMeasured && ok
+		}
+	}
+
+	if len(nodes) > 1 {
+		return isMeasured && float64(load) < gatherBelow*ownership.Core
+	}
+	return float64(load) <= spreadAbove*ownership.Core
 }
 
 // fitOneNode reports whether the node of these tasks has the CPU for all of them. Only measured loads count.

@@ -45,6 +45,8 @@ type Forecast struct {
 	Doubts []string `json:"doubts,omitempty"`
 	// Problems says why topics could not be sampled.
 	Problems []string `json:"problems,omitempty"`
+	// Pace has sentences about the delay and the price on object storage if all topics were busy.
+	Pace []string `json:"pace,omitempty"`
 }
 
 // Add counts a record of a topic.

@@ -30,4 +30,8 @@ type TaskFigures struct {
 	DollarsADay float64
 	// BurstADay is the part of WritesADay that will not last, and CostLimit the connector's commit.cost.limit, or 0 if none applies.
 	BurstADay, CostLimit int64
+	// Pace has sentences about how often the whole connector commits to object storage and why, on separate lines.
+	Pace string
+	// CatalogDelayMs is how long the connector's commits take to reach an Iceberg catalog, or 0 if that is not known.
+	CatalogDelayMs int64
 }

@@ -6,13 +6,13 @@ import {breakable, byUrgency, compare, fullName, tableNames} from "./names.js";
 import {sorting} from "./sorting.js";
 import {copyProgress} from "./source.js";
 import {tableQuery} from "./verification.js";
-import {waitText} from "./wait.js";
+import {waitSummary, waitText} from "./wait.js";
 
 /** @typedef {import("./kit.js").Table} Table */
 
 // tableList fills a section. It returns {set, close}: set gets the tables whenever one has changed.
 export function tableList(/** @type {HTMLElement} */ section, /** @type {{name: string, signals?: boolean}} */ connector) {
-  const body = h("tbody"), none = h("p", {class: "muted"});
+  const body = h("tbody"), none = h("p", {class: "muted"}), waits = h("p", {class: "muted"});
   const search = h("input", {type: "search", "aria-label": "Filter tables", placeholder: "Filter tables", oninput: () => draw()});
   const tools = h("div", {class: "tools-row"}, search);
   const order = sorting([{name: "Table", by: fullName}, {name: "Health", by: severity, down: true},
@@ -21,7 +21,7 @@ export function tableList(/** @type {HTMLElement} */ section, /** @type {{name: 
     {name: "Lag", class: "number", by: (t) => t.lag}, {name: "Freshness", class: "number", by: (t) => t.delay_ms},
     {name: "Last commit", class: "number", by: (t) => t.last_commit_ms}, ...(connector.signals ? [{name: "Actions", class: "number"}] : [])], () => draw());
   const list = h("div", {class: "panel flush scroll", tabindex: "0", role: "region", "aria-label": "Tables"}, h("table", {class: "list"}, order.head, body));
-  show(section, tools, list, none);
+  show(section, tools, list, none, waits);
   /** @type {Table[]} */
   let tables = [];
   let copies = new Map(), nameOf = tableNames([]);
@@ -44,9 +44,9 @@ export function tableList(/** @type {HTMLElement} */ section, /** @type {{name: 
       const inputs = (t.reads ?? t.topics ?? []).join(", ");
       redraw(link, nameOf(t), () => breakable(nameOf(t)));
       redraw(state, [t.abandoned, t.health], () => tableCondition(t));
-      redraw(remark, [t.trouble, t.notices, t.dead_letters, t.topics, copy, t.wait], () => [
+      redraw(remark, [t.trouble, t.notices, t.dead_letters, t.topics, copy, t.wait?.behind && t.wait], () => [
         (!t.path || inputs !== fullName(t)) && h("div", {class: "muted clamp"}, t.path ? "from " + inputs : "bronze only"), copy && copyProgress(copy),
-        t.wait && h("div", {class: "muted"}, waitText(t.wait)),
+        t.wait?.behind && h("div", {class: "muted"}, waitText(t.wait)),
         h("div", {class: "error clamp"}, [t.dead_letters && count(t.dead_letters, "dead letter"), t.notices && count(t.notices, "notice"), t.trouble]
           .filter(Boolean).join(" · "))]);
       const figures = [number(t.path ? t.rows : t.events), t.rate ? number(t.rate) : "–",
@@ -63,6 +63,7 @@ export function tableList(/** @type {HTMLElement} */ section, /** @type {{name: 
     nameOf = tableNames(tables);
     put(order.sorted(shown));
     [tools.hidden, list.hidden, none.hidden] = [tables.length < 10, shown.length === 0, shown.length > 0];
+    text(waits, waitSummary(tables.flatMap((t) => t.wait ?? [])));
     text(none, tables.length ? "No table matches." : "No tables yet. They appear when the connector runs and has found its input.");
   }
 

@@ -10,6 +10,7 @@ import {shortener, untiered} from "./names.js";
 import {notices} from "./notices.js";
 import {sorting} from "./sorting.js";
 import {sourceSection} from "./source.js";
+import {paceText} from "./wait.js";
 
 const name = part(3), rest = at("connectors", name), own = "/sluice/v1" + rest;
 title(name);
@@ -23,6 +24,7 @@ const putInformation = keyed(remarks, (c) => {
   const list = notices(c.name, 20, true);
   return {element: list.element, set: (now) => list.update(now.information, false)};
 }, (c) => c.name);
+const pace = h("p", {class: "muted", hidden: true});
 const gone = notice(`There is no connector ${name}. If it was deleted, its tables still exist.`, "wait");
 let connector = null, tasks = [], tables = [], shown = "", close = null;
 gone.hidden = true;
@@ -37,6 +39,8 @@ const {live, lost} = board({of: "connector,table,task", connector: name}, (all) 
   figures.hidden = !connector || !!connector.source;
   wrong.hidden = !connector || parts.every((c) => severity(c) === 0);
   information.hidden = !connector || !parts.some((c) => c.information);
+  text(pace, paceText(parts.find((c) => !c.source) ?? {}));
+  pace.hidden = !pace.textContent;
   if (!connector) return;
   head(parts);
   open();
@@ -44,7 +48,7 @@ const {live, lost} = board({of: "connector,table,task", connector: name}, (all) 
 });
 
 show(main, h("div", {class: "head"}, h("div", {class: "row"}, h("h1", {}, h("a", {class: "crumb", href: "/console"}, "Connectors"), " / ", heading), state), live, buttons),
-  lost, limits("operator"), gone, wrong, figures, tabs, section, information, commands);
+  lost, limits("operator"), gone, wrong, figures, pace, tabs, section, information, commands);
 
 // ---- its state, and the actions on it ----
 

@@ -99,7 +99,7 @@ function figures(total, connectors, tables, nameOf) {
   cost.element.hidden = disk !== null && total.store_dollars_a_day === 0; // a connector may have a lake of its own in object storage
   const burst = total.store_burst_writes_a_day ?? 0;
   const remark = burst > total.store_writes_a_day / 10 ? `of which ${compact(burst)} are a burst` : "at this pace";
-  cost.set(points, `${compact(total.store_writes_a_day)} writes to the store, ${remark}`, false);
+  cost.set(points, `${compact(total.store_writes_a_day)} writes to the store, ${remark}; Amazon's prices`, false);
 }
 
 // diskUse shows the size of a lake in a directory, and how full its disk is.

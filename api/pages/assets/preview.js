@@ -47,7 +47,7 @@ export function sinkPreview(draft, changed) {
       if (!topics.includes(topic)) topic = topics[0] ?? "";
 
       verdict = {doubt: doubtAbout(sample)};
-      show(summary, counts(sample), topics.length > 1 && chooser(topics));
+      show(summary, counts(sample), sample.pace && h("p", {class: "muted"}, sample.pace.join(" ")), topics.length > 1 && chooser(topics));
       loadRows();
     } catch (e) {
       if (signal.aborted) return;

@@ -1,6 +1,7 @@
 // @ts-check
 // Why a table does not show some records yet.
 import {duration, h} from "./ui.js";
+import {count} from "./kit.js";
 
 /** @typedef {{cause: string, reason: string, property?: string, since_ms: number, until_ms?: number, turn_ms?: number, behind?: boolean}} Wait */
 
@@ -12,4 +13,16 @@ export function waitText(/** @type {Wait} */ w) {
   return [w.until_ms ? `Records wait for ${w.reason} until about ${clock(w.until_ms)}. `
     : `Records have been waiting for ${w.reason} since ${clock(w.since_ms)}. `,
     paced ? `A turn takes ${duration(w.turn_ms)}. ` : "", w.property ? ["To change that, set ", h("code", {}, w.property), "."] : ""];
+}
+
+/** waitSummary returns one sentence for each reason for which tables wait. */
+export function waitSummary(/** @type {Wait[]} */ waits) {
+  const byReason = Map.groupBy(waits, (w) => w.reason + (w.property ? ` (${w.property})` : ""));
+  return [...byReason].map(([reason, all]) => `The records of ${count(all.length, "table")} wait for ${reason}.`).sort().join(" ");
+}
+
+/** paceText returns how often a connector commits, what that costs, and how far its catalog is behind. */
+export function paceText(/** @type {{pace?: string, store_dollars_a_day?: number, catalog_delay_ms?: number}} */ c) {
+  return [c.store_dollars_a_day && `At the rate of the last ten minutes, its requests cost $${c.store_dollars_a_day.toFixed(2)} a day.`,
+    c.catalog_delay_ms && `The catalog is up to ${duration(c.catalog_delay_ms)} behind the commits.`, c.pace].filter(Boolean).join(" ");
 }

@@ -422,6 +422,12 @@ func (a *app) printValid(report configReport) error {
 	for _, line := range report.Sample.Lines() {
 		fmt.Fprintln(a.Err, "sample:", line)
 	}
+	if report.Sample != nil {
+		for _, line := range report.Sample.Pace {
+			fmt.Fprintln(a.Err, "pace:", line)
+		}
+	}
+
 	for _, suggestion := range report.Suggestions {
 		fmt.Fprintln(a.Err, "suggestion:", suggestion)
 	}

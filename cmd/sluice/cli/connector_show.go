@@ -411,10 +411,7 @@ func taskTable(tasks []live.Task) []string {
 
 // figureLines prints what tasks cost, and the events that they have left out.
 func figureLines(tasks []live.Task, width int) (out []string) {
-	if text := costText(tasks); text != "" {
-		out = append(out, text)
-	}
-
+	out = paceLines(tasks, width)
 	for _, t := range tasks {
 		if t.Figures != nil && t.Figures.Expired > 0 {
 			text := fmt.Sprintf("  task %d: events left out as older than silver.retention.ms: %s", t.ID, countText(t.Figures.Expired))

@@ -1,10 +1,37 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
+	"time"
 
 	"sluice.io/sluice/cmd/sluice/live"
 )
+
+// paceLines prints what a connector costs, how often it commits, and how far its catalog is behind.
+func paceLines(tasks []live.Task, width int) (out []string) {
+	if text := costText(tasks); text != "" {
+		out = append(out, text)
+	}
+
+	var pace string
+	var catalogDelay time.Duration
+	for _, t := range tasks {
+		if f := t.Figures; f != nil {
+			pace = cmp.Or(pace, f.Pace)
+			catalogDelay = max(catalogDelay, time.Duration(f.CatalogDelayMs)*time.Millisecond)
+		}
+	}
+
+	for sentence := range strings.Lines(pace) {
+		out = append(out, live.Wrap("pace: "+strings.TrimSpace(sentence), "  ", width)...)
+	}
+	if catalogDelay > 0 {
+		out = append(out, fmt.Sprintf("pace: The catalog is up to %v behind the commits.", max(catalogDelay.Round(time.Second), time.Second)))
+	}
+	return out
+}
 
 // costText returns what a connector costs in an object store, or "" for a disk. It mentions a burst or an excess of more than a tenth.
 func costText(tasks []live.Task) string {

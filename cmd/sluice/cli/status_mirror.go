@@ -110,6 +110,10 @@ func mirrorLines(ctx context.Context, r *restClient, name, sink string, width in
 			return nil, err
 		}
 
+		if part == sink {
+			lines = append(lines, paceLines(tasks, width)...)
+		}
+
 		tables = slices.Concat(tables, lines, waitLines(st.Waits, time.Now(), width, briefWaits))
 		lines, err = statusNotices(ctx, r, part, width)
 		if err != nil {

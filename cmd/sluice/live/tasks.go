@@ -38,6 +38,9 @@ type Figures struct {
 	DollarsADay float64 `json:"store_dollars_a_day"`
 	BurstADay   int64   `json:"store_burst_writes_a_day,omitempty"`
 	CostLimit   int64   `json:"store_writes_limit,omitempty"`
+	// These describe the whole connector.
+	Pace           string `json:"pace,omitempty"`
+	CatalogDelayMs int64  `json:"catalog_delay_ms,omitempty"`
 }
 
 // Rates remembers counters and computes how fast they grow.

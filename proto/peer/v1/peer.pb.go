@@ -2669,10 +2669,14 @@ type TaskFigures struct {
 	// Events that were left out, because they were already older than the retention.
 	Expired int64 `protobuf:"varint,12,opt,name=expired,proto3" json:"expired,omitempty"`
 	// The part of writes_a_day that will not last, and the connector's commit.cost.limit.
-	BurstADay     int64 `protobuf:"varint,13,opt,name=burst_a_day,json=burstADay,proto3" json:"burst_a_day,omitempty"`
-	CostLimit     int64 `protobuf:"varint,14,opt,name=cost_limit,json=costLimit,proto3" json:"cost_limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BurstADay int64 `protobuf:"varint,13,opt,name=burst_a_day,json=burstADay,proto3" json:"burst_a_day,omitempty"`
+	CostLimit int64 `protobuf:"varint,14,opt,name=cost_limit,json=costLimit,proto3" json:"cost_limit,omitempty"`
+	// Sentences about how often the connector commits, on separate lines.
+	Pace string `protobuf:"bytes,15,opt,name=pace,proto3" json:"pace,omitempty"`
+	// How long the connector's commits take to reach an Iceberg catalog.
+	CatalogDelayMs int64 `protobuf:"varint,16,opt,name=catalog_delay_ms,json=catalogDelayMs,proto3" json:"catalog_delay_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TaskFigures) Reset() {
@@ -2799,6 +2803,20 @@ func (x *TaskFigures) GetBurstADay() int64 {
 func (x *TaskFigures) GetCostLimit() int64 {
 	if x != nil {
 		return x.CostLimit
+	}
+	return 0
+}
+
+func (x *TaskFigures) GetPace() string {
+	if x != nil {
+		return x.Pace
+	}
+	return ""
+}
+
+func (x *TaskFigures) GetCatalogDelayMs() int64 {
+	if x != nil {
+		return x.CatalogDelayMs
 	}
 	return 0
 }
@@ -3001,7 +3019,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\vWorkRequest\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\"\"\n" +
 	"\fWorkResponse\x12\x12\n" +
-	"\x04body\x18\x01 \x01(\fR\x04body\"\xba\x03\n" +
+	"\x04body\x18\x01 \x01(\fR\x04body\"\xf8\x03\n" +
 	"\vTaskFigures\x12*\n" +
 	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x18\n" +
 	"\arecords\x18\x02 \x01(\x03R\arecords\x12!\n" +
@@ -3019,7 +3037,9 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\aexpired\x18\f \x01(\x03R\aexpired\x12\x1e\n" +
 	"\vburst_a_day\x18\r \x01(\x03R\tburstADay\x12\x1d\n" +
 	"\n" +
-	"cost_limit\x18\x0e \x01(\x03R\tcostLimitB'Z%sluice.io/sluice/proto/peer/v1;peerv1b\x06proto3"
+	"cost_limit\x18\x0e \x01(\x03R\tcostLimit\x12\x12\n" +
+	"\x04pace\x18\x0f \x01(\tR\x04pace\x12(\n" +
+	"\x10catalog_delay_ms\x18\x10 \x01(\x03R\x0ecatalogDelayMsB'Z%sluice.io/sluice/proto/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_peer_v1_peer_proto_rawDescOnce sync.Once

@@ -111,6 +111,7 @@ type Host interface {
 	// Written counts the writes of a sink on object storage on all nodes, together with the states that this task's connector writes.
 	// Only the difference between two calls has a meaning.
 	Written(sink *config.Sink) int64
+	round.Accounts
 	// Board returns the board for the notices of another connector.
 	Board(c ownership.Connector) notice.Board
 

@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/checkpoint"
 	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/internal/source/round"
@@ -38,7 +39,12 @@ func (r *session) spacingAfter(tables pipe.Tables, took time.Duration) time.Dura
 		if commits[name] == 0 || !class.Costs(sink.LakeURL) {
 			continue
 		}
-		spacing = max(spacing, sink.CommitInterval, r.billedSpacing(name, sink, commits[name]))
+
+		billed := r.billedSpacing(name, sink, commits[name])
+		if sink.CommitCostPerTable && billed >= pacing.Goal { // The spacing counts from the end of the checkpoint, and the minute from its start.
+			billed -= took
+		}
+		spacing = max(spacing, sink.CommitInterval, billed)
 	}
 
 	// The first checkpoints come early, or a source that keeps crashing would never advance.
@@ -60,7 +66,7 @@ func (r *session) billedSpacing(name string, sink *config.Sink, tables int) time
 		r.budgets = map[string]*round.Budget{}
 	}
 	if r.budgets[name] == nil {
-		r.budgets[name] = &round.Budget{}
+		r.budgets[name] = &round.Budget{Accounts: r.Accounts}
 	}
 	return r.budgets[name].Spacing(sink, tables, vectorWrites, written)
 }

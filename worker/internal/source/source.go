@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/internal/source/pipe"
+	"sluice.io/sluice/worker/internal/source/round"
 )
 
 // Config is what a source needs. Notices, Watch and Log may be nil.
@@ -52,6 +53,8 @@ type Config struct {
 	VectorWrites func(sink string, since time.Time) int
 	// Written counts the writes of a sink (class.Host). It may be nil.
 	Written func(sink *config.Sink) int64
+	// Accounts may be nil.
+	Accounts round.Accounts
 	// LastRound, if it is not nil, is called when a direct source has stopped reading. The source answers requests for marks until it
 	// returns.
 	LastRound func(context.Context)

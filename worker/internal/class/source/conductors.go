@@ -116,13 +116,14 @@ func (cs *conductors) start(ctx context.Context, c ownership.Connector, sink *co
 	r := cs.run
 	a := &activeConductor{done: guard.New()}
 	a.Conductor = conductor.New(conductor.Options{
-		Sink:    sink,
-		Source:  r.loop,
-		Ask:     r.task.Host.AskRound,
-		Written: r.task.Host.Written,
-		Notices: r.task.Host.Board(c),
-		Log:     r.task.Log,
-		Lake:    func(ctx context.Context) (store.Bucket, error) { return r.task.Host.Lake(ctx, sink.LakeURL) },
+		Sink:     sink,
+		Source:   r.loop,
+		Ask:      r.task.Host.AskRound,
+		Written:  r.task.Host.Written,
+		Accounts: r.task.Host,
+		Notices:  r.task.Host.Board(c),
+		Log:      r.task.Log,
+		Lake:     func(ctx context.Context) (store.Bucket, error) { return r.task.Host.Lake(ctx, sink.LakeURL) },
 	})
 
 	a.ctx, a.stop = context.WithCancel(ctx)

@@ -54,6 +54,7 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	cfg.OpenLake = t.Host.Lake
 	cfg.VectorWrites = t.Host.VectorWrites
 	cfg.Written = t.Host.Written
+	cfg.Accounts = t.Host
 	r.schedule = r.newSchedule()
 	cfg.Verified = r.schedule.Config.Interval > 0
 	r.loop = source.New(cfg)

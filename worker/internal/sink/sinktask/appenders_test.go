@@ -127,7 +127,7 @@ func TestTheFiguresOfATopicAndOfItsTasks(t *testing.T) {
 		expect.Equal(t, stats.Requests["c"].Writes+stats.Requests[""].Writes, int64(n.Requests.Count(storetest.Write|storetest.List)))
 		spent := n.Bills.Spending([]string{"c"})["c"]
 		expect.Equal(t, []bool{spent.Commits == 2, spent.Writes >= 4}, []bool{true, true}, spent)
-		expect.Equal(t, n.Bills.Of("c").Limit.Load(), 1000000)
+		expect.Equal(t, n.Bills.Limited(), []string{"c"})
 		expect.Equal(t, []int{len(n.Figures("")), len(n.Figures("c")), len(n.Figures("other"))}, []int{1, 1, 0})
 		expect.Equal(t, n.Figures("c")[0].DeadLetters, 2)
 	})

@@ -1,12 +1,15 @@
 package sinktask
 
 import (
+	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/pacing"
+	"sluice.io/sluice/worker/internal/sink/pacetext"
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
@@ -21,7 +24,7 @@ func (r *Runner) PromisedTurn(cfg *config.Sink, topic string) time.Duration {
 		return cfg.CommitInterval
 	}
 
-	turn, _ := bill.pace(cfg.CommitCostLimit)
+	turn, _ := bill.pace(round.LimitOf(cfg))
 	return max(turn, cfg.CommitInterval)
 }
 
@@ -46,10 +49,53 @@ func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
 }
 
 // pace returns the sink's turn, and the pause that an Appender must make now.
-func (a *account) pace(limit int64) (turn, pause time.Duration) {
+func (a *account) pace(limit pacing.Limit) (turn, pause time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.ledger.turn(float64(limit)), a.ledger.pause(float64(limit))
+	return limit.Turn(a.ledger.load()), a.ledger.pause(limit)
+}
+
+// SetSink takes the current configuration of the sink.
+func (a *account) SetSink(cfg *config.Sink) { a.sink.Store(cfg.For("")) }
+
+// limit returns the limit of the sink's commits, or the zero value if it has none.
+func (a *account) limit() pacing.Limit {
+	if sink := a.sink.Load(); sink != nil {
+		return round.LimitOf(sink)
+	}
+	return pacing.Limit{}
+}
+
+// NoteRound takes the load of a round. The Appenders of such a sink take no turns, so the ledger does not know it.
+func (a *account) NoteRound(load pacing.Load, now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.roundLoad = load
+	a.roundAt = now
+}
+
+// load returns what the sink commits in a turn, or the zero value if no limit spaces its commits. The caller holds a.mu.
+func (a *account) load(now time.Time) pacing.Load {
+	limit := a.limit()
+	switch {
+	case limit.WritesADay == 0, a.keepsOldPace.Load():
+		return pacing.Load{}
+	case now.Sub(a.roundAt) < 2*limit.Turn(a.roundLoad):
+		return a.roundLoad
+	}
+	return a.ledger.load()
+}
+
+// describePace returns ownership.TaskFigures.Pace.
+func (a *account) describePace(now time.Time) string {
+	sink := a.sink.Load()
+	if sink == nil || !class.Costs(sink.LakeURL) {
+		return ""
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return strings.Join(pacetext.Status(sink, a.load(now)), "\n")
 }
 
 // expectPrice sets the price of a commit until one has been measured.
@@ -101,12 +147,18 @@ func (a *account) spending(now time.Time) round.Spending {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	report := round.Spending{Counters: a.spent, Price: a.ledger.commitPrice(), Balance: a.ledger.balance}
+	report := round.Spending{
+		Counters:    a.spent,
+		Price:       a.ledger.commitPrice(),
+		Tables:      a.ledger.price.Tables,
+		VectorPrice: a.ledger.price.VectorWrites,
+		Balance:     a.ledger.balance,
+	}
 	if !a.ledger.began.IsZero() {
 		report.SinceMs = a.ledger.began.UnixMilli()
 	}
 
-	turn := a.ledger.turn(float64(max(a.Limit.Load(), 1)))
+	turn := a.limit().Turn(a.ledger.load())
 	for _, d := range a.demands {
 		report.Busy += d.busy(turn, now)
 	}
@@ -120,7 +172,7 @@ func (a *account) Observe(others []string, answers map[string]round.Spending, no
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.ledger.update(others, answers, float64(a.Limit.Load()), now)
+	a.ledger.update(others, answers, a.limit(), now)
 }
 
 // Written returns the writes on all nodes that the sink's rounds must pay for, since this node began to observe them.
@@ -128,6 +180,13 @@ func (a *account) Written() int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return int64(a.ledger.written)
+}
+
+// CommitWrites returns the part of Written that commits and their merges have made.
+func (a *account) CommitWrites() int64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.ledger.total.CommitWrites
 }
 
 // OwnWrites returns all writes of the connector on this node.
@@ -147,7 +206,7 @@ func (as *accounts) Limited() (sinks []string) {
 	as.mu.Lock()
 	defer as.mu.Unlock()
 	for name, a := range as.m {
-		if a.Billed.Load() && a.Limit.Load() > 0 {
+		if a.Billed.Load() && a.limit().WritesADay > 0 {
 			sinks = append(sinks, name)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/notice"
@@ -268,7 +269,9 @@ func (r *Runner) figures(stats *Stats, connector string) []ownership.TaskFigures
 			counted[t.Task.Connector] = true
 			f.WritesADay, f.DollarsADay = asked.WritesADay, asked.DollarsADay
 			f.BurstADay, f.CostLimit = asked.BurstADay, asked.CostLimit
+			f.Pace = r.Bills.Of(t.Task.Connector).describePace(time.Now())
 		}
+
 		out = append(out, f)
 	}
 

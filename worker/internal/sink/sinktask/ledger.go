@@ -6,16 +6,15 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
-// This file has the rule behind commit.cost.limit. Each Appender of a sink commits once in a *turn*:
-//
-//	turn = busy Appenders × writes of a commit × one day / limit
+// This file measures the load from which package pacing derives a sink's turn: its busy Appenders times the price of a commit.
 //
 // All other writes, such as those of a start or a rebuild, do not change the turn. They only lower the sink's *balance*, which is what the
 // limit has allowed so far minus what was written. A positive balance shortens the pause between two commits, and a negative one lengthens
-// it, but by no more than a third of the turn. What that cannot repay exceeds the limit.
+// it, but by no more than a third of the turn, and never beyond the ceiling. What that cannot repay exceeds the limit.
 
 const (
 	// maxSavings is the highest balance, as a part of the daily limit. With that balance, no commit waits for its turn.
@@ -37,10 +36,10 @@ type ledger struct {
 	total   round.Counters
 
 	measured price
-	// expected replaces usualPrice unless it is 0.
+	// expected replaces pacing.UsualWrites unless it is 0.
 	expected float64
-	// price is the number of writes of a commit, or 0 if no node has measured it.
-	price   float64
+	// price is the load of one commit, or the zero value if no node has measured it.
+	price   pacing.Load
 	busy    float64
 	balance float64
 
@@ -49,7 +48,7 @@ type ledger struct {
 }
 
 // update takes the answers of this node and of some of the others that have tasks of the sink.
-func (l *ledger) update(others []string, answers map[string]round.Spending, limit float64, now time.Time) {
+func (l *ledger) update(others []string, answers map[string]round.Spending, limit pacing.Limit, now time.Time) {
 	if l.began.IsZero() {
 		l.began, l.updated = now, now
 		l.reports = map[string]round.Spending{thisNode: {}}
@@ -61,13 +60,23 @@ func (l *ledger) update(others []string, answers map[string]round.Spending, limi
 	l.measured.add(done, l.busy)
 	l.price = cmp.Or(l.measured.perCommit(), l.price)
 
-	allowed := limit * float64(now.Sub(l.updated)) / float64(day)
-	l.balance += allowed - float64(done.Writes) - done.VectorWrites
-	l.balance = min(max(l.balance, -maxDebt*limit), maxSavings*limit)
-	l.updated = now
-
+	l.settle(done, limit, now)
 	l.followOldest(answers)
-	l.chargeRounds(done, limit)
+	l.chargeRounds(done, limit.WritesADay)
+}
+
+// settle updates the balance.
+func (l *ledger) settle(done round.Counters, limit pacing.Limit, now time.Time) {
+	// A sink at its ceiling keeps no debts, or it would be slow for a day after most of its tables have become quiet.
+	lowest := -maxDebt * limit.WritesADay
+	if limit.PerTable && limit.Turn(l.load()) >= pacing.Goal {
+		lowest = 0
+	}
+
+	allowed := limit.WritesADay * float64(now.Sub(l.updated)) / float64(day)
+	l.balance += allowed - float64(done.Writes) - done.VectorWrites
+	l.balance = min(max(l.balance, lowest), maxSavings*limit.WritesADay)
+	l.updated = now
 }
 
 // takeAnswers returns what the nodes have done since their previous answers.
@@ -111,7 +120,7 @@ func (l *ledger) followOldest(answers map[string]round.Spending) {
 	for _, answer := range answers {
 		if answer.SinceMs != 0 && answer.SinceMs < oldest {
 			oldest = answer.SinceMs
-			l.price = answer.Price
+			l.price = pacing.Load{Tables: answer.Tables, Writes: answer.Price, VectorWrites: answer.VectorPrice}
 			l.balance = answer.Balance
 		}
 	}
@@ -128,16 +137,17 @@ func (l *ledger) chargeRounds(done round.Counters, limit float64) {
 }
 
 // commitPrice returns the number of writes that a commit is taken to cost.
-func (l *ledger) commitPrice() float64 { return cmp.Or(l.price, l.expected, usualPrice) }
+func (l *ledger) commitPrice() float64 { return cmp.Or(l.price.Writes, l.expected, pacing.UsualWrites) }
 
-// turn returns the time in which a limit pays for one commit of each busy Appender.
-func (l *ledger) turn(limit float64) time.Duration {
-	const longest = 365 * day // A tiny limit must not overflow a Duration.
-	return time.Duration(min(max(l.busy, 1)*l.commitPrice()*float64(day)/limit, float64(longest)))
+// load returns one commit of each busy Appender. One that feeds no silver table still counts for its bronze table.
+func (l *ledger) load() pacing.Load {
+	busy := max(l.busy, 1)
+	return pacing.Load{Tables: busy * max(l.price.Tables, 1), Writes: busy * l.commitPrice(), VectorWrites: busy * l.price.VectorWrites}
 }
 
 // pause returns the time between two commits of an Appender at the current balance.
-func (l *ledger) pause(limit float64) time.Duration {
-	stretch := min(max(1-l.balance/(maxSavings*limit), 0), maxStretch)
-	return time.Duration(stretch * float64(l.turn(limit)))
+func (l *ledger) pause(limit pacing.Limit) time.Duration {
+	load := l.load()
+	stretch := min(max(1-l.balance/(maxSavings*limit.WritesADay), 0), maxStretch)
+	return limit.Cap(time.Duration(stretch*float64(load.PaidIn(limit.WritesADay))), load)
 }

@@ -150,6 +150,7 @@ func (o *output) merged(ctx context.Context, merge silverwriter.Merge) {
 		runner.Options.Crash(PhaseSilverAfterCommit)
 	}
 	if merge.Result.Committed {
+		CountMerge(ctx)
 		runner.Statistics.noteDelays(o.cfg.Name, merge, time.Now())
 	}
 	o.names(ctx, merge.Batches)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/source/round"
 )
@@ -34,16 +35,15 @@ func Charge(ctx context.Context, cfg *config.Sink, topics ...string) {
 		return
 	}
 
+	p.SetSink(cfg)
 	for _, topic := range topics {
-		if limit := cfg.For(topic).CommitCostLimit; limit > 0 {
+		if cfg.For(topic).CommitCostLimit > 0 {
 			p.isCharged.Store(true)
-			p.Limit.Store(limit)
-			p.publicationLimit.Store(cfg.PublicationCostLimit)
 		}
 	}
 
 	if p.isCharged.Load() && !layout.AllHaveRawRecords(cfg, topics) {
-		p.expectPrice(usualPriceWithoutBronze)
+		p.expectPrice(pacing.UsualWritesWithoutBronze)
 	}
 }
 
@@ -84,6 +84,14 @@ func purposeOf(ctx context.Context) purpose {
 		return current()
 	}
 	return otherWork
+}
+
+// CountMerge counts a commit to a silver table that was made with ctx. These tell how many tables are busy.
+func CountMerge(ctx context.Context) {
+	p, ok := ctx.Value(payerKey{}).(*payer)
+	if ok && p.isCharged.Load() && purposeOf(ctx) == committing {
+		p.spend(round.Counters{Merges: 1})
+	}
 }
 
 // countUpload counts an attempt to write an object. One that has failed is other work, since an outage would otherwise raise the price.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
@@ -14,10 +15,6 @@ import (
 // price cannot change while all tables wait.
 
 const (
-	// usualPrice applies until a lap has been measured: two writes for bronze, and about three for silver.
-	usualPrice = 5
-	// usualPriceWithoutBronze takes its place if a commit writes only a file of silver and the log.
-	usualPriceWithoutBronze = 2
 	// pricedLaps is the number of laps that are remembered.
 	pricedLaps = 12
 	// maxCompaction is the most that compaction adds to the price. More than that is a one-time job, such as the sorting of a whole table.
@@ -47,10 +44,11 @@ func (p *price) endLap() {
 	p.current = round.Counters{}
 }
 
-// perCommit returns the number of writes that a commit takes, or 0 if that is not known yet.
-func (p *price) perCommit() float64 {
-	if len(p.laps) == 0 {
-		return 0
+// perCommit returns the load of one commit, or the zero value if that is not known yet. A single lap is no evidence: it may include the
+// creation of tables, and a price that is too high would put off the commits that correct it.
+func (p *price) perCommit() pacing.Load {
+	if len(p.laps) < 2 {
+		return pacing.Load{}
 	}
 
 	var sum round.Counters
@@ -59,12 +57,15 @@ func (p *price) perCommit() float64 {
 	}
 
 	// The most expensive lap is left out, since one of its merges may have rewritten a whole table.
-	if len(p.laps) > 1 {
-		sum = sum.Minus(slices.MaxFunc(p.laps, func(a, b round.Counters) int { return cmp.Compare(ownWrites(a), ownWrites(b)) }))
-	}
+	sum = sum.Minus(slices.MaxFunc(p.laps, func(a, b round.Counters) int { return cmp.Compare(ownWrites(a), ownWrites(b)) }))
 
 	compaction := min(float64(sum.CompactionWrites), maxCompaction*float64(sum.CommitWrites))
-	return max(ownWrites(sum)+compaction/float64(sum.Commits), 1)
+	commits := float64(sum.Commits)
+	return pacing.Load{
+		Tables:       float64(sum.Merges) / commits,
+		Writes:       max(ownWrites(sum)+compaction/commits, 1),
+		VectorWrites: sum.VectorWrites / commits,
+	}
 }
 
 // ownWrites returns the average cost of some commits without their compaction.

@@ -8,7 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/round"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
@@ -26,10 +28,6 @@ type Requests struct {
 	BurstADay, CostLimit int64
 }
 
-// Prices of object stores for a million requests, in dollars. They are those of S3; Google's and Azure's are within a
-// tenth.
-const writesPrice, readsPrice = 5.0, 0.4
-
 const day = 24 * time.Hour
 
 // account counts the requests of a connector, and spaces its commits to stay within a daily number.
@@ -37,8 +35,8 @@ type account struct {
 	writes, reads atomic.Int64
 	Published     atomic.Int64 // writes of publications, which have a budget of their own
 	Billed        atomic.Bool  // the lake takes money
-	// Limit and publicationLimit are the two parts of commit.cost.limit, also on a node that commits no chunks.
-	Limit, publicationLimit atomic.Int64
+	// sink has the limit, also on a node that commits no chunks. It is nil for other connectors.
+	sink atomic.Pointer[config.Sink]
 	// early is set if a table is of a release before commits were spaced, and keepsOldPace if the default limit therefore does not apply.
 	early, keepsOldPace atomic.Bool
 
@@ -47,6 +45,9 @@ type account struct {
 	demands map[*schedule]demand
 	ledger  ledger
 	samples []sample
+
+	roundLoad pacing.Load // of the latest round
+	roundAt   time.Time
 
 	vectors       map[string]vectorCost // by the path of the table
 	vectorDollars float64               // for all deletion vectors since the start
@@ -95,8 +96,8 @@ func (a *account) total(now time.Time) Requests {
 	times := float64(day) / float64(now.Sub(first.at))
 	r.WritesADay, r.ReadsADay = int64(float64(r.Writes-first.writes)*times), int64(float64(r.Reads-first.reads)*times)
 	if a.Billed.Load() {
-		r.BurstADay, r.CostLimit = a.burstADay(first, times)
-		r.DollarsADay = (float64(r.WritesADay)*writesPrice + float64(r.ReadsADay)*readsPrice) / 1e6
+		r.BurstADay, r.CostLimit = a.burstADay(first, times, a.load(now))
+		r.DollarsADay = (float64(r.WritesADay)*pacing.WritePrice + float64(r.ReadsADay)*pacing.ReadPrice) / 1e6
 		r.DollarsADay += (a.vectorDollars - first.vectorDollars) * times
 	}
 	return r
@@ -104,19 +105,27 @@ func (a *account) total(now time.Time) Requests {
 
 // burstADay returns Requests.BurstADay and Requests.CostLimit. The time since the first sample fits into a day some times. What lasts are
 // the writes of commits and their compaction, as far as the limit covers them on all nodes together. The caller holds a.mu.
-func (a *account) burstADay(first sample, times float64) (burst, costLimit int64) {
+func (a *account) burstADay(first sample, times float64, load pacing.Load) (burst, costLimit int64) {
 	own, all := a.spent.Minus(first.spent), a.ledger.total.Minus(first.spentByAll)
-	if own.Writes == 0 || a.keepsOldPace.Load() {
+	if own.Writes == 0 || load.Writes == 0 {
 		return 0, 0
 	}
 
-	limit := a.Limit.Load()
+	sink := a.sink.Load()
+	limit, forPublications := sink.CommitCostLimit, sink.PublicationCostLimit
+	if sink.CommitCostPerTable {
+		limit = max(limit, int64(load.Granted()))
+		if forPublications > 0 { // They have no limit of their own, and take up to two grants for a topic's silver and bronze.
+			forPublications = max(forPublications, 2*int64(load.Granted()))
+		}
+	}
+
 	lasting := float64(own.CommitWrites+own.CompactionWrites) * times
 	ofAll := max(lasting, float64(all.CommitWrites+all.CompactionWrites)*times)
 	if ofAll > float64(limit) {
 		lasting *= float64(limit) / ofAll
 	}
-	return int64(float64(own.Writes)*times - lasting), limit + a.publicationLimit.Load()
+	return int64(float64(own.Writes)*times - lasting), limit + forPublications
 }
 
 // accounts holds the accounts of a node.

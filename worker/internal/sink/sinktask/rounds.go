@@ -89,6 +89,10 @@ func (r *Runner) Round(ctx context.Context, q round.Request) round.Report {
 
 	report := s.report(q.Limits, q.Empty)
 	bill := r.Bills.Of(q.Sink)
+	if q.Load.Tables > 0 {
+		bill.NoteRound(q.Load, time.Now())
+	}
+
 	for path, answer := range report.Tables {
 		answer.VectorWrites = bill.vectorWritesOf(path)
 		report.Tables[path] = answer

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
@@ -90,6 +91,7 @@ func (s *schedule) uploaded() {
 		done.CatchUps = 1
 	}
 	if s.bill != nil && s.cfg.CommitCostLimit > 0 {
+		s.bill.SetSink(s.cfg) // A task that finishes a removed topic may have set a former configuration.
 		s.bill.spend(done)
 	}
 
@@ -148,13 +150,30 @@ func (s *schedule) costTurn() (turn time.Duration, paid time.Time) {
 		return 0, time.Time{}
 	}
 
-	turn, pause := s.bill.pace(s.cfg.CommitCostLimit)
+	turn, pause := s.bill.pace(round.LimitOf(s.cfg))
 	if s.isStarting() {
 		return turn, time.Time{}
 	}
 
 	s.bill.setDemand(s, demand{gap: s.first.Sub(s.written), seenAt: s.now()})
-	return turn, s.previousCut.Add(pause) // Records that have waited for a slow upload do not wait for a whole turn again.
+	return turn, s.endOfPause(pause)
+}
+
+// endOfPause returns when a pause ends. It counts from the previous cut, so that records do not wait for a slow upload and a whole turn.
+//
+// Hundreds of topics that have started together would also commit together in each minute, and queue for the node and the catalog. So
+// each has its own moment in the minute, which it reaches with one shorter pause.
+func (s *schedule) endOfPause(pause time.Duration) time.Time {
+	end := s.previousCut.Add(pause)
+	if !s.cfg.CommitCostPerTable || pause != pacing.Goal {
+		return end
+	}
+
+	moment := writers{nodes: 1}.slot(s.previousCut.Add(s.cfg.CommitInterval), pause, s.path)
+	if moment.Before(end) {
+		return moment
+	}
+	return end
 }
 
 // cutTime returns when to cut the current chunk, if it has its turns at the given time. A chunk fills for half of the interval, since

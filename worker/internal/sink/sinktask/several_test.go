@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -77,7 +78,7 @@ func TestEveryBilledSinkWithALimitIsLimited(t *testing.T) {
 	for name, a := range all.m {
 		a.Billed.Store(name != "local")
 		if name != "unlimited" {
-			a.Limit.Store(1)
+			a.SetSink(&config.Sink{CommitCostLimit: 1})
 		}
 	}
 	expect.Prints(t, slices.Sorted(maps.Keys(all.Spending(all.Limited()))), "[a b]")

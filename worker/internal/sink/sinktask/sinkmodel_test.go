@@ -2,6 +2,7 @@ package sinktask
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"testing"
@@ -30,7 +31,8 @@ type sinkModel struct {
 // topicModel gets a record at regular times. Its commits take two writes, and their merges run on n1.
 type topicModel struct {
 	*schedule
-	node        string
+	name, node  string
+	tables      int
 	every       time.Duration
 	mergeWrites int
 	vectorBytes int64
@@ -80,6 +82,7 @@ func (m *sinkModel) move(topic *topicModel, node string) {
 	topic.node = node
 	topic.schedule = &schedule{
 		paces: &paces{},
+		path:  topic.name,
 		cfg:   m.cfg,
 		bill:  m.nodes[node].account,
 		table: func() *delta.Table { return nil },
@@ -90,7 +93,7 @@ func (m *sinkModel) move(topic *topicModel, node string) {
 // addTopics adds topics whose commits take five writes. The nodes get unequal parts of them.
 func (m *sinkModel) addTopics(count int, every time.Duration) (added []*topicModel) {
 	for i := range count {
-		topic := &topicModel{every: every, mergeWrites: 3}
+		topic := &topicModel{name: fmt.Sprint("bronze/t", len(m.topics)+i), tables: 1, every: every, mergeWrites: 3}
 		m.move(topic, []string{"n2", "n3", "n1", "n2", "n2"}[i%5])
 		added = append(added, topic)
 	}
@@ -147,8 +150,11 @@ func (m *sinkModel) commit(topic *topicModel) {
 	topic.commits++
 	topic.waitsSince = time.Time{}
 
-	ctx, end := ForCommit(m.t.Context())
+	ctx, end := ForCommit(context.WithValue(m.t.Context(), payerKey{}, m.nodes["n1"]))
 	defer end()
+	for range topic.tables {
+		CountMerge(ctx)
+	}
 	m.write("n1", topic.mergeWrites, committing)
 	m.nodes["n1"].KeepVectors(ctx, "silver/t", topic.vectorBytes, week, m.cfg.CommitCostLimit > 0, m.now)
 }

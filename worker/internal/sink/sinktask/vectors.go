@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
@@ -31,7 +32,7 @@ const negligibleWrites = 0.01
 // The many merges of a rebuild do not affect the pace, and a round pays only for the last merge of each table.
 func (a *account) KeepVectors(ctx context.Context, table string, bytes int64, kept time.Duration, limited bool, now time.Time) {
 	dollars := float64(bytes) / 1e9 * float64(kept) / float64(day) * storagePrice
-	writes := dollars / writesPrice * 1e6
+	writes := dollars / pacing.WritePrice * 1e6
 	a.mu.Lock()
 	defer a.mu.Unlock()
 

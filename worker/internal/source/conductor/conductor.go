@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/round"
 )
 
@@ -51,6 +52,8 @@ type Options struct {
 	Ask func(ctx context.Context, q round.Request) []round.Report
 	// Written counts the writes of the sink (class.Host). It may be nil.
 	Written func(sink *config.Sink) int64
+	// Accounts may be nil.
+	Accounts round.Accounts
 	// Notices is the board of the sink.
 	Notices notice.Board
 	Log     *slog.Logger
@@ -64,6 +67,7 @@ type Conductor struct {
 	// Only the rounds use these.
 	tally     tally
 	budget    round.Budget
+	newLoad   pacing.Load // of the last round, until the nodes have been told
 	began     time.Time
 	doubted   time.Time
 	published []string          // the tables whose new versions the nodes have not been told of
@@ -82,6 +86,8 @@ type Conductor struct {
 func New(o Options) *Conductor {
 	now := time.Now()
 	c := &Conductor{Options: o, finish: make(chan chan struct{}), began: now, confirmed: now, age: now, written: now}
+	c.budget.Accounts = o.Accounts
+
 	paths := map[string]string{}
 	c.tally.tableOf = func(topic string) string {
 		path, known := paths[topic]
@@ -203,8 +209,10 @@ func (c *Conductor) ask(ctx context.Context, await []string, wait time.Duration)
 	ctx, cancel := context.WithTimeout(ctx, wait+askTimeout)
 	defer cancel()
 	q := round.Request{Sink: c.Sink.Name, Limits: c.tally.limits, Empty: c.tally.empty, Await: await, Wait: wait, Published: c.published}
+	q.Load = c.newLoad
 	c.tally.add(c.Ask(ctx, q))
 	c.published = nil
+	c.newLoad = pacing.Load{}
 }
 
 // rest waits until the next round is due, or until Finish is called, whose channel it then returns. If follow is set, it keeps the state of
@@ -250,6 +258,7 @@ func (c *Conductor) spacing(changed int) time.Duration {
 		written = c.Written(c.Sink)
 	}
 	billed := c.budget.Spacing(c.Sink, changed, c.tally.vectorWrites(), written)
+	c.newLoad = c.budget.Load
 
 	// The first rounds come early, since a new sink has many tables that change at once, and somebody is waiting to see them.
 	return max(c.Sink.CommitInterval, min(billed, time.Since(c.began)))

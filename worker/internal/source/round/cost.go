@@ -4,25 +4,48 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // commit.cost.limit is a number of writes to object storage per day. A sink whose tables commit together, in rounds, keeps to it by waiting
 // between them. With a limit of 86,400, a write takes a second to pay for, so a round that commits to three tables is followed by at least
-// 19 s.
+// 19 s. With commit.cost.mode=per-table, that wait ends at the ceiling that package pacing describes.
 
 const (
-	// writesPerCommit is the usual cost of a commit to bronze: two requests, about three for silver, and one for maintenance.
-	writesPerCommit = 6
+	// WritesPerCommit is the usual cost of a commit to bronze: two requests, about three for silver, and one for maintenance.
+	WritesPerCommit = 6
 	// MaxSpacing limits how long changes wait because of the cost of commits.
 	MaxSpacing = 30 * time.Minute
 )
 
+// LimitOf returns the limit of a sink's commits.
+func LimitOf(sink *config.Sink) pacing.Limit {
+	return pacing.Limit{WritesADay: float64(sink.CommitCostLimit), PerTable: sink.CommitCostPerTable}
+}
+
+// Accounts is what a node knows about the spending of sinks.
+type Accounts interface {
+	// CommitWrites counts the writes of a sink's commits and merges on all nodes. Only the difference between two calls has a meaning.
+	CommitWrites(sink string) int64
+	// NoteRound takes the load of a sink's latest round, for its status.
+	NoteRound(sink string, load pacing.Load)
+}
+
 // Budget spaces the rounds of a sink, or the checkpoints of a direct source. Each pays the usual cost of its commits, and whatever the
 // previous one has written beyond that. The zero value has paid nothing.
 type Budget struct {
+	// Accounts may be nil. The ceiling then assumes commits of the usual cost.
+	Accounts Accounts
+	// Load is that of the latest round.
+	Load pacing.Load
+
 	// paid is the count of writes up to which the rounds so far have paid.
 	paid   int64
 	rounds int64
+
+	// These were measured after the latest round.
+	commitWrites   int64
+	writesPerTable float64
 }
 
 // Spacing returns the time in which a sink's commit.cost.limit pays for a commit to some tables and for one more object. written counts the
@@ -40,10 +63,31 @@ func (b *Budget) Spacing(sink *config.Sink, tables, vectorWrites int, written in
 	}
 
 	// Writes are counted with a delay, so a round may pay for some of the next one's. It never pays further ahead.
-	usual := int64(tables*writesPerCommit + 1)
+	usual := int64(tables*WritesPerCommit + 1)
 	writes := max(usual, written-b.paid)
 	b.paid = min(b.paid+writes, written+usual)
 
-	perWrite := float64(24*time.Hour) / float64(sink.CommitCostLimit)
-	return time.Duration(min(perWrite*float64(writes+int64(vectorWrites)), float64(MaxSpacing)))
+	b.measure(sink.Name, float64(tables), float64(vectorWrites))
+	limit := LimitOf(sink)
+	owed := pacing.Load{Writes: float64(writes) + float64(vectorWrites)}
+	return min(limit.Cap(owed.PaidIn(limit.WritesADay), b.Load), MaxSpacing)
+}
+
+// measure sets b.Load. That includes no other work, and no single expensive round, so neither raises the ceiling.
+func (b *Budget) measure(sink string, tables, vectorWrites float64) {
+	previous := b.writesPerTable
+	if b.Accounts != nil {
+		// The new writes may still be those of the previous round's tables.
+		total := b.Accounts.CommitWrites(sink)
+		if b.rounds > 1 {
+			b.writesPerTable = float64(total-b.commitWrites) / max(tables, b.Load.Tables)
+		}
+		b.commitWrites = total
+	}
+
+	each := max(WritesPerCommit, min(previous, b.writesPerTable))
+	b.Load = pacing.Load{Tables: tables, Writes: tables*each + 1 + vectorWrites, VectorWrites: vectorWrites}
+	if b.Accounts != nil {
+		b.Accounts.NoteRound(sink, b.Load)
+	}
 }

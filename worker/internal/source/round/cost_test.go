@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/pacing"
 )
 
 func TestARoundPaysTheHigherOfItsUsualAndItsRealCost(t *testing.T) {
@@ -32,5 +33,44 @@ func TestARoundPaysTheHigherOfItsUsualAndItsRealCost(t *testing.T) {
 		if got := b.Spacing(writePerSecond, step.tables, step.vectors, step.written); got != step.want {
 			t.Errorf("%s: the spacing is %v, want %v", step.name, got, step.want)
 		}
+	}
+}
+
+type testAccounts struct {
+	commitWrites int64
+	noted        pacing.Load
+}
+
+func (a *testAccounts) CommitWrites(string) int64 { return a.commitWrites }
+
+func (a *testAccounts) NoteRound(_ string, load pacing.Load) { a.noted = load }
+
+func TestRoundsAreAMinuteApartWhileTheGrantsPayForThem(t *testing.T) {
+	t.Parallel()
+	sink := &config.Sink{CommitCostLimit: 200_000, CommitCostPerTable: true}
+	accounts := &testAccounts{}
+	b := Budget{Accounts: accounts}
+
+	var written int64
+	for _, step := range []struct {
+		name                      string
+		tables, vectors           int
+		commitWrites, otherWrites int64
+		seconds                   int
+	}{
+		{"a small sink", 3, 0, 15, 0, 8},
+		{"many tables", 300, 0, 1500, 0, 60},
+		{"a rebuild", 300, 0, 1500, 9000, 60},
+		{"the rebuild goes on", 300, 0, 1500, 9000, 60},
+		{"the late writes of a larger round", 40, 0, 1500, 0, 60},
+		{"one expensive round", 40, 0, 960, 0, 60},
+		{"many partitions in each round", 40, 0, 960, 0, 180},
+		{"large vectors", 40, 400, 200, 0, 120},
+		{"more tables than grants", 1000, 0, 5000, 0, 90},
+	} {
+		accounts.commitWrites += step.commitWrites
+		written += step.commitWrites + step.otherWrites
+		expect.Equal(t, int(b.Spacing(sink, step.tables, step.vectors, written).Seconds()), step.seconds, step.name)
+		expect.Equal(t, int(accounts.noted.Tables), step.tables, step.name)
 	}
 }

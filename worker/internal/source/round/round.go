@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/lakestate"
+	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // LimitsLast is how long a node obeys the limits of a Request. So bronze never waits long for a conductor or a source that is down.
@@ -59,6 +60,8 @@ type Request struct {
 	Wait  time.Duration `json:"wait,omitempty"`
 	// Published has the paths of the tables whose versions in the state have just changed, so that the node can wake their readers.
 	Published []string `json:"published,omitempty"`
+	// Load is set once after each round that a cost limit spaces, so that each node can report the sink's pace.
+	Load pacing.Load `json:"load,omitzero"`
 	// SpendingOf asks only for Report.Spending, and Sink is then empty. Release 0.7 answers that with an empty Report.
 	SpendingOf []string `json:"spending_of,omitempty"`
 }

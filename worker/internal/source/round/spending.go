@@ -12,6 +12,8 @@ type Counters struct {
 	CompactionWrites int64 `json:"compaction_writes,omitempty"`
 	// VectorWrites is the number of writes that cost as much as keeping the deletion vectors of those merges.
 	VectorWrites float64 `json:"vector_writes,omitempty"`
+	// Merges counts the commits to silver tables among the CommitWrites. Releases before 0.10 do not report it.
+	Merges int64 `json:"merges,omitempty"`
 }
 
 // Plus returns the sum of two Counters.
@@ -27,6 +29,7 @@ func (c Counters) add(other Counters, sign int64) Counters {
 	c.CommitWrites += sign * other.CommitWrites
 	c.CompactionWrites += sign * other.CompactionWrites
 	c.VectorWrites += float64(sign) * other.VectorWrites
+	c.Merges += sign * other.Merges
 	return c
 }
 
@@ -41,6 +44,10 @@ type Spending struct {
 	Price   float64 `json:"price,omitempty"`
 	Balance float64 `json:"balance,omitempty"`
 	SinceMs int64   `json:"since_ms,omitempty"`
+	// Tables is the number of tables that a commit feeds, and VectorPrice the part of Price that is for deletion vectors. Releases before
+	// 0.10 report neither.
+	Tables      float64 `json:"tables,omitempty"`
+	VectorPrice float64 `json:"vector_price,omitempty"`
 }
 
 // IsDetailed reports whether all fields are valid. Release 0.8 reports only Commits and Writes.

@@ -1,0 +1,233 @@
+// Package pacetext tells users how fresh the tables of a sink on object storage are, what that costs, and how to change it.
+package pacetext
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/pacing"
+	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/source/round"
+)
+
+const (
+	day = 24 * time.Hour
+	// readsPerWrite and publicationWrites are typical of a keyed table.
+	readsPerWrite, publicationWrites = 2, 7
+	// maxPublicationGap is the longest time for which the publisher lets a cost limit delay a table.
+	maxPublicationGap = 20 * time.Minute
+	// leastGain is the time by which the grants must shorten a delay to be worth mentioning.
+	leastGain = 3 * time.Second
+)
+
+// plan is a sink under a load.
+type plan struct {
+	sink        *config.Sink
+	limit       pacing.Limit
+	load        pacing.Load
+	isPublished bool
+}
+
+// Status returns sentences about a running sink. load is the zero value if no cost limit spaces its commits.
+func Status(sink *config.Sink, load pacing.Load) []string {
+	if load.Writes == 0 {
+		return storeNote(sink)
+	}
+
+	p := plan{sink: sink, limit: round.LimitOf(sink), load: load, isPublished: sink.PublicationCostLimit > 0}
+	return slices.Concat([]string{"A busy table commits about every " + timeText(p.turn()) + "."}, p.advice(), storeNote(sink))
+}
+
+// Estimate returns sentences about a sink whose topics are all busy: the existing ones, and those that it lists. A directory has none.
+func Estimate(sink *config.Sink, node config.Defaults, existing []string) []string {
+	topics := slices.Compact(slices.Sorted(slices.Values(slices.Concat(existing, sink.Topics))))
+	if len(topics) == 0 || !class.Costs(sink.LakeURL) {
+		return nil
+	}
+
+	isPublished := sink.Catalog != nil || (node.Published && sink.LakeURL == node.LakeURL)
+	shared := plan{sink: sink, limit: round.LimitOf(sink), isPublished: isPublished}
+	var plans []plan
+	for _, topic := range topics {
+		own := sink.For(topic)
+		writes := usualWrites(own, topic)
+		if own.CommitCostLimit == 0 {
+			plans = append(plans, plan{sink: own, load: pacing.Load{Tables: 1, Writes: writes}, isPublished: isPublished})
+			continue
+		}
+		shared.load.Tables++
+		shared.load.Writes += writes
+	}
+
+	var advice []string
+	if shared.load.Tables > 0 {
+		plans = append(plans, shared)
+		advice = shared.advice()
+	}
+
+	text := fmt.Sprintf("If all topics (%d) were busy with one table each, %s.", len(topics), outcome(plans...))
+	return slices.Concat([]string{text}, advice, storeNote(sink))
+}
+
+func usualWrites(sink *config.Sink, topic string) float64 {
+	switch {
+	case sink.TransactionsSource != "":
+		return round.WritesPerCommit
+	case sink.SilverEnabled && layout.Of(sink, topic).HasRawRecords():
+		return pacing.UsualWrites
+	}
+	return pacing.UsualWritesWithoutBronze
+}
+
+// outcome returns a clause with the longest delays of some plans, and the sum of their prices.
+func outcome(plans ...plan) string {
+	var turn, delay time.Duration
+	var dollars float64
+	for _, p := range plans {
+		turn = max(turn, p.turn())
+		delay = max(delay, p.delay())
+		dollars += p.dollars()
+	}
+
+	text := "a change would reach its table within about " + timeText(turn)
+	if plans[0].isPublished {
+		text += " and the catalog within about " + timeText(delay)
+	}
+	return fmt.Sprintf("%s, for about %.2f dollars a day", text, dollars)
+}
+
+func (p plan) turn() time.Duration {
+	if p.limit.WritesADay == 0 {
+		return p.sink.CommitInterval
+	}
+
+	turn := p.limit.Turn(p.load)
+	if p.sink.TransactionsSource != "" {
+		turn = min(turn, round.MaxSpacing)
+	}
+	return max(turn, p.sink.CommitInterval)
+}
+
+// publicationGap returns the least time between two publications of a table.
+func (p plan) publicationGap() time.Duration {
+	gap := pacing.Goal
+	if p.sink.Catalog != nil {
+		gap = cmp.Or(p.sink.Catalog.Interval, gap)
+	}
+	if p.limit.PerTable || p.sink.PublicationCostLimit == 0 {
+		return gap
+	}
+
+	publications := pacing.Load{Writes: p.load.Tables * publicationWrites}
+	return max(gap, min(publications.PaidIn(float64(p.sink.PublicationCostLimit)), maxPublicationGap))
+}
+
+// delay returns the time until all readers see a change.
+func (p plan) delay() time.Duration {
+	switch {
+	case !p.isPublished:
+		return p.turn()
+	case p.limit.PerTable:
+		return max(p.turn(), p.publicationGap())
+	}
+	return p.turn() + p.publicationGap()
+}
+
+func (p plan) commitWritesADay() float64 { return p.load.Writes * float64(day) / float64(p.turn()) }
+
+func (p plan) dollars() float64 {
+	writes := p.commitWritesADay()
+	if p.isPublished {
+		writes += p.load.Tables * publicationWrites * float64(day) / float64(max(p.turn(), p.publicationGap()))
+	}
+	return writes * (pacing.WritePrice + readsPerWrite*pacing.ReadPrice) / 1e6
+}
+
+// advice explains a long delay under the default limit, and says what would shorten it.
+func (p plan) advice() (lines []string) {
+	if p.limit.PerTable && p.turn() > pacing.Goal+leastGain {
+		lines = append(lines, "That is more than a minute, because "+excessReason(p.load)+".")
+	}
+
+	if p.limit.HasGrown(p.load) {
+		// An explicit limit would set a part aside for publications.
+		share := p.limit.WritesADay / float64(p.sink.CommitCostLimit+p.sink.PublicationCostLimit)
+		lines = append(lines, fmt.Sprintf("The default cost limit has grown with the busy tables. For more frequent commits, "+
+			"set commit.cost.limit above %.0f000.", p.commitWritesADay()/share/1000))
+	}
+
+	granted := p
+	granted.limit.PerTable = true
+	gains := p.turn() > granted.turn()+leastGain || p.delay() > granted.delay()+pacing.Goal/2
+	if gains && !p.sink.CommitCostGiven {
+		lines = append(lines, "With commit.cost.mode=per-table, "+outcome(granted)+".")
+	}
+	return lines
+}
+
+// excessReason returns the main reason why the grants do not pay for a commit in each minute.
+func excessReason(load pacing.Load) string {
+	each := load.Writes / load.Tables
+	switch {
+	case load.Tables/pacing.MaxTables > each/pacing.Grant:
+		return fmt.Sprintf("about %.0f tables are busy, and the default cost limit stops growing at %d", load.Tables, pacing.MaxTables)
+	case load.VectorWrites > (load.Writes-pacing.UsualWrites*load.Tables)/2:
+		return fmt.Sprintf("keeping the deletion vectors of a commit costs as much as %.0f writes; versions.max or versions.retention.ms "+
+			"lowers that", load.VectorWrites/load.Tables)
+	}
+
+	return fmt.Sprintf("a commit touches many partitions or files: it takes about %.0f writes for each table, and the default cost limit "+
+		"grants %d a minute", each, pacing.Grant)
+}
+
+// storeNote returns the caveat for a store that may not charge for requests at all.
+func storeNote(sink *config.Sink) []string {
+	if isInCloud(sink.LakeURL) {
+		return nil
+	}
+
+	note := "The dollars are Amazon's prices, which may not apply to this store."
+	if sink.CommitCostLimit > 0 {
+		note += " If its requests are free, lift the limit with commit.cost.limit=0."
+	}
+	return []string{note}
+}
+
+// cloudDomains are those of the endpoints of Amazon S3 and Google Cloud Storage.
+var cloudDomains = []string{".amazonaws.com", ".amazonaws.com.cn", ".googleapis.com"}
+
+// isInCloud reports whether a lake is with Amazon, Google or Microsoft, and not in a compatible service.
+func isInCloud(lake string) bool {
+	u, err := url.Parse(lake)
+	if err != nil {
+		return false
+	}
+
+	endpoint := u.Query().Get("endpoint")
+	switch u.Scheme {
+	case "s3":
+		endpoint = cmp.Or(endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), os.Getenv("AWS_ENDPOINT"))
+	case "gs":
+		endpoint = cmp.Or(endpoint, os.Getenv("STORAGE_EMULATOR_HOST"))
+	}
+
+	host := strings.TrimSuffix(strings.TrimSuffix(endpoint, "/"), ":443")
+	return host == "" || slices.ContainsFunc(cloudDomains, func(domain string) bool { return strings.HasSuffix(host, domain) })
+}
+
+func timeText(d time.Duration) string {
+	switch {
+	case d < 1500*time.Millisecond:
+		return "1 second"
+	case d < 3*time.Minute:
+		return fmt.Sprintf("%.0f seconds", d.Seconds())
+	}
+	return fmt.Sprintf("%.0f minutes", d.Minutes())
+}
