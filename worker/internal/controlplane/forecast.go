@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/internal/sink/dryrun"
+	"sluice.io/sluice/worker/internal/sink/pacetext"
 )
 
 // A forecast samples up to forecastTopics topics, which it chooses among forecastCandidates.
@@ -47,6 +48,8 @@ func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *
 	running.Wait()
 
 	result := &forecast.Forecast{Topics: topicNames(topics), MoreTopics: len(all) - len(topics)}
+	result.Pace = pacetext.Estimate(cfg, cs.Defaults, topicNames(all))
+
 	for i, topic := range topics {
 		if errs[i] != nil {
 			result.Problems = append(result.Problems, fmt.Sprintf("%s could not be sampled: %s", topic.Name, redact.Text(errs[i])))

@@ -279,6 +279,9 @@ func (m *merger) merge(ctx context.Context, table string, batches []silver.Batch
 		runner.Options.Crash(sinktask.PhaseSilverAfterCommit)
 	}
 
+	if result.Committed {
+		sinktask.CountMerge(ctx)
+	}
 	m.recordMerge(result, batches, time.Now())
 	m.logIfSlow(result, len(batches))
 	m.chargeDeletionVectors(ctx, table, result, time.Now())
