@@ -43,7 +43,7 @@ func (c observedCluster) Status(name string) (ownership.ConnectorStatus, error) 
 
 // observedFigures returns the figures of tasks from all nodes, with the lags that the observer has measured.
 func (n *Node) observedFigures(ctx context.Context, connector string) []ownership.TaskFigures {
-	return n.observer.Load().CorrectLags(connector, n.coord.Metrics(ctx, connector))
+	return n.observer.Load().CorrectLags(connector, attachCatalogDelays(n.coord.Metrics(ctx, connector)))
 }
 
 // createObserver creates the observer, once the worker exists.

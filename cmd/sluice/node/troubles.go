@@ -37,7 +37,7 @@ func (n *Node) Troubles() (connectors int, troubles []string) {
 // figures returns the measurements of a connector's tasks on this node.
 func (n *Node) figures(connector string) []ownership.TaskFigures {
 	if w := n.running.Load(); w != nil {
-		return w.Figures(connector)
+		return append(w.Figures(connector), catalogFigures(n.publishing.delays(), connector)...)
 	}
 	return nil
 }
