@@ -28,6 +28,8 @@ const (
 	skipped, enough = 3, 5
 	// remembered is the number of samples over which the usual scale is found. A burst must fill half of them to count as load.
 	remembered = 120
+	// A task that has worked in at most rareBatches of the last longWindow samples is averaged over all of those.
+	longWindow, rareBatches = 60, 3
 )
 
 // Estimate returns the approximate CPU time that a task needs for a batch.
@@ -64,10 +66,39 @@ func (s *series) cores() float64 {
 	return float64(used) / float64(max(elapsed, 1))
 }
 
+// taskSeries is the series of a task. One that merges once a minute would seem to come and go in the usual window, and be moved for that.
+type taskSeries struct {
+	series
+	long [longWindow]float32 // cores
+}
+
+func (s *taskSeries) add(used, elapsed time.Duration) {
+	if s.count < 0 { // The first batch counts, but not its backlog.
+		used = min(used, perMerge)
+	}
+	s.long[(s.count+skipped)%longWindow] = float32(used) / float32(max(elapsed, 1))
+	s.series.add(used, elapsed)
+}
+
+func (s *taskSeries) cores() float64 {
+	sum, batches := 0.0, 0
+	for _, cores := range s.long {
+		if cores > 0 {
+			sum += float64(cores)
+			batches++
+		}
+	}
+
+	if batches > rareBatches {
+		return s.series.cores()
+	}
+	return sum / longWindow
+}
+
 // Meter averages samples. The zero value is ready for use. It is not safe for concurrent use.
 type Meter struct {
 	measured, estimated series
-	tasks               map[ownership.TaskID]*series
+	tasks               map[ownership.TaskID]*taskSeries
 	// unchanged counts the samples since a task has come or gone. scales has the recent scales whose windows lie within these.
 	unchanged int
 	scales    []float64
@@ -76,13 +107,13 @@ type Meter struct {
 // Add takes a sample: the time since the last one, the CPU time of the process in it, and the estimates of all tasks on the node.
 func (m *Meter) Add(elapsed, cpu time.Duration, estimates map[ownership.TaskID]time.Duration) {
 	before := m.tasks
-	m.tasks = make(map[ownership.TaskID]*series, len(estimates))
+	m.tasks = make(map[ownership.TaskID]*taskSeries, len(estimates))
 	changed := len(estimates) != len(before)
 	var sum time.Duration
 	for id, estimate := range estimates {
 		s := before[id]
 		if s == nil {
-			s = &series{count: -skipped}
+			s = &taskSeries{series: series{count: -skipped}}
 			changed = true
 		}
 		s.add(estimate, elapsed)

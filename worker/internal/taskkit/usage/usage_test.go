@@ -68,3 +68,18 @@ func TestQuotaOfAContainerLowersTheLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestTablesThatMergeAtDifferentMomentsOfAMinuteHaveEqualLoads(t *testing.T) {
+	var m Meter
+	for second := range 180 {
+		estimates := map[ownership.TaskID]time.Duration{{Table: "a"}: 0, {Table: "b"}: 0}
+		if table, ok := map[int]string{10: "a", 40: "b"}[second%60]; ok {
+			estimates[ownership.TaskID{Table: table}] = perMerge
+		}
+		m.Add(time.Second, 10*time.Millisecond, estimates)
+
+		if tasks := m.Read().Tasks; second >= 60 && (tasks[0].CPU == 0 || tasks[0].CPU != tasks[1].CPU) {
+			t.Fatalf("after %d seconds, the loads are %+v", second, tasks)
+		}
+	}
+}
