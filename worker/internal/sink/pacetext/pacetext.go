@@ -20,7 +20,7 @@ import (
 const (
 	day = 24 * time.Hour
 	// readsPerWrite and publicationWrites are typical of a keyed table.
-	readsPerWrite, publicationWrites = 2, 7
+	readsPerWrite, publicationWrites = 3, 7
 	// maxPublicationGap is the longest time for which the publisher lets a cost limit delay a table.
 	maxPublicationGap = 20 * time.Minute
 	// leastGain is the time by which the grants must shorten a delay to be worth mentioning.

@@ -18,19 +18,19 @@ func TestTheEstimateFollowsThePropertiesAndTheLake(t *testing.T) {
 		isNew, isPublished bool
 		want, unwanted     string
 	}{
-		{"", 300, true, false, "60 seconds, for about 12.53 dollars", "Amazon"},
+		{"", 300, true, false, "60 seconds, for about 13.39 dollars", "Amazon"},
 		{"", 300, true, true, "catalog within about 60 seconds", "per-table"},
 		{"", 5, true, false, "11 seconds", "grown"},
 		{"", 1600, true, false, "stops growing at 500", "per-table"},
-		{"", 300, false, false, "11 minutes, for about 1.16 dollars a day. With commit.cost.mode=per-table", "grown"},
+		{"", 300, false, false, "11 minutes, for about 1.24 dollars a day. With commit.cost.mode=per-table", "grown"},
 		{"", 5, false, false, "11 seconds", "per-table"},
 		{"", 15, false, true, "With commit.cost.mode=per-table", "grown"},
 		{"commit.cost.mode=per-table", 300, false, false, "60 seconds", "minutes"},
 		{"commit.cost.mode=fixed", 300, true, false, "11 minutes", "grown"},
 		{"commit.cost.limit=200000", 300, true, false, "11 minutes", "per-table"},
 		{"commit.cost.limit=200000 commit.cost.mode=per-table", 300, true, false, "11 minutes", "per-table"},
-		{"commit.interval.ms=300000", 300, true, false, "5 minutes, for about 2.51 dollars", "per-table"},
-		{"topic.override.t0.commit.interval.ms=1000", 6, true, false, "11 seconds, for about 3.67 dollars", "per-table"},
+		{"commit.interval.ms=300000", 300, true, false, "5 minutes, for about 2.68 dollars", "per-table"},
+		{"topic.override.t0.commit.interval.ms=1000", 6, true, false, "11 seconds, for about 3.92 dollars", "per-table"},
 		{"lake.url=s3://lake?endpoint=http://localhost:9000", 1, true, false, "commit.cost.limit=0", "per-table"},
 		{"lake.url=s3://lake?endpoint=http://localhost:9000 commit.cost.limit=0", 1, true, false, "Amazon's prices", "lift"},
 		{"lake.url=file:///lake", 1, true, false, "", "dollars"},

@@ -28,6 +28,18 @@ func (r *Runner) PromisedTurn(cfg *config.Sink, topic string) time.Duration {
 	return max(turn, cfg.CommitInterval)
 }
 
+// HasGrownLimit reports whether a sink on object storage has so many busy tables that their grants set its turn.
+func (r *Runner) HasGrownLimit(cfg *config.Sink) bool {
+	if !cfg.CommitCostPerTable || !class.Costs(cfg.LakeURL) {
+		return false
+	}
+
+	bill := r.Bills.Of(cfg.Name)
+	bill.mu.Lock()
+	defer bill.mu.Unlock()
+	return bill.limit().HasGrown(bill.load(time.Now()))
+}
+
 // limited reports whether commit.cost.limit spaces the commits of a topic on object storage. A connector that was created by a release
 // without this feature keeps its pace until its configuration sets a limit. table is the topic's bronze table, or nil if it is not known.
 func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {

@@ -34,11 +34,12 @@ type bronzeInput struct {
 	table    *delta.Table
 	identity bronzeIdentity
 
-	readUpTo int64
-	newest   int64
-	polledAt time.Time // when the task last looked for newer versions
-	askedAt  time.Time // when it last did that with a request to the lake
-	missedAt time.Time // when it last found no table
+	readUpTo  int64
+	newest    int64
+	polledAt  time.Time // when the task last looked for newer versions
+	askedAt   time.Time // when it last did that with a request to the lake
+	offeredAt time.Time // when it last learned of a version that this node has committed
+	missedAt  time.Time // when it last found no table
 
 	// needsBacklog reports that the next version cannot be read by itself, usually because its files have expired.
 	needsBacklog bool
@@ -139,7 +140,11 @@ func (run *tableRun) hasUnreadVersions() bool {
 // findVersions updates input.newest. Versions that this node has committed are known at once. Those of other nodes are found by polling
 // the Delta log, which is only necessary when all known versions are merged.
 func (run *tableRun) findVersions(ctx context.Context, input *bronzeInput) error {
-	input.newest = input.newestKnown()
+	if known := input.newestKnown(); known > input.newest {
+		input.newest = known
+		input.offeredAt = time.Now()
+	}
+
 	isOpen := input.table != nil
 	if isOpen && input.newest > input.Merged.Load() {
 		return nil
@@ -171,7 +176,8 @@ func (run *tableRun) findVersions(ctx context.Context, input *bronzeInput) error
 
 	now := time.Now()
 	snapshot := input.table.Cached()
-	if snapshot == nil || now.Sub(input.askedAt) >= askInterval {
+	isDue := now.Sub(input.askedAt) >= askInterval && !run.expectsOwnCommit(input)
+	if snapshot == nil || isDue {
 		snapshot, err = input.table.Snapshot(ctx)
 		if err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 )
 
@@ -37,6 +38,13 @@ const asksPerTurn = 8
 // appendsAllRecords reports whether this node reads all partitions of the task's topics, and so knows every new version of bronze.
 func (run *tableRun) appendsAllRecords() bool {
 	return run.env.Runner.Paces.IsSoleWriter(run.cfg.Name, run.env.Task.Topics)
+}
+
+// expectsOwnCommit reports whether this node commits to a busy bronze table in each minute. That also finds any other new version, so the
+// run need not ask in between, which would be a sixth of a large sink's bill. A zero askedAt demands a request.
+func (run *tableRun) expectsOwnCommit(input *bronzeInput) bool {
+	isBusy := time.Since(input.offeredAt) < pacing.Goal+sinktask.RestingPoll
+	return isBusy && !input.askedAt.IsZero() && run.appendsAllRecords() && run.env.Runner.HasGrownLimit(run.cfg)
 }
 
 // waitForWork sleeps until this node commits to bronze, or until it is time to look for the commits of others.
