@@ -79,9 +79,9 @@ func (h host) Written(sink *config.Sink) int64 {
 	return bill.Written() + bills.Of(h.run.task.ID.Connector).OwnWrites()
 }
 
-// CommitWrites implements round.Accounts.
-func (h host) CommitWrites(sink string) int64 {
-	return h.run.runtime.sinks.Bills.Of(sink).CommitWrites()
+// Spent implements round.Accounts.
+func (h host) Spent(sink string) round.Counters {
+	return h.run.runtime.sinks.Bills.Of(sink).Spent()
 }
 
 // NoteRound implements round.Accounts.

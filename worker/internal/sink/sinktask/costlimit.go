@@ -194,11 +194,11 @@ func (a *account) Written() int64 {
 	return int64(a.ledger.written)
 }
 
-// CommitWrites returns the part of Written that commits and their merges have made.
-func (a *account) CommitWrites() int64 {
+// Spent returns what all nodes have done under the limit, since this node began to observe them.
+func (a *account) Spent() round.Counters {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.ledger.total.CommitWrites
+	return a.ledger.total
 }
 
 // OwnWrites returns all writes of the connector on this node.

@@ -61,7 +61,7 @@ type schedule struct {
 	hasBacklog atomic.Bool               // the current chunk has records of a backlog
 }
 
-// turnRecheck is how often a chunk that waits for its turn checks whether that has changed.
+// turnRecheck is how often a chunk that waits for its turn or round checks whether that has changed, or memory is short.
 const turnRecheck = time.Second
 
 func (r *Runner) schedule(cfg *config.Sink, lake store.Bucket, topic, path string) *schedule {
@@ -211,7 +211,8 @@ func (s *schedule) close() {
 // nextCheck returns when the cutter must ask again about a chunk.
 func (s *schedule) nextCheck(pace Pace) time.Time {
 	recheck := s.now().Add(turnRecheck)
-	if pace.Cause == AwaitsCostLimit && pace.Until.After(recheck) {
+	mayWaitLong := pace.Cause == AwaitsCostLimit || pace.Cause == AwaitsRound
+	if mayWaitLong && pace.Until.After(recheck) {
 		return recheck
 	}
 	return pace.Until

@@ -25,8 +25,8 @@ func LimitOf(sink *config.Sink) pacing.Limit {
 
 // Accounts is what a node knows about the spending of sinks.
 type Accounts interface {
-	// CommitWrites counts the writes of a sink's commits and merges on all nodes. Only the difference between two calls has a meaning.
-	CommitWrites(sink string) int64
+	// Spent counts what a sink has done on all nodes. Only the difference between two calls has a meaning.
+	Spent(sink string) Counters
 	// NoteRound takes the load of a sink's latest round, for its status.
 	NoteRound(sink string, load pacing.Load)
 }
@@ -44,7 +44,7 @@ type Budget struct {
 	rounds int64
 
 	// These were measured after the latest round.
-	commitWrites   int64
+	spent          Counters
 	writesPerTable float64
 }
 
@@ -77,12 +77,14 @@ func (b *Budget) Spacing(sink *config.Sink, tables, vectorWrites int, written in
 func (b *Budget) measure(sink string, tables, vectorWrites float64) {
 	previous := b.writesPerTable
 	if b.Accounts != nil {
-		// The new writes may still be those of the previous round's tables.
-		total := b.Accounts.CommitWrites(sink)
+		// The new writes may still be those of the previous round's tables. A table commits several times in a round if memory is short,
+		// which a longer round would only make worse.
+		total := b.Accounts.Spent(sink)
 		if b.rounds > 1 {
-			b.writesPerTable = float64(total-b.commitWrites) / max(tables, b.Load.Tables)
+			done := total.Minus(b.spent)
+			b.writesPerTable = float64(done.CommitWrites) / max(tables, b.Load.Tables, float64(done.Commits))
 		}
-		b.commitWrites = total
+		b.spent = total
 	}
 
 	each := max(WritesPerCommit, min(previous, b.writesPerTable))

@@ -37,11 +37,11 @@ func TestARoundPaysTheHigherOfItsUsualAndItsRealCost(t *testing.T) {
 }
 
 type testAccounts struct {
-	commitWrites int64
-	noted        pacing.Load
+	spent Counters
+	noted pacing.Load
 }
 
-func (a *testAccounts) CommitWrites(string) int64 { return a.commitWrites }
+func (a *testAccounts) Spent(string) Counters { return a.spent }
 
 func (a *testAccounts) NoteRound(_ string, load pacing.Load) { a.noted = load }
 
@@ -68,9 +68,14 @@ func TestRoundsAreAMinuteApartWhileTheGrantsPayForThem(t *testing.T) {
 		{"large vectors", 40, 400, 200, 0, 120},
 		{"more tables than grants", 1000, 0, 5000, 0, 90},
 	} {
-		accounts.commitWrites += step.commitWrites
+		accounts.spent.CommitWrites += step.commitWrites
 		written += step.commitWrites + step.otherWrites
 		expect.Equal(t, int(b.Spacing(sink, step.tables, step.vectors, written).Seconds()), step.seconds, step.name)
 		expect.Equal(t, int(accounts.noted.Tables), step.tables, step.name)
+	}
+
+	for range 4 {
+		accounts.spent = accounts.spent.Plus(Counters{Commits: 160, CommitWrites: 800})
+		expect.Equal(t, b.Spacing(sink, 40, 0, written), time.Minute, "full buffers commit early")
 	}
 }
