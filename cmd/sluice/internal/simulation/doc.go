@@ -30,7 +30,8 @@
 // TestClusterSeedsUnderACostLimit checks that short incidents cost no table more than one of its turns (pauses_test.go).
 //
 // TestPaceSeeds checks the law of progress: on a billed lake with default settings, with busy, quiet, empty and new topics and without
-// faults, no record waits for more than twice the manual's turn (pace_test.go).
+// faults, no record waits for more than twice the manual's turn, nor for more than 75 seconds (pace_test.go). minute_test.go checks that
+// with hundreds of tables, and what they cost.
 //
 // CONTRIBUTING.md says how to run other seeds, and how to read a failure.
 package simulation

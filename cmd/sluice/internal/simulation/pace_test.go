@@ -22,7 +22,7 @@ func TestPaceSeeds(t *testing.T) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 5))
 			withPacedSink(t, seed, pick(r, 1, 2, 3, 3), func(p *pacedSink) {
-				p.addTopics("busy", pick(r, 1, 3, 6, 12), time.Second)
+				p.addTopics("busy", pick(r, 1, 3, 6, 12, 45), time.Second)
 				p.addTopics("quiet", r.IntN(12), pick(r, 50*time.Second, 100*time.Second, never))
 				empty := p.addEmptyTopics(1 + r.IntN(8))
 				p.create()
@@ -117,7 +117,7 @@ func TestFortyNewTablesKeepTheirPace(t *testing.T) {
 
 				p.takeBill(lakenames.Clusters) // That is not the sink's.
 				_, writes := p.takeBill("")
-				p.checkDailyWrites(sinkName, float64(writes)*24/time.Since(began).Hours(), defaultCostLimit)
+				p.checkDailyWrites(sinkName, float64(writes)*24/time.Since(began).Hours(), 40*5*24*60)
 			})
 		})
 	}

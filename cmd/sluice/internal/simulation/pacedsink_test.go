@@ -20,6 +20,8 @@ const (
 	// These are the figures of docs/sizing.md.
 	defaultCostLimit = 200_000
 	turnOfOneTable   = 2 * time.Second
+	longestTurn      = time.Minute
+	longestWait      = 75 * time.Second
 	// never is the interval of a topic without further records.
 	never = 1000 * time.Hour
 )
@@ -42,6 +44,10 @@ type pacedTopic struct {
 	every         time.Duration
 	op            string
 	firstKey      int
+	// updates adds an update of an earlier row to each new one.
+	updates bool
+	// event makes the records of a table that shares its topic with others. It is nil for Debezium's topics.
+	event func(table string, id int) *kgo.Record
 
 	next   time.Time
 	sent   []time.Time
@@ -84,6 +90,7 @@ func (p *pacedSink) create() {
 func pacedConfig() map[string]string {
 	return map[string]string{
 		"connector.class":                "LakehouseSink",
+		"commit.cost.mode":               "per-table",
 		"cdc.format":                     "debezium",
 		"topics.regex":                   `s\.p\..+`,
 		"value.converter.schemas.enable": "false",
@@ -119,22 +126,33 @@ func (p *pacedSink) send() {
 			continue
 		}
 
-		p.position++
 		key := topic.firstKey + len(topic.sent)
-		row := fmt.Sprintf(`{"id":%d,%q:"text"}`, key, topic.column)
-		event := cdctest.Event{Op: topic.op, Table: topic.table, After: row, LSN: p.position, TsMs: now.UnixMilli()}
-		records = append(records, &kgo.Record{
-			Topic:     topic.name(),
-			Partition: int32(key % topic.partitions),
-			Key:       []byte(cdctest.ID(key)),
-			Value:     []byte(event.String()),
-		})
+		records = append(records, p.record(topic, topic.op, key))
+		if topic.updates {
+			records = append(records, p.record(topic, "u", topic.firstKey+len(topic.sent)/2))
+		}
 
 		topic.sent = append(topic.sent, now)
 		topic.next = now.Add(topic.every)
 	}
 
 	p.must(p.producer.ProduceSync(p.t.Context(), records...).FirstErr())
+}
+
+func (p *pacedSink) record(topic *pacedTopic, op string, key int) *kgo.Record {
+	if topic.event != nil {
+		return topic.event(topic.table, key)
+	}
+
+	p.position++
+	row := fmt.Sprintf(`{"id":%d,%q:"text %d"}`, key, topic.column, p.position)
+	event := cdctest.Event{Op: op, Table: topic.table, After: row, LSN: p.position, TsMs: time.Now().UnixMilli()}
+	return &kgo.Record{
+		Topic:     topic.name(),
+		Partition: int32(key % topic.partitions),
+		Key:       []byte(cdctest.ID(key)),
+		Value:     []byte(event.String()),
+	}
 }
 
 // manualTurn returns the turn by docs/sizing.md, where a topic that has records only in some turns counts as that part of a busy one.
@@ -145,15 +163,15 @@ func (p *pacedSink) manualTurn() time.Duration {
 		for _, topic := range p.topics {
 			busy += min(1, float64(turn)/float64(topic.every))
 		}
-		turn = time.Duration(max(busy, 1) * float64(turnOfOneTable))
+		turn = min(time.Duration(max(busy, 1)*float64(turnOfOneTable)), longestTurn)
 	}
 	return turn.Round(time.Second)
 }
 
-// keepPace lets time pass, and fails if a record waits for more than two turns.
+// keepPace lets time pass, and fails if a record waits for more than two turns, or much more than a minute.
 func (p *pacedSink) keepPace(d time.Duration) {
 	p.t.Helper()
-	p.waitWithin(d, 2*p.manualTurn())
+	p.waitWithin(d, min(2*p.manualTurn(), longestWait))
 }
 
 // waitWithin lets time pass, and fails if a record waits for longer than a limit.
