@@ -8,7 +8,8 @@ import (
 
 func TestOnlyAHeavyTopicPaysForSeveralNodes(t *testing.T) {
 	const partitions, unmeasured = 6, -1
-	w := &world{nodes: map[string]bool{"n1": false, "n2": false, "n3": false}, current: map[ownership.TaskID]ownership.Assignment{}, loose: true}
+	w := &world{nodes: map[string]bool{"n1": false, "n2": false, "n3": false}, current: map[ownership.TaskID]ownership.Assignment{}}
+	w.loose = true
 	w.tasks = []ownership.Task{{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "silver/t"}, Topics: []string{"t"}}}
 	for group := range int32(partitions) {
 		w.tasks = append(w.tasks, ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t", Group: group}})

@@ -67,10 +67,10 @@ func (l *ledger) update(others []string, answers map[string]round.Spending, limi
 
 // settle updates the balance.
 func (l *ledger) settle(done round.Counters, limit pacing.Limit, now time.Time) {
-	// A sink at its ceiling keeps no debts, or it would be slow for a day after most of its tables have become quiet.
+	// A sink at its ceiling owes at most one turn, or it would be slow for a day after most of its tables have become quiet.
 	lowest := -maxDebt * limit.WritesADay
-	if limit.PerTable && limit.Turn(l.load()) >= pacing.Goal {
-		lowest = 0
+	if turn := limit.Turn(l.load()); limit.PerTable && turn >= pacing.Goal {
+		lowest = -limit.WritesADay * float64(turn) / float64(day)
 	}
 
 	allowed := limit.WritesADay * float64(now.Sub(l.updated)) / float64(day)
