@@ -90,7 +90,6 @@ func (p *pacedSink) create() {
 func pacedConfig() map[string]string {
 	return map[string]string{
 		"connector.class":                "LakehouseSink",
-		"commit.cost.mode":               "per-table",
 		"cdc.format":                     "debezium",
 		"topics.regex":                   `s\.p\..+`,
 		"value.converter.schemas.enable": "false",
