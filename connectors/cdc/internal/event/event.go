@@ -99,7 +99,7 @@ func (e *Reader) Object(rec *connectors.Record) (f Fields, none bool, err error)
 	}
 
 	if !utf8.ValidString(s) {
-		return nil, false, connectors.Poison(connectors.ClassMalformed, "the value is not valid UTF-8")
+		return nil, false, Explain(rec, connectors.Poison(connectors.ClassMalformed, "the value is not valid UTF-8"))
 	}
 
 	i := js.Space(s, 0)
@@ -113,7 +113,7 @@ func (e *Reader) Object(rec *connectors.Record) (f Fields, none bool, err error)
 	e.Whole, e.Schema = s[i:], ""
 	f, err = e.Split(s)
 	if err != nil {
-		return nil, false, err
+		return nil, false, Explain(rec, err)
 	}
 
 	if len(f) == 2 { // GoldenGate's Connect handler and others may send a schema, which adds nothing here
@@ -137,9 +137,6 @@ func (e *Reader) Object(rec *connectors.Record) (f Fields, none bool, err error)
 func (e *Reader) Split(s string) (Fields, error) {
 	i := js.Space(s, 0)
 	if i >= len(s) || s[i] != '{' {
-		if err := MissingConverter(&connectors.Record{Value: []byte(s)}); err != nil {
-			return nil, err
-		}
 		return nil, connectors.Poison(connectors.ClassMalformed, "not a JSON object: %q", js.Excerpt(s, i))
 	}
 
