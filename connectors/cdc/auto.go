@@ -31,6 +31,8 @@ type Auto struct {
 	subs   map[string]connectors.Decoder
 	others []connectors.Decoder // the subs besides main
 
+	detector *detector // nil until the main format has refused a record
+
 	mu    sync.Mutex
 	found map[foundKey]*Found
 	last  *Found
@@ -78,9 +80,13 @@ func (a *Auto) Decode(dst []connectors.Change, rec *connectors.Record) ([]connec
 
 // other decodes a record that the main format refused with err.
 func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error) ([]connectors.Change, error) {
-	f := Detect(rec)
+	if a.detector == nil {
+		a.detector = newDetector(a.opts.KeyColumns())
+	}
+
+	f := a.detector.detect(rec)
 	resemblesControl := f.Why == controlEvent && len(a.opts.KeyColumns()) > 0 // the main format has found that it is none
-	if (f.Format == "" || resemblesControl) && isRow(rec, a.opts) {
+	if (f.Format == "" || resemblesControl) && (a.detector.sawKey() || isRow(rec, a.opts)) {
 		f.Format, f.Why = "debezium-flat", "it is a row, and the columns of its key are known"
 	}
 
@@ -202,6 +208,10 @@ func (a *Auto) Rebuild(dst []byte, opText string, captureTsNs int64, raw connect
 
 // Recycle implements connectors.Recycler.
 func (a *Auto) Recycle() bool {
+	if a.detector != nil {
+		clear(a.detector.texts[:]) // They would keep the record alive.
+	}
+
 	all := connectors.Recycle(a.main)
 	for _, d := range a.others {
 		all = connectors.Recycle(d) && all

@@ -83,7 +83,50 @@ const flatHeader = "__op"
 
 // Detect returns the format of one record. It looks only at the record's value and flatHeader, for members that a
 // single format has. So the result for a record is always the same, whatever came before it.
-func Detect(rec *connectors.Record) Finding {
+func Detect(rec *connectors.Record) Finding { return newDetector(nil).detect(rec) }
+
+// maxMembers is the number of names that a detector can tell apart.
+const maxMembers = 64
+
+// detector is Detect for many records. It expects their members in the order of the previous one, which only saves time.
+type detector struct {
+	// names reads the members of values, and payloadNames those of their payloads.
+	names, payloadNames *js.Names
+	// keys has the numbers of the key columns, or is empty if there are too many.
+	keys []int
+
+	// texts has the members of the last record. isRowText is false if those are of a payload that is only a column.
+	texts     [maxMembers]string
+	isRowText bool
+}
+
+func newDetector(keyColumns []string) *detector {
+	if len(detectNames)+len(keyColumns) >= maxMembers {
+		keyColumns = nil
+	}
+
+	d := new(detector)
+	names := slices.Clone(detectNames)
+	for _, column := range keyColumns {
+		if !slices.Contains(names, column) {
+			names = append(names, column)
+		}
+		d.keys = append(d.keys, slices.Index(names, column)+1)
+	}
+
+	d.names = js.NewNames(names...)
+	d.payloadNames = js.NewNames(names...)
+	return d
+}
+
+// sawKey reports whether the last record was an object with a value in each key column. If so, isRow need not read it again.
+func (d *detector) sawKey() bool {
+	isMissing := func(id int) bool { return d.texts[id] == "" || d.texts[id] == "null" }
+	return d.isRowText && len(d.keys) > 0 && !slices.ContainsFunc(d.keys, isMissing)
+}
+
+func (d *detector) detect(rec *connectors.Record) Finding {
+	d.isRowText = false
 	s := valueText(rec)
 	_, flat := rec.Header(flatHeader)
 	none := func(encoding, why string) Finding {
@@ -113,25 +156,29 @@ func Detect(rec *connectors.Record) Finding {
 	}
 
 	f := Finding{Encoding: "json"}
-	texts, set, n, ok := topMembers(s, i)
+	texts := &d.texts
+	set, n, ok := d.readMembers(d.names, s, i)
 	if !ok {
 		return Finding{Encoding: "unknown", Why: "the value is not JSON"}
 	}
 
+	isRowText := true
 	if n == 2 && set&(1<<mSchema|1<<mPayload) == 1<<mSchema|1<<mPayload {
+		isRowText = texts[mPayload][0] == '{' && js.MayBeSchema(texts[mSchema])
 		if texts[mPayload] == "null" && js.MayBeSchema(texts[mSchema]) {
 			return none("json-schema", "the payload is null")
 		}
 
 		if texts[mPayload][0] == '{' {
 			f.Encoding = "json-schema"
-			texts, set, n, ok = topMembers(texts[mPayload], 0)
+			set, n, ok = d.readMembers(d.payloadNames, texts[mPayload], 0)
 			if !ok {
 				return Finding{Encoding: "unknown", Why: "the value is not JSON"}
 			}
 		}
 	}
 
+	d.isRowText = isRowText
 	has := func(members ...int) bool {
 		for _, m := range members {
 			if set&(1<<m) == 0 {
@@ -199,29 +246,30 @@ func valueText(rec *connectors.Record) string {
 	return s
 }
 
-func topMembers(s string, i int) (texts [40]string, set uint64, n int, ok bool) {
-	names := js.NewNames(detectNames...)
+// readMembers sets texts to the members of the object at i. It returns the set of their numbers, and their count.
+func (d *detector) readMembers(names *js.Names, s string, i int) (set uint64, n int, ok bool) {
+	clear(d.texts[:])
 	i, more := js.Open(s, i, '}')
 	for more {
 		id, at := names.Read(s, i, n)
 		if at < 0 {
-			return texts, set, n, false
+			return set, n, false
 		}
 		i = js.Skip(s, at)
 		if i < 0 {
-			return texts, set, n, false
+			return set, n, false
 		}
 
-		texts[id] = s[at:i]
+		d.texts[id] = s[at:i]
 		set |= 1 << id
 		n++
 		i, more = js.Next(s, i, '}')
 		if i < 0 {
-			return texts, set, n, false
+			return set, n, false
 		}
 	}
 
-	return texts, set, n, js.Space(s, i) == len(s)
+	return set, n, js.Space(s, i) == len(s)
 }
 
 // maxwellType reports whether a type is one of Maxwell's: insert, bootstrap-start, table-create, and so on.

@@ -106,6 +106,8 @@ type Decoder struct {
 	plans     map[planKey]*plan
 	derived   *derived.Columns
 	added     map[addedColumn]*connectors.Shape
+	// plain is the source block of the last record without metadata, and what it depends on.
+	plain struct{ topic, connector, source string }
 }
 
 // planKey names a plan: a header __op marks a row whose columns do not.
@@ -140,7 +142,7 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 	c := connectors.Change{Record: rec}
 	full, none, err := d.inner.Flat(rec)
 	if err != nil {
-		return dst, err
+		return dst, event.Explain(rec, err)
 	}
 
 	meta := map[string]connectors.Value{}
@@ -341,6 +343,11 @@ func (d *Decoder) connectorOf(rec *connectors.Record, meta map[string]connectors
 
 // place rebuilds the source block from the metadata and lets package debezium read it.
 func (d *Decoder) place(c *connectors.Change, rec *connectors.Record, meta map[string]connectors.Value, connector string) error {
+	isPlain := len(meta) == 0
+	if isPlain && d.plain.topic == rec.Topic && d.plain.connector == connector && d.plain.source != "" {
+		return d.inner.Place(c, d.plain.source)
+	}
+
 	src := map[string]any{"connector": connector}
 	for name, v := range meta {
 		field, ok := strings.CutPrefix(name, "source.")
@@ -379,7 +386,14 @@ func (d *Decoder) place(c *connectors.Change, rec *connectors.Record, meta map[s
 	if err != nil {
 		return connectors.Poison(connectors.ClassBadValue, "metadata: %v", err)
 	}
-	return d.inner.Place(c, string(b))
+
+	source := string(b)
+	if isPlain {
+		d.plain.topic = strings.Clone(rec.Topic)
+		d.plain.connector = strings.Clone(connector)
+		d.plain.source = source
+	}
+	return d.inner.Place(c, source)
 }
 
 func number(v connectors.Value) int64 {

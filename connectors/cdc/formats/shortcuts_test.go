@@ -69,6 +69,8 @@ func shortcutValues(row string) []string {
 var shortcutSettings = []map[string]string{
 	{"cdc.format": "debezium"},
 	{"cdc.format": "debezium", "silver.keys": "id"},
+	{"cdc.format": "auto"},
+	{"cdc.format": "auto", "silver.keys": "id"},
 	{"cdc.format": "append"},
 	{"cdc.format": "append", "format.append.split": "lines", "format.append.metadata": "offset"},
 }
@@ -105,7 +107,10 @@ func compareWithNewDecoders(t rapid.TB, settings map[string]string, records []co
 			later = append(later, func() { compare(kept, keptErr) })
 
 			// A read beyond the record panics, and whatever the decoder keeps of it is overwritten.
-			lent := connectors.Record{Key: slices.Clip(bytes.Clone(record.Key)), Value: slices.Clip(bytes.Clone(record.Value))}
+			lent := record
+			lent.Key = slices.Clip(bytes.Clone(record.Key))
+			lent.Value = slices.Clip(bytes.Clone(record.Value))
+
 			var err error
 			got, err = experienced.Decode(got[:0], &lent)
 			compare(got, err)
