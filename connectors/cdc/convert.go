@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/internal/hoist"
 	"sluice.io/sluice/internal/notice"
@@ -120,6 +121,11 @@ func (r *Registry) converted(d connectors.Decoder, format string, o Options) (co
 	c.textValues = o.ValueConverter.Class == config.StringConverter
 	c.writtenKey, _ = key.(Written)
 	c.writtenValue, _ = value.(Written)
+	if o.MayExtend != nil {
+		c.file, _ = value.(*registry.Converter)
+		c.mayExtend = o.MayExtend
+	}
+
 	if b, ok := d.(connectors.Rebuilder); ok {
 		return &rebuilding{converting: c, Rebuilder: b}, nil
 	}
@@ -138,6 +144,9 @@ type converting struct {
 
 	writtenKey, writtenValue Written             // key and value, if they are Written
 	schemas                  *connectors.Schemas // those of the last record that had any
+
+	file      *registry.Converter // value, if its schema may replace those of stored records
+	mayExtend func(*connectors.Record) (bool, error)
 }
 
 type rebuilding struct {
@@ -147,6 +156,32 @@ type rebuilding struct {
 
 // Decode implements connectors.Decoder. It adds schemas that are stored elsewhere to the record, so that bronze keeps them.
 func (d *converting) Decode(dst []connectors.Change, rec *connectors.Record) ([]connectors.Change, error) {
+	if d.file == nil || rec.Schemas == nil {
+		return d.decode(dst, rec)
+	}
+	current, onlyAdds := d.file.Outdated(rec)
+	if !onlyAdds {
+		return d.decode(dst, rec)
+	}
+
+	isAllowed, err := d.mayExtend(rec)
+	if err != nil {
+		return dst, err
+	}
+
+	if isAllowed {
+		stored := rec.Schemas
+		d.setSchemas(rec, connectors.Schemas{Key: stored.Key, Value: current})
+		if out, err := d.decode(dst, rec); err == nil {
+			return out, nil
+		}
+		rec.Schemas = stored // The producer has used a new number for something else, which must not cost the row.
+	}
+	return d.decode(dst, rec)
+}
+
+// decode is Decode with the schemas that the record has, if any.
+func (d *converting) decode(dst []connectors.Change, rec *connectors.Record) ([]connectors.Change, error) {
 	d.rec = *rec
 	var s connectors.Schemas
 	var keyErr, err error
@@ -230,9 +265,13 @@ func (d *converting) keep(rec *connectors.Record, s connectors.Schemas) {
 	if has := rec.Schemas; has != nil {
 		s.Key, s.Value = cmp.Or(has.Key, s.Key), cmp.Or(has.Value, s.Value)
 	}
-	if s == (connectors.Schemas{}) {
-		return
+	if s != (connectors.Schemas{}) {
+		d.setSchemas(rec, s)
 	}
+}
+
+// setSchemas gives a record its schemas, in memory that it shares with the previous one if they are equal.
+func (d *converting) setSchemas(rec *connectors.Record, s connectors.Schemas) {
 	if d.schemas == nil || *d.schemas != s {
 		d.schemas = new(s) // &s would allocate in every call
 	}

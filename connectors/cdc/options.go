@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/internal/derived"
@@ -55,6 +56,9 @@ type Options struct {
 	Keys events.Keys
 	// Notices takes what the operator must know about records that decode without an error. It may be nil.
 	Notices notice.Board
+	// MayExtend reports whether a stored record may be read with the present schema.file, which only adds Protobuf fields to the schema
+	// that came with it. If MayExtend is nil, all records keep their schemas.
+	MayExtend func(*connectors.Record) (bool, error)
 
 	derived *derived.Columns // those of Config; NewAuto sets it
 }

@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/connectors/internal/schemafile"
 )
 
 // Converters that use schema registries.
@@ -99,6 +101,9 @@ func registryConverters(kind Definition) []Plugin {
 	}
 	file := medium(SchemaFile, String, nil, "A file on each node with the schema of records that name none (.avsc, .proto or .json); then "+
 		"no registry is needed.")
+	message := medium(schemafile.MessageOption, String, nil, "The message of a .proto file that the records contain. Empty: the first one.")
+	message.needs(anyValue(nextVersion))
+
 	tls := func(prefix string) (out []Definition) {
 		for _, d := range []Definition{
 			medium("truststore.location", String, nil, "A JKS, PKCS#12 or PEM file with the authorities to trust for the registry."),
@@ -131,6 +136,7 @@ func registryConverters(kind Definition) []Plugin {
 		medium("proxy.host", String, nil, "Host of the proxy to the registry."),
 		medium("proxy.port", Int, nil, "Port of that proxy."),
 		file,
+		message,
 	}, append(confluentOAuth(), tls("schema.registry.ssl.")...)...)
 
 	apicurio := append([]Definition{
@@ -148,6 +154,7 @@ func registryConverters(kind Definition) []Plugin {
 		medium("apicurio.auth.username", String, nil, "User for the registry."),
 		medium("apicurio.auth.password", Password, nil, "Password for the registry."),
 		file,
+		message,
 	}, append(apicurioOAuth(), tls("apicurio.registry.tls.")...)...)
 
 	var out []Plugin

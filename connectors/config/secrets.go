@@ -196,21 +196,3 @@ func secretFile(path string) (string, error) {
 	}
 	return text, err
 }
-
-// schemaFiles applies the limits of references to the files of schemas in a new configuration.
-func (e *evaluation) schemaFiles() {
-	s := e.defaults.Secrets
-	for _, key := range []string{"key.converter." + SchemaFile, "value.converter." + SchemaFile} {
-		if e.resolved[key] == nil || e.defaults.accepted {
-			continue
-		}
-
-		switch path := strings.TrimSpace(*e.resolved[key]); {
-		case path == "":
-		case s.closed(path):
-			e.fail(key, "this location belongs to the node, and connectors may not read it: keep schemas in a separate directory")
-		case !s.allowed(path):
-			e.fail(key, "config.providers.file.paths does not allow this file to be read: put it in "+strings.Join(s.Paths, " or "))
-		}
-	}
-}

@@ -6,10 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/config"
 )
 
-// Reach calls the registries that a connector names. It returns the problems under the keys that hold the addresses.
+// Reach calls the registries that a connector names, and reads its schema files. It returns the problems under the keys that name them.
 func Reach(ctx context.Context, s *config.Sink) []config.Problem {
 	var out []config.Problem
 	for _, side := range []struct {
@@ -17,11 +18,11 @@ func Reach(ctx context.Context, s *config.Sink) []config.Problem {
 		c    config.Converter
 	}{{"key.converter.", s.KeyConverter}, {"value.converter.", s.ValueConverter}} {
 		key := address(side.c.Class)
-		if !slices.Contains(config.RegistryConverters(), side.c.Class) || (side.c.Options[key] == "" && side.c.Class != config.GlueAvro) {
+		if !slices.Contains(config.RegistryConverters(), side.c.Class) {
 			continue
 		}
 
-		if err := Check(ctx, side.c); err != nil {
+		if err := reachSchemas(ctx, side.c); err != nil {
 			if wrong, ok := errors.AsType[*ConfigError](err); ok {
 				key, err = wrong.Key, errors.New(wrong.Problem)
 			}
@@ -30,6 +31,20 @@ func Reach(ctx context.Context, s *config.Sink) []config.Problem {
 	}
 
 	return out
+}
+
+// reachSchemas checks the file and the registry of a converter, as far as it has them.
+func reachSchemas(ctx context.Context, c config.Converter) error {
+	if file := strings.TrimSpace(c.Options[config.SchemaFile]); file != "" {
+		if _, err := unframed(registry.New(nil, false), file, c); err != nil {
+			return err
+		}
+	}
+
+	if c.Options[address(c.Class)] == "" && c.Class != config.GlueAvro {
+		return nil
+	}
+	return Check(ctx, c)
 }
 
 // address returns the option that holds the address of a converter's registry.

@@ -1,13 +1,15 @@
 package registry
 
 import (
-	"os"
+	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/internal/schemafile"
 )
 
 // Register adds the converters that use schema registries to the formats of a node.
@@ -46,29 +48,37 @@ func (r *Registries) converter(c config.Converter, key bool) (cdc.Converter, err
 
 // unframed sets the schema of a converter to that in a file.
 func unframed(made *registry.Converter, file string, c config.Converter) (cdc.Converter, error) {
-	if info, err := os.Stat(file); err == nil && (!info.Mode().IsRegular() || info.Size() > maxAnswer) {
-		return nil, wrong(config.SchemaFile, "%s is not a file of at most %d MiB", file, maxAnswer>>20)
-	}
-	text, err := os.ReadFile(file)
+	d, err := documentIn(file, c)
 	if err != nil {
-		return nil, wrong(config.SchemaFile, "the file cannot be read on this node: %v", err)
+		return nil, wrong(config.SchemaFile, "%v", err)
 	}
-
-	d := registry.Document{Type: languageOf(c.Class), Schema: string(text)}
-	ending := filepath.Ext(file)
-	switch ending {
-	case ".avsc":
-		d.Type = registry.Avro
-	case ".proto":
-		d.Type = registry.Protobuf
-	}
-
 	if err := made.Unframed(d); err != nil {
-		if ending != ".avsc" && ending != ".proto" && !strings.HasSuffix(file, ".schema.json") { // parsers quote what may be a secret
-			return nil, wrong(config.SchemaFile, "%s is not a valid schema; to see why, give it a name that ends in .avsc, .proto or "+
-				".schema.json", file)
-		}
-		return nil, wrong(config.SchemaFile, "%s: %v", file, err)
+		return nil, wrong(config.SchemaFile, "%v", schemafile.Invalid(file, err))
 	}
 	return made, nil
+}
+
+// documentIn returns the schema in a file. It includes the imports, so that bronze stays readable without any of the files.
+func documentIn(file string, c config.Converter) (registry.Document, error) {
+	text, err := schemafile.Read(file)
+	if err != nil {
+		return registry.Document{}, err
+	}
+	if filepath.Ext(file) == ".avsc" {
+		return registry.Document{Type: registry.Avro, Schema: text}, nil
+	}
+	if !schemafile.IsProtobuf(c.Class, file) {
+		return registry.Document{Type: languageOf(c.Class), Schema: text}, nil
+	}
+
+	imports, err := schemafile.Imports(file, text, schemafile.Read)
+	if err != nil {
+		return registry.Document{}, err
+	}
+
+	d := registry.Document{Type: registry.Protobuf, Schema: text, Message: strings.TrimSpace(c.Options[schemafile.MessageOption])}
+	for _, name := range slices.Sorted(maps.Keys(imports)) {
+		d.References = append(d.References, registry.Reference{Name: name, Schema: imports[name]})
+	}
+	return d, nil
 }

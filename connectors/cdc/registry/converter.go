@@ -32,6 +32,10 @@ type Converter struct {
 	last           choice
 	used           *Schema // of the last record; nil: it was passed through
 
+	// compared is the stored schema that Outdated has seen last, and onlyAdds its result.
+	compared *Schema
+	onlyAdds bool
+
 	notices *noticer // nil: nobody takes any
 
 	slab []byte

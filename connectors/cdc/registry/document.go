@@ -28,7 +28,7 @@ const (
 type Document struct {
 	Type   string `json:"schemaType"`
 	Schema string `json:"schema"`
-	// References are the schemas that this one uses types of; each comes after those that it needs itself.
+	// References are the schemas that this one uses types of; in Avro, each comes after those that it needs itself.
 	References []Reference `json:"references,omitempty"`
 	// Message is the name of the Protobuf message that the data holds.
 	Message string `json:"message,omitempty"`
@@ -78,6 +78,8 @@ type Schema struct {
 	sentErr error
 	// head and tail surround the text of a value.
 	head, tail string
+	// protobuf is nil for other languages, and for data that is compressed or wrapped.
+	protobuf *protobuf.Program
 }
 
 // schemas caches compiled documents, by text and by number. They are few, and compiling is a pure function, so all
@@ -176,6 +178,9 @@ func (s *Schema) compile(d Document) error {
 			return err
 		}
 		s.program, s.connect = p.Append, p.Schema
+		if !d.Zlib && d.End == 0 {
+			s.protobuf = p
+		}
 	case JSON:
 		p, err := jsonschema.Compile(d.Schema, d.byName(), d.Also)
 		if err != nil {

@@ -85,7 +85,9 @@ type member struct {
 
 // Program converts the values of one message type. It is immutable.
 type Program struct {
-	root *node
+	root    *node
+	file    *file
+	message protoreflect.MessageDescriptor
 	// Schema is the Connect schema of the values, or nil if they have none.
 	Schema *connect.Schema
 }
@@ -102,7 +104,7 @@ func Compile(text string, imports map[string]string, message string) (*Program, 
 		return nil, err
 	}
 	if o, ok := freeJSON[m.FullName()]; ok {
-		return &Program{root: &node{op: o}}, nil
+		return &Program{root: &node{op: o}, file: f, message: m}, nil
 	}
 
 	c := newCompiler(f)
@@ -119,7 +121,7 @@ func Compile(text string, imports map[string]string, message string) (*Program, 
 	if x.schema.Size() > connect.MaxNodes {
 		return nil, fmt.Errorf("the Protobuf schema: it has more than %d types when all references are expanded", connect.MaxNodes)
 	}
-	return &Program{root: x.node, Schema: x.schema}, nil
+	return &Program{root: x.node, file: f, message: m, Schema: x.schema}, nil
 }
 
 type made struct {
@@ -271,7 +273,7 @@ func (c *compiler) members(x *made, m protoreflect.MessageDescriptor) error {
 
 		group := oneofs[o.FullName()]
 		if group == nil { // at the place of its first member
-			name := string(o.Name()) + "_" + strconv.Itoa(o.Index())
+			name := oneofColumn(d)
 			group = c.member(&connect.Schema{Type: "struct", Optional: true}, name, m, int(f.number), oneofEncoding)
 			oneofs[o.FullName()], places[o.FullName()] = group, len(x.node.shown)
 			x.node.shown = append(x.node.shown, member{text: between(len(x.node.shown)) + connect.Quote(name) + ":", field: -1})
@@ -284,6 +286,15 @@ func (c *compiler) members(x *made, m protoreflect.MessageDescriptor) error {
 	}
 
 	return nil
+}
+
+// oneofColumn returns the name of the member that has the oneof of a field, or "" if the field is in none.
+func oneofColumn(d protoreflect.FieldDescriptor) string {
+	o := d.ContainingOneof()
+	if o == nil || o.IsSynthetic() {
+		return ""
+	}
+	return string(o.Name()) + "_" + strconv.Itoa(o.Index())
 }
 
 // between returns the text in front of the i-th member of an object.

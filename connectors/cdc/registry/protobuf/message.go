@@ -112,7 +112,12 @@ func find(f protoreflect.FileDescriptor, name string) (protoreflect.MessageDescr
 	if m := lookup(f, name); m != nil {
 		return m, nil
 	}
-	return nil, fmt.Errorf("the Protobuf schema: it has no message %s", name)
+
+	var names []string
+	for i := range f.Messages().Len() {
+		names = append(names, string(f.Messages().Get(i).FullName()))
+	}
+	return nil, fmt.Errorf("the Protobuf schema: it has no message %s; use one of: %s", name, strings.Join(names, ", "))
 }
 
 // lookup returns the message with a full name. Failing that it returns the outermost one with the last part of the

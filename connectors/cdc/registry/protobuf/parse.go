@@ -48,7 +48,12 @@ type meta struct {
 func parse(text string, imports map[string]string) (*file, error) {
 	texts := maps.Clone(builtin)
 	maps.Copy(texts, imports)
-	texts[mainFile] = text
+	main := mainFile
+	for texts[main] != "" { // An import has that name.
+		main = "_" + main
+	}
+	texts[main] = text
+
 	f := &file{metas: map[protoreflect.FullName]meta{}}
 	load := func(name string) (protocompile.SearchResult, error) {
 		text, ok := texts[name]
@@ -60,7 +65,7 @@ func parse(text string, imports map[string]string) (*file, error) {
 	}
 
 	c := protocompile.Compiler{Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(load)), MaxParallelism: 1}
-	out, err := c.Compile(context.Background(), mainFile)
+	out, err := c.Compile(context.Background(), main)
 	if err != nil {
 		return nil, &SchemaError{err}
 	}
