@@ -12,9 +12,11 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
@@ -138,7 +140,12 @@ func (j *job) newScrubber(ctx context.Context, sc *scope) (*scrub.Scrubber, erro
 		return nil, err
 	}
 
-	s, err := scrub.New(j.Formats, cfg)
+	mayExtend := scrub.ExtendAll
+	if j.receipt.Column != "" { // An edit makes the new fields part of a record, where an earlier erasure no longer keeps them hidden.
+		mayExtend = bans.ExtendUnerased(ctx, func() (store.Bucket, error) { return j.lake, nil }, j.id)
+	}
+
+	s, err := scrub.NewExtending(j.Formats, cfg, mayExtend)
 	if err != nil {
 		return nil, err
 	}

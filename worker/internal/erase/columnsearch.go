@@ -58,6 +58,8 @@ type rowKind struct {
 type trial struct {
 	// records counts the records that would change, inKey those whose key repeats the value, and opaque those that cannot be read.
 	records, inKey, opaque int
+	// misread counts the records in which only the present schema.file shows the values.
+	misread int
 	// removals reports whether a source may update or delete rows.
 	removals bool
 	events   int
@@ -242,6 +244,10 @@ func (cs *columnSearch) try(r *connectors.Record, wasDecoded bool) error {
 		return nil
 	}
 
+	if err := cs.checkStoredSchema(r, changes); err != nil {
+		return err
+	}
+
 	changes = cs.scrubber.Open(changes)
 	for i := range changes {
 		cs.note(&changes[i])
@@ -390,6 +396,7 @@ func (cs *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 		}
 	}
 
+	cs.reportMisread()
 	if cs.records > 0 && cs.inKey*2 > cs.records {
 		cs.miss("the keys of the Kafka records, which repeat them: erase the rows, or set bronze.retention.ms")
 	}

@@ -126,6 +126,7 @@ func (j *job) searchWhere(ctx context.Context, sc *scope) (*found, error) {
 
 	x.noteNotFound()
 	x.missDirect()
+	x.reportMisread()
 	if len(x.suspects) > 0 {
 		x.miss("%s", x.describeSuspects())
 	}
@@ -221,7 +222,7 @@ func (ws *whereSearch) take(r *connectors.Record, wasDecoded bool) error {
 
 	indexes := ws.selectChanges(r, changes)
 	if len(changes) > 0 && len(indexes) == 0 {
-		return nil
+		return ws.checkUnselected(r)
 	}
 	isShared := len(indexes) < len(changes)
 	for i := range ws.readers {
@@ -242,6 +243,7 @@ func (ws *whereSearch) take(r *connectors.Record, wasDecoded bool) error {
 		ws.found.Shared.Add(r.Topic, r.Partition, r.Offset)
 	case len(changes) == 0:
 		ws.noteSuspect(r)
+		return ws.checkUnselected(r)
 	}
 
 	return nil

@@ -56,6 +56,8 @@ type Scrubber struct {
 	opener    connectors.Decoder
 	// converter turns data of a schema registry into JSON, with the schema that dec has added to the record.
 	converter *registry.Converter
+	// configured is the connector's own converter of values if that has a schema.file, and otherwise nil.
+	configured cdc.Converter
 	// isText means that the connector's values are JSON as they are.
 	isText bool
 	// beforePrefix is the result of beforePrefixOf.
@@ -70,7 +72,13 @@ type Scrubber struct {
 
 // New returns a Scrubber for the records that a sink reads.
 func New(formats *cdc.Registry, cfg *config.Sink) (*Scrubber, error) {
+	return NewExtending(formats, cfg, ExtendAll)
+}
+
+// NewExtending is like New, with the given cdc.Options.MayExtend. An edited record keeps the fields that a newer schema has shown.
+func NewExtending(formats *cdc.Registry, cfg *config.Sink, mayExtend func(*connectors.Record) (bool, error)) (*Scrubber, error) {
 	o := cdc.OptionsOf(cfg)
+	o.MayExtend = mayExtend
 	o.Before = cdc.BeforeAlways
 	dec, err := formats.New(cfg.Format, o)
 	if err != nil {
@@ -85,6 +93,14 @@ func New(formats *cdc.Registry, cfg *config.Sink) (*Scrubber, error) {
 		batchPath:    config.SplitMember(cfg.Raw[config.AppendSplitKey]),
 		isText:       cfg.ValueConverter.Class == "" || cfg.ValueConverter.Class == config.JSONConverter,
 	}
+
+	if cfg.ValueConverter.Options[config.SchemaFile] != "" {
+		s.configured, err = formats.ValueConverter(o)
+		if err != nil {
+			return nil, err
+		}
+	}
+
 	if s.envelopes.Exist() {
 		s.opener, err = formats.New(s.envelopes.format, o)
 	}
@@ -137,23 +153,29 @@ func IsOpaque(rec *connectors.Record) bool {
 }
 
 // Without returns a record without the values of a column, or rec itself if it has none. The result shares memory with rec. Data of a
-// schema registry becomes JSON that carries its schema.
+// schema registry becomes JSON that carries its schema. Undeclared fields are removed too.
 func (s *Scrubber) Without(rec *connectors.Record, c *Column) (*connectors.Record, error) {
-	if s.isText && rec.Schemas == nil && !c.mayBeIn(rec) {
+	if s.lacks(rec, c) {
 		return rec, nil
 	}
-	return s.without(rec, c)
+	return s.without(rec, c, true)
 }
 
 // WithoutUnlessInKey is like Without, but also returns ErrKey if only the record's key names the column, as that of a tombstone does.
+// It does not edit a record for its undeclared fields alone, because one list of excluded columns applies to many topics.
 func (s *Scrubber) WithoutUnlessInKey(rec *connectors.Record, c *Column) (*connectors.Record, error) {
-	if c.IsNamedIn(string(rec.Key)) {
-		return s.without(rec, c)
+	if !c.IsNamedIn(string(rec.Key)) && s.lacks(rec, c) {
+		return rec, nil
 	}
-	return s.Without(rec, c)
+	return s.without(rec, c, false)
 }
 
-func (s *Scrubber) without(rec *connectors.Record, c *Column) (*connectors.Record, error) {
+// lacks reports whether the text of a record already shows that it needs no change.
+func (s *Scrubber) lacks(rec *connectors.Record, c *Column) bool {
+	return s.isText && rec.Schemas == nil && !c.mayBeIn(rec)
+}
+
+func (s *Scrubber) without(rec *connectors.Record, c *Column, dropsUndeclared bool) (*connectors.Record, error) {
 	original, changes, err := s.begin(rec)
 	if err != nil {
 		return nil, err
@@ -177,6 +199,9 @@ func (s *Scrubber) without(rec *connectors.Record, c *Column) (*connectors.Recor
 		return nil, err
 	}
 
+	if dropsUndeclared {
+		out = s.withoutUndeclared(out)
+	}
 	if bytes.Equal(out.Value, original.Value) && len(out.Headers) == len(original.Headers) {
 		return rec, nil
 	}
