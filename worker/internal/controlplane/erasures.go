@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/erase"
+	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -278,7 +279,7 @@ func (n erasingNode) Reading(s *delta.Snapshot) (*config.Sink, connectors.Decode
 	if err != nil {
 		return nil, nil, err
 	}
-	dec, err := sink.Decoder(n.Formats, cfg)
+	dec, err := sink.ExtendingDecoder(n.Formats, cfg, scrub.ExtendAll) // The table's key may be a field that stored schemas lack.
 	return cfg, dec, err
 }
 

@@ -12,11 +12,19 @@ import (
 // Decoder returns a decoder for a sink's format, followed by its transforms, for use outside of tasks. It raises no notices, and has no
 // keys for personal data.
 func Decoder(formats *cdc.Registry, cfg *config.Sink) (connectors.Decoder, error) {
+	return ExtendingDecoder(formats, cfg, nil)
+}
+
+// ExtendingDecoder is like Decoder, with the given cdc.Options.MayExtend.
+func ExtendingDecoder(formats *cdc.Registry, cfg *config.Sink, may func(*connectors.Record) (bool, error)) (connectors.Decoder, error) {
 	chain, err := cfg.Chain()
 	if err != nil {
 		return nil, err
 	}
-	return DecoderWith(formats, cfg, chain, cdc.OptionsOf(cfg))
+
+	o := cdc.OptionsOf(cfg)
+	o.MayExtend = may
+	return DecoderWith(formats, cfg, chain, o)
 }
 
 // DecoderWith returns a decoder for a sink's format with some options, followed by a chain of transforms.

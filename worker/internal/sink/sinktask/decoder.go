@@ -7,14 +7,23 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 )
 
 // Decoder returns a decoder for the connector's format, followed by its transforms.
 func (u *TaskRun) Decoder(cfg *config.Sink) (connectors.Decoder, error) {
-	return u.Runner.Decoder(cfg, u.Notices)
+	chain, err := cfg.Chain()
+	if err != nil {
+		return nil, err
+	}
+
+	o := u.Runner.decoderOptions(cfg, u.Notices)
+	o.MayExtend = bans.ExtendUnerased(u.Hard, func() (store.Bucket, error) { return u.Runner.Host.Lake(u.Hard, cfg.LakeURL) }, "")
+	return sink.DecoderWith(u.Runner.Options.Formats, cfg, chain, o)
 }
 
 // Decoder returns such a decoder for a run that raises its notices on a board.
@@ -28,12 +37,16 @@ func (r *Runner) Decoder(cfg *config.Sink, board notice.Board) (connectors.Decod
 
 // DecoderWith is like Decoder, with a chain of transforms that the caller has made.
 func (r *Runner) DecoderWith(cfg *config.Sink, chain *smt.Chain, board notice.Board) (connectors.Decoder, error) {
+	return sink.DecoderWith(r.Options.Formats, cfg, chain, r.decoderOptions(cfg, board))
+}
+
+func (r *Runner) decoderOptions(cfg *config.Sink, board notice.Board) cdc.Options {
 	o := cdc.OptionsOf(cfg)
 	o.Notices = board
 	if cfg.EventKeys != nil {
 		o.Keys = r.Host.Keys(cfg.EventKeys)
 	}
-	return sink.DecoderWith(r.Options.Formats, cfg, chain, o)
+	return o
 }
 
 // MergesUnpacked reports whether a merge keeps every change unpacked, because it stores all of them or gives each another key.

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/taskkit/keydecoder"
@@ -153,7 +154,8 @@ func Why(ctx context.Context, o sinktask.WhyOptions, q silver.Question) (*silver
 	}
 
 	o.Config = o.Config.ForTable(o.Table, slices.Collect(maps.Keys(feeds))...)
-	p := &past{lake: o.Lake, cfg: o.Config, asked: o.Table, feeds: slices.Sorted(maps.Keys(feeds)), decoder: decoderOf(o.Formats)}
+	p := &past{lake: o.Lake, cfg: o.Config, asked: o.Table, feeds: slices.Sorted(maps.Keys(feeds))}
+	p.decoder = decoderOf(ctx, o.Formats, o.Lake)
 	if !o.Anywhere {
 		p.table = o.Table
 	}
@@ -166,8 +168,10 @@ func Why(ctx context.Context, o sinktask.WhyOptions, q silver.Question) (*silver
 }
 
 // decoderOf returns the counterpart of run.decoder for use outside of tasks.
-func decoderOf(formats *cdc.Registry) func(*config.Sink) (connectors.Decoder, error) {
-	return func(cfg *config.Sink) (connectors.Decoder, error) { return sink.Decoder(formats, cfg) }
+func decoderOf(ctx context.Context, formats *cdc.Registry, lake store.Bucket) func(*config.Sink) (connectors.Decoder, error) {
+	return func(cfg *config.Sink) (connectors.Decoder, error) {
+		return sink.ExtendingDecoder(formats, cfg, bans.ExtendUnerased(ctx, func() (store.Bucket, error) { return lake, nil }, ""))
+	}
 }
 
 // Begins says where the bronze tables begin, if retention has deleted records.

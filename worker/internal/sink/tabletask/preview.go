@@ -44,7 +44,7 @@ func Preview(ctx context.Context, o sinktask.PreviewOptions) (_ sinktask.Preview
 		return sinktask.Previewed{}, err
 	}
 	o.Config = continuation.Inherit(o.Config.ForTopics(o.Topics...), o.Table, o.Present).At(o.Table)
-	p := &previewRun{PreviewOptions: o, past: &past{lake: o.Lake, cfg: o.Config, decoder: decoderOf(o.Formats)}}
+	p := &previewRun{PreviewOptions: o, past: &past{lake: o.Lake, cfg: o.Config, decoder: decoderOf(ctx, o.Formats, o.Lake)}}
 	if layout.SharesTopics(o.Config) {
 		p.past.table = o.Table
 	}
