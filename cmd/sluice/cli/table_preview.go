@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/registry"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/notice"
@@ -83,6 +84,12 @@ func (a *app) preview(ctx context.Context, r *restClient, arg, connector string,
 		}
 	}()
 
+	allFormats, registries := formats.Default(), registry.New()
+	defer registries.Close()
+	if err := registries.Register(allFormats); err != nil {
+		return err
+	}
+
 	made, lacks, err := a.buildPreview(ctx, worker.PreviewOptions{
 		Lake:    lake,
 		Table:   page.Path,
@@ -90,7 +97,7 @@ func (a *app) preview(ctx context.Context, r *restClient, arg, connector string,
 		Into:    into,
 		Config:  cfg,
 		Topics:  plan.Topics,
-		Formats: formats.Default(),
+		Formats: allFormats,
 	})
 	if err != nil {
 		return changeError(target, err)

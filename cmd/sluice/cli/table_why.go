@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/registry"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/worker"
@@ -107,7 +108,13 @@ func (a *app) why(ctx context.Context, target string, client func() (*restClient
 	}
 	defer lake.Close()
 
-	o := worker.WhyOptions{Lake: lake, Table: strings.TrimPrefix(strings.TrimPrefix(path, root), "/"), Formats: formats.Default()}
+	allFormats, registries := formats.Default(), registry.New()
+	defer registries.Close()
+	if err := registries.Register(allFormats); err != nil {
+		return nil, err
+	}
+
+	o := worker.WhyOptions{Lake: lake, Table: strings.TrimPrefix(strings.TrimPrefix(path, root), "/"), Formats: allFormats}
 	o.Config, err = connectorConfig(ctx, client, name, url)
 	if err != nil {
 		fmt.Fprintf(a.Err, "events are read without the configuration of %s, so without its transforms: %v\n", name, err)

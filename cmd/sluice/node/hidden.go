@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/connectors/cdc/formats"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/lineage"
@@ -21,7 +21,7 @@ var _ api.ColumnLister = lakePort{}
 
 // ListColumns implements api.ColumnLister.
 func (l lakePort) ListColumns(ctx context.Context, c ownership.Connector) ([]restapi.Column, error) {
-	return l.Columns(ctx, formats.Default(), c)
+	return withOwnFormats(func(all *cdc.Registry) ([]restapi.Column, error) { return l.Columns(ctx, all, c) })
 }
 
 // staysOutOfCatalogs reports whether catalog.bronze=false concerns a table of the node's lake. Dead letters and the tables of deleted

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/ownership"
@@ -56,7 +55,7 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 		q.SilverOnly = q.SilverOnly || !api.MayRead(ctx, bronze)
 	}
 
-	o := worker.WhyOptions{Lake: b, Table: table, Formats: formats.Default()}
+	o := worker.WhyOptions{Lake: b, Table: table, Formats: n.formats}
 	var topics []string
 	writer := n.connectors.WriterOf(ctx, t.Cached())
 	if writer != nil { // the progress keeps the name of the first connector
