@@ -2,6 +2,7 @@ package config
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -228,6 +229,12 @@ func MissingClass(class string) string {
 // Drifts returns the settings of a source with which silver comes to differ from the database, including defaults. With byDebezium the
 // configuration is run by Debezium, which has more of them. It need not be one that Sluice accepts.
 func Drifts(props map[string]string, byDebezium bool) []capture.Finding {
+	if byDebezium && MissingClass(props["connector.class"]) != "" {
+		written := map[string]string{"skipped.operations": "t"}
+		maps.Copy(written, props)
+		return sourceClass{}.drifts(func(key string) string { return strings.ToLower(strings.TrimSpace(written[key])) }, true)
+	}
+
 	p := NewRegistry("").Connector(props["connector.class"])
 	if !p.ReadsDatabase() {
 		return nil

@@ -20,6 +20,8 @@ type Finding struct {
 	Urgent bool
 	// SlotInUse means that a process reads the source's replication slot.
 	SlotInUse bool
+	// SparesDebezium means that only Sluice's own source needs the change.
+	SparesDebezium bool `json:"-"`
 	// TextNumbers marks the warning about numeric columns that silver stores as text.
 	TextNumbers bool `json:",omitempty"`
 	// NeedsNode means that Repair has commands that only work while the source's node is running.

@@ -63,7 +63,7 @@ func (c *Config) IsControlTopic(topic string) bool {
 	}
 
 	// A router may send rows to a renamed topic or to the bare prefix, so those do not count.
-	hasStatements := c.IsMySQL && topic == c.TopicPrefix && len(c.list("transforms")) == len(c.Flatteners())
+	hasStatements := c.IsMySQL && topic == c.TopicPrefix && len(c.List("transforms")) == len(c.Flatteners())
 	return topic == c.ownHeartbeatTopic() || topic == c.Get("notification.sink.topic.name") || hasStatements
 }
 

@@ -1,13 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/url"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -36,13 +35,13 @@ func sourcePath(name, tail string, tables []string) string {
 
 func (a *app) sourceCheck(client clientFunc) *cobra.Command {
 	var file string
-	var sql bool
+	var sql, replace bool
 	c := &cobra.Command{
 		Use:   "check URL|NAME|FILE [key=value …]",
 		Short: "Check a database's settings and privileges, and print the fixes",
 		Long: "Print every missing setting and privilege, and one script that fixes them. The command changes nothing.\n" +
 			"The argument is a database URL, a connector name, or a connector configuration file. For a Debezium configuration, the\n" +
-			"command also reports the properties and defaults that would make silver differ from the database.\n" +
+			"command prints the steps that prepare Debezium and its sink. With --replace, it checks whether Sluice can run it instead.\n" +
 			"It exits with status 0 if it finds nothing worse than warnings, and with status 1 otherwise.",
 		Example: "  sluice source check postgres://app@localhost/shop\n  sluice source check shop\n  sluice source check debezium.json\n" +
 			"  sluice source check postgres://app@localhost/shop --sql | psql -U postgres shop",
@@ -60,19 +59,23 @@ func (a *app) sourceCheck(client clientFunc) *cobra.Command {
 				}
 			}
 
-			var found []capture.Finding
+			if replace && file == "" {
+				return usagef("--replace checks a configuration of Debezium: specify its file")
+			}
+
+			var report database.Report
 			var hint string
 			var err error
 			switch {
 			case file != "":
-				found, err = a.checkFile(cmd.Context(), file, args)
+				report, err = a.checkFile(cmd.Context(), file, args, replace)
 			case database.IsURL(args[0]):
 				var s *database.Source
 				var sink map[string]string
 				s, sink, err = a.sourceOfURL(args[0], args[1:])
 				if err == nil {
-					found, err = a.checkDatabase(cmd.Context(), s, sink)
-					hint = missingPasswordHint(s, found)
+					report.Findings, err = a.checkDatabase(cmd.Context(), s, sink)
+					hint = missingPasswordHint(s, report.Findings)
 				}
 			case len(args) > 1:
 				err = usagef("a connector is checked as it is configured: give only its name")
@@ -80,14 +83,14 @@ func (a *app) sourceCheck(client clientFunc) *cobra.Command {
 				var r *restClient
 				r, err = client()
 				if err == nil {
-					_, err = r.do(cmd.Context(), "POST", sourcePath(args[0], "/check", nil), nil, &found)
+					_, err = r.do(cmd.Context(), "POST", sourcePath(args[0], "/check", nil), nil, &report.Findings)
 				}
 			}
 
 			if err != nil {
 				return err
 			}
-			err = a.printFindings(found, sql)
+			err = a.printCheck(report, sql)
 			if err != nil && hint != "" {
 				return fmt.Errorf("%w; %s", err, hint)
 			}
@@ -97,6 +100,7 @@ func (a *app) sourceCheck(client clientFunc) *cobra.Command {
 
 	c.Flags().StringVarP(&file, "file", "f", "", "connector configuration file in YAML, JSON or properties format; - reads standard input")
 	c.Flags().BoolVar(&sql, "sql", false, "print only an SQL script, for piping into psql or mysql")
+	c.Flags().BoolVar(&replace, "replace", false, "check whether Sluice's own source can replace the Debezium connector in the file")
 	return c
 }
 
@@ -127,74 +131,39 @@ func namesFile(arg string) bool {
 }
 
 // checkFile checks a configuration that Debezium or Sluice may run.
-func (a *app) checkFile(ctx context.Context, file string, pairs []string) ([]capture.Finding, error) {
+func (a *app) checkFile(ctx context.Context, file string, pairs []string, replace bool) (database.Report, error) {
 	d, err := a.readConfig(file, pairs)
 	if err != nil {
-		return nil, err
+		return database.Report{}, err
 	}
 
-	props := maps.Clone(d.Config)
-	if props["name"] == "" {
-		props["name"] = d.Name
-		if d.Name == "" {
-			props["name"] = "source"
-		}
+	d.Config["name"] = cmp.Or(d.Config["name"], d.Name, "source")
+	if database.IsDebezium(d.Config) && !replace {
+		return database.CheckDebezium(ctx, d.Config), nil
 	}
 
-	class := props["connector.class"]
-	if !config.NewRegistry("").Connector(class).ReadsDatabase() {
-		_, err := config.ParseSource(props, config.Defaults{})
-		return nil, err
-	}
-	debezium := strings.HasPrefix(strings.TrimSpace(class), "io.debezium.")
-	var found []capture.Finding
-
-	if debezium {
-		for _, f := range config.Drifts(props, true) {
-			f.Warning = false // they are what this check is for
-			found = append(found, f)
-		}
-	}
-
-	// The database can be checked without the keys that Sluice refuses.
-	for _, e := range config.Validate(props).Entries {
-		if key := e.Definition.Name; len(e.Errors) > 0 && debezium && !config.NamesDatabase(key) && key != "topic.prefix" {
-			if !strings.HasPrefix(key, "transforms.") && !strings.HasPrefix(key, "predicates.") {
-				found = append(found, capture.Finding{Warning: true, Text: "Only Debezium can run this. " + e.Errors[len(e.Errors)-1]})
-			}
-			maps.DeleteFunc(props, func(k, _ string) bool { return k == key || strings.HasPrefix(k, key+".") })
-			if key == "name" {
-				props[key] = "source"
-			}
-		}
-	}
-
-	more, err := database.Check(ctx, props)
-	if err != nil { // such as a reference that only the worker can resolve
-		more = []capture.Finding{{Text: "The database was not checked: " + err.Error()}}
-	}
-
-	ours := config.Drifts(props, false)
-	for _, f := range more {
-		if !debezium || !slices.Contains(ours, f) {
-			found = append(found, f)
-		}
-	}
-
-	if debezium {
-		return database.ForDebezium(d.Config, found), nil
-	}
-	return found, nil
+	found, err := database.CheckOwnSource(ctx, d.Config)
+	return database.Report{Findings: found}, err
 }
 
-func (a *app) printFindings(found []capture.Finding, sql bool) error {
+func (a *app) printCheck(report database.Report, sql bool) error {
 	problems := 0
 	list := []map[string]any{}
-	for _, f := range found {
-		list = append(list, map[string]any{"text": f.Text, "repair": f.Repair, "warning": f.Ready()})
+	add := func(f capture.Finding, entry map[string]any) {
+		entry["text"] = f.Text
+		entry["repair"] = f.Repair
+		entry["warning"] = f.Ready()
+		list = append(list, entry)
 		if !f.Ready() {
 			problems++
 		}
+	}
+
+	for _, f := range report.Findings {
+		add(f, map[string]any{})
+	}
+	for i, s := range report.Steps {
+		add(s.Finding, map[string]any{"step": i + 1, "place": s.Place, "other_consumers": s.Consumers})
 	}
 
 	switch {
@@ -203,10 +172,10 @@ func (a *app) printFindings(found []capture.Finding, sql bool) error {
 			return err
 		}
 	case sql:
-		database.PrintSQL(a.Out, found)
+		report.PrintSQL(a.Out)
 	default:
-		database.Print(a.Out, found)
-		if problems == 0 {
+		report.Print(a.Out)
+		if problems == 0 && !report.SkipsDatabase {
 			fmt.Fprintln(a.Out, "The database is ready.")
 		}
 	}

@@ -16,13 +16,23 @@ func TestSourceCheckOfDebezium(t *testing.T) {
 	o := &operator{t: t, dir: t.TempDir()}
 	file := o.file("shop.json", fmt.Sprintf(`{"name": "shop", "config": {"topic.prefix": "shop", "database.dbname": "shop",
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "database.hostname": "127.0.0.1", "database.port": "%d",
-		"database.user": "app", "database.password": "hush", "transforms": "unwrap",
+		"database.user": "app", "database.password": "hush", "transforms": "unwrap", "plugin.name": "pgoutput",
+		"column.mask.hash.MD5.with.salt.hush": "public.users.mail",
 		"transforms.unwrap.type": "io.debezium.transforms.ExtractNewRecordState"}}`, ports.Free(t)))
 
 	o.run(exitFailure, "source check "+file, "skipped.operations=none", "publish.via.partition.root=true", "replace.null.with.default=false",
-		"Only Debezium can run this.*transforms", "cannot connect to PostgreSQL", "ALTER PUBLICATION dbz_publication", "!hush")
+		"!Only Debezium", "cannot connect to PostgreSQL", "ALTER PUBLICATION dbz_publication", "!hush")
 	o.run(exitFailure, "source check "+file+" skipped.operations=none", "!Truncates")
-	o.run(exitFailure, "source check "+file+" connector.class=io.debezium.connector.sqlserver.SqlServerConnector", "SQL Server itself")
+	o.run(exitFailure, "source check --replace "+file, "Only Debezium can run this.*transforms", "cannot connect", "!signal", "!hush")
+	o.run(exitFailure, "source check "+file+" predicates=p predicates.p.pattern=(?!x).* "+
+		"predicates.p.type=org.apache.kafka.connect.transforms.predicates.TopicNameMatches", "cannot connect")
+	o.run(0, "source check "+file+" table.whitelist=public.a", "not checked.*table.whitelist", "!is ready")
+
+	sqlServer := file + " connector.class=io.debezium.connector.sqlserver.SqlServerConnector"
+	o.run(0, "source check "+sqlServer, "provide.transaction.metadata=true", "database was not checked", "!is ready")
+	o.run(0, "source check --sql "+sqlServer, "-- Step 1, in Kafka", `!(?m)^[^-\n]`)
+	o.run(exitFailure, "source check --replace "+sqlServer, "SQL Server itself")
+	o.run(exitUsage, "source check --replace shop", "specify its file")
 }
 
 func TestPairsOfMirror(t *testing.T) {

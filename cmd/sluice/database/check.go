@@ -1,10 +1,12 @@
 package database
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
@@ -32,6 +34,56 @@ func CheckMirror(ctx context.Context, props, given map[string]string) ([]capture
 	}
 	maps.Copy(sink, given)
 	return new(worker.Connectors).CheckSourceFor(ctx, connector(props), connector(sink))
+}
+
+// CheckOwnSource is like Check for a file, which may have been written for Debezium. It reports the properties that only Debezium accepts.
+func CheckOwnSource(ctx context.Context, props map[string]string) (found []capture.Finding, err error) {
+	if !hasOwnSource(props) {
+		_, err := config.ParseSource(props, config.Defaults{})
+		return nil, err
+	}
+
+	if IsDebezium(props) {
+		var refused []config.Problem
+		props, refused = withoutRefused(props)
+		for _, p := range refused {
+			found = append(found, warning("Only Debezium can run this. "+p.Reason))
+		}
+	}
+
+	more, err := Check(ctx, props)
+	if err != nil {
+		more = append(config.Drifts(props, false), capture.Finding{Text: "The database was not checked: " + err.Error()})
+	}
+	return append(found, more...), nil
+}
+
+func hasOwnSource(props map[string]string) bool {
+	return config.NewRegistry("").Connector(props["connector.class"]).ReadsDatabase()
+}
+
+func warning(text string) capture.Finding { return capture.Finding{Warning: true, Text: text} }
+
+// withoutRefused removes the properties that Sluice's own source refuses, if the database can be checked without them.
+func withoutRefused(props map[string]string) (accepted map[string]string, refused []config.Problem) {
+	accepted = maps.Clone(props)
+	maps.DeleteFunc(accepted, func(key, _ string) bool { return strings.HasPrefix(key, "predicates") })
+
+	for _, e := range config.Validate(props).Entries {
+		key := e.Definition.Name
+		if len(e.Errors) == 0 || config.NamesDatabase(key) || key == "topic.prefix" {
+			continue
+		}
+
+		maps.DeleteFunc(accepted, func(k, _ string) bool { return k == key || strings.HasPrefix(k, key+".") })
+		if !strings.HasPrefix(key, "transforms.") && !strings.HasPrefix(key, "predicates.") {
+			reason := strings.ReplaceAll(e.Errors[len(e.Errors)-1], key, withoutSalt(key))
+			refused = append(refused, config.Problem{Key: withoutSalt(key), Reason: reason})
+		}
+	}
+
+	accepted["name"] = cmp.Or(accepted["name"], "source")
+	return accepted, refused
 }
 
 // Drop removes what a source has created in its database, and returns a sentence for each thing.

@@ -2,19 +2,126 @@ package database
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/debeziumprops"
 )
 
-// ForDebezium returns the findings about a configuration of Debezium with advice that does not need Sluice's own source.
-func ForDebezium(props map[string]string, found []capture.Finding) (advised []capture.Finding) {
+// IsDebezium reports whether a configuration is for one of Debezium's source connectors.
+func IsDebezium(props map[string]string) bool {
+	class := strings.TrimSpace(props["connector.class"])
+	return strings.HasPrefix(class, "io.debezium.") && (hasOwnSource(props) || config.MissingClass(class) != "")
+}
+
+// CheckDebezium returns what a connector that stays in Debezium needs, and what its sink needs. DESIGN.md has the rules for this advice.
+func CheckDebezium(ctx context.Context, props map[string]string) Report {
+	a := advise(props)
+	a.checkDatabase(ctx)
+	return a.Report
+}
+
+// properties are those of a connector.
+type properties = map[string]string
+
+// advisor writes the report for a Debezium connector. Its Config has the properties as they are after the steps so far.
+type advisor struct {
+	debeziumprops.Config
+	Report
+}
+
+// advise returns the advice that follows from the properties alone.
+func advise(props properties) *advisor {
+	a := &advisor{Config: debeziumprops.Config{Props: maps.Clone(props)}}
+	a.IsMySQL = a.Database() == "mysql" || a.Database() == "mariadb"
+	a.TopicPrefix = a.Get("topic.prefix")
+
+	follows := a.prepareFollowing()
+	a.orderTransactions()
+	a.fixValues()
+	a.fixTransforms()
+	if follows {
+		a.enableSignals()
+		a.describeSink()
+	}
+	return a
+}
+
+func (a *advisor) isPostgres() bool { return a.Database() == "postgresql" }
+
+// lacksPublication reports whether Debezium reads PostgreSQL with another plugin than pgoutput, as it does by default.
+func (a *advisor) lacksPublication() bool { return a.isPostgres() && !a.is("plugin.name", "pgoutput") }
+
+func (a *advisor) is(key, value string) bool { return strings.EqualFold(a.Get(key), value) }
+
+func (a *advisor) warn(text string) { a.Findings = append(a.Findings, warning(text)) }
+
+// change adds a step with those of some properties that Debezium does not have yet. It reports whether there are any.
+// The Repair of the finding is printed after them.
+func (a *advisor) change(f capture.Finding, consumers string, props properties) bool {
+	maps.DeleteFunc(props, a.is)
+	if len(props) == 0 {
+		return false
+	}
+
+	maps.Copy(a.Props, props)
+	f.Repair = strings.TrimSpace(propertyLines(props) + "\n" + f.Repair)
+	a.Steps = append(a.Steps, Step{Finding: f, Place: inDebezium, Consumers: consumers})
+	return true
+}
+
+// offer adds a warning with properties that could stop Debezium or its consumers. They are comments, so pasting them changes nothing.
+func (a *advisor) offer(text string, props properties) {
+	a.Findings = append(a.Findings, capture.Finding{Warning: true, Text: text, Repair: commentLines(props)})
+}
+
+// selectsTables matches the properties without which the check would give advice about other tables than Debezium's.
+var selectsTables = regexp.MustCompile(`^(table|collection)\..*list$|^(schema|database)\.(white|black)list$|^(slot|publication)\.name$`)
+
+// checkDatabase runs the check of Sluice's own source, and keeps the findings that also concern Debezium.
+func (a *advisor) checkDatabase(ctx context.Context) {
+	skip := func(reason string) {
+		a.SkipsDatabase = true
+		a.warn("The database was not checked, because " + reason + ". docs/cdc-formats.md lists what Debezium needs there.")
+	}
+	if !hasOwnSource(a.Props) {
+		skip("Sluice has no client for it")
+		return
+	}
+
+	props, refused := withoutRefused(a.Props)
+	if i := slices.IndexFunc(refused, func(p config.Problem) bool { return selectsTables.MatchString(p.Key) }); i >= 0 {
+		skip("only Debezium understands this " + refused[i].Key)
+		return
+	}
+
+	props["topic.prefix"] = "unused"
+	found, err := Check(ctx, props)
+	if err != nil {
+		found = []capture.Finding{{Text: "The database was not checked. If only Kafka Connect can resolve a value, leave the file as it is, " +
+			"and add PROPERTY=VALUE to this command: " + err.Error()}}
+	}
+
+	drifts := config.Drifts(props, false)
+	a.addDatabaseFindings(slices.DeleteFunc(found, func(f capture.Finding) bool { return slices.Contains(drifts, f) }))
+}
+
+var (
+	changesPublication = regexp.MustCompile(`(?i)publication`)
+	changesRecords     = regexp.MustCompile(`ALTER PUBLICATION|REPLICA IDENTITY|SET LOGGED|binlog_row_|include\.list=`)
+)
+
+func (a *advisor) addDatabaseFindings(found []capture.Finding) {
 	for _, f := range found {
 		switch {
+		case f.SparesDebezium, f.TextNumbers, a.lacksPublication() && changesPublication.MatchString(f.Text+f.Repair):
+			continue
 		case f.Cascades != "":
 			f.Text = fmt.Sprintf("table %s has a foreign key that changes its rows, and this server does not log cascaded changes, so Debezium "+
 				"misses them. Take a snapshot of the table after a parent row is deleted or changes its key. On this database, a snapshot can "+
@@ -23,147 +130,44 @@ func ForDebezium(props map[string]string, found []capture.Finding) (advised []ca
 				`# {"type": "blocking", "data-collections": [%q]}`, f.Table.String())
 		case f.SlotInUse:
 			f.Text = "the replication slot is in use, which is expected if this connector is already running. Otherwise choose another slot.name"
+		case changesRecords.MatchString(f.Repair):
+			f.Text += ". The fix changes what other consumers receive. If it adds a table, make sure that the table's topic exists first"
 		}
 
-		advised = append(advised, f)
+		a.Findings = append(a.Findings, f)
 	}
 
-	advised = append(advised, changedValues(props)...)
-	isPostgres := strings.Contains(props["connector.class"], ".postgresql.")
-	if isPostgres {
-		advised = append(advised, newTablesWarning(props))
-	}
-	if isPostgres || isBinlog(props) {
-		advised = append(advised, followingAdvice(props)...)
-	}
-	return advised
-}
-
-// changedValues warns of the defaults with which Debezium sends other values than some tables have.
-func changedValues(props map[string]string) (warnings []capture.Finding) {
-	turnOff := func(key, effect string) {
-		if !strings.EqualFold(props[key], "false") {
-			warnings = append(warnings, capture.Finding{Warning: true, Text: effect, Repair: key + "=false"})
-		}
-	}
-
-	if isBinlog(props) {
-		turnOff("enable.time.adjuster", "Years below 100 are changed, so the date 0001-01-01 is sent as 2001-01-01.")
-	}
-	for _, alias := range (&debeziumprops.Config{Props: props}).Flatteners() {
-		turnOff("transforms."+alias+".replace.null.with.default", "The transform "+alias+" can replace a NULL with the column's default.")
-	}
-	return warnings
-}
-
-// newTablesWarning applies to every mode of the publication, because the check recommends filtered instead of all_tables.
-func newTablesWarning(props map[string]string) capture.Finding {
-	return capture.Finding{
-		Warning: true,
-		Text: fmt.Sprintf("Unless the publication covers all tables, Debezium does not capture a table that is created later. Give such a "+
-			"table a primary key or REPLICA IDENTITY FULL. Then run ALTER PUBLICATION %s ADD TABLE, or restart the connector if it has "+
-			"publication.autocreate.mode=filtered. Finally, take a snapshot of the table (docs/schema-changes.md).",
-			cmp.Or(props["publication.name"], "dbz_publication")),
+	if a.isPostgres() && !a.lacksPublication() {
+		a.warn(fmt.Sprintf("Unless the publication covers all tables, Debezium does not capture a table that is created later. Give such a "+
+			"table a topic, and a primary key or REPLICA IDENTITY FULL. Then run ALTER PUBLICATION %s ADD TABLE, or restart the connector if "+
+			"it has publication.autocreate.mode=filtered. Finally, take a snapshot of the table (docs/schema-changes.md).",
+			cmp.Or(a.Get("publication.name"), "dbz_publication")))
 	}
 }
 
-func isBinlog(props map[string]string) bool {
-	return strings.Contains(props["connector.class"], ".mysql.") || strings.Contains(props["connector.class"], ".mariadb.")
+// blank returns the mark for a value that the user must fill in.
+func blank(name string) string {
+	return "<" + strings.ToUpper(strings.ReplaceAll(name, ".", "_")) + ">"
 }
 
-// followingAdvice returns what Debezium and its sink need so that the sink can request snapshots and check itself.
-func followingAdvice(props map[string]string) (advice []capture.Finding) {
-	missing := missingForSignals(props)
-	if len(missing) > 0 {
-		advice = append(advice, capture.Finding{
-			Warning: true,
-			Text:    "A sink cannot safely ask this connector for snapshots. To allow that, set these properties in Debezium 3.3 or later.",
-			Repair:  propertyLines(missing),
-		})
-	}
+var (
+	breakInList = regexp.MustCompile(`\s*([,;])\s*\n\s*`)
+	escapes     = strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`)
+)
 
-	completed := maps.Clone(props)
-	maps.Copy(completed, missing)
-
-	text := "A sink only follows migrations and checks its tables with these properties. Use a read-only account (docs/schema-changes.md)."
-	if isBinlog(props) {
-		text += fmt.Sprintf(" The sink must also read the topic %s, which has the schema changes.", props["topic.prefix"])
-	}
-	return append(advice, capture.Finding{Warning: true, Text: text, Repair: propertyLines(sinkProperties(completed))})
-}
-
-// missingForSignals returns the properties that Debezium needs in addition to its own, or in their place.
-func missingForSignals(props map[string]string) map[string]string {
-	missing := map[string]string{}
-	need := func(key, value string) {
-		if props[key] != value {
-			missing[key] = value
-		}
-	}
-	suggest := func(key, value string) { need(key, cmp.Or(props[key], value)) }
-
-	prefix := props["topic.prefix"]
-	need("signal.enabled.channels", withChannel(cmp.Or(props["signal.enabled.channels"], "source"), "kafka"))
-	need("notification.enabled.channels", withChannel(props["notification.enabled.channels"], "sink"))
-	suggest("signal.kafka.topic", prefix+"-signal")
-	suggest("signal.kafka.bootstrap.servers", cmp.Or(props["schema.history.internal.kafka.bootstrap.servers"], "BROKER:9092"))
-	suggest("notification.sink.topic.name", prefix+"-notifications")
-
-	// Connectors must not share a group, but one that changes its group would repeat all retained signals.
-	if missing["signal.enabled.channels"] != "" {
-		suggest("signal.kafka.groupId", prefix+"-signal")
-	}
-	if cmp.Or(props["heartbeat.interval.ms"], "0") == "0" {
-		need("heartbeat.interval.ms", "10000")
-	}
-
-	if key, value := (&debeziumprops.Config{Props: props}).MissingHeaders(); key != "" {
-		need(key, value)
-	}
-	if isBinlog(props) {
-		need("snapshot.locking.mode", "none")
-	}
-	if isBinlog(props) && props["include.schema.changes"] == "false" {
-		need("include.schema.changes", "true")
-	}
-
-	return missing
-}
-
-func withChannel(list, channel string) string {
-	if slices.Contains(strings.Split(strings.ReplaceAll(list, " ", ""), ","), channel) {
-		return list
-	}
-	return strings.TrimPrefix(list+","+channel, ",")
-}
-
-// sinkProperties returns the properties of a sink behind Debezium. They contain none of Debezium's secrets.
-func sinkProperties(props map[string]string) map[string]string {
-	sink := map[string]string{"schema.follow": "true"}
-	for key, value := range props {
-		isCredential := strings.Contains(key, "password") || key == "database.sslcert" || key == "database.sslkey"
-		if isCredential || !debeziumprops.IsUsed(key) {
-			continue
-		}
-
-		if mask, _, isSalted := strings.Cut(key, ".with.salt."); isSalted { // The sink only needs to know which columns are masked.
-			key = debeziumprops.Prefix + mask + ".with.salt.omitted"
-			sink[key] = strings.Trim(sink[key]+","+value, ",")
-		} else {
-			sink[debeziumprops.Prefix+key] = value
-		}
-	}
-
-	sink[debeziumprops.Prefix+"database.user"] = "sluice_reader"
-	sink[debeziumprops.Prefix+"database.password"] = "${env:READER_PASSWORD}"
-	return sink
-}
-
-// propertyLines returns some properties as in a .properties file, where a backslash must be doubled.
-func propertyLines(props map[string]string) string {
+// propertyLines returns some properties as in a .properties file, each on one line.
+func propertyLines(props properties) string {
 	var lines []string
 	for _, key := range slices.Sorted(maps.Keys(props)) {
-		lines = append(lines, key+"="+strings.ReplaceAll(props[key], `\`, `\\`))
+		value := escapes.Replace(breakInList.ReplaceAllString(strings.TrimSpace(props[key]), "$1"))
+		if strings.IndexAny(value, `@"`) == 0 { // Sluice would take it for the name of a file, or for a mistake.
+			value = `\` + value
+		}
+		lines = append(lines, key+"="+value)
 	}
 	return strings.Join(lines, "\n")
+}
+
+func commentLines(props properties) string {
+	return strings.TrimSpace(prefixLines("# ", propertyLines(props)))
 }

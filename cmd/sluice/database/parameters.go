@@ -46,8 +46,8 @@ func canonical(name string) string {
 }
 
 var (
-	// properties are set by the parameters of both databases, and postgresProperties by those of PostgreSQL.
-	properties = map[string]string{
+	// commonProperties are set by the parameters of both databases, and postgresProperties by those of PostgreSQL.
+	commonProperties = map[string]string{
 		"user":          userKey,
 		"username":      userKey,
 		"password":      passwordKey,
@@ -144,8 +144,8 @@ func (r *interpreter) apply(p parameter) error {
 	}
 
 	switch {
-	case properties[name] != "":
-		r.set(properties[name], p.value)
+	case commonProperties[name] != "":
+		r.set(commonProperties[name], p.value)
 	case postgres && postgresProperties[name] != "":
 		r.set(postgresProperties[name], p.value)
 	case name == "host", name == "socket", name == "unixsocket", name == "socketpath":

@@ -9,6 +9,60 @@ import (
 	"sluice.io/sluice/internal/capture"
 )
 
+// Report is the result of a check.
+type Report struct {
+	// Steps prepare Debezium and its sink, in this order.
+	Steps    []Step
+	Findings []capture.Finding
+	// SkipsDatabase means that a warning says why the database was not checked.
+	SkipsDatabase bool
+}
+
+// Step is a change that is safe for a running Debezium once the steps before it are done.
+type Step struct {
+	capture.Finding
+	// Place is the system in which the change is made.
+	Place string
+	// Consumers says what the other consumers of Debezium's topics notice, and follows the words "Other consumers".
+	Consumers string
+}
+
+const inKafka, inDebezium, inSink = "Kafka", "Debezium", "Sluice"
+
+// Print writes the steps, and then the findings.
+func (r Report) Print(w io.Writer) {
+	fmt.Fprint(w, r.stepText())
+	Print(w, r.Findings)
+}
+
+// PrintSQL is like the function PrintSQL. The steps are comments.
+func (r Report) PrintSQL(w io.Writer) {
+	if len(r.Steps) > 0 {
+		fmt.Fprint(w, prefixLines("-- ", r.stepText()))
+	}
+	PrintSQL(w, r.Findings)
+}
+
+func (r Report) stepText() string {
+	if len(r.Steps) == 0 {
+		return ""
+	}
+
+	text := "Take these steps in order, and fill in the values in angle brackets. Lines that begin with # apply only if the text says so.\n" +
+		"Each change restarts Debezium's task, so you may want to combine its steps.\n\n"
+
+	for i, s := range r.Steps {
+		label := ""
+		if !s.Ready() {
+			label = " (fixes a problem)"
+		}
+		text += fmt.Sprintf("Step %d, in %s%s: %s\n", i+1, s.Place, label, s.Text)
+		text += fmt.Sprintf("Other consumers %s.\n\n%s\n", s.Consumers, prefixLines("    ", s.Repair))
+	}
+
+	return text
+}
+
 // Print writes a line for each finding, and then one script with the statements that fix them. A fix that is not SQL, such as a change
 // in a provider's console, follows its finding.
 func Print(w io.Writer, found []capture.Finding) {

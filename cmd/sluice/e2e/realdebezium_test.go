@@ -59,6 +59,7 @@ func (n *node) firstSink(t *testing.T, db *postgres, connect string) {
 	db.exec(t, "truncate guide.customers; insert into guide.customers values (3, 3, 'c')")
 	equal()
 
+	mustSluice(t, "source", "check", "--replace", file)
 	debezium, path := &node{rest: connect}, "/connectors/guide"
 	debezium.awaitAnswer(t, "PUT", path+"/stop", nil, "")
 	debezium.awaitAnswer(t, "GET", path+"/status", nil, `"tasks":[]`)

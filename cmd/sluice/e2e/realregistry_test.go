@@ -116,7 +116,7 @@ func startConnect(t *testing.T, home, brokers string) string {
 	return url
 }
 
-func startConnectProcess(t *testing.T, home, brokers string) (url string, _ *proc.Process) {
+func startConnectProcess(t *testing.T, home, brokers string, more ...string) (url string, _ *proc.Process) {
 	t.Helper()
 	dir, address := t.TempDir(), ports.Address(t)
 	properties := strings.Join([]string{
@@ -127,7 +127,7 @@ func startConnectProcess(t *testing.T, home, brokers string) (url string, _ *pro
 		"key.converter=org.apache.kafka.connect.json.JsonConverter", "value.converter=org.apache.kafka.connect.json.JsonConverter",
 		"scheduled.rebalance.max.delay.ms=0", "offset.flush.interval.ms=1000",
 		"plugin.path=" + filepath.Join(home, "plugins"), "plugin.discovery=service_load", "listeners=http://" + address,
-		"rest.advertised.host.name=127.0.0.1", "",
+		"rest.advertised.host.name=127.0.0.1", strings.Join(more, "\n"),
 	}, "\n")
 
 	file := filepath.Join(dir, "connect.properties")

@@ -21,6 +21,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/engines"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -85,9 +86,19 @@ func adviceOfCheck(t *testing.T, debezium map[string]string) (forDebezium, forSi
 		t.Fatalf("source check: %v\n%s", err, out)
 	}
 
-	var found []struct{ Repair string }
+	var found []struct{ Place, Repair string }
 	expect.NoError(t, json.Unmarshal(out, &found))
-	return propertiesIn(found[len(found)-2].Repair), propertiesIn(found[len(found)-1].Repair)
+
+	in := func(place string) map[string]string {
+		lines := ""
+		for _, f := range found {
+			if f.Place == place {
+				lines += f.Repair + "\n"
+			}
+		}
+		return expect.Must(config.FileDocuments("advice.properties", lines))[0].Config
+	}
+	return in("Debezium"), in("Sluice")
 }
 
 func (s *behindDebezium) startNodes() {

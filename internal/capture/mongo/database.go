@@ -341,8 +341,9 @@ func (d *database) Check(ctx context.Context) (findings []capture.Finding, err e
 
 	if repairs != nil {
 		findings = append(findings, capture.Finding{
-			Warning: true,
-			Repair:  strings.Join(repairs, "\n"),
+			Warning:        true,
+			SparesDebezium: true,
+			Repair:         strings.Join(repairs, "\n"),
 			Text: "some collections do not store post-images, so each update requires a query, and an update that is read late may contain a " +
 				"later version of its document",
 		})
@@ -372,9 +373,13 @@ func (d *database) checkStream(ctx context.Context) error {
 	if err := bson.Unmarshal(info, &build); err != nil {
 		return err
 	}
+
 	if slices.Compare(build.Numbers, []int{6, 0, 9}) < 0 {
-		return &capture.Finding{Text: fmt.Sprintf("%s runs version %s, but the source requires 6.0.9 or later: upgrade the server, or read it "+
-			"with Debezium", d.server, build.Version)}
+		return &capture.Finding{
+			SparesDebezium: true,
+			Text: fmt.Sprintf("%s runs version %s, but the source requires 6.0.9 or later: upgrade the server, or read it with Debezium",
+				d.server, build.Version),
+		}
 	}
 
 	from, err := d.Attach(ctx)

@@ -45,9 +45,11 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 	for _, row := range rows {
 		c.variables[row[0]] = row[1]
 	}
+
 	if _, ok := c.variables["binlog_row_metadata"]; !ok {
 		c.add(fmt.Sprintf("the server has version %s, whose binary log does not contain column names: upgrade it to MySQL 8.0 or MariaDB 10.5, "+
 			"or read it with Debezium", c.variables["version"]), "")
+		c.findings[0].SparesDebezium = true
 		return c.findings, nil
 	}
 
@@ -113,12 +115,16 @@ func (c *checker) settings() {
 		{"binlog_row_value_options", "''", "the binary log contains only the changed parts of JSON values"},
 	} {
 		if is, ok := c.variables[s[0]]; ok && is != strings.Trim(s[1], "'") {
-			c.add(fmt.Sprintf("%s is %s, so %s", s[0], is, s[2]), c.setting(s[0], s[1]))
+			c.findings = append(c.findings, capture.Finding{
+				Text:           fmt.Sprintf("%s is %s, so %s", s[0], is, s[2]),
+				Repair:         c.setting(s[0], s[1]),
+				SparesDebezium: s[0] == "binlog_row_metadata",
+			})
 		}
 	}
 
 	if id := strconv.FormatUint(uint64(c.o.ServerID), 10); c.o.ServerID != 0 && id == c.variables["server_id"] {
-		c.add("database.server.id is "+id+", which is the server's own id: remove this property", "")
+		c.add("database.server.id is "+id+", which is the server's own id: choose another one", "")
 	}
 }
 
@@ -179,7 +185,8 @@ func (c *checker) replica(ctx context.Context) error {
 
 func (d *database) lacksLock(schema string) capture.Finding {
 	return capture.Finding{
-		Warning: d.o.SnapshotMode == capture.NoData,
+		Warning:        d.o.SnapshotMode == capture.NoData,
+		SparesDebezium: true,
 		Text: fmt.Sprintf("user %s is not allowed to lock the tables of database %s, but a snapshot must lock each table briefly",
 			d.account, schema),
 		Repair: fmt.Sprintf("GRANT SELECT, LOCK TABLES ON %s.* TO %s;", quoteName(schema), d.account),

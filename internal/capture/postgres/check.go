@@ -56,8 +56,11 @@ func (d *database) checkServer(s *server) (findings []capture.Finding) {
 	add := func(warning bool, repair, format string, args ...any) {
 		findings = append(findings, capture.Finding{Warning: warning, Repair: repair, Text: fmt.Sprintf(format, args...)})
 	}
+	sparesDebezium := func(spares bool) { findings[len(findings)-1].SparesDebezium = spares }
+
 	if s.Standby {
 		add(false, "", "PostgreSQL at %s is a standby: set database.hostname to the primary", address(o))
+		sparesDebezium(d.conn.version >= 16)
 	}
 
 	switch {
@@ -72,10 +75,13 @@ func (d *database) checkServer(s *server) (findings []capture.Finding) {
 	if others := s.UsedSlots - s.OwnSlots; s.Slots < others+needed {
 		add(false, s.setting("max_replication_slots", others+10), "the source needs %d replication slots, but only %d of %d are free", needed,
 			s.Slots-others, s.Slots)
+		sparesDebezium(s.Slots > others)
 	}
+
 	if others := s.UsedSenders - s.OwnSenders; s.Senders < others+needed {
 		add(false, s.setting("max_wal_senders", others+10), "the source needs %d WAL senders, but only %d of %d are free", needed,
 			s.Senders-others, s.Senders)
+		sparesDebezium(s.Senders > others || s.OwnSlots > 0) // A running Debezium is among the others.
 	}
 	if !s.Replication {
 		add(false, s.allowReplication(o.User), "user %s does not have the replication privilege", ident(o.User))

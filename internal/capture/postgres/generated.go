@@ -32,7 +32,8 @@ func (c *catalogue) checkGenerated() []capture.Finding {
 		return nil
 	}
 	return []capture.Finding{{
-		Warning: true,
+		Warning:        true,
+		SparesDebezium: true,
 		Text: "these generated columns are left out, because PostgreSQL does not publish them: " +
 			strings.Join(tables, ", ") + ". Compute them in a query or a gold table, or add them to column.exclude.list to end this warning",
 	}}

@@ -90,7 +90,8 @@ func (d *database) loadSlot(ctx context.Context) (*slot, error) {
 	s := found[0]
 	if s.Database != o.Database || s.Plugin != "pgoutput" {
 		return nil, &capture.Finding{
-			Repair: "slot.name=" + otherSlot(o),
+			SparesDebezium: s.Database == o.Database,
+			Repair:         "slot.name=" + otherSlot(o),
 			Text: fmt.Sprintf("slot %s is for database %q and the plugin %q, but "+
 				"the source needs one for database %q and pgoutput", o.Slot, s.Database, s.Plugin, o.Database),
 		}

@@ -103,7 +103,8 @@ func (c *Checker) unpublishedNotice(t table) notice.Notice {
 	text := fmt.Sprintf("Debezium does not get the changes of table %s: %s.", t.name(), t.Problem.Text)
 	n := newNotice(kindSkipped, t.silver.Topic, text, "")
 	if t.Problem.Repair != "" {
-		n.Text += " Run the statements below in the database, in their order. They may also cover other tables that have this notice."
+		n.Text += " Run the statements below in the database, in their order. They may also cover other tables that have this notice. " +
+			"Unless topics are created automatically, create those of the tables first, or all of Debezium's changes stop."
 		n.Repair = scriptWith(c.tables, t.Problem.Repair)
 	}
 

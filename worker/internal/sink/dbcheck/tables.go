@@ -133,10 +133,8 @@ func (c *Checker) refusalOfAll() error {
 			"it from debezium.transforms", alias)
 	}
 
-	for _, key := range []string{"converters", "post.processors"} {
-		if c.Sink.Debezium.Get(key) != "" {
-			return fmt.Errorf("the %s of Debezium may change values. If they do not, remove debezium.%[1]s from the sink", key)
-		}
+	if key := c.Sink.Debezium.ValueChanger(); key != "" {
+		return fmt.Errorf("the %s of Debezium may change values. If they do not, remove debezium.%[1]s from the sink", key)
 	}
 	return nil
 }

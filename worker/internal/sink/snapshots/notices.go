@@ -93,8 +93,9 @@ func (l *Loop) describeRequest(e *entry) notice.Notice {
 			e.Name, e.Failure))
 	case l.isUnanswered(e):
 		return trouble(fmt.Sprintf("Debezium has not answered the signal for a snapshot of %s, and the sink does not repeat it. Check that "+
-			"Debezium runs, reads signals from %s, and sends notifications to %s. After a restart, it may also wait for the next change in "+
-			"the database. The suggested command sends another signal.", e.Name, l.debezium.SignalTopic, l.debezium.NotificationTopic))
+			"Debezium runs, reads signals from %s, and sends notifications to %s. If Kafka requires SASL or TLS, Debezium needs these "+
+			"settings again as signal.consumer.*. After a restart, it may also wait for the next change in the database. The suggested "+
+			"command sends another signal.", e.Name, l.debezium.SignalTopic, l.debezium.NotificationTopic))
 	case l.lacksRows(e):
 		return trouble(fmt.Sprintf("The snapshot of %s is incomplete, so the table is not replaced: %s. %s.", e.Name,
 			miscount(e, l.counters[e.Name]), missingRowsAdvice))

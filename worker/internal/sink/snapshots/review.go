@@ -123,7 +123,7 @@ func (l *Loop) askCatalog(ctx context.Context, t target, f *facts) {
 
 func obstacle(d *debeziumprops.Config, f facts) string {
 	switch key, value := d.MissingHeaders(); {
-	case key != "":
+	case !d.HasCountableRows():
 		return fmt.Sprintf("its rows could not be counted in flattened events. Set %s=%s in Debezium, and with the prefix %s on the sink",
 			key, value, debeziumprops.Prefix)
 	case f.isMissing:
