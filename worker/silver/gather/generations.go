@@ -149,12 +149,24 @@ func (g *Gatherer) relabelled(c *connectors.Change) *connectors.Change {
 	if !s.Spans(c.Record) {
 		s = g.Table.Requested
 	}
-	if !s.Spans(c.Record) || s.Table == "" || (s.Table == c.Source.Table && s.Database == c.Source.DB) {
+	if !s.Spans(c.Record) || s.Table == "" {
+		return c
+	}
+
+	// Flattened events may name no database, and their topic instead of a table. The other changes do the same, so that must stay.
+	database, table := s.Database, s.Table
+	if c.Source.DB == "" {
+		database = ""
+	}
+	if c.Source.Table == c.Record.Topic {
+		table = c.Source.Table
+	}
+	if database == c.Source.DB && table == c.Source.Table {
 		return c
 	}
 
 	change, source := *c, *c.Source
-	source.DB, source.Table = s.Database, s.Table
+	source.DB, source.Table = database, table
 	change.Source = &source
 	return &change
 }

@@ -6,6 +6,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/logpos"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/taskkit/requested"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -114,4 +115,25 @@ func TestAReplayedDescriptionChangesNoColumns(t *testing.T) {
 	m := mergesWith("")
 	m.again(insert("id=1", "n=2", fromPostgres, describes("{}")))
 	expect.Equal(t, len(m.Table.Columns.Source), 0)
+}
+
+func TestARequestedSnapshotHasTheSourceOfTheOtherChanges(t *testing.T) {
+	t.Parallel()
+
+	for name, c := range map[string]struct{ change, row connectors.Source }{
+		"whole events":      {connectors.Source{DB: "shop", Table: "orders"}, connectors.Source{DB: "crm", Table: "users"}},
+		"flattened events":  {connectors.Source{Table: "t"}, connectors.Source{Table: "t"}},
+		"only the table":    {connectors.Source{Table: "orders"}, connectors.Source{Table: "users"}},
+		"only the database": {connectors.Source{DB: "shop", Table: "t"}, connectors.Source{DB: "crm", Table: "t"}},
+	} {
+		change, row := insert("id=1", ""), insert("id=2", "")
+		change.Source = &c.change
+		row.Source = &c.row
+		row.Op = connectors.Read
+
+		m := mergesWith("")
+		m.Table.Requested = &requested.Snapshot{Topic: "t", Database: "shop", Table: "orders"}
+		m.next(change, row)
+		expect.Equal(t, m.SeveralSources(), false, name)
+	}
 }
