@@ -134,6 +134,11 @@ func (s *Server) notices(r request) (answer, error) {
 		}
 	}
 
+	tasks, err := s.Cluster.Tasks(st.Name)
+	if err != nil {
+		return answer{}, err
+	}
+	markAwaitedSnapshots(out, tasks)
 	return ok(out)
 }
 

@@ -57,6 +57,8 @@ type Notice struct {
 	Dismissed bool   `json:"dismissed"`
 	// Information reports that nobody needs to act.
 	Information bool `json:"information,omitempty"`
+	// AwaitsSnapshot is the table in the database whose snapshot is due, and is expected to end the notice.
+	AwaitsSnapshot string `json:"awaits_snapshot,omitempty"`
 }
 
 // Continued is the answer to POST /sluice/v1/connectors/{connector}/offsets/continue.
