@@ -33,16 +33,29 @@ export function notices(connector, most, information = false) {
       /^sluice connector put /m.test(n.repair) && h("a", {class: "button", href: page + "#configuration"}, "Change the configuration"),
       /^sluice table rebuild /m.test(n.repair) && button("Rebuild…", "operator", () => remake(connector, {about: n.table})),
       button("Dismiss", "operator", dismiss(n))));
+  // A table that waits for a snapshot takes one line, which opens to its notices.
+  const expanded = new Set();
+  const folded = (due, all) => {
+    const table = due.awaits_snapshot, own = [due, ...all.filter((n) => n !== due && n.awaits_snapshot === table)];
+    const state = due.repair ? "needs you to request a snapshot" : "is waiting for a snapshot";
+    const line = h("details", {class: "due", open: expanded.has(table)},
+      h("summary", {}, `${table} ${state} · ${count(own.length, "notice")}`), h("div", {class: "causes"}, own.map(one)));
+    line.addEventListener("toggle", () => line.hasAttribute("open") ? expanded.add(table) : expanded.delete(table));
+    return line;
+  };
   return {element, async update(/** @type {number} */ open, /** @type {boolean} */ withoutLetters) {
     const now = `${open} ${withoutLetters}`;
     if (now === known && (open === 0 || Date.now() - asked < 60000)) return;
     [known, asked] = [now, Date.now()];
     const mine = ++turn;
     try {
-      const all = open === 0 ? [] : (await ask(path)).filter((n) => !!n.information === information && (!withoutLetters || n.kind !== "dead-letters"));
+      const all = open === 0 ? [] : (await ask(path)).filter((n) => !withoutLetters || n.kind !== "dead-letters");
       if (mine !== turn) return;
-      show(element, all.slice(0, most).map(one),
-        all.length > most && h("p", {class: "small"}, h("a", {href: page}, count(all.length - most, "more notice"))));
+      const shown = all.filter((n) => !!n.information === information && (!n.awaits_snapshot || n.kind === "snapshot-due"));
+      show(element, shown.slice(0, most).map((n) => n.awaits_snapshot ? folded(n, all) : one(n)),
+        information && all.some((n) => n.information && n.awaits_snapshot) &&
+          h("p", {class: "small muted"}, "The notices of tables that wait for a snapshot are listed above."),
+        shown.length > most && h("p", {class: "small"}, h("a", {href: page}, count(shown.length - most, "more notice"))));
     } catch (e) {
       failed(element, e);
     }

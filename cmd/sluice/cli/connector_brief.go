@@ -32,10 +32,12 @@ func briefStatusLines(ctx context.Context, r *restClient, name string, width int
 		return nil, err
 	}
 
+	due, notices := foldSnapshots(name, notices, width)
 	return slices.Concat(
 		headLines(st, width),
 		troubledTaskLines(tasks, width),
 		noticesByFix(name, filter(notices, func(n restapi.Notice) bool { return !n.Information }), width),
+		due,
 		waitLines(st.Waits, time.Now(), width, briefWaits),
 		[]string{""},
 		live.Wrap(taskSummary(name, tasks), "  ", width),

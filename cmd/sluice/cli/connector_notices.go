@@ -87,11 +87,13 @@ func statusNotices(ctx context.Context, r *restClient, name string, width int) (
 		return nil, err
 	}
 
+	total := len(all)
+	out, all := foldSnapshots(name, all, width)
 	all = slices.Concat(filter(all, func(n restapi.Notice) bool { return !n.Information }),
 		filter(all, func(n restapi.Notice) bool { return n.Information }))
-	out := noticeLines(all[:min(len(all), maxStatusNotices)], width)
+	out = append(out, noticeLines(all[:min(len(all), maxStatusNotices)], width)...)
 	if len(all) > maxStatusNotices {
-		out = append(out, "", fmt.Sprintf("`%s` lists all %d notices", notice.Command("sluice", "connector", "notices", name), len(all)))
+		out = append(out, "", fmt.Sprintf("`%s` lists all %d notices", notice.Command("sluice", "connector", "notices", name), total))
 	}
 	return out, nil
 }
@@ -139,6 +141,9 @@ func (a *app) connectorNotices(client clientFunc) *cobra.Command {
 				_, err = fmt.Fprintf(a.Out, "%s: %d dismissed\n", args[0], len(list))
 			case len(list) == 0:
 				_, err = fmt.Fprintf(a.Out, "%s has no open notices\n", args[0])
+			case isTerminal(a.Out) && !all:
+				due, others := foldSnapshots(args[0], list, a.size().Width)
+				_, err = fmt.Fprintln(a.Out, strings.Join(append(noticeLines(others, a.size().Width), due...)[1:], "\n"))
 			default:
 				_, err = fmt.Fprintln(a.Out, strings.Join(noticeLines(list, a.size().Width)[1:], "\n"))
 			}
@@ -147,7 +152,7 @@ func (a *app) connectorNotices(client clientFunc) *cobra.Command {
 		},
 	}
 
-	c.Flags().BoolVar(&all, "all", false, "also list the notices that were dismissed")
+	c.Flags().BoolVar(&all, "all", false, "also list the notices that were dismissed, and each one of a table that waits for a snapshot")
 	c.Flags().StringVar(&kind, "dismiss", "", "dismiss the notices of this kind")
 	c.Flags().StringVar(&table, "table", "", "with --dismiss: only notices about this table path or topic, exactly as the list shows it")
 	c.Flags().StringVar(&subject, "subject", "", "with --dismiss: only notices about this subject, such as a column")
