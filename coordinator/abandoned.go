@@ -17,7 +17,11 @@ func statusOf(s *state.State, name string) (ownership.ConnectorStatus, bool) {
 	status, exists := s.Status(name)
 	abandoned := abandonedTables(s, status)
 	for i := range status.Notices {
-		if n := &status.Notices[i]; abandoned[n.Table] && slices.Contains(migrationKinds, n.Kind) {
+		switch n := &status.Notices[i]; {
+		case !abandoned[n.Table]:
+		case n.Kind == "dead-letters":
+			n.Text += " The source table was dropped or renamed, so no snapshot will resolve them. Dismiss them unless you need its last changes."
+		case slices.Contains(migrationKinds, n.Kind):
 			n.Information = true
 			n.Text += " The source table is gone now, so there is nothing to do."
 			n.Repair = ""

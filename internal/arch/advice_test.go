@@ -27,7 +27,7 @@ var fitsAnyway = map[string][]string{
 		"internal/capture/", "connectors/config/debezium.go", "worker/internal/source/", "worker/internal/backup/salvage/", "worker/relay/",
 		"privacy/bans/notices.go reportHeld", "tabletask/transitions.go logRestart", "lifecycle/notices.go Report", "gather/conflicts.go",
 		"audit/notices.go", "watch/copies.go", "watch/renamed.go", "watch/schema.go Changed", "watch/watch.go sweepNotices",
-		"database/debezium.go", "watch/overlaps.go", "watch/migration.go", "announced/notices.go",
+		"database/debezium", "watch/overlaps.go", "watch/migration.go", "announced/notices.go", "coordinator/abandoned.go",
 	},
 	"a sink requests no snapshot of an appended table": {"sink/snapshots/", "taskkit/requested/"},
 	"a table with a key has bronze":                    {"watch/appends.go", "watch/sharedkeys.go"},

@@ -158,7 +158,8 @@ func (g *Gatherer) noteRefusedKey(key connectors.Row) {
 const takeSnapshot = "take a snapshot of the table with the source connector (Sluice's own sources do this automatically)"
 
 // awaitSnapshot takes the place of all advice about another key if followsDebezium.
-const awaitSnapshot = "A snapshot will replace the table and resolve this dead letter, so follow only the notice snapshot-due"
+const awaitSnapshot = "While the source table keeps its name, a snapshot resolves this dead letter, so follow only the notice " +
+	"snapshot-due. If the table has since been renamed or dropped, none will come, so dismiss the dead letter"
 
 // followsDebezium reports whether the sink replaces the table with a snapshot once its key has changed.
 func (g *Gatherer) followsDebezium() bool {
