@@ -121,13 +121,16 @@ func (s *installation) takeStep(place, lines string) {
 }
 
 // command repeats a command until it succeeds, since the sink's task may still be starting.
-func (s *installation) command(line string) {
+func (s *installation) command(line string) (printed string) {
 	s.await(line, func() []string {
-		if out, exitCode := sluice(s.t, append(strings.Fields(line), "--url", s.nodes[0].rest)...); exitCode != 0 {
+		out, exitCode := sluice(s.t, append(strings.Fields(line), "--url", s.nodes[0].rest)...)
+		if exitCode != 0 {
 			return []string{out}
 		}
+		printed = out
 		return nil
 	})
+	return printed
 }
 
 // TestRealAdviceForARunningDebezium has a publication for all tables, a transform that fails on heartbeats, and one that would send
@@ -147,6 +150,36 @@ func TestRealAdviceForARunningDebezium(t *testing.T) {
 
 	db.exec("TRUNCATE plans; ALTER TABLE orders RENAME n TO total; UPDATE orders SET total = 9 WHERE id = 2")
 	s.awaitEqual()
+	s.awaitNoNotice()
+	expect.Equal(t, s.records("shop-signal"), 1)
+}
+
+// TestRealFlattenedMariaDBBehindDebezium verifies and replaces tables whose events have no schemas, while the database is busy.
+func TestRealFlattenedMariaDBBehindDebezium(t *testing.T) {
+	db := startAppMariaDB(t)
+	db.exec(`CREATE TABLE orders (id int PRIMARY KEY, n int); INSERT INTO orders VALUES (1, 1), (2, 2), (3, 3);
+		CREATE TABLE ticks (id int PRIMARY KEY, n int); INSERT INTO ticks VALUES (1, 1);
+		CREATE TABLE visits (id int PRIMARY KEY, seen timestamp(3) NULL);
+		INSERT INTO visits VALUES (1, '2020-01-01 10:00:00'), (2, '2020-01-01 10:00:10.120');
+		SET GLOBAL binlog_row_metadata = NO_LOG`)
+
+	s := startInstallation(t, db, `transforms=unwrap transforms.unwrap.type=io.debezium.transforms.ExtractNewRecordState
+		value.converter=org.apache.kafka.connect.json.JsonConverter value.converter.schemas.enable=false`)
+	expect.Equal(t, strings.Contains(s.takePrintedSteps(), "binlog_row_metadata"), false)
+
+	db.exec(`INSERT INTO visits SELECT id + 2, seen FROM visits; SET GLOBAL event_scheduler = ON;
+		CREATE EVENT tick ON SCHEDULE EVERY 1 SECOND DO UPDATE ticks SET n = n + 1`)
+	s.command("source verify shop")
+
+	db.exec("ALTER TABLE visits ADD note text; SET sql_log_bin = 0; DELETE FROM orders WHERE id = 2")
+	out, exitCode := sluice(t, "source", "verify", "shop", "--url", s.nodes[0].rest)
+	expect.Equal(t, exitCode, 1, out)
+	expect.Contains(t, s.command("source snapshot shop"), "Debezium will copy shop.orders again")
+	s.awaitNoNotice()
+
+	db.exec("DROP EVENT tick; UPDATE orders SET n = 0 WHERE id = 3; UPDATE visits SET note = 'new' WHERE id = 1")
+	s.awaitEqual()
+	s.command("source verify shop")
 	s.awaitNoNotice()
 	expect.Equal(t, s.records("shop-signal"), 1)
 }

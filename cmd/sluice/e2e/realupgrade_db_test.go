@@ -111,8 +111,13 @@ func (db *appDatabase) tables(t *testing.T) map[string]*streams.Table {
 }
 
 // differenceFrom returns the first difference between a table and the rows of its silver table, or "". Unlike Compare, it accepts no
-// rescued value, and no missing or additional column.
+// rescued value, no additional column, and no missing one unless that is NULL in every row.
 func differenceFrom(t *testing.T, want *streams.Table, lines []string) string {
+	want.Columns = slices.DeleteFunc(want.Columns, func(c streams.Column) bool {
+		hasValue := slices.ContainsFunc(want.Rows, func(row map[string]*string) bool { return row[c.Name] != nil })
+		return !hasValue && len(lines) > 0 && members(t, lines[0])[c.Name] == nil
+	})
+
 	var columns []string
 	for _, c := range want.Columns {
 		columns = append(columns, c.Name)

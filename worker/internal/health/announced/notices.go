@@ -95,11 +95,17 @@ func (s silverTable) changeNotices(ctx context.Context) ([]notice.Notice, error)
 func (s silverTable) isOutdatedBy(c change, key []string) bool {
 	wouldBeReplaced := s.config.Debezium.Follows() && gather.Keeps(s.config) == "" && gather.Evolves(s.config)
 	switch c.kind {
-	case added:
-		return wouldBeReplaced
+	case added: // A comparison finds out whether the column is NULL in all rows, and asks for the snapshot otherwise.
+		return wouldBeReplaced && !s.isCompared()
 	case dropped, retyped: // Without a key, rows are identified by all their values.
 		return wouldBeReplaced || len(key) == 0
 	default:
 		return true
 	}
+}
+
+// isCompared reports whether the sink compares its tables with the database after a migration.
+func (s silverTable) isCompared() bool {
+	debezium := s.config.Debezium
+	return debezium.Get("database.user") != "" && debezium.UnknownTransform() == "" && debezium.ValueChanger() == ""
 }

@@ -143,6 +143,7 @@ const (
 	gone     = "(source-table-gone:t)"
 	follows  = "schema.follow=true debezium.connector.class=io.debezium.connector.mariadb.MariaDbConnector debezium.topic.prefix=u " +
 		"debezium.signal.kafka.topic=signals debezium.notification.sink.topic.name=notifications debezium.snapshot.locking.mode=none "
+	compares = follows + "debezium.database.hostname=127.0.0.1 debezium.database.user=reader "
 )
 
 func TestAMigrationOfAQuietTableIsReported(t *testing.T) {
@@ -164,6 +165,10 @@ func TestAMigrationOfAQuietTableIsReported(t *testing.T) {
 		"an excluded column":   {"silver.columns.exclude=x", original + " !x", "", ""},
 		"a path with variable": {sinktest.ManyTables, original + " !x", outdated, "shop.t"},
 		"a table that follows": {follows, "*id n:text price:decimal2", outdated, "sluice source snapshot c shop.t"},
+		"NULL without a proof": {follows, original + " x", outdated, "x was added"},
+		"NULL is compared":     {compares, original + " x", harmless, "x was added"},
+		"NULL is not compared": {compares + "debezium.converters=c", original + " x", outdated, "x was added"},
+		"more than NULL":       {compares, original + " x y=1", outdated, "y was added with a value"},
 		"a history":            {follows + "silver.scd.type=2", "*id n", harmless, "price is gone"},
 	} {
 		t.Run(name, func(t *testing.T) {

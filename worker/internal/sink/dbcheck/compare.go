@@ -35,6 +35,8 @@ type comparison struct {
 	readLimit, busy time.Duration
 	// doubtsOpaque means that opaque columns are compared too.
 	doubtsOpaque bool
+	// awaitsNullColumns means that the verdict is one of withNullColumns.
+	awaitsNullColumns bool
 	// ends are those of the topic when the last pass began.
 	ends map[int32]int64
 }
@@ -68,9 +70,14 @@ func (c *comparison) attempt(ctx context.Context) (capture.Verdict, error) {
 	if err != nil {
 		return capture.Verdict{}, err
 	}
+
 	verdict := last.verdict()
 	if suspects.Len() == 0 && isFlawless(verdict) {
 		return verdict, nil
+	}
+	if suspects.Len() == 0 && last.lacksOnlyNulls(verdict) {
+		c.awaitsNullColumns = true
+		return withNullColumns(verdict), nil
 	}
 
 	for passes := 2; ; passes++ {
@@ -86,6 +93,10 @@ func (c *comparison) attempt(ctx context.Context) (capture.Verdict, error) {
 		verdict, err = next.confirm(ctx, last, hasher, suspects)
 		if err != nil {
 			return capture.Verdict{}, err
+		}
+		if next.lacksOnlyNulls(verdict) {
+			c.awaitsNullColumns = true
+			return withNullColumns(verdict), nil
 		}
 
 		verdict.Unconfirmed = !hasPassed && !verdict.Equal()

@@ -194,12 +194,15 @@ func goneNotice(topic string, id capture.TableID, presence capture.Presence) not
 }
 
 // whyNoSnapshot returns why a snapshot would not remove a difference, or would undo what the user has chosen. Otherwise it returns "".
-func (c *Checker) whyNoSnapshot(t table, v capture.Verdict) string {
+func (c *comparison) whyNoSnapshot(v capture.Verdict) string {
+	t := c.table
 	cfg := t.silver.Config()
 	keepsRows := cfg.SilverDeleteMode == "ignore" || cfg.SilverTruncateMode != "apply"
 	switch {
 	case v.Rows == 0 && v.Equal():
 		return "A snapshot of an empty table has no record that shows its columns"
+	case c.awaitsNullColumns:
+		return "A snapshot would add no value"
 	case t.staysUnfit(v):
 		return "A snapshot would contain the same values"
 	case v.SharedKeys && len(cfg.SilverKeys) > 0:

@@ -36,6 +36,9 @@ type pass struct {
 	hasOtherKey        bool
 	lacksKeyColumn     bool
 	isRejected         bool
+	// times has the indexes of the columns whose times are sent as text, and filled those of the new columns that have a value in some row.
+	times  []int
+	filled map[int]bool
 }
 
 // newPass waits until silver has all that its topic contains now.
@@ -52,7 +55,7 @@ func (c *comparison) newPass(ctx context.Context) (*pass, error) {
 	}
 
 	c.ends = offsets.ends()
-	p := &pass{comparison: c, hasSchemas: !last.isSchemaless, unfitColumns: map[string]bool{}}
+	p := &pass{comparison: c, hasSchemas: !last.isSchemaless, unfitColumns: map[string]bool{}, filled: map[int]bool{}}
 	if exists, err := class.TableExists(ctx, t.Lake, t.Path); !exists {
 		return p, err
 	}
@@ -110,6 +113,7 @@ func (p *pass) sides(ctx context.Context) []rowdiff.Source {
 			return rows.ConvertAll(ctx, scan, func(row rowdiff.Row) {
 				p.rows++
 				if p.view != nil {
+					p.noteFilled(row)
 					row = p.comparable(row)
 					p.countUnfit(row)
 					each(row)
@@ -138,6 +142,9 @@ func (p *pass) comparable(row rowdiff.Row) rowdiff.Row {
 	row.Values = row.Values[:len(p.names)]
 	for _, i := range p.skipped {
 		row.Values[i] = connectors.Value{}
+	}
+	for _, i := range p.times {
+		row.Values[i].Str = withoutTrailingZeros(row.Values[i].Str)
 	}
 
 	maps.DeleteFunc(row.Rescued, func(i int, _ string) bool { return isLeftOut(i) })

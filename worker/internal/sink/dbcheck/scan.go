@@ -31,6 +31,9 @@ func (p *pass) asDebezium(scan capture.Scan) capture.Scan {
 		if adjusted := avroName(column.Name); !slices.Contains(p.names, column.Name) && slices.Contains(p.names, adjusted) {
 			shape.Columns[i].Name = adjusted
 		}
+		if k := slices.Index(p.names, shape.Columns[i].Name); k >= 0 && column.Type.Name == capture.ZonedTimestamp.Name {
+			p.times = append(p.times, k)
+		}
 		if epoch := epochOf(column.Type); epoch != "" && !column.Nullable && p.Sink.Debezium.IsMySQL {
 			adapted.epochs[i] = epoch
 		}
@@ -85,6 +88,15 @@ func epochOf(t capture.Type) string {
 	}
 
 	return `"1970-01-01T00:00:00Z"`
+}
+
+// withoutTrailingZeros shortens the fraction of a time such as 10:00:00.120Z. Debezium pads it differently in snapshots and in changes, and
+// silver stores that text if events have no schemas.
+func withoutTrailingZeros(text string) string {
+	if !strings.HasSuffix(text, "0Z") || !strings.Contains(text, ".") {
+		return text
+	}
+	return strings.TrimSuffix(strings.TrimRight(text, "0Z"), ".") + "Z"
 }
 
 func (s debeziumScan) Table() *capture.Table { return s.shape }

@@ -203,6 +203,7 @@ func (c *comparison) inBackground(ctx context.Context) error {
 		switch {
 		case isFlawless(verdict):
 			r.Difference = difference{}
+		case before.Doubt.FirstMs == 0 && describe(withNullColumns(verdict)) == before.Difference.Detail: // Only a migration can fill them.
 		case describe(verdict) != before.Difference.Detail:
 			r.suspect("its columns or its key differ from those in silver")
 		}
@@ -243,7 +244,7 @@ func (c *comparison) runAndRecord(ctx context.Context) (capture.Verdict, error) 
 		found = difference{
 			SinceMs:     time.Now().UnixMilli(),
 			Detail:      describe(verdict),
-			Obstacle:    c.whyNoSnapshot(c.table, verdict),
+			Obstacle:    c.whyNoSnapshot(verdict),
 			OnlyLayout:  verdict.Equal(),
 			Unconfirmed: verdict.Unconfirmed,
 			Tentative:   verdict.Unconfirmed && before.Difference.Detail == "" && before.Doubt.Reason == "" && before.Doubt.AlteredMs == 0,

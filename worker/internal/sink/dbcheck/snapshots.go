@@ -55,6 +55,14 @@ func (c *Checker) Catalog(ctx context.Context) (entries []capture.Entry, err err
 	return entries, err
 }
 
+// NamesOf returns the names under which surveys have seen a table that Catalog has returned.
+func (c *Checker) NamesOf(table capture.Entry) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	return slices.Clone(c.state.Names[table.Identity])
+}
+
 // Unsettled returns why a snapshot should wait, or "".
 func (c *Checker) Unsettled(ctx context.Context) (string, error) {
 	reason, err := c.unsettled(ctx)

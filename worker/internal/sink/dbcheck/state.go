@@ -16,7 +16,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 )
 
-// stateVersion is the version of the stored object. Members are only added; testdata/state-v1.json has an example of each but Routes.
+// stateVersion is the version of the stored object. Members are only added; testdata/state-v1.json has an example of most.
 const stateVersion = 1
 
 // state is what a sink knows about the tables of its database. It is stored in the lake.
@@ -29,6 +29,8 @@ type state struct {
 	Tables map[string]*record `json:"tables"`
 	// Routes has the table of each topic if Debezium has a router. It outlasts the table, so that its end can be reported.
 	Routes map[string]capture.TableID `json:"routes,omitempty"`
+	// Names has the names that each table of PostgreSQL has had, by its identity.
+	Names map[string][]string `json:"names,omitempty"`
 
 	saved []byte
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -233,7 +234,7 @@ func (s *stream) await(ctx context.Context, db capture.Observer, start time.Time
 		return false, err
 	}
 
-	deadline := time.Now().Add(limit)
+	began := time.Now()
 	for delay.Sleep(ctx, s.skew) {
 		hasPassed, silence, err := s.inspect(ctx, db, target)
 		switch {
@@ -244,12 +245,30 @@ func (s *stream) await(ctx context.Context, db capture.Observer, start time.Time
 			return true, ctx.Err()
 		case min(silence, time.Since(start)) >= s.silence:
 			return false, nil
-		case time.Now().After(deadline):
+		case time.Since(began) > min(limit, 2*s.silence) && s.lacksTimes():
+			key, value := s.Sink.Debezium.MissingHeaders()
+			return false, fmt.Errorf("flattened events without source.ts_ms do not show how far Debezium has come: set %s=%s in Debezium, "+
+				"and with the prefix debezium. on the sink", key, value)
+		case time.Since(began) > limit:
 			return false, errLagging
 		}
 	}
 
 	return false, ctx.Err()
+}
+
+// lacksTimes reports whether a missing header leaves a busy database without evidence. On PostgreSQL, the slot still provides it.
+func (s *stream) lacksTimes() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	for _, t := range s.tails {
+		if t.micros != 0 {
+			return false
+		}
+	}
+	key, _ := s.Sink.Debezium.MissingHeaders()
+	return key != "" && s.Sink.Debezium.IsMySQL
 }
 
 // inspect looks for evidence that Debezium has passed a moment, and returns for how long it has sent nothing.

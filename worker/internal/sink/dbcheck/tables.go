@@ -68,6 +68,7 @@ func (c *Checker) survey(ctx context.Context, db capture.Observer) (tables []tab
 
 	refuseShared(tables)
 	c.noteRoutes(tables)
+	c.state.noteNames(captured)
 	c.state.Tables = records
 	c.tables = tables
 	return tables, captured, nil
@@ -100,6 +101,25 @@ func (s *state) observe(db capture.Database, o capture.Observed) *record {
 	r.Key = o.Key
 	r.Created = o.Created
 	return r
+}
+
+// maxNames limits the names that are remembered of a table (D9). The first ones are kept, since patterns were written for those.
+const maxNames = 32
+
+// noteNames adds the present names of the tables to their former ones, and forgets the tables that are gone.
+func (s *state) noteNames(captured []capture.Observed) {
+	all := map[string][]string{}
+	for _, o := range captured {
+		names := s.Names[o.Identity]
+		if !slices.Contains(names, o.ID.String()) {
+			names = append(names[:min(len(names), maxNames-1)], o.ID.String())
+		}
+		if o.Identity != "" {
+			all[o.Identity] = names
+		}
+	}
+
+	s.Names = all
 }
 
 // merges reports whether the sink makes a table with the current rows of a topic.

@@ -453,3 +453,27 @@ func TestALargeTableThatLosesItsKeyColumnIsReported(t *testing.T) {
 		w.want("differs:a", "a")
 	})
 }
+
+func TestTheNamesOfARenamedTableOutlastARestart(t *testing.T) {
+	simulate(t, "", func(w *world) {
+		identify := func(a, b, log string) {
+			w.edit(func() {
+				w.tables["a"].Identity = a
+				w.tables["b"].Identity = b
+				w.tables["log"].Identity = log
+			})
+		}
+
+		identify("1", "2", "3")
+		minutes(2)
+		w.stop()
+		identify("4", "1", "3") // The table a has replaced b, and was created again.
+		w.start()
+
+		var names [][]string
+		for _, table := range expect.Must(w.checker.Catalog(w.context())) {
+			names = append(names, w.checker.NamesOf(table))
+		}
+		expect.Equal(w.T, names, [][]string{{"p.a"}, {"p.a", "p.b"}, {"p.log"}})
+	})
+}

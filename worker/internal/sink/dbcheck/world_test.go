@@ -74,6 +74,14 @@ type modelTable struct {
 	columns []string
 	rows    map[int]int
 	reads   int
+	// special has the columns that have other values.
+	special map[string]specialColumn
+}
+
+// specialColumn returns the JSON that a row has in the database and in events.
+type specialColumn struct {
+	kind         capture.Type
+	stored, sent func(id int) string
 }
 
 func simulate(t *testing.T, more string, test func(*world)) {
@@ -237,10 +245,16 @@ func (t *modelTable) image(id int) string {
 	if t.rows[id] == 0 {
 		return ""
 	}
+
 	image := fmt.Sprintf(`{"id":%d`, id)
 	for _, column := range t.columns[1:] {
-		image += fmt.Sprintf(",%q:%d", column, t.rows[id])
+		value := strconv.Itoa(t.rows[id])
+		if special, ok := t.special[column]; ok {
+			value = special.sent(id)
+		}
+		image += fmt.Sprintf(",%q:%s", column, value)
 	}
+
 	return image + "}"
 }
 
@@ -356,8 +370,15 @@ func (d database) Scan(_ context.Context, _ int, id capture.TableID, _ string) (
 		t := d.w.tables[id.Name]
 		var columns []capture.Column
 		for _, name := range t.columns {
-			columns = append(columns, capture.Column{Name: name, Type: capture.Int32})
+			column := capture.Column{Name: name, Type: capture.Int32}
+			if special, ok := t.special[name]; ok {
+				column.Type = special.kind
+				column.Nullable = true
+			}
+			columns = append(columns, column)
 		}
+
+		s.special = t.special
 		s.rows = maps.Clone(t.rows)
 		s.takes = d.w.readTime
 		s.shape, err = (&capture.Options{}).NewTable(id, columns, t.Key)
@@ -367,11 +388,12 @@ func (d database) Scan(_ context.Context, _ int, id capture.TableID, _ string) (
 
 type scan struct {
 	capture.Scan
-	w      *world
-	shape  *capture.Table
-	rows   map[int]int
-	takes  time.Duration
-	isRead bool
+	w       *world
+	shape   *capture.Table
+	rows    map[int]int
+	takes   time.Duration
+	isRead  bool
+	special map[string]specialColumn
 }
 
 func (s *scan) Table() *capture.Table { return s.shape }
@@ -399,9 +421,14 @@ func (s *scan) Read(ctx context.Context, _ int, _ capture.Range, each func(*capt
 	for id, value := range s.rows {
 		var row capture.Row
 		row.Add(strconv.AppendInt(row.Buf(), int64(id), 10))
-		for range s.shape.Columns[1:] {
-			row.Add(strconv.AppendInt(row.Buf(), int64(value), 10))
+		for _, column := range s.shape.Columns[1:] {
+			text := strconv.Itoa(value)
+			if special, ok := s.special[column.Name]; ok {
+				text = special.stored(id)
+			}
+			row.Add(append(row.Buf(), text...))
 		}
+
 		if err := each(&row); err != nil {
 			return err
 		}

@@ -111,7 +111,7 @@ func (l *Loop) choose(ctx context.Context, names []string) (chosen []target, rem
 		}
 	}
 
-	if warning := l.lockWarning(); warning != "" && len(chosen) > 0 {
+	if warning := strings.TrimSpace(l.lockWarning() + " " + l.headerWarning()); warning != "" && len(chosen) > 0 {
 		remarks = append(remarks, warning)
 	}
 	return chosen, remarks, nil

@@ -31,6 +31,8 @@ type Database interface {
 	Due() []Due
 	// Catalog reads the tables that Debezium captures.
 	Catalog(context.Context) ([]capture.Entry, error)
+	// NamesOf returns the names under which a table of the catalog has been seen.
+	NamesOf(capture.Entry) []string
 	// Unsettled returns a clause about why a snapshot might overtake changes or a migration, or "".
 	Unsettled(context.Context) (string, error)
 }

@@ -40,12 +40,13 @@ func (l *Loop) report() {
 		all = append(all, n)
 	}
 
+	setup := l.headerWarning()
 	if l.hasLooked && !l.hasSignalTopic {
-		all = append(all, notice.Notice{
-			Key: notice.Key{Kind: KindDue, Table: l.debezium.SignalTopic},
-			Text: "The sink cannot request snapshots, because it does not find the topic " + l.debezium.SignalTopic + ". Create it with one " +
-				"partition, let the sink read and write it, and give Debezium the properties that `sluice source check FILE` prints.",
-		})
+		setup = "The sink cannot request snapshots, because it does not find the topic " + l.debezium.SignalTopic + ". Create it with one " +
+			"partition, let the sink read and write it, and give Debezium the properties that `sluice source check FILE` prints."
+	}
+	if setup != "" {
+		all = append(all, notice.Notice{Key: notice.Key{Kind: KindDue, Table: l.debezium.SignalTopic}, Text: setup})
 	}
 	notice.Sync(l.Notices, notice.OfKinds(KindDue), all...)
 }
@@ -122,6 +123,16 @@ func waitText(reason string) string {
 
 func (l *Loop) commandFor(tables ...string) string {
 	return notice.Command(append([]string{"sluice", "source", "snapshot", l.Sink.Name}, tables...)...)
+}
+
+// headerWarning returns sentences if flattened events are missing a header.
+func (l *Loop) headerWarning() string {
+	advice := headerAdvice(l.debezium)
+	if advice == "" {
+		return ""
+	}
+	return "Debezium's flattened events are missing headers, so changes may be applied out of order, and snapshots and comparisons may " +
+		"never begin. " + advice + "."
 }
 
 // lockWarning returns a sentence if a snapshot would lock the server.

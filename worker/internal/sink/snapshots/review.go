@@ -37,6 +37,7 @@ type facts struct {
 	lacksKey                        bool
 	isMissing, isUnpublished        bool
 	hasErasedRows, hasErasedColumns bool
+	mayHaveHiddenColumns            bool
 	version                         string
 }
 
@@ -47,7 +48,11 @@ func (l *Loop) review(ctx context.Context, t target) (*review, error) {
 			return nil, fmt.Errorf("examine %s: %w", t.Name, err)
 		}
 	}
+
 	l.askCatalog(ctx, t, &f)
+	if err := l.askPatterns(ctx, t, &f); err != nil {
+		return nil, fmt.Errorf("examine %s: %w", t.Name, err)
+	}
 
 	cfg := l.Sink.For(t.Topic)
 	return &review{obstacle: obstacle(cfg.Debezium, f), exposure: exposure(cfg, t.Name, f), risk: risk(cfg.Debezium, f), rows: f.rows}, nil
@@ -110,7 +115,7 @@ func (l *Loop) askCatalog(ctx context.Context, t target, f *facts) {
 		return
 	}
 
-	i := slices.IndexFunc(l.catalog, func(e capture.Entry) bool { return e.ID.Schema+"."+e.ID.Name == t.Name })
+	i := l.indexInCatalog(t.Name)
 	if i < 0 {
 		f.isMissing = true
 		return
@@ -121,11 +126,23 @@ func (l *Loop) askCatalog(ctx context.Context, t target, f *facts) {
 	f.isUnpublished = l.catalog[i].Unpublished
 }
 
+func (l *Loop) indexInCatalog(name string) int {
+	return slices.IndexFunc(l.catalog, func(e capture.Entry) bool { return e.ID.Schema+"."+e.ID.Name == name })
+}
+
+// headerAdvice returns how to add the headers that flattened events are missing, or "".
+func headerAdvice(d *debeziumprops.Config) string {
+	key, value := d.MissingHeaders()
+	if key == "" {
+		return ""
+	}
+	return fmt.Sprintf("Set %s=%s in Debezium, and with the prefix %s on the sink", key, value, debeziumprops.Prefix)
+}
+
 func obstacle(d *debeziumprops.Config, f facts) string {
-	switch key, value := d.MissingHeaders(); {
+	switch {
 	case !d.HasCountableRows():
-		return fmt.Sprintf("its rows could not be counted in flattened events. Set %s=%s in Debezium, and with the prefix %s on the sink",
-			key, value, debeziumprops.Prefix)
+		return "its rows could not be counted in flattened events. " + headerAdvice(d)
 	case f.isMissing:
 		return "the sink's account finds no such table among those that Debezium captures. Check its name and the privileges"
 	case f.isUnpublished:
@@ -151,28 +168,11 @@ func exposure(cfg *config.Sink, table string, f facts) string {
 		return "it would bring back the erased rows that the database still has"
 	case len(hiding.ListsOf(cfg).NeverStored) > 0:
 		return "bronze would store all values of a column in " + config.BronzeExcludeKey + " if that was renamed"
-	case (hiding.Any(cfg) || hidesColumns(cfg.Debezium, table)) && !hiding.Reviews(cfg):
+	case (hiding.Any(cfg) || f.mayHaveHiddenColumns) && !hiding.Reviews(cfg):
 		return "it would reveal all values of a hidden column if that was renamed, which columns.new=review prevents"
 	}
 
 	return ""
-}
-
-// hidesColumns reports whether Debezium may exclude or mask columns of a table by their names.
-func hidesColumns(d *debeziumprops.Config, table string) bool {
-	for key, list := range d.Props {
-		if key != "column.exclude.list" && !strings.HasPrefix(key, "column.mask.") && !strings.HasPrefix(key, "column.truncate.") {
-			continue
-		}
-
-		for pattern := range strings.SplitSeq(strings.ToLower(strings.ReplaceAll(list, `\.`, ".")), ",") {
-			if strings.HasPrefix(strings.TrimSpace(pattern), strings.ToLower(table)+".") || strings.ContainsAny(pattern, `\*+?([{|^`) {
-				return true
-			}
-		}
-	}
-
-	return false
 }
 
 func risk(d *debeziumprops.Config, f facts) string {
