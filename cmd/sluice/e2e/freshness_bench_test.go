@@ -29,15 +29,16 @@ const (
 )
 
 // BenchmarkFreshness runs one sink with default settings on three nodes, with the delays of S3 and with Iceberg's REST server. Other
-// engines read random tables, and the age of an answer is that of the oldest insert that it lacks. A rolling restart follows, and then
-// both engines must return all rows.
+// engines read random tables, and the age of an answer is that of the oldest insert that it lacks, at the time of the query. A rolling
+// restart follows, and then both engines must return all rows.
 //
 //	SLUICE_BENCH_TABLES    the number of busy tables (300 topics, or 25 tables of a routed topic)
 //	SLUICE_BENCH_SECONDS   how long it measures (1200)
 //	SLUICE_BENCH_ENDPOINT  a server without delays in place of MinIO, which has a bucket "lake" and accepts any keys
 func BenchmarkFreshness(b *testing.B) {
 	b.Run("topics", func(b *testing.B) { measureFreshness(b, keyedTopics(envInt(b, "SLUICE_BENCH_TABLES", 300))) })
-	b.Run("routed", func(b *testing.B) { measureFreshness(b, routedTopic(envInt(b, "SLUICE_BENCH_TABLES", 25))) })
+	b.Run("routed", func(b *testing.B) { measureFreshness(b, routedTopic(envInt(b, "SLUICE_BENCH_TABLES", 25), true)) })
+	b.Run("without-bronze", func(b *testing.B) { measureFreshness(b, routedTopic(envInt(b, "SLUICE_BENCH_TABLES", 25), false)) })
 }
 
 func measureFreshness(b *testing.B, load *steadyLoad) {

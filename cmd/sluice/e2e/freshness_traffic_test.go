@@ -71,7 +71,7 @@ func keyedTopics(tables int) *steadyLoad {
 }
 
 // routedTopic returns a load of appended events in one topic. A field chooses their table, which is partitioned by day.
-func routedTopic(tables int) *steadyLoad {
+func routedTopic(tables int, hasBronze bool) *steadyLoad {
 	load := &steadyLoad{topics: []string{"events"}}
 	load.config = map[string]string{
 		"connector.class":           "LakehouseSink",
@@ -81,7 +81,7 @@ func routedTopic(tables int) *steadyLoad {
 		"silver.path":               "silver/${table}",
 		"silver.columns.types":      "at:timestamp",
 		"silver.partition.by":       "day(at)",
-		"bronze.enabled":            "false",
+		"bronze.enabled":            fmt.Sprint(hasBronze),
 	}
 
 	for i := range tables {
