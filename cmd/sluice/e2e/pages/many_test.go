@@ -51,7 +51,7 @@ func TestConsoleWithManyConnectors(t *testing.T) {
 	}
 
 	click(t, p, "shop55")
-	p.Wait(t, says("table.list tbody tr", "wait for the next commit.*until about.*commit.interval.ms"))
+	p.Wait(t, says("main", "The records of . tables? wait for the next commit.*commit.interval.ms"))
 	shots(t, p, "console-wait")
 	sound(t, p, base)
 
