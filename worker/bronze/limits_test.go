@@ -67,6 +67,36 @@ func TestAppenderGoesOnWhenOthersHoldTheMemory(t *testing.T) {
 	})
 }
 
+func TestANewAndSmallChunkIsTheLastToFreeMemory(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		percentUsed, megabytes int64
+		age                    time.Duration
+		commits                int64
+	}{
+		"enough memory":    {80, 3, time.Minute, 0},
+		"new and small":    {91, 0, 15 * time.Second, 0},
+		"old":              {91, 0, time.Minute, 1},
+		"large":            {91, 3, 15 * time.Second, 1},
+		"nearly no memory": {99, 0, 0, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := startNode(t, mem.New("lake"), func(o *Options) {
+				o.Memory = kafka.NewBudget(200 << 20)
+				o.MaxBytes = 64 << 20
+				o.Due = func(first time.Time) time.Time { return first.Add(time.Hour) }
+			})
+			n.memory.Add(n.memory.Limit() * c.percentUsed / 100)
+
+			record := records(0, 0, 1)[0]
+			record.Value = bytes.Repeat([]byte("v"), 1+int(c.megabytes<<20))
+			n.add(n.join(0), record)
+			pass(c.age)
+			expect.Equal(t, n.Stats().Commits, c.commits, name)
+		})
+	}
+}
+
 func TestALargeRecordFillsAChunkUnlessItsRequestContinues(t *testing.T) {
 	t.Parallel()
 
