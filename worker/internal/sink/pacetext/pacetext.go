@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/sinkcatalog"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/sink/layout"
@@ -19,7 +20,7 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// readsPerWrite and publicationWrites are typical of a keyed table.
+	// readsPerWrite and publicationWrites are typical of a keyed table. The latter includes the catalog's own write, and a share for bronze.
 	readsPerWrite, publicationWrites = 3, 7
 	// maxPublicationGap is the longest time for which the publisher lets a cost limit delay a table.
 	maxPublicationGap = 20 * time.Minute
@@ -33,6 +34,8 @@ type plan struct {
 	limit       pacing.Limit
 	load        pacing.Load
 	isPublished bool
+	// isUnlimitedInNewLake has the same effect on publications as limit.PerTable.
+	isUnlimitedInNewLake bool
 }
 
 // Status returns sentences about a running sink. load is the zero value if no cost limit spaces its commits.
@@ -54,12 +57,15 @@ func Estimate(sink *config.Sink, node config.Defaults, existing []string) []stri
 
 	isPublished := sink.Catalog != nil || (node.Published && sink.LakeURL == node.LakeURL)
 	shared := plan{sink: sink, limit: round.LimitOf(sink), isPublished: isPublished}
+	inNewLake := sink.LakeURL == node.LakeURL && node.NewLake != nil && node.NewLake()
+
 	var plans []plan
 	for _, topic := range topics {
 		own := sink.For(topic)
 		writes := usualWrites(own, topic)
 		if own.CommitCostLimit == 0 {
-			plans = append(plans, plan{sink: own, load: pacing.Load{Tables: 1, Writes: writes}, isPublished: isPublished})
+			load := pacing.Load{Tables: 1, Writes: writes}
+			plans = append(plans, plan{sink: own, load: load, isPublished: isPublished, isUnlimitedInNewLake: inNewLake})
 			continue
 		}
 		shared.load.Tables++
@@ -129,21 +135,25 @@ func (p plan) publicationGap() time.Duration {
 	return max(gap, min(publications.PaidIn(float64(p.sink.PublicationCostLimit)), maxPublicationGap))
 }
 
+// isPublishedAtOnce reports whether publications follow the commits. Otherwise they have their own rhythm, and the two waits add up.
+func (p plan) isPublishedAtOnce() bool {
+	hasInterval := p.sink.Raw[sinkcatalog.IntervalKey] != ""
+	return !hasInterval && (p.limit.PerTable || p.isUnlimitedInNewLake)
+}
+
 // delay returns the time until all readers see a change.
 func (p plan) delay() time.Duration {
 	switch {
 	case !p.isPublished:
 		return p.turn()
-	case p.limit.PerTable:
+	case p.isPublishedAtOnce():
 		return max(p.turn(), p.publicationGap())
 	}
 	return p.turn() + p.publicationGap()
 }
 
-func (p plan) commitWritesADay() float64 { return p.load.Writes * float64(day) / float64(p.turn()) }
-
 func (p plan) dollars() float64 {
-	writes := p.commitWritesADay()
+	writes := p.load.Writes * float64(day) / float64(p.turn())
 	if p.isPublished {
 		writes += p.load.Tables * publicationWrites * float64(day) / float64(max(p.turn(), p.publicationGap()))
 	}
@@ -157,10 +167,9 @@ func (p plan) advice() (lines []string) {
 	}
 
 	if p.limit.HasGrown(p.load) {
-		// An explicit limit would set a part aside for publications.
-		share := p.limit.WritesADay / float64(p.sink.CommitCostLimit+p.sink.PublicationCostLimit)
-		lines = append(lines, fmt.Sprintf("The default cost limit has grown with the busy tables. For more frequent commits, "+
-			"set commit.cost.limit above %.0f000.", p.commitWritesADay()/share/1000))
+		// A higher commit.cost.limit would be bad advice: it stops growing, and leaves a catalog minutes behind.
+		lines = append(lines, "The default cost limit has grown with the busy tables, so setting commit.cost.limit may delay readers. "+
+			"For more frequent commits at a higher price, set commit.interval.ms.")
 	}
 
 	granted := p

@@ -20,6 +20,10 @@ func TestTheEstimateFollowsThePropertiesAndTheLake(t *testing.T) {
 	}{
 		{"", 300, true, false, "60 seconds, for about 13.39 dollars", "Amazon"},
 		{"", 300, true, true, "catalog within about 60 seconds", "per-table"},
+		{"", 300, true, true, "set commit.interval.ms", "set commit.cost.limit"},
+		{"commit.interval.ms=60000", 300, true, true, "catalog within about 60 seconds", "grown"},
+		{"commit.interval.ms=60000", 300, false, true, "catalog within about 120 seconds", "grown"},
+		{"catalog.url=iceberg+http://localhost:8181 catalog.interval=5m", 300, true, false, "catalog within about 6 minutes", "per-table"},
 		{"", 5, true, false, "11 seconds", "grown"},
 		{"", 1600, true, false, "stops growing at 500", "per-table"},
 		{"", 300, false, false, "11 minutes, for about 1.24 dollars a day. With commit.cost.mode=per-table", "grown"},
