@@ -24,5 +24,5 @@ export function waitSummary(/** @type {Wait[]} */ waits) {
 /** paceText returns how often a connector commits, what that costs, and how far its catalog is behind. */
 export function paceText(/** @type {{pace?: string, store_dollars_a_day?: number, catalog_delay_ms?: number}} */ c) {
   return [c.store_dollars_a_day && `At the rate of the last ten minutes, its requests cost $${c.store_dollars_a_day.toFixed(2)} a day.`,
-    c.catalog_delay_ms && `The catalog is up to ${duration(c.catalog_delay_ms)} behind the commits.`, c.pace].filter(Boolean).join(" ");
+    c.catalog_delay_ms && `Recent commits have waited up to ${duration(c.catalog_delay_ms)} for the catalog.`, c.pace].filter(Boolean).join(" ");
 }

@@ -28,7 +28,8 @@ func paceLines(tasks []live.Task, width int) (out []string) {
 		out = append(out, live.Wrap("pace: "+strings.TrimSpace(sentence), "  ", width)...)
 	}
 	if catalogDelay > 0 {
-		out = append(out, fmt.Sprintf("pace: The catalog is up to %v behind the commits.", max(catalogDelay.Round(time.Second), time.Second)))
+		rounded := max(catalogDelay.Round(time.Second), time.Second)
+		out = append(out, fmt.Sprintf("pace: Recent commits have waited up to %v for the catalog.", rounded))
 	}
 	return out
 }
@@ -55,7 +56,8 @@ func costText(tasks []live.Task) string {
 		text += fmt.Sprintf("\n%s of these writes are a burst, such as a start, a move, a rebuild or a backlog", countText(sum.BurstADay))
 	}
 	if sum.CostLimit > 0 && sum.WritesADay > sum.CostLimit+sum.CostLimit/10 {
-		text += fmt.Sprintf("\nthe rate is above commit.cost.limit=%d, which never delays a table for more than two turns", sum.CostLimit)
+		text += fmt.Sprintf("\nthe rate is above the current limit of %s writes a day, since commit.cost.limit never delays a table for more "+
+			"than two turns", countText(sum.CostLimit))
 	}
 	return text
 }

@@ -35,7 +35,7 @@ func TestCostTextNamesABurstAndAnExcess(t *testing.T) {
 func TestThePaceIsPrintedOnceForAllNodes(t *testing.T) {
 	node := live.Task{Figures: &live.Figures{Pace: "Fast.\nCheap."}}
 	got := strings.Join(paceLines([]live.Task{{}, node, node, {Figures: &live.Figures{CatalogDelayMs: 4200}}}, 0), "|")
-	if want := "pace: Fast.|pace: Cheap.|pace: The catalog is up to 4s behind the commits."; got != want {
+	if want := "pace: Fast.|pace: Cheap.|pace: Recent commits have waited up to 4s for the catalog."; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
