@@ -9,6 +9,10 @@ import (
 // rateWindow is the time over which a rate is averaged.
 const rateWindow = 10 * time.Second
 
+// A table that commits once a minute would seem idle in most windows. So if two increases are between shortestTurn and longestTurn apart,
+// the rate is averaged over that time.
+const shortestTurn, longestTurn = 15 * time.Second, 75 * time.Second
+
 // Meter derives rates and waiting times from counters that are read now and then. The zero value is ready, and it is safe for
 // concurrent use.
 type Meter struct {
@@ -19,6 +23,21 @@ type Meter struct {
 type counter struct {
 	samples []sample  // oldest first
 	waits   time.Time // since when input has waited while the count stood still, or zero
+	// These are the samples that have shown the last two increases.
+	previous, latest sample
+}
+
+func (c *counter) rate(now sample) float64 {
+	turn := c.latest.at.Sub(c.previous.at)
+	isOverdue := now.at.Sub(c.latest.at) > turn+rateWindow
+	if turn >= shortestTurn && turn <= longestTurn && !isOverdue {
+		return float64(c.latest.count-c.previous.count) / turn.Seconds()
+	}
+
+	if first := c.samples[0]; now.at.Sub(first.at) >= time.Second {
+		return float64(now.count-first.count) / now.at.Sub(first.at).Seconds()
+	}
+	return 0
 }
 
 type sample struct {
@@ -56,6 +75,11 @@ func (m *Meter) Read(name string, now time.Time, count int64, behind bool) Readi
 		c.waits = now
 	}
 
+	if count > last.count {
+		c.previous = c.latest
+		c.latest = sample{now, count}
+	}
+
 	if count > last.count || now.Sub(last.at) >= time.Second {
 		c.samples = append(c.samples, sample{now, count})
 	}
@@ -63,10 +87,7 @@ func (m *Meter) Read(name string, now time.Time, count int64, behind bool) Readi
 		c.samples = c.samples[1:]
 	}
 
-	var r Reading
-	if first := c.samples[0]; now.Sub(first.at) >= time.Second {
-		r.Rate = float64(count-first.count) / now.Sub(first.at).Seconds()
-	}
+	r := Reading{Rate: c.rate(sample{now, count})}
 	if behind {
 		r.Stuck = max(0, now.Sub(c.waits))
 	}

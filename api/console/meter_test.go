@@ -26,6 +26,10 @@ func TestMeter(t *testing.T) {
 		{"new input has not waited for as long as it was idle", 1010, 5410, true, Reading{}},
 		{"its task has moved", 1020, 3, false, Reading{}},
 		{"and counts from there", 1022, 7, false, Reading{Rate: 2}},
+		{"it waits for its turn", 1072, 7, false, Reading{}},
+		{"a commit has the records of a minute", 1082, 187, false, Reading{Rate: 3}},
+		{"that rate lasts until the next commit", 1140, 187, false, Reading{Rate: 3}},
+		{"which does not come", 1160, 187, false, Reading{}},
 	} {
 		if got := m.Read("a", start.Add(time.Duration(x.second)*time.Second), x.count, x.behind); got != x.want {
 			t.Errorf("%s: %+v, not %+v", x.what, got, x.want)
