@@ -178,6 +178,11 @@ func (p plan) advice() (lines []string) {
 	if gains && !p.sink.CommitCostGiven {
 		lines = append(lines, "With commit.cost.mode=per-table, "+outcome(granted)+".")
 	}
+
+	if gap := p.publicationGap(); p.sink.CommitCostGiven && gap > granted.publicationGap()+leastGain {
+		lines = append(lines, "Publications may spend a quarter of commit.cost.limit, so a busy table is published about every "+
+			timeText(gap)+".")
+	}
 	return lines
 }
 

@@ -24,6 +24,8 @@ func TestTheEstimateFollowsThePropertiesAndTheLake(t *testing.T) {
 		{"commit.interval.ms=60000", 300, true, true, "catalog within about 60 seconds", "grown"},
 		{"commit.interval.ms=60000", 300, false, true, "catalog within about 120 seconds", "grown"},
 		{"catalog.url=iceberg+http://localhost:8181 catalog.interval=5m", 300, true, false, "catalog within about 6 minutes", "per-table"},
+		{"commit.cost.limit=250000", 25, true, true, "published about every 4 minutes", "grown"},
+		{"commit.cost.limit=250000", 2, true, true, "catalog", "quarter"},
 		{"", 5, true, false, "11 seconds", "grown"},
 		{"", 1600, true, false, "stops growing at 500", "per-table"},
 		{"", 300, false, false, "11 minutes, for about 1.24 dollars a day. With commit.cost.mode=per-table", "grown"},
