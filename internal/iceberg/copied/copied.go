@@ -55,7 +55,11 @@ func All(ctx context.Context, lake store.Bucket) (records []Record, _ error) {
 		if err != nil {
 			return nil, err
 		}
+
 		text, err := lake.Get(ctx, info.Key)
+		if errors.Is(err, store.ErrNotFound) { // Its copies have just been deleted.
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -3,11 +3,13 @@ package erase
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
@@ -40,21 +42,23 @@ func (j *job) purgeCopies(ctx context.Context) error {
 		return err
 	}
 
+	var left []leftCopies
 	for _, r := range records {
-		if outcome, isCleaned := outcomes[r.Table]; isCleaned {
-			j.reportCopies(r, outcome)
-			continue
+		outcome, isCleaned := outcomes[r.Table]
+		advice := adviceAfterPurge(r, outcome)
+		if !isCleaned {
+			advice, err = j.adviceIfDropped(ctx, r)
 		}
-
-		exists, err := tableprobe.Finds(ctx, j.lake, r.Table)
 		if err != nil {
 			return err
 		}
-		if !exists { // Nothing shows any more from which topics it was made.
-			j.cannotReach("%s, which may have copies of the dropped table %s: %s", r.Location, r.Table, abandonedAdvice(r))
+
+		if advice != "" {
+			left = append(left, leftCopies{r, advice, outcome.Problem})
 		}
 	}
 
+	j.reportCopies(left)
 	return nil
 }
 
@@ -78,7 +82,7 @@ func (j *job) firstCleanVersions(ctx context.Context, records []copied.Record) (
 				first = max(first, min(r.firstVersion(t.Path()), t.Cached().Version))
 			}
 		}
-		if first > 0 {
+		if !j.receipt.tidies() || j.receipt.finished(t.Path()) { // Copies may have records that have expired in the lake.
 			firsts[t.Path()] = first
 		}
 	}
@@ -114,26 +118,81 @@ func (j *job) awaitPurges(ctx context.Context, firsts map[string]int64) (map[str
 	}
 }
 
-// reportCopies makes the erasure incomplete unless the location of a record is clean.
-func (j *job) reportCopies(r copied.Record, outcome copied.Outcome) {
-	text := fmt.Sprintf("%s, where the catalog stores copies of %s as %s", r.Location, r.Table, r.Entry)
+// adviceAfterPurge says how to remove the old copies at the location of a record. It returns "" if there are none.
+func adviceAfterPurge(r copied.Record, outcome copied.Outcome) string {
 	switch {
 	case outcome.State == copied.Failing:
-		text += fmt.Sprintf(" (%s): repeat the erasure when the table is published again", outcome.Problem)
+		return "repeat the erasure when the table is published again"
 	case outcome.Location != r.Location:
-		text += ", which no node publishes at present: publish it again and repeat the erasure, or " + abandonedAdvice(r)
+		return "no node publishes the table there, so publish it again and repeat the erasure, or " + abandonedAdvice(r)
 	case outcome.Problem != "":
-		text += fmt.Sprintf(" (%s): have the platform remove the table's unreferenced files, or allow Sluice to list and delete them and "+
-			"repeat the erasure", outcome.Problem)
-	default:
-		return
+		return "have the platform remove the table's unreferenced files, or allow Sluice to list and delete them and repeat the erasure"
+	}
+	return ""
+}
+
+// adviceIfDropped is like adviceAfterPurge for a table that was not cleaned. The copies of a dropped one concern every erasure, since
+// nothing shows any more from which topics it was made.
+func (j *job) adviceIfDropped(ctx context.Context, r copied.Record) (string, error) {
+	if j.receipt.tidies() {
+		return "", nil
 	}
 
-	j.order.Found = cmp.Or(j.order.Found, &found{}) // An order that tidies has searched nothing.
-	j.order.Found.Missed = append(j.order.Found.Missed, text)
-	j.cannotReach("%s", text)
+	exists, err := tableprobe.Finds(ctx, j.lake, r.Table)
+	if err != nil {
+		return "", err
+	}
+	if exists {
+		return "", nil
+	}
+
+	if j.Publish != nil { // If the table has just been dropped, this deletes its copies and their record.
+		j.Publish(ctx, j.lake, r.Table)
+	}
+	_, err = j.lake.Stat(ctx, r.Key())
+	if errors.Is(err, store.ErrNotFound) {
+		return "", nil
+	}
+	return "that table was dropped, so " + abandonedAdvice(r), err
 }
 
 func abandonedAdvice(r copied.Record) string {
 	return "delete the files at that location, and then the object " + r.Key() + " in the lake"
+}
+
+// leftCopies is a location that may still have erased values.
+type leftCopies struct {
+	copied.Record
+	advice, cause string
+}
+
+func (c leftCopies) describe() string {
+	return fmt.Sprintf("%s, the catalog's copy of %s: %s", c.Location, c.Table, c.advice)
+}
+
+// reportCopies makes the erasure incomplete if copies are left. The receipt lists all of them with their causes. The notice has only one,
+// which is that of the requested table if possible.
+func (j *job) reportCopies(left []leftCopies) {
+	if len(left) == 0 {
+		return
+	}
+
+	named := left[0]
+	for _, c := range left {
+		text := c.describe() + ". Its entry is " + c.Entry
+		if c.cause != "" {
+			text += " (" + c.cause + ")"
+		}
+		j.cannotReach("%s", text)
+
+		if c.Table == j.receipt.Table {
+			named = c
+		}
+	}
+
+	j.order.Found = cmp.Or(j.order.Found, &found{}) // An order that tidies has searched nothing.
+	j.order.Found.Missed = append(j.order.Found.Missed, named.describe())
+	if len(left) > 1 {
+		j.order.Found.Missed = append(j.order.Found.Missed, "the other copies that the receipt lists")
+	}
 }

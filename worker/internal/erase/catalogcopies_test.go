@@ -2,9 +2,11 @@ package erase
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -22,8 +24,8 @@ func TestAnErasureIsIncompleteWhileCopiesRemain(t *testing.T) {
 	for want, outcome := range map[string]copied.Outcome{
 		"no node publishes":           {},
 		"the object _sluice/copies/":  {State: copied.Ended, Location: "s3://another"},
-		"(down): repeat the erasure":  {State: copied.Failing, Problem: "down"},
-		"(denied): have the platform": {State: copied.Ended, Location: "s3://managed/bronze/db", Problem: "denied"},
+		"when the table is published": {State: copied.Failing, Problem: "down"},
+		"have the platform":           {State: copied.Ended, Location: "s3://managed/bronze/db", Problem: "denied"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -36,6 +38,7 @@ func TestAnErasureIsIncompleteWhileCopiesRemain(t *testing.T) {
 					r := w.await(w.request("silver/db", "id=7"), Incomplete)
 					expect.Contains(t, r.Problem, "may remain in s3://managed/bronze/db")
 					expect.Contains(t, r.Problem, want)
+					expect.Contains(t, strings.Join(r.NotReached, " "), outcome.Problem)
 				}
 				w.wantNoSecret()
 			})
@@ -55,8 +58,42 @@ func TestAnErasureWaitsWhileCopiesAreBeingPurged(t *testing.T) {
 
 		w.sink("a")
 		w.send(w.insert(7, secret), w.insert(1, "Ann"))
-		w.recordCopies("bronze/db", "silver/db", "gold/dropped")
-		w.wantNotReached(w.erase("silver/db", "id=7"), "s3://managed/gold/dropped")
+		w.recordCopies("bronze/db", "silver/db")
+		w.erase("silver/db", "id=7")
 		expect.Equal(t, time.Now().Before(end), false)
+	})
+}
+
+func TestTheCopiesOfADroppedTableKeepAnErasureIncomplete(t *testing.T) {
+	t.Parallel()
+
+	for state, deleted := range map[string]string{Incomplete: "s3://another", Done: "s3://managed/gold/dropped"} {
+		t.Run(state, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.eraser.Publish = func(ctx context.Context, lake store.Bucket, path string) {
+					expect.NoError(t, lake.Delete(ctx, copied.Record{Table: path, Location: deleted}.Key()))
+				}
+				w.sink("a")
+				w.send(w.insert(7, secret), w.insert(1, "Ann"))
+				w.recordCopies("gold/dropped")
+
+				r := w.await(w.request("silver/db", "id=7"), state)
+				expect.Equal(t, strings.Contains(r.Problem, "s3://managed/gold/dropped"), state == Incomplete, r.Problem)
+			})
+		})
+	}
+}
+
+func TestCopiesCountAlthoughTheLakeNoLongerHasTheRecords(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.sink("a")
+		w.send(w.insert(7, secret), w.insert(1, "Ann"))
+		w.erase("silver/db", "id=7")
+		w.recordCopies("bronze/db", "silver/db", "gold/dropped")
+
+		r := w.await(w.request("silver/db", "id=7"), Incomplete)
+		expect.Contains(t, strings.Join(r.NotReached, " "), "s3://managed/bronze/db")
+		expect.Contains(t, r.Problem, "may remain in s3://managed/silver/db")
+		expect.Equal(t, strings.Count(r.Problem, "s3://"), 1, r.Problem)
 	})
 }
