@@ -11,6 +11,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/sinkcatalog"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -53,7 +54,15 @@ func TestConnectorsKnowWhetherTheNodePublishesBronze(t *testing.T) {
 	t.Parallel()
 
 	unity := catalog.Config{URL: "unity+https://catalog.invalid/main"}
-	for s, want := range map[*settings.Settings]bool{{}: false, {Catalog: unity}: true, {Catalog: unity, HidesBronze: true}: false} {
+	iceberg, copies := catalog.Config{URL: "iceberg+https://catalog.invalid"}, sinkcatalog.Entries{Storage: sinkcatalog.InCatalog}
+	for s, want := range map[*settings.Settings]bool{
+		{}:                                  false,
+		{Catalog: unity}:                    true,
+		{Catalog: unity, HidesBronze: true}: false,
+
+		{Catalog: iceberg, CatalogEntries: copies}:                     false,
+		{Catalog: iceberg, CatalogEntries: copies, CopiesBronze: true}: true,
+	} {
 		expect.Equal(t, newNode(Options{Settings: s}).defaults().PublishesBronze, want, s.Catalog, s.HidesBronze)
 	}
 }

@@ -284,7 +284,7 @@ func (n *Node) defaults() config.Defaults {
 		Dialect:     s.QueryDialect,
 		Published:   s.Catalog.IsIceberg(),
 
-		PublishesBronze: s.Catalog.URL != "" && !s.HidesBronze,
+		PublishesBronze: s.Catalog.URL != "" && !s.HidesBronze && (s.CopiesBronze || !s.CatalogEntries.Copies()),
 
 		NewLake:            n.hasNewLake,
 		NewLakeVersionsMax: n.newLakeVersionsMax,
