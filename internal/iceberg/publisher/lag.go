@@ -15,6 +15,7 @@ const recentDelay = 10 * time.Minute
 type timing struct {
 	connector string
 	isBronze  bool
+	isUnknown bool          // all attempts of this worker have failed, so the entry may be missing or much older than lag
 	changedAt time.Time     // as in table
 	delay     time.Duration // of its last publication, if that is recent
 	turn      time.Duration // how long a change may wait by design
@@ -24,6 +25,7 @@ type timing struct {
 // timingOf returns the timing of a table, without its lag.
 func (w *worker) timingOf(t *table, now time.Time) timing {
 	out := timing{connector: t.target.Connector, isBronze: t.target.Bronze, changedAt: t.changedAt, turn: t.target.Interval}
+	out.isUnknown = t.checkedAt.IsZero() && w.problemOf(t) != nil
 	if w.paidAt[t.target.Connector].After(now) {
 		out.turn = max(out.turn, t.target.maxCostWait())
 	}
@@ -57,11 +59,11 @@ func (p *Publisher) timings() map[Change]timing {
 }
 
 // Delays returns, for each connector, the longest time that a commit has recently waited for its publication, or is still waiting.
-// Bronze does not count.
+// Bronze does not count, nor does a table whose delay is unknown.
 func (p *Publisher) Delays() map[string]time.Duration {
 	delays := map[string]time.Duration{}
 	for _, t := range p.timings() {
-		if t.connector != "" && !t.isBronze {
+		if t.connector != "" && !t.isBronze && !t.isUnknown {
 			delays[t.connector] = max(delays[t.connector], t.delay, t.lag)
 		}
 	}

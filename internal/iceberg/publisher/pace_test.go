@@ -142,3 +142,22 @@ func TestACommitDuringAPublicationIsNotMissed(t *testing.T) {
 		orders.wantCurrent(2)
 	})
 }
+
+func TestATableThatWasNeverPublishedHasNoDelay(t *testing.T) {
+	simulate(t, func(w *world) {
+		refuse := func(rw http.ResponseWriter, _ *http.Request, _ http.HandlerFunc) {
+			http.Error(rw, "no", http.StatusBadRequest)
+		}
+		orders := w.create("silver/orders").add(1)
+		w.catalog.Inject(refuse)
+		w.settle()
+		expect.Equal(t, len(w.Delays()), 0)
+
+		w.catalog.Inject(nil)
+		w.settle()
+		w.catalog.Inject(refuse)
+		orders.add(1)
+		w.pass(5 * time.Minute)
+		expect.Equal(t, w.Delays()["shop"], 5*time.Minute)
+	})
+}
