@@ -48,9 +48,9 @@ func (p publicationPaces) freshFeeds(writer *lineage.Writer, seen map[*lineage.W
 	if writer == nil || seen[writer] {
 		return 0
 	}
-	seen[writer] = true
 
 	if writer.Kind == claim.Gold {
+		seen[writer] = true
 		for _, input := range writer.Inputs {
 			feeds += p.freshFeeds(p.graph.Writer(input), seen)
 		}
@@ -59,6 +59,9 @@ func (p publicationPaces) freshFeeds(writer *lineage.Writer, seen map[*lineage.W
 
 	if !p.isFresh(p.sinks[writer.Connector]) {
 		return 0
+	}
+	if writer.Matches != nil { // With a path such as silver/${table}, each of its topics usually feeds another table.
+		return 1
 	}
 	return max(1, len(writer.Topics()))
 }

@@ -24,6 +24,7 @@ func TestWhichTablesArePublishedAfterTheirCommits(t *testing.T) {
 		status.Name = name
 		return lineage.Connector{Status: status, Flows: []lineage.Flow{{Kind: kind, Output: output, Inputs: inputs}}}
 	}
+
 	graph := lineage.New([]lineage.Connector{
 		writing("shop", claim.Silver, silver, lineage.Topic("a"), lineage.Topic("b")), writing("sums", claim.Gold, gold, silver),
 	})
@@ -54,4 +55,14 @@ func TestWhichTablesArePublishedAfterTheirCommits(t *testing.T) {
 		got := paces.apply(publisher.Target{CostLimit: sink.PublicationCostLimit, OfSink: sink.Catalog != nil}, graph.Writer(silver))
 		expect.Equal(t, fmt.Sprint(got.Prompt, got.CostLimit, paces.apply(publisher.Target{}, graph.Writer(gold)).Feeds), c.want, c)
 	}
+}
+
+func TestATableWithAShortNameCountsOneTopic(t *testing.T) {
+	paces := publicationPaces{&settings.Settings{}, map[string]parsedSink{"shop": {sink: &config.Sink{}, newLake: true}}, nil}
+	flow := lineage.Flow{
+		Kind:    claim.Silver,
+		Inputs:  []lineage.Place{lineage.Topic("a"), lineage.Topic("b")},
+		Matches: func(string) bool { return true },
+	}
+	expect.Equal(t, paces.apply(publisher.Target{}, &lineage.Writer{Connector: "shop", Flow: flow}).Feeds, 1)
 }
