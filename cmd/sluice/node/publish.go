@@ -74,6 +74,7 @@ func (n *Node) newPublishing() *publishing {
 		Lake:      n.lakeWithRoot,
 		IsGone:    publisher.IsTableGone,
 		Router:    p.router,
+		Written:   p.written,
 		Overwrote: p.noteOverwritten,
 		Log:       n.loggers.Logger("catalog"),
 		Upgraded:  func() bool { return n.coord.CanRequire(reuseVersion) },
@@ -219,6 +220,21 @@ func (p *publishing) router() publisher.Router {
 	}
 }
 
+// written implements publisher.Options.Written.
+func (p *publishing) written(lake string) []string {
+	graph := p.n.connectors.Graph()
+	paths := map[string]bool{}
+	for _, c := range p.n.coord.Connectors() {
+		for _, flow := range graph.Flows(c.Name) {
+			if flow.Kind != claim.Bronze && flow.Output.Lake == lake && flow.Matches == nil {
+				paths[flow.Output.Path] = true
+			}
+		}
+	}
+
+	return slices.Sorted(maps.Keys(paths))
+}
+
 // formerSink returns the configuration of a flow that finishes a removed topic, or nil for any other flow.
 func (p *publishing) formerSink(writer *lineage.Writer) *config.Sink {
 	c, err := p.n.coord.Connector(writer.Connector)
@@ -283,7 +299,7 @@ func (p *publishing) run(ctx context.Context) error {
 			return nil
 		case <-ready:
 			ready = nil
-			if warning := p.settingsWarning(); warning != "" {
+			if warning := entriesWarning(p.n.o.Settings.CatalogEntries, p.n.coord); warning != "" {
 				p.n.loggers.Logger("catalog").Warn(warning)
 			}
 			continue
@@ -428,7 +444,7 @@ func storageEndpoint(lake string) string {
 
 // diagnose checks the catalogs that sinks name, and reports the tables that are not published.
 func (p *publishing) diagnose(ctx context.Context) (out []Finding) {
-	if warning := p.settingsWarning(); warning != "" {
+	if warning := entriesWarning(p.n.o.Settings.CatalogEntries, p.n.coord); warning != "" {
 		out = append(out, Finding{What: "catalog.url", Note: warning, Caveat: true})
 	}
 

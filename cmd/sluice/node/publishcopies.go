@@ -60,10 +60,10 @@ func copiesWarning(cluster versionGate) string {
 	return rollback.WindowOf(cluster).Warning("catalog.storage=catalog or Iceberg's format version 3", copiesVersion)
 }
 
-// settingsWarning returns a warning if the node's settings will end the rollback with their first entry, and otherwise "".
-func (p *publishing) settingsWarning() string {
-	if p.n.o.Settings.CatalogEntries.IsDefault() {
+// entriesWarning returns a warning if a node's settings will end the rollback with their first entry, and otherwise "".
+func entriesWarning(entries sinkcatalog.Entries, cluster versionGate) string {
+	if entries.IsDefault() {
 		return ""
 	}
-	return copiesWarning(p.n.coord)
+	return copiesWarning(cluster)
 }

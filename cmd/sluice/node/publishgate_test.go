@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -47,4 +48,17 @@ func TestCopiesWaitForTheUpgradeAndEndTheRollback(t *testing.T) {
 	cluster.err = context.DeadlineExceeded
 	_, err = requireCopies(t.Context(), cluster)
 	expect.Error(t, err, "out of the cluster")
+}
+
+func TestTheSettingsOfANodeWarnBeforeTheyEndTheRollback(t *testing.T) {
+	for setting, warns := range map[string]bool{
+		"SLUICE_CATALOG_STORAGE=lake":     false,
+		"SLUICE_CATALOG_STORAGE=catalog":  true,
+		"SLUICE_CATALOG_FORMAT_VERSION=2": false,
+		"SLUICE_CATALOG_FORMAT_VERSION=3": true,
+	} {
+		s := expect.Must(settings.Load(settings.Sources{Environ: []string{"SLUICE_CATALOG_URL=iceberg+https://catalog.invalid", setting}}))
+		expect.Equal(t, entriesWarning(s.CatalogEntries, &upgrading{known: 14, required: 13}) != "", warns, setting)
+		expect.Equal(t, entriesWarning(s.CatalogEntries, &upgrading{known: 14, required: 14}), "", setting)
+	}
 }

@@ -64,6 +64,7 @@ func TestEachTableIsPublishedWithItsOwnCatalogTopicsAndPeriods(t *testing.T) {
 	own := n.targetOf(t, "silver/d", 1)
 	expect.Equal(t, []any{own.Destination.Catalog.URL, own.OfSink, own.Interval}, []any{ofSink, true, 9 * time.Minute})
 
+	expect.Equal(t, n.publishing.written(n.o.Settings.LakeURL), []string{"silver/b", "silver/both", "silver/d"})
 	expect.Equal(t, n.targetOf(t, "raw/a", 0), publisher.Target{Connector: "web"})
 	expect.Equal(t, n.publishing.router()(n.o.Settings.LakeURL, "bronze/old", lakenames.Name{Namespace: "bronze"}), publisher.Target{})
 

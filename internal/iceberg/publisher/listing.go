@@ -3,7 +3,9 @@ package publisher
 import (
 	"context"
 	"fmt"
+	"maps"
 	"path"
+	"slices"
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
@@ -12,6 +14,10 @@ import (
 
 // discover names a new table without listing the lake, if that is possible, and reports whether it has done so.
 func (w *worker) discover(changed string) bool {
+	if w.isResuming {
+		w.unnamed[changed] = true
+		return false
+	}
 	if lakenames.IsOffsets(changed) { // It may be older than the table in whose directory it is.
 		return false
 	}
@@ -67,11 +73,13 @@ func (w *worker) listBeside(ctx context.Context) {
 
 	w.beside(find, func(err error) {
 		w.isListing = false
-		w.addNames(found)
 		if err != nil {
 			w.doubted = true
+			w.listedAt = time.Now()
 			w.Log.Warn("the catalog may lack new tables; trying again", "error", err)
+			return
 		}
+		w.addNames(found)
 	})
 }
 
@@ -105,6 +113,12 @@ func (w *worker) addNames(found map[lakenames.Name]string) {
 	for name, path := range found {
 		w.names[path] = name
 	}
+
+	w.isResuming = false
+	for _, path := range slices.Sorted(maps.Keys(w.unnamed)) { // The listing may have passed a table before it was created.
+		w.discover(path)
+	}
+	clear(w.unnamed)
 
 	w.listedAt = time.Now()
 	w.route()

@@ -63,6 +63,8 @@ type Options struct {
 	IsGone func(ctx context.Context, lake, url string) bool
 	// Router returns a Router for the present connectors.
 	Router func() Router
+	// Written returns the paths of silver and gold tables in a lake, as far as the connectors name them. It may be nil.
+	Written func(lake string) []string
 	// Leads reports whether this node is still the one that publishes in a destination.
 	Leads func(Destination) bool
 	// Upgraded reports whether all nodes are newer than release 0.6.

@@ -55,6 +55,9 @@ type worker struct {
 	attempts  int // that are running
 	checks    int // of vended credentials that are running
 
+	isResuming bool            // names has only what resume has found
+	unnamed    map[string]bool // the paths that have changed meanwhile
+
 	mu     sync.Mutex
 	inbox  inbox
 	status status
@@ -105,6 +108,7 @@ func newWorker(o Options, d Destination, stop context.CancelFunc) *worker {
 		tables:      map[string]*table{},
 		groups:      map[string]*group{},
 		paidAt:      map[string]time.Time{},
+		unnamed:     map[string]bool{},
 	}
 }
 
@@ -234,9 +238,13 @@ func (w *worker) round(ctx context.Context) {
 
 	leads := w.Leads(w.destination)
 	mayStart := leads && (len(in.finished) > 0 || !time.Now().Before(w.outage.retryAt))
-	if mayStart && (in.list || w.names == nil) {
+	switch {
+	case !mayStart:
+	case in.list:
 		mayStart = w.listNow(ctx)
-	} else if mayStart && w.listingDue() {
+	case w.names == nil:
+		mayStart = w.resume(ctx) || w.listNow(ctx)
+	case w.listingDue():
 		w.listBeside(ctx)
 	}
 
@@ -431,7 +439,7 @@ func (w *worker) report(afterRound bool) {
 	s := status{tables: make(map[string]timing, len(w.tables)), purges: map[string]purging{}, failing: w.outage.failures > 1}
 	s.remarks = remarksOn(w.tables)
 
-	undecided := w.outage.failures == 1
+	undecided := w.outage.failures == 1 || w.isResuming
 	for path, t := range w.tables {
 		if t.isWithheld {
 			continue
