@@ -1,6 +1,7 @@
 package erase
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"testing"
@@ -38,7 +39,7 @@ func TestAnErasureIsIncompleteWhileCopiesRemain(t *testing.T) {
 					r := w.await(w.request("silver/db", "id=7"), Incomplete)
 					expect.Contains(t, r.Problem, "may remain in s3://managed/bronze/db")
 					expect.Contains(t, r.Problem, want)
-					expect.Contains(t, strings.Join(r.NotReached, " "), outcome.Problem)
+					expect.Contains(t, strings.Join(r.NotReached, " "), cmp.Or(outcome.Problem, want))
 				}
 				w.wantNoSecret()
 			})
