@@ -93,7 +93,11 @@ func (e *evaluation) catalogRules() {
 
 	address := e.get(sinkcatalog.URLKey).text
 	if address == "" {
-		e.refuseIdle("it has no effect without "+sinkcatalog.URLKey, "set that too, or remove this property", catalogKeys...)
+		fix := "set that too, or remove this property"
+		if e.defaults.Published {
+			fix = "give this sink its own, which may be the nodes' address, or change the nodes' catalog settings instead and restart them"
+		}
+		e.refuseIdle("it has no effect without "+sinkcatalog.URLKey, fix, catalogKeys...)
 		return
 	}
 

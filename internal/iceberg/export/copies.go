@@ -203,6 +203,7 @@ func (a *attempt) chooseTarget(ctx context.Context) error {
 	ex := a.exporter
 	ex.formatVersion = a.base.FormatVersion
 	ex.sharesDeletes = a.sharesDeletes()
+	a.EntryVersion = a.base.FormatVersion
 	a.InLake = !a.hasCopies()
 	if a.InLake {
 		a.CopiesAt = ""

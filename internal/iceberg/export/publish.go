@@ -94,6 +94,8 @@ type Publication struct {
 	// CopiesAt is the location of an entry with copies, and InLake reports whether the entry lists the lake's files instead.
 	CopiesAt string
 	InLake   bool
+	// EntryVersion is the format version of the entry, or zero if that is unknown.
+	EntryVersion int
 	// Backlog is set if Err is ErrCopying because of this table. The caller must run it, and then publish again.
 	Backlog *Backlog
 	// UndidCompaction reports whether the commit has replaced the platform's compaction of the copies.

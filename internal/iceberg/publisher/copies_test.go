@@ -236,3 +236,21 @@ func TestVendedCredentialsAreTriedAfterTheFirstPublication(t *testing.T) {
 		expect.Equal(t, w.observations().unvended, nil)
 	})
 }
+
+func TestEntriesThatKeepVersion2AreReported(t *testing.T) {
+	simulate(t, func(w *world) {
+		old := w.create("silver/old").add(1)
+		w.settle()
+		w.Close()
+
+		w.target.Entries.FormatVersion = 3
+		w.create("silver/new").add(1)
+		w.settle()
+		expect.Contains(t, fmt.Sprint(w.observations().remarks), "1 of this connector's entries still have version 2, such as silver.old")
+
+		w.must(w.catalog.Update("silver.old", object{"action": "upgrade-format-version", "format-version": 3}))
+		old.add(1)
+		w.settle()
+		expect.Equal(t, w.observations().remarks, nil)
+	})
+}

@@ -233,6 +233,8 @@ func troubleOf(failed, all []Problem) Trouble {
 	} else if errors.Is(err, catalog.ErrTaken) {
 		err = fmt.Errorf("%w. Rename or drop that entry, or choose other names with the nodes' catalog.prefix or the sink's catalog.tables", err)
 		repair = ""
+	} else if catalog.AffectsAll(err) { // The error may name a table of another connector.
+		err = fmt.Errorf("%w. That was the last failed request, and its cause affects all tables in the catalog", err)
 	}
 
 	text := fmt.Sprintf("%d of this connector's tables are missing or out of date in the Iceberg catalog, such as %s. Merges continue, "+

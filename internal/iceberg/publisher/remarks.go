@@ -15,9 +15,10 @@ import (
 const (
 	firstCopySubject = "first copy"
 	storageSubject   = "storage"
+	versionSubject   = "format version"
 )
 
-// remark is information about the copies of a connector's tables. It lowers no health.
+// remark is information about the entries of a connector's tables. It lowers no health.
 type remark struct {
 	Connector string `json:"connector"`
 	Subject   string `json:"subject"`
@@ -25,7 +26,7 @@ type remark struct {
 }
 
 func (s Status) postRemarks(connector string, board notice.Board) {
-	for _, subject := range []string{firstCopySubject, storageSubject} {
+	for _, subject := range []string{firstCopySubject, storageSubject, versionSubject} {
 		key := notice.Key{Kind: incompleteKind, Subject: subject}
 		if i := slices.IndexFunc(s.Remarks, func(r remark) bool { return r.Connector == connector && r.Subject == subject }); i >= 0 {
 			board.Raise(notice.Notice{Key: key, Standing: true, Information: true, Text: s.Remarks[i].Text})
@@ -35,15 +36,17 @@ func (s Status) postRemarks(connector string, board notice.Board) {
 	}
 }
 
-// remarksOn describes the first copies that are running, and the entries for which catalog.storage has come too late.
+// remarksOn describes the first copies that are running, and the entries for which a setting has come too late.
 func remarksOn(tables map[string]*table) (remarks []remark) {
-	copying, inLake := map[string][]*table{}, map[string][]*table{}
+	copying, inLake, older := map[string][]*table{}, map[string][]*table{}, map[string][]*table{}
 	for _, t := range tables {
 		switch connector := t.target.Connector; {
 		case t.isCopying() && t.copying.IsFirst():
 			copying[connector] = append(copying[connector], t)
 		case t.target.Entries.Copies() && t.InLake && !t.target.Bronze:
 			inLake[connector] = append(inLake[connector], t)
+		case t.EntryVersion == 2 && t.target.Entries.FormatVersion == 3:
+			older[connector] = append(older[connector], t)
 		}
 	}
 
@@ -56,6 +59,12 @@ func remarksOn(tables map[string]*table) (remarks []remark) {
 			"files, such as %s. To get copies, choose other names with the nodes' catalog.prefix or the sink's catalog.tables. Do not drop the "+
 			"old entries with purge, which can delete the lake's files.", len(tables), slices.MinFunc(tables, byPath).Name)
 		remarks = append(remarks, remark{connector, storageSubject, text})
+	}
+
+	for connector, tables := range older {
+		text := fmt.Sprintf("catalog.format.version=3 applies only to new entries, so %d of this connector's entries still have version 2, "+
+			"such as %s. To upgrade one, set its property format-version to 3 with an engine.", len(tables), slices.MinFunc(tables, byPath).Name)
+		remarks = append(remarks, remark{connector, versionSubject, text})
 	}
 
 	return remarks
