@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -121,8 +122,13 @@ func (a *attempt) mark() string {
 	return catalog.LocationProperty
 }
 
+// source returns the URL of the entry's Delta table. A person hands either kind of entry to another lake by setting LocationProperty.
+func (r *remote) source() string {
+	return cmp.Or(r.Properties[catalog.LocationProperty], r.Properties[catalog.CopyProperty])
+}
+
 // isMarked reports whether the entry names this table as the one that it shows.
-func (a *attempt) isMarked() bool { return a.base.Properties[a.mark()] == a.to.Root+"/"+a.Path }
+func (a *attempt) isMarked() bool { return a.base.source() == a.to.Root+"/"+a.Path }
 
 // target returns where the entry's files are.
 func (a *attempt) target() target {

@@ -44,6 +44,10 @@ func (a *attempt) setDataPath(ctx context.Context) error {
 
 // dataPathUpdates returns the updates that the entry's data path needs, which are usually none.
 func (a *attempt) dataPathUpdates(ctx context.Context) ([]object, error) {
+	if a.hasCopies() {
+		return nil, nil
+	}
+
 	directory := a.to.Root + "/" + a.Path
 	// a.base is the entry's present metadata. The entry is ours if it names this Delta table, or is about to be taken over from the Iceberg
 	// sink (silver.continue).

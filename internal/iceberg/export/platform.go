@@ -52,6 +52,8 @@ func (r *remote) lastPublished() (last *snapshot, isCompacted bool) {
 // advanceCopies is the part of advance for an entry with copies. A compaction stays until the table changes. The history then continues
 // from Sluice's last snapshot.
 func (a *attempt) advanceCopies(ctx context.Context, compatible bool, summary map[string]string) error {
+	a.updates = append(a.updates, a.base.removalOf(lakenames.EntryLocation)...) // This completes a handover.
+
 	last, isCompacted := a.base.lastPublished()
 	if isCompacted {
 		a.foreign = false

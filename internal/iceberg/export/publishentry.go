@@ -198,7 +198,7 @@ func (a *attempt) properties() map[string]string {
 // checkOurs returns an error unless the entry was created for a table at this path, or for this table at a place from which it is
 // gone. A copy of a lake has the same table IDs as the original.
 func (a *attempt) checkOurs(ctx context.Context) error {
-	location, id := a.base.Properties[a.mark()], a.base.Properties[catalog.TableProperty]
+	location, id := a.base.source(), a.base.Properties[catalog.TableProperty]
 	switch {
 	case location == "":
 		return fmt.Errorf("%w: Sluice did not create %s, and takes over an existing table only with silver.continue", catalog.ErrTaken, a.Name)
@@ -207,7 +207,7 @@ func (a *attempt) checkOurs(ctx context.Context) error {
 	case location != a.exporter.location() && !a.to.IsGone(ctx, location):
 		return fmt.Errorf("%w: %s shows %s. To publish both, give this lake another catalog.prefix, or the sink other catalog.tables. To "+
 			"replace the original, set the entry's property %s to %s",
-			catalog.ErrCopy, a.Name, location, a.mark(), a.exporter.location())
+			catalog.ErrCopy, a.Name, location, catalog.LocationProperty, a.exporter.location())
 	case a.base.FormatVersion != 2 && a.base.FormatVersion != 3:
 		return fmt.Errorf("%w: %s has format version %d, and Sluice writes versions 2 and 3", catalog.ErrTaken, a.Name, a.base.FormatVersion)
 	}
