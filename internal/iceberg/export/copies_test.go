@@ -344,13 +344,13 @@ func TestPurge(t *testing.T) {
 		"does not allow deleting":  func(w *world) { w.denied = storetest.Delete },
 		"does not allow listing":   func(w *world) { w.denied = storetest.List },
 		"remain in s3://elsewhere": func(w *world) { w.edit(settingOf(object{catalog.DataPathProperty: "s3://elsewhere"})) },
-		"outside of data/":         func(w *world) { w.put("below/data/1.parquet", nil) },
+		"belong to another table":  func(w *world) { w.put("below/data/1.parquet", nil) },
 		"dropped or replaced":      func(w *world) { w.entry = nil },
 	} {
 		inWorld(t, setup{appended: true}, func(w *world) {
 			w.insert(4).publish()
 			w.platformRewrites(opReplace)
-			own := w.put("metadata/1.metadata.json", []byte("{}"))
+			own := w.put("metadata/1.metadata.json", []byte(`{"table-uuid":"u"}`))
 			first := w.deleteEvery(3).erase()
 			expect.Error(t, Purge(w.Context(), w.to, w.p, first), "does not show version")
 
@@ -386,6 +386,47 @@ func TestPurgeReachesAnUnpublishedCopyAndADroppedTable(t *testing.T) {
 		w.restart()
 		w.must(w.try())
 		expect.Prints(t, w.objects(), "[]")
+	})
+}
+
+func TestPurgeSparesARenamedTableInTheSameLocation(t *testing.T) {
+	t.Parallel()
+
+	inWorld(t, setup{}, func(w *world) {
+		spared := []string{
+			w.put("data/theirs.parquet", []byte("rows")),
+			w.put("metadata/00007.metadata.json", []byte(`{"table-uuid":"renamed"}`)),
+			w.put("metadata/snap-1.avro", []byte("list")),
+		}
+		time.Sleep(time.Minute)
+		spared = append(spared, w.put("metadata/00000.metadata.json", []byte(`{"table-uuid":"u"}`)))
+		slices.Sort(spared)
+
+		w.insert(4).publish()
+		w.platformRewrites(opReplace)
+		first := w.deleteEvery(3).erase()
+		w.publish()
+		expect.Error(t, Purge(w.Context(), w.to, w.p, first), "belong to another table")
+		expect.Equal(t, w.orphans(), spared)
+		w.check()
+	})
+}
+
+func TestABusyTableCopiesNothingAgainAfterCompactions(t *testing.T) {
+	t.Parallel()
+
+	inWorld(t, setup{denied: likeS3Tables}, func(w *world) {
+		w.insert(4).publish()
+		for range 5 {
+			w.platformRewrites(opReplace)
+			w.platformRemovesOrphans()
+			w.insert(2).deleteEvery(4).publish()
+			time.Sleep(time.Hour)
+			w.platformExpires()
+		}
+
+		w.settle()
+		expect.Equal(t, int(w.uploads.Load()), len(w.stored))
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -238,6 +239,11 @@ func (a *attempt) purgeFiles(ctx context.Context, kept []snapshot) error {
 		return err
 	}
 
+	isShared, err := a.sharesLocation(ctx)
+	if err != nil {
+		return err
+	}
+
 	// The listing may have the files of a commit that is newer than the snapshots.
 	sequence := a.base.LastSequence
 	if err := a.load(ctx); err != nil {
@@ -248,7 +254,11 @@ func (a *attempt) purgeFiles(ctx context.Context, kept []snapshot) error {
 	}
 
 	others := maps.Clone(stored)
-	maps.DeleteFunc(stored, func(key string, _ bool) bool { return !a.mayPurge(key) })
+	maps.DeleteFunc(stored, func(key string, _ bool) bool {
+		_, isOwn := c.generationOf(key)
+		return !isOwn && (isShared || !a.mayPurge(key))
+	})
+
 	if err := c.noteCandidates(ctx, stored); err != nil {
 		return err
 	}
@@ -272,10 +282,40 @@ func (a *attempt) purgeFiles(ctx context.Context, kept []snapshot) error {
 		directory, _ := path.Split(c.outside)
 		return &RemainsError{withoutPartitions(directory), errWrittenElsewhere}
 	case len(others) > 0:
-		return &RemainsError{c.root, errors.New("it has Parquet files outside of data/, which may belong to another table")}
+		return &RemainsError{c.root, errors.New("it has Parquet files that may belong to another table, so Sluice does not delete them")}
 	}
 
 	return nil
+}
+
+// sharesLocation reports whether the oldest metadata in the location is that of another table. Some catalogs derive locations from names,
+// so a table that was renamed to make way for Sluice's still has its files there.
+func (a *attempt) sharesLocation(ctx context.Context) (bool, error) {
+	var oldest store.Info
+	for info, err := range a.copies.List(ctx, "metadata/", "") {
+		if errors.Is(err, store.ErrPermission) { // Without a listing, only the files of the entry's snapshots are deleted.
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		if strings.HasSuffix(info.Key, ".metadata.json") && (oldest.Key == "" || info.ModTime.Before(oldest.ModTime)) {
+			oldest = info
+		}
+	}
+
+	if oldest.Key == "" {
+		return false, nil
+	}
+
+	text, err := a.copies.Get(ctx, oldest.Key)
+	if err != nil {
+		return false, err
+	}
+
+	var first remote
+	_ = json.Unmarshal(text, &first) // Compressed metadata proves nothing.
+	return first.UUID != "" && first.UUID != a.base.UUID, nil
 }
 
 var errWrittenElsewhere = errors.New("the table has had files there, and Sluice deletes nothing outside of its location")
