@@ -181,9 +181,11 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 	if c, _ := catalog.Open(s.Catalog); c != nil { // the settings are checked
 		add("catalog.url", s.Catalog.URL, c.Check(ctx))
 	}
+
 	if s.Catalog.IsIceberg() {
 		own := publisher.Destination{Lake: s.LakeURL, Catalog: s.Catalog}
-		add("catalog.url", s.Catalog.URL, n.checkCatalog(ctx, own, s.CatalogEntries, []string{s.Catalog.Prefix + "silver"}))
+		err := n.checkCatalog(ctx, own, s.CatalogEntries, []string{s.Catalog.Prefix + "silver"})
+		out = append(out, catalogFinding(s.Catalog.URL, err))
 	}
 
 	out = append(out, diagnoseMemory(s))
@@ -191,6 +193,17 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 		add("node.id", fmt.Sprintf("%s on %s", s.NodeID, host), nil)
 	}
 	return out
+}
+
+// catalogFinding describes the result of checkCatalog.
+func catalogFinding(note string, err error) Finding {
+	f := Finding{What: "catalog.url", Note: note, Caveat: errors.Is(err, catalog.ErrUnchecked)}
+	if f.Caveat {
+		f.Note += ": " + err.Error()
+	} else if err != nil {
+		f.Problem = err.Error()
+	}
+	return f
 }
 
 // diagnoseMemory describes memory.limit. A small one is enough for little traffic, so its warning is only a note.

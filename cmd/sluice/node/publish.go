@@ -455,9 +455,9 @@ func (p *publishing) diagnose(ctx context.Context) (out []Finding) {
 		}
 
 		namespace, _ := sink.Catalog.Name(sink.SilverTable(cmp.Or(append(slices.Clone(sink.Topics), "table")...)))
-		f := Finding{What: "catalog.url", Note: "the catalog of connector " + c.Name}
-		if err := p.n.checkCatalog(ctx, p.destinationOf(sink), p.entriesOf(sink), namespace); err != nil {
-			f.Problem = "connector " + c.Name + ": " + sink.Reword(err.Error())
+		f := catalogFinding("the catalog of connector "+c.Name, p.n.checkCatalog(ctx, p.destinationOf(sink), p.entriesOf(sink), namespace))
+		if f.Problem != "" {
+			f.Problem = "connector " + c.Name + ": " + sink.Reword(f.Problem)
 		}
 		out = append(out, f)
 	}

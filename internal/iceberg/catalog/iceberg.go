@@ -88,7 +88,7 @@ type Change struct {
 // commit, only the next Load tells whether the commit has happened.
 type Iceberg interface {
 	// Check returns an error unless the catalog answers, allows Sluice to write tables in a namespace, and lets engines read them. It changes
-	// nothing. location is where such a table would be in the lake.
+	// nothing. location is where such a table would be in the lake. The error may be ErrUnchecked.
 	Check(ctx context.Context, namespace []string, location string) error
 	// Load returns an entry, or nil if there is none.
 	Load(ctx context.Context, name Identifier) (*Entry, error)

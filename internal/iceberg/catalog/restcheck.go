@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"regexp"
 	"strconv"
 	"strings"
 )
+
+// ErrUnchecked means that Check has found no problem, but could not try a creation either.
+var ErrUnchecked = errors.New("the catalog answers, but only the first publication will show whether it accepts Sluice's tables")
 
 // Check implements Iceberg.
 func (r *restCatalog) Check(ctx context.Context, namespace []string, location string) error {
@@ -19,13 +23,14 @@ func (r *restCatalog) Check(ctx context.Context, namespace []string, location st
 	}
 
 	probe := NewTable{Name: Identifier{namespace, probeName}, Location: location, FormatVersion: r.checked.FormatVersion}
-	if err := r.checkCreation(ctx, probe); err != nil {
-		return err
+	creationErr := r.checkCreation(ctx, probe)
+	if creationErr != nil && !errors.Is(creationErr, ErrUnchecked) {
+		return creationErr
 	}
 
 	name, own := r.findOwnEntry(ctx, namespace, root)
 	if own == nil {
-		return nil
+		return creationErr
 	}
 	if err := r.checkUpdate(ctx, name); err != nil {
 		return err
@@ -69,13 +74,18 @@ func (r *restCatalog) checkCreation(ctx context.Context, t NewTable) error {
 	}
 
 	switch {
-	case isMissing(err), refusesStaging(err):
-		return nil
+	case isMissing(err) && t.Location != "" && strings.Contains(r.url, "/unity-catalog/"):
+		return errors.New("the credentials that Unity Catalog vends do not cover files in the lake: " + storageAdvice)
+	case isMissing(err):
+		return fmt.Errorf("%w, since the namespace %s does not exist yet", ErrUnchecked, strings.Join(t.Name.Namespace, "."))
+	case refusesStaging(err):
+		return fmt.Errorf("%w, since it cannot try out a creation", ErrUnchecked)
 	case err != nil:
 		return fmt.Errorf("create %s at %s: %w", t.Name, cmp.Or(placed, "its default location"), withStorageAdvice(err, t.Location))
 	case r.checked.Copies():
 		_, err = r.openStorage(ctx, t.Name, staged.Metadata.Location, staged.settingsFor(staged.Metadata.Location+"/", r.routes.Load().settings))
 	}
+
 	return err
 }
 

@@ -72,7 +72,7 @@ func (r *restCatalog) createTable(ctx context.Context, namespace []string, locat
 	return r.callTables(ctx, http.MethodPost, namespace, "", request, out)
 }
 
-const storageAdvice = "set catalog.storage=catalog, so that Sluice copies the files to the catalog's storage"
+const storageAdvice = "set catalog.storage=catalog where you have set catalog.url, so that Sluice copies the files to the catalog's storage"
 
 // withStorageAdvice adds the way out to the error of a creation at a location, which is empty if the catalog chooses it.
 func withStorageAdvice(err error, location string) error {

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"testing"
 	"time"
 
 	"sluice.io/sluice/connectors/store"
@@ -69,7 +70,7 @@ func tryVending(ctx context.Context, send func(context.Context) error) error {
 
 // openStorage opens a location with the catalog's settings for it. It sends no request.
 func (r *restCatalog) openStorage(ctx context.Context, name Identifier, location string, settings map[string]string) (store.Bucket, error) {
-	if strings.HasPrefix(location, "mem://") { // As for a lake, this is for trials and tests.
+	if strings.HasPrefix(location, "mem://") && testing.Testing() { // A real catalog must not fill a node's memory.
 		return stores.Open(ctx, location)
 	}
 
@@ -105,10 +106,13 @@ func (r *restCatalog) accessWith(settings map[string]string) (awsid.S3Access, er
 	}
 	access.PathStyle = access.Endpoint != "" && !strings.EqualFold(settings["s3.path-style-access"], "false")
 
-	switch {
+	switch encryption := strings.ToLower(settings["s3.sse.type"]); {
 	case !awsid.IsRegion(access.Region):
 		return access, fmt.Errorf("it names the region %q. Correct that in the catalog", access.Region)
-	case strings.EqualFold(settings["s3.sse.type"], "custom"):
+	case strings.HasSuffix(encryption, "kms"):
+		return access, errors.New("it asks clients to name a KMS key, which Sluice does not do. Make that key the bucket's default " +
+			"encryption, and remove it from the catalog's settings for clients")
+	case encryption == "custom":
 		return access, errors.New("it requires encryption with a key of the client (SSE-C). Use the bucket's default encryption")
 	case hasKeys(settings):
 		return access, nil

@@ -127,6 +127,8 @@ func TestUnsupportedStorageIsRefusedAlsoByTheCheck(t *testing.T) {
 		{"s3://b/t", `"s3.signer":"S3V4RestSigner","s3.remote-signing-enabled":"false"`, ""},
 		{"s3a://b/t", `"s3.remote-signing-enabled":"true","s3.access-key-id":"k"`, ""},
 		{"s3://b/t", `"s3.sse.type":"custom"`, "SSE-C"},
+		{"s3://b/t", `"s3.sse.type":"KMS","s3.access-key-id":"k"`, "KMS key"},
+		{"s3://b/t", `"s3.sse.type":"s3"`, ""},
 		{"s3://b/t", `"client.region":"a.invalid/"`, "names the region"},
 		{"s3://1234--table-s3", "", ""},
 		{"gs://b/t", "", "only to S3"},
@@ -166,13 +168,41 @@ func TestTheCheckReportsARefusedCreationUnlessItIsAboutStaging(t *testing.T) {
 	}{
 		{400, "No access to s3://staging/lake", "catalog.storage=catalog"},
 		{500, "Broken", "Broken"},
-		{400, "Stage create is not supported", ""},
-		{406, "Unsupported", ""},
-		{404, "No such namespace", ""},
+		{400, "Stage-create is currently not supported", "cannot try out a creation"},
+		{406, "Unsupported", "cannot try out a creation"},
+		{404, "No such namespace", "db does not exist yet"},
 	} {
 		r := scripted(t, Config{}, map[string]any{"tables": refusing(c.status, c.message)}, ignoreRequest)
 		expect.Error(t, r.Check(t.Context(), someTable.Namespace, "s3://lake/_catalog/db/t"), c.want, c)
 	}
+}
+
+func TestTheCheckKnowsWhatUnityCatalogNeedsBeforeItHasANamespace(t *testing.T) {
+	t.Parallel()
+
+	check := func(c Config) error {
+		c.URL = "/api/2.1/unity-catalog/iceberg"
+		r := scripted(t, c, map[string]any{"tables": http.StatusNotFound}, ignoreRequest)
+		return r.Check(t.Context(), someTable.Namespace, "s3://lake/_catalog/db/t")
+	}
+
+	expect.Error(t, check(Config{}), "catalog.storage=catalog")
+	expect.ErrorIs(t, check(copies), ErrUnchecked)
+}
+
+func TestAPublishedEntryProvesThatCreationsWork(t *testing.T) {
+	t.Parallel()
+
+	tables := func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			w.WriteHeader(http.StatusNotAcceptable)
+		}
+		fmt.Fprint(w, `{"identifiers":[{"namespace":["db"],"name":"t"}]}`)
+	}
+
+	const entry = `{"metadata":{"location":"s3://b/t","properties":{"sluice.copy-of":"s3://lake/t"}}}`
+	r := scripted(t, copies, map[string]any{"tables": tables, "t": entry}, ignoreRequest)
+	expect.NoError(t, r.Check(t.Context(), someTable.Namespace, "s3://lake/_catalog/db/t"))
 }
 
 func TestTheCatalogChoosesAllLocationsOfACopy(t *testing.T) {
