@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/cmd/sluice/internal/lakedefaults"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -66,7 +67,9 @@ func (rec *Recorder) keepDefaults(ctx context.Context) {
 
 	err := rec.settleDefaults(ctx)
 	rec.hasDefaults = err == nil
-	if err != nil && mustPrecedeTables {
+
+	// Credentials may cover only the directories of the tables. Waiting would then never end.
+	if err != nil && mustPrecedeTables && !errors.Is(err, store.ErrPermission) {
 		rec.unbegun.Store(&err)
 	} else {
 		rec.unbegun.Store(nil)

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
@@ -76,6 +77,22 @@ func TestAnOlderLakeStaysOlderAfterAStartInTheWrongPlace(t *testing.T) {
 		c.restartOn(addTables(t, mem.New("older")), "n1")
 		c.wantNewLake(false)
 	})
+}
+
+func TestTasksRunIfTheCredentialsCoverOnlyTheirTables(t *testing.T) {
+	for _, denied := range []storetest.Op{storetest.Write, storetest.Get | storetest.Write} {
+		synctest.Test(t, func(t *testing.T) {
+			lake := storetest.Wrap(mem.New("lake")).Fail(denied, lakenames.Own, store.ErrPermission)
+			c := startCluster(t, "c", "host", lake, lake)
+			pass(time.Minute)
+
+			for _, node := range []string{"n1", "n2"} {
+				expect.Equal(t, c.node(node).Admitted(), true)
+				expect.NoError(t, c.node(node).CheckTasks())
+			}
+			c.wantNewLake(false)
+		})
+	}
 }
 
 func TestNoTableIsCreatedUntilTheAgeOfTheLakeIsKnown(t *testing.T) {
