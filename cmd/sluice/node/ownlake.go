@@ -88,6 +88,8 @@ type guardedLake struct {
 
 // PutIfAbsent implements store.Bucket.
 func (b guardedLake) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	b.n.memory.NoteErasures() // An erasure can begin and end between two probes, but not without a commit.
+
 	if strings.HasSuffix(key, "/_delta_log/00000000000000000000.json") {
 		lake, err := b.n.uncheckedLake(ctx)
 		if err != nil {

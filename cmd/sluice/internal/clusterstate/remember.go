@@ -18,13 +18,17 @@ const kindLakeMissing = "lake-missing"
 
 // recognize examines the lake if it is in doubt, or if a probe that began at some time has found no heartbeat.
 func (rec *Recorder) recognize(ctx context.Context, h heartbeat, began time.Time) {
+	lake, err := rec.Lake(ctx)
+	if err != nil {
+		return // the probes report it
+	}
+
 	if h.exists() && rec.Memory.Err() == nil {
 		rec.Memory.Saw(began)
+		rec.Memory.NoteDirectory(lake)
 		return
 	}
-	if lake, err := rec.Lake(ctx); err == nil {
-		_ = rec.Memory.Examine(ctx, lake) // Memory.Err has the outcome
-	}
+	_ = rec.Memory.Examine(ctx, lake) // Memory.Err has the outcome
 }
 
 // learn takes over what other nodes remember, so that a node with an empty data directory does not accept a lake that they refuse.

@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -159,6 +161,42 @@ func TestRunningNodesWriteTheRecordAgainOnlyBesideTheirTables(t *testing.T) {
 		pass(time.Minute)
 		c.wantWaiting(false)
 	})
+}
+
+func TestOnlyAnEmptiedDirectoryWithoutErasuresIsFilledAgain(t *testing.T) {
+	for _, loss := range []struct{ isUnmounted, hasErasure bool }{{}, {isUnmounted: true}, {hasErasure: true}} {
+		synctest.Test(t, func(t *testing.T) {
+			t.Logf("%+v", loss)
+			dir := t.TempDir()
+			lake := addTables(t, expect.Must(file.Open(dir)))
+			c := startCluster(t, "c", "host", lake, lake)
+			c.run("shop", "orders")
+			if loss.hasErasure {
+				must(t, lake.Put(t.Context(), lakenames.ErasureReceipts+"e.json", []byte("{}")))
+			}
+			pass(2 * Interval)
+
+			if loss.isUnmounted {
+				must(t, os.Rename(dir, dir+".volume"))
+				must(t, os.Mkdir(dir, 0o755))
+			}
+			for _, entry := range expect.Must(os.ReadDir(dir)) {
+				must(t, os.RemoveAll(filepath.Join(dir, entry.Name())))
+			}
+
+			pass(time.Minute)
+			waits := loss.isUnmounted || loss.hasErasure
+			c.wantWaiting(waits)
+			expect.Equal(t, len(expect.Must(os.ReadDir(dir))), 0)
+
+			const commit = "bronze/orders/_delta_log/00000000000000000000.json"
+			must(t, lake.Put(t.Context(), commit, []byte("{}")))
+			must(t, os.Chtimes(filepath.Join(dir, commit), time.Now(), time.Now())) // The file system does not have the simulated time.
+			pass(3 * Interval)
+			c.restartOn(lake, "n1", "n2")
+			c.wantWaiting(waits)
+		})
+	}
 }
 
 func TestAcceptingALake(t *testing.T) {

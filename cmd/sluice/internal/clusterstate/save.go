@@ -112,9 +112,13 @@ func (rec *Recorder) write(ctx context.Context, lake store.Bucket) error {
 	if err != nil && !isNew && !errors.Is(err, errUnreadable) {
 		return err
 	}
+
 	if isNew {
 		if err := rec.Memory.Examine(ctx, lake); err != nil {
 			return err
+		}
+		if rec.Memory.IsEmptied() {
+			return errUnsettled
 		}
 	}
 

@@ -18,6 +18,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/internal/lakedefaults"
@@ -54,6 +55,9 @@ type Options struct {
 type Memory struct {
 	o     Options
 	saved Facts
+
+	directory atomic.Pointer[directory]
+	isEmptied atomic.Bool
 
 	mu    sync.Mutex
 	facts Facts

@@ -61,6 +61,12 @@ func (m *Memory) Examine(ctx context.Context, lake store.Bucket) error {
 
 	began := time.Now()
 	err := m.recognize(ctx, lake)
+	isEmptied := errors.Is(err, ErrMissing) && m.mayStartOver()
+	m.isEmptied.Store(isEmptied)
+	if isEmptied {
+		err = nil
+	}
+
 	if err == nil && m.IsMissing() && m.o.Prepare != nil {
 		err = m.o.Prepare(ctx, lake)
 	}
