@@ -28,8 +28,16 @@ func (n *Node) serveErasures() {
 			return n.erasures.Request(ctx, worker.ErasureRequest(e))
 		},
 		Receipt:  func(ctx context.Context, id string) (any, error) { return n.erasures.Receipt(ctx, id) },
-		Receipts: func(ctx context.Context) (any, error) { return n.erasures.Receipts(ctx) },
+		Receipts: n.listErasures,
 	})
+}
+
+// listErasures fails while the lake is missing, since a list without its receipts would suggest that no erasure must be repeated.
+func (n *Node) listErasures(ctx context.Context) (any, error) {
+	if err := n.guardLake(ctx, n.o.Settings.LakeURL); err != nil {
+		return nil, err
+	}
+	return n.erasures.Receipts(ctx)
 }
 
 func (n *Node) runErasures(ctx context.Context) error {

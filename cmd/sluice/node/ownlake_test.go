@@ -106,6 +106,8 @@ func TestAllNodesStartOnAMistypedLake(t *testing.T) {
 	n.until("/sluice/v1/connectors/items/health", `"health":"ok"`)
 	_, refusal := n.try("POST", "/sluice/v1/tables/silver%2Forders/erase", `{"keys":[{"id":2}]}`)
 	expect.Contains(t, refusal, both)
+	_, refusal = n.try("GET", "/sluice/v1/erasures", "")
+	expect.Contains(t, refusal, both)
 
 	h.stopAll()
 	expect.Contains(t, fmt.Sprint(Diagnose(t.Context(), n.o.Settings)), both)
