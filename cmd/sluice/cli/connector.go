@@ -94,17 +94,19 @@ func (a *app) connectorCreate(client clientFunc) *cobra.Command {
 			}
 			var made json.RawMessage
 			if _, err := r.do(cmd.Context(), "POST", "/connectors", body, &made); err != nil {
-				a.warn(configReport{Warnings: early})
+				a.warn(configReport{Warnings: early.Warnings})
 				return err
 			}
 
 			d.Config["name"] = args[0]
-			a.warn(configReport{Warnings: append(sampleWarnings(cmd.Context(), r, d.Config), early...)})
+			a.warn(configReport{Warnings: sampleWarnings(cmd.Context(), r, d.Config)})
+			a.warn(early)
 			a.warnUnchecked(errEarly)
 			a.warnAbout(cmd.Context(), r, d.Config)
 			if a.output == "json" {
 				return a.json(made)
 			}
+
 			_, err = fmt.Fprintf(a.Out, "%s was created; `sluice connector status %s` shows its progress\n", args[0], args[0])
 			return err
 		},
@@ -185,7 +187,7 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 
 			before := icebergConfigBefore(cmd.Context(), r, args[0], config)
 			early, errEarly := earlyWarnings(cmd.Context(), r, args[0], config, patch)
-			a.warn(configReport{Warnings: early})
+			a.warn(early)
 
 			var info json.RawMessage
 			status, err := r.do(cmd.Context(), method, connectorPath(args[0], "/config"), body, &info)
@@ -374,6 +376,9 @@ type configReport struct {
 			Errors []string `json:"errors"`
 		} `json:"value"`
 	} `json:"configs"`
+
+	// remarks are printed like notes.
+	remarks []string
 }
 
 // problems returns the errors of all keys in plain words.
@@ -411,7 +416,7 @@ func (a *app) warn(report configReport) {
 	for _, w := range joinIgnored(report.Warnings) {
 		fmt.Fprintln(a.Err, "warning:", w)
 	}
-	for _, n := range report.notes() {
+	for _, n := range append(report.notes(), report.remarks...) {
 		fmt.Fprintln(a.Err, n)
 	}
 }

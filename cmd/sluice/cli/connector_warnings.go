@@ -42,13 +42,16 @@ func joinIgnored(warnings []string) (lines []string) {
 	return lines
 }
 
+// effectVersionLimit is the kind of an effect that is no warning, since nearly every connector in a new lake has it.
+const effectVersionLimit = "version-limit"
+
 // earlyWarnings returns what a node says about the effects of a change of a connector. It must precede the change. If that succeeds in
 // spite of an error, the caller passes the error to warnUnchecked.
-func earlyWarnings(ctx context.Context, r *restClient, name string, update map[string]string, isPatch bool) ([]string, error) {
+func earlyWarnings(ctx context.Context, r *restClient, name string, update map[string]string, isPatch bool) (configReport, error) {
 	next := map[string]string{}
 	if isPatch {
 		if _, err := r.do(ctx, "GET", connectorPath(name, "/config"), nil, &next); err != nil {
-			return nil, err
+			return configReport{}, err
 		}
 	}
 
@@ -62,23 +65,29 @@ func earlyWarnings(ctx context.Context, r *restClient, name string, update map[s
 
 	report, err := validate(ctx, r, next, "&reach=false&connector="+url.QueryEscape(name))
 	if err != nil {
-		return nil, err
+		return configReport{}, err
 	}
 	if report.Errors > 0 {
 		err = errors.New(strings.Join(report.problems(), "; "))
 	}
 	if report.Effects == nil { // Release 0.9 does not say which of its warnings are about the change.
-		return append(report.Warnings, report.notes()...), err
+		return configReport{Warnings: append(report.Warnings, report.notes()...)}, err
 	}
 
-	var warnings []string
+	var warnings, remarks []string
 	for _, effect := range report.Effects {
+		if effect.Kind == effectVersionLimit {
+			remarks = append(remarks, effect.Text)
+			continue
+		}
+
 		warnings = append(warnings, effect.Text)
 		if effect.Kind == restapi.EffectFilter { // Only records can show that a filter fails.
 			warnings = append(warnings, askForSample(ctx, r, next, "&connector="+url.QueryEscape(name))...)
 		}
 	}
-	return warnings, err
+
+	return configReport{Warnings: warnings, remarks: remarks}, err
 }
 
 func (a *app) warnUnchecked(err error) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
@@ -77,6 +78,16 @@ func validatingNode() *scriptedNode {
 			"suggestions": []string{"one", "two"},
 		}},
 	})
+}
+
+func TestTheLimitOfANewLakeIsAnnouncedOnceAndIsNoWarning(t *testing.T) {
+	t.Parallel()
+	o, br := newOperator(t)
+	br.Topic("orders", 2)
+
+	out := o.run(0, "connector create shop topics=orders", "(?m)^To limit disk use")
+	expect.Equal(t, strings.Count(out, "Time travel and undo"), 1, out)
+	o.run(0, "connector put shop topics=orders tasks.max=2", "!Time travel")
 }
 
 func TestAChangeOfASinkIsValidatedAsItWouldBeStored(t *testing.T) {
