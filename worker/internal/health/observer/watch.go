@@ -359,7 +359,7 @@ func (w *watch) culprit() string {
 	case w.silent:
 		return "its owner " + node + " does not answer; `sluice cluster status` shows the state of that node"
 	case w.stored.err != nil:
-		return "its table cannot be read; check the storage and the credentials of lake.url"
+		return "its table cannot be read; `sluice doctor` checks lake.url, the storage and the credentials"
 	case w.running:
 		return "the task on node " + node + " does not process its input; " + restart
 	default:
