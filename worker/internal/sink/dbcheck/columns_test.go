@@ -105,3 +105,18 @@ func TestAComparisonNamesTheHeaderThatItWaitsFor(t *testing.T) {
 		expect.Equal(w.T, seconds < 60, true, "it has waited for the timeout")
 	})
 }
+
+func TestADueTableSaysWhetherItLacksRows(t *testing.T) {
+	simulate(t, "", func(w *world) {
+		w.addColumn("a", capture.Int32, map[int]string{1: "1"}, nil)
+		w.addColumn("b", capture.Int32, nil, nil)
+		w.edit(func() { w.tables["b"].rows[99] = 1 })
+		minutes(2)
+
+		lacksRows := map[string]bool{}
+		for _, d := range w.checker.Due() {
+			lacksRows[d.Table] = d.MayLackRows
+		}
+		expect.Equal(w.T, lacksRows, map[string]bool{"p.a": false, "p.b": true})
+	})
+}

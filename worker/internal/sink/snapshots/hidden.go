@@ -58,7 +58,9 @@ func (l *Loop) lacksOlderRows(t target) bool {
 			return true
 		}
 	}
-	return t.Path == ""
+
+	isIncomplete := func(d Due) bool { return d.Table == t.Name && d.MayLackRows }
+	return t.Path == "" || (l.Database != nil && slices.ContainsFunc(l.Database.Due(), isIncomplete))
 }
 
 // listEntry matches a pattern in one of Debezium's lists, in which a backslash escapes a comma.

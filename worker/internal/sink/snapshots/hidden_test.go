@@ -53,6 +53,10 @@ func (renamedTables) NamesOf(e capture.Entry) []string {
 	return map[string][]string{"moved": {"p.before"}}[e.ID.Name]
 }
 
+func (renamedTables) Due() []Due {
+	return []Due{{Table: "p.kept"}, {Table: "p.partial", MayLackRows: true}}
+}
+
 func TestOnlyARenamedOrNewTableMayHaveHadAnotherName(t *testing.T) {
 	sink := expect.Must(config.Parse(map[string]string{
 		"name":            "s",
@@ -63,14 +67,19 @@ func TestOnlyARenamedOrNewTableMayHaveHadAnotherName(t *testing.T) {
 	l := &Loop{Options: Options{Sink: sink, Cluster: renamedTables{}, Database: renamedTables{}}}
 
 	l.targets = map[string][]target{"new": {{Name: "p.new", Topic: "new"}}}
-	for _, name := range []string{"gone", "kept", "moved"} {
+	for _, name := range []string{"gone", "kept", "moved", "partial"} {
 		l.targets[name] = []target{{Name: "p." + name, Topic: name, Path: sink.SilverTable(name)}}
 	}
-	for _, name := range []string{"kept", "moved", "new"} {
+	for _, name := range []string{"kept", "moved", "new", "partial"} {
 		l.catalog = append(l.catalog, capture.Entry{ID: capture.TableID{Schema: "p", Name: name}})
 	}
 
-	for name, want := range map[string]string{"kept": "p.kept", "moved": "p.moved p.before", "new": "p.new p.gone"} {
+	for name, want := range map[string]string{
+		"kept":    "p.kept",
+		"moved":   "p.moved p.before",
+		"new":     "p.new p.gone",
+		"partial": "p.partial p.gone",
+	} {
 		expect.Equal(t, expect.Must(l.possibleNames(t.Context(), l.targets[name][0])), strings.Fields(want))
 	}
 }

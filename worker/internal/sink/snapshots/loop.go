@@ -41,6 +41,8 @@ type Database interface {
 type Due struct {
 	Table   string
 	SinceMs int64
+	// MayLackRows means that the database has rows that silver is missing, or that not all rows were examined.
+	MayLackRows bool
 }
 
 // Cluster is the part of class.Cluster that a Loop needs.
