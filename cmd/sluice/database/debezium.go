@@ -81,23 +81,32 @@ func (a *advisor) offer(text string, props properties) {
 	a.Findings = append(a.Findings, capture.Finding{Warning: true, Text: text, Repair: commentLines(props)})
 }
 
-// selectsTables matches the properties without which the check would give advice about other tables than Debezium's.
-var selectsTables = regexp.MustCompile(`^(table|collection)\..*list$|^(schema|database)\.(white|black)list$|^(slot|publication)\.name$`)
+var selection = regexp.MustCompile(`^(table|collection|schema|database)\..*list$|^(slot|publication)\.name$`)
+
+// selectsTables reports whether, without a refused property, the check would give advice about other tables than Debezium's.
+func (a *advisor) selectsTables(p config.Problem) bool {
+	ignored := "schema."
+	if a.isPostgres() {
+		ignored = "database."
+	}
+	return selection.MatchString(p.Key) && !strings.HasPrefix(p.Key, ignored)
+}
+
+func (a *advisor) skipDatabase(reason string) {
+	a.SkipsDatabase = true
+	a.warn("The database was not checked, because " + reason + ". docs/cdc-formats.md lists what Debezium needs there.")
+}
 
 // checkDatabase runs the check of Sluice's own source, and keeps the findings that also concern Debezium.
 func (a *advisor) checkDatabase(ctx context.Context) {
-	skip := func(reason string) {
-		a.SkipsDatabase = true
-		a.warn("The database was not checked, because " + reason + ". docs/cdc-formats.md lists what Debezium needs there.")
-	}
 	if !hasOwnSource(a.Props) {
-		skip("Sluice has no client for it")
+		a.skipDatabase("Sluice has no client for it")
 		return
 	}
 
 	props, refused := withoutRefused(a.Props)
-	if i := slices.IndexFunc(refused, func(p config.Problem) bool { return selectsTables.MatchString(p.Key) }); i >= 0 {
-		skip("only Debezium understands this " + refused[i].Key)
+	if i := slices.IndexFunc(refused, a.selectsTables); i >= 0 {
+		a.skipDatabase("only Debezium understands this " + refused[i].Key)
 		return
 	}
 
@@ -120,6 +129,9 @@ var (
 func (a *advisor) addDatabaseFindings(found []capture.Finding) {
 	for _, f := range found {
 		switch {
+		case f.SparesDebezium && strings.HasSuffix(f.Text, "read it with Debezium"): // The check ends at such a finding.
+			a.skipDatabase("its version is too old for Sluice's client")
+			continue
 		case f.SparesDebezium, f.TextNumbers, a.lacksPublication() && changesPublication.MatchString(f.Text+f.Repair):
 			continue
 		case f.Cascades != "":

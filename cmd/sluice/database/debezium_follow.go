@@ -223,7 +223,8 @@ func (a *advisor) sinkProperties() properties {
 
 		name, value := withoutSalt(key), a.Get(key)
 		isOnWorker := key == "database.sslrootcert" || (isReference(value) && !strings.HasSuffix(key, ".replacement"))
-		if isOnWorker {
+		hasCredentials := config.Hide("", value) != value
+		if isOnWorker || hasCredentials {
 			value = blank(name)
 		}
 		sink[debeziumprops.Prefix+name] = withEntry(sink[debeziumprops.Prefix+name], value) // Masks may differ only in their salts.

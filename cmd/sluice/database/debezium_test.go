@@ -73,7 +73,7 @@ var adviceCases = map[string][]string{
 		"^include.schema.changes=true", "^snapshot.locking.mode=none", "^# bigint.unsigned", "!debezium.bigint"},
 	"SASL": {`producer.override.security.protocol=SASL_SSL producer.override.sasl.jaas.config=hush producer.override.acks=1
 		producer.override.ssl.key.password=${env:KEY}`, "^signal.consumer.sasl.jaas.config=<SASL_JAAS_CONFIG>",
-		"^signal.consumer.security.protocol=SASL_SSL", "^signal.consumer.ssl.key.password=${env:KEY}", "!acks"},
+		"^signal.consumer.security.protocol=SASL_SSL", "^signal.consumer.ssl.key.password=${env:KEY}", "!.acks"},
 
 	"extracted key": {extractsKey, "^predicates=sluice_t\n", "pattern=shop-notifications|__debezium-heartbeat[.]shop\n",
 		"^transforms.t.negate=true", "^heartbeat.interval.ms", notCompared, "!database.user"},
@@ -95,6 +95,10 @@ var adviceCases = map[string][]string{
 		"^transforms.t.add.headers=db,file,ts_ms,op,source.ts_ms,source.snapshot,source.pos,source.row,source.gtid,source.server_id\n"},
 	"flattened with a key": {extractsKey + "transforms=u,t transforms.u.type=io.debezium.transforms.ExtractNewRecordState",
 		"^predicates=sluice_t\n", notCompared, "only on command"},
+	"flattened Oracle": {ofDebezium + "ExtractNewRecordState connector.class=io.debezium.connector.oracle.OracleConnector",
+		"^transforms.t.add.headers=op,ts_ms,source.ts_ms,source.snapshot,source.commit_scn,source.scn\n", "3.2 or later", "^# ", "txSeq"},
+	"dropped deletes": {ofDebezium + "ExtractNewRecordState transforms.t.delete.tombstone.handling.mode=drop",
+		"^# transforms.t.delete.tombstone.handling.mode=tombstone"},
 	"other prefix": {ofDebezium + "ExtractNewRecordState transforms.t.add.headers.prefix=", "format.flat.prefix"},
 
 	"no converter":  {"value.converter=", "repeat the worker's converter", "!JsonConverter", "!^value.converter", "!^include.unknown"},
@@ -106,6 +110,7 @@ var adviceCases = map[string][]string{
 	"secrets": {`column.mask.hash.MD5.with.salt.hush=a.b.c column.mask.hash.MD5.with.salt.hush2=a.b.d database.sslpassword=hush
 		database.hostname=${secrets:db:host} database.port=${env:PORT} database.sslrootcert=/ca.pem`, "salt.omitted=a.b.c,a.b.d\n",
 		"hostname=<DATABASE_HOSTNAME>", "port=<DATABASE_PORT>", "sslrootcert=<", "!" + notCompared},
+	"URL as a host":     {"database.hostname=postgres://app:hush@127.0.0.1", "hostname=<DATABASE_HOSTNAME>"},
 	"unknown prefix":    {"topic.prefix=${env:PREFIX}", "Add topic.prefix=VALUE", "!^heartbeat"},
 	"before 2.0":        {"topic.prefix=", "Upgrade Debezium", "!^heartbeat"},
 	"decoderbufs":       {"plugin.name=", notCompared, "pgoutput", "!autocreate"},
@@ -162,4 +167,23 @@ func TestFindingsInTheDatabaseNeedNoSourceOfSluice(t *testing.T) {
 		})
 		expectPrinted(t, a.Report, append(want, "!unwanted")...)
 	}
+}
+
+func TestADatabaseIsNotCheckedForOtherTablesThanDebeziums(t *testing.T) {
+	for words, isSkipped := range map[string]bool{
+		"schema.include.list=(?!x).*":               true,
+		"table.whitelist=public.a":                  true,
+		onMariaDB + "database.exclude.list=(?!x).*": true,
+		"database.include.list=shop":                false,
+	} {
+		props := debeziumWith(words + " database.password=${env:SLUICE_TEST_UNSET}") // Nothing can connect with it.
+		expect.Equal(t, CheckDebezium(t.Context(), props).SkipsDatabase, isSkipped, words)
+	}
+}
+
+func TestAServerThatIsTooOldToCheckIsNotCalledReady(t *testing.T) {
+	a := advise(debeziumWith(onMariaDB))
+	a.addDatabaseFindings([]capture.Finding{{SparesDebezium: true, Text: "upgrade it, or read it with Debezium"}})
+	expectPrinted(t, a.Report, "database was not checked", "!upgrade it")
+	expect.Equal(t, a.SkipsDatabase, true)
 }

@@ -118,10 +118,11 @@ func (a *advisor) fixTransforms() {
 	for _, alias := range a.Flatteners() {
 		a.change(warning("The transform "+alias+" can replace a NULL with the column's default."), seeNulls,
 			properties{"transforms." + alias + ".replace.null.with.default": "false"})
+		a.addHeaders()
 
-		if key, value := a.MissingHeaders(); key != "" {
-			a.change(warning("A sink needs these headers to order flattened events, to compare tables, and to count the rows of a snapshot."),
-				"get more headers, but the same keys and values", properties{key: value})
+		if key := "transforms." + alias + ".delete.tombstone.handling.mode"; a.is(key, "drop") {
+			a.offer("The transform "+alias+" drops deletes, so their rows stay in silver. With the fix, other consumers get a record without a "+
+				"value for each delete. Apply it when they are prepared.", properties{key: "tombstone"})
 		}
 	}
 
@@ -132,6 +133,28 @@ func (a *advisor) fixTransforms() {
 	if a.transformOf("PartitionRouting") != "" && !a.is("tombstones.on.delete", "false") {
 		a.offer("With PartitionRouting, a tombstone can remove a row that has since been inserted again. Apply the fix unless other consumers "+
 			"or compacted topics need tombstones.", properties{"tombstones.on.delete": "false"})
+	}
+}
+
+// addHeaders asks for the headers that flattened events are missing. The transform fails on a field that its version does not have.
+func (a *advisor) addHeaders() {
+	const recentField = "source.txSeq"
+
+	key, all := a.MissingHeaders()
+	if key == "" {
+		return
+	}
+
+	safe := all
+	if !slices.Contains(a.List(key), recentField) {
+		safe = strings.Replace(all, ","+recentField, "", 1)
+	}
+	a.change(warning("A sink needs these headers to order flattened events, to compare tables, and to count the rows of a snapshot."),
+		"get more headers, but the same keys and values", properties{key: safe})
+
+	if safe != all {
+		a.offer("The header "+recentField+" orders the events of a transaction. Add it only in Debezium 3.2 or later, since earlier versions "+
+			"would stop for all consumers.", properties{key: all})
 	}
 }
 

@@ -49,7 +49,8 @@ func (r Report) stepText() string {
 	}
 
 	text := "Take these steps in order, and fill in the values in angle brackets. Lines that begin with # apply only if the text says so.\n" +
-		"Each change restarts Debezium's task, so you may want to combine its steps.\n\n"
+		"Each change restarts Debezium's task, so you may want to combine its steps.\n" +
+		"Backslashes are doubled, as in properties and JSON files. In YAML, put such values in double quotes.\n\n"
 
 	for i, s := range r.Steps {
 		label := ""
