@@ -22,6 +22,8 @@ type Finding struct {
 	SlotInUse bool
 	// SparesDebezium means that only Sluice's own source needs the change.
 	SparesDebezium bool `json:"-"`
+	// ServerTooOld means that the check has ended at the version of the server, which only Debezium can read.
+	ServerTooOld bool `json:"-"`
 	// TextNumbers marks the warning about numeric columns that silver stores as text.
 	TextNumbers bool `json:",omitempty"`
 	// NeedsNode means that Repair has commands that only work while the source's node is running.

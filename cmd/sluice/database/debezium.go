@@ -129,7 +129,7 @@ var (
 func (a *advisor) addDatabaseFindings(found []capture.Finding) {
 	for _, f := range found {
 		switch {
-		case f.SparesDebezium && strings.HasSuffix(f.Text, "read it with Debezium"): // The check ends at such a finding.
+		case f.ServerTooOld:
 			a.skipDatabase("its version is too old for Sluice's client")
 			continue
 		case f.SparesDebezium, f.TextNumbers, a.lacksPublication() && changesPublication.MatchString(f.Text+f.Repair):

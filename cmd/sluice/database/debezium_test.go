@@ -101,6 +101,7 @@ var adviceCases = map[string][]string{
 		"^# transforms.t.delete.tombstone.handling.mode=tombstone"},
 	"other prefix": {ofDebezium + "ExtractNewRecordState transforms.t.add.headers.prefix=", "format.flat.prefix"},
 
+	"unknown types": {"", "only from a snapshot", "^include.unknown.datatypes=true"},
 	"no converter":  {"value.converter=", "repeat the worker's converter", "!JsonConverter", "!^value.converter", "!^include.unknown"},
 	"numeric keys":  {extractsKey + "key.converter=org.apache.kafka.connect.converters.LongConverter", "LongConverter", "!^heartbeat"},
 	"fixed schemas": {"value.converter.auto.register.schemas=false", "does not register", "!^heartbeat"},
@@ -183,7 +184,7 @@ func TestADatabaseIsNotCheckedForOtherTablesThanDebeziums(t *testing.T) {
 
 func TestAServerThatIsTooOldToCheckIsNotCalledReady(t *testing.T) {
 	a := advise(debeziumWith(onMariaDB))
-	a.addDatabaseFindings([]capture.Finding{{SparesDebezium: true, Text: "upgrade it, or read it with Debezium"}})
+	a.addDatabaseFindings([]capture.Finding{{ServerTooOld: true, Text: "upgrade it, or read it with Debezium"}})
 	expectPrinted(t, a.Report, "database was not checked", "!upgrade it")
 	expect.Equal(t, a.SkipsDatabase, true)
 }

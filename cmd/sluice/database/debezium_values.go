@@ -45,8 +45,9 @@ func (a *advisor) fixDrift(text, key, value string) {
 		fix[key] = strings.Replace(strings.ToLower(a.Get(key)), "change_streams", value, 1) // This keeps the suffix _with_pre_image.
 		a.change(problem, "get the whole document with each update", fix)
 	case "include.unknown.datatypes":
+		text += " Existing rows get these values only from a snapshot, so take one of each table with such a column after the fix."
 		if a.converter("value") == "JsonConverter" {
-			a.change(problem, "get these columns as new fields", fix)
+			a.change(capture.Finding{Text: text}, "get these columns as new fields", fix)
 		} else {
 			a.offer(text+" With the fix, other consumers get them as new fields. Apply it unless a schema registry would refuse these.", fix)
 		}

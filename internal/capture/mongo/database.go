@@ -376,7 +376,7 @@ func (d *database) checkStream(ctx context.Context) error {
 
 	if slices.Compare(build.Numbers, []int{6, 0, 9}) < 0 {
 		return &capture.Finding{
-			SparesDebezium: true,
+			ServerTooOld: true,
 			Text: fmt.Sprintf("%s runs version %s, but the source requires 6.0.9 or later: upgrade the server, or read it with Debezium",
 				d.server, build.Version),
 		}

@@ -49,7 +49,7 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 	if _, ok := c.variables["binlog_row_metadata"]; !ok {
 		c.add(fmt.Sprintf("the server has version %s, whose binary log does not contain column names: upgrade it to MySQL 8.0 or MariaDB 10.5, "+
 			"or read it with Debezium", c.variables["version"]), "")
-		c.findings[0].SparesDebezium = true
+		c.findings[0].ServerTooOld = true
 		return c.findings, nil
 	}
 

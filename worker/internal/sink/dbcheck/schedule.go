@@ -246,6 +246,7 @@ func (c *comparison) runAndRecord(ctx context.Context) (capture.Verdict, error) 
 			Detail:      describe(verdict),
 			Obstacle:    c.whyNoSnapshot(verdict),
 			OnlyLayout:  verdict.Equal(),
+			HasAllRows:  verdict.Missing == 0 && !verdict.Partial,
 			Unconfirmed: verdict.Unconfirmed,
 			Tentative:   verdict.Unconfirmed && before.Difference.Detail == "" && before.Doubt.Reason == "" && before.Doubt.AlteredMs == 0,
 		}

@@ -29,15 +29,10 @@ func (c *Checker) Due() (due []snapshots.Due) {
 		d := t.record.Difference
 		isUseful := d.Obstacle == "" && (!d.OnlyLayout || t.isReplaceable())
 		if d.stands() && isUseful && t.Problem == nil {
-			due = append(due, snapshots.Due{Table: t.name(), SinceMs: d.SinceMs, MayLackRows: d.mayLackRows()})
+			due = append(due, snapshots.Due{Table: t.name(), SinceMs: d.SinceMs, MayLackRows: !d.HasAllRows})
 		}
 	}
 	return due
-}
-
-// mayLackRows reads the text of describe, since a stored difference has no counts.
-func (d difference) mayLackRows() bool {
-	return strings.Contains(d.Detail, " missing row") || strings.HasPrefix(d.Detail, "at least ")
 }
 
 // isReplaceable reports whether a snapshot would give the silver table another layout.

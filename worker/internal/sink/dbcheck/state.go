@@ -79,6 +79,8 @@ type difference struct {
 	Obstacle string `json:"obstacle,omitempty"`
 	// OnlyLayout means that all values are right, and that only a replacement would change the table.
 	OnlyLayout bool `json:"only_layout,omitempty"`
+	// HasAllRows means that silver is known to miss no row of the database.
+	HasAllRows bool `json:"has_all_rows,omitempty"`
 	// Unconfirmed is as in a verdict. Without a known cause, such a difference is Tentative, and is only reported if it lasts.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	Tentative   bool `json:"tentative,omitempty"`
