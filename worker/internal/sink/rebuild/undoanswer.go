@@ -124,17 +124,21 @@ func (t *restoration) hiddenInRows() (columns []string) {
 		return append(all, recipes.Earlier...)
 	}
 
-	since := recipesIn(t.table)
+	since, restored := recipesIn(t.table), []smt.Recipe{next}
 	if t.old != nil && admin.Rebuilds(t.old) == admin.Rebuilds(t.table) { // The earlier rows stay as they are.
 		for _, earlier := range recipesIn(t.old) {
 			if i := slices.IndexFunc(since, func(r smt.Recipe) bool { return reflect.DeepEqual(r, earlier) }); i >= 0 {
 				since = slices.Delete(since, i, i+1)
 			}
 		}
+	} else if t.old != nil { // The rebuild may have applied an earlier put's mask to them.
+		restored = append(restored, recipesIn(t.old)...)
 	}
 
 	for _, had := range since {
-		columns = append(columns, lacking(had, next, sourceColumns(t.old))...)
+		for _, recipe := range restored {
+			columns = append(columns, lacking(had, recipe, sourceColumns(t.old))...)
+		}
 	}
 	return columns
 }

@@ -101,6 +101,8 @@ func (sc *scope) toOrigin(ctx context.Context, n class.Node, named *plan) (*retr
 	if err != nil {
 		return nil, err
 	}
+
+	u.rebuiltMs = origin.RequestedMs
 	u.isOfTopics = len(patch) > 0
 	u.isOfRebuild = u.isOfTopics
 	for _, p := range family {

@@ -124,8 +124,7 @@ func refuseChanged(keys []string) error {
 		return nil
 	}
 
-	text := "the table's properties have changed since: " + strings.Join(keys, ", ") + ". Set them back first. To take back only that later " +
-		"change, rebuild the table, and undo that rebuild"
+	text := "the table's properties have changed since: " + strings.Join(keys, ", ") + ". Set them back first"
 	return &Refusal{text: text, isForLaterChange: true}
 }
 
@@ -133,8 +132,11 @@ func refuseChanged(keys []string) error {
 // columns, since the user's --yes may be meant for the rebuild.
 func (sc *scope) toLaterChange(ctx context.Context, n class.Node, named *plan, refusal error) (*retreat, error) {
 	open := sc.openPoints()
-	if len(open) == 0 || !keepsPoints(n) {
+	if !keepsPoints(n) {
 		return nil, refusal
+	}
+	if len(open) == 0 { // Bronze has the records, so the change has made no point.
+		return nil, refusef("%v. To take back only that later change, then rebuild the table instead of undoing it", refusal)
 	}
 
 	u, err := sc.toPoints(ctx, named, open, nil)
@@ -145,7 +147,7 @@ func (sc *scope) toLaterChange(ctx context.Context, n class.Node, named *plan, r
 		return nil, err
 	}
 	if IsRefusal(err) || len(u.tables) == 0 || len(u.reveals()) > 0 {
-		return nil, refusal
+		return nil, refusef("%v. To take back only that later change, rebuild the table, and undo that rebuild", refusal)
 	}
 
 	u.keepsRebuild = true

@@ -34,7 +34,7 @@ type retreat struct {
 	all []*plan
 	// isOfTopics is false if one table returns to its origin with the present properties. isOfRebuild is that of point.Undo.
 	isOfTopics, isOfRebuild bool
-	// rebuiltMs is when the rebuild of the topics that is taken back was requested, or 0.
+	// rebuiltMs is when the rebuild that is taken back was requested, or 0.
 	rebuiltMs int64
 	// keepsRebuild is that of rebuildapi.Answer.
 	keepsRebuild bool
