@@ -12,7 +12,6 @@ import (
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/ownership"
 	rebuildapi "sluice.io/sluice/internal/rebuild"
-	"sluice.io/sluice/worker/eventtable"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/sink/rebuild"
@@ -45,12 +44,8 @@ func (c *connector) Claims([]string) []claim.Claim {
 
 // Check implements class.Checker. It checks the path and the topics of the store, and the configuration against the stored events.
 func (c *connector) Check(ctx context.Context, n class.Node) []config.Problem {
-	if table, err := n.Snapshot(ctx, c.LakeURL, c.Path); err == nil { // otherwise the task looks
-		if err := eventtable.MayAppend(table); err != nil {
-			return []config.Problem{{Key: "events.path", Reason: err.Error()}}
-		}
-	}
-	if taken := c.checkReadModels(ctx, n); taken != nil {
+	taken, unread := c.checkTables(ctx, n)
+	if taken != nil {
 		return taken
 	}
 
@@ -68,7 +63,7 @@ func (c *connector) Check(ctx context.Context, n class.Node) []config.Problem {
 		return []config.Problem{{Key: "events.topic", Reason: err.Error()}}
 	}
 
-	out := checkChange(ctx, cl, old, s)
+	out := append(checkChange(ctx, cl, old, s), sink.Unchecked(unread)...)
 	for _, f := range faults {
 		out = append(out, config.Problem{Key: "events.topic", Reason: f})
 	}

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/eventtable"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
@@ -123,22 +124,40 @@ func mayReplace(s *delta.Snapshot, name string, marked bool) error {
 		"move that directory elsewhere", s.Table().Path(), name)
 }
 
-// checkReadModels returns a problem if a new read model would replace another table. What cannot be read is left to the task.
-func (c *connector) checkReadModels(ctx context.Context, n class.Node) []config.Problem {
+// checkTables returns a problem if the events or a new read model would replace another table. The unread paths are left to the task.
+func (c *connector) checkTables(ctx context.Context, n class.Node) (taken []config.Problem, unread []string) {
+	read := func(path string) *delta.Snapshot {
+		table, err := n.Snapshot(ctx, c.LakeURL, path)
+		if err != nil && !errors.Is(err, delta.ErrNotTable) {
+			unread = append(unread, path)
+		}
+		return table
+	}
+
+	if table := read(c.Path); table != nil {
+		if err := eventtable.MayAppend(table); err != nil {
+			return []config.Problem{{Key: "events.path", Reason: err.Error()}}, nil
+		}
+	}
+
 	for _, template := range c.ReadModels() {
 		for _, name := range c.Model.Tables() {
-			table, err := n.Snapshot(ctx, c.LakeURL, config.ResolvePath(template, c.Topic, &connectors.Source{Table: name}, c.Name))
-			if err != nil {
+			path := config.ResolvePath(template, c.Topic, &connectors.Source{Table: name}, c.Name)
+			table := read(path)
+			if table == nil {
 				continue
 			}
-			if _, err := table.Table().Bucket().Get(ctx, table.Table().Path()+"/"+ModelObject); !errors.Is(err, store.ErrNotFound) {
-				continue
-			}
-			if err := mayReplace(table, c.Name, false); err != nil {
-				return []config.Problem{{Key: "name", Reason: err.Error() + ", or give the event store a different name"}}
+
+			switch _, err := table.Table().Bucket().Get(ctx, table.Table().Path()+"/"+ModelObject); {
+			case errors.Is(err, store.ErrNotFound):
+				if err := mayReplace(table, c.Name, false); err != nil {
+					return []config.Problem{{Key: "name", Reason: err.Error() + ", or give the event store a different name"}}, nil
+				}
+			case err != nil:
+				unread = append(unread, path)
 			}
 		}
 	}
 
-	return nil
+	return nil, unread
 }

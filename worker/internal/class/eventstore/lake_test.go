@@ -1,6 +1,7 @@
 package eventstore
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"strings"
@@ -12,6 +13,8 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/silver"
@@ -61,4 +64,23 @@ func TestOnlyItsOwnReadModelsAreRebuilt(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestValidationTellsUnreadTablesFromAbsentOnes(t *testing.T) {
+	props := map[string]string{
+		"name":            "crm",
+		"connector.class": config.EventStoreClass,
+		"events.model":    "customer:\n  events:\n    Made: {set: \"{'name': data.name}\"}\n",
+	}
+	c := &connector{EventStore: expect.Must(config.ParseEventStore(props, config.Defaults{LakeURL: "file:///lake"}))}
+	lake := storetest.Wrap(mem.New("lake"))
+	n := class.Node{Lake: func(context.Context, string) (store.Bucket, error) { return lake, nil }}
+
+	taken, unread := c.checkTables(t.Context(), n)
+	expect.Equal(t, len(taken)+len(unread), 0)
+
+	lake.Fail(storetest.Any, "", store.ErrPermission)
+	taken, unread = c.checkTables(t.Context(), n)
+	expect.Equal(t, len(taken), 0)
+	expect.Contains(t, strings.Join(unread, " "), c.Path+" silver/crm.customer")
 }

@@ -103,7 +103,8 @@ func (g connector) Check(ctx context.Context, n class.Node) []config.Problem {
 	}
 
 	s, err := n.Snapshot(ctx, g.LakeURL, g.Path)
-	if err != nil { // then the task looks
+	isUnread := err != nil && !errors.Is(err, delta.ErrNotTable)
+	if err != nil {
 		s = nil
 	} else if err := gold.MayReplace(s); err != nil {
 		return []config.Problem{{Key: "gold.path", Reason: err.Error()}}
@@ -115,6 +116,12 @@ func (g connector) Check(ctx context.Context, n class.Node) []config.Problem {
 	}
 	if errors.Is(err, delta.ErrNotTable) {
 		sentences = g.missing(ctx, b)
+	} else if err != nil {
+		sentences = []string{"It was not checked, because its tables could not be read, or not in time."}
+	}
+
+	if isUnread {
+		sentences = append(sentences, g.Path+" could not be read, so the task will check whether it may be replaced.")
 	}
 
 	var notes []config.Problem

@@ -27,7 +27,7 @@ func TestEachContinuedTableIsChecked(t *testing.T) {
 	s.startBroker()
 
 	var keys []string
-	for _, problem := range s.sink.checkContinuations(t.Context(), s.node) {
+	for _, problem := range s.sink.Check(t.Context(), s.node) {
 		keys = append(keys, problem.Key)
 	}
 	expect.Prints(t, keys, "[topic.override.t.silver.continue topic.override.v.silver.continue]")

@@ -68,10 +68,10 @@ const (
 	maxTables   = 25
 )
 
-// checkTables checks what exists. A table that contradicts new settings waits for a rebuild, so they are refused only if that is
+// Check implements class.Checker. A table that contradicts new settings waits for a rebuild, so they are refused only if that is
 // impossible. What cannot be read in time only causes a warning: a lake that is down must not prevent changes, and the table's
 // task makes the same checks.
-func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Problem {
+func (s *connector) Check(ctx context.Context, n class.Node) []config.Problem {
 	var old *config.Sink
 	if c, err := n.Cluster.Connector(s.Name); err == nil {
 		old, _ = config.Parse(c.Named().Config, s.defaults.ForTasks()) // nil if it is invalid, or of another class
@@ -100,7 +100,14 @@ func (s *connector) checkTables(ctx context.Context, n class.Node) []config.Prob
 	if errTopics != nil {
 		r.addGroup("").markUnread("the topics of topics.regex")
 	}
-	return slices.Concat(r.findings(), r.routerWarnings(topics), r.sharedTaskWarnings(ctx))
+
+	problems := r.findings()
+	if slices.ContainsFunc(problems, func(p config.Problem) bool { return !p.Note }) {
+		return problems
+	}
+
+	// The advice about shared tasks comes last, since it may use up the time.
+	return slices.Concat(problems, r.routerWarnings(topics), r.checkContinuations(ctx), r.sharedTaskWarnings(ctx))
 }
 
 // topicsToCheck returns the topics that a new configuration reads. With an error, it returns those that are known without Kafka.

@@ -109,7 +109,7 @@ func TestValidationSaysWhatItCouldNotRead(t *testing.T) {
 		{hides, shows + " topics= topics.regex=.*", "nothing", mayHide + "zip, **not checked: the topics of topics.regex could **"},
 		{"silver.columns.include=n", "silver.columns.include=n,zip", "s/", mayHide + "the columns outside the include list**"},
 		{hides, hides + ",typo", "s/b/", "[{ not checked: s/b could *. *. true unchecked}]"},
-		{"", oneDayByAt, "s/d/", "**s/a changes*deletes 4 rows**each may lose stored rows**not checked: s/d could **"},
+		{"", oneDayByAt, "s/d/", "**each may lose stored rows**s/a changes*deletes 4 rows**not checked: s/d could **"},
 	} {
 		s := newFilledScene(t, routed+c.had)
 		s.lake = storetest.Wrap(s.lake).Fail(storetest.Any, c.unreadable, store.ErrPermission)
@@ -160,4 +160,13 @@ func TestValidationNotesWhichTablesStopOrLoseRows(t *testing.T) {
 		"another column":     {oneDay, "", oneDayByAt, expires + "s changes from * timestamp to * after at, *."},
 		"many tables":        {routed, "put topics=u", oneDay, expires + "s/a *.\n" + expires + "s/b *."},
 	})
+}
+
+func TestValidationSaysThatStoredRecordsKeepTheirProtobufMessage(t *testing.T) {
+	t.Parallel()
+
+	s := newScene(t, "value.converter=ProtobufConverter value.converter.schema.file="+t.TempDir()+"/a.proto")
+	for change, want := range map[string]string{"value.converter.schema.message=B": "**with a new sink**", "commit.interval.ms=900": "[]"} {
+		wantText(t, fmt.Sprint(s.with(change).Check(t.Context(), s.node)), want, change)
+	}
 }

@@ -13,15 +13,6 @@ import (
 
 // This file has the checks for a sink that continues another writer's table (silver.continue). Package continuation does the work.
 
-// Check implements class.Checker.
-func (s *connector) Check(ctx context.Context, n class.Node) []config.Problem {
-	problems := s.checkTables(ctx, n)
-	if slices.ContainsFunc(problems, func(p config.Problem) bool { return !p.Note }) {
-		return problems
-	}
-	return append(problems, s.checkContinuations(ctx, n)...)
-}
-
 func (s *connector) continuation() continuation.Sink {
 	return continuation.Sink{Config: s.Sink, Defaults: s.defaults}
 }
@@ -32,33 +23,22 @@ func (s *connector) continues(topic string) bool {
 }
 
 // checkContinuations says what silver.continue would do. If the lake or the broker cannot be opened, another check reports that.
-func (s *connector) checkContinuations(ctx context.Context, n class.Node) (problems []config.Problem) {
-	if !s.continues("") && !slices.ContainsFunc(s.Overridden(), s.continues) {
-		return nil
-	}
-	lake, err := n.Lake(ctx, s.LakeURL)
-	if err != nil {
-		return nil
-	}
-
-	client, err := n.Kafka(ctx, s.ConsumerOverride)
-	if err != nil {
-		return nil
-	}
-
-	byPath := map[string][]string{}
-	topics, _ := s.topicsToCheck(ctx, n, nil) // checkTables reports unknown topics.
-	for _, topic := range topics {
-		if s.continues(topic) {
-			byPath[s.SilverTable(topic)] = append(byPath[s.SilverTable(topic)], topic)
+func (r *review) checkContinuations(ctx context.Context) (problems []config.Problem) {
+	checker := r.continuation()
+	for _, path := range slices.Sorted(maps.Keys(r.byPath)) {
+		topics := slices.DeleteFunc(slices.Clone(r.byPath[path]), func(topic string) bool { return !r.continues(topic) })
+		if len(topics) == 0 || r.lake == nil {
+			continue
 		}
+
+		client, err := r.node.Kafka(ctx, r.ConsumerOverride)
+		if err != nil {
+			break
+		}
+		checker.Rollback = rollback.WindowOf(r.node.Cluster)
+		problems = append(problems, checker.Check(ctx, r.lake, client, topics)...)
 	}
 
-	checker := s.continuation()
-	checker.Rollback = rollback.WindowOf(n.Cluster)
-	for _, path := range slices.Sorted(maps.Keys(byPath)) {
-		problems = append(problems, checker.Check(ctx, lake, client, byPath[path])...)
-	}
 	return problems
 }
 

@@ -49,7 +49,7 @@ type tableCheck struct {
 	*topicGroup
 	path     string
 	problems []config.Problem
-	// misfit is set if the version table contradicts the new properties, and obstacle if no rebuild can resolve that.
+	// misfit and table are set if the table contradicts the new properties, and obstacle if no rebuild can resolve that.
 	misfit   *silver.Misfit
 	table    *delta.Snapshot
 	obstacle error
@@ -150,10 +150,10 @@ func (g *topicGroup) listTables(ctx context.Context) error {
 
 // findings returns the refusals, or else all warnings.
 func (r *review) findings() []config.Problem {
-	var problems []config.Problem
+	var general, problems []config.Problem
 	var contradictions []*tableCheck
 	for _, g := range r.groups {
-		problems = slices.Concat(problems, g.filterWarning(), g.unreadRetentionWarning())
+		general = append(general, slices.Concat(g.filterWarning(), g.messageWarning(), g.unreadRetentionWarning())...)
 		for _, c := range g.tables {
 			problems = append(problems, c.problems...)
 			if c.misfit != nil {
@@ -166,13 +166,19 @@ func (r *review) findings() []config.Problem {
 		return shortened(refusals)
 	}
 
-	problems = slices.Concat(conflicts(contradictions), r.revealWarning(), problems, r.unknownColumnWarnings(), r.overriddenNotes(r.old))
-	if len(r.unread) > 0 {
-		slices.Sort(r.unread)
-		problems = append(problems, warning(restapi.EffectUnchecked, "not checked: "+listed(r.unread, ", ")+" could not be read, or not in "+
-			"time, so warnings about them may be missing. `sluice connector status` reports a table that is damaged or has stopped."))
+	problems = slices.Concat(conflicts(contradictions), r.revealWarning(), general, problems, r.unknownColumnWarnings())
+	return shortened(slices.Concat(problems, r.overriddenNotes(r.old), Unchecked(r.unread)))
+}
+
+// Unchecked returns the warning about the things that a validation could not read, if there are any.
+func Unchecked(names []string) []config.Problem {
+	if len(names) == 0 {
+		return nil
 	}
-	return shortened(problems)
+
+	text := "not checked: " + listed(slices.Sorted(slices.Values(names)), ", ") + " could not be read, or not in time, so warnings about " +
+		"them may be missing. `sluice connector status` reports a table that is damaged or has stopped."
+	return []config.Problem{warning(restapi.EffectUnchecked, text)}
 }
 
 func warning(kind, text string) config.Problem {
@@ -206,10 +212,12 @@ func shortened(problems []config.Problem) (kept []config.Problem) {
 // listed joins the first maxTables different phrases, and counts the others.
 func listed(all []string, separator string) string {
 	var phrases []string
+	isSeen := map[string]bool{}
 	for _, phrase := range all {
-		if !slices.Contains(phrases, phrase) {
+		if !isSeen[phrase] {
 			phrases = append(phrases, phrase)
 		}
+		isSeen[phrase] = true
 	}
 
 	if len(phrases) > maxTables {

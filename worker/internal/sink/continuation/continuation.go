@@ -148,14 +148,16 @@ func (s Sink) Check(ctx context.Context, lake store.Bucket, client *kafka.Client
 	defer h.stores.close()
 
 	cfg := h.cfg
-	p, err := readProgress(ctx, lake, cfg, topics[0])
-	if err != nil { // A lake that is down must not prevent changes.
-		return nil
-	}
-
 	add := func(text string, isNote bool) {
 		out = append(out, config.Problem{Key: cfg.KeyName(config.ContinueKey), Reason: cfg.Reword(text), Note: isNote})
 	}
+
+	p, err := readProgress(ctx, lake, cfg, topics[0])
+	if err != nil { // A lake that is down must not prevent changes.
+		add("The tables of "+topics[0]+" could not be read, or not in time. Their task checks them before it changes anything.", true)
+		return out
+	}
+
 	if p.origin != nil {
 		add(p.describe(), true)
 	}

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/iceberg/foreign"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -287,6 +288,12 @@ func TestCheckReportsAnEarlierCopy(t *testing.T) {
 	got := Sink{Config: f.handover().cfg}.Check(t.Context(), f.lake, nil, []string{"t"})
 	if len(got) != 1 || !got[0].Note || !strings.Contains(got[0].Reason, want) {
 		t.Errorf("the check reports %+v, want a note with %q", got, want)
+	}
+
+	closed := storetest.Wrap(f.lake).Fail(storetest.Any, "silver/", context.DeadlineExceeded)
+	got = Sink{Config: f.handover().cfg}.Check(t.Context(), closed, nil, []string{"t"})
+	if len(got) != 1 || !got[0].Note || !strings.Contains(got[0].Reason, "could not be read") {
+		t.Errorf("the check reports %+v, want a note about the unread table", got)
 	}
 }
 
