@@ -2,6 +2,7 @@ package api
 
 import (
 	"maps"
+	"path"
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
@@ -17,6 +18,9 @@ func exclusionWarnings(props map[string]*string) (warnings []string) {
 
 		warnings = append(warnings, key+" applies only to new records. Any values that were stored earlier, including those of a held column, "+
 			"remain readable in bronze until you run `sluice table erase TABLE --column COLUMN` for each silver table of their topics")
+		if file := props["value.converter."+config.SchemaFile]; file != nil && path.Ext(*file) == ".proto" {
+			warnings = append(warnings, key+" removes only the fields that "+*file+" declares. If you add one to the file later, erase it too")
+		}
 	}
 
 	return warnings

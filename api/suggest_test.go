@@ -47,6 +47,9 @@ func TestEachExclusionFromBronzeWarnsOfTheStoredValues(t *testing.T) {
 		expect.Equal(t, strings.Count(answer, warning), want, members)
 		expect.Equal(t, strings.Count(answer, "Any values that were stored earlier"), want, members)
 	}
+
+	const protobuf = `"bronze.columns.exclude":"a","value.converter":"ProtobufConverter","value.converter.schema.file":"a.proto"`
+	expect.Contains(t, w.validated("warnings=true&reach=false", protobuf), "only the fields that a.proto declares")
 }
 
 func TestASourceGetsNoSuggestion(t *testing.T) {

@@ -57,12 +57,14 @@ func (s *protoSink) wantError(part string) {
 	expect.Contains(s.t, errors, part)
 }
 
-func (s *protoSink) decode(rec *connectors.Record) connectors.Row {
+func (s *protoSink) decode(rec *connectors.Record) connectors.Row { return s.change(rec).After }
+
+func (s *protoSink) change(rec *connectors.Record) connectors.Change {
 	all := formats.Default()
 	expect.NoError(s.t, New().Register(all))
 	o := cdc.OptionsOf(expect.Must(config.Parse(s.props, s.defaults)))
 	o.MayExtend = func(*connectors.Record) (bool, error) { return true, nil }
-	return expect.Must(expect.Must(all.New("append", o)).Decode(nil, rec))[0].After
+	return expect.Must(expect.Must(all.New("append", o)).Decode(nil, rec))[0]
 }
 
 const (
@@ -148,5 +150,22 @@ func TestStoredRecordsGetNewFieldsIfNothingElseHasChanged(t *testing.T) {
 		newProtoSink(t, old).decode(rec)
 		row := newProtoSink(t, strings.ReplaceAll(added, c.from, c.to)).decode(rec)
 		expect.Equal(t, []any{row.Get("id").Str, row.Get("cents").Int}, []any{"o1", c.cents}, c)
+	}
+}
+
+func TestANewFieldOfAStoredRecordIsHiddenLikeAnyOther(t *testing.T) {
+	for _, key := range []string{config.BronzeExcludeKey, config.ExcludeKey, config.MaskKey} {
+		rec := &connectors.Record{Topic: "t", Value: []byte("\x0a\x02o1\x12\x041234")}
+		newProtoSink(t, `message Order { string id = 1; }`).decode(rec)
+
+		s := newProtoSink(t, `message Order { string id = 1; string pin = 2; }`)
+		s.props[key] = "pin"
+		s.props[config.SaltKey] = "pepper"
+		change := s.change(rec)
+		expect.Equal(t, change.After.Get("pin").Str, "1234")
+
+		chain := expect.Must(expect.Must(config.Parse(s.props, s.defaults)).Chain())
+		expect.Equal(t, expect.Must(chain.Apply(&change)), true)
+		expect.Equal(t, change.After.Get("pin").Str == "1234", false, key)
 	}
 }

@@ -51,7 +51,7 @@ func (ws *whereSearch) checkUnselected(r *connectors.Record) error {
 // reportMisread makes the erasure incomplete if there are misread records.
 func (cs *columnSearch) reportMisread() {
 	if cs.misread > 0 {
-		cs.miss("%d records that were stored with another Protobuf schema, which does not show the values under this name: repeat the "+
-			"erasure with the columns of that schema, or set bronze.retention.ms", cs.misread)
+		cs.miss("%d records that were stored with another Protobuf schema, which does not show the values under this name: if that "+
+			"schema has a field with the same number, repeat the erasure with its column, or set bronze.retention.ms", cs.misread)
 	}
 }

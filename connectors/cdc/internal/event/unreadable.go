@@ -43,8 +43,8 @@ var signatures = []signature{
 }
 
 // keepBytes ends the advice for a value that no converter decodes.
-const keepBytes = ". To store the bytes as they are, where masks and exclusions cannot reach their fields, set cdc.format=append and " +
-	"value.converter=ByteArrayConverter"
+const keepBytes = ". If all values of this connector are like that, you can store their bytes, where masks and exclusions cannot reach " +
+	"their fields: set cdc.format=append and value.converter=ByteArrayConverter"
 
 // Explain returns the error for a record that a decoder has refused with err. If the value is not UTF-8 text, the error says what it is
 // and how to read it. Otherwise it is err.
