@@ -52,9 +52,21 @@ func (c *tableCheck) readColumns(ctx context.Context, table *delta.Snapshot) err
 	columns, hidden, err := knownColumns(ctx, table, c.own)
 	c.columns = columns
 	if mayReveal {
+		c.warnOfHeld(hidden)
 		c.revealed = slices.DeleteFunc(hidden, func(path string) bool { return c.hides(path) || c.HasNeverMatched(ctx, c.lake, path, topic) })
 	}
 	return err
+}
+
+// warnOfHeld warns of those hidden columns that lose their mask, and that only the review still hides.
+func (c *tableCheck) warnOfHeld(hidden []string) {
+	for _, path := range hidden {
+		if spelling.Covers(c.before.SilverColumnsMask, path) && hiding.PolicyOf(c.Sink, c.topics[0]).Shows(path) && c.hides(path) {
+			text := fmt.Sprintf("without its mask, %s is held for review, so changed rows have NULL there. To show its values, approve it "+
+				"with `sluice connector columns`.", path)
+			c.problems = append(c.problems, warning(restapi.EffectConversion, restapi.NewRowsWarning+text))
+		}
+	}
 }
 
 // hides reports whether the new configuration hides a column or member. With columns.new=review, a column that no property names stays out
