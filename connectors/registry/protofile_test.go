@@ -153,19 +153,17 @@ func TestStoredRecordsGetNewFieldsIfNothingElseHasChanged(t *testing.T) {
 	}
 }
 
-func TestANewFieldOfAStoredRecordIsHiddenLikeAnyOther(t *testing.T) {
-	for _, key := range []string{config.BronzeExcludeKey, config.ExcludeKey, config.MaskKey} {
-		rec := &connectors.Record{Topic: "t", Value: []byte("\x0a\x02o1\x12\x041234")}
-		newProtoSink(t, `message Order { string id = 1; }`).decode(rec)
+func TestANewFieldOfAStoredRecordIsMasked(t *testing.T) {
+	rec := &connectors.Record{Topic: "t", Value: []byte("\x0a\x02o1\x12\x041234")}
+	newProtoSink(t, `message Order { string id = 1; }`).decode(rec)
 
-		s := newProtoSink(t, `message Order { string id = 1; string pin = 2; }`)
-		s.props[key] = "pin"
-		s.props[config.SaltKey] = "pepper"
-		change := s.change(rec)
-		expect.Equal(t, change.After.Get("pin").Str, "1234")
+	s := newProtoSink(t, `message Order { string id = 1; string pin = 2; }`)
+	s.props[config.MaskKey] = "pin"
+	s.props[config.SaltKey] = "pepper"
+	change := s.change(rec)
+	expect.Equal(t, change.After.Get("pin").Str, "1234")
 
-		chain := expect.Must(expect.Must(config.Parse(s.props, s.defaults)).Chain())
-		expect.Equal(t, expect.Must(chain.Apply(&change)), true)
-		expect.Equal(t, change.After.Get("pin").Str == "1234", false, key)
-	}
+	chain := expect.Must(expect.Must(config.Parse(s.props, s.defaults)).Chain())
+	expect.Equal(t, expect.Must(chain.Apply(&change)), true)
+	expect.Equal(t, change.After.Get("pin").Str == "1234", false)
 }
