@@ -45,6 +45,7 @@ func (e Entries) Check(address string) error {
 		return errors.New("a Glue catalog has no storage of its own: remove " + StorageKey + ". For S3 Tables, set " + URLKey +
 			" to iceberg+https://s3tables.REGION.amazonaws.com/iceberg?warehouse=BUCKET_ARN&sigv4=s3tables&region=REGION")
 	}
+
 	return nil
 }
 

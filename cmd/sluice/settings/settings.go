@@ -174,6 +174,7 @@ func (s *Settings) complete() error {
 		return errors.New("peer.tls.optional is set, but this node has no TLS between nodes; set cluster.secret, or remove " +
 			"peer.tls.optional")
 	}
+
 	if _, err := catalog.Open(s.Catalog); err != nil {
 		return err
 	}
