@@ -25,8 +25,12 @@ func openLake(t *testing.T, url string) store.Bucket {
 func TestOnlyANewLakeInADirectoryLimitsVersions(t *testing.T) {
 	expect := func(url string, want int64) {
 		t.Helper()
-		if got, err := lakedefaults.Standalone(t.Context(), openLake(t, url), true); got.VersionsMax != want || err != nil {
-			t.Errorf("%s: got %d, %v; want %d", url, got.VersionsMax, err, want)
+		got, err := lakedefaults.Standalone(t.Context(), openLake(t, url), true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.VersionsMax != want {
+			t.Errorf("%s: got %d, want %d", url, got.VersionsMax, want)
 		}
 	}
 

@@ -61,7 +61,7 @@ func (c *tableCheck) readColumns(ctx context.Context, table *delta.Snapshot) err
 // warnOfHeld warns of those hidden columns that lose their mask, and that only the review still hides.
 func (c *tableCheck) warnOfHeld(hidden []string) {
 	for _, path := range hidden {
-		if spelling.Covers(c.before.SilverColumnsMask, path) && hiding.PolicyOf(c.Sink, c.topics[0]).Shows(path) && c.hides(path) {
+		if spelling.Covers(hiding.ListsOf(c.before).Masked, path) && hiding.PolicyOf(c.Sink, c.topics[0]).Shows(path) && c.hides(path) {
 			text := fmt.Sprintf("without its mask, %s is held for review, so changed rows have NULL there. To show its values, approve it "+
 				"with `sluice connector columns`.", path)
 			c.problems = append(c.problems, warning(restapi.EffectConversion, restapi.NewRowsWarning+text))
