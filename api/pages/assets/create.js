@@ -69,7 +69,7 @@ function choose(c) {
   if (database) settings.append(f.element);
   show(below, !database ? f.element : [settings,
     h("label", {class: "row"}, mirror, "Also create the connector NAME-lake, which keeps these tables in the lake"),
-    h("label", {class: "row"}, limited, "Suggested: keep only the latest 1000 versions of these tables, which limits their disk use (versions.max)")]);
+    h("label", {class: "row"}, limited, "Keep only the latest 1000 versions of these tables (versions.max). In a new lake in a directory, that is the default.")]);
 }
 
 // adoptURL takes the settings that a URL stands for. The picker stays, even if the URL is that of another kind of database.
