@@ -21,11 +21,11 @@ func TestRareCommitsArePublishedAtOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		feeds    int
 		inStates bool
-		gaps     []time.Duration // in seconds
+		gaps     []int // in seconds
 	}{
-		"a move, jitter and a compaction": {1, false, []time.Duration{7, 60, 52, 68, 58, 2, 60, 60, 20, 60, 60}},
-		"gold of three topics":            {3, false, []time.Duration{5, 15, 40, 5, 15, 40, 5, 15, 40, 5, 15, 40}},
-		"states":                          {1, true, []time.Duration{7, 58, 58, 64, 58, 58, 58, 58}},
+		"a move, jitter and a compaction": {1, false, []int{7, 60, 52, 68, 58, 2, 60, 60, 20, 60, 60}},
+		"gold of three topics":            {3, false, []int{5, 15, 40, 5, 15, 40, 5, 15, 40, 5, 15, 40}},
+		"states":                          {1, true, []int{7, 58, 58, 64, 58, 58, 58, 58}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, func(w *world) {
@@ -41,7 +41,7 @@ func TestRareCommitsArePublishedAtOnce(t *testing.T) {
 					w.writeState(orders, lines.add(2))
 					w.pass(time.Second)
 					expect.Equal(t, orders.isCurrent() && lines.isCurrent(), true, i)
-					w.pass((gap - 2) * time.Second)
+					w.pass(time.Duration(gap-2) * time.Second)
 				}
 			})
 		})
