@@ -183,7 +183,8 @@ func (c *copying) wantNoCatalogProblems(t *testing.T) {
 	t.Helper()
 	for _, connector := range []string{"users", "clicks", "rounds"} {
 		_, notices := c.n.call(t, http.MethodGet, "/sluice/v1/connectors/"+connector+"/notices", nil)
-		expect.Equal(t, strings.Contains(notices, `"catalog-`), false, notices)
+		others := strings.ReplaceAll(notices, `"catalog-history-short"`, "") // A new lake in a directory limits its versions.
+		expect.Equal(t, strings.Contains(others, `"catalog-`), false, notices)
 	}
 
 	findings, _ := sluice(t, "doctor", "--url", c.n.rest)
