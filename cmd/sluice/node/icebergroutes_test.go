@@ -132,7 +132,10 @@ func TestTombstonesInATopicWithSeveralSourceTables(t *testing.T) {
 	b.Put(broker.Rec("shop", 0, idKey(2), ""), broker.Rec("shop", 0, "", insert("orders", 3)))
 	n.awaitSelected(t, "shop/public.orders", selectedIDs("[[1],[2],[3]]"))
 	n.awaitSelected(t, "shop/public.users", selectedIDs("[[2]]"))
-	if notices := n.until("/sluice/v1/connectors/shop/notices", "The record shop-0-8 has no value"); strings.Contains(notices, `"count":2`) {
+	notices := n.until("/sluice/v1/connectors/shop/notices", "The record shop-0-8 has no value")
+	_, ignored, _ := strings.Cut(notices, `"kind":"tombstones-ignored"`)
+	ignored, _, _ = strings.Cut(ignored, `"kind":`) // The notice about the missing catalog has a count too.
+	if !strings.Contains(ignored, `"count":1`) {
 		t.Errorf("the tombstone of a delete event was reported too: %s", notices)
 	}
 }
