@@ -22,7 +22,7 @@ TESTFLAGS ?=
 # Most tests wait more than they compute, so more packages and tests run at once than there are cores. make lint runs go vet.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 # Collecting garbage less often saves the compiler and the tests CPU time.
-TEST = GOGC=400 $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 40m
+TEST = GOGC=400 .ci/tests/progress $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 40m
 ARGS ?=
 # Rounds of each law in make histories.
 ROUNDS ?= 140
@@ -30,13 +30,16 @@ ROUNDS ?= 140
 export RAPID_SEED ?= 20261123
 
 # The lists in .ci/tests divide the tests among the targets test, slow, external and e2e, and those with real systems.
-any_of = '^($(subst $() ,|,$(strip $1)))$$'
+any_of = '^$(subst $() ,$$|^,$(strip $1))$$'
 listed = $(shell sed -n 's/^[a-z][^.]*\.//p' $(addprefix .ci/tests/,$1))
 SLOW_PACKAGES := ./cmd/sluice/bench ./connectors/delta/bench ./worker/silver/bench
 WITH_TESTS = $(patsubst sluice.io/sluice/%,./%,$(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 PACKAGES = $(filter-out ./cmd/sluice/e2e% %/delta/foreign %/delta/s3test $(SLOW_PACKAGES),$(WITH_TESTS))
 FIRST_PACKAGES = $(shell sed -n 's|^[a-z]|./&|p' .ci/tests/packages)
 SHORT_TESTS = $(TEST) -skip $(call any_of,$(call listed,slow external)) $(TESTFLAGS)
+SLOW_FIRST_PACKAGES = $(filter $(shell sed -n 's|^\([a-z][^.]*\)\..*|./\1|p' .ci/tests/slow),$(FIRST_PACKAGES))
+# The gate runs make slow WITHOUT=repeats.
+SLOW_TESTS = $(TEST) -skip $(call any_of,$(call listed,external histories $(WITHOUT))) $(TESTFLAGS)
 HISTORIES = GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m -run $(call any_of,$(call listed,histories)) $(TESTFLAGS) \
 	./worker/silver
 PAIRS = $(GO) test ./cmd/sluice/bench -v -vet=off -run '^$$' -benchtime 1x -timeout 60m
@@ -123,10 +126,9 @@ quick: ## Run the short tests of all packages (Go's test cache answers for those
 
 .PHONY: slow
 slow: ## Run what make test leaves out: the other packages, simulations, large inputs and the properties of the merge
-	@$(SHORT_TESTS) $(filter-out $(FIRST_PACKAGES),$(PACKAGES))
-	.ci/tests/run slow env $(TEST) -skip $(call any_of,$(call listed,histories)) $(TESTFLAGS)
-	$(HISTORIES) -rapid.checks=10
-	$(TEST) $(TESTFLAGS) $(SLOW_PACKAGES)
+	@$(SLOW_TESTS) $(filter-out $(FIRST_PACKAGES),$(PACKAGES)) $(SLOW_PACKAGES)
+	@$(SLOW_TESTS) -run $(call any_of,$(call listed,slow)) $(SLOW_FIRST_PACKAGES)
+	@$(HISTORIES) -rapid.checks=10
 
 .PHONY: e2e
 e2e: ## Run the end-to-end tests: clusters of real processes, with kills and faults
