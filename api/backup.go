@@ -74,7 +74,7 @@ func importEvents(r request, store apievents.Store) (answer, error) {
 
 	list := make([]events.Event, len(texts))
 	for i, text := range texts {
-		e, err := events.Decode(text)
+		e, err := apievents.DecodeImported(text)
 		if err != nil {
 			return answer{}, fail(http.StatusBadRequest, "Entry %d is %v", i+1, err)
 		}

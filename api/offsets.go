@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/usertime"
 )
 
 type offsetsBody struct {
@@ -246,8 +247,12 @@ func readOffset(e map[string]json.RawMessage) (Offset, error) {
 
 	raw, there := offset["kafka_offset"]
 	if at, byTime := offset["timestamp"]; byTime && !there {
-		if err := json.Unmarshal(at, &out.Time); err != nil || out.Time.IsZero() {
-			return bad("The timestamp of an offset must be a time with its zone, such as \"2030-01-31T08:00:00Z\", not %s", at)
+		out.Time, err = usertime.ParseJSON(at)
+		if err != nil {
+			return bad("The timestamp %v", err)
+		}
+		if out.Time.IsZero() {
+			return bad("The timestamp %s is too early: write 1970-01-01 for the first record", at)
 		}
 		return out, nil
 	}

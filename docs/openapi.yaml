@@ -1924,8 +1924,8 @@ paths:
         - {$ref: '#/components/parameters/id'}
         - name: at
           in: query
-          description: Returns the state at this time.
-          schema: {type: string, format: date-time}
+          description: Returns the state at this date or time. Without a zone, it is in UTC.
+          schema: {type: string}
         - name: version
           in: query
           description: Returns the state at this version.

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/api/internal/upload"
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/internal/usertime"
 )
 
 // Store is the interface to all event stores. Errors of the type *ask.Fault are meant for the caller.
@@ -468,9 +469,9 @@ func (h *Handler) state(w http.ResponseWriter, c *call) error {
 	}
 
 	if at := c.URL.Query().Get("at"); at != "" {
-		q.AsOf, err = time.Parse(time.RFC3339, at)
+		q.AsOf, err = usertime.Parse(at)
 		if err != nil {
-			return wrong("at is %q, but must be a time such as 2026-03-01T00:00:00Z", at)
+			return wrong("at %v", err)
 		}
 	}
 

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/events/ask"
 	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/usertime"
 )
 
 // Imported is the result of Import.
@@ -25,6 +27,24 @@ const (
 	maxImportBytes    = 256 << 10
 	maxImportRequests = 128
 )
+
+// DecodeImported parses an event of another store. Unlike in a stored event, created_at may have any form that commands accept.
+func DecodeImported(text []byte) (*events.Event, error) {
+	for name, value := range events.Members(text) {
+		if string(name) != `"created_at"` {
+			continue
+		}
+		at, err := usertime.ParseJSON(value)
+		if err != nil {
+			return nil, fmt.Errorf("not an event: created_at %w", err)
+		}
+
+		start := cap(text) - cap(value) // value is a part of text.
+		return events.Decode(fmt.Appendf(nil, "%s%q%s", text[:start], at.Format(time.RFC3339Nano), text[start+len(value):]))
+	}
+
+	return events.Decode(text)
+}
 
 // Import appends the events of another store with their ids, versions and times. Those of an aggregate must be in order. Events that the
 // store has already are skipped, so an import that has failed can be repeated. The error is an *ask.Fault, or one of the store.

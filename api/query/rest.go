@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/format"
 	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/usertime"
 )
 
 // REST answers /rest/v1/TABLE with the syntax of PostgREST, so that its clients can read the lake. Handler.REST creates
@@ -375,7 +376,7 @@ func (h *REST) total(r *http.Request, s *request, table *delta.Snapshot) (int64,
 	return n, nil
 }
 
-// version parses what follows the last @ in a table's name: v812, or a time such as 20260131120000000.
+// version parses what follows the last @ in a table's name: v812, or a time such as 2026-01-31.
 func version(name string) (number int64, at, table string, err error) {
 	i := strings.LastIndexByte(name, '@')
 	if i < 0 {
@@ -388,16 +389,10 @@ func version(name string) (number int64, at, table string, err error) {
 			return n, "", table, nil
 		}
 	}
-	if t, err := time.Parse("20060102150405.000", insert(text)); err == nil {
-		return -1, t.Format("2006-01-02 15:04:05.000"), table, nil
-	}
-	return 0, "", "", wrong("PGRST100", "%q is not a version: write %s@v812, or %s@20260131120000000 for a time in UTC", text, table, table)
-}
 
-// insert puts a point before the milliseconds.
-func insert(digits string) string {
-	if len(digits) != 17 {
-		return ""
+	t, err := usertime.Parse(text)
+	if err != nil {
+		return 0, "", "", wrong("PGRST100", "%v. For a version, write %s@v812", err, table)
 	}
-	return digits[:14] + "." + digits[14:]
+	return -1, t.Format(time.RFC3339Nano), table, nil
 }

@@ -206,6 +206,8 @@ func TestRequestsOfClients(t *testing.T) {
 		{"a range beyond all numbers", "GET", "orders?select=id&offset=9223372036854775807", []string{"Range", "5-6"}, 416, "", "PGRST103"},
 		{"one object of many", "GET", "orders", []string{"Accept", "application/vnd.pgrst.object+json"}, 406, "", "contains 5 rows"},
 		{"a version that is not there", "GET", "orders@v99?select=id", nil, 404, "", `"code":"PGRST205"`},
+		{"a date", "GET", "orders@2001-02-03?select=id", nil, 404, "", `2001-02-03T00:00:00Z`},
+		{"a time in digits", "GET", "orders@20010203040506789?select=id", nil, 404, "", `2001-02-03T04:05:06.789Z`},
 		{"a version", "GET", "orders@v0?select=id", nil, 200, "*/*", `[]`},
 		{"no such column", "GET", "orders?select=nope", nil, 400, "", `there is no column \"nope\"`},
 		{"no such table", "GET", "nothing?select=id", nil, 404, "", `"code":"PGRST205"`},

@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/cel-go/common/types"
 	"go.yaml.in/yaml/v3"
+
+	"sluice.io/sluice/internal/usertime"
 )
 
 // Sample is a commented model to start from. Its tests pass.
@@ -48,10 +50,10 @@ func (p *page) examples(t *aggregateType, n *yaml.Node) []example {
 			case "given":
 				x.given = p.eventList(t, y.value, "given")
 			case "now":
-				at, err := time.Parse(time.RFC3339, y.value.Value)
+				at, err := usertime.Parse(y.value.Value)
 				now = at
 				if err != nil {
-					p.wrong(y.value, "now must be a time such as 2026-03-01T12:00:00Z")
+					p.wrong(y.value, "now %v", err)
 				}
 			case "metadata":
 				metadata = p.json(y.value)

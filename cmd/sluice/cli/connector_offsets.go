@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/usertime"
 )
 
 type partitionOffset struct {
@@ -197,44 +199,46 @@ const allPartitions = -1
 // parseTargets parses the arguments of offsets set, or its flag --time if that is not empty.
 func parseTargets(args []string, at string) (targets []offsetTarget, err error) {
 	if at != "" {
-		t, ok := parseOffsetTime(at)
-		if !ok {
-			return nil, usagef("--time %q is not a time with its zone or a date, such as 2030-01-31T08:00:00Z or 2030-01-31", at)
+		t, err := usertime.Parse(at)
+		if err != nil {
+			return nil, usagef("--time %v", err)
 		}
 		return []offsetTarget{{partition: allPartitions, offset: map[string]any{"timestamp": t}}}, nil
 	}
 
 	for _, arg := range args {
-		target, ok := parseTarget(arg)
-		if !ok {
-			return nil, usagef("%q is not of the form TOPIC/PARTITION=OFFSET or TOPIC=TIME, such as shop.public.orders/0=1200 or "+
-				"shop.public.orders=2030-01-31T08:00:00Z", arg)
+		target, err := parseTarget(arg)
+		if err != nil {
+			return nil, usagef("%q is not of the form TOPIC/PARTITION=OFFSET or TOPIC=TIME, such as shop.public.orders/0=1200: %v", arg, err)
 		}
 		targets = append(targets, target)
 	}
 	return targets, nil
 }
 
-func parseTarget(arg string) (target offsetTarget, ok bool) {
+func parseTarget(arg string) (offsetTarget, error) {
 	place, value, _ := strings.Cut(arg, "=")
 	topic, number, hasPartition := strings.Cut(place, "/")
-	target = offsetTarget{topic: topic, partition: allPartitions}
+	target := offsetTarget{topic: topic, partition: allPartitions}
+	if topic == "" {
+		return target, errors.New("the topic is missing")
+	}
 
 	if hasPartition {
 		partition, err := strconv.ParseInt(number, 10, 32)
 		if err != nil || partition < 0 {
-			return target, false
+			return target, fmt.Errorf("%q is not a partition", number)
 		}
 		target.partition = int32(partition)
 	}
 
-	if t, isTime := parseOffsetTime(value); isTime {
-		target.offset = map[string]any{"timestamp": t}
-		return target, topic != ""
+	if next, err := strconv.ParseInt(value, 10, 64); err == nil && hasPartition && next >= 0 {
+		target.offset = map[string]any{"kafka_offset": next}
+		return target, nil
 	}
-	next, err := strconv.ParseInt(value, 10, 64)
-	target.offset = map[string]any{"kafka_offset": next}
-	return target, topic != "" && hasPartition && err == nil && next >= 0
+	t, err := usertime.Parse(value)
+	target.offset = map[string]any{"timestamp": t}
+	return target, err
 }
 
 // warnOfFutureTime says what a time in the future has done, since it is more often a mistake than a wish to skip everything.
@@ -246,15 +250,6 @@ func warnOfFutureTime(w io.Writer, targets []offsetTarget, now time.Time) {
 			return
 		}
 	}
-}
-
-func parseOffsetTime(text string) (time.Time, bool) {
-	for _, layout := range []string{time.RFC3339, time.DateOnly} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t, true
-		}
-	}
-	return time.Time{}, false
 }
 
 // expandTargets returns the entries of a request, one for each partition. It asks the node for the partitions only if it has to.

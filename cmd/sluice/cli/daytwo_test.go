@@ -92,15 +92,18 @@ func TestImportEvents(t *testing.T) {
 	history := event("a", "P1", 1, 1, "Joined", `{"name":"Ana"}`) + event("b", "P2", 1, 2, "Joined", `{"name":"Bo"}`) +
 		event("c", "P1", 2, 1, "Moved", `{"city":"Porto"}`) + event("d", "P2", 2, 3, "PersonalDataErased", `{}`)
 	o.run(0, "events import crm "+o.file("a.jsonl", history), "4 events imported; crm had 0")
-	history += event("e", "P1", 3, 9, "Moved", `{"city":"Faro"}`)
+	history += strings.Replace(event("e", "P1", 3, 9, "Moved", `{"city":"Faro"}`), "T00:00:00Z", " 00:00", 1)
 	o.run(0, "events import crm "+o.file("a.jsonl", history), "1 events imported; crm had 4")
-	o.run(0, "events show crm person P1 --at 2001-01-05T00:00:00Z", `version 2: {"city":"Porto","name":"Ana"}`)
+	o.run(0, "events show crm person P1 --at 2001-01-05", `version 2: {"city":"Porto","name":"Ana"}`)
 	o.run(0, "events show crm person P2", `"name":null`, "!Bo")
 
 	for text, want := range map[string]string{
 		event("x", "P1", 1, 1, "Joined", `{"name":"Al"}`):  "has the event a as version 1",
 		event("x", "P1", 9, 9, "Moved", `{"city":"Oslo"}`): "has only 3 of its events",
 		event("x", "P1", 4, 8, "Moved", `{"city":"Oslo"}`): "older than the one before it",
+		event("x", "P1", 4, 32, "Left", `{}`):              `created_at "2001-01-32T00:00:00Z" is not a time`,
+		`{"created_at":"2001-01-01","event_`:               "line 1 of .* not an event",
+		`{"created_at":`:                                   "line 1 of .* not an event",
 		event("x", "P1", 4, 9, "Left", `{}`):               `has no event "Left"`,
 		"\n" + `{"event_id":"x"}`:                          "line 2 of .* event_type is missing",
 	} {

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	apievents "sluice.io/sluice/api/events"
-	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/worker/eventtable"
 )
 
@@ -122,7 +121,7 @@ func readEventLines(ctx context.Context, name string, from io.Reader, im *import
 		if len(text) == 0 {
 			continue
 		}
-		if _, err := events.Decode(text); err != nil {
+		if _, err := apievents.DecodeImported(text); err != nil {
 			return fmt.Errorf("line %d of %s is %w", line, name, err)
 		}
 		if err := im.add(ctx, text); err != nil {

@@ -11,13 +11,13 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/usertime"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -208,12 +208,9 @@ func (v *versionFlags) snapshot(ctx context.Context, t *delta.Table) (*delta.Sna
 	case v.asOf != "" && v.version >= 0:
 		return nil, usagef("--version and --as-of cannot be combined")
 	case v.asOf != "":
-		at, err := time.Parse(time.RFC3339Nano, v.asOf)
+		at, err := usertime.Parse(v.asOf)
 		if err != nil {
-			at, err = time.Parse("2006-01-02", v.asOf)
-			if err != nil {
-				return nil, usagef("--as-of is %q: use a time such as 2026-01-31T12:00:00Z", v.asOf)
-			}
+			return nil, usagef("--as-of %v", err)
 		}
 		return t.SnapshotAsOf(ctx, at)
 	case v.version >= 0:
