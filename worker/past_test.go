@@ -154,7 +154,7 @@ func TestWhy(t *testing.T) {
 		`the value of "id" is missing`:                                              {},
 		`"x" is not a valid value for the key column "id", which is `:               {Key: map[string]string{"id": "x"}},
 		"nothing with this key ever arrived":                                        id(99),
-		"is neither a time":                                                         {Key: map[string]string{"id": "1"}, At: "yesterday"},
+		"is not a time":                                                             {Key: map[string]string{"id": "1"}, At: "yesterday"},
 	} {
 		if _, err := w.why(c, "silver/"+topic, q); !errors.Is(err, silver.ErrQuestion) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql/syntax"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/usertime"
 )
 
 // Catalog resolves the names of tables in queries.
@@ -90,12 +91,13 @@ func openOnce(ctx context.Context, c Catalog, text string, src *syntax.Source, l
 	case src.Version >= 0:
 		s, err = snapshotAt(ctx, t, src.Version, loaded)
 	case src.Time != "":
-		us, ok := columnar.ParseTimestamp(src.Time, true)
-		if !ok {
-			return nil, syntax.Errorf(text, src.Place(), "AS OF %q is not a time: write AS OF '2026-01-31 12:00:00', which is in UTC, or a "+
-				"version", src.Time)
+		at, invalid := usertime.Parse(src.Time)
+		if us, ok := columnar.ParseTimestamp(src.Time, true); ok { // SQL's timestamps also have years beyond 9999.
+			at = time.UnixMicro(us)
+		} else if invalid != nil {
+			return nil, syntax.Errorf(text, src.Place(), "AS OF %v. Write a version without quotes", invalid)
 		}
-		s, err = t.SnapshotAsOf(ctx, time.UnixMicro(us).UTC())
+		s, err = t.SnapshotAsOf(ctx, at.UTC())
 	}
 
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/usertime"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
@@ -402,7 +403,7 @@ func (t *explainer) carried(x *StoryEvent, r *replay.Row) {
 // rowAt returns the current row, or the row at a time or after an event. It returns nil if there is none.
 func (t *explainer) rowAt(at string) ([]connectors.Value, error) {
 	there := func(r *replay.Row) bool { return r.EndBy == nil }
-	if when, err := parseTime(at); err == nil {
+	if when, err := usertime.Parse(at); err == nil {
 		us := when.UnixMicro()
 		there = func(r *replay.Row) bool { return r.FromUs <= us && (r.EndBy == nil || r.EndUs > us) }
 	} else if at != "" {
@@ -414,7 +415,7 @@ func (t *explainer) rowAt(at string) ([]connectors.Value, error) {
 		}
 
 		if place == nil {
-			return nil, badQuestion("%q is neither a time, such as 2026-01-31T12:00:00Z, nor an event of this row, such as %s", at, t.someEvent())
+			return nil, badQuestion("%v. You can also name an event of this row, such as %s", err, t.someEvent())
 		}
 		there = func(r *replay.Row) bool {
 			return fold.Compare(r.Image.Stamp, *place) <= 0 && (r.EndBy == nil || fold.Compare(r.EndBy.Stamp, *place) > 0)
@@ -437,15 +438,6 @@ func (t *explainer) someEvent() string {
 		}
 	}
 	return "orders-0-17"
-}
-
-func parseTime(text string) (time.Time, error) {
-	for _, layout := range []string{time.RFC3339Nano, "2006-01-02 15:04:05.999999999", "2006-01-02"} {
-		if at, err := time.Parse(layout, text); err == nil {
-			return at, nil
-		}
-	}
-	return time.Time{}, errors.New("no time")
 }
 
 // stored returns the table's row for a key, or nil, and the event that produced it.
