@@ -179,6 +179,12 @@ func (s *soak) must(err error) {
 }
 
 func (s *soak) put(connector string, config map[string]string) {
+	if status, answer := s.tryPut(connector, config); status != http.StatusCreated {
+		s.b.Fatalf("create %s: %s", connector, answer)
+	}
+}
+
+func (s *soak) tryPut(connector string, config map[string]string) (status int, answer string) {
 	body, err := json.Marshal(config)
 	s.must(err)
 	req, err := http.NewRequestWithContext(s.b.Context(), http.MethodPut, "http://"+s.rest+"/connectors/"+connector+"/config",
@@ -189,9 +195,9 @@ func (s *soak) put(connector string, config map[string]string) {
 	s.must(err)
 	defer resp.Body.Close()
 
-	if text, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusCreated {
-		s.b.Fatalf("create %s: %s", connector, text)
-	}
+	text, err := io.ReadAll(resp.Body)
+	s.must(err)
+	return resp.StatusCode, string(text)
 }
 
 // open waits for a table.

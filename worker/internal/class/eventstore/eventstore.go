@@ -58,6 +58,12 @@ func (c *connector) Check(ctx context.Context, n class.Node) []config.Problem {
 	if err != nil {
 		return []config.Problem{{Key: "consumer.override.bootstrap.servers", Reason: err.Error()}}
 	}
+	if old == nil || old.Outbox != s.Outbox {
+		if err := checkOutbox(ctx, cl, s.Outbox); err != nil {
+			return []config.Problem{{Key: config.OutboxTopics, Reason: err.Error()}}
+		}
+	}
+
 	faults, err := cl.CheckLog(ctx, s.Topic)
 	if err != nil && !errors.Is(err, kafka.ErrUnknownTopic) {
 		return []config.Problem{{Key: "events.topic", Reason: err.Error()}}

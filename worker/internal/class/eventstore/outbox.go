@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors"
@@ -13,8 +15,38 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/relay"
 )
+
+// directOutboxError explains why an event store cannot read the topics of a source that has no Kafka.
+func directOutboxError(topics string) error {
+	return fmt.Errorf("an event store cannot read the outbox %s, because this mirror writes its tables' changes to the lake without Kafka. "+
+		"Move the mirror to a cluster, which may have a single node (docs/mirror-to-cluster.md)", topics)
+}
+
+// checkOutbox returns an error if the pattern of an outbox selects a table of a source that has no Kafka.
+func checkOutbox(ctx context.Context, cl *kafka.Client, pattern string) error {
+	if pattern == "" || cl.Direct() == nil {
+		return nil
+	}
+	topics, err := cl.MatchingTopics(ctx, pattern)
+	if err != nil {
+		return err
+	}
+
+	for _, t := range topics {
+		if pipe.For(cl, t) != nil {
+			return directOutboxError(t.Name)
+		}
+	}
+
+	// The table may not exist yet.
+	if len(topics) == 0 && cl.Direct().Expects(strings.NewReplacer(`\.`, ".", "[.]", ".", "^", "").Replace(pattern)) {
+		return directOutboxError(pattern)
+	}
+	return nil
+}
 
 // relay sends the rows in a partition of an outbox table to the event store.
 func (c *connector) relay(ctx context.Context, t *class.Task) error {
@@ -51,6 +83,9 @@ func (c *connector) relay(ctx context.Context, t *class.Task) error {
 
 	naming := relay.Naming{Pattern: s.Outbox, Types: s.Model.Types()}
 	for _, found := range topics {
+		if found.Name == t.ID.Topic && pipe.For(client, found) != nil { // The store may be older than the table or the check.
+			return commit.Permanent(directOutboxError(found.Name))
+		}
 		if found.Name != s.Topic && found.Name != s.Keys.Topic {
 			naming.Topics = append(naming.Topics, found.Name)
 		}
