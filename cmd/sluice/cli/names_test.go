@@ -113,6 +113,7 @@ func TestNewUser(t *testing.T) {
 	o.run(0, "connector pause shop")
 	o.until("sql @"+whole+" --param Faro",
 		"warning: the result may be stale or wrong, since connector shop, which writes silver/shop.public.users, is paused")
+	o.until("table list", `bronze/shop.*, silver/shop.*: connector shop is paused`)
 }
 
 func TestKafkaConnectIsNamed(t *testing.T) {

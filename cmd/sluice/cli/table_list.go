@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -212,6 +213,9 @@ func tableCondition(health string, abandoned bool) string {
 	return health
 }
 
+// writtenPlace matches the clause in which the reasons of several tables differ if they have one cause.
+var writtenPlace = regexp.MustCompile(`, which writes [^,]+,`)
+
 // printReasons prints why tables are not healthy. Tables with the same reason share a line.
 func (a *app) printReasons(rows []tableRow) error {
 	var reasons []string
@@ -220,10 +224,11 @@ func (a *app) printReasons(rows []tableRow) error {
 		if r.HealthReason == "" {
 			continue
 		}
-		if tables[r.HealthReason] == nil {
-			reasons = append(reasons, r.HealthReason)
+		reason := writtenPlace.ReplaceAllString(r.HealthReason, "")
+		if tables[reason] == nil {
+			reasons = append(reasons, reason)
 		}
-		tables[r.HealthReason] = append(tables[r.HealthReason], r.Path)
+		tables[reason] = append(tables[reason], r.Path)
 	}
 
 	for _, reason := range reasons {
