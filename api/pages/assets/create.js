@@ -47,7 +47,7 @@ function status({problems, report}, sample) {
   if (readsDatabase() && Object.keys(values).length === 0) return "Enter the URL of the database";
   if (problems.length > 0) return problems.length > 1 ? `${problems.length} things are missing or wrong` : "One thing is missing or wrong";
   if (!report.reached || sample.pending) return "Checking…";
-  const doubt = sample.doubt ?? report.warnings[0];
+  const doubt = sample.doubt ?? report.warnings[0] ?? (report.masks && "see the warning about masks");
   return doubt ? "Valid, but " + doubt : "Ready";
 }
 

@@ -145,7 +145,7 @@ function layout(connectors, all, dashboards, matches) {
       last = add(`bronze ${t.connector} ${t.path} ${[...topics][0]}`, 1, {name: topics.size === 1 ? nameOf(t, [...topics][0]) : count(topics.size, list.every((x) => x.source) ? "table" : "topic"),
         title: topics.size === 1 ? [...topics][0] : undefined,
         href: topics.size === 1 ? "/tables?q=" + encodeURIComponent([...topics][0]) : together(list), kind: topics.size > 1 ? "many" : "",
-        note: words(short(sum(list, (x) => x.events), "event"), rateOf(list))});
+        note: words(list.some((x) => x.events != null) && short(sum(list, (x) => x.events), "event"), rateOf(list))});
       join(from, last, list, moves);
     }
     if (list.some((x) => x.path)) join(last, tableBox(list.filter((x) => x.path), 2), list, moves);

@@ -18,7 +18,7 @@ function inert(/** @type {{name: string, documentation: string}} */ d, /** @type
 }
 
 // form edits the keys of values. about() returns the current {name, class}, connector is the name of an existing connector, adopt takes
-// name and class from a pasted text, and changed gets the errors of each check, and {warnings, reached} unless it has failed.
+// name and class from a pasted text, and changed gets the errors of each check, and {warnings, reached, masks} unless it has failed.
 // form returns {element, values, check, problems}.
 export function form({values, about, connector, adopt, changed}) {
   const top = h("div", {class: "fields"}), groups = h("div", {}), others = h("div", {class: "other"}), fault = h("div");
@@ -80,7 +80,7 @@ export function form({values, about, connector, adopt, changed}) {
       const reviewed = maskWarning && await ask(path + "&reach=false", {method: "PUT", body: {...body, "columns.new": "review"}});
       if (turn !== asked) return false;
       warnOfMasks(maskWarning, reviewed && reviewed.error_count <= r.error_count);
-      report = r;
+      report = {...r, warnings: r.warnings?.filter((w) => w !== maskWarning)};
       show(fault);
       reached = reach;
       draw();
@@ -90,7 +90,7 @@ export function form({values, about, connector, adopt, changed}) {
       report = null;
       show(fault, notice(e.message, "bad"));
     }
-    changed?.(problems(), report && {warnings: report.warnings ?? [], reached});
+    changed?.(problems(), report && {warnings: report.warnings ?? [], reached, masks: !review.hidden});
     return report?.error_count === 0;
   }
 
