@@ -6,6 +6,8 @@ import (
 	"html"
 	"net/http"
 	"strings"
+
+	"sluice.io/sluice/internal/manual"
 )
 
 // Page is one page.
@@ -81,6 +83,8 @@ var All = []Page{
 		Files:  []string{"console.css", "kit.js", "anew.js", "payload.js"},
 	},
 	{Path: "/console/map", Title: "Nodes", Menu: true, Module: "map.js", Files: []string{"console.css", "kit.js"}},
+	{Path: "/manual", Title: "Manual", Menu: true, Module: manualModule},
+	{Path: "/manual/{file:.+}", Title: "Manual", Module: manualModule, Files: []string{"manual.css"}},
 }
 
 // icons are the drawings of the menu by the paths of their pages, as SVG paths in a square of 16.
@@ -92,6 +96,7 @@ var icons = map[string]string{
 	"/dashboards":           "M3 13.5v-5M8 13.5v-11M13 13.5V6",
 	"/console/dead-letters": "M2 3.5h12v9H2zM2 4.5L8 9l6-4.5",
 	"/console/map":          "M2 2.5h12v4.5H2zM2 9h12v4.5H2zM4.5 4.75H5M4.5 11.25H5",
+	"/manual":               "M8 4L2 2.5V12l6 1.5 6-1.5V2.5zM8 4v9.5",
 }
 
 // section returns the path of the entry of the menu that a page belongs to.
@@ -110,20 +115,27 @@ const policy = "default-src 'self'; base-uri 'none'; form-action 'self'; frame-a
 //go:embed frame.html
 var frame string
 
+const noScript = `<noscript><p class="notice bad">These pages need JavaScript. The REST API and the command line do not.</p></noscript>`
+
 // Handler serves a page. It is the same for everybody.
 func Handler(p Page) http.Handler {
-	f := newFile("page.html", []byte(p.text()))
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Security-Policy", policy)
-		w.Header().Set("Referrer-Policy", "same-origin")
-		w.Header().Set("Vary", "Accept") // programs get JSON at /
-		f.serve(w, r, false)
-	})
+	if p.Module == manualModule {
+		return manualHandler(p, manual.Files)
+	}
+	f := newFile("page.html", []byte(p.framed(noScript)))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { servePage(w, r, f) })
 }
 
-// text returns the frame as the page has it. html/template would cost all pages a quarter of the binary: it calls methods by their names,
-// and the linker then keeps every method of every type.
-func (p Page) text() string {
+func servePage(w http.ResponseWriter, r *http.Request, f *file) {
+	w.Header().Set("Content-Security-Policy", policy)
+	w.Header().Set("Referrer-Policy", "same-origin")
+	w.Header().Set("Vary", "Accept") // programs get JSON at /
+	f.serve(w, r, false)
+}
+
+// framed returns the page's frame around some HTML. html/template would cost all pages a quarter of the binary: it calls methods by their
+// names, and the linker then keeps every method of every type.
+func (p Page) framed(main string) string {
 	assets := "/assets/" + content().sum
 	var menu, styles, modules strings.Builder
 	for _, q := range All {
@@ -147,5 +159,5 @@ func (p Page) text() string {
 	}
 
 	return strings.NewReplacer("{title}", html.EscapeString(p.Title), "{assets}", assets, "{module}", html.EscapeString(p.Module),
-		"{menu}", menu.String(), "{styles}", styles.String(), "{modules}", modules.String()).Replace(frame)
+		"{menu}", menu.String(), "{styles}", styles.String(), "{modules}", modules.String(), "{main}", main).Replace(frame)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 func get(h http.Handler, path string, header ...string) *httptest.ResponseRecorder {
@@ -28,6 +29,10 @@ func TestPagesNameFilesThatExist(t *testing.T) {
 	odd := Page{Path: "/x", Title: "<b>&", Module: "ui.js", Files: []string{"uplot/uPlot.min.css", "uplot/uPlot.min.js"}}
 	for _, p := range append([]Page{odd}, All...) {
 		w := get(Handler(p), p.Path)
+		if p.Module == manualModule {
+			w = get(manualHandler(p, fstest.MapFS{"a.md": {Data: []byte("# <b>&\n")}}), "/manual/a.md")
+		}
+
 		body := w.Body.String()
 		if w.Code != http.StatusOK || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") || strings.Contains(body, "<b>&") {
 			t.Errorf("%s: %d %v\n%s", p.Path, w.Code, w.Header(), body)
@@ -95,7 +100,7 @@ func TestWeight(t *testing.T) {
 	t.Parallel()
 	imports := regexp.MustCompile(`(?:from |import\()"\./([^"]+)"`)
 	for _, p := range All {
-		names, sum := append([]string{p.Module, "frame.js", "theme.js", "sluice.css", "icon.svg"}, p.Files...), len(p.text())
+		names, sum := append([]string{p.Module, "frame.js", "theme.js", "sluice.css", "icon.svg"}, p.Files...), len(p.framed(noScript))
 		for i := 0; i < len(names); i++ {
 			f := content().files[names[i]]
 			if f == nil || slices.Index(names, names[i]) < i {

@@ -122,7 +122,10 @@ func TestImportsGoDown(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, imp := range imports(s) {
 			to, ours := strings.CutPrefix(imp, module+"/")
-			if !ours || to == s.pkg {
+			if imp == module && s.path != "cmd/sluice/main.go" {
+				t.Errorf("%s imports the manual's files, so each change of a page would compile it: use internal/manual.", s.path)
+			}
+			if !ours || to == s.pkg || (s.pkg == "" && s.test) {
 				continue
 			}
 			if msg := directionFault(s.pkg, to); msg != "" {

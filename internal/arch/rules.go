@@ -126,6 +126,7 @@ var keepers = []keeper{
 	{"go.etcd.io/bbolt", []string{"coordinator/raftnode"}},
 	{"github.com/gorilla/mux", []string{"api"}},
 	{"github.com/vektah/gqlparser", []string{"api/graphql"}},
+	{"github.com/yuin/goldmark", []string{"internal/manual"}},
 	{"gocloud.dev", []string{"connectors/store"}},
 	{"github.com/aws/", []string{"connectors/store", "internal/awsid"}},
 	{"github.com/jcmturner/", []string{"connectors/kafka"}},

@@ -1,5 +1,5 @@
 // One dashboard. A stream of events sends the rows of all tiles, and sends them again when they change.
-import {ago, exact, follow, h, notice, show, title, toast} from "./ui.js";
+import {ago, exact, follow, h, linked, notice, show, title, toast} from "./ui.js";
 import {view} from "./dashboard-tile.js";
 
 const main = document.getElementById("main");
@@ -48,7 +48,7 @@ function open() {
 function markStale(stale, reasons = {}) {
   tiles.forEach((t, i) => {
     t.warning.hidden = !stale.includes(i);
-    t.warning.textContent = "May be stale or wrong: " + (reasons[i] ?? "a table of this tile needs attention");
+    show(t.warning, linked("May be stale or wrong: " + (reasons[i] ?? "a table of this tile needs attention")));
   });
   judge();
 }

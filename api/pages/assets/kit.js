@@ -1,5 +1,5 @@
 // What the pages of the console share: the board that keeps them up to date, the caller's rights, and equivalent commands.
-import {ask, badge, exact, follow, h, notice, number, Refused, show, toast} from "./ui.js";
+import {ask, badge, exact, follow, h, linked, notice, number, Refused, show, textOf, toast} from "./ui.js";
 
 export const main = document.getElementById("main");
 
@@ -125,7 +125,7 @@ export const how = (...lines) => h("details", {class: "how"}, h("summary", {}, "
 
 // copyable shows a text to paste, with a button that copies it.
 export function copyable(text) {
-  return h("div", {}, h("pre", {tabindex: "0"}, text),
+  return h("div", {}, h("pre", {tabindex: "0"}, linked(text)),
     h("button", {type: "button", class: "quiet", onclick: async () => {
       await navigator.clipboard?.writeText(text);
       toast(navigator.clipboard ? "Copied" : "Select the text to copy it. Browsers allow this button only on pages with TLS.");
@@ -309,7 +309,7 @@ export function keyed(body, make, keyOf) {
 }
 
 // text sets the text of an element if it is different.
-export function text(e, t) { if (e.textContent !== t) e.textContent = t; }
+export function text(e, t) { if (e.textContent !== t) show(e, textOf(e, String(t ?? ""))); }
 
 // failed shows an error instead of the content.
 export const failed = (into, e) => show(into, notice(e.message, "bad"));

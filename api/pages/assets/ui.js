@@ -11,9 +11,19 @@ export function h(tag, props, ...children) {
     else if (name === "value") e.value = value;
     else e.setAttribute(name, value === true ? "" : value);
   }
-  e.append(...children.flat(Infinity).filter((c) => c !== false && c != null).map((c) => (c instanceof Node ? c : String(c))));
+  e.append(...children.flat(Infinity).filter((c) => c !== false && c != null).flatMap((c) => (c instanceof Node ? c : textOf(e, String(c)))));
   return e;
 }
+
+const manualPage = /(?<=^|[\s(])((?:docs|deploy\/runbooks)\/[a-z-]+\.md\b(?:#[\w-]+)?)/;
+
+// linked returns the parts of a message, in which the names of the manual's pages are links. They open another tab, so that a form keeps its
+// content. With "opener", that tab inherits the sign-in.
+export const linked = (message) => message.split(manualPage)
+  .map((part, i) => (i % 2 ? h("a", {href: "/manual/" + part, target: "_blank", rel: "opener"}, part) : part));
+
+// textOf returns the children that show a text in an element. Only the elements for sentences get links, and not those for the values of rows.
+export const textOf = (e, text) => (text.includes(".md") && e.matches("p, li, small, div.clamp, .trace") ? linked(text) : [text]);
 
 // show replaces the content of an element.
 export function show(into, ...children) {
@@ -241,7 +251,7 @@ export function badge(state, kind = states[state] ?? "idle") {
 
 // toast reports that something was done, or with kind "bad" why not. Errors stay until they are closed.
 export function toast(text, kind = "ok") {
-  const t = h("div", {class: "toast " + kind}, h("span", {}, text), h("button", {class: "quiet", "aria-label": "Close", onclick: () => t.remove()}, "×"));
+  const t = h("div", {class: "toast " + kind}, h("p", {}, text), h("button", {class: "quiet", "aria-label": "Close", onclick: () => t.remove()}, "×"));
   document.getElementById("toasts").append(t);
   if (kind !== "bad") setTimeout(() => t.remove(), 5000);
 }
