@@ -5,9 +5,10 @@
 #   export SLUICE_USER=admin SLUICE_PASSWORD=sluice-secret
 #   sluice connector create shop connector.class=PostgresSource topic.prefix=shop \
 #     database.hostname=postgres database.dbname=shop database.user=app 'database.password=${env:SHOP_PASSWORD}'
-#   sluice connector create shop-lake topics.regex='shop\..+\..+'
+#   sluice connector create shop-lake topics.regex='shop\..+\..+' commit.cost.limit=0
 #   docker compose -f deploy/compose/compose.yaml exec postgres psql -U app shop -c "UPDATE orders SET status = 'PAID' WHERE id = 1"
 #   sluice source verify shop
+# commit.cost.limit=0 suits storage whose requests are free, such as this SeaweedFS. Without it, busy tables commit less often.
 # The data is in named volumes, which `down --volumes` deletes.
 name: sluice
 
