@@ -42,6 +42,8 @@ jobs:
         with:
           distribution: temurin
           java-version: "17"
+      - uses: mamba-org/setup-micromamba@v2
+        if: contains(fromJSON('["deploy", "real"]'), matrix.name)
       - uses: actions/cache@v4
         if: contains(fromJSON('["lint", "deploy", "real"]'), matrix.name)
         with:

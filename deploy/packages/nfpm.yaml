@@ -24,6 +24,7 @@ contents:
   - {src: "${MIRROR_UNIT}", dst: /usr/lib/systemd/system/sluice-mirror.service, expand: true, file_info: {mode: 0644}}
   - {src: deploy/systemd/mirror.yaml, dst: /etc/sluice/mirror.yaml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: LICENSE, dst: /usr/share/doc/sluice/copyright, file_info: {mode: 0644}}
+  - {src: "${MANUAL}", dst: /usr/share/doc/sluice/manual, type: tree, expand: true}
 scripts:
   postinstall: deploy/packages/postinstall
   preremove: deploy/packages/preremove
