@@ -111,6 +111,10 @@ image: ## Build the container image dist/sluice.tar, without a container daemon
 	$(BUILD) $(PACKAGEFLAGS) -o dist/sluice ./cmd/sluice
 	$(GO) run ./internal/tools/image -binary dist/sluice -version $(patsubst v%,%,$(VERSION)) -out dist/sluice.tar
 
+.PHONY: docs
+docs: ## Build the manual's site in dist/site, and check its links (installs mdBook and lychee with micromamba)
+	deploy/manual/build
+
 ##@ Change it
 
 # The end-to-end tests build the binary in a subprocess, which Go's test cache cannot see. That is why they need -count=1.
