@@ -35,6 +35,28 @@ func TestSample(t *testing.T) {
 	}
 }
 
+func TestTimeOfAModelsTest(t *testing.T) {
+	const model = `
+door:
+  commands:
+    Open: {events: "[{'type': 'Opened', 'data': {'at': string(now)}}]"}
+  events:
+    Opened: {set: "{'at': data.at}"}
+  tests:
+    - {now: %s, when: {Open: {}}, then: [{Opened: {at: "2026-05-15T00:00:00Z"}}]}
+`
+
+	for now, passes := range map[string]bool{"2026-05-15": true, "2026-05-15T02:00:00+02:00": true, "2026-05-15 08:30": false} {
+		if r := mustParse(t, fmt.Sprintf(model, now)).Test()[0]; (r.Fault == "") != passes {
+			t.Errorf("%s has the fault %q", now, r.Fault)
+		}
+	}
+
+	if _, err := Parse(fmt.Appendf(nil, model, "noon")); !strings.Contains(fmt.Sprint(err), `now "noon" is not a time`) {
+		t.Errorf("got %v", err)
+	}
+}
+
 // TestMistakes checks the text and the position of each mistake.
 func TestMistakes(t *testing.T) {
 	const events = "\n  events: {Made: {set: \"{'name': data.name}\"}}"
