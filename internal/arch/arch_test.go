@@ -122,10 +122,7 @@ func TestImportsGoDown(t *testing.T) {
 	for _, s := range sources(t) {
 		for _, imp := range imports(s) {
 			to, ours := strings.CutPrefix(imp, module+"/")
-			if imp == module && s.path != "cmd/sluice/main.go" {
-				t.Errorf("%s imports the manual's files, so each change of a page would compile it: use internal/manual.", s.path)
-			}
-			if !ours || to == s.pkg || (s.pkg == "" && s.test) {
+			if !ours || to == s.pkg {
 				continue
 			}
 			if msg := directionFault(s.pkg, to); msg != "" {

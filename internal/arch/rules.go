@@ -16,9 +16,11 @@ type room struct {
 var rooms = []room{
 	{
 		path: "cmd",
-		may:  []string{"api", "worker", "coordinator", "connectors", "proto", "internal"},
+		may:  []string{"api", "worker", "coordinator", "connectors", "proto", "internal", "docs", "deploy"},
 		why:  "the binary wires everything",
 	},
+	{path: "docs", may: []string{"internal/manual"}, why: "it only embeds the manual"},
+	{path: "deploy", may: []string{"internal/manual"}, why: "it only embeds the runbooks"},
 	{
 		path: "api",
 		may:  []string{"connectors", "proto", "internal"},

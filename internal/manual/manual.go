@@ -2,7 +2,6 @@
 package manual
 
 import (
-	"embed"
 	"io/fs"
 	"path"
 	"regexp"
@@ -16,8 +15,20 @@ import (
 	"github.com/yuin/goldmark/text"
 )
 
-// Files contains the manual. Package main sets it before anything starts, so that no other package depends on the pages.
-var Files fs.FS = embed.FS{}
+// Files contains the manual. Packages docs and deploy add their pages when the program starts.
+var Files = directories{}
+
+// directories is a file system that consists of others, by the names of their directories.
+type directories map[string]fs.FS
+
+// Open implements fs.FS for the files within the directories.
+func (d directories) Open(name string) (fs.File, error) {
+	directory, rest, _ := strings.Cut(name, "/")
+	if files, ok := d[directory]; ok {
+		return files.Open(rest)
+	}
+	return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
+}
 
 // Render returns the title and the HTML of the page that has a name in files. HTML in its source is left out.
 func Render(files fs.FS, name string, source []byte) (title, html string, err error) {
@@ -45,6 +56,10 @@ func unlinkMissing(node ast.Node, files fs.FS, directory string) {
 		return
 	}
 	target, _, _ := strings.Cut(string(link.Destination), "#")
+	if target == "" { // The link stays on its page.
+		return
+	}
+
 	target = path.Join(directory, target)
 	if _, err := fs.Stat(files, target); err == nil {
 		return
