@@ -11,6 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/internal/effort"
 	"sluice.io/sluice/internal/spill"
 )
 
@@ -235,6 +236,7 @@ func (l *scanFlow) load(s *delta.Snapshot, files []*delta.Add, net *spill.Index,
 		if err != nil {
 			return err
 		}
+		effort.Read(l.run.ctx, read.Record.NumRows())
 		b := l.run.scanBatch(l.n, read.Record)
 		keep, err := l.run.filtered(b, rest)
 		if err != nil {

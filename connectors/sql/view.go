@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql/expr"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/effort"
 	"sluice.io/sluice/internal/spill"
 )
 
@@ -100,7 +101,7 @@ func (v *View) check() error {
 	case err != nil:
 		return err
 	}
-	return v.run.ctx.Err()
+	return effort.Check(v.run.ctx)
 }
 
 // flowOf returns the flow of a node. upperBounds has the columns that the filters above allow only up to some number, as in

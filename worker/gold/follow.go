@@ -1,6 +1,7 @@
 package gold
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/effort"
 	"sluice.io/sluice/internal/spill"
 )
 
@@ -103,7 +105,7 @@ func (f *follower) read(ctx context.Context, s *delta.Snapshot, files []*delta.A
 			}
 		}
 
-		if err := f.space.Err(); err != nil {
+		if err := cmp.Or(f.space.Err(), effort.Check(ctx)); err != nil {
 			return err
 		}
 	}

@@ -387,6 +387,7 @@ func (k *Keeper) computeAll(ctx context.Context) (Result, error) {
 		return noCommit, err
 	}
 
+	announceComputation(ctx, query.Tables())
 	f := newFollower(query, spill.NewSpace(cmp.Or(k.Budget, spill.NewBudget(memory)), cmp.Or(k.Spill, os.TempDir())), k.recomputeGroups, base)
 	k.follower = f
 	k.query = query
