@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/sql/expr"
 	"sluice.io/sluice/connectors/sql/syntax"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/effort"
 )
 
 // hashJoin is a join that holds one input in memory, by its keys, and streams the other one.
@@ -136,7 +137,7 @@ func (j *hashJoin) probe(b *expr.Batch) error {
 
 			for row := j.first[k]; row >= 0; row = j.next[row] {
 				seen++
-				if seen%4096 == 0 && j.r.ctx.Err() != nil {
+				if seen%4096 == 0 && effort.Check(j.r.ctx) != nil {
 					return j.r.ctx.Err()
 				}
 				if tests && ((j.side == 1 && matched[from+i]) || (j.side == 0 && j.matched[row] && len(j.n.conds) == 0)) {
@@ -185,7 +186,7 @@ func (j *hashJoin) pair(b *expr.Batch, mine, held []int32, matched []bool) error
 	}
 
 	keep, err := j.r.filtered(combined(j.read), j.n.conds)
-	if err = cmp.Or(err, j.r.ctx.Err()); err != nil {
+	if err = cmp.Or(err, effort.Check(j.r.ctx)); err != nil {
 		return err
 	}
 

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/sql/expr"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/effort"
 )
 
 // ErrMemory means that a query was stopped because it needs more memory than it may use.
@@ -275,7 +276,7 @@ func (r *run) unnest(n *node, b *expr.Batch, arrays *vec.Vec, emit func(*expr.Ba
 		out.Cols[n.out[0]] = elements
 		places = places[:0]
 		elements = vec.New(t, 0)
-		return cmp.Or(r.ctx.Err(), emit(r.narrow(n, out)))
+		return cmp.Or(effort.Check(r.ctx), emit(r.narrow(n, out)))
 	}
 
 	for i := range b.N {

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/sql/expr"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/effort"
 )
 
 // compare orders value i of a and value j of b.
@@ -68,7 +69,7 @@ func (s *sorter) sorted() (places []int32, err error) {
 	slices.SortFunc(places, func(a, b int32) int {
 		compared++
 		if compared%256 == 0 {
-			err = s.r.ctx.Err()
+			err = effort.Check(s.r.ctx)
 		}
 		if err != nil {
 			return 0

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/sql/expr"
 	"sluice.io/sluice/connectors/sql/syntax"
 	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/effort"
 	"sluice.io/sluice/internal/redact"
 )
 
@@ -297,7 +298,7 @@ func (p *partition) compute(f *windowFunc, out *vec.Vec) error {
 		if i == p.peers[group+1] {
 			group++
 		}
-		if i%256 == 0 && p.r.ctx.Err() != nil {
+		if i%256 == 0 && effort.Check(p.r.ctx) != nil {
 			return p.r.ctx.Err()
 		}
 
