@@ -190,6 +190,12 @@ func (c faultCase) play(fault string, faults *sync.Map, never <-chan struct{}, l
 		c.tb.Error("the state of Kafka Connect has changed")
 	}
 
+	if health == "stalled" { // The observer may report the stall before the task's watchdog does, and only the latter logs the stack.
+		c.await("the log has the stack of the task", func() bool {
+			return log.lines("stalled: ", "task="+c.name+c.named(c.kind.task)+" ", "sluice.io/sluice/worker") > 0
+		})
+	}
+
 	faults.Delete(prefix) // a request that hangs still does not return
 	if health == "failed" {
 		if trace := c.task(c.kind.task).Trace; !strings.Contains(trace, "sluice connector restart "+c.name+" --tasks --failed") {
@@ -200,9 +206,6 @@ func (c faultCase) play(fault string, faults *sync.Map, never <-chan struct{}, l
 
 	c.awaitRows(2)
 	c.awaitHealth("ok")
-	if health == "stalled" && log.lines("stalled: ", "task="+c.name+c.named(c.kind.task)+" ", "sluice.io/sluice/worker") == 0 {
-		c.tb.Error("the log does not have the stack of the task")
-	}
 }
 
 // lines returns the number of lines that have all texts.
