@@ -204,6 +204,9 @@ func TestPlacementNeeds(t *testing.T) {
 		if needs.Together != want.together || needs.Billed != want.billed || standbys != want.standbys {
 			t.Errorf("%s: %+v and %d standbys, want %+v", words, needs, standbys, want)
 		}
+		if needs.Recomputes != strings.HasPrefix(words, "LakehouseGold") {
+			t.Errorf("%s: %+v, but exactly the gold tables recompute", words, needs)
+		}
 	}
 
 	cs, _ := connectorsOf(mem.New("lake"))

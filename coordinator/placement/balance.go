@@ -51,7 +51,7 @@ func (p *planner) improvement(trade bool) []step {
 func (p *planner) gather() {
 	const rounding = 1e-9
 	for _, u := range p.units {
-		if u.pinned || len(u.items) > 1 || p.left <= 0 || !p.nodes[u.node].takes() {
+		if u.pinned || p.recomputes(u.head) || len(u.items) > 1 || p.left <= 0 || !p.nodes[u.node].takes() {
 			continue
 		}
 

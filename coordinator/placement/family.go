@@ -151,6 +151,17 @@ func families(items []*item) (out [][]*item) {
 
 // addFamily adds one unit for the tasks of a family that stay together, and one for each of the others.
 func (p *planner) addFamily(number int, family []*item) {
+	for _, it := range family {
+		if p.recomputes(it) {
+			p.addUnit(number, it, []*item{it})
+		}
+	}
+
+	family = slices.DeleteFunc(family, p.recomputes)
+	if len(family) == 0 {
+		return
+	}
+
 	isLight := p.isLight(family)
 	var together, loose []*item
 	for _, it := range family {

@@ -144,6 +144,7 @@ func newPlanner(in Input) *planner {
 		p.put(u, u.origin)
 	}
 	p.pinStaying()
+	p.pinRecomputing()
 	p.placeHomeless()
 	return p
 }
@@ -177,8 +178,14 @@ func (p *planner) placeHomeless() {
 	}
 
 	for _, u := range units {
-		if u.node == nowhere {
+		if u.node == nowhere && !p.recomputes(u.head) {
 			p.put(u, p.home(u))
+		}
+	}
+
+	for _, u := range units {
+		if u.node == nowhere {
+			p.put(u, p.leastRecomputing(u))
 		}
 	}
 }

@@ -30,7 +30,7 @@ type world struct {
 func (w *world) input(rebalance bool) Input {
 	in := Input{Tasks: w.tasks, Loads: w.loads, Rebalance: rebalance, Needs: map[string]ownership.Needs{}}
 	for _, t := range w.tasks {
-		in.Needs[t.ID.Connector] = ownership.Needs{Together: !w.loose, Billed: true}
+		in.Needs[t.ID.Connector] = ownership.Needs{Together: !w.loose, Billed: true, Recomputes: strings.HasPrefix(t.ID.Table, "gold/")}
 	}
 	for id, draining := range w.nodes {
 		in.Nodes = append(in.Nodes, Node{ID: id, Draining: draining})

@@ -12,6 +12,9 @@ type Needs struct {
 	// Stays reports whether a move would interrupt long work, as a copy or a comparison of a database is. Balancing then moves a task only
 	// away from another one of this kind.
 	Stays bool
+	// Recomputes reports whether a task must compute its state again after a move. It then runs apart from its input, whatever Together
+	// and Billed say.
+	Recomputes bool
 	// AllBrokers reports whether a partition task uses other topics than its own, or a coordinator, so that it may need any broker.
 	AllBrokers bool
 	// Standbys returns the number of nodes that follow the tables of a task beside its owner; nil: none.

@@ -86,6 +86,10 @@ type (
 	Spreader interface {
 		Spreads() bool
 	}
+	// Recomputer has tasks that must compute their state again after a move.
+	Recomputer interface {
+		Recomputes()
+	}
 	// Selector may select its topics by a pattern. ExpectedFlows stands in for its flows until it has looked for them.
 	Selector interface {
 		Reads(topic string) bool

@@ -15,5 +15,6 @@ func (cs *Connectors) Placement(c ownership.Connector) ownership.Needs {
 
 	spreader, ok := conn.(class.Spreader)
 	spreads := ok && spreader.Spreads()
-	return ownership.Needs{Together: !spreads, Billed: class.Costs(conn.Lake()), Standbys: conn.Standbys}
+	_, recomputes := conn.(class.Recomputer)
+	return ownership.Needs{Together: !spreads, Billed: class.Costs(conn.Lake()), Recomputes: recomputes, Standbys: conn.Standbys}
 }

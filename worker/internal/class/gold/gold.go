@@ -33,6 +33,7 @@ var (
 	_ class.OffsetReader = connector{}
 	_ class.OffsetMover  = connector{}
 	_ class.Rebuilder    = connector{}
+	_ class.Recomputer   = connector{}
 	_ class.Stager       = connector{}
 )
 
@@ -74,7 +75,7 @@ func (g connector) Plan(context.Context, class.Node) ([]ownership.Topic, []owner
 	if err != nil {
 		return nil, nil, class.Invalidf("%w", err)
 	}
-	// The task runs where the first table is merged, which usually is the one that changes most.
+	// The task prefers the node where the first table is merged, which usually is the one that changes most.
 	return nil, []ownership.Task{{ID: ownership.TaskID{Connector: g.Name, Kind: ownership.TableTask, Table: g.Path}, Topics: reads[:1]}}, nil
 }
 
@@ -172,3 +173,6 @@ func (g connector) Lake() string { return g.LakeURL }
 
 // Standbys implements class.Placer. A gold table has no key index.
 func (connector) Standbys(ownership.Task) int { return 0 }
+
+// Recomputes implements class.Recomputer.
+func (connector) Recomputes() {}
