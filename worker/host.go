@@ -23,6 +23,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/tabletask"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/retention"
+	"sluice.io/sluice/worker/internal/taskkit/timeshare"
 )
 
 // A class is a kind of connector, such as LakehouseSink. It decides what a task does, but it cannot reach the Runtime. It gets two
@@ -108,6 +109,7 @@ func (h host) Decoder(s *config.Sink) (connectors.Decoder, error) {
 }
 func (h host) Tables() *commit.Tables              { return h.run.runtime.tables }
 func (h host) GoldMemory() *spill.Budget           { return h.run.runtime.goldMemory }
+func (h host) GoldProcessors() *timeshare.Pool     { return h.run.runtime.goldCores }
 func (h host) EventStores() *decisions.Partitions  { return h.run.runtime.EventStores() }
 func (h host) Keys(k *config.EventKeys) *keys.Ring { return h.run.runtime.Keys(k) }
 

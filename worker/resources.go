@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store/cache"
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/taskkit/patient"
 )
 
 // lakes opens each lake only once.
@@ -43,7 +44,7 @@ func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lake.url %s: %w", url, err)
 	}
-	b = leasedLake{withdrawingLake{b, l.tenure}, l.tenure.Lease}
+	b = leasedLake{withdrawingLake{patient.Wrap(b), l.tenure}, l.tenure.Lease}
 	b = l.cache.Wrap(&signalling{commit.Fenced(b, l.taken), l.committed, &l.versions})
 	l.m[url] = b
 	return b, nil

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/controlround"
+	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
@@ -26,6 +27,7 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/sink/tabletask"
+	"sluice.io/sluice/worker/internal/taskkit/timeshare"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 	"sluice.io/sluice/worker/task"
 )
@@ -45,6 +47,7 @@ type Runtime struct {
 	stores     decisions.Partitions
 	services   services
 	goldMemory *spill.Budget
+	goldCores  *timeshare.Pool
 	status     *reporter
 	disks      *diskWatch
 	usage      usageMeter
@@ -135,6 +138,7 @@ func New(opts Options) (*Runtime, error) {
 		starts:     controlround.NewGate(controlround.ProcessorsAreBusy),
 		tasks:      map[ownership.TaskID]*taskState{},
 		goldMemory: spill.NewBudget(memshare.Gold.Of(opts.MemoryLimit)),
+		goldCores:  timeshare.NewPool(cores.Count() / 2),
 		tenure:     newTenure(opts.Ownership),
 	}
 
@@ -499,7 +503,9 @@ func (run *taskRun) setWaitReason(text string) {
 	if text == run.waitReason {
 		return
 	}
-	if text == "" || commit.Shape(text) != commit.Shape(run.waitReason) {
+
+	showsProgress := strings.HasPrefix(text, ownership.TraceBehind)
+	if text == "" || showsProgress || commit.Shape(text) != commit.Shape(run.waitReason) {
 		run.waitReason = text
 	}
 }

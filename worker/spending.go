@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/round"
 )
@@ -77,6 +78,13 @@ func (h host) Written(sink *config.Sink) int64 {
 	bill.Billed.Store(true)
 	bill.SetSink(sink)
 	return bill.Written() + bills.Of(h.run.task.ID.Connector).OwnWrites()
+}
+
+// Meter implements class.Host.
+func (h host) Meter(lakeURL string) func() class.Bill {
+	account := h.run.runtime.sinks.Bills.Of(h.run.task.ID.Connector)
+	account.Billed.Store(class.Costs(lakeURL))
+	return account.Bill
 }
 
 // Spent implements round.Accounts.

@@ -23,6 +23,9 @@ type Gold struct {
 	Versions      Versions
 	// Dialect is gold.dialect. If it is empty the table keeps its dialect, and a new one gets NodeDialect.
 	Dialect, NodeDialect sql.Dialect
+	// CommitCostLimit is commit.cost.limit, or 0 if there is no limit. CommitCostGiven is false if it is the default.
+	CommitCostLimit int64
+	CommitCostGiven bool
 
 	tableProperties string
 }
@@ -95,7 +98,24 @@ func goldDefs(d Defaults) defs {
 	add(GoldDialectKey, String, Medium, nil, "Dialect", "The SQL dialect of the query: sluice or postgres. Default: the dialect that the "+
 		"table was created with, and for a new table the node's query.dialect.", knownDialect)
 	out.needs(anyValue(followVersion))
+
+	add("commit.cost.limit", Long, Medium, nil, "Requests per day",
+		"Maximum number of PUT and LIST requests per day on object storage. Set 0 for no limit. In the node's lake, if release 0.10 or later "+
+			"has begun it and gold.interval.ms is not set, the default is 25000, which delays the table by at most 15 seconds.", between(0, 1e12))
+	out.needs(anyValue(nextVersion))
 	return append(out, versionDefs()...)
+}
+
+// newLakeGoldCostLimit is the default of a gold table's commit.cost.limit in a new lake.
+const newLakeGoldCostLimit = 25_000
+
+// goldCostLimit returns Gold.CommitCostLimit.
+func (e *evaluation) goldCostLimit() int64 {
+	limit := e.get("commit.cost.limit")
+	if limit.null && e.props["gold.interval.ms"] == nil && e.inNewLake() {
+		return newLakeGoldCostLimit
+	}
+	return limit.num
 }
 
 func knownDialect(v value) string {
@@ -147,6 +167,8 @@ func ParseGold(props map[string]string, d Defaults) (*Gold, error) {
 		Versions:        e.versions(),
 		Dialect:         dialect,
 		NodeDialect:     sql.Dialect(d.Dialect),
+		CommitCostLimit: e.goldCostLimit(),
+		CommitCostGiven: !get("commit.cost.limit").null,
 		tableProperties: get(TablePropertiesKey).text,
 	}, nil
 }

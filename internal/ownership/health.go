@@ -42,7 +42,7 @@ const (
 	TraceStalled = "stalled: "
 	// TraceNoInput begins the trace of a task that has never had any input, which is no fault.
 	TraceNoInput = "nothing was appended to "
-	// TraceBehind begins the trace of a task whose records have waited for too long. Only the node that is asked sets it.
+	// TraceBehind begins the trace of a task whose records have waited for too long. It contains no values of rows.
 	TraceBehind = "the table is behind: "
 	// TraceRetried is in the trace of a failed task that its owner keeps trying.
 	TraceRetried = "The task is retried until it has access"

@@ -24,6 +24,7 @@ import (
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/source/round"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/internal/taskkit/timeshare"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
 
@@ -99,6 +100,10 @@ type Host interface {
 	TryCompact(compact func())
 	// GoldMemory returns the memory that the gold tables of the node share.
 	GoldMemory() *spill.Budget
+	// GoldProcessors returns the processors on which their long computations take turns.
+	GoldProcessors() *timeshare.Pool
+	// Meter makes the status show what the connector's requests to a lake cost, and returns a function that counts them.
+	Meter(lakeURL string) func() Bill
 
 	// Serve offers a service in the name of the connector, until stop is called. s must be comparable.
 	Serve(s Service) (stop func())
@@ -118,6 +123,16 @@ type Host interface {
 	// EventStores returns the partitions that decide commands on this node, and Keys the keys of personal data.
 	EventStores() *decisions.Partitions
 	Keys(*config.EventKeys) *keys.Ring
+}
+
+// Bill has the requests of a connector on a node.
+type Bill struct {
+	// Writes counts uploads and listings, except for those of publications. Only the difference between two values has a meaning.
+	Writes int64
+	// WritesADay and ReadsADay are all requests of a day at the recent rate.
+	WritesADay, ReadsADay int64
+	// IsPublished reports whether they include publications in a catalog.
+	IsPublished bool
 }
 
 // ErrKind is the error of a run whose task is of an unknown kind.

@@ -5,17 +5,22 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/effort"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/pacing"
+	"sluice.io/sluice/worker/internal/sink/pacetext"
+	"sluice.io/sluice/worker/internal/taskkit/patient"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
 
@@ -65,52 +70,112 @@ func (g connector) Run(ctx context.Context, t *class.Task) error {
 
 	m := &metrics{labels: []string{g.Name, g.Path}, current: time.Now()}
 	defer t.Host.Serve(m)()
+
+	r := &run{
+		connector: g,
+		task:      t,
+		keeper:    k,
+		metrics:   m,
+		work:      &work{status: t.Status, watch: watchdog.From(ctx), processors: t.Host.GoldProcessors(), log: t.Log, due: time.Now()},
+		bill:      t.Host.Meter(g.LakeURL),
+		limit:     newCostLimit(g.Gold),
+		every:     max(g.Interval, 50*time.Millisecond),
+	}
+
+	r.work.watch.WaitForStore()
+	t.Status.Measure(r.measure)
+
+	steps := func(ctx context.Context) error { return r.steps(ctx, news) }
 	return class.Beside(ctx,
-		func(ctx context.Context) error {
-			return g.steps(ctx, t, k, m, max(g.Interval, 50*time.Millisecond), news)
-		},
+		func(ctx context.Context) error { return class.Beside(ctx, steps, r.work.keepReporting) },
 		func(ctx context.Context) error { return t.Host.Vacuum(ctx, lake, g.Path, g.Vacuum) })
+}
+
+// run is one run of the task.
+type run struct {
+	connector
+	task    *class.Task
+	keeper  *gold.Keeper
+	metrics *metrics
+	work    *work
+	bill    func() class.Bill
+	limit   *costLimit
+	every   time.Duration
+	shown   atomic.Pointer[delta.Snapshot]
+
+	// The next step begins neither before due, which follows from the properties, nor before restUntil.
+	due, restUntil time.Time
+	wasAnew        bool   // The last step that did anything has computed all rows.
+	why            string // as it was last logged
+}
+
+// measure sets the figures of the task. Other goroutines call it.
+func (r *run) measure(f *ownership.TaskFigures) {
+	if s := r.shown.Load(); s != nil {
+		f.Rows, _ = s.NumRecords()
+		f.LastCommitMs = s.Timestamp.UnixMilli()
+	}
+
+	bill := r.bill()
+	f.CostLimit = r.limit.writesADay
+	if f.CostLimit > 0 && bill.IsPublished { // Publications have their own interval, and take up to one grant.
+		f.CostLimit += int64(pacing.Load{Tables: 1}.Granted())
+	}
+
+	cost := pacetext.Gold(r.Gold, bill, time.Duration(r.limit.lastPause.Load()))
+	f.Pace = strings.Join(append(r.work.progress(), cost...), "\n")
+}
+
+// step runs one step, and decides how soon the next one may follow.
+func (r *run) step(ctx context.Context, began time.Time) (gold.Result, error) {
+	watch := r.work.watch
+	watch.Explain("", time.Time{})
+	r.work.beginStep()
+	defer r.work.endStep()
+
+	result, err := r.keeper.Step(patient.With(effort.With(ctx, r.work), r.work))
+	r.shown.Store(r.keeper.Table())
+	r.metrics.note(r.keeper, began, result, err)
+
+	if result.Version >= 0 || result.Anew { // computing all rows costs as much if none of them differs
+		r.due = began.Add(r.every)
+		if result.Anew && r.wasAnew {
+			r.restUntil = time.Now().Add(restFactor * r.work.busyTime())
+		}
+		r.wasAnew = result.Anew
+	}
+
+	if err == nil {
+		paid := r.limit.charge(began, r.bill().Writes, result)
+		if paid.After(later(r.due, time.Now())) && !owesErasure(r.keeper) {
+			r.due = paid
+			watch.Explain(watchdog.CostLimit, paid)
+		}
+	}
+
+	if result.Anew && err == nil && result.Why != r.why {
+		r.why = result.Why
+		r.task.Log.Info("the gold table was computed from all rows", "reason", r.why, "rows", result.Rows)
+	}
+	return result, err
 }
 
 // steps runs steps until ctx ends: whenever a source has changed, and from time to time, since other nodes may
 // have changed one. While a state is due, it checks more often.
-func (g connector) steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *metrics, every time.Duration, news <-chan struct{}) error {
-	var shown atomic.Pointer[delta.Snapshot]
-	t.Status.Measure(func(f *ownership.TaskFigures) {
-		if s := shown.Load(); s != nil {
-			f.Rows, _ = s.NumRecords()
-			f.LastCommitMs = s.Timestamp.UnixMilli()
-		}
-	})
-
+func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
+	t, k, m := r.task, r.keeper, r.metrics
 	t.Status.Doing("computing the query")
-	why := ""
-	var due time.Time    // of the next step, at the earliest
-	recreate := false    // the last step that did anything has computed all rows
 	var polled time.Time // for lost columns
 	checked := map[string]int64{}
 	var files fileCheck
 
+	every := max(r.every, r.limit.poll())
 	poll := newStatePoll(k.Lake)
 	for pause := every; ; {
 		began := time.Now()
-		r, err := k.Step(ctx)
-		shown.Store(k.Table())
-		m.note(k, began, r, err)
-
-		if r.Version >= 0 || r.Anew { // computing all rows costs as much if none of them differs
-			due = began.Add(every)
-			if r.Anew && recreate {
-				due = began.Add(max(every, (1+restFactor)*time.Since(began)))
-			}
-			recreate = r.Anew
-		}
-
-		if r.Anew && err == nil && r.Why != why {
-			why = r.Why
-			t.Log.Info("the gold table was computed from all rows", "reason", why, "rows", r.Rows)
-		}
-		g.noteFailure(t, k, err)
+		result, err := r.step(ctx, began)
+		due := later(r.due, r.restUntil)
+		r.noteFailure(t, k, err)
 		reportPositions(watchdog.From(ctx), k, err, later(due, m.currentAt()))
 
 		switch {
@@ -125,7 +190,7 @@ func (g connector) steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *
 		case errors.Is(err, gold.ErrWaiting):
 			pause = delay.Double(pause, 5*time.Second)
 			t.Status.Alive(max(pause, every))
-			t.Status.Waiting(g.waitReason(err))
+			t.Status.Waiting(r.waitReason(err))
 		case errors.Is(err, gold.ErrAhead):
 			reportProgress(t.Status, k.Choice(), m.currentAt(), every)
 			pause = poll.next(k.Choice(), every)
@@ -143,13 +208,15 @@ func (g connector) steps(ctx context.Context, t *class.Task, k *gold.Keeper, m *
 			noteLostState(t.Notices, k.Connector, k.Path, k.Choice())
 			files.step(ctx, t, k.Connector, k.Table())
 			reportProgress(t.Status, k.Choice(), m.currentAt(), max(every, time.Until(due)))
-			t.Status.Worked(r.Added + r.Deleted)
+			t.Status.Worked(result.Added + result.Deleted)
 			pause = poll.next(k.Choice(), every)
 		}
 
+		r.work.rest(later(r.due, began.Add(pause)), err == nil && time.Now().Before(r.restUntil))
 		if !delay.Sleep(ctx, time.Until(due)) {
 			return nil
 		}
+
 		wait := time.NewTimer(time.Until(began.Add(pause)))
 		select {
 		case <-news:

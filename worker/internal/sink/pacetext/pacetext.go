@@ -1,4 +1,4 @@
-// Package pacetext tells users how fresh the tables of a sink on object storage are, what that costs, and how to change it.
+// Package pacetext tells users how fresh the tables on object storage are, what that costs, and how to change it.
 package pacetext
 
 import (
@@ -201,14 +201,16 @@ func excessReason(load pacing.Load) string {
 		"grants %d a minute", each, pacing.Grant)
 }
 
-// storeNote returns the caveat for a store that may not charge for requests at all.
-func storeNote(sink *config.Sink) []string {
-	if isInCloud(sink.LakeURL) {
+func storeNote(sink *config.Sink) []string { return priceNote(sink.LakeURL, sink.CommitCostLimit) }
+
+// priceNote returns the caveat for a store that may not charge for requests at all.
+func priceNote(lake string, costLimit int64) []string {
+	if isInCloud(lake) {
 		return nil
 	}
 
 	note := "The dollars are Amazon's prices, which may not apply to this store."
-	if sink.CommitCostLimit > 0 {
+	if costLimit > 0 {
 		note += " If its requests are free, lift the limit with commit.cost.limit=0."
 	}
 	return []string{note}

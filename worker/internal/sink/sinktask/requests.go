@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/round"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
@@ -101,6 +102,12 @@ func (a *account) total(now time.Time) Requests {
 		r.DollarsADay += (a.vectorDollars - first.vectorDollars) * times
 	}
 	return r
+}
+
+// Bill returns the requests for a class that limits its cost itself.
+func (a *account) Bill() class.Bill {
+	r := a.total(time.Now())
+	return class.Bill{Writes: a.writes.Load(), WritesADay: r.WritesADay, ReadsADay: r.ReadsADay, IsPublished: a.Published.Load() > 0}
 }
 
 // burstADay returns Requests.BurstADay and Requests.CostLimit. The time since the first sample fits into a day some times. What lasts are

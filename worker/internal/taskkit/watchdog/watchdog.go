@@ -48,6 +48,9 @@ type Watch struct {
 	seen            map[uint64]struct{}   // requests that were answered since done
 	// timedOut reports that a request has failed after a long wait since done, and hangsAgain that another one has hung after that.
 	timedOut, hangsAgain bool
+	// isPatient is set by WaitForStore. lateAnswer is then when an overdue request last ended.
+	isPatient  bool
+	lateAnswer time.Time
 
 	reached map[string]int64     // Progress.Reached
 	due     time.Time            // as reported to Due
@@ -116,15 +119,35 @@ func (w *Watch) Done(rest time.Duration) {
 	}
 
 	w.done = now.Add(rest)
-	w.failing = time.Time{}
-	w.failed = time.Time{}
-	w.failure = ""
 	w.restarts = 0
-	w.timedOut = false
-	w.hangsAgain = false
+	w.forgetFailures()
 	if len(w.seen) > 0 {
 		w.seen = map[uint64]struct{}{} // a cleared map would keep its memory, also for an idle task
 	}
+}
+
+// Recover reports that an attempt which had failed has now succeeded, in the middle of a step.
+func (w *Watch) Recover() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.moved = time.Now()
+	w.forgetFailures()
+}
+
+func (w *Watch) forgetFailures() {
+	w.failing = time.Time{}
+	w.failed = time.Time{}
+	w.failure = ""
+	w.timedOut = false
+	w.hangsAgain = false
+}
+
+// WaitForStore is for a task whose restart is expensive. It then gets as much time for a request without an answer as for failed attempts.
+func (w *Watch) WaitForStore() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.isPatient = true
 }
 
 // Resume reports that the task has ended the rest that it announced to Done, perhaps early.
@@ -182,6 +205,9 @@ func (w *Watch) Request(verb, key string, offset int64) (answered func(error)) {
 		delete(w.requests, r)
 		if err != nil && w.isOverdue(r) {
 			w.timedOut = true
+		}
+		if w.isPatient && w.isOverdue(r) {
+			w.lateAnswer = time.Now()
 		}
 
 		if _, again := w.seen[id]; err == nil && !again {
@@ -252,7 +278,12 @@ func (w *Watch) Check() Verdict {
 	}
 
 	limit <<= min(w.restarts, maxDoublings)
-	hangs := now.Sub(later(later(w.done, w.moved), later(w.failed, w.began))) > hangFactor*limit
+	patience := hangFactor * limit
+	if w.isPatient && (v.Unanswered != "" || now.Sub(w.lateAnswer) < limit) {
+		patience = retryFactor * limit
+	}
+
+	hangs := now.Sub(later(later(w.done, w.moved), later(w.failed, w.began))) > patience
 	v.Restart = hangs || w.failed.Sub(later(w.failing, w.began)) > retryFactor*limit
 	if v.Restart {
 		w.restarts++

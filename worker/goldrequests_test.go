@@ -1,0 +1,196 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/gold"
+)
+
+// goldNode runs a gold table on object storage, while another node merges its source.
+type goldNode struct {
+	*simNode
+	shared store.Bucket
+	id     ownership.TaskID
+}
+
+func startGoldNode(t *testing.T, isNewLake bool, props map[string]string) *goldNode {
+	const url = "s3://bucket/lake"
+	lake := mem.New("lake")
+	startSimNode(t, lake, sinkEverySecond()).own(1, tableTask())
+	appendFiles(t, lake, 0, 0)
+	awaitRows(t, lake, "silver/"+topic, 10)
+
+	view := configured("g", "LakehouseGold lake.url="+url)
+	view.Config["gold.query"] = `SELECT id FROM silver."` + topic + `" UNION ALL SELECT -count(*) FROM silver."` + topic + `"`
+	maps.Copy(view.Config, props)
+	n := &goldNode{startSimNode(t, lake, view), lake, ownership.TaskID{Connector: "g", Kind: ownership.TableTask, Table: "gold/g"}}
+	n.stop()
+	n.lake.WithURL(url)
+	n.start(func(o *Options) {
+		o.Defaults.LakeURL = url
+		o.Defaults.NewLake = func() bool { return isNewLake }
+	})
+
+	n.own(1, ownership.Task{ID: n.id})
+	awaitRows(t, lake, n.id.Table, 11)
+	return n
+}
+
+func (n *goldNode) computations() int { return n.log.count("computed from all rows") }
+
+// The outage begins at each kind of request that a step makes.
+func TestGoldKeepsItsStateThroughAnOutage(t *testing.T) {
+	t.Parallel()
+	starts := map[string]func(storetest.Request) bool{
+		"poll":   anyRequest,
+		"scan":   readsRows,
+		"file":   func(r storetest.Request) bool { return r.Changes() && strings.HasSuffix(r.Key, ".parquet") },
+		"vector": func(r storetest.Request) bool { return r.Changes() && strings.HasSuffix(r.Key, ".bin") },
+		"commit": func(r storetest.Request) bool { return r.Changes() && strings.HasSuffix(r.Key, ".json") },
+	}
+
+	for name, start := range starts {
+		for _, timeout := range []time.Duration{0, 40 * time.Second, time.Hour} {
+			t.Run(name+"/"+timeout.String(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					n := startGoldNode(t, false, nil)
+					n.breakStore(start, 100*time.Second, timeout)
+					appendFiles(t, n.shared, 1, 1)
+					pass(90 * time.Second)
+					if status := n.c.status(n.id); status.Health() != ownership.HealthStalled {
+						t.Errorf("the status during the outage is %+v", status)
+					}
+
+					pass(time.Minute)
+					appendFiles(t, n.shared, 2, 2)
+					awaitRows(t, n.shared, n.id.Table, 31)
+					if trace := n.c.status(n.id).Trace; n.computations() != 1 || trace != "" {
+						t.Errorf("the table was computed %d times, and has the trace %q", n.computations(), trace)
+					}
+				})
+			})
+		}
+	}
+}
+
+// breakStore makes all requests hang from the first one that matches, and fail after a timeout. Commits take effect nevertheless.
+func (n *goldNode) breakStore(matches func(storetest.Request) bool, length, timeout time.Duration) {
+	var mu sync.Mutex
+	var end time.Time
+	n.lake.Around(storetest.Any, func(ctx context.Context, r storetest.Request, do func() error) error {
+		mu.Lock()
+		if end.IsZero() && matches(r) {
+			end = time.Now().Add(length)
+		}
+		left := time.Until(end)
+		mu.Unlock()
+
+		switch {
+		case !delay.Sleep(ctx, min(left, timeout)):
+			return ctx.Err()
+		case left <= timeout:
+			return do()
+		case r.Is(storetest.PutIfAbsent):
+			_ = do() // The answer is lost.
+			return store.ErrUnknownOutcome
+		}
+
+		return errors.New("no answer")
+	})
+}
+
+func TestGoldIsRestartedIfARequestNeverEnds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := startGoldNode(t, false, nil)
+		n.lake.Block(readsRows)
+		appendFiles(t, n.shared, 1, 1)
+		pass(10 * time.Second)
+		n.lake.Unhook()
+
+		awaitRows(t, n.shared, n.id.Table, 21)
+		if n.computations() != 2 {
+			t.Errorf("the table was computed %d times, want 2", n.computations())
+		}
+	})
+}
+
+func TestGoldObeysItsCostLimit(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		isNewLake bool
+		props     map[string]string
+		limit     int64
+		delay     time.Duration
+	}{
+		"new lake":      {true, nil, 25_000, 15 * time.Second},
+		"old lake":      {false, nil, 0, 4 * time.Second},
+		"own interval":  {true, map[string]string{"gold.interval.ms": "1000"}, 0, 4 * time.Second},
+		"lifted":        {true, map[string]string{"commit.cost.limit": "0"}, 0, 4 * time.Second},
+		"own low limit": {false, map[string]string{"commit.cost.limit": "8000", "gold.interval.ms": "1000"}, 8000, 90 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := startGoldNode(t, c.isNewLake, c.props)
+				pass(10 * time.Second)
+				n.lake.TakeRequests()
+
+				began := time.Now()
+				for i := 1; time.Since(began) < min(24*c.delay, 6*time.Minute); i++ {
+					appendFiles(t, n.shared, i, i)
+					pass(2 * time.Second)
+					age := time.Since(time.UnixMilli(n.rt.Figures("g")[0].LastCommitMs))
+					if trace := n.c.status(n.id).Trace; (i > 5 && age > c.delay) || trace != "" {
+						t.Fatalf("the last commit is %v old, and the trace is %q", age, trace)
+					}
+				}
+
+				writes := int64(n.lake.Count(storetest.Write|storetest.List)) * int64(24*time.Hour/time.Since(began))
+				if c.limit > 0 && (writes > c.limit*11/10 || writes < c.limit*8/10) {
+					t.Errorf("the table makes %d writes a day, want about %d", writes, c.limit)
+				}
+				if f := n.rt.Figures("g")[0]; f.DollarsADay == 0 || f.CostLimit != c.limit || !strings.Contains(f.Pace, "reads a day") {
+					t.Errorf("the figures are %+v", f)
+				}
+			})
+		})
+	}
+}
+
+func TestErasureDoesNotWaitForTheCostLimitOfGold(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const source = "silver/" + topic
+		n := startGoldNode(t, false, map[string]string{"commit.cost.limit": "10"})
+		appendFiles(t, n.shared, 1, 1)
+		pass(10 * time.Second)
+
+		s := newestOf(t, n.shared, source)
+		metadata := s.Metadata.Clone()
+		metadata.Configuration[delta.PropErasedVersions] = delta.ErasedVersions{First: s.Version, Successor: s.Version + 1}.String()
+		c := s.Table().NewCommit(s)
+		c.SetMetadata(metadata)
+		if err := c.Do(t.Context()).Err; err != nil {
+			t.Fatal(err)
+		}
+
+		n.own(2, ownership.Task{ID: n.id}) // An erasure restarts the task.
+		pass(5 * time.Second)
+		if got := gold.Sources(newestOf(t, n.shared, n.id.Table))[source]; got <= s.Version {
+			t.Errorf("the table reflects version %d of its source, which precedes the erasure", got)
+		}
+	})
+}

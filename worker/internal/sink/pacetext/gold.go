@@ -1,0 +1,26 @@
+package pacetext
+
+import (
+	"fmt"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/worker/internal/class"
+)
+
+// Gold returns sentences about a running gold table, whose cost limit has imposed a pause after its last commit. A directory has none.
+func Gold(g *config.Gold, bill class.Bill, pause time.Duration) []string {
+	if !class.Costs(g.LakeURL) {
+		return nil
+	}
+
+	lines := []string{fmt.Sprintf("The table makes about %d writes and %d reads a day.", bill.WritesADay, bill.ReadsADay)}
+	switch {
+	case g.CommitCostLimit == 0:
+		lines = append(lines, "It has no cost limit. To pay less for a busy table, set commit.cost.limit.")
+	case pause > g.Interval:
+		lines = append(lines, fmt.Sprintf("While it is busy, it commits about every %s, because commit.cost.limit is %d writes a day.",
+			timeText(pause), g.CommitCostLimit))
+	}
+	return append(lines, priceNote(g.LakeURL, g.CommitCostLimit)...)
+}
