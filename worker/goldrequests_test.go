@@ -176,7 +176,21 @@ func TestErasureDoesNotWaitForTheCostLimitOfGold(t *testing.T) {
 		const source = "silver/" + topic
 		n := startGoldNode(t, false, map[string]string{"commit.cost.limit": "10"})
 		appendFiles(t, n.shared, 1, 1)
+		pass(10 * time.Second) // This commit uses up the limit for hours.
+		appendFiles(t, n.shared, 2, 2)
 		pass(10 * time.Second)
+
+		n.own(2, ownership.Task{ID: n.id}) // An erasure restarts the task.
+		awaitRows(t, n.shared, n.id.Table, 31)
+
+		// The new run sees the erasure only in its second step, and after a write of maintenance.
+		lake, err := n.rt.lakes.get(t.Context(), n.lake.URL())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := lake.Put(n.rt.sinks.Pays(t.Context(), "g"), "other", nil); err != nil {
+			t.Fatal(err)
+		}
 
 		s := newestOf(t, n.shared, source)
 		metadata := s.Metadata.Clone()
@@ -187,8 +201,7 @@ func TestErasureDoesNotWaitForTheCostLimitOfGold(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		n.own(2, ownership.Task{ID: n.id}) // An erasure restarts the task.
-		pass(5 * time.Second)
+		pass(70 * time.Second) // A version that changes no row is recorded once a minute, with or without a limit.
 		if got := gold.Sources(newestOf(t, n.shared, n.id.Table))[source]; got <= s.Version {
 			t.Errorf("the table reflects version %d of its source, which precedes the erasure", got)
 		}
