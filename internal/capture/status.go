@@ -89,8 +89,10 @@ type Verdict struct {
 	Undecided int64 `json:"undecided,omitempty"`
 	// Unconfirmed means that nothing shows whether Debezium has sent all changes, so the differences may be its lag.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
-	// SkippedColumns names the columns that were not compared, because Debezium changes their values or encodes them in its own way.
+	// SkippedColumns names the columns whose values were not compared, because Debezium changes or encodes them in its own way.
 	SkippedColumns []string `json:"skipped_columns,omitempty"`
+	// UnsentColumns names those of them that silver does not have, and that are no difference, since Debezium or the sink may omit them.
+	UnsentColumns []string `json:"unsent_columns,omitempty"`
 	// Outdated describes the columns and keys that silver still has in an earlier form, such as "column note was dropped".
 	Outdated []string `json:"outdated,omitempty"`
 	// Repair is the command that makes the tables equal.

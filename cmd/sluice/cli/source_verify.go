@@ -125,9 +125,14 @@ func (a *app) printRemarks(v capture.Verdict) {
 	if v.Undecided > 0 {
 		fmt.Fprintf(a.Out, "  rows that are undecided, because they kept changing: %s\n", countText(v.Undecided))
 	}
+
 	if len(v.SkippedColumns) > 0 {
 		fmt.Fprintf(a.Out, "  columns that cannot be compared, because Debezium changes or encodes them in its own way: %s\n",
 			strings.Join(v.SkippedColumns, ", "))
+	}
+	if len(v.UnsentColumns) > 0 {
+		fmt.Fprintf(a.Out, "  of these, silver does not have: %s. Unless you exclude them, they need a snapshot, and on PostgreSQL first "+
+			"include.unknown.datatypes=true in Debezium\n", strings.Join(v.UnsentColumns, ", "))
 	}
 
 	if len(v.Outdated) > 0 {

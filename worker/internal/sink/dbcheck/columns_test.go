@@ -120,3 +120,39 @@ func TestADueTableSaysWhetherItLacksRows(t *testing.T) {
 		expect.Equal(w.T, lacksRows, map[string]bool{"p.a": false, "p.b": true})
 	})
 }
+
+func TestAnOpaqueColumnIsComparedAsNullOrNotNull(t *testing.T) {
+	simulate(t, "", func(w *world) {
+		for _, name := range []string{"a", "log"} {
+			w.edit(func() { w.tables[name].Opaque = []string{"added"} })
+			w.write(name, 1, 0)
+			w.write(name, 2, 0)
+			w.addColumn(name, capture.String, map[int]string{1: `"x"`, 3: `"y"`}, map[int]string{1: "7", 2: "8"})
+			w.write(name, 1, 11)
+			w.write(name, 2, 11)
+			w.send()
+		}
+
+		expect.Prints(w.T, w.verify("a", nothing).Keys, "[{different id=2 [added]} {different id=3 [added]}]")
+		expect.Equal(w.T, w.verify("log", nothing).Missing, 2)
+		w.want("differs:a differs:log", "a log")
+	})
+}
+
+func TestAColumnOfAnUnknownTypeIsDueOnceDebeziumSendsIt(t *testing.T) {
+	simulate(t, "", func(w *world) {
+		w.edit(func() { w.tables["a"].Opaque = []string{"n", "added"} })
+		w.addColumn("a", capture.Int32, map[int]string{1: "1"}, nil)
+		expect.Equal(w.T, w.verify("a", nothing).UnsentColumns, []string{"added"})
+		minutes(2)
+		w.want("", "")
+
+		w.stop()
+		w.Config.Debezium.Props["include.unknown.datatypes"] = "true"
+		w.takeReads("b")
+		w.start()
+		minutes(2)
+		w.want("differs:a", "a")
+		expect.Equal(w.T, w.takeReads("b"), 0)
+	})
+}

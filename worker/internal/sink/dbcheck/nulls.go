@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/worker/internal/source/rowdiff"
 )
@@ -14,7 +13,7 @@ import (
 // noteFilled notes the values that a row of the database has in the columns that silver is missing.
 func (p *pass) noteFilled(row rowdiff.Row) {
 	for i := len(p.names); i < len(row.Values); i++ {
-		if row.Values[i].State == connectors.Present || slices.Contains(row.Unfit, i) {
+		if hasValue(row, i) {
 			p.filled[i] = true
 		}
 	}

@@ -28,6 +28,8 @@ type pass struct {
 	// names and layout have the name at the source and the definition of each of its columns. key and skipped have indexes into them.
 	names, layout []string
 	key, skipped  []int
+	// encoded has those skipped columns that are still compared as NULL or not NULL, since only a mask of Debezium changes that.
+	encoded []int
 
 	// These describe the database, once it has been read.
 	columns, generated []string
@@ -84,6 +86,9 @@ func (c *comparison) newPass(ctx context.Context) (*pass, error) {
 		if p.skips(name) {
 			p.skipped = append(p.skipped, i)
 		}
+		if p.skips(name) && !hasColumn(p.table.masked, name) {
+			p.encoded = append(p.encoded, i)
+		}
 	}
 
 	return p, nil
@@ -139,6 +144,8 @@ func (p *pass) sides(ctx context.Context) []rowdiff.Source {
 // comparable removes the skipped columns from a row, and those that silver does not have. So a verdict never shows their values.
 func (p *pass) comparable(row rowdiff.Row) rowdiff.Row {
 	isLeftOut := func(i int) bool { return i >= len(p.names) || slices.Contains(p.skipped, i) }
+	notNull := slices.DeleteFunc(slices.Clone(p.encoded), func(i int) bool { return !hasValue(row, i) })
+
 	row.Values = row.Values[:len(p.names)]
 	for _, i := range p.skipped {
 		row.Values[i] = connectors.Value{}
@@ -149,7 +156,20 @@ func (p *pass) comparable(row rowdiff.Row) rowdiff.Row {
 
 	maps.DeleteFunc(row.Rescued, func(i int, _ string) bool { return isLeftOut(i) })
 	row.Unfit = slices.DeleteFunc(row.Unfit, isLeftOut)
+
+	for _, i := range notNull {
+		if row.Rescued == nil {
+			row.Rescued = map[int]string{}
+		}
+		row.Rescued[i] = "not null" // Unlike a value, this text fits a column of any type.
+	}
 	return row
+}
+
+// hasValue reports whether a column is not NULL at the source, even if its value does not fit silver.
+func hasValue(row rowdiff.Row, column int) bool {
+	_, isRescued := row.Rescued[column]
+	return isRescued || row.Values[column].State == connectors.Present || slices.Contains(row.Unfit, column)
 }
 
 func (p *pass) countUnfit(row rowdiff.Row) {
@@ -237,6 +257,10 @@ func (p *pass) verdict() capture.Verdict {
 	}
 
 	v.MissingColumns = slices.DeleteFunc(p.view.MissingColumns(), p.mayBeUnsent)
+	v.UnsentColumns = slices.DeleteFunc(slices.Clone(v.SkippedColumns), func(name string) bool {
+		return slices.Contains(p.names, name) || slices.Contains(p.names, avroName(name)) || slices.Contains(v.MissingColumns, name)
+	})
+
 	v.Outdated = p.outdated()
 	if p.rows == 0 && len(v.MissingColumns)+len(v.Outdated) > 0 { // No event describes the columns of an empty table.
 		v.MissingColumns = nil
@@ -252,8 +276,11 @@ func (p *pass) verdict() capture.Verdict {
 
 // mayBeUnsent reports whether Debezium may leave a column out because it does not know its type.
 func (p *pass) mayBeUnsent(name string) bool {
-	debezium := p.Sink.Debezium
-	return p.isOpaque(name) && !debezium.IsMySQL && !strings.EqualFold(debezium.Get("include.unknown.datatypes"), "true")
+	return p.isOpaque(name) && !p.Sink.Debezium.IsMySQL && !p.sendsUnknownTypes()
+}
+
+func (c *Checker) sendsUnknownTypes() bool {
+	return strings.EqualFold(c.Sink.Debezium.Get("include.unknown.datatypes"), "true")
 }
 
 // outdated describes what silver has kept of an earlier definition of the table.

@@ -31,6 +31,8 @@ type state struct {
 	Routes map[string]capture.TableID `json:"routes,omitempty"`
 	// Names has the names that each table of PostgreSQL has had, by its identity.
 	Names map[string][]string `json:"names,omitempty"`
+	// SendsUnknownTypes is Debezium's include.unknown.datatypes at the last survey.
+	SendsUnknownTypes bool `json:"sends_unknown_types,omitempty"`
 
 	saved []byte
 }

@@ -67,6 +67,7 @@ func (c *Checker) survey(ctx context.Context, db capture.Observer) (tables []tab
 	}
 
 	refuseShared(tables)
+	c.noteUnknownTypes(tables)
 	c.noteRoutes(tables)
 	c.state.noteNames(captured)
 	c.state.Tables = records
@@ -101,6 +102,18 @@ func (s *state) observe(db capture.Database, o capture.Observed) *record {
 	r.Key = o.Key
 	r.Created = o.Created
 	return r
+}
+
+// noteUnknownTypes doubts the tables with opaque columns when Debezium begins to send those, since their older rows have no values.
+func (c *Checker) noteUnknownTypes(tables []table) {
+	hasBegun := c.sendsUnknownTypes() && !c.state.SendsUnknownTypes
+	c.state.SendsUnknownTypes = c.sendsUnknownTypes()
+
+	for _, t := range tables {
+		if hasBegun && len(t.Opaque) > 0 {
+			t.record.suspect("")
+		}
+	}
 }
 
 // maxNames limits the names that are remembered of a table (D9). The first ones are kept, since patterns were written for those.
