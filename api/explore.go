@@ -308,7 +308,7 @@ func (s *Server) absentTopics(ctx context.Context, props map[string]*string) (wa
 			continue
 		}
 		text := fmt.Sprintf("topics lists %s, but the broker has no such topic, or its ACLs hide it from this user. "+
-			"Create the topic, or allow Describe and Read on it. A denied topic also keeps the others from starting.", name)
+			"Create the topic, or allow Describe and Read on it.", name)
 		if meant := spelling.Nearest(name, names, 1+len(name)/5); meant != "" {
 			text += " Did you mean " + meant + "?"
 		}

@@ -27,7 +27,8 @@ type Topic struct {
 	Internal bool
 }
 
-// Topics describes the topics with these names, sorted by name. It omits unknown ones.
+// Topics describes the topics with these names, sorted by name. It omits unknown ones. If the broker denies some, it returns the
+// others together with an ErrAuthorization.
 func (c *Client) Topics(ctx context.Context, names ...string) ([]Topic, error) {
 	if len(names) == 0 {
 		return nil, nil
@@ -61,12 +62,16 @@ func (c *Client) MatchingTopics(ctx context.Context, pattern string) ([]Topic, e
 
 func (c *Client) topicsOf(resp *sarama.MetadataResponse) ([]Topic, error) {
 	var out []Topic
+	var refusal error
+	var refused []string
 	for _, t := range resp.Topics {
 		switch {
 		case errors.Is(t.Err, sarama.ErrUnknownTopicOrPartition):
 			continue
 		case isAuthorizationError(t.Err):
-			return nil, denied(t.Err, "Describe", t.Name)
+			refusal = t.Err
+			refused = append(refused, t.Name)
+			continue
 		case errors.Is(t.Err, sarama.ErrInvalidTopic):
 			return nil, fmt.Errorf("topic %q: %w", t.Name, t.Err)
 		case len(t.Partitions) == 0:
@@ -77,7 +82,7 @@ func (c *Client) topicsOf(resp *sarama.MetadataResponse) ([]Topic, error) {
 	}
 
 	slices.SortFunc(out, func(a, b Topic) int { return strings.Compare(a.Name, b.Name) })
-	return out, nil
+	return out, denied(refusal, "Describe", strings.Join(refused, ", "))
 }
 
 func topicID(t *sarama.TopicMetadata) string {

@@ -64,8 +64,7 @@ func TestExploreTopics(t *testing.T) {
 		{"POST", fromURL, object("url", "postgres://app@db"), 400, "does not specify a database"},
 		{"GET", "/sluice/v1/disk", "", 200, `{"lake_bytes":`},
 		{"PUT", validate, sink("topics", "quiet,ordrs"), 200, `"warnings":["topics lists ordrs, but the broker has no such topic, ` +
-			`or its ACLs hide it from this user. Create the topic, or allow Describe and Read on it. ` +
-			`A denied topic also keeps the others from starting. Did you mean orders?"]`},
+			`or its ACLs hide it from this user. Create the topic, or allow Describe and Read on it. Did you mean orders?"]`},
 		{"PUT", validate, sink("topics.regex", "order"), 200, "topics.regex matches no topic"},
 		{"PUT", validate + "&sample=true", sink("topics.regex", "vis.*", "nonsense", "1"), 200, `"warnings":["no sampled record would become`},
 		{"PUT", validate + "&sample=true", sink("topics", "orders,visits"), 200, `"records":3,"rows":1,`},

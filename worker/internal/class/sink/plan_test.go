@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/lineage"
@@ -44,6 +47,42 @@ func TestAPlanHasTheTopicsThatExistAndWaitsForTheOthers(t *testing.T) {
 			expect.Equal(t, tasks == nil, len(topics) == 0 && removals == nil, settings, "nil keeps the present tasks")
 		}
 	}
+}
+
+// withTopics is a cluster that has stored the topics of an earlier plan.
+type withTopics struct {
+	class.Cluster
+	topics []ownership.Topic
+}
+
+func (c withTopics) Topics(string) []ownership.Topic { return c.topics }
+
+func TestADeniedTopicDoesNotHoldUpTheOthers(t *testing.T) {
+	t.Parallel()
+
+	s := newEmptyScene(t, "")
+	b := s.startBroker()
+	answer := expect.Must(kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), b.Client()))
+	for _, name := range []string{"denied", "revoked"} {
+		answer.Topics = append(answer.Topics, kmsg.MetadataResponseTopic{Topic: &name, ErrorCode: kerr.TopicAuthorizationFailed.Code})
+	}
+
+	b.ControlKey(kmsg.Metadata.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		b.KeepControl()
+		own := *answer
+		own.SetVersion(request.GetVersion())
+		return &own, nil, true
+	})
+
+	s.node.Cluster = withTopics{s.node.Cluster, []ownership.Topic{{Name: "removed"}, {Name: "revoked", Partitions: 3}, {Name: "t"}}}
+	_, tasks, err := s.with("topics=denied,revoked,t,u").Plan(t.Context(), s.node)
+	expect.Error(t, err, "Describe permission on the topic denied, revoked")
+
+	partitions := map[string]int{}
+	for _, task := range tasks {
+		partitions[task.ID.Topic] += len(task.Partitions)
+	}
+	expect.Prints(t, partitions, "map[:0 revoked:3 t:2 u:2]")
 }
 
 func TestAPlanKeepsTheNoticesOfItsConfigurationUpToDate(t *testing.T) {

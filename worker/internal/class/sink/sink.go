@@ -71,7 +71,7 @@ func (s *connector) Plan(ctx context.Context, node class.Node) ([]ownership.Topi
 	s.noteIgnoredProperties(node)
 
 	topics, err := s.findTopics(ctx, node)
-	if err != nil {
+	if err != nil && len(topics) == 0 {
 		return nil, nil, err
 	}
 	s.noteUnusedOverrides(node, topics)
@@ -84,10 +84,11 @@ func (s *connector) Plan(ctx context.Context, node class.Node) ([]ownership.Topi
 	}
 	s.endFormerRebuilds(node, tasks)
 	s.noteStandbys(node, tasks)
-	return topics, s.withDebeziumTask(node, tasks), waitsFor(s.Sink, topics)
+	return topics, s.withDebeziumTask(node, tasks), cmp.Or(err, waitsFor(s.Sink, topics))
 }
 
-// findTopics asks Kafka for the topics that the sink reads, and returns them sorted by name.
+// findTopics asks Kafka for the topics that the sink reads, and returns them sorted by name. If its ACLs deny some, the others
+// are returned together with the error.
 func (s *connector) findTopics(ctx context.Context, node class.Node) ([]ownership.Topic, error) {
 	client, err := node.Kafka(ctx, s.ConsumerOverride)
 	if _, isMisconfigured := errors.AsType[*kafka.ConfigError](err); isMisconfigured {
@@ -103,19 +104,21 @@ func (s *connector) findTopics(ctx context.Context, node class.Node) ([]ownershi
 	} else {
 		found, err = client.Topics(ctx, s.Topics...)
 	}
-	if err != nil {
+	if err != nil && len(found) == 0 {
 		return nil, err
 	}
 
 	topics := make([]ownership.Topic, 0, len(found))
 	for _, topic := range found {
-		if s.Reads(topic.Name) { // topics.exclude may rule it out
-			topics = append(topics, ownership.Topic{Name: topic.Name, ID: topic.ID, Partitions: topic.Partitions})
-		}
+		topics = append(topics, ownership.Topic{Name: topic.Name, ID: topic.ID, Partitions: topic.Partitions})
+	}
+	if err != nil { // A topic that has lost its permission still exists, so it keeps its ID and its tasks.
+		topics = append(topics, node.Cluster.Topics(s.Name)...)
 	}
 
-	slices.SortFunc(topics, func(a, b ownership.Topic) int { return cmp.Compare(a.Name, b.Name) })
-	return topics, nil
+	topics = slices.DeleteFunc(topics, func(t ownership.Topic) bool { return !s.Reads(t.Name) }) // topics.exclude may rule it out
+	slices.SortStableFunc(topics, func(a, b ownership.Topic) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(topics, func(a, b ownership.Topic) bool { return a.Name == b.Name }), err
 }
 
 // waitsFor returns an error that lists the topics that do not exist yet, or nil.
