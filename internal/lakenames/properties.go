@@ -4,6 +4,7 @@ package lakenames
 const (
 	PropKeys              = "sluice.keys"
 	PropKeyMask           = "sluice.keys.mask"
+	PropKeyMaskList       = "sluice.keys.mask.list"
 	PropSalt              = "sluice.mask.fingerprint"
 	PropSequence          = "sluice.sequence.by"
 	PropSequenceTimes     = "sluice.sequence.times"
@@ -48,6 +49,7 @@ const (
 var Properties = []Stored{
 	{PropKeys, "0.1", withRows, "the merge", "the key columns"},
 	{PropKeyMask, "0.1", withRows, "the merge", "how the key columns are masked"},
+	{PropKeyMaskList, "0.10", withRows, "the merge", "in a table without a key, that value and the masks that it stands for"},
 	{PropSalt, "0.6", withRows, "the merge", "a fingerprint of the masks' salt"},
 	{PropSequence, "0.1", withRows, "the merge", "the columns that order changes"},
 	{PropSequenceTimes, "0.7", withRows, "the merge", "those columns compare text as times"},

@@ -74,6 +74,9 @@ func (m *Merger) adopt(snap *delta.Snapshot) error {
 
 	m.Loading = snap
 	m.loadColumns(snap)
+	if err := m.checkKeyMask(snap); err != nil {
+		return err
+	}
 	if err := m.checkColumns(snap); err != nil {
 		return err
 	}
@@ -161,15 +164,8 @@ func (m *Merger) checkAppends(snap *delta.Snapshot) error {
 		"(sluice table rebuild)", ErrConfig, m.Delta.URL(), fact)}
 }
 
-// checkKeys refuses a table whose key differs from silver.keys or is masked differently, because its rows would not be found.
+// checkKeys refuses a table whose key differs from silver.keys, because its rows would not be found.
 func (m *Merger) checkKeys(snap *delta.Snapshot) error {
-	if is, ok := snap.Property(table.PropMask); ok && m.Decided && is != m.KeyMask() {
-		return &Misfit{"silver.columns.mask", "identifies its rows by columns that are masked differently",
-			fmt.Errorf("%w: the columns that identify the rows of %s (its key, or all columns if it has none) were masked differently: "+
-				"existing rows would not be found. Set silver.columns.mask and its salt back, choose another silver.path, or rebuild the table "+
-				"(sluice table rebuild)", ErrConfig, m.Delta.URL())}
-	}
-
 	if m.Sharded && m.Keyed() && !slices.Contains(m.Keys, evolve.ColShard) {
 		return &Misfit{"silver.shards", "has a key without the shard",
 			fmt.Errorf("%w: silver.shards lists %s, whose key (%s) does not include the shard: rebuild the table (sluice table rebuild)",

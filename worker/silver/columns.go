@@ -249,6 +249,9 @@ func (m *Merger) applyProperties(ctx context.Context) error {
 		changed = true
 	}
 
+	if described, isNew := m.withKeyMask(conf); isNew {
+		conf, changed = described, true
+	}
 	if marked, isNew := m.markWithoutBronze(conf); isNew {
 		conf, changed = marked, true
 	}

@@ -196,6 +196,14 @@ func TestMasksOfKeysStay(t *testing.T) {
 		{true, "silver.columns.mask=id\n" + salt, "silver.columns.mask=id,a\n" + salt, false},
 		{true, "", "silver.columns.mask=a\n" + salt, false},
 		{false, "", "silver.columns.mask=a\n" + salt, true},
+		{false, "", "silver.columns.mask=A.pin\n" + salt, true},
+		{false, "", "silver.columns.mask=old\nsilver.columns.renames=old:a\n" + salt, true},
+		{false, "", "silver.columns.mask=other\n" + salt, false},
+		{false, "silver.columns.mask=other\n" + salt, "", false},
+		{false, "silver.columns.mask=other\n" + salt, "silver.columns.mask=other\nsilver.columns.mask.salt=other", false},
+		{false, "silver.columns.mask=a,other\n" + salt, "silver.columns.mask=a\n" + salt, false},
+		{false, "silver.columns.mask=a,other\n" + salt, "silver.columns.mask=other\n" + salt, true},
+		{false, "silver.columns.mask=a,other\n" + salt, "silver.columns.mask=a\nsilver.columns.mask.salt=other", true},
 	} {
 		set, _ := configured(t, c.before)
 		x := newBench(t, set)

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table"
@@ -110,6 +111,10 @@ func (m *Rows) SaltFingerprint() string {
 // Describe adds the key, its mask, the fingerprint of the salt and whether rows are appended to the table properties.
 func (m *Rows) Describe(properties map[string]string) {
 	properties[table.PropKeys], properties[table.PropMask] = m.KeysText(), m.KeyMask()
+	if masks := m.Lists().Masked; m.Decided && m.Bag() && len(masks) > 0 {
+		properties[lakenames.PropKeyMaskList] = m.KeyMask() + "," + strings.Join(masks, ",")
+	}
+
 	if m.Decided && m.Config.Appends() {
 		properties[table.PropAppend] = "true"
 	}
