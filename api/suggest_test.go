@@ -49,7 +49,7 @@ func TestEachExclusionFromBronzeWarnsOfTheStoredValues(t *testing.T) {
 	}
 
 	const protobuf = `"bronze.columns.exclude":"a","value.converter":"ProtobufConverter","value.converter.schema.file":"a.proto"`
-	expect.Contains(t, w.validated("warnings=true&reach=false", protobuf), "only the fields that a.proto declares")
+	expect.Contains(t, w.validated("warnings=true&reach=false", protobuf), "the fields that a.proto does not declare")
 }
 
 func TestASourceGetsNoSuggestion(t *testing.T) {

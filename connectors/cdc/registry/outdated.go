@@ -40,3 +40,12 @@ func (c *Converter) HasUndeclared(rec *connectors.Record) bool {
 	}
 	return s.protobuf.HasUndeclared(rec.Value[s.skip:])
 }
+
+// StoredColumn is protobuf.Program.ColumnIn for the schema that Unframed has set, and the one with which a record was stored.
+func (c *Converter) StoredColumn(rec *connectors.Record, column string) (name string, isKnown bool) {
+	stored, _ := c.kept(rec) // Convert reports the error.
+	if stored == nil || stored.protobuf == nil || stored.skip > 0 || c.unframed == nil || c.unframed.protobuf == nil {
+		return "", false
+	}
+	return c.unframed.protobuf.ColumnIn(stored.protobuf, column)
+}

@@ -58,8 +58,9 @@ type rowKind struct {
 type trial struct {
 	// records counts the records that would change, inKey those whose key repeats the value, and opaque those that cannot be read.
 	records, inKey, opaque int
-	// misread counts the records in which only the present schema.file shows the values.
-	misread int
+	// misread counts the records in which only the present schema.file shows the values. misreadAs is their column, if it is known.
+	misread   int
+	misreadAs string
 	// removals reports whether a source may update or delete rows.
 	removals bool
 	events   int

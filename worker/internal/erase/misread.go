@@ -2,8 +2,10 @@ package erase
 
 import (
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/worker/internal/privacy/scrub"
 )
 
 // A record keeps the Protobuf schema with which it was stored if schema.file has changed by more than new fields. It is *misread* if the
@@ -12,6 +14,21 @@ import (
 // checkStoredSchema notes a record that has the column according to the present file, but was stored as another message. Its values may
 // then be in other columns. stored are its changes.
 func (cs *columnSearch) checkStoredSchema(r *connectors.Record, stored []connectors.Change) error {
+	isUndeclared := len(stored) > 0 // The erasure removes such a field.
+	for _, name := range cs.column.Names {
+		field, _, _ := strings.Cut(name, ".")
+		other, isKnown := cs.scrubber.StoredColumn(r, field)
+		isUndeclared = isUndeclared && isKnown && other == ""
+
+		hasOther := func(c connectors.Change) bool { return (&scrub.Column{Names: []string{other}}).In(imageOf(&c)) }
+		if other != "" && other != field && slices.ContainsFunc(stored, hasOther) {
+			cs.hasValues = true
+			cs.misread++
+			cs.misreadAs = other
+			return nil
+		}
+	}
+
 	present, err := cs.scrubber.DecodeWithFile(r)
 	if err != nil {
 		return err
@@ -22,7 +39,7 @@ func (cs *columnSearch) checkStoredSchema(r *connectors.Record, stored []connect
 		return nil
 	}
 	cs.hasValues = true
-	if messageOf(stored) != messageOf(present) {
+	if !isUndeclared && messageOf(stored) != messageOf(present) {
 		cs.misread++
 	}
 	return nil
@@ -50,7 +67,11 @@ func (ws *whereSearch) checkUnselected(r *connectors.Record) error {
 
 // reportMisread makes the erasure incomplete if there are misread records.
 func (cs *columnSearch) reportMisread() {
-	if cs.misread > 0 {
+	switch {
+	case cs.misreadAs != "":
+		cs.miss("%d records that were stored with another Protobuf schema, which shows the same field number as %s: erase that column too, "+
+			"unless other rows need it, or set bronze.retention.ms", cs.misread, cs.misreadAs)
+	case cs.misread > 0:
 		cs.miss("%d records that were stored with another Protobuf schema, which does not show the values under this name: if that "+
 			"schema has a field with the same number, repeat the erasure with its column, or set bronze.retention.ms", cs.misread)
 	}

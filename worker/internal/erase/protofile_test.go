@@ -16,10 +16,12 @@ const (
 )
 
 // useProto replaces the sink with one whose schema.file has a message, and returns its settings.
-func (w *world) useProto(message string) []string {
+func (w *world) useProto(message string, more ...string) []string {
 	file := filepath.Join(w.t.TempDir(), "user.proto")
 	w.must(os.WriteFile(file, []byte(`syntax = "proto3"; `+message), 0o600))
 	settings := []string{"cdc.format=append", "value.converter=ProtobufConverter", "value.converter.schema.file=" + file}
+	settings = append(settings, more...)
+
 	w.remove("a")
 	w.sink("a", settings...)
 	return settings
@@ -82,8 +84,32 @@ func TestAnErasureIsIncompleteIfRecordsWereStoredAsAnotherMessage(t *testing.T) 
 
 		w.useProto(hasPin)
 		w.wantProblem(w.requestColumn("silver/db", "pin"), Incomplete, "2 records that were stored with another Protobuf schema")
+		w.send(protoUser("Eve", secret, 32))
+		w.wantProblem(w.requestColumn("silver/db", "pin"), Incomplete, "same field number as street")
 		w.eraseColumn("silver/db", "street")
 		w.wantNoSecret()
+		w.eraseColumn("silver/db", "pin")
+	})
+}
+
+func TestAnErasureIsDoneIfTheOtherMessageLacksTheNumber(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.useProto(`message Ping { string host = 1; }`)
+		w.send(protoUser("Ann", secret, 30), protoUser("Bob", secret, 31))
+
+		w.useProto(hasPin)
+		w.eraseColumn("silver/db", "pin")
+		w.wantNoSecret()
+		w.wantRows("silver/db", "host", "Ann", "Bob")
+	})
+}
+
+func TestBronzeExcludesAFieldThatTheFileLacks(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.useProto(lacksPin, "bronze.columns.exclude=pin")
+		w.send(protoUser("Ann", secret, 30), protoUser("Bob", secret, 31))
+		w.wantNoSecret()
+		w.wantRows("silver/db", "name", "Ann", "Bob")
 	})
 }
 

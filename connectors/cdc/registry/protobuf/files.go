@@ -1,6 +1,7 @@
 package protobuf
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -65,6 +66,20 @@ func isDeclared(m protoreflect.MessageDescriptor, in []byte, depth int) bool {
 		f := m.Fields().ByNumber(number)
 		return f != nil && (f.Message() == nil || isDeclared(f.Message(), value.val, depth+1))
 	})
+}
+
+// ColumnIn returns the column in which another message shows the number of one of p's fields, or "" if it does not declare that number.
+// isKnown is false if p has no such field, or if both read the same message.
+func (p *Program) ColumnIn(other *Program, field string) (column string, isKnown bool) {
+	own := p.message.Fields().ByName(protoreflect.Name(field))
+	if own == nil || p.message.FullName() == other.message.FullName() {
+		return "", false
+	}
+
+	if f := other.message.Fields().ByNumber(own.Number()); f != nil {
+		column = cmp.Or(oneofColumn(f), string(f.Name()))
+	}
+	return column, true
 }
 
 // Extends reports whether p reads the same message as old, and only adds numbers to its fields and enums.

@@ -2,6 +2,7 @@ package sink
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/class"
 )
 
@@ -166,8 +168,20 @@ func TestValidationNotesWhichTablesStopOrLoseRows(t *testing.T) {
 func TestValidationSaysThatStoredRecordsKeepTheirProtobufMessage(t *testing.T) {
 	t.Parallel()
 
-	s := newScene(t, "value.converter=ProtobufConverter value.converter.schema.file="+t.TempDir()+"/a.proto")
-	for change, want := range map[string]string{"value.converter.schema.message=B": "**with a new sink**", "commit.interval.ms=900": "[]"} {
+	file := func(messages string) string {
+		path := t.TempDir() + "/a.proto"
+		expect.NoError(t, os.WriteFile(path, []byte(`syntax = "proto3"; `+messages), 0o600))
+		return "value.converter.schema.file=" + path
+	}
+
+	s := newScene(t, "value.converter=ProtobufConverter "+file("message A { int32 a = 1; } message B { int32 b = 1; }"))
+	for change, want := range map[string]string{
+		"value.converter.schema.message=B":              "**with a new sink**",
+		file("message B { int32 b = 1; }"):              "**with a new sink**",
+		file("message A { int32 a = 1; int32 b = 2; }"): "[]",
+		"value.converter.schema.message=A":              "[]",
+		"commit.interval.ms=900":                        "[]",
+	} {
 		wantText(t, fmt.Sprint(s.with(change).Check(t.Context(), s.node)), want, change)
 	}
 }

@@ -28,18 +28,6 @@ func (g *topicGroup) filterWarning() []config.Problem {
 	return []config.Problem{warning(restapi.EffectFilter, restapi.NewRowsWarning+text)}
 }
 
-// messageWarning warns that no rebuild applies another Protobuf message to the stored records.
-func (g *topicGroup) messageWarning() []config.Problem {
-	const key = "value.converter.schema.message"
-	if !g.isWritten() || g.own.Raw[key] == g.before.Raw[key] {
-		return nil
-	}
-
-	text := "stored records keep the Protobuf message with which they were read, even in a rebuild. If that was the wrong one, read the " +
-		"topics again with a new sink that has " + key + ", and its own bronze.path and silver.path."
-	return []config.Problem{warning(restapi.EffectConversion, restapi.NewRowsWarning+text)}
-}
-
 // checkConversions warns of each lossy type that the table gets only for its new rows.
 func (c *tableCheck) checkConversions(table *delta.Snapshot) {
 	if !c.isWritten() || !c.mayBeOnlyCopy() || c.own.Recipe().Types == c.before.Recipe().Types {

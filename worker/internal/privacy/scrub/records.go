@@ -158,16 +158,15 @@ func (s *Scrubber) Without(rec *connectors.Record, c *Column) (*connectors.Recor
 	if s.lacks(rec, c) {
 		return rec, nil
 	}
-	return s.without(rec, c, true)
+	return s.without(rec, c)
 }
 
 // WithoutUnlessInKey is like Without, but also returns ErrKey if only the record's key names the column, as that of a tombstone does.
-// It does not edit a record for its undeclared fields alone, because one list of excluded columns applies to many topics.
 func (s *Scrubber) WithoutUnlessInKey(rec *connectors.Record, c *Column) (*connectors.Record, error) {
 	if !c.IsNamedIn(string(rec.Key)) && s.lacks(rec, c) {
 		return rec, nil
 	}
-	return s.without(rec, c, false)
+	return s.without(rec, c)
 }
 
 // lacks reports whether the text of a record already shows that it needs no change.
@@ -175,7 +174,7 @@ func (s *Scrubber) lacks(rec *connectors.Record, c *Column) bool {
 	return s.isText && rec.Schemas == nil && !c.mayBeIn(rec)
 }
 
-func (s *Scrubber) without(rec *connectors.Record, c *Column, dropsUndeclared bool) (*connectors.Record, error) {
+func (s *Scrubber) without(rec *connectors.Record, c *Column) (*connectors.Record, error) {
 	original, changes, err := s.begin(rec)
 	if err != nil {
 		return nil, err
@@ -199,9 +198,7 @@ func (s *Scrubber) without(rec *connectors.Record, c *Column, dropsUndeclared bo
 		return nil, err
 	}
 
-	if dropsUndeclared {
-		out = s.withoutUndeclared(out)
-	}
+	out = s.withoutUndeclared(out)
 	if bytes.Equal(out.Value, original.Value) && len(out.Headers) == len(original.Headers) {
 		return rec, nil
 	}

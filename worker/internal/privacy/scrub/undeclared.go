@@ -6,7 +6,7 @@ import (
 )
 
 // Protobuf has numbers instead of names. If schema.file is older than the producer's schema, records have *undeclared* fields, which no
-// decoder shows, and any of which may be an erased column.
+// decoder shows, and any of which may be an erased or excluded column.
 
 // withoutUndeclared returns a record that has its schemas without its undeclared fields, or rec itself if it has none.
 func (s *Scrubber) withoutUndeclared(rec *connectors.Record) *connectors.Record {
@@ -39,6 +39,14 @@ func (s *Scrubber) DecodeWithFile(rec *connectors.Record) ([]connectors.Change, 
 	again := *rec
 	again.Schemas = &connectors.Schemas{Key: rec.Schemas.Key, Value: current}
 	return s.Decode(&again)
+}
+
+// StoredColumn is registry.Converter.StoredColumn for the present schema.file.
+func (s *Scrubber) StoredColumn(rec *connectors.Record, column string) (stored string, isKnown bool) {
+	if file, ok := s.configured.(*registry.Converter); ok {
+		return file.StoredColumn(rec, column)
+	}
+	return "", false
 }
 
 // ExtendAll is the cdc.Options.MayExtend of a decoder that looks for values in order to remove them.

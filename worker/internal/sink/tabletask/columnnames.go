@@ -334,6 +334,9 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	text := fmt.Sprintf("%s refers to the column %q, which has not appeared in any table of the %s so far, so %s.",
 		x.written(), x.Column, of, effect)
 	advice := " Correct the name, then rebuild the tables that have the column to apply the setting to their existing rows."
+	if x.hides() && x.Setting != config.BronzeExcludeKey && sink.HasProtobufFile(x.cfg) && !n.run.isShared() {
+		advice += " If only the Protobuf file lacks the field, bronze stores its values. To remove them, add the field and erase the column."
+	}
 
 	if strings.HasSuffix(x.Setting, ".route-field") {
 		text = fmt.Sprintf("%s refers to the field %q, which no record has had so far, so all records are skipped.", x.name, x.Column)
