@@ -62,6 +62,10 @@ func (f *fixture) putEvents(args []string) {
 		}
 	}
 
+	if options["transaction"] != "" {
+		f.broker.Transaction("app", true, records...)
+		return
+	}
 	f.broker.Put(records...)
 }
 

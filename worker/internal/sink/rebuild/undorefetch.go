@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/ownership"
@@ -20,6 +21,7 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/internal/taskkit/update"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // Step 5 of an undo makes rows of the newer records again. With bronze, the task merges them by itself. Without it, they must come
@@ -142,25 +144,45 @@ func (t *Task) CloseStoredGaps(ctx context.Context, offsets *delta.Table, topic 
 		return err
 	}
 
-	stored := dead.Open.With(nil)
+	stored := storedRecords{places: dead.Open.With(nil), from: map[int32]int64{}}
 	for _, path := range layout.Of(t.Config, topic).TablesIn(newest) {
-		if err := t.addRecords(ctx, stored, path); err != nil && !IsRefusal(err) && !damage.Is(err) { // Otherwise the gap stays.
+		switch err := t.addRecords(ctx, &stored, topic, path); {
+		case IsRefusal(err), damage.Is(err):
+			stored.mayHaveDropped = true
+		case err != nil:
 			return err
 		}
 	}
 
-	lacksRecord := func(g bronze.Gap) bool {
-		place := letter.Place{Topic: topic, Partition: g.Partition, Offset: g.From}
-		for place.Offset < g.End && stored.Has(place) {
-			place.Offset++
-		}
-		return place.Offset < g.End
-	}
-	return bronze.CoverGaps(ctx, offsets, slices.DeleteFunc(gaps, lacksRecord))
+	return bronze.CoverGaps(ctx, offsets, slices.DeleteFunc(gaps, stored.lacksAny))
 }
 
-// addRecords adds the records to a set that have rows in a table, or had some before its undo.
-func (t *Task) addRecords(ctx context.Context, to letters.Set, path string) error {
+// storedRecords describes what the lake had of a topic before an undo.
+type storedRecords struct {
+	// places has the records with a row or a dead letter, and from the first offsets that the undo fetches again.
+	places letters.Set
+	from   map[int32]int64
+	// mayHaveDropped means that the reverted properties may have left records without a row. Otherwise an offset that was read and has no
+	// row would not get one now either: it is a transaction marker, for example, or an aborted record.
+	mayHaveDropped bool
+}
+
+// lacksAny reports whether a gap of the undo has a record that the tables should have, and have never stored.
+func (s storedRecords) lacksAny(g bronze.Gap) bool {
+	end := g.End
+	if from, isFetched := s.from[g.Partition]; isFetched && !s.mayHaveDropped {
+		end = min(end, from) // It may include an earlier gap.
+	}
+
+	place := letter.Place{Topic: g.Topic, Partition: g.Partition, Offset: g.From}
+	for place.Offset < end && s.places.Has(place) {
+		place.Offset++
+	}
+	return place.Offset < end
+}
+
+// addRecords adds the records that have rows in a table, or had some before its undo.
+func (t *Task) addRecords(ctx context.Context, to *storedRecords, topic, path string) error {
 	now, err := layout.In(ctx, t.Lake)(path)
 	if now == nil {
 		return err
@@ -170,13 +192,48 @@ func (t *Task) addRecords(ctx context.Context, to letters.Set, path string) erro
 	if err != nil {
 		return err
 	}
-	to.AddAll(has)
+	to.places.AddAll(has)
 
-	if undo := rebuildlog.Of(now).Undo(); undo.HasRestored() {
-		_, has, err = t.missingRows(ctx, now, undo)
-		to.AddAll(has)
+	undo := rebuildlog.Of(now).Undo()
+	if !undo.HasRestored() { // If its undo has already failed, the reverted properties are unknown.
+		to.mayHaveDropped = to.mayHaveDropped || rebuildlog.Of(now)[lakenames.PropUndoFailure] != ""
+		return nil
 	}
-	return err
+
+	before, has, err := t.missingRows(ctx, now, undo)
+	if err != nil {
+		return err
+	}
+	to.places.AddAll(has)
+	to.mayHaveDropped = to.mayHaveDropped || mayDropMore(before, now, t.ownConfig(t.Config, now).Recipe())
+
+	for partition := range undo.Until[topic] {
+		if first, isKnown := to.from[partition]; !isKnown || undo.From[topic][partition] < first {
+			to.from[partition] = undo.From[topic][partition]
+		}
+	}
+	return nil
+}
+
+// mayDropMore reports whether the version before an undo had another key, retention, filter or transform than the restored table.
+func mayDropMore(before, restored *delta.Snapshot, present smt.Recipe) bool {
+	for _, name := range []string{lakenames.PropKeys, lakenames.PropRetention} {
+		if rebuildlog.Of(before)[name] != rebuildlog.Of(restored)[name] {
+			return true
+		}
+	}
+
+	recipes, err := admin.RecipesOf(before, present)
+	if err != nil {
+		return true // Opening the table reports a damaged property.
+	}
+
+	for _, era := range recipes.Eras {
+		recipes.Earlier = append(recipes.Earlier, era.Recipe)
+	}
+	return slices.ContainsFunc(recipes.Earlier, func(r smt.Recipe) bool {
+		return r.Decoding != present.Decoding || (r.Filter != "" && r.Filter != present.Filter)
+	})
 }
 
 // IsComplete reports whether a restored table has got all its newer records, when the pumps are done.
