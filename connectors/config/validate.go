@@ -18,6 +18,8 @@ type Defaults struct {
 	LakeURL string
 	// Published reports whether the tables of LakeURL are published in an Iceberg catalog.
 	Published bool
+	// CatalogInterval is the node's catalog.interval, or 0 unless the user has set it.
+	CatalogInterval time.Duration
 	// PublishesBronze reports whether the bronze tables of LakeURL are in any catalog.
 	PublishesBronze bool
 	// VersionsMax is the versions.max of connectors that write to LakeURL and do not set it; 0: none.

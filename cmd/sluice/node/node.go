@@ -290,6 +290,10 @@ func (n *Node) defaults() config.Defaults {
 		NewLakeVersionsMax: n.newLakeVersionsMax,
 	}
 
+	if s.CatalogIntervalGiven {
+		d.CatalogInterval = s.CatalogInterval
+	}
+
 	converter := func(name string) config.Converter {
 		c := config.Converter{Class: s.Converters[name], Options: map[string]string{}}
 		for k, v := range s.Converters {

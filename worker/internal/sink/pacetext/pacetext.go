@@ -34,6 +34,8 @@ type plan struct {
 	limit       pacing.Limit
 	load        pacing.Load
 	isPublished bool
+	// nodeInterval is the node's explicit catalog.interval, if that applies.
+	nodeInterval time.Duration
 	// isUnlimitedInNewLake has the same effect on publications as limit.PerTable.
 	isUnlimitedInNewLake bool
 }
@@ -57,17 +59,28 @@ func Estimate(sink *config.Sink, node config.Defaults, existing []string) []stri
 
 	isPublished := sink.Catalog != nil || (node.Published && sink.LakeURL == node.LakeURL)
 	shared := plan{sink: sink, limit: round.LimitOf(sink), isPublished: isPublished}
+	if sink.Catalog == nil {
+		shared.nodeInterval = node.CatalogInterval
+	}
 	inNewLake := sink.LakeURL == node.LakeURL && node.NewLake != nil && node.NewLake()
 
 	var plans []plan
 	for _, topic := range topics {
 		own := sink.For(topic)
 		writes := usualWrites(own, topic)
+
 		if own.CommitCostLimit == 0 {
 			load := pacing.Load{Tables: 1, Writes: writes}
-			plans = append(plans, plan{sink: own, load: load, isPublished: isPublished, isUnlimitedInNewLake: inNewLake})
+			plans = append(plans, plan{
+				sink:                 own,
+				load:                 load,
+				isPublished:          isPublished,
+				nodeInterval:         shared.nodeInterval,
+				isUnlimitedInNewLake: inNewLake,
+			})
 			continue
 		}
+
 		shared.load.Tables++
 		shared.load.Writes += writes
 	}
@@ -123,7 +136,7 @@ func (p plan) turn() time.Duration {
 
 // publicationGap returns the least time between two publications of a table.
 func (p plan) publicationGap() time.Duration {
-	gap := pacing.Goal
+	gap := cmp.Or(p.nodeInterval, pacing.Goal)
 	if p.sink.Catalog != nil {
 		gap = cmp.Or(p.sink.Catalog.Interval, gap)
 	}
@@ -137,7 +150,7 @@ func (p plan) publicationGap() time.Duration {
 
 // isPublishedAtOnce reports whether publications follow the commits. Otherwise they have their own rhythm, and the two waits add up.
 func (p plan) isPublishedAtOnce() bool {
-	hasInterval := p.sink.Raw[sinkcatalog.IntervalKey] != ""
+	hasInterval := p.sink.Raw[sinkcatalog.IntervalKey] != "" || p.nodeInterval > 0
 	return !hasInterval && (p.limit.PerTable || p.isUnlimitedInNewLake)
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -57,5 +58,18 @@ func TestTheEstimateFollowsThePropertiesAndTheLake(t *testing.T) {
 		if !strings.Contains(got, c.want) || strings.Contains(got, c.unwanted) {
 			t.Errorf("%+v: got %s", c, got)
 		}
+	}
+}
+
+func TestTheEstimateFollowsTheIntervalOfTheNodesCatalog(t *testing.T) {
+	t.Parallel()
+	node := config.Defaults{LakeURL: "s3://lake", Published: true, CatalogInterval: 10 * time.Minute, NewLake: func() bool { return true }}
+	for _, c := range [][3]string{
+		{"tasks.max", "1", "10 minutes"},
+		{"commit.interval.ms", "60000", "11 minutes"},
+		{"catalog.url", "iceberg+http://localhost:8181", "60 seconds"},
+	} {
+		sink := expect.Must(config.Parse(map[string]string{"connector.class": "LakehouseSink", "name": "c", "topics": "a,b", c[0]: c[1]}, node))
+		expect.Contains(t, Estimate(sink, node, nil)[0], "catalog within about "+c[2])
 	}
 }
