@@ -65,7 +65,18 @@ func (n *Node) checkSurroundings(ctx context.Context) error {
 	if _, err := os.Stat(filepath.Join(n.o.Settings.DataDir, "raft")); err == nil {
 		return nil
 	}
-	for _, p := range []*probe{n.lakeProbe, n.kafkaProbe} {
+
+	probes := []*probe{n.lakeProbe, n.kafkaProbe}
+	if url := n.o.Settings.LakeURL; n.keepsRecord() && len(n.o.Settings.ClusterJoin) > 0 && !n.o.Settings.AcceptsAnyLake {
+		// Only the other nodes know whether this is the cluster's lake, so the test of writing must wait for them.
+		if _, problem := n.lakes.probeReading(ctx, url); problem != "" {
+			return n.lakeError(ctx, url, problem)
+		}
+		n.lakeProbe.awaitsPeers = true
+		probes = []*probe{n.kafkaProbe}
+	}
+
+	for _, p := range probes {
 		if err := p.contact(ctx); err != nil {
 			return err
 		}
@@ -95,8 +106,11 @@ func (n *Node) checkLake(ctx context.Context, url string) error {
 	if url == "" {
 		return nil
 	}
+	return n.lakeError(ctx, url, n.lakes.probe(ctx, url))
+}
 
-	problem := n.lakes.probe(ctx, url)
+// lakeError returns the error for the result of a probe.
+func (n *Node) lakeError(ctx context.Context, url, problem string) error {
 	switch {
 	case problem == "":
 		return nil
@@ -266,20 +280,9 @@ func (l *lakes) probeUnchecked(ctx context.Context, url string) string {
 			return p
 		}
 	}
-	b, err := l.getUnchecked(ctx, url)
-	if err != nil {
-		return err.Error()
-	}
-
-	for _, err := range b.List(delta.SkimLogs(ctx), "", "") {
-		switch {
-		case err == nil, errors.Is(err, store.ErrNotFound):
-		case errors.Is(err, store.ErrPermission):
-			return fmt.Sprintf("object storage denied access: %v; check the credentials of this process", err)
-		default:
-			return fmt.Sprintf("the lake cannot be listed: %v; check that the bucket exists and the address is correct", err)
-		}
-		break
+	b, problem := l.probeReading(ctx, url)
+	if problem != "" {
+		return problem
 	}
 
 	if _, near := b.(store.IntoReader); near {
@@ -291,6 +294,27 @@ func (l *lakes) probeUnchecked(ctx context.Context, url string) string {
 		return err.Error()
 	}
 	return ""
+}
+
+// probeReading is the part of probeUnchecked that writes nothing.
+func (l *lakes) probeReading(ctx context.Context, url string) (_ store.Bucket, problem string) {
+	b, err := l.getUnchecked(ctx, url)
+	if err != nil {
+		return nil, err.Error()
+	}
+
+	for _, err := range b.List(delta.SkimLogs(ctx), "", "") {
+		switch {
+		case err == nil, errors.Is(err, store.ErrNotFound):
+		case errors.Is(err, store.ErrPermission):
+			return nil, fmt.Sprintf("object storage denied access: %v; check the credentials of this process", err)
+		default:
+			return nil, fmt.Sprintf("the lake cannot be listed: %v; check that the bucket exists and the address is correct", err)
+		}
+		break
+	}
+
+	return b, ""
 }
 
 // mountWarning returns a sentence if a lake is a directory in which this node would see the commits of other machines late.

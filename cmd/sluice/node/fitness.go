@@ -41,11 +41,23 @@ func (n *Node) pingLake(ctx context.Context) error {
 func (n *Node) runProbes(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { n.kafkaProbe.run(ctx, n.log) })
-	wg.Go(func() { n.lakeProbe.run(ctx, n.log) })
+	wg.Go(func() { n.runLakeProbe(ctx) })
 	wg.Go(func() { n.watchBrokers(ctx) })
 	wg.Go(func() { n.retestWrites(ctx) })
 	wg.Wait()
 	return nil
+}
+
+func (n *Node) runLakeProbe(ctx context.Context) {
+	if n.lakeProbe.awaitsPeers {
+		select {
+		case <-n.recorder.Load().Started():
+		case <-ctx.Done():
+			return
+		}
+	}
+
+	n.lakeProbe.run(ctx, n.log)
 }
 
 // retestWrites repeats the node's failed writes until ctx ends. A single node keeps its tasks, so their own attempts are enough.

@@ -115,6 +115,24 @@ func TestAllNodesStartOnAMistypedLake(t *testing.T) {
 	h.goesOnWithErasure(h.startAll())
 }
 
+func TestAFreshNodeWritesNothingIntoAMistypedLake(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, "n1", "n2", "n3")
+	n := h.startAll()
+	n.createSink("shop", "orders")
+	h.flows(n)
+	proc.Eventually(t, time.Minute, "n1 remembers the lake", func() (bool, string) {
+		text, _ := os.ReadFile(filepath.Join(h.dir, "n1/raft/lake.json"))
+		return strings.Contains(string(text), h.lake), string(text)
+	})
+
+	h.wipe("n3")
+	mistyped := h.lake + "x"
+	h.start("n3", "lake.url", "file://"+mistyped).until("/sluice/v1/cluster", "its tables were in file://"+h.lake)
+	h.stopAll()
+	h.wantAbsent(mistyped)
+}
+
 func TestAnUnmountedLakeReturnsOrIsGivenUp(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, "n1")

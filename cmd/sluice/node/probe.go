@@ -31,6 +31,8 @@ type probe struct {
 	service string
 	// contact is the thorough check that must succeed once, and check is the cheap one that follows.
 	contact, check func(context.Context) error
+	// awaitsPeers means that the first contact must wait until the node has asked the others about their lake.
+	awaitsPeers bool
 	// missing is set while the node reaches only some brokers of Kafka.
 	missing atomic.Pointer[missingBrokers]
 	// brokersChecked is set once the node has reached all running brokers, or has found that no other node does.

@@ -209,6 +209,9 @@ func (rec *Recorder) readHeartbeat(ctx context.Context) (h heartbeat, err error)
 // Admitted reports whether the node may run tasks: it has the right lake, or it reaches none, which its tasks will report.
 func (rec *Recorder) Admitted() bool { return rec.admitted.Load() }
 
+// Started returns a channel that is closed after the first round that has come to a result.
+func (rec *Recorder) Started() <-chan struct{} { return rec.started }
+
 // AwaitStart waits briefly for the first round, so that Problems is complete on a node that has just started.
 func (rec *Recorder) AwaitStart(ctx context.Context) {
 	select {
