@@ -42,6 +42,10 @@ func hideInURL(address string) string {
 
 // onlyReferences reports whether a value consists of references and of separators between them.
 func onlyReferences(value string) bool {
+	if strings.Contains(value, defaultMark) {
+		return false
+	}
+
 	rest := reference.ReplaceAllString(value, "")
 	return rest != value && strings.TrimFunc(rest, func(r rune) bool { return r == ':' || r == ',' || unicode.IsSpace(r) }) == ""
 }

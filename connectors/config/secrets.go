@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -34,6 +35,9 @@ type Secrets struct {
 	Lookup func(string) (string, bool)
 }
 
+// defaultMark precedes the default in ${env:NAME:-default}, which other programs accept. That default may be a secret.
+const defaultMark = ":-"
+
 // ownCredentials are variables that give access to the cluster itself. Anybody who may create connectors could
 // otherwise send them somewhere else, as a password.
 var ownCredentials = []string{"SLUICE_CATALOG_CREDENTIAL", "SLUICE_CATALOG_TOKEN", "SLUICE_CLUSTER_SECRET",
@@ -51,6 +55,11 @@ func (s Secrets) resolve(v string, seen map[string]string) (string, error) {
 	var first error
 	out := reference.ReplaceAllStringFunc(v, func(ref string) string {
 		m := reference.FindStringSubmatch(ref)
+		if name, _, hasDefault := strings.Cut(m[2], defaultMark); hasDefault && m[1] == "env" {
+			first = cmp.Or(first, fmt.Errorf("${env:%s} cannot have a default: remove it, and set the variable", name))
+			return ""
+		}
+
 		got, err := s.lookup(m[1], m[2])
 		if err != nil && first == nil {
 			first = fmt.Errorf("%s: %w", ref, err)

@@ -3,6 +3,7 @@ package smt
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -112,10 +113,16 @@ func newComputed(text string, hasKeys bool) (func(*connectors.Change) error, err
 	return (&computer{cols: cols, hasKeys: hasKeys}).apply, nil
 }
 
+var undeclared = regexp.MustCompile(`undeclared reference to '(\w+)'`)
+
 func mistakes(issues *cel.Issues) string {
 	var all []string
 	for _, e := range issues.Errors() {
 		all = append(all, fmt.Sprintf("line %d, column %d: %s", e.Location.Line(), e.Location.Column()+1, e.Message))
+	}
+
+	if unknown := undeclared.FindStringSubmatch(strings.Join(all, "")); unknown != nil {
+		all = append(all, "if you mean a column, write after."+unknown[1])
 	}
 	return strings.Join(all, "; ")
 }

@@ -104,6 +104,10 @@ func TestNewMaskOnExistingRows(t *testing.T) {
 			x.merge(row(2)...)
 			x.open("silver/t")
 			x.expect("with a newer row", 2, "values-readable")
+			if strings.HasPrefix(settings, "silver.columns.exclude") {
+				x.expect("perhaps after a mask", 2, "values-readable", "as hashes, where a mask applied")
+			}
+
 			var replaced []string
 			for info, err := range x.b.List(t.Context(), "silver/t/", "") {
 				x.must(err)

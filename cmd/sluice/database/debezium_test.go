@@ -75,6 +75,9 @@ var adviceCases = map[string][]string{
 		producer.override.ssl.key.password=${env:KEY}`, "^signal.consumer.sasl.jaas.config=<SASL_JAAS_CONFIG>",
 		"^signal.consumer.security.protocol=SASL_SSL", "^signal.consumer.ssl.key.password=${env:KEY}", "!.acks"},
 
+	"default of a reference": {"producer.override.security.protocol=SSL producer.override.ssl.key.password=${env:KEY:-hush}",
+		"^signal.consumer.ssl.key.password=<SSL_KEY_PASSWORD>", "!hush"},
+
 	"extracted key": {extractsKey, "^predicates=sluice_t\n", "pattern=shop-notifications|__debezium-heartbeat[.]shop\n",
 		"^transforms.t.negate=true", "^heartbeat.interval.ms", notCompared, "!database.user"},
 	"broken by heartbeats": {extractsKey + "heartbeat.interval.ms=5", "pattern=shop-notifications|__debezium-heartbeat[.]shop\n"},

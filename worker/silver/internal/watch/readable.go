@@ -258,6 +258,10 @@ func (wt *Watcher) findReadable(ctx context.Context) error {
 		rows = "both old and new rows, because a table without a key identifies its rows by all columns"
 	}
 
+	if slices.ContainsFunc(h.readable, func(column string) bool { return unlisted(m, column) }) {
+		rows += " (as hashes, where a mask applied)"
+	}
+
 	m.Unsaved = m.State.Findings.Put(state.Finding{
 		Kind:   kindReadable,
 		Values: h.readable,
