@@ -90,17 +90,11 @@ const (
 	EffectUnchecked     = "unchecked"
 )
 
-// RevealWarning begins the warning of a validation that a sink would show values which its existing tables hide.
-const RevealWarning = "hidden values become readable: "
-
-// UnknownColumnWarning begins the warning of a validation that a property refers to a column which no existing table has.
-const UnknownColumnWarning = "unknown column: "
-
-// NewRowsWarning begins the warning of a validation that a change makes the new rows of existing tables differ from the stored ones.
-const NewRowsWarning = "new rows only: "
-
-// OverriddenWarning begins the warning of a validation that a changed property does not apply to a topic, which has its own value.
-const OverriddenWarning = "overridden: "
-
-// ConflictNote begins the note of a validation that lists the existing tables which contradict a property.
-const ConflictNote = "Tables that conflict with this configuration are not updated until they are rebuilt: "
+// The beginnings of the texts of effects. NewRowsWarning is that of both filters and conversions.
+const (
+	RevealWarning        = "hidden values become readable: "
+	UnknownColumnWarning = "unknown column: "
+	NewRowsWarning       = "new rows only: "
+	OverriddenWarning    = "overridden: "
+	ConflictNote         = "Tables that conflict with this configuration are not updated until they are rebuilt: "
+)

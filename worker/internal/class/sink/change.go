@@ -138,7 +138,7 @@ func (c *tableCheck) findContradiction(table *delta.Snapshot) {
 		return
 	}
 
-	i := slices.IndexFunc(c.topics, func(t string) bool { return writes(c.old, t, c.SilverTable(t)) })
+	i := slices.IndexFunc(c.topics, c.hasWritten)
 	if i < 0 || c.old.LakeURL != c.LakeURL || silver.Fits(table, c.path, continuation.Inherit(c.old.For(c.topics[i]), c.path, table)) == nil {
 		c.misfit = misfit
 		c.table = table
@@ -173,9 +173,9 @@ func (c *tableCheck) findObstacle(ctx context.Context) error {
 	return err
 }
 
-// writes reports whether a configuration, which may be nil, merges a topic into the tables at a path.
-func writes(c *config.Sink, topic, path string) bool {
-	return c != nil && c.Reads(topic) && c.SilverTable(topic) == path
+// hasWritten reports whether the old configuration merges a topic into the same tables.
+func (r *review) hasWritten(topic string) bool {
+	return r.old != nil && r.old.Reads(topic) && r.old.SilverTable(topic) == r.SilverTable(topic)
 }
 
 // nextVersion returns what the next run of a table's task merges into, which is the new table during a rebuild. It is nil if the run will
@@ -235,7 +235,7 @@ func conflicts(all []*tableCheck) (out []config.Problem) {
 func (c *tableCheck) refusal(others bool) string {
 	text := fmt.Sprintf("the table %s %s, and cannot be rebuilt with this setting", c.path, c.misfit.Fact)
 	switch {
-	case !slices.ContainsFunc(c.topics, func(t string) bool { return writes(c.old, t, c.SilverTable(t)) }) || c.old.LakeURL != c.LakeURL:
+	case !slices.ContainsFunc(c.topics, c.hasWritten) || c.old.LakeURL != c.LakeURL:
 		text += ". The connector does not write it yet. To leave it as it is, add " +
 			notice.Command(c.own.Settings("silver.path", "${connector}/"+c.own.SilverPath)...)
 		if len(c.tables) == 1 && rebuild.IsRefusal(c.obstacle) {

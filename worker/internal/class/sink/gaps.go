@@ -2,7 +2,6 @@ package sink
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -241,11 +240,8 @@ func HasOwnSource(topic string, connectors []ownership.Connector) bool {
 // AcceptGaps implements class.GapAccepter.
 func (s *connector) AcceptGaps(ctx context.Context, n class.Node, key notice.Key) error {
 	topic := GapTopic(key)
-	table, err := n.Snapshot(ctx, s.LakeURL, s.ProgressTable(topic))
-	if errors.Is(err, delta.ErrNotTable) {
-		return nil
-	}
-	if err != nil {
+	table, err := s.opener(ctx, n)(s.ProgressTable(topic))
+	if table == nil {
 		return err
 	}
 	return bronze.AcceptGaps(ctx, table.Table(), openGaps(s.Sink, table, topic)[key])

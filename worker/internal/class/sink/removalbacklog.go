@@ -42,11 +42,8 @@ func (t removedTopic) readBacklog(ctx context.Context, n class.Node) (backlog, e
 
 func (t removedTopic) compareTables(ctx context.Context, n class.Node) (backlog, error) {
 	cfg := t.former.ForTopics(t.name)
-	stored, err := n.Snapshot(ctx, cfg.LakeURL, cfg.BronzeTable(t.name))
-	if errors.Is(err, delta.ErrNotTable) {
-		return backlog{}, nil
-	}
-	if err != nil {
+	stored, err := t.former.opener(ctx, n)(cfg.BronzeTable(t.name))
+	if stored == nil {
 		return backlog{}, err
 	}
 

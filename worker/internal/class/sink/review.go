@@ -87,7 +87,7 @@ func (r *review) addGroup(topics ...string) *topicGroup {
 }
 
 // isWritten reports whether the connector already writes the group's tables.
-func (g *topicGroup) isWritten() bool { return writes(g.old, g.topics[0], g.SilverTable(g.topics[0])) }
+func (g *topicGroup) isWritten() bool { return g.hasWritten(g.topics[0]) }
 
 func (g *topicGroup) markUnread(name string) {
 	g.hasUnread = true
@@ -187,12 +187,8 @@ func warning(kind, text string) config.Problem {
 
 // shortened keeps up to maxTables different problems of each kind, so that one kind cannot crowd out another.
 func shortened(problems []config.Problem) (kept []config.Problem) {
-	isSeen, counts, last := map[config.Problem]bool{}, map[string]int{}, map[string]int{}
-	for _, p := range problems {
-		if isSeen[p] {
-			continue
-		}
-		isSeen[p] = true
+	counts, last := map[string]int{}, map[string]int{}
+	for _, p := range distinct(problems) {
 		counts[p.Kind]++
 
 		if counts[p.Kind] <= maxTables {
@@ -211,17 +207,19 @@ func shortened(problems []config.Problem) (kept []config.Problem) {
 
 // listed joins the first maxTables different phrases, and counts the others.
 func listed(all []string, separator string) string {
-	var phrases []string
-	isSeen := map[string]bool{}
-	for _, phrase := range all {
-		if !isSeen[phrase] {
-			phrases = append(phrases, phrase)
-		}
-		isSeen[phrase] = true
-	}
-
+	phrases := distinct(all)
 	if len(phrases) > maxTables {
 		phrases = append(phrases[:maxTables], fmt.Sprintf("and %d more", len(phrases)-maxTables))
 	}
 	return strings.Join(phrases, separator)
+}
+
+// distinct returns the first occurrence of each item.
+func distinct[T comparable](all []T) []T {
+	isSeen := map[T]bool{}
+	return slices.DeleteFunc(slices.Clone(all), func(item T) bool {
+		isRepeat := isSeen[item]
+		isSeen[item] = true
+		return isRepeat
+	})
 }

@@ -27,7 +27,7 @@ func (r *review) sharedTaskWarnings(ctx context.Context) (warnings []config.Prob
 			return !of.HasManyTables() || !of.HasRawRecords() || r.Debezium.IsControlTopic(topic)
 		})
 
-		isGrowing := slices.ContainsFunc(topics, func(topic string) bool { return !writes(r.old, topic, path) })
+		isGrowing := slices.ContainsFunc(topics, func(topic string) bool { return !r.hasWritten(topic) })
 		if len(topics) > 1 && (isGrowing || config.MayConnect(ctx)) {
 			text := fmt.Sprintf("%d topics share one task, and so one node, because each record chooses its table in %s.", len(topics), path)
 			warnings = append(warnings, warning(restapi.EffectSharedTask, text+r.sharedTaskAdvice(ctx, path)))

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // This file decides where Sluice starts to read when it continues another writer's table. Offsets are *given* if the user has set them.
@@ -179,18 +180,15 @@ func (h *handover) givenOffsets(ctx context.Context, topics []kafka.Topic) (byTo
 
 // givenIn is like givenOffsets for one table, which need not exist.
 func (h *handover) givenIn(ctx context.Context, path, topic string) (map[int32]int64, error) {
-	t, err := delta.Open(ctx, h.lake, path)
-	if errors.Is(err, delta.ErrNotTable) {
-		return nil, nil
-	}
-	if err != nil {
+	t, err := layout.In(ctx, h.lake)(path)
+	if t == nil {
 		return nil, err
 	}
-	if path != h.cfg.ProgressTable(topic) && !slices.Contains(bronze.Writers(t.Cached(), topic), h.cfg.Name) {
+	if path != h.cfg.ProgressTable(topic) && !slices.Contains(bronze.Writers(t, topic), h.cfg.Name) {
 		return nil, nil
 	}
 
-	hasRead, err := hasRead(ctx, t.Cached())
+	hasRead, err := hasRead(ctx, t)
 	if err != nil {
 		return nil, err
 	}
@@ -198,7 +196,7 @@ func (h *handover) givenIn(ctx context.Context, path, topic string) (map[int32]i
 		return nil, refusef("the topic %s has already been read into %s, or its offsets there were moved back, so records could be stored "+
 			"twice: delete the connector, remove that table with sluice table drop, and begin again", topic, path)
 	}
-	return bronze.KafkaOffsets(t.Cached(), h.cfg.Name, topic), nil
+	return bronze.KafkaOffsets(t, h.cfg.Name, topic), nil
 }
 
 // hasRead reports whether anything but a request to set offsets has moved the progress in a table. If the first commits have expired, that

@@ -2,7 +2,6 @@ package rebuild
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -111,16 +110,13 @@ func newKeyChange(cfg *config.Sink) *keyChange {
 
 // read adds the changes that a topic in the bronze table at the path feed has for a silver table.
 func (k *keyChange) read(ctx context.Context, table *delta.Table, feed, topic string, dec connectors.Decoder) error {
-	t, err := delta.Open(ctx, table.Bucket(), feed)
-	if errors.Is(err, delta.ErrNotTable) {
-		return nil
-	}
-	if err != nil {
+	t, err := layout.In(ctx, table.Bucket())(feed)
+	if t == nil {
 		return err
 	}
 
 	all := bronze.PickOptions{Topic: topic, To: math.MaxInt64, Want: func(int32, int64) bool { return true }}
-	for found, err := range bronze.Pick(ctx, t.Cached(), dec, all) {
+	for found, err := range bronze.Pick(ctx, t, dec, all) {
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/rebuild"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
@@ -107,15 +108,12 @@ func (table *silverTable) isAppended() bool {
 // topics may have changed since, and the commands of earlier releases leave their request without asking a node.
 func (table *silverTable) checkBronze(ctx context.Context) error {
 	run := table.run
-	old, err := delta.Open(ctx, run.lake, table.path)
-	if errors.Is(err, delta.ErrNotTable) {
-		return nil
-	}
-	if err != nil {
+	old, err := layout.In(ctx, run.lake)(table.path)
+	if old == nil {
 		return err
 	}
 
-	restore := table.restoreOf(old.Cached())
+	restore := table.restoreOf(old)
 	if err := restore.Check(ctx); err != nil {
 		return err
 	}
