@@ -53,6 +53,7 @@ func (w *world) startAppending(ctx context.Context, cfg *config.Sink, topic, top
 		Due:         func(first time.Time) time.Time { return first },
 		NewDecoder:  func() (connectors.Decoder, error) { return decoderOf(cfg.For(topic)) },
 		NewScrubber: func() (*scrub.Scrubber, error) { return scrub.New(testFormats, cfg.For(topic)) },
+		Excluded:    scrub.Column{Names: cfg.For(topic).BronzeColumnsExclude},
 		Decisions:   decisions,
 		Sink:        cfg.For(topic),
 		Notices:     &w.notices,

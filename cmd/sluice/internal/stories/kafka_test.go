@@ -63,7 +63,10 @@ func (f *fixture) putEvents(args []string) {
 	}
 
 	if options["transaction"] != "" {
-		f.broker.Transaction("app", true, records...)
+		producer := f.broker.NewClient(kgo.TransactionalID("app"))
+		expect.NoError(f.t, producer.BeginTransaction())
+		expect.NoError(f.t, producer.ProduceSync(f.t.Context(), records...).FirstErr())
+		expect.NoError(f.t, producer.EndTransaction(f.t.Context(), kgo.TryCommit))
 		return
 	}
 	f.broker.Put(records...)

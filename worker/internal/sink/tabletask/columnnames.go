@@ -334,7 +334,9 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	text := fmt.Sprintf("%s refers to the column %q, which has not appeared in any table of the %s so far, so %s.",
 		x.written(), x.Column, of, effect)
 	advice := " Correct the name, then rebuild the tables that have the column to apply the setting to their existing rows."
-	if x.hides() && x.Setting != config.BronzeExcludeKey && sink.HasProtobufFile(x.cfg) && !n.run.isShared() {
+
+	hasBronze := slices.ContainsFunc(x.topics, func(topic string) bool { return layout.Of(n.run.cfg, topic).HasRawRecords() })
+	if hasBronze && x.hides() && x.Setting != config.BronzeExcludeKey && sink.HasProtobufFile(x.cfg) {
 		advice += " If only the Protobuf file lacks the field, bronze stores its values. To remove them, add the field and erase the column."
 	}
 
