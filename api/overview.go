@@ -37,6 +37,7 @@ type taskFigures struct {
 	P99Ms        int64  `json:"p99_ms"`
 	LastCommitMs int64  `json:"last_commit_ms"`
 	Expired      int64  `json:"expired_events,omitempty"`
+	Filtered     int64  `json:"filtered_events,omitempty"`
 	// Of all tasks of the connector on the node, with the first of them.
 	WritesADay  int64   `json:"store_writes_a_day"`
 	DollarsADay float64 `json:"store_dollars_a_day"`
@@ -73,7 +74,8 @@ func (s *Server) measured(ctx context.Context, connector string) map[ownership.T
 
 	for _, f := range s.Figures(ctx, connector) {
 		out[f.ID] = &taskFigures{f.Records, known(f.Lag), known(f.Rows), f.DeadLetters, f.Reason, f.P50Ms, f.P99Ms, f.LastCommitMs,
-			f.Expired, f.WritesADay, f.DollarsADay, f.BurstADay, f.CostLimit, f.Pace, f.CatalogDelayMs, f.Lag == ownership.LagUnmeasured}
+			f.Expired, f.Filtered, f.WritesADay, f.DollarsADay, f.BurstADay, f.CostLimit, f.Pace, f.CatalogDelayMs,
+			f.Lag == ownership.LagUnmeasured}
 	}
 	return out
 }

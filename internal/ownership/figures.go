@@ -11,6 +11,8 @@ type TaskFigures struct {
 	Records int64
 	// Expired counts those of the merged records that were left out, because they were already older than silver.retention.ms.
 	Expired int64
+	// Filtered counts the events of a topic that a filter has dropped on the node. The first of its partition tasks there reports them.
+	Filtered int64
 	// DeadLetters of the present run, and the most frequent Reason of them.
 	DeadLetters int64
 	Reason      string

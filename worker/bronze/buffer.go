@@ -24,6 +24,7 @@ type buffer struct {
 	firstOffset int64 // of the first row, or -1
 	endOffset   int64 // where the partition continues after this buffer
 	rowCount    int
+	filtered    int64 // events that a filter keeps out of silver
 
 	encoded      *encodedRows   // the first rows, if there were enough to encode them before the cut; otherwise nil
 	rows         *rows          // the other rows
@@ -223,6 +224,12 @@ func (p *Partition) addOne(buf *buffer, original *connectors.Record) error {
 		p.appender.stats.poison.Add(1)
 		if poison.Stage != connectors.StageTransform { // a record that only a transform refused has its ordinary row
 			changes = nil
+		}
+	}
+
+	for i := range changes {
+		if changes[i].Filtered && !isPoison {
+			buf.filtered++
 		}
 	}
 

@@ -419,6 +419,22 @@ func figureLines(tasks []live.Task, width int) (out []string) {
 		}
 	}
 
+	return append(out, filterLines(tasks, width)...)
+}
+
+// filterLines prints how many events of each topic a filter has dropped.
+func filterLines(tasks []live.Task, width int) (out []string) {
+	dropped := map[string]int64{}
+	for _, t := range tasks {
+		if t.Figures != nil && t.Figures.Filtered > 0 {
+			dropped[t.Topic] += t.Figures.Filtered
+		}
+	}
+
+	for _, topic := range slices.Sorted(maps.Keys(dropped)) {
+		text := fmt.Sprintf("  %s: events dropped by a filter since its tasks started: %s", topic, countText(dropped[topic]))
+		out = append(out, live.Wrap(text, "    ", width)...)
+	}
 	return out
 }
 

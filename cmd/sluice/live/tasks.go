@@ -33,6 +33,7 @@ type Figures struct {
 	P99Ms        int64  `json:"p99_ms"`
 	LastCommitMs int64  `json:"last_commit_ms"`
 	Expired      int64  `json:"expired_events,omitempty"`
+	Filtered     int64  `json:"filtered_events,omitempty"`
 	// What the connector's tasks on the node ask of the store, reported with the first of them.
 	WritesADay  int64   `json:"store_writes_a_day"`
 	DollarsADay float64 `json:"store_dollars_a_day"`

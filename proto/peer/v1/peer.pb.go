@@ -2675,8 +2675,10 @@ type TaskFigures struct {
 	Pace string `protobuf:"bytes,15,opt,name=pace,proto3" json:"pace,omitempty"`
 	// How long the connector's commits take to reach an Iceberg catalog.
 	CatalogDelayMs int64 `protobuf:"varint,16,opt,name=catalog_delay_ms,json=catalogDelayMs,proto3" json:"catalog_delay_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Events of the topic that a filter has dropped on the node, told with the first of its partition tasks.
+	Filtered      int64 `protobuf:"varint,17,opt,name=filtered,proto3" json:"filtered,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TaskFigures) Reset() {
@@ -2817,6 +2819,13 @@ func (x *TaskFigures) GetPace() string {
 func (x *TaskFigures) GetCatalogDelayMs() int64 {
 	if x != nil {
 		return x.CatalogDelayMs
+	}
+	return 0
+}
+
+func (x *TaskFigures) GetFiltered() int64 {
+	if x != nil {
+		return x.Filtered
 	}
 	return 0
 }
@@ -3019,7 +3028,7 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\vWorkRequest\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\"\"\n" +
 	"\fWorkResponse\x12\x12\n" +
-	"\x04body\x18\x01 \x01(\fR\x04body\"\xf8\x03\n" +
+	"\x04body\x18\x01 \x01(\fR\x04body\"\x94\x04\n" +
 	"\vTaskFigures\x12*\n" +
 	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x18\n" +
 	"\arecords\x18\x02 \x01(\x03R\arecords\x12!\n" +
@@ -3039,7 +3048,8 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"cost_limit\x18\x0e \x01(\x03R\tcostLimit\x12\x12\n" +
 	"\x04pace\x18\x0f \x01(\tR\x04pace\x12(\n" +
-	"\x10catalog_delay_ms\x18\x10 \x01(\x03R\x0ecatalogDelayMsB'Z%sluice.io/sluice/proto/peer/v1;peerv1b\x06proto3"
+	"\x10catalog_delay_ms\x18\x10 \x01(\x03R\x0ecatalogDelayMs\x12\x1a\n" +
+	"\bfiltered\x18\x11 \x01(\x03R\bfilteredB'Z%sluice.io/sluice/proto/peer/v1;peerv1b\x06proto3"
 
 var (
 	file_peer_v1_peer_proto_rawDescOnce sync.Once

@@ -247,6 +247,7 @@ func (r *Runner) figures(stats *Stats, connector string) []ownership.TaskFigures
 
 	out := []ownership.TaskFigures{}
 	counted := map[string]bool{}
+	seenTopics := map[topicKey]bool{}
 	for _, t := range stats.Tasks {
 		h := r.Letters.health.tasks[t.Task]
 		if h == nil || (connector != "" && t.Task.Connector != connector) {
@@ -257,7 +258,9 @@ func (r *Runner) figures(stats *Stats, connector string) []ownership.TaskFigures
 		if h.measure != nil {
 			h.measure(&f)
 		} else if t.Task.Kind == ownership.PartitionTask {
-			stats.ofPartitions(&f, h.task)
+			topic := topicKey{t.Task.Connector, t.Task.Topic}
+			stats.ofPartitions(&f, h.task, !seenTopics[topic])
+			seenTopics[topic] = true
 		} else {
 			stats.ofTables(&f, tables[t.Task])
 		}
@@ -278,13 +281,17 @@ func (r *Runner) figures(stats *Stats, connector string) []ownership.TaskFigures
 	return out
 }
 
-// ofPartitions sets the measurements of a partition task.
-func (s *Stats) ofPartitions(f *ownership.TaskFigures, task ownership.Task) {
+// ofPartitions sets the measurements of a partition task. isFirst means that it is the first one of its topic on this node.
+func (s *Stats) ofPartitions(f *ownership.TaskFigures, task ownership.Task, isFirst bool) {
 	t, ok := s.topic(f.ID.Connector, f.ID.Topic)
 	if !ok {
 		return
 	}
+
 	f.Records, f.Rows = t.Appended, t.Rows
+	if isFirst {
+		f.Filtered = t.filtered
+	}
 	if !t.LastCommit.IsZero() {
 		f.LastCommitMs = t.LastCommit.UnixMilli()
 	}

@@ -39,6 +39,8 @@ type TopicStats struct {
 	LastCommit time.Time
 	Trouble    string
 	Partitions []PartitionStats
+
+	filtered int64
 }
 
 // PartitionStats describes a partition.
@@ -458,6 +460,7 @@ func (r *Runner) ownStats() Stats {
 			Undecodable: a.Undecodable,
 			LastCommit:  a.LastCommit,
 			Trouble:     a.Trouble,
+			filtered:    a.Filtered,
 		}
 
 		x.Lag, x.Partitions = lag(k.connector, k.name, func(p PartitionStats) int64 { return p.Committed })
