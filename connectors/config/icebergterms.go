@@ -55,8 +55,6 @@ func (s *Sink) Reword(message string) string {
 // layoutTerms returns the pairs of old and new words for the layout of a table.
 func (t *translation) layoutTerms() []string {
 	pairs := []string{
-		"was not written with cdc.format=" + AppendFormat, "has one row for each key",
-		"was written with cdc.format=" + AppendFormat, "has one row for each record",
 		"cdc.format=" + AppendFormat, "upserts turned off",
 		"cdc.format=" + destination.UpsertFormat, "upserts turned on",
 		"cdc.format", "the " + idColumns + " or upsert mode",

@@ -156,9 +156,9 @@ func (m *Merger) checkAppends(snap *delta.Snapshot) error {
 		return nil
 	}
 
-	fact := "was not written with cdc.format=append"
+	fact := "has one row for each key rather than for each record"
 	if appended {
-		fact = "was written with cdc.format=append"
+		fact = "has one row for each record rather than for each key"
 	}
 	return &Misfit{"cdc.format", fact, fmt.Errorf("%w: %s %s: set cdc.format back, choose another silver.path, or rebuild the table "+
 		"(sluice table rebuild)", ErrConfig, m.Delta.URL(), fact)}

@@ -64,7 +64,7 @@ func TestFailedRebuildNeitherDropsNorConvertsNewEvents(t *testing.T) {
 		t.Run(key, func(t *testing.T) {
 			t.Parallel()
 			s := newFailedRebuild(t, key+"="+value+" silver.columns.computed={'ok':after.ok+'!'}")
-			s.until("connector notices visits", "conflicts with "+key)
+			s.until("connector notices visits", "conflicts with the current value of "+key)
 			s.run(0, "table rebuild silver/visits --cancel --yes")
 			s.awaitRows("silver/visits", 24)
 			s.wantMatches("zip LIKE '0%'", 18)

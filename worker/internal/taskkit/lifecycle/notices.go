@@ -33,7 +33,7 @@ type Blocker interface {
 
 // Cause implements Blocker.
 func (e SettingsConflict) Cause(path string) string {
-	return fmt.Sprintf("%s %s, which conflicts with %s", path, e.Fact, e.Setting)
+	return fmt.Sprintf("%s %s, which conflicts with the current value of %s", path, e.Fact, e.Setting)
 }
 
 func (e SettingsConflict) notice(t Table) notice.Notice {
