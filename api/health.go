@@ -139,6 +139,7 @@ func (s *Server) notices(r request) (answer, error) {
 		return answer{}, err
 	}
 	markAwaitedSnapshots(out, tasks)
+	s.adviseOnLetters(r.Context(), st.Name, out)
 	return ok(out)
 }
 

@@ -6,11 +6,14 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/restapi"
 )
 
 // Letters is a Lake that knows the states of dead letters. Errors that wrap ownership.ErrInvalid are the caller's.
@@ -121,6 +124,37 @@ func retryLetters(r request, lake Letters, c ownership.Connector, selected lette
 		return answer{status: http.StatusAccepted, body: out}, nil
 	}
 	return ok(out)
+}
+
+// adviceWait is how long a list of notices waits for the lake, before it keeps their general advice.
+const adviceWait = 2 * time.Second
+
+// adviseOnLetters gives the notices about dead letters the next step for the present configuration, which a stored notice cannot know.
+func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices []restapi.Notice) {
+	isAboutLetters := func(n restapi.Notice) bool { return n.Kind == "dead-letters" }
+	lake, can := s.Lake.(Letters)
+	if !can || !slices.ContainsFunc(notices, isAboutLetters) {
+		return
+	}
+	c, err := s.Cluster.Connector(connector)
+	if err != nil {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, adviceWait)
+	defer cancel()
+
+	report, err := lake.ListLetters(ctx, c, letter.Selection{State: letter.Open}, 0)
+	if err != nil {
+		return
+	}
+
+	for i, n := range notices {
+		if advice, ok := report.Advice[n.Table]; ok && isAboutLetters(n) {
+			notices[i].Text = strings.Replace(n.Text, letter.GeneralAdvice, advice.Text, 1)
+			notices[i].Repair = advice.Repair
+		}
+	}
 }
 
 // countLetters replaces the letters that tasks have counted since their start by the open ones.

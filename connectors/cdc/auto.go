@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/derived"
+	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/recordkey"
 )
 
@@ -92,26 +93,10 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 
 	if f.Format == "" {
 		a.noteFinding(rec, f)
-		if k := lacksKey(rec, a.opts); k != "" && f.Encoding != "registry" {
-			f.Why = fmt.Sprintf("the value has no column %q, which is listed in silver.keys. If the record is a change event in a format that was "+
-				"not detected, set cdc.format", k)
-			if key := keyText(rec); key != "" && !isText(key) {
-				f.Why += "; the record's key may have the column: " + recordkey.Advice(rec.Key)
-			}
+		if f.Encoding != "json" && f.Encoding != "json-schema" {
+			return dst, err
 		}
-
-		if f.Encoding == "json" || f.Encoding == "json-schema" {
-			if e, ok := connectors.IsPoison(err); ok && e.Class != connectors.ClassUnknown && f.Why == plainRecord+ifRows {
-				f.Why = "This record is not a whole change event: " + e.Reason + "." + ifRows
-			}
-			if strings.Contains(f.Why, "silver.keys") {
-				f.Why = a.withCommands(f.Why, rec.Topic)
-				err = nil // why it is not Debezium's would only hide the way out
-			}
-			return dst, &connectors.DecodeError{Class: connectors.ClassUnknown, Reason: f.Why, Err: err}
-		}
-
-		return dst, err
+		return dst, &connectors.DecodeError{Class: connectors.ClassUnknown, Reason: a.whyNoRow(rec, err)}
 	}
 
 	a.noteFinding(rec, f)
@@ -132,13 +117,24 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 	return d.Decode(dst, rec)
 }
 
-// withCommands adds the commands for the properties that some advice names.
-func (a *Auto) withCommands(advice, topic string) string {
-	advice = strings.TrimSuffix(advice, ".")
-	if strings.Contains(advice, "cdc.format=append") {
-		advice += ". To append this topic: " + a.opts.appendCommand(topic)
+// whyNoRow returns the reason of the dead letter for a JSON object in no known format, which the main format has refused with err.
+func (a *Auto) whyNoRow(rec *connectors.Record, err error) string {
+	if column := lacksKey(rec, a.opts); column != "" {
+		why := fmt.Sprintf("the value has no column %q, which is listed in silver.keys. If the record is a change event in a format that was "+
+			"not detected, set cdc.format", column)
+		if key := keyText(rec); key != "" && !isText(key) {
+			why += "; the record's key may have the column: " + recordkey.Advice(rec.Key)
+		}
+		return why
 	}
-	return advice + ". To set the key for this topic: " + a.opts.SetCommand(topic, "silver.keys", "COLUMNS")
+
+	if len(a.opts.KeyColumns()) > 0 {
+		return "the record is not a change event, and has no value in the columns of silver.keys"
+	}
+	if e, ok := connectors.IsPoison(err); ok && e.Class != connectors.ClassUnknown {
+		return letter.PartialEvent + ": " + e.Reason
+	}
+	return letter.PlainRecord
 }
 
 // note counts a record of the main format without parsing it again.

@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
+	"sluice.io/sluice/internal/letter"
 )
 
 // Finding describes the format of a record.
@@ -68,12 +69,6 @@ var detectNames = []string{"metadata", "specversion", "op", "source", "op_type",
 	"ts", "data", "__deleted", "__op", "schema", "payload", "tableChanges", "status", "id", "ts_ms", "aggregate_type", "reason", "before",
 	"after", "operationType", "ns",
 	"documentKey", "__crdb__", "_id", "scn", "row_id", "event_count", "additional_data", "op_ts", "old", "pkNames", "iodebeziumop"}
-
-// The cause and the way out for a record of no known format. It need not be JSON in Kafka, since a converter may have produced that.
-const (
-	plainRecord = "This is a plain record, not a change event."
-	ifRows      = " If each record is a row, set silver.keys and rebuild. To keep every record as an event, set cdc.format=append instead."
-)
 
 // controlEvent is the Finding.Why of transaction boundaries, schema changes, heartbeats and notifications.
 const controlEvent = "it has the members of a Debezium control event"
@@ -231,7 +226,7 @@ func (d *detector) detect(rec *connectors.Record) Finding {
 		begins(mDocID, `{"_id":{"$oid"`):
 		f.Format, f.Why = "mongodb", "it is an event of a MongoDB change stream, or a document"
 	default:
-		f.Why = plainRecord + ifRows
+		f.Why = letter.PlainRecord
 	}
 
 	return f

@@ -79,15 +79,6 @@ func (o *Options) SetCommand(topic, key, value string) string {
 	return notice.Command("sluice", "connector", "put", cmp.Or(o.Config["name"], "NAME"), "--patch", config.OverrideKey(topic, key)+"="+value)
 }
 
-// appendCommand returns the command that appends the events of a topic. If the connector reads no other, it sets the connector's format,
-// so that the properties for appended events can then be set for the connector, too.
-func (o *Options) appendCommand(topic string) string {
-	if strings.TrimSpace(o.Config["topics"]) != topic || o.OnlyTopic != "" {
-		return o.SetCommand(topic, "cdc.format", config.AppendFormat)
-	}
-	return notice.Command("sluice", "connector", "put", cmp.Or(o.Config["name"], "NAME"), "--patch", "cdc.format="+config.AppendFormat)
-}
-
 // OptionsOf returns the options in a connector's configuration.
 func OptionsOf(c *config.Sink) Options {
 	o := Options{

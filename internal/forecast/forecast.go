@@ -13,6 +13,7 @@ type Fate string
 // The fates of records.
 const (
 	Row        Fate = "row"
+	Update     Fate = "update"
 	Delete     Fate = "delete"
 	Skipped    Fate = "skipped"
 	DeadLetter Fate = "dead-letter"
@@ -32,6 +33,19 @@ type Group struct {
 	Topics  []string `json:"topics"`
 }
 
+// Topic is the result for one topic that has records.
+type Topic struct {
+	Name string `json:"name"`
+	// Rows counts the records whose fate is Row.
+	Rows int `json:"rows"`
+	// Summary names the format and the key, and counts the rows that remain. It is empty if no record has reached a table.
+	Summary string `json:"summary,omitempty"`
+	// AppendProperty is the property to set to append, if the records may be events that the sink would not keep.
+	AppendProperty string `json:"append_property,omitempty"`
+	// Approvals has the entries of columns.approved that keep the visible columns visible under review.
+	Approvals []string `json:"approvals,omitempty"`
+}
+
 // Forecast is the result for some topics of a sink.
 type Forecast struct {
 	// Topics are those that were sampled, and MoreTopics counts the sink's other ones.
@@ -41,7 +55,8 @@ type Forecast struct {
 	Records int     `json:"records"`
 	Rows    int     `json:"rows"`
 	Others  []Group `json:"others,omitempty"`
-	// Doubts are warnings about the columns of the rows.
+	ByTopic []Topic `json:"by_topic,omitempty"`
+	// Doubts are warnings about the keys and columns of the rows.
 	Doubts []string `json:"doubts,omitempty"`
 	// Problems says why topics could not be sampled.
 	Problems []string `json:"problems,omitempty"`
@@ -70,7 +85,7 @@ func (f *Forecast) Add(topic string, outcome Outcome) {
 	}
 }
 
-// Warnings returns the doubts, after a warning if there are records and none of them would become a row. f may be nil.
+// Warnings returns the doubts, after warnings if no record of the sink, or of a topic, would become a row. f may be nil.
 func (f *Forecast) Warnings() (warnings []string) {
 	if f == nil {
 		return nil
@@ -78,7 +93,41 @@ func (f *Forecast) Warnings() (warnings []string) {
 	if f.Records > 0 && f.Rows == 0 {
 		warnings = append(warnings, "no sampled record would become a row: "+strings.Join(f.reasons(), "; "))
 	}
+
+	for _, g := range f.Others {
+		if topics := f.emptiedBy(g); len(topics) > 0 {
+			warnings = append(warnings, "no sampled record of "+strings.Join(topics, ", ")+" would become a row: "+g.clause())
+		}
+	}
 	return append(warnings, f.Doubts...)
+}
+
+// emptiedBy returns the topics that a failure leaves without rows, while other topics have some.
+func (f *Forecast) emptiedBy(g Group) (topics []string) {
+	if f.Rows == 0 || (g.Fate != DeadLetter && g.Fate != Blocked) {
+		return nil
+	}
+
+	for _, topic := range f.ByTopic {
+		if topic.Rows == 0 && slices.Contains(g.Topics, topic.Name) {
+			topics = append(topics, topic.Name)
+		}
+	}
+	return topics
+}
+
+// Summaries returns those of the topics. f may be nil.
+func (f *Forecast) Summaries() (lines []string) {
+	if f == nil {
+		return nil
+	}
+
+	for _, topic := range f.ByTopic {
+		if topic.Summary != "" {
+			lines = append(lines, topic.Summary)
+		}
+	}
+	return lines
 }
 
 // Lines returns what Warnings does not say. f may be nil.
@@ -96,6 +145,8 @@ func (f *Forecast) Lines() (lines []string) {
 	if f.Rows > 0 {
 		lines = append(lines, f.reasons()...)
 	}
+	lines = append(lines, f.Summaries()...)
+
 	if f.MoreTopics > 0 {
 		lines = append(lines, fmt.Sprintf("%d of %d topics were sampled (%s); the others are empty, or beyond the limit",
 			len(f.Topics), len(f.Topics)+f.MoreTopics, strings.Join(f.Topics, ", ")))
@@ -103,9 +154,16 @@ func (f *Forecast) Lines() (lines []string) {
 	return append(lines, f.Problems...)
 }
 
+// reasons describes the groups that have no warning of their own.
 func (f *Forecast) reasons() (clauses []string) {
 	for _, g := range f.Others {
-		clauses = append(clauses, fmt.Sprintf("%d of the records in %s would %s", g.Records, strings.Join(g.Topics, ", "), g.Reason))
+		if len(f.emptiedBy(g)) == 0 {
+			clauses = append(clauses, g.clause())
+		}
 	}
 	return clauses
+}
+
+func (g Group) clause() string {
+	return fmt.Sprintf("%d of the records in %s would %s", g.Records, strings.Join(g.Topics, ", "), g.Reason)
 }

@@ -52,6 +52,8 @@ type Report struct {
 	Resolved  int64   `json:"resolved"`
 	Dismissed int64   `json:"dismissed"`
 	Groups    []Group `json:"groups"`
+	// Advice is by topic, for those whose next step is known.
+	Advice map[string]Advice `json:"advice,omitempty"`
 	// Table is the URL of the table that has the records.
 	Table string `json:"table"`
 }

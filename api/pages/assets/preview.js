@@ -7,8 +7,8 @@ const typingPause = 750; // in milliseconds; a sample contacts the broker, the l
 
 const muted = (text) => h("p", {class: "muted"}, text);
 
-// sinkPreview returns {element, update, prefer, verdict}. verdict() returns {pending, doubt}, where doubt is a clause about what the sample has
-// found wrong, if anything. changed is called when a sample has arrived.
+// sinkPreview returns {element, update, prefer, verdict}. verdict() returns {pending, doubt, approvals}. doubt is a clause about what the sample has
+// found wrong, if anything, and approvals has its visible columns as TOPIC.COLUMN. changed is called when a sample has arrived.
 export function sinkPreview(draft, changed) {
   const summary = h("div", {class: "group-list"}), details = h("div", {class: "group-list"});
   let topic = "", sampled = null, verdict = {}, timer = null;
@@ -46,8 +46,9 @@ export function sinkPreview(draft, changed) {
       const topics = listed && sample.more_topics > 0 ? listed : sample.topics;
       if (!topics.includes(topic)) topic = topics[0] ?? "";
 
-      verdict = {doubt: doubtAbout(sample)};
-      show(summary, counts(sample), sample.pace && h("p", {class: "muted"}, sample.pace.join(" ")), topics.length > 1 && chooser(topics));
+      verdict = {doubt: doubtAbout(sample), approvals: sample.by_topic?.flatMap((t) => t.approvals ?? [])};
+      show(summary, counts(sample), sample.by_topic?.map((t) => aboutTopic(t, draft)),
+        sample.pace && h("p", {class: "muted"}, sample.pace.join(" ")), topics.length > 1 && chooser(topics));
       loadRows();
     } catch (e) {
       if (signal.aborted) return;
@@ -71,7 +72,7 @@ export function sinkPreview(draft, changed) {
 
     try {
       const s = await ask("/sluice/v1" + at("topics", topic, "sample"), {method: "POST", body: config(), signal});
-      show(details, s.records > 0 ? [suggestions(s, draft), rows(s), otherRecords(s), newestRecord(topic, s)]
+      show(details, s.records > 0 ? [suggestions(topic, s, draft), rows(s), otherRecords(s), newestRecord(topic, s)]
         : muted(`${topic} has no records yet. Its table gets its columns from the first ones.`));
     } catch (e) {
       if (!signal.aborted) show(details, notice("The rows cannot be shown: " + e.message, "wait"));
@@ -100,19 +101,23 @@ function counts(sample) {
     sample.problems?.map((problem) => notice(problem, "wait"))];
 }
 
+const offer = (draft, text, key, value, label = `Set ${key}=${value}`) =>
+  h("div", {class: "row"}, h("span", {}, text), h("button", {type: "button", onclick: () => draft.set(key, value)}, label));
+
+const aboutTopic = (topic, draft) => [
+  topic.summary && h("p", {}, topic.summary + "."),
+  topic.append_property && offer(draft, `If each record of ${topic.name} is an event, such as a click, append it.`, topic.append_property, "append")];
+
 // suggestions returns the settings that a sample calls for, each with a button that sets that one property.
-function suggestions(s, draft) {
+function suggestions(topic, s, draft) {
   const config = draft.config(), appends = config["cdc.format"] === "append";
-  const offer = (text, key, value, label = `Set ${key}=${value}`) =>
-    h("div", {class: "row"}, h("span", {}, text), h("button", {type: "button", onclick: () => draft.set(key, value)}, label));
   const keepsBronze = Object.keys(config).some((key) => /(^|\.)(bronze\.|silver\.keys$|silver\.enabled$|columns\.new$)/.test(key));
-  const plain = !appends && s.preview.fates.some((f) => f.reason?.includes("cdc.format=append"));
   const typed = (column) => [config["silver.columns.types"], column + ":timestamp"].filter(Boolean).join(",");
   return [
-    plain && offer("If each record is an event, such as a click, append it. If it is the latest state of a row, set silver.keys below.", "cdc.format", "append"),
-    appends && !keepsBronze && offer("Without a bronze table, each event is stored only once, but the raw records are not kept.", "bronze.enabled", "false"),
-    !appends && s.columns && !s.key?.length && notice("These records have no key. If some columns identify a row, name them in silver.keys.", "wait"),
-    s.timestamps?.map((column) => offer(`The column ${column} contains times as text.`, "silver.columns.types", typed(column), `Make ${column} a timestamp`))];
+    appends && !keepsBronze && offer(draft, "Without a bronze table, each event is stored only once, but the raw records are not kept.", "bronze.enabled", "false"),
+    !appends && config[`topic.override.${topic}.cdc.format`] !== "append" && s.columns && !s.key?.length &&
+      notice("These records have no key. If some columns identify a row, name them in silver.keys.", "wait"),
+    s.timestamps?.map((column) => offer(draft, `The column ${column} contains times as text.`, "silver.columns.types", typed(column), `Make ${column} a timestamp`))];
 }
 
 const grid = (label, headings, lines) => h("div", {class: "scroll", tabindex: "0", role: "region", "aria-label": label},
@@ -133,7 +138,7 @@ function rows(s) {
 }
 
 function otherRecords(s) {
-  const others = s.preview.fates.filter((f) => f.fate !== "row");
+  const others = s.preview.fates.filter((f) => f.fate !== "row" && f.fate !== "update");
   const line = (f) => [f.partition, f.offset, f.detail ? "Dead letter: " + f.detail : `Such records would ${f.reason}.`];
   return others.length > 0 && h("details", {class: "sample-others", open: others.every((f) => f.detail)},
     h("summary", {}, `${count(others.length, "record")} without a row`), grid("Records without a row", ["Partition", "Offset", "Reason"], others.map(line)));

@@ -99,7 +99,8 @@ func (a *app) connectorCreate(client clientFunc) *cobra.Command {
 			}
 
 			d.Config["name"] = args[0]
-			a.warn(configReport{Warnings: sampleWarnings(cmd.Context(), r, d.Config)})
+			a.warn(configReport{Warnings: retryWarnings(cmd.Context(), r, args[0])})
+			a.warn(sampleReport(cmd.Context(), r, d.Config))
 			a.warn(early)
 			a.warnUnchecked(errEarly)
 			a.warnAbout(cmd.Context(), r, d.Config)
@@ -198,6 +199,8 @@ func (a *app) connectorPut(client clientFunc) *cobra.Command {
 			a.warnUnchecked(errEarly)
 			a.warn(configReport{Warnings: icebergRebuilds(args[0], before, info)})
 			a.warn(configReport{Warnings: reviewWarnings(cmd.Context(), r, args[0], config)})
+			a.warn(configReport{Warnings: retryWarnings(cmd.Context(), r, args[0])})
+
 			if patch {
 				a.warnAboutPatch(cmd.Context(), r, info, config)
 			} else {
@@ -308,16 +311,24 @@ func (a *app) connectorRestart(client clientFunc) *cobra.Command {
 func (a *app) connectorValidate(client clientFunc) *cobra.Command {
 	var file string
 	c := &cobra.Command{
-		Use:   "validate [key=value …]",
+		Use:   "validate [NAME] [key=value …]",
 		Short: "Check a configuration without creating anything",
 		Long: "Check a configuration without creating anything. For a sink, the node also tries the newest records of up to 10 topics,\n" +
-			"and reports how many would become rows, and why the others would not. The command prints no values of records.",
+			"and reports each topic's format and key, how many rows would remain, and what would happen to the other records.\n" +
+			"The command takes the arguments of create, and prints no values of records.",
 		Example: "  sluice connector validate -f shop-lake.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := client()
 			if err != nil {
 				return err
 			}
+
+			name := ""
+			if len(args) > 0 && !strings.Contains(args[0], "=") && (len(args) > 1 || file != "") {
+				name = args[0]
+				args = args[1:]
+			}
+
 			d, err := a.readConfig(file, args)
 			if err != nil {
 				return err
@@ -327,9 +338,7 @@ func (a *app) connectorValidate(client clientFunc) *cobra.Command {
 			if config["connector.class"] == "" {
 				config["connector.class"] = "LakehouseSink"
 			}
-			if config["name"] == "" {
-				config["name"] = "unnamed" // a configuration is valid under any name
-			}
+			config["name"] = cmp.Or(name, config["name"], "unnamed") // a configuration is valid under any name
 
 			report, err := validate(cmd.Context(), r, config, "&sample=true")
 			if err != nil {

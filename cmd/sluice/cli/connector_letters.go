@@ -43,13 +43,18 @@ func (l lettersRequest) command(flag string) string {
 	return notice.Command(append(words, flag)...)
 }
 
+// stopsAtLetters reports whether the connector is known to have errors.tolerance=none.
+func (l lettersRequest) stopsAtLetters(ctx context.Context) bool {
+	var config map[string]string
+	_, err := l.client.do(ctx, "GET", connectorPath(l.connector, "/config"), nil, &config)
+	return err == nil && config["errors.tolerance"] == "none"
+}
+
 // applyCommand returns the command that applies the letters. A task that has stopped at one cannot retry it, and reads the record again
 // when it restarts.
 func (l lettersRequest) applyCommand(ctx context.Context) string {
-	var config map[string]string
 	var st connectorStatus
-	_, err := l.client.do(ctx, "GET", connectorPath(l.connector, "/config"), nil, &config)
-	if err == nil && config["errors.tolerance"] == "none" {
+	if l.stopsAtLetters(ctx) {
 		_, _ = l.client.do(ctx, "GET", connectorPath(l.connector, "/status"), nil, &st) // without it, the usual advice is given
 	}
 
@@ -60,6 +65,24 @@ func (l lettersRequest) applyCommand(ctx context.Context) string {
 	}
 
 	return l.command("--retry")
+}
+
+// retryWarnings returns a warning if a connector has open letters, because a new configuration does not apply them by itself.
+func retryWarnings(ctx context.Context, r *restClient, connector string) []string {
+	ctx, cancel := context.WithTimeout(ctx, sampleWait)
+	defer cancel()
+
+	l := lettersRequest{client: r, connector: connector}
+	var report letter.Report
+	if err := l.do(ctx, "GET", "", &report); err != nil { // The change has succeeded, and the status shows the letters too.
+		return nil
+	}
+
+	if report.Open == 0 || l.stopsAtLetters(ctx) { // The change restarts a task that has stopped, which then reads its record again.
+		return nil
+	}
+	return []string{fmt.Sprintf("earlier records are still dead letters (%s). If this configuration corrects their cause, run `%s`",
+		countText(report.Open), l.command("--retry"))}
 }
 
 func (a *app) connectorLetters(client clientFunc) *cobra.Command {
@@ -127,6 +150,11 @@ func (a *app) listLetters(ctx context.Context, l lettersRequest) error {
 		out = append(out, "", fmt.Sprintf("%s %s in %s (stage %s)", countText(g.Count), g.State, g.Topic, g.Stage), "  "+oneLine(g.Reason))
 		if records != "" {
 			out = append(out, live.Wrap("  records: "+records, "    ", a.size().Width)...)
+		}
+
+		if advice, ok := report.Advice[g.Topic]; ok && g.State == letter.Open && letter.IsPlain(g.Reason) {
+			out = append(out, "  "+advice.Text)
+			out = append(out, indented(indented(strings.Split(advice.Repair, "\n")))...)
 		}
 	}
 

@@ -27,8 +27,9 @@ func TestASampleWithoutRowsIsTheFirstWarning(t *testing.T) {
 	expect.Equal(t, first, "warning: no sampled record would become a row: 1 of the records in t would be dead letters")
 	wantParts(t, rest, "readable: mail", "shop was created")
 
-	wantParts(t, n.run(t, exitOK, "connector validate topics=t"), "sample: 0 of 1 records would become rows valid")
+	wantParts(t, n.run(t, exitOK, "connector validate shop topics=t"), "sample: 0 of 1 records would become rows valid")
 	expect.Contains(t, n.queries[validationRoute], "sample=true")
+	expect.Contains(t, n.bodies[validationRoute], `"name":"shop"`)
 }
 
 func TestASlowSampleDoesNotDelayARegistration(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/restapi"
 )
 
@@ -83,7 +85,10 @@ func earlyWarnings(ctx context.Context, r *restClient, name string, update map[s
 
 		warnings = append(warnings, effect.Text)
 		if effect.Kind == restapi.EffectFilter { // Only records can show that a filter fails.
-			warnings = append(warnings, askForSample(ctx, r, next, "&connector="+url.QueryEscape(name))...)
+			warnings = append(warnings, askForSample(ctx, r, next, "&connector="+url.QueryEscape(name)).Warnings()...)
+		}
+		if effect.Kind == restapi.EffectConflict {
+			remarks = append(remarks, "`"+notice.Command("sluice", "connector", "status", name)+"` shows the commands that rebuild them")
 		}
 	}
 
@@ -99,16 +104,22 @@ func (a *app) warnUnchecked(err error) {
 // sampleWait is how long a command waits for the sample of a sink that it has already created.
 const sampleWait = 3 * time.Second
 
-// sampleWarnings returns the warnings about the newest records of a sink. It returns none if the sample is late.
-func sampleWarnings(ctx context.Context, r *restClient, props map[string]string) []string {
+// sampleReport returns what the newest records of a new sink would become.
+func sampleReport(ctx context.Context, r *restClient, props map[string]string) configReport {
 	if props["topics"]+props["topics.regex"] == "" { // It is not a sink.
-		return nil
+		return configReport{}
 	}
-	return askForSample(ctx, r, props, "")
+
+	sample := askForSample(ctx, r, props, "")
+	report := configReport{Warnings: sample.Warnings()}
+	for _, summary := range sample.Summaries() {
+		report.remarks = append(report.remarks, "sample: "+summary)
+	}
+	return report
 }
 
-// askForSample is sampleWarnings with further parameters of the request.
-func askForSample(ctx context.Context, r *restClient, props map[string]string, query string) []string {
+// askForSample returns the forecast for a sink, or nil if that is late. query has further parameters of the request.
+func askForSample(ctx context.Context, r *restClient, props map[string]string, query string) *forecast.Forecast {
 	ctx, cancel := context.WithTimeout(ctx, sampleWait)
 	defer cancel()
 
@@ -116,5 +127,5 @@ func askForSample(ctx context.Context, r *restClient, props map[string]string, q
 	if err != nil {
 		return nil
 	}
-	return report.Sample.Warnings()
+	return report.Sample
 }

@@ -70,6 +70,8 @@ func TestExploreTopics(t *testing.T) {
 		{"PUT", validate + "&sample=true", sink("topics", "orders,visits"), 200, `"records":3,"rows":1,`},
 		{"POST", "/sluice/v1/topics/weights/sample", sink("cdc.format", "append", "value.converter", "io.confluent.connect.avro.AvroConverter",
 			"value.converter.schema.registry.url", schemas.URL), 200, `"rows":[["42"`},
+		{"PUT", validate + "&sample=true", sink("topics", "weights", "cdc.format", "auto", "silver.keys", "kg", "value.converter",
+			"AvroConverter", "value.converter.schema.registry.url", schemas.URL), 200, "weights (format: plain rows; key: kg)"},
 		{"GET", "/sluice/v1/tables", "", 200, "[]"},
 	} {
 		if got := n.call(x.method, x.path, x.body, x.status); !strings.Contains(got, x.want) {

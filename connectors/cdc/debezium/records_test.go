@@ -214,7 +214,7 @@ func TestTheFormsOfAKey(t *testing.T) {
 		{"an object ID", recordWith(`{"_id":{"$oid":"65a1b2c3d4e5f60718293a4b"}}`, ""), "tombstone key(_id=65a1b2c3d4e5f60718293a4b)"},
 		{"a wrong value", recordWith(embed(bytesRow+"}", `{"id":true}`), ""), "dead: column id"},
 		{"text", recordWith("A-17", ""), "dead: the key is not JSON"},
-		{"the way out", recordWith("A-17", ""), "dead: topic.override.topic.silver.keys=COLUMNS"},
+		{"the way out", recordWith("A-17", ""), "dead: silver.keys names the columns"},
 
 		{"a header gets the key's schema", moved(typed, `{"id":"AQM="}`), "tombstone key(id=0102) old(id=0103)"},
 		{"a key without a schema", moved(`{"id":"AQI="}`, `{"id":"AQM="}`), "tombstone key(id=AQI=) old(id=AQM=)"},

@@ -57,9 +57,6 @@ func (d *Decoder) named(key connectors.Row, rec *connectors.Record, err error) (
 					": text), and silver.keys names the columns that identify a row, regardless of the record key"
 			}
 
-			if e, ok := connectors.IsPoison(err); ok {
-				e.Reason += ": " + d.options.SetCommand(rec.Topic, "silver.keys", "COLUMNS")
-			}
 			return key, err
 		}
 

@@ -443,14 +443,13 @@ func TestKeyChangesAreUpdates(t *testing.T) {
 	}
 }
 
-// The error for a record that auto does not recognise names the settings that help.
-func TestUnknownFormatErrorNamesTheFix(t *testing.T) {
+// The error for a record that auto does not recognise is stored, so it has no command that could become outdated.
+func TestUnknownFormatErrorNamesOnlyTheCause(t *testing.T) {
 	t.Parallel()
 	for _, r := range []connectors.Record{event("A-1", `{"a":1}`), event("", `{"id":1,"v":2}`),
 		event(`{"id":1}`, `{"kind":"changed","row":{"id":1}}`)} {
 		got := reported(t, "auto", "", r)
-		if !strings.Contains(got, "This is a plain record, not a change event. If each record is a row, set silver.keys and rebuild.") ||
-			!strings.Contains(got, "silver.keys=COLUMNS") || strings.Contains(got, "Debezium") {
+		if !strings.Contains(got, "This is a plain record") || strings.Contains(got, "sluice") || strings.Contains(got, "Debezium") {
 			t.Errorf("%s: %s", r.Value, got)
 		}
 	}

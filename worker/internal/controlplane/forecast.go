@@ -57,10 +57,18 @@ func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *
 		for _, verdict := range runs[i].Verdicts {
 			result.Add(topic.Name, verdict.Outcome)
 		}
+
+		if len(runs[i].Verdicts) > 0 {
+			runs[i].Topic.Approvals = approvals(cfg, runs[i])
+			result.ByTopic = append(result.ByTopic, runs[i].Topic)
+		}
+		if runs[i].MayLoseEvents {
+			result.Doubts = append(result.Doubts, cs.replacedRecords(cfg, runs[i]))
+		}
 	}
 
 	if result.MoreTopics == 0 { // Otherwise a name may be meant for one of the other topics.
-		result.Doubts = unmatchedNames(cfg, result.Topics, runs)
+		result.Doubts = append(result.Doubts, unmatchedNames(cfg, result.Topics, runs)...)
 	}
 	result.Doubts = append(result.Doubts, rescuedValues(result.Topics, runs)...)
 	return result, nil

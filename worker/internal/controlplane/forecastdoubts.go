@@ -7,16 +7,76 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/approval"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/sink/dryrun"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
-// unmatchedNames returns a warning for each masked or excluded name that no sampled row has. A running sink reports that too, but only
-// after it has stored the values that a misspelled name was meant to hide. runs has the result for each topic.
+// replacedRecords returns the warning for a run that may lose events.
+func (cs *Connectors) replacedRecords(cfg *config.Sink, run dryrun.Result) string {
+	topic := run.Topic.Name
+	setting := run.Topic.AppendProperty + "=" + config.AppendFormat
+	fix := "set " + setting
+
+	// A sink that exists is merging these records already.
+	if _, err := cs.Cluster.Connector(cfg.Name); err == nil && !layout.Of(cfg, topic).HasManyTables() {
+		command := notice.Command("sluice", "table", "rebuild", cfg.SilverTable(topic), "--connector", cfg.Name, "--yes", setting)
+		fix = "wait until the table exists, and run `" + command + "`"
+	}
+	return fmt.Sprintf("some records in %s share a key, and the table keeps only the latest of them. That is right if they are states "+
+		"of a row. If they are events, such as clicks, %s to keep them all", topic, fix)
+}
+
+// approvals returns forecast.Topic.Approvals.
+func approvals(cfg *config.Sink, run dryrun.Result) (patterns []string) {
+	if run.Table == nil {
+		return nil
+	}
+
+	policy := hiding.PolicyOf(cfg.For(run.Topic.Name), run.Topic.Name)
+	columns := sampledColumns(run)
+	for _, column := range columns {
+		if policy.Naming(column, columns) == "" && approval.IsLiteral(column) && !slices.Contains(run.Held, column) {
+			patterns = append(patterns, approval.Pattern(run.Topic.Name, column))
+		}
+	}
+	return patterns
+}
+
+const partitionKey = "silver.partition.by"
+
+// unmatchedEffects says what follows if one of these properties names a column that does not exist.
+var unmatchedEffects = map[string]string{
+	config.MaskKey:            "it may hide nothing",
+	config.ExcludeKey:         "it may hide nothing",
+	config.RetentionColumnKey: "rows may never expire",
+	partitionKey:              "it may partition nothing",
+	sortorder.Key:             "it may sort nothing",
+}
+
+// namedColumns returns the columns that the properties of a topic name.
+func namedColumns(cfg *config.Sink) map[string][]string {
+	lists := sink.ColumnSettings(cfg)
+	for _, entry := range cfg.PartitionEntries() { // ColumnSettings has them only for appended tables.
+		column, _ := smt.PartitionSource(entry)
+		lists[partitionKey] = append(lists[partitionKey], column)
+	}
+
+	maps.DeleteFunc(lists, func(property string, _ []string) bool { return cfg.Raw[property] == "" })
+	return lists
+}
+
+// unmatchedNames returns a warning for each name in a property that no sampled row has. A running sink reports that too, but only after it
+// has stored rows, and the values that a misspelled name was meant to hide. runs has the result for each topic.
 func unmatchedNames(cfg *config.Sink, topics []string, runs []dryrun.Result) (warnings []string) {
-	for _, property := range []string{config.MaskKey, config.ExcludeKey} {
+	for _, property := range slices.Sorted(maps.Keys(unmatchedEffects)) {
 		isMatched := map[string]bool{}
 		for i, topic := range topics {
 			columns := sampledColumns(runs[i])
@@ -24,7 +84,7 @@ func unmatchedNames(cfg *config.Sink, topics []string, runs []dryrun.Result) (wa
 				continue
 			}
 
-			lists := hiding.ByProperty(cfg.For(topic))
+			lists := namedColumns(cfg.For(topic))
 			columns = append(columns, lists[config.BronzeExcludeKey]...) // These were removed before the records were decoded.
 			for _, name := range lists[property] {
 				isMatched[name] = isMatched[name] || spelling.Covers(columns, name) || spelling.Touches(columns, name)
@@ -33,8 +93,8 @@ func unmatchedNames(cfg *config.Sink, topics []string, runs []dryrun.Result) (wa
 
 		for _, name := range slices.Sorted(maps.Keys(isMatched)) {
 			if !isMatched[name] {
-				warnings = append(warnings, fmt.Sprintf("%s lists %q, but no sampled record has that column, so it may hide nothing: check the "+
-					"spelling", property, name))
+				warnings = append(warnings, fmt.Sprintf("%s lists %q, but no sampled record has that column, so %s: check the spelling",
+					property, name, unmatchedEffects[property]))
 			}
 		}
 	}
@@ -54,7 +114,7 @@ func sampledColumns(run dryrun.Result) []string {
 		}
 	}
 
-	return slices.Collect(maps.Keys(columns))
+	return slices.Sorted(maps.Keys(columns))
 }
 
 // rescuedValues returns a warning for each topic whose rows have values that do not fit their columns.

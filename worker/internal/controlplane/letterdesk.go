@@ -91,6 +91,7 @@ func (d *DeadLetters) ListLetters(ctx context.Context, c ownership.Connector, s 
 
 	report := l.Report(s, limit)
 	report.Table = table
+	report.Advice = d.advise(ctx, c, report.Groups)
 	return report, nil
 }
 

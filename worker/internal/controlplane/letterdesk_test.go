@@ -126,3 +126,30 @@ func TestASinkInheritsTheLettersOfTheFormerWritersOfItsTables(t *testing.T) {
 		expect.Equal(t, expect.Must(l.desk().DismissLetters(t.Context(), l.All[0], openIn())), 2, settings)
 	}
 }
+
+func TestAdviceFollowsTheConfigurationAndNotTheStoredReason(t *testing.T) {
+	t.Parallel()
+
+	const storedByRelease09 = "This is a plain record, not a change event. If each record is a row, set silver.keys and rebuild. To keep " +
+		"every record as an event, set cdc.format=append instead. To append this topic: sluice connector put old --patch cdc.format=append"
+	const put, retry = "sluice connector put s --patch topic.override.plain.cdc.format=append\n", "sluice connector letters s --topic "
+	pasted := map[string]string{"plain": put + retry + "plain --retry\n", "keyed": retry + "keyed --retry", "changes": ""}
+
+	l := newLakehouse(t)
+	cfg := l.sink("s", "cdc.format=auto topic.override.keyed.silver.keys=id", "plain", "keyed", "changes")
+	l.merge(cfg, "changes", insertOf(1, `"n":1`))
+
+	box := deadletter.New(deadletter.Options{Connector: "s", Bucket: l.lake, Tables: commit.NewTables(nil)})
+	for topic := range pasted {
+		dead := connectors.DeadLetter{Record: &connectors.Record{Topic: topic}, Connector: "s", Reason: storedByRelease09}
+		expect.NoError(t, box.Write(t.Context(), []connectors.DeadLetter{dead}, nil))
+	}
+
+	report := expect.Must(l.desk().ListLetters(t.Context(), l.All[0], openIn(), 0))
+	expect.Equal(t, len(report.Advice), len(pasted))
+	for _, g := range report.Groups {
+		commands, _, _ := strings.Cut(report.Advice[g.Topic].Repair, "#")
+		expect.Equal(t, commands, pasted[g.Topic])
+		expect.Equal(t, g.Reason, letter.PlainRecord)
+	}
+}

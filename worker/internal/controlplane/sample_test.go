@@ -186,16 +186,57 @@ func TestAForecastWarnsOfMistakenSettings(t *testing.T) {
 
 	const mask = "silver.columns.mask.salt=s silver.columns.mask="
 	for settings, want := range map[string]string{
-		mask + "tzz":                   `silver.columns.mask lists "tzz"`,
-		"silver.columns.exclude=pim":   `silver.columns.exclude lists "pim"`,
-		"silver.columns.types=tz:long": "some values in a do not fit",
-		"cdc.format=append":            "set value.converter to AvroConverter",
-		"cdc.format=auto":              "set value.converter to AvroConverter",
+		mask + "tzz":                     `silver.columns.mask lists "tzz"`,
+		"silver.columns.exclude=pim":     `silver.columns.exclude lists "pim"`,
+		"silver.columns.types=tz:long":   "some values in a do not fit",
+		"silver.partition.by=day(stamp)": `silver.partition.by lists "stamp"`,
+		"silver.sort.by=m":               `silver.sort.by lists "m"`,
+		"cdc.format=auto silver.keys=n silver.partition.by=day(stamp)": `silver.partition.by lists "stamp"`,
+		"cdc.format=append": "set value.converter to AvroConverter",
+		"cdc.format=auto":   "set value.converter to AvroConverter",
 	} {
 		expect.Contains(t, l.forecast(l.sink("s", settings, "a", "b", "c")), want, settings)
 	}
 
-	for _, settings := range []string{mask + "TZ,home.zip", "silver.columns.exclude=pin", "bronze.columns.exclude=pin"} {
-		expect.Equal(t, l.forecast(l.sink("s", settings, "a", "b")), "2 of 2 records would become rows", settings)
+	for _, settings := range []string{mask + "TZ,home.zip", "silver.columns.exclude=pin", "bronze.columns.exclude=pin", "silver.sort.by=n"} {
+		first, _, _ := strings.Cut(l.forecast(l.sink("s", settings, "a", "b")), "\n")
+		expect.Equal(t, first, "2 of 2 records would become rows", settings)
 	}
+}
+
+func TestAForecastWarnsOnlyOfTopicsThatMayLoseRecords(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	b := l.startBroker()
+	expect.NoError(t, b.CreateTopic("compacted", 2, map[string]string{"cleanup.policy": "compact"}))
+	for _, topic := range []string{"changes", "chosen", "clicks", "deleted", "heartbeats", "ids", "plain"} {
+		b.Topic(topic, 2)
+	}
+
+	for i := range 5 {
+		user := int32(i % 2)
+		key, row := fmt.Sprintf(`{"user":%d}`, user), fmt.Sprintf(`{"user":%d,"page":"/%d","email":"e"}`, user, i)
+		for _, topic := range []string{"chosen", "clicks", "compacted", "deleted"} {
+			b.Put(broker.Rec(topic, user, key, row))
+		}
+		b.Put(broker.Rec("changes", user, key, insertOf(i+1, fmt.Sprint(`"user":`, user))), broker.Rec("ids", 0, `{"id":1}`, row),
+			broker.Rec("plain", user, "", row), broker.Rec("heartbeats", 0, `{"serverName":"d"}`, `{"ts_ms":1}`))
+	}
+
+	b.Put(broker.Rec("deleted", 0, `{"user":0}`, ""))
+
+	cfg := l.sink("s", "cdc.format=auto topic.override.chosen.silver.keys=user silver.columns.mask=email silver.columns.mask.salt=s", ".*")
+	f := expect.Must(l.Answers.Forecast(t.Context(), formats.Default(), cfg))
+	warnings := f.Warnings()
+	expect.Equal(t, len(warnings), 2, warnings)
+	expect.Contains(t, warnings[0], "no sampled record of plain would become a row")
+	expect.Contains(t, warnings[0], "set topic.override.plain.cdc.format=append")
+	expect.Contains(t, warnings[1], "`sluice table rebuild silver/clicks --connector s --yes topic.override.clicks.cdc.format=append`")
+
+	lines := strings.Join(f.Lines(), "\n")
+	expect.Contains(t, lines, "changes (format: debezium; key: user): 5 records would leave 2 rows\n")
+	expect.Contains(t, lines, "clicks (format: plain rows; key: user): 5 records would leave 2 rows\n")
+	expect.Contains(t, lines, "deleted (format: plain rows; key: user): 6 records would leave 1 row\n")
+	expect.Prints(t, f.ByTopic[2].Approvals, "[clicks.page clicks.user]")
 }

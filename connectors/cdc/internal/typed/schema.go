@@ -215,7 +215,7 @@ func compile(n *node, depth int, left *int) (*Type, error) {
 			return nil, err
 		}
 	default:
-		return nil, fmt.Errorf("connect schema: unknown type %q of %q", n.Type, n.Field)
+		return nil, unknownType(n.Field, n.Type)
 	}
 
 	if c, ok := temporal[n.Name]; ok && t.conv == convInt {
@@ -389,4 +389,16 @@ func quote(name string) string {
 
 	b.WriteByte('"')
 	return b.String()
+}
+
+// unknownType returns the error for a type that Kafka Connect does not have. field is empty for the whole schema, and for elements.
+func unknownType(field, name string) error {
+	subject, fault := "it", `has no "type"`
+	if field != "" {
+		subject = fmt.Sprintf("its field %q", field)
+	}
+	if name != "" {
+		fault = fmt.Sprintf("has the unknown type %q", name)
+	}
+	return fmt.Errorf(`%s %s. Have the producer send a Kafka Connect schema, or only the contents of "payload"`, subject, fault)
 }

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/privacy/bans"
@@ -48,6 +49,8 @@ type Verdict struct {
 	Changes []connectors.Change
 	// Detail is the full reason of a dead letter, which may quote Record.
 	Detail string
+
+	isPlain bool // it is a dead letter that cdc.format=append would accept
 }
 
 // Result is the result of a dry run.
@@ -56,6 +59,11 @@ type Result struct {
 	Verdicts []Verdict
 	// Table is the silver table that has received the last row, or nil.
 	Table *Table
+	// Held has the held columns of all tables.
+	Held  []string
+	Topic forecast.Topic
+	// MayLoseEvents means that records replace each other, although nothing shows that they are states of a row.
+	MayLoseEvents bool
 }
 
 // spareBytes limits the buffers that the merges of a run reuse.
@@ -93,6 +101,10 @@ func Run(ctx context.Context, o Options, records []connectors.Record) (result Re
 		result.Verdicts = append(result.Verdicts, verdict)
 	}
 
+	if err := r.summarize(ctx, &result); err != nil {
+		return Result{}, err
+	}
+
 	// A raw record, or a reason that quotes it, would show what the rows hide.
 	if r.hidesColumns() {
 		for i := range result.Verdicts {
@@ -101,6 +113,9 @@ func Run(ctx context.Context, o Options, records []connectors.Record) (result Re
 		}
 	}
 
+	for _, table := range r.tables {
+		result.Held = append(result.Held, table.Held...)
+	}
 	result.Table = r.last
 	return result, nil
 }
@@ -200,10 +215,10 @@ func await(ctx context.Context, missing connectors.Awaited) error {
 	return nil
 }
 
-func (r *rehearsal) refuse(record *connectors.Record, letter connectors.DeadLetter) Verdict {
-	verdict := Verdict{Outcome: refusal(r.Config, letter), Record: record}
-	if !isPlainEvent(letter) { // That reason only adds commands for a sink that exists.
-		verdict.Detail = letter.Reason
+func (r *rehearsal) refuse(record *connectors.Record, dead connectors.DeadLetter) Verdict {
+	verdict := Verdict{Outcome: refusal(r.Config, r.Topic.Name, dead), Record: record, isPlain: letter.IsPlain(dead.Reason)}
+	if !verdict.isPlain { // The outcome says more than that reason.
+		verdict.Detail = dead.Reason
 	}
 	return verdict
 }
@@ -234,15 +249,19 @@ func (r *rehearsal) merge(ctx context.Context, record *connectors.Record, change
 			return Verdict{}, err
 		}
 
+		rowsBefore := table.rows()
 		merged, err := table.merge(ctx, byTable[path])
 		if conflict, ok := errors.AsType[*silver.Conflict](err); ok {
 			return Verdict{Outcome: blockedBy(conflict)}, nil
 		}
+		if errors.Is(err, silver.ErrPartition) {
+			return Verdict{Outcome: blocked("silver.partition.by does not fit their columns"), Changes: changes}, nil
+		}
 		if err != nil {
 			return Verdict{}, err
 		}
-		if letter, isRefused := table.letters[record.EventID()]; isRefused {
-			return r.refuse(record, letter), nil
+		if dead, isRefused := table.letters[record.EventID()]; isRefused {
+			return r.refuse(record, dead), nil
 		}
 
 		for i := range byTable[path] {
@@ -250,6 +269,10 @@ func (r *rehearsal) merge(ctx context.Context, record *connectors.Record, change
 			if outcome == becomesRow {
 				r.last = table
 			}
+			if outcome == becomesRow && rowsBefore > 0 && table.rows() <= rowsBefore {
+				outcome = updates
+			}
+
 			if verdict.Outcome != becomesRow {
 				verdict.Outcome = outcome
 			}

@@ -7,11 +7,14 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/worker/silver"
 )
 
 var (
 	becomesRow = forecast.Outcome{Fate: forecast.Row}
+	updates    = forecast.Outcome{Fate: forecast.Update, Reason: "replace the row of an earlier record with the same key"}
+	superseded = skipped("they are duplicates, or older than their rows")
 	deletes    = forecast.Outcome{Fate: forecast.Delete, Reason: "be treated as deletes"}
 	erased     = skipped("their rows were erased")
 )
@@ -48,7 +51,7 @@ func outcomeOf(cfg *config.Sink, c *connectors.Change, merged silver.Result) for
 	case merged.Upserted == 0 && merged.Expired > 0:
 		return skipped("they are older than " + config.RetentionKey)
 	case merged.Upserted == 0 && merged.Duplicates+merged.Stale > 0:
-		return skipped("they are duplicates, or older than their rows")
+		return superseded
 	}
 
 	return becomesRow
@@ -72,28 +75,24 @@ var advisedProperties = []string{
 	"silver.sequence.by", "silver.columns.types", "silver.columns.computed", "silver.truncate.mode", "schema.evolution",
 }
 
-// isPlainEvent reports whether a decoder has refused a record because it is not a change event.
-func isPlainEvent(letter connectors.DeadLetter) bool {
-	return letter.Class == connectors.ClassUnknown && strings.Contains(letter.Reason, "cdc.format="+config.AppendFormat)
-}
-
 // refusal returns the outcome for a dead letter. The letter's own reason may quote the record, so only fixed texts are used.
-func refusal(cfg *config.Sink, letter connectors.DeadLetter) forecast.Outcome {
-	cause := cmp.Or(causes[letter.Class], letter.Class)
+func refusal(cfg *config.Sink, topic string, dead connectors.DeadLetter) forecast.Outcome {
+	cause := cmp.Or(causes[dead.Class], dead.Class)
 	var advised []string
 	for _, property := range advisedProperties {
-		if strings.Contains(letter.Reason, property) && !strings.Contains(cause, property) {
+		if strings.Contains(dead.Reason, property) && !strings.Contains(cause, property) {
 			advised = append(advised, property)
 		}
 	}
 
 	switch {
-	case isPlainEvent(letter):
-		cause = "they are not change events (set cdc.format=append to keep every record, or silver.keys to keep the latest of each key)"
-	case strings.Contains(letter.Reason, "was framed for a schema registry"):
+	case letter.IsPlain(dead.Reason):
+		cause = "they are not change events (set " + Property(cfg, topic, "cdc.format") + "=append to keep every record, or " +
+			Property(cfg, topic, "silver.keys") + " to keep the latest of each key)"
+	case strings.Contains(dead.Reason, "was framed for a schema registry"):
 		cause = "they were written with a schema registry (set value.converter to AvroConverter, ProtobufConverter or JsonSchemaConverter, " +
 			"and set value.converter.schema.registry.url; such keys need the same under key.converter)"
-	case strings.Contains(letter.Reason, "does not exist in the registry"):
+	case strings.Contains(dead.Reason, "does not exist in the registry"):
 		cause = "the registry does not have their schema (check value.converter.schema.registry.url, and that of key.converter)"
 	case len(advised) > 0:
 		cause += " (check " + strings.Join(advised, " and ") + ")"

@@ -143,6 +143,14 @@ func (t *Table) merge(ctx context.Context, changes []connectors.Change) (silver.
 	return result, err
 }
 
+func (t *Table) rows() int64 {
+	if t.Snapshot == nil {
+		return 0
+	}
+	rows, _ := t.Snapshot.NumRecords() // Sluice's own files all have statistics.
+	return rows
+}
+
 func (t *Table) replace(ctx context.Context) error {
 	next, err := t.open(ctx)
 	if err != nil {

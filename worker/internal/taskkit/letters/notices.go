@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -22,8 +23,7 @@ func OpenNotice(connector, of string, topics []string, count int64) notice.Notic
 		Count:   count,
 		Reopens: true,
 		Repair:  Repair(connector, topics),
-		Text: fmt.Sprintf("Records for %s became dead letters, so their changes are missing from silver. Check the reasons, correct the "+
-			"configuration and retry the records, or dismiss them if they are not needed.", of),
+		Text:    fmt.Sprintf("Records for %s became dead letters, so their changes are missing from silver. %s", of, letter.GeneralAdvice),
 	}
 }
 

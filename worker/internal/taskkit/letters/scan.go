@@ -88,8 +88,11 @@ func summarize(ctx context.Context, s *delta.Snapshot, f *delta.Add) (*summary, 
 				return columnar.ValueAt(b.Record.Column(col), columns.Fields[col].Type, i)
 			}
 			if texts := [5]string{at(0).Str, at(1).Str, at(2).Str, at(3).Str, at(4).Str}; g == nil || texts != last {
-				g, last = out.group(cause{texts[0], texts[1], texts[2], texts[3], commit.Shape(texts[4])}, texts[4]), texts
+				reason := letter.Cause(texts[4])
+				g = out.group(cause{texts[0], texts[1], texts[2], texts[3], commit.Shape(reason)}, reason)
+				last = texts
 			}
+
 			g.records.Add(letter.Place{Topic: g.topic, Partition: int32(at(5).Int), Offset: at(6).Int})
 			g.lastUs = max(g.lastUs, at(7).Int)
 		}

@@ -1,0 +1,80 @@
+package controlplane
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/sink/dryrun"
+	"sluice.io/sluice/worker/internal/sink/layout"
+)
+
+// maxAdvised limits the topics that get advice at a time, since each may cost requests to the lake.
+const maxAdvised = 20
+
+// advise returns the next step for each topic whose plain records are open letters, given the connector's present configuration.
+func (d *DeadLetters) advise(ctx context.Context, c ownership.Connector, groups []letter.Group) map[string]letter.Advice {
+	cfg, err := config.Parse(c.Named().Config, d.cs.Defaults.ForTasks())
+	if err != nil { // It is not a sink, or its tasks report the error.
+		return nil
+	}
+
+	advice := map[string]letter.Advice{}
+	for _, g := range groups {
+		if _, isAdvised := advice[g.Topic]; isAdvised || len(advice) == maxAdvised {
+			continue
+		}
+		if g.State == letter.Open && letter.IsPlain(g.Reason) && cfg.Reads(g.Topic) && cfg.For(g.Topic).SilverEnabled {
+			advice[g.Topic] = d.adviseOnPlainRecords(ctx, cfg.For(g.Topic), g.Topic)
+		}
+	}
+
+	return advice
+}
+
+func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink, topic string) letter.Advice {
+	list := notice.Command("sluice", "connector", "letters", cfg.Name, "--topic", topic)
+	if cfg.Format != cdc.AutoName || dryrun.ChoosesKey(cfg) {
+		return letter.Advice{Text: "The configuration has changed since they failed, so retry them.", Repair: list + " --retry"}
+	}
+
+	put := func(key, value string) string {
+		return notice.Command("sluice", "connector", "put", cfg.Name, "--patch", dryrun.Property(cfg, topic, key)+"="+value)
+	}
+	appendAll := put("cdc.format", config.AppendFormat)
+
+	// A few stray records among change events are no reason to change the table, so pasting this changes nothing.
+	if d.mayHaveRows(ctx, cfg, topic) {
+		return letter.Advice{
+			Text: "They have no key and are not change events, but other records of the topic may be.",
+			Repair: "# If these records are not needed: " + list + " --dismiss\n" +
+				"# If every record of the topic is an event, such as a click: " + appendAll,
+		}
+	}
+
+	lines := []string{appendAll}
+	if cfg.ErrorsTolerance != "none" { // A task that has stopped reads the record again after the change.
+		lines = append(lines, list+" --retry")
+	}
+	lines = append(lines, "# To keep only the latest record of each key, begin with this instead: "+put("silver.keys", "COLUMNS"))
+	return letter.Advice{Text: "They are not change events. To keep each as a row, append the topic.", Repair: strings.Join(lines, "\n")}
+}
+
+// mayHaveRows reports whether any record of a topic may have reached silver.
+func (d *DeadLetters) mayHaveRows(ctx context.Context, cfg *config.Sink, topic string) bool {
+	if layout.Of(cfg, topic).HasManyTables() {
+		return true
+	}
+
+	table, err := d.cs.Snapshot(ctx, cfg.LakeURL, cfg.SilverTable(topic))
+	if err != nil {
+		return !errors.Is(err, delta.ErrNotTable)
+	}
+	return table.NumFiles() > 0
+}

@@ -1,0 +1,138 @@
+package dryrun
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/worker/internal/sink/layout"
+)
+
+// plainRows is the format of records that cdc.format=auto takes for rows only because they have a key.
+const plainRows = "plain rows"
+
+// Property returns the name under which to set a property for one topic. If the sink has only one table, that is the sink's own property:
+// the topics of a table must agree, and the properties that depend on this one can then be set for the sink too.
+func Property(cfg *config.Sink, topic, key string) string {
+	isCommonTable := cfg.SilverTable(topic) == cfg.SilverTable("") && !layout.Of(cfg, topic).HasManyTables()
+	if isCommonTable || slices.Equal(cfg.Topics, []string{topic}) {
+		return cfg.ForTopics(topic).KeyName(key)
+	}
+	return config.OverrideKey(topic, key)
+}
+
+// ChoosesKey reports whether the user has said which columns identify a row.
+func ChoosesKey(cfg *config.Sink) bool {
+	makesKey := func(value string) bool { return strings.HasSuffix(value, "ValueToKey") }
+	return len(cfg.SilverKeys) > 0 || slices.ContainsFunc(slices.Collect(maps.Values(cfg.Raw)), makesKey)
+}
+
+// summarize sets Topic and MayLoseEvents from the verdicts, which must still have their records.
+func (r *rehearsal) summarize(ctx context.Context, result *Result) error {
+	counts := map[forecast.Outcome]int{}
+	for _, verdict := range result.Verdicts {
+		counts[verdict.Outcome]++
+	}
+
+	topic := &result.Topic
+	topic.Name = r.Topic.Name
+	topic.Rows = counts[becomesRow]
+	property := Property(r.Config, topic.Name, "cdc.format")
+
+	if r.last == nil {
+		if slices.ContainsFunc(result.Verdicts, func(v Verdict) bool { return v.isPlain }) {
+			topic.AppendProperty = property
+		}
+		return nil
+	}
+
+	format, err := r.formatOf(result.Verdicts)
+	if err != nil {
+		return err
+	}
+
+	var rows int64
+	for _, table := range r.tables {
+		rows += table.rows()
+	}
+	topic.Summary = fmt.Sprintf("%s (format: %s; key: %s): %s would leave %s", topic.Name, format, r.describeKey(),
+		counted(int64(len(result.Verdicts)), "record"), counted(rows, "row"))
+
+	if format != plainRows || counts[deletes] > 0 || r.expectsUpserts(ctx) {
+		return nil
+	}
+
+	// A small sample of many keys may repeat none, so append is offered in any case. Records with the same id are rarely separate events.
+	topic.AppendProperty = property
+	result.MayLoseEvents = counts[updates]+counts[superseded] > 0 && !strings.EqualFold(r.describeKey(), "id")
+	if !result.MayLoseEvents {
+		topic.Summary += ". The table keeps the latest record of each key; " + property + "=append would keep every record"
+	}
+	return nil
+}
+
+func counted(n int64, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// formatOf names the formats of the records that have become rows.
+func (r *rehearsal) formatOf(verdicts []Verdict) (string, error) {
+	if r.Config.Format != cdc.AutoName {
+		return r.Config.Format, nil
+	}
+	converter, err := r.Formats.ValueConverter(cdc.OptionsOf(r.Config))
+	if err != nil {
+		return "", err
+	}
+
+	formats := map[string]bool{}
+	for _, verdict := range verdicts {
+		if verdict.Outcome != becomesRow {
+			continue
+		}
+
+		record := *verdict.Record
+		if converter != nil {
+			record.Value, err = converter.Convert(verdict.Record, record.Value)
+			if err != nil {
+				return "", err
+			}
+		}
+
+		undetected := plainRows
+		if _, ok := record.Header("__debezium.context.connectorName"); ok { // ExtractNewRecordState may leave no other trace.
+			undetected = "debezium-flat"
+		}
+		formats[cmp.Or(cdc.Detect(&record).Format, undetected)] = true
+	}
+
+	return strings.Join(slices.Sorted(maps.Keys(formats)), ", "), nil
+}
+
+// describeKey names the key columns of the topic's tables.
+func (r *rehearsal) describeKey() string {
+	for _, table := range r.tables {
+		if table.rows() > 0 && !slices.Equal(table.merger.Keys, r.last.merger.Keys) {
+			return "differs by table"
+		}
+	}
+	return cmp.Or(strings.Join(r.last.merger.Keys, ", "), "none")
+}
+
+// expectsUpserts reports whether the settings of the sink or of the topic show that the records of a key are states of one row.
+func (r *rehearsal) expectsUpserts(ctx context.Context) bool {
+	if ChoosesKey(r.Config) || len(r.Config.SilverSequenceBy) > 0 || r.Config.SilverSCDType == 2 {
+		return true
+	}
+	isCompacted, err := r.Kafka.Compacted(ctx, r.Topic.Name)
+	return err == nil && isCompacted // The user may lack the permission to ask.
+}
