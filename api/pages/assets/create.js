@@ -27,7 +27,7 @@ const readsDatabase = () => /Source$|^io\.debezium\./.test(kind);
 const settings = h("details", {class: "group"}, h("summary", {}, "Settings ", h("small", {}, "· TLS, columns, types, snapshots")));
 let topics = null, database = null, proposed = ""; // the name follows the topics or the database until somebody types one
 
-const f = form({values, about: () => ({name: name.value.trim(), class: kind}), adopt(found) {
+const f = form({values, about: () => ({name: name.value.trim(), class: kind}), sampled: () => topics?.verdict(), adopt(found) {
   if (found.name) name.value = found.name;
   if (found.class && found.class !== kind) choose(found.class);
   settings.open = true; // it has the text that was pasted
@@ -63,7 +63,7 @@ const draft = {
 function choose(c) {
   kind = c;
   for (const i of choices.querySelectorAll("input")) i.checked = i.value === c;
-  topics = c === "LakehouseSink" ? topicPicker(draft, showStatus) : null;
+  topics = c === "LakehouseSink" ? topicPicker(draft, () => { showStatus(); f.warnOfMasks(); }) : null;
   database = readsDatabase() ? databasePicker(draft, adoptURL) : null;
   show(above, (topics ?? database)?.element);
   if (database) settings.append(f.element);

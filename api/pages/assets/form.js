@@ -19,8 +19,8 @@ function inert(/** @type {{name: string, documentation: string}} */ d, /** @type
 
 // form edits the keys of values. about() returns the current {name, class}, connector is the name of an existing connector, adopt takes
 // name and class from a pasted text, and changed gets the errors of each check, and {warnings, reached, masks} unless it has failed.
-// form returns {element, values, check, problems}.
-export function form({values, about, connector, adopt, changed}) {
+// sampled() returns the verdict of the preview, if there is one. form returns {element, values, check, problems, look, warnOfMasks}.
+export function form({values, about, connector, adopt, changed, sampled}) {
   const top = h("div", {class: "fields"}), groups = h("div", {}), others = h("div", {class: "other"}), fault = h("div");
   const fields = h("div", {class: "group-list"}, top, groups,
     h("details", {class: "group"}, h("summary", {}, "Other properties ", h("small")),
@@ -33,7 +33,7 @@ export function form({values, about, connector, adopt, changed}) {
   const review = h("div", {class: "group-list review", hidden: true});
   const element = h("div", {class: "panel group-list"}, modes, fault, review, fields, asText);
   const have = new Map(), sections = new Map(), extra = new Map();
-  let strict = !!connector, asked = 0, report = null, quick = null, slow = null, drawn = null, reached = false;
+  let strict = !!connector, asked = 0, report = null, quick = null, slow = null, drawn = null, reached = false, masks = {};
 
   function mode(toText, pressed) {
     for (const b of modes.children) b.setAttribute("aria-pressed", String(b === pressed));
@@ -79,7 +79,7 @@ export function form({values, about, connector, adopt, changed}) {
       const maskWarning = r.warnings?.find((w) => w.includes("columns.new=review"));
       const reviewed = maskWarning && await ask(path + "&reach=false", {method: "PUT", body: {...body, "columns.new": "review"}});
       if (turn !== asked) return false;
-      warnOfMasks(maskWarning, reviewed && reviewed.error_count <= r.error_count);
+      masks = {warning: maskWarning, mayReview: reviewed && reviewed.error_count <= r.error_count};
       report = {...r, warnings: r.warnings?.filter((w) => w !== maskWarning)};
       show(fault);
       reached = reach;
@@ -90,23 +90,27 @@ export function form({values, about, connector, adopt, changed}) {
       report = null;
       show(fault, notice(e.message, "bad"));
     }
-    changed?.(problems(), report && {warnings: report.warnings ?? [], reached, masks: !review.hidden});
+    changed?.(problems(), report && {warnings: report.warnings ?? [], reached, masks: !!masks.warning});
+    warnOfMasks();
     return report?.error_count === 0;
   }
 
   // warnOfMasks shows the warning that a migration can reveal a masked column above the fields, since its own field may be in a closed group.
-  function warnOfMasks(warning, mayReview) {
-    const said = warning ? warning + mayReview : "";
+  function warnOfMasks() {
+    const {warning, mayReview} = masks, {pending, approvals = []} = sampled?.() ?? {};
+    const said = warning ? JSON.stringify([masks, pending, approvals]) : "";
     if (review.dataset.said === said) return; // a new button would lose the focus
     review.dataset.said = said;
     review.hidden = !warning;
 
     const begin = () => {
       values["columns.new"] = "review";
+      if (approvals.length > 0) values["columns.approved"] = [values["columns.approved"], ...approvals].filter(Boolean).join(",");
       mode(fields.hidden, modes.querySelector('[aria-pressed="true"]')); // this updates the text or the fields
     };
-    show(review, warning && notice(warning + ".", "wait"), mayReview && h("div", {class: "row"},
-      h("span", {}, "Under review, each column without a mask, including the key, stays out of silver until you list it in columns.approved."),
+    show(review, warning && notice(warning + ".", "wait"), mayReview && !pending && h("div", {class: "row"},
+      h("span", {}, "Under review, each column without a mask, including the key, stays out of silver until you list it in columns.approved.",
+        approvals.length > 0 && ` The button also approves the columns of the preview: ${approvals.join(", ")}.`),
       h("button", {type: "button", onclick: begin}, "Set columns.new=review")));
   }
 
@@ -239,7 +243,7 @@ export function form({values, about, connector, adopt, changed}) {
 
   look();
   return {
-    element, values, problems, look,
+    element, values, problems, look, warnOfMasks,
     // check validates everything, including lake and broker, and moves the focus to the first error.
     async check() {
       strict = true;

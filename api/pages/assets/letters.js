@@ -1,11 +1,11 @@
 // @ts-check
 // Dead letters by topic and reason, and what to do about them. Open ones come first.
 import {ago, ask, badge, confirm, empty, h, notice, number, show, toast} from "./ui.js";
-import {at, button, count, failed, how, main, matcher, rows, tablePage} from "./kit.js";
+import {at, button, copyable, count, failed, how, main, matcher, rows, tablePage} from "./kit.js";
 import {remake} from "./anew.js";
 import {header, payload} from "./payload.js";
 
-/** @typedef {{connector: string, topic: string, state: string, stage: string, reason: string, count: number, records: string[]}} Group */
+/** @typedef {{connector: string, topic: string, state: string, stage: string, reason: string, count: number, records: string[], advice?: any}} Group */
 
 const table = 'bronze."_dead_letters"', only = new URLSearchParams(location.search).get("connector");
 const stages = {decode: "could not be decoded", transform: "could not be transformed", apply: "could not be applied"};
@@ -26,7 +26,8 @@ async function groupsOf(/** @type {string[]} */ connectors, /** @type {string} *
   /** @type {Group[]} */
   const out = [];
   for (const connector of connectors) {
-    out.push(...((await ask(`${lettersOf(connector)}?state=${state}&limit=20`)).groups ?? []).map((g) => ({...g, connector})));
+    const {groups, advice} = await ask(`${lettersOf(connector)}?state=${state}&limit=20`);
+    out.push(...(groups ?? []).map((g) => ({...g, connector, advice: advice?.[g.topic]})));
   }
   return out;
 }
@@ -66,12 +67,13 @@ function panels(/** @type {Group[]} */ groups) {
   const topics = new Map(), total = (list) => list.reduce((n, g) => n + g.count, 0);
   for (const g of groups) topics.set(g.connector + "\n" + g.topic, [...topics.get(g.connector + "\n" + g.topic) ?? [], g]);
   return [...topics.values()].sort((a, b) => total(b) - total(a)).map((list) => {
-    const {connector, topic, state} = list[0], page = at("console", "connectors", connector);
+    const {connector, topic, state, advice} = list[0], page = at("console", "connectors", connector);
     return h("section", {class: "panel group-list", "data-about": [connector, topic, ...list.map((g) => g.reason)].join(" ")},
       h("div", {class: "head"}, h("h2", {}, h("a", {href: page}, connector), " / ", topic), state === "open" && h("div", {class: "row"},
         h("a", {class: "button", href: page + "#configuration"}, "Change the configuration"), button("Try again", "operator", () => retry(connector, topic)),
         button("Rebuild the table…", "operator", async () => { await remake(connector, {topic}); await load(); }),
-        button("Dismiss…", "operator", () => dismiss(connector, topic, total(list))))), list.map(reason));
+        button("Dismiss…", "operator", () => dismiss(connector, topic, total(list))))),
+      state === "open" && advice && [h("p", {}, advice.text), copyable(advice.repair)], list.map(reason));
   });
 }
 

@@ -29,8 +29,9 @@ func TestPreviewOfPlainEvents(t *testing.T) {
 
 	fill(t, p, "#key-silver\\.columns\\.mask\\.salt", "pepper")
 	fill(t, p, "#key-silver\\.columns\\.mask", "page")
-	p.Wait(t, says(".review", "A migration can"))
+	p.Wait(t, says(".review", "A migration can")+" && "+says(".review", "approves the columns of the preview: clicks.at"))
 	click(t, p, "Set columns.new=review")
 	p.Wait(t, `document.getElementById("key-columns.new").value === "review" && !`+button("Set columns.new=review"))
+	p.Wait(t, `document.getElementById("key-columns.approved").value === "clicks.at"`)
 	sound(t, p, base)
 }
