@@ -13,6 +13,7 @@ const (
 	ColumnFixed     = "sluice.fixed"
 	ColumnJSON      = "sluice.json"
 	ColumnTimeOfDay = "sluice.time-of-day"
+	ColumnLoadTime  = "sluice.load-time"
 )
 
 // ColumnKeys are the keys in the metadata of columns.
@@ -28,6 +29,7 @@ var ColumnKeys = []Stored{
 	{ColumnFixed, "0.7", withRows, "the merge", "values do not change its type"},
 	{ColumnJSON, "0.7", withRows, "the merge", "its nested type was inferred from JSON"},
 	{ColumnTimeOfDay, "0.8", withRows, "`silver.continue`", "it had Iceberg's type `time`"},
+	{ColumnLoadTime, "0.10", withRows, "the merge", "it is Sluice's `_cdc_loaded_at`, and not the source's"},
 }
 
 // These are tags of data files.

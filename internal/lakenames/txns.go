@@ -20,6 +20,7 @@ const (
 	TxnFenced      = "sluice-rebuild1-fenced/"
 	TxnDeferred    = "sluice-rebuild1-deferred/"
 	TxnUndo        = "sluice-undo1/"
+	TxnLoadTime    = "sluice-loaded1"
 )
 
 // Txns are the counters in Delta logs. A txn never falls and is never removed, so one that is restored continues under a new name.
@@ -42,6 +43,7 @@ var Txns = []Stored{
 	{TxnFenced, "0.8", withTable, "rebuilds", "a rebuild was discarded"},
 	{TxnDeferred, "0.8", notInSilver, "rebuilds", "a table may have deferred settings"},
 	{TxnUndo, "0.8", notInSilver, "undos", "the offsets were reset for an undo"},
+	{TxnLoadTime, "0.10", withTable, "the merge", "the latest `_cdc_loaded_at`, in milliseconds"},
 }
 
 // These are parts of the names of txns that begin with TxnProgress.
