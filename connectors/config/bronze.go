@@ -16,6 +16,9 @@ import (
 // BronzeEnabledKey is the property that decides whether the records of a topic are stored in a bronze table.
 const BronzeEnabledKey = "bronze.enabled"
 
+// loadTimeKey is the property that adds the time of loading to silver rows, which needs bronze.
+const loadTimeKey = "silver.load.time"
+
 // bronzeEnabledDef defines that property by add, which appends to out.
 func bronzeEnabledDef(add addFunc, out *defs) {
 	add(BronzeEnabledKey, Boolean, Medium, text("true"), "Bronze",
@@ -44,6 +47,9 @@ func (e *evaluation) bronzeRules() {
 			"remove one of the two properties")
 	case e.get("silver.enabled").num == 0:
 		e.fail(BronzeEnabledKey, "silver.enabled is false too, so the records would not be stored at all: remove one of the two properties")
+	case e.get(loadTimeKey).num == 1:
+		e.fail(BronzeEnabledKey, "with "+loadTimeKey+", one node must write all rows so that their times rise, and it reads them from bronze: "+
+			"remove one of the two properties. Without bronze, find new rows by _event_id (docs/dbt.md#tables-without-bronze)")
 	}
 }
 

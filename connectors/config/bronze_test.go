@@ -17,6 +17,7 @@ func TestOnlyAppendedEventsCanDoWithoutBronze(t *testing.T) {
 		"topic.override.t.bronze.enabled=false":                                  "set cdc.format=append",
 		"cdc.format=append bronze.enabled=false silver.keys=id":                  "one node must compare",
 		"cdc.format=append bronze.enabled=false topic.override.t.silver.keys=id": "one node must compare",
+		"cdc.format=append bronze.enabled=false silver.load.time=true":           "find new rows by _event_id",
 		"cdc.format=append bronze.enabled=false silver.enabled=false":            "not be stored at all",
 	} {
 		_, err := parseSettings(settings)

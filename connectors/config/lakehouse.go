@@ -279,6 +279,11 @@ func lakehouseDefs(d Defaults) defs {
 	out.hides(HidesByRule)
 	add("silver.change.data.feed", Boolean, Low, text("false"), "Change data feed",
 		"Whether the table records its row changes for readers of Delta's change data feed.", nil)
+	add(loadTimeKey, Boolean, Low, text("false"), "Load time",
+		"Whether rows get the column _cdc_loaded_at, a time that rises with each commit, for incremental reads (docs/dbt.md). Older rows "+
+			"have NULL. If you turn this off, the column is still filled until the table is rebuilt.", nil)
+	out.needs(anyValue(nextVersion))
+
 	add(TablePropertiesKey, String, Low, text(""), "Table properties", tablePropertiesDoc("the silver tables"), tableProperties)
 	out.needs(anyValue(typeMapVersion))
 	add("silver.mongo.flatten", Boolean, Low, text("false"), "Flatten MongoDB documents",

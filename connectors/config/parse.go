@@ -126,6 +126,7 @@ func (e *evaluation) parsed() *Sink {
 		SilverCompatibility:      get("silver.compatibility").text,
 		SilverPartitionBy:        smt.PartitionColumns(get("silver.partition.by").list),
 		SilverCDF:                yes("silver.change.data.feed"),
+		SilverLoadTime:           yes(loadTimeKey),
 		SilverMongoFlatten:       yes("silver.mongo.flatten"),
 		SilverFilter:             get("silver.filter").text,
 		SilverColumnsComputed:    get("silver.columns.computed").text,

@@ -78,6 +78,7 @@ func TestEachPropertyOfASinkReachesItsField(t *testing.T) {
 		{"silver.snapshot.sweep=true", "SilverSnapshotSweep", ""},
 		{"silver.ignore.null.updates=true", "SilverIgnoreNullUpdates", ""},
 		{"silver.change.data.feed=true", "SilverCDF", ""},
+		{"silver.load.time=true", "SilverLoadTime", ""},
 		{"silver.mongo.flatten=true", "SilverMongoFlatten", ""},
 		{"errors.log.enable=true", "ErrorsLog", ""},
 		{"errors.log.include.messages=true", "ErrorsLogDetails", ""},

@@ -99,6 +99,7 @@ type Sink struct {
 	SilverCompatibility      string        // widest, full
 	SilverPartitionBy        []string
 	SilverCDF                bool              // silver.change.data.feed
+	SilverLoadTime           bool              // silver.load.time
 	TableProperties          map[string]string // table.properties
 	SilverMongoFlatten       bool              // silver.mongo.flatten
 	SilverMongoNative        bool              // silver.mongo.types is native

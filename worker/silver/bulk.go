@@ -13,7 +13,7 @@ import (
 // NewBulk returns a writer of files for Batch.Bulk.
 func (l *Layout) NewBulk(origin bulk.Origin) *bulk.Writer {
 	own := l.frozen.Table
-	own.Writer = &record.Writer{Now: l.frozen.now}
+	own.Writer = &record.Writer{Now: l.frozen.now, LoadedMs: l.frozen.Writer.LoadedMs}
 	return bulk.NewWriter(&own, l.frozen.policy(), origin)
 }
 

@@ -80,6 +80,9 @@ func (m *Merger) adopt(snap *delta.Snapshot) error {
 	if err := m.checkColumns(snap); err != nil {
 		return err
 	}
+	if err := m.checkLoadTime(snap); err != nil {
+		return err
+	}
 	if err := m.checkTypeMap(snap); err != nil {
 		return err
 	}

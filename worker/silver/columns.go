@@ -107,6 +107,9 @@ func (m *Merger) ensureMetadataColumns() {
 	if m.Soft() {
 		m.Columns.Ensure(evolve.ColDeleted, schema.Of(schema.Boolean))
 	}
+	if m.Config.SilverLoadTime {
+		m.Columns.Ensure(evolve.ColLoadedAt, schema.Of(schema.Timestamp))
+	}
 
 	if m.History() {
 		m.Columns.Ensure(evolve.ColStart, schema.Of(schema.Timestamp))
@@ -210,8 +213,8 @@ func (m *Merger) published(ctx context.Context) bool {
 	return m.options.Published != nil && m.options.Published(ctx)
 }
 
-// configuredProperties returns table.properties. A list of the columns with statistics also gets the key and the sort order, because
-// delta-rs and Polars use no statistics of other columns.
+// configuredProperties returns table.properties. A list of the columns with statistics also gets the key, the load time and the sort
+// order, because delta-rs and Polars use no statistics of other columns.
 func (m *Merger) configuredProperties() map[string]string {
 	list, ok := m.Config.TableProperties[delta.PropStatsColumnNames]
 	if !ok {
@@ -224,6 +227,9 @@ func (m *Merger) configuredProperties() map[string]string {
 			keys = append(keys, m.Columns.Source[k].Name)
 		}
 	}
+	if m.writesLoadTime() {
+		keys = append(keys, evolve.ColLoadedAt)
+	}
 
 	props := maps.Clone(m.Config.TableProperties)
 	props[delta.PropStatsColumnNames] = tableprop.AddColumns(list, append(keys, m.sortColumns()...))
@@ -233,9 +239,13 @@ func (m *Merger) configuredProperties() map[string]string {
 // applyProperties commits table.properties, unless the table has them. That is a commit of its own, because files are written as the
 // version before them says.
 func (m *Merger) applyProperties(ctx context.Context) error {
+	if err := m.addIncrementalColumns(ctx); err != nil {
+		return err
+	}
 	if m.Delta == nil || !m.ready {
 		return nil
 	}
+
 	conf, changed := tableprop.Apply(m.Snap.Metadata.Configuration, m.configuredProperties())
 	if _, known := conf[table.PropSalt]; !known && m.SaltFingerprint() != "" { // the mask is new, or an earlier release made the table
 		conf = maps.Clone(conf)

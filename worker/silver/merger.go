@@ -52,6 +52,8 @@ type Merger struct {
 	topics  upstream.Topics
 	// replaced has the columns of the old table during a rebuild.
 	replaced schema.Schema
+	// lastLoadMs is the latest load time that this Merger has used, or has found in the table that it rebuilds.
+	lastLoadMs int64
 	// isCompared means that checkNewTable has accepted a row, or need not.
 	isCompared bool
 	// signalTopics has the topics that have brought signals while the table did not exist.

@@ -65,6 +65,7 @@ func (m *Merger) inherit(ctx context.Context) error {
 		return err
 	}
 	m.replaced = old.columns()
+	m.continueLoadTime(old.snap)
 
 	if old.state != nil {
 		m.continueColumnIDs(old.snap)
@@ -91,6 +92,7 @@ func (m *Merger) inheritAgain(ctx context.Context, hasMerged bool) error {
 		return err
 	}
 	m.replaced = old.columns()
+	m.continueLoadTime(old.snap)
 
 	if err := m.inheritLosses(ctx, old); err != nil {
 		return err

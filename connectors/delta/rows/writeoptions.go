@@ -60,17 +60,21 @@ const (
 	propKeys        = lakenames.PropKeys
 	metaSourceName  = lakenames.ColumnName
 	columnEventTime = "_cdc_timestamp"
+	columnLoadTime  = "_cdc_loaded_at"
 )
 
-// keyAndTimeColumns returns the physical paths of the key and of the time of a change, if the table is a silver table. Queries skip files
+// keyAndTimeColumns returns the physical paths of the key and of the times of a row, if the table is a silver table. Queries skip files
 // by them, so they always have statistics.
 func keyAndTimeColumns(s *delta.Snapshot, columns schema.Schema, mapping columnar.Mapping) (paths [][]string) {
 	keys, silver := keyColumns(s, columns, mapping)
 	for _, key := range keys {
 		paths = append(paths, []string{key})
 	}
-	if i := columns.Index(columnEventTime); silver && i >= 0 {
-		paths = append(paths, []string{columnar.PhysicalName(&columns.Fields[i], mapping)})
+
+	for _, name := range []string{columnEventTime, columnLoadTime} {
+		if i := columns.Index(name); silver && i >= 0 {
+			paths = append(paths, []string{columnar.PhysicalName(&columns.Fields[i], mapping)})
+		}
 	}
 	return paths
 }

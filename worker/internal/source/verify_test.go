@@ -55,6 +55,7 @@ func TestSilverEqualsTheDatabaseWhileBothAreWritten(t *testing.T) {
 		"without key":  nil,
 		"history":      {"silver.scd.type": "2"},
 		"soft deletes": {"silver.delete.mode": "soft"},
+		"load time":    {"silver.load.time": "true"},
 		"variables":    {"silver.path": "silver/${schema}/${table}"},
 		"some columns": {"silver.columns.exclude": "big", "silver.filter": "after.id % 2 == 0"},
 	} {

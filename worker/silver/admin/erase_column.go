@@ -149,7 +149,7 @@ func (edit columnEdit) ofMembers() columnEdit {
 func (edit columnEdit) withFields() columnEdit {
 	edit.fields, edit.types = nil, map[string]schema.Type{}
 	for _, f := range edit.columns.Schema.Fields {
-		if f.Name == evolve.ColRescued || (!evolve.Reserved(f.Name) && edit.column.Touches(evolve.SourceName(&f), edit.names)) {
+		if f.Name == evolve.ColRescued || (!evolve.IsOwn(f) && edit.column.Touches(evolve.SourceName(&f), edit.names)) {
 			edit.fields = append(edit.fields, f)
 			edit.types[f.Name] = evolve.SourceType(f.Type)
 		}

@@ -117,8 +117,7 @@ func differences(old, next *delta.Snapshot) (sentences []string) {
 }
 
 func sourceColumns(s *delta.Snapshot) schema.Schema {
-	isOwn := func(f schema.Field) bool { return evolve.Reserved(f.Name) }
-	return schema.Schema{Fields: slices.DeleteFunc(slices.Clone(s.Schema().Fields), isOwn)}
+	return schema.Schema{Fields: slices.DeleteFunc(slices.Clone(s.Schema().Fields), evolve.IsOwn)}
 }
 
 func keyOf(s *delta.Snapshot) string {

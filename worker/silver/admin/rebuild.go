@@ -249,6 +249,7 @@ func TakePlace(ctx context.Context, b store.Bucket, path, folder, connector stri
 	}
 
 	c := t.NewCommit(now)
+	takeOverLoadTime(c, next)
 	if err := contents.AddTo(ctx, c); err != nil {
 		return fail(err)
 	}
@@ -271,6 +272,17 @@ func TakePlace(ctx context.Context, b store.Bucket, path, folder, connector stri
 		log.Warn("the key index of the replaced rows stays until the table is vacuumed", "table", path, "error", err)
 	}
 	return true, cleanUpRebuild(ctx, b, path, folder)
+}
+
+// takeOverLoadTime makes the merges after a rebuild give their rows later times than those of the rebuilt table.
+func takeOverLoadTime(c *delta.Commit, rebuilt *delta.Snapshot) {
+	had, exists := c.Base().Txn(lakenames.TxnLoadTime)
+	if !exists {
+		had = -1
+	}
+	if latest, ok := rebuilt.Txn(lakenames.TxnLoadTime); ok && latest > had {
+		c.Progress(lakenames.TxnLoadTime, had, latest)
+	}
 }
 
 // below converts an add action of the table in folder into one for the enclosing table.

@@ -153,7 +153,7 @@ func New(s schema.Schema, p Policy) *Columns {
 
 	c.Schema.Fields = slices.Clone(s.Fields)
 	for i, f := range s.Fields {
-		if Reserved(f.Name) {
+		if IsOwn(f) {
 			continue
 		}
 		name := SourceName(&f)
@@ -184,7 +184,7 @@ func New(s schema.Schema, p Policy) *Columns {
 func Mapped(s schema.Schema) (out schema.Schema, maxID int) {
 	out.Fields = slices.Clone(s.Fields)
 	for i := range out.Fields {
-		if f := &out.Fields[i]; !Reserved(f.Name) {
+		if f := &out.Fields[i]; !IsOwn(*f) {
 			remember(f, SourceName(f))
 		}
 	}
@@ -258,7 +258,13 @@ func (c *Columns) Ensure(name string, t schema.Type) int {
 	if i := c.Schema.Index(name); i >= 0 {
 		return i
 	}
-	c.Schema.Fields = append(c.Schema.Fields, schema.Field{Name: name, Type: t, Nullable: true})
+
+	f := schema.Field{Name: name, Type: t, Nullable: true}
+	if name == ColLoadedAt {
+		setMeta(&f, lakenames.ColumnLoadTime, true)
+	}
+
+	c.Schema.Fields = append(c.Schema.Fields, f)
 	c.mapColumns()
 	c.Gen++
 	return len(c.Schema.Fields) - 1

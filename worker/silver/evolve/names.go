@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/fieldid"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 // The columns that silver adds to those of the source.
@@ -33,6 +34,8 @@ const (
 	ColStart, ColEnd = "__START_AT", "__END_AT"
 	// ColEndSequence is the sequence of the event that ended a version. Only histories have it.
 	ColEndSequence = "_cdc_end_sequence"
+	// ColLoadedAt is the time of the merge that wrote a row, under silver.load.time.
+	ColLoadedAt = "_cdc_loaded_at"
 )
 
 // reserved lists the names that source columns cannot have: silver's own and those of Delta's change data feed.
@@ -48,6 +51,7 @@ var reserved = map[string]bool{
 	"__start_at":        true,
 	"__end_at":          true,
 	ColEndSequence:      true,
+	ColLoadedAt:         true,
 	"_change_type":      true,
 	"_commit_version":   true,
 	"_commit_timestamp": true,
@@ -55,6 +59,15 @@ var reserved = map[string]bool{
 
 // Reserved reports whether name is reserved, and so is not the name of a source column.
 func Reserved(name string) bool { return reserved[strings.ToLower(name)] }
+
+// IsOwn reports whether silver has added a column to those of the source. Before release 0.10, a source column could have the name
+// ColLoadedAt, so silver marks its own.
+func IsOwn(f schema.Field) bool {
+	if strings.EqualFold(f.Name, ColLoadedAt) {
+		return f.Metadata[lakenames.ColumnLoadTime] != nil
+	}
+	return Reserved(f.Name)
+}
 
 // EscapeName returns the name of a source column in a Delta table without column mapping. UnescapeName is the inverse.
 func EscapeName(name string) string { return colname.Escape(name, Reserved(name)) }

@@ -50,7 +50,7 @@ func NewRowWriter(w *Writer) *RowWriter {
 
 	common := []int{out.eventID, out.sequence, out.operation, out.timestamp}
 	for at := range columns.Fields {
-		if evolve.Reserved(columns.Fields[at].Name) && !slices.Contains(common, at) {
+		if evolve.IsOwn(columns.Fields[at]) && !slices.Contains(common, at) {
 			out.others = append(out.others, at)
 		}
 	}

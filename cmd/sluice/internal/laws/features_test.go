@@ -149,6 +149,7 @@ var groups = []group{
 		{"wrong-format", "lakehouse " + debezium + "|dms|maxwell !avro !erases !mistake", ""},
 	}},
 	single(50, "retries-late", "fault !events|!keys", ""), // Of the events with one key, a table keeps the first that it gets.
+	single(60, "load-time", "!no-bronze", "silver.load.time=true"),
 }
 
 // weights make some features more likely than the others of their group.

@@ -158,6 +158,7 @@ var queries = map[string]func(*fixture, []string) string{
 	"files":        perTable((*fixture).describeFiles),
 	"columns":      perTable((*fixture).describeColumns),
 	"partitions":   perTable((*fixture).describePartitions),
+	"loads":        perTable((*fixture).describeLoads),
 	"replacements": perTable((*fixture).countReplacements),
 	"property":     (*fixture).tableProperty,
 	"difference":   (*fixture).compareTables,

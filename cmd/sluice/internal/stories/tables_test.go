@@ -100,6 +100,32 @@ func (f *fixture) describeRows(s *delta.Snapshot) string {
 	return cmp.Or(strings.Join(groups, "; "), "none")
 }
 
+// describeLoads lists the ids in the order of their load times, as in "1-3 NULL < 6 < 4-5".
+func (f *fixture) describeLoads(s *delta.Snapshot) string {
+	const column = "_cdc_loaded_at"
+	if s.Schema().Index(column) < 0 {
+		return "no column"
+	}
+
+	ids := map[string][]int{}
+	for _, row := range f.scan(s) {
+		at := strings.TrimSuffix(row.text(column), "Z")
+		ids[at] = append(ids[at], row.id())
+	}
+
+	var groups []string
+	for _, at := range slices.Sorted(maps.Keys(ids)) {
+		slices.Sort(ids[at])
+		group := describeIDs(ids[at])
+		if at == "" {
+			group += " NULL"
+		}
+		groups = append(groups, group)
+	}
+
+	return strings.Join(groups, " < ")
+}
+
 // describeChanges lists the members of an event that its row has changed. HASH stands for a value that was masked exactly once.
 func describeChanges(sent, row event) string {
 	var changes []string

@@ -167,7 +167,7 @@ func sourceColumns(s *delta.Snapshot) (names []string) {
 	}
 
 	for _, field := range s.Schema().Fields {
-		if !evolve.Reserved(field.Name) {
+		if !evolve.IsOwn(field) {
 			names = append(names, field.Name)
 		}
 	}

@@ -69,7 +69,7 @@ func (t *Task) emptiedMetadata(ctx context.Context, now *delta.Snapshot, to rebu
 	m := now.Metadata.Clone()
 	m.PartitionColumns = template.Metadata.PartitionColumns
 	isAddedAgain := func(f schema.Field) bool {
-		return !evolve.Reserved(f.Name) && !slices.Contains(m.PartitionColumns, f.Name)
+		return !evolve.IsOwn(f) && !slices.Contains(m.PartitionColumns, f.Name)
 	}
 	m.SchemaString = schema.Schema{Fields: slices.DeleteFunc(slices.Clone(template.Schema().Fields), isAddedAgain)}.String()
 

@@ -152,7 +152,7 @@ func anyObject(ctx context.Context, b store.Bucket, prefix string) (bool, error)
 }
 
 // mayMisfit reports whether a table must be opened although no change has arrived for it, to raise or end its notice about a
-// contradicting setting, or to be sorted. It sends no requests for a table whose settings are the defaults.
+// contradicting setting, to get a load time, or to be sorted. It sends no requests for a table whose settings are the defaults.
 func (table *silverTable) mayMisfit(ctx context.Context) bool {
 	if slices.Contains(table.run.env.Notices.Keys(rebuild.KindNeeded), rebuild.NoticeKey(rebuild.KindNeeded, table.path)) {
 		return true
@@ -167,7 +167,7 @@ func (table *silverTable) mayMisfit(ctx context.Context) bool {
 
 	kept := []string{"silver.keys", "silver.scd.type", "silver.sequence.by", "silver.partition.by", "silver.shards"}
 	set := func(key string) bool { _, ok := table.cfg.Raw[key]; return ok }
-	if !slices.ContainsFunc(kept, set) && !table.cfg.Appends() && !table.cfg.Upserts() {
+	if !slices.ContainsFunc(kept, set) && !table.cfg.Appends() && !table.cfg.Upserts() && !table.cfg.SilverLoadTime {
 		return false
 	}
 
@@ -175,7 +175,9 @@ func (table *silverTable) mayMisfit(ctx context.Context) bool {
 	if err != nil {
 		return !damage.Is(err) // A table that could not be read may not fit either.
 	}
-	return table.maySort(stored.Cached()) || silver.Fits(stored.Cached(), table.path, table.cfg) != nil
+
+	s := stored.Cached()
+	return table.maySort(s) || silver.LacksIncrementalColumns(s, table.cfg) || silver.Fits(s, table.path, table.cfg) != nil
 }
 
 func (*pathRouter) singleTable() *silverTable { return nil }
