@@ -47,7 +47,7 @@ func (p *planner) differs(how string) {
 // isOwnColumn reports whether a column of a table is one that silver adds to those of the source, and that no row needs to be understood.
 func isOwnColumn(s schema.Schema, name string) bool {
 	own := []string{"_cdc_operation", "_cdc_timestamp", "_cdc_sequence", "_cdc_end_sequence", "_cdc_carried", "_cdc_source", "_event_id",
-		"_rescued_data"}
+		"_cdc_loaded_at", "_rescued_data"}
 	return slices.Contains(own, name) && s.Index("_cdc_sequence") >= 0
 }
 

@@ -237,7 +237,7 @@ export function cell(v) {
 // ---- small parts ----
 
 // ownColumn reports whether Sluice has added a column to those of the source.
-export const ownColumn = (name) => /^(_cdc_(operation|timestamp|sequence|carried|source|deleted|end_sequence)|_event_id|_rescued_data|__START_AT|__END_AT)$/.test(name);
+export const ownColumn = (name) => /^(_cdc_(operation|timestamp|loaded_at|sequence|carried|source|deleted|end_sequence)|_event_id|_rescued_data|__START_AT|__END_AT)$/.test(name);
 
 // count returns a number with its noun: 1 table, 2 tables.
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
