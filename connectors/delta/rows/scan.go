@@ -33,6 +33,8 @@ type Options struct {
 	Files []*delta.Add
 	// From leaves out the rows of each file that precede this position. They are not decoded.
 	From int64
+	// Only has the positions to read for some of Files, whose deletion vectors are then ignored.
+	Only map[*delta.Add]*roaring64.Bitmap
 	// Parallel limits the number of files or row groups decoded concurrently. 0: the number of processors.
 	Parallel int
 	// BatchRows limits the rows of a batch. The default is 20 000. Batches of large rows are shorter.
@@ -388,6 +390,10 @@ func (sc *scanner) decode(ctx context.Context, o *opened, groups []int, emit fun
 		if sc.opts.Where == nil {
 			opts.Select = func(first int64, n int) []columnar.Run { return liveRuns(deleted, first, n) }
 		}
+	}
+
+	if only := sc.opts.Only[o.add]; only != nil {
+		opts.Select = skippingOthers(only, opts.Select)
 	}
 
 	for b, err := range o.file.Read(ctx, opts) {

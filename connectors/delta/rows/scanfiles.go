@@ -48,7 +48,12 @@ func (sc *scanner) wantedFiles(ctx context.Context, files iter.Seq[*delta.Add]) 
 			if err == nil && !skip.keepFile(a, parts) {
 				continue
 			}
-			group, adds = append(group, wantedFile{add: a, parts: parts, err: err}), append(adds, a)
+
+			group = append(group, wantedFile{add: a, parts: parts, err: err})
+			if sc.opts.Only[a] != nil {
+				a = &delta.Add{} // It has no vector to read.
+			}
+			adds = append(adds, a)
 			if (!remote || len(group) == remoteAhead) && !flush() {
 				return
 			}
@@ -70,6 +75,7 @@ func (sc *scanner) open(ctx context.Context, f wantedFile) *opened {
 		skip := newSkipper(sc.opts.Where, sc.asked, sc.layout)
 		o.groups = skip.keepGroups(o.file)
 		o.groups = skip.probeGroups(ctx, sc.table, o)
+		o.restrictTo(sc.opts.Only[f.add])
 		o.skipTo(sc.opts.From)
 	}
 	return o
