@@ -47,6 +47,7 @@ const (
 	Restore        = Own + "restore.json"
 	LeftOut        = Own + "left-out-"
 	WriteTest      = Own + "write-test-"
+	GoldCheckpoint = "groups.checkpoint"
 )
 
 // Offsets is the directory, in a lake or in that of a table, for the tables that take the place of bronze for a sink without it.
@@ -116,5 +117,6 @@ var TableObjects = []Object{
 	{Forgotten, Required, "an event store", "how many erased aggregates a history omits", "when it is replaced"},
 	{Restore, Required, "`events restore`", "the progress of a restore", "when it is replaced"},
 	{LeftOut, Required, "`events restore`", "the events that a restore left out", "never"},
+	{GoldCheckpoint, Derived, "gold", "the groups from which an aggregate resumes", "when it is replaced"},
 	{WriteTest, Derived, "a node whose writes have failed", "zeros, to test whether it can write again", "at once"},
 }

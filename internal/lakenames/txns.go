@@ -21,6 +21,9 @@ const (
 	TxnDeferred    = "sluice-rebuild1-deferred/"
 	TxnUndo        = "sluice-undo1/"
 	TxnLoadTime    = "sluice-loaded1"
+
+	TxnGoldResumable = "sluice-gold1-resumable/"
+	TxnGoldDiscards  = "sluice-gold1-discards"
 )
 
 // Txns are the counters in Delta logs. A txn never falls and is never removed, so one that is restored continues under a new name.
@@ -44,6 +47,8 @@ var Txns = []Stored{
 	{TxnDeferred, "0.8", notInSilver, "rebuilds", "a table may have deferred settings"},
 	{TxnUndo, "0.8", notInSilver, "undos", "the offsets were reset for an undo"},
 	{TxnLoadTime, "0.10", withTable, "the merge", "the latest `_cdc_loaded_at`, in milliseconds"},
+	{TxnGoldResumable, "0.10", notInSilver, "gold", "the last progress of a writer that knows checkpoints"},
+	{TxnGoldDiscards, "0.10", notInSilver, "rebuilds and erasures", "invalidates the checkpoint of a gold table"},
 }
 
 // These are parts of the names of txns that begin with TxnProgress.
