@@ -1,8 +1,7 @@
 package sql
 
 import (
-	"context"
-	"encoding/binary"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,228 +10,221 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/sql/expr"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/effort"
-	"sluice.io/sluice/internal/spill"
+	"sluice.io/sluice/internal/lakenames"
 )
 
 // ErrMoved means that the versions of a table cannot be followed one by one, so the query must be computed again.
 var ErrMoved = errors.New("the table can't be followed")
 
-// scanFlow follows a scan. It remembers the rows that the scan has returned, because deletion vectors have only positions and
-// no values.
+// scanFlow follows a scan. Deletion vectors have only positions, so it reads the values of deleted rows from their files. Once it has seen
+// an update, it caches what it reads, because reading single rows from object storage in every step would be slow and expensive.
 type scanFlow struct {
 	*View
-	n       *node
-	version int64
-	id      string           // of the table
-	files   map[string]*lane // by path
-	rows    *spill.Arena     // rows with their lengths, and pages
+	n         *node
+	snap      *delta.Snapshot  // the version whose rows have been emitted; nil if none have
+	lanes     map[string]*lane // of the files that steps have changed, by path
+	isCaching bool
 }
 
-// lane has the remembered rows of a file.
+// lane is what a scanFlow remembers of a file. All of it can be read again.
 type lane struct {
-	pages []spill.Ref       // each has the Refs of the rows at pageRows positions; 0 stands for none
-	gone  *roaring64.Bitmap // rows that the file's deletion vector deletes; nil if there are none
-	dv    string            // its id
+	gone  *roaring64.Bitmap // the rows that the deletion vector deletes; nil if it has not been read
+	cache rowCache
 }
 
-const pageRows, refBytes = 64, 4
-
-// step emits the rows that were deleted and added since the last version. Equal rows cancel, so a compaction ends here.
+// step emits the rows that were deleted and added since the last version.
 func (l *scanFlow) step(emit sink) error {
-	next := l.next[l.n.table.index]
-	paths, err := touched(l.run.ctx, l, next)
-	if err != nil {
+	next, last := l.next[l.n.table.index], l.snap
+	l.snap = next
+	if last == nil {
+		return l.read(rows.Options{}, func(b *expr.Batch, _ *delta.Add, _ []int64) error { return emit(b, 1) })
+	}
+
+	changes, err := l.changesSince(last)
+	if err == nil && len(changes) > 0 {
+		err = l.follow(changes, emit)
+	}
+	if errors.Is(err, delta.ErrVersionNotFound) || errors.Is(err, store.ErrNotFound) {
+		// Old files and versions may expire at any time. The cause is left out, since it would look like damage.
+		return fmt.Errorf("%w: its changes since version %d are no longer stored", ErrMoved, last.Version)
+	}
+	return err
+}
+
+// follow emits the rows that some files have gained and lost. Equal rows cancel, such as those of an update of other columns.
+func (l *scanFlow) follow(changes []*fileChange, emit sink) error {
+	if err := l.findRows(changes); err != nil {
 		return err
 	}
-	net := l.space.NewIndex()
-	defer net.Clear()
 
-	var changed, load []*delta.Add
-	for _, path := range paths {
-		if f, exists := next.File(path); exists && (l.files[path] == nil || l.files[path].dv != f.DVID()) {
-			changed = append(changed, f)
-		}
-	}
-
-	vectors, err := rows.DeletedRowsOf(l.run.ctx, next.Table(), changed)
-	if err != nil {
-		return err
-	}
-
-	for _, path := range paths {
-		old := l.files[path]
-		f, exists := next.File(path)
-		if exists && old != nil && old.dv == f.DVID() {
-			continue
-		}
-
-		var gone *roaring64.Bitmap
-		if exists {
-			gone, vectors = vectors[0], vectors[1:]
-		}
-		if old != nil && exists && l.forgetDeleted(old, gone, net) {
-			old.gone, old.dv = gone, f.DVID()
-			continue
-		}
-
-		if old != nil {
-			if err := l.forgetAll(old, net); err != nil {
-				return err
-			}
-			delete(l.files, path)
-		}
-
-		if exists {
-			l.files[path], load = &lane{gone: gone, dv: f.DVID()}, append(load, f)
-		}
-	}
-
-	if err := l.load(next, load, net, emit); err != nil {
-		return err
-	}
-	l.version, l.id = next.Version, next.Metadata.ID
-	return l.drain(net, l.n.cols, emit)
-}
-
-// touched returns the paths of the files in all commits since the version of the lanes.
-func touched(ctx context.Context, l *scanFlow, next *delta.Snapshot) ([]string, error) {
-	var out []string
-	if l.files == nil {
-		l.files = map[string]*lane{}
-		for f := range next.Files() {
-			out = append(out, f.Path)
-		}
-		return out, nil
-	}
-
-	if l.id != next.Metadata.ID || l.version > next.Version {
-		return nil, fmt.Errorf("%w: it was replaced or restored to an earlier version", ErrMoved)
-	}
-	if l.version == next.Version {
-		return nil, nil
-	}
-
-	seen := map[string]bool{}
-	for c, err := range next.Table().Commits(ctx, l.version+1, next.Version) {
-		switch {
-		case errors.Is(err, delta.ErrVersionNotFound):
-			return nil, fmt.Errorf("%w: %w", ErrMoved, err)
-		case err != nil:
-			return nil, err
-		case c.Metadata != nil:
-			return nil, fmt.Errorf("%w: version %d changes its columns or properties", ErrMoved, c.Version)
-		}
-
-		for _, a := range c.Adds {
-			seen[a.Path] = true
-		}
-		for _, a := range c.Removes {
-			seen[a.Path] = true
-		}
-	}
-
-	for p := range seen {
-		out = append(out, p)
-	}
-	slices.Sort(out)
-	return out, nil
-}
-
-// slot returns the place of the Ref for a position, or nil if its page has no rows.
-func (l *scanFlow) slot(f *lane, at int64) []byte {
-	if page := at / pageRows; page < int64(len(f.pages)) && f.pages[page] != 0 {
-		return l.rows.At(f.pages[page])[at%pageRows*refBytes:]
-	}
-	return nil
-}
-
-func (l *scanFlow) remember(f *lane, at int64, row []byte) {
-	if l.slot(f, at) == nil {
-		page := int(at / pageRows)
-		f.pages = append(f.pages, make([]spill.Ref, max(0, page+1-len(f.pages)))...)
-		f.pages[page] = l.rows.New(pageRows * refBytes)
-	}
-
-	var length [binary.MaxVarintLen64]byte
-	n := binary.PutUvarint(length[:], uint64(len(row)))
-	ref := l.rows.New(n + len(row))
-	copy(l.rows.At(ref), length[:n])
-	copy(l.rows.At(ref)[n:], row)
-	binary.LittleEndian.PutUint32(l.slot(f, at), uint32(ref))
-}
-
-// forget moves the row at a position to net as a deleted one, if the scan has returned it.
-func (l *scanFlow) forget(f *lane, at int64, net *spill.Index) {
-	slot := l.slot(f, at)
-	if slot == nil || binary.LittleEndian.Uint32(slot) == 0 {
-		return
-	}
-	ref := spill.Ref(binary.LittleEndian.Uint32(slot))
-	length, n := binary.Uvarint(l.rows.At(ref))
-	net.Add(l.rows.At(ref)[n:][:length], nil, -1)
-	l.rows.Free(ref, n+int(length))
-	clear(slot[:refBytes])
-}
-
-// forgetDeleted forgets the rows that a newer deletion vector adds. It reports false, and does nothing, if rows were restored.
-func (l *scanFlow) forgetDeleted(f *lane, gone *roaring64.Bitmap, net *spill.Index) bool {
-	if gone == nil {
-		return f.gone == nil
-	}
-	fresh := gone
-
-	if f.gone != nil {
-		fresh = roaring64.AndNot(gone, f.gone)
-		if fresh.GetCardinality()+f.gone.GetCardinality() != gone.GetCardinality() {
-			return false
-		}
-	}
-
-	for it := fresh.Iterator(); it.HasNext(); {
-		l.forget(f, int64(it.Next()), net)
-	}
-	return true
-}
-
-func (l *scanFlow) forgetAll(f *lane, net *spill.Index) error {
-	for page, ref := range f.pages {
-		if ref == 0 {
-			continue
-		}
-		for i := range int64(pageRows) {
-			l.forget(f, int64(page)*pageRows+i, net)
-		}
-
-		l.rows.Free(ref, pageRows*refBytes)
-		if err := l.check(); err != nil {
+	// Gains come first, because a row may have arrived in one file and left from another, into which it was compacted.
+	both := func(emit sink) error {
+		if err := l.emitGained(changes, emit); err != nil {
 			return err
 		}
+		return l.emitLost(changes, emit)
+	}
+
+	gains := slices.ContainsFunc(changes, func(c *fileChange) bool { return !c.gained.IsEmpty() })
+	loses := slices.ContainsFunc(changes, func(c *fileChange) bool { return !c.lost.IsEmpty() })
+	if gains && loses && !l.snap.PropertyIs(lakenames.PropAppend) {
+		return l.emitNet(l.n.cols, both, emit)
+	}
+	return both(emit)
+}
+
+// findRows sets the positions that each file has gained and lost.
+func (l *scanFlow) findRows(changes []*fileChange) error {
+	var unread []*delta.Add
+	for _, c := range changes {
+		if c.before != nil && c.gone == nil {
+			unread = append(unread, c.before)
+		}
+		if c.after != nil {
+			unread = append(unread, c.after)
+		}
+	}
+
+	read, err := rows.DeletedRowsOf(l.run.ctx, l.snap.Table(), unread)
+	if err != nil {
+		return err
+	}
+	vectors := map[*delta.Add]*roaring64.Bitmap{}
+	for i, file := range unread {
+		vectors[file] = cmp.Or(read[i], roaring64.New())
+	}
+
+	for _, c := range changes {
+		c.size, err = l.rowsIn(cmp.Or(c.before, c.after))
+		if err != nil {
+			return err
+		}
+
+		all := span(0, c.size) // A file that is not in the table is like one whose rows are all deleted.
+		c.goneBefore = cmp.Or(c.gone, vectors[c.before], all)
+		c.gone = cmp.Or(vectors[c.after], all)
+		c.lost = roaring64.AndNot(c.gone, c.goneBefore)
+		c.gained = roaring64.New()
+		if c.goneBefore.GetCardinality()+c.lost.GetCardinality() != c.gone.GetCardinality() {
+			c.gained = roaring64.AndNot(c.goneBefore, c.gone)
+		}
+		l.changedRows += int64(c.lost.GetCardinality() + c.gained.GetCardinality())
 	}
 
 	return nil
 }
 
-// load reads and remembers the rows of new files. They go to emit at once if nothing is deleted, and otherwise to net.
-func (l *scanFlow) load(s *delta.Snapshot, files []*delta.Add, net *spill.Index, emit sink) error {
-	if len(files) == 0 {
+// rowsIn returns the number of rows in a file, including deleted ones.
+func (l *scanFlow) rowsIn(file *delta.Add) (uint64, error) {
+	if n, ok := file.NumRecords(); ok {
+		return uint64(n), nil
+	}
+	opened, err := rows.OpenFile(l.run.ctx, l.snap.Table(), file)
+	if err != nil {
+		return 0, err
+	}
+	return uint64(opened.NumRows()), nil
+}
+
+func (l *scanFlow) emitGained(changes []*fileChange, emit sink) error {
+	var wanted selection
+	for _, c := range changes {
+		switch {
+		case c.gained.IsEmpty():
+		case c.before == nil && c.stays && l.isCaching:
+			c.cache.cover(l.space, span(0, c.size))
+			wanted.add(c.after, c.gained, &c.cache)
+		default:
+			c.cache.clear() // It would lack rows that were restored.
+			wanted.add(c.after, c.gained, nil)
+		}
+	}
+
+	return l.readSelection(wanted, func(b *expr.Batch) error { return emit(b, 1) })
+}
+
+func (l *scanFlow) emitLost(changes []*fileChange, emit sink) error {
+	var toCache, uncached selection
+	for _, c := range changes {
+		switch missing := c.cache.missing(c.lost); {
+		case missing.IsEmpty():
+		case c.stays && c.gained.IsEmpty() && l.isCaching:
+			blocks := c.cache.blocksFor(missing, c.size)
+			c.cache.cover(l.space, blocks)
+			toCache.add(c.before, roaring64.AndNot(blocks, c.goneBefore), &c.cache)
+		default:
+			uncached.add(c.before, missing, nil)
+		}
+	}
+
+	retract := func(b *expr.Batch) error { return emit(b, -1) }
+	if err := l.readSelection(uncached, retract); err != nil {
+		return err
+	}
+	if err := l.readSelection(toCache, func(*expr.Batch) error { return nil }); err != nil {
+		return err
+	}
+
+	var cached []heldRows
+	for _, c := range changes {
+		cached = append(cached, c.cache.rowsAt(c.lost))
+		if !c.stays {
+			defer c.cache.clear()
+		}
+	}
+	return l.decoded(l.n.cols, cached...)(false, retract)
+}
+
+// selection contains positions to read in some files, and the caches that some of these rows go to.
+type selection struct {
+	files     []*delta.Add
+	positions map[*delta.Add]*roaring64.Bitmap
+	caches    map[*delta.Add]*rowCache
+}
+
+func (s *selection) add(file *delta.Add, positions *roaring64.Bitmap, cache *rowCache) {
+	if s.files == nil {
+		s.positions = map[*delta.Add]*roaring64.Bitmap{}
+		s.caches = map[*delta.Add]*rowCache{}
+	}
+
+	s.files = append(s.files, file)
+	s.positions[file] = positions
+	if cache != nil {
+		s.caches[file] = cache
+	}
+}
+
+func (l *scanFlow) readSelection(s selection, each func(*expr.Batch) error) error {
+	if s.files == nil {
 		return nil
 	}
 
-	where, rest := l.n.pushed()
-	o := rows.Options{
-		Where:     where,
-		Columns:   l.n.read(),
-		Parallel:  l.opts.Parallel,
-		Positions: true,
-		Files:     files,
-		Reuse:     true,
-		BatchRows: max(l.run.step(), leastScanRows),
-	}
+	var pages pageWriter
+	defer pages.flush()
 
-	direct := net.Empty()
-	var row []byte
-	for read, err := range rows.Scan(l.run.ctx, s, o) {
+	o := rows.Options{Files: s.files, Only: s.positions, Positions: len(s.caches) > 0}
+	return l.read(o, func(b *expr.Batch, file *delta.Add, positions []int64) error {
+		if cache := s.caches[file]; cache != nil {
+			pages.add(cache, b, l.n.cols, positions)
+		}
+		return each(b)
+	})
+}
+
+// read calls each with the rows that satisfy the conditions of the scan, among those that o selects.
+func (l *scanFlow) read(o rows.Options, each func(b *expr.Batch, file *delta.Add, positions []int64) error) error {
+	where, rest := l.n.pushed()
+	o.Where = where
+	o.Columns = l.n.read()
+	o.Parallel = l.opts.Parallel
+	o.Reuse = true
+	o.BatchRows = max(l.run.step(), leastScanRows)
+
+	for read, err := range rows.Scan(l.run.ctx, l.snap, o) {
 		if err != nil {
 			return err
 		}
@@ -247,22 +239,15 @@ func (l *scanFlow) load(s *delta.Snapshot, files []*delta.Add, net *spill.Index,
 		if keep != nil {
 			b = b.Take(keep)
 		}
-
-		f := l.files[read.File.Path]
-		for i := range b.N {
-			at := read.Positions[i]
-			if keep != nil {
-				at = read.Positions[keep[i]]
-			}
-			row = appendRow(row[:0], b, l.n.cols, i)
-			l.remember(f, at, row)
-			if !direct {
-				net.Add(row, nil, 1)
+		if o.Positions {
+			for i, from := range keep {
+				read.Positions[i] = read.Positions[from]
 			}
 		}
 
-		if err = l.check(); err == nil && direct && b.N > 0 {
-			err = emit(b, 1)
+		err = l.check()
+		if err == nil && b.N > 0 {
+			err = each(b, read.File, read.Positions)
 		}
 		if err != nil {
 			return err

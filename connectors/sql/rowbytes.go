@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/connectors/sql/vec"
 )
 
-// This file has the bytes in which a View holds rows. They never outlive the process.
+// This file has the bytes in which a View holds rows. Those of appendValue are also in saved states: see stateVersion.
 
 // heldRows yields rows as appendRow writes them, each with its number of copies.
 type heldRows = iter.Seq2[[]byte, int64]

@@ -35,13 +35,18 @@ type View struct {
 	// instants are the expressions of the clock whose change cannot be followed.
 	instants       []*expr.Expr
 	aggregateBytes int64 // bytes of aggregates, which cannot go to files
+	changedRows    int64
+
+	// scan and groups are the last flows of their kinds. A resumable View has no others.
+	scan   *scanFlow
+	groups *heldGroups
 }
 
 // sink takes rows that were deleted (sign -1) or added (sign 1). The batch is valid only during the call.
 type sink func(b *expr.Batch, sign int64) error
 
 // flow passes the changes of an operator in one step to a sink. It deletes only rows that it has added before, and in the
-// first step it deletes none.
+// first step it deletes none, except below an aggregate that resumes.
 type flow func(emit sink) error
 
 // View returns a View of the query that has no rows yet, and holds its state in space. The query must have been bound with
@@ -69,7 +74,11 @@ func (v *View) noteCost(sentence string) {
 // leave the result to emit with the sign -1, and then those that enter it with the sign 1. The columns are valid only
 // during the call. The error wraps ErrMoved if a new View is needed.
 func (v *View) Step(ctx context.Context, next []*delta.Snapshot, now time.Time, emit func(cols []*vec.Vec, n int, sign int64) error) error {
-	v.next = next
+	if err := v.checkMeaning(ctx, next); err != nil {
+		return err
+	}
+
+	v.next = slices.Clone(next)
 	v.run = v.newRun(ctx)
 	defer v.run.release()
 
@@ -117,7 +126,8 @@ func (v *View) flowOf(n *node, upperBounds map[int]int64) flow {
 
 	switch {
 	case n.op == opScan:
-		return (&scanFlow{View: v, n: n, rows: v.space.NewArena()}).step
+		v.scan = &scanFlow{View: v, n: n, lanes: map[string]*lane{}}
+		return v.scan.step
 	case n.op == opOne:
 		return func(emit sink) error {
 			if !v.firstStep {
@@ -157,22 +167,27 @@ func (v *View) cancelOpposites(cols []int, f flow) flow {
 		if v.firstStep {
 			return f(emit)
 		}
-		net := v.space.NewIndex()
-		defer net.Clear()
-
-		var row []byte
-		err := f(func(b *expr.Batch, sign int64) error {
-			for i := range b.N {
-				row = appendRow(row[:0], b, cols, i)
-				net.Add(row, nil, sign)
-			}
-			return v.check()
-		})
-		if err != nil {
-			return err
-		}
-		return v.drain(net, cols, emit)
+		return v.emitNet(cols, f, emit)
 	}
+}
+
+// emitNet runs a flow, and emits the rows that do not cancel.
+func (v *View) emitNet(cols []int, f flow, emit sink) error {
+	net := v.space.NewIndex()
+	defer net.Clear()
+
+	var row []byte
+	err := f(func(b *expr.Batch, sign int64) error {
+		for i := range b.N {
+			row = appendRow(row[:0], b, cols, i)
+			net.Add(row, nil, sign)
+		}
+		return v.check()
+	})
+	if err != nil {
+		return err
+	}
+	return v.drain(net, cols, emit)
 }
 
 // drain emits the rows that are the keys of an index: those with negative counts, and then the others.

@@ -27,10 +27,12 @@ type heldGroups struct {
 	sizes   []int64 // rows, by group
 	unused  []int32 // numbers of groups that are gone
 	bytes   int64
+	saved   rowReader // the groups with which the first step begins
 }
 
 func (v *View) aggregateFlow(n *node, in flow) flow {
 	g := &heldGroups{View: v, n: n, in: in, index: v.space.NewIndex(), touched: v.space.NewIndex()}
+	v.groups = g
 	return v.cancelOpposites(n.cols, g.step)
 }
 
@@ -57,7 +59,7 @@ func (g *heldGroups) begin() error {
 	if len(g.n.keys) == 0 { // it has its row even if the input has none
 		g.create(nil, nil, 0)
 	}
-	return nil
+	return g.load()
 }
 
 // create adds a group for row i of the keys, and returns its number.
@@ -94,17 +96,29 @@ func (g *heldGroups) step(emit sink) error {
 		return err
 	}
 
+	emptied := g.space.NewIndex() // An index must not change while its keys are read.
+	defer g.drop(emptied)
+
 	return g.results(1, emit, func(yield func([]byte) bool) {
 		for key := range changed.Keys {
 			entry, _ := g.index.First(key, nil)
-			if group := groupOf(entry); g.sizes[group] == 0 && len(g.n.keys) > 0 {
-				g.unused = append(g.unused, group)
-				g.index.Add(key, entry, -1)
+			if g.sizes[groupOf(entry)] == 0 && len(g.n.keys) > 0 {
+				emptied.Add(key, nil, 1)
 			} else if !yield(entry) {
 				return
 			}
 		}
 	})
+}
+
+// drop removes the groups whose keys are in an index, and clears that.
+func (g *heldGroups) drop(keys *spill.Index) {
+	for key := range keys.Keys {
+		entry, _ := g.index.First(key, nil)
+		g.unused = append(g.unused, groupOf(entry))
+		g.index.Add(key, entry, -1)
+	}
+	keys.Clear()
 }
 
 // add adds rows to their groups or subtracts them. Before that it emits the old rows of groups that the step touches first.
