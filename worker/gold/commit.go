@@ -41,9 +41,11 @@ func (k *Keeper) commit(ctx context.Context, next []*delta.Snapshot, first bool)
 		c.Remove(file)
 	}
 
+	f.isWhole = false
 	if err := k.write(ctx, c, d, next); err != nil {
 		return noCommit, err
 	}
+	f.isWhole = true
 
 	result := Result{Version: -1, Added: d.added, Deleted: d.deleted, Rows: f.rows}
 	described := k.describe(c, f.snap, f.query.Schema(), sourceVersions)
@@ -142,22 +144,27 @@ func (k *Keeper) originsOf(base *delta.Snapshot, sourceVersions versions) map[st
 // addProgress moves the txn of each source with a new version, and makes the commit depend on the others. The clock is like a
 // source. Sources that the query no longer reads keep their txn, which has no meaning any more.
 func (k *Keeper) addProgress(c *delta.Commit, base *delta.Snapshot, sourceVersions versions) {
-	move := func(id string, to int64) {
-		switch from, ok := base.Txn(id); {
-		case !ok:
-			c.Progress(id, -1, to)
-		case from == to:
-			c.Expect(id, from)
-		default:
-			c.Progress(id, from, to)
+	for path, o := range k.originsOf(base, sourceVersions) {
+		progress := o.Base + sourceVersions[path].Number
+		moveTxn(c, base, AppID(k.Connector, path), progress)
+		if k.follower.isResumable {
+			moveTxn(c, base, resumableID(k.Connector, path), progress)
 		}
 	}
 
-	for path, o := range k.originsOf(base, sourceVersions) {
-		move(AppID(k.Connector, path), o.Base+sourceVersions[path].Number)
-	}
 	if k.usesClock {
-		move(clockID(k.Connector), k.clock.Unix())
+		moveTxn(c, base, clockID(k.Connector), k.clock.Unix())
+	}
+}
+
+func moveTxn(c *delta.Commit, base *delta.Snapshot, id string, to int64) {
+	switch from, ok := base.Txn(id); {
+	case !ok:
+		c.Progress(id, -1, to)
+	case from == to:
+		c.Expect(id, from)
+	default:
+		c.Progress(id, from, to)
 	}
 }
 

@@ -52,13 +52,14 @@ func ExplainIn(ctx context.Context, lake store.Bucket, query string, dialect sql
 	space := spill.NewSpace(spill.NewBudget(0), "")
 	defer space.Close()
 
+	view := q.View(space, false)
 	cost := "It is updated incrementally: the cost of an update is proportional to the number of changed rows."
-	if costs := q.View(space, false).Costs(); len(costs) > 0 {
+	if costs := view.Costs(); len(costs) > 0 {
 		cost = "It is updated incrementally, but an update can take more work than the number of changed rows suggests. " +
 			strings.Join(costs, " ")
 	}
 
-	sentences := []string{fmt.Sprintf("The table gets the columns %s.", strings.Join(columns, ", ")), cost}
+	sentences := []string{fmt.Sprintf("The table gets the columns %s.", strings.Join(columns, ", ")), cost + " " + explainRestart(view)}
 	if warning := warnOfTextNumbers(q.Schema()); warning != "" {
 		sentences = append(sentences, warning)
 	}
@@ -69,6 +70,14 @@ func ExplainIn(ctx context.Context, lake store.Bucket, query string, dialect sql
 		sentences = append(sentences, strings.Replace(hint, "select the dialect postgres", "set gold.dialect=postgres", 1))
 	}
 	return sentences, nil
+}
+
+func explainRestart(view *sql.View) string {
+	if obstacle := view.WhyNotResumable(); obstacle != "" {
+		return "It does not resume after a restart or a move, but is computed from all rows, because " + obstacle + "."
+	}
+	return fmt.Sprintf("It resumes from a checkpoint after a restart or a move, if its source has at least %d rows, and %d for each group.",
+		minSourceRows, rowsPerGroup)
 }
 
 // warnOfTextNumbers returns sentences about the numeric columns of a result that the table stores as text, or "" if there are none.

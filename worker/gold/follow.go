@@ -37,6 +37,12 @@ type follower struct {
 	lastFile          uint32
 	// damaged has the files that cannot be read, until the first step removes them from the table.
 	damaged []*delta.Add
+
+	// isWhole reports whether the view has completed its last step.
+	isWhole     bool
+	isResumable bool
+	generation  generation // of the table, before the first step
+	saved       lastSave
 }
 
 // dataFile is a file of the table.
@@ -57,14 +63,17 @@ func (p place) file() uint32 { return binary.BigEndian.Uint32(p[:]) }
 func (p place) at() uint64   { return uint64(binary.BigEndian.Uint32(p[4:])) }
 
 func newFollower(q *sql.Query, space *spill.Space, lean bool, base *delta.Snapshot) *follower {
+	view := q.View(space, lean)
 	return &follower{
-		query:     q,
-		view:      q.View(space, lean),
-		space:     space,
-		snap:      base,
-		places:    space.NewIndex(),
-		unclaimed: space.NewIndex(),
-		files:     map[uint32]*dataFile{},
+		query:       q,
+		view:        view,
+		isResumable: view.WhyNotResumable() == "",
+		generation:  generationOf(base),
+		space:       space,
+		snap:        base,
+		places:      space.NewIndex(),
+		unclaimed:   space.NewIndex(),
+		files:       map[uint32]*dataFile{},
 	}
 }
 

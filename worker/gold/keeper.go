@@ -1,14 +1,12 @@
 package gold
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -101,8 +99,8 @@ const (
 // Keeper maintains a gold table.
 //
 // Each commit records the versions of the sources that its rows reflect (D1). If the table reflects version 40 of orders, and that is now
-// at 43, then Step passes only the rows that those three versions changed through the query. The state of the query is not stored, so a new
-// Keeper computes all rows once, and commits only the difference.
+// at 43, then Step passes only the rows that those three versions changed through the query. A new Keeper resumes from a checkpoint or
+// computes all rows once, and commits only the difference.
 type Keeper struct {
 	Options
 	sources           *sources
@@ -124,6 +122,7 @@ type Keeper struct {
 	usesClock       bool      // the query uses the time
 	clock           time.Time // the value of now() in the last step
 	failure         failure
+	savesSmall      bool // even a small source gets checkpoints, for tests
 }
 
 // failure is an error that another attempt would repeat, as long as the sources have the same versions.
@@ -200,7 +199,7 @@ func (k *Keeper) StateBytes() (memory, files int64) {
 	return k.follower.space.Bytes()
 }
 
-// Close frees the state. Another Step would compute all rows.
+// Close frees the state. Another Step would be like the first one.
 func (k *Keeper) Close() {
 	if k.follower != nil {
 		k.follower.space.Close()
@@ -228,6 +227,8 @@ type Result struct {
 	// be set together with an error.
 	Anew bool
 	Why  string
+	// Resumed reports that the Step began with a checkpoint instead.
+	Resumed bool
 }
 
 var noCommit = Result{Version: -1}
@@ -249,6 +250,9 @@ func (k *Keeper) Step(ctx context.Context) (Result, error) {
 		sourceVersions = versionsOf(k.sources.choice.Tables)
 	}
 
+	if err := ctx.Err(); err != nil { // The state stays, so that Stop can store it.
+		return noCommit, err
+	}
 	if k.wouldFailAgain(sourceVersions, start) {
 		return noCommit, k.failure.err
 	}
@@ -259,6 +263,10 @@ func (k *Keeper) Step(ctx context.Context) (Result, error) {
 		k.failure = failure{err, sourceVersions, start}
 	}
 	k.trace(start, before, result)
+
+	if err == nil && k.follower != nil && k.isSaveDue() {
+		k.save(ctx)
+	}
 	return result, err
 }
 
@@ -300,20 +308,23 @@ func (k *Keeper) step(ctx context.Context, sourceVersions versions) (Result, err
 		why = err.Error()
 	}
 
-	result, err := k.computeAll(ctx)
+	result, err := k.start(ctx)
 	if errors.Is(err, sql.ErrMemory) && !k.recomputeGroups {
 		k.Close()
 		k.recomputeGroups = true
-		result, err = k.computeAll(ctx)
+		result, err = k.start(ctx)
 	}
 
 	if err != nil {
 		k.Close()
 		err = k.classifyError(ctx, err)
+		if errors.Is(err, ErrQuery) { // A column of the query may have been excluded.
+			k.deleteCheckpoint(ctx)
+		}
 		return Result{Version: -1, Anew: errors.Is(err, ErrQuery) || errors.Is(err, ErrRows), Why: why}, err
 	}
 
-	result.Anew = true
+	result.Anew = !result.Resumed
 	result.Why = why
 	return result, k.maintain(ctx)
 }
@@ -324,82 +335,6 @@ func versionsOf(tables []*delta.Snapshot) versions {
 		sourceVersions[s.Table().Path()] = version{s.Metadata.ID, s.Version}
 	}
 	return sourceVersions
-}
-
-// computeAll computes the query and commits the difference to the table. From then on the follower knows the rows.
-func (k *Keeper) computeAll(ctx context.Context) (Result, error) {
-	base, err := k.open(ctx)
-	if err != nil {
-		return noCommit, err
-	}
-	memory, clock := k.Memory(), k.Now()
-	if memory <= 0 {
-		memory = defaultMemory
-	}
-
-	k.dialect = DialectFor(base, k.Dialect, k.NewDialect)
-	options := sql.Options{
-		Memory:     max(memory, minMemory),
-		Now:        clock,
-		Clock:      &clock,
-		Repeatable: true,
-		Stored:     true,
-		Dialect:    k.dialect,
-		States:     k.States,
-	}
-	if k.sources.forced {
-		options.States = nil
-	}
-
-	var kept schema.Schema
-	k.starColumns = starExpansionOf(base, k.Query)
-	if k.starColumns != nil && computedIn(base) == k.dialect { // in another dialect * stands for other columns
-		options.Star, kept = k.starColumns.allows(""), base.Schema()
-	} else {
-		k.starColumns = starExpansion{}
-		options.Star = k.starColumns.note
-	}
-
-	query, err := k.prepare(ctx, base, options)
-	if err == nil && !containsAll(columnNames(query.Schema()), columnNames(kept)) {
-		k.starColumns.renew(query.Tables())
-		query, err = k.prepare(ctx, base, options)
-	}
-	if err != nil {
-		return noCommit, err
-	}
-	if !k.sources.forced {
-		k.sources.choice = query.Choice()
-	}
-	if err := k.sources.checkAhead(k.minVersions(base)); err != nil {
-		return noCommit, err
-	}
-
-	if base == nil {
-		base, err = k.create(ctx, query.Schema())
-		if err != nil {
-			return noCommit, err
-		}
-	}
-
-	base, err = k.applyProperties(ctx, base)
-	if err != nil {
-		return noCommit, err
-	}
-
-	announceComputation(ctx, query.Tables())
-	f := newFollower(query, spill.NewSpace(cmp.Or(k.Budget, spill.NewBudget(memory)), cmp.Or(k.Spill, os.TempDir())), k.recomputeGroups, base)
-	k.follower = f
-	k.query = query
-	k.usesClock = query.Clocked()
-
-	if base.Schema().Equal(query.Schema()) {
-		if err := f.readUnclaimed(ctx); err != nil {
-			return noCommit, err
-		}
-	}
-	k.advanceClock(base)
-	return k.commit(ctx, query.Tables(), true)
 }
 
 // applyChanges updates the table by the changes of its sources. chosen reports whether their versions have been chosen.

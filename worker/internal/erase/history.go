@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/update"
@@ -247,6 +248,12 @@ func (j *job) dropHistory(ctx context.Context, t *delta.Table, c *Cleaned) error
 	}
 	used, err := usedSince(ctx, first)
 	if err != nil {
+		return err
+	}
+
+	// The new run may have written a checkpoint already, under the same name as the old one.
+	used[t.Path()+"/"+lakenames.GoldCheckpoint] = true
+	if err := gold.DeleteStaleCheckpoint(ctx, t); err != nil {
 		return err
 	}
 

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/worker/gold"
 )
 
 // The old entries of a Delta log have the smallest and largest values of files, which may be erased ones. So an erasure *cuts* the log: it
@@ -78,6 +79,9 @@ func (l *cutLog) dropLateWrites(ctx context.Context, t *delta.Table) error {
 		return err
 	}
 	if _, err := t.Cleanup(ctx, plan); err != nil {
+		return err
+	}
+	if err := gold.DeleteStaleCheckpoint(ctx, t); err != nil {
 		return err
 	}
 	return dropStrays(ctx, t, l.first, l.kept, l.predates)

@@ -426,6 +426,9 @@ func (j *job) cleanGold(ctx context.Context, t *delta.Table, c *Cleaned) error {
 	}
 
 	// A new run computes all rows, and so notices the erasure in bronze, too, which does not count as a change.
+	if err := gold.DiscardCheckpoint(ctx, t); err != nil {
+		return err
+	}
 	if err := j.restartWriters(ctx, t); err != nil {
 		return err
 	}

@@ -156,13 +156,17 @@ func (connector) Move(context.Context, class.Node, []class.Offset) error {
 }
 
 // Rebuild implements class.Rebuilder.
-func (g connector) Rebuild(ctx context.Context, n class.Node, _ *delta.Snapshot, r rebuild.Request) (rebuild.Answer, error) {
+func (g connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuild.Request) (rebuild.Answer, error) {
 	if len(r.Settings) > 0 || r.Preview {
 		return rebuild.Answer{}, class.Invalidf("a gold table uses the properties of its connector: change them with sluice connector put %s "+
 			"--patch", g.Name)
 	}
 	if r.DryRun {
 		return rebuild.Answer{}, nil
+	}
+
+	if err := gold.DiscardCheckpoint(ctx, table.Table()); err != nil {
+		return rebuild.Answer{}, err
 	}
 	_, err := n.Cluster.Restart(ctx, g.Name, ownership.RestartOptions{IncludeTasks: true})
 	return rebuild.Answer{Message: "The task restarts. It runs the query over all rows, and corrects the table."}, err

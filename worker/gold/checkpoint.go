@@ -1,0 +1,199 @@
+package gold
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/worker/internal/taskkit/patient"
+)
+
+const (
+	// saveInterval is the usual time between checkpoints. It is well below the half hour for which a source keeps its versions.
+	saveInterval = 5 * time.Minute
+	// A checkpoint is due after minSaveInterval already if manyChanges rows have changed, and also one in changedShare of the source's.
+	minSaveInterval = 5 * time.Second
+	manyChanges     = 100_000
+	changedShare    = 50
+
+	// A checkpoint pays off only if the source has minSourceRows rows, and rowsPerGroup for each group.
+	minSourceRows = 10_000
+	rowsPerGroup  = 4
+
+	// stopTimeout limits how long a checkpoint delays the end of a task.
+	stopTimeout = 5 * time.Second
+)
+
+// lastSave is what a follower knows about the table's checkpoint.
+type lastSave struct {
+	// head and versions belong to the checkpoint that the follower has written last, if any.
+	head     string
+	versions versions
+
+	// These describe the last attempt.
+	when        time.Time
+	changedRows int64
+	wasWanted   bool
+}
+
+// resumableID returns the name of a txn that repeats the progress of a source. A release without checkpoints does not move it.
+func resumableID(connector, source string) string {
+	return lakenames.TxnGoldResumable + connector + "/" + source
+}
+
+// errNoCheckpoint means that a table has no checkpoint.
+var errNoCheckpoint = errors.New("there is no checkpoint")
+
+// resume does the follower's first step from the table's checkpoint.
+func (k *Keeper) resume(ctx context.Context) (Result, error) {
+	data, err := k.Lake.Get(ctx, checkpointKey(k.table))
+	if errors.Is(err, store.ErrNotFound) {
+		return noCommit, errNoCheckpoint
+	}
+	if err != nil {
+		return noCommit, err
+	}
+
+	base := k.follower.snap
+	c, err := decodeCheckpoint(data, base)
+	if err != nil {
+		return noCommit, err
+	}
+
+	source := k.query.Tables()[0].Table().Path()
+	progress, _ := base.Txn(AppID(k.Connector, source))
+	repeated, _ := base.Txn(resumableID(k.Connector, source))
+	if progress != c.Progress && progress != repeated {
+		return noCommit, errors.New("an earlier release, or another query, has updated the table")
+	}
+
+	if err := k.follower.view.Resume(ctx, c.state); err != nil {
+		return noCommit, err
+	}
+	return k.firstCommit(ctx)
+}
+
+// sourceRows returns the number of rows in the source of a resumable query.
+func (k *Keeper) sourceRows() int64 {
+	rows, _ := k.query.Tables()[0].Table().Cached().NumRecords()
+	return rows
+}
+
+func (k *Keeper) wantsCheckpoint() bool {
+	return k.follower.isResumable && (k.savesSmall || k.sourceRows() >= max(minSourceRows, rowsPerGroup*k.follower.rows))
+}
+
+func (k *Keeper) isSaveDue() bool {
+	f := k.follower
+	age := k.Now().Sub(f.saved.when)
+	switch {
+	case age >= saveInterval:
+		return true
+	case !k.wantsCheckpoint():
+		return false
+	case !f.saved.wasWanted:
+		return true
+	}
+
+	changed := f.view.ChangedRows() - f.saved.changedRows
+	return age >= minSaveInterval && changed >= max(manyChanges, k.sourceRows()/changedShare, rowsPerGroup*f.rows)
+}
+
+// Stop writes a checkpoint if the query has them, even if ctx has ended, and then calls Close.
+func (k *Keeper) Stop(ctx context.Context) {
+	defer k.Close()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+
+	if k.follower != nil && k.follower.isWhole && k.wantsCheckpoint() { // A panic may have interrupted a step.
+		k.save(ctx)
+	}
+}
+
+// save brings the checkpoint up to date. A failure only makes the next start slower, so it is tried again when the next one is due.
+func (k *Keeper) save(ctx context.Context) {
+	last := &k.follower.saved
+	last.when = k.Now()
+	last.changedRows = k.follower.view.ChangedRows()
+	last.wasWanted = k.wantsCheckpoint()
+	if !last.wasWanted {
+		k.deleteCheckpoint(ctx)
+		return
+	}
+
+	if err := k.writeCheckpoint(patient.With(ctx, nil)); err != nil && !errors.Is(err, context.Canceled) {
+		k.Logger.Warn("cannot store the groups of a gold table, so its next start may take longer", "table", k.Path, "error", err)
+	}
+}
+
+func (k *Keeper) writeCheckpoint(ctx context.Context) error {
+	f, key := k.follower, checkpointKey(k.table)
+	if maps.Equal(f.saved.versions, k.reflectedVersions) { // A vacuum may have deleted the file, or a former owner may have replaced it.
+		if head, err := k.Lake.ReadRange(ctx, key, 0, int64(headBytes)); err == nil && string(head) == f.saved.head {
+			return nil
+		}
+	}
+
+	state, err := f.view.Save(ctx)
+	if err != nil {
+		return err
+	}
+	progress, _ := f.snap.Txn(AppID(k.Connector, k.query.Tables()[0].Table().Path()))
+	data := checkpoint{Generation: f.generation, Progress: progress, state: state}.encode()
+
+	if current, err := k.isCurrent(ctx); !current {
+		return err
+	}
+
+	k.Crash("gold-checkpoint")
+	err = k.Lake.Put(ctx, key, data) // Even an upload that fails may store the file.
+	if err := errors.Join(err, k.withdrawIfOvertaken(ctx)); err != nil {
+		return err
+	}
+
+	f.saved.head = string(data[:headBytes])
+	f.saved.versions = k.reflectedVersions
+	return nil
+}
+
+// withdrawIfOvertaken deletes the checkpoint if an erasure or another owner has overtaken its upload, even if ctx has ended.
+func (k *Keeper) withdrawIfOvertaken(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+
+	current, err := k.isCurrent(ctx)
+	if err == nil && !current {
+		return k.Lake.Delete(ctx, checkpointKey(k.table))
+	}
+	return err
+}
+
+// isCurrent reports whether the state is of the table's generation, and no other owner has taken the table further.
+func (k *Keeper) isCurrent(ctx context.Context) (bool, error) {
+	s, err := k.table.Snapshot(ctx)
+	if err != nil {
+		return false, err
+	}
+
+	query, _ := s.Property(propQuery)
+	isOurs := query == k.Query && maps.Equal(k.recordedVersions(s), k.recordedVersions(k.follower.snap))
+	return isOurs && generationOf(s) == k.follower.generation, nil
+}
+
+// deleteCheckpoint deletes a checkpoint that is of no more use, since it may contain values that are hidden now.
+func (k *Keeper) deleteCheckpoint(ctx context.Context) {
+	if k.table == nil {
+		return
+	}
+
+	_, err := k.Lake.Stat(ctx, checkpointKey(k.table))
+	if err == nil {
+		err = k.Lake.Delete(ctx, checkpointKey(k.table))
+	}
+	if err != nil && !errors.Is(err, store.ErrNotFound) && ctx.Err() == nil {
+		k.Logger.Warn("cannot delete the stored groups of a gold table; retrying later", "table", k.Path, "error", err)
+	}
+}
