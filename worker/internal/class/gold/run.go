@@ -59,7 +59,7 @@ func (g connector) Run(ctx context.Context, t *class.Task) error {
 	if err != nil {
 		return commit.Permanent(err)
 	}
-	defer k.Close()
+	defer k.Stop(ctx)
 
 	reads, err := sql.Reads(g.Query)
 	if err != nil {
