@@ -85,9 +85,13 @@ func (g *changeLog) begin(path string, file *delta.Add, known *lane) {
 }
 
 func (g *changeLog) add(commit delta.CommitEntry) {
-	set := func(path string, file *delta.Add) { g.of(path).after = file }
-	if g.isCompaction(commit) {
-		set = func(path string, file *delta.Add) { g.begin(path, file, &lane{}) }
+	set := func(path string, file *delta.Add) {
+		change := g.of(path)
+		if isCompaction(commit.CommitInfo) {
+			g.begin(path, file, &lane{})
+		} else {
+			change.after = file
+		}
 	}
 
 	for _, removed := range commit.Removes {
@@ -100,37 +104,11 @@ func (g *changeLog) add(commit delta.CommitEntry) {
 
 // isCompaction reports whether a commit is known to move rows without changing them. dataChange=false does not prove that: another program
 // may bring deleted rows back, and the erasure of a column, which has UserMetadata, changes values.
-func (g *changeLog) isCompaction(commit delta.CommitEntry) bool {
-	info := commit.CommitInfo
+func isCompaction(info *delta.CommitInfo) bool {
 	if info == nil || info.EngineInfo != delta.EngineInfo || info.UserMetadata != "" {
 		return false
 	}
-	if info.Operation != "OPTIMIZE" && info.Operation != "REORG" {
-		return false
-	}
-
-	var inputs []*delta.Add
-	for _, removed := range commit.Removes {
-		inputs = append(inputs, g.of(removed.Path).after)
-	}
-	before := liveRows(inputs)
-	return before >= 0 && before == liveRows(commit.Adds)
-}
-
-// liveRows returns the number of rows in some files, or -1 if that is not known.
-func liveRows(files []*delta.Add) (sum int64) {
-	for _, file := range files {
-		if file == nil {
-			return -1
-		}
-		n, counted := file.LiveRecords()
-		if !counted {
-			return -1
-		}
-		sum += n
-	}
-
-	return sum
+	return info.Operation == "OPTIMIZE" || info.Operation == "REORG"
 }
 
 // finish keeps the lanes of the files that the last version has, and returns the changes that affect rows.
