@@ -302,4 +302,4 @@ func (r goldRun) step(ctx context.Context) error {
 	return err
 }
 
-func (r goldRun) close(context.Context) { r.Close() }
+func (r goldRun) close(ctx context.Context) { r.Stop(ctx) }

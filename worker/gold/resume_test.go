@@ -1,0 +1,274 @@
+package gold
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow/go/v17/arrow"
+	"github.com/apache/arrow/go/v17/arrow/array"
+	"github.com/apache/arrow/go/v17/arrow/memory"
+
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/delta/optimize"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/delta/vacuum"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/effort"
+	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func (s *source) addColumn(name string) {
+	added := schema.Field{Name: name, Type: schema.Of(schema.String), Nullable: true}
+	setColumns(s.tab, append(slices.Clone(s.tab.Cached().Schema().Fields), added))
+}
+
+func (s *source) compact() {
+	o := optimize.Options{Name: s.nextName}
+	expect.Must(optimize.Run(s.t.Context(), s.tab, o))
+}
+
+func (s *source) nextName() string {
+	s.next++
+	return fmt.Sprint("f", s.next)
+}
+
+func (s *source) vacuum() {
+	o := vacuum.Options{Now: func() time.Time { return time.Now().AddDate(1, 0, 0) }}
+	expect.Must(vacuum.Execute(s.t.Context(), s.tab, expect.Must(vacuum.Make(s.t.Context(), s.tab.Cached(), o)), o))
+}
+
+// withFile commits a change of one file, if there is one.
+func (s *source) withFile(edit func(*delta.Commit, *delta.Add)) {
+	files := slices.SortedFunc(s.tab.Cached().Files(), func(a, b *delta.Add) int { return cmp.Compare(a.Path, b.Path) })
+	if len(files) > 0 {
+		commitTo(s.tab, func(c *delta.Commit) { edit(c, files[0]) })
+	}
+}
+
+func (s *source) expireFile() { s.withFile(func(c *delta.Commit, f *delta.Add) { c.Remove(f) }) }
+
+// rewrite removes the statuses from a file. Unless the operation is MERGE, the commit claims that it changes no data.
+func (s *source) rewrite(info delta.CommitInfo) {
+	s.withFile(func(c *delta.Commit, f *delta.Add) {
+		records := func(yield func(arrow.Record, error) bool) {
+			for b, err := range rows.Scan(s.t.Context(), c.Base(), rows.Options{Files: []*delta.Add{f}}) {
+				yield(withoutStatus(b.Record), err)
+			}
+		}
+
+		c.Remove(f)
+		c.Append(expect.Must(rows.WriteFile(s.t.Context(), c.Base(), s.nextName(), c.Base().Schema(), records, rows.WriteOptions{})))
+		c.Info(info)
+		if info.Operation != "MERGE" {
+			c.Rearrange()
+		}
+	})
+}
+
+func withoutStatus(rec arrow.Record) arrow.Record {
+	at := rec.Schema().FieldIndices("status")[0]
+	return expect.Must(rec.SetColumn(at, array.MakeArrayOfNull(memory.DefaultAllocator, rec.Column(at).DataType(), int(rec.NumRows()))))
+}
+
+// disturb does something to the orders or to a gold table, and reports whether that may cause a full computation.
+func (s *shop) disturb(r *rand.Rand, k *Keeper) (mayRecompute bool) {
+	switch r.IntN(36) {
+	case 0, 1, 2, 3, 4:
+		s.o.compact()
+	case 5:
+		s.o.expireFile()
+	case 6:
+		s.o.addColumn(s.o.nextName())
+	case 7:
+		setProperty(s.o.tab, lakenames.PropVersionsMax, fmt.Sprint(1000+r.IntN(1000)))
+	case 8, 9, 10, 11:
+		s.o.rewrite([]delta.CommitInfo{
+			{Operation: "MERGE"}, {Operation: "ERASE"}, {Operation: "OPTIMIZE", UserMetadata: "erasure"}, {Operation: "OPTIMIZE", EngineInfo: "x"},
+		}[r.IntN(4)])
+	case 12, 13: // RESTORE brings deleted rows back into their file.
+		s.o.withFile(func(c *delta.Commit, f *delta.Add) {
+			if restored := *f; f.DeletionVector != nil {
+				restored.DeletionVector = nil
+				c.Remove(f)
+				c.Append(restored)
+			}
+		})
+	case 14:
+		s.now = s.now.Add(saveInterval)
+	case 15, 16:
+		[]func(){
+			s.o.vacuum,
+			func() { s.o.rewrite(delta.CommitInfo{Operation: "REBUILD"}) },
+			func() { setProperty(s.o.tab, delta.PropHistoryDropped, s.o.nextName()); s.o.vacuum() },
+			func() { expect.NoError(s.t, DiscardCheckpoint(s.t.Context(), k.table)) },
+		}[r.IntN(4)]()
+		return true
+	default:
+		s.changeOrders(r)
+	}
+
+	return false
+}
+
+func (s *shop) changeOrders(r *rand.Rand) {
+	one := func(of ...string) string { return of[r.IntN(len(of))] }
+	added := strings.Repeat(" x", len(s.o.tab.Cached().Schema().Fields)-7)
+	gone := []int64{r.Int64N(90)}
+	var lines []string
+	for range r.IntN(40) {
+		id := r.Int64N(90)
+		gone = append(gone, id)
+		lines = append(lines, fmt.Sprintf("%d %d %s %s %s {} %s%s", id, r.IntN(4), one("NEW", "PAID", "∅", fmt.Sprint(id)),
+			one("0.10", "-7.01", "999999.99", "∅"), one("10:05", "11:10", "∅"), one("[]", "[a,b]", "[b]"), added))
+	}
+
+	s.o.put(gone, lines...)
+}
+
+func TestRandomEventsLeaveGoldEqualToAFullComputation(t *testing.T) {
+	t.Parallel()
+	seeds := uint64(8)
+	if os.Getenv("SLUICE_TEST_LONG") != "" {
+		seeds = 200
+	}
+	for seed := range seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { randomEvents(t, seed) })
+	}
+}
+
+func randomEvents(t *testing.T, seed uint64) {
+	s, r := newShop(t), rand.New(rand.NewPCG(seed, 1))
+	setProperty(s.o.tab, lakenames.PropAppend, fmt.Sprint(seed%3 == 0))
+	var keepers []*Keeper
+	for _, query := range []string{
+		"SELECT status, date_trunc('hour', ts) AS h, count(*) AS n, avg(total) AS a FROM o WHERE id > 9 AND id % 5 > 0 GROUP BY 1, 2",
+		"SELECT count(status) AS n, sum(total / 3) AS s, stddev(total::float8) AS d, sum(id) FILTER (WHERE customer = 1) AS f FROM o",
+		"SELECT tag, total, count(*) AS n FROM o, unnest(tags) AS u(tag) GROUP BY 1, 2",
+		"SELECT status, sum(n) AS n FROM gold.g0 GROUP BY 1",
+		"SELECT country, status, max(total) AS top FROM o LEFT JOIN c ON c.id = o.customer GROUP BY 1, 2",
+		"SELECT id, status FROM o ORDER BY id LIMIT 5",
+	} {
+		k := restarted(t, s.keep(query))
+		k.Dialect = []sql.Dialect{sql.Sluice, sql.Postgres}[seed%2]
+		step(t, k)
+		keepers = append(keepers, k)
+	}
+
+	const resumable = 4
+	mayRecompute := make([]bool, len(keepers))
+	for range 15 {
+		for range 1 + r.IntN(4) {
+			if s.disturb(r, keepers[r.IntN(len(keepers))]) {
+				mayRecompute = slices.Repeat([]bool{true}, len(keepers))
+			}
+		}
+
+		for i, k := range keepers {
+			if r.IntN(3) == 0 {
+				keepers[i] = restarted(t, k)
+				mayRecompute[i] = mayRecompute[i] || i >= resumable
+				endOwner(t, r, k)
+			}
+
+			if result := stepRight(t, keepers[i]); result.Anew {
+				expect.Equal(t, mayRecompute[i], true, k.Query, result.Why)
+				mayRecompute[i] = false
+			}
+		}
+	}
+}
+
+// endOwner stops a Keeper, or ends it during a step, as a kill or a panic would.
+func endOwner(t *testing.T, r *rand.Rand, k *Keeper) {
+	fatal := []string{"", "gold-read", "gold-written", "gold-committed", "gold-checkpoint"}[r.IntN(5)]
+	k.Crash = func(phase string) {
+		if phase == fatal {
+			fatal = ""
+			panic(phase)
+		}
+	}
+
+	if fatal != "" {
+		_ = guard.Do(func() error { step(t, k); return nil }) // The panic is intended.
+	}
+
+	fatal = ""
+	if r.IntN(2) == 0 {
+		k.Stop(t.Context())
+	}
+}
+
+// rowCounter counts the rows that are read from sources.
+type rowCounter struct{ rows int64 }
+
+func (*rowCounter) Begin(context.Context, int64)            {}
+func (c *rowCounter) Advance(_ context.Context, rows int64) { c.rows += rows }
+
+func TestStepsAndRestartsReadOnlyWhatHasChanged(t *testing.T) {
+	t.Parallel()
+	const size, block = 120_000, 16 << 10
+	const sums = "SELECT status, sum(total) AS total FROM silver.orders WHERE customer < 9 GROUP BY status"
+	const joined = "SELECT count(*) AS n FROM silver.orders o JOIN (SELECT 1 AS id) c ON o.customer + o.total = c.id"
+
+	for _, c := range []struct {
+		query      string
+		isAppended bool
+	}{{sums, true}, {sums, false}, {joined, false}} {
+		s := newSource(t, mem.New("lake"), "silver/orders", orders)
+		setProperty(s.tab, lakenames.PropAppend, fmt.Sprint(c.isAppended))
+		all := make([]order, size)
+		for i := range all {
+			all[i] = order{int64(i), int64(i % 3), "NEW", float64(i % 1000)}
+		}
+
+		now := time.Now()
+		k := keeper(t, s.tab.Bucket(), c.query)
+		k.Now = func() time.Time { return now }
+		reads := func(event string, most int64) (stateBytes int64) {
+			var counter rowCounter
+			expect.Must(k.Step(effort.With(t.Context(), &counter)))
+			expect.Equal(t, counter.rows <= most, true, c, event, counter.rows)
+			memory, files := k.StateBytes()
+			return memory + files
+		}
+
+		s.change(nil, all[:minSourceRows]...)
+		reads("the first step", size)
+		s.change(nil, all[minSourceRows:]...)
+		now = now.Add(minSaveInterval)
+		before := reads("many rows", size)
+		s.compact()
+		expect.Equal(t, reads("a compaction", 0) <= before, true, c)
+
+		s.change([]int64{size - 1}, order{size, 1, "PAID", 1})
+		if c.query == sums {
+			k = expect.Must(New(k.Options))
+		}
+		state := reads("an update, after a kill", block)
+		s.change([]int64{size - 2, size - 40, size})
+
+		if c.isAppended {
+			reads("deletes", 3)
+			expect.Equal(t, state < 20_000, true, state)
+		} else {
+			reads("cached rows", 0)
+		}
+
+		s.change([]int64{0, block - 1, 2 * block, 3 * block, 4 * block})
+		reads("scattered deletes", size)
+		s.change([]int64{block, 5*block + 33})
+		reads("more of them", 2)
+		stepRight(t, k)
+	}
+}
