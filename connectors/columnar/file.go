@@ -44,6 +44,8 @@ type ReadOptions struct {
 	// Select returns the wanted ones of the n rows that start at row first of the file, as ascending runs relative to
 	// first. The caller must not change them afterwards. It is called in the order of the rows. nil: all rows.
 	Select func(first int64, n int) []Run
+	// Needs reports whether any of the n rows from row first on is needed. Read skips the other batches with their pages. nil: all are.
+	Needs func(first, n int64) bool
 	// Pool provides memory, which returns to it with Batch.Done. nil: allocate new memory.
 	Pool *parquet.Pool
 	// Slots makes columns decode concurrently and ahead of the caller; each goroutine at work holds a place in it. nil:

@@ -237,7 +237,9 @@ func (f *File) readGroup(ctx context.Context, p *plan, g int, o ReadOptions, row
 		yield(Batch{}, err)
 		return false
 	}
-	if err := parquet.Fetch(chunks, nil); err != nil {
+
+	needed := o.neededBatches(rg.FirstRow, rg.NumRows, int64(rows))
+	if err := parquet.Fetch(chunks, needed); err != nil {
 		return fail(fmt.Errorf("row group %d: %w", g, err))
 	}
 
@@ -249,7 +251,10 @@ func (f *File) readGroup(ctx context.Context, p *plan, g int, o ReadOptions, row
 
 		for at < rg.NumRows && len(waiting) <= work.ahead() {
 			ps := &pass{first: rg.FirstRow + at, rows: int(min(rg.NumRows-at, int64(rows))), pool: o.Pool}
-			if o.Select != nil {
+			if skipped := unneededRows(needed, at, rg.NumRows, int64(rows)); skipped > 0 {
+				ps.rows = int(skipped) // Only a page that is skipped as a whole is not read.
+				ps.runs = []Run{}
+			} else if o.Select != nil {
 				ps.runs = o.Select(ps.first, ps.rows)
 				if ps.runs == nil {
 					ps.runs = []Run{}
@@ -283,6 +288,31 @@ func (f *File) readGroup(ctx context.Context, p *plan, g int, o ReadOptions, row
 	}
 
 	return true
+}
+
+// neededBatches returns a function that reports whether some rows of a row group are in a batch that is needed, or nil if all batches are.
+func (o ReadOptions) neededBatches(firstRow, groupRows, batchRows int64) func(from, to int64) bool {
+	needed := func(from, to int64) bool {
+		from -= from % batchRows
+		to = min(groupRows, (to+batchRows-1)/batchRows*batchRows)
+		return o.Needs(firstRow+from, to-from)
+	}
+
+	for at := int64(0); o.Needs != nil && at < groupRows; at += batchRows {
+		if !needed(at, at+1) {
+			return needed
+		}
+	}
+	return nil
+}
+
+// unneededRows returns the number of rows between the start of a batch and the next needed one.
+func unneededRows(needed func(from, to int64) bool, start, groupRows, batchRows int64) int64 {
+	end := start
+	for needed != nil && end < groupRows && !needed(end, end+1) {
+		end = min(groupRows, end+batchRows)
+	}
+	return end - start
 }
 
 // pass is one batch that all lanes are reading.

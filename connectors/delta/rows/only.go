@@ -24,19 +24,11 @@ func (o *opened) restrictTo(only *roaring64.Bitmap) {
 	o.groups = groups
 }
 
-// selector is a columnar.ReadOptions.Select.
-type selector = func(first int64, n int) []columnar.Run
-
-// skippingOthers returns a selector that skips the batches without any of some positions, and leaves the rest to next, which may be nil.
-func skippingOthers(only *roaring64.Bitmap, next selector) selector {
-	return func(first int64, n int) []columnar.Run {
-		switch {
-		case !hasAny(only, first, int64(n)):
-			return nil
-		case next == nil:
-			return []columnar.Run{{From: 0, To: n}}
-		}
-		return next(first, n)
+// skipOthers makes a read of a file skip the pages without any of some positions.
+func (o *opened) skipOthers(opts *columnar.ReadOptions, only *roaring64.Bitmap) {
+	opts.Needs = func(first, n int64) bool { return hasAny(only, first, n) }
+	if opts.Block > 0 && 2*int64(only.GetCardinality()) < o.file.NumRows() { // The store is local, and most reads are for headers of pages.
+		opts.Block = pointBlock
 	}
 }
 

@@ -393,7 +393,7 @@ func (sc *scanner) decode(ctx context.Context, o *opened, groups []int, emit fun
 	}
 
 	if only := sc.opts.Only[o.add]; only != nil {
-		opts.Select = skippingOthers(only, opts.Select)
+		o.skipOthers(&opts, only)
 	}
 
 	for b, err := range o.file.Read(ctx, opts) {
