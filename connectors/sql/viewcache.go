@@ -17,6 +17,8 @@ const (
 	maskBytes = pageRows / 8
 	// blockRows is the number of positions that are read together when one is missing. It is a multiple of pageRows.
 	blockRows = 16 << 10
+	// scatteredBlocks is the number of blocks from which updates may count as scattered over a file.
+	scatteredBlocks = 4
 )
 
 // rowCache has the rows that a scan returns from some parts of a file. The zero value is empty.
@@ -38,8 +40,8 @@ func (c *rowCache) missing(positions *roaring64.Bitmap) *roaring64.Bitmap {
 	return roaring64.AndNot(positions, &c.covered)
 }
 
-// blocksFor returns the positions to read for some missing ones in a file of size rows. If updates have reached half of the blocks, the
-// others are likely to follow, and reading them at once saves requests.
+// blocksFor returns the positions to read for some missing ones in a file of size rows. If updates have reached several blocks that are far
+// apart, the others are likely to follow, and reading them at once saves requests.
 func (c *rowCache) blocksFor(missing *roaring64.Bitmap, size uint64) *roaring64.Bitmap {
 	blocks := roaring64.New()
 	for it := missing.Iterator(); it.HasNext(); {
@@ -48,7 +50,8 @@ func (c *rowCache) blocksFor(missing *roaring64.Bitmap, size uint64) *roaring64.
 		it.AdvanceIfNeeded(first + blockRows)
 	}
 
-	if 2*(blocks.GetCardinality()+c.covered.GetCardinality()) > size {
+	reached := roaring64.Or(blocks, &c.covered)
+	if reached.GetCardinality() >= scatteredBlocks*blockRows && reached.Maximum()-reached.Minimum() > size/2 {
 		return c.missing(span(0, size))
 	}
 	return blocks

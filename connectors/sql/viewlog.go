@@ -50,7 +50,7 @@ func (l *scanFlow) changesSince(last *delta.Snapshot) ([]*fileChange, error) {
 
 		log.add(commit)
 		if len(commit.Removes) > 0 && slices.ContainsFunc(commit.Adds, changesData) {
-			l.isCaching = !l.snap.PropertyIs(lakenames.PropAppend)
+			l.isCaching = !l.firstStep && !l.snap.PropertyIs(lakenames.PropAppend) // A resumed table first becomes current.
 		}
 	}
 

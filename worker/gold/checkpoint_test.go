@@ -183,11 +183,13 @@ func TestWhenCheckpointsAreWritten(t *testing.T) {
 	step(t, k)
 	expect.Equal(t, has("SENT"), false, "an ordinary step")
 
-	for _, event := range []string{"changes", "a vacuum"} {
+	old := s.saved()
+	vacuum := func() { expect.NoError(t, s.lake.Delete(t.Context(), savedKey)) }
+	for event, happen := range []func(){func() {}, vacuum, func() { s.store(old) }} {
+		happen()
 		s.now = s.now.Add(saveInterval)
 		step(t, k)
 		expect.Equal(t, has("SENT"), true, event)
-		expect.NoError(t, s.lake.Delete(t.Context(), savedKey))
 	}
 
 	s.o.put([]int64{5})

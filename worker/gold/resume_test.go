@@ -256,6 +256,8 @@ func TestStepsAndRestartsReadOnlyWhatHasChanged(t *testing.T) {
 			k = expect.Must(New(k.Options))
 		}
 		state := reads("an update, after a kill", block)
+		s.change([]int64{size - 3, size}, order{size, 1, "SENT", 1})
+		reads("another update", block)
 		s.change([]int64{size - 2, size - 40, size})
 
 		if c.isAppended {
@@ -271,4 +273,22 @@ func TestStepsAndRestartsReadOnlyWhatHasChanged(t *testing.T) {
 		reads("more of them", 2)
 		stepRight(t, k)
 	}
+}
+
+// panicker panics at the first piece of work.
+type panicker struct{ effort.Observer }
+
+func TestAnInterruptedStepIsNotStored(t *testing.T) {
+	t.Parallel()
+	s, k := savedShop(t)
+	s.o.put(nil, laterOrder)
+	step(t, k)
+	s.o.put([]int64{1})
+	expect.Error(t, guard.Do(func() error {
+		_, err := k.Step(effort.With(t.Context(), panicker{}))
+		return err
+	}), "nil pointer")
+
+	k.Stop(t.Context())
+	expect.Equal(t, stepRight(t, restarted(t, k)).Resumed, true)
 }
