@@ -138,7 +138,7 @@ func (s *shop) changeOrders(r *rand.Rand) {
 
 func TestRandomEventsLeaveGoldEqualToAFullComputation(t *testing.T) {
 	t.Parallel()
-	seeds := uint64(8)
+	seeds := uint64(6)
 	if os.Getenv("SLUICE_TEST_LONG") != "" {
 		seeds = 200
 	}

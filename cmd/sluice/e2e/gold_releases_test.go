@@ -20,7 +20,8 @@ func TestGoldResumesAcrossReleases(t *testing.T) {
 	if os.Getenv("SLUICE_REAL") == "" && os.Getenv("SLUICE_EARLIER") == "" {
 		t.Skip("tests with the last release belong to the real-systems suite (SLUICE_REAL=1)")
 	}
-	s := &releaseStory{t: t, broker: broker.Start(t), binaries: map[string]string{"0.9": releasedBinary(t, lastRelease), "new": proc.Sluice(t)}}
+	binaries := map[string]string{"0.9": releasedBinary(t, lastRelease), "new": proc.Sluice(t)}
+	s := &releaseStory{t: t, broker: broker.Start(t), binaries: binaries}
 	s.node = newNode(t, s.broker.Servers())
 	s.broker.Topic("t", 2)
 
@@ -34,7 +35,8 @@ func TestGoldResumesAcrossReleases(t *testing.T) {
 			if id == 0 {
 				kind = "SECRET"
 			}
-			value := fmt.Sprintf(`{"op":"c","after":{"id":%d,"kind":%q,"c%d":1},"source":{"connector":"postgresql","lsn":%d}}`, id, kind, rows, s.sent)
+			value := fmt.Sprintf(`{"op":"c","after":{"id":%d,"kind":%q,"c%d":1},"source":{"connector":"postgresql","lsn":%d}}`,
+				id, kind, rows, s.sent)
 			records = append(records, broker.Rec("t", int32(id%2), fmt.Sprintf(`{"id":%d}`, id), value))
 		}
 
