@@ -101,12 +101,17 @@ func TestPostgresDialect(t *testing.T) {
 		"SELECT substring('paid', -1, 3), concat(true, NULL, 1), 'a' || NULL":     `"p" "t1" null`,
 		"SELECT string_agg(status, ',') FROM (SELECT status FROM m ORDER BY p) q": `"sent,paid,paid"`,
 		"SELECT id FROM m WHERE id = 2 OR 10 / (id - 2) = 10 ORDER BY id":         "2;3",
-		"SELECT 1 / (id - 2) FROM m":                                              "refused: division by zero",
-		"SELECT id * 2147483647 FROM m":                                           "refused: out of range",
-		"SELECT opens + 1 FROM m":                                                 "refused: the type time",
-		"SELECT count(opens) FROM m":                                              "1",
-		"SELECT id FROM m WHERE doc -> 'price' = '19.9'":                          "31",
-		"SELECT id FROM m WHERE doc -> 'price' < '20'":                            "refused: JSON",
+		"SELECT ascii('é'), ascii(''), chr(8364), initcap('o''NEIL 1st')":         `233 0 "€" "O'Neil 1st"`,
+		"SELECT reverse('né'), repeat('ab', 2), translate('abéc', 'éaéb', 'x€')":  `"én" "abab" "€xc"`,
+		"SELECT octet_length('é'::char(3)), bit_length('é'::char(3))":             "4 16",
+		"SELECT chr(55296)":                              "refused: no character",
+		"SELECT repeat('abc', 9223372036854775807)":      "refused: memory",
+		"SELECT 1 / (id - 2) FROM m":                     "refused: division by zero",
+		"SELECT id * 2147483647 FROM m":                  "refused: out of range",
+		"SELECT opens + 1 FROM m":                        "refused: the type time",
+		"SELECT count(opens) FROM m":                     "1",
+		"SELECT id FROM m WHERE doc -> 'price' = '19.9'": "31",
+		"SELECT id FROM m WHERE doc -> 'price' < '20'":   "refused: JSON",
 	})
 }
 

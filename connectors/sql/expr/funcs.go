@@ -90,6 +90,14 @@ var functions = map[string]function{
 	"string_split": {2, 2, func(a []*Expr) (*Expr, error) { return texts("string_split", textList, 2, a, split) }},
 	"lpad":         padding("lpad"),
 	"rpad":         padding("rpad"),
+	"ascii":        {1, 1, func(a []*Expr) (*Expr, error) { return textCount("ascii", a, firstCodePoint) }},
+	"chr":          {1, 1, func(a []*Expr) (*Expr, error) { return textFunc("chr", 0, a, character) }},
+	"initcap":      {1, 1, func(a []*Expr) (*Expr, error) { return textFunc("initcap", 1, a, capitalize) }},
+	"reverse":      {1, 1, func(a []*Expr) (*Expr, error) { return textFunc("reverse", 1, a, reverseText) }},
+	"repeat":       {2, 2, func(a []*Expr) (*Expr, error) { return texts("repeat", text, 1, a, repeatText) }},
+	"translate":    {3, 3, func(a []*Expr) (*Expr, error) { return textFunc("translate", 3, a, translate) }},
+	"octet_length": {1, 1, octetLength},
+	"bit_length":   {1, 1, func(a []*Expr) (*Expr, error) { return sizeIn("bit_length", 8, a[0]) }},
 
 	"regexp_matches":     matching("regexp_matches"),
 	"regexp_full_match":  matching("regexp_full_match"),
@@ -241,7 +249,6 @@ func (b *Binder) apply(n *syntax.Call, name string, f function) (*Expr, error) {
 // nearest names a function that begins like one that is not there.
 func nearest(name string) string {
 	if way := map[string]string{
-		"translate":         "replace or regexp_replace",
 		"to_jsonb":          asJSONB,
 		"json_build_object": "jsonb_build_object",
 		"last_day":          "date_trunc('month', x) + INTERVAL 1 MONTH - INTERVAL 1 DAY",

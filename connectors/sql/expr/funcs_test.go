@@ -58,7 +58,11 @@ func TestFunctionsRefuse(t *testing.T) {
 
 func TestFunctionsOfMySQL(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]string{"round(log(100), 3)": "double 4.605", "concat_ws('-', TRUE, 2)": "string 1-2"} {
+	for text, want := range map[string]string{
+		"round(log(100), 3)":      "double 4.605",
+		"concat_ws('-', TRUE, 2)": "string 1-2",
+		"ascii('é')":              "long 195",
+	} {
 		if got := valueIn(t, text, true); got != want {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}

@@ -22,6 +22,7 @@ import (
 var mysqlFunctions = map[string]function{
 	"length":           {1, 1, byteLength},
 	"octet_length":     {1, 1, byteLength},
+	"ascii":            {1, 1, mysqlASCII},
 	"char_length":      {1, 1, charLength},
 	"character_length": {1, 1, charLength},
 	"substring":        {2, 3, mysqlSubstring},
@@ -50,18 +51,22 @@ var mysqlFunctions = map[string]function{
 
 // textArguments has the number of arguments that are text, for the functions that both dialects have.
 var textArguments = map[string]int{
-	"lower":     1,
-	"upper":     1,
-	"trim":      1,
-	"ltrim":     1,
-	"rtrim":     1,
-	"replace":   3,
-	"left":      1,
-	"right":     1,
-	"strpos":    2,
-	"concat_ws": math.MaxInt,
-	"lpad":      1,
-	"rpad":      1,
+	"lower":      1,
+	"upper":      1,
+	"ascii":      1,
+	"reverse":    1,
+	"repeat":     1,
+	"bit_length": 1,
+	"trim":       1,
+	"ltrim":      1,
+	"rtrim":      1,
+	"replace":    3,
+	"left":       1,
+	"right":      1,
+	"strpos":     2,
+	"concat_ws":  math.MaxInt,
+	"lpad":       1,
+	"rpad":       1,
 }
 
 // mysqlArguments converts the arguments of a function as MySQL does.

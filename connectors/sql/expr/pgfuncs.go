@@ -41,6 +41,9 @@ var pgFunctions = map[string]function{
 	"string_split": {2, 2, func(a []*Expr) (*Expr, error) { return texts("string_to_array", textList, 2, a, pgSplit) }},
 	"length":       counting("length"),
 	"strpos":       counting("strpos"),
+	"ascii":        counting("ascii"),
+	"octet_length": counting("octet_length"),
+	"bit_length":   counting("bit_length"),
 
 	"json_extract":        {2, 2, func(a []*Expr) (*Expr, error) { return pgJSON(false, a) }},
 	"json_extract_string": {2, 2, func(a []*Expr) (*Expr, error) { return pgJSON(true, a) }},
@@ -234,7 +237,7 @@ func (b *Binder) pgRegexp(n *syntax.Call, name string) (*Expr, error) {
 
 var otherReplacement = regexp.MustCompile(`\\[^1-9]`)
 
-// counting returns length or strpos with an integer as its result.
+// counting returns a function such as length with an integer as its result.
 func counting(name string) function {
 	return function{1, 2, func(args []*Expr) (*Expr, error) {
 		f := functions[name]

@@ -100,6 +100,8 @@ var grammar = map[string]rule{
 			"upper(<string>);lower(<string>);" +
 			"trim(<string>);rtrim(<string>, 'd');substring(<string> FROM <small> FOR <small>);substr(<string>, <small>);left(<string>, <small>);" +
 			"right(<string>, <small>);replace(<string>, <string>, 'X');split_part(<string>, <delimiter>, <small>);lpad(<string>, <small>, 'xy');" +
+			"initcap(<string>);reverse(<string>);repeat(<string>, <small>);translate(<string>, <string>, <word>);chr(ascii(<string>) + <small>);" +
+			"octet_length(<string>)::text;bit_length(<string>)::text;" +
 			"rpad(<string>, 6);md5(<string>);coalesce(<text>, 'none');nullif(<text>, 'a');(<json> ->> <key>);(<json> #>> '{a,b}');" +
 			"to_char(<time>, 'YYYY-MM-DD HH24:MI');regexp_replace(<string>, '[a-d].', '-', 'g');CASE WHEN <bool> THEN <text> ELSE 'no' END;" +
 			"age(<time>, <time>)::text;array_to_string(ai, '-');jsonb_build_object('k', <any>)::text;" +

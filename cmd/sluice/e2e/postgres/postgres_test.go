@@ -36,6 +36,8 @@ func testExamples(t *testing.T, m *mirror) {
 		"SELECT id FROM {t} WHERE e >= 'medium' ORDER BY e, id",
 		"SELECT id FROM {t} WHERE g = 'A0EEBC99-9C0B-4EF8-BB6D-6BB9BD380A11' ORDER BY id",
 		"SELECT dt::varchar(7) AS month, j ->> 'price' AS price, length(c) AS n, c || '!' AS joined FROM {t} ORDER BY id",
+		"SELECT ascii(c) AS a, octet_length(c) AS o, bit_length(c) AS b, initcap(x) AS i, reverse(x) AS r FROM {t} ORDER BY id",
+		"SELECT ascii('🙂') AS a, chr(8364) AS c, initcap('o''NEIL 1st_a') AS i, translate('abéc', 'éaéb', 'x€') AS t, repeat('é', 2) AS r",
 		"SELECT min(e) AS least, max(o::text) AS most FROM {t}",
 	}
 
