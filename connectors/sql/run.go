@@ -86,6 +86,12 @@ func (r *run) rows(n *node) stream {
 			return emit(b)
 		}
 
+		if c := cutoffOf(n); c != nil && isWholeColumn(c.expr) {
+			if top := r.topRows(n.in[0], c.expr.Col, c); top != nil {
+				return r.sort(n, top, keeps, emit)
+			}
+		}
+
 		in := make([]stream, len(n.in))
 		for i := range in {
 			in[i] = r.rows(n.in[i])

@@ -80,8 +80,15 @@ func (r *run) scan(n *node, keeps bool, emit func(*expr.Batch) error) error {
 		}
 	}
 
+	return r.scanFiles(n, nil, keeps, emit)
+}
+
+// scanFiles is scan for some files of the table. nil stands for all.
+func (r *run) scanFiles(n *node, files []*delta.Add, keeps bool, emit func(*expr.Batch) error) error {
 	where, rest := n.pushed()
 	o := rows.Options{Where: where, Columns: n.read(), Parallel: r.opts.Parallel, Reuse: !keeps, BatchRows: max(r.step(), leastScanRows)}
+	o.Files = files
+
 	for batch, err := range rows.Scan(r.ctx, n.table.snap, o) {
 		if err != nil {
 			return r.scanError(n.table.snap, err)

@@ -162,12 +162,18 @@ func (r *run) ordered(n *node, in stream) stream {
 		defer s.held.free()
 
 		most, cut := n.limit+n.offset, false // cut: row most-1 is the worst that can be in the result
+		ranked := cutoffOf(n)
 		err := in(true, func(b *expr.Batch) error {
 			return r.meter.Each(b, s.exprs, func(from, count int, by []*vec.Vec) error {
 				rows, values := r.narrow(n, b.Slice(from, from+count)), &expr.Batch{N: count, Cols: by}
+				if ranked != nil {
+					good := ranked.admit(by[0])
+					rows, values = rows.Take(good), values.Take(good)
+				}
+
 				if cut {
-					good := slices.DeleteFunc(sequence(0, count), func(i int32) bool {
-						return compareRows(n.order, by, int(i), s.values.Cols, int(most-1)) > 0
+					good := slices.DeleteFunc(sequence(0, rows.N), func(i int32) bool {
+						return compareRows(n.order, values.Cols, int(i), s.values.Cols, int(most-1)) > 0
 					})
 					rows, values = rows.Take(good), values.Take(good)
 				}
