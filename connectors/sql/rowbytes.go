@@ -46,15 +46,15 @@ func appendValue(dst []byte, v *vec.Vec, i int) []byte {
 	}
 
 	dst = append(dst, 1)
-	switch vec.ClassOf(v.Type) {
-	case vec.Ints:
+	switch {
+	case v.Ints != nil:
 		return binary.AppendVarint(dst, v.Ints[i])
-	case vec.Floats:
+	case v.Floats != nil:
 		return binary.LittleEndian.AppendUint64(dst, math.Float64bits(v.Floats[i]))
-	case vec.Decs:
+	case v.Decs != nil:
 		low := int64(v.Decs[i].LowBits())
 		return binary.AppendVarint(binary.AppendVarint(dst, low), v.Decs[i].HighBits()^low>>63)
-	case vec.Strs:
+	case v.Strs != nil:
 		return appendText(dst, v.Strs[i])
 	}
 
@@ -103,17 +103,17 @@ func (r *rowReader) value(v *vec.Vec) {
 		v.Null = append(v.Null, false)
 	}
 
-	switch vec.ClassOf(v.Type) {
-	case vec.Ints:
+	switch {
+	case v.Ints != nil:
 		v.Ints = append(v.Ints, r.number())
-	case vec.Floats:
+	case v.Floats != nil:
 		v.Floats = append(v.Floats, math.Float64frombits(binary.LittleEndian.Uint64(r.take(8))))
-	case vec.Decs:
+	case v.Decs != nil:
 		low := r.number()
 		v.Decs = append(v.Decs, decimal128.New(r.number()^low>>63, uint64(low)))
-	case vec.Strs:
+	case v.Strs != nil:
 		v.Strs = append(v.Strs, r.text())
-	case vec.Nested:
+	default:
 		v.Nested = append(v.Nested, r.nested())
 	}
 }

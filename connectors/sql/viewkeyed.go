@@ -114,14 +114,26 @@ func topOf(n *node, tops map[int]int64) (top int64, dense bool) {
 
 // read runs the flow of the input. The first step needs no changes apart from the rows.
 func (h *heldInput) read() error {
-	to := h.changes
-	if h.firstStep {
-		to = h.rows
+	if !h.firstStep {
+		return h.flow(func(b *expr.Batch, sign int64) error { return h.put(h.changes, b, sign) })
 	}
-	return h.flow(func(b *expr.Batch, sign int64) error { return h.put(to, b, sign) })
+
+	loader := h.rows.NewLoader(h.check)
+	if err := h.flow(func(b *expr.Batch, _ int64) error { return h.encode(b, loader.Add) }); err != nil {
+		return err
+	}
+	return loader.Flush()
 }
 
 func (h *heldInput) put(to *spill.Index, b *expr.Batch, sign int64) error {
+	return h.encode(b, func(key, row []byte) error {
+		to.Add(key, row, sign)
+		return nil
+	})
+}
+
+// encode passes the key and the bytes of each row to add.
+func (h *heldInput) encode(b *expr.Batch, add func(key, row []byte) error) error {
 	es := slices.Clone(h.keys)
 	for _, o := range h.order {
 		es = append(es, o.expr)
@@ -142,12 +154,15 @@ func (h *heldInput) put(to *spill.Index, b *expr.Batch, sign int64) error {
 			for k, o := range h.order {
 				row = appendOrdered(row, values[len(h.keys)+k], i, o.desc, o.nullsFirst)
 			}
+
 			ordered := len(row)
 			row = appendRow(row, b, h.cols, from+i)
 			if h.order != nil {
 				row = endOrdered(row, ordered)
 			}
-			to.Add(key, row, sign)
+			if err := add(key, row); err != nil {
+				return err
+			}
 		}
 
 		return h.check()
@@ -262,7 +277,7 @@ func (k *keyed) all(emit sink) error {
 			break
 		}
 
-		for key := range h.rows.Keys {
+		for key := range h.rows.LoadedKeys {
 			if input == 1 {
 				if _, n := k.in[0].rows.First(key, nil); n > 0 {
 					continue

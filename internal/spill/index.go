@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"math/bits"
 
 	"github.com/zeebo/xxh3"
 )
@@ -73,7 +74,7 @@ func priority(r Ref) Ref {
 
 // find returns the offset of a key's slot, or of the empty one that it would get.
 func (x *Index) find(key []byte) (at int, hash uint32) {
-	hash = uint32(xxh3.HashSeed(key, x.seed))
+	hash = x.hash(key)
 	for at = x.home(hash); ; at = x.next(at) {
 		root := refAt(x.slots[at:])
 		if root == 0 {
@@ -87,8 +88,16 @@ func (x *Index) find(key []byte) (at int, hash uint32) {
 	}
 }
 
-func (x *Index) home(hash uint32) int { return int(hash) * slotBytes & (len(x.slots) - 1) }
-func (x *Index) next(at int) int      { return (at + slotBytes) & (len(x.slots) - 1) }
+func (x *Index) hash(key []byte) uint32 { return uint32(xxh3.HashSeed(key, x.seed)) }
+func (x *Index) home(hash uint32) int   { return int(hash) * slotBytes & (len(x.slots) - 1) }
+func (x *Index) next(at int) int        { return (at + slotBytes) & (len(x.slots) - 1) }
+
+// reserve makes room for so many keys.
+func (x *Index) reserve(keys int) {
+	for 4*slotBytes*keys > 3*len(x.slots) {
+		x.grow()
+	}
+}
 
 func (x *Index) grow() {
 	old := x.slots
@@ -121,10 +130,11 @@ func (x *Index) vacate(gap int) {
 }
 
 // Add adds n, which is not 0, to the count of a row and returns the sum. A row with the count 0 is removed.
-func (x *Index) Add(key, row []byte, n int64) int64 {
-	if 4*slotBytes*(x.keys+1) > 3*len(x.slots) {
-		x.grow()
-	}
+func (x *Index) Add(key, row []byte, n int64) int64 { return x.add(key, row, n, 0) }
+
+// add is Add. If the row is new, it uses the node fresh, unless that is 0.
+func (x *Index) add(key, row []byte, n int64, fresh Ref) int64 {
+	x.reserve(x.keys + 1)
 	at, hash := x.find(key)
 	root := x.slots[at:]
 	if refAt(root) == 0 {
@@ -159,7 +169,11 @@ func (x *Index) Add(key, row []byte, n int64) int64 {
 		return 0
 	}
 
-	x.insert(root, key, row, n)
+	if fresh == 0 {
+		fresh = x.nodes.New(nodeSize(key, row))
+		x.fill(fresh, key, row, n)
+	}
+	x.insert(root, fresh, row)
 	return n
 }
 
@@ -187,14 +201,22 @@ func (x *Index) merge(link []byte, l, r Ref) {
 	setRef(link, l|r)
 }
 
-// insert adds a row to the treap that link points to.
-func (x *Index) insert(link, key, row []byte, n int64) {
-	var buf [2 * binary.MaxVarintLen64]byte
-	lengths := binary.AppendUvarint(binary.AppendUvarint(buf[:0], uint64(len(key))), uint64(len(row)))
-	fresh := x.nodes.New(lengthsAt + len(lengths) + len(key) + len(row))
-	node := x.nodes.At(fresh)
+func nodeSize(key, row []byte) int {
+	withLength := func(b []byte) int { return (bits.Len(uint(len(b))|1)+6)/7 + len(b) }
+	return lengthsAt + withLength(key) + withLength(row)
+}
+
+// fill writes a node, except for its links, and returns it.
+func (x *Index) fill(r Ref, key, row []byte, n int64) []byte {
+	node := x.nodes.At(r)
 	x.setCount(node, n)
-	_ = append(append(append(node[:lengthsAt], lengths...), key...), row...)
+	node = binary.AppendUvarint(binary.AppendUvarint(node[:lengthsAt], uint64(len(key))), uint64(len(row)))
+	return append(append(node, key...), row...)
+}
+
+// insert adds the node of a row to the treap that link points to.
+func (x *Index) insert(link []byte, fresh Ref, row []byte) {
+	node := x.nodes.At(fresh)
 	for r := refAt(link); r != 0 && priority(r) > priority(fresh); r = refAt(link) {
 		link, _ = x.towards(r, row)
 	}
@@ -261,12 +283,16 @@ func (x *Index) First(key, from []byte) (row []byte, n int64) {
 }
 
 // Keys yields all keys. The Index must not be changed meanwhile.
-func (x *Index) Keys(yield func(key []byte) bool) {
-	for at := 0; at < len(x.slots); at += slotBytes {
-		if r := refAt(x.slots[at:]); r != 0 {
+func (x *Index) Keys(yield func(key []byte) bool) { x.keysIn(x.slots, yield) }
+
+// keysIn yields the keys of some slots, and reports whether to continue.
+func (x *Index) keysIn(slots []byte, yield func(key []byte) bool) bool {
+	for at := 0; at < len(slots); at += slotBytes {
+		if r := refAt(slots[at:]); r != 0 {
 			if key, _, _ := parts(x.nodes.At(r)); !yield(key) {
-				return
+				return false
 			}
 		}
 	}
+	return true
 }

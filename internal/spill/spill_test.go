@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // TestIndex compares an Index with maps under random changes, in memory and in a file.
@@ -81,5 +83,39 @@ func TestNoRoom(t *testing.T) {
 		if err := s.Err(); err == nil || errors.Is(err, ErrFull) != (dir == "") || !strings.Contains(err.Error(), dir) {
 			t.Errorf("folder %q: %v", dir, err)
 		}
+	}
+}
+
+// TestLoader loads so many rows that they wait in two rounds, and then removes them one by one.
+func TestLoader(t *testing.T) {
+	t.Parallel()
+	s := NewSpace(NewBudget(1<<20), t.TempDir())
+	defer s.Close()
+
+	x, want := s.NewIndex(), map[[2]string]int64{}
+	loader, r := x.NewLoader(s.Err), rand.New(rand.NewPCG(1, 2))
+	for i := range 6 * cachedRows {
+		key, row := fmt.Sprint(r.IntN(200_000)), fmt.Sprint(r.IntN(20))
+		if i%100 == 0 {
+			key, row = "", strings.Repeat(row, r.IntN(600))
+		}
+		want[[2]string{key, row}]++
+		expect.NoError(t, loader.Add([]byte(key), []byte(row)))
+	}
+
+	expect.NoError(t, loader.Flush())
+
+	rows := 0
+	for key := range x.LoadedKeys {
+		x.Each(key, nil, func([]byte, int64) bool { rows++; return true })
+	}
+	for row, n := range want {
+		if left := x.Add([]byte(row[0]), []byte(row[1]), -n); left != 0 {
+			t.Fatalf("%.20q has %d copies instead of %d", row, n+left, n)
+		}
+	}
+
+	if rows != len(want) || !x.Empty() {
+		t.Errorf("the keys have %d rows instead of %d, or some remain", rows, len(want))
 	}
 }

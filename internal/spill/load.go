@@ -1,0 +1,119 @@
+package spill
+
+const (
+	// The keys of a cluster share some bits of their hashes, so their slots fill whole pages of the table.
+	clusters, pageSlots = 256, 512
+	// cachedRows is about the number of rows up to which an Index is in the processor's cache.
+	cachedRows = 1 << 16
+	// extentBytes is the room that a cluster takes from the Arena at a time.
+	extentBytes = 8 << 10
+)
+
+// Loader fills an empty Index with many rows. Index.Add would miss the processor's cache at each level of a treap. A Loader instead stores
+// the nodes of each cluster of keys together, and later links them into their treaps one cluster at a time.
+//
+// The Index must not be used until Flush has returned.
+type Loader struct {
+	index    *Index
+	check    func() error
+	clusters [clusters]cluster
+
+	waiting, distinct, repeated int // numbers of rows
+}
+
+type cluster struct {
+	waiting Ref // a list of nodes through their left links
+	free    Ref // the rest of its extent
+	room    int
+}
+
+// NewLoader returns a Loader that calls check regularly while it links rows, and stops at its first error.
+func (x *Index) NewLoader(check func() error) *Loader { return &Loader{index: x, check: check} }
+
+// Add adds one copy of a row.
+func (l *Loader) Add(key, row []byte) error {
+	x := l.index
+	if l.distinct < cachedRows || l.repeated > l.distinct/4 { // A repeated row would take room while it waits.
+		l.count(x.Add(key, row, 1))
+		return nil
+	}
+
+	c := &l.clusters[x.hash(key)/pageSlots%clusters]
+	fresh := c.allocate(&x.nodes, nodeSize(key, row))
+	setRef(x.fill(fresh, key, row, 1)[leftAt:], c.waiting)
+	c.waiting = fresh
+
+	l.waiting++
+	if l.waiting < 4*l.distinct {
+		return nil
+	}
+	return l.Flush()
+}
+
+func (l *Loader) count(copies int64) {
+	if copies == 1 {
+		l.distinct++
+	} else {
+		l.repeated++
+	}
+}
+
+func (c *cluster) allocate(nodes *Arena, size int) Ref {
+	size = rounded(size)
+	if size > extentBytes/16 {
+		return nodes.New(size)
+	}
+	if size > c.room {
+		c.free, c.room = nodes.New(extentBytes), extentBytes
+	}
+
+	r := c.free
+	c.free += Ref(size / unit)
+	c.room -= size
+	return r
+}
+
+// Flush links the waiting rows into the Index.
+func (l *Loader) Flush() error {
+	x, oldKeys := l.index, l.index.keys
+	for i := range l.clusters {
+		c, keysBefore := &l.clusters[i], x.keys
+		for c.waiting != 0 {
+			// The pages of this cluster are already as full as all will be in the end.
+			x.reserve(oldKeys + (x.keys-keysBefore)*clusters)
+
+			fresh := c.waiting
+			node := x.nodes.At(fresh)
+			c.waiting = refAt(node[leftAt:])
+
+			key, row, size := parts(node)
+			copies := x.add(key, row, 1, fresh)
+			l.count(copies)
+			if copies > 1 {
+				x.nodes.Free(fresh, size)
+			}
+
+			l.waiting--
+			if l.waiting%cachedRows != 0 {
+				continue
+			}
+			if err := l.check(); err != nil {
+				return err
+			}
+		}
+	}
+
+	return nil
+}
+
+// LoadedKeys is like Keys, in the order in which the rows of a Loader are fastest to read.
+func (x *Index) LoadedKeys(yield func(key []byte) bool) {
+	const pageBytes = pageSlots * slotBytes
+	for c := range clusters {
+		for at := c * pageBytes; at < len(x.slots); at += clusters * pageBytes {
+			if !x.keysIn(x.slots[at:min(at+pageBytes, len(x.slots))], yield) {
+				return
+			}
+		}
+	}
+}
