@@ -89,8 +89,11 @@ func (g *heldGroups) step(emit sink) error {
 		changed = g.index
 	}
 
+	var cache groupCache
 	err := g.in(func(b *expr.Batch, sign int64) error {
-		return g.run.meter.Each(b, g.n.keys, func(from, n int, keys []*vec.Vec) error { return g.add(b.Slice(from, from+n), keys, sign, emit) })
+		return g.run.meter.Each(b, g.n.keys, func(from, n int, keys []*vec.Vec) error {
+			return g.add(b.Slice(from, from+n), keys, &cache, sign, emit)
+		})
 	})
 	if err != nil {
 		return err
@@ -122,33 +125,33 @@ func (g *heldGroups) drop(keys *spill.Index) {
 }
 
 // add adds rows to their groups or subtracts them. Before that it emits the old rows of groups that the step touches first.
-func (g *heldGroups) add(b *expr.Batch, keys []*vec.Vec, sign int64, emit sink) error {
-	groups := make([]int32, b.N)
+func (g *heldGroups) add(b *expr.Batch, keys []*vec.Vec, cache *groupCache, sign int64, emit sink) error {
 	var key []byte
 	var old [][]byte
-	for i := range groups {
+	groups := cache.groupsOf(keys, b.N, func(i int) int32 {
 		key = key[:0]
 		for _, v := range keys {
 			key = appendEqual(key, v, i)
 		}
 
 		entry, found := g.index.First(key, nil)
-		if found == 0 {
-			groups[i] = g.create(key, keys, i)
-		} else {
-			groups[i] = groupOf(entry)
-		}
-
-		g.sizes[groups[i]] += sign
-		if g.sizes[groups[i]] < 0 {
-			return fmt.Errorf("%w: a group has lost more rows than it had", ErrMoved)
-		}
-
 		if _, seen := g.touched.First(key, nil); !g.firstStep && seen == 0 {
 			g.touched.Add(key, nil, 1)
 			if found > 0 {
 				old = append(old, entry)
 			}
+		}
+
+		if found == 0 {
+			return g.create(key, keys, i)
+		}
+		return groupOf(entry)
+	})
+
+	for _, group := range groups {
+		g.sizes[group] += sign
+		if g.sizes[group] < 0 {
+			return fmt.Errorf("%w: a group has lost more rows than it had", ErrMoved)
 		}
 	}
 
