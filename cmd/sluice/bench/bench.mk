@@ -154,6 +154,20 @@ bench-gold: ## Steps of 25 gold views over 10^6 orders (ORDERS=10000000) vs. Duc
 	CGO_ENABLED=0 SLUICE_BENCH_SECONDS=30 $(GO) test -run '^$$' -bench 'Gold$$' -benchtime 1x -timeout 10m ./cmd/sluice/node
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench GroupBy -benchtime 10x ./connectors/sql
 
+.PHONY: bench-gold-speed bench-gold-resume bench-gold-requests bench-gold-roll
+# These need Linux, and keep their tables in bin/bench-data (1.4 GB). More variables are in cmd/sluice/bench/gold_test.go.
+GOLD = SLUICE_BINARY=$(abspath $(or $(SLUICE_BINARY),bin/sluice)) SLUICE_BENCH_OLD=$(abspath $(OLD)) \
+	SLUICE_BENCH_DATA=$(abspath $(or $(SLUICE_BENCH_DATA),bin/bench-data)) $(PAIRS) -bench 'Gold/$(@:bench-gold-%=%)$(if $(ARGS),/($(ARGS)))'
+bench-gold-speed bench-gold-resume bench-gold-requests bench-gold-roll: $(if $(SLUICE_BINARY),,build)
+bench-gold-speed: ## An aggregate, a join and the newest 20 of 10^7 orders vs. DuckDB (installs it; OLD=PATH, ARGS='join|top')
+	READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)} $(GOLD)
+bench-gold-resume: ## Aggregates of 10^6 and 10^7 rows: steps, state, a kill, a stop, a compaction (OLD=PATH, ARGS='appends|recent')
+	$(GOLD)
+bench-gold-requests: ## Requests and time of a gold table's step behind the delays of S3 (installs MinIO; OLD=PATH)
+	$(MINIO) $(GOLD)
+bench-gold-roll: ## Count 10^8 events by hour through a rolling restart of three nodes, while more arrive
+	$(GOLD)
+
 .PHONY: bench-soak bench-memory
 COMMITS ?= 100000
 POSTGRES = $(if $(SLUICE_POSTGRES),,SLUICE_POSTGRES=$$(.ci/stack/install postgres | tail -n 1))

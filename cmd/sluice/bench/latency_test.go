@@ -67,12 +67,12 @@ func (l *latencyBench) newBucket() (fast, slow string) {
 }
 
 // inTurns measures each build several times, and prints the figures.
-func (l *latencyBench) inTurns(b *testing.B, name string, measure func(binary string, figures *samples)) {
-	figures := make([]samples, len(l.builds))
+func inTurns(b *testing.B, name string, builds []string, measure func(binary string, figures *samples)) {
+	figures := make([]samples, len(builds))
 	for pair := range numberIn(b, "SLUICE_BENCH_PAIRS", 5) {
-		for turn := range l.builds {
-			build := (pair + turn) % len(l.builds)
-			measure(l.builds[build], &figures[build])
+		for turn := range builds {
+			build := (pair + turn) % len(builds)
+			measure(builds[build], &figures[build])
 		}
 	}
 	printFigures(name, figures)
@@ -114,7 +114,7 @@ func (l *latencyBench) load(n *servedNode, config map[string]string, place strin
 const onDisk, onS3 = "on a disk", "on S3"
 
 func (l *latencyBench) backlogs(b *testing.B) {
-	l.inTurns(b, "backlog", func(binary string, figures *samples) {
+	inTurns(b, "backlog", l.builds, func(binary string, figures *samples) {
 		n := serve(b, binary, l.broker, l.workload)
 		local, laterLocal := l.load(n, ordersSink(), onDisk, figures)
 		n.Kill()
@@ -145,14 +145,14 @@ func (l *latencyBench) rebuilds(b *testing.B) {
 		n.lake = writer.lake
 		l.checkRows(n)
 	}
-	l.inTurns(b, "appended", rebuild)
+	inTurns(b, "appended", l.builds, rebuild)
 
 	for merged := true; merged; {
 		var err error
 		merged, err = bronze.Compact(b.Context(), writer.newest("bronze").Table())
 		check(b, err)
 	}
-	l.inTurns(b, "compacted", rebuild)
+	inTurns(b, "compacted", l.builds, rebuild)
 }
 
 // loopShares measures the part of a rebuild that cannot use more than one core.
@@ -160,7 +160,7 @@ func (l *latencyBench) loopShares(b *testing.B) {
 	lake := "file://" + b.TempDir()
 	l.oldBronze(b, lake)
 
-	l.inTurns(b, "loop", func(binary string, figures *samples) {
+	inTurns(b, "loop", l.builds, func(binary string, figures *samples) {
 		deleteObjects(b, lake, "silver/")
 		n := serveLake(b, binary, l.broker, l.workload, lake, "GOMAXPROCS=8")
 		prefix := filepath.Join(n.dir, "cpu")
