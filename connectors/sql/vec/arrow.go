@@ -26,7 +26,7 @@ func FromArrow(a arrow.Array, t schema.Type) *Vec {
 	case *array.Date32:
 		v.Ints = widen(a.Date32Values())
 	case *array.Timestamp:
-		v.Ints = widen(a.TimestampValues())
+		v.Ints = arrow.GetData[int64](arrow.GetBytes(a.TimestampValues()))
 	case *array.Boolean:
 		v.Ints = make([]int64, n)
 		for i := range v.Ints {

@@ -86,7 +86,17 @@ func (g *Groups) number(keys []*Vec, n int, add bool) []int32 {
 		v.Canonical().hash(g.hashes)
 	}
 
+	// Most rows belong to the first group with their hash. Short loops check that, in which the processor can wait for many at once.
+	g.guess(out)
+	for k, v := range keys {
+		confirm(out, v, g.Keys[k])
+	}
+
 	for i, h := range g.hashes {
+		if out[i] >= 0 {
+			continue
+		}
+
 		mask := uint32(len(g.slots) - 1)
 		at := h & mask
 		s := g.slots[at]
@@ -104,6 +114,46 @@ func (g *Groups) number(keys []*Vec, n int, add bool) []int32 {
 	}
 
 	return out
+}
+
+// guess sets the group of each row to the first one with its hash, or to -1.
+func (g *Groups) guess(groups []int32) {
+	slots, mask := g.slots, uint32(len(g.slots)-1)
+	for i, h := range g.hashes {
+		at := h & mask
+		for slots[at].hash != h && slots[at].next != 0 {
+			at = (at + 1) & mask
+		}
+		groups[i] = slots[at].next - 1
+	}
+}
+
+// confirm sets the group of each row to -1 unless its value is identical to the group's key.
+func confirm(groups []int32, v, keys *Vec) {
+	confirmValues(groups, v.Ints, keys.Ints)
+	confirmValues(groups, v.Floats, keys.Floats)
+	confirmValues(groups, v.Decs, keys.Decs)
+	confirmValues(groups, v.Strs, keys.Strs)
+	if v.Null == nil && keys.Null == nil && v.Nested == nil {
+		return
+	}
+
+	for i, group := range groups {
+		if group >= 0 && (v.Nested != nil || v.IsNull(i) != keys.IsNull(int(group))) {
+			groups[i] = -1
+		}
+	}
+}
+
+func confirmValues[T comparable](groups []int32, values, keys []T) {
+	if len(values) == 0 || len(keys) == 0 { // The column has another class.
+		return
+	}
+	for i, group := range groups {
+		if group >= 0 && values[i] != keys[group] {
+			groups[i] = -1
+		}
+	}
 }
 
 // add makes row i the next group.
@@ -168,13 +218,20 @@ var seed, wordSeed = maphash.MakeSeed(), maphash.Comparable(maphash.MakeSeed(), 
 
 // hash mixes the value of each row into its hash.
 func (v *Vec) hash(hashes []uint32) {
+	if v.Null == nil && v.Ints != nil {
+		for i, x := range v.Ints[:len(hashes)] {
+			hashes[i] = mix(hashes[i], uint64(x))
+		}
+		return
+	}
+
 	for i, h := range hashes {
 		var x uint64
 		switch {
 		case v.IsNull(i):
 		case v.Ints != nil:
 			x = uint64(v.Ints[i])
-		case v.Strs != nil && len(v.Strs[i]) < 8:
+		case v.Strs != nil && len(v.Strs[i]) < 4:
 			for k := range len(v.Strs[i]) {
 				x = x<<8 + uint64(v.Strs[i][k]) + 1
 			}
@@ -188,9 +245,13 @@ func (v *Vec) hash(hashes []uint32) {
 			x = maphash.Bytes(seed, v.AppendKey(nil, i))
 		}
 
-		hi, lo := bits.Mul64(x^wordSeed, 0x9e37_79b9_7f4a_7c15)
-		hashes[i] = uint32((hi ^ lo + uint64(h)) * 0xbf58_476d_1ce4_e5b9 >> 32)
+		hashes[i] = mix(h, x)
 	}
+}
+
+func mix(hash uint32, x uint64) uint32 {
+	hi, lo := bits.Mul64(x^wordSeed, 0x9e37_79b9_7f4a_7c15)
+	return uint32((hi ^ lo + uint64(hash)) * 0xbf58_476d_1ce4_e5b9 >> 32)
 }
 
 // AppendKey appends bytes that are the same for equal values of the column's type, and no other's begin.

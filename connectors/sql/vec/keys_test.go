@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 
 	"github.com/apache/arrow/go/v17/arrow/decimal128"
@@ -79,6 +80,33 @@ func TestGroupsNumberEqualRowsAlike(t *testing.T) {
 					t.Fatalf("%d columns, row %d: group %d, found %d, want %d", columns, i, got[i], found[i], want)
 				}
 			}
+		}
+	}
+}
+
+// Among so many values, about ten pairs have the same hash.
+func TestGroupsSeparateValuesWithEqualHashes(t *testing.T) {
+	t.Parallel()
+	const rows = 300_000
+	for _, kind := range []schema.Kind{schema.Long, schema.Double, schema.String} {
+		r, v := rand.New(rand.NewPCG(1, 2)), New(schema.Of(kind), 1000)
+		g := NewGroups([]*Vec{v})
+		for range rows / v.Len() {
+			for i := range v.Ints {
+				v.Ints[i] = r.Int64()
+			}
+			for i := range v.Floats {
+				v.Floats[i] = r.Float64()
+			}
+
+			for i := range v.Strs {
+				v.Strs[i] = strconv.FormatInt(r.Int64(), 16)
+			}
+			g.Of([]*Vec{v}, v.Len())
+		}
+
+		if g.Len() != rows {
+			t.Errorf("%d different values of type %s are in %d groups", rows, v.Type, g.Len())
 		}
 	}
 }
