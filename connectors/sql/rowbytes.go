@@ -105,17 +105,25 @@ func (r *rowReader) value(v *vec.Vec) {
 
 	switch {
 	case v.Ints != nil:
-		v.Ints = append(v.Ints, r.number())
+		v.Ints = push(v.Ints, r.number())
 	case v.Floats != nil:
-		v.Floats = append(v.Floats, math.Float64frombits(binary.LittleEndian.Uint64(r.take(8))))
+		v.Floats = push(v.Floats, math.Float64frombits(binary.LittleEndian.Uint64(r.take(8))))
 	case v.Decs != nil:
 		low := r.number()
-		v.Decs = append(v.Decs, decimal128.New(r.number()^low>>63, uint64(low)))
+		v.Decs = push(v.Decs, decimal128.New(r.number()^low>>63, uint64(low)))
 	case v.Strs != nil:
-		v.Strs = append(v.Strs, r.text())
+		v.Strs = push(v.Strs, r.text())
 	default:
 		v.Nested = append(v.Nested, r.nested())
 	}
+}
+
+// push is like append, but doubles the capacity of long slices too.
+func push[T any](to []T, x T) []T {
+	if len(to) == cap(to) {
+		to = append(make([]T, 0, 2*len(to)+1), to...)
+	}
+	return append(to, x)
 }
 
 func (r *rowReader) nested() connectors.Value {

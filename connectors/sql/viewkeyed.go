@@ -35,7 +35,8 @@ type heldInput struct {
 	dense bool
 
 	rows    *spill.Index
-	changes *spill.Index // of the current step
+	changes *spill.Index  // of the current step
+	loader  *spill.Loader // fills rows in the first step
 }
 
 func (v *View) hold(f flow, cols []int, keys []*expr.Expr) *heldInput {
@@ -48,6 +49,7 @@ func (v *View) keyedFlow(n *node, in []flow, tops map[int]int64) flow {
 	switch n.op {
 	case opJoin:
 		k.in = append(k.in, v.hold(in[1], n.in[1].cols, n.rightKeys))
+		k.in[1].rows = left.rows.NewPartner()
 		if !n.nullsJoin {
 			k.in[0].alone, k.in[1].alone = 2, 3
 		}
@@ -118,11 +120,11 @@ func (h *heldInput) read() error {
 		return h.flow(func(b *expr.Batch, sign int64) error { return h.put(h.changes, b, sign) })
 	}
 
-	loader := h.rows.NewLoader(h.check)
-	if err := h.flow(func(b *expr.Batch, _ int64) error { return h.encode(b, loader.Add) }); err != nil {
+	h.loader = h.rows.NewLoader(h.check)
+	if err := h.flow(func(b *expr.Batch, _ int64) error { return h.encode(b, h.loader.Add) }); err != nil {
 		return err
 	}
-	return loader.Flush()
+	return h.loader.Flush()
 }
 
 func (h *heldInput) put(to *spill.Index, b *expr.Batch, sign int64) error {
@@ -234,7 +236,10 @@ func (c *chunk) add(input int, rows heldRows) {
 	}
 }
 
-func (c *chunk) full() bool { return c.rows >= batchRows || c.bytes >= heldBatchBytes }
+// chunkRows is so small that the rows are still in the processor's cache when they are decoded.
+const chunkRows = 2000
+
+func (c *chunk) full() bool { return c.rows >= chunkRows || c.bytes >= heldBatchBytes }
 
 // compute runs the ordinary operator on a chunk, and empties it.
 func (k *keyed) compute(c *chunk, sign int64, emit sink) error {
@@ -277,7 +282,7 @@ func (k *keyed) all(emit sink) error {
 			break
 		}
 
-		for key := range h.rows.LoadedKeys {
+		for key := range h.loader.Keys {
 			if input == 1 {
 				if _, n := k.in[0].rows.First(key, nil); n > 0 {
 					continue

@@ -33,6 +33,9 @@ func (s *Space) NewIndex() *Index {
 	return &Index{nodes: Arena{space: s}, seed: s.seed}
 }
 
+// NewPartner returns an empty Index whose keys have the same order, so that the two are fast to read together.
+func (x *Index) NewPartner() *Index { return &Index{nodes: Arena{space: x.nodes.space}, seed: x.seed} }
+
 // Empty reports whether the Index has no row.
 func (x *Index) Empty() bool { return x.keys == 0 }
 

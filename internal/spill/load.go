@@ -1,12 +1,14 @@
 package spill
 
+import "runtime"
+
 const (
 	// The keys of a cluster share some bits of their hashes, so their slots fill whole pages of the table.
-	clusters, pageSlots = 256, 512
+	clusters, pageSlots = 1024, 512
 	// cachedRows is about the number of rows up to which an Index is in the processor's cache.
 	cachedRows = 1 << 16
 	// extentBytes is the room that a cluster takes from the Arena at a time.
-	extentBytes = 8 << 10
+	extentBytes = 4 << 10
 )
 
 // Loader fills an empty Index with many rows. Index.Add would miss the processor's cache at each level of a treap. A Loader instead stores
@@ -23,7 +25,8 @@ type Loader struct {
 
 type cluster struct {
 	waiting Ref // a list of nodes through their left links
-	free    Ref // the rest of its extent
+	extents []Ref
+	free    Ref // the rest of the last extent
 	room    int
 }
 
@@ -60,11 +63,12 @@ func (l *Loader) count(copies int64) {
 
 func (c *cluster) allocate(nodes *Arena, size int) Ref {
 	size = rounded(size)
-	if size > extentBytes/16 {
+	if size > extentBytes/8 {
 		return nodes.New(size)
 	}
 	if size > c.room {
 		c.free, c.room = nodes.New(extentBytes), extentBytes
+		c.extents = append(c.extents, c.free)
 	}
 
 	r := c.free
@@ -73,11 +77,26 @@ func (c *cluster) allocate(nodes *Arena, size int) Ref {
 	return r
 }
 
+// prefetch reads the nodes of a cluster in the order of their addresses, which fills the cache much faster than following their links.
+func (l *Loader) prefetch(c *cluster) {
+	const lineBytes, maxExtents = 64, 2048
+	var sum byte
+	for _, r := range c.extents[:min(len(c.extents), maxExtents)] {
+		extent := l.index.nodes.At(r)[:extentBytes]
+		for at := 0; at < len(extent); at += lineBytes {
+			sum += extent[at]
+		}
+	}
+	runtime.KeepAlive(sum)
+}
+
 // Flush links the waiting rows into the Index.
 func (l *Loader) Flush() error {
 	x, oldKeys := l.index, l.index.keys
 	for i := range l.clusters {
 		c, keysBefore := &l.clusters[i], x.keys
+		l.prefetch(c)
+
 		for c.waiting != 0 {
 			// The pages of this cluster are already as full as all will be in the end.
 			x.reserve(oldKeys + (x.keys-keysBefore)*clusters)
@@ -106,10 +125,12 @@ func (l *Loader) Flush() error {
 	return nil
 }
 
-// LoadedKeys is like Keys, in the order in which the rows of a Loader are fastest to read.
-func (x *Index) LoadedKeys(yield func(key []byte) bool) {
+// Keys is like Index.Keys, in the order in which the loaded rows are fastest to read.
+func (l *Loader) Keys(yield func(key []byte) bool) {
 	const pageBytes = pageSlots * slotBytes
+	x := l.index
 	for c := range clusters {
+		l.prefetch(&l.clusters[c])
 		for at := c * pageBytes; at < len(x.slots); at += clusters * pageBytes {
 			if !x.keysIn(x.slots[at:min(at+pageBytes, len(x.slots))], yield) {
 				return

@@ -106,7 +106,7 @@ func TestLoader(t *testing.T) {
 	expect.NoError(t, loader.Flush())
 
 	rows := 0
-	for key := range x.LoadedKeys {
+	for key := range loader.Keys {
 		x.Each(key, nil, func([]byte, int64) bool { rows++; return true })
 	}
 	for row, n := range want {
