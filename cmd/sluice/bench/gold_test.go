@@ -81,7 +81,7 @@ func (g *goldBench) speed(b *testing.B) {
 
 					before := n.usage()
 					if q.text == topQuery {
-						n.command("sql", query)
+						n.query(query)
 					} else {
 						n.keep(query, time.Second)
 						n.awaitResult(orders.newest())

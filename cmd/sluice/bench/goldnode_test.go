@@ -1,7 +1,10 @@
 package bench
 
 import (
+	"bytes"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -58,6 +61,20 @@ func (n *goldNode) command(args ...string) {
 	output, err := exec.CommandContext(n.b.Context(), n.binary, slices.Concat(args, []string{"--url", n.url})...).CombinedOutput()
 	if err != nil {
 		n.b.Fatalf("%q: %v\n%s", args, err, output)
+	}
+}
+
+// query runs a query on the node. The command line would read a local lake itself.
+func (n *goldNode) query(text string) {
+	client := http.Client{Timeout: loadTimeout}
+	response, err := client.Post(n.url+"/sluice/v1/sql", "application/json", bytes.NewReader(marshal(object{"sql": text})))
+	check(n.b, err)
+	defer response.Body.Close()
+
+	answer, err := io.ReadAll(response.Body)
+	check(n.b, err)
+	if response.StatusCode != http.StatusOK {
+		n.b.Fatalf("%s: %s", text, answer)
 	}
 }
 

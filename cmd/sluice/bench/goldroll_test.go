@@ -42,15 +42,16 @@ func (g *goldBench) roll(b *testing.B) {
 	figures.add("first computation: CPU s", cpuOf(nodes)-before)
 
 	before, began := cpuOf(nodes), first.result.Cached().Version
-	var computations, peak float64
+	var computations, resumptions, peak float64
 	observe := func(n *goldNode) {
-		computations += n.metric("sluice_gold_computations_total")
+		computations += float64(strings.Count(n.Output(), "was computed from all rows"))
+		resumptions += float64(strings.Count(n.Output(), "has resumed from its checkpoint"))
 		peak = max(peak, n.megabytes("VmHWM"))
 	}
 
 	for _, n := range nodes {
-		observe(n)
 		n.command("cluster", "drain", n.id, "--until-restart")
+		observe(n)
 		before -= n.cpuSeconds()
 		n.stop()
 		n.start()
@@ -73,6 +74,7 @@ func (g *goldBench) roll(b *testing.B) {
 
 	figures.add("events counted", float64(want))
 	figures.add("full computations, with the first", computations)
+	figures.add("starts from a checkpoint", resumptions)
 	figures.add("longest time between commits in s", longestPause(b, first.result, began).Seconds())
 	figures.add("state in MB", state)
 	figures.add("peak memory of a node in MB", peak)
