@@ -20,7 +20,10 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the generated parts of docs/")
 
-const docs = "../../../docs"
+const (
+	docs        = "../../../docs"
+	storedNames = "../../../internal/lakenames/NAMES.md"
+)
 
 // TestGeneratedDocs checks that the tables in docs/ match the definitions in the binary.
 func TestGeneratedDocs(t *testing.T) {
@@ -32,9 +35,9 @@ func TestGeneratedDocs(t *testing.T) {
 	}
 
 	replaceBlock(t, filepath.Join(docs, "commands.md"), "commands", commandTable())
-	replaceBlock(t, filepath.Join(docs, "lake-layout.md"), "lake", objectTable(lakenames.LakeObjects))
-	replaceBlock(t, filepath.Join(docs, "lake-layout.md"), "table", objectTable(lakenames.TableObjects))
-	replaceBlock(t, filepath.Join(docs, "lake-layout.md"), "names", storedNameTables())
+	replaceBlock(t, storedNames, "lake", objectTable(lakenames.LakeObjects))
+	replaceBlock(t, storedNames, "table", objectTable(lakenames.TableObjects))
+	replaceBlock(t, storedNames, "names", storedNameTables())
 	replaceBlock(t, filepath.Join(docs, "notices.md"), "notices", noticeTable())
 }
 

@@ -96,7 +96,8 @@ func TestTableExamplesRun(t *testing.T) {
 	// These need a history, a second lake, dead letters, a source, Kafka settings, an open notice or a table of events.
 	elsewhere := regexp.MustCompile(`--version|clicks|s3://|_dead_letters|--record|--retry|^source |^doctor|^connector sweep|--dismiss`)
 	n := 0
-	for _, page := range []string{"reading-tables.md", "sizing.md", "hiding.md", "erasure.md", "silver.md", "troubleshooting.md"} {
+	pages := []string{"reading-tables.md", "sizing.md", "hiding.md", "erasure.md", "silver.md", "troubleshooting.md", "rebuilds.md"}
+	for _, page := range pages {
 		for _, words := range exampleCommands(t, filepath.Join(docs, page)) {
 			line := strings.Join(words, " ")
 			if elsewhere.MatchString(line) {
