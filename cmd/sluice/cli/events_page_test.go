@@ -71,11 +71,6 @@ func (o *operator) page(words []string) string {
 	o.t.Helper()
 	if words[0] == "sluice" {
 		var out bytes.Buffer
-		for i, w := range words {
-			if w == "/tmp/lake" {
-				words[i] = filepath.Join(o.dir, "lake")
-			}
-		}
 		Main(Streams{In: strings.NewReader(""), Out: &out, Err: &out}, o.env, words[1:], "v1")
 		return out.String()
 	}
