@@ -182,12 +182,12 @@ func readCreate(r *http.Request) (createRequest, error) {
 
 	raw, ok := in["config"]
 	if !ok || string(bytes.TrimSpace(raw)) == "null" {
-		return c, fail(http.StatusBadRequest, "The request has no member \"config\"; the connector's configuration is expected there")
+		return c, fail(http.StatusBadRequest, "The request has no field \"config\"; the connector's configuration is expected there")
 	}
 
 	var members map[string]json.RawMessage
 	if err := decode(raw, &members); err != nil {
-		return c, fail(http.StatusBadRequest, "the member \"config\" must be a JSON object of strings")
+		return c, fail(http.StatusBadRequest, "the field \"config\" must be a JSON object of strings")
 	}
 	c.config, err = configMap(members)
 	if err != nil {

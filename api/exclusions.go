@@ -16,7 +16,7 @@ func exclusionWarnings(props map[string]*string) (warnings []string) {
 			continue
 		}
 
-		warnings = append(warnings, key+" applies only to new records. Any values that were stored earlier, including those of a held column, "+
+		warnings = append(warnings, key+" applies only to new records. Values that were stored earlier, even if they await review, "+
 			"remain readable in bronze until you run `sluice table erase TABLE --column COLUMN` for each silver table of their topics")
 		if file := props["value.converter."+config.SchemaFile]; file != nil && path.Ext(*file) == ".proto" {
 			warnings = append(warnings, key+" also removes the fields that "+*file+" does not declare, so update the file before the producers")

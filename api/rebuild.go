@@ -88,7 +88,7 @@ func readRebuildOptions(r request, req *rebuild.Request) error {
 	dec := json.NewDecoder(bytes.NewReader(text))
 	dec.DisallowUnknownFields() // a misspelt dry_run must not rebuild the table
 	if err := dec.Decode(req); err != nil || dec.More() {
-		return fail(http.StatusBadRequest, "the body must be one object with the optional members settings, table_id, connector, drop_rows, "+
+		return fail(http.StatusBadRequest, "the body must be one object with the optional fields settings, table_id, connector, drop_rows, "+
 			"rebuild, undo and dry_run, as in {\"settings\": {\"silver.keys\": \"tenant,id\"}, \"dry_run\": true}; "+
 			"the values of settings are strings")
 	}

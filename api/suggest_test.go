@@ -45,7 +45,7 @@ func TestEachExclusionFromBronzeWarnsOfTheStoredValues(t *testing.T) {
 	} {
 		answer := w.validated("warnings=true&reach=false", members)
 		expect.Equal(t, strings.Count(answer, warning), want, members)
-		expect.Equal(t, strings.Count(answer, "Any values that were stored earlier"), want, members)
+		expect.Equal(t, strings.Count(answer, "Values that were stored earlier"), want, members)
 	}
 
 	const protobuf = `"bronze.columns.exclude":"a","value.converter":"ProtobufConverter","value.converter.schema.file":"a.proto"`

@@ -668,7 +668,7 @@ paths:
                     bronze: {type: string, enum: [stored, excluded, erased, held, disabled]}
                     silver: {type: string, enum: [shown, masked, excluded, erased, held, disabled]}
                     hidden_members: {type: array, items: {type: string}}
-                    reason: {type: string, description: Why a column that may have hidden values is held.}
+                    reason: {type: string, description: Why a column that may have hidden values awaits review.}
                     decided_by: {type: string, description: 'The property, if one has decided.'}
         default: {$ref: '#/components/responses/Error'}
 
@@ -2733,7 +2733,7 @@ components:
           type: [array, 'null']
           items: {type: object}
           description: >-
-            The status of each table. Its member `verification` has `verified_ms`, `next_ms`, `detail`, `error`, and `outcome`, which is
+            The status of each table. Its field `verification` has `verified_ms`, `next_ms`, `detail`, `error`, and `outcome`, which is
             `equal`, `repairing`, `repaired` or `differs`.
     Finding:
       type: object
@@ -2768,7 +2768,7 @@ components:
         number: {type: integer}
         position:
           type: object
-          description: The place in the database's log. The member text is in the database's own notation.
+          description: The place in the database's log. The field text is in the database's own notation.
           properties:
             log: {type: string}
             commit: {type: string}

@@ -41,7 +41,7 @@ func ParseRules(text []byte) (*Rules, error) {
 	}
 	r := &Rules{}
 	if len(doc.Content) == 0 {
-		return nil, errors.New("line 1: the file is empty; expected the members roles, data and commands")
+		return nil, errors.New("line 1: the file is empty; expected the fields roles, data and commands")
 	}
 
 	err := members(doc.Content[0], func(key, value *yaml.Node) error {

@@ -66,7 +66,7 @@ func Parse(text []byte) (*Dashboard, error) {
 		return nil, errors.New("there is text after the dashboard; use one file for each dashboard")
 	}
 	if len(doc.Content) == 0 {
-		return nil, errors.New("the dashboard is empty; expected the members title and tiles")
+		return nil, errors.New("the dashboard is empty; expected the fields title and tiles")
 	}
 
 	d := &Dashboard{}
@@ -122,7 +122,7 @@ func members(n *yaml.Node, what string, known map[string]func(*yaml.Node) error)
 				names = append(names, k)
 			}
 			slices.Sort(names)
-			return fmt.Errorf("line %d: %s has no member %q; use one of: %s", key.Line, what, key.Value, strings.Join(names, ", "))
+			return fmt.Errorf("line %d: %s has no field %q; use one of: %s", key.Line, what, key.Value, strings.Join(names, ", "))
 		case seen[key.Value]:
 			return fmt.Errorf("line %d: %q appears twice", key.Line, key.Value)
 		}

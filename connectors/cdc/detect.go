@@ -71,7 +71,7 @@ var detectNames = []string{"metadata", "specversion", "op", "source", "op_type",
 	"documentKey", "__crdb__", "_id", "scn", "row_id", "event_count", "additional_data", "op_ts", "old", "pkNames", "iodebeziumop"}
 
 // controlEvent is the Finding.Why of transaction boundaries, schema changes, heartbeats and notifications.
-const controlEvent = "it has the members of a Debezium control event"
+const controlEvent = "it has the fields of a Debezium control event"
 
 // flatHeader is the header in which ExtractNewRecordState names the operation, if add.headers asks for it.
 const flatHeader = "__op"

@@ -248,11 +248,11 @@ func (c *column) appendNested(kids []connectors.Value) error {
 		}
 	default:
 		if len(kids) != len(c.kids) {
-			return undo(fmt.Errorf("%w: %d members, %s has %d", ErrKind, len(kids), c.typ, len(c.kids)))
+			return undo(fmt.Errorf("%w: %d fields, %s has %d", ErrKind, len(kids), c.typ, len(c.kids)))
 		}
 		for i := range kids {
 			if err := c.kids[i].append(kids[i]); err != nil {
-				return undo(fmt.Errorf("member %d: %w", i, err))
+				return undo(fmt.Errorf("field %d: %w", i, err))
 			}
 		}
 	}

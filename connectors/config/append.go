@@ -49,15 +49,15 @@ func SplitMember(split string) []string {
 
 func checkSplit(v value) string {
 	if v.text == "" || slices.Contains(SplitMember(v.text), "") || strings.ContainsAny(v.text, "[]*,") {
-		return "write none, array, lines, or the name of a member, such as batch or data.events"
+		return "write none, array, lines, or the name of a field, such as batch or data.events"
 	}
 
 	if slices.Contains([]string{"true", "false", "json", "jsonl", "ndjson"}, strings.ToLower(v.text)) {
-		return "write none, array or lines, or " + memberPrefix + v.text + " if you mean the member of that name"
+		return "write none, array or lines, or " + memberPrefix + v.text + " if you mean the field of that name"
 	}
 	for _, mode := range splitModes {
 		if v.text != mode && strings.TrimSuffix(strings.ToLower(v.text), "s") == strings.TrimSuffix(mode, "s") {
-			return "write " + mode + ", or " + memberPrefix + v.text + " if you mean the member of that name"
+			return "write " + mode + ", or " + memberPrefix + v.text + " if you mean the field of that name"
 		}
 	}
 	return ""
@@ -77,7 +77,7 @@ func appendDefs(add addFunc, out *defs) {
 	out.needs(anyValue(appendVersion))
 	add(AppendSplitKey, String, Low, text("none"), "Events in a record",
 		"For cdc.format=append: how a record holds several events. With array, each element of an array is an event. With lines, each "+
-			"line is one. Any other value names the member that contains the array, such as batch.", checkSplit, splitModes...)
+			"line is one. Any other value names the field that contains the array, such as batch.", checkSplit, splitModes...)
 	out.needs(anyValue(appendVersion), someValues(directVersion, func(v string) bool { return SplitMember(v) != nil }))
 	add(TableFieldKey, String, Low, text(""), "Field with the table",
 		"For cdc.format=append: the field of an event whose value is ${table} in silver.path.", nil)
@@ -245,6 +245,6 @@ func (e *evaluation) checkRetentionColumn() {
 	}
 
 	if e.isSet(RetentionColumnKey) && smt.Unmasks(e.get("silver.columns.mask").list, column) {
-		e.fail(RetentionColumnKey, column+" is part of a column that silver.columns.mask hides: mask single members instead of that column")
+		e.fail(RetentionColumnKey, column+" is part of a column that silver.columns.mask hides: mask single fields instead of that column")
 	}
 }

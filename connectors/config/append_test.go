@@ -38,7 +38,7 @@ func TestAppendRefusesSettingsWithoutEffect(t *testing.T) {
 		appends + "format.append.split=Arrays":                                                 "write array, or $.Arrays",
 		appends + "format.append.table.field=kind silver.path=${table}":                        "below a directory",
 		appends + "format.append.split=ndjson":                                                 "write none, array or lines",
-		appends + "format.append.split=batch[*]":                                               "the name of a member",
+		appends + "format.append.split=batch[*]":                                               "the name of a field",
 		appends + "format.append.table.field=kind silver.path=silver/${table}":                 "",
 		appends + "format.append.table.field=kind":                                             "set silver.path=silver/${connector}/${table}",
 		appends + "format.append.table.field=a.b silver.path=s/${table} silver.columns.mask=a": "would show the values",

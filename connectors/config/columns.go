@@ -130,7 +130,7 @@ func (e *evaluation) checkLiftedMembers() {
 	for _, key := range []string{"silver.keys", "silver.sequence.by", "silver.partition.by", HistoryColumnsKey} {
 		for _, path := range smt.PartitionSources(e.get(key).list) {
 			if smt.Unmasks(masks, path) {
-				e.fail(key, path+" would reveal a part of a column that silver.columns.mask hides: mask single members instead of that column")
+				e.fail(key, path+" would reveal a part of a column that silver.columns.mask hides: mask single fields instead of that column")
 				break
 			}
 		}

@@ -80,11 +80,11 @@ func approvalDefs(add addFunc, out *defs) {
 	out.needs(anyValue(directVersion))
 	out.hides(HidesByRule)
 	add(approval.ApprovedKey, List, Low, text(""), "Approved columns",
-		"Columns that are not held, as TOPIC.COLUMN, in which * stands for any text.", patterns)
+		"Columns that need no review, as TOPIC.COLUMN, in which * stands for any text.", patterns)
 	out.needs(anyValue(directVersion))
 	out.hides(ShowsListed)
-	add(approval.ExtendedKey, List, Low, text(""), "Held columns to erase",
-		"Held columns that are erased too, in the same form. Only an exact name overrides "+approval.ApprovedKey+".", patterns)
+	add(approval.ExtendedKey, List, Low, text(""), "New columns to erase",
+		"Columns awaiting review that are erased too, in the same form. Only an exact name overrides "+approval.ApprovedKey+".", patterns)
 	out.needs(anyValue(directVersion))
 	out.hides(HidesListed)
 	add(approval.LiftedKey, List, Low, text(""), "Lifted erasures",
@@ -138,7 +138,7 @@ func (e *evaluation) hidingRules() {
 
 	if e.isSet(BronzeEnabledKey) && e.get(BronzeEnabledKey).num == 0 {
 		if e.get(approval.ModeKey).text == string(approval.Review) {
-			e.fail(approval.ModeKey, "only bronze keeps the values of a held column, so they would be lost with bronze.enabled=false: list "+
+			e.fail(approval.ModeKey, "only bronze keeps the values that await review, so they would be lost with bronze.enabled=false: list "+
 				"the visible columns in "+IncludeKey+" instead")
 		}
 		return

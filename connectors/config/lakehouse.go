@@ -125,7 +125,7 @@ func lakehouseDefs(d Defaults) defs {
 			"new snapshot (docs/erasure.md). Set -1 to keep them forever.", retention)
 	out.needs(anyValue(overridesVersion))
 	add(BronzeExcludeKey, List, Low, text(""), "Columns to keep out of the lake",
-		"Columns and nested members whose values are removed before a record or dead letter is stored.", names)
+		"Columns and nested fields whose values are removed before a record or dead letter is stored.", names)
 	out.needs(anyValue(directVersion))
 	out.hides(HidesListed)
 
@@ -287,7 +287,7 @@ func lakehouseDefs(d Defaults) defs {
 	add(TablePropertiesKey, String, Low, text(""), "Table properties", tablePropertiesDoc("the silver tables"), tableProperties)
 	out.needs(anyValue(typeMapVersion))
 	add("silver.mongo.flatten", Boolean, Low, text("false"), "Flatten MongoDB documents",
-		"Whether members of nested documents become columns (address.city becomes address_city) instead of extended JSON text. Arrays stay text.",
+		"Whether fields of nested documents become columns (address.city becomes address_city) instead of extended JSON text. Arrays stay text.",
 		nil)
 	enum(MongoTypesKey, Medium, "strict", "Types of MongoDB",
 		"How MongoDB types are mapped. With native, a text _id has no quotes in new tables, Decimal128 is a number in queries, and a field "+

@@ -20,7 +20,7 @@ func TestEachRuleOfASinkAppliesAlone(t *testing.T) {
 	const former = FormerKeysKey + "="
 
 	for settings, want := range map[string]string{
-		appends + "format.append.split=a..b":              "the name of a member",
+		appends + "format.append.split=a..b":              "the name of a field",
 		routes:                                            "",
 		routes + "bronze.columns.exclude=a,kind":          "before it can choose a table",
 		routes + SaltKey + "=s " + MaskKey + "=a,KIND":    "would show the values",

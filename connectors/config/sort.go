@@ -73,7 +73,7 @@ func (e *evaluation) whyNotSortable(column string) string {
 	types, _ := smt.ParseTypes(e.get(ColumnTypesKey).text) // That property reports its own errors.
 	isNested := func(t smt.ColumnType) bool { return strings.EqualFold(t.Column, column) && t.Type.Kind >= schema.Array }
 	if slices.ContainsFunc(types, isNested) {
-		return column + " has a nested type in " + ColumnTypesKey + ", whose values have no order: sort by another column, or by a member"
+		return column + " has a nested type in " + ColumnTypesKey + ", whose values have no order: sort by another column, or by a field"
 	}
 	return ""
 }

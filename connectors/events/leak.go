@@ -118,11 +118,11 @@ func (p *page) pathLeaks(t *aggregateType, n *yaml.Node) {
 		switch {
 		case t.named[path]:
 		case strings.ContainsAny(path, "[]*/") || first == "$" || slices.Contains(strings.Split(path, "."), ""):
-			p.leaking().wrong(item, "%q matches no member: join names with dots, as in address.street; for a list, contacts.email means the email "+
+			p.leaking().wrong(item, "%q matches no field: join names with dots, as in address.street; for a list, contacts.email means the email "+
 				"of every element", path)
 		case !nested || t.named[first]:
 		case first == "data" || first == "event_data":
-			p.leaking().wrong(item, "%s matches no member, because paths are relative to the event's data: write %s", path, rest)
+			p.leaking().wrong(item, "%s matches no field, because paths are relative to the event's data: write %s", path, rest)
 		case meant(first, slices.Sorted(maps.Keys(t.named))) != "":
 			p.leaking().wrong(item, "no event has %s%s", first, meant(first, slices.Sorted(maps.Keys(t.named))))
 		}

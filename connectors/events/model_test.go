@@ -116,7 +116,7 @@ func TestMistakes(t *testing.T) {
 		{"misspelt keyword", "a:" + events + "\n  commands:\n    C: {events: \"[]\", schema: {properties: {n: {minimun: 1}}}}",
 			"line 4, column 49: JSON Schema has no \"minimun\"; did you mean minimum?"},
 		{"properties forgotten", "a:" + events + "\n  commands:\n    C: {events: \"[]\", schema: {name: {type: string}}}",
-			"line 4, column 32: JSON Schema has no \"name\"; the members of an object belong under properties"},
+			"line 4, column 32: JSON Schema has no \"name\"; the fields of an object belong under properties"},
 		{"schema elsewhere", "a:" + events + "\n  commands:\n    C: {events: \"[]\", schema: {$ref: \"file:///etc/passwd\"}}", "external " +
 			"schemas are not fetched"},
 		{"pattern of a schema", "a:" + events + "\n  commands:\n    C: {events: \"[]\", schema: {pattern: \"(\"}}",

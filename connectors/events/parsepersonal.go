@@ -11,7 +11,7 @@ import (
 // personal reads which members of the data of events are personal.
 func (p *page) personal(t *aggregateType, n *yaml.Node) {
 	for _, item := range p.items(n, "personal") {
-		name := p.text(item, "the name of a member")
+		name := p.text(item, "the name of a field")
 		switch {
 		case name == "":
 		case slices.Contains(t.personal, name):
@@ -22,7 +22,7 @@ func (p *page) personal(t *aggregateType, n *yaml.Node) {
 	}
 
 	if len(t.personal) == 0 {
-		p.wrong(n, "personal must name members of the data of events, such as [name, email]")
+		p.wrong(n, "personal must name fields of the data of events, such as [name, email]")
 	}
 	slices.Sort(t.personal)
 }

@@ -259,7 +259,7 @@ func TestErase(t *testing.T) {
 func TestPersonalMistakes(t *testing.T) {
 	const rest = "\n  events: {Made: {set: \"{'name': data.name, 'city': data.city}\"}}"
 	for _, test := range []struct{ name, model, want string }{
-		{"none", "a:\n  personal: []" + rest, "line 2, column 13: personal must name members"},
+		{"none", "a:\n  personal: []" + rest, "line 2, column 13: personal must name fields"},
 		{"no list", "a:\n  personal: name" + rest, "line 2, column 13: personal must be a list"},
 		{"twice", "a:\n  personal: [name, name]" + rest, "line 2, column 20: personal has \"name\" twice"},
 		{"misspelt", "a:\n  personal: [nam]" + rest, "line 2, column 14: no event has nam; did you mean name?"},

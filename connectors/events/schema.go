@@ -209,7 +209,7 @@ func (p *page) keywords(n *yaml.Node) {
 		switch {
 		case !known && !strings.HasPrefix(key.Value, "x-"):
 			p.wrong(key, "JSON Schema has no %q%s", key.Value, cmp.Or(meant(key.Value, slices.Sorted(maps.Keys(keywords))),
-				"; the members of an object belong under properties, and custom keywords must begin with x-"))
+				"; the fields of an object belong under properties, and custom keywords must begin with x-"))
 		case is == schemas:
 			p.keywords(value)
 		case is == named && value.Kind == yaml.MappingNode:

@@ -61,7 +61,7 @@ func appendJSON(dst []byte, v ref.Val) ([]byte, error) {
 			key := it.Next()
 			name, ok := key.(types.String)
 			if !ok {
-				return nil, fmt.Errorf("a JSON member name must be a string, not %v", key)
+				return nil, fmt.Errorf("a JSON field name must be a string, not %v", key)
 			}
 			names, members[string(name)] = append(names, string(name)), x.Get(key)
 		}

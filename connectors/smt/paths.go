@@ -117,7 +117,7 @@ func requireKey(row connectors.Row, keys []string, kind connectors.Kind) error {
 		}
 	}
 
-	return fmt.Errorf("the members in %s (%s) are NULL or missing, so the row cannot be identified", keysKey, strings.Join(keys, ", "))
+	return fmt.Errorf("the fields in %s (%s) are NULL or missing, so the row cannot be identified", keysKey, strings.Join(keys, ", "))
 }
 
 // lifter adds the members at some paths to rows as columns.

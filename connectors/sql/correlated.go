@@ -33,7 +33,7 @@ func (p *planner) uncorrelated(sub, rows *node, at int) (*node, []*expr.Expr, er
 
 	for _, k := range c.domain.keys {
 		if nestedType(k.Type) {
-			return nil, nil, p.fail(at, "this subquery cannot use %s of the outer query, which is %s: select the member in a query "+
+			return nil, nil, p.fail(at, "this subquery cannot use %s of the outer query, which is %s: select the field in a query "+
 				"in FROM, and for an array use list_contains(x, value) or FROM t, unnest(t.x)", k.Path, k.Type)
 		}
 	}

@@ -67,7 +67,7 @@ func TestPathGoesOnAfterAnIndex(t *testing.T) {
 	}
 
 	for path, want := range map[string]string{
-		"items[1].price":       `has no member "price"`,
+		"items[1].price":       `has no field "price"`,
 		"items[1].sku.more":    "is string, which has no keys",
 		"items[1].sku[1].more": "->0->>'name'",
 		"items.maker.tags":     "write items[1].maker.tags",

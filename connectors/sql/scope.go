@@ -120,7 +120,7 @@ func (s *tables) memberHint(n *syntax.Name) string {
 
 		column := strings.Join(n.Parts[:end], ".")
 		if t.Kind == schema.Array {
-			return ". " + column + " is a list: to read a member of its first element, write " + column + "[1]." + strings.Join(n.Parts[end:], ".")
+			return ". " + column + " is a list: to read a field of its first element, write " + column + "[1]." + strings.Join(n.Parts[end:], ".")
 		}
 
 		path := column
@@ -132,7 +132,7 @@ func (s *tables) memberHint(n *syntax.Name) string {
 			path += operator + "'" + strings.ReplaceAll(n.Parts[i], "'", "''") + "'"
 		}
 
-		return ". " + column + " is text: to read a member of its JSON, write " + path
+		return ". " + column + " is text: to read a field of its JSON, write " + path
 	}
 
 	return ""
@@ -217,16 +217,16 @@ func (p *planner) valueAt(n string, key *syntax.Literal, of *expr.Expr) (*expr.E
 		members := schema.Schema{Fields: t.Fields}
 		place := cmp.Or(members.IndexFold(key.Text)+1, members.IndexFold(colname.Escape(key.Text, false))+1)
 		if place == 0 {
-			return nil, p.fail(key.Place(), "%s is %s, which has no member %q", n, t, key.Text)
+			return nil, p.fail(key.Place(), "%s is %s, which has no field %q", n, t, key.Text)
 		}
 
 		member, at := t.Fields[place-1].Type, strconv.Itoa(place)
 		return expr.Apply("part "+at, member, of, func(v *vec.Vec) *vec.Vec { return partOf(v, at, member) })
 	case t.Kind == schema.String:
-		return nil, p.fail(key.Place(), "%s is %s, which has no keys, members or elements. If it holds JSON, write ->>'name' for a member, "+
-			"or ->0->>'name' for a member of its first element", n, t)
+		return nil, p.fail(key.Place(), "%s is %s, which has no keys, fields or elements. If it holds JSON, write ->>'name' for a field, "+
+			"or ->0->>'name' for a field of its first element", n, t)
 	case t.Kind != schema.Map && t.Kind != schema.Array:
-		return nil, p.fail(key.Place(), "%s is %s, which has no keys, members or elements", n, t)
+		return nil, p.fail(key.Place(), "%s is %s, which has no keys, fields or elements", n, t)
 	case (t.Kind == schema.Map && nestedType(*t.Key)) || (t.Kind == schema.Array && key.Kind != syntax.Number):
 		return nil, p.fail(key.Place(), "this is not a valid key of %s, which is %s", n, t)
 	case !p.plain(of) || p.owners[of.Col] == nil:

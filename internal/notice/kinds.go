@@ -79,7 +79,7 @@ var kinds = []Kind{
 		"Sluice has undone another engine's commit to a published table, or has removed a tag with its snapshot.",
 		"The notice expires."},
 	{"column-emptied", Rows, BySnapshot,
-		"A column that was excluded, erased or held is stored again, but is NULL in earlier records.",
+		"A column that was excluded, erased or awaiting review is stored again, but is NULL in earlier records.",
 		"A complete snapshot arrives."},
 	{"column-erased", Information, ByWaiting,
 		"New records have a column that was erased, so it is stored as NULL.",

@@ -19,7 +19,7 @@ import (
 
 // ErrHeld means that a record must wait for a decision about one of its columns. The caller proceeds as after ErrNoRoom, so that a waiting
 // partition keeps no batch in memory.
-var ErrHeld = fmt.Errorf("a column is held: %w", ErrNoRoom)
+var ErrHeld = fmt.Errorf("a column is awaiting review: %w", ErrNoRoom)
 
 // holdRecheck is the time after which a waiting record is judged again, because the bans in the lake may have changed. A decision does not
 // depend on that: it changes the configuration, which restarts the task.

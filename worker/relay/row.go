@@ -177,7 +177,7 @@ func (r *relay) check(one *row, routed bool) *badRow {
 
 	way := ""
 	if routed && one.data[0] != '[' {
-		way = setConverters + "; if payload is a member of the application's own JSON, " + envelope + "=false"
+		way = setConverters + "; if payload is a field of the application's own JSON, " + envelope + "=false"
 	}
 	return one.bad(fmt.Errorf("its payload is not a JSON object: it begins with %.1q", one.data), way)
 }

@@ -59,7 +59,7 @@ func TestRetentionCountsFromANestedMember(t *testing.T) {
 		"silver.columns.mask":      "user",
 		"silver.columns.mask.salt": "s",
 	}, config.Defaults{})
-	if err == nil || !strings.Contains(err.Error(), "mask single members") {
+	if err == nil || !strings.Contains(err.Error(), "mask single fields") {
 		t.Errorf("a time within a masked column: %v", err)
 	}
 }

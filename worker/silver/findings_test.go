@@ -295,7 +295,7 @@ func TestWhichLateSettingsLeaveReadableValues(t *testing.T) {
 		"silver.columns.include=id,user,ip":                                   "",
 		"silver.columns.include=user,ip":                                      "",
 		"silver.columns.include=id,ip,user.name,user.pin":                     "",
-		"silver.columns.include=id,ip,user.name":                              "some members of user",
+		"silver.columns.include=id,ip,user.name":                              "some fields of user",
 		"silver.columns.include=id,user,host silver.columns.renames=ip:host":  "",
 		"silver.columns.include=id,user,host silver.columns.renames=host:ip":  "",
 		"silver.columns.include=id,user silver.columns.renames=host:ip":       "ip",
@@ -322,7 +322,7 @@ func TestWhichLateSettingsLeaveReadableValues(t *testing.T) {
 			if readable == "" {
 				x.expect("set late", 1)
 			} else {
-				erased := strings.Replace(readable, "some members of user", "user.MEMBER", 1)
+				erased := strings.Replace(readable, "some fields of user", "user.FIELD", 1)
 				x.expect("set late", 1, "values-readable", "excludes "+readable+", but", "--column "+erased)
 				x.rebuild(x.w.pg("c", 1, 1, 1, row))
 				x.expect("rebuilt", 1, "A rebuild has hidden "+readable)

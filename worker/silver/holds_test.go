@@ -234,7 +234,7 @@ func TestEachAdvisedCommandEndsTheHoldOfAnApprovedColumn(t *testing.T) {
 	for flag, list := range map[string]string{"--approve ": "columns.approved=*,", "--mask ": "silver.columns.mask=secret,"} {
 		x := newWatched(t, settings...)
 		x.play(events...)
-		x.expect("the columns seem rotated", 2, "city is held", flag)
+		x.expect("the columns seem rotated", 2, "city is awaiting review", flag)
 
 		decided := settings
 		for _, n := range x.board.All() {

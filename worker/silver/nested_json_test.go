@@ -241,7 +241,7 @@ func TestDeclaredNestedTypesNeedNoOtherSetting(t *testing.T) {
 		`{"id":8,"unit_x0020_price":null,"at":null} rescued {"id":8,"more":1}`)
 	x.wantColumn("m", "map<string, string>", `[["a","x"],["b","[2]"]]`, `[]`, `null`)
 	x.wantColumn("other", "string", `"{\"a\":1}"`, `null`, `null`)
-	x.expect("a member that is not declared", 3, "or one of its members, does not fit", "v:string")
+	x.expect("a field that is not declared", 3, "or one of its fields, does not fit", "v:string")
 }
 
 func TestExistingColumnsKeepTheirKindOfNesting(t *testing.T) {

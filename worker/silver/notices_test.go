@@ -464,7 +464,7 @@ func TestMaskedColumnIsRenamed(t *testing.T) {
 	}
 
 	x.merge(x.w.pg("c", 3, 3, 3, `{"id":3,"address":"c","age":1}`)...)
-	x.expect("a rename", 3, "address is held", "sluice connector columns c --mask address", "--approve s.p.t.address")
+	x.expect("a rename", 3, "address is awaiting review", "sluice connector columns c --mask address", "--approve s.p.t.address")
 }
 
 func TestNamesInSettingsIgnoreCase(t *testing.T) {

@@ -12,7 +12,8 @@ export function waitText(/** @type {Wait} */ w) {
   const paced = w.turn_ms && (w.cause === "cost-limit" || w.cause === "interval");
   return [w.until_ms ? `Records wait for ${w.reason} until about ${clock(w.until_ms)}. `
     : `Records have been waiting for ${w.reason} since ${clock(w.since_ms)}. `,
-    paced ? `A turn takes ${duration(w.turn_ms)}. ` : "", w.property ? ["To change that, set ", h("code", {}, w.property), "."] : ""];
+    paced ? `The commit interval is ${duration(w.turn_ms)}. ` : "",
+    w.property ? ["To change that, set ", h("code", {}, w.property), "."] : ""];
 }
 
 /** waitSummary returns one sentence for each reason for which tables wait. */

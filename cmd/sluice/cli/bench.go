@@ -21,7 +21,7 @@ func (a *app) benchCommand() *cobra.Command {
 			"separately. Every figure is the median of several runs, and is printed with the size of the machine.\n\n" +
 			"  bronze   small JSON events into bronze\n" +
 			"  backlog  Debezium events over 200 000 keys into bronze and silver, and until both are compacted. If READERS_HOME is\n" +
-			"           the folder of delta-rs, Polars and confluent-kafka, they take turns with Sluice on the same topic\n" +
+			"           the directory of delta-rs, Polars and confluent-kafka, they alternate with Sluice on the same topic\n" +
 			"  append   plain events with cdc.format=append, compared with bronze alone. It is not part of all\n" +
 			"  fresh    5 000 events a second: from the append in Kafka to the commit in silver\n" +
 			"  many     a node with its defaults over hundreds of topics of one event a second each: freshness, cores, memory, requests " +

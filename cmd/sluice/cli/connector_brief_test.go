@@ -63,7 +63,7 @@ func TestWaitsAreListedByReasonWithTheOldestFirst(t *testing.T) {
 	}, time.UnixMilli(100_000), 0, 2)
 
 	expect.Equal(t, strings.Join(strings.Fields(strings.Join(lines, " ")), " "),
-		"records wait for storage: TABLE WAITED ENDS TURN slow 1m39s (behind) unknown 1s "+
-			"records wait for a turn (limit): TABLE WAITED ENDS TURN due 1m20s now 1m20s soon 10s in 1m10s 1m20s and 1 more "+
+		"records wait for storage: TABLE WAITED ENDS INTERVAL slow 1m39s (behind) unknown 1s "+
+			"records wait for a turn (limit): TABLE WAITED ENDS INTERVAL due 1m20s now 1m20s soon 10s in 1m10s 1m20s and 1 more "+
 			"to shorten the wait, raise limit")
 }

@@ -30,11 +30,11 @@ func (a *app) connectorColumns(client clientFunc) *cobra.Command {
 	var d columnDecisions
 	c := &cobra.Command{
 		Use:   "columns NAME",
-		Short: "Show what a sink does with each column, or decide about held ones",
+		Short: "Show what a sink does with each column, or review new ones",
 		Args:  cobra.ExactArgs(1),
 		Long: "Without flags, the command prints whether bronze stores each column, what silver does with it, and why.\n" +
 			"The name of a source or a mirror stands for its sinks.\n" +
-			"A pattern has the form TOPIC.COLUMN, in which * stands for any text. It also decides about columns that appear later.\n" +
+			"A pattern has the form TOPIC.COLUMN, in which * stands for any text. It also applies to columns that appear later.\n" +
 			"The decisions become properties of the connector, so add them to its file if you keep one.",
 		Example: "  sluice connector columns shop-lake\n" +
 			"  sluice connector columns shop-lake --approve 'shop.*.users.phone'",
@@ -54,7 +54,7 @@ func (a *app) connectorColumns(client clientFunc) *cobra.Command {
 	c.Flags().StringSliceVar(&d.approve, "approve", nil, "store the columns that match this `PATTERN`, and fill in their values")
 	c.Flags().BoolVar(&d.approvePresent, "approve-present", false, "approve all present columns that are not hidden, to begin a review")
 	c.Flags().StringSliceVar(&d.mask, "mask", nil, "mask this `COLUMN` in all tables of the connector")
-	c.Flags().StringSliceVar(&d.extend, "extend-erasure", nil, "keep the held columns that match this `PATTERN` out of new records")
+	c.Flags().StringSliceVar(&d.extend, "extend-erasure", nil, "keep columns awaiting review out of new records if they match this `PATTERN`")
 	c.Flags().StringSliceVar(&d.lift, "lift-erasure", nil, "store an erased column again; the notice column-erased has the `ID`")
 	return c
 }
@@ -118,8 +118,8 @@ func reviewWarnings(ctx context.Context, r *restClient, connector string, props 
 	}
 
 	list := notice.Command("sluice", "connector", "columns", connector)
-	return []string{fmt.Sprintf("%s=review holds present columns that are not approved, and a table stops if its key is held. `%s` lists "+
-		"them. If all may be visible, run `%[2]s --approve-present`", approval.ModeKey, list)}
+	return []string{fmt.Sprintf("%s=review leaves out present columns that are not approved, and a table stops if its key is "+
+		"among them. `%s` lists them. If all may be visible, run `%[2]s --approve-present`", approval.ModeKey, list)}
 }
 
 // presentColumns returns the patterns for the columns that are shown, or that only await a review. One that may have hidden values
@@ -200,7 +200,7 @@ func (d columnDecisions) warnings(columns []restapi.Column) (warnings []string) 
 	for _, c := range columns {
 		matches := func(pattern string) bool { return approval.Matches(pattern, c.Topic, c.Name) }
 		if c.Bronze == "stored" && slices.ContainsFunc(d.extend, matches) {
-			warnings = append(warnings, fmt.Sprintf("the stored values of %s in %s remain, and so do new ones unless it is held. To erase "+
+			warnings = append(warnings, fmt.Sprintf("the stored values of %s in %s remain, and so do new ones unless it awaits review. To erase "+
 				"them, run `%s`", c.Name, c.Topic, notice.Command("sluice", "table", "erase", "TABLE", "--column", c.Name)))
 		}
 	}
@@ -217,8 +217,8 @@ func (d columnDecisions) repeatedApprovals(columns []restapi.Column, props map[s
 		matches := func(pattern string) bool { return approval.Matches(pattern, c.Topic, c.Name) }
 		hasMoved := c.Silver == "held" && c.Bronze != "held" && c.Reason != "" && before.For(c.Topic, c.Name) == approval.Approved
 		if hasMoved && slices.ContainsFunc(d.approve, matches) {
-			warnings = append(warnings, fmt.Sprintf("%s was approved before and stays held, because %s. To show it, use %s", c.Name, c.Reason,
-				notice.Command("--approve", approval.Pattern(c.Topic, c.Name)+approval.MovedSuffix)))
+			warnings = append(warnings, fmt.Sprintf("%s was approved before but still awaits review, because %s. To show it, use %s",
+				c.Name, c.Reason, notice.Command("--approve", approval.Pattern(c.Topic, c.Name)+approval.MovedSuffix)))
 		}
 	}
 

@@ -172,7 +172,7 @@ func TestAnApprovalFillsInAColumnThatWasHeldOnAGuess(t *testing.T) {
 	renamed := tenantUser("acme", 4711, "555-0102")
 	renamed.Value = bytes.Replace(renamed.Value, []byte("phone"), []byte("code"), 1)
 	b.Put(renamed)
-	o.until("connector notices shop", "code is held")
+	o.until("connector notices shop", "code is awaiting review")
 	o.run(0, "table cat silver/shop.acme.users", "4711", "!555")
 
 	o.run(0, "connector columns shop --approve shop.*.users.code")
@@ -336,7 +336,7 @@ func TestErasingAColumnThatAQuietTableHoldsOnAGuessEndsItsNotice(t *testing.T) {
 	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
 
 	b.Put(tenantUser("globex", 2, "555-0199"))
-	o.until("connector notices shop", "phone is held")
+	o.until("connector notices shop", "phone is awaiting review")
 
 	o.run(0, "table erase silver/shop.globex.users --column phone --yes")
 	proc.Eventually(t, time.Minute, "the notice is cleared", func() (bool, string) {
@@ -365,7 +365,7 @@ func TestTheAdvisedApprovalEndsTheHoldOfAColumnThatHasMoved(t *testing.T) {
 	insert(2, "pin", "city", "new")
 	o.run(0, "connector create shop commit.interval.ms=10 topics=users columns.new=review columns.approved=* "+
 		"silver.columns.exclude=pin silver.columns.renames=old:new")
-	o.until("connector notices shop", "city is held")
+	o.until("connector notices shop", "city is awaiting review")
 	o.run(0, "connector columns shop --approve users.city", "warning: .*--approve users.city:moved")
 
 	advice := regexp.MustCompile(`connector columns shop --approve \S+`).FindString(o.run(0, "connector notices shop"))

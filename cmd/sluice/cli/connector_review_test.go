@@ -29,7 +29,7 @@ func TestTheAdviceForANewTableWithAHeldKeyWorksInItsOrder(t *testing.T) {
 	if len(commands) != 2 {
 		t.Fatalf("want an approval and an erasure in %s", notices)
 	}
-	o.until("connector status shop", "users needs a decision about its held columns")
+	o.until("connector status shop", "users has columns that are awaiting review")
 
 	o.run(0, commands[0][1], "!phone")
 	o.until("table list", `silver/shop.acme.users +\d+ +1 `)

@@ -20,7 +20,7 @@ func waitLines(waits []ownership.Wait, now time.Time, width, limit int) (out []s
 		out = append(out, "")
 		out = append(out, live.Wrap(group[0].Text()+":", "  ", width)...)
 
-		rows := [][]string{{"TABLE", "WAITED", "ENDS", "TURN"}}
+		rows := [][]string{{"TABLE", "WAITED", "ENDS", "INTERVAL"}}
 		for _, w := range group[:min(len(group), limit)] {
 			rows = append(rows, waitRow(w, now))
 		}

@@ -57,7 +57,7 @@ func costText(tasks []live.Task) string {
 	}
 	if sum.CostLimit > 0 && sum.WritesADay > sum.CostLimit+sum.CostLimit/10 {
 		text += fmt.Sprintf("\nthe rate is above the current limit of %s writes a day, since commit.cost.limit never delays a table for more "+
-			"than two turns", countText(sum.CostLimit))
+			"than two commit intervals", countText(sum.CostLimit))
 	}
 	return text
 }

@@ -195,7 +195,8 @@ func (a *app) sourceSnapshot(client clientFunc) *cobra.Command {
 		Short: "Copy tables again while the connector runs",
 		Args:  cobra.MinimumNArgs(1),
 		Long: "Take a new snapshot of tables. Silver receives the current rows, and rows that no longer exist in the database are\n" +
-			"deleted. NAME is a source, or a sink with the properties debezium.*. Without tables, a sink takes all that are due.\n" +
+			"deleted. NAME is a source, or a sink with the properties debezium.*. If you name no tables, a sink requests\n" +
+			"all that need a snapshot.\n" +
 			"The command returns as soon as the request is stored, and the request survives a crash. To follow the progress, run\n" +
 			"`sluice connector status NAME`.",
 		Example: "  sluice source snapshot shop public.orders",

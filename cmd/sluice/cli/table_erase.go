@@ -29,7 +29,7 @@ const (
 	erasureCosts = "Time travel and change data feeds of these tables end before the erasure, and queries that run during it may fail.\n" +
 		"That includes the tables of other connectors that read the same topics, even if none of their rows change.\n" +
 		"Earlier rebuilds and changes of properties can then no longer be undone, in any table of these topics.\n" +
-		"Streaming readers of bronze skip its commits, and keep what they have read; those of silver and gold must start again.\n" +
+		"Streaming readers of bronze skip the erasure, and keep what they have read; those of silver and gold must start again.\n" +
 		"Kafka, backups and copies keep the values."
 )
 
@@ -92,7 +92,7 @@ func (a *app) tableErase() *cobra.Command {
 		Long: "Erase rows from a silver table and from everywhere else they are stored in the lake: the bronze tables and dead\n" +
 			"letters of its topics, other silver and history tables built from the same events, gold tables, and all old versions.\n" +
 			"Bronze keeps an empty row for each offset. Neither a rebuild nor a redelivered event restores an erased " +
-			"row.\n" + rowCosts + "\n\nWith --where, the events in which a column has a value are erased, such as those of one person.\n" +
+			"row.\n" + rowCosts + "\n\nWith --where, it erases the events with the given value in a column, such as one person's ID.\n" +
 			whereCosts + "\n\nWith --column, the values of one column are erased from the same places.\n" + columnCosts + "\n\n" +
 			erasureCosts + "\n\n" +
 			"The command shows its progress and prints a receipt. If you interrupt it, the cluster continues, even after a crash.",

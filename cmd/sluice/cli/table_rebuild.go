@@ -28,12 +28,13 @@ func (a *app) tableRebuild() *cobra.Command {
 		Long: "Rebuild a silver table from all records in bronze, using the connector's current configuration. Dead letters are\n" +
 			"retried. Readers see the old table until the new table replaces it in a single commit. Bronze is\n" +
 			"not changed. The node does the work, and refuses a rebuild that would lose rows. Only --preview needs direct access to\n" +
-			"the lake. An appended table is rebuilt from its own rows where bronze does not have their records.\n" +
-			"Retry the dead letters of those with `sluice connector letters`. Each of its rows is accounted for: the rebuild\n" +
-			"needs --drop-rows to go on without the rows of missing files, or those that only a new retention would delete.\n\n" +
+			"the lake. See docs/rebuilds.md.\n\n" +
+			"If bronze is off or has expired, an appended table is rebuilt from its own rows. Dead letters whose records are not in\n" +
+			"bronze are then not retried, so run `sluice connector letters NAME --retry`. If such a table would lose rows to\n" +
+			"missing files or to a new retention, you must allow that with --drop-rows.\n\n" +
 			"Any key=value arguments are first added to the configuration, for the table's topics (topic.override.<topic>.<key>).\n" +
-			"After such a change, or one by `sluice connector put` or a file, the command also covers the other appended tables of\n" +
-			"these topics that bronze cannot restore. --preview builds a copy and shows what the properties would change.\n\n" +
+			"If the properties have changed, also by `sluice connector put` or in a file, the command rebuilds each affected\n" +
+			"appended table of these topics that bronze cannot restore. --preview builds a copy and shows what would change.\n\n" +
 			"The command shows its progress. If you interrupt it, the connector continues the rebuild, even after a crash. --cancel\n" +
 			"stops a rebuild and reverts the properties that it set. It needs --yes if that reveals a hidden column. --undo brings\n" +
 			"back the rows and the properties that appended tables had before their last rebuild or change of properties, and then\n" +

@@ -199,7 +199,7 @@ func TestRenamedColumnsBehindDebeziumTransform(t *testing.T) {
 			s := startRoutedSink(t, keyed+"silver.columns.mask=mail silver.columns.mask.salt=s", userEvent(1, hasSchema, "mail", "city"))
 			s.awaitIDs("db.a", "[[1]]")
 			s.send(userEvent(2, hasSchema, "email", "city"))
-			s.until(noticesOfR, "email is held, because it may be mail")
+			s.until(noticesOfR, "email is awaiting review, because it may be mail")
 			s.awaitIDs("db.a", "[[1],[2]]")
 			s.patch("silver.columns.mask", "mail,email")
 			s.awaitSelected(t, "r/db.a", icebergTable{selected: "id, length(email)", rows: `[[1,null],[2,64]]`})
@@ -213,7 +213,7 @@ func TestMaskedColumnStaysHiddenBehindDMSTransform(t *testing.T) {
 		dmsEvent("insert", `{"id":1,"mail":"secret"}`))
 	s.awaitIDs("db.a", "[[1]]")
 	s.send(dmsEvent("insert", `{"id":2,"email":"secret"}`))
-	s.until(noticesOfR, "email is held, because it may be mail")
+	s.until(noticesOfR, "email is awaiting review, because it may be mail")
 	s.awaitIDs("db.a", "[[1],[2]]")
 	if rows := s.rowsOf("silver/r/db.a"); strings.Contains(rows, "secret") {
 		t.Errorf("the rows are %s", rows)

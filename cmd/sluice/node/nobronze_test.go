@@ -172,7 +172,7 @@ func TestErasureWithoutBronzeIsIncompleteWhereItCannotKnowTheRecords(t *testing.
 	v.wantNumbers("silver.db", "0,1")
 	v.wantNumbers("silver.others", "0,1,2")
 
-	for value, want := range map[string]string{"ann": "the rows of silver/others", smt.MaskOf("bob", "a"): "original member and values"} {
+	for value, want := range map[string]string{"ann": "the rows of silver/others", smt.MaskOf("bob", "a"): "original field and values"} {
 		if r := v.eraseUser("user", value, "incomplete"); !strings.Contains(strings.Join(r.NotReached, "\n"), want) {
 			t.Errorf("the receipt is %+v, want it to name %s", r, want)
 		}

@@ -26,5 +26,5 @@ func TestPageSaysThatARebuildWaitsForAnOperator(t *testing.T) {
 	n.answers("SELECT count(*) AS n FROM silver.db", `"n":2`)
 	n.put("silver.columns.exclude", "pin", "silver.partition.by", "code") // so the table cannot go on without the held column
 	n.call("POST", "/sluice/v1/tables/silver%2Fdb/rebuild", "", http.StatusAccepted)
-	n.until("/sluice/v1/tables/silver%2Fdb", "silver/db needs a decision about its held columns. `sluice connector notices a`")
+	n.until("/sluice/v1/tables/silver%2Fdb", "silver/db has columns that are awaiting review. `sluice connector notices a`")
 }

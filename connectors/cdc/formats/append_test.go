@@ -139,7 +139,7 @@ func TestAppendAddsMetadata(t *testing.T) {
 		{"key:k", "1.10", `k="1.10"`},
 		{"key:k", withSchema(clickSchema, `{"n":1}`), `k="{\"n\":1}"`},
 		{"key:k", "\x00\x00\x00\x07", "the record's key is needed and cannot be read"},
-		{"key:n", "u-1", `the event has a member "n"`},
+		{"key:n", "u-1", `the event has a field "n"`},
 	} {
 		rec.Key = []byte(c.key)
 		o := cdc.Options{Config: map[string]string{config.AppendMetadataKey: c.metadata}}

@@ -148,7 +148,7 @@ func (s *Schema) with(member string) (*Schema, error) {
 		return nil, err
 	}
 	if len(d.Also) >= maxAlso {
-		return nil, fmt.Errorf("records have more than %d members that their schema does not name", maxAlso)
+		return nil, fmt.Errorf("records have more than %d fields that their schema does not name", maxAlso)
 	}
 
 	d.Also = append(d.Also, member)

@@ -60,7 +60,7 @@ func (cs *Connectors) rebuildIn(ctx context.Context, lake store.Bucket, r rebuil
 	case r.Undo:
 		answer, err = cs.undoRebuild(ctx, c, table, r)
 	case r.Rebuild != "":
-		err = class.Invalidf("the member rebuild needs undo")
+		err = class.Invalidf("the field rebuild needs undo")
 	case table == nil:
 		answer, err = cs.buildMissing(ctx, c, r)
 	default:

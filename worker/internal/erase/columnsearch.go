@@ -298,8 +298,8 @@ func (cs *columnSearch) tryTransforms(r, without *connectors.Record) {
 }
 
 func errMadeColumn(column, connector string) error {
-	return fmt.Errorf("%s is not a member of the records, but is made by the connector %s, so it would return; nothing was erased. "+
-		"Erase the member from which it is made, or remove the transform first", column, connector)
+	return fmt.Errorf("%s is not a field of the records, but is made by the connector %s, so it would return; nothing was erased. "+
+		"Erase the field from which it is made, or remove the transform first", column, connector)
 }
 
 func (cs *columnSearch) refuse(problem error) {

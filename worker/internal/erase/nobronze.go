@@ -205,7 +205,7 @@ func (ws *whereSearch) mayHaveFormerRows() bool {
 func (ws *whereSearch) missDirect() {
 	if ws.order.Derived {
 		ws.miss("dead letters, and records that are sent or read again, because %s has no bronze table that shows from which values %s was "+
-			"made: repeat the erasure with the original member and values", ws.own.Path(), ws.receipt.Where)
+			"made: repeat the erasure with the original field and values", ws.own.Path(), ws.receipt.Where)
 	}
 
 	for i, t := range ws.sc.silver {

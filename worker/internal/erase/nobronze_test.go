@@ -101,7 +101,7 @@ func TestWhatCannotBeErasedWithoutBronze(t *testing.T) {
 		w.eraseColumn("a/db", "user.id")
 
 		mask := w.scan(w.snapshot("a/db"))[0]["mail"]
-		w.wantProblem(w.requestWhere("a/db", "mail", mask), Incomplete, "repeat the erasure with the original member and values")
+		w.wantProblem(w.requestWhere("a/db", "mail", mask), Incomplete, "repeat the erasure with the original field and values")
 		w.wantRows("a/db", "n")
 	})
 }

@@ -60,7 +60,7 @@ func (j *job) reportOriginals(ctx context.Context, table string, origin *continu
 	}
 
 	directory, _, _ := strings.Cut(origin.Directory, "?")
-	advice := "delete that directory once you no longer need the way back"
+	advice := "delete that directory once you no longer need to undo the cutover"
 	if origin.IsShared {
 		advice = "delete those files, but not the directory, which other tables may share"
 	}

@@ -275,8 +275,8 @@ func (ws *whereSearch) selectChanges(r *connectors.Record, changes []connectors.
 		hashes := ws.column.HashesIn(imageOf(c))
 		if given, ok := ws.selected(ws.column.HashesIn(imageOf(&transformed[i]))); ok && !ws.selection.Selects(hashes, 0) {
 			if len(hashes) != 1 {
-				ws.refuse(fmt.Errorf("%s is not a member of the records, but is made by the connector %s; nothing was erased. Select the events "+
-					"by the member from which it is made", ws.receipt.Where, ws.cfg.Name))
+				ws.refuse(fmt.Errorf("%s is not a field of the records, but is made by the connector %s; nothing was erased. Select the events "+
+					"by the field from which it is made", ws.receipt.Where, ws.cfg.Name))
 				continue
 			}
 			ws.learn(hashes[0], given)

@@ -86,7 +86,7 @@ func (r *session) copyReleased(t *table, a *ancestry) {
 	isShown := func(c column) bool { return slices.Contains(a.names(), c.Name) && !a.staysInSource(c.Name) }
 	// A table that is no longer captured (Gone), or that counts as new anyway (Reset), needs no extra copy.
 	if !t.Gone && !t.Reset && slices.ContainsFunc(t.heldColumns(), isShown) {
-		r.outdated(t, "a held column was released", r.Options.SnapshotMode != capture.NoData)
+		r.outdated(t, "a column was approved", r.Options.SnapshotMode != capture.NoData)
 	}
 }
 
@@ -199,7 +199,7 @@ func (r *session) heldNotices(t *table) (notices []notice.Notice) {
 		repair := "# If the values may be stored: " + strings.Join(approvals, " && ")
 		if len(r.Options.Columns.Include) == 0 { // a source cannot have both lists
 			exclude := r.excludeCommand("column.exclude.list", expressions(r.Options.Columns.Exclude), r.needed.columns)
-			repair = "# To keep all held columns of this source out of the lake: " + exclude + "\n" + repair
+			repair = "# To keep all unreviewed columns of this source out of the lake: " + exclude + "\n" + repair
 		}
 
 		notices = append(notices, notice.Notice{

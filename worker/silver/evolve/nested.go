@@ -177,10 +177,10 @@ func (c *Columns) jsonNeeds(k int, row connectors.Row, i, room int) (out []need,
 	grown := col.JSON
 	if !found.Has(nestedjson.Malformed) {
 		if found.Has(nestedjson.NewMember) && !c.addsMembers() && c.policy.Add == Reject {
-			return nil, fmt.Sprintf("column %q has a new member and schema.evolution.add is reject", col.Source)
+			return nil, fmt.Sprintf("column %q has a new field and schema.evolution.add is reject", col.Source)
 		}
 		if found.Has(nestedjson.Fraction) && c.policy.Widen == Reject {
-			return nil, fmt.Sprintf("a member of column %q grows from long to double and schema.evolution.widen is reject", col.Source)
+			return nil, fmt.Sprintf("a field of column %q grows from long to double and schema.evolution.widen is reject", col.Source)
 		}
 		grown, out = c.growJSON(k, text, c.roomIn(col, room), row.Shape.Declared[row.Shape.Names[i]].JSONTypes)
 	}

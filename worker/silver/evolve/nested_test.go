@@ -30,7 +30,7 @@ func TestNestedColumnsFollowThePolicyWithOrWithoutACachedPlan(t *testing.T) {
 	}{
 		"a new member":        {Policy{}, `{"m":1}`, same + ", m: long", "", true},
 		"an ignored member":   {Policy{Add: Ignore}, `{"m":1}`, same, "", true},
-		"a refused member":    {Policy{Add: Reject}, `{"m":1}`, same, "has a new member", false},
+		"a refused member":    {Policy{Add: Reject}, `{"m":1}`, same, "has a new field", false},
 		"no room":             {Policy{MaxColumns: 5}, `{"m":1}`, same, "", false},
 		"room for one":        {Policy{MaxColumns: 6}, `{"m":1,"o":1}`, same + ", m: long", "", false},
 		"a fraction":          {Policy{Add: Reject, Type: Reject}, `{"n":1.5}`, "n: double, l: array<string>", "", true},

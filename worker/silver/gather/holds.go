@@ -134,7 +134,7 @@ func (g *Gatherer) followHeader(rec *connectors.Record) {
 func (g *Gatherer) HeldConflict() *Conflict {
 	m := g.Table
 	if len(g.Holds) > 0 && m.Upgrading {
-		return g.waitFor(g.Holds, "A table can go on without a held column once all nodes are upgraded and its task is restarted.")
+		return g.waitFor(g.Holds, "A table can continue without such a column once all nodes are upgraded and its task is restarted.")
 	}
 	if len(g.Holds) > 0 || m.Held == nil || len(g.Events) == 0 {
 		return nil

@@ -70,7 +70,7 @@ func TestColumnsOfAMirror(t *testing.T) {
 	base, _ := mirror(t, db, `column.exclude.list=public\.users\.pw`, "silver.columns.mask=email", "silver.columns.mask.salt=s",
 		"columns.new=review", "columns.approved=*.id")
 	p := browser.Start(t).Open(t, base+"/console/connectors/shop", browser.Look{})
-	p.Wait(t, says("table.list tbody", `^users`)+" && "+says("[aria-label='Needs attention']", "held"))
+	p.Wait(t, says("table.list tbody", `^users`)+" && "+says("[aria-label='Needs attention']", "awaiting review"))
 
 	const rows = `[...document.querySelectorAll("main .panel tbody tr")].map((r) => [...r.cells].slice(1).map((c) => c.textContent)).join("|")`
 	const others = "id,stored,shown,columns.approved|email,stored,masked,silver.columns.mask"

@@ -139,7 +139,7 @@ func revealedBy(old, next map[string]rule) (found []string) {
 	}
 	endsGuesses := old[approval.ModeKey].value == "" && strings.TrimSpace(next[approval.ModeKey].value) == string(approval.Allow)
 	if endsGuesses && slices.ContainsFunc(slices.Collect(maps.Values(old)), hides) {
-		found = append(found, "releases the held columns with "+approval.ModeKey+"=allow")
+		found = append(found, "shows unreviewed columns with "+approval.ModeKey+"=allow")
 	}
 
 	return found

@@ -60,7 +60,7 @@ func (d *decoder) addBatch(value string, t *typed.Type) error {
 	}
 	envelope := value[:start] + "null" + value[end:]
 	if len(envelope)*len(elements) > maxSharedBytes {
-		return connectors.Poison(connectors.ClassTooLarge, "the members beside the array of %s have %d bytes, which is too much for each of "+
+		return connectors.Poison(connectors.ClassTooLarge, "the fields beside the array of %s have %d bytes, which is too much for each of "+
 			"its %d events: send smaller batches", config.AppendSplitKey, len(envelope), len(elements))
 	}
 

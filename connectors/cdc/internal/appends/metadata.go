@@ -60,7 +60,7 @@ func (m *metadata) shapeFor(from *connectors.Shape) (*connectors.Shape, error) {
 	shape := extensible(from)
 	for _, column := range m.columns {
 		if from.Index(column.Name) >= 0 {
-			return nil, connectors.Poison(connectors.ClassBadValue, "the event has a member %q, which is also a column of %s: give that "+
+			return nil, connectors.Poison(connectors.ClassBadValue, "the event has a field %q, which is also a column of %s: give that "+
 				"column another name", column.Name, config.AppendMetadataKey)
 		}
 		t := schema.Of(kindOf(column.Part))

@@ -80,5 +80,5 @@ func TestASlotDoesNotChangeWhatARowMeans(t *testing.T) {
 	}
 
 	expect.Equal[any](t, meaning(`{"a":` + decimal + `}`)[0], []connectors.Value{connectors.Text("1.5")})
-	expect.Contains(t, fmt.Sprint(meaning("{"+strings.Repeat(`"a":1,`, maxColumns)+`"a":1}`)), "more than 20000 members")
+	expect.Contains(t, fmt.Sprint(meaning("{"+strings.Repeat(`"a":1,`, maxColumns)+`"a":1}`)), "more than 20000 fields")
 }

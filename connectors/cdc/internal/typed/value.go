@@ -55,7 +55,7 @@ func (t *Type) members(r *js.Reader, s string, i int, vals []connectors.Value, c
 			var known bool
 			f, known = t.index[name]
 			if !known {
-				return r.Fail(connectors.ClassBadValue, "member %q is not in the schema sent with the record", name)
+				return r.Fail(connectors.ClassBadValue, "field %q is not in the schema sent with the record", name)
 			}
 			i = next
 		}

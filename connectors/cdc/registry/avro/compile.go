@@ -414,7 +414,7 @@ func (c *compiler) anything(d *definition) (*node, error) {
 	n := &node{op: opAnything, min: len(d.fields), null: -1}
 	for _, f := range d.fields {
 		if f.def.kind != "union" || len(f.def.branches) != 2 {
-			return nil, fmt.Errorf("the Avro schema: member %s of %s is not optional", f.name, d.name)
+			return nil, fmt.Errorf("the Avro schema: field %s of %s is not optional", f.name, d.name)
 		}
 		null, b := 0, f.def.branches[1]
 		if b.kind == "null" {

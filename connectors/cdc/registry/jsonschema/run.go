@@ -14,7 +14,7 @@ import (
 type Unnamed struct{ Path string }
 
 // Error implements error.
-func (u *Unnamed) Error() string { return "member " + dotted(u.Path) + " is not in the schema" }
+func (u *Unnamed) Error() string { return "field " + dotted(u.Path) + " is not in the schema" }
 
 type run struct {
 	s    string

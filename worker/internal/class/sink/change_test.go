@@ -92,7 +92,7 @@ func TestValidationWarnsBeforeHiddenValuesBecomeReadable(t *testing.T) {
 	wantFindings(t, map[string]sceneCase{
 		"one of two":           {hides, "", shows, reveals("zip in s")},
 		"it is masked instead": {hides, "", shows + masksZip, ""},
-		"a mask under review":  {masksZip, "", "silver.columns.mask= columns.new=review", "**zip is held for review**"},
+		"a mask under review":  {masksZip, "", "silver.columns.mask= columns.new=review", "**zip is awaiting review**"},
 		"it is under review":   {hides, "", shows + "columns.new=review", ""},
 		"it was never there":   {hides, "zip missed", shows, ""},
 		"it is shown already":  {hides, "put " + shows, "commit.interval.ms=900", ""},

@@ -112,7 +112,7 @@ func gapNotice(cfg *config.Sink, gaps []bronze.Gap, connectors []ownership.Conne
 			"earlier bronze table, so rows that have not changed since then are missing.", key.Table, cfg.BronzeTable(topic), describeGaps(gaps))
 	}
 	if key.Kind == kindEmptied {
-		text = fmt.Sprintf("The column %s of %s was excluded, erased or held for a time, so it may be NULL in the records %s, and in "+
+		text = fmt.Sprintf("The column %s of %s was excluded, erased or awaiting review, so it may be NULL in the records %s, and in "+
 			"the tables that are built from them.", key.Subject, topic, describeGaps(gaps))
 	}
 

@@ -62,7 +62,7 @@ func (c *tableCheck) readColumns(ctx context.Context, table *delta.Snapshot) err
 func (c *tableCheck) warnOfHeld(hidden []string) {
 	for _, path := range hidden {
 		if spelling.Covers(hiding.ListsOf(c.before).Masked, path) && hiding.PolicyOf(c.Sink, c.topics[0]).Shows(path) && c.hides(path) {
-			text := fmt.Sprintf("without its mask, %s is held for review, so changed rows have NULL there. To show its values, approve it "+
+			text := fmt.Sprintf("without its mask, %s is awaiting review, so changed rows have NULL there. To show its values, approve it "+
 				"with `sluice connector columns`.", path)
 			c.problems = append(c.problems, warning(restapi.EffectConversion, restapi.NewRowsWarning+text))
 		}

@@ -13,7 +13,7 @@ import (
 // causeTexts has ownership.Wait.Reason and ownership.Wait.Property for each cause.
 var causeTexts = map[watchdog.Cause]struct{ reason, property string }{
 	watchdog.Interval:  {"the next commit", "commit.interval.ms"},
-	watchdog.CostLimit: {"the table's turn under the cost limit", "commit.cost.limit"},
+	watchdog.CostLimit: {"the next commit under the cost limit", "commit.cost.limit"},
 	watchdog.Source:    {"the source to begin the next commit", "commit.interval.ms"},
 	watchdog.Kafka:     {"Kafka to deliver them", ""},
 	watchdog.CPU:       {"CPU time", ""},

@@ -305,7 +305,7 @@ func (w *watch) overdue(now time.Time) time.Duration {
 	return min(overdue, now.Sub(w.due)) - w.slack
 }
 
-const missedTurns = "records are waiting, and the table has missed its turns to commit; if its task was moved or restarted, " +
+const missedTurns = "records are waiting, and the table has missed its commits; if its task was moved or restarted, " +
 	"`sluice cluster status` shows whether nodes are failing"
 
 // judge updates the verdict. A verdict stays until the task advances or explains itself, even if the evidence for it is lost.

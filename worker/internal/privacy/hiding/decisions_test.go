@@ -135,6 +135,6 @@ func TestTheAdviceCoversAllHolds(t *testing.T) {
 		expect.Contains(t, commands(cfg, nil, holds), part)
 	}
 	expect.Contains(t, KeyAdvice(cfg, []string{"a", "c", "*", "d"}, holds), "--approve t.c,t.d`")
-	expect.Contains(t, explain("s", holds), "The column a is held")
+	expect.Contains(t, explain("s", holds), "The column a is awaiting review")
 	expect.Contains(t, explain("s", holds), "exclude them: c, *, d.")
 }

@@ -227,7 +227,7 @@ func explain(table string, holds []Hold) string {
 			continue
 		}
 
-		sentences = append(sentences, fmt.Sprintf("The column %s is held, because %s.", h.Column, h.Reason))
+		sentences = append(sentences, fmt.Sprintf("The column %s is awaiting review, because %s.", h.Column, h.Reason))
 		if h.IsSwap {
 			sentences = append(sentences, "Its approval must end in "+approval.MovedSuffix+".")
 		}
@@ -237,7 +237,8 @@ func explain(table string, holds []Hold) string {
 	}
 
 	if len(unreviewed) > 0 {
-		sentences = append(sentences, "These columns are held until you approve, mask or exclude them: "+strings.Join(unreviewed, ", ")+".",
+		sentences = append(sentences,
+			"These columns are awaiting review. Approve, mask or exclude them: "+strings.Join(unreviewed, ", ")+".",
 			"Any of them may have the values of a hidden or erased column. If so, `"+EraseCommand(table, "COLUMN")+"` removes them from bronze.",
 			"An erased column stays NULL if you approve it.")
 	}

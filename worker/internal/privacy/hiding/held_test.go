@@ -108,12 +108,13 @@ func TestTheAdviceExplainsEachHoldWithinALimit(t *testing.T) {
 	sink := sinkWithSettings(t, "")
 	holds := []Hold{{Column: "a", Reason: "of m", IsSwap: true}, {Column: "b", Paths: []string{"b.pin"}, Reason: "of n", NeverStored: true}}
 	text, _ := Advice(sink, "s", nil, holds)
-	expect.Equal(t, text, "The column a is held, because of m. Its approval must end in :moved. The column b is held, because of n. "+
+	expect.Equal(t, text, "The column a is awaiting review, because of m. Its approval must end in :moved. "+
+		"The column b is awaiting review, because of n. "+
 		"Bronze has its values so far, and `sluice table erase s --column b.pin` removes them. "+
 		"To cover all tenants or months with one approval, write * for that part of the topic.")
 
 	text, _ = Advice(sink, "s", nil, slices.Repeat(holds, maxAdvised))
-	expect.Equal(t, strings.Count(text, "is held"), maxAdvised)
+	expect.Equal(t, strings.Count(text, "is awaiting review"), maxAdvised)
 	expect.Equal(t, KeyAdvice(sink, []string{"id"}, []Hold{{Column: "other"}}), "")
 }
 

@@ -86,7 +86,7 @@ func (p progress) isComplete() bool { return p.origin != nil && len(p.pending) =
 func (p progress) describe() string {
 	copied := slices.DeleteFunc(slices.Clone(p.origin.Tables), func(path string) bool { return slices.Contains(p.pending, path) })
 	return fmt.Sprintf("The old rows have already been copied to %s, at the offsets %s. The connector goes on with that copy, and does not "+
-		"copy them again. If you want a new copy, first take all steps of the way back in docs/migrating.md, including sluice table drop.",
+		"copy them again. If you want a new copy, first take all steps in docs/migrating.md#undo-the-cutover, including sluice table drop.",
 		strings.Join(copied, ", "), offsets{topics: p.origin.Topics})
 }
 

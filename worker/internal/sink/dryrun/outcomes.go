@@ -30,7 +30,7 @@ func blocked(why string) forecast.Outcome {
 // blockedBy returns the outcome for a table that has stopped. The conflict's own text has commands for a sink that exists.
 func blockedBy(conflict *silver.Conflict) forecast.Outcome {
 	if conflict.IsHeld {
-		return blocked("the table needs a column that is held, such as its key (mask it, or list it in columns.approved as TOPIC.COLUMN)")
+		return blocked("the table needs a column awaiting review, such as its key (mask it, or list it in columns.approved as TOPIC.COLUMN)")
 	}
 	return blocked("the source's columns have changed in a way that the table cannot follow with these settings")
 }

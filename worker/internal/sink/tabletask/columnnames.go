@@ -360,7 +360,7 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	}
 
 	if x.Setting == config.AppendSplitKey {
-		text = fmt.Sprintf("%s refers to the member %q, in which no record has had an array so far, so each record is a single row.",
+		text = fmt.Sprintf("%s refers to the field %q, in which no record has had an array so far, so each record is a single row.",
 			x.name, x.Column)
 		advice = " Correct the name, then rebuild the table to split the earlier records too."
 	}

@@ -209,7 +209,7 @@ func (table *silverTable) logRestart(event lifecycle.Event) {
 	case lifecycle.CaughtUp:
 		log.Info("the source no longer has the table, so the old one is kept")
 	case lifecycle.ColumnsReleased:
-		log.Info("held columns were released, so the table is rebuilt with them")
+		log.Info("columns were reviewed, so the table is rebuilt with them")
 	case lifecycle.RowsChanged:
 		log.Info("the rows that were being copied, or their properties, have changed, so the rebuild starts over")
 	case lifecycle.SettingsConflict:

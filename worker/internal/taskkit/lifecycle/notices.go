@@ -51,7 +51,7 @@ func (e SettingsConflict) notice(t Table) notice.Notice {
 // Cause implements Blocker.
 func (e MigrationConflict) Cause(path string) string {
 	if e.IsHeld {
-		return path + " needs a decision about its held columns"
+		return path + " has columns that are awaiting review"
 	}
 	return path + " cannot follow a migration of its source"
 }

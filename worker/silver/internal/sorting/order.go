@@ -92,7 +92,7 @@ func (o *Order) add(columns *evolve.Columns, entry sortorder.Entry) (refusal str
 			o.keys = append(o.keys, key)
 			return ""
 		case f.Type.Kind != schema.Struct:
-			return fmt.Sprintf("%s is stored as %s, and a member of JSON text such as %s becomes a column only by a rebuild with its type in %s",
+			return fmt.Sprintf("%s is stored as %s, and a field of JSON text such as %s becomes a column only by a rebuild with its type in %s",
 				f.Name, f.Type.Kind, entry.Name, config.ColumnTypesKey)
 		}
 

@@ -142,8 +142,8 @@ func TestTheHiddenPartsOfEveryColumnAreNamed(t *testing.T) {
 
 	for settings, want := range map[string]string{
 		"silver.columns.mask=a.m,b.m silver.columns.exclude=a.e":   "a.e, a.m, b.m",
-		"silver.columns.include=a.m,b.m":                           "some members of a, some members of b",
-		"silver.columns.include=a,a.m,b.m silver.columns.mask=a.m": "a.m, some members of b",
+		"silver.columns.include=a.m,b.m":                           "some fields of a, some fields of b",
+		"silver.columns.include=a,a.m,b.m silver.columns.mask=a.m": "a.m, some fields of b",
 	} {
 		expect.Equal(t, describeParts(watcherWith(t, settings).table, []string{"a", "b"}), want, settings)
 	}

@@ -84,7 +84,7 @@ func hiddenParts(m *known.Table, columns []string) (paths, narrowed []string) {
 func describeParts(m *known.Table, columns []string) string {
 	parts, narrowed := hiddenParts(m, columns)
 	for _, column := range narrowed {
-		parts = append(parts, "some members of "+column)
+		parts = append(parts, "some fields of "+column)
 	}
 	return strings.Join(parts, ", ")
 }

@@ -33,10 +33,10 @@ func typeName(col *evolve.Column, t schema.Type) string {
 // describeNestedMisfit returns the first sentences of the notice about rescued values, for a nested column whose values arrive as JSON.
 func describeNestedMisfit(m *known.Table, k int, event string) string {
 	col := &m.Columns.Source[k]
-	text := fmt.Sprintf("A value of the column %s, or one of its members, does not fit the column's type (first seen in the event %s). In "+
+	text := fmt.Sprintf("A value of the column %s, or one of its fields, does not fit the column's type (first seen in the event %s). In "+
 		"such rows that part is NULL, and the whole value is stored in %s.", col.Name, event, evolve.ColRescued)
 	if m.Columns.IsFull(k) {
-		text += fmt.Sprintf(" The column gets no more members, because it has half of %s or the table has reached that limit. If the names "+
+		text += fmt.Sprintf(" The column gets no more fields, because it has half of %s or the table has reached that limit. If the names "+
 			"of an object keep changing, declare it as a map<string,string> in %s.", config.ColumnsMaxKey, config.ColumnTypesKey)
 	}
 
@@ -133,7 +133,7 @@ func describeMembers(m *known.Table, col *evolve.Column, f state.Finding) (text,
 			return "", ""
 		}
 		entries = []string{table + col.Source + ":" + declared}
-		text += " The fix declares all members of the column, so new members are rescued until you add them to that type."
+		text += " The fix declares all fields of the column, so new fields are rescued until you add them to that type."
 	}
 
 	// OtherTypes stands for the declared types of all other columns, which the command keeps.

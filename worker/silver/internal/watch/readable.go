@@ -320,7 +320,7 @@ func (wt *Watcher) erasureAdvice(columns []string) string {
 	}
 
 	if len(narrowed) > 0 {
-		text += fmt.Sprintf(" To remove a member that %s omits from the whole lake, erase it by its path, as in --column %s.MEMBER.",
+		text += fmt.Sprintf(" To remove a field that %s omits from the whole lake, erase it by its path, as in --column %s.FIELD.",
 			config.IncludeKey, narrowed[0])
 	}
 

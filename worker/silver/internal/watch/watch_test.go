@@ -108,7 +108,7 @@ func TestTheNoticeOfAFindingFollowsTheConfiguration(t *testing.T) {
 		{"silver.columns.mask=gone.m", of(kindReadable, subjectOldVersions, "file", "a", "gone"), "has hidden gone.m in", ""},
 		{"silver.columns.mask=a,b silver.keys=a", readable, "Bronze keeps them|--column b`|needs a for|bronze.retention.ms|!review", rebuilds},
 		{appends + noBronze + "silver.columns.mask=a,a.m,b", readable, "--column a`|--column b`|!Bronze", rebuilds},
-		{"silver.columns.include=a.m silver.columns.mask=b.m", readable, "--column a.MEMBER|--column b`|!--column a`", rebuilds},
+		{"silver.columns.include=a.m silver.columns.mask=b.m", readable, "--column a.FIELD|--column b`|!--column a`", rebuilds},
 
 		{"silver.columns.mask=a", of(kindUnmasked, "a", "Lost.", "b"), "Lost.", "silver.columns.mask=a,b"},
 		{"", of(kindRenamed, "a", "", "b", "t/"), "combines the two columns", "renames=t/a:b"},
