@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store/retry"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/taskkit/lease"
 )
 
 const (
@@ -32,14 +33,24 @@ type Caller interface {
 
 type contextKey struct{}
 
-// With returns a context whose reads and writes are repeated after temporary errors. If c is nil, they are not.
+// scope is a Caller with the context that was passed to With.
+type scope struct {
+	caller Caller
+	ctx    context.Context
+}
+
+// With returns a context whose reads and writes are repeated after temporary errors. If c is nil, they are not. Once ctx has ended, a
+// cleanup that outlives it is not repeated either, so that the task can stop.
 func With(ctx context.Context, c Caller) context.Context {
-	return context.WithValue(ctx, contextKey{}, c)
+	return context.WithValue(ctx, contextKey{}, scope{c, ctx})
 }
 
 func callerOf(ctx context.Context) Caller {
-	c, _ := ctx.Value(contextKey{}).(Caller)
-	return c
+	s, ok := ctx.Value(contextKey{}).(scope)
+	if !ok || s.ctx.Err() != nil {
+		return nil
+	}
+	return s.caller
 }
 
 // Wrap returns a bucket that obeys With.
@@ -68,6 +79,10 @@ func (b *bucket) repeat(ctx context.Context, attempt func() error) error {
 		if !delay.Sleep(ctx, pause) {
 			return errors.Join(ctx.Err(), err)
 		}
+		if callerOf(ctx) == nil || !lease.Held(ctx) { // The lake has checked the node's right to write only before the first attempt.
+			return err
+		}
+
 		err = attempt()
 	}
 

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/worker/internal/taskkit/lease"
 )
 
 // neverWaits is a Caller that expects no request to be repeated.
@@ -30,6 +31,34 @@ func TestLastingErrorsAreNotRepeated(t *testing.T) {
 	for _, key := range []string{"short", "missing", "secret"} {
 		if _, err := b.ReadRange(ctx, key, 1, 10); err == nil {
 			t.Errorf("reading %s succeeds", key)
+		}
+	}
+}
+
+// onFailure is a Caller that acts between two attempts.
+type onFailure func()
+
+func (f onFailure) Failed(error) { f() }
+func (onFailure) AwaitsNetwork() {}
+func (onFailure) Recovered()     {}
+
+func TestWriteIsRepeatedOnlyWhileTheTaskMayRun(t *testing.T) {
+	for _, event := range []string{"nothing", "stop", "lost lease"} {
+		lake := storetest.Wrap(mem.New("lake")).Fail(storetest.Any, "key", errors.New("no answer"))
+		hasLease := true
+		ctx, stop := context.WithCancel(lease.With(t.Context(), func() bool { return hasLease }))
+		ctx = With(ctx, onFailure(func() {
+			lake.Unhook()
+			hasLease = event != "lost lease"
+			if event == "stop" {
+				stop()
+			}
+		}))
+
+		err := Wrap(lake).Put(context.WithoutCancel(ctx), "key", nil)
+		stop()
+		if (err == nil) != (event == "nothing") {
+			t.Errorf("%s: the write returns %v", event, err)
 		}
 	}
 }
