@@ -51,18 +51,18 @@ func startGoldNode(t *testing.T, isNewLake bool, props map[string]string) *goldN
 
 func (n *goldNode) computations() int { return n.log.count("computed from all rows") }
 
-// The outage begins at each kind of request that a step makes.
+// goldRequests are the kinds of requests that a step makes. An outage may begin at each.
+var goldRequests = map[string]func(storetest.Request) bool{
+	"poll":   anyRequest,
+	"scan":   readsRows,
+	"file":   func(r storetest.Request) bool { return r.Changes() && strings.HasSuffix(r.Key, ".parquet") },
+	"vector": func(r storetest.Request) bool { return r.Changes() && strings.HasSuffix(r.Key, ".bin") },
+	"commit": func(r storetest.Request) bool { return r.Changes() && strings.HasSuffix(r.Key, ".json") },
+}
+
 func TestGoldKeepsItsStateThroughAnOutage(t *testing.T) {
 	t.Parallel()
-	starts := map[string]func(storetest.Request) bool{
-		"poll":   anyRequest,
-		"scan":   readsRows,
-		"file":   func(r storetest.Request) bool { return r.Changes() && strings.HasSuffix(r.Key, ".parquet") },
-		"vector": func(r storetest.Request) bool { return r.Changes() && strings.HasSuffix(r.Key, ".bin") },
-		"commit": func(r storetest.Request) bool { return r.Changes() && strings.HasSuffix(r.Key, ".json") },
-	}
-
-	for name, start := range starts {
+	for name, start := range goldRequests {
 		for _, timeout := range []time.Duration{0, 40 * time.Second, time.Hour} {
 			t.Run(name+"/"+timeout.String(), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -83,6 +83,30 @@ func TestGoldKeepsItsStateThroughAnOutage(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// The leader takes a task that keeps failing from its node, which must not wait for the lake to release it.
+func TestGoldStopsAtOnceDuringAnOutage(t *testing.T) {
+	t.Parallel()
+	for name, start := range goldRequests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := startGoldNode(t, false, nil)
+				n.breakStore(start, time.Hour, 0)
+				appendFiles(t, n.shared, 1, 1)
+				pass(45 * time.Second)
+				if status := n.c.status(n.id); !status.KeepsFailing() {
+					t.Errorf("the status during the outage is %+v", status)
+				}
+
+				began := time.Now()
+				n.stop()
+				if took := time.Since(began); took > time.Second {
+					t.Errorf("the node stops after %v of simulated time", took)
+				}
+			})
+		})
 	}
 }
 
@@ -162,12 +186,36 @@ func TestGoldObeysItsCostLimit(t *testing.T) {
 				if c.limit > 0 && (writes > c.limit*11/10 || writes < c.limit*8/10) {
 					t.Errorf("the table makes %d writes a day, want about %d", writes, c.limit)
 				}
-				if f := n.rt.Figures("g")[0]; f.DollarsADay == 0 || f.CostLimit != c.limit || !strings.Contains(f.Pace, "reads a day") {
+				if f := n.rt.Figures("g")[0]; f.DollarsADay == 0 || !strings.Contains(f.Pace, "reads a day") {
 					t.Errorf("the figures are %+v", f)
 				}
 			})
 		})
 	}
+}
+
+func TestNewGoldTableExplainsItsRateAndFollowsSoonWhenIdle(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := startGoldNode(t, true, nil)
+		pass(2 * time.Second)
+		if f := n.rt.Figures("g")[0]; f.CostLimit != 0 || !strings.Contains(f.Pace, "does not delay a start") {
+			t.Errorf("the figures are %+v, want the gold table's explanation and no CostLimit, which prints that of a sink", f)
+		}
+
+		for i, quiet := range []time.Duration{time.Minute, 0, 0, 5 * time.Second, 13 * time.Second} {
+			pass(quiet)
+			appendFiles(t, n.shared, i+1, i+1)
+			rows := int64(10 * (i + 2))
+			awaitRows(t, n.shared, "silver/"+topic, rows)
+
+			merged := time.Now()
+			awaitRows(t, n.shared, n.id.Table, rows+1)
+			if late := time.Since(merged); late > 15*time.Second {
+				t.Errorf("after %v without changes, the table is %v late", quiet, late)
+			}
+		}
+	})
 }
 
 func TestErasureDoesNotWaitForTheCostLimitOfGold(t *testing.T) {

@@ -131,8 +131,6 @@ type Bill struct {
 	Writes int64
 	// WritesADay and ReadsADay are all requests of a day at the recent rate.
 	WritesADay, ReadsADay int64
-	// IsPublished reports whether they include publications in a catalog.
-	IsPublished bool
 }
 
 // ErrKind is the error of a run whose task is of an unknown kind.

@@ -18,7 +18,6 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/sink/pacetext"
 	"sluice.io/sluice/worker/internal/taskkit/patient"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
@@ -116,13 +115,7 @@ func (r *run) measure(f *ownership.TaskFigures) {
 		f.LastCommitMs = s.Timestamp.UnixMilli()
 	}
 
-	bill := r.bill()
-	f.CostLimit = r.limit.writesADay
-	if f.CostLimit > 0 && bill.IsPublished { // Publications have their own interval, and take up to one grant.
-		f.CostLimit += int64(pacing.Load{Tables: 1}.Granted())
-	}
-
-	cost := pacetext.Gold(r.Gold, bill, time.Duration(r.limit.lastPause.Load()))
+	cost := pacetext.Gold(r.Gold, r.bill(), time.Duration(r.limit.lastPause.Load()))
 	f.Pace = strings.Join(append(r.work.progress(), cost...), "\n")
 }
 

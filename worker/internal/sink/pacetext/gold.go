@@ -22,5 +22,19 @@ func Gold(g *config.Gold, bill class.Bill, pause time.Duration) []string {
 		lines = append(lines, fmt.Sprintf("While it is busy, it commits about every %s, because commit.cost.limit is %d writes a day.",
 			timeText(pause), g.CommitCostLimit))
 	}
+
+	if g.CommitCostLimit > 0 && bill.WritesADay > g.CommitCostLimit+g.CommitCostLimit/10 {
+		lines = append(lines, goldExcess(g))
+	}
 	return append(lines, priceNote(g.LakeURL, g.CommitCostLimit)...)
+}
+
+// goldExcess explains a rate of writes above the limit.
+func goldExcess(g *config.Gold) string {
+	text := fmt.Sprintf("The recent rate is above the limit of %d, which does not delay a start, an erasure, maintenance or publishing.",
+		g.CommitCostLimit)
+	if !g.CommitCostGiven {
+		text += " The default limit also never delays the table by more than 15 seconds."
+	}
+	return text
 }

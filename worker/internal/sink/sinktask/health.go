@@ -271,7 +271,7 @@ func (r *Runner) figures(stats *Stats, connector string) []ownership.TaskFigures
 		if asked := stats.Requests[t.Task.Connector]; !counted[t.Task.Connector] {
 			counted[t.Task.Connector] = true
 			f.WritesADay, f.DollarsADay = asked.WritesADay, asked.DollarsADay
-			f.BurstADay, f.CostLimit = asked.BurstADay, cmp.Or(f.CostLimit, asked.CostLimit)
+			f.BurstADay, f.CostLimit = asked.BurstADay, asked.CostLimit
 			f.Pace = cmp.Or(f.Pace, r.Bills.Of(t.Task.Connector).describePace(time.Now()))
 		}
 

@@ -107,7 +107,7 @@ func (a *account) total(now time.Time) Requests {
 // Bill returns the requests for a class that limits its cost itself.
 func (a *account) Bill() class.Bill {
 	r := a.total(time.Now())
-	return class.Bill{Writes: a.writes.Load(), WritesADay: r.WritesADay, ReadsADay: r.ReadsADay, IsPublished: a.Published.Load() > 0}
+	return class.Bill{Writes: a.writes.Load(), WritesADay: r.WritesADay, ReadsADay: r.ReadsADay}
 }
 
 // burstADay returns Requests.BurstADay and Requests.CostLimit. The time since the first sample fits into a day some times. What lasts are
