@@ -133,7 +133,7 @@ function rows(s) {
   const cell = (json) => h("span", {title: json, class: json === "null" && "muted"}, /^".*"$/.test(json) ? JSON.parse(json) : json);
   const heading = (c) => [c.name, " ", h("small", {}, c.type), " ", s.key?.includes(c.name) && h("span", {class: "tag"}, "key")];
   return h("div", {class: "letter sample-rows"}, h("h3", {}, "Rows of " + s.table),
-    s.preview.held && notice(`These columns are held until you approve, mask or exclude them: ${s.preview.held.join(", ")}.`, "wait"),
+    s.preview.held && notice(`These columns are awaiting review. Approve, mask or exclude them: ${s.preview.held.join(", ")}.`, "wait"),
     grid("Rows", s.columns.filter(isShown).map(heading), values.map((row) => row.filter(isShown).map(cell))));
 }
 
