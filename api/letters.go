@@ -126,13 +126,18 @@ func retryLetters(r request, lake Letters, c ownership.Connector, selected lette
 	return ok(out)
 }
 
+// letterAdviser is a Lake that knows the next step for the open letters of some topics.
+type letterAdviser interface {
+	AdviseOnLetters(ctx context.Context, c ownership.Connector) map[string]letter.Advice
+}
+
 // adviceWait is how long a list of notices waits for the lake, before it keeps their general advice.
 const adviceWait = 2 * time.Second
 
 // adviseOnLetters gives the notices about dead letters the next step for the present configuration, which a stored notice cannot know.
 func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices []restapi.Notice) {
 	isAboutLetters := func(n restapi.Notice) bool { return n.Kind == "dead-letters" }
-	lake, can := s.Lake.(Letters)
+	lake, can := s.Lake.(letterAdviser)
 	if !can || !slices.ContainsFunc(notices, isAboutLetters) {
 		return
 	}
@@ -144,13 +149,9 @@ func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices 
 	ctx, cancel := context.WithTimeout(ctx, adviceWait)
 	defer cancel()
 
-	report, err := lake.ListLetters(ctx, c, letter.Selection{State: letter.Open}, 0)
-	if err != nil {
-		return
-	}
-
+	byTopic := lake.AdviseOnLetters(ctx, c)
 	for i, n := range notices {
-		if advice, ok := report.Advice[n.Table]; ok && isAboutLetters(n) {
+		if advice, ok := byTopic[n.Table]; ok && isAboutLetters(n) {
 			notices[i].Text = strings.Replace(n.Text, letter.GeneralAdvice, advice.Text, 1)
 			notices[i].Repair = advice.Repair
 		}

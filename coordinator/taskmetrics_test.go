@@ -19,6 +19,7 @@ func TestNodesReportTaskActivity(t *testing.T) {
 			ID:             ownership.TaskID{Connector: connector, Kind: ownership.PartitionTask, Topic: "t", Group: int32(i)},
 			Records:        1,
 			Expired:        3,
+			Filtered:       12,
 			DeadLetters:    2,
 			Reason:         "why",
 			Lag:            -1,

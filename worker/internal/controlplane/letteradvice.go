@@ -13,10 +13,21 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/sink/dryrun"
 	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/taskkit/letters"
 )
 
 // maxAdvised limits the topics that get advice at a time, since each may cost requests to the lake.
 const maxAdvised = 20
+
+// AdviseOnLetters returns the advice for the letters that this node has last read. Run keeps those up to date, so a client that polls
+// causes no further reads of them.
+func (d *DeadLetters) AdviseOnLetters(ctx context.Context, c ownership.Connector) map[string]letter.Advice {
+	book, _, err := d.book(ctx, c)
+	if err != nil { // Run logs it.
+		return nil
+	}
+	return d.advise(ctx, c, book.Known(c.Name).Report(letter.Selection{State: letter.Open}, 0).Groups)
+}
 
 // advise returns the next step for each topic whose plain records are open letters, given the connector's present configuration.
 func (d *DeadLetters) advise(ctx context.Context, c ownership.Connector, groups []letter.Group) map[string]letter.Advice {
@@ -49,12 +60,18 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 	}
 	appendAll := put("cdc.format", config.AppendFormat)
 
-	// A few stray records among change events are no reason to change the table, so pasting this changes nothing.
+	// A few stray records among change events are no reason to change the table, so pasting this does not change it. The topic may
+	// also have letters with other causes, whose changes must not be dismissed unseen.
 	if d.mayHaveRows(ctx, cfg, topic) {
+		repair := letters.Repair(cfg.Name, []string{topic})
+		if cfg.ErrorsTolerance == "none" {
+			repair = letters.StopRepair(cfg.Name, []string{topic})
+		}
+
 		return letter.Advice{
-			Text: "They have no key and are not change events, but other records of the topic may be.",
-			Repair: "# If these records are not needed: " + list + " --dismiss\n" +
-				"# If every record of the topic is an event, such as a click: " + appendAll,
+			Text: letter.GeneralAdvice,
+			Repair: repair + "\n# If every record of the topic is an event, such as a click: " + appendAll +
+				"\n# If every record is the latest state of a row: " + put("silver.keys", "COLUMNS"),
 		}
 	}
 

@@ -133,7 +133,11 @@ func TestAdviceFollowsTheConfigurationAndNotTheStoredReason(t *testing.T) {
 	const storedByRelease09 = "This is a plain record, not a change event. If each record is a row, set silver.keys and rebuild. To keep " +
 		"every record as an event, set cdc.format=append instead. To append this topic: sluice connector put old --patch cdc.format=append"
 	const put, retry = "sluice connector put s --patch topic.override.plain.cdc.format=append\n", "sluice connector letters s --topic "
-	pasted := map[string]string{"plain": put + retry + "plain --retry\n", "keyed": retry + "keyed --retry", "changes": ""}
+	pasted := map[string]string{
+		"plain":   put + retry + "plain --retry\n",
+		"keyed":   retry + "keyed --retry",
+		"changes": retry + "changes\n" + retry + "changes --retry\n",
+	}
 
 	l := newLakehouse(t)
 	cfg := l.sink("s", "cdc.format=auto topic.override.keyed.silver.keys=id", "plain", "keyed", "changes")
@@ -145,8 +149,11 @@ func TestAdviceFollowsTheConfigurationAndNotTheStoredReason(t *testing.T) {
 		expect.NoError(t, box.Write(t.Context(), []connectors.DeadLetter{dead}, nil))
 	}
 
-	report := expect.Must(l.desk().ListLetters(t.Context(), l.All[0], openIn(), 0))
-	expect.Equal(t, len(report.Advice), len(pasted))
+	desk := l.desk()
+	expect.Equal(t, len(desk.AdviseOnLetters(t.Context(), l.All[0])), 0, "a poll must not read the letters")
+
+	report := expect.Must(desk.ListLetters(t.Context(), l.All[0], openIn(), 0))
+	expect.Equal(t, len(desk.AdviseOnLetters(t.Context(), l.All[0])), len(pasted))
 	for _, g := range report.Groups {
 		commands, _, _ := strings.Cut(report.Advice[g.Topic].Repair, "#")
 		expect.Equal(t, commands, pasted[g.Topic])
