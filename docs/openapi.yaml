@@ -2621,6 +2621,7 @@ components:
         store_writes_limit: {type: integer, format: int64}
         pace: {type: string, description: Sentences about how often the connector commits to object storage.}
         catalog_delay_ms: {type: integer, format: int64, description: The longest recent time from a commit to its publication.}
+        filtered_events: {type: integer, format: int64, description: The events that a filter has dropped. Add up the tasks of a topic.}
     Partition:
       type: object
       required: [topic, partition, next, start, end, lag]
@@ -2669,6 +2670,7 @@ components:
         groups:
           type: [array, 'null']
           items: {$ref: '#/components/schemas/DeadLetterGroup'}
+        advice: {type: object, description: 'The next step by topic, as `text` and `repair`.'}
         table:
           type: string
           description: The table that holds the records.
