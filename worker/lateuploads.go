@@ -11,6 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -60,7 +61,8 @@ func (b withdrawingLake) begin(ctx context.Context, key string) (finish func(err
 
 	return func(outcome error) error {
 		isData := strings.HasSuffix(key, ".parquet") && !strings.Contains(key, "/_delta_log/")
-		if !isData || time.Since(began) < slowUpload {
+		hasValues := isData || path.Base(key) == lakenames.GoldCheckpoint
+		if !hasValues || time.Since(began) < slowUpload {
 			return outcome
 		}
 		if b.tenure.HoldsLease() && ctx.Err() == nil { // The node still has the task.

@@ -27,6 +27,7 @@ func TestAFrozenNodeDeletesAnUploadThatAnErasureHasOvertaken(t *testing.T) {
 	}{
 		"a data file":             {"silver/t/late.parquet", newer, true},
 		"a change file":           {"silver/t/_change_data/late.parquet", newer, true},
+		"the groups of gold":      {"silver/t/groups.checkpoint", newer, true},
 		"a committed file":        {"silver/t/committed.parquet", newer, false},
 		"a part of a checkpoint":  {"silver/t/_delta_log/_sidecars/a.parquet", newer, false},
 		"another table":           {"silver/u/late.parquet", newer, false},
