@@ -24,7 +24,7 @@ const (
 	rowsPerGroup  = 4
 
 	// stopTimeout limits how long a checkpoint delays the end of a task.
-	stopTimeout = 5 * time.Second
+	stopTimeout = 2 * time.Second
 )
 
 // lastSave is what a follower knows about the table's checkpoint.
@@ -115,6 +115,7 @@ func (k *Keeper) Stop(ctx context.Context) {
 
 // save brings the checkpoint up to date. A failure only makes the next start slower, so it is tried again when the next one is due.
 func (k *Keeper) save(ctx context.Context) {
+	ctx = patient.With(ctx, nil)
 	last := &k.follower.saved
 	last.when = k.Now()
 	last.changedRows = k.follower.view.ChangedRows()
@@ -124,7 +125,7 @@ func (k *Keeper) save(ctx context.Context) {
 		return
 	}
 
-	if err := k.writeCheckpoint(patient.With(ctx, nil)); err != nil && !errors.Is(err, context.Canceled) {
+	if err := k.writeCheckpoint(ctx); err != nil && !errors.Is(err, context.Canceled) {
 		k.Logger.Warn("cannot store the groups of a gold table, so its next start may take longer", "table", k.Path, "error", err)
 	}
 }
