@@ -48,7 +48,12 @@ func (l *scanFlow) changesSince(last *delta.Snapshot) ([]*fileChange, error) {
 			return nil, err
 		}
 
-		log.add(commit)
+		onlyMoves, err := l.onlyMovesRows(commit, &log)
+		if err != nil {
+			return nil, err
+		}
+		log.add(commit, onlyMoves)
+
 		if len(commit.Removes) > 0 && slices.ContainsFunc(commit.Adds, changesData) {
 			l.isCaching = !l.firstStep && !l.snap.PropertyIs(lakenames.PropAppend) // A resumed table first becomes current.
 		}
@@ -84,10 +89,10 @@ func (g *changeLog) begin(path string, file *delta.Add, known *lane) {
 	g.all = append(g.all, g.current[path])
 }
 
-func (g *changeLog) add(commit delta.CommitEntry) {
+func (g *changeLog) add(commit delta.CommitEntry, onlyMoves bool) {
 	set := func(path string, file *delta.Add) {
 		change := g.of(path)
-		if isCompaction(commit.CommitInfo) {
+		if onlyMoves {
 			g.begin(path, file, &lane{})
 		} else {
 			change.after = file
@@ -100,15 +105,6 @@ func (g *changeLog) add(commit delta.CommitEntry) {
 	for _, added := range commit.Adds {
 		set(added.Path, added)
 	}
-}
-
-// isCompaction reports whether a commit is known to move rows without changing them. dataChange=false does not prove that: another program
-// may bring deleted rows back, and the erasure of a column, which has UserMetadata, changes values.
-func isCompaction(info *delta.CommitInfo) bool {
-	if info == nil || info.EngineInfo != delta.EngineInfo || info.UserMetadata != "" {
-		return false
-	}
-	return info.Operation == "OPTIMIZE" || info.Operation == "REORG"
 }
 
 // finish keeps the lanes of the files that the last version has, and returns the changes that affect rows.

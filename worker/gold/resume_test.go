@@ -292,3 +292,39 @@ func TestAnInterruptedStepIsNotStored(t *testing.T) {
 	k.Stop(t.Context())
 	expect.Equal(t, stepRight(t, restarted(t, k)).Resumed, true)
 }
+
+func TestACompactionThatRestoresARescuedValueIsAChange(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.p.addColumn("_rescued_data")
+	s.p.expireFile()
+	s.p.put(nil, `1 ∅ ∅ 5 10:30 {"customer":7,"ord":"n/a"}`)
+	readRows := map[*Keeper]int64{
+		s.keep("SELECT sum(customer) AS n FROM p"):              2,
+		s.keep("SELECT sum(length(_rescued_data)) AS n FROM p"): 2,
+		s.keep("SELECT sum(ord), sum(amount) AS n FROM p"):      0,
+	}
+
+	for k := range readRows {
+		step(t, k)
+	}
+
+	output := newSource(t, s.lake, "output", s.p.tab.Cached().Schema())
+	output.put(nil, `1 ∅ 7 5 10:30 {"ord":"n/a"}`)
+	file := *slices.Collect(output.tab.Cached().Files())[0]
+	expect.NoError(t, s.lake.Put(t.Context(), "silver/payments/new", expect.Must(s.lake.Get(t.Context(), "output/"+file.Path))))
+	file.Path = "new"
+	s.p.withFile(func(c *delta.Commit, input *delta.Add) {
+		c.Remove(input)
+		c.Append(file)
+		c.Rearrange()
+		c.Info(delta.CommitInfo{Operation: "OPTIMIZE"})
+	})
+
+	for k, want := range readRows {
+		var counter rowCounter
+		expect.Must(k.Step(effort.With(t.Context(), &counter)))
+		expect.Equal(t, counter.rows, want, k.Query)
+		stepRight(t, k)
+	}
+}
