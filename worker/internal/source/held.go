@@ -86,7 +86,7 @@ func (r *session) copyReleased(t *table, a *ancestry) {
 	isShown := func(c column) bool { return slices.Contains(a.names(), c.Name) && !a.staysInSource(c.Name) }
 	// A table that is no longer captured (Gone), or that counts as new anyway (Reset), needs no extra copy.
 	if !t.Gone && !t.Reset && slices.ContainsFunc(t.heldColumns(), isShown) {
-		r.outdated(t, "a column was approved", r.Options.SnapshotMode != capture.NoData)
+		r.outdated(t, "a column was reviewed", r.Options.SnapshotMode != capture.NoData)
 	}
 }
 

@@ -335,7 +335,7 @@ func TestAnApprovalEndsAnErasureOnlyIfTheRenameIsAGuess(t *testing.T) {
 func TestATableIsCopiedOnlyWhenAHeldColumnAppears(t *testing.T) {
 	t.Parallel()
 
-	for next, want := range map[string]string{"id a? b": "a column was approved", "id a? b?": "", "id a?": ""} {
+	for next, want := range map[string]string{"id a? b": "a column was reviewed", "id a? b?": "", "id a?": ""} {
 		b := tableWith("id a? b?")
 		sessionWith(t).copyReleased(b, &tableWith(next).ancestry)
 		expect.Equal(t, b.Copy, want, next)

@@ -69,7 +69,7 @@ func (g *Gatherer) hidingLists(streak shapeStreak) []hidingList {
 		{setting: "an exclusion", names: own.Excluded},
 		{setting: "a transform", names: streak.transformed},
 		{setting: config.IncludeKey, names: own.Included, includes: true},
-		{setting: "a hold", names: doubtful},
+		{setting: "a pending review", names: doubtful},
 	}, func(list hidingList) bool { return len(list.names) == 0 })
 }
 

@@ -124,7 +124,7 @@ func (h *handover) createTables(ctx context.Context, task *class.Task) error {
 	// to 600, either that table would miss 100 records, or the others would get them twice.
 	if p.origin != nil && !sameOffsets(p.origin.Topics, plan.offsets.topics) {
 		return refusef("the offsets have changed since the first table was continued: drop the connector's tables with sluice table drop, " +
-			"undo the cutover (docs/migrating.md), and begin again")
+			"undo the cutover (docs/migrating.md#undo-the-cutover), and begin again")
 	}
 
 	if err := h.checkFiles(ctx, plan.tables); err != nil {

@@ -126,7 +126,7 @@ func reasonOf(err error) string {
 	}
 	if held, ok := errors.AsType[*bans.Undecided](err); ok { // Its notice is not raised, since the topic does not wait.
 		n := held.Notices[0]
-		return fmt.Sprintf("the column %s may have erased values: decide about it, and retry again.\n%s", n.Key.Subject, n.Repair)
+		return fmt.Sprintf("the column %s may have erased values: review it, and then retry.\n%s", n.Key.Subject, n.Repair)
 	}
 	return redact.Text(err)
 }
