@@ -647,7 +647,7 @@ paths:
       operationId: listColumns
       tags: [Connectors]
       summary: List what a sink does with each column
-      description: Covers silver, the newest records in bronze, and what sources leave out. A source lists its sinks. See erasure.md.
+      description: Covers silver, the newest records in bronze, and what sources leave out. A source lists its sinks. See hiding.md.
       x-permission: reader
       parameters:
         - {$ref: '#/components/parameters/connector'}
@@ -1269,7 +1269,7 @@ paths:
       summary: Rebuild a table
       description: >-
         Stores any new settings for this table or its topics, and requests a rebuild. Unknown parameters and fields are rejected. See
-        troubleshooting.md. Requires the operator role.
+        rebuilds.md. Requires the operator role.
       x-permission: operator
       parameters:
         - {$ref: '#/components/parameters/table'}
@@ -2908,7 +2908,7 @@ components:
           description: Accepts that an appended table loses the rows of missing files, and those that only a new retention deletes.
         undo:
           type: boolean
-          description: Undoes the last rebuild of an appended table instead. See event-topics.md.
+          description: Undoes the last rebuild of an appended table instead. See rebuilds.md.
         rebuild:
           type: string
           description: Names the rebuild to undo. A second undo needs it to reveal columns, and its refusal has the name.
