@@ -19,7 +19,7 @@ func exclusionWarnings(props map[string]*string) (warnings []string) {
 		warnings = append(warnings, key+" applies only to new records. Values that were stored earlier, even if they await review, "+
 			"remain readable in bronze until you run `sluice table erase TABLE --column COLUMN` for each silver table of their topics")
 		if file := props["value.converter."+config.SchemaFile]; file != nil && path.Ext(*file) == ".proto" {
-			warnings = append(warnings, key+" also removes the fields that "+*file+" does not declare, so update the file before the producers")
+			warnings = append(warnings, key+" can also remove the fields that "+*file+" does not declare, so update it before the producers")
 		}
 	}
 

@@ -105,12 +105,28 @@ func TestAnErasureIsDoneIfTheOtherMessageLacksTheNumber(t *testing.T) {
 }
 
 func TestBronzeExcludesAFieldThatTheFileLacks(t *testing.T) {
-	inWorld(t, func(_ *testing.T, w *world) {
-		w.useProto(lacksPin, "bronze.columns.exclude=pin")
-		w.send(protoUser("Ann", secret, 30), protoUser("Bob", secret, 31))
-		w.wantNoSecret()
-		w.wantRows("silver/db", "name", "Ann", "Bob")
-	})
+	const file = `message User { string name = 1; int32 age = 3; repeated Card cards = 4; Card main = 5; } message Card { string code = 1; }`
+	for excluded, keepsPin := range map[string]bool{
+		"pin":             false,
+		"main,pin":        false,
+		"cards.pin":       false,
+		"main,cards.code": true,
+		"age":             false, // A record that loses a value is stored as JSON.
+	} {
+		t.Run(excluded, func(t *testing.T) {
+			inWorld(t, func(_ *testing.T, w *world) {
+				w.useProto(file, "bronze.columns.exclude="+excluded)
+				w.send(protoUser("Ann", secret, 30), protoUser("Bob", secret, 31))
+				w.wantRows("silver/db", "name", "Ann", "Bob")
+
+				if keepsPin {
+					w.wantSecretIn("bronze/db/")
+				} else {
+					w.wantNoSecret()
+				}
+			})
+		})
+	}
 }
 
 func TestEventsAreSelectedByAFieldThatTheirStoredSchemaLacks(t *testing.T) {

@@ -158,15 +158,16 @@ func (s *Scrubber) Without(rec *connectors.Record, c *Column) (*connectors.Recor
 	if s.lacks(rec, c) {
 		return rec, nil
 	}
-	return s.without(rec, c)
+	return s.without(rec, c, true)
 }
 
 // WithoutUnlessInKey is like Without, but also returns ErrKey if only the record's key names the column, as that of a tombstone does.
+// It edits a record for its undeclared fields alone only if one of the names may mean such a field.
 func (s *Scrubber) WithoutUnlessInKey(rec *connectors.Record, c *Column) (*connectors.Record, error) {
 	if !c.IsNamedIn(string(rec.Key)) && s.lacks(rec, c) {
 		return rec, nil
 	}
-	return s.without(rec, c)
+	return s.without(rec, c, false)
 }
 
 // lacks reports whether the text of a record already shows that it needs no change.
@@ -174,7 +175,7 @@ func (s *Scrubber) lacks(rec *connectors.Record, c *Column) bool {
 	return s.isText && rec.Schemas == nil && !c.mayBeIn(rec)
 }
 
-func (s *Scrubber) without(rec *connectors.Record, c *Column) (*connectors.Record, error) {
+func (s *Scrubber) without(rec *connectors.Record, c *Column, isErasure bool) (*connectors.Record, error) {
 	original, changes, err := s.begin(rec)
 	if err != nil {
 		return nil, err
@@ -198,7 +199,9 @@ func (s *Scrubber) without(rec *connectors.Record, c *Column) (*connectors.Recor
 		return nil, err
 	}
 
-	out = s.withoutUndeclared(out)
+	if s.converter.HasUndeclared(out) && (isErasure || !slices.ContainsFunc(changes, c.isDeclaredIn)) {
+		out = s.withoutUndeclared(out)
+	}
 	if bytes.Equal(out.Value, original.Value) && len(out.Headers) == len(original.Headers) {
 		return rec, nil
 	}

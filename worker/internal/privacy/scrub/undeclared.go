@@ -1,18 +1,42 @@
 package scrub
 
 import (
+	"slices"
+
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors/schema"
 )
 
 // Protobuf has numbers instead of names. If schema.file is older than the producer's schema, records have *undeclared* fields, which no
 // decoder shows, and any of which may be an erased or excluded column.
 
-// withoutUndeclared returns a record that has its schemas without its undeclared fields, or rec itself if it has none.
-func (s *Scrubber) withoutUndeclared(rec *connectors.Record) *connectors.Record {
-	if !s.converter.HasUndeclared(rec) {
-		return rec
+// isDeclaredIn reports whether the row of a change has a field for each name of the column.
+func (c *Column) isDeclaredIn(x connectors.Change) bool {
+	if x.After.IsZero() {
+		return false
 	}
+
+	var row schema.Type
+	for i, name := range x.After.Shape.Names {
+		row.Fields = append(row.Fields, schema.Field{Name: name, Type: typeAt(x.After, i)})
+	}
+	return !slices.ContainsFunc(c.paths(), func(p path) bool { return !p.isDeclaredIn(row) })
+}
+
+func (p path) isDeclaredIn(t schema.Type) bool {
+	if t.Kind == schema.Array && t.Elem != nil {
+		return p.isDeclaredIn(*t.Elem)
+	}
+
+	return slices.ContainsFunc(t.Fields, func(f schema.Field) bool {
+		rest, leadsInto := p.below(f.Name, nil)
+		return p.covers(f.Name, nil) || (leadsInto && rest.isDeclaredIn(f.Type))
+	})
+}
+
+// withoutUndeclared returns a record that has its schemas without its undeclared fields.
+func (s *Scrubber) withoutUndeclared(rec *connectors.Record) *connectors.Record {
 	converted, err := s.converter.Convert(rec, rec.Value)
 	if err != nil {
 		return Removed(rec)
