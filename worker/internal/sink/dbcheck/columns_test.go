@@ -156,3 +156,42 @@ func TestAColumnOfAnUnknownTypeIsDueOnceDebeziumSendsIt(t *testing.T) {
 		expect.Equal(w.T, w.takeReads("b"), 0)
 	})
 }
+
+func TestATypeThatDebeziumCannotSendCausesOnlyOneSnapshot(t *testing.T) {
+	for _, isOmitted := range []bool{false, true} {
+		simulate(t, "", func(w *world) {
+			snapshot := func(ids ...int) {
+				w.stop()
+				w.Config.Debezium.Props["include.unknown.datatypes"] = "true"
+				if isOmitted {
+					w.edit(func() { w.tables["a"].columns = []string{"id", "n"} })
+				}
+				for _, id := range ids {
+					w.write("a", id, 10)
+				}
+
+				w.edit(func() { w.tables["a"].columns = []string{"id", "n", "added"} })
+				w.send()
+				w.start()
+				minutes(3)
+			}
+
+			w.edit(func() { w.tables["a"].Opaque = []string{"added"} })
+			w.addColumn("a", capture.String, map[int]string{1: `"x"`, 3: `"y"`}, nil)
+			snapshot(1)
+			snapshot(1, 2)
+			w.want("differs:a", "a")
+
+			snapshot(1, 2, 3, 4)
+			w.want("", "")
+
+			snapshot(1)
+			w.edit(func() { w.tables["a"].Stamp = "rewritten" })
+			minutes(3)
+			w.want("", "")
+
+			w.edit(func() { w.tables["a"].rows[2] = 7 })
+			expect.Prints(w.T, w.verify("a", nothing).Keys, "[{different id=2 [n]}]")
+		})
+	}
+}

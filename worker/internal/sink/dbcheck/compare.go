@@ -35,6 +35,8 @@ type comparison struct {
 	readLimit, busy time.Duration
 	// doubtsOpaque means that opaque columns are compared too.
 	doubtsOpaque bool
+	// ignoresNulls means that they are not even compared as NULL or not NULL.
+	ignoresNulls bool
 	// awaitsNullColumns means that the verdict is one of withNullColumns.
 	awaitsNullColumns bool
 	// ends are those of the topic when the last pass began.

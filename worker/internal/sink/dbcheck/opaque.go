@@ -2,7 +2,9 @@ package dbcheck
 
 import (
 	"context"
+	"time"
 
+	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/worker/internal/source/rowdiff"
 	silverrecord "sluice.io/sluice/worker/silver/record"
 )
@@ -44,4 +46,42 @@ func (c *comparison) reviewOpaque(ctx context.Context, d opaqueDoubt) (opaqueDou
 		d.Ends = ends
 	}
 	return d, err
+}
+
+// nullTrial finds out whether Debezium sends NULL, or nothing, for values of a table's opaque columns. No snapshot corrects that.
+type nullTrial struct {
+	// Doubt begins when the table differs, and applies to the rows that Debezium has not sent again since.
+	Doubt opaqueDoubt `json:"doubt,omitzero"`
+	// IsFutile means that only such NULLs differed after it had sent all rows again. They are then no difference.
+	IsFutile bool `json:"futile,omitempty"`
+}
+
+// runTrial is like run, and also advances a trial.
+func (c *comparison) runTrial(ctx context.Context, trial *nullTrial) (capture.Verdict, error) {
+	c.ignoresNulls = trial.IsFutile
+	if trial.IsFutile || len(c.table.Opaque) == 0 {
+		return c.run(ctx)
+	}
+
+	remaining, err := c.reviewOpaque(ctx, trial.Doubt)
+	if err != nil {
+		return capture.Verdict{}, err
+	}
+	verdict, err := c.run(ctx)
+	if err != nil {
+		return verdict, err
+	}
+
+	switch {
+	case verdict.Equal():
+		*trial = nullTrial{}
+	case trial.Doubt.Ends == nil:
+		trial.Doubt = opaqueDoubt{AlteredMs: time.Now().UnixMilli(), Ends: c.ends}
+	case remaining.AlteredMs == 0:
+		c.ignoresNulls = true
+		verdict, err = c.run(ctx)
+		trial.IsFutile = verdict.Equal()
+	}
+
+	return verdict, err
 }

@@ -28,7 +28,7 @@ type pass struct {
 	// names and layout have the name at the source and the definition of each of its columns. key and skipped have indexes into them.
 	names, layout []string
 	key, skipped  []int
-	// encoded has those skipped columns that are still compared as NULL or not NULL, since only a mask of Debezium changes that.
+	// encoded has those skipped columns that are still compared as NULL or not NULL.
 	encoded []int
 
 	// These describe the database, once it has been read.
@@ -86,7 +86,7 @@ func (c *comparison) newPass(ctx context.Context) (*pass, error) {
 		if p.skips(name) {
 			p.skipped = append(p.skipped, i)
 		}
-		if p.skips(name) && !hasColumn(p.table.masked, name) {
+		if p.skips(name) && !p.ignoresNulls && !hasColumn(p.table.masked, name) {
 			p.encoded = append(p.encoded, i)
 		}
 	}
@@ -276,7 +276,7 @@ func (p *pass) verdict() capture.Verdict {
 
 // mayBeUnsent reports whether Debezium may leave a column out because it does not know its type.
 func (p *pass) mayBeUnsent(name string) bool {
-	return p.isOpaque(name) && !p.Sink.Debezium.IsMySQL && !p.sendsUnknownTypes()
+	return p.isOpaque(name) && !p.Sink.Debezium.IsMySQL && (p.ignoresNulls || !p.sendsUnknownTypes())
 }
 
 func (c *Checker) sendsUnknownTypes() bool {

@@ -193,6 +193,7 @@ func (c *comparison) inBackground(ctx context.Context) error {
 		return err
 	}
 
+	c.ignoresNulls = before.Nulls.IsFutile
 	verdict, err := c.compareLayout(ctx)
 	if err != nil {
 		return err
@@ -231,7 +232,8 @@ func (c *comparison) runAndRecord(ctx context.Context) (capture.Verdict, error) 
 	}
 	c.doubtsOpaque = opaque.AlteredMs != 0
 
-	verdict, err := c.run(ctx)
+	trial := before.Nulls
+	verdict, err := c.runTrial(ctx, &trial)
 	if err != nil {
 		return verdict, err
 	}
@@ -263,6 +265,7 @@ func (c *comparison) runAndRecord(ctx context.Context) (capture.Verdict, error) 
 		r.comparedEnds = c.ends
 		if r.Opaque.AlteredMs == before.Opaque.AlteredMs {
 			r.Opaque = opaque
+			r.Nulls = trial
 		}
 
 		scope := notice.OfTable(c.table.silver.Topic, kindUnchecked, kindSkipped, kindStale, reverify.KindDiffers)

@@ -49,6 +49,7 @@ type record struct {
 	Doubt      doubt       `json:"doubt,omitzero"`
 	Difference difference  `json:"difference,omitzero"`
 	Opaque     opaqueDoubt `json:"opaque,omitzero"`
+	Nulls      nullTrial   `json:"nulls,omitzero"`
 
 	failure failure
 	// snapshotAt is when rows of a snapshot last arrived, while the table differed or could not be compared.

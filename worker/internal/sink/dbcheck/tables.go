@@ -91,6 +91,7 @@ func (s *state) observe(db capture.Database, o capture.Observed) *record {
 		r.failure = failure{}
 		if reason != "" && r.OpaqueStamp != o.OpaqueStamp {
 			r.Opaque = opaqueDoubt{AlteredMs: r.Doubt.AlteredMs}
+			r.Nulls = nullTrial{}
 		}
 	}
 
@@ -112,6 +113,7 @@ func (c *Checker) noteUnknownTypes(tables []table) {
 	for _, t := range tables {
 		if hasBegun && len(t.Opaque) > 0 {
 			t.record.suspect("")
+			t.record.Nulls = nullTrial{}
 		}
 	}
 }
