@@ -119,7 +119,8 @@ func (n *Node) fitness() ownership.Fitness {
 func (n *Node) checkFitness() error {
 	f := n.fitness()
 	comparing := f.Lake == ownership.NotProbed && len(n.coord.Members()) > 1
-	if f.Lake == ownership.DifferentLake || comparing || n.kafkaProbe.onlyOthersReach() || n.lakeProbe.onlyOthersReach() {
+	lacksLake := n.lakeProbe.owesContact() || n.lakeProbe.onlyOthersReach()
+	if f.Lake == ownership.DifferentLake || comparing || lacksLake || n.kafkaProbe.onlyOthersReach() {
 		return fmt.Errorf("%w: %s", api.ErrStarting, f.Reason)
 	}
 

@@ -133,6 +133,25 @@ func TestAFreshNodeWritesNothingIntoAMistypedLake(t *testing.T) {
 	h.wantAbsent(mistyped)
 }
 
+func TestFreshNodesAreNotReadyUntilTheyCanWriteToTheLake(t *testing.T) {
+	t.Parallel()
+	h := newHosts(t, "n1", "n2")
+	target := filepath.Join(h.lake, "target")
+	h.lake = filepath.Join(h.lake, "link")
+	h.must(os.Symlink(target, h.lake)) // It is listed as empty, and not even root can write to it.
+
+	nodes := []*testNode{h.start("n1"), h.start("n2")}
+	for _, n := range nodes {
+		n.awaitReadiness(http.StatusServiceUnavailable, "cannot create the directory")
+	}
+
+	h.must(os.MkdirAll(target, 0o755))
+	for _, n := range nodes {
+		n.awaitReadiness(http.StatusOK, "ok")
+	}
+	h.stopAll()
+}
+
 func TestAnUnmountedLakeReturnsOrIsGivenUp(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, "n1")

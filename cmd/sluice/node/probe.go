@@ -137,3 +137,10 @@ func (p *probe) onlyOthersReach() bool {
 	defer p.mu.Unlock()
 	return !p.contacted && time.Since(p.othersAt) < othersMemory
 }
+
+// owesContact reports whether the node has started without the first contact that a fresh node needs, and has not made it since.
+func (p *probe) owesContact() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.awaitsPeers && !p.contacted
+}
