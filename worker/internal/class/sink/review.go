@@ -153,7 +153,7 @@ func (r *review) findings() []config.Problem {
 	var general, problems []config.Problem
 	var contradictions []*tableCheck
 	for _, g := range r.groups {
-		general = append(general, slices.Concat(g.filterWarning(), g.messageWarning(), g.unreadRetentionWarning())...)
+		general = append(general, slices.Concat(g.filterWarning(), g.messageWarning(), g.loadTimeWarning(), g.unreadRetentionWarning())...)
 		for _, c := range g.tables {
 			problems = append(problems, c.problems...)
 			if c.misfit != nil {
