@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql/expr"
 	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/pgcolumn"
 )
 
@@ -46,8 +47,12 @@ func (p *planner) differs(how string) {
 
 // isOwnColumn reports whether a column of a table is one that silver adds to those of the source, and that no row needs to be understood.
 func isOwnColumn(s schema.Schema, name string) bool {
+	if i := s.Index(name); i >= 0 && name == "_cdc_loaded_at" { // A source column may have this name too.
+		return s.Fields[i].Metadata[lakenames.ColumnLoadTime] != nil
+	}
+
 	own := []string{"_cdc_operation", "_cdc_timestamp", "_cdc_sequence", "_cdc_end_sequence", "_cdc_carried", "_cdc_source", "_event_id",
-		"_cdc_loaded_at", "_rescued_data"}
+		"_rescued_data"}
 	return slices.Contains(own, name) && s.Index("_cdc_sequence") >= 0
 }
 
