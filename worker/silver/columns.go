@@ -62,6 +62,7 @@ func (m *Merger) policy() evolve.Policy {
 		Identity:        func(source string) bool { return m.Bag() || slices.Contains(m.Keys, source) },
 		CarryAbsent:     c.CDCAbsent == "unchanged" || (c.CDCAbsent == "" && c.Format == "goldengate"),
 		InfersStructs:   c.InfersStructs(),
+		LoadTime:        c.SilverLoadTime,
 		MayWiden:        m.mayWiden,
 		MustDefer:       func(source string, from schema.Type) bool { return m.isLongKey(source, from) && !m.rewritesAtOnce() },
 		MaxColumns:      c.SilverColumnsMax,

@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -60,7 +61,7 @@ func (m *Merger) addIncrementalColumns(ctx context.Context) error {
 	return m.alter(ctx, m.metadataWith(m.Columns.Schema), "ADD COLUMNS")
 }
 
-// checkLoadTime refuses a table in which an earlier release or another writer has given the name to another column.
+// checkLoadTime refuses a table in which a source column already has the name.
 func (m *Merger) checkLoadTime(snap *delta.Snapshot) error {
 	i := snap.Schema().IndexFold(evolve.ColLoadedAt)
 	if !m.Config.SilverLoadTime || i < 0 || evolve.IsOwn(snap.Schema().Fields[i]) {
@@ -69,5 +70,5 @@ func (m *Merger) checkLoadTime(snap *delta.Snapshot) error {
 
 	const key, fact = "silver.load.time", "has a source column named " + evolve.ColLoadedAt
 	return &Misfit{key, fact, fmt.Errorf("%w: %s %s: remove %s, or rebuild the table (sluice table rebuild), which renames that column to %s",
-		ErrConfig, m.Delta.URL(), fact, key, evolve.EscapeName(snap.Schema().Fields[i].Name))}
+		ErrConfig, m.Delta.URL(), fact, key, colname.Escape(snap.Schema().Fields[i].Name, true))}
 }

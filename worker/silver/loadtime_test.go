@@ -11,7 +11,6 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
@@ -171,12 +170,6 @@ func TestASourceColumnWithTheNameOfTheLoadTime(t *testing.T) {
 
 	const event = `{"id":2,"_cdc_loaded_at":"yesterday"}`
 	x := newAppended(t)
-	x.merge(x.events(`{"id":1}`)...)
-	x.alter(func(_ *delta.Metadata, s *schema.Schema) { // Release 0.9 did not escape the name.
-		s.Fields = append(s.Fields, schema.Field{Name: evolve.ColLoadedAt, Type: schema.Of(schema.String), Nullable: true})
-	})
-
-	x.appends()
 	x.merge(x.events(event)...)
 	expect.Contains(t, fmt.Sprint(canonicalRows(t, x.b, "silver/t")), `"_cdc_loaded_at":"yesterday"`)
 

@@ -281,7 +281,7 @@ func (sc *scope) findLookalikes(all map[string]*delta.Table, own *delta.Table) (
 func similarTables(a, b *delta.Snapshot) bool {
 	columns := func(s *delta.Snapshot) (t succession.Table) {
 		for _, f := range s.Schema().Fields {
-			if !evolve.Reserved(f.Name) {
+			if !evolve.IsOwn(f) {
 				t.Columns = append(t.Columns, succession.Column{Name: f.Name})
 			}
 		}

@@ -63,6 +63,8 @@ type Policy struct {
 	Needed func(source string) bool
 	// InfersStructs reports whether the objects and arrays of JSON without a schema become structs and lists in new columns.
 	InfersStructs bool
+	// LoadTime reports whether silver needs the name ColLoadedAt, so that a source column cannot have it.
+	LoadTime bool
 	// Mapped reports whether the table uses column mapping: columns keep their source names and have an id and a physical name.
 	Mapped bool
 	// MaxID is the highest column id ever assigned, including to dropped columns.

@@ -51,7 +51,6 @@ var reserved = map[string]bool{
 	"__start_at":        true,
 	"__end_at":          true,
 	ColEndSequence:      true,
-	ColLoadedAt:         true,
 	"_change_type":      true,
 	"_commit_version":   true,
 	"_commit_timestamp": true,
@@ -60,7 +59,7 @@ var reserved = map[string]bool{
 // Reserved reports whether name is reserved, and so is not the name of a source column.
 func Reserved(name string) bool { return reserved[strings.ToLower(name)] }
 
-// IsOwn reports whether silver has added a column to those of the source. Before release 0.10, a source column could have the name
+// IsOwn reports whether silver has added a column to those of the source. Without silver.load.time, a source column can have the name
 // ColLoadedAt, so silver marks its own.
 func IsOwn(f schema.Field) bool {
 	if strings.EqualFold(f.Name, ColLoadedAt) {

@@ -2,9 +2,11 @@ package evolve
 
 import (
 	"fmt"
+	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/internal/nestedjson"
 )
 
@@ -313,6 +315,10 @@ func (c *Columns) name(others []schema.Field, source string) string {
 	if c.keepsStrictName(source) {
 		name = strictName(source)
 	}
+	if c.policy.LoadTime && strings.EqualFold(source, ColLoadedAt) {
+		name = colname.Escape(source, true)
+	}
+
 	if (schema.Schema{Fields: others}).IndexFold(name) >= 0 { // Delta forbids names that differ only by case, even with mapping
 		name = caseName(name)
 	}

@@ -50,11 +50,16 @@ func optionalPartitionColumns(c *config.Sink) (columns []string) {
 // sortColumns returns the names in silver.sort.by that records should have as columns. Only the table can tell about the others.
 func sortColumns(c *config.Sink) (names []string) {
 	for _, entry := range sortorder.Parse(c.Raw[sortorder.Key]) {
-		if !evolve.Reserved(entry.Name) && !strings.Contains(entry.Name, ".") {
+		if !isOwnColumn(c, entry.Name) && !strings.Contains(entry.Name, ".") {
 			names = append(names, entry.Name)
 		}
 	}
 	return names
+}
+
+// isOwnColumn reports whether a name is that of a column that Sluice adds.
+func isOwnColumn(c *config.Sink, name string) bool {
+	return evolve.Reserved(name) || (c.SilverLoadTime && strings.EqualFold(name, evolve.ColLoadedAt))
 }
 
 // lettersPerEdit is how many letters a name needs for each edit that a guess may make. Short names all resemble each other.

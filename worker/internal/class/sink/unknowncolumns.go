@@ -20,7 +20,6 @@ import (
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/rebuild/storedrows"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // This file warns of a property that refers to a column which the existing tables do not have. It is no error, since the column may come
@@ -52,7 +51,7 @@ func columnRefs(c *config.Sink) (refs []columnRef) {
 
 	for _, property := range slices.Sorted(maps.Keys(settings)) {
 		for _, column := range settings[property] {
-			if c.Raw[property] != "" && !evolve.Reserved(column) {
+			if c.Raw[property] != "" && !isOwnColumn(c, column) {
 				refs = append(refs, columnRef{property, column})
 			}
 		}

@@ -292,7 +292,7 @@ func (h *handover) checkSettings(t *oldTable) (problems []error) {
 	for i, f := range t.columns.Fields {
 		first := slices.IndexFunc(t.columns.Fields, func(other schema.Field) bool { return strings.EqualFold(other.Name, f.Name) })
 		switch {
-		case evolve.Reserved(f.Name):
+		case evolve.Reserved(f.Name), cfg.SilverLoadTime && strings.EqualFold(f.Name, evolve.ColLoadedAt):
 			refuse("%s has the column %s, whose name Sluice needs: rename it", t.name, f.Name)
 		case first != i:
 			refuse("%s has the columns %s and %s, which Delta cannot tell apart: rename one", t.name,

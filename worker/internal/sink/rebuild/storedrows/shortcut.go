@@ -72,7 +72,7 @@ func (r *Reader) newShortcut(merged func(feed string) int64) *shortcut {
 		}
 
 		i := r.layout.shape.Index(evolve.SourceName(column))
-		if i < 0 || evolve.Reserved(column.Name) || isTouched[i] || !hasSameType(&r.Table.Schema().Fields[r.layout.at[i]], column) {
+		if i < 0 || evolve.IsOwn(*column) || isTouched[i] || !hasSameType(&r.Table.Schema().Fields[r.layout.at[i]], column) {
 			return -1
 		}
 		isConverted[i] = false
