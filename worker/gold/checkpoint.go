@@ -6,6 +6,7 @@ import (
 	"maps"
 	"time"
 
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/internal/taskkit/patient"
@@ -160,7 +161,7 @@ func (k *Keeper) writeCheckpoint(ctx context.Context) error {
 	return nil
 }
 
-// withdrawIfOvertaken deletes the checkpoint if an erasure or another owner has overtaken its upload, even if ctx has ended.
+// withdrawIfOvertaken deletes the checkpoint if an erasure, a drop or another owner has overtaken its upload, even if ctx has ended.
 func (k *Keeper) withdrawIfOvertaken(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
@@ -174,7 +175,10 @@ func (k *Keeper) withdrawIfOvertaken(ctx context.Context) error {
 
 // isCurrent reports whether the state is of the table's generation, and no other owner has taken the table further.
 func (k *Keeper) isCurrent(ctx context.Context) (bool, error) {
-	s, err := k.table.Snapshot(ctx)
+	s, err := k.table.Confirm(ctx) // For some seconds, Snapshot would miss a drop, and an erasure that has cut the log.
+	if errors.Is(err, delta.ErrReplaced) {
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}

@@ -156,6 +156,18 @@ func TestAFormerOwnerLeavesNoCheckpoint(t *testing.T) {
 		"erasure": func(_ *shop, k *Keeper) { setProperty(k.table, delta.PropHistoryDropped, "now") },
 		"query":   func(_ *shop, k *Keeper) { setProperty(k.table, propQuery, "another") },
 		"owner":   func(s *shop, k *Keeper) { s.o.put([]int64{5}); step(t, restarted(t, k)) },
+		"drop":    func(s *shop, _ *Keeper) { restore(t, s.lake, "gold/", nil) },
+		"erasure that has cut the log": func(s *shop, k *Keeper) {
+			table := expect.Must(delta.Open(t.Context(), s.lake, k.Path))
+			expect.NoError(t, DiscardCheckpoint(t.Context(), table))
+			old := copyOf(t, s.lake, k.Path+"/_delta_log/")
+
+			setProperty(table, delta.PropHistoryDropped, "now")
+			expect.Must(table.Checkpoint(t.Context(), table.Cached(), delta.CheckpointOptions{}))
+			for key := range old {
+				expect.NoError(t, s.lake.Delete(t.Context(), key))
+			}
+		},
 	} {
 		for _, duringUpload := range []bool{false, true} {
 			s, k := savedShop(t)
@@ -170,7 +182,9 @@ func TestAFormerOwnerLeavesNoCheckpoint(t *testing.T) {
 			}
 
 			k.Stop(t.Context())
-			expect.Equal(t, bytes.Contains(s.saved(), []byte("SENT")), false, name, duringUpload)
+			if bytes.Contains(s.saved(), []byte("SENT")) {
+				t.Errorf("%s, during the upload: %t: the checkpoint remains", name, duringUpload)
+			}
 		}
 	}
 }
