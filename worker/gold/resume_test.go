@@ -328,3 +328,29 @@ func TestACompactionThatRestoresARescuedValueIsAChange(t *testing.T) {
 		stepRight(t, k)
 	}
 }
+
+func TestARowThatComesAndGoesAroundACompactionLeavesNoTrace(t *testing.T) {
+	t.Parallel()
+	for query, mayRecompute := range map[string]bool{
+		"SELECT status, min(total) AS least, max(total) AS most, count(DISTINCT id) AS n FROM o GROUP BY 1": false,
+		"SELECT c.id, o.total FROM c FULL JOIN o ON o.customer = c.id":                                      false,
+		"SELECT id FROM c WHERE NOT EXISTS (SELECT 1 FROM o WHERE o.customer = c.id)":                       false,
+		"SELECT id FROM o ORDER BY total DESC LIMIT 1":                                                      false,
+		"SELECT sum(CAST(total AS smallint)) AS n FROM o":                                                   true,
+		"SELECT count(*) AS n FROM o WHERE CAST(total AS smallint) > 1":                                     true,
+	} {
+		for _, isAppended := range []string{"false", "true"} {
+			s := newShop(t)
+			setProperty(s.o.tab, lakenames.PropAppend, isAppended)
+			k := restarted(t, s.keep(query))
+			step(t, k)
+
+			s.o.put(nil, "5 3 PAID 999999 11:45 {} []", "6 7 SENT -1 11:45 {} []")
+			s.o.compact()
+			s.o.put([]int64{5, 6})
+			result := stepRight(t, k)
+			expect.Equal(t, result.Added+result.Deleted, 0, query, isAppended)
+			expect.Equal(t, result.Anew && !mayRecompute, false, query, isAppended)
+		}
+	}
+}
