@@ -289,7 +289,7 @@ func (k *Keeper) step(ctx context.Context, sourceVersions versions) (Result, err
 		return k.flushIfDue(ctx)
 	}
 
-	why := "the first time"
+	why := "it has no state in memory, as after a restart, and no usable checkpoint"
 	if k.follower != nil {
 		result, err := k.applyChanges(ctx, sourceVersions != nil)
 		switch {
