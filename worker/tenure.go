@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
 	"sluice.io/sluice/worker/task"
@@ -142,8 +143,9 @@ func (b leasedLake) Create(ctx context.Context, key string) (io.WriteCloser, err
 
 // Delete implements store.Bucket.
 func (b leasedLake) Delete(ctx context.Context, key string) error {
-	checksum := strings.HasSuffix(key, ".crc") // each checkpoint deletes Hadoop's checksum of the hint that it has replaced
-	if !checksum && !b.lease.HoldsLease() {
+	checksum := strings.HasSuffix(key, ".crc")                     // each checkpoint deletes Hadoop's checksum of the hint that it has replaced
+	groups := strings.HasSuffix(key, "/"+lakenames.GoldCheckpoint) // it may contain erased values, and losing it costs only time
+	if !checksum && !groups && !b.lease.HoldsLease() {
 		return lease.ErrMissing
 	}
 	return b.Bucket.Delete(ctx, key)

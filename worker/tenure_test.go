@@ -120,6 +120,10 @@ func TestWhatATaskMayDoToItsLakeWithoutALease(t *testing.T) {
 		t.Fatalf("a node that continues cannot write: %v", err)
 	}
 
+	if err := lake.Delete(ctx, "gold/g/groups.checkpoint"); err != nil {
+		t.Errorf("it cannot withdraw the checkpoint of a gold table: %v", err)
+	}
+
 	refusals := []error{lake.Delete(ctx, "file")}
 	l.disputed.Store(true)
 	_, err := lake.Create(ctx, "other")
