@@ -155,7 +155,7 @@ bench-gold: ## Steps of 25 gold views over 10^6 orders (ORDERS=10000000) vs. Duc
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench GroupBy -benchtime 10x ./connectors/sql
 
 .PHONY: bench-gold-speed bench-gold-resume bench-gold-requests bench-gold-roll
-# These need Linux, and keep their tables in bin/bench-data (1.4 GB). More variables are in cmd/sluice/bench/gold_test.go.
+# These need Linux, and keep their tables in bin/bench-data (1.1 GB). More variables are in cmd/sluice/bench/gold_test.go.
 GOLD = SLUICE_BINARY=$(abspath $(or $(SLUICE_BINARY),bin/sluice)) SLUICE_BENCH_OLD=$(abspath $(OLD)) \
 	SLUICE_BENCH_DATA=$(abspath $(or $(SLUICE_BENCH_DATA),bin/bench-data)) $(PAIRS) -bench 'Gold/$(@:bench-gold-%=%)$(if $(ARGS),/($(ARGS)))'
 bench-gold-speed bench-gold-resume bench-gold-requests bench-gold-roll: $(if $(SLUICE_BINARY),,build)
