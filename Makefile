@@ -50,7 +50,7 @@ RACE ?= ./api ./api/dashboards ./api/mysql ./cmd/sluice/internal/clusterstate ./
 	./connectors/store/cache ./coordinator ./coordinator/peer ./coordinator/raftnode ./internal/capture/mysql ./internal/capture/postgres \
 	./internal/guard ./internal/iceberg/publisher ./worker ./worker/bronze ./worker/commit ./worker/events ./worker/relay \
 	./worker/internal/backup ./worker/internal/class/eventstore ./worker/internal/drop ./worker/internal/sink/continuation \
-	./worker/internal/sink/dbcheck \
+	./connectors/sql ./worker/internal/sink/dbcheck \
 	./worker/internal/sink/silverwriter ./worker/internal/sink/sinktask ./worker/internal/source/pipe ./worker/internal/taskkit/idle
 # These repeat a story many times, which is slow with the race detector, and other tests of their packages start the same goroutines.
 RACE_SKIP ?= Test.*Laws TestClusterSeeds TestRebuildSeeds TestTheBacklogOfARemovedTopic TestGeneratedConfigurations \
