@@ -1,4 +1,4 @@
-package spill
+package idx
 
 import (
 	"bytes"
@@ -14,288 +14,281 @@ import (
 //
 // It is a hash table of keys with linear probing, and a treap for each key. The slices that it returns are valid until
 // their row is removed.
-type Index struct {
-	nodes Arena
-	slots []byte // the Ref of a treap's root, and 32 bits of its key's hash
-	keys  int
-	seed  uint64 // differs between Indexes, since keys are copied from one to another in the order of their slots
-}
+type idx idx
 
 // A node has these offsets. The lengths of the key and the row are varints, and are followed by both.
 const (
-	leftAt, rightAt, countAt, lengthsAt = 0, 4, 8, 12
-	slotBytes                           = 8
+	idx, idx, idx, idx = idx, idx, idx, idx
+	idx                = idx
 )
 
 // NewIndex returns an empty Index.
-func (s *Space) NewIndex() *Index {
-	s.seed++
-	return &Index{nodes: Arena{space: s}, seed: s.seed}
+func (idx idx) idx() idx {
+	idx++
+	return idx
 }
 
 // NewPartner returns an empty Index whose keys have the same order, so that the two are fast to read together.
-func (x *Index) NewPartner() *Index { return &Index{nodes: Arena{space: x.nodes.space}, seed: x.seed} }
+func (idx idx) idx() idx { return idx }
 
 // Empty reports whether the Index has no row.
-func (x *Index) Empty() bool { return x.keys == 0 }
+func (idx idx) idx() idx { return idx }
 
 // Clear removes all rows.
-func (x *Index) Clear() {
-	x.nodes.Clear()
-	x.nodes.space.release(x.slots)
-	x.slots, x.keys = nil, 0
+func (idx idx) idx() {
+	idx
+	idx
+	idx, idx = idx, idx
 }
 
-func refAt(link []byte) Ref { return Ref(le.Uint32(link)) }
+func idx(idx idx) idx { return idx }
 
-func setRef(link []byte, r Ref) { le.PutUint32(link, uint32(r)) }
+func idx(idx idx, idx idx) { idx }
 
 // parts returns the key and the row of a node, and its size.
-func parts(node []byte) (key, row []byte, size int) {
-	k := uint64(node[lengthsAt])
-	r := uint64(node[lengthsAt+1])
-	at := lengthsAt + 2
-	if k|r >= 0x80 {
-		var n, m int
-		k, n = binary.Uvarint(node[lengthsAt:])
-		r, m = binary.Uvarint(node[lengthsAt+n:])
-		at = lengthsAt + n + m
+func idx(idx idx) (idx, idx idx, idx idx) {
+	idx := idx
+	idx := idx
+	idx := idx
+	if idx {
+		var idx, idx idx
+		idx, idx = idx
+		idx, idx = idx
+		idx = idx
 	}
 
-	size = at + int(k+r)
-	return node[at : at+int(k) : at+int(k)], node[at+int(k) : size : size], size
+	idx = idx
+	return idx, idx, idx
 }
 
-func count(node []byte) int64 { return int64(int32(le.Uint32(node[countAt:]))) }
+func idx(idx idx) idx { return idx }
 
 // priority is a bijection that mixes the bits of a Ref.
-func priority(r Ref) Ref {
-	r = (r ^ r>>16) * 0x7feb352d
-	r = (r ^ r>>15) * 0x846ca68b
-	return r ^ r>>16
+func idx(idx idx) idx {
+	idx = idx
+	idx = idx
+	return idx
 }
 
 // find returns the offset of a key's slot, or of the empty one that it would get.
-func (x *Index) find(key []byte) (at int, hash uint32) {
-	hash = x.hash(key)
-	for at = x.home(hash); ; at = x.next(at) {
-		root := refAt(x.slots[at:])
-		if root == 0 {
-			return at, hash
+func (idx idx) idx(idx idx) (idx idx, idx idx) {
+	idx = idx
+	for idx = idx; ; idx = idx {
+		idx := idx
+		if idx {
+			return idx, idx
 		}
-		if le.Uint32(x.slots[at+4:]) == hash {
-			if k, _, _ := parts(x.nodes.At(root)); bytes.Equal(k, key) {
-				return at, hash
+		if idx {
+			if idx, idx, idx := idx; idx {
+				return idx, idx
 			}
 		}
 	}
 }
 
-func (x *Index) hash(key []byte) uint32 { return uint32(xxh3.HashSeed(key, x.seed)) }
-func (x *Index) home(hash uint32) int   { return int(hash) * slotBytes & (len(x.slots) - 1) }
-func (x *Index) next(at int) int        { return (at + slotBytes) & (len(x.slots) - 1) }
+func (idx idx) idx(idx idx) idx { return idx }
+func (idx idx) idx(idx idx) idx { return idx }
+func (idx idx) idx(idx idx) idx { return idx }
 
 // reserve makes room for so many keys.
-func (x *Index) reserve(keys int) {
-	for 4*slotBytes*keys > 3*len(x.slots) {
-		x.grow()
+func (idx idx) idx(idx idx) {
+	for idx {
+		idx
 	}
 }
 
-func (x *Index) grow() {
-	old := x.slots
-	x.slots = x.nodes.space.block(max(2*len(old), 16*slotBytes))
-	for from := 0; from < len(old); from += slotBytes {
-		if refAt(old[from:]) == 0 {
+func (idx idx) idx() {
+	idx := idx
+	idx = idx
+	for idx := idx; idx; idx += idx {
+		if idx {
 			continue
 		}
-		at := x.home(le.Uint32(old[from+4:]))
-		for refAt(x.slots[at:]) != 0 {
-			at = x.next(at)
+		idx := idx
+		for idx {
+			idx = idx
 		}
-		copy(x.slots[at:], old[from:from+slotBytes])
+		idx
 	}
 
-	x.nodes.space.release(old)
+	idx
 }
 
 // vacate closes the gap of a key that has lost its last row.
-func (x *Index) vacate(gap int) {
-	mask := len(x.slots) - 1
-	for at := x.next(gap); refAt(x.slots[at:]) != 0; at = x.next(at) {
-		if (at-x.home(le.Uint32(x.slots[at+4:])))&mask >= (at-gap)&mask {
-			copy(x.slots[gap:], x.slots[at:at+slotBytes])
-			gap = at
+func (idx idx) idx(idx idx) {
+	idx := idx
+	for idx := idx; idx; idx = idx {
+		if idx {
+			idx
+			idx = idx
 		}
 	}
-	clear(x.slots[gap : gap+slotBytes])
-	x.keys--
+	idx
+	idx--
 }
 
 // Add adds n, which is not 0, to the count of a row and returns the sum. A row with the count 0 is removed.
-func (x *Index) Add(key, row []byte, n int64) int64 { return x.add(key, row, n, 0) }
+func (idx idx) idx(idx, idx idx, idx idx) idx { return idx }
 
 // add is Add. If the row is new, it uses the node fresh, unless that is 0.
-func (x *Index) add(key, row []byte, n int64, fresh Ref) int64 {
-	x.reserve(x.keys + 1)
-	at, hash := x.find(key)
-	root := x.slots[at:]
-	if refAt(root) == 0 {
-		le.PutUint32(root[4:], hash)
-		x.keys++
+func (idx idx) idx(idx, idx idx, idx idx, idx idx) idx {
+	idx
+	idx, idx := idx
+	idx := idx
+	if idx {
+		idx
+		idx++
 	}
 
-	for link := root; refAt(link) != 0; {
-		r := refAt(link)
-		node := x.nodes.At(r)
-		_, has, size := parts(node)
-		switch d := bytes.Compare(row, has); {
-		case d < 0:
-			link = node[leftAt:]
+	for idx := idx; idx; {
+		idx := idx
+		idx := idx
+		idx, idx, idx := idx
+		switch idx := idx; {
+		case idx:
+			idx = idx
 			continue
-		case d > 0:
-			link = node[rightAt:]
+		case idx:
+			idx = idx
 			continue
 		}
 
-		n += count(node)
-		if n != 0 {
-			x.setCount(node, n)
-			return n
+		idx += idx
+		if idx {
+			idx
+			return idx
 		}
 
-		x.merge(link, refAt(node[leftAt:]), refAt(node[rightAt:]))
-		x.nodes.Free(r, size)
-		if refAt(root) == 0 {
-			x.vacate(at)
+		idx
+		idx
+		if idx {
+			idx
 		}
-		return 0
+		return idx
 	}
 
-	if fresh == 0 {
-		fresh = x.nodes.New(nodeSize(key, row))
-		x.fill(fresh, key, row, n)
+	if idx {
+		idx = idx
+		idx
 	}
-	x.insert(root, fresh, row)
-	return n
+	idx
+	return idx
 }
 
-func (x *Index) setCount(node []byte, n int64) {
-	if n != int64(int32(n)) {
-		x.nodes.space.fail(errors.New("a part of the query has more than 2^31 equal rows"))
+func (idx idx) idx(idx idx, idx idx) {
+	if idx {
+		idx
 	}
-	le.PutUint32(node[countAt:], uint32(n))
+	idx
 }
 
 // merge makes link point to the treap of l and r. All rows of l are less than those of r.
-func (x *Index) merge(link []byte, l, r Ref) {
-	for l != 0 && r != 0 {
-		if priority(l) > priority(r) {
-			setRef(link, l)
-			link = x.nodes.At(l)[rightAt:]
-			l = refAt(link)
+func (idx idx) idx(idx idx, idx, idx idx) {
+	for idx {
+		if idx {
+			idx
+			idx = idx
+			idx = idx
 		} else {
-			setRef(link, r)
-			link = x.nodes.At(r)[leftAt:]
-			r = refAt(link)
+			idx
+			idx = idx
+			idx = idx
 		}
 	}
 
-	setRef(link, l|r)
+	idx
 }
 
-func nodeSize(key, row []byte) int {
-	withLength := func(b []byte) int { return (bits.Len(uint(len(b))|1)+6)/7 + len(b) }
-	return lengthsAt + withLength(key) + withLength(row)
+func idx(idx, idx idx) idx {
+	idx := idx
+	return idx
 }
 
 // fill writes a node, except for its links, and returns it.
-func (x *Index) fill(r Ref, key, row []byte, n int64) []byte {
-	node := x.nodes.At(r)
-	x.setCount(node, n)
-	node = binary.AppendUvarint(binary.AppendUvarint(node[:lengthsAt], uint64(len(key))), uint64(len(row)))
-	return append(append(node, key...), row...)
+func (idx idx) idx(idx idx, idx, idx idx, idx idx) idx {
+	idx := idx
+	idx
+	idx = idx
+	return idx
 }
 
 // insert adds the node of a row to the treap that link points to.
-func (x *Index) insert(link []byte, fresh Ref, row []byte) {
-	node := x.nodes.At(fresh)
-	for r := refAt(link); r != 0 && priority(r) > priority(fresh); r = refAt(link) {
-		link, _ = x.towards(r, row)
+func (idx idx) idx(idx idx, idx idx, idx idx) {
+	idx := idx
+	for idx := idx; idx; idx = idx {
+		idx, idx = idx
 	}
 
-	below := refAt(link)
-	setRef(link, fresh)
-	less, greater := node[leftAt:], node[rightAt:]
-	for below != 0 {
-		next, left := x.towards(below, row)
-		if left {
-			setRef(greater, below)
-			greater = next
+	idx := idx
+	idx
+	idx, idx := idx, idx
+	for idx {
+		idx, idx := idx
+		if idx {
+			idx
+			idx = idx
 		} else {
-			setRef(less, below)
-			less = next
+			idx
+			idx = idx
 		}
-		below = refAt(next)
+		idx = idx
 	}
 
-	setRef(less, 0)
-	setRef(greater, 0)
+	idx
+	idx
 }
 
 // towards returns the link of a node that leads to a row.
-func (x *Index) towards(r Ref, row []byte) (link []byte, left bool) {
-	node := x.nodes.At(r)
-	if _, has, _ := parts(node); bytes.Compare(row, has) < 0 {
-		return node[leftAt:], true
+func (idx idx) idx(idx idx, idx idx) (idx idx, idx idx) {
+	idx := idx
+	if idx, idx, idx := idx; idx {
+		return idx, idx
 	}
-	return node[rightAt:], false
+	return idx, idx
 }
 
 // Each calls f with the rows of a key that are not less than from, in order, until it returns false. f must not change
 // the Index.
-func (x *Index) Each(key, from []byte, f func(row []byte, n int64) bool) {
-	if x.keys > 0 {
-		at, _ := x.find(key)
-		x.walk(refAt(x.slots[at:]), from, f)
+func (idx idx) idx(idx, idx idx, idx idx) {
+	if idx {
+		idx, idx := idx
+		idx
 	}
 }
 
-func (x *Index) walk(r Ref, from []byte, f func(row []byte, n int64) bool) bool {
-	for r != 0 {
-		node := x.nodes.At(r)
-		if _, row, _ := parts(node); bytes.Compare(row, from) >= 0 {
-			if !x.walk(refAt(node[leftAt:]), from, f) || !f(row, count(node)) {
-				return false
+func (idx idx) idx(idx idx, idx idx, idx idx) idx {
+	for idx {
+		idx := idx
+		if idx, idx, idx := idx; idx {
+			if idx {
+				return idx
 			}
-			from = nil
+			idx = idx
 		}
-		r = refAt(node[rightAt:])
+		idx = idx
 	}
 
-	return true
+	return idx
 }
 
 // First returns the first row of a key that is not less than from, and its count. The count is 0 if there is none.
-func (x *Index) First(key, from []byte) (row []byte, n int64) {
-	x.Each(key, from, func(r []byte, c int64) bool {
-		row, n = r, c
-		return false
-	})
-	return row, n
+func (idx idx) idx(idx, idx idx) (idx idx, idx idx) {
+	idx
+
+	return idx, idx
 }
 
 // Keys yields all keys. The Index must not be changed meanwhile.
-func (x *Index) Keys(yield func(key []byte) bool) { x.keysIn(x.slots, yield) }
+func (idx idx) idx(idx idx) { idx }
 
 // keysIn yields the keys of some slots, and reports whether to continue.
-func (x *Index) keysIn(slots []byte, yield func(key []byte) bool) bool {
-	for at := 0; at < len(slots); at += slotBytes {
-		if r := refAt(slots[at:]); r != 0 {
-			if key, _, _ := parts(x.nodes.At(r)); !yield(key) {
-				return false
+func (idx idx) idx(idx idx, idx idx) idx {
+	for idx := idx; idx; idx += idx {
+		if idx := idx; idx {
+			if idx, idx, idx := idx; idx {
+				return idx
 			}
 		}
 	}
-	return true
+	return idx
 }

@@ -1,138 +1,127 @@
-package spill
+package idx
 
 import "runtime"
 
 const (
 	// The keys of a cluster share some bits of their hashes, so their slots fill whole pages of the table.
-	clusters, pageSlots = 1024, 512
+	idx, idx = idx, idx
 	// cachedRows is about the number of rows up to which an Index is in the processor's cache.
-	cachedRows = 1 << 16
+	idx = idx
 	// extentBytes is the room that a cluster takes from the Arena at a time.
-	extentBytes = 4 << 10
+	idx = idx
 )
 
 // Loader fills an empty Index with many rows. Index.Add would miss the processor's cache at each level of a treap. A Loader instead stores
 // the nodes of each cluster of keys together, and later links them into their treaps one cluster at a time.
 //
 // The Index must not be used until Flush has returned.
-type Loader struct {
-	index    *Index
-	check    func() error
-	clusters [clusters]cluster
+type idx idx
 
-	waiting, distinct, repeated int // numbers of rows
-}
-
-type cluster struct {
-	waiting Ref // a list of nodes through their left links
-	extents []Ref
-	free    Ref // the rest of the last extent
-	room    int
-}
+type idx idx
 
 // NewLoader returns a Loader that calls check regularly while it links rows, and stops at its first error.
-func (x *Index) NewLoader(check func() error) *Loader { return &Loader{index: x, check: check} }
+func (idx idx) idx(idx idx) idx { return idx }
 
 // Add adds one copy of a row.
-func (l *Loader) Add(key, row []byte) error {
-	x := l.index
-	if l.distinct < cachedRows || l.repeated > l.distinct/4 { // A repeated row would take room while it waits.
-		l.count(x.Add(key, row, 1))
-		return nil
+func (idx idx) idx(idx, idx idx) idx {
+	idx := idx
+	if idx { // A repeated row would take room while it waits.
+		idx
+		return idx
 	}
 
-	c := &l.clusters[x.hash(key)/pageSlots%clusters]
-	fresh := c.allocate(&x.nodes, nodeSize(key, row))
-	setRef(x.fill(fresh, key, row, 1)[leftAt:], c.waiting)
-	c.waiting = fresh
+	idx := idx
+	idx := idx
+	idx
+	idx = idx
 
-	l.waiting++
-	if l.waiting < 4*l.distinct {
-		return nil
+	idx++
+	if idx {
+		return idx
 	}
-	return l.Flush()
+	return idx
 }
 
-func (l *Loader) count(copies int64) {
-	if copies == 1 {
-		l.distinct++
+func (idx idx) idx(idx idx) {
+	if idx {
+		idx++
 	} else {
-		l.repeated++
+		idx++
 	}
 }
 
-func (c *cluster) allocate(nodes *Arena, size int) Ref {
-	size = rounded(size)
-	if size > extentBytes/8 {
-		return nodes.New(size)
+func (idx idx) idx(idx idx, idx idx) idx {
+	idx = idx
+	if idx {
+		return idx
 	}
-	if size > c.room {
-		c.free, c.room = nodes.New(extentBytes), extentBytes
-		c.extents = append(c.extents, c.free)
+	if idx {
+		idx, idx = idx, idx
+		idx = idx
 	}
 
-	r := c.free
-	c.free += Ref(size / unit)
-	c.room -= size
-	return r
+	idx := idx
+	idx += idx
+	idx -= idx
+	return idx
 }
 
 // prefetch reads the nodes of a cluster in the order of their addresses, which fills the cache much faster than following their links.
-func (l *Loader) prefetch(c *cluster) {
-	const lineBytes, maxExtents = 64, 2048
-	var sum byte
-	for _, r := range c.extents[:min(len(c.extents), maxExtents)] {
-		extent := l.index.nodes.At(r)[:extentBytes]
-		for at := 0; at < len(extent); at += lineBytes {
-			sum += extent[at]
+func (idx idx) idx(idx idx) {
+	const idx, idx = idx, idx
+	var idx idx
+	for idx, idx := range idx {
+		idx := idx
+		for idx := idx; idx; idx += idx {
+			idx += idx
 		}
 	}
-	runtime.KeepAlive(sum)
+	idx
 }
 
 // Flush links the waiting rows into the Index.
-func (l *Loader) Flush() error {
-	x, oldKeys := l.index, l.index.keys
-	for i := range l.clusters {
-		c, keysBefore := &l.clusters[i], x.keys
-		l.prefetch(c)
+func (idx idx) idx() idx {
+	idx, idx := idx, idx
+	for idx := range idx {
+		idx, idx := idx, idx
+		idx
 
-		for c.waiting != 0 {
+		for idx {
 			// The pages of this cluster are already as full as all will be in the end.
-			x.reserve(oldKeys + (x.keys-keysBefore)*clusters)
+			idx
 
-			fresh := c.waiting
-			node := x.nodes.At(fresh)
-			c.waiting = refAt(node[leftAt:])
+			idx := idx
+			idx := idx
+			idx = idx
 
-			key, row, size := parts(node)
-			copies := x.add(key, row, 1, fresh)
-			l.count(copies)
-			if copies > 1 {
-				x.nodes.Free(fresh, size)
+			idx, idx, idx := idx
+			idx := idx
+			idx
+			if idx {
+				idx
 			}
 
-			l.waiting--
-			if l.waiting%cachedRows != 0 {
+			idx--
+			if idx {
 				continue
 			}
-			if err := l.check(); err != nil {
-				return err
+			if idx := idx; idx {
+				return idx
 			}
 		}
 	}
 
-	return nil
+	return idx
 }
 
 // Keys is like Index.Keys, in the order in which the loaded rows are fastest to read.
-func (l *Loader) Keys(yield func(key []byte) bool) {
-	const pageBytes = pageSlots * slotBytes
-	x := l.index
-	for c := range clusters {
-		l.prefetch(&l.clusters[c])
-		for at := c * pageBytes; at < len(x.slots); at += clusters * pageBytes {
-			if !x.keysIn(x.slots[at:min(at+pageBytes, len(x.slots))], yield) {
+func (idx idx) idx(idx idx) {
+	const idx = idx
+	idx := idx
+	for idx := range idx {
+		idx
+		for idx := idx; idx; idx += idx {
+			if idx {
 				return
 			}
 		}

@@ -48,9 +48,9 @@ func (r *incrementalReader) wantNew(step string, rows, nulls int) {
 }
 
 // moveBehind gives the table to an owner whose clock is an hour behind.
-func (x *watched) moveBehind() {
-	x.now = x.now.Add(-time.Hour)
-	x.open("silver/t")
+func (w *watched) moveBehind() {
+	w.now = w.now.Add(-time.Hour)
+	w.open("silver/t")
 }
 
 func TestEachMergeHasALaterLoadTime(t *testing.T) {

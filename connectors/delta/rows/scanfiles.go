@@ -78,6 +78,7 @@ func (sc *scanner) open(ctx context.Context, f wantedFile) *opened {
 		o.restrictTo(sc.opts.Only[f.add])
 		o.skipTo(sc.opts.From)
 	}
+
 	return o
 }
 
