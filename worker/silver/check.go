@@ -162,6 +162,8 @@ func (m *Merger) checkAppends(snap *delta.Snapshot) error {
 	fact := "has one row for each key rather than for each record"
 	if appended {
 		fact = "has one row for each record rather than for each key"
+	} else if len(m.Config.SilverKeys) > 0 {
+		fact = "keeps the latest record for each value of silver.keys rather than the first"
 	}
 	return &Misfit{"cdc.format", fact, fmt.Errorf("%w: %s %s: set cdc.format back, choose another silver.path, or rebuild the table "+
 		"(sluice table rebuild)", ErrConfig, m.Delta.URL(), fact)}

@@ -42,6 +42,23 @@ func TestKeyChangesTwice(t *testing.T) {
 	o.until("connector letters t", "0 open")
 }
 
+func TestAppendingWithALeftoverKeySaysHowToKeepEveryRecord(t *testing.T) {
+	t.Parallel()
+	o, br := newOperator(t)
+	br.Topic("clicks", 1)
+	for i := range 6 {
+		br.Put(broker.Rec("clicks", 0, "", fmt.Sprintf(`{"user":%d,"page":%d}`, i/5, i)))
+	}
+
+	o.run(0, "connector create web commit.interval.ms=50 topics=clicks silver.keys=user", "!only the first")
+	o.awaitRows(filepath.Join(o.dir, "lake/silver/clicks"), 2)
+
+	const fix = "table rebuild silver/clicks --connector web --yes cdc.format=append silver.keys="
+	o.run(0, "connector put web --patch cdc.format=append", "only the first record of each key", fix)
+	o.run(0, "table rebuild clicks --yes", fix, "2 rows. It had 2")
+	o.run(0, fix, "6 rows. It had 2", "!only the first")
+}
+
 // advisedRebuild returns the rebuild that the open letters of a connector advise.
 func (o *operator) advisedRebuild(name string) string {
 	o.t.Helper()

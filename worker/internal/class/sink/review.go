@@ -154,6 +154,7 @@ func (r *review) findings() []config.Problem {
 	var contradictions []*tableCheck
 	for _, g := range r.groups {
 		general = append(general, slices.Concat(g.filterWarning(), g.messageWarning(), g.loadTimeWarning(), g.unreadRetentionWarning())...)
+		general = append(general, g.leftoverKeyWarnings()...)
 		for _, c := range g.tables {
 			problems = append(problems, c.problems...)
 			if c.misfit != nil {

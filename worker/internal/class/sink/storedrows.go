@@ -3,6 +3,7 @@ package sink
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
@@ -26,6 +27,22 @@ func (g *topicGroup) filterWarning() []config.Problem {
 
 	text := "silver.filter does not remove the stored rows that fail it. To remove them, run `sluice table rebuild`."
 	return []config.Problem{warning(restapi.EffectFilter, restapi.NewRowsWarning+text)}
+}
+
+const effectLeftoverKey = "leftover-key"
+
+// leftoverKeyWarnings warns if a change to cdc.format=append keeps silver.keys, which then means something else.
+func (g *topicGroup) leftoverKeyWarnings() (problems []config.Problem) {
+	if g.before.Appends() || !slices.Equal(g.before.SilverKeys, g.own.SilverKeys) {
+		return nil
+	}
+
+	for _, c := range g.tables {
+		if text := rebuild.LeftoverKeyWarning(g.own, c.path); text != "" {
+			problems = append(problems, warning(effectLeftoverKey, text))
+		}
+	}
+	return problems
 }
 
 // checkConversions warns of each lossy type that the table gets only for its new rows.

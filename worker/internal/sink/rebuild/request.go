@@ -83,6 +83,10 @@ func (p *plan) check(ctx context.Context, n class.Node, r rebuildapi.Request) er
 		p.warnings = append(p.warnings, warnings...)
 	}
 
+	if text := LeftoverKeyWarning(p.nextConfig(), p.path); text != "" && !p.table.PropertyIs(silvertable.PropAppend) {
+		p.warnings = append(p.warnings, text)
+	}
+
 	err := p.checkBronze(ctx, n)
 	if IsRefusal(err) {
 		return class.Invalidf("%s: %w", p.path, err)
