@@ -53,4 +53,17 @@ func TestASlowSampleDoesNotDelayARegistration(t *testing.T) {
 	code := Main(Streams{Out: &out, Err: &out}, []string{"SLUICE_URL=" + node.URL}, strings.Fields("connector create shop topics=t"), "test")
 	expect.Equal(t, code, exitOK, out.String())
 	expect.Equal(t, isSampled.Load(), true)
+	expect.Contains(t, out.String(), "sample: skipped")
+}
+
+func TestCreateWarnsOfATopicThatCannotBeRead(t *testing.T) {
+	t.Parallel()
+
+	const problem = "wages could not be sampled: the user needs the Read permission"
+	n := newScriptedNode(script{
+		"POST /connectors": {"{}"},
+		validationRoute:    {configReport{Sample: &forecast.Forecast{Problems: []string{problem}}}},
+	})
+
+	wantParts(t, n.run(t, exitOK, "connector create shop topics=items,wages"), "warning: "+problem, "shop was created", "!skipped")
 }

@@ -111,7 +111,12 @@ func sampleReport(ctx context.Context, r *restClient, props map[string]string) c
 	}
 
 	sample := askForSample(ctx, r, props, "")
-	report := configReport{Warnings: sample.Warnings()}
+	if sample == nil {
+		return configReport{remarks: []string{"sample: skipped, because none was ready in time; `sluice connector validate` with the same " +
+			"arguments waits longer"}}
+	}
+
+	report := configReport{Warnings: append(sample.Warnings(), sample.Problems...)}
 	for _, summary := range sample.Summaries() {
 		report.remarks = append(report.remarks, "sample: "+summary)
 	}
