@@ -57,7 +57,7 @@ func (e *AmbiguousError) Error() string {
 	for _, path := range e.Paths[:min(len(e.Paths), most)] {
 		names = append(names, NameOf(path))
 	}
-	return fmt.Sprintf("%d tables are called %s; name one, such as %s", len(e.Paths), e.Name, strings.Join(names, " or "))
+	return fmt.Sprintf("the name %s matches %d tables; specify one in full, such as %s", e.Name, len(e.Paths), strings.Join(names, " or "))
 }
 
 // Unwrap returns ErrName.

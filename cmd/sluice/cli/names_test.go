@@ -37,7 +37,8 @@ func TestNewUser(t *testing.T) {
 	o.run(0, "table why public.orders --key id=7", "the table matches")
 	o.run(0, "table verify users", "users is bronze/shop.public.users")
 	o.run(0, "table diff old.orders public.orders --columns id,city", "the same 1 row")
-	o.run(2, "table vacuum orders", "2 tables are called orders; specify one: silver/shop.old.orders, silver/shop.public.orders")
+	o.run(2, "table vacuum orders", "orders matches 2 tables; specify one in full: silver/shop.old.orders, silver/shop.public.orders")
+	o.run(2, "sql @"+o.file("both.sql", "SELECT city FROM orders"), `in full: silver\.shop\.old\.orders, silver\.shop\.public\.orders`)
 	o.run(1, "table cat usres", `there is no table "usres"; did you mean users\?`)
 	o.run(2, "table erase users --key id=7", "silver/shop.public.users", "Add --yes")
 	o.run(0, "sql @"+o.file("short.sql", "SELECT city FROM users"), "Faro")
@@ -187,7 +188,7 @@ func TestStoredQueriesKeepTheirTables(t *testing.T) {
 		return answer.StatusCode == http.StatusBadRequest, answer.Status
 	})
 
-	o.run(1, "connector create other "+query, "2 tables are called orders")
+	o.run(1, "connector create other "+query, "orders matches 2 tables")
 	o.run(0, "connector put totals "+query)
 	o.run(0, "dashboard apply "+board)
 	o.run(0, "connector get totals", "FROM silver.shop.public.orders")

@@ -49,6 +49,8 @@ type tableFinder struct {
 	lake string // "": ask the node
 	// kinds are those that a name means if tables of several kinds have it; nil: silver, gold and events.
 	kinds []string
+	// isForQuery makes errors spell the names of tables as SQL does.
+	isForQuery bool
 
 	tables []lakeTable
 }
@@ -180,11 +182,15 @@ func (f *tableFinder) find(ctx context.Context, name string) (lakeTable, error) 
 	var names []string
 	for _, t := range found {
 		names = append(names, t.Path)
+		if f.isForQuery {
+			names[len(names)-1] = sql.NameOf(t.Path)
+		}
 		if found[0].Lake != found[len(found)-1].Lake {
 			names[len(names)-1] = t.Lake + "/" + t.Path
 		}
 	}
-	return lakeTable{}, usagef("%d tables are called %s; specify one: %s", len(found), name, someOf(names))
+
+	return lakeTable{}, usagef("the name %s matches %d tables; specify one in full: %s", name, len(found), someOf(names))
 }
 
 // mayBeCalled reports whether a path has variables, and can become that of a table with a short name. A node lists such paths in place of

@@ -85,7 +85,7 @@ func TestAPathWithVariablesCountsForTheShortNamesThatItMayHave(t *testing.T) {
 		},
 	}
 
-	for name, want := range map[string]string{"orders": "", "silver/shop.orders_eu": "", "orders_eu": "2 tables are called"} {
+	for name, want := range map[string]string{"orders": "", "silver/shop.orders_eu": "", "orders_eu": "matches 2 tables"} {
 		_, err := f.find(t.Context(), name)
 		expect.Error(t, err, want, name)
 	}
