@@ -29,7 +29,13 @@ func Parse(text string) (time.Time, error) {
 	return time.Time{}, notATime(text)
 }
 
+// lostPlus matches a time whose zone has a space for its sign, which is what + means in the query of a URL.
+var lostPlus = regexp.MustCompile(`:[\d.,]+ +\d\d(:?\d\d)?$`)
+
 func notATime(text string) error {
+	if lostPlus.MatchString(text) {
+		return fmt.Errorf("%q is not a time: write + or - before its zone. In a URL, write %%2B for +, which otherwise means a space", text)
+	}
 	return fmt.Errorf("%q is not a time: write 2026-01-31 or 2026-01-31T12:00:00 for UTC, or add a zone, as in "+
 		"2026-01-31T12:00:00-05:00", text)
 }

@@ -1,6 +1,7 @@
 package usertime
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
@@ -34,6 +35,14 @@ func TestTextsThatAreNoTime(t *testing.T) {
 			t.Errorf("%q is %s", text, got)
 		} else if !strings.HasPrefix(err.Error(), strconv.Quote(text)+" is not a time: write ") {
 			t.Error(err)
+		}
+	}
+}
+
+func TestAPlusThatAURLHasLostIsExplained(t *testing.T) {
+	for text, want := range map[string]bool{"2026-05-15T08:30:00 02:00": true, "2026-05-15 08:30:00.5 0530": true, "2026-05-15 25:00": false} {
+		if _, err := Parse(text); strings.Contains(fmt.Sprint(err), "%2B") != want {
+			t.Errorf("%q: %v", text, err)
 		}
 	}
 }

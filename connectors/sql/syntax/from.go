@@ -189,10 +189,10 @@ func (p *parser) table(src *Source) error {
 		switch {
 		case t.kind == 's':
 			src.Time = t.text
-		case t.kind == 'n' && err == nil:
+		case t.kind == 'n' && err == nil && !p.op("-"): // With a hyphen, it is a date without quotes.
 			src.Version = n
 		default:
-			return p.fail(t.at, "AS OF needs a version, as in AS OF 812, or a time, as in AS OF '2026-01-31 12:00:00'")
+			return p.fail(t.at, "AS OF needs a version, as in AS OF 812, or a time in quotes, as in AS OF '2026-01-31 12:00:00'")
 		}
 	}
 
