@@ -53,6 +53,8 @@ func TestAppendingWithALeftoverKeySaysHowToKeepEveryRecord(t *testing.T) {
 	o.run(0, "connector create web commit.interval.ms=50 topics=clicks silver.keys=user", "!only the first")
 	o.awaitRows(filepath.Join(o.dir, "lake/silver/clicks"), 2)
 
+	o.run(1, "table rebuild clicks --undo --yes", "sluice table rebuild silver/clicks --yes PROPERTY=VALUE")
+
 	const fix = "table rebuild silver/clicks --connector web --yes cdc.format=append silver.keys="
 	o.run(0, "connector put web --patch cdc.format=append", "only the first record of each key", fix)
 	o.run(0, "table rebuild clicks --yes", fix, "2 rows. It had 2")

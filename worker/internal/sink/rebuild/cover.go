@@ -274,6 +274,10 @@ func (j *job) warning() string {
 	}
 	all = append(all, differing...)
 
+	if named.hasLoadTime() {
+		all = append(all, fullRefreshWarning)
+	}
+
 	others := slices.DeleteFunc(named.siblingsIn(named.changedTopics()), func(path string) bool { return slices.Contains(covered, path) })
 	if len(others) > 0 && layout.AllHaveRawRecords(named.cfg, named.topics) {
 		all = append(all, fmt.Sprintf("The properties are set for the whole topic, so they also apply to %s. Until you rebuild those tables "+

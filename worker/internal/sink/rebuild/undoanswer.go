@@ -44,6 +44,10 @@ func (u *retreat) describe() rebuildapi.Answer {
 		warnings = append(warnings, "The newer rows stay without "+strings.Join(emptied, ", ")+", which bronze has not stored.")
 	}
 
+	if u.named.hasLoadTime() {
+		warnings = append(warnings, fullRefreshWarning)
+	}
+
 	var restored int64
 	var conflict string
 	for _, t := range u.tables {

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/notice"
 	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/rebuild/point"
@@ -124,7 +125,9 @@ func (e *needlessUndo) Error() string { return e.Message }
 // planUndo returns a retreat that has passed all checks, or a *Refusal.
 func (s *Sink) planUndo(ctx context.Context, n class.Node, table *delta.Snapshot) (*retreat, error) {
 	if !table.PropertyIs(silvertable.PropAppend) {
-		return nil, refusef("the table is not appended. Rebuild it from bronze with its former properties instead")
+		command := notice.Command("sluice", "table", "rebuild", table.Table().Path(), "--yes", "PROPERTY=VALUE")
+		return nil, refusef("the table is not appended (cdc.format=append). Instead, run `%s` with the former value of each property "+
+			"that you changed, or with an empty value for one that you added", command)
 	}
 
 	named, err := s.planRebuild(ctx, n, table, rebuildapi.Request{})
