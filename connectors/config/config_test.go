@@ -359,7 +359,7 @@ func TestTransformsThatRun(t *testing.T) {
 			[]string{"Invalid value ab for configuration transforms.x.renames: renames has \"ab\", which is not old:new"}},
 		{[]string{"silver.filter", "after.total > 10 && table == 'orders'"}, nil},
 		{[]string{"silver.filter", "after.total >\n  10 && tabel == 'orders'"},
-			[]string{"for configuration silver.filter: line 2, column 9: undeclared reference to 'tabel' (in container ''); " +
+			[]string{"for configuration silver.filter: line 2, column 9: undeclared reference to 'tabel'; " +
 				"if you mean a column, write after.tabel"}},
 		{[]string{"silver.filter", "after.total >"}, []string{"line 1, column 14: Syntax error"}},
 		{[]string{"silver.filter", "table"}, []string{"the expression returns string, but must return true or false"}},

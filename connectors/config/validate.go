@@ -398,6 +398,8 @@ func (e *evaluation) unknownProperty(key string) {
 		warn(" is ignored by " + LakehouseClass + "; to apply it, set connector.class=" + icebergClass)
 	case strings.HasPrefix(key, "kafka."):
 		warn(" is a node setting and is ignored here; for a single connector use consumer.override." + strings.TrimPrefix(key, "kafka."))
+	case slices.Contains(e.known, "silver."+key):
+		warn(" is ignored; did you mean silver." + key + "?")
 	default:
 		warn(" is not a key of " + e.plugin.Class + " and is ignored")
 	}

@@ -132,7 +132,8 @@ func (e *evaluation) versionLimitNotes() []Problem {
 		return nil
 	}
 
-	text := fmt.Sprintf("To limit disk use, each table keeps its latest %d versions, and at least 30 minutes of them. Time travel and undo "+
-		"reach back only that far. Set versions.max=0 to keep seven days.", limit)
+	text := fmt.Sprintf("To limit disk use, each table keeps its latest %d versions (one for each commit), and at least 30 minutes of them. "+
+		"Time travel and undo reach back only that far, but current rows are not affected. With versions.max=0, any number of versions "+
+		"is kept for seven days.", limit)
 	return []Problem{{Key: VersionsMaxKey, Reason: text, Note: true, Kind: effectVersionLimit}}
 }

@@ -8,8 +8,9 @@ import (
 )
 
 // requiredACLs follows each refusal of a topic. A broker refuses one right at a time, and a Client does not know what the topic is for.
-const requiredACLs = " (in all, a sink or an outbox needs Read; dead letters need Write and Create; an event store needs Read, Write, " +
-	"DescribeConfigs and Create, and Write on its transactional ids: see docs/kafka-authentication.md#acls)"
+const requiredACLs = " (a sink or an outbox needs Read on its topics, and Write and Create on its dead letter topic if it has one; " +
+	"an event store needs Read, Write, DescribeConfigs and Create, and Write on its transactional ids: " +
+	"see docs/kafka-authentication.md#acls)"
 
 // denied wraps the refusal of a broker with ErrAuthorization. If an ACL is missing, it names the operation that the
 // request needs, and the topic or group. It returns other errors as they are.

@@ -118,7 +118,8 @@ var undeclared = regexp.MustCompile(`undeclared reference to '(\w+)'`)
 func mistakes(issues *cel.Issues) string {
 	var all []string
 	for _, e := range issues.Errors() {
-		all = append(all, fmt.Sprintf("line %d, column %d: %s", e.Location.Line(), e.Location.Column()+1, e.Message))
+		text := strings.TrimSuffix(e.Message, " (in container '')")
+		all = append(all, fmt.Sprintf("line %d, column %d: %s", e.Location.Line(), e.Location.Column()+1, text))
 	}
 
 	if unknown := undeclared.FindStringSubmatch(strings.Join(all, "")); unknown != nil {

@@ -80,7 +80,10 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 		lines = append(lines, list+" --retry")
 	}
 	lines = append(lines, "# To keep only the latest record of each key, begin with this instead: "+put("silver.keys", "COLUMNS"))
-	return letter.Advice{Text: "They are not change events. To keep each as a row, append the topic.", Repair: strings.Join(lines, "\n")}
+	return letter.Advice{
+		Text:   "They are not change events. To keep each as a row, set cdc.format to append.",
+		Repair: strings.Join(lines, "\n"),
+	}
 }
 
 // mayHaveRows reports whether any record of a topic may have reached silver.

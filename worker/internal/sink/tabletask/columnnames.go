@@ -330,6 +330,9 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	if x.Setting == "silver.columns.mask" || strings.HasSuffix(x.Setting, ".fields") {
 		effect = "nothing is masked for that name"
 	}
+	if x.Setting == "silver.partition.by" {
+		effect = "it does not divide the rows into partitions"
+	}
 
 	text := fmt.Sprintf("%s refers to the column %q, which has not appeared in any table of the %s so far, so %s.",
 		x.written(), x.Column, of, effect)

@@ -37,7 +37,7 @@ func (e SettingsConflict) Cause(path string) string {
 }
 
 func (e SettingsConflict) notice(t Table) notice.Notice {
-	text := e.Cause(t.Path) + ", so it is not being updated. Its changes wait, in Kafka if the lake keeps no raw records. "
+	text := e.Cause(t.Path) + ", so it is not being updated. New records wait in bronze, or in Kafka if bronze does not store them. "
 	if e.IsReverted {
 		text += "The properties of its last rebuild were set back, so undo the rebuild of this table too. If that is no " +
 			"longer possible, run the command without --undo."
