@@ -48,7 +48,7 @@ func (a Account) parts() []part {
 		{a.Filtered, "left out by silver.filter"},
 		{a.RepeatedKey, "left out for a repeated key"},
 		{a.Expired, "already expired under the old retention"},
-		{a.OnlyInBronze, "left out by the properties or as dead letters, but still in bronze"},
+		{a.OnlyInBronze, "left out by a setting such as a filter, or as dead letters, but still in bronze"},
 		{a.NewRetention, "dropped by the new retention"},
 		{a.MissingFiles, "lost with missing files"},
 	}

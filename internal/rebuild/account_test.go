@@ -26,7 +26,8 @@ func TestAStoredReceiptNamesTheFateOfAllRows(t *testing.T) {
 
 	expect.Prints(t, ReceiptIn(map[string]string{"sluice.rebuild1.receipt": stored}).Rows,
 		"1 copied; 2 replaced from bronze; 3 left out by silver.filter; 4 left out for a repeated key; 5 already expired under the old "+
-			"retention; 6 left out by the properties or as dead letters, but still in bronze; 7 dropped by the new retention; 8 lost with "+
+			"retention; 6 left out by a setting such as a filter, or as dead letters, but still in bronze; "+
+			"7 dropped by the new retention; 8 lost with "+
 			"missing files; 9 added from new records or dead letters")
 	expect.Prints(t, Account{}, "0 copied")
 	expect.Equal(t, ReceiptIn(nil), nil)

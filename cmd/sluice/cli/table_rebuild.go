@@ -227,7 +227,8 @@ func rebuiltText(answer rebuild.Answer, had, has int64, receipt *rebuild.Receipt
 
 	text := fmt.Sprintf("%s: %s rows. It had %s.", how, countText(has), countText(had))
 	if mayHaveLetters {
-		text += fmt.Sprintf(" `%s` shows whether records were left out.", notice.Command("sluice", "connector", "letters", answer.Connector))
+		letters := notice.Command("sluice", "connector", "letters", answer.Connector)
+		text += fmt.Sprintf(" `%s` shows whether records have failed. It does not list those that a filter drops.", letters)
 	}
 	if receipt == nil {
 		return text
@@ -237,7 +238,8 @@ func rebuiltText(answer rebuild.Answer, had, has int64, receipt *rebuild.Receipt
 	if receipt.UndoUntil.Before(time.Now()) {
 		return text + "This rebuild cannot be undone."
 	}
-	return text + "It can be undone with --undo until " + receipt.UndoUntil.Format(time.RFC3339) + ", if the newer records still exist."
+	return text + "It can be undone with --undo until " + receipt.UndoUntil.Format(time.RFC3339) +
+		", as long as bronze or Kafka keeps the records that arrive in the meantime."
 }
 
 // checkRebuild has a node make the dry run of a request, and prints that it has passed.

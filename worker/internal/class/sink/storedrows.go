@@ -25,7 +25,7 @@ func (g *topicGroup) filterWarning() []config.Problem {
 		return nil
 	}
 
-	text := "silver.filter does not remove the stored rows that fail it. To remove them, run `sluice table rebuild`."
+	text := "silver.filter does not remove the stored rows that fail it. To remove them, run `sluice table rebuild TABLE` for each table."
 	return []config.Problem{warning(restapi.EffectFilter, restapi.NewRowsWarning+text)}
 }
 
