@@ -110,10 +110,15 @@ func sampleReport(ctx context.Context, r *restClient, props map[string]string) c
 		return configReport{}
 	}
 
+	ctx, cancel := context.WithTimeout(ctx, sampleWait)
+	defer cancel()
+
 	sample := askForSample(ctx, r, props, "")
-	if sample == nil {
-		return configReport{remarks: []string{"sample: skipped, because none was ready in time; `sluice connector validate` with the same " +
-			"arguments waits longer"}}
+	switch {
+	case sample == nil && ctx.Err() != nil:
+		return configReport{remarks: []string{"sample: skipped, because it took too long; `sluice connector validate` waits longer"}}
+	case sample == nil: // Only sinks have one, and not on an earlier release.
+		return configReport{}
 	}
 
 	report := configReport{Warnings: append(sample.Warnings(), sample.Problems...)}
