@@ -294,7 +294,7 @@ func TestFaultsAreNamed(t *testing.T) {
 		{"SELECT 'x", "not closed"},
 		{"SELECT id" + from + "WHERE id = ?", "parameter 1 has no value"},
 		{"SELECT 1 FROM silver.\"shop.public.orders\" AS OF 99", "99"},
-		{"SELECT 1" + from + "AS OF 2026-05-15", "a time in quotes"},
+		{"SELECT 1 FROM silver.a AS OF 2026-05-15", "a time in quotes"},
 		{"SELECT 1e999", "this is not a valid double"},
 	} {
 		got, err := answer(lake, c.query, Options{})
