@@ -68,7 +68,7 @@ func TestNewUser(t *testing.T) {
 	for line, want := range map[string]string{
 		"connector status shpo":          `there is no connector "shpo"; did you mean shop\?`,
 		"connector plugins LakehouseSnk": `there is no plugin "LakehouseSnk"; did you mean LakehouseSink\?`,
-		"connector create a":             "the connector has no topics: set .*",
+		"connector create a":             "the connector has no topics: set .*connector.class.*",
 		"connector create a topic=x":     `there is no property topic; did you mean topics\?`,
 		"connector create a topics=x silver.foo=1": "there is no property silver.foo; `sluice connector plugins LakehouseSink` lists " +
 			"all properties",

@@ -76,7 +76,7 @@ func plainProblems(messages []string) (out []string) {
 
 func plainProblem(message string) string {
 	if message == noTopics {
-		return "the connector has no topics: set topics=NAME,… or topics.regex=PATTERN"
+		return "the connector has no topics: set topics=NAME,… or topics.regex=PATTERN, or set connector.class if it is not a sink"
 	}
 	if m := missingKey.FindStringSubmatch(message); m != nil {
 		return fmt.Sprintf("%s is missing: set %[1]s=VALUE", m[1])
