@@ -86,7 +86,7 @@ func (r *run) rows(n *node) stream {
 			return emit(b)
 		}
 
-		if c := cutoffOf(n); c != nil && isWholeColumn(c.expr) {
+		if c := cutoffOf(n); c != nil && r.isWholeColumn(c.expr) {
 			if top := r.topRows(n.in[0], c.expr.Col, c); top != nil {
 				return r.sort(n, top, keeps, emit)
 			}

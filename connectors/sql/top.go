@@ -158,7 +158,7 @@ type candidate struct {
 // only maps are in between.
 func (r *run) topRows(n *node, column int, c *cutoff) stream {
 	if n.op == opMap {
-		in := r.topRows(n.in[0], copiedFrom(n, column), c)
+		in := r.topRows(n.in[0], r.copiedFrom(n, column), c)
 		if in == nil {
 			return nil
 		}

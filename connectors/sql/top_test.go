@@ -9,8 +9,14 @@ import (
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+	"github.com/apache/arrow/go/v17/arrow"
 
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/dv"
+	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -81,4 +87,59 @@ func TestSmallLimitSkipsFiles(t *testing.T) {
 	lake := topLake(t)
 	expect.NoError(t, lake.Bucket.Delete(t.Context(), "t/f0.parquet"))
 	expectAnswers(t, lake, Sluice, map[string]string{"SELECT id AS n, kind + 1 FROM t ORDER BY n DESC LIMIT 2": "20399 3;20398 3"})
+}
+
+// evolvedLake has a partitioned table t with a struct. After its files were written, n and day were widened, and a column was added.
+func evolvedLake(t *testing.T) Lake {
+	const files, fileRows = 6, batchRows/6 + 100
+	lake, random := mem.New("lake"), rand.New(rand.NewPCG(1, 2))
+	nested := schema.Field{Name: "s", Type: schema.StructOf(fields("n long").Fields...), Nullable: true}
+	withNested := func(columns string) schema.Schema {
+		return schema.Schema{Fields: append(fields(columns).Fields, nested)}
+	}
+	table := expect.Must(delta.Create(t.Context(), lake, "t", delta.CreateOptions{
+		Schema:           withNested("part integer, n integer, day date"),
+		PartitionColumns: []string{"part"},
+		Features:         []string{delta.FeatureTypeWidening, delta.FeatureTimestampNTZ},
+	}))
+
+	stored, commit := withNested("n integer, day date"), table.NewCommit(table.Cached())
+	for _, file := range random.Perm(files) {
+		b := columnar.NewBuilder(stored)
+		for range fileRows {
+			n := int64(1000*file + random.IntN(1500))
+			b.AppendInt(0, n)
+			b.AppendInt(1, 9000-n)
+			expect.NoError(t, b.Append(2, connectors.Nested(schema.Struct, []connectors.Value{connectors.Int(schema.Long, -n)})))
+		}
+
+		o := rows.WriteOptions{Partition: delta.NewPartition(delta.PartitionValue{Name: "part", Value: fmt.Sprint(file % 4)}), RowGroupRows: 500}
+		records := func(yield func(arrow.Record, error) bool) { yield(b.NewRecord(), nil) }
+		commit.Append(expect.Must(rows.WriteFile(t.Context(), table.Cached(), fmt.Sprint(file, ".parquet"), stored, records, o)))
+	}
+
+	expect.NoError(t, commit.Do(t.Context()).Err)
+
+	metadata := table.Cached().Metadata.Clone()
+	metadata.SchemaString = withNested("part integer, n long, day timestamp_ntz, added long").String()
+	commit = table.NewCommit(table.Cached())
+	commit.SetMetadata(metadata)
+	expect.NoError(t, commit.Do(t.Context()).Err)
+	return Lake{Bucket: lake}
+}
+
+func TestSmallLimitOverPartitionsWidenedColumnsAndStructs(t *testing.T) {
+	t.Parallel()
+	lake := evolvedLake(t)
+	for _, rest := range []string{
+		"ORDER BY t.n", "ORDER BY t.n DESC", "ORDER BY day", "ORDER BY day DESC", "ORDER BY part DESC", "ORDER BY s.n", "ORDER BY member DESC",
+		"ORDER BY added NULLS FIRST, day", "WHERE part = 0 AND s.n % 2 = 0 ORDER BY day", "WHERE t.n % 1000 = 7 ORDER BY part",
+	} {
+		query := "SELECT *, s.n AS member FROM t " + rest
+		want := expect.Must(answer(lake, "SELECT * FROM ("+query+" LIMIT 100000) q LIMIT 15", Options{}))
+		for _, parallel := range []int{1, 8} {
+			got := expect.Must(answer(lake, query+" LIMIT 15", Options{Parallel: parallel}))
+			expect.Equal(t, strings.Join(got, ";"), strings.Join(want, ";"), rest, parallel)
+		}
+	}
 }

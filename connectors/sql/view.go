@@ -121,7 +121,7 @@ func (v *View) flowOf(n *node, upperBounds map[int]int64) flow {
 	}
 	var inputs []flow
 	for _, input := range n.in {
-		inputs = append(inputs, v.flowOf(input, upperBoundsBelow(n, upperBounds)))
+		inputs = append(inputs, v.flowOf(input, v.upperBoundsBelow(n, upperBounds)))
 	}
 
 	switch {
@@ -213,7 +213,7 @@ func (v *View) Key() (columns []int, ok bool) {
 	n, cols := v.root, slices.Clone(v.result)
 	for ; n.op == opMap || n.op == opFilter || n.op == opSort; n = n.in[0] {
 		for i, c := range cols {
-			cols[i] = copiedFrom(n, c)
+			cols[i] = v.copiedFrom(n, c)
 		}
 	}
 
@@ -227,16 +227,16 @@ func (v *View) Key() (columns []int, ok bool) {
 }
 
 // copiedFrom returns the column of its input that a map copies to a column, or else that column.
-func copiedFrom(n *node, col int) int {
-	if i := slices.Index(n.out, col); n.op == opMap && i >= 0 && isWholeColumn(n.exprs[i]) {
+func (q *Query) copiedFrom(n *node, col int) int {
+	if i := slices.Index(n.out, col); n.op == opMap && i >= 0 && q.isWholeColumn(n.exprs[i]) {
 		return n.exprs[i].Col
 	}
 	return col
 }
 
 // isWholeColumn reports whether an expression is a column and not a member of one.
-func isWholeColumn(e *expr.Expr) bool {
-	return e.Op == expr.Column && e.Const == nil && e.ID == expr.ColumnOf(e.Col, e.Path, e.Type).ID
+func (q *Query) isWholeColumn(e *expr.Expr) bool {
+	return e.Const == nil && q.plain(e) && e.ID == expr.ColumnOf(e.Col, e.Path, e.Type).ID
 }
 
 // Uses reports whether the result depends on a column of the table with a path.

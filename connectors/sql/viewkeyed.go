@@ -77,12 +77,12 @@ func (v *View) keyedFlow(n *node, in []flow, tops map[int]int64) flow {
 }
 
 // upperBoundsBelow returns the columns of a node's input that matter only up to some number, as r does under WHERE r <= 3.
-func upperBoundsBelow(n *node, tops map[int]int64) map[int]int64 {
+func (v *View) upperBoundsBelow(n *node, tops map[int]int64) map[int]int64 {
 	out := map[int]int64{}
 	switch n.op {
 	case opMap:
 		for c, top := range tops {
-			out[copiedFrom(n, c)] = top
+			out[v.copiedFrom(n, c)] = top
 		}
 	case opFilter:
 		maps.Copy(out, tops)
@@ -91,7 +91,7 @@ func upperBoundsBelow(n *node, tops map[int]int64) map[int]int64 {
 				if c.Const != nil || !slices.Contains(ops, c.Op) {
 					continue
 				}
-				if x, y := c.Args[i], c.Args[1-i]; isWholeColumn(x) && y.Const != nil && y.Type.Kind == schema.Long && !y.Const.IsNull(0) {
+				if x, y := c.Args[i], c.Args[1-i]; v.isWholeColumn(x) && y.Const != nil && y.Type.Kind == schema.Long && !y.Const.IsNull(0) {
 					out[x.Col] = y.Const.Ints[0]
 				}
 			}

@@ -50,7 +50,7 @@ func (t *scanned) checkCommit(c delta.CommitEntry) error {
 		return fmt.Errorf("%w: %w", ErrMoved, err)
 	}
 	if t.dependencies(c.Metadata, sc) != t.dependencies(t.snap.Metadata, t.snap.Schema()) {
-		return fmt.Errorf("%w: version %d changes columns or properties that the query depends on", ErrMoved, c.Version)
+		return fmt.Errorf("%w: version %d is an erasure, or changes columns or properties that the query depends on", ErrMoved, c.Version)
 	}
 	return nil
 }

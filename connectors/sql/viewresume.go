@@ -9,7 +9,9 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql/agg"
+	"sluice.io/sluice/connectors/sql/expr"
 	"sluice.io/sluice/connectors/sql/vec"
 	"sluice.io/sluice/internal/effort"
 )
@@ -46,7 +48,7 @@ func (q *Query) resumableAggregate() (found *node, obstacle string) {
 			hides = "HAVING or another condition hides groups, which a checkpoint would reveal"
 		default:
 			for i, c := range shown {
-				shown[i] = copiedFrom(n, c)
+				shown[i] = q.copiedFrom(n, c)
 			}
 		}
 	}
@@ -71,7 +73,42 @@ func (q *Query) resumableAggregate() (found *node, obstacle string) {
 		}
 	}
 
+	if q.hidesAggregate(found) {
+		return nil, "it uses an aggregate only in CASE, a condition or an order, and a checkpoint would reveal its values"
+	}
 	return found, ""
+}
+
+// hidesAggregate reports whether some aggregate of a node does not reach the result, or only through an expression with a condition.
+func (q *Query) hidesAggregate(groups *node) bool {
+	shown := slices.Clone(q.result)
+	for n := q.root; n != groups; n = n.in[0] {
+		for i, column := range n.out {
+			switch {
+			case !slices.Contains(shown, column):
+			case n.op == opMap:
+				shown = appendShown(shown, n.exprs[i])
+			case n.op == opWindow && len(n.order) > 0: // A running total shows what each group adds, but a grand total does not.
+				if a := n.funcs[i].agg; a != nil && a.arg != nil && a.filter == nil {
+					shown = appendShown(shown, a.arg)
+				}
+			}
+		}
+	}
+
+	return slices.ContainsFunc(groups.out[len(groups.keys):], func(column int) bool { return !slices.Contains(shown, column) })
+}
+
+// appendShown appends the columns of an expression, unless it contains a condition, as CASE does.
+func appendShown(shown []int, e *expr.Expr) []int {
+	if hasCondition(e) && e.Op != expr.Column {
+		return shown
+	}
+	return append(shown, columnsOf(e).list()...)
+}
+
+func hasCondition(e *expr.Expr) bool {
+	return e.Const == nil && (e.Type.Kind == schema.Boolean || slices.ContainsFunc(e.Args, hasCondition))
 }
 
 // WhyNotResumable returns a clause about the part of the query that prevents Save and Resume, or "" if there is none.
@@ -156,7 +193,7 @@ func (r *rowReader) numbers(dst []int64) []int64 {
 func (v *View) Resume(ctx context.Context, state []byte) error {
 	r := rowReader(state)
 	if v.WhyNotResumable() != "" || r.text() != v.fingerprint() {
-		return fmt.Errorf("%w: the query, or columns or properties that it depends on, have changed", ErrMoved)
+		return fmt.Errorf("%w: it has had an erasure, or the query or the columns that it uses have changed", ErrMoved)
 	}
 
 	saved, err := v.scan.n.table.snap.Advance(ctx, r.number())
