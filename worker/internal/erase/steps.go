@@ -425,6 +425,11 @@ func (j *job) cleanGold(ctx context.Context, t *delta.Table, c *Cleaned) error {
 		wanted[path] = min(j.receipt.firstVersion(path), source.Cached().Version)
 	}
 
+	reflects := func() (bool, error) { return j.goldReflects(ctx, writer, t, wanted) }
+	if _, err := reflects(); err != nil { // A task that keeps failing is not restarted by each attempt.
+		return err
+	}
+
 	// A new run computes all rows, and so notices the erasure in bronze, too, which does not count as a change.
 	if err := gold.DiscardCheckpoint(ctx, t); err != nil {
 		return err
@@ -433,20 +438,7 @@ func (j *job) cleanGold(ctx context.Context, t *delta.Table, c *Cleaned) error {
 		return err
 	}
 
-	err := j.await(ctx, writer, t, func() (bool, error) {
-		s, err := t.Snapshot(ctx)
-		if err != nil {
-			return false, err
-		}
-		for path, version := range gold.Sources(s) {
-			if version < wanted[path] {
-				return false, nil
-			}
-		}
-
-		return true, nil
-	})
-	if err != nil {
+	if err := j.await(ctx, writer, t, reflects); err != nil {
 		return err
 	}
 
@@ -455,6 +447,26 @@ func (j *job) cleanGold(ctx context.Context, t *delta.Table, c *Cleaned) error {
 		return err
 	}
 	return j.dropHistory(ctx, t, c)
+}
+
+// goldReflects reports whether a gold table has reached some versions of its sources. If not, and its task is stalled, it returns blocked.
+func (j *job) goldReflects(ctx context.Context, writer string, t *delta.Table, wanted map[string]int64) (bool, error) {
+	s, err := t.Snapshot(ctx)
+	if err != nil {
+		return false, err
+	}
+
+	isBehind := false
+	for path, version := range gold.Sources(s) {
+		isBehind = isBehind || version < wanted[path]
+	}
+
+	task, _ := j.runOf(ownership.TaskID{Connector: writer, Kind: ownership.TableTask, Table: t.Path()})
+	if isBehind && task.Health() == ownership.HealthStalled {
+		return false, blocked{fmt.Sprintf("%s must be updated too, but its task is stalled", t.Path()),
+			notice.Command("sluice", "connector", "status", writer)}
+	}
+	return !isBehind, nil
 }
 
 // checkWriter returns errNoWriter unless a connector writes a table, and blocked if its task does not run.

@@ -102,6 +102,25 @@ func TestErasureWaitsForAFailedGoldTask(t *testing.T) {
 	})
 }
 
+func TestErasureReportsAStalledGoldTask(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ids := w.smallLake()
+		w.withTask("names/t/gold/names", func(task *task) {
+			task.Trace = ownership.TraceStalled + "gold.query can't be computed"
+			task.idle = true
+		})
+		id := w.request("silver/db", "id=7")
+		w.wantWaiting(id, "its task is stalled", "sluice connector status names")
+
+		w.withTask("names/t/gold/names", func(task *task) {
+			task.Trace = ""
+			task.idle = false
+		})
+		w.wantDoneSoon(id)
+		w.wantSmallLakeErased(ids)
+	})
+}
+
 func TestGoldConnectorWithoutTasksIsAwaited(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.smallLake()
