@@ -100,6 +100,7 @@ func TestADoubtfulCheckpointIsDeletedAndNotUsed(t *testing.T) {
 		"query":        func(_ *shop, k *Keeper) { k.Query = strings.Replace(k.Query, "100", "3", 1) },
 		"no aggregate": func(_ *shop, k *Keeper) { k.Query = inFull("SELECT id FROM o") },
 		"dialect":      func(_ *shop, k *Keeper) { k.Dialect = sql.Postgres },
+		"upgrading":    func(_ *shop, k *Keeper) { k.Upgrading = func() bool { return true } },
 		"gold erased":  func(_ *shop, k *Keeper) { setProperty(k.table, delta.PropHistoryDropped, "now") },
 		"erased":       func(s *shop, _ *Keeper) { setProperty(s.o.tab, delta.PropHistoryDropped, "now") },
 		"masked":       func(s *shop, _ *Keeper) { setProperty(s.o.tab, lakenames.PropSalt, "new") },
@@ -250,6 +251,7 @@ func TestExplainSaysWhatPreventsResuming(t *testing.T) {
 		sumsQuery + " HAVING count(*) > 1":                                    "HAVING",
 		sumsQuery + " ORDER BY n LIMIT 1":                                     "LIMIT",
 		"SELECT length(status), count(*) FROM o GROUP BY status":              "every expression of GROUP BY",
+		"SELECT CASE WHEN count(*) >= 5 THEN sum(total) END AS total FROM o":  "CASE",
 		"SELECT max(id) FROM o":                                               "because max",
 		"SELECT median(id) FROM o":                                            "percentile",
 		"SELECT count(DISTINCT id) FROM o":                                    "count(DISTINCT",
@@ -261,7 +263,9 @@ func TestExplainSaysWhatPreventsResuming(t *testing.T) {
 	} {
 		s := newShop(t)
 		expect.Contains(t, expect.Must(Explain(t.Context(), s.lake, inFull(query), nil))[1], want, query)
-		step(t, restarted(t, s.keep(query)))
+		if result := step(t, restarted(t, s.keep(query))); want != "It resumes" {
+			expect.Contains(t, result.Why, want, query)
+		}
 		expect.Equal(t, s.saved() != nil, want == "It resumes", query)
 	}
 }

@@ -1,6 +1,7 @@
 package gold
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -77,6 +78,8 @@ type Options struct {
 	Properties map[string]string
 	// Published reports whether the table is published in an Iceberg catalog. From then on, its files get field IDs; nil: it is not.
 	Published func(context.Context) bool
+	// Upgrading reports whether the cluster has a node of a release without checkpoints; nil: it has none.
+	Upgrading func() bool
 	// States chooses the versions of the sources that show whole transactions; nil: each step reads the newest versions.
 	States *sql.States
 	Logger *slog.Logger
@@ -289,7 +292,7 @@ func (k *Keeper) step(ctx context.Context, sourceVersions versions) (Result, err
 		return k.flushIfDue(ctx)
 	}
 
-	why := "it has no state in memory, as after a restart, and no usable checkpoint"
+	why := ""
 	if k.follower != nil {
 		result, err := k.applyChanges(ctx, sourceVersions != nil)
 		switch {
@@ -321,11 +324,11 @@ func (k *Keeper) step(ctx context.Context, sourceVersions versions) (Result, err
 		if errors.Is(err, ErrQuery) { // A column of the query may have been excluded.
 			k.deleteCheckpoint(ctx)
 		}
-		return Result{Version: -1, Anew: errors.Is(err, ErrQuery) || errors.Is(err, ErrRows), Why: why}, err
+		return Result{Version: -1, Anew: errors.Is(err, ErrQuery) || errors.Is(err, ErrRows), Why: cmp.Or(why, noState)}, err
 	}
 
 	result.Anew = !result.Resumed
-	result.Why = why
+	result.Why = cmp.Or(why, k.whyNotResumed())
 	return result, k.maintain(ctx)
 }
 

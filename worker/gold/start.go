@@ -74,6 +74,16 @@ func (k *Keeper) resumeOrCompute(ctx context.Context, base *delta.Snapshot) (Res
 	return k.firstCommit(ctx)
 }
 
+const noState = "it has no state in memory, as after a restart or an erasure"
+
+// whyNotResumed explains a start that has computed all rows.
+func (k *Keeper) whyNotResumed() string {
+	if k.follower != nil && !k.follower.isResumable {
+		return noState + ", and cannot resume, because " + k.follower.view.WhyNotResumable()
+	}
+	return noState + ", and no usable checkpoint"
+}
+
 func (k *Keeper) memory() int64 {
 	if bytes := k.Memory(); bytes > 0 {
 		return bytes
