@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -192,6 +193,29 @@ func TestGoldObeysItsCostLimit(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFailingGoldQueryIsNotComputedForEachChange(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const source = ` FROM silver."` + topic + `"`
+		failsOnMoreRows := "SELECT id" + source + " UNION ALL SELECT CAST(12 * count(*) AS tinyint)" + source
+		n := startGoldNode(t, true, map[string]string{"gold.query": failsOnMoreRows})
+
+		attempts := 0
+		for i := 1; i <= 15; i++ {
+			n.lake.TakeRequests()
+			appendFiles(t, n.shared, i, i)
+			pass(4 * time.Second)
+			if slices.ContainsFunc(n.lake.TakeRequests(), readsRows) {
+				attempts++
+			}
+		}
+
+		if trace := n.c.status(n.id).Trace; attempts < 3 || attempts > 8 || !strings.Contains(trace, "tries again") {
+			t.Errorf("the query was tried after %d of 15 changes, and has the trace %q", attempts, trace)
+		}
+	})
 }
 
 func TestNewGoldTableExplainsItsRateAndFollowsSoonWhenIdle(t *testing.T) {

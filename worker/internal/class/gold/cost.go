@@ -1,6 +1,7 @@
 package gold
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -52,6 +53,26 @@ func (l *costLimit) price(writes int64) time.Duration {
 
 // poll returns the least time between two checks for changes that no commit on this node has announced. These reads cost money too.
 func (l *costLimit) poll() time.Duration { return min(l.price(1), longestPoll) }
+
+// notes warns of a limit that delays the table for long, as when it was meant as dollars. A commit takes at least two writes.
+func (l *costLimit) notes() []config.Problem {
+	pause := min(l.price(2), l.ceiling).Round(time.Second)
+	if pause < time.Minute {
+		return nil
+	}
+
+	text := fmt.Sprintf("The limit counts writes a day. With %d, the table waits at least %v between commits, also before it hides "+
+		"newly masked values. To update it at once, run `sluice table rebuild` on it.", l.writesADay, pause)
+	return []config.Problem{{Key: "commit.cost.limit", Reason: text, Note: true}}
+}
+
+// retryPause returns the least time between two computations of a query that fails. They write little, but read all rows.
+func (l *costLimit) retryPause() time.Duration {
+	if l.writesADay == 0 {
+		return 0
+	}
+	return defaultCeiling
+}
 
 // charge takes the count of all writes after a step, and returns when the next step may begin. The start of a run is free.
 func (l *costLimit) charge(began time.Time, written int64, r gold.Result) time.Time {

@@ -129,7 +129,7 @@ func (g connector) Check(ctx context.Context, n class.Node) []config.Problem {
 	for _, text := range sentences {
 		notes = append(notes, config.Problem{Key: "gold.query", Reason: text, Note: true})
 	}
-	return notes
+	return append(notes, newCostLimit(g.Gold).notes()...)
 }
 
 // Offsets implements class.OffsetReader. They are the versions of its sources that the table reflects.

@@ -26,6 +26,9 @@ import (
 // restFactor is how many times as long as it has worked a table waits if it has to compute all rows again and again.
 const restFactor = 4
 
+// checkpointVersion is the version of commands of the nodes that discard a table's checkpoint when they rebuild it.
+const checkpointVersion = 14
+
 // Run implements class.Connector.
 func (g connector) Run(ctx context.Context, t *class.Task) error {
 	lake, err := t.Host.Lake(ctx, g.LakeURL)
@@ -48,6 +51,7 @@ func (g connector) Run(ctx context.Context, t *class.Task) error {
 		NewDialect: g.NodeDialect,
 		States:     g.states(t, lake),
 		Properties: g.TableProperties(),
+		Upgrading:  func() bool { return !class.IsKnownByAll(t.Cluster, checkpointVersion) },
 		Published:  func(ctx context.Context) bool { return t.Published != nil && t.Published(ctx, lake, false) },
 	}
 	if t.DataDir != "" {
@@ -136,6 +140,10 @@ func (r *run) step(ctx context.Context, began time.Time) (gold.Result, error) {
 			r.restUntil = time.Now().Add(restFactor * r.work.busyTime())
 		}
 		r.wasAnew = result.Anew
+	}
+
+	if err != nil && result.Anew {
+		r.due = later(r.due, began.Add(r.limit.retryPause()))
 	}
 
 	if err == nil {
