@@ -56,9 +56,15 @@ func (t TaskStatus) MayRun() bool {
 	return t.Node != "" && t.State != Paused
 }
 
+// TraceQueryFails ends the trace of a gold table whose query cannot be computed.
+const TraceQueryFails = "; the task tries again when a source table or gold.query changes"
+
 // KeepsFailing reports whether the task's owner keeps trying it without success. A task that has failed for good is not tried any more, and
-// one that is delayed because its nodes have died is not being tried yet.
+// one that is delayed because its nodes have died is not being tried yet. A failing query waits for a change of its input.
 func (t TaskStatus) KeepsFailing() bool {
+	if strings.Contains(t.Trace, TraceQueryFails) {
+		return false
+	}
 	return t.MayRun() && t.Health() >= HealthStalled && t.Deaths.Count < DeathsBeforeDelay
 }
 

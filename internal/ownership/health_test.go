@@ -65,3 +65,13 @@ func TestEachFaultMakesANodeUnfit(t *testing.T) {
 		expect.Equal(t, f.Fit(), false, f)
 	}
 }
+
+func TestAFailingQueryIsNoReasonToTryAnotherNode(t *testing.T) {
+	t.Parallel()
+	for cause, want := range map[string]bool{"no answer": true, "division by zero" + TraceQueryFails: false} {
+		status := TaskStatus{Node: "n1", State: Running, Trace: TraceStalled + cause}
+		if status.KeepsFailing() != want || status.Health() != HealthStalled {
+			t.Errorf("%s: KeepsFailing is %t, and the health is %v", cause, status.KeepsFailing(), status.Health())
+		}
+	}
+}

@@ -183,7 +183,7 @@ func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, gold.ErrQuery):
-			t.Status.Fail(redact.Text(err) + "; the task tries again when a source table or gold.query changes")
+			t.Status.Fail(redact.Text(err) + ownership.TraceQueryFails)
 		case errors.Is(err, gold.ErrRows):
 			return commit.Permanent(fmt.Errorf("%w; to continue, restart the connector or change gold.query", err))
 		case errors.Is(err, gold.ErrForeign):
