@@ -41,7 +41,7 @@ func (d *DeadLetters) advise(ctx context.Context, c ownership.Connector, groups 
 		if _, isAdvised := advice[g.Topic]; isAdvised || len(advice) == maxAdvised {
 			continue
 		}
-		if g.State == letter.Open && letter.IsPlain(g.Reason) && cfg.Reads(g.Topic) && cfg.For(g.Topic).SilverEnabled {
+		if g.State == letter.Open && cfg.Reads(g.Topic) && needsAdvice(cfg.For(g.Topic), g.Reason) {
 			advice[g.Topic] = d.adviseOnPlainRecords(ctx, cfg.For(g.Topic), g.Topic)
 		}
 	}
@@ -49,9 +49,23 @@ func (d *DeadLetters) advise(ctx context.Context, c ownership.Connector, groups 
 	return advice
 }
 
+// needsAdvice reports whether letters with a reason are plain records. Those that a retry may have refused under the chosen format keep the
+// general advice, since another retry alone would not help them.
+func needsAdvice(cfg *config.Sink, reason string) bool {
+	cause, wasRetried := strings.CutPrefix(reason, letters.AtLastRetry)
+	if wasRetried && isFormatChosen(cfg) {
+		return false
+	}
+	return cfg.SilverEnabled && letter.IsPlain(cause)
+}
+
+func isFormatChosen(cfg *config.Sink) bool {
+	return cfg.Format != cdc.AutoName || dryrun.ChoosesKey(cfg)
+}
+
 func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink, topic string) letter.Advice {
 	list := notice.Command("sluice", "connector", "letters", cfg.Name, "--topic", topic)
-	if cfg.Format != cdc.AutoName || dryrun.ChoosesKey(cfg) {
+	if isFormatChosen(cfg) {
 		return letter.Advice{Text: "The configuration has changed since they failed, so retry them.", Repair: list + " --retry"}
 	}
 

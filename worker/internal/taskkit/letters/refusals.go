@@ -8,6 +8,9 @@ import (
 	"sluice.io/sluice/worker/commit"
 )
 
+// AtLastRetry begins the reason of letters that a retry has refused.
+const AtLastRetry = "at the last retry: "
+
 // A stored letter keeps the reason of its first failure. If a retry fails for another one, the operator has corrected the first, so reports
 // show the new reason. That is kept in the State, which no erasure edits, and so must not quote the record.
 
@@ -59,7 +62,7 @@ func splitByLastReason(groups []*group, reasons map[string]Set) []*group {
 			}
 
 			g.records = g.records.Without(records)
-			added = append(added, &group{cause: g.cause, reason: "at the last retry: " + reason, records: records})
+			added = append(added, &group{cause: g.cause, reason: AtLastRetry + reason, records: records})
 		}
 	}
 
