@@ -143,7 +143,7 @@ func (b leasedLake) Create(ctx context.Context, key string) (io.WriteCloser, err
 
 // Delete implements store.Bucket.
 func (b leasedLake) Delete(ctx context.Context, key string) error {
-	checksum := strings.HasSuffix(key, ".crc")                     // each checkpoint deletes Hadoop's checksum of the hint that it has replaced
+	checksum := strings.HasSuffix(key, ".crc")                     // a Delta checkpoint deletes Hadoop's checksum of the former hint
 	groups := strings.HasSuffix(key, "/"+lakenames.GoldCheckpoint) // it may contain erased values, and losing it costs only time
 	if !checksum && !groups && !b.lease.HoldsLease() {
 		return lease.ErrMissing

@@ -182,8 +182,8 @@ func Unchecked(names []string) []config.Problem {
 	return []config.Problem{warning(restapi.EffectUnchecked, text)}
 }
 
-func warning(kind, text string) config.Problem {
-	return config.Problem{Note: true, Kind: kind, Reason: text}
+func warning(effect, text string) config.Problem {
+	return config.Problem{Note: true, Kind: effect, Reason: text}
 }
 
 // shortened keeps up to maxTables different problems of each kind, so that one kind cannot crowd out another.
