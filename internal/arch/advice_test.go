@@ -39,6 +39,7 @@ var fitsAnyway = map[string][]string{
 	"it means the snapshots of Iceberg":     {"internal/iceberg/", "node/publish.go"},
 	"the users of these constants must ask": {"watch/changed.go constants", "lifecycle/events.go constants"},
 	"a sink checks no appended table":       {"sink/dbcheck/"},
+	"it names Kafka as the alternative":     {"rebuild/retention.go reportRetention", "lifecycle/notices.go notice"},
 }
 
 // mentions reports whether some code has a name or a string that matches.
