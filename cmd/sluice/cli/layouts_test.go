@@ -63,6 +63,7 @@ func (l *laidOut) create(settings string) {
 	l.awaitClicks(3, 2)
 	l.awaitRows(l.views, 1)
 	l.until("connector offsets get shop", `clicks +0 +3\nclicks +1 +2\n`)
+	l.until("connector offsets get shop", `views +2 +1\n`)
 	l.run(0, "connector columns shop", `clicks +n `, `views +page `)
 }
 
