@@ -16,7 +16,9 @@ func TestTaskThatKillsItsNodesIsDelayed(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
-			c, w := wideCluster(t, size, 2, 1, 10, map[string]string{"commit.interval.ms": "200"})
+
+			// A version limit is committed a moment after the first rows. If that came after the restart, both tables would be deadly.
+			c, w := wideCluster(t, size, 2, 1, 10, map[string]string{"commit.interval.ms": "200", "versions.max": "0"})
 			feeds := w.feeds()
 			c.nodes[0].caughtUp(t, "shop", w.ends, feeds, time.Minute)
 			restart := func(env ...string) {
