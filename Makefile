@@ -80,7 +80,7 @@ LIST_TARGETS = awk 'BEGIN {FS = ":.*\#\# "} /^\#\#@/ {printf "\n%s\n", substr($$
 
 .PHONY: build
 build: ## Build bin/sluice
-	@echo 'Building bin/sluice. The first time, downloading and compiling take about six minutes on two cores.'
+	@echo 'Building bin/sluice. The first time, downloading and compiling take about seven minutes on two cores.'
 	@$(BUILD) -o bin/sluice ./cmd/sluice
 
 .PHONY: run
@@ -120,7 +120,7 @@ docs: ## Build the manual's site in dist/site, and check its links (installs mdB
 # The end-to-end tests build the binary in a subprocess, which Go's test cache cannot see. That is why they need -count=1.
 .PHONY: test
 test: ## Take every feature through a story, and a cluster through a kill (needs only Go)
-	@echo 'Testing $(words $(FIRST_PACKAGES)) packages, and then a cluster. After make run, this takes about six minutes on two cores.'
+	@echo 'Testing $(words $(FIRST_PACKAGES)) packages, and then a cluster. After make run, this takes about five minutes on two cores.'
 	@$(SHORT_TESTS) $(FIRST_PACKAGES)
 	@SLUICE_CLUSTER_KILLS=1 $(TEST) -count=1 -run $(call any_of,TestClusterKill) $(TESTFLAGS) ./cmd/sluice/e2e
 
