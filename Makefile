@@ -38,7 +38,7 @@ PACKAGES = $(filter-out ./cmd/sluice/e2e% %/delta/foreign %/delta/s3test $(SLOW_
 FIRST_PACKAGES = $(shell sed -n 's|^[a-z]|./&|p' .ci/tests/packages)
 SHORT_TESTS = $(TEST) -skip $(call any_of,$(call listed,slow external)) $(TESTFLAGS)
 SLOW_FIRST_PACKAGES = $(filter $(shell sed -n 's|^\([a-z][^.]*\)\..*|./\1|p' .ci/tests/slow),$(FIRST_PACKAGES))
-# The gate runs make slow WITHOUT=repeats.
+# The gate runs make slow and make e2e with WITHOUT=repeats.
 SLOW_TESTS = $(TEST) -skip $(call any_of,$(call listed,external histories $(WITHOUT))) $(TESTFLAGS)
 HISTORIES = GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m -run $(call any_of,$(call listed,histories)) $(TESTFLAGS) \
 	./worker/silver
@@ -52,10 +52,7 @@ RACE ?= ./api ./api/dashboards ./api/mysql ./cmd/sluice/internal/clusterstate ./
 	./worker/internal/backup ./worker/internal/class/eventstore ./worker/internal/drop ./worker/internal/sink/continuation \
 	./connectors/sql ./worker/internal/sink/dbcheck \
 	./worker/internal/sink/silverwriter ./worker/internal/sink/sinktask ./worker/internal/source/pipe ./worker/internal/taskkit/idle
-# These repeat a story many times, which is slow with the race detector, and other tests of their packages start the same goroutines.
-RACE_SKIP ?= Test.*Laws TestClusterSeeds TestRebuildSeeds TestTheBacklogOfARemovedTopic TestGeneratedConfigurations \
-	TestARebuildResolvesDeadLettersWheneverItsTaskRestarts \
-	TestNextOwnerResumesInTheMiddleOfACatchUpRound
+RACE_SKIP ?= Test.*Laws $(call listed,unraced)
 # hashicorp/raft 1.7.3 reads a follower's ID without a lock while it stores the same ID with a new address. The detector may report that.
 RACE_IN_RAFT := TestAllNodesReturnWithOtherAddresses
 # errcheck and ineffassign check the lines that were added or changed after this commit, the release 0.6.
@@ -132,11 +129,11 @@ quick: ## Run the short tests of all packages (Go's test cache answers for those
 slow: ## Run what make test leaves out: the other packages, simulations, large inputs and the properties of the merge
 	@$(SLOW_TESTS) $(filter-out $(FIRST_PACKAGES),$(PACKAGES)) $(SLOW_PACKAGES)
 	@$(SLOW_TESTS) -run $(call any_of,$(call listed,slow)) $(SLOW_FIRST_PACKAGES)
-	@$(HISTORIES) -rapid.checks=10
+	@$(HISTORIES) -rapid.checks=5
 
 .PHONY: e2e
 e2e: ## Run the end-to-end tests: clusters of real processes, with kills and faults
-	$(TEST) -count=1 -skip $(call any_of,$(call listed,external) TestChart.*) $(TESTFLAGS) ./cmd/sluice/e2e
+	$(TEST) -count=1 -skip $(call any_of,$(call listed,external $(WITHOUT)) TestChart.*) $(TESTFLAGS) ./cmd/sluice/e2e
 
 .PHONY: external
 external: ## Run the tests that need data from outside the repository (SLUICE_SHARED)

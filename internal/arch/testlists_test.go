@@ -21,7 +21,7 @@ func TestListsSelectOnlyTheirTests(t *testing.T) {
 		}
 	}
 
-	for _, list := range []string{"slow", "histories", "external", "repeats", "full"} {
+	for _, list := range []string{"slow", "histories", "external", "repeats", "unraced", "full"} {
 		text, err := os.ReadFile(filepath.Join(root(t), ".ci", "tests", list))
 		if err != nil {
 			t.Fatal(err)

@@ -24,10 +24,10 @@ import (
 // mustPass lists the streams whose tables must all match the database. The others are replayed and reported.
 var mustPass = []string{"pg-types", "pg-restart", "maria-types", "pg-toast", "pg-evolve", "maria-orders", "pg-avro"}
 
-// TestStreams replays streams captured from real Debezium connectors through `sluice serve`. It compares silver with
-// the final rows of the databases, and bronze with the records, offset by offset. The broker is kfake, or a real Apache
-// Kafka if SLUICE_KAFKA_LIBS names its jars.
-func TestStreams(t *testing.T) {
+// TestStreamsReachOtherEngines replays streams captured from real Debezium connectors through `sluice serve`. It compares silver
+// with the final rows of the databases, and bronze with the records, offset by offset. The broker is kfake, or a real Apache Kafka if
+// SLUICE_KAFKA_LIBS names its jars.
+func TestStreamsReachOtherEngines(t *testing.T) {
 	var client *kgo.Client
 	var servers string
 

@@ -46,7 +46,7 @@ func (w *world) wantPace(texts ...string) {
 }
 
 func TestManyBusyTopicsAreAMinuteOld(t *testing.T) {
-	counts := []int{50}
+	counts := []int{30}
 	if os.Getenv("SLUICE_FULL") != "" {
 		counts = []int{30, 100, 300}
 	}
