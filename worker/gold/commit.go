@@ -49,7 +49,8 @@ func (k *Keeper) commit(ctx context.Context, next []*delta.Snapshot, first bool)
 
 	result := Result{Version: -1, Added: d.added, Deleted: d.deleted, Rows: f.rows}
 	described := k.describe(c, f.snap, f.query.Schema(), sourceVersions)
-	if !described && result.Added+result.Deleted == 0 && len(dropped) == 0 {
+	isRebuilt := addRebuilds(c, next, described)
+	if !described && !isRebuilt && result.Added+result.Deleted == 0 && len(dropped) == 0 {
 		delete(f.files, d.file)
 		k.reflectedVersions = sourceVersions
 		return result, nil // the versions are written down with the next change, or by idle

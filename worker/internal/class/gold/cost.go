@@ -1,11 +1,13 @@
 package gold
 
 import (
+	"context"
 	"fmt"
 	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/pacing"
@@ -16,6 +18,8 @@ const (
 	defaultCeiling = 14 * time.Second
 	// longestPoll is the longest time for which a limit lets an idle table go without reading the logs of its sources.
 	longestPoll = 3 * time.Second
+	// pollTimeout limits a check of the sources during a pause.
+	pollTimeout = time.Minute
 	// maxDebt is the number of longest pauses over which a burst of writes is paid off. The rest is forgiven.
 	maxDebt = 4
 )
@@ -61,9 +65,9 @@ func (l *costLimit) notes() []config.Problem {
 		return nil
 	}
 
-	text := fmt.Sprintf("The limit counts writes a day. With %d, the table waits at least %v between commits, also before it hides "+
-		"newly masked values. To update it at once, run `sluice table rebuild` on it.", l.writesADay, pause)
-	return []config.Problem{{Key: "commit.cost.limit", Reason: text, Note: true}}
+	text := fmt.Sprintf("commit.cost.limit counts writes a day. With %d, the table waits at least %v between commits. "+
+		"To update it at once, run `sluice table rebuild` on it.", l.writesADay, pause)
+	return []config.Problem{{Reason: text, Note: true}}
 }
 
 // retryPause returns the least time between two computations of a query that fails. They write little, but read all rows.
@@ -89,6 +93,24 @@ func (l *costLimit) charge(began time.Time, written int64, r gold.Result) time.T
 		l.lastPause.Store(int64(pause))
 	}
 	return began.Add(pause)
+}
+
+// awaitLimit waits until the cost limit allows the next step, or a source has been rebuilt, which may have hidden values. It returns false
+// if ctx ends first.
+func (r *run) awaitLimit(ctx context.Context) bool {
+	for time.Until(r.limitedUntil) > longestPoll && delay.Sleep(ctx, longestPoll) {
+		polling, cancel := context.WithTimeout(ctx, pollTimeout)
+		isOwed := r.keeper.OwesRebuild(polling)
+		cancel()
+
+		if isOwed {
+			r.limitedUntil = time.Now()
+			r.work.rest(r.limitedUntil, false)
+			r.work.watch.Resume()
+		}
+	}
+
+	return delay.Sleep(ctx, time.Until(r.limitedUntil))
 }
 
 // owesErasure reports whether a source has had an erasure that the table has not recorded. An erasure restarts the task, which ends the

@@ -106,10 +106,11 @@ type run struct {
 	every   time.Duration
 	shown   atomic.Pointer[delta.Snapshot]
 
-	// The next step begins neither before due, which follows from the properties, nor before restUntil.
+	// The next step begins neither before due, which follows from the interval, nor before restUntil.
 	due, restUntil time.Time
-	wasAnew        bool   // The last step that did anything has computed all rows.
-	why            string // as it was last logged
+	limitedUntil   time.Time // the end of the pause for the cost limit
+	wasAnew        bool      // The last step that did anything has computed all rows.
+	why            string    // as it was last logged
 }
 
 // measure sets the figures of the task. Other goroutines call it.
@@ -149,7 +150,7 @@ func (r *run) step(ctx context.Context, began time.Time) (gold.Result, error) {
 	if err == nil {
 		paid := r.limit.charge(began, r.bill().Writes, result)
 		if paid.After(later(r.due, time.Now())) && !owesErasure(r.keeper) {
-			r.due = paid
+			r.limitedUntil = paid
 			watch.Explain(watchdog.CostLimit, paid)
 		}
 	}
@@ -175,7 +176,8 @@ func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
 	for pause := every; ; {
 		began := time.Now()
 		result, err := r.step(ctx, began)
-		due := later(r.due, r.restUntil)
+		earliest := later(r.due, r.restUntil)
+		due := later(earliest, r.limitedUntil)
 		r.noteFailure(t, k, err)
 		reportPositions(watchdog.From(ctx), k, err, later(due, m.currentAt()))
 
@@ -213,8 +215,8 @@ func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
 			pause = poll.next(k.Choice(), every)
 		}
 
-		r.work.rest(later(r.due, began.Add(pause)), err == nil && time.Now().Before(r.restUntil))
-		if !delay.Sleep(ctx, time.Until(due)) {
+		r.work.rest(later(later(r.due, r.limitedUntil), began.Add(pause)), err == nil && time.Now().Before(r.restUntil))
+		if !delay.Sleep(ctx, time.Until(earliest)) || !r.awaitLimit(ctx) {
 			return nil
 		}
 
