@@ -93,6 +93,18 @@ func (ob *Observer) examineDue(ctx context.Context, now time.Time) error {
 	return g.Wait()
 }
 
+// lakesDown reports for each lake whether all of a round's examinations have failed. If it hangs, the round has time for only a few tasks.
+func (ob *Observer) lakesDown(now time.Time) map[string]bool {
+	isDown := map[string]bool{}
+	for _, w := range ob.watches {
+		if w.stored.examined.Equal(now) {
+			allFailed, hasOthers := isDown[w.stage.Lake]
+			isDown[w.stage.Lake] = w.stored.err != nil && (allFailed || !hasOthers)
+		}
+	}
+	return isDown
+}
+
 // firstInput returns the first table that a stage reads, or for bronze its own.
 func firstInput(s *class.Stage) string {
 	if len(s.Tables) == 0 {

@@ -52,6 +52,7 @@ type Observer struct {
 	watches map[ownership.TaskID]*watch
 	plans   map[string]*plan // by connector
 	logged  map[loggedWait]time.Time
+	judged  time.Time // the time of the last round
 
 	mu       sync.Mutex
 	findings *findings // nil before the first round
@@ -128,8 +129,12 @@ func (ob *Observer) round(ctx context.Context) error {
 		return nil
 	}
 
+	gap := now.Sub(ob.judged)
+	ob.judged = now
+	isDown := ob.lakesDown(now)
 	for _, w := range ob.watches {
 		was := w.verdict
+		w.noteGrace(now, gap, ob.o.StallAfter, w.stage != nil && isDown[w.stage.Lake])
 		w.judge(now, ob.o.StallAfter)
 		if w.verdict.Stalled && !was.Stalled && w.status.Health() < ownership.HealthStalled {
 			ob.o.Logger.Error("a task is stalled", "task", w.status.ID.String(), "reason", w.verdict.Reason)

@@ -52,6 +52,9 @@ type watch struct {
 	verdict Verdict
 	failure failure
 
+	// grace is how much longer the Observer must see it stand still before it advises a restart.
+	grace time.Duration
+
 	// blockedAt is when its table was last seen to wait for an operator. After a move or a restart, the new run must find the cause again.
 	blockedAt time.Time
 
@@ -305,6 +308,20 @@ func (w *watch) overdue(now time.Time) time.Duration {
 	return min(overdue, now.Sub(w.due)) - w.slack
 }
 
+// minRoundsOfGrace is the least number of rounds that use up a task's grace.
+const minRoundsOfGrace = 3
+
+// noteGrace takes the time since the last round. Little of a long gap counts, since this node was then frozen or waited for the lake.
+func (w *watch) noteGrace(now time.Time, gap, limit time.Duration, isLakeDown bool) {
+	watched := min(gap, limit/minRoundsOfGrace)
+	w.grace = max(w.grace-watched, limit-max(w.overdue(now), 0), 0)
+	if isLakeDown || w.stored.err != nil {
+		w.grace = limit
+	}
+}
+
+const mayRecover = "the task is late, but may still catch up by itself, as after an outage of a node or of the lake"
+
 const missedTurns = "records are waiting, and the table has missed its commits; if its task was moved or restarted, " +
 	"`sluice cluster status` shows whether nodes are failing"
 
@@ -323,6 +340,8 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 	}
 
 	unknown := w.stage == nil || w.stored.err != nil || (w.stage.Kind == claim.Bronze && w.endsLost())
+	isSuspect := w.stored.confirmed || unknown || !w.running
+	hasOtherCause := w.status.Node == "" || w.silent || w.stored.err != nil
 	switch {
 	case w.stored.confirmed && w.running && w.status.Health() == ownership.HealthAttention:
 		w.verdict = Verdict{Since: w.since, Reason: "records are waiting"} // its trace says what for
@@ -330,6 +349,8 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 		w.verdict = Verdict{Since: w.since, Reason: "records are waiting"}
 	case w.stored.confirmed && w.running && w.awaitsTurn && !w.verdict.Stalled:
 		w.verdict = Verdict{Since: w.since, Reason: missedTurns}
+	case isSuspect && !hasOtherCause && w.grace > 0:
+		w.verdict = Verdict{Since: w.since, Reason: mayRecover}
 	case w.stored.confirmed:
 		w.verdict = Verdict{Stalled: true, Since: w.since, Reason: "records are waiting, but " + w.culprit()}
 	case unknown && w.silent:
