@@ -28,7 +28,8 @@ type health struct {
 
 func (s *Server) healthOf(g *lineage.Graph, st ownership.ConnectorStatus) health {
 	h, why := g.Health(st)
-	out := health{Health: h.String(), Why: sentence(why), MirrorSink: s.mirrorSink(st.Name)}
+	why, _, _ = strings.Cut(why, "\n") // The line stays whole, since a part of a notice's advice may be harmful.
+	out := health{Health: h.String(), Why: why, MirrorSink: s.mirrorSink(st.Name)}
 	for _, n := range st.Notices {
 		if n.NeedsAttention() {
 			out.Notices++

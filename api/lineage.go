@@ -1,6 +1,8 @@
 package api
 
 import (
+	"strings"
+
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
 )
@@ -34,7 +36,7 @@ func outputsOf(g *lineage.Graph, connector string) (byPath, byTopic map[string]l
 // setCondition gives an entry of the board the condition that the graph has for it.
 func (x *shownTable) setCondition(c lineage.Condition) {
 	x.Health = c.Health.String()
-	x.HealthReason = sentence(c.Reason())
+	x.HealthReason, _, _ = strings.Cut(c.Reason(), "\n")
 	if c.Health != ownership.HealthOK && c.Connector != x.Connector {
 		x.Behind = "The " + c.Cause + ", so this table may be missing changes."
 		x.Upstream = c.Connector

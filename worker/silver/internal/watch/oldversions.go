@@ -142,6 +142,6 @@ func (wt *Watcher) describeOldVersions(f state.Finding) string {
 	}
 
 	return fmt.Sprintf("A rebuild has hidden %s in the current rows, but old versions of the table and of its gold tables show the values "+
-		"until they are vacuumed. The statistics in their logs may keep some until those expire.%s To keep the values, dismiss the notice.",
-		describeParts(m, columns), wt.erasureAdvice(columns))
+		"until they are vacuumed. The statistics in their logs may keep some until those expire. You can wait for that, or dismiss the "+
+		"notice to accept the values.%s", describeParts(m, columns), wt.erasureAdvice(columns))
 }
