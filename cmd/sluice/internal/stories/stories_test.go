@@ -25,6 +25,11 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 
+	// The command line opens lakes without stand-ins, and must never ask this machine's metadata service for credentials.
+	if err := os.Setenv("AWS_EC2_METADATA_DISABLED", "true"); err != nil {
+		log.Fatal(err)
+	}
+
 	// The command line listens for signals. The first listener starts a goroutine that must not belong to a simulation.
 	_, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	stop()

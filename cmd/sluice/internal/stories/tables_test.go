@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -84,7 +85,7 @@ func (f *fixture) describeRows(s *delta.Snapshot) string {
 	ids := map[string][]int{}
 	for _, row := range all {
 		group := "never sent"
-		if sent := f.sent[strings.TrimPrefix(s.Table().Path(), "silver/")]; row.id() > 0 && row.id() <= len(sent) {
+		if sent := f.sent[path.Base(s.Table().Path())]; row.id() > 0 && row.id() <= len(sent) {
 			group = describeChanges(sent[row.id()-1], row)
 		}
 

@@ -39,7 +39,7 @@ func (g connector) noteFailure(t *class.Task, k *gold.Keeper, err error) {
 // queryCommand returns the command that runs the query as the task does.
 func (g connector) queryCommand(k *gold.Keeper) string {
 	words := []string{"sluice", "sql", "--gold", k.Connector, "--dialect", string(gold.DialectFor(k.Table(), k.Dialect, k.NewDialect))}
-	if g.LakeURL != g.defaultLake {
+	if g.LakeURL != g.defaults.LakeURL {
 		words = append(words, "--lake", k.Lake.URL())
 	}
 	return notice.Command(words...)

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/gold"
@@ -24,7 +25,7 @@ var Class = class.Class{Name: config.GoldClass, Parse: parse}
 
 type connector struct {
 	*config.Gold
-	defaultLake string // the node's lake.url
+	defaults config.Defaults
 }
 
 var (
@@ -39,7 +40,7 @@ var (
 
 func parse(c ownership.Connector, d config.Defaults) (class.Connector, error) {
 	g, err := config.ParseGold(c.Config, d)
-	return connector{g, d.LakeURL}, err
+	return connector{g, d}, err
 }
 
 // Claims implements class.Connector.
@@ -129,7 +130,42 @@ func (g connector) Check(ctx context.Context, n class.Node) []config.Problem {
 	for _, text := range sentences {
 		notes = append(notes, config.Problem{Key: "gold.query", Reason: text, Note: true})
 	}
-	return append(notes, newCostLimit(g.Gold).notes()...)
+	return slices.Concat(notes, newCostLimit(g.Gold).notes(), g.abandonedTable(ctx, n))
+}
+
+// effectAbandoned is the kind of the effect that a connector stops writing a table.
+const effectAbandoned = "abandoned"
+
+// abandonedTable warns if the connector has so far written another table.
+func (g connector) abandonedTable(ctx context.Context, n class.Node) []config.Problem {
+	stored, err := n.Cluster.Connector(g.Name)
+	if err != nil {
+		return nil // It is new.
+	}
+	old, err := config.ParseGold(stored.Named().Config, g.defaults.ForTasks())
+	if err != nil {
+		return nil // It has another class, or cannot run.
+	}
+
+	lake, err := n.Lake(ctx, old.LakeURL)
+	if err != nil {
+		return nil
+	}
+	if next, err := n.Lake(ctx, g.LakeURL); err == nil && next.URL() == lake.URL() && g.Path == old.Path {
+		return nil
+	}
+	if _, err := n.Snapshot(ctx, old.LakeURL, old.Path); errors.Is(err, delta.ErrNotTable) {
+		return nil
+	}
+
+	drop := []string{"sluice", "table", "drop", old.Path, "--yes"}
+	if old.LakeURL != g.defaults.LakeURL {
+		drop = append(drop, "--lake", lake.URL())
+	}
+
+	text := "the old table " + old.Path + " keeps its rows, but updates, masks and erasures no longer reach it. Once no query reads it, " +
+		"delete it with `" + notice.Command(drop...) + "`"
+	return []config.Problem{{Reason: text, Note: true, Kind: effectAbandoned}}
 }
 
 // Offsets implements class.OffsetReader. They are the versions of its sources that the table reflects.

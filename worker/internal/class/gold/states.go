@@ -24,7 +24,7 @@ const (
 func (g connector) states(t *class.Task, lake store.Bucket) *sql.States {
 	return sql.NewStates(func(context.Context) (stores []lakestate.Store, _ error) {
 		for _, c := range t.Connectors() {
-			if config.WritesStates(c.Config, g.defaultLake, g.LakeURL) {
+			if config.WritesStates(c.Config, g.defaults.LakeURL, g.LakeURL) {
 				stores = append(stores, lakestate.Store{Lake: lake, Connector: c.Name})
 			}
 		}
