@@ -114,6 +114,8 @@ type pump struct {
 	// interrupt ends the current call of read with a cause. It is nil before the first.
 	interrupt atomic.Pointer[context.CancelCauseFunc]
 
+	// hasAdded reports whether the pump has added records from Kafka.
+	hasAdded bool
 	// hadProgress reports whether a table has had records of the partition during this run.
 	hadProgress bool
 	// unverifiedStart is the offset at which the partition has begun, until its first records show whether that leaves a gap. Otherwise it is
@@ -223,6 +225,7 @@ func (p *pump) readKafka(ctx context.Context, writer *bronze.Partition) error {
 	defer limits.Leave()
 
 	p.trackLag(writer, reader, base)
+	beganMs := time.Now().UnixMilli()
 	for {
 		p.idle.Store(true)
 		batch, err := reader.Next(ctx)
@@ -232,6 +235,8 @@ func (p *pump) readKafka(ctx context.Context, writer *bronze.Partition) error {
 		}
 
 		p.group.NoteUnread(batch.HighWater - batch.Next)
+		isFirst := !p.hasAdded && len(batch.Records) > 0
+		hasWaited := isFirst && batch.Records[0].TimestampMs < beganMs
 		recordsEnd := sinktask.RecordsEnd(batch) // in Kafka's offsets, which the next line changes
 		err = p.add(ctx, writer, toBronzeOffsets(batch, base))
 		batch.Release()
@@ -245,6 +250,11 @@ func (p *pump) readKafka(ctx context.Context, writer *bronze.Partition) error {
 		}
 		if err != nil {
 			return err
+		}
+
+		p.hasAdded = p.hasAdded || isFirst
+		if hasWaited {
+			p.group.NoteResumed()
 		}
 
 		limits.Added(recordsEnd, batch.Next)

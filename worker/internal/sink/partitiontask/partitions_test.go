@@ -202,3 +202,20 @@ func TestALargeBatchThatFindsNoMemoryIsFetchedAgainOnceThereIsSome(t *testing.T)
 		expect.Equal(t, refetches.Load() > 0, true)
 	})
 }
+
+func TestTheBacklogOfAPartitionThatStartsLateWaitsForNoTurn(t *testing.T) {
+	simulate(t, sinktest.Billed+"commit.cost.limit=1000", func(t *testing.T, r *rig) {
+		r.send(0, "a1")
+		r.send(1, "a2")
+		r.start(0)
+		r.wantStored("0:0")
+
+		r.node.Start(sinktest.PartitionTask("t", 1, 2), Run)
+		sinktest.Pass(3 * time.Second)
+		r.wantStored("0:0 1:0")
+
+		r.send(1, "a3") // New records obey the limit, even the first of a partition.
+		r.send(2, "a4")
+		r.wantStored("0:0 1:0")
+	})
+}

@@ -270,6 +270,10 @@ func (g *AppenderGroup) NoteUnread(records int64) {
 	}
 }
 
+// NoteResumed reports that a partition has added its first records, which were already waiting when it started. Partitions start one by
+// one, so these may have missed the Appender's first chunk.
+func (g *AppenderGroup) NoteResumed() { g.schedule.resumedAt.Store(new(time.Now())) }
+
 func (g *AppenderGroup) hasEnded() bool {
 	select {
 	case <-g.done:

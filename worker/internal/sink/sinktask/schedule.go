@@ -58,6 +58,7 @@ type schedule struct {
 
 	// Any goroutine may set these.
 	refusedAt  atomic.Pointer[time.Time] // when the table has last refused a chunk, or nil
+	resumedAt  atomic.Pointer[time.Time] // when a partition has last added records from before its start, or nil
 	hasBacklog atomic.Bool               // the current chunk has records of a backlog
 }
 
@@ -103,9 +104,13 @@ func (s *schedule) uploaded() {
 // refused notes that the table has refused a chunk, whose records will be read again. Any goroutine may call it.
 func (s *schedule) refused() { s.refusedAt.Store(new(s.now())) }
 
-// isStarting reports whether the current chunk is the first of the Appender, or the first after a refusal. Such a chunk waits for no turn,
-// because its table is new, or its records have already waited, perhaps on another node.
+// isStarting reports whether the current chunk is the first of the Appender or of a resumed partition, or the first after a refusal.
+// Such a chunk waits for no turn, because its table is new, or its records have already waited, perhaps on another node.
 func (s *schedule) isStarting() bool {
+	if resumedAt := s.resumedAt.Load(); resumedAt != nil && !resumedAt.Before(s.previousCut) {
+		return true
+	}
+
 	refusedAt := s.refusedAt.Load()
 	return s.written.IsZero() || (refusedAt != nil && s.previousFirst.Before(*refusedAt))
 }
