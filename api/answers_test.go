@@ -70,6 +70,24 @@ func TestTheTroubleOfAConnectorIsItsFirstFailureOrElseItsFirstWait(t *testing.T)
 	}
 }
 
+func TestATroubleNamesItsTopicsUnlessAllHaveIt(t *testing.T) {
+	t.Parallel()
+
+	for troubled, want := range map[string]string{"b": "b: bad", "bc": "b and 1 more: bad", "abc": "bad"} {
+		tasks := []ownTask{{Kind: "table", Table: "silver/a"}}
+		for _, topic := range []string{"a", "b", "b", "c"} {
+			task := ownTask{Kind: "partitions", Topic: topic}
+			if strings.Contains(troubled, topic) {
+				task.Trace = "bad"
+				task.Health = "attention"
+			}
+			tasks = append(tasks, task)
+		}
+
+		expect.Equal(t, summary(ownership.Connector{}, ownership.ConnectorStatus{}, tasks).Trouble, want)
+	}
+}
+
 func TestALocationEscapesNoLettersOrDigits(t *testing.T) {
 	t.Parallel()
 	expect.Equal(t, escapeSegment("azAZ09/[`{;é"), "azAZ09%2F%5B%60%7B%3B%C3%A9")

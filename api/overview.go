@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/http"
 
 	"sluice.io/sluice/internal/ownership"
@@ -178,7 +179,7 @@ func (s *Server) ownConnectors(r request) (answer, error) {
 func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTask) overview {
 	out := overview{Name: c.Name, State: string(st.State), Trouble: st.Trace, Tasks: len(tasks)}
 	var most int64
-	failed := false
+	var worst ownTask
 	for _, t := range tasks {
 		switch ownership.State(t.State) {
 		case ownership.Running:
@@ -191,8 +192,9 @@ func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTas
 			out.Troubled++
 			isFailed := t.State == string(ownership.Failed)
 			isHarmless := t.Health == ownership.HealthOK.String()
-			if out.Trouble == "" || (isFailed && !failed) || (out.Harmless && !isHarmless) {
-				out.Trouble, failed = t.Trace, isFailed
+			if out.Trouble == "" || (isFailed && worst.State != t.State) || (out.Harmless && !isHarmless) {
+				worst = t
+				out.Trouble = t.Trace
 				out.Harmless = isHarmless
 			}
 		}
@@ -207,7 +209,34 @@ func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTas
 		}
 	}
 
+	if worst.Health == ownership.HealthAttention.String() { // Clients match the beginning of a failure or a stall.
+		out.Trouble = scopeOf(worst, tasks) + out.Trouble
+	}
 	return out
+}
+
+// scopeOf returns a prefix that names the topics or tables which have the trace of a task, or "" if all of them do.
+func scopeOf(troubled ownTask, tasks []ownTask) string {
+	all, affected := map[string]bool{}, map[string]bool{}
+	for _, t := range tasks {
+		if t.Kind != troubled.Kind {
+			continue
+		}
+
+		all[cmp.Or(t.Topic, t.Table)] = true
+		if t.Trace == troubled.Trace {
+			affected[cmp.Or(t.Topic, t.Table)] = true
+		}
+	}
+
+	name := cmp.Or(troubled.Topic, troubled.Table)
+	switch len(affected) {
+	case len(all):
+		return ""
+	case 1:
+		return name + ": "
+	}
+	return fmt.Sprintf("%s and %d more: ", name, len(affected)-1)
 }
 
 // lagSum adds up the lags of a connector's tasks. The zero value is unknown.

@@ -50,7 +50,7 @@ export function problem(name, most) {
   return {element: h("div", {class: "causes"}, cause, letters, open.element), set(/** @type {Connector} */ c) {
     const halted = c.state === "PAUSED" || c.state === "STOPPED", failed = c.failed > 0 || c.state === "FAILED";
     const why = halted ? `It is ${c.state.toLowerCase()}, so its tables are not updated.`
-      : c.health === "stalled" ? c.health_reason : c.trouble || (c.notices === 0 && c.health_reason);
+      : c.health === "stalled" ? c.health_reason : (!c.trouble_harmless && c.trouble) || (c.notices === 0 && c.health_reason);
     const repeats = !!c.dead_letter_reason && !!why && why.includes(c.dead_letter_reason);
     redraw(cause, [why, halted, failed, c.health], () => why && [h("div", {}, h("p", {}, why), why.endsWith(":") && sequel(name, why)), h("div", {class: "row"},
       halted ? button("Resume", "operator", order("/resume", "PUT", "It continues where it was."), {class: "primary"})

@@ -59,11 +59,12 @@ func TestWaitsAreListedByReasonWithTheOldestFirst(t *testing.T) {
 		{Table: "new", Reason: "a turn", Property: "limit", SinceMs: 99_000},
 		{Table: "soon", Reason: "a turn", Property: "limit", SinceMs: 90_000, UntilMs: 170_000, TurnMs: 80_000},
 		{Table: "due", Cause: "cost-limit", Reason: "a turn", Property: "limit", SinceMs: 20_000, UntilMs: 99_000, TurnMs: 80_000},
-		{Table: "slow", Reason: "storage", SinceMs: 1000, TurnMs: 1000, Behind: true},
+		{Table: "slow", Reason: "storage", SinceMs: 1000, Behind: true},
 	}, time.UnixMilli(100_000), 0, 2)
 
 	expect.Equal(t, strings.Join(strings.Fields(strings.Join(lines, " ")), " "),
-		"records wait for storage: TABLE WAITED ENDS INTERVAL slow 1m39s (behind) unknown 1s "+
-			"records wait for a turn (limit): TABLE WAITED ENDS INTERVAL due 1m20s now 1m20s soon 10s in 1m10s 1m20s and 1 more "+
+		"records wait for storage: slow has waited 1m39s (behind) "+
+			"records wait for a turn (limit): due has waited 1m20s, due now; commits every 1m20s "+
+			"soon has waited 10s, about 1m10s to go; commits every 1m20s and 1 more "+
 			"to shorten the wait, raise limit")
 }

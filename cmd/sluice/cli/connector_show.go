@@ -168,7 +168,10 @@ func listLines(all []overview, width int) []string {
 	out := aligned(rows)
 	for _, o := range all {
 		trouble := o.Trouble
-		if o.Health == "stalled" || (o.Notices == 0 && (trouble == "" || o.Harmless)) {
+		if o.Harmless { // An empty topic needs no attention.
+			trouble = ""
+		}
+		if o.Health == "stalled" || (o.Notices == 0 && trouble == "") {
 			trouble = cmp.Or(o.Why, trouble)
 		}
 

@@ -20,9 +20,9 @@ func waitLines(waits []ownership.Wait, now time.Time, width, limit int) (out []s
 		out = append(out, "")
 		out = append(out, live.Wrap(group[0].Text()+":", "  ", width)...)
 
-		rows := [][]string{{"TABLE", "WAITED", "ENDS", "INTERVAL"}}
+		var rows [][]string
 		for _, w := range group[:min(len(group), limit)] {
-			rows = append(rows, waitRow(w, now))
+			rows = append(rows, []string{w.Table, waitTimes(w, now)})
 		}
 
 		out = append(out, indented(aligned(rows))...)
@@ -37,24 +37,23 @@ func waitLines(waits []ownership.Wait, now time.Time, width, limit int) (out []s
 	return out
 }
 
-func waitRow(w ownership.Wait, now time.Time) []string {
-	waited := max(now.Sub(time.UnixMilli(w.SinceMs)), 0).Round(time.Second).String()
+// waitTimes describes the times of a wait that are known.
+func waitTimes(w ownership.Wait, now time.Time) string {
+	text := "has waited " + max(now.Sub(time.UnixMilli(w.SinceMs)), 0).Round(time.Second).String()
 	if w.Behind {
-		waited += " (behind)"
+		text += " (behind)"
 	}
 
-	ends := "unknown"
 	if left := time.UnixMilli(w.UntilMs).Sub(now).Round(time.Second); left > 0 {
-		ends = "in " + left.String()
+		text += ", about " + left.String() + " to go"
 	} else if w.UntilMs != 0 {
-		ends = "now"
+		text += ", due now"
 	}
 
-	turn := "-"
 	if w.TurnMs > 0 {
-		turn = max((time.Duration(w.TurnMs) * time.Millisecond).Round(time.Second), time.Second).String()
+		text += "; commits every " + max((time.Duration(w.TurnMs)*time.Millisecond).Round(time.Second), time.Second).String()
 	}
-	return []string{w.Table, waited, ends, turn}
+	return text
 }
 
 // groupBy returns the items with equal keys, in the order of each key's first item.
