@@ -469,7 +469,10 @@ func (h *Handler) state(w http.ResponseWriter, c *call) error {
 	}
 
 	if at := c.URL.Query().Get("at"); at != "" {
-		q.AsOf, err = usertime.Parse(at)
+		q.AsOf, err = usertime.Parse(strings.ReplaceAll(at, " ", "+")) // The + of a zone arrives as a space unless it is escaped.
+		if err != nil {
+			q.AsOf, err = usertime.Parse(at)
+		}
 		if err != nil {
 			return wrong("at %v", err)
 		}

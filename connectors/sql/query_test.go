@@ -95,6 +95,8 @@ func TestQueries(t *testing.T) {
 		{"a limit that never comes, with order", "SELECT id" + from + "ORDER BY id LIMIT 9223372036854775807 OFFSET 4", `5; 6`},
 		{"a limit that never comes", "SELECT id" + from + "WHERE id > 3 LIMIT 9223372036854775807 OFFSET 2", `6`},
 		{"as of a version", "SELECT count(*) FROM silver.\"shop.public.orders\" AS OF 1", `3`},
+		{"as of a timestamp", "SELECT count(*) FROM silver.shop.public.orders AS OF TIMESTAMP '2999-01-01 12:00:00' o", `6`},
+		{"as of a date", "SELECT count(*) FROM silver.shop.public.orders TIMESTAMP AS OF date '2999-01-01'", `6`},
 		{"a backslash is a character", `SELECT 'a\n', 'it''s'`, `"a\\n" "it's"`},
 		{"names without quotes", "SELECT count(*) FROM silver.shop.public.orders", `6`},
 		{"comments", "SELECT 1 -- one\n+ 1", `2`},
@@ -257,7 +259,8 @@ func TestFaultsAreNamed(t *testing.T) {
 		{"SELECT sum(status)" + from, "sum needs numbers, not string"},
 		{"SELECT id" + from + "WHERE status = 5", `"5" is no string`},
 		{"SELECT id" + from + "WHERE status = id", "common type"},
-		{"SELECT id" + from + "WHERE shipped_on = 'soon'", `"soon" is no date`},
+		{"SELECT id" + from + "WHERE shipped_on = 'soon'", `"soon" is no date: write a time in quotes`},
+		{"SELECT id" + from + "WHERE shipped_on > 2026-05-15", "write a time in quotes"},
 		{"SELECT id" + from + "WHERE id", "expected a condition, but this is long"},
 		{"SELECT foo(id)" + from, "there is no function foo"},
 		{"SELECT id" + from + "UNION SELECT 1, 2", "as many columns as the first: 1, but this one has 2 (at character 59: 1, 2)"},
@@ -295,6 +298,7 @@ func TestFaultsAreNamed(t *testing.T) {
 		{"SELECT id" + from + "WHERE id = ?", "parameter 1 has no value"},
 		{"SELECT 1 FROM silver.\"shop.public.orders\" AS OF 99", "99"},
 		{"SELECT 1 FROM silver.a AS OF 2026-05-15", "a time in quotes"},
+		{"SELECT 1 FROM silver.a AS OF TIMESTAMP 1", "a time in quotes"},
 		{"SELECT 1e999", "this is not a valid double"},
 	} {
 		got, err := answer(lake, c.query, Options{})

@@ -81,6 +81,7 @@ func TestEventsOverREST(t *testing.T) {
 		{"GET", "/sluice/v1/events/crm", "", nil, 200, `"openapi":"3.1.0"`, ""},
 		{"GET", "/sluice/v1/events/crm/customer", "", nil, 404, "this resource does not exist", ""},
 		{"GET", c1 + "?version=9", "", nil, 404, "customer C1 is at version 3, and has not reached version 9 yet", ""},
+		{"GET", c1 + "?at=2001-01-01T02:00:00+01:00", "", nil, 404, "customer C1 had no events at 2001-01-01T", ""},
 		{"GET", c1 + "?at=2001-01-01T00:00:00Z", "", nil, 404, "customer C1 had no events at 2001-01-01T00:00:00Z", ""},
 		{"GET", "/sluice/v1/events/crm/customer/%FF", "", nil, 400, "UTF-8", ""},
 		{"GET", "/sluice/v1/events/crm/events?after=crm-0@99999", "", nil, 400, "beyond the last event", ""},

@@ -198,7 +198,10 @@ func (b *Binder) noValue(n syntax.Node, literal string, t schema.Type) error {
 			strings.Join(labels, ", "))
 	case pgtype.Name(t) != "" && !numeral.Is(t):
 		return b.fail(n, "%q is no %s", literal, pgtype.Name(t))
+	case timed(t):
+		return b.fail(n, "%q is no %s: %s", literal, t, timeAdvice)
 	}
+
 	return b.fail(n, "%q is no %s", literal, t)
 }
 

@@ -137,10 +137,15 @@ func common(a, b schema.Type) (schema.Type, error) {
 			return schema.Of(schema.Timestamp), nil
 		}
 		return schema.Of(schema.TimestampNTZ), nil
+	case timed(a) && numeric(b), numeric(a) && timed(b):
+		return a, fmt.Errorf("%s and %s have no common type: %s", a, b, timeAdvice)
 	}
 
 	return a, fmt.Errorf("%s and %s have no common type: use CAST(x AS type)", a, b)
 }
+
+// timeAdvice is for a time in another notation, or without quotes, which makes 2026-01-31 a subtraction.
+const timeAdvice = "write a time in quotes, as in '2026-01-31' or '2026-01-31 12:00:00'"
 
 // unify converts expressions to a common type. Literals get the type of the others if they fit.
 func (b *Binder) unify(nodes []syntax.Node, all []*Expr) (schema.Type, error) {
@@ -187,7 +192,7 @@ func (b *Binder) unify(nodes []syntax.Node, all []*Expr) (schema.Type, error) {
 		}
 
 		if (e.literal.Kind != syntax.Number || !numeric(t)) && !e.Type.Equal(t) {
-			return t, b.fail(nodes[i], "%q is no %s", e.literal.Text, t)
+			return t, b.noValue(nodes[i], e.literal.Text, t)
 		}
 		t, err = common(t, e.Type)
 		if err != nil {

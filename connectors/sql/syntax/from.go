@@ -184,12 +184,13 @@ func (p *parser) table(src *Source) error {
 	}
 
 	if p.word("AS", "OF") || p.word("VERSION", "AS", "OF") || p.word("TIMESTAMP", "AS", "OF") {
+		isTime := p.word("TIMESTAMP") || p.word("TIMESTAMPTZ") || p.word("DATE")
 		t := p.next()
 		n, err := strconv.ParseInt(t.text, 10, 64)
 		switch {
 		case t.kind == 's':
 			src.Time = t.text
-		case t.kind == 'n' && err == nil && !p.op("-"): // With a hyphen, it is a date without quotes.
+		case t.kind == 'n' && err == nil && !isTime && !p.op("-"): // With a hyphen, it is a date without quotes.
 			src.Version = n
 		default:
 			return p.fail(t.at, "AS OF needs a version, as in AS OF 812, or a time in quotes, as in AS OF '2026-01-31 12:00:00'")
