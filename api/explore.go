@@ -25,6 +25,8 @@ type Explorer struct {
 	May func(r *http.Request, table string) error
 	// Topics lists the topics of the broker, sorted. overrides are properties of the Kafka client.
 	Topics func(ctx context.Context, overrides map[string]string) ([]Topic, error)
+	// IsDenied reports whether the broker's ACLs deny access to a topic, which need not exist. It may be nil.
+	IsDenied func(ctx context.Context, overrides map[string]string, topic string) bool
 	// Sample returns a record of a topic and the table that a sink would make of it, as a value that becomes JSON.
 	Sample func(ctx context.Context, sink *config.Sink, topic string) (any, error)
 	// Forecast returns what a sink would do with the newest records of its topics. It may be nil.
@@ -307,6 +309,12 @@ func (s *Server) absentTopics(ctx context.Context, props map[string]*string) (wa
 		if slices.Contains(names, name) {
 			continue
 		}
+		if s.explorer.IsDenied != nil && s.explorer.IsDenied(ctx, sink.ConsumerOverride, name) {
+			warnings = append(warnings, "topics lists "+name+", but the broker's ACLs deny this user access to it. "+
+				"If the name is right, allow Describe and Read on the topic.")
+			continue
+		}
+
 		text := fmt.Sprintf("topics lists %s, but the broker has no such topic, or its ACLs hide it from this user. "+
 			"Create the topic, or allow Describe and Read on it.", name)
 		if meant := spelling.Nearest(name, names, 1+len(name)/5); meant != "" {

@@ -116,7 +116,7 @@ func (f *Forecast) emptiedBy(g Group) (topics []string) {
 	return topics
 }
 
-// Summaries returns those of the topics. f may be nil.
+// Summaries returns those of the topics, and says if some topics were not sampled. f may be nil.
 func (f *Forecast) Summaries() (lines []string) {
 	if f == nil {
 		return nil
@@ -126,6 +126,11 @@ func (f *Forecast) Summaries() (lines []string) {
 		if topic.Summary != "" {
 			lines = append(lines, topic.Summary)
 		}
+	}
+
+	if f.MoreTopics > 0 {
+		lines = append(lines, fmt.Sprintf("%d of %d topics were sampled (%s); the others are empty, or beyond the limit",
+			len(f.Topics), len(f.Topics)+f.MoreTopics, strings.Join(f.Topics, ", ")))
 	}
 	return lines
 }
@@ -146,11 +151,6 @@ func (f *Forecast) Lines() (lines []string) {
 		lines = append(lines, f.reasons()...)
 	}
 	lines = append(lines, f.Summaries()...)
-
-	if f.MoreTopics > 0 {
-		lines = append(lines, fmt.Sprintf("%d of %d topics were sampled (%s); the others are empty, or beyond the limit",
-			len(f.Topics), len(f.Topics)+f.MoreTopics, strings.Join(f.Topics, ", ")))
-	}
 	return append(lines, f.Problems...)
 }
 

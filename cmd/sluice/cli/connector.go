@@ -445,7 +445,16 @@ func (a *app) printValid(report configReport) error {
 	for _, suggestion := range report.Suggestions {
 		fmt.Fprintln(a.Err, "suggestion:", suggestion)
 	}
-	_, err := fmt.Fprintln(a.Out, "valid")
+	_, err := fmt.Fprintln(a.Out, "valid") // Scripts compare the standard output.
+
+	switch sample := report.Sample; {
+	case sample == nil:
+	case sample.Records > 0 && sample.Rows == 0:
+		fmt.Fprintln(a.Err, "warning: the properties are valid, but no sampled record would become a row; the first warning says why")
+	case len(sample.Warnings())+len(sample.Problems) > 0:
+		fmt.Fprintln(a.Err, "warning: the properties are valid, but the sample has the problems above")
+	}
+
 	return err
 }
 

@@ -27,7 +27,8 @@ func TestASampleWithoutRowsIsTheFirstWarning(t *testing.T) {
 	expect.Equal(t, first, "warning: no sampled record would become a row: 1 of the records in t would be dead letters")
 	wantParts(t, rest, "readable: mail", "shop was created")
 
-	wantParts(t, n.run(t, exitOK, "connector validate shop topics=t"), "sample: 0 of 1 records would become rows valid")
+	wantParts(t, n.run(t, exitOK, "connector validate shop topics=t"),
+		"sample: 0 of 1 records would become rows valid warning: the properties are valid, but no sampled record would become a row")
 	expect.Contains(t, n.queries[validationRoute], "sample=true")
 	expect.Contains(t, n.bodies[validationRoute], `"name":"shop"`)
 }
@@ -62,8 +63,10 @@ func TestCreateWarnsOfATopicThatCannotBeRead(t *testing.T) {
 	const problem = "wages could not be sampled: the user needs the Read permission"
 	n := newScriptedNode(script{
 		"POST /connectors": {"{}"},
-		validationRoute:    {configReport{Sample: &forecast.Forecast{Problems: []string{problem}}}},
+		validationRoute:    {configReport{Sample: &forecast.Forecast{Problems: []string{problem}, Topics: []string{"wages"}, MoreTopics: 1}}},
 	})
 
-	wantParts(t, n.run(t, exitOK, "connector create shop topics=items,wages"), "warning: "+problem, "shop was created", "!skipped")
+	wantParts(t, n.run(t, exitOK, "connector create shop topics=items,wages"), "warning: "+problem, "shop was created", "!skipped",
+		"1 of 2 topics were sampled")
+	wantParts(t, n.run(t, exitOK, "connector validate topics=items,wages"), "valid, but the sample has the problems above")
 }

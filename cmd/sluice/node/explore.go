@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/cmd/sluice/database"
@@ -29,6 +30,14 @@ func (n *Node) serveExplorer() {
 			}
 			topics, err := client.MatchingTopics(ctx, ".*")
 			return convert(topics, func(t kafka.Topic) api.Topic { return api.Topic{Name: t.Name, Partitions: t.Partitions} }), err
+		},
+		IsDenied: func(ctx context.Context, overrides map[string]string, topic string) bool {
+			client, err := n.clients.with(ctx, overrides)
+			if err != nil {
+				return false
+			}
+			_, err = client.Topics(ctx, topic)
+			return errors.Is(err, kafka.ErrAuthorization)
 		},
 		Forecast: func(ctx context.Context, sink *config.Sink) (*forecast.Forecast, error) {
 			return withOwnFormats(func(all *cdc.Registry) (*forecast.Forecast, error) { return n.connectors.Forecast(ctx, all, sink) })

@@ -9,7 +9,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestExploreTopics(t *testing.T) {
@@ -83,4 +87,25 @@ func TestExploreTopics(t *testing.T) {
 	if strings.Contains(got, `"warnings"`) || strings.Contains(got, `"sample"`) {
 		t.Error("a topic that exists has a warning, or a sample that was not requested")
 	}
+}
+
+func TestValidationSuggestsNoOtherNameForADeniedTopic(t *testing.T) {
+	t.Parallel()
+
+	br := broker.Start(t)
+	br.Topic("wages", 1)
+	answer := expect.Must(kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), br.Client()))
+	answer.Topics = []kmsg.MetadataResponseTopic{{Topic: new("pages"), ErrorCode: kerr.TopicAuthorizationFailed.Code}}
+	br.ControlKey(kmsg.Metadata.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		br.KeepControl()
+		own := *answer
+		own.SetVersion(request.GetVersion())
+		asked := request.(*kmsg.MetadataRequest).Topics
+		return &own, nil, len(asked) == 1 && *asked[0].Topic == "pages"
+	})
+
+	got := startNode(t, br.Servers(), nil).call("PUT", "/connector-plugins/LakehouseSink/config/validate?warnings=true",
+		object("name", "a", "connector.class", "LakehouseSink", "topics", "pages,wage"), 200)
+	expect.Contains(t, got, "topics lists pages, but the broker's ACLs deny")
+	expect.Equal(t, strings.Count(got, "Did you mean wages?"), 1)
 }
