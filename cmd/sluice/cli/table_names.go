@@ -14,11 +14,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
 )
 
 func (a *app) lakeFlag(c *cobra.Command) {
@@ -94,6 +97,13 @@ func (f *tableFinder) unknownTable(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, suggestionTimeout)
 	defer cancel()
 
+	connector, path := f.futureWriter(ctx, name)
+	status := "`" + notice.Command("sluice", "connector", "status", connector) + "`"
+	if path != "" {
+		return noTableError{error: fmt.Errorf("the table %s does not exist yet, because the connector %s has not committed a row to it. "+
+			"Try again in a moment, or run %s to see whether its input is empty or waiting", path, connector, status)}
+	}
+
 	tables, err := f.all(ctx)
 	if err != nil {
 		return noTableError{error: fmt.Errorf("there is no table %q; `sluice table list` shows the tables", name)}
@@ -103,7 +113,48 @@ func (f *tableFinder) unknownTable(ctx context.Context, name string) error {
 	for _, t := range tables {
 		names = append(names, sql.ShortNames(t.Path)...)
 	}
-	return noTableError{unknownName("table", name, names, "`sluice table list` shows them"), nearest(name, names)}
+
+	err = unknownName("table", name, names, "`sluice table list` shows them")
+	meant := nearest(name, names)
+	if connector != "" && meant == "" {
+		err = fmt.Errorf("there is no table %q yet, but the connector %s may still create it. Try again in a moment, or run %s to see what "+
+			"it waits for", name, connector, status)
+	}
+	return noTableError{err, meant}
+}
+
+// futureWriter returns the connector that has a task for a missing table, and the table's path. Otherwise it returns only a connector
+// that does not know its tables yet, if there is one. It ignores errors, since the result only improves a message.
+func (f *tableFinder) futureWriter(ctx context.Context, name string) (connector, path string) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+
+	var all []overview
+	if f.lake != "" || f.a.get(ctx, "/sluice/v1/connectors", &all) != nil {
+		return "", ""
+	}
+
+	isName := func(short string) bool { return strings.EqualFold(short, name) }
+	for _, c := range all {
+		var tasks []live.Task
+		if f.a.get(ctx, "/sluice/v1"+connectorPath(c.Name, "/tasks"), &tasks) != nil {
+			continue
+		}
+		if len(tasks) == 0 && c.State != string(ownership.Stopped) {
+			connector = c.Name
+		}
+
+		for _, t := range tasks {
+			if t.Kind == "table" && slices.ContainsFunc(sql.ShortNames(t.Table), isName) {
+				return c.Name, t.Table
+			}
+			if mayBeCalled(t.Table, name) {
+				connector = c.Name
+			}
+		}
+	}
+
+	return connector, ""
 }
 
 // suggestionTimeout limits the search for a table with a similar name.
