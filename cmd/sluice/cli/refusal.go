@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -74,12 +75,32 @@ func plainProblems(messages []string) (out []string) {
 	return out
 }
 
+// uselessForTopic matches the refusal of a property that an appended topic inherits from its sink.
+var uselessForTopic = regexp.MustCompile(`For the topic (\S+): .* configuration (\S+): with cdc.format=append, (.*): ` +
+	`remove this property, or use another format \(its own value is (\S+)\)$`)
+
+// defaultOf returns the default of a sink's property, or "".
+func defaultOf(property string) string {
+	for _, entry := range config.Validate(nil).Entries {
+		if entry.Definition.Name == property && entry.Definition.Default != nil {
+			return *entry.Definition.Default
+		}
+	}
+	return ""
+}
+
 func plainProblem(message string) string {
 	if message == noTopics {
 		return "the connector has no topics: set topics=NAME,… or topics.regex=PATTERN, or set connector.class if it is not a sink"
 	}
 	if m := missingKey.FindStringSubmatch(message); m != nil {
 		return fmt.Sprintf("%s is missing: set %[1]s=VALUE", m[1])
+	}
+
+	if m := uselessForTopic.FindStringSubmatch(message); m != nil && config.PlainKey(m[4]) == m[2] { // Not all have overrides.
+		override := m[4] + "=" + cmp.Or(defaultOf(m[2]), " ") // In a patch, an empty value would remove it.
+		return fmt.Sprintf("%s cannot apply to the appended topic %s, since %s. To keep it for the other topics, add %s",
+			m[2], m[1], m[3], notice.Command(override))
 	}
 
 	m := invalidValue.FindStringSubmatch(message)

@@ -22,12 +22,12 @@ import (
 // replacedRecords returns the warning for a run that may lose events.
 func (cs *Connectors) replacedRecords(cfg *config.Sink, run dryrun.Result) string {
 	topic := run.Topic.Name
-	setting := run.Topic.AppendProperty + "=" + config.AppendFormat
-	fix := "set " + setting
+	settings := notice.Command(dryrun.AppendSettings(cfg.For(topic), topic)...)
+	fix := "set " + settings
 
 	// A sink that exists is merging these records already.
 	if _, err := cs.Cluster.Connector(cfg.Name); err == nil && !layout.Of(cfg, topic).HasManyTables() {
-		command := notice.Command("sluice", "table", "rebuild", cfg.SilverTable(topic), "--connector", cfg.Name, "--yes", setting)
+		command := notice.Command("sluice", "table", "rebuild", cfg.SilverTable(topic), "--connector", cfg.Name, "--yes") + " " + settings
 		fix = "wait until the table exists, and run `" + command + "`"
 	}
 	return fmt.Sprintf("some records in %s share a key, and the table keeps only the latest of them. That is right if they are states "+

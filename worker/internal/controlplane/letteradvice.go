@@ -3,14 +3,18 @@ package controlplane
 import (
 	"context"
 	"errors"
+	"regexp"
+	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/sink/dryrun"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
@@ -49,6 +53,55 @@ func (d *DeadLetters) advise(ctx context.Context, c ownership.Connector, groups 
 	return advice
 }
 
+// explain updates the advice in the reasons for which merges have refused letters. It returns the new reasons by the stored ones.
+func (d *DeadLetters) explain(c ownership.Connector, groups []letter.Group) map[string]string {
+	cfg, err := config.Parse(c.Named().Config, d.cs.Defaults.ForTasks())
+	if err != nil { // It is not a sink, or its tasks report the error.
+		return nil
+	}
+
+	explained := map[string]string{}
+	for i, g := range groups {
+		if g.State == letter.Open && g.Stage == string(connectors.StageApply) {
+			groups[i].Reason = presentReason(cfg.For(g.Topic), g)
+			explained[g.Reason] = groups[i].Reason
+		}
+	}
+
+	return explained
+}
+
+var (
+	// storedConnector matches the connector in a stored rebuild command. It may have been deleted since.
+	storedConnector = regexp.MustCompile(`--connector \S+ --yes`)
+
+	// These match the causes that another silver.keys removes.
+	missingKey       = regexp.MustCompile(`^the event has no key, but the table's key is \([^)]*\)`)
+	missingKeyColumn = regexp.MustCompile(`^the event has \(.*?\) but not (.+?), a column of silver\.keys`)
+)
+
+func presentReason(cfg *config.Sink, g letter.Group) string {
+	cause := correctedCause(g.Reason, cfg.At(cfg.SilverTable(g.Topic)).SilverKeys)
+	if cause == "" || cfg.RoutesRows() { // Each table of such a topic may have its own key.
+		return storedConnector.ReplaceAllLiteralString(g.Reason, notice.Command("--connector", cfg.Name, "--yes"))
+	}
+
+	retry := notice.Command("sluice", "connector", "letters", cfg.Name, "--topic", g.Topic, "--retry")
+	return cause + ". silver.keys has changed since then, so run: " + retry
+}
+
+// correctedCause returns the beginning of a reason if the present key no longer has that fault, or else "".
+func correctedCause(reason string, keys []string) string {
+	m := missingKeyColumn.FindStringSubmatch(reason)
+	if m != nil && !slices.ContainsFunc(keys, func(key string) bool { return spelling.Matches(key, m[1]) }) {
+		return m[0]
+	}
+	if len(keys) > 0 {
+		return missingKey.FindString(reason)
+	}
+	return ""
+}
+
 // needsAdvice reports whether letters with a reason are plain records. Those that a retry may have refused under the chosen format keep the
 // general advice, since another retry alone would not help them.
 func needsAdvice(cfg *config.Sink, reason string) bool {
@@ -69,10 +122,9 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 		return letter.Advice{Text: "The configuration has changed since they failed, so retry them.", Repair: list + " --retry"}
 	}
 
-	put := func(key, value string) string {
-		return notice.Command("sluice", "connector", "put", cfg.Name, "--patch", dryrun.Property(cfg, topic, key)+"="+value)
-	}
-	appendAll := put("cdc.format", config.AppendFormat)
+	put := notice.Command("sluice", "connector", "put", cfg.Name, "--patch") + " "
+	appendAll := put + notice.Command(dryrun.AppendSettings(cfg, topic)...)
+	keepLatest := put + notice.Command(dryrun.Property(cfg, topic, "silver.keys")+"=COLUMNS")
 
 	// A few stray records among change events are no reason to change the table, so pasting this does not change it. The topic may
 	// also have letters with other causes, whose changes must not be dismissed unseen.
@@ -85,7 +137,7 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 		return letter.Advice{
 			Text: letter.GeneralAdvice,
 			Repair: repair + "\n# If every record of the topic is an event, such as a click: " + appendAll +
-				"\n# If every record is the latest state of a row: " + put("silver.keys", "COLUMNS"),
+				"\n# If every record is the latest state of a row: " + keepLatest,
 		}
 	}
 
@@ -93,7 +145,7 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 	if cfg.ErrorsTolerance != "none" { // A task that has stopped reads the record again after the change.
 		lines = append(lines, list+" --retry")
 	}
-	lines = append(lines, "# To keep only the latest record of each key, begin with this instead: "+put("silver.keys", "COLUMNS"))
+	lines = append(lines, "# To keep only the latest record of each key, begin with this instead: "+keepLatest)
 	return letter.Advice{
 		Text:   "They are not change events. To keep each as a row, set cdc.format to append.",
 		Repair: strings.Join(lines, "\n"),

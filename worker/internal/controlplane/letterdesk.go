@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -92,6 +93,7 @@ func (d *DeadLetters) ListLetters(ctx context.Context, c ownership.Connector, s 
 	report := l.Report(s, limit)
 	report.Table = table
 	report.Advice = d.advise(ctx, c, report.Groups)
+	d.explain(c, report.Groups)
 	return report, nil
 }
 
@@ -134,10 +136,17 @@ func (d *DeadLetters) CountLetters(ctx context.Context, c ownership.Connector) (
 		return letter.Count{}, nil
 	}
 
+	explained := d.explain(c, l.Report(letter.Selection{State: letter.Open}, 0).Groups)
+	count := func(selects func(topic string, partition int32, stage string) bool) letter.Count {
+		n := l.Count(selects)
+		n.Reason = cmp.Or(explained[n.Reason], n.Reason)
+		return n
+	}
+
 	tasks, _ := d.cs.Cluster.Tasks(c.Name) // there are none if it was deleted meanwhile
 	byTask := map[ownership.TaskID]letter.Count{}
 	for _, t := range tasks {
-		byTask[t.ID] = l.Count(func(topic string, partition int32, stage string) bool {
+		byTask[t.ID] = count(func(topic string, partition int32, stage string) bool {
 			if stage == string(connectors.StageApply) {
 				return slices.Contains(t.Topics, topic)
 			}
@@ -145,7 +154,7 @@ func (d *DeadLetters) CountLetters(ctx context.Context, c ownership.Connector) (
 		})
 	}
 
-	return l.Count(func(string, int32, string) bool { return true }), byTask
+	return count(func(string, int32, string) bool { return true }), byTask
 }
 
 // DismissLetters dismisses those of the selected letters that are open, and returns their number. Tasks that have stopped at them

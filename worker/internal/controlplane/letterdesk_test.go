@@ -2,6 +2,7 @@ package controlplane_test
 
 import (
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -158,5 +159,33 @@ func TestAdviceFollowsTheConfigurationAndNotTheStoredReason(t *testing.T) {
 		commands, _, _ := strings.Cut(report.Advice[g.Topic].Repair, "#")
 		expect.Equal(t, commands, pasted[g.Topic])
 		expect.Equal(t, g.Reason, letter.PlainRecord)
+	}
+}
+
+func TestTheCommandsInAReasonAreThoseOfThePresentConnector(t *testing.T) {
+	t.Parallel()
+
+	const noKey = "the event has no key, but the table's key is (id)"
+	const stored = noKey + ": sluice table rebuild t --connector deleted --yes"
+
+	reasons := map[string]struct{ stored, shown string }{
+		"keyed": {stored, noKey + ". silver.keys has changed since then, so run: sluice connector letters s --topic keyed --retry"},
+		"lost":  {stored, noKey + ": sluice table rebuild t --connector s --yes"},
+	}
+
+	l := newLakehouse(t)
+	l.sink("s", "topic.override.keyed.silver.keys=id", slices.Sorted(maps.Keys(reasons))...)
+
+	box := deadletter.New(deadletter.Options{Connector: "s", Bucket: l.lake, Tables: commit.NewTables(nil)})
+	for topic, reason := range reasons {
+		dead := connectors.DeadLetter{Record: &connectors.Record{Topic: topic}, Connector: "s", Stage: connectors.StageApply}
+		dead.Reason = reason.stored
+		expect.NoError(t, box.Write(t.Context(), []connectors.DeadLetter{dead}, nil))
+	}
+
+	report := expect.Must(l.desk().ListLetters(t.Context(), l.All[0], openIn(), 0))
+	expect.Equal(t, len(report.Groups), len(reasons))
+	for _, g := range report.Groups {
+		expect.Equal(t, g.Reason, reasons[g.Topic].shown)
 	}
 }

@@ -27,6 +27,26 @@ func Property(cfg *config.Sink, topic, key string) string {
 	return config.OverrideKey(topic, key)
 }
 
+// AppendSettings returns the settings that append a topic. They reset the properties that only apply to rows which change, such as soft
+// deletes, since validation refuses those even if the topic merely inherits them.
+func AppendSettings(cfg *config.Sink, topic string) []string {
+	props := maps.Clone(cfg.For(topic).Raw)
+	props["cdc.format"] = config.AppendFormat
+	isUseless := func(problem string) bool {
+		return strings.HasSuffix(problem, "remove this property, or use another format")
+	}
+
+	settings := []string{Property(cfg, topic, "cdc.format") + "=" + config.AppendFormat}
+	for _, entry := range config.Validate(props).Entries {
+		if slices.ContainsFunc(entry.Errors, isUseless) {
+			value := *cmp.Or(entry.Definition.Default, new(""))
+			value = cmp.Or(value, " ") // In a patch, an empty value would remove the override.
+			settings = append(settings, Property(cfg, topic, entry.Definition.Name)+"="+value)
+		}
+	}
+	return settings
+}
+
 // ChoosesKey reports whether the user has said which columns identify a row.
 func ChoosesKey(cfg *config.Sink) bool {
 	makesKey := func(value string) bool { return strings.HasSuffix(value, "ValueToKey") }
@@ -63,6 +83,9 @@ func (r *rehearsal) summarize(ctx context.Context, result *Result) error {
 	}
 	topic.Summary = fmt.Sprintf("%s (format: %s; key: %s): %s would leave %s", topic.Name, format, r.describeKey(),
 		counted(int64(len(result.Verdicts)), "record"), counted(rows, "row"))
+	if r.Config.Appends() && len(r.Config.SilverKeys) > 0 {
+		topic.Summary += ". The table keeps only the first record of each key; without silver.keys, it would keep every record"
+	}
 
 	if format != plainRows || counts[deletes] > 0 || r.expectsUpserts(ctx) {
 		return nil
