@@ -22,7 +22,8 @@ TESTFLAGS ?=
 # Most tests wait more than they compute, so more packages and tests run at once than there are cores. make lint runs go vet.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
 # Collecting garbage less often saves the compiler and the tests CPU time.
-TEST = GOGC=400 .ci/tests/progress $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 40m
+# A test that lacks credentials must not get those of the machine.
+TEST = GOGC=400 AWS_EC2_METADATA_DISABLED=true .ci/tests/progress $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 40m
 ARGS ?=
 # Rounds of each law in make histories.
 ROUNDS ?= 140
