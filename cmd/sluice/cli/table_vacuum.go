@@ -92,6 +92,11 @@ func (a *app) tableVacuum() *cobra.Command {
 				}
 			}
 
+			if limit, _ := s.VersionLimit(); limit.Max > 0 {
+				fmt.Fprintf(a.Err, "The table also has a limit of %d versions, which its connector applies without this command. "+
+					"It deletes older versions in batches, after at least %.0f minutes.\n", limit.Max, limit.MinAge.Minutes())
+			}
+
 			_, err = fmt.Fprintf(a.Out, "%d files, %s, %s; %d unused files are younger than %s\n", n, bytesText(bytes), done, plan.Young,
 				plan.Retention)
 			return err
