@@ -42,7 +42,7 @@ var Txns = []Stored{
 	{TxnLetterState, "0.3", notInSilver, "`connector letters`", "the current state of dead letters"},
 	{TxnPause, "0.7", withTable, "the merge", "until when other writers pause"},
 	{TxnRelease, "0.7", withTable, "the merge", "ends that pause"},
-	{TxnReplaced, "0.2", withTable, "rebuilds and undos", "all rows were replaced"},
+	{TxnReplaced, "0.2", withTable, "rebuilds, undos and gold", "all rows were replaced"},
 	{TxnFenced, "0.8", withTable, "rebuilds", "a rebuild was discarded"},
 	{TxnDeferred, "0.8", notInSilver, "rebuilds", "a table may have deferred settings"},
 	{TxnUndo, "0.8", notInSilver, "undos", "the offsets were reset for an undo"},
