@@ -49,7 +49,7 @@ func (k *Keeper) commit(ctx context.Context, next []*delta.Snapshot, first bool)
 
 	result := Result{Version: -1, Added: d.added, Deleted: d.deleted, Rows: f.rows}
 	described := k.describe(c, f.snap, f.query.Schema(), sourceVersions)
-	isRebuilt := addRebuilds(c, next, described)
+	isRebuilt := addRebuilds(c, next, described, first)
 	if !described && !isRebuilt && result.Added+result.Deleted == 0 && len(dropped) == 0 {
 		delete(f.files, d.file)
 		k.reflectedVersions = sourceVersions

@@ -10,10 +10,14 @@ import (
 )
 
 // A rebuild may hide values, so it must reach all tables that are made of the rebuilt one without delay. Each rebuild of a silver table
-// leaves a txn. A gold table has such txns too: one for each source, with the rebuilds that its rows reflect, and redefinedID.
+// leaves a txn. A gold table has such txns too: one for each source, with the rebuilds that its rows reflect, and two for itself.
 
-// redefinedID names the txn that counts the changes of a gold table's query, columns and source tables.
-const redefinedID = lakenames.TxnReplaced + "query"
+const (
+	// redefinedID names the txn that counts the changes of a gold table's query, columns and source tables.
+	redefinedID = lakenames.TxnReplaced + "query"
+	// recomputedID names the txn that counts the table's own rebuilds, once its rows reflect them.
+	recomputedID = lakenames.TxnReplaced + "rows"
+)
 
 // rebuilds returns a number that grows whenever a table is rebuilt, or follows a rebuild of its sources.
 func rebuilds(s *delta.Snapshot) (n int64) {
@@ -26,10 +30,14 @@ func rebuilds(s *delta.Snapshot) (n int64) {
 }
 
 // addRebuilds makes a commit pass on the rebuilds of the sources to the tables that read this one, and reports whether any are new.
-func addRebuilds(c *delta.Commit, sources []*delta.Snapshot, isRedefined bool) (hasAdded bool) {
+func addRebuilds(c *delta.Commit, sources []*delta.Snapshot, isRedefined, isFirst bool) (hasAdded bool) {
 	counts := map[string]int64{} // A query may read a table twice.
 	for _, s := range sources {
 		counts[lakenames.TxnReplaced+s.Metadata.ID] = rebuilds(s)
+	}
+
+	if isFirst {
+		counts[recomputedID] = generationOf(c.Base()).Discards
 	}
 	if isRedefined && !awaitsFirstResult(c.Base()) {
 		was, _ := c.Base().Txn(redefinedID)
