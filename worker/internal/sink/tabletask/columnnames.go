@@ -177,8 +177,14 @@ func (n *columnNames) resume() {
 		name, column, _ := strings.Cut(k.Subject, "=") // it may be for the tables of other tasks
 		topic, _, _ := config.SplitOverride(name)
 		c, setting := n.run.cfg.ForTopics(topic), config.PlainKey(name)
-		return originOf(c, setting, column).KeyName(setting) != name || !listsColumn(c, setting, column)
+		return originOf(c, setting, column).KeyName(setting) != name || !listsColumn(c, setting, column) || isOverridden(c, setting, column)
 	})
+}
+
+// isOverridden reports whether every topic of a connector has its own value of a setting, without a column.
+func isOverridden(c *config.Sink, setting, column string) bool {
+	lists := func(topic string) bool { return listsColumn(c.For(topic), setting, column) }
+	return len(c.Topics) > 0 && !slices.ContainsFunc(c.Topics, lists)
 }
 
 func (name *columnName) key() notice.Key {
@@ -329,6 +335,9 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	}
 	if x.Setting == "silver.columns.mask" || strings.HasSuffix(x.Setting, ".fields") {
 		effect = "nothing is masked for that name"
+	}
+	if x.Setting == "silver.keys" {
+		effect = "no record has a complete key"
 	}
 	if x.Setting == "silver.partition.by" {
 		effect = "it does not divide the rows into partitions"
