@@ -55,6 +55,10 @@ func (d *DeadLetters) advise(ctx context.Context, c ownership.Connector, groups 
 
 // explain updates the advice in the reasons for which merges have refused letters. It returns the new reasons by the stored ones.
 func (d *DeadLetters) explain(c ownership.Connector, groups []letter.Group) map[string]string {
+	if len(groups) == 0 {
+		return nil
+	}
+
 	cfg, err := config.Parse(c.Named().Config, d.cs.Defaults.ForTasks())
 	if err != nil { // It is not a sink, or its tasks report the error.
 		return nil
