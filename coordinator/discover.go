@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -418,7 +419,7 @@ func (c *Coordinator) stateMatches(result *discoveryResult) bool {
 // name would take an entry for each of them after every election. No node has this name, since it contains a space.
 const (
 	anyLeader        = "the leader"
-	anyLeaderVersion = 13
+	anyLeaderVersion = commandversion.Signals
 )
 
 // connectorNode returns the node that this leader stores with the state of a connector.

@@ -3,11 +3,13 @@ package coordinator
 import (
 	"context"
 	"time"
+
+	"sluice.io/sluice/internal/commandversion"
 )
 
 // continuationVersion is the version of commands from which erasures fence former owners. Until every member knows it, an erasure may take
 // the end of a lease as proof that a task has stopped.
-const continuationVersion = 10
+const continuationVersion = commandversion.Appends
 
 // continuationPoll is how often a node without a lease checks whether it may still continue its tasks.
 const continuationPoll = 100 * time.Millisecond

@@ -3,12 +3,13 @@ package coordinator
 import (
 	"context"
 
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // removalVersion is the version of commands from which a node can run a task for a removed topic.
-const removalVersion = 11
+const removalVersion = commandversion.WithoutBronze
 
 // RemovalPlanner lets connectors finish their work on a topic after it has left their configuration. Only the leader calls it.
 type RemovalPlanner interface {

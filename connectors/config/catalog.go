@@ -61,7 +61,7 @@ func catalogDefs(add addFunc, out *defs) {
 			_, err := sinkcatalog.ParseStorage(v)
 			return err
 		}))
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(copiesVersion))
 
 	define(sinkcatalog.FormatVersionKey, String, text(""), "Format version of new entries",
 		"Iceberg format version of a new entry: 2 or 3. Default: the node's setting in the node's catalog, otherwise 2.",
@@ -69,7 +69,7 @@ func catalogDefs(add addFunc, out *defs) {
 			_, err := sinkcatalog.ParseFormatVersion(v)
 			return err
 		}))
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(copiesVersion))
 }
 
 // unlessBlank returns a check that applies a function to values that are not blank.

@@ -102,7 +102,7 @@ func goldDefs(d Defaults) defs {
 	add("commit.cost.limit", Long, Medium, nil, "Requests per day",
 		"Maximum number of PUT and LIST requests per day on object storage. Set 0 for no limit. In the node's lake, if release 0.10 or later "+
 			"has begun it and gold.interval.ms is not set, the default is 25000, which delays the table by at most 15 seconds.", between(0, 1e12))
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(copiesVersion))
 	return append(out, versionDefs()...)
 }
 

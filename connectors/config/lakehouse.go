@@ -182,7 +182,7 @@ func lakehouseDefs(d Defaults) defs {
 		"With per-table, the default of commit.cost.limit grows with the busy tables, so that readers see a change within about a minute. "+
 			"With fixed, it does not grow. The default is per-table in the node's lake if release 0.10 or later has begun it, and otherwise fixed.",
 		optionalOneOf(costPerTable, costFixed), costPerTable, costFixed)
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(copiesVersion))
 
 	add("commit.max.bytes", Long, Medium, text("67108864"), "Commit size",
 		"Sluice commits before the interval has passed if this many bytes are waiting.", between(1024, 1<<40))
@@ -282,7 +282,7 @@ func lakehouseDefs(d Defaults) defs {
 	add(loadTimeKey, Boolean, Low, text("false"), "Load time",
 		"Whether rows get the column _cdc_loaded_at, a time that rises with each commit, for incremental reads (docs/dbt.md). Older rows "+
 			"have NULL. If you turn this off, the column is still filled until the table is rebuilt.", nil)
-	out.needs(anyValue(nextVersion))
+	out.needs(anyValue(copiesVersion))
 
 	add(TablePropertiesKey, String, Low, text(""), "Table properties", tablePropertiesDoc("the silver tables"), tableProperties)
 	out.needs(anyValue(typeMapVersion))

@@ -5,26 +5,27 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/internal/stage"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/commandversion"
 )
 
 // Versions of the cluster's commands. A connector that needs one is refused until every node knows it, because an older node would ignore
 // or misread the property. A new class, property, allowed value or transform declares nextVersion.
 const (
-	firstVersion     = stage.FirstVersion
-	goldVersion      = 2
-	storeVersion     = 3
-	outboxVersion    = 4
-	personalVersion  = 5
-	overridesVersion = stage.OverridesVersion // the release 43d0d747
-	followVersion    = 8                      // the release dfa60885
-	typeMapVersion   = 9                      // the release 62faff77
-	appendVersion    = stage.AppendVersion    // the release 4f1660ad
-	directVersion    = stage.DirectVersion    // the release 5808bb17
-	sortVersion      = stage.SortVersion      // the release b8fd84ea
-	signalVersion    = stage.SignalVersion    // the release aeedddb9
-	nextVersion      = stage.NextVersion
+	firstVersion     = commandversion.First
+	goldVersion      = commandversion.Gold
+	storeVersion     = commandversion.EventStores
+	outboxVersion    = commandversion.Outbox
+	personalVersion  = commandversion.PersonalData
+	overridesVersion = commandversion.Erasures
+	followVersion    = commandversion.Generations
+	typeMapVersion   = commandversion.TypeMaps
+	appendVersion    = commandversion.Appends
+	directVersion    = commandversion.WithoutBronze
+	sortVersion      = commandversion.SortOrders
+	signalVersion    = commandversion.Signals
+	copiesVersion    = commandversion.Copies
+	nextVersion      = commandversion.Next
 )
 
 // since returns the version of commands that a value of a property needs, or 0. The value is not blank. Its references are not resolved,

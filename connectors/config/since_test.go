@@ -10,7 +10,7 @@ import (
 )
 
 // releasedVersion is the version of commands of the last release, whose properties testdata/released.txt lists.
-const releasedVersion = signalVersion
+const releasedVersion = copiesVersion
 
 func TestConfigurationsKeepTheirVersions(t *testing.T) {
 	t.Parallel()
@@ -149,7 +149,7 @@ func features(r *Registry) (all []feature) {
 	return all
 }
 
-// After a release, run this test with SLUICE_RELEASE=1 to list its features, and raise releasedVersion and nextVersion.
+// After a release, run this test with SLUICE_RELEASE=1 to list its features, and raise releasedVersion and commandversion.Next.
 func TestWhatTheLastReleaseLacksWaitsForTheUpgrade(t *testing.T) {
 	t.Parallel()
 	const list = "testdata/released.txt"

@@ -5,18 +5,19 @@ import (
 	"maps"
 	"slices"
 
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // KeepVersion is the version of commands from which a new configuration can leave tasks running.
-const KeepVersion = 6
+const KeepVersion = commandversion.Erasures
 
 // GenerationVersion is the version of commands from which the tables of a stopped connector may be moved on to recreated topics.
-const GenerationVersion = 8
+const GenerationVersion = commandversion.Generations
 
 // OriginVersion is the version of commands from which a connector can be marked as coming from a file.
-const OriginVersion = 10
+const OriginVersion = commandversion.Appends
 
 // forgetTopicIDs leaves it to the tasks to find out whether their topics are those of their tables, as for a new connector.
 func (c *connector) forgetTopicIDs() {

@@ -3,12 +3,13 @@ package state
 import (
 	"fmt"
 
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // DashboardVersion is the version of commands from which dashboards are known.
-const DashboardVersion = 4
+const DashboardVersion = commandversion.Outbox
 
 // Dashboards lists all dashboards by name.
 func (s *State) Dashboards() []ownership.Dashboard { return sorted(s.dashboards) }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -12,7 +13,7 @@ import (
 
 // CommandVersion is the newest version of commands that this binary applies. It is raised with every new command or
 // field that an older binary must not meet.
-const CommandVersion = 14
+const CommandVersion = commandversion.Next
 
 // SnapshotFormat is the newest snapshot format that this binary reads and the one that it writes.
 const SnapshotFormat = 1

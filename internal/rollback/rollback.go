@@ -7,6 +7,8 @@ package rollback
 import (
 	"fmt"
 	"slices"
+
+	"sluice.io/sluice/internal/commandversion"
 )
 
 // WarningPrefix begins every result of Window.Warning.
@@ -20,9 +22,10 @@ type release struct {
 
 // releases are those for which every end of the rollback is announced, oldest first.
 var releases = []release{
-	{"0.7", 11},
-	{"0.8", 12},
-	{"0.9", 13},
+	{"0.7", commandversion.WithoutBronze},
+	{"0.8", commandversion.SortOrders},
+	{"0.9", commandversion.Signals},
+	{"0.10", commandversion.Copies},
 }
 
 // Cluster is the part of the coordinator that knows about versions of commands.

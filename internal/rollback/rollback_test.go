@@ -26,6 +26,7 @@ func TestAWarningNamesTheNewestReleaseThatIsLost(t *testing.T) {
 		{12, 13, "0.8"},
 		{13, 13, ""},
 		{13, 14, "0.9"},
+		{14, 15, "0.10"},
 	} {
 		warning := WindowOf(clusterUsing(c.used)).Warning("it", c.needs)
 		lost, _, _ := strings.Cut(strings.TrimPrefix(warning, WarningPrefix), ",")

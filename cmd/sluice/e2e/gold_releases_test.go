@@ -20,7 +20,7 @@ func TestGoldResumesAcrossReleases(t *testing.T) {
 	if os.Getenv("SLUICE_REAL") == "" && os.Getenv("SLUICE_EARLIER") == "" {
 		t.Skip("tests with the last release belong to the real-systems suite (SLUICE_REAL=1)")
 	}
-	binaries := map[string]string{"0.9": releasedBinary(t, lastRelease), "new": proc.Sluice(t)}
+	binaries := map[string]string{"0.9": releasedBinary(t, ninthRelease), "new": proc.Sluice(t)}
 	s := &releaseStory{t: t, broker: broker.Start(t), binaries: binaries}
 	s.node = newNode(t, s.broker.Servers())
 	s.broker.Topic("t", 2)

@@ -37,6 +37,7 @@ func TestReleasesOpen(t *testing.T) {
 		{sixthRelease, recent},
 		{seventhRelease, recent},
 		{eighthRelease, recent},
+		{ninthRelease, recent},
 		{lastRelease, recent},
 	} {
 		t.Run(c.release, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
-// The commits of the releases 0.1 to 0.9. A rolling upgrade must work from the last one.
+// The commits of the releases 0.1 to 0.10. A rolling upgrade must work from the last one.
 const (
 	firstRelease   = "421c4f5"
 	secondRelease  = "a65f80c4"
@@ -22,7 +22,8 @@ const (
 	sixthRelease   = "4f1660ad"
 	seventhRelease = "5808bb17"
 	eighthRelease  = "b8fd84ea"
-	lastRelease    = "aeedddb9"
+	ninthRelease   = "aeedddb9"
+	lastRelease    = "0d234590"
 )
 
 // releasedBinary builds the binary of a release from the history of the repository, and fails if the clone does not

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/iceberg/publisher"
@@ -32,9 +33,9 @@ const (
 	finishTimeout = 4 * time.Second
 	// reuseVersion is known to the nodes that keep the manifests which later snapshots reuse. It is never required, so that a cluster can
 	// step back: an older node writes all manifests again.
-	reuseVersion = 11
+	reuseVersion = commandversion.WithoutBronze
 	// omitVersion is known to the nodes that set a data path and turn off vectorized reads only where necessary. It is never required either.
-	omitVersion = 12
+	omitVersion = commandversion.SortOrders
 	// resolveEvery is how often the secrets of a sink's catalog are read again.
 	resolveEvery = time.Minute
 )

@@ -6,13 +6,14 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/iceberg/publisher"
 	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/internal/sinkcatalog"
 )
 
 // copiesVersion is needed for entries with copies or of format version 3. Release 0.9 would call an erasure done while copies remain.
-const copiesVersion = 14
+const copiesVersion = commandversion.Copies
 
 var errCopiesAwaitUpgrade = errors.New("catalog.storage=catalog and Iceberg's format version 3 begin when all nodes run release 0.10: " +
 	"upgrade the others, which `sluice cluster members` lists")

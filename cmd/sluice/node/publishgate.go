@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/iceberg/publisher"
 )
 
 const (
 	// publishingVersion is needed for publishing. Older nodes would serve published tables with other field IDs than their files have.
-	publishingVersion = 10
+	publishingVersion = commandversion.Appends
 	// requireTimeout limits the request for that version.
 	requireTimeout = 2 * time.Second
 )

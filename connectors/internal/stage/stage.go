@@ -1,18 +1,8 @@
 // Package stage describes the transforms that connectors/smt runs, so that connectors/config can list and validate them.
 package stage
 
-// The versions of the cluster's commands from which all nodes run a transform. connectors/config has the other versions.
-const (
-	NotRun           = 0 // Sluice lists the transform, as Kafka Connect does, but refuses to run it
-	FirstVersion     = 1
-	OverridesVersion = 6
-	HoistVersion     = 7
-	AppendVersion    = 10
-	DirectVersion    = 11
-	SortVersion      = 12
-	SignalVersion    = 13
-	NextVersion      = 14
-)
+// NotRun stands in for the version of commands of a transform that Sluice lists, as Kafka Connect does, but refuses to run.
+const NotRun = 0
 
 // Class is a class of transforms.
 type Class struct {

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -28,15 +29,15 @@ type Class struct {
 // Versions of commands that all nodes must know before an operation begins. Properties declare theirs in connectors/config.
 const (
 	// ErasureVersion is needed for an erasure. Older nodes would take erased rows for damaged ones.
-	ErasureVersion = 6
+	ErasureVersion = commandversion.Erasures
 	// GenerationVersion is needed for generations in bronze. Older nodes would take their offsets for Kafka's.
-	GenerationVersion = 8
+	GenerationVersion = commandversion.Generations
 	// ResetVersion is needed to move offsets back. Older nodes would take the records that this fetches for merged ones.
-	ResetVersion = 10
+	ResetVersion = commandversion.Appends
 	// UnkeyedErasureVersion is needed for an erasure that is not by key. Older nodes cannot apply its bans.
-	UnkeyedErasureVersion = 10
+	UnkeyedErasureVersion = commandversion.Appends
 	// HeldColumnVersion is needed before a source asks a sink to hold a column. Older nodes would show it.
-	HeldColumnVersion = 11
+	HeldColumnVersion = commandversion.WithoutBronze
 )
 
 // Connector is a connector with a valid configuration.

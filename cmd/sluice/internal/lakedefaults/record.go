@@ -10,12 +10,13 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/lakenames"
 )
 
 const (
 	// NewSince is the version of commands of release 0.10, which is the first to begin new lakes.
-	NewSince = 14
+	NewSince = commandversion.Copies
 	// maxSearched limits the search for a table among the objects of other programs.
 	maxSearched = 10_000
 )

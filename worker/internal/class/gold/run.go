@@ -11,6 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/effort"
 	"sluice.io/sluice/internal/ownership"
@@ -27,7 +28,7 @@ import (
 const restFactor = 4
 
 // checkpointVersion is the version of commands of the nodes that discard a table's checkpoint when they rebuild it.
-const checkpointVersion = 14
+const checkpointVersion = commandversion.Copies
 
 // Run implements class.Connector.
 func (g connector) Run(ctx context.Context, t *class.Task) error {

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -164,7 +165,7 @@ func (h *handover) createTables(ctx context.Context, task *class.Task) error {
 }
 
 // differencesVersion is known to the nodes that honor what a table inherits, and that keep the old writer's name mapping.
-const differencesVersion = 12
+const differencesVersion = commandversion.SortOrders
 
 // requireVersion keeps out nodes of release 0.7 if a plan has more than they would have done.
 func requireVersion(ctx context.Context, task *class.Task, p plan) error {

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -233,7 +234,7 @@ type TableMerger interface {
 
 const (
 	// timeOrderVersion is known to the nodes that order ISO 8601 text as times, and that limit the columns of a table.
-	timeOrderVersion = 11
+	timeOrderVersion = commandversion.WithoutBronze
 	// requireTimeout limits the request for that version.
 	requireTimeout = 10 * time.Second
 )
