@@ -19,43 +19,17 @@ PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 PACKAGEFLAGS ?= -pgo=cmd/sluice/cpu.pgo
 # More flags for go test, such as -v or -run.
 TESTFLAGS ?=
-# Most tests wait more than they compute, so more packages and tests run at once than there are cores. make lint runs go vet.
-JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 2)))
-# Collecting garbage less often saves the compiler and the tests CPU time.
-# A test that lacks credentials must not get those of the machine.
-TEST = GOGC=400 AWS_EC2_METADATA_DISABLED=true .ci/tests/progress $(GO) test -vet=off -p $(JOBS) -parallel $(JOBS) -timeout 40m
+# This runs the tests of some places in .ci/tests/list.
+TEST = GO='$(GO)' .ci/tests/progress .ci/tests/run
 ARGS ?=
 # Rounds of each law in make histories.
 ROUNDS ?= 140
 # Property tests check the same cases in every run. With 0, as in make long, they choose a new seed.
 export RAPID_SEED ?= 20261123
 
-# The lists in .ci/tests divide the tests among the targets test, slow, external and e2e, and those with real systems.
-any_of = '^$(subst $() ,$$|^,$(strip $1))$$'
-listed = $(shell sed -n 's/^[a-z][^.]*\.//p' $(addprefix .ci/tests/,$1))
-SLOW_PACKAGES := ./cmd/sluice/bench ./connectors/delta/bench ./worker/silver/bench
-WITH_TESTS = $(patsubst sluice.io/sluice/%,./%,$(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
-PACKAGES = $(filter-out ./cmd/sluice/e2e% %/delta/foreign %/delta/s3test $(SLOW_PACKAGES),$(WITH_TESTS))
-FIRST_PACKAGES = $(shell sed -n 's|^[a-z]|./&|p' .ci/tests/packages)
-SHORT_TESTS = $(TEST) -skip $(call any_of,$(call listed,slow external)) $(TESTFLAGS)
-SLOW_FIRST_PACKAGES = $(filter $(shell sed -n 's|^\([a-z][^.]*\)\..*|./\1|p' .ci/tests/slow),$(FIRST_PACKAGES))
-# The gate runs make slow and make e2e with WITHOUT=repeats.
-SLOW_TESTS = $(TEST) -skip $(call any_of,$(call listed,external histories $(WITHOUT))) $(TESTFLAGS)
-HISTORIES = GOGC=800 GOMEMLIMIT=3GiB $(GO) test -vet=off -count=1 -timeout 30m -run $(call any_of,$(call listed,histories)) $(TESTFLAGS) \
-	./worker/silver
+HISTORIES = GOGC=800 GOMEMLIMIT=3GiB $(TEST) histories -- -count=1 $(TESTFLAGS)
+RACE_FLAGS = -race -short -p 2 -parallel 2 $(TESTFLAGS)
 PAIRS = $(GO) test ./cmd/sluice/bench -v -vet=off -run '^$$' -benchtime 1x -timeout 60m
-# The packages in which goroutines share state. Their tests also run the goroutines of others, which internal/arch/race_test.go lists.
-# make race RACE=./... RACE_SKIP= checks everything.
-RACE ?= ./api ./api/dashboards ./api/mysql ./cmd/sluice/internal/clusterstate ./cmd/sluice/internal/connectordir \
-	./cmd/sluice/internal/eventstores ./cmd/sluice/internal/simulation ./connectors/delta ./connectors/kafka ./connectors/store/blob \
-	./connectors/store/cache ./coordinator ./coordinator/peer ./coordinator/raftnode ./internal/capture/mysql ./internal/capture/postgres \
-	./internal/guard ./internal/iceberg/publisher ./worker ./worker/bronze ./worker/commit ./worker/events ./worker/relay \
-	./worker/internal/backup ./worker/internal/class/eventstore ./worker/internal/drop ./worker/internal/sink/continuation \
-	./connectors/sql ./worker/internal/sink/dbcheck \
-	./worker/internal/sink/silverwriter ./worker/internal/sink/sinktask ./worker/internal/source/pipe ./worker/internal/taskkit/idle
-RACE_SKIP ?= Test.*Laws $(call listed,unraced)
-# hashicorp/raft 1.7.3 reads a follower's ID without a lock while it stores the same ID with a new address. The detector may report that.
-RACE_IN_RAFT := TestAllNodesReturnWithOtherAddresses
 # errcheck and ineffassign check the lines that were added or changed after this commit, the release 0.6.
 STRICT_LINT_SINCE := 4f1660ad
 # The rules of internal/tools/newcode apply to the lines after this commit, the release 0.7.
@@ -118,33 +92,39 @@ docs: ## Build the manual's site in dist/site, and check its links (installs mdB
 # The end-to-end tests build the binary in a subprocess, which Go's test cache cannot see. That is why they need -count=1.
 .PHONY: test
 test: ## Take every feature through a story, and a cluster through a kill (needs only Go)
-	@echo 'Testing $(words $(FIRST_PACKAGES)) packages, and then a cluster. After make run, this takes about five minutes on two cores.'
-	@$(SHORT_TESTS) $(FIRST_PACKAGES)
-	@SLUICE_CLUSTER_KILLS=1 $(TEST) -count=1 -run $(call any_of,TestClusterKill) $(TESTFLAGS) ./cmd/sluice/e2e
+	@echo 'Testing the main packages, and then a cluster. After make run, this takes about five minutes on two cores.'
+	@$(TEST) test -- $(TESTFLAGS)
+	@SLUICE_CLUSTER_KILLS=1 $(TEST) test-cluster -- -count=1 $(TESTFLAGS)
 
 .PHONY: quick
 quick: ## Run the short tests of all packages (Go's test cache answers for those that have not changed)
-	@$(SHORT_TESTS) $(PACKAGES)
+	@$(TEST) test quick -- $(TESTFLAGS)
 
 .PHONY: slow
 slow: ## Run what make test leaves out: the other packages, simulations, large inputs and the properties of the merge
-	@$(SLOW_TESTS) $(filter-out $(FIRST_PACKAGES),$(PACKAGES)) $(SLOW_PACKAGES)
-	@$(SLOW_TESTS) -run $(call any_of,$(call listed,slow)) $(SLOW_FIRST_PACKAGES)
+	@$(TEST) quick slow -- $(TESTFLAGS)
 	@$(HISTORIES) -rapid.checks=5
 
 .PHONY: e2e
 e2e: ## Run the end-to-end tests: clusters of real processes, with kills and faults
-	$(TEST) -count=1 -skip $(call any_of,$(call listed,external $(WITHOUT)) TestChart.*) $(TESTFLAGS) ./cmd/sluice/e2e
+	$(TEST) e2e -- -count=1 $(TESTFLAGS)
 
 .PHONY: external
 external: ## Run the tests that need data from outside the repository (SLUICE_SHARED)
-	.ci/tests/run external env $(TEST) $(TESTFLAGS)
+	$(TEST) external -- $(TESTFLAGS)
 
 .PHONY: race
 race: ## Run the tests of the concurrent packages with the race detector, with fewer random rounds
-	@CGO_ENABLED=1 $(TEST) -race -short -p 2 -parallel 2 -skip $(call any_of,$(call listed,slow external) $(RACE_SKIP) $(RACE_IN_RAFT)) \
-		$(TESTFLAGS) $(RACE)
-	@CGO_ENABLED=1 $(TEST) -race -run 'OperatorStories//side_by_side' $(TESTFLAGS) ./cmd/sluice/internal/stories
+	@CGO_ENABLED=1 $(TEST) race -- $(RACE_FLAGS)
+	@CGO_ENABLED=1 $(TEST) race-stories -- -race $(TESTFLAGS)
+
+# .ci/run full uses these two.
+race-%:
+	@CGO_ENABLED=1 $(TEST) $@ -- $(RACE_FLAGS)
+
+.PHONY: further-seeds
+further-seeds:
+	@SLUICE_FULL=seeds SLUICE_KILLS=$${SLUICE_KILLS:-50} $(TEST) seeds -- -count=1 $(TESTFLAGS)
 
 .PHONY: long
 long: ## Run all tests with new seeds, and with many more rounds and kills

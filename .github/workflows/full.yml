@@ -1,4 +1,4 @@
-# Once a week, the gate runs with the systems and the tests that it leaves out for a single change. docs/tested-systems.md lists them.
+# Once a week, the parts of .ci/run full run side by side. They have the systems and the tests that the gate leaves out.
 name: full
 on:
   schedule:
@@ -9,7 +9,12 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [releases, engines, catalogs, debezium, stores, clusters, seeds, histories, fuzz, ship,
+          race-cmd, race-connectors, race-silver, race-worker, race-others]
     steps:
       - uses: actions/checkout@v4
         with:
@@ -23,4 +28,5 @@ jobs:
           java-version: "17"
       - uses: mamba-org/setup-micromamba@v2
       # It runs as root, since it installs packages of databases and a browser.
-      - run: git config --global --add safe.directory '*' && sudo --preserve-env env HOME="$HOME" PATH="$PATH" .ci/run full
+      - run: git config --global --add safe.directory '*'
+      - run: sudo --preserve-env env HOME="$HOME" PATH="$PATH" .ci/run full ${{ matrix.part }}

@@ -5,7 +5,6 @@ import (
 	"go/types"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -52,30 +51,29 @@ func startsGoroutine(n ast.Node) bool {
 }
 
 func TestTheRaceDetectorSeesEveryPackageWithGoroutines(t *testing.T) {
-	makefile, err := os.ReadFile(filepath.Join(root(t), "Makefile"))
+	list, err := os.ReadFile(filepath.Join(root(t), ".ci", "tests", "list"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	patterns := strings.Fields(regexp.MustCompile(`(?m)^RACE \?=(.*\\\n)*.*`).FindString(string(makefile)))
-	within := func(pkg, folder string) bool { return strings.HasPrefix(pkg+"/", folder+"/") }
-	raced := func(pkg string) bool {
-		return slices.ContainsFunc(patterns, func(pattern string) bool {
-			folder, all := strings.CutSuffix(strings.TrimPrefix(pattern, "./"), "/...")
-			return pkg == folder || (all && within(pkg, folder))
-		})
+	raced := map[string]bool{}
+	for line := range strings.Lines(string(list)) {
+		if fields := strings.Fields(line); slices.Contains(fields, "race") {
+			raced[fields[0]] = true
+		}
 	}
 
+	within := func(pkg, folder string) bool { return strings.HasPrefix(pkg+"/", folder+"/") }
 	for _, s := range sources(t) {
 		partOfSilver := within(s.pkg, "worker/silver") // The tests of package worker run its merges and compactions.
 		exempt := slices.ContainsFunc(withoutRace, func(folder string) bool { return within(s.pkg, folder) })
-		if s.test || partOfSilver || exempt || raced(s.pkg) || raced(racedBy[s.pkg]) {
+		if s.test || partOfSilver || exempt || raced[s.pkg] || raced[racedBy[s.pkg]] {
 			continue
 		}
 
 		for n := range ast.Preorder(s.file) {
 			if startsGoroutine(n) {
-				t.Errorf("%s starts a goroutine: add ./%s to RACE in the Makefile", s.path, s.pkg)
+				t.Errorf("%s starts a goroutine: give %s the place race in .ci/tests/list", s.path, s.pkg)
 				break
 			}
 		}

@@ -37,7 +37,7 @@ func Data(tb testing.TB, name string) string {
 // Shared returns the path of name in the directory of data that is not in the repository: test tables of other projects, exchanges with
 // Kafka Connect, and the lakes of releases. It is SLUICE_SHARED, or "shared" beside the repository. The test is skipped without it.
 //
-// A test that calls Shared must be listed in .ci/tests/external, which keeps it out of make test.
+// A test that calls Shared needs the place external in .ci/tests/list, which keeps it out of make test.
 func Shared(tb testing.TB, name string) string {
 	tb.Helper()
 	dir := cmp.Or(os.Getenv("SLUICE_SHARED"), filepath.Join(filepath.Dir(Root(tb)), "shared"))

@@ -11,8 +11,8 @@ var (
 	showVersion = flag.Int64("show-version", -1, "of this version")
 )
 
-// TestShow prints a table for people and other programs: go test -run TestShow -show DIR.
-func TestShow(t *testing.T) {
+// TestShowTable prints a table for people and other programs: go test -run TestShow -show DIR.
+func TestShowTable(t *testing.T) {
 	if *show == "" {
 		t.Skip("SKIPPED: -show names no folder")
 	}
