@@ -30,6 +30,7 @@ func (t test) in(wanted places) (s selection) {
 			s.run = append(s.run, pattern)
 		}
 	}
+
 	return s
 }
 

@@ -168,12 +168,14 @@ func (w *letterWatch) merged(ctx context.Context, feed *delta.Snapshot) (bool, e
 			return false, err
 		}
 
-		_, feeds, err := silver.Feeds(t.Cached())
-		if err != nil {
-			return false, err
-		}
-		if !hasTaskPassed && feeds[feed.Table().Path()] < w.covering.Version {
-			return false, nil
+		if !hasTaskPassed {
+			hasPassed, err := w.hasTablePassed(ctx, t.Cached(), feed)
+			if err != nil {
+				return false, err
+			}
+			if !hasPassed {
+				return false, nil
+			}
 		}
 
 		if partial, err := w.hadPartialSnapshot(ctx, path); err != nil || partial {
@@ -194,13 +196,33 @@ func (w *letterWatch) hasTaskPassed(ctx context.Context, feed *delta.Snapshot) (
 	if err != nil {
 		return false, err
 	}
+	return w.isCoveredBy(merged), nil
+}
 
+// hasTablePassed reports whether a silver table has merged all records of the covering version. It may have done so with an earlier
+// version, since bronze also gets versions without records, for example from compaction or for new table properties.
+func (w *letterWatch) hasTablePassed(ctx context.Context, table, feed *delta.Snapshot) (bool, error) {
+	_, feeds, err := silver.Feeds(table)
+	if err != nil {
+		return false, err
+	}
+	version := feeds[feed.Table().Path()]
+	if version >= w.covering.Version {
+		return true, nil
+	}
+
+	merged, err := layout.Of(w.Config, w.Topic).OffsetsMergedWith(ctx, feed, version, nil)
+	return w.isCoveredBy(merged), err
+}
+
+// isCoveredBy reports whether all records of the covering version are below some offsets.
+func (w *letterWatch) isCoveredBy(offsets map[int32]int64) bool {
 	for partition, end := range bronze.Offsets(w.covering, w.Config.Name, w.Topic) {
-		if merged[partition] < end {
-			return false, nil
+		if offsets[partition] < end {
+			return false
 		}
 	}
-	return len(merged) > 0, nil
+	return len(offsets) > 0
 }
 
 // hadPartialSnapshot reports whether a snapshot was missing so many rows of a table that an operator was asked about them. Such a snapshot

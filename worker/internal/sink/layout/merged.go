@@ -29,8 +29,11 @@ func (t Topic) MergedOffsets(ctx context.Context, feed *delta.Snapshot) (map[int
 		return nil, nil
 	}
 
-	merged := min(done.At(path), feed.Version)
+	return t.OffsetsMergedWith(ctx, feed, min(done.At(path), feed.Version), done.Offsets(path, t.name))
+}
 
+// OffsetsMergedWith is MergedOffsets for a table that has merged a version of feed. If that version has expired, it returns stored.
+func (t Topic) OffsetsMergedWith(ctx context.Context, feed *delta.Snapshot, merged int64, stored map[int32]int64) (map[int32]int64, error) {
 	// After a reset of the offsets, a later version may have lower offsets than the merged one, and silver lacks those records.
 	isRefetched, err := bronze.RefetchedAfter(ctx, feed, merged)
 	if err != nil {
@@ -39,7 +42,7 @@ func (t Topic) MergedOffsets(ctx context.Context, feed *delta.Snapshot) (map[int
 	if isRefetched {
 		return nil, nil
 	}
-	return bronze.OffsetsAt(ctx, feed.Table(), merged, t.sink.Name, t.name, done.Offsets(path, t.name))
+	return bronze.OffsetsAt(ctx, feed.Table(), merged, t.sink.Name, t.name, stored)
 }
 
 // SilverProgress returns how far silver has merged the topic from the bronze table feed, or nil if it needs all of it.
