@@ -24,6 +24,8 @@ type Scheduler struct {
 	pace     pace
 	// movesMany is set from a plan with more than manyFamilies until all of them have moved.
 	movesMany bool
+	// failedWarmUps has the number of balancing rounds for which each failure is still remembered.
+	failedWarmUps map[Seat]int
 }
 
 // Plan returns the moves to execute now, and the tasks that each node shall follow as a standby.
@@ -43,6 +45,8 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 	for i := range in.Current {
 		current[in.Current[i].Task.ID] = &in.Current[i]
 	}
+
+	s.barFailedWarmUps(&in, current)
 
 	// The moves that were held back stay valid unless something has happened to one of their group.
 	isObsolete := func(move Move) bool {
@@ -66,6 +70,7 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 	groups = slices.Concat(groups, newGroups)
 	s.movesMany = len(groups) > manyFamilies || (s.movesMany && len(groups) > 0)
 	for _, group := range groups {
+		group = s.dropFailedWarmUp(&in, group)
 		skipsWarmUp := s.movesMany && len(now) < coldMovesAtOnce && !slices.ContainsFunc(group, in.mayHaveLargeIndex)
 		if slices.ContainsFunc(group, in.waits) && !skipsWarmUp {
 			s.held = append(s.held, group)
@@ -173,7 +178,7 @@ func (s *Scheduler) chooseStandbys(in *Input, accepts map[string]bool) {
 				if !accepts[n.ID] || n.ID == a.Node || !in.Reports[n.ID].Follows || slices.Contains(s.standbys[id], n.ID) {
 					continue
 				}
-				if n.Closed && !slices.Contains(before[id], n.ID) {
+				if in.Bars[Seat{id, n.ID}] >= Blocked || (n.Closed && !slices.Contains(before[id], n.ID)) {
 					continue
 				}
 

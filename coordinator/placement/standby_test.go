@@ -2,9 +2,11 @@ package placement
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func withStandbys(n int) ownership.Needs {
@@ -31,6 +33,7 @@ func TestChoiceOfStandbys(t *testing.T) {
 		"more than there can be": {5, func(*cluster) {}, "b:t:false c:t:false"},
 		"not a draining node":    {2, func(c *cluster) { c.in.Nodes[1].Draining = true }, "c:t:false"},
 		"not an older release":   {2, func(c *cluster) { c.in.Reports["b"] = Report{} }, "c:t:false"},
+		"not a barred node":      {2, func(c *cluster) { c.in.Bars = map[Seat]Bar{{tableTask("t"), "b"}: Blocked} }, "c:t:false"},
 		"not the warm owner":     {1, func(c *cluster) { c.has("a", indexReady) }, "b:t:false"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -155,5 +158,48 @@ func TestHeldMoveFollowsItsAssignment(t *testing.T) {
 		if len(moves) != tc.moves || slices.ContainsFunc(moves, func(mv Move) bool { return mv.Epoch != 7 }) {
 			t.Errorf("%s: the moves are %+v", name, moves)
 		}
+	}
+}
+
+func TestBalancingGivesNoTableToANodeThatFailsToWarmItUp(t *testing.T) {
+	for name, then := range map[string]func(*cluster){
+		"drain":    func(c *cluster) { c.in.Nodes[0].Draining = true },
+		"failover": func(c *cluster) { c.kill(0) },
+		"recovery": nil,
+	} {
+		c := newCluster(ownership.Needs{Together: true}, "t", "u", "v", "w")
+		for i := range c.in.Current {
+			c.in.Current[i].Node = "a"
+			c.in.Loads[c.in.Current[i].Task.ID] = ownership.Core / 20
+		}
+		c.kill(2)
+		c.in.Rebalance = true
+
+		// Like a real node, b reports only on the tables that it is asked to follow.
+		run := func(rounds int, outcome ownership.KeyIndex) (tasksOnB, warmUps int) {
+			for range rounds {
+				tasksOnB = strings.Count(c.plan(), "b")
+				clear(c.in.Reports["b"].Indexes)
+				for _, standby := range c.standbys["b"] {
+					c.in.Reports["b"].Indexes[standby.Task.ID] = outcome
+					warmUps++
+				}
+			}
+			return tasksOnB, warmUps
+		}
+
+		tasks, warmUps := run(2*roundsPerMinute, indexFails)
+		expect.Equal(t, tasks, 0, name)
+		expect.Equal(t, warmUps, 4, name)
+
+		if then == nil {
+			tasks, _ = run(3*roundsPerMinute, indexReady)
+			expect.Equal(t, tasks, 6, name)
+			continue
+		}
+
+		then(c)
+		tasks, _ = run(2, indexFails)
+		expect.Equal(t, tasks, 12, name)
 	}
 }

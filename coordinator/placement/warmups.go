@@ -1,0 +1,50 @@
+package placement
+
+import (
+	"maps"
+	"slices"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+// warmUpRetryRounds is the number of balancing rounds after which a table is offered again to a node that has failed to warm it up.
+const warmUpRetryRounds = 24
+
+// dropFailedWarmUp calls off a family's moves if balancing would give its table to a node that cannot follow it. The moves of a drain
+// remain. The node stops reporting its failure when it stops following, so the Scheduler remembers it.
+func (s *Scheduler) dropFailedWarmUp(in *Input, group []Move) []Move {
+	isOptional := func(move Move) bool { return move.Why != "drain" }
+	for _, move := range group {
+		if !isOptional(move) || in.Reports[move.To].Indexes[move.Task].Problem == "" {
+			continue
+		}
+
+		if s.failedWarmUps == nil {
+			s.failedWarmUps = map[Seat]int{}
+		}
+		s.failedWarmUps[Seat{move.Task, move.To}] = warmUpRetryRounds
+		return slices.DeleteFunc(group, isOptional)
+	}
+
+	return group
+}
+
+// barFailedWarmUps gives each remembered failure the weakest bar, so that the node gets the table only if no other one can.
+func (s *Scheduler) barFailedWarmUps(in *Input, current map[ownership.TaskID]*ownership.Assignment) {
+	bars := map[Seat]Bar{}
+	for seat, rounds := range s.failedWarmUps {
+		owner := current[seat.Task]
+		if rounds == 0 || in.Reports[seat.Node].Indexes[seat.Task].Ready || (owner != nil && owner.Node == seat.Node) {
+			delete(s.failedWarmUps, seat)
+			continue
+		}
+
+		bars[seat] = Recovering
+		if in.Rebalance {
+			s.failedWarmUps[seat]--
+		}
+	}
+
+	maps.Copy(bars, in.Bars)
+	in.Bars = bars
+}
