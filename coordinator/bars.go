@@ -20,8 +20,9 @@ type blockage struct {
 	evictedAt time.Time // when it was last seen to have lasted for Timing.Unfit; zero if it never has
 }
 
-// addBars keeps each task away from the nodes that cannot reach a broker that it needs, provided that another node can. It reports whether
-// a task is blocked on its owner. The caller holds p.mu, and has marked the nodes that are closed or draining.
+// addBars keeps each task away from the nodes that cannot reach a broker that it needs or cannot load its connector, provided that another
+// node can. It reports whether an owner has listed one of its own tasks as blocked. The caller holds p.mu, and has marked the nodes that
+// are closed or draining.
 func (p *pulses) addBars(in *placement.Input, now time.Time) (stuck bool) {
 	blocked := map[string]map[ownership.TaskID]bool{}
 	var takers []string
@@ -37,6 +38,17 @@ func (p *pulses) addBars(in *placement.Input, now time.Time) (stuck bool) {
 		}
 		if !n.Draining && !n.Closed && reachOf(b.request).Kafka {
 			takers = append(takers, n.ID)
+		}
+	}
+
+	// This comes first, since a connector that no node can load must not keep the others from being balanced.
+	stuck = slices.ContainsFunc(in.Current, func(a ownership.Assignment) bool { return blocked[a.Node][a.Task.ID] })
+	for node, tasks := range blocked {
+		configs := configsOf(p.byID[node].request.GetVitals())
+		for _, t := range in.Tasks {
+			if configs.Fails(t.ID.Connector) {
+				tasks[t.ID] = true
+			}
 		}
 	}
 
@@ -62,7 +74,7 @@ func (p *pulses) addBars(in *placement.Input, now time.Time) (stuck bool) {
 		}
 	}
 
-	return slices.ContainsFunc(in.Current, func(a ownership.Assignment) bool { return blocked[a.Node][a.Task.ID] })
+	return stuck
 }
 
 // noteBlocked records the tasks that the node cannot run now, while another node can.

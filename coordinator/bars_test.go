@@ -15,6 +15,7 @@ func TestWhereATaskThatMissesABrokerIsBarred(t *testing.T) {
 	task := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t"}
 	vitals := map[rune]*peerv1.Vitals{
 		'+': {},
+		's': {ChecksConfigs: true, Unloadable: []string{"c"}},
 		'p': {Kafka: "partial"},
 		'k': {Kafka: "unreachable"},
 		'?': {Kafka: "not_probed"},
@@ -32,6 +33,8 @@ func TestWhereATaskThatMissesABrokerIsBarred(t *testing.T) {
 		"the others miss another":    {{"xpp", "b..!"}, {"xpp", "b..!"}, {"xpp", "e..!"}},
 		"all, one after another":     {{"x++", "b..!"}, {"xx+", "bb.!"}, {"xxx", "...!"}, {"xxx", "...!"}, {"xx+", "bb.!"}, {"+++", "..."}},
 		"the others reach no broker": {{"xk?", "...!"}, {"xk?", "...!"}, {"xk?", "...!"}},
+		"one is missing a secret":    {{"+s+", ".b."}},
+		"all are missing it":         {{"sss", "..."}, {"sss", "..."}, {"sss", "..."}},
 		"not the owner":              {{"+x+", ".b."}},
 	} {
 		p := &pulses{c: &Coordinator{timing: Timing{}.withDefaults()}, byID: map[string]*pulse{"a": {}, "b": {}, "c": {}}}
@@ -39,6 +42,7 @@ func TestWhereATaskThatMissesABrokerIsBarred(t *testing.T) {
 			in := placement.Input{
 				Nodes:   []placement.Node{{ID: "a"}, {ID: "b"}, {ID: "c"}},
 				Reports: map[string]placement.Report{},
+				Tasks:   []ownership.Task{{ID: task}},
 				Current: []ownership.Assignment{{Task: ownership.Task{ID: task}, Node: "a"}},
 			}
 			for n, letter := range step[0] {

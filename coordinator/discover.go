@@ -356,7 +356,11 @@ func (l *leadership) applyDiscovery(ctx context.Context, result *discoveryResult
 	st, trace := ownership.Running, ""
 	if result.err != nil {
 		trace = result.err.Error()
-		if errors.Is(result.err, ownership.ErrInvalid) {
+		switch {
+		case !errors.Is(result.err, ownership.ErrInvalid):
+		case l.onlyOthersMayLoad(c.Name):
+			trace = fmt.Sprintf("the leader, node %s, cannot load the connector, so new topics and partitions wait: %s", l.c.opts.NodeID, trace)
+		default:
 			st = ownership.Failed
 		}
 

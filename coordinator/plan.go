@@ -70,7 +70,12 @@ func (l *leadership) plan(ctx context.Context) error {
 	outage := l.pulses.addVitals(&in, now)
 	l.pulses.closeFaultyDisks(in.Nodes)
 	l.pulses.addTrials(&in, running, now, outage)
+	l.pulses.evictUnloaded(&in, running)
 	l.pulses.closeUnsteady(in.Nodes, now)
+	if due && !busy && l.yieldIfOthersLoadMore(ctx, in) {
+		return nil
+	}
+
 	l.pulses.addLoads(&in)
 	in.Needs = l.connectorNeeds()
 

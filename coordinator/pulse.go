@@ -129,6 +129,7 @@ func (p *pulses) heard(req *peerv1.HeartbeatRequest) (bool, error) {
 	b.gone = false
 	fresh = fresh || report.Hurries != b.report.Hurries || !maps.Equal(report.Indexes, b.report.Indexes)
 	fresh = fresh || reachOf(req) != reachOf(b.request)
+	fresh = fresh || !slices.Equal(req.GetVitals().GetUnloadable(), b.request.GetVitals().GetUnloadable())
 	b.request = req
 	b.report = report
 

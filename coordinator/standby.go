@@ -129,7 +129,8 @@ func (l *leadership) standbysOf(node string) (out []*peerv1.Standby) {
 
 // connectorNeeds is the result of Options.Placement for a version of a connector.
 type connectorNeeds struct {
-	version uint64
+	version    uint64
+	unloadable bool // the leader could not load it, so the needs are only a guess
 	ownership.Needs
 }
 
@@ -141,10 +142,11 @@ func (l *leadership) connectorNeeds() map[string]ownership.Needs {
 
 	known, out := l.needs, map[string]ownership.Needs{}
 	l.needs = map[string]connectorNeeds{}
+	own := l.pulses.configs(l.c.opts.NodeID)
 	for _, c := range l.c.Connectors() {
 		n, ok := known[c.Name]
-		if !ok || n.version != c.Version {
-			n = connectorNeeds{c.Version, l.c.opts.Placement(c)}
+		if !ok || n.version != c.Version || n.unloadable != own.Fails(c.Name) {
+			n = connectorNeeds{c.Version, own.Fails(c.Name), l.c.opts.Placement(c)}
 		}
 		l.needs[c.Name], out[c.Name] = n, n.Needs
 	}

@@ -77,13 +77,22 @@ func (l *leadership) yieldIfUnfit(ctx context.Context, in placement.Input, now t
 		return
 	}
 
+	l.yield(ctx, in, "reaches Kafka and the lake", func(string) bool { return true })
+}
+
+// yield hands leadership to the first suitable voter that takes tasks, and reports whether that has worked.
+func (l *leadership) yield(ctx context.Context, in placement.Input, advantage string, suits func(node string) bool) bool {
 	for _, s := range l.c.node.Servers() {
-		if s.Voter && slices.ContainsFunc(in.Nodes, func(n placement.Node) bool { return n.ID == s.ID && !n.Draining && !n.Closed }) {
-			l.c.log.Warn("handing leadership to a node that reaches Kafka and the lake", "member", s.ID)
-			if err := l.c.node.Transfer(ctx, s.ID, s.Address); err != nil {
+		takes := slices.ContainsFunc(in.Nodes, func(n placement.Node) bool { return n.ID == s.ID && !n.Draining && !n.Closed })
+		if s.Voter && takes && suits(s.ID) {
+			l.c.log.Warn("handing leadership to a node that "+advantage, "member", s.ID)
+			err := l.c.node.Transfer(ctx, s.ID, s.Address)
+			if err != nil {
 				l.c.log.Warn("leadership was not handed over; trying again later", "member", s.ID, "error", err)
 			}
-			return
+			return err == nil
 		}
 	}
+
+	return false
 }

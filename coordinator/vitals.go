@@ -19,13 +19,33 @@ func (c *Coordinator) vitals() *peerv1.Vitals {
 		for _, id := range f.Blocked {
 			v.Blocked = append(v.Blocked, state.TaskIDToProto(id))
 		}
+
+		v.TasksFail = f.TasksFail
+		if f.Configs != nil {
+			v.ChecksConfigs = true
+			v.CheckedVersion = f.Configs.CheckedVersion
+			v.Unloadable = f.Configs.Unloadable
+		}
 	}
 
 	return v
 }
 
 func fitnessOf(v *peerv1.Vitals) ownership.Fitness {
-	return ownership.Fitness{Kafka: ownership.Reach(v.GetKafka()), Lake: ownership.Reach(v.GetLake()), Reason: v.GetReason()}
+	return ownership.Fitness{
+		Kafka:     ownership.Reach(v.GetKafka()),
+		Lake:      ownership.Reach(v.GetLake()),
+		TasksFail: v.GetTasksFail(),
+		Reason:    v.GetReason(),
+		Configs:   configsOf(v),
+	}
+}
+
+func configsOf(v *peerv1.Vitals) *ownership.Configs {
+	if !v.GetChecksConfigs() {
+		return nil
+	}
+	return &ownership.Configs{CheckedVersion: v.GetCheckedVersion(), Unloadable: v.GetUnloadable()}
 }
 
 // reachOf returns what the sender of a heartbeat reaches. Single brokers that it misses are a matter for addBars.

@@ -21,12 +21,14 @@ const (
 type Fitness struct {
 	Kafka Reach `json:"kafka,omitempty"`
 	Lake  Reach `json:"lake,omitempty"`
-	// TasksFail is the leader's verdict that tasks or writes fail on the node, although they work on another one.
+	// TasksFail reports whether tasks or writes fail on the node, although they work on another one.
 	TasksFail bool `json:"tasks_fail,omitempty"`
 	// Reason tells people what is wrong and how to fix it. It contains no secrets.
 	Reason string `json:"reason,omitempty"`
-	// Blocked lists the tasks of the cluster that need a broker which the node does not reach. Only the leader is told.
+	// Blocked lists the tasks of the cluster that need a broker which the node does not reach, or a configuration that it cannot load. Only
+	// the leader is told.
 	Blocked []TaskID `json:"-"`
+	Configs *Configs `json:"-"`
 }
 
 // Fit reports whether the node reaches both Kafka and the lake of its cluster, and can run tasks.

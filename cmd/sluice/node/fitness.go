@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/api"
+	"sluice.io/sluice/cmd/sluice/internal/configcheck"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
@@ -43,6 +44,7 @@ func (n *Node) runProbes(ctx context.Context) error {
 	wg.Go(func() { n.kafkaProbe.run(ctx, n.log) })
 	wg.Go(func() { n.runLakeProbe(ctx) })
 	wg.Go(func() { n.watchBrokers(ctx) })
+	wg.Go(func() { n.watchConfigs(ctx) })
 	wg.Go(func() { n.retestWrites(ctx) })
 	wg.Wait()
 	return nil
@@ -58,6 +60,19 @@ func (n *Node) runLakeProbe(ctx context.Context) {
 	}
 
 	n.lakeProbe.run(ctx, n.log)
+}
+
+// watchConfigs checks which connectors the node can load, until ctx ends.
+func (n *Node) watchConfigs(ctx context.Context) {
+	if n.isMirror() { // no other node could take over
+		return
+	}
+
+	select {
+	case <-n.coord.Ready():
+		n.configs.Run(ctx, configcheck.Options{Cluster: n.coord, Secrets: n.connectors.Defaults.Secrets, Parse: n.connectors.Load, Log: n.log})
+	case <-ctx.Done():
+	}
 }
 
 // retestWrites repeats the node's failed writes until ctx ends. A single node keeps its tasks, so their own attempts are enough.
@@ -111,6 +126,7 @@ func (n *Node) fitness() ownership.Fitness {
 		f.Reason = "it is still connecting to the lake"
 	}
 
+	n.configs.AddTo(&f)
 	return f
 }
 
@@ -127,6 +143,10 @@ func (n *Node) checkFitness() error {
 	// The bootstrap address may answer although the addresses that the brokers advertise do not.
 	if !n.kafkaProbe.brokersChecked.Load() && n.kafkaProbe.othersReach() {
 		return fmt.Errorf("%w: %s", api.ErrStarting, cmp.Or(f.Reason, "it is still connecting to Kafka's brokers"))
+	}
+
+	if err := n.configs.CheckStart(); err != nil && len(n.coord.Members()) > 1 {
+		return fmt.Errorf("%w: %w", api.ErrStarting, err)
 	}
 	return nil
 }

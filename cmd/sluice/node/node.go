@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/api/loggers"
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
+	"sluice.io/sluice/cmd/sluice/internal/configcheck"
 	"sluice.io/sluice/cmd/sluice/internal/connectordir"
 	"sluice.io/sluice/cmd/sluice/internal/lakememory"
 	"sluice.io/sluice/cmd/sluice/internal/writecheck"
@@ -99,6 +100,7 @@ type Node struct {
 	up         atomic.Bool
 	kafkaProbe *probe
 	lakeProbe  *probe
+	configs    configcheck.Monitor
 	writes     *writecheck.Monitor
 	recorder   atomic.Pointer[clusterstate.Recorder] // nil: the node keeps no record in a lake, or not yet
 	running    atomic.Pointer[worker.Runtime]        // the worker, once it exists: other nodes may send requests before

@@ -1312,8 +1312,15 @@ type Vitals struct {
 	Kafka  string `protobuf:"bytes,2,opt,name=kafka,proto3" json:"kafka,omitempty"`
 	Lake   string `protobuf:"bytes,3,opt,name=lake,proto3" json:"lake,omitempty"`
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
-	// The tasks of any node that need a Kafka broker which this node does not reach.
-	Blocked       []*v1.TaskID `protobuf:"bytes,20,rep,name=blocked,proto3" json:"blocked,omitempty"`
+	// The tasks of any node that need a Kafka broker which this node does not reach, or a configuration that it cannot load.
+	Blocked []*v1.TaskID `protobuf:"bytes,20,rep,name=blocked,proto3" json:"blocked,omitempty"`
+	// Older releases do not check which connectors they can load.
+	ChecksConfigs bool `protobuf:"varint,21,opt,name=checks_configs,json=checksConfigs,proto3" json:"checks_configs,omitempty"`
+	// The highest version of a connector that the node has tried to load, and the sorted names of the connectors that have failed.
+	CheckedVersion uint64   `protobuf:"varint,22,opt,name=checked_version,json=checkedVersion,proto3" json:"checked_version,omitempty"`
+	Unloadable     []string `protobuf:"bytes,23,rep,name=unloadable,proto3" json:"unloadable,omitempty"`
+	// The node cannot run tasks that another one can, as reason explains.
+	TasksFail     bool `protobuf:"varint,24,opt,name=tasks_fail,json=tasksFail,proto3" json:"tasks_fail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1381,6 +1388,34 @@ func (x *Vitals) GetBlocked() []*v1.TaskID {
 		return x.Blocked
 	}
 	return nil
+}
+
+func (x *Vitals) GetChecksConfigs() bool {
+	if x != nil {
+		return x.ChecksConfigs
+	}
+	return false
+}
+
+func (x *Vitals) GetCheckedVersion() uint64 {
+	if x != nil {
+		return x.CheckedVersion
+	}
+	return 0
+}
+
+func (x *Vitals) GetUnloadable() []string {
+	if x != nil {
+		return x.Unloadable
+	}
+	return nil
+}
+
+func (x *Vitals) GetTasksFail() bool {
+	if x != nil {
+		return x.TasksFail
+	}
+	return false
 }
 
 // KeyIndex is the key index that a node has for a task of another node.
@@ -2943,13 +2978,20 @@ const file_peer_v1_peer_proto_rawDesc = "" +
 	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x10\n" +
 	"\x03cpu\x18\x02 \x01(\x03R\x03cpu\x12\x1f\n" +
 	"\vindex_bytes\x18\x03 \x01(\x03R\n" +
-	"indexBytes\"\x90\x01\n" +
+	"indexBytes\"\x9f\x02\n" +
 	"\x06Vitals\x12\x12\n" +
 	"\x04zone\x18\x01 \x01(\tR\x04zone\x12\x14\n" +
 	"\x05kafka\x18\x02 \x01(\tR\x05kafka\x12\x12\n" +
 	"\x04lake\x18\x03 \x01(\tR\x04lake\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x120\n" +
-	"\ablocked\x18\x14 \x03(\v2\x16.sluice.raft.v1.TaskIDR\ablocked\"\x9e\x01\n" +
+	"\ablocked\x18\x14 \x03(\v2\x16.sluice.raft.v1.TaskIDR\ablocked\x12%\n" +
+	"\x0echecks_configs\x18\x15 \x01(\bR\rchecksConfigs\x12'\n" +
+	"\x0fchecked_version\x18\x16 \x01(\x04R\x0echeckedVersion\x12\x1e\n" +
+	"\n" +
+	"unloadable\x18\x17 \x03(\tR\n" +
+	"unloadable\x12\x1d\n" +
+	"\n" +
+	"tasks_fail\x18\x18 \x01(\bR\ttasksFail\"\x9e\x01\n" +
 	"\bKeyIndex\x12*\n" +
 	"\x04task\x18\x01 \x01(\v2\x16.sluice.raft.v1.TaskIDR\x04task\x12\x1c\n" +
 	"\tfollowing\x18\x02 \x01(\bR\tfollowing\x12\x14\n" +

@@ -56,7 +56,10 @@ func (cs *Connectors) tablesInOwnLake(connector ownership.Connector) (paths []st
 }
 
 // CanRun reports whether tasks would accept a connector's configuration.
-func (cs *Connectors) CanRun(c ownership.Connector) bool {
+func (cs *Connectors) CanRun(c ownership.Connector) bool { return cs.Load(c) == nil }
+
+// Load returns why the tasks on this node would refuse a connector's configuration, or nil.
+func (cs *Connectors) Load(c ownership.Connector) error {
 	_, _, err := classes.Parse(c, cs.Defaults.ForTasks())
-	return err == nil
+	return err
 }

@@ -1,0 +1,116 @@
+package configcheck
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+// cluster has two sinks, of which "a" has one further property. Its other nodes answer what a test says.
+type cluster struct {
+	Cluster
+	key, value string
+
+	mu     sync.Mutex
+	others []ownership.Condition
+}
+
+func (*cluster) NodeID() string { return "self" }
+
+func (c *cluster) Connectors() []ownership.Connector {
+	return []ownership.Connector{
+		{Name: "a", Version: 5, Target: ownership.TargetRunning, Config: map[string]string{"topics": "t", c.key: c.value}},
+		{Name: "b", Version: 7, Target: ownership.TargetRunning, Config: map[string]string{"topics": "u"}},
+	}
+}
+
+func (*cluster) Status(name string) (ownership.ConnectorStatus, error) {
+	return ownership.ConnectorStatus{Tasks: []ownership.TaskStatus{{ID: ownership.TaskID{Connector: name}}}}, nil
+}
+
+func (c *cluster) Conditions(context.Context) []ownership.Condition {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.others
+}
+
+func loads(version uint64, except ...string) ownership.Condition {
+	return ownership.Condition{Fitness: ownership.Fitness{Configs: &ownership.Configs{CheckedVersion: version, Unloadable: except}}}
+}
+
+func start(t *testing.T, c *cluster) *Monitor {
+	secrets := config.Secrets{Lookup: func(name string) (string, bool) { return "hush", name == "SET" }}
+	parse := func(c ownership.Connector) error {
+		props := c.Named().Config
+		props["connector.class"] = "LakehouseSink"
+		_, err := config.Parse(props, config.Defaults{LakeURL: "file:///lake", Secrets: secrets}.ForTasks())
+		return err
+	}
+
+	m := &Monitor{}
+	expect.Error(t, m.CheckStart(), "still loading")
+	go m.Run(t.Context(), Options{Cluster: c, Secrets: secrets, Parse: parse, Log: slog.New(slog.DiscardHandler)})
+	synctest.Wait()
+	return m
+}
+
+func TestOnlyANodeThatIsKnownToLoadEverythingDelaysReadiness(t *testing.T) {
+	type nodes = []ownership.Condition
+	for name, x := range map[string]struct {
+		others nodes
+		// staysReady is the readiness after a node that loads everything has appeared.
+		isFit, isReady, staysReady bool
+	}{
+		"one loads all":           {nodes{{}, loads(7, "a"), loads(7)}, false, false, false},
+		"all that are running":    {nodes{loads(7, "stopped")}, false, false, false},
+		"all share the fault":     {nodes{loads(7, "a"), loads(7, "a")}, true, true, true},
+		"each is missing another": {nodes{loads(7, "a"), loads(7, "b")}, false, true, true},
+		"older releases":          {nodes{{}, {}}, false, true, true},
+		"one is still loading":    {nodes{loads(5)}, true, true, false},
+		"one does not answer":     {nodes{{Problem: "timeout"}}, true, true, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &cluster{key: "silver.columns.mask.salt", value: "${env:SALT}", others: x.others}
+			m := start(t, c)
+
+			var f ownership.Fitness
+			m.AddTo(&f)
+			expect.Equal(t, f.Configs, loads(7, "a").Fitness.Configs, name)
+			expect.Equal(t, f.Fit(), x.isFit, name)
+			expect.Equal(t, len(f.Blocked) == 0, x.isFit, name)
+			expect.Equal(t, m.CheckStart() == nil, x.isReady, name)
+
+			c.mu.Lock()
+			c.others = nodes{loads(7)}
+			c.mu.Unlock()
+			time.Sleep(time.Minute)
+			expect.Equal(t, m.CheckStart() == nil, x.staysReady, name)
+		})
+	}
+}
+
+func TestTheReasonNamesTheVariableOrFileButNoSecret(t *testing.T) {
+	missing := filepath.Join(t.TempDir(), "missing")
+	for _, x := range []struct{ key, value, want string }{
+		{"silver.columns.mask.salt", "hush${env:SALT}", "SALT is not set"},
+		{"silver.columns.mask.salt", "${directory:" + missing + ":salt}", missing},
+		{"commit.interval.ms", "${env:SET}", "${env:SET}"},
+		{"consumer.override.ssl.truststore.location", missing, missing},
+		{"value.converter.schema.file", missing, missing},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			err := start(t, &cluster{key: x.key, value: x.value, others: []ownership.Condition{loads(7)}}).CheckStart()
+			expect.Error(t, err, x.want)
+			expect.Equal(t, strings.Contains(err.Error(), "hush"), false, err)
+		})
+	}
+}
