@@ -2,9 +2,11 @@ package sinktask
 
 import (
 	"context"
+	"maps"
 	"sync/atomic"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/source/round"
@@ -26,6 +28,18 @@ type payer struct {
 // pays attributes the requests made with the returned context to a connector.
 func (as *accounts) pays(ctx context.Context, connector string) context.Context {
 	return context.WithValue(ctx, payerKey{}, &payer{account: as.Of(connector)})
+}
+
+// closeOthers drops the accounts of deleted connectors, which ends their metrics.
+func (as *accounts) closeOthers(connectors []ownership.Connector) {
+	exists := map[string]bool{"": true} // The node has an account, too.
+	for _, c := range connectors {
+		exists[c.Name] = true
+	}
+
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	maps.DeleteFunc(as.m, func(name string, _ *account) bool { return !exists[name] })
 }
 
 // Charge makes the writes of a task's context count towards commit.cost.limit, unless all its topics have their own interval.
