@@ -152,8 +152,12 @@ func (r *Runner) TidyIndexes(ctx context.Context) {
 // FreeIndexes frees all key indexes that nobody uses.
 func (r *Runner) FreeIndexes() { r.Indexes.evict(0) }
 
-// Follow starts and stops the followers of other nodes' tables. One goroutine calls it, NoteLeftIndexes and StopFollowing.
-func (r *Runner) Follow(conns []ownership.Connector) { r.standbys.reconcile(conns) }
+// Follow starts and stops the followers of other nodes' tables, and forgets deleted connectors. One goroutine calls it, NoteLeftIndexes and
+// StopFollowing.
+func (r *Runner) Follow(conns []ownership.Connector) {
+	r.standbys.reconcile(conns)
+	r.Bills.closeOthers(conns)
+}
 
 // NoteLeftIndexes finds the tasks of other nodes whose key indexes are left here. It is called after Budget.
 func (r *Runner) NoteLeftIndexes() {
