@@ -31,6 +31,11 @@ func BackUp(ctx context.Context, lake, destination store.Bucket, progress func(s
 // IsBackup reports whether a lake is a backup whose restore has not ended.
 func IsBackup(ctx context.Context, lake store.Bucket) (bool, error) { return backup.Exists(ctx, lake) }
 
+// BackupOrigin returns the URL of the lake that a backup contains. It is empty for any other lake.
+func BackupOrigin(ctx context.Context, lake store.Bucket) (string, error) {
+	return backup.Origin(ctx, lake)
+}
+
 // OpenBackup returns the lake that a backup contains, for reading, and when it was taken. The time is zero for any other lake.
 func OpenBackup(ctx context.Context, b store.Bucket) (lake store.Bucket, taken time.Time, err error) {
 	return backup.Open(ctx, b)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/internal/notice"
 )
 
 // Health says whether the tables of a connector can be trusted. It is derived from progress and notices, and stands
@@ -107,8 +109,11 @@ func (s ConnectorStatus) Health() (health Health, reason string) {
 	switch {
 	case s.State == Failed:
 		worse(HealthFailed, cmp.Or(s.Trace, "the connector has failed"))
-	case s.State == Paused, s.State == Stopped:
-		worse(HealthAttention, "the connector is "+strings.ToLower(string(s.State))+", so its tables are not updated")
+	case s.State == Paused:
+		worse(HealthAttention, "the connector is paused, so its tables are not updated")
+	case s.State == Stopped:
+		resume := notice.Command("sluice", "connector", "resume", s.Name)
+		worse(HealthAttention, "the connector is stopped, so its tables are not updated; `"+resume+"` resumes it")
 	case s.Trace != "":
 		worse(HealthAttention, s.Trace)
 	case len(s.Tasks) == 0:

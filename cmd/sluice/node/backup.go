@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/cmd/sluice/internal/restorenote"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
@@ -62,6 +63,14 @@ func (n *Node) restoreBackup(ctx context.Context, lake store.Bucket, admit func(
 	if err != nil {
 		return err
 	}
+
+	origin, err := worker.BackupOrigin(ctx, lake)
+	if err != nil {
+		return err
+	}
+	mayBeDrill := claim.Root(origin) != claim.Root(lake.URL()) && !n.o.Settings.RestoreResumes
+
+	n.restoring.foundBackup.Store(true)
 	n.log.Warn(restorenote.Of(ctx, lake))
 	admit()
 
@@ -77,10 +86,11 @@ func (n *Node) restoreBackup(ctx context.Context, lake store.Bucket, admit func(
 	}
 
 	if len(n.coord.Connectors()) == 0 {
-		restored, err := n.restoreFromLake(ctx, "")
+		restored, err := n.restoreRecord(ctx, "", mayBeDrill)
 		switch {
 		case errors.Is(err, ownership.ErrNotFound), errors.Is(err, ownership.ErrConflict), errors.Is(err, ownership.ErrInvalid):
-			n.log.Warn("the backup's connectors were not all restored; `sluice cluster restore --from-lake` tries again", "reason", err)
+			n.log.Warn("the backup's connectors were not all restored; `sluice cluster restore --from-lake` tries again, but it also "+
+				"resumes sources and connectors with their own lake.url, so do not run it in a drill", "reason", err)
 		case err != nil:
 			return err
 		default:

@@ -41,9 +41,10 @@ func (n *Node) serveFiles(audit *slog.Logger) error {
 	}, func() float64 { return float64(len(n.fileProblems())) }))
 }
 
-// filesBlocker implements connectordir.Options.Blocker. A backup's connectors are only restored into a cluster that has none.
+// filesBlocker implements connectordir.Options.Blocker. A backup's connectors are only restored into a cluster that has none, and a file
+// must not start a connector that the restore is about to create as stopped.
 func (n *Node) filesBlocker() string {
-	if n.keepsRecord() && !n.backupChecked.Load() && len(n.coord.Connectors()) == 0 {
+	if n.keepsRecord() && !n.backupChecked.Load() && (len(n.coord.Connectors()) == 0 || n.restoring.foundBackup.Load()) {
 		return "node " + n.coord.NodeID() + " has not finished checking the lake for a backup to restore"
 	}
 	return ""

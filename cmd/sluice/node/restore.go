@@ -17,6 +17,12 @@ import (
 
 // restoreFromLake implements `sluice cluster restore --from-lake`. It only adds what the cluster does not have, so it can be repeated.
 func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restored, error) {
+	return n.restoreRecord(ctx, cluster, false)
+}
+
+// restoreRecord creates the connectors and dashboards of a cluster. If that may still run on another lake, the connectors that would share
+// a database or a lake with it are stopped.
+func (n *Node) restoreRecord(ctx context.Context, cluster string, mayStillRun bool) (api.Restored, error) {
 	record, err := n.lostRecord(ctx, cluster)
 	if errors.Is(err, clusterstate.ErrRestored) {
 		return api.Restored{Message: "This cluster has already taken over the connectors in the lake, so nothing has changed."}, nil
@@ -39,6 +45,11 @@ func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restore
 	}
 
 	for _, c := range n.sourcesLast(connectors) {
+		interferes := mayStillRun && !n.needsOwnLake(c)
+		if interferes {
+			c.Target = ownership.TargetStopped
+		}
+
 		switch err := n.recreate(ctx, c); {
 		case errors.Is(err, ownership.ErrExists):
 			done.Remarks = append(done.Remarks, c.Name+" already exists, and has not been changed.")
@@ -48,6 +59,10 @@ func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restore
 			return api.Restored{}, fmt.Errorf("create the connector %s: %w", c.Name, err)
 		default:
 			done.Connectors = append(done.Connectors, c.Name)
+			if created, err := n.coord.Connector(c.Name); err == nil && interferes {
+				n.coord.Board(c.Name, created.Version).Raise(clusterstate.RestoredElsewhere(c.Name))
+			}
+
 			switch missing := mirrorstate.Missing(c.Config); {
 			case len(missing) == 0:
 			case c.Origin.File != "" && n.files.Load() != nil:

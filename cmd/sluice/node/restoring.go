@@ -20,6 +20,8 @@ type restoring struct {
 	backup api.Backup
 	// began is when connectors were last restored. It is nil if they have their tasks.
 	began atomic.Pointer[time.Time]
+	// foundBackup reports whether the node of a cluster has started on a backup.
+	foundBackup atomic.Bool
 }
 
 func (r *restoring) begin() { r.began.Store(new(time.Now())) }

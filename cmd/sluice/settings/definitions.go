@@ -132,6 +132,13 @@ var definitions = []Definition{
 		}, func(s *Settings) *bool { return &s.AcceptsAnyLake }),
 	},
 	{
+		Name:    "restore.resume",
+		Kind:    Switch,
+		Default: "false",
+		Help:    "whether a cluster that starts on a backup at another address also resumes sources and connectors with their own lake.url",
+		set:     as(boolean, func(s *Settings) *bool { return &s.RestoreResumes }),
+	},
+	{
 		Name:        "connectors.dir",
 		Kind:        Text,
 		DefaultText: "empty: none",

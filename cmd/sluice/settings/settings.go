@@ -86,6 +86,8 @@ type Settings struct {
 	LakeAllowed []string
 	// AcceptsAnyLake is the opposite of lake.check.
 	AcceptsAnyLake bool
+	// RestoreResumes is restore.resume.
+	RestoreResumes bool
 	// ConnectorsDir is the directory of connector files, or "".
 	ConnectorsDir string
 	// EventHandlers are the hosts that may decide on commands of event stores.

@@ -395,6 +395,9 @@ func (r *replicator) finishJournals(ctx context.Context, c *cut, plans []*plan) 
 			Journals: make([][]string, groupCount),
 		},
 	}
+	if r.original != nil {
+		next.Origin = r.original.origin()
+	}
 
 	obsolete := maps.Clone(r.stored)
 	objects := maps.Clone(c.objects)

@@ -563,7 +563,7 @@ func TestFormat1(t *testing.T) {
 	m, err := readManifest(w.ctx, w)
 	w.must(err)
 
-	const want = "map[t/new:text] {1 s3://b/lake 2026-12-28 12:00:00 +0000 UTC map[t:{id 7 c0}] map[t/new:0b] [u] [] true}"
+	const want = "map[t/new:text] {1 s3://b/lake  2026-12-28 12:00:00 +0000 UTC map[t:{id 7 c0}] map[t/new:0b] [u] [] true}"
 	if got := fmt.Sprint(w.contents("t/"), *m); got != want {
 		t.Error(got)
 	}

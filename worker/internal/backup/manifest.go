@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -27,6 +28,8 @@ type manifest struct {
 	Version int `json:"version"`
 	// Lake is the URL from which the backup was taken.
 	Lake string `json:"lake"`
+	// Origin is set in the copy of a backup. It is the URL of the lake from which the first backup was taken.
+	Origin string `json:"origin,omitempty"`
 	// Time is when the versions were chosen. It is zero until the first run has copied everything.
 	Time   time.Time               `json:"time,omitzero"`
 	Tables map[string]tableVersion `json:"tables,omitempty"`
@@ -39,6 +42,8 @@ type manifest struct {
 	// Started means that a node has begun to use the destination as its lake.
 	Started bool `json:"started,omitempty"`
 }
+
+func (m *manifest) origin() string { return cmp.Or(m.Origin, m.Lake) }
 
 // tableVersion is the newest version of a table in a backup.
 type tableVersion struct {

@@ -22,6 +22,15 @@ func Exists(ctx context.Context, lake store.Bucket) (bool, error) {
 	return true, nil
 }
 
+// Origin returns the URL of the lake that a backup contains, however often it was copied. It is empty for any other lake.
+func Origin(ctx context.Context, lake store.Bucket) (string, error) {
+	m, err := readManifest(ctx, lake)
+	if m == nil {
+		return "", err
+	}
+	return m.origin(), nil
+}
+
 // BeginRestore prepares a backup for a node that starts on it, and returns when it was taken. It waits for a run that is in progress,
 // completes an interrupted one, and makes later runs refuse the destination. The time is zero if the lake is not a backup.
 func BeginRestore(ctx context.Context, lake store.Bucket) (taken time.Time, err error) {

@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
 )
 
 const (
@@ -239,6 +240,8 @@ func (rec *Recorder) reportConflicts(own Record) {
 	for _, c := range own.Connectors {
 		var open []notice.Notice
 		undecided := map[notice.Key]bool{} // a new writer keeps the notices about clusters that it has only begun to watch
+		undecided[restoredElsewhere] = c.Target == ownership.TargetStopped
+
 		for _, n := range rec.others {
 			switch conflict, found := n.conflict(c); {
 			case found && n.liveness == running:
@@ -274,6 +277,18 @@ func (n neighbor) conflict(c Connector) (notice.Notice, bool) {
 	}
 
 	return notice.Notice{}, false
+}
+
+var restoredElsewhere = notice.Key{Kind: kindTwoClusters, Subject: "restore"}
+
+// RestoredElsewhere returns the notice of a connector that the restore of a backup has stopped. A Recorder clears it when it is resumed.
+func RestoredElsewhere(connector string) notice.Notice {
+	return notice.Notice{
+		Key: restoredElsewhere,
+		Text: "The connector is stopped, because its backup was restored at another address, and the original cluster may still use the " +
+			"same database or lake.url. In a drill, leave it stopped. Resume it only if the original cluster no longer runs.",
+		Repair: notice.Command("sluice", "connector", "resume", connector),
+	}
 }
 
 func someOf(names []string) string {
