@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// pollInterval is how soon a changed connector is loaded, and retryInterval how soon a changed secret is noticed.
-	pollInterval  = 200 * time.Millisecond
+	// minPause limits the work while the cluster changes often, and retryInterval is how soon a changed secret is noticed.
+	minPause      = 200 * time.Millisecond
 	retryInterval = 3 * time.Second
 	// restartTimeout limits the wait for the cluster.
 	restartTimeout = 10 * time.Second
@@ -26,7 +26,8 @@ const (
 // Cluster is what a Monitor needs of the coordinator.
 type Cluster interface {
 	NodeID() string
-	Connectors() []ownership.Connector
+	// Owned returns all connectors, and a channel that is closed when they may have changed.
+	Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{})
 	Conditions(ctx context.Context) []ownership.Condition
 	Status(name string) (ownership.ConnectorStatus, error)
 	Restart(ctx context.Context, name string, o ownership.RestartOptions) (ownership.ConnectorStatus, error)
@@ -61,17 +62,21 @@ func (m *Monitor) Run(ctx context.Context, o Options) {
 
 	var checked []ownership.Connector
 	var checkedAt time.Time
-	for pause := time.Duration(0); delay.Sleep(ctx, pause); pause = pollInterval {
-		connectors := o.Cluster.Connectors()
-		if slices.EqualFunc(connectors, checked, same) && time.Since(checkedAt) < retryInterval {
-			continue
+	for pause := time.Duration(0); delay.Sleep(ctx, pause); pause = minPause {
+		connectors, _, changed := o.Cluster.Owned()
+		if !slices.EqualFunc(connectors, checked, same) || time.Since(checkedAt) >= retryInterval {
+			m.setConfigs(loader.loadAll(connectors))
+			m.setVerdict(loader.compare(ctx, connectors))
+			loader.restartRecovered(ctx)
+			checked = connectors
+			checkedAt = time.Now()
 		}
 
-		m.setConfigs(loader.loadAll(connectors))
-		m.setVerdict(loader.compare(ctx, connectors))
-		loader.restartRecovered(ctx)
-		checked = connectors
-		checkedAt = time.Now()
+		select {
+		case <-changed:
+		case <-time.After(retryInterval - time.Since(checkedAt)):
+		case <-ctx.Done():
+		}
 	}
 }
 

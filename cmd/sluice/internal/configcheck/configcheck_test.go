@@ -26,11 +26,11 @@ type cluster struct {
 
 func (*cluster) NodeID() string { return "self" }
 
-func (c *cluster) Connectors() []ownership.Connector {
+func (c *cluster) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	return []ownership.Connector{
 		{Name: "a", Version: 5, Target: ownership.TargetRunning, Config: map[string]string{"topics": "t", c.key: c.value}},
 		{Name: "b", Version: 7, Target: ownership.TargetRunning, Config: map[string]string{"topics": "u"}},
-	}
+	}, nil, nil
 }
 
 func (*cluster) Status(name string) (ownership.ConnectorStatus, error) {
