@@ -68,7 +68,10 @@ func (n *Node) restoreBackup(ctx context.Context, lake store.Bucket, admit func(
 	if err != nil {
 		return err
 	}
-	mayBeDrill := claim.Root(origin) != claim.Root(lake.URL()) && !n.o.Settings.RestoreResumes
+	mayBeDrill := func(original clusterstate.Record) bool {
+		hasMoved := claim.Root(origin) != claim.Root(lake.URL()) || original.IsAtOtherService(n.memory.Address())
+		return hasMoved && !n.o.Settings.RestoreResumes
+	}
 
 	n.restoring.foundBackup.Store(true)
 	n.log.Warn(restorenote.Of(ctx, lake))

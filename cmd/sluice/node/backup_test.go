@@ -48,6 +48,8 @@ func TestStartingOnABackupRestoresTheCluster(t *testing.T) {
 	h.flows(n)
 	n.until("/rest/v1/orders?select=id", `{"id":2}`)
 	n.until("/sluice/v1/connectors/shop/health", `"ok"`)
+	n.until("/connectors/crm/status", "STOPPED")
+	n.call("PUT", "/connectors/crm/resume", "", http.StatusAccepted)
 	n.until("/sluice/v1/connectors/crm/health", `"ok"`)
 	note(`{"event_version":3}`)
 	if _, err := worker.BackUp(t.Context(), lake, destination, nil); err == nil || !strings.Contains(err.Error(), "has been started on it") {
@@ -68,6 +70,16 @@ func TestARestoreAtAnotherAddressStopsWhatWouldDisturbTheOriginal(t *testing.T) 
 		"database.port":     fmt.Sprint(ports.Free(t)),
 		"database.user":     "app",
 		"database.dbname":   "db",
+	}, ownership.TargetRunning)
+
+	h.must(err)
+	_, err = n.coord.Create(t.Context(), "signals", map[string]string{
+		"connector.class":                       "LakehouseSink",
+		"topics":                                "crm.public.users",
+		"debezium.topic.prefix":                 "crm",
+		"debezium.connector.class":              "io.debezium.connector.postgresql.PostgresConnector",
+		"debezium.signal.kafka.topic":           "signals",
+		"debezium.notification.sink.topic.name": "notifications",
 	}, ownership.TargetRunning)
 
 	h.must(err)
@@ -96,7 +108,7 @@ func TestARestoreAtAnotherAddressStopsWhatWouldDisturbTheOriginal(t *testing.T) 
 		h.lake = copyLake(backup, c.lake)
 		n = h.start("n1", "lake.allowed", "file:///", "restore.resume", c.resume)
 		h.flows(n)
-		for _, name := range []string{"apart", "db"} {
+		for _, name := range []string{"apart", "db", "signals"} {
 			n.until("/connectors/"+name+"/status", `"connector":{"state":"`+c.want)
 		}
 	}

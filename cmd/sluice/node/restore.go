@@ -11,18 +11,19 @@ import (
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/debeziumprops"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 )
 
 // restoreFromLake implements `sluice cluster restore --from-lake`. It only adds what the cluster does not have, so it can be repeated.
 func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restored, error) {
-	return n.restoreRecord(ctx, cluster, false)
+	return n.restoreRecord(ctx, cluster, func(clusterstate.Record) bool { return false })
 }
 
-// restoreRecord creates the connectors and dashboards of a cluster. If that may still run on another lake, the connectors that would share
-// a database or a lake with it are stopped.
-func (n *Node) restoreRecord(ctx context.Context, cluster string, mayStillRun bool) (api.Restored, error) {
+// restoreRecord creates the connectors and dashboards of a cluster. If that may still run on another lake, the connectors that would
+// disturb it are stopped.
+func (n *Node) restoreRecord(ctx context.Context, cluster string, mayStillRun func(clusterstate.Record) bool) (api.Restored, error) {
 	record, err := n.lostRecord(ctx, cluster)
 	if errors.Is(err, clusterstate.ErrRestored) {
 		return api.Restored{Message: "This cluster has already taken over the connectors in the lake, so nothing has changed."}, nil
@@ -45,7 +46,7 @@ func (n *Node) restoreRecord(ctx context.Context, cluster string, mayStillRun bo
 	}
 
 	for _, c := range n.sourcesLast(connectors) {
-		interferes := mayStillRun && !n.needsOwnLake(c)
+		interferes := mayStillRun(record) && n.actsOutsideLake(c)
 		if interferes {
 			c.Target = ownership.TargetStopped
 		}
@@ -80,6 +81,13 @@ func (n *Node) restoreRecord(ctx context.Context, cluster string, mayStillRun bo
 			"environment variables of the earlier cluster, and run the command again", strings.Join(append(refusals, done.Remarks...), "\n"))
 	}
 	return done, nil
+}
+
+// actsOutsideLake reports whether a connector is a source, has a lake of its own, stores events in Kafka, or sends signals to Debezium.
+func (n *Node) actsOutsideLake(c ownership.Connector) bool {
+	plugin := n.connectors.Defaults.Registry.Connector(c.Config["connector.class"])
+	isEventStore := plugin != nil && plugin.Class == config.EventStoreClass
+	return !n.needsOwnLake(c) || isEventStore || c.Config[debeziumprops.Prefix+"signal.kafka.topic"] != ""
 }
 
 // recreate creates a restored connector, with its origin if it has one.

@@ -135,7 +135,7 @@ var definitions = []Definition{
 		Name:    "restore.resume",
 		Kind:    Switch,
 		Default: "false",
-		Help:    "whether a cluster that starts on a backup at another address also resumes sources and connectors with their own lake.url",
+		Help:    "whether a cluster that starts on a backup at another address also resumes connectors that could disturb the original",
 		set:     as(boolean, func(s *Settings) *bool { return &s.RestoreResumes }),
 	},
 	{

@@ -286,7 +286,7 @@ func RestoredElsewhere(connector string) notice.Notice {
 	return notice.Notice{
 		Key: restoredElsewhere,
 		Text: "The connector is stopped, because its backup was restored at another address, and the original cluster may still use the " +
-			"same database or lake.url. In a drill, leave it stopped. Resume it only if the original cluster no longer runs.",
+			"same database, topics or lake.url. In a drill, leave it stopped. Resume it only if the original cluster no longer runs.",
 		Repair: notice.Command("sluice", "connector", "resume", connector),
 	}
 }

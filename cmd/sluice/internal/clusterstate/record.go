@@ -39,6 +39,8 @@ type Record struct {
 	Nodes      []Node                  `json:"nodes"`
 	Connectors []Connector             `json:"connectors,omitempty"`
 	Dashboards []mirrorstate.Dashboard `json:"dashboards,omitempty"`
+	// Service is the endpoint or account of a lake in object storage. Earlier releases omit it.
+	Service string `json:"service,omitempty"`
 	// Predecessors are the clusters that have not run since this one was formed, with the times of their last heartbeats.
 	Predecessors map[string]int64 `json:"predecessors,omitempty"`
 	// Replaced are the clusters whose connectors this one has taken over. An entry is valid until that cluster's next heartbeat.

@@ -175,6 +175,7 @@ func (rec *Recorder) checkMayWrite(last heartbeat) error {
 // current returns the record of the cluster as it is now. What this node cannot know is taken from old.
 func (rec *Recorder) current(old Record) Record {
 	r := Record{Version: version, Cluster: rec.Cluster.ClusterID(), Predecessors: old.Predecessors, Replaced: old.Replaced}
+	r.Service = serviceOf(rec.Memory.Address())
 	_, peers := rec.view()
 	for _, m := range rec.Cluster.Members() {
 		n := peers[m.ID].Node
