@@ -49,6 +49,9 @@ func (l *login) explain(err error) error {
 	}
 
 	switch {
+	case errors.Is(err, sarama.ErrSASLAuthenticationFailed) && strings.Contains(err.Error(), "Too many connects"):
+		// Amazon MSK throttles logins with the code of a refusal. That code is not wrapped, so that callers try again.
+		return &loginError{errors.New("the broker limits the rate of logins (Too many connects); if that lasts, use larger brokers"), false}
 	case errors.Is(err, sarama.ErrSASLAuthenticationFailed):
 		return &loginError{fmt.Errorf("%w; %s", err, l.refused()), true}
 	case errors.Is(err, sarama.ErrUnsupportedSASLMechanism):

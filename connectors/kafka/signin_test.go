@@ -73,6 +73,32 @@ func refusedWith(t *testing.T, err error, want ...string) {
 	}
 }
 
+func TestThrottledLoginsAreRetried(t *testing.T) {
+	iam.Start(t)
+	var throttled atomic.Int64
+	b, base := bearerBroker(t, time.Hour, func(string, string) error {
+		if throttled.Add(-1) >= 0 {
+			return errors.New("[c4c1210b]: Too many connects")
+		}
+		return nil
+	})
+	b.Topic("a", 1)
+
+	throttled.Store(2)
+	client, err := Dial(t.Context(), base.With(Properties{"sasl.mechanism": "AWS_MSK_IAM"}), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+
+	throttled.Store(2)
+	expect.NoError(t, client.Produce(t.Context(), []connectors.Record{{Topic: "a", Value: []byte("v")}}))
+
+	throttled.Store(2)
+	read(t, client.Read("a", 0, 0, ""), 1)
+	expect.Equal(t, throttled.Load() < 0, true)
+}
+
 func TestOAuth(t *testing.T) {
 	t.Parallel()
 	provider := idp.Start(t, time.Hour)
