@@ -107,6 +107,8 @@ type translation struct {
 	ignored map[string]bool
 	// isNew reports whether the last release refuses one of the properties.
 	isNew bool
+	// usesS3Tables reports whether the catalog is S3 Tables, which release 0.10 refuses.
+	usesS3Tables bool
 	// concealed has pairs of a resolved address and the reference that was submitted for it.
 	concealed []string
 }

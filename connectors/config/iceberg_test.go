@@ -44,6 +44,12 @@ func TestIcebergPropertiesAreTranslated(t *testing.T) {
 	}{
 		{nil, "cdc.format=append silver.path=silver/${connector}/db.events catalog.url=iceberg+https://catalog/api " +
 			"catalog.tables=silver/a/*:* lake.url= bronze.path=bronze/${connector}/${topic}"},
+		{[]string{"catalog.warehouse=arn:aws:s3tables:r:1:bucket/b"}, "catalog.storage=catalog lake.url="},
+		{[]string{"catalog.warehouse=1:s3tablescatalog/b"}, "catalog.storage=catalog"},
+		{[]string{"catalog.warehouse=s3://no-s3tables"}, "catalog.storage= lake.url=s3://no-s3tables"},
+		{[]string{"catalog.catalog-impl=software.amazon.s3tables.iceberg.S3TablesCatalog", "catalog.uri=", "catalog.client.region=r",
+			"catalog.warehouse=arn:aws:s3tables:r:1:bucket/b"}, "catalog.storage=catalog catalog.url=iceberg+https://s3tables.r.amazonaws.com" +
+			"/iceberg?region=r&sigv4=s3tables&warehouse=arn%3Aaws%3As3tables%3Ar%3A1%3Abucket%2Fb"},
 		{[]string{"/bronze.path=raw/${topic}", "control.commit.timeout-ms=1"}, "bronze.path=raw/${topic}"},
 		{[]string{"catalog.warehouse=s3://b", "catalog.s3.access-key-id=k", "catalog.s3.secret-access-key=hush"}, "lake.url=s3://b"},
 		{[]string{"catalog.warehouse=my lake", "catalog.credential=${env:A}", "catalog.scope=all", "control.commit.interval-ms=1500"},
@@ -101,27 +107,37 @@ func TestIcebergPropertiesAreTranslated(t *testing.T) {
 	}
 }
 
+func TestS3TablesWaitsForTheUpgrade(t *testing.T) {
+	t.Parallel()
+
+	props := icebergSink("catalog.warehouse=arn:aws:s3tables:r:1:bucket/b")
+	if version := nodeWithLake.registry().MinVersion(props); version != 15 {
+		t.Errorf("it needs version %d", version)
+	}
+}
+
 func TestIcebergPropertiesThatCannotBeHonoredAreRefused(t *testing.T) {
 	t.Parallel()
 	for given, want := range map[string]string{
-		"catalog.type=hive":                                                  "set iceberg.catalog.type to glue, or to rest",
-		"catalog.uri=thrift://hive":                                          "needs its address",
-		"catalog.warehouse=arn:aws:s3tables:r:1:b/x":                         "S3 Tables",
+		"catalog.type=hive":         "set iceberg.catalog.type to glue, or to rest",
+		"catalog.uri=thrift://hive": "needs its address",
+		"catalog.warehouse=arn:aws:s3tables:r:1:b/x /silver.continue=true":   "cannot continue a table of S3 Tables",
+		"catalog.warehouse=arn:aws:s3tables:r:1:b/x /catalog.storage=lake":   "S3 Tables",
 		"catalog.type=glue catalog.uri= catalog.rest.secret-access-key=hush": "set both",
-		"catalog.header.A(=hush":                                             "NAME: VALUE",
-		"/catalog.aws.credential=id:hush":                                    "not signed",
-		"/silver.columns.maks=mail":                                          "did you mean silver.columns.mask?",
-		"catalog.s3.sse.type=kms":                                            "on the bucket",
-		"tables=":                                                            "list the tables",
-		"tables.dynamic-enabled=true":                                        "remove one of the two",
-		"tables.dynamic-enabled=yes":                                         "true or false",
-		"tables.route-field=a table.db.events.route-regex=(":                 "regular expression",
-		"tables.default-partition-by=a,week(ts)":                             "remove week(ts)",
-		"catalog.type=jdbc":                                                  "docs/catalogs.md#hive-and-jdbc-catalogs",
-		"catalog.type=glue catalog.client.factory=AssumeRole":                "their own identity",
-		"table.db.events.commit-branch=audit":                                "only the branch main",
-		"control.commit.interval-ms=0":                                       "(translated from iceberg.control.commit.interval-ms)",
-		"/cdc.format=debezium":                                               "use the class LakehouseSink",
+		"catalog.header.A(=hush":                              "NAME: VALUE",
+		"/catalog.aws.credential=id:hush":                     "not signed",
+		"/silver.columns.maks=mail":                           "did you mean silver.columns.mask?",
+		"catalog.s3.sse.type=kms":                             "on the bucket",
+		"tables=":                                             "list the tables",
+		"tables.dynamic-enabled=true":                         "remove one of the two",
+		"tables.dynamic-enabled=yes":                          "true or false",
+		"tables.route-field=a table.db.events.route-regex=(":  "regular expression",
+		"tables.default-partition-by=a,week(ts)":              "remove week(ts)",
+		"catalog.type=jdbc":                                   "docs/catalogs.md#hive-and-jdbc-catalogs",
+		"catalog.type=glue catalog.client.factory=AssumeRole": "their own identity",
+		"table.db.events.commit-branch=audit":                 "only the branch main",
+		"control.commit.interval-ms=0":                        "(translated from iceberg.control.commit.interval-ms)",
+		"/cdc.format=debezium":                                "use the class LakehouseSink",
 		"/transforms=m /transforms.m.type=org.apache.iceberg.connect.transforms.JsonToMapTransform": "HoistField$Value",
 		"/connector.class=LakehouseSink /transforms=d /transforms.d.type=DebeziumTransform":         "remove this transform",
 	} {

@@ -30,6 +30,8 @@ var catalogClasses = map[string]string{
 	"org.apache.iceberg.rest.RESTCatalog":     "rest",
 	"org.apache.iceberg.aws.glue.GlueCatalog": "glue",
 	"org.apache.iceberg.nessie.NessieCatalog": "nessie",
+
+	"software.amazon.s3tables.iceberg.S3TablesCatalog": "s3tables",
 }
 
 // catalog translates the properties of the catalog and of its storage.
@@ -45,6 +47,8 @@ func (t *translation) catalog() {
 		t.restCatalog(t.take(uriKey), t.take(warehouseKey))
 	case "nessie":
 		t.nessieCatalog()
+	case "s3tables":
+		t.s3TablesCatalog()
 	case "glue":
 		t.glueCatalog(key)
 	default:
@@ -88,8 +92,8 @@ func (t *translation) restCatalog(uri, warehouse string) {
 	if !HasReference(uri) && !strings.HasPrefix(uri, "https://") && !strings.HasPrefix(uri, "http://") {
 		t.refuse(uriKey, "a REST catalog needs its address, such as https://catalog.example.com/api")
 	}
-	if strings.Contains(warehouse, "s3tables") {
-		t.refuse(warehouseKey, "S3 Tables cannot list files that it does not manage: use a general purpose bucket with Glue or another catalog")
+	if strings.Contains(warehouse, ":s3tables") || t.given[catalogPrefix+"rest.signing-name"] == "s3tables" {
+		t.copyToS3Tables()
 	}
 
 	auth := strings.ToLower(t.take(authKey))
@@ -120,6 +124,44 @@ func (t *translation) restCatalog(uri, warehouse string) {
 	if key, token := t.firstOf(catalogPrefix+"token", catalogPrefix+"authentication.token"); token != "" {
 		t.set(sinkcatalog.TokenKey, token, key)
 	}
+}
+
+// s3TablesCatalog replaces Amazon's own client of S3 Tables with the service's REST endpoint.
+func (t *translation) s3TablesCatalog() {
+	warehouse := t.take(warehouseKey)
+	region := sinkcatalog.RegionOfTableBucket(warehouse)
+	if region == "" && !HasReference(warehouse) {
+		t.refuse(warehouseKey, "S3 Tables needs the ARN of a table bucket, such as arn:aws:s3tables:REGION:ACCOUNT:bucket/NAME")
+	}
+
+	endpoint := "https://s3tables." + region + ".amazonaws.com"
+	if strings.HasPrefix(region, "cn-") {
+		endpoint += ".cn"
+	}
+	endpoint = strings.TrimRight(cmp.Or(t.take(catalogPrefix+"s3tables.endpoint"), endpoint), "/")
+
+	t.set(sinkcatalog.URLKey, "iceberg+"+endpoint+"/iceberg"+query("warehouse", warehouse, "sigv4", "s3tables", "region", region),
+		warehouseKey)
+	t.awsKeys(true)
+	t.awsIdentity(true)
+	t.copyToS3Tables()
+}
+
+// copyToS3Tables chooses the catalog's storage, since S3 Tables cannot list files in the lake.
+func (t *translation) copyToS3Tables() {
+	if strings.EqualFold(t.given[sinkcatalog.StorageKey], string(sinkcatalog.InLake)) {
+		t.refuse(sinkcatalog.StorageKey, "S3 Tables cannot list files in the lake: remove this property")
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(t.given)) {
+		if _, continues := parseContinue(t.given[key]); continues && PlainKey(key) == ContinueKey {
+			t.refuse(key, "Sluice cannot continue a table of S3 Tables: remove this property, and choose a new name in "+tablesKey)
+		}
+	}
+
+	t.usesS3Tables = true
+	t.set(sinkcatalog.StorageKey, string(sinkcatalog.InCatalog), "")
+	t.warn("Sluice writes the tables in the lake and copies their files to S3 Tables, so they are stored twice (docs/aws.md)")
 }
 
 // headers translates the HTTP headers for a REST catalog.

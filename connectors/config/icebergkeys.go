@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/internal/commandversion"
 )
 
 // Sluice runs a configuration of Apache Iceberg's sink by *translating* its properties into its own. This file decides about those that
@@ -113,6 +115,10 @@ func (p *Plugin) translationVersion(props map[string]string, defined defs) uint3
 	}
 
 	t := p.translate(pointersTo(props))
+	if t.usesS3Tables {
+		return commandversion.Next
+	}
+
 	for key, value := range t.given {
 		isResolved := strings.HasPrefix(key, icebergPrefix) && HasReference(value) && !SecretName(key) && !t.ignored[key]
 		isLeftOver := isOutsideSluice(key) && defined.find(key) == nil && unknownKey(key, nil, p.Class) != ""
