@@ -13,6 +13,7 @@ var noticeTests = map[string]string{
 	"bronze-gap":                 "cmd/sluice/node.TestIncidents",
 	"catalog-credentials":        "cmd/sluice/node.TestRefusedDataPathIsANotice",
 	"catalog-overwritten":        "cmd/sluice/node.TestPublishedTablesFollowTheLake",
+	"catalog-disturbed":          "internal/iceberg/publisher.TestAVanishedEntryNeedsAttention",
 	"catalog-history-short":      "cmd/sluice/node.TestAppendedTableTellsStreamsHowFarItReaches",
 	"catalog-incomplete":         "cmd/sluice/node.TestCatalogThatRefusesIsANotice",
 	"column-emptied":             "worker/internal/class/sink.TestAnEmptiedColumnHasANoticeUntilASnapshotArrives",
