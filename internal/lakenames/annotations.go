@@ -52,6 +52,7 @@ const (
 	EntryLocation           = "sluice.location"
 	EntryCopyOf             = "sluice.copy-of"
 	EntryCopied             = "sluice.copied"
+	EntryLowerCase          = "sluice.lower-case"
 	ManifestVectors         = "sluice.vectors"
 	EntrySorted             = "sluice.sorted"
 	EntryVectorizationOff   = "sluice.vectorization-off"
@@ -76,6 +77,7 @@ var IcebergKeys = []Stored{
 	{EntryLocation, "0.6", notInSilver, "publishing", "the URL of its Delta table"},
 	{EntryCopyOf, "0.10", notInSilver, "publishing", "the same, if the catalog stores copies"},
 	{EntryCopied, "0.10", notInSilver, "publishing", "what was last copied"},
+	{EntryLowerCase, "0.11", notInSilver, "publishing", "its columns have lower-case names"},
 	{CopiesPrefix, "0.10", notInSilver, "publishing", "begins the directories of its copies"},
 	{ManifestVectors, "0.10", notInSilver, "publishing", "identifies a manifest's deletion vectors"},
 	{EntrySorted, "0.8", notInSilver, "publishing", "Sluice has set its sort order"},

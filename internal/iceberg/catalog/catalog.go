@@ -60,6 +60,8 @@ type Config struct {
 	StorageEndpoint string
 	// Checked is the kind of entry that Iceberg.Check tries.
 	Checked sinkcatalog.Entries
+	// CacheBytes limits the metadata that the client of a REST catalog remembers.
+	CacheBytes int64
 }
 
 // awsIdentity returns the identity that signs requests: that of AWSKeys, or else the node's.
@@ -233,7 +235,9 @@ func call(ctx context.Context, method, address string, in, out any, prepare func
 	if resp.StatusCode/100 != 2 {
 		return parseRefusal(resp.StatusCode, body)
 	}
-	if out != nil && json.Unmarshal(body, out) != nil {
+
+	_, isOptional := out.(*commitAnswer)
+	if out != nil && json.Unmarshal(body, out) != nil && !isOptional {
 		return errors.New("the answer is not that of a catalog")
 	}
 	return nil

@@ -101,6 +101,9 @@ func (*glueIceberg) MayVend(context.Context, Identifier) (bool, error) { return 
 // CheckVended implements Iceberg.
 func (*glueIceberg) CheckVended(context.Context, Identifier) error { return nil }
 
+// DisableCompaction implements Iceberg.
+func (*glueIceberg) DisableCompaction(context.Context, Identifier) error { return nil }
+
 var errGlueStorage = fmt.Errorf("%w: Glue chooses no locations, so remove catalog.storage", ErrUnsupported)
 
 // Storage implements Iceberg.

@@ -55,7 +55,11 @@ func (id Identifier) String() string {
 // Entry is a table in an Iceberg catalog.
 type Entry struct {
 	Metadata json.RawMessage `json:"metadata"`
-	glue     *glueEntry
+	// File is the URL of the metadata, if a REST catalog reports it.
+	File string `json:"metadata-location"`
+	// Existed reports whether Create has found the entry instead of creating it.
+	Existed bool `json:"-"`
+	glue    *glueEntry
 }
 
 // IsInGlue reports whether Sluice writes the entry's metadata files itself, which it does only in the lake's directory for catalogs.
@@ -94,6 +98,8 @@ type Iceberg interface {
 	Load(ctx context.Context, name Identifier) (*Entry, error)
 	// Create creates an entry, and its namespace if that is missing. The entry may get another location.
 	Create(ctx context.Context, t NewTable) (*Entry, error)
+	// DisableCompaction turns off the compaction of an entry in S3 Tables. It does nothing in other catalogs.
+	DisableCompaction(ctx context.Context, name Identifier) error
 	// MayVend reports whether engines may get credentials from the catalog that depend on the DataPathProperty of an entry.
 	MayVend(ctx context.Context, name Identifier) (bool, error)
 	// CheckVended returns ErrNotVended if the credentials that the catalog vends cannot read the current snapshot of an entry.
@@ -150,6 +156,9 @@ func AffectsAll(err error) bool {
 		http.StatusGatewayTimeout}
 	return isUnanswered(err) || isUnusable || slices.Contains(general, statusOf(err)) || refusedAs(err, "Throttling")
 }
+
+// RefusesUpdate reports whether a catalog may have refused a commit because it does not allow or implement one of its updates.
+func RefusesUpdate(err error) bool { return RefusesProperty(err) || isUnimplemented(err) }
 
 // Refuses reports whether an error is the catalog's decision about one table, which a second attempt would not change.
 func Refuses(err error) bool {

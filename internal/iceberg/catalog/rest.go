@@ -28,6 +28,7 @@ type restCatalog struct {
 	routes         atomic.Pointer[routes] // nil: the catalog has not been asked yet
 	noTransactions atomic.Bool
 	checked        sinkcatalog.Entries
+	cache          entryCache
 
 	// These are for object storage, unless the catalog names an endpoint or a region, or vends credentials.
 	storage, region string
@@ -71,6 +72,7 @@ func openREST(u *url.URL, c Config, files Files) (Iceberg, error) {
 		auth:      auth,
 		files:     files,
 		checked:   c.Checked,
+		cache:     entryCache{room: c.CacheBytes, entries: map[string]cachedEntry{}},
 		region:    cmp.Or(q.Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), "us-east-1"),
 	}
 	if !cloudCatalog.MatchString(address) {
@@ -165,6 +167,12 @@ func isUnimplemented(err error) bool {
 
 // Load implements Iceberg.
 func (r *restCatalog) Load(ctx context.Context, name Identifier) (*Entry, error) {
+	if cached, err := r.loadCached(ctx, name); cached != nil {
+		return cached, nil
+	} else if AffectsAll(err) {
+		return nil, fmt.Errorf("load %s: %w", name, err)
+	}
+
 	var e Entry
 	err := r.callTables(ctx, http.MethodGet, name.Namespace, name.Name, nil, &e)
 	switch {
@@ -173,6 +181,8 @@ func (r *restCatalog) Load(ctx context.Context, name Identifier) (*Entry, error)
 	case err != nil:
 		return nil, fmt.Errorf("load %s: %w", name, err)
 	}
+
+	r.cache.put(name, &e)
 	return &e, nil
 }
 
@@ -182,7 +192,7 @@ var ErrUnreadable = errors.New("the catalog has an entry with this name, but can
 // recoverEntry returns an entry that has prevented the creation of a table. If the catalog misses a metadata file in the table's own
 // location, as after a restore, it writes the metadata of an empty table there. The entry then keeps its grants.
 func (r *restCatalog) recoverEntry(ctx context.Context, t NewTable) (*Entry, error) {
-	var e Entry
+	e := Entry{Existed: true}
 	load := func() error { return r.callTables(ctx, http.MethodGet, t.Name.Namespace, t.Name.Name, nil, &e) }
 	err := load()
 	if file := metadataFileIn(err, t.Location); file != "" {
@@ -305,14 +315,22 @@ func parentOf(location string) string { return location[:max(0, strings.LastInde
 
 // Commit implements Iceberg.
 func (r *restCatalog) Commit(ctx context.Context, c Change) error {
+	r.cache.forget(c.Name)
+
+	var answer commitAnswer
 	err := commitOrStay([]Change{c}, func(changes []Change) error {
-		return r.callTables(ctx, http.MethodPost, c.Name.Namespace, c.Name.Name, changes[0], nil)
+		return r.callTables(ctx, http.MethodPost, c.Name.Namespace, c.Name.Name, changes[0], &answer)
 	})
 	if err != nil {
 		return fmt.Errorf("commit to %s: %w", c.Name, err)
 	}
+
+	r.cache.put(c.Name, &answer.Entry)
 	return nil
 }
+
+// commitAnswer has the new metadata of an entry. A commit has succeeded even if its answer cannot be read.
+type commitAnswer struct{ Entry }
 
 // transaction is the request of CommitAll.
 type transaction struct {
@@ -327,6 +345,10 @@ func (r *restCatalog) CommitAll(ctx context.Context, changes []Change) error {
 	}
 	if !to.transactions || r.noTransactions.Load() {
 		return ErrNoTransactions
+	}
+
+	for _, c := range changes {
+		r.cache.forget(c.Name)
 	}
 
 	err = commitOrStay(changes, func(changes []Change) error {

@@ -23,6 +23,8 @@ type Record struct {
 	Table    string `json:"table"`
 	Entry    string `json:"entry"`
 	Location string `json:"location"`
+	// Publication is a digest of the catalog, the entry's name and the table's ID. Release 0.10 neither writes nor needs it.
+	Publication string `json:"publication,omitempty"`
 }
 
 // Key returns the key of the record in the lake.
@@ -50,8 +52,17 @@ func (r Record) Save(ctx context.Context, lake store.Bucket) error {
 }
 
 // All returns the records of a lake.
-func All(ctx context.Context, lake store.Bucket) (records []Record, _ error) {
-	for info, err := range lake.List(ctx, lakenames.Copies, "") {
+func All(ctx context.Context, lake store.Bucket) ([]Record, error) {
+	return list(ctx, lake, lakenames.Copies)
+}
+
+// Of returns the records of the table at a path.
+func Of(ctx context.Context, lake store.Bucket, table string) ([]Record, error) {
+	return list(ctx, lake, lakenames.Copies+hash(table))
+}
+
+func list(ctx context.Context, lake store.Bucket, prefix string) (records []Record, _ error) {
+	for info, err := range lake.List(ctx, prefix, "") {
 		if err != nil {
 			return nil, err
 		}
@@ -99,4 +110,6 @@ type Outcome struct {
 	// Location is that of the table's present copies, if it has any. They are clean if the Purge has Ended without a Problem.
 	Location string `json:"location,omitempty"`
 	Problem  string `json:"problem,omitempty"`
+	// KeepsSnapshots reports whether the catalog refuses to remove the entry's old snapshots.
+	KeepsSnapshots bool `json:"keepsSnapshots,omitempty"`
 }

@@ -9,7 +9,7 @@ import (
 
 func TestStoredRecords(t *testing.T) {
 	const golden = `{"version":1,"table":"silver/a","entry":"silver.a","location":"s3://managed/1"}`
-	lake, first := mem.New("lake"), Record{1, "silver/a", "silver.a", "s3://managed/1"}
+	lake, first := mem.New("lake"), Record{1, "silver/a", "silver.a", "s3://managed/1", ""}
 	expect.NoError(t, first.Save(t.Context(), lake))
 	expect.Equal(t, string(expect.Must(lake.Get(t.Context(), first.Key()))), golden)
 	expect.Equal(t, expect.Must(All(t.Context(), lake)), []Record{first})

@@ -209,6 +209,8 @@ func (a *attempt) chooseTarget(ctx context.Context) error {
 	ex := a.exporter
 	ex.formatVersion = a.base.FormatVersion
 	ex.sharesDeletes = a.sharesDeletes()
+	ex.lowersNames = a.base.Properties[lakenames.EntryLowerCase] == "true"
+	a.NeedsCompactionOff = a.NeedsCompactionOff || a.base.LastSequence == 0
 	a.EntryVersion = a.base.FormatVersion
 	a.InLake = !a.hasCopies()
 	if a.InLake {
@@ -353,13 +355,7 @@ func (a *attempt) changes() []catalog.Change {
 	var previous any
 	for _, u := range a.updates {
 		if u["action"] == "add-snapshot" && previous != nil {
-			changes = append(changes, catalog.Change{
-				Name: a.Name,
-				Requirements: []object{
-					{"type": "assert-table-uuid", "uuid": a.base.UUID},
-					{"type": "assert-ref-snapshot-id", "ref": "main", "snapshot-id": previous},
-				},
-			})
+			changes = append(changes, a.changeAfter(previous))
 		}
 
 		if u["action"] == "set-snapshot-ref" {
@@ -367,13 +363,24 @@ func (a *attempt) changes() []catalog.Change {
 		}
 
 		c := &changes[len(changes)-1]
-		if u["action"] == "remove-snapshots" { // A compaction must go as soon as the files that it marks as deleted are listed again.
+		if isRemoval(u) { // A compaction must go as soon as the files that it marks as deleted are listed again.
 			c = &changes[0]
 		}
 		c.Updates = append(c.Updates, u)
 	}
 
 	return changes
+}
+
+// changeAfter returns a commit without updates that requires a snapshot to be the current one.
+func (a *attempt) changeAfter(snapshotID any) catalog.Change {
+	return catalog.Change{
+		Name: a.Name,
+		Requirements: []object{
+			{"type": "assert-table-uuid", "uuid": a.base.UUID},
+			{"type": "assert-ref-snapshot-id", "ref": "main", "snapshot-id": snapshotID},
+		},
+	}
 }
 
 // distrustCopies follows a failed attempt. The platform may remove its files as orphans, so the next one checks them again.

@@ -63,6 +63,7 @@ type exporter struct {
 	copyNames     *copyNames // nil: the target is the lake
 	formatVersion int
 	sharesDeletes bool
+	lowersNames   bool
 	nextRowID     int64 // in version 3
 
 	states States // nil: the newest version is exported

@@ -144,7 +144,7 @@ func (ex *exporter) describeWith(earlierNames []mapped, lastID int) (err error) 
 		earlierNames, lastID = withFixedIDs(columns, earlierNames, lastID)
 	}
 
-	t := translator{mapping: mapping, lastID: lastID}
+	t := translator{mapping: mapping, lastID: lastID, lowersNames: ex.lowersNames}
 	fields, names, err := t.fields(columns.Fields, earlierNames)
 	if err != nil {
 		return err
@@ -158,6 +158,12 @@ func (ex *exporter) describeWith(earlierNames []mapped, lastID int) (err error) 
 	}
 
 	renameAmbiguous(fields, s.Schema().Fields)
+	if ex.lowersNames {
+		if err := lowerNames(fields, "", map[string]string{}); err != nil {
+			return err
+		}
+	}
+
 	ex.partition = []partitionField{}
 	for _, name := range s.Metadata.PartitionColumns {
 		i := s.Schema().IndexFold(name)

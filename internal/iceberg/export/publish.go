@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -47,6 +48,8 @@ type Destination struct {
 	// Admit is asked before an entry with copies or of format version 3 is created, and before anything writes or deletes its files.
 	// CopiesAt is set by then. An error stops only that table. It may be nil.
 	Admit func(ctx context.Context, p *Publication) error
+	// LowersNames gives the columns of new entries lower-case names.
+	LowersNames bool
 	// Meter wraps the bucket of an entry with copies. It may be nil.
 	Meter func(store.Bucket) store.Bucket
 }
@@ -94,6 +97,8 @@ type Publication struct {
 	// CopiesAt is the location of an entry with copies, and InLake reports whether the entry lists the lake's files instead.
 	CopiesAt string
 	InLake   bool
+	// Digest identifies the catalog, the name and the Delta table.
+	Digest string
 	// EntryVersion is the format version of the entry, or zero if that is unknown.
 	EntryVersion int
 	// Backlog is set if Err is ErrCopying because of this table. The caller must run it, and then publish again.
@@ -102,6 +107,10 @@ type Publication struct {
 	UndidCompaction bool
 	// Recopied is the number of bytes that were copied again for the commit, since the entry had lost them.
 	Recopied int64
+	// ExpiryErr is set while the catalog refuses to remove old snapshots.
+	ExpiryErr error
+	// Vanished is set when an entry must be created again, and NeedsCompactionOff when one is new. The caller resets them.
+	Vanished, NeedsCompactionOff bool
 
 	copies *copies // nil: the entry has none, or has not been opened
 
@@ -180,8 +189,9 @@ func Publish(ctx context.Context, to Destination, tables []*Publication) {
 		}
 	}
 
-	commit(ctx, to.Catalog, ready)
+	commitRowsFirst(ctx, to.Catalog, ready)
 	forEach(ctx, attempts, func(a *attempt) error { return a.completeCopies(ctx) })
+	forEach(ctx, attempts, func(a *attempt) error { return a.commitRemovals(ctx) })
 	for _, a := range attempts {
 		a.finish()
 	}
@@ -195,11 +205,13 @@ func isLasting(err error) bool {
 
 // commit sends the updates of some attempts. Their files stay whatever the answer is, since the commit may have happened.
 func commit(ctx context.Context, c catalog.Iceberg, attempts []*attempt) {
+	attempts = slices.DeleteFunc(slices.Clone(attempts), func(a *attempt) bool { return len(a.updates) == 0 })
 	changes := make([]catalog.Change, len(attempts))
 	for i, a := range attempts {
 		changes[i] = a.changes()[0]
 		a.Committed = true
 	}
+
 	err := catalog.ErrNoTransactions
 	if len(changes) > 1 {
 		err = c.CommitAll(ctx, changes)
@@ -256,6 +268,8 @@ type attempt struct {
 	base    remote // the metadata of the entry
 	updates []object
 	parts   []part // of the schema that the updates set
+	// removals are the updates that remove snapshots, if they get a commit of their own.
+	removals []object
 	// hasLostCopies reports whether the last publication or some of its files are gone.
 	hasLostCopies bool
 
@@ -353,7 +367,7 @@ func (a *attempt) prepare(ctx context.Context) error {
 // isUnchanged reports whether the entry and the table are as the last attempt left them. It only reads, so that idle tables cost no writes.
 func (a *attempt) isUnchanged(ctx context.Context) (bool, error) {
 	current := a.base.current()
-	due := !a.TidyAt.IsZero() && !time.Now().Before(a.TidyAt)
+	due := a.ExpiryErr != nil || (!a.TidyAt.IsZero() && !time.Now().Before(a.TidyAt))
 	if a.Changed || due || current == nil || current.ID != a.shown.snapshotID {
 		return false, nil
 	}
@@ -403,6 +417,7 @@ func (a *attempt) readTable(ctx context.Context) error {
 	a.exporter = newExporter(newest.Table(), a.to.Root)
 	a.exporter.readAt = time.Now()
 	a.exporter.snapshot = newest
+	a.Digest = digest(a.entryID(), newest.Metadata.ID)
 	a.next.newest = newest.Version
 	_, a.Expires = newest.VersionLimit()
 	if a.State == nil || a.exporter.checkSameTable(*a.State) != nil {

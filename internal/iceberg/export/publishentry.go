@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/internal/lakenames"
 )
 
@@ -150,6 +151,13 @@ func (a *attempt) create(ctx context.Context) error {
 		return err
 	}
 
+	wasPublished, err := a.wasPublished(ctx)
+	if err != nil {
+		return fmt.Errorf("look for earlier publications of %s: %w", a.Name, err)
+	}
+	a.Vanished = wasPublished
+
+	a.exporter.lowersNames = a.to.LowersNames
 	a.exporter.derived = a.derivedColumns(nil)
 	if err := a.exporter.describe(nil); err != nil {
 		return err
@@ -160,6 +168,9 @@ func (a *attempt) create(ctx context.Context) error {
 	delete(properties, nameMappingKey)
 	properties["write.metadata.delete-after-commit.enabled"] = "true"
 	properties["write.metadata.previous-versions-max"] = strconv.Itoa(catalog.KeptMetadataFiles)
+	if a.to.LowersNames {
+		properties[lakenames.EntryLowerCase] = "true"
+	}
 
 	location := a.location()
 	if a.Copies {
@@ -178,10 +189,25 @@ func (a *attempt) create(ctx context.Context) error {
 		return err
 	}
 
+	a.Vanished = a.Vanished && !entry.Existed
 	if err := a.useEntry(entry); err != nil {
 		return err
 	}
 	return a.setDataPath(ctx) // Only an entry that exists shows whether the catalog vends credentials for it.
+}
+
+// wasPublished reports whether the table has had an entry with this name. The lake shows that even to a new leader: it has either the
+// entry's manifests, or the record of its copies.
+func (a *attempt) wasPublished(ctx context.Context) (bool, error) {
+	for _, err := range a.to.Lake.List(ctx, a.Path+"/"+lakenames.PublishedPrefix(a.entryID()), "") {
+		return err == nil, err
+	}
+	if !a.Copies || a.CopiesAt != "" {
+		return a.CopiesAt != "", nil
+	}
+
+	records, err := copied.Of(ctx, a.to.Lake, a.Path)
+	return slices.ContainsFunc(records, func(r copied.Record) bool { return r.Publication == a.Digest }), err
 }
 
 // properties returns the properties that Sluice sets. The entry keeps all others.

@@ -184,6 +184,9 @@ func Purge(ctx context.Context, to Destination, p *Publication, first int64) err
 	}
 
 	kept, err := a.removeSnapshotsBefore(ctx, first)
+	if catalog.RefusesUpdate(err) {
+		return &RemainsError{a.base.root(), fmt.Errorf("%w: %w", ErrSnapshotsKept, err)}
+	}
 	if err != nil {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
@@ -33,6 +34,8 @@ type mapped struct {
 type translator struct {
 	mapping columnar.Mapping
 	lastID  int
+	// lowersNames reports whether the earlier names may be in lower case.
+	lowersNames bool
 }
 
 // fields omits void fields, which no file has.
@@ -94,7 +97,10 @@ func countPaths(paths map[string]int, prefix string, list []schema.Field) {
 func (t *translator) part(name, path string, typ schema.Type, ids map[string]int, earlier []mapped) (any, mapped, error) {
 	m := mapped{Names: []string{name}}
 	var below []mapped
-	if i := slices.IndexFunc(earlier, func(e mapped) bool { return slices.Contains(e.Names, name) }); i >= 0 {
+	isSame := func(e mapped) bool {
+		return slices.Contains(e.Names, name) || (t.lowersNames && slices.Contains(e.Names, strings.ToLower(name)))
+	}
+	if i := slices.IndexFunc(earlier, isSame); i >= 0 {
 		m.ID, below = earlier[i].ID, earlier[i].Fields
 	}
 

@@ -75,7 +75,7 @@ func (ex *exporter) fieldID(physical []string) int {
 		if depth == 0 { // A column may have another name in Iceberg.
 			path = byID(parts)[ex.ids[i]].path
 		} else {
-			path += typ.Fields[i].Name + "\x00"
+			path += ex.shownName(typ.Fields[i].Name) + "\x00"
 		}
 		typ = typ.Fields[i].Type
 	}

@@ -167,6 +167,9 @@ func (w *worker) publish(ctx context.Context, a *attempt) error {
 	export.Publish(ctx, to, publications)
 
 	for _, d := range a.drafts {
+		if d.isTried && d.Err == nil && d.NeedsCompactionOff {
+			w.disableCompaction(ctx, d)
+		}
 		if d.purging.isDue && d.purging.outcome.State != copied.Ended {
 			d.purging.outcome = d.purge(ctx, to)
 		}
@@ -206,6 +209,10 @@ func (w *worker) record(ctx context.Context, a *attempt, err error) {
 		}
 
 		d.Err = cmp.Or(err, d.Err)
+		if d.ExpiryErr != nil && t.ExpiryErr == nil {
+			w.Log.Warn("the catalog refuses to remove old snapshots", "table", t.Path, "error", d.ExpiryErr)
+		}
+
 		d.writeBack()
 		w.startCopying(ctx, t)
 		if d.purging.request != t.purging.request { // A purge has arrived during the attempt, and comes first.
@@ -268,6 +275,12 @@ func (w *worker) recordTable(t *table, began time.Time) {
 	if t.isWithheld {
 		return
 	}
+	if t.Vanished && (t.Err == nil || errors.Is(t.Err, export.ErrCopying)) {
+		t.Vanished = false
+		w.Log.Warn("the entry of a table has vanished from the catalog, and was created again", "table", t.Name.String())
+		w.Raise(t.target, vanished(t.Path, t.Name))
+	}
+
 	if errors.Is(t.Err, export.ErrCopying) {
 		t.changedAt = cmp.Or(t.changedAt, began) // A check may have found the change.
 		return

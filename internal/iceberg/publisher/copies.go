@@ -12,6 +12,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/memshare"
@@ -44,7 +45,7 @@ func (w *worker) admit(ctx context.Context, a *attempt, p *export.Publication) e
 }
 
 func recordOf(p *export.Publication) copied.Record {
-	return copied.Record{Table: p.Path, Entry: p.Name.String(), Location: p.CopiesAt}
+	return copied.Record{Table: p.Path, Entry: p.Name.String(), Location: p.CopiesAt, Publication: p.Digest}
 }
 
 // withholdBronze returns errWithheld for bronze and dead letters. If no connector is known to write a table, a property identifies them.
@@ -122,10 +123,23 @@ func (w *worker) startCopying(ctx context.Context, t *table) {
 
 // reportRecopies reports a platform whose maintenance makes Sluice copy files again, or is undone more than once.
 func (w *worker) reportRecopies(t *table) {
-	if t.Recopied > 0 || (t.UndidCompaction && t.hasUndoneCompaction) {
-		w.Raise(t.target, recopied(t.Path, t.Name, t.Recopied))
+	if t.Recopied == 0 && !t.UndidCompaction {
+		return
 	}
-	t.hasUndoneCompaction = t.hasUndoneCompaction || t.UndidCompaction
+
+	if t.Recopied > 0 || t.hasUndoneMaintenance {
+		w.Raise(t.target, recopied(t))
+	}
+	t.hasUndoneMaintenance = true
+}
+
+// disableCompaction keeps the platform from compacting a new entry. Unless that succeeds or is refused, the next attempt tries again.
+func (w *worker) disableCompaction(ctx context.Context, d *draft) {
+	err := w.to.Catalog.DisableCompaction(ctx, d.Name)
+	d.NeedsCompactionOff = err != nil && !catalog.Refuses(err)
+	if err != nil {
+		w.Log.Warn("the compaction of S3 Tables could not be turned off", "table", d.Name.String(), "error", err, "fix", d.compactionCommand())
+	}
 }
 
 const (

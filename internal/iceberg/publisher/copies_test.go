@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/iceberg/copied"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sinkcatalog"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/icebergrest"
@@ -142,7 +143,9 @@ func TestAPurgeWaitsForTheCatalogButNotForAFirstCopy(t *testing.T) {
 		w.pass(20 * time.Minute)
 		large.wantCurrent(1)
 		expect.Equal(t, len(large.copies()), 99)
-		expect.Prints(t, expect.Must(copied.All(w.Context(), w.lake)), "[{1 silver/large silver.large "+large.entry().Location+"}]")
+
+		records := expect.Must(copied.All(w.Context(), w.lake))
+		expect.Prints(t, records, "[{1 silver/large silver.large "+large.entry().Location+" "+records[0].Publication+"}]")
 	})
 }
 
@@ -202,7 +205,7 @@ func TestCopiesAndVersion3WaitForTheUpgrade(t *testing.T) {
 
 func TestARepeatedCopyIsReported(t *testing.T) {
 	simulate(t, func(w *world) {
-		w.useCopies()
+		w.useS3Tables()
 		orders := w.create("silver/orders").add(1)
 		w.settle()
 		expect.Equal(t, w.raised.Load(), nil)
@@ -210,7 +213,14 @@ func TestARepeatedCopyIsReported(t *testing.T) {
 		w.must(orders.storage().Delete(w.Context(), orders.copies()[0]))
 		w.pass(time.Hour)
 		expect.Equal(t, len(orders.copies()), 1)
-		expect.Contains(t, fmt.Sprint(w.raised.Load()), "--namespace silver --name orders --type icebergCompaction")
+		expect.Contains(t, fmt.Sprint(w.raised.Load()), tableBucket+" --namespace silver --name orders --type icebergCompaction")
+		expect.Equal(t, w.raised.Load().NeedsAttention(), false)
+
+		orders.add(1)
+		w.settle()
+		w.must(orders.storage().Delete(w.Context(), orders.copies()[0]))
+		w.pass(time.Hour)
+		expect.Equal(t, w.raised.Load().Effect(), notice.Connector)
 	})
 }
 

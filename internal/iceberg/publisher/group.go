@@ -47,11 +47,11 @@ type table struct {
 	publishedAt    time.Time
 	delay          time.Duration // from changedAt to publishedAt
 
-	vending             vending
-	copying             copying
-	purging             purging
-	isWithheld          bool // see errWithheld
-	hasUndoneCompaction bool
+	vending              vending
+	copying              copying
+	purging              purging
+	isWithheld           bool // see errWithheld
+	hasUndoneMaintenance bool
 }
 
 // A table is published in its sink's catalog for lastCommitsWait after the sink has left it, every lastCommitsEvery if it changes.

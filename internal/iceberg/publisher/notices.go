@@ -21,6 +21,7 @@ const (
 	incompleteKind   = "catalog-incomplete"
 	shortHistoryKind = "catalog-history-short"
 	overwrittenKind  = "catalog-overwritten"
+	disturbedKind    = "catalog-disturbed"
 	credentialsKind  = "catalog-credentials"
 	// maxListedBytes limits the entries in a repair, since a notice would cut off longer code.
 	maxListedBytes = 3400
@@ -163,6 +164,17 @@ func Overwritten(path string, name catalog.Identifier) notice.Notice {
 		Text: fmt.Sprintf("Another engine has changed the files or columns of %s in the Iceberg catalog, and Sluice has undone that. The "+
 			"Delta table is not affected. Turn off compaction and other maintenance for this table, since Sluice does that itself, and change "+
 			"columns in the source or in the connector.", name),
+	}
+}
+
+// vanished returns the notice that a table's entry was missing, and has been created again.
+func vanished(path string, name catalog.Identifier) notice.Notice {
+	return notice.Notice{
+		Key:     notice.Key{Kind: disturbedKind, Table: path, Subject: "vanished"},
+		Reopens: true,
+		Text: fmt.Sprintf("The Iceberg catalog no longer had %s, so Sluice has created it again, without its grants. If the earlier entry was "+
+			"renamed, it is not being updated: move its readers to %[1]s, and drop it without purging. To publish under another name, use the "+
+			"sink's catalog.tables. Then dismiss this notice.", name),
 	}
 }
 

@@ -109,9 +109,10 @@ func (d *draft) purge(ctx context.Context, to export.Destination) copied.Outcome
 	_, remains := errors.AsType[*export.RemainsError](err)
 	switch {
 	case err == nil:
-		return copied.Outcome{State: copied.Ended, Location: d.CopiesAt}
+		return copied.Outcome{State: copied.Ended, Location: d.CopiesAt, KeepsSnapshots: d.InLake && d.ExpiryErr != nil}
 	case remains:
-		return copied.Outcome{State: copied.Ended, Location: d.CopiesAt, Problem: err.Error()}
+		keepsSnapshots := errors.Is(err, export.ErrSnapshotsKept)
+		return copied.Outcome{State: copied.Ended, Location: d.CopiesAt, Problem: err.Error(), KeepsSnapshots: keepsSnapshots}
 	case awaitsCopy:
 		return copied.Outcome{State: copied.Working}
 	}

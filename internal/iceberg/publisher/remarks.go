@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sinkcatalog"
 )
 
 // These are the subjects of remarks.
@@ -16,9 +16,10 @@ const (
 	firstCopySubject = "first copy"
 	storageSubject   = "storage"
 	versionSubject   = "format version"
+	expirySubject    = "expiry"
 )
 
-// remark is information about the entries of a connector's tables. It lowers no health.
+// remark is information about the entries of a connector's tables. Only a refused expiry lowers health.
 type remark struct {
 	Connector string `json:"connector"`
 	Subject   string `json:"subject"`
@@ -26,20 +27,25 @@ type remark struct {
 }
 
 func (s Status) postRemarks(connector string, board notice.Board) {
-	for _, subject := range []string{firstCopySubject, storageSubject, versionSubject} {
+	for _, subject := range []string{firstCopySubject, storageSubject, versionSubject, expirySubject} {
 		key := notice.Key{Kind: incompleteKind, Subject: subject}
 		if i := slices.IndexFunc(s.Remarks, func(r remark) bool { return r.Connector == connector && r.Subject == subject }); i >= 0 {
-			board.Raise(notice.Notice{Key: key, Standing: true, Information: true, Text: s.Remarks[i].Text})
+			board.Raise(notice.Notice{Key: key, Standing: true, Information: subject != expirySubject, Text: s.Remarks[i].Text})
 		} else if s.Complete {
 			board.Clear(key)
 		}
 	}
 }
 
-// remarksOn describes the first copies that are running, and the entries for which a setting has come too late.
+// remarksOn describes the first copies that are running, refused expiries, and the entries for which a setting has come too late.
 func remarksOn(tables map[string]*table) (remarks []remark) {
 	copying, inLake, older := map[string][]*table{}, map[string][]*table{}, map[string][]*table{}
+	unexpired := map[string][]*table{}
 	for _, t := range tables {
+		if t.ExpiryErr != nil {
+			unexpired[t.target.Connector] = append(unexpired[t.target.Connector], t)
+		}
+
 		switch connector := t.target.Connector; {
 		case t.isCopying() && t.copying.IsFirst():
 			copying[connector] = append(copying[connector], t)
@@ -67,6 +73,13 @@ func remarksOn(tables map[string]*table) (remarks []remark) {
 		remarks = append(remarks, remark{connector, versionSubject, text})
 	}
 
+	for connector, tables := range unexpired {
+		text := fmt.Sprintf("The Iceberg catalog refuses to remove old snapshots of %d of this connector's tables, such as %s. New rows still "+
+			"arrive, but erasures are incomplete, and a table stops when its metadata reaches 16 MiB. Allow Sluice to remove snapshots. If the "+
+			"platform expires them itself, dismiss this notice.", len(tables), slices.MinFunc(tables, byPath).Name)
+		remarks = append(remarks, remark{connector, expirySubject, text})
+	}
+
 	return remarks
 }
 
@@ -87,18 +100,34 @@ func describeFirstCopies(tables []*table) string {
 		100*sum.Bytes/max(sum.TotalBytes, 1), sum.TotalFiles, float64(sum.TotalBytes)/1e6)
 }
 
-// recopied returns the notice that a platform's maintenance of some copies was wasted. bytes were copied again, and may be zero.
-func recopied(path string, name catalog.Identifier, bytes int64) notice.Notice {
-	text := fmt.Sprintf("The platform keeps compacting %s, and Sluice must list its own files again at the table's next change.", name)
-	if bytes > 0 {
-		text = fmt.Sprintf("The platform has removed files of %s, so Sluice has copied %.1f MB again.", name, float64(bytes)/1e6)
+// recopied returns the notice that a platform's maintenance of some copies was wasted. It needs attention if that has happened before.
+func recopied(t *table) notice.Notice {
+	text := fmt.Sprintf("The platform keeps compacting %s, and Sluice must list its own files again at the table's next change.", t.Name)
+	if t.Recopied > 0 {
+		text = fmt.Sprintf("The platform has removed files of %s, so Sluice has copied %.1f MB again.", t.Name, float64(t.Recopied)/1e6)
 	}
 
-	return notice.Notice{
-		Key:     notice.Key{Kind: overwrittenKind, Table: path, Subject: "copies"},
+	n := notice.Notice{
+		Key:     notice.Key{Kind: overwrittenKind, Table: t.Path, Subject: "copies"},
 		Reopens: true,
-		Text:    text + " Turn off the platform's compaction for this table, since Sluice does that itself. The suggested fix is for S3 Tables.",
-		Repair: notice.Command("aws", "s3tables", "put-table-maintenance-configuration", "--table-bucket-arn", "BUCKET_ARN", "--namespace",
-			strings.Join(name.Namespace, "."), "--name", name.Name, "--type", "icebergCompaction", "--value", "status=disabled"),
+		Text:    text + " Turn off the platform's compaction for this table, since each round can leave a whole copy that you pay for.",
+		Repair:  t.compactionCommand(),
 	}
+	if t.hasUndoneMaintenance {
+		n.Kind = disturbedKind
+		n.Text += " Then dismiss this notice."
+	}
+	return n
+}
+
+// compactionCommand returns the command that turns off the compaction of an entry in S3 Tables, or "" for other catalogs.
+func (t *table) compactionCommand() string {
+	arn := sinkcatalog.TableBucketOf(t.target.Destination.Catalog.URL)
+	if arn == "" {
+		return ""
+	}
+
+	return notice.Command("aws", "s3tables", "put-table-maintenance-configuration", "--region", sinkcatalog.RegionOfTableBucket(arn),
+		"--table-bucket-arn", arn, "--namespace", strings.Join(t.Name.Namespace, "."), "--name", t.Name.Name, "--type", "icebergCompaction",
+		"--value", "status=disabled")
 }

@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/sinkcatalog"
 )
 
 const (
@@ -329,7 +330,9 @@ func (w *worker) open(ctx context.Context) error {
 		return err
 	}
 
-	client, err := catalog.OpenIceberg(w.destination.Catalog, catalogFiles{b, root})
+	config := w.destination.Catalog
+	config.CacheBytes = memshare.Query.Of(w.MemoryLimit)
+	client, err := catalog.OpenIceberg(config, catalogFiles{b, root})
 	if err != nil {
 		return err
 	}
@@ -341,6 +344,7 @@ func (w *worker) open(ctx context.Context) error {
 		Lake:            lake,
 		Root:            root,
 		Leads:           func() bool { return w.Leads(w.destination) },
+		LowersNames:     sinkcatalog.TableBucketOf(config.URL) != "",
 		ReusesManifests: w.Upgraded,
 		OmitsProperties: w.OmitsProperties,
 		SharesDeletes:   w.SharesDeletes,

@@ -19,6 +19,10 @@ const (
 	// purgeTimeout is how long an erasure waits for a publisher that fails or does not answer, such as during a change of the leader.
 	purgeTimeout   = 90 * time.Second
 	purgePollEvery = time.Second
+	// snapshotsTimeout limits the wait for the entries that have no copies.
+	snapshotsTimeout = 15 * time.Second
+
+	keptSnapshotsAdvice = "the catalog refuses to remove old snapshots, so allow that or let the platform expire them, and repeat the erasure"
 )
 
 // purgeCopies has the old files deleted that catalogs store of the cleaned tables (catalog.storage=catalog), and reports those that remain.
@@ -28,8 +32,10 @@ func (j *job) purgeCopies(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("find the copies in catalogs: %w", err)
 	}
+
+	j.reportKeptSnapshots(ctx, records)
 	if len(records) == 0 {
-		return nil
+		return ctx.Err()
 	}
 
 	j.step("deleting the old copies in the catalog's storage")
@@ -60,6 +66,38 @@ func (j *job) purgeCopies(ctx context.Context) error {
 
 	j.reportCopies(left)
 	return nil
+}
+
+// reportKeptSnapshots makes the erasure incomplete if a catalog refuses to remove the old snapshots of a table without copies. It does not
+// wait for a catalog that fails, since the files of these snapshots are already deleted.
+func (j *job) reportKeptSnapshots(ctx context.Context, records []copied.Record) {
+	if j.Purge == nil || j.receipt.tidies() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, snapshotsTimeout)
+	defer cancel()
+
+	tables := slices.DeleteFunc(slices.Concat(j.scope.silver, j.scope.gold, j.scope.bronze), func(t *delta.Table) bool {
+		return slices.ContainsFunc(records, func(r copied.Record) bool { return r.Table == t.Path() })
+	})
+
+	for {
+		isWorking := false
+		for _, t := range tables {
+			outcome := j.Purge(ctx, copied.Purge{Erasure: j.id, Lake: j.lake.URL(), Table: t.Path()})
+			isWorking = isWorking || outcome.State == copied.Working
+			if outcome.KeepsSnapshots {
+				text := fmt.Sprintf("the Iceberg snapshots of %s, although the lake's files are clean: %s", t.Path(), keptSnapshotsAdvice)
+				j.order.Found.Missed = append(j.order.Found.Missed, text)
+				j.cannotReach("%s", text)
+				return
+			}
+		}
+
+		if !isWorking || !class.Sleep(ctx, purgePollEvery) {
+			return
+		}
+	}
 }
 
 // firstCleanVersions returns the first version without erased values of each cleaned table that has copies. An erasure that repeats an
@@ -123,11 +161,16 @@ func adviceAfterPurge(r copied.Record, outcome copied.Outcome) string {
 	switch {
 	case outcome.State == copied.Failing:
 		return "repeat the erasure when the table is published again"
+	case outcome.Location != r.Location && outcome.Location != "":
+		return "the table has another entry now, so " + abandonedAdvice(r)
 	case outcome.Location != r.Location:
 		return "no node publishes the table there, so publish it again and repeat the erasure, or " + abandonedAdvice(r)
+	case outcome.KeepsSnapshots:
+		return keptSnapshotsAdvice
 	case outcome.Problem != "":
 		return "have the platform remove the table's unreferenced files, or allow Sluice to list and delete them and repeat the erasure"
 	}
+
 	return ""
 }
 

@@ -26,11 +26,18 @@ func TestAnErasureIsIncompleteWhileCopiesRemain(t *testing.T) {
 		"no node publishes":           {},
 		"the object _sluice/copies/":  {State: copied.Ended, Location: "s3://another"},
 		"when the table is published": {State: copied.Failing, Problem: "down"},
+		"refuses to remove":           {State: copied.Ended, Location: "s3://managed/bronze/db", KeepsSnapshots: true},
 		"have the platform":           {State: copied.Ended, Location: "s3://managed/bronze/db", Problem: "denied"},
 	} {
 		t.Run(want, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				w.eraser.Purge = func(context.Context, copied.Purge) copied.Outcome { return outcome }
+				w.eraser.Purge = func(_ context.Context, q copied.Purge) copied.Outcome {
+					if q.Table != "bronze/db" {
+						return copied.Outcome{}
+					}
+					return outcome
+				}
+
 				w.sink("a")
 				w.send(w.insert(7, secret), w.insert(1, "Ann"))
 				w.recordCopies("bronze/db")
@@ -45,6 +52,23 @@ func TestAnErasureIsIncompleteWhileCopiesRemain(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnErasureIsIncompleteWhileSnapshotsRemain(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		allowedAt := time.Now().Add(time.Hour)
+		w.eraser.Purge = func(_ context.Context, q copied.Purge) copied.Outcome {
+			return copied.Outcome{State: copied.Ended, KeepsSnapshots: q.Table == "silver/db" && time.Now().Before(allowedAt)}
+		}
+
+		w.sink("a")
+		w.send(w.insert(7, secret), w.insert(1, "Ann"))
+		expect.Contains(t, w.await(w.request("silver/db", "id=7"), Incomplete).Problem, "snapshots of silver/db")
+		w.wantNoSecret()
+
+		time.Sleep(time.Until(allowedAt))
+		w.await(w.request("silver/db", "id=7"), Done)
+	})
 }
 
 func TestAnErasureWaitsWhileCopiesAreBeingPurged(t *testing.T) {
