@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Athena cannot query a table of S3 Tables if the name of a field has an upper-case letter. An entry with lakenames.EntryLowerCase therefore
+// Athena cannot query a table of S3 Tables if the name of a field has an upper-case letter. An entry with lakenames.EntryLowerCase
 // shows all names in lower case. The files keep theirs, since readers find a field by its ID, or through the name mapping.
 
 // lowerNames converts the names of some fields and of their members. taken has the original of each converted path.
