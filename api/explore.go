@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -15,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/forecast"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/sourcesink"
 	"sluice.io/sluice/internal/spelling"
 )
 
@@ -55,6 +57,7 @@ func (s *Server) Explore(x Explorer) {
 	on("/sluice/v1/database/tables", reads(http.MethodPost, access.Operate, s.databaseTables))
 	on("/sluice/v1/database/check", reads(http.MethodPost, access.Operate, s.checkDraft))
 	on("/sluice/v1/database/config", reads(http.MethodPost, access.Operate, s.databaseConfig))
+	on("/sluice/v1/database/sink", reads(http.MethodPost, access.Operate, s.databaseSink))
 	on("/sluice/v1/connectors/{connector}/source/tables", get(access.Operate, s.sourceTables))
 	on("/sluice/v1/disk", get(access.Read, s.disk))
 }
@@ -255,6 +258,15 @@ func (s *Server) databaseConfig(r request) (answer, error) {
 		return answer{}, fail(http.StatusBadRequest, "%v", err)
 	}
 	return ok(map[string]any{"config": props, "remarks": list(remarks)})
+}
+
+// databaseSink answers with the configuration of the sink for a source, which does not have to exist.
+func (s *Server) databaseSink(r request) (answer, error) {
+	c, err := s.draftSource(r)
+	if err != nil {
+		return answer{}, err
+	}
+	return ok(sourcesink.Config(c.Name, cmp.Or(c.Config["topic.prefix"], c.Name)))
 }
 
 // listTables returns the tables that a source would read, sorted.

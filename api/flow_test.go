@@ -112,7 +112,7 @@ func TestSampleNeedsTheRightToRows(t *testing.T) {
 	s := protected(t, new(strings.Builder))
 	s.Explore(Explorer{})
 	for _, path := range []string{"/sluice/v1/topics/orders/sample", "/sluice/v1/database/tables", "/sluice/v1/database/check",
-		"/sluice/v1/database/config"} {
+		"/sluice/v1/database/config", "/sluice/v1/database/sink"} {
 		if w := sent(s, http.MethodPost, path, "looks"); w.Code != http.StatusForbidden {
 			t.Errorf("%s answers a reader: %d %s", path, w.Code, w.Body)
 		}

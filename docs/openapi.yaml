@@ -1058,6 +1058,27 @@ paths:
                     description: Remarks on the parts of the URL that are ignored.
         default: {$ref: '#/components/responses/Error'}
 
+  /sluice/v1/database/sink:
+    post:
+      operationId: sinkOfSource
+      tags: [Setup]
+      summary: Get the configuration of a source's sink
+      description: Returns the sink that the console and a mirror create. Requires the operator role.
+      x-permission: operator
+      requestBody:
+        description: The configuration of a source.
+        required: true
+        content:
+          application/json:
+            schema: {$ref: '#/components/schemas/Config'}
+      responses:
+        '200':
+          description: The configuration of the sink.
+          content:
+            application/json:
+              schema: {$ref: '#/components/schemas/Config'}
+        default: {$ref: '#/components/responses/Error'}
+
   /sluice/v1/database/check:
     post:
       operationId: checkDatabase

@@ -3,7 +3,7 @@ import {ask, h, show, toast} from "./ui.js";
 import {at, button, dialog, failed, how, limits, main, sluice, text} from "./kit.js";
 import {form} from "./form.js";
 import {databasePicker, obstacles} from "./database.js";
-import {pattern, topicPicker} from "./pick.js";
+import {topicPicker} from "./pick.js";
 
 const told = {
   LakehouseSink: ["Kafka topics", "Change events, rows or plain events become bronze and silver tables."],
@@ -117,12 +117,10 @@ async function create() {
     h("button", {type: "button", onclick: () => done(false)}, "Cancel"), h("button", {type: "button", onclick: () => done(true)}, "Create anyway"))], true)) return;
   const given = name.value.trim();
   const post = (name, config) => ask("/connectors", {method: "POST", body: {name, config, ...(stopped.checked && {initial_state: "STOPPED"})}});
-  const sink = readsDatabase() && mirror.checked && {"connector.class": "LakehouseSink", "cdc.format": "debezium",
-    "silver.snapshot.sweep.max.percent": "100", // the snapshots of a source have no filter
-    ...(limited.checked && {"versions.max": "1000"}),
-    "topics.regex": pattern(values["topic.prefix"] ?? given) + "\\..+\\..+"};
+  const sink = readsDatabase() && mirror.checked && await ask("/sluice/v1/database/sink", {method: "POST", body: draft.config()});
+  if (sink && limited.checked) sink["versions.max"] = "1000";
   await post(given, {"connector.class": kind, ...values});
-  if (sink) await post(given + "-lake", sink).catch((e) => { throw new Error(`${given} was created, but not ${given}-lake: ${e.message}`); });
+  if (sink) await post(sink.name, sink).catch((e) => { throw new Error(`${given} was created, but not ${sink.name}: ${e.message}`); });
   location.href = at("console", "connectors", given);
 }
 

@@ -66,6 +66,10 @@ func TestExploreTopics(t *testing.T) {
 			`"database.port":"6432","database.sslmode":"require","database.user":"app","name":"shop","topic.prefix":"shop"},"remarks":[]}`},
 		{"POST", fromURL, object("url", "postgres://app@db/shop?passfile="+passwords), 200, `"database.hostname":"db","database.user":"app"`},
 		{"POST", fromURL, object("url", "postgres://app@db"), 400, "does not specify a database"},
+		{"POST", "/sluice/v1/database/sink", sink(), 400, "PostgresSource"},
+		{"POST", "/sluice/v1/database/sink", object("name", "shop", "connector.class", "MySQLSource", "topic.prefix", "eu.shop",
+			"database.hostname", "127.0.0.1", "database.user", "app"), 200, `"name":"shop-lake","silver.snapshot.sweep.max.percent":"100",` +
+			`"topics.regex":"eu\\.shop\\..+\\..+","transactions.source":"shop"}`},
 		{"GET", "/sluice/v1/disk", "", 200, `{"lake_bytes":`},
 		{"PUT", validate, sink("topics", "quiet,ordrs"), 200, `"warnings":["topics lists ordrs, but the broker has no such topic, ` +
 			`or its ACLs hide it from this user. Create the topic, or allow Describe and Read on it. Did you mean orders?"]`},

@@ -57,6 +57,7 @@ func TestConsoleOfSource(t *testing.T) {
 	click(t, p, "Create")
 	p.Wait(t, `location.pathname === "/console/connectors/again" && `+listed+` === "orders"`)
 	p.Wait(t, `document.querySelector("td.name a")?.pathname === "/tables/silver/again.public.orders"`)
+	p.Wait(t, `fetch("/connectors/again-lake/config").then((r) => r.json()).then((c) => c["transactions.source"] === "again")`)
 	p.Go(t, base+"/")
 	p.Wait(t, says(".flow [aria-label=Source]", "againPostgreSQL")+" && "+texts(".flow [aria-label=Silver] .box")+
 		` === "orders321 rows|orders321 rows"`)

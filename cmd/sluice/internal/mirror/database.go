@@ -5,7 +5,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/sourcesink"
 )
 
 // Database is a database of a mirror, which gets a source and a sink.
@@ -177,15 +177,12 @@ func (d *Database) sink(lakeURL string) (declaration, error) {
 	sink := declaration{
 		name:     d.sinkName(),
 		defaults: map[string]string{},
-		config: map[string]string{
-			"name":            d.sinkName(),
-			"connector.class": config.LakehouseClass,
-		},
+		config:   sourcesink.Config(d.name(), d.Source.Config["topic.prefix"]),
 	}
 
-	maps.Copy(sink.config, sinkPresets)
-	if d.Sink["topics"] == "" {
-		sink.config["topics.regex"] = regexp.QuoteMeta(d.Source.Config["topic.prefix"]) + allTables
+	delete(sink.config, config.TransactionsSourceKey) // keepTransactionsWhole sets it once the stored properties are known to allow it
+	if d.Sink["topics"] != "" {
+		delete(sink.config, "topics.regex")
 	}
 
 	maps.Copy(sink.config, d.Sink)

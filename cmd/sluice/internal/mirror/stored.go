@@ -10,18 +10,10 @@ import (
 	"sluice.io/sluice/cmd/sluice/internal/proplist"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/sourcesink"
 )
 
 // A start changes only the properties that the user gives. This file has what follows from that for the properties that the mirror derives.
-
-// sinkPresets are the properties that the sink of a database has unless the user gives others.
-var sinkPresets = map[string]string{
-	"cdc.format":                        "debezium",
-	"silver.snapshot.sweep.max.percent": "100", // a source's snapshots have no filter
-}
-
-// allTables follows the topic prefix in the topics.regex that the mirror derives.
-const allTables = `\..+\..+`
 
 // urlKeys are the parts of a URL that may be left out. Every start has a URL, so a missing part has its default.
 var urlKeys = []string{"database.port", "database.user", "database.password", "mongodb.user", "mongodb.password"}
@@ -65,7 +57,7 @@ func (m *Mirror) keepStored(d declaration, stored map[string]string) {
 	if db == nil {
 		return
 	}
-	for key := range sinkPresets {
+	for key := range sourcesink.Presets() {
 		if _, given := db.Sink[key]; !given {
 			keep(key)
 		}
@@ -73,7 +65,7 @@ func (m *Mirror) keepStored(d declaration, stored map[string]string) {
 
 	_, namesTopics := db.Sink["topics"]
 	_, namesRegex := db.Sink["topics.regex"]
-	followsPrefix := slices.Contains(db.Source.Given, "topic.prefix") && strings.HasSuffix(stored["topics.regex"], allTables)
+	followsPrefix := slices.Contains(db.Source.Given, "topic.prefix") && strings.HasSuffix(stored["topics.regex"], sourcesink.AllTables)
 	switch {
 	case namesTopics, namesRegex, followsPrefix:
 	case stored["topics"] != "":
