@@ -72,6 +72,7 @@ var noticeTests = map[string]string{
 	"source-log-lost":            "worker/internal/source.TestAGapIsFollowedByCopiesOfAllTables",
 	"source-log-retained":        "worker/internal/source.TestRetainedLogIsANoticeFromAGiBOrHalfTheLimit",
 	"source-no-tables":           "worker/internal/source.TestASourceWithoutTablesSaysSo",
+	"source-statement-logged":    "worker/internal/source.TestALoggedStatementIsRepairedByDifference",
 	"source-table-differs":       "worker/internal/source/reverify.TestADifferenceThatAUserFindsIsANotice",
 	"source-table-gone":          "worker/internal/source.TestATableThatLeavesTheSelectionIsANoticeUntilItIsBack",
 	"source-table-incomplete":    "worker/internal/source.TestAWarningAboutATableIsANoticeUntilItsCauseEnds",

@@ -85,6 +85,8 @@ type Entry struct {
 	Identity string
 	// Partitions has the identities of the partitions whose rows belong to the table. It is stored.
 	Partitions []string
+	// InheritsFrom has the tables of which this one is a child, as in Inventory.Children. The lists need not select them.
+	InheritsFrom []TableID
 	// Columns are in the table's order. A collection has none.
 	Columns []EntryColumn
 	// Key is the result of Options.KeyOf. It is empty for a table without a key.
@@ -165,6 +167,8 @@ const (
 	Altered
 	// Cascaded says that a foreign key may have changed rows of a table without events. It has Commit, ID and Reason.
 	Cascaded
+	// Statement says that a statement, which is logged in place of its rows, may have changed a table. It has Commit, ID and Reason.
+	Statement
 )
 
 // Event is an entry of the log.

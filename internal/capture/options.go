@@ -41,6 +41,9 @@ type Options struct {
 	// FollowsExclusion reports whether a column is left out because Columns excludes a former name. It takes the Identity of an Entry and
 	// the Number of its column. The source sets it, and it may be nil.
 	FollowsExclusion func(identity string, number int) bool
+	// IsCaptured reports whether the source already captures the table with this name or Identity. Such a table goes on although it
+	// inherits from an excluded one. The source sets it. If it is nil, all such tables go on, as they do in Debezium.
+	IsCaptured func(id TableID, identity string) bool
 	// ExcludedFields has the entries of MongoDB's field.exclude.list.
 	ExcludedFields []string
 	// KeyColumns is message.key.columns.

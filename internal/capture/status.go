@@ -51,6 +51,8 @@ type TableStatus struct {
 	Reason string `json:"reason,omitempty"`
 	// PendingRepair says why rows may have changed without events, until the source has sent the differences.
 	PendingRepair string `json:"pending_repair,omitempty"`
+	// RepairBacksOff means that its cause is a fault which tends to recur, so that repairs in a row wait longer each time.
+	RepairBacksOff bool `json:"-"`
 	// Verification is nil if the table was never compared with silver, and no comparison is scheduled.
 	Verification *Verification `json:"verification,omitempty"`
 }

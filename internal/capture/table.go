@@ -36,6 +36,8 @@ type Table struct {
 	Generated []string
 	// Restricted means that the user may select only some of the columns, and that the catalog no longer says which. Only a Log sets it.
 	Restricted bool
+	// Inherits means that the table is the child of another, as in Inventory.Children. Only a Log sets it.
+	Inherits bool
 }
 
 // Needs reports whether events hold the values of column i. A Row may have null for the others.

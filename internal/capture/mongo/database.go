@@ -59,6 +59,8 @@ type database struct {
 	sharded, replica bool
 	// excluded has the collections that the exclude list has left out of the last call of collections.
 	excluded []capture.Excluded
+	// inventory has all names that the same call has found.
+	inventory capture.Inventory
 }
 
 // Open is a capture.Opener.
@@ -173,19 +175,28 @@ func selects(o *capture.Options, id capture.TableID) bool {
 	return !isSystem(id.Schema) && !strings.HasPrefix(id.Name, "system.") && o.Wants(id)
 }
 
-func isSystem(database string) bool {
-	return database == "admin" || database == "config" || database == "local"
-}
+var systemDatabases = []string{"admin", "config", "local"}
+
+func isSystem(database string) bool { return slices.Contains(systemDatabases, database) }
 
 // databases returns those that the lists select and the user may see.
 func (d *database) databases(ctx context.Context) ([]string, error) {
+	names, err := d.visibleDatabases(ctx)
+	return slices.DeleteFunc(names, d.ignores), err
+}
+
+func (d *database) ignores(name string) bool {
+	return isSystem(name) || !d.options.Schemas.Matches(name)
+}
+
+func (d *database) visibleDatabases(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	names, err := d.client.ListDatabaseNames(ctx, bson.D{}, options.ListDatabases().SetAuthorizedDatabases(true))
 	if err != nil {
 		return nil, d.explain(err, "list the databases", "")
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return isSystem(name) || !d.options.Schemas.Matches(name) }), nil
+	return names, nil
 }
 
 var plainPattern = regexp.MustCompile(`^\(\?is\)\^\(\?:([\w-]+)\)\$$`)
@@ -256,19 +267,21 @@ func (d *database) list(ctx context.Context, client *driver.Client, name string,
 }
 
 func (d *database) collections(ctx context.Context) (all []collection, err error) {
-	names, err := d.databases(ctx)
+	names, err := d.visibleDatabases(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	d.excluded = nil
-	for _, name := range names {
+	d.inventory = capture.Inventory{Schemas: slices.Concat(names, systemDatabases)}
+	for _, name := range slices.DeleteFunc(names, d.ignores) {
 		some, err := d.list(ctx, d.client, name, bson.D{})
 		if err != nil {
 			return nil, err
 		}
 
 		for _, c := range some {
+			d.inventory.Tables = append(d.inventory.Tables, c.id)
 			if selects(d.options, c.id) {
 				all = append(all, c)
 			} else if d.options.Excludes(c.id) {
@@ -285,6 +298,11 @@ var _ capture.ExclusionLister = (*database)(nil)
 
 // Excluded implements capture.ExclusionLister. It leaves out excluded databases, since a collection loses its identity when it is moved.
 func (d *database) Excluded() []capture.Excluded { return d.excluded }
+
+var _ capture.InventoryLister = (*database)(nil)
+
+// Inventory implements capture.InventoryLister.
+func (d *database) Inventory() capture.Inventory { return d.inventory }
 
 func (c *collection) problem() *capture.Finding {
 	if !c.timeSeries {

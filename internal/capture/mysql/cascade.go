@@ -200,43 +200,58 @@ func (c *checker) cascades(ctx context.Context, schema string) error {
 	return nil
 }
 
+// keyReader collects foreign keys.
+type keyReader struct {
+	via      *conn
+	keys     *foreignKeys
+	previous *foreignKeys                 // those of the last check, which count for a table that is locked
+	children map[string][]capture.TableID // the tables with foreign keys, by database
+}
+
+func (d *database) newKeyReader(via *conn) *keyReader {
+	return &keyReader{via: via, keys: newForeignKeys(), previous: d.foreignKeys.Load(), children: map[string][]capture.TableID{}}
+}
+
 // childrenIn returns the tables of a database that have foreign keys.
-func (c *checker) childrenIn(ctx context.Context, schema string) ([]capture.TableID, error) {
-	ids, known := c.children[schema]
+func (r *keyReader) childrenIn(ctx context.Context, schema string) ([]capture.TableID, error) {
+	ids, known := r.children[schema]
 	if known {
 		return ids, nil
 	}
-	rows, err := c.conn.texts(ctx, "SELECT DISTINCT TABLE_NAME FROM information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = "+
+	rows, err := r.via.texts(ctx, "SELECT DISTINCT TABLE_NAME FROM information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = "+
 		quoteText(schema)+" AND REFERENCED_TABLE_NAME IS NOT NULL ORDER BY 1")
 
 	for _, row := range rows {
 		ids = append(ids, capture.TableID{Schema: schema, Name: row[0]})
 	}
-	c.children[schema] = ids
+	r.children[schema] = ids
 	return ids, err
 }
 
-// readForeignKeys adds those of a table and of its ancestors to c.keys.
-func (c *checker) readForeignKeys(ctx context.Context, id capture.TableID) error {
-	children, err := c.childrenIn(ctx, id.Schema)
-	if _, known := c.keys.byChild[id]; known || err != nil || !slices.Contains(children, id) {
+// readForeignKeys adds those of a table and of its ancestors to r.keys.
+func (r *keyReader) readForeignKeys(ctx context.Context, id capture.TableID) error {
+	children, err := r.childrenIn(ctx, id.Schema)
+	if err != nil {
 		return err
+	}
+	if _, known := r.keys.byChild[id]; known || !slices.Contains(children, id) {
+		return nil
 	}
 	var keys []foreignKey
 
 	// REFERENTIAL_CONSTRAINTS is empty for a user who may only read.
-	switch created, err := c.conn.one(ctx, "SHOW CREATE TABLE "+quoteTable(id)); {
+	switch created, err := r.via.one(ctx, "SHOW CREATE TABLE "+quoteTable(id)); {
 	case err == nil:
 		keys = parseForeignKeys(id, created[1])
 	case isError(err, errLockTimeout):
-		keys = c.foreignKeys.Load().byChild[id]
+		keys = r.previous.byChild[id]
 	case !isError(err, errTableDenied, errNoTable):
 		return err
 	}
 
-	c.keys.add(id, keys)
+	r.keys.add(id, keys)
 	for _, k := range keys {
-		if err := c.readForeignKeys(ctx, k.parent); err != nil {
+		if err := r.readForeignKeys(ctx, k.parent); err != nil {
 			return err
 		}
 	}

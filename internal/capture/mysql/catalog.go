@@ -275,6 +275,7 @@ func (d *database) selected(ctx context.Context, exists map[capture.TableID]bool
 		return nil, err
 	}
 	d.excluded = nil
+	d.inventory = capture.Inventory{Schemas: slices.Concat(schemas, systemSchemas)}
 
 	for _, schema := range schemas {
 		if !d.o.Schemas.Matches(schema) && !d.o.Schemas.Excludes(schema) {
@@ -283,6 +284,7 @@ func (d *database) selected(ctx context.Context, exists map[capture.TableID]bool
 
 		tables, err := readTables(ctx, d.conn, schema, "", func(id capture.TableID) bool {
 			exists[id] = true
+			d.inventory.Tables = append(d.inventory.Tables, id)
 			return d.o.Wants(id) || d.o.Excludes(id)
 		})
 		if err != nil {
@@ -305,6 +307,11 @@ var _ capture.ExclusionLister = (*database)(nil)
 
 // Excluded implements capture.ExclusionLister.
 func (d *database) Excluded() []capture.Excluded { return d.excluded }
+
+var _ capture.InventoryLister = (*database)(nil)
+
+// Inventory implements capture.InventoryLister.
+func (d *database) Inventory() capture.Inventory { return d.inventory }
 
 var _ capture.NumberLister = (*database)(nil)
 

@@ -18,11 +18,10 @@ const minRetention = 24 * time.Hour
 // checker collects the findings of Check.
 type checker struct {
 	*database
+	*keyReader
 	variables map[string]string
 	provider  capture.Provider
 	findings  []capture.Finding
-	keys      *foreignKeys
-	children  map[string][]capture.TableID // the tables with foreign keys, by database
 }
 
 // Check implements capture.Database.
@@ -41,7 +40,7 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 		return nil, fmt.Errorf("read the server's settings: %w", err)
 	}
 
-	c := &checker{database: d, variables: map[string]string{}, keys: newForeignKeys(), children: map[string][]capture.TableID{}}
+	c := &checker{database: d, variables: map[string]string{}, keyReader: d.newKeyReader(d.conn)}
 	for _, row := range rows {
 		c.variables[row[0]] = row[1]
 	}

@@ -32,6 +32,8 @@ type database struct {
 	stamped map[string][]string
 	// excluded has the tables that the exclude lists have left out of the last call of selected.
 	excluded []capture.Excluded
+	// inventory has all names that the same call has found.
+	inventory capture.Inventory
 	// writeWaits has how long the next attempt may wait for a write lock, for the tables that needed longer than minWriteWait.
 	writeWaits map[capture.TableID]time.Duration
 	// polled is the result of the last call of Tables, or nil. The log reads it.

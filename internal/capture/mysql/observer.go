@@ -54,7 +54,7 @@ var opaqueKinds = []kind{kindFloat, kindJSON, kindVector, kindInet}
 
 // unloggedForeignKeys returns the foreign keys that can change some tables without events.
 func (d *database) unloggedForeignKeys(ctx context.Context, tables []*tableInfo) (*foreignKeys, error) {
-	c := &checker{database: d, keys: newForeignKeys(), children: map[string][]capture.TableID{}}
+	c := &checker{database: d, keyReader: d.newKeyReader(d.conn)}
 	native, err := d.conn.texts(ctx, "SHOW GLOBAL VARIABLES LIKE 'innodb_native_foreign_keys'")
 	if err != nil {
 		return nil, err

@@ -55,6 +55,8 @@ type output struct {
 	published   *[]capture.TableID
 	foreignKeys *foreignKeys
 	mapped      map[uint64]*shape
+	// sideEffects is nil until a statement needs it, and is forgotten together with shapes.
+	sideEffects *sideEffects
 
 	// cascaded has the tables for which the transaction has an event of that kind. referenced has the referenced values of the current
 	// row's images.
@@ -95,6 +97,7 @@ func (l *log) finish() {
 	if published != l.published || keys != l.foreignKeys || len(l.shapes) > maxShapes { // rights may have changed
 		l.published = published
 		l.foreignKeys = keys
+		l.sideEffects = nil
 		l.shapes = map[string]*shape{}
 		l.mapped = map[uint64]*shape{}
 	}

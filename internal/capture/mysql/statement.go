@@ -139,7 +139,11 @@ func (l *log) statement(ctx context.Context, typ replication.EventType, body []b
 	if err != nil {
 		return err
 	}
+
 	found := effects(string(q.text), string(q.schema))
+	if slices.ContainsFunc(found, func(e effect) bool { return e.kind == writes }) {
+		return l.writeWithoutRows(ctx, q, found)
+	}
 	l.explainCreations(q, found)
 
 	for _, e := range found {
@@ -153,10 +157,9 @@ func (l *log) statement(ctx context.Context, typ replication.EventType, body []b
 		}
 	}
 
-	if !slices.ContainsFunc(found, func(e effect) bool { return e.kind == writes }) {
-		l.queue = append(l.queue, capture.Event{Kind: capture.Altered, Commit: l.commit})
-		clear(l.shapes) // the catalogue's part of them may have changed
-	}
+	l.queue = append(l.queue, capture.Event{Kind: capture.Altered, Commit: l.commit})
+	clear(l.shapes) // the catalogue's part of them may have changed
+	l.sideEffects = nil
 	return nil
 }
 
@@ -164,9 +167,7 @@ func (l *log) statement(ctx context.Context, typ replication.EventType, body []b
 func (l *log) explainCreations(q query, found []effect) {
 	names := definedTables(string(q.text), string(q.schema))
 	for _, e := range found {
-		if e.kind != writes {
-			names = append(names, e.id)
-		}
+		names = append(names, e.id)
 	}
 
 	end := l.tx.micros / 1e6
@@ -198,12 +199,6 @@ func (l *log) resolve(name capture.TableID) (ids []capture.TableID) {
 func (l *log) apply(ctx context.Context, e effect, id capture.TableID) error {
 	reason := e.text
 	switch e.kind {
-	case writes:
-		if !slices.Contains(*l.published, id) { // it is another word, or a table that has yet to be copied
-			return nil
-		}
-		return l.unusable(id, "was changed by a statement that is logged without its rows, since a session's binlog_format was not ROW; "+
-			"sessions keep their format until they reconnect", l.db.setting("binlog_format", "ROW"))
 	case addsColumn:
 		if !l.columns.wasDropped(id, e.text) {
 			return nil

@@ -92,6 +92,8 @@ func readAll(f *fixture) (got []string, err error) {
 	err = f.until(1<<63, func(e *capture.Event) {
 		if e.Kind == capture.Insert {
 			got = append(got, rowText(e.After))
+		} else if e.Kind == capture.Statement {
+			got = append(got, "statement "+e.ID.String())
 		} else if e.Table != nil {
 			got = append(got, "truncate "+e.Table.ID.String())
 		}
@@ -161,13 +163,14 @@ func TestUnusualStreams(t *testing.T) {
 		"unknown compression": {start().begin().mapTable().add(replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1,
 			tableOne+"\x01\x01\x91\x05abcdefg").commit(), "1", "unknown form"},
 		"statement on another": {start().begin().query("INSERT INTO uncopied VALUES (1)").commit(), "1", ended},
-		"LOAD DATA":            {start().begin().add(replication.EXECUTE_LOAD_QUERY_EVENT, load).commit(), "1", "logged without its rows"},
-		"a function":           {start().begin().query("SELECT `d`.`f`()").commit(), "1", "table d.t was changed by a statement"},
+		"LOAD DATA":            {start().begin().add(replication.EXECUTE_LOAD_QUERY_EVENT, load).commit(), "1 statement d.t", ended},
+		"a function":           {start().begin().query("SELECT `d`.`f`()").commit(), "1", "through a stored function"},
 		"server's error":       {start().packet(errorPacket(0, 1236, "the file is gone")[4:]), "1", "the file is gone"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := &fakeServer{mariaDB: true, events: test.log.packet(eofBody).events}
 			server.answer("APPLICABILITY", 1054) // Versions before 10.10 have no numbers there.
+			server.answer("information_schema.TRIGGERS", table("d|v|the view"))
 			f := server.connect(t)
 			f.ok(f.open(startOfFile))
 			got, err := readAll(f)

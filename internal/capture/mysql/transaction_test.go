@@ -90,8 +90,7 @@ func incompleteLogs(f *fixture) {
 	f.o.Tables = only(f.schema + ".t")
 	f.exec("CREATE TABLE t (id int PRIMARY KEY, a int, j json)", "CREATE TABLE other (id int PRIMARY KEY, t int)",
 		`INSERT INTO t VALUES (1, 1, JSON_OBJECT('k', 1, 'long', REPEAT('x', 100)))`)
-	cases := [][3]string{{"binlog_format", "STATEMENT", "ROW"}, {"binlog_row_image", "MINIMAL", "FULL"},
-		{"GLOBAL binlog_row_metadata", "MINIMAL", "FULL"}}
+	cases := [][3]string{{"binlog_row_image", "MINIMAL", "FULL"}, {"GLOBAL binlog_row_metadata", "MINIMAL", "FULL"}}
 	if !f.mariaDB {
 		cases = append(cases, [3]string{"binlog_row_value_options", "PARTIAL_JSON", "''"})
 	}

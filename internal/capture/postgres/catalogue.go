@@ -28,6 +28,7 @@ type relation struct {
 	Columns          []attribute
 	Dropped          bool // it once had another column
 	Attached         bool // it was a table of its own before it became a partition
+	Inherits         bool // it is the child of another table, and no partition
 
 	Owned, Usable, Readable, Policed bool
 }
@@ -93,6 +94,7 @@ const selectRelations = `
 	EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attisdropped) AS dropped,
 	c.relispartition AND NOT EXISTS (SELECT FROM pg_attribute a, pg_attribute s WHERE a.attrelid = c.oid AND a.attnum > 0
 		AND s.attrelid = c.oid AND s.attnum = -1 AND a.xmin = s.xmin AND a.cmin = s.cmin) AS attached,
+	NOT c.relispartition AND EXISTS (SELECT FROM pg_inherits WHERE inhrelid = c.oid) AS inherits,
 	pg_has_role(c.relowner, 'USAGE') AS owned, has_schema_privilege(n.oid, 'USAGE') AS usable,
 	has_table_privilege(c.oid, 'SELECT') AS readable, row_security_active(c.oid) AS policed`
 
@@ -150,7 +152,7 @@ func loadTables(ctx context.Context, c *conn, oids []uint32) ([]*table, error) {
 type name struct {
 	OID, Namespace, Parent uint32
 	Schema, Name           string
-	Partitioned            bool
+	Partitioned, Extension bool
 }
 
 // catalogue is the database's tables and the publication at one time.
@@ -160,6 +162,8 @@ type catalogue struct {
 	names       map[uint32]name
 	tables      []*table // those that the lists select
 	publication *publication
+	selectable  []capture.TableID                     // those that they could select
+	ancestors   map[capture.TableID][]capture.TableID // the result of loadAncestors
 }
 
 // repackTable matches the tables that pg_repack works in.
@@ -177,24 +181,36 @@ func loadCatalogue(ctx context.Context, c *conn, o *capture.Options, ids ...capt
 		return nil, err
 	}
 
-	named := len(o.Tables.Include) > 0
 	names, err := query[name](ctx, c, `SELECT c.oid::int8, n.oid::int8 AS namespace, n.nspname AS schema, c.relname AS name,
-		c.relkind = 'p' AS partitioned, (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid AND c.relispartition) AS parent
+		c.relkind = 'p' AS partitioned, (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid AND c.relispartition) AS parent,
+		EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e') AS extension
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
-		WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname NOT IN ('pg_catalog', 'information_schema')
-		AND (%t OR NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e'))`, named)
+		WHERE c.relkind IN ('r', 'p') AND c.relpersistence <> 't' AND n.nspname NOT IN ('pg_catalog', 'information_schema')`)
 	if err != nil {
 		return nil, err
 	}
 
 	cat := &catalogue{options: o, names: make(map[uint32]name, len(names)), publication: p, zone: c.zone}
+	cat.ancestors, err = loadAncestors(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+
 	viaRoot := o.ViaPartitionRoot || p.ViaRoot
 	var wanted []uint32
 	for _, n := range names {
-		cat.names[n.OID] = n
-		id := capture.TableID{Schema: n.Schema, Name: n.Name}
+		id := n.id()
 		namedInLog := (viaRoot && n.Parent == 0) || (!viaRoot && !n.Partitioned)
-		if namedInLog && selects(o, id) && (len(ids) == 0 || slices.Contains(ids, id)) {
+		if namedInLog {
+			cat.selectable = append(cat.selectable, id)
+		}
+		if n.Extension && len(o.Tables.Include) == 0 {
+			continue
+		}
+
+		cat.names[n.OID] = n
+		_, excluded := cat.excludedAs(n)
+		if namedInLog && !excluded && selects(o, id) && (len(ids) == 0 || slices.Contains(ids, id)) {
 			wanted = append(wanted, n.OID)
 		}
 	}
@@ -312,13 +328,18 @@ func (c *catalogue) defects(t *table) (all []*capture.Finding) {
 		all = append(all, harm)
 	}
 
+	offered := c.partitionKey(t)
+	if harm == nil && len(offered) > 0 {
+		all = append(all, c.offerPartitionKey(t, offered))
+	}
+
 	for _, r := range t.leaves {
 		switch {
 		case r.Kind == "f":
 			add("", "partition %s is a foreign table, whose changes are not in the WAL: add %s to table.exclude.list", r.id(), t.id())
 		case r.Unlogged:
 			all = append(all, unloggedFinding(t, r))
-		case harm == nil && r.Identity != "f" && (len(key) == 0 || !subset(key, r.Replica)):
+		case harm == nil && len(offered) == 0 && r.Identity != "f" && (len(key) == 0 || !subset(key, r.Replica)):
 			add(identityFull(r), "the replica identity of table %s is missing columns that identify its rows in events", r.id())
 		}
 	}
@@ -411,6 +432,11 @@ func (d *database) Tables(ctx context.Context) ([]capture.Entry, error) {
 		return nil, err
 	}
 
+	d.inventory, err = d.inventoryOf(ctx, cat)
+	if err != nil {
+		return nil, err
+	}
+
 	conflicts := d.sightings.judge(pending, cat)
 	entries := make([]capture.Entry, len(cat.tables))
 	for i, t := range cat.tables {
@@ -424,7 +450,7 @@ func (d *database) Tables(ctx context.Context) ([]capture.Entry, error) {
 
 // entry describes a table, without its Stamp and its Problem.
 func (c *catalogue) entry(t *table) capture.Entry {
-	e := capture.Entry{ID: t.id(), Identity: fmt.Sprint(t.OID), Unpublished: len(c.unpublished(t)) > 0}
+	e := capture.Entry{ID: t.id(), Identity: fmt.Sprint(t.OID), Unpublished: len(c.unpublished(t)) > 0, InheritsFrom: c.ancestors[t.id()]}
 	for _, p := range t.partitions {
 		e.Partitions = append(e.Partitions, fmt.Sprint(p.OID))
 	}

@@ -20,6 +20,7 @@ type database struct {
 	wasEmpty  map[attachment]bool
 	sightings sightings
 	excluded  []capture.Excluded // as of the last call of Tables
+	inventory capture.Inventory  // likewise
 	// releaseWait is how long a session that is ending may go on holding the slot.
 	releaseWait time.Duration
 }

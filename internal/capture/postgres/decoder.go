@@ -308,6 +308,7 @@ func (d *decoder) resolve(ctx context.Context, r *described) (err error) {
 	}
 
 	r.shape.table.Identity = fmt.Sprint(cmp.Or(now.OID, r.OID))
+	r.shape.table.Inherits = now.Inherits
 	if old := d.tables[id]; reflect.DeepEqual(old, r.shape.table) {
 		r.shape.table = old
 	}

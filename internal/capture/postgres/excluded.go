@@ -27,14 +27,15 @@ func (d *database) excludedIn(ctx context.Context, c *catalogue) (all []capture.
 			root = c.names[root.Parent]
 		}
 
-		if !c.options.Excludes(root.id()) {
+		as, excluded := c.excludedAs(root)
+		if !excluded {
 			continue
 		}
 		if n == root {
 			roots = append(roots, n.OID)
 			indexes[n.OID] = len(all)
 		}
-		all = append(all, capture.Excluded{ID: n.id(), As: root.id(), Identity: fmt.Sprint(n.OID)})
+		all = append(all, capture.Excluded{ID: n.id(), As: as, Identity: fmt.Sprint(n.OID)})
 	}
 
 	if len(roots) == 0 {

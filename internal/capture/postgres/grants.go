@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/internal/capture"
 )
 
 // A user may have SELECT on some columns of a table instead of the whole table. That is enough if the column lists leave out all others.
@@ -55,9 +57,12 @@ func (c *catalogue) loadColumnGrants(ctx context.Context, session *conn) error {
 	return nil
 }
 
-// leavesOut reports whether the column lists hide a column, by its present name or a former one.
+// leavesOut reports whether the column lists hide a column, by its present name, a former one, or that in an ancestor.
 func (c *catalogue) leavesOut(t *table, a attribute) bool {
 	o := c.options
+	if slices.ContainsFunc(c.ancestors[t.id()], func(id capture.TableID) bool { return o.Columns.Excludes(id.String() + "." + a.Name) }) {
+		return true
+	}
 	return !o.Columns.Matches(t.id().String()+"."+a.Name) || (o.FollowsExclusion != nil && o.FollowsExclusion(fmt.Sprint(t.OID), a.Number))
 }
 

@@ -52,7 +52,7 @@ func (r *session) markAbsent(t *table) {
 	why := absentDropped
 	if r.skipped[t.id] != nil {
 		why = absentSkipped
-	} else if !r.Options.Wants(t.id) {
+	} else if r.isDeselected(t.id) {
 		why = absentDeselected
 	}
 
@@ -64,6 +64,12 @@ func (r *session) markAbsent(t *table) {
 	t.Absence = why
 	t.Stale = ""
 	t.Suspect = suspicion{}
+}
+
+// isDeselected reports whether the lists leave a table out, by its own name or that of a parent.
+func (r *session) isDeselected(id capture.TableID) bool {
+	_, isExcluded := r.excluded[id]
+	return isExcluded || !r.Options.Wants(id)
 }
 
 // forgetUnread forgets the tables that have left the selection before anything of them was sent. Only the topic can tell, since the

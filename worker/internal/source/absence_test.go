@@ -12,6 +12,11 @@ func (r *rig) exclude(expr string) {
 	r.settle()
 }
 
+func (r *rig) excludeNothing() {
+	r.reconfigure(func(o *capture.Options) { o.Tables.Exclude = nil })
+	r.settle()
+}
+
 func TestATableThatLeavesTheSelectionIsANoticeUntilItIsBack(t *testing.T) {
 	for name, before := range map[string]func(*rig){
 		"streaming": func(*rig) {},
@@ -49,7 +54,7 @@ func TestATableThatLeavesTheSelectionIsANoticeUntilItIsBack(t *testing.T) {
 
 			r.allow("Cut")
 			r.db.setProblem("b", nil)
-			r.exclude("nothing")
+			r.excludeNothing()
 			r.expectEqual()
 			r.expect("the copies", []int{r.copies("a"), r.copies("b")}, []int{1, 2})
 			r.expect("the notices at the end", r.kinds(), []string{})
@@ -79,7 +84,7 @@ func TestATableThatIsSelectedAgainWithoutACopyIsStale(t *testing.T) {
 		r.run()
 		r.exclude("public.a")
 		r.expect("the notices", r.kinds(), []string{kindNoTables, kindGone})
-		r.exclude("nothing")
+		r.excludeNothing()
 		r.expect("the notices once it is back", r.kinds(), []string{kindStale})
 		r.expect("the reason", r.status("a").Reason, "it was temporarily excluded")
 	})

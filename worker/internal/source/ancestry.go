@@ -73,6 +73,8 @@ type formerName struct {
 	Table capture.TableID `json:"table,omitzero"`
 	// Excluded means that an exclude list left the table out while it had that name.
 	Excluded bool `json:"excluded,omitempty"`
+	// Inherited means that the table is or was a child of the one with that name. This is a fact, even if Lookalike is set.
+	Inherited bool `json:"inherited,omitempty"`
 }
 
 // maxFormerNames limits the names that a table or a column remembers.
@@ -440,6 +442,7 @@ func (a *ancestry) inheritNames(from *table, lookalike bool) {
 	for _, f := range append(slices.Clone(from.Former), formerName{Topic: from.Topic, Table: from.id, Certain: true}) {
 		f.Certain = f.Certain && certain
 		f.Lookalike = f.Lookalike || lookalike
+		f.Inherited = f.Inherited && !lookalike
 		f.Went = append(without(f.Went, went), went...)
 		f.Came = append(without(f.Came, came), came...)
 		a.addFormer(f)

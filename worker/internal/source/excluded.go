@@ -164,10 +164,7 @@ func (r *session) lostExclusion(t *table) (cause, repair string) {
 	}
 
 	cause = fmt.Sprintf("it may contain the rows of the excluded table %s", origin)
-	key := "table"
-	if r.db.Dialect().Connector == "mongodb" {
-		key = "collection"
-	}
+	_, key := listNouns(r.db.Dialect().Connector)
 	if len(r.Options.Tables.Include) > 0 { // a source cannot have both lists
 		return cause + ", so remove it from " + key + ".include.list", ""
 	}

@@ -20,23 +20,36 @@ type numberedColumn struct {
 // followedExclusions has the columns that are certainly excluded. It is safe for concurrent use.
 type followedExclusions struct {
 	columns atomic.Pointer[map[numberedColumn]bool]
+	// captured has the names and the identities of the tables that do not follow the exclusion of a parent.
+	captured atomic.Pointer[map[string]bool]
 }
 
-// options returns a copy of some options whose FollowsExclusion asks f.
+// options returns a copy of some options whose FollowsExclusion and IsCaptured ask f.
 func (f *followedExclusions) options(o *capture.Options) *capture.Options {
 	clone := *o
 	clone.FollowsExclusion = func(identity string, number int) bool {
 		columns := f.columns.Load()
 		return columns != nil && (*columns)[numberedColumn{identity, number}]
 	}
+
+	clone.IsCaptured = func(id capture.TableID, identity string) bool {
+		captured := f.captured.Load()
+		return captured != nil && ((*captured)[id.String()] || (*captured)[identity])
+	}
 	return &clone
 }
 
-// followExclusions lets the database know which columns of the session's tables are excluded.
+// followExclusions lets the database know which of the session's tables are captured, and which of their columns are excluded.
 func (r *session) followExclusions() {
 	columns := map[numberedColumn]bool{}
 	lists := r.Options.Columns
+	captured := map[string]bool{}
 	for _, t := range r.tables {
+		if t.isCaptured() {
+			captured[t.id.String()] = true
+			captured[t.Identity] = true
+		}
+
 		for _, c := range t.Columns {
 			isListed := c.excluded() && !c.Guessed && lists.Excludes(c.ExcludedAs)
 			if isListed && t.Identity != "" && t.wasListed() {
@@ -46,6 +59,7 @@ func (r *session) followExclusions() {
 	}
 
 	r.followed.columns.Store(&columns)
+	r.followed.captured.Store(&captured)
 }
 
 // dryRun returns a session that has the stored progress, if that can be read. It must store and report nothing.

@@ -54,7 +54,7 @@ func (r *session) applyDecisions(a *ancestry, topic string, own *table) {
 		return d.Mode == approval.Allow || (d.Mode == approval.Review && !isHolding)
 	})
 	for i, f := range a.Former {
-		a.Former[i].Released = f.Released || (onlyFacts && !f.Certain && !f.Excluded)
+		a.Former[i].Released = f.Released || (onlyFacts && !f.Certain && !f.Excluded && !f.Inherited)
 	}
 
 	for i, c := range a.Columns {
@@ -94,7 +94,7 @@ func (r *session) copyReleased(t *table, a *ancestry) {
 func (r *session) decideHolds(ctx context.Context, t *table, key []string) {
 	t.holds = holds{inSinks: map[string][]hiding.Hold{}}
 	for _, sink := range r.readersOf(t.Topic) {
-		if needed := t.holdsIn(sink); len(needed) > 0 {
+		if needed := t.withoutStoppingHolds(t.holdsIn(sink), key); len(needed) > 0 {
 			t.holds.inSinks[sink.Name] = needed
 		}
 	}

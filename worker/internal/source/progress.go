@@ -45,6 +45,8 @@ type head struct {
 	Finished bool `json:"finished,omitempty"`
 	// Matched has the entries of column.exclude.list that have matched a column at some time, and are therefore not mistyped.
 	Matched []string `json:"matched,omitempty"`
+	// Outlived has the entries of the table and schema lists, as PROPERTY=ENTRY, that match nothing now but have matched before.
+	Outlived []string `json:"outlived,omitempty"`
 }
 
 // renumber begins a log with a new id.

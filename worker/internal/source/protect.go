@@ -31,6 +31,9 @@ type protection struct {
 	needed    neededExclusions
 	// unreadable is the result of Config.UnreadableSinks. Any table may have columns that those sinks hide.
 	unreadable []string
+	// unmatchedNames is set by reviewLists, and parentWarnings is the result of warnOfChildren.
+	unmatchedNames []unmatchedName
+	parentWarnings []capture.Finding
 
 	// mayHold means that Config.MayHold has agreed.
 	mayHold bool
@@ -97,6 +100,10 @@ func (r *session) protect(ctx context.Context, entries []capture.Entry) {
 
 	r.traceCopies(entries)
 	r.traceParents(entries)
+	r.traceChildren(entries)
+	r.parentWarnings = r.warnOfChildren(entries)
+
+	r.reviewLists()
 	r.excluded = excluded
 	r.excludedChanged = len(excluded.changesSince(r.storedExcluded)) > 0
 	r.reviewExclusions(entries)
@@ -296,8 +303,9 @@ func (r *session) exposure(t *table) *capture.Finding {
 		}
 
 		for _, f := range slices.Backward(t.Former) {
-			isHeld := f.Lookalike && t.holds.goesOn && hiding.Guesses(sink)
-			if settings := t.lostMasks(sink, f); len(settings) > 0 && !isHeld && (guesses || f.Certain) {
+			isHeld := f.Lookalike && t.holds.goesOn && hiding.Guesses(sink) && (!f.Inherited || t.holds.cover(sink, f))
+			applies := (guesses || f.Certain || f.Inherited) && !r.goesOnDespite(t, f)
+			if settings := t.lostMasks(sink, f); len(settings) > 0 && !isHeld && applies {
 				causes = append(causes, fmt.Sprintf("%s, and connector %s would show columns that it hides there", f.relation(), sink.Name))
 				if hasSecretSalt(sink, f.Topic, t.Topic) {
 					causes = append(causes, "it had a salt of its own, which you must write in place of "+saltPlaceholder)
@@ -329,7 +337,8 @@ func (r *session) exposure(t *table) *capture.Finding {
 // unknownMasks returns why a table with a former name must wait for a sink that cannot be parsed, or "". No command fixes that.
 func (r *session) unknownMasks(t *table) (cause, repair string) {
 	for _, f := range slices.Backward(t.Former) {
-		if len(r.unreadable) > 0 && !f.Released && !f.Excluded && f.Topic != t.Topic {
+		goesOn := t.isCaptured() && r.goesOnDespite(t, f)
+		if len(r.unreadable) > 0 && !f.Released && !f.Excluded && f.Topic != t.Topic && !goesOn {
 			return fmt.Sprintf("%s, and the masks of connector %s are unknown while its configuration is invalid on this node. `%s` shows "+
 				"what to correct", f.relation(), r.unreadable[0], notice.Command("sluice", "connector", "status", r.unreadable[0])), ""
 		}
@@ -363,6 +372,9 @@ func (t *table) unnoticedRenames(sink *config.Sink) (settings []string) {
 
 // relation returns a clause about what a table has to do with a former name.
 func (f formerName) relation() string {
+	if f.Inherited {
+		return "it inherits from " + f.Topic
+	}
 	if f.Lookalike {
 		return "it may contain rows of " + f.Topic
 	}

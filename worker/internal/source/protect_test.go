@@ -254,7 +254,7 @@ func TestStoredAncestry(t *testing.T) {
 	const want = `{"topic":"t","identity":"7","columns":[{"name":"c","number":2,"excluded_as":"s.t.b","guessed":true,"listed_as":"s.t.c",` +
 		`"former":["m"],"omitted":true}],"lost_excluded":true,"dropped":["d"],"partitions":["8"],"parents":["p"],` +
 		`"former":[{"topic":"u","certain":true,"lookalike":true,"went":["b"],"came":["c"],"released":true},` +
-		`{"topic":"v","table":{"Schema":"s","Name":"v"},"excluded":true}],"erased":["e"],"unchecked":true}`
+		`{"topic":"v","table":{"Schema":"s","Name":"v"},"excluded":true,"inherited":true}],"erased":["e"],"unchecked":true}`
 
 	a := ancestry{"7", []column{{
 		EntryColumn: capture.EntryColumn{Name: "c", Number: 2},
@@ -264,8 +264,8 @@ func TestStoredAncestry(t *testing.T) {
 		Former:      []string{"m"},
 		Omitted:     true,
 	}}, true, []string{"d"}, []string{"8"}, []string{"p"},
-		[]formerName{{"u", true, true, []string{"b"}, []string{"c"}, true, capture.TableID{}, false},
-			{Topic: "v", Table: capture.TableID{Schema: "s", Name: "v"}, Excluded: true}}, []string{"e"}, true}
+		[]formerName{{"u", true, true, []string{"b"}, []string{"c"}, true, capture.TableID{}, false, false},
+			{Topic: "v", Table: capture.TableID{Schema: "s", Name: "v"}, Excluded: true, Inherited: true}}, []string{"e"}, true}
 	if got := marshal(tableState{Topic: "t", ancestry: a}); string(got) != want {
 		t.Errorf("got %s", got)
 	}

@@ -134,6 +134,13 @@ func (r *session) reportRemains(ctx context.Context) {
 		}
 	}
 
+	for _, t := range r.tables {
+		for _, n := range r.unmaskedChildNotices(t) {
+			excluded[n.Key] = true
+			r.Notices.Raise(n)
+		}
+	}
+
 	notice.ClearIf(r.Notices, kindRemains, func(k notice.Key) bool { return !excluded[k] })
 }
 

@@ -288,9 +288,11 @@ func TestOtherForeignKeysOrderARepair(t *testing.T) {
 func TestTheStoredStateOfRepairsIsReadForever(t *testing.T) {
 	const stored = `{"topic":"t","suspect":{"reason":"why","since_ms":7,"certain":true},"cascades":"0a1b2c3d","repaired":9}`
 	var state tableState
-	err := json.Unmarshal([]byte(stored), &state)
-	if err != nil || state.repairState != (repairState{suspicion{"why", 7, true}, "0a1b2c3d", 9}) || string(marshal(state)) != stored {
-		t.Errorf("got %+v, %v", state, err)
+	if err := json.Unmarshal([]byte(stored), &state); err != nil {
+		t.Fatal(err)
+	}
+	if state.repairState != (repairState{suspicion{"why", 7, true, false}, "0a1b2c3d", 9}) || string(marshal(state)) != stored {
+		t.Errorf("got %+v", state)
 	}
 }
 

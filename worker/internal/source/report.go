@@ -27,6 +27,7 @@ const (
 	kindNoTables  = "source-no-tables"
 	kindDoubled   = "snapshot-running"
 	kindUnmatched = "column-unknown"
+	kindStatement = "source-statement-logged"
 )
 
 const (
@@ -104,6 +105,7 @@ func (r *session) showTables() {
 
 		if t.Suspect.Reason != "" && t.Copy == "" && r.repairable(t) {
 			st.PendingRepair = t.Suspect.Reason
+			st.RepairBacksOff = t.Suspect.Statement
 			if text := t.overdueText(); text != "" && t.Stale == "" {
 				raise(kindStale, t.Topic, name, text, notice.Command("sluice", "source", "snapshot", r.Options.Name, name))
 			}
@@ -136,6 +138,14 @@ func (r *session) showTables() {
 
 	for expr, text := range r.unmatched {
 		raise(kindUnmatched, "", "column.exclude.list="+expr, text, "")
+	}
+
+	for _, entry := range r.unmatchedNames {
+		raise(kindNoTables, "", entry.setting, entry.text, "")
+	}
+
+	for _, f := range r.parentWarnings {
+		raise(kindWarning, r.Options.Topic(f.Table), "children of "+f.Table.String(), f.Text, f.Repair)
 	}
 
 	if r.head.Mending {

@@ -23,7 +23,10 @@ func (r *session) withholds(ctx context.Context, shape *capture.Table) bool {
 
 	r.readErasures(ctx)
 	mayBeProtected := len(r.protected) > 0 && (!isListed || r.protects(shape.Identity))
-	if !mayBeProtected && !r.mayBeExcluded(shape) {
+
+	// A child may inherit from a table that is not captured. If no copy can make up for its changes, only an exclusion is reason enough.
+	mayInherit := shape.Inherits && (r.Options.SnapshotMode != capture.NoData || len(r.Options.Columns.Exclude)+len(r.excluded) > 0)
+	if !mayBeProtected && !mayInherit && !r.mayBeExcluded(shape) {
 		return false
 	}
 	if r.withheld == nil || len(r.withheld) >= maxWithheld {

@@ -386,6 +386,8 @@ func (r *session) advance(ctx context.Context, limit uint64) (err error) {
 		r.altered(ev)
 	case ev.Kind == capture.Cascaded:
 		r.cascaded(ev)
+	case ev.Kind == capture.Statement:
+		r.statementLogged(ev)
 	default:
 		r.recordChange(ev, now)
 		if err := r.send(ctx, ev); err != nil {

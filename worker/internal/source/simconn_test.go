@@ -21,8 +21,9 @@ type simConn struct {
 	options *capture.Options
 	// added means that Publish has added a table since the last call of Tables.
 	added bool
-	// excluded is the result of the last call of Tables.
-	excluded []capture.Excluded
+	// inventory and excluded are results of the last call of Tables.
+	inventory capture.Inventory
+	excluded  []capture.Excluded
 }
 
 func (d *simDB) opener(p *process) capture.Opener {
@@ -97,15 +98,22 @@ func (c *simConn) Tables(ctx context.Context) (out []capture.Entry, err error) {
 	c.added = false
 	err = c.process.call(ctx, call, func() error {
 		c.excluded = c.excludedBy(c.options)
+		c.inventory = capture.Inventory{Schemas: []string{"public"}, Children: map[capture.TableID][]capture.TableID{}}
 		for name, t := range c.tables {
+			c.inventory.Tables = append(c.inventory.Tables, simID(name))
+			for _, parent := range t.parents {
+				c.inventory.Children[parent] = append(c.inventory.Children[parent], simID(name))
+			}
+
 			if c.options.Wants(simID(name)) {
 				out = append(out, capture.Entry{
-					ID:          simID(name),
-					Key:         t.key,
-					Stamp:       t.stamp(),
-					Rows:        int64(len(t.slots)),
-					Unpublished: !t.published,
-					Problem:     t.problem,
+					ID:           simID(name),
+					Key:          t.key,
+					Stamp:        t.stamp(),
+					Rows:         int64(len(t.slots)),
+					Unpublished:  !t.published,
+					Problem:      t.problem,
+					InheritsFrom: t.parents,
 				})
 				c.identify(&out[len(out)-1], t)
 			}
@@ -115,6 +123,8 @@ func (c *simConn) Tables(ctx context.Context) (out []capture.Entry, err error) {
 	})
 	return out, err
 }
+
+func (c *simConn) Inventory() capture.Inventory { return c.inventory }
 
 func (c *simConn) Changed(old, now string) string {
 	before, _, _ := strings.Cut(old, "/")
@@ -256,7 +266,7 @@ func (l *simLog) Next(ctx context.Context) (*capture.Event, error) {
 }
 
 func (l *simLog) event(c simChange) capture.Event {
-	if c.kind == capture.Altered || c.kind == capture.Cascaded {
+	if c.kind >= capture.Altered {
 		return capture.Event{Kind: c.kind, Commit: c.commit, ID: simID(c.table), Reason: c.reason, OnlyRows: c.onlyRows}
 	}
 
@@ -267,6 +277,8 @@ func (l *simLog) event(c simChange) capture.Event {
 		Ordinal: c.ordinal,
 		Origin:  simOrigin(c.table, c.at),
 	}
+
+	ev.Table.Inherits = c.inherits
 	if c.kind == capture.Update || c.kind == capture.Delete {
 		ev.Before = c.old.row(len(c.key) > 0)
 	}

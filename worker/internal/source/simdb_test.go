@@ -78,7 +78,8 @@ type simTable struct {
 	problem    *capture.Finding
 	identity   string
 	partitions []string
-	bigName    string // of the column big, if it was renamed
+	parents    []capture.TableID // those from which it inherits
+	bigName    string            // of the column big, if it was renamed
 }
 
 func (t *simTable) keyed() bool   { return len(t.key) > 0 }
@@ -116,6 +117,7 @@ type simChange struct {
 	old, new        simRow
 	reason          string
 	onlyRows        bool
+	inherits        bool
 	bigName         string
 }
 
@@ -195,6 +197,7 @@ func (d *simDB) record(c simChange) {
 	c.commit = d.end
 	c.ordinal = 1
 	c.key = t.key
+	c.inherits = len(t.parents) > 0
 	c.bigName = t.bigName
 	c.at = time.Now()
 	if n := len(d.log); n > 0 && d.log[n-1].commit == c.commit {

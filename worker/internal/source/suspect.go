@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
@@ -22,6 +23,8 @@ type suspicion struct {
 	SinceMs int64  `json:"since_ms"`
 	// Certain means that the table must be copied if it cannot be repaired by difference.
 	Certain bool `json:"certain,omitempty"`
+	// Statement means that one of the causes is a statement which was logged without its rows.
+	Statement bool `json:"statement,omitempty"`
 }
 
 // repairState is the part of a table's progress that repairs by difference need.
@@ -66,6 +69,32 @@ func (r *session) cascaded(ev *capture.Event) {
 	}
 }
 
+// statementLogged handles a statement that is logged in place of its rows. Unlike outdated, it never restarts a copy, which would not end
+// while the session goes on writing. An operator must dismiss the notice, since nothing shows that the session has ended, or what a trigger
+// that is hidden from the source has changed.
+func (r *session) statementLogged(ev *capture.Event) {
+	t := r.tables[ev.ID]
+	if t == nil || t.Gone || t.unlisted {
+		return
+	}
+
+	r.suspect(t, ev.Reason, false)
+	if !t.Suspect.Statement {
+		t.Suspect.Statement = true
+		r.dirty[t.id] = true
+	}
+
+	r.Notices.Raise(notice.Notice{
+		Key:     notice.Key{Kind: kindStatement, Subject: t.id.String()},
+		Reopens: true,
+		Repair:  notice.Command("sluice", "connector", "notices", r.Options.Name, "--dismiss", kindStatement),
+		Text: fmt.Sprintf("a session whose binlog_format is not ROW has logged a statement instead of its changes to table %s. Sessions keep "+
+			"their format, so reconnect them, including those in connection pools. The table is repaired in the background, or else is reported "+
+			"as stale. If triggers or stored functions may have changed other tables, run `%s`. Then dismiss this notice", t.id,
+			notice.Command("sluice", "source", "verify", r.Options.Name)),
+	})
+}
+
 // reviewSuspicions runs after each poll of the catalog. The log is read with the foreign keys of the last check, so it may have missed a
 // cascade of one that has been added or dropped.
 func (r *session) reviewSuspicions() {
@@ -85,6 +114,11 @@ func (r *session) reviewSuspicions() {
 			if t.Copy == "" || t.Cursor != "" {
 				r.suspect(t, "its foreign keys have changed", false)
 			}
+		}
+
+		if t.Suspect.Statement && t.Stale == "" && !r.repairable(t) {
+			t.Stale = "a statement was logged without its rows"
+			r.dirty[id] = true
 		}
 
 		if why := t.Suspect.Reason; t.Suspect.Certain && !r.repairable(t) { // the settings have changed since

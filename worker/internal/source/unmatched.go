@@ -13,12 +13,8 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 )
 
-// checkHiding returns a warning for each exclusion and mask that matches nothing in the database.
+// checkHiding returns a warning for each mask and each entry of a list that matches nothing in the database, and for tables with children.
 func (r *session) checkHiding(ctx context.Context) (findings []capture.Finding) {
-	sinks := r.currentSinks()
-	if len(r.Options.Columns.Exclude)+len(r.Options.ExcludedFields)+len(sinks) == 0 {
-		return nil
-	}
 	entries, err := timed(ctx, r.db.Tables)
 	if err != nil {
 		return []capture.Finding{{Warning: true, Text: "exclusions and masks were not checked: " + err.Error()}}
@@ -27,14 +23,19 @@ func (r *session) checkHiding(ctx context.Context) (findings []capture.Finding) 
 	r.reviewExclusions(entries) // without the progress, former names are reported too
 	texts := slices.Sorted(maps.Values(r.unmatched))
 	texts = append(texts, unmatchedFields(r.Options, entries)...)
-	for _, sink := range sinks {
-		texts = append(texts, unmatchedMasks(r.Options, entries, sink)...)
+	r.reviewLists()
+	for _, entry := range r.unmatchedNames {
+		texts = append(texts, entry.text)
+	}
+
+	for _, sink := range r.currentSinks() {
+		texts = append(texts, unmatchedMasks(r.Options, withAncestors(entries), sink)...)
 	}
 
 	for _, text := range texts {
 		findings = append(findings, capture.Finding{Warning: true, Text: text})
 	}
-	return findings
+	return append(findings, r.warnOfChildren(entries)...)
 }
 
 // matchedExclusions returns the entries of column.exclude.list that match a column of the catalog or of a stored table, which may be gone,
@@ -77,7 +78,7 @@ func (r *session) reviewExclusions(entries []capture.Entry) {
 	for id, t := range r.tables {
 		stored[id] = t.ancestry
 	}
-	r.head.Matched = matchedExclusions(r.Options, entries, stored, r.head.Matched)
+	r.head.Matched = matchedExclusions(r.Options, withAncestors(entries), stored, r.head.Matched)
 	r.unmatched = unmatchedExclusions(r.Options, entries, r.head.Matched)
 }
 
@@ -86,10 +87,13 @@ func unmatchedExclusions(o *capture.Options, entries []capture.Entry, matched []
 	texts := map[string]string{}
 	for _, expr := range without(expressions(o.Columns.Exclude), matched) {
 		texts[expr] = fmt.Sprintf("%s in column.exclude.list matches no column of the selected tables%s. Write the column's present name as "+
-			"SCHEMA.TABLE.COLUMN", expr, suggest(strings.NewReplacer(`.*\.`, "", `\`, "").Replace(expr), fullNames(entries)))
+			"SCHEMA.TABLE.COLUMN", expr, suggest(withoutSyntax(expr), fullNames(entries)))
 	}
 	return texts
 }
+
+// withoutSyntax returns the name that an entry of a list probably stands for.
+func withoutSyntax(expr string) string { return strings.NewReplacer(`.*\.`, "", `\`, "").Replace(expr) }
 
 // unmatchedFields returns a message for each entry of field.exclude.list that applies to no collection.
 func unmatchedFields(o *capture.Options, entries []capture.Entry) (texts []string) {

@@ -1,19 +1,24 @@
 package mirror
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
 	"sluice.io/sluice/internal/capture"
 )
 
-// WithoutKeptExclusions removes the warnings about entries of column.exclude.list that an earlier start already had. The check before a
+var aboutUnmatched = regexp.MustCompile(`^(.*) in (\S+\.list) matches no (?:column|table|collection|schema|database)`)
+
+// WithoutKeptExclusions removes the warnings about entries of the source's lists that an earlier start already had. The check before a
 // start cannot read the source's progress, which shows that they are former names. The running source reports those that never matched.
 func (d *Database) WithoutKeptExclusions(found []capture.Finding) []capture.Finding {
-	const key = "column.exclude.list"
-	kept := strings.Split(d.storedSource[key], ",")
 	return slices.DeleteFunc(found, func(f capture.Finding) bool {
-		entry, _, unmatched := strings.Cut(f.Text, " in "+key+" matches no column")
-		return unmatched && slices.ContainsFunc(kept, func(k string) bool { return strings.TrimSpace(k) == entry })
+		parts := aboutUnmatched.FindStringSubmatch(f.Text)
+		if parts == nil {
+			return false
+		}
+		entry, kept := parts[1], strings.Split(d.storedSource[parts[2]], ",")
+		return slices.ContainsFunc(kept, func(k string) bool { return strings.TrimSpace(k) == entry })
 	})
 }

@@ -366,3 +366,13 @@ func (r *runningTask) awaitStreaming() {
 	r.t.Helper()
 	await(r.t, "the end of the copies", func() bool { return r.status().Phase == "streaming" })
 }
+
+func (d *fakeDB) Inventory() capture.Inventory {
+	var inventory capture.Inventory
+	d.do(func() {
+		for _, e := range d.entries {
+			inventory.Tables = append(inventory.Tables, e.ID)
+		}
+	})
+	return inventory
+}

@@ -99,8 +99,8 @@ func (c *connector) Check(ctx context.Context, n class.Node) []config.Problem {
 	}
 	db, err := c.open(ctx, c.Options)
 	if err == nil {
-		db.Close()
-		return nil
+		defer db.Close()
+		return c.listWarnings(ctx, db)
 	}
 
 	key := "database.hostname"
@@ -108,6 +108,14 @@ func (c *connector) Check(ctx context.Context, n class.Node) []config.Problem {
 		key = "mongodb.connection.string"
 	}
 	return []config.Problem{{Key: key, Reason: c.Scrub(err.Error())}}
+}
+
+// listWarnings returns a warning for each entry of the table and schema lists that matches nothing.
+func (c *connector) listWarnings(ctx context.Context, db capture.Database) (warnings []config.Problem) {
+	for _, text := range source.ListWarnings(ctx, c.Options, db) {
+		warnings = append(warnings, config.Problem{Note: true, Reason: c.Scrub(text)})
+	}
+	return warnings
 }
 
 // open connects to the database, or to the primary if the options name several servers.

@@ -120,6 +120,17 @@ func TestCheckConnectsOnlyIfItMay(t *testing.T) {
 	}
 }
 
+func TestCheckWarnsOfAListEntryThatMatchesNothing(t *testing.T) {
+	newFakeDB(t, config.Postgres, "orders", "tokens")
+	c := shop(t, "table.exclude.list=public.orders,tokens")
+	problems := c.Check(config.WithConnections(t.Context()), class.Node{Cluster: connectorList{}})
+	expect(t, "the problems", problems, []config.Problem{{
+		Note: true,
+		Reason: "tokens in table.exclude.list matches no table that the source can read, so it excludes nothing; the nearest is " +
+			"public.tokens. Write it as SCHEMA.TABLE, or remove it. Views are never read",
+	}})
+}
+
 func TestCheckShowsNoValuesOfReferences(t *testing.T) {
 	newFakeDB(t, config.Postgres).errs["connect"] = errNoRoute
 	expectHidden(t, "the problem", shop(t).Check(config.WithConnections(t.Context()), class.Node{Cluster: connectorList{}}))

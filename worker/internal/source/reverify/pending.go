@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// repairSpacing is the shortest time between two repairs of a table. It doubles with each failure, up to firstRetry.
+	// repairSpacing is the shortest time between two repairs of a table. It doubles up to firstRetry with each failure, and while a
+	// cause with RepairBacksOff recurs.
 	repairSpacing = 10 * time.Second
 	// repairCredit is how much of its pause a repair may put off, so that a cascade through several small tables is repaired at once.
 	repairCredit = time.Minute
@@ -68,6 +69,8 @@ func (s *Schedule) reviewPending(targets []target) {
 // repairPending repairs a table at the request of the source.
 func (s *Schedule) repairPending(ctx context.Context, t target) {
 	name := t.table.Name
+	last := s.pending[name]
+	recurs := t.table.RepairBacksOff && time.Since(last.notBefore) < firstRetry
 	state := pendingState{spacing: repairSpacing}
 	result, err := s.repairRows(ctx, t)
 	done := err == nil
@@ -80,8 +83,8 @@ func (s *Schedule) repairPending(ctx context.Context, t target) {
 		}
 	}
 
-	if !done {
-		state.spacing = min(max(2*s.pending[name].spacing, repairSpacing), firstRetry)
+	if !done || recurs {
+		state.spacing = min(max(2*last.spacing, repairSpacing), firstRetry)
 	}
 	if isFailure(ctx, err) {
 		s.Log.Warn("a table could not be repaired", "table", name, "error", err, "retry", state.spacing)

@@ -16,6 +16,7 @@ type patching struct {
 	patchable bool
 	pending   string // for public.a
 	endless   bool   // each repair is followed by another cascade
+	backsOff  bool
 	patches   int
 }
 
@@ -96,5 +97,23 @@ func TestAPendingRepairDoesNotCopyErasedRows(t *testing.T) {
 		r.restart()
 		time.Sleep(time.Minute)
 		r.expectState("in the end", capture.OutcomeDiffers, 0, true)
+	})
+}
+
+func TestRepairsOfARecurringFaultBackOff(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.patching = patching{patchable: true, pending: "a statement", endless: true, backsOff: true}
+		r.takes = time.Millisecond
+		r.restart()
+		time.Sleep(35 * time.Minute)
+		r.do(func() {
+			r.expect("the repairs", r.patches, 9)
+			r.pending = ""
+		})
+
+		time.Sleep(2 * firstRetry)
+		r.do(func() { r.pending = "a statement" })
+		time.Sleep(time.Minute)
+		r.do(func() { r.expect("they are frequent again after a quiet time", r.patches > 10, true) })
 	})
 }

@@ -146,6 +146,7 @@ func (r *rig) Status() capture.Status {
 	}
 
 	st.Tables[0].PendingRepair = r.pending
+	st.Tables[0].RepairBacksOff = r.backsOff
 	return st
 }
 
