@@ -8,7 +8,8 @@ import (
 
 // statementsWithoutRows checks which tables the log reports for the writes of a session that logs statements.
 func statementsWithoutRows(f *fixture) {
-	f.exec("CREATE TABLE a (id int PRIMARY KEY, n int)", "CREATE TABLE b LIKE a", "CREATE TABLE top LIKE a", "CREATE VIEW v AS SELECT * FROM a",
+	f.exec("CREATE TABLE a (id int PRIMARY KEY, n int)", "CREATE TABLE b LIKE a", "CREATE TABLE top LIKE a",
+		"CREATE VIEW v AS SELECT * FROM a",
 		"CREATE TABLE deleted (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES top (id) ON DELETE CASCADE)",
 		"CREATE TABLE updated (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES top (id) ON UPDATE CASCADE)",
 		"CREATE FUNCTION bump() RETURNS int DETERMINISTIC BEGIN UPDATE b SET n = n + 1; RETURN 1; END")
