@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -66,42 +67,90 @@ const pastTries = 10
 // without records.
 func (p *Past) Read(ctx context.Context, from, to int64, each func([]connectors.Record) error) error {
 	size := int32(min(max((to-from)<<10, leastAnswer), largeAnswer))
-	var gone *PartitionError
-	for try := 0; from < to; {
-		b, err := p.ask(ctx, from, size)
-		switch {
-		case err == nil && b.Next > from:
-			n := len(b.Records)
-			for n > 0 && b.Records[n-1].Offset >= to {
-				n--
-			}
-
-			if n > 0 {
-				if err := each(b.Records[:n]); err != nil {
-					return err
-				}
-			}
-			from, try = b.Next, 0
-		case err == nil: // a truncated batch, or records that not all replicas have yet
-			if b.HighWater > from {
-				size = doubleFetchBytes(size)
-			}
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case errors.As(err, &gone) && (errors.Is(err, ErrRetentionLoss) || try >= maxCorruptReads-1): // a Reader tries as often
+	for from < to {
+		b, err := p.next(ctx, from, &size)
+		if err != nil {
 			return err
-		default:
-			try++
-			if try >= pastTries || !retriable(err) {
-				return fmt.Errorf("read %s-%d at offset %d: %w", p.topic, p.partition, from, err)
-			}
-			if !delay.Sleep(ctx, min(leastBackoff<<min(try, 4), time.Second)) {
-				return ctx.Err() // not a PartitionError, which would fail the task
+		}
+
+		n := len(b.Records)
+		for n > 0 && b.Records[n-1].Offset >= to {
+			n--
+		}
+
+		if n > 0 {
+			if err := each(b.Records[:n]); err != nil {
+				return err
 			}
 		}
+		from = b.Next
 	}
 
 	return nil
+}
+
+// ReadAt is Read for some ascending offsets. It also passes on the other records that the answers happen to contain. A record that is far
+// from the others costs its batch, which a broker always sends whole, or 4 KiB.
+func (p *Past) ReadAt(ctx context.Context, offsets []int64, each func([]connectors.Record) error) error {
+	for len(offsets) > 0 {
+		b, err := p.next(ctx, offsets[0], new(answerSize(offsets)))
+		if err != nil {
+			return err
+		}
+		if err := each(b.Records); err != nil {
+			return err
+		}
+
+		done, _ := slices.BinarySearch(offsets, b.Next)
+		offsets = offsets[done:]
+	}
+
+	return nil
+}
+
+// answerSize returns the bytes to ask for at the first of some offsets. It includes further ones if they are close on average. The more
+// requests that saves, the wider their gaps may be.
+func answerSize(offsets []int64) int32 {
+	const (
+		bytesEach          = 4 << 10
+		narrowGap, wideGap = 8, 64
+	)
+
+	size := int64(bytesEach)
+	for n := int64(1); n < int64(min(len(offsets), largeAnswer/bytesEach)); n++ {
+		if span := offsets[n] - offsets[0]; span <= n*min(narrowGap+n, wideGap) {
+			size = max((n+1)*bytesEach, span<<10)
+		}
+	}
+	return int32(min(size, largeAnswer))
+}
+
+// next returns the first answer that gets beyond an offset. It raises the size if that is too small.
+func (p *Past) next(ctx context.Context, from int64, size *int32) (Batch, error) {
+	var gone *PartitionError
+	for try := 0; ; {
+		b, err := p.ask(ctx, from, *size)
+		switch {
+		case err == nil && b.Next > from:
+			return b, nil
+		case err == nil: // a truncated batch, or records that not all replicas have yet
+			if b.HighWater > from {
+				*size = doubleFetchBytes(*size)
+			}
+		case ctx.Err() != nil:
+			return Batch{}, ctx.Err()
+		case errors.As(err, &gone) && (errors.Is(err, ErrRetentionLoss) || try >= maxCorruptReads-1): // a Reader tries as often
+			return Batch{}, err
+		default:
+			try++
+			if try >= pastTries || !retriable(err) {
+				return Batch{}, fmt.Errorf("read %s-%d at offset %d: %w", p.topic, p.partition, from, err)
+			}
+			if !delay.Sleep(ctx, min(leastBackoff<<min(try, 4), time.Second)) {
+				return Batch{}, ctx.Err() // not a PartitionError, which would fail the task
+			}
+		}
+	}
 }
 
 // ask returns the content of one answer.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/connectors/events"
@@ -30,9 +31,9 @@ type cluster struct {
 	lake   store.Bucket
 }
 
-func start(t *testing.T) *cluster {
+func start(t *testing.T, options ...kfake.Opt) *cluster {
 	t.Helper()
-	b := broker.Start(t)
+	b := broker.Start(t, options...)
 	b.Topic("events.crm", 1)
 	c, err := kafka.Dial(t.Context(), kafka.Properties{"bootstrap.servers": b.Servers()}, kafka.Options{})
 	if err != nil {

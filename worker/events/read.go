@@ -160,66 +160,51 @@ func stateOf(m *events.Model, a *events.Aggregate) (json.RawMessage, error) {
 	return json.Marshal(a.State())
 }
 
-// wideGap is the number of irrelevant records up to which reading on is cheaper than another request.
-const wideGap = 2000
-
 // read returns the events of an aggregate at the given offsets, starting with a version, until each returns false.
 func (p *Partition) read(ctx context.Context, a *aggregate, version int64, offsets []int64,
 	each func(*events.Event) (more bool, err error)) error {
 	enough := errors.New("enough")
-	for len(offsets) > 0 {
-		n := 1
-		for n < len(offsets) && offsets[n]-offsets[n-1] < wideGap {
-			n++
-		}
-
-		run := offsets[:n]
-		offsets = offsets[n:]
-		err := p.past.Read(ctx, run[0], run[n-1]+1, func(records []connectors.Record) error {
-			for i := range records {
-				if len(run) == 0 || records[i].Offset < run[0] {
-					continue
-				}
-
-				e, err := events.Decode(records[i].Value)
-				if err == nil {
-					if err := p.open(e); err != nil {
-						return err
-					}
-				}
-				if err == nil && (records[i].Offset != run[0] || e.Version != version || e.AggregateID != a.ID || e.AggregateType != a.Type) {
-					err = redact.Errorf("event %d of %s is expected at offset %d", version, redact.Value(events.Key(a.Type, a.ID)), run[0])
-				}
-				if err != nil { // the shelf has a wrong offset, or the log has changed; a caller that reads everything gets the error
-					return fmt.Errorf("%w: %s-%d at offset %d: %w", shelf.ErrDamaged, p.o.Topic, p.o.Partition, records[i].Offset, err)
-				}
-
-				run, version = run[1:], version+1
-				header, _ := records[i].Header(events.HeaderAsked)
-				e.Asked = bytes.Clone(header)
-				if more, err := each(e); err != nil {
-					return err
-				} else if !more {
-					return enough
-				}
+	run := offsets // those that were not read yet
+	err := p.past.ReadAt(ctx, offsets, func(records []connectors.Record) error {
+		for i := range records {
+			if len(run) == 0 || records[i].Offset < run[0] {
+				continue
 			}
 
-			return nil
-		})
-		if errors.Is(err, enough) {
-			return nil
+			e, err := events.Decode(records[i].Value)
+			if err == nil {
+				if err := p.open(e); err != nil {
+					return err
+				}
+			}
+			if err == nil && (records[i].Offset != run[0] || e.Version != version || e.AggregateID != a.ID || e.AggregateType != a.Type) {
+				err = redact.Errorf("event %d of %s is expected at offset %d", version, redact.Value(events.Key(a.Type, a.ID)), run[0])
+			}
+			if err != nil { // the shelf has a wrong offset, or the log has changed; a caller that reads everything gets the error
+				return fmt.Errorf("%w: %s-%d at offset %d: %w", shelf.ErrDamaged, p.o.Topic, p.o.Partition, records[i].Offset, err)
+			}
+
+			run, version = run[1:], version+1
+			header, _ := records[i].Header(events.HeaderAsked)
+			e.Asked = bytes.Clone(header)
+			if more, err := each(e); err != nil {
+				return err
+			} else if !more {
+				return enough
+			}
 		}
 
-		if err == nil && len(run) > 0 {
-			err = fmt.Errorf("%s-%d no longer has a record at offset %d, where event %d of %s was", p.o.Topic, p.o.Partition, run[0], version,
-				events.Key(a.Type, a.ID))
-		}
-		if err != nil {
-			return err
-		}
+		return nil
+	})
+	if errors.Is(err, enough) {
+		return nil
 	}
 
-	return nil
+	if err == nil && len(run) > 0 {
+		err = fmt.Errorf("%s-%d no longer has a record at offset %d, where event %d of %s was", p.o.Topic, p.o.Partition, run[0], version,
+			events.Key(a.Type, a.ID))
+	}
+	return err
 }
 
 var _ [0]struct{} = [len(kafka.AtHeader) - len(events.HeaderAt)]struct{}{} // both name the same header
