@@ -27,6 +27,8 @@ type Aggregate struct {
 	Key KeyID
 	// ErasedAt is when the personal data was erased; zero: it was not.
 	ErasedAt time.Time
+
+	losses []loss // at most one for each column
 }
 
 // Exists reports whether the aggregate has a row.

@@ -32,25 +32,35 @@ func (m *Model) Loses(old *Model, e *Event) error {
 		return nil
 	}
 
-	before, err := old.Effect(e)
-	if err != nil || before.Delete {
-		return nil //nolint:nilerr // the event sets nothing by the old model
-	}
 	s, err := scopeOf(e)
 	if err != nil {
-		return err
+		return nil //nolint:nilerr // the event sets nothing by the old model either
 	}
 
-	for _, set := range t.events[e.Type].set {
-		column := t.shape.Names[set.at]
-		if set.personal || was.isPersonal(column) || !slices.Contains(was.shape.Names, column) ||
-			before.Row.Get(column).State != connectors.Present {
+	for _, gap := range t.fill(t.emptyRow(), e.Type, t.events[e.Type].set, &s) {
+		if set, _ := t.setterOf(t.events[e.Type].set, gap.Column); set.personal || was.isPersonal(gap.Column) {
 			continue
 		}
-		if lacks := t.fill(t.emptyRow(), e.Type, []setter{set}, &s); lacks != nil {
-			return fmt.Errorf("a stored event %w", lacks)
+		if before, _ := was.computes(e.Type, gap.Column, &s); before == connectors.Present {
+			return fmt.Errorf("a stored event %w", gap.cause)
 		}
 	}
 
 	return nil
+}
+
+// computes returns whether an event sets a column to a value, to NULL, or not at all. fails reports that it is meant to, but cannot.
+func (t *aggregateType) computes(event, column string, s *scope) (_ connectors.State, fails bool) {
+	known := t.events[event]
+	if known == nil {
+		return connectors.Absent, false
+	}
+	set, ok := t.setterOf(known.set, column)
+	if !ok {
+		return connectors.Absent, false
+	}
+
+	row := t.emptyRow()
+	gaps := t.fill(row, event, []setter{set}, s)
+	return row.Values[set.at].State, len(gaps) > 0
 }

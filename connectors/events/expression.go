@@ -67,6 +67,15 @@ func (x *expression) root() celast.Expr { return x.ast.NativeRep().Expr() }
 
 func (x *expression) typeOf(e celast.Expr) *types.Type { return x.ast.NativeRep().GetType(e.ID()) }
 
+// textOf returns the text of a part of the expression. If that has a macro, which cannot be printed, it returns the whole text.
+func (e *expression) textOf(part celast.Expr) string {
+	text, err := cel.ExprToString(part, e.ast.NativeRep().SourceInfo())
+	if err != nil {
+		text = e.node.Value
+	}
+	return strings.ReplaceAll(strings.TrimSpace(text), "\n", " ")
+}
+
 // compile compiles the expression of a node. It returns nil if the expression has mistakes.
 func (p *page) compile(n *yaml.Node, what string, scope func() (*cel.Env, error)) *expression {
 	if n.Kind != yaml.ScalarNode || (strings.HasPrefix(n.Tag, "!") && !strings.HasPrefix(n.Tag, "!!")) {

@@ -292,10 +292,11 @@ func (m *Model) evolve(a Aggregate, e *Event) (after Aggregate, lacks, err error
 	}
 
 	if effect.Delete {
-		a.Row = connectors.Row{}
-		return a, effect.lacks, nil
+		a.Row, a.losses = connectors.Row{}, nil
+		return a, effect.lacks(a.Type), nil
 	}
 
+	a.losses = m.lossesAfter(&a, e, effect)
 	set := effect.Row
 	values := make([]connectors.Value, len(set.Values))
 	for i := range values {
@@ -309,7 +310,7 @@ func (m *Model) evolve(a Aggregate, e *Event) (after Aggregate, lacks, err error
 	}
 
 	a.Row = connectors.Row{Shape: set.Shape, Values: values}
-	return a, effect.lacks, nil
+	return a, effect.lacks(a.Type), nil
 }
 
 // Effect is what an event does to the read models.
@@ -317,7 +318,20 @@ type Effect struct {
 	Row    connectors.Row // the columns that it sets in the row of its aggregate; unchanged ones are absent
 	Delete bool           // it deletes that row
 	Views  []ViewChange
-	lacks  error // the first value that the model needs and the event does not have
+	Gaps   []Gap
+}
+
+// lacks returns the cause of the first gap, or nil.
+func (e *Effect) lacks(aggregateType string) error {
+	if len(e.Gaps) == 0 {
+		return nil
+	}
+
+	gap := e.Gaps[0]
+	if gap.Table != aggregateType {
+		return fmt.Errorf("view %s: %w", gap.Table, gap.cause)
+	}
+	return gap.cause
 }
 
 // Effect returns the effect of an event.
@@ -343,15 +357,13 @@ func (m *Model) Effect(e *Event) (out Effect, err error) {
 		out.Delete = true
 	default:
 		out.Row = t.emptyRow()
-		out.lacks = t.fill(out.Row, e.Type, known.set, &s)
+		out.Gaps = t.fill(out.Row, e.Type, known.set, &s)
 	}
 
 	for _, v := range t.views {
-		changes, lacks := v.changes(e.Type, &s)
+		changes, gaps := v.changes(e.Type, &s)
 		out.Views = append(out.Views, changes...)
-		if lacks != nil && out.lacks == nil {
-			out.lacks = fmt.Errorf("view %s: %w", v.name, lacks)
-		}
+		out.Gaps = append(out.Gaps, gaps...)
 	}
 	return out, nil
 }

@@ -32,6 +32,8 @@ type aggregateType struct {
 	personal   []string // paths in the data of events, sorted
 	copies     []copied
 	named      map[string]bool // members that the model names
+	// former returns the earlier definitions of the type, the newest first. They are only parsed when an event has a gap.
+	former []func() (*Model, error)
 }
 
 type command struct {
@@ -49,8 +51,9 @@ type rule struct {
 }
 
 type eventType struct {
-	set    []setter
-	delete bool
+	set     []setter
+	setText string
+	delete  bool
 }
 
 // reserved are columns that every read model has.
@@ -157,6 +160,7 @@ func (p *page) events(t *aggregateType, n *yaml.Node) {
 
 			if set := p.compile(y.value, "set", eventScope); set != nil {
 				e.set = p.set(t, &t.table, "set", set)
+				e.setText = strings.TrimSpace(y.value.Value)
 			}
 		}
 
@@ -212,7 +216,7 @@ func (p *page) set(of *aggregateType, t *table, what string, x *expression) (set
 			p.wrongIn(x, value, "%s is %s here, and %s where another event sets it", name, kind, t.kinds[at])
 		}
 
-		set = append(set, setter{at, p.program(x, value), of.usesPersonal(value) || of.usesInner(x, value)})
+		set = append(set, setter{at, p.program(x, value), x.textOf(value), of.usesPersonal(value) || of.usesInner(x, value)})
 		if path, ok := memberPath(value); ok && t == &of.table {
 			of.copies = append(of.copies, copied{name, path, x, value})
 		}

@@ -95,6 +95,7 @@ func (p *page) viewEvent(t *aggregateType, v *view, of member, sum io.Writer) *v
 				p.wrong(x.value, "each must be a list, such as data.items")
 			}
 			each, e.each = list, p.program(list, list.root())
+			e.eachText = list.textOf(list.root())
 		}
 	}
 

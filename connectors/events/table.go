@@ -1,7 +1,6 @@
 package events
 
 import (
-	"cmp"
 	"encoding/hex"
 	"fmt"
 	"hash"
@@ -27,7 +26,8 @@ type table struct {
 type setter struct {
 	at       int // in the shape
 	value    *celcost.Program
-	personal bool // the value may contain personal data
+	text     string // of the expression
+	personal bool   // the value may contain personal data
 }
 
 // complete is called when all columns are known. sum has received all expressions.
@@ -51,8 +51,16 @@ func (t *table) emptyRow() connectors.Row {
 	return connectors.Row{Shape: t.shape, Values: make([]connectors.Value, len(t.kinds))}
 }
 
-// fill sets the columns of a row. A column that cannot be computed remains absent; lacks names the first one.
-func (t *table) fill(row connectors.Row, event string, setters []setter, s *scope) (lacks error) {
+// Gap is a part of a read model that the model cannot compute from an event.
+type Gap struct {
+	// Table is the name of the read model. Column is empty if the event has no list for the rows of a view.
+	Table, Column string
+	Expression    string
+	cause         error // It may contain values of the event.
+}
+
+// fill sets the columns of a row. A column that cannot be computed remains absent.
+func (t *table) fill(row connectors.Row, event string, setters []setter, s *scope) (gaps []Gap) {
 	for _, set := range setters {
 		if set.personal && s.erased {
 			row.Values[set.at] = connectors.NullValue()
@@ -73,11 +81,23 @@ func (t *table) fill(row connectors.Row, event string, setters []setter, s *scop
 		if err == nil {
 			row.Values[set.at], err = column(v, t.kinds[set.at])
 		}
+
 		if err != nil {
 			row.Values[set.at] = connectors.Value{}
-			lacks = cmp.Or(lacks, fmt.Errorf("%s has no value for column %s of the row: %w", event, t.shape.Names[set.at], err))
+			name := t.shape.Names[set.at]
+			gaps = append(gaps, Gap{t.name, name, set.text, fmt.Errorf("%s has no value for column %s of the row: %w", event, name, err)})
 		}
 	}
 
-	return lacks
+	return gaps
+}
+
+// setterOf returns the setter of a column, if there is one.
+func (t *table) setterOf(setters []setter, column string) (setter, bool) {
+	for _, set := range setters {
+		if t.shape.Names[set.at] == column {
+			return set, true
+		}
+	}
+	return setter{}, false
 }

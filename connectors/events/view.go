@@ -1,7 +1,6 @@
 package events
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,8 +24,9 @@ type view struct {
 
 // viewEvent is the effect of an event type on a view.
 type viewEvent struct {
-	each  *celcost.Program // the list for whose elements the steps are repeated; nil: they are applied once
-	steps []viewStep
+	each     *celcost.Program // the list for whose elements the steps are repeated; nil: they are applied once
+	eachText string
+	steps    []viewStep
 }
 
 // viewStep sets or deletes one row.
@@ -55,26 +55,26 @@ func (m *Model) Views() []string {
 // Tables returns the names of all read models: the aggregate types, and then the views.
 func (m *Model) Tables() []string { return append(m.Types(), m.Views()...) }
 
-// changes returns the effect of an event on the view, with one change for each row. lacks names the first value that
-// the event does not have. A row without its key is left out.
-func (v *view) changes(event string, s *scope) (out []ViewChange, lacks error) {
+// changes returns the effect of an event on the view, with one change for each row. A row without its key is left out.
+func (v *view) changes(event string, s *scope) (out []ViewChange, gaps []Gap) {
 	e := v.events[event]
 	if e == nil {
 		return nil, nil
 	}
 	items, err := e.items(s)
 	if err != nil {
-		return nil, fmt.Errorf("%s has no list for `each`: %w", event, err)
+		return nil, []Gap{{v.name, "", e.eachText, fmt.Errorf("%s has no list for `each`: %w", event, err)}}
 	}
 
 	rows := map[string]int{} // by key: the index in out
 	for _, step := range e.steps {
 		for _, s.item = range items {
 			c := ViewChange{View: v.name, Row: v.emptyRow(), Keys: v.keys, Delete: step.delete}
-			lacks = cmp.Or(lacks, v.fill(c.Row, event, step.set, s))
+			gaps = append(gaps, v.fill(c.Row, event, step.set, s)...)
 			key, missing := c.key()
 			if missing != "" {
-				lacks = cmp.Or(lacks, fmt.Errorf("%s has no value for the key column %s", event, missing))
+				set, _ := v.setterOf(step.set, missing)
+				gaps = append(gaps, Gap{v.name, missing, set.text, fmt.Errorf("%s has no value for the key column %s", event, missing)})
 			} else if at, ok := rows[key]; ok {
 				out[at].update(c)
 			} else {
@@ -83,7 +83,7 @@ func (v *view) changes(event string, s *scope) (out []ViewChange, lacks error) {
 		}
 	}
 
-	return out, lacks
+	return out, gaps
 }
 
 // items returns the values of the variable item, or a single null if the event has no each.

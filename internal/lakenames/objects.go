@@ -43,6 +43,7 @@ const (
 	Letters        = Own + "letters/"
 	Aggregates     = Own + "aggregates"
 	Model          = Own + "model"
+	Models         = Own + "models.json"
 	Forgotten      = Own + "forgotten.json"
 	Restore        = Own + "restore.json"
 	LeftOut        = Own + "left-out-"
@@ -114,6 +115,7 @@ var TableObjects = []Object{
 	{Letters, Required, "`connector letters`", "which dead letters were retried or dismissed", "when it is replaced"},
 	{Aggregates, Derived, "an event store", "the current versions of aggregates", "when it is replaced"},
 	{Model, Required, "an event store", "the hash of the expressions of a read model", "when it is replaced"},
+	{Models, Required, "an event store", "the expressions of its current and former models", "when it is replaced"},
 	{Forgotten, Required, "an event store", "how many erased aggregates a history omits", "when it is replaced"},
 	{Restore, Required, "`events restore`", "the progress of a restore", "when it is replaced"},
 	{LeftOut, Required, "`events restore`", "the events that a restore left out", "never"},

@@ -204,6 +204,9 @@ func (t *iteration) decide(r *request) {
 	case s.unsure(known, r):
 		t.p.send(r, reply{recall: true})
 		return
+	case r.ForCommand && now.Loss() != nil:
+		t.answer(r, reply{fault: wrongState(&now)})
+		return
 	case !r.Writes():
 		a := reply{aggregate: *known}
 		switch {
@@ -256,6 +259,14 @@ func (r *request) misfit(version int64) error {
 	return &ask.Fault{Reason: ask.Version, Version: version, Text: text}
 }
 
+// wrongState is the fault of a command for an aggregate that has a loss.
+func wrongState(a *events.Aggregate) error {
+	fault := ask.Faultf(ask.Unavailable, "%s %s rejects commands, and nothing was written: %v; put the former events.model back, or make "+
+		"the expression read both forms of the event", a.Type, a.ID, a.Loss())
+	fault.Lasting = true
+	return fault
+}
+
 func (p *Partition) crowded() error {
 	return ask.Faultf(ask.Unavailable, "partition %d of event store %s is at its memory limit until earlier events are written to the lake; "+
 		"nothing was written: send the request again later", p.o.Partition, p.o.Store)
@@ -272,6 +283,8 @@ func (t *iteration) write(r *request, now events.Aggregate, key string, part int
 	}
 
 	switch {
+	case r.Command != "" && now.Loss() != nil:
+		err = wrongState(&now)
 	case r.Command != "":
 		list, after, err = t.p.o.Model.Decide(now, &r.command)
 	case len(r.Import) > 0:

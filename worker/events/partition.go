@@ -345,6 +345,12 @@ func (p *Partition) takeOver(ctx context.Context) error {
 		return err
 	}
 
+	if p.state.keyless > 0 {
+		p.o.Logger.Warn("keys of personal data are missing; unless they were erased, their aggregates are unavailable until they are restored",
+			"topic", p.o.Topic+".keys", "aggregates", p.state.keyless)
+		p.state.keyless = 0
+	}
+
 	p.state.next = barrier + 1
 	p.o.Logger.Info("partition taken over", "offset", barrier, "read", barrier-from, "aggregates", len(p.state.all), "took",
 		time.Since(began).Round(time.Millisecond))
@@ -518,8 +524,9 @@ func (p *Partition) again(ctx context.Context, r *request, a reply) (*request, e
 
 	if err != nil {
 		p.lost(a.set, err)
-		return nil, r.undecided(ask.Faultf(ask.Unavailable, "the saved state of %s %s cannot be read, and nothing was written: %v", r.Type, r.ID,
-			err))
+		fault := ask.Faultf(ask.Unavailable, "the saved state of %s %s cannot be read, and nothing was written: %v", r.Type, r.ID, err)
+		fault.Lasting = errors.Is(err, keys.ErrMissing)
+		return nil, r.undecided(fault)
 	}
 
 	return next, nil

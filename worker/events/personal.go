@@ -186,6 +186,10 @@ const personalRow = 2
 
 // keepRow writes the row of an aggregate for the shelf, as secret as its events are.
 func (p *Partition) keepRow(a *events.Aggregate) ([]byte, error) {
+	if a.Loss() != nil {
+		return nil, nil //nolint:nilerr // Whoever needs the row reads the events, and finds the loss again.
+	}
+
 	row := encodeRow(a.Row)
 	if a.Key == (events.KeyID{}) && a.ErasedAt.IsZero() {
 		return row, nil
@@ -202,7 +206,7 @@ func (p *Partition) keepRow(a *events.Aggregate) ([]byte, error) {
 
 	aggregate := events.Key(a.Type, a.ID)
 	key, err := p.o.Keys.Key(aggregate, a.Key)
-	if errors.Is(err, events.ErrErased) {
+	if errors.Is(err, events.ErrErased) || errors.Is(err, keys.ErrMissing) {
 		return nil, nil // meanwhile; who needs the row reads the events
 	}
 	if err != nil {

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/redact"
+	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/events/shelf"
 )
 
@@ -21,8 +23,8 @@ type aggregate struct {
 	at   []int64 // offsets of the newer events; that of version v is at[v-base-1]
 	last int64   // offset of the last event
 	did  []shelf.Did
-	// part reports that there is more on the shelf. The row and the time of the first event are not known, and only the
-	// last commands are.
+	// part reports that there is more on the shelf, or that a key was missing. The row and the time of the first event are not known,
+	// and only the last commands are.
 	part  bool
 	used  bool // used since the last search for aggregates to drop
 	bytes int64
@@ -61,8 +63,9 @@ type state struct {
 	behind int
 	moving int // aggregates that are being put there
 	// open decrypts an event. erased has the aggregates whose personal data was erased, but whose keys may still exist.
-	open   func(*events.Event) error
-	erased []string
+	open    func(*events.Event) error
+	erased  []string
+	keyless int // aggregates whose key was missing during the current take-over
 	// doubts are commands for which it is not known whether they were written. What is found of them is recorded.
 	doubts map[events.CommandID]shelf.Did
 	// recent are the last commands of the partition. An aggregate remembers only eight, and a node that has lost the
@@ -181,9 +184,6 @@ func (s *state) read(r *connectors.Record) error {
 	if len(seen) == 0 {
 		return wrong(fmt.Errorf("header %s is missing", events.HeaderSeen))
 	}
-	if err := s.open(e); err != nil {
-		return err
-	}
 
 	key := events.Key(e.AggregateType, e.AggregateID)
 	if s.place != nil {
@@ -205,8 +205,18 @@ func (s *state) read(r *connectors.Record) error {
 	if e.Version != a.Version+1 {
 		return wrong(redact.Errorf("event %d of %s follows event %d", e.Version, redact.Value(key), a.Version))
 	}
-	after := a.Aggregate
 
+	if !a.part {
+		switch err := s.open(e); {
+		case errors.Is(err, keys.ErrMissing): // Only the requests for this aggregate fail, and each of them looks for the key again.
+			a.part = true
+			s.keyless++
+		case err != nil:
+			return err
+		}
+	}
+
+	after := a.Aggregate
 	if a.part {
 		after.Version, after.LastAt = e.Version, e.CreatedAt
 		if s.model.Erases(e) {

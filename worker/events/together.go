@@ -114,7 +114,7 @@ func ofPart(i int, q *ask.Request, err error) error {
 	if what == "" {
 		what = "events"
 	}
-	return &ask.Fault{Reason: no.Reason, Text: fmt.Sprintf("number %d, %s of %s %s: %s", i+1, what, q.Type, q.ID, no.Text)}
+	return &ask.Fault{Reason: no.Reason, Lasting: no.Lasting, Text: fmt.Sprintf("number %d, %s of %s %s: %s", i+1, what, q.Type, q.ID, no.Text)}
 }
 
 // answerParts builds the answer to a request that consists of several.

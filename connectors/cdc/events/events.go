@@ -56,6 +56,7 @@ type Decoder struct {
 
 	notices notice.Board
 	unknown map[string]bool // aggregate and event types that have a notice
+	gaps    map[gapKey]bool // those that have a notice
 }
 
 // New returns a decoder for the model in the configuration.
@@ -64,7 +65,7 @@ func New(o cdc.Options) (*Decoder, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Decoder{Reader: r, keys: o.Keys, notices: notice.Or(o.Notices), unknown: map[string]bool{}}
+	d := &Decoder{Reader: r, keys: o.Keys, notices: notice.Or(o.Notices), unknown: map[string]bool{}, gaps: map[gapKey]bool{}}
 
 	if text := o.Config[ModelKey]; text != "" {
 		d.model, err = eventstore.Parse([]byte(text))
@@ -75,6 +76,7 @@ func New(o cdc.Options) (*Decoder, error) {
 
 	d.noteLeaks()
 	d.clearKnown()
+	d.clearGaps()
 	return d, nil
 }
 
@@ -118,6 +120,10 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 				eventstore.Key(e.AggregateType, e.AggregateID),
 			Err: err,
 		}
+	}
+
+	for _, gap := range effect.Gaps {
+		d.noteGap(rec, e, gap)
 	}
 
 	c.Key = connectors.Row{Shape: d.R.ShapeOf([]string{ColumnID}), Values: d.R.Values(1)}

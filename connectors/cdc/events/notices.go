@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"sluice.io/sluice/connectors"
 	eventstore "sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/internal/notice"
 )
@@ -52,5 +53,50 @@ func (d *Decoder) noteUnknown(topic string, e *eventstore.Event) {
 		Text: fmt.Sprintf("The event store contains events %s of %s that the model does not define, so they have no effect on the state that "+
 			"commands and read models see.", e.Type, e.AggregateType),
 		Repair: fmt.Sprintf("# in %s, with the set that these events need, if any:\n%q: {events: {%q: }}", ModelKey, e.AggregateType, e.Type),
+	})
+}
+
+const (
+	kindGap = "event-value-missing"
+	// maxGaps limits the notices of one decoder about gaps.
+	maxGaps = 50
+)
+
+type gapKey struct{ table, event, column string }
+
+// gapSuffix ends the subjects of the notices about a read model. It changes when that is rebuilt, which finds the remaining gaps again.
+func (d *Decoder) gapSuffix(table string) string { return fmt.Sprintf("@%.8s", d.model.Hash(table)) }
+
+// clearGaps ends the notices about the gaps of other models.
+func (d *Decoder) clearGaps() {
+	notice.ClearIf(d.notices, kindGap, func(k notice.Key) bool {
+		table, _, _ := strings.Cut(k.Subject, "/")
+		return !strings.HasSuffix(k.Subject, d.gapSuffix(table))
+	})
+}
+
+// noteGap raises a notice for the first event of a type in which an expression fails.
+func (d *Decoder) noteGap(rec *connectors.Record, e *eventstore.Event, gap eventstore.Gap) {
+	if d.gaps[gapKey{gap.Table, e.Type, gap.Column}] || len(d.gaps) >= maxGaps {
+		return
+	}
+	d.gaps[gapKey{gap.Table, strings.Clone(e.Type), gap.Column}] = true
+
+	missing := "rows"
+	if gap.Column != "" {
+		missing = "values of column " + gap.Column
+	}
+	text := fmt.Sprintf("Read model %s is missing %s, because `%s` cannot be computed from some stored events %s, such as the one at "+
+		"offset %d of %s-%d.", gap.Table, missing, gap.Expression, e.Type, rec.Offset, rec.Topic, rec.Partition)
+	if gap.Table == e.AggregateType {
+		text += " An aggregate that has lost a value through a change of the model rejects commands."
+	}
+
+	d.notices.Raise(notice.Notice{
+		Key:      notice.Key{Kind: kindGap, Table: rec.Topic, Subject: gap.Table + "/" + e.Type + "/" + gap.Column + d.gapSuffix(gap.Table)},
+		Standing: true,
+		Text:     text,
+		Repair: "# put the former " + ModelKey + " back, or read both forms of the event: has(data.new) ? data.new : data.old\n" +
+			"# only for a new column, which old events have no value for: ?'column': data.?field",
 	})
 }

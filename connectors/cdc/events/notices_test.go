@@ -52,3 +52,22 @@ func TestTheNoticeAboutPersonalDataListsEachLeak(t *testing.T) {
 	expect.Contains(t, got.Repair, "alias")
 	expect.Contains(t, got.Repair, "nickname")
 }
+
+func TestAGapHasANoticeUntilItsReadModelChanges(t *testing.T) {
+	t.Parallel()
+
+	const model = `customer: {events: {CustomerCreated: {set: "{'age': %s}"}}, ` +
+		`views: {tags: {key: [tag], events: {CustomerCreated: {each: "data.tags.map(t, t)", set: "{'tag': item}"}}}}}`
+	var board notice.List
+	expect.Must(decoderOf(fmt.Sprintf(model, "int(data.name)"), &board).Decode(nil, new(record(t, 7, customer(1)))))
+
+	decoderOf(fmt.Sprintf(model, "int(data.name)"), &board) // a restart
+	expect.Equal(t, len(board.All()), 2)
+	expect.Equal(t, board.All()[0].Kind, "event-value-missing")
+	expect.Contains(t, board.All()[0].Text, "column age, because `int(data.name)`")
+	expect.Contains(t, board.All()[0].Text, "CustomerCreated, such as the one at offset 7")
+
+	decoderOf(fmt.Sprintf(model, "0"), &board)
+	expect.Equal(t, len(board.All()), 1)
+	expect.Contains(t, board.All()[0].Text, "tags is missing rows, because `data.tags.map(t, t)`")
+}

@@ -43,6 +43,8 @@ type Request struct {
 	// From and Limit request the events of the versions from From on. Without a Limit only the state is returned.
 	From  int64 `json:"from,omitempty"`
 	Limit int   `json:"limit,omitempty"`
+	// ForCommand means that a handler will decide a command on the state, so the request is refused if a command would be.
+	ForCommand bool `json:"for_command,omitempty"`
 	// AsOf and AsOfVersion request the state at an earlier time or version. If they are zero the current state is
 	// returned.
 	AsOf        time.Time `json:"as_of,omitzero"`

@@ -88,7 +88,7 @@ func (h *Handlers) Do(ctx context.Context, m *events.Model, address string, q *a
 	repeat := q.Key != ""
 	write := *q
 	write.Command, write.Data = "", nil
-	state := ask.Request{Store: q.Store, Type: q.Type, ID: q.ID}
+	state := ask.Request{Store: q.Store, Type: q.Type, ID: q.ID, ForCommand: true}
 
 	if repeat {
 		q.Tidy()

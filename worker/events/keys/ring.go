@@ -324,6 +324,9 @@ func (r *Ring) find(aggregate string, id events.KeyID) (entry, bool, error) {
 	return e, known, nil
 }
 
+// ErrMissing means that the topic has neither a key nor its gravestone. The key may still be restored, so it never counts as erased.
+var ErrMissing = errors.New("no erasure of the personal data is recorded")
+
 // Key implements events.Keys.
 func (r *Ring) Key(aggregate string, id events.KeyID) ([]byte, error) {
 	e, known, err := r.find(aggregate, id)
@@ -331,8 +334,8 @@ func (r *Ring) Key(aggregate string, id events.KeyID) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !known:
-		return nil, fmt.Errorf("topic %s no longer has key %s, and no erasure of the personal data is recorded: was the topic emptied or "+
-			"recreated? Restore its records", r.o.Topic, recordKey(aggregate, id))
+		return nil, fmt.Errorf("topic %s no longer has key %s, and %w: was the topic emptied or recreated? Restore its records",
+			r.o.Topic, recordKey(aggregate, id), ErrMissing)
 	case e.id == events.KeyID{}:
 		return nil, events.ErrErased
 	case e.foreign:

@@ -209,11 +209,12 @@ func (f *stream) hand(records []connectors.Record) error {
 		}
 
 		e, err := events.Decode(r.Value)
-		if err == nil {
-			err = f.cfg.Model.Open(e, f.keys)
-		}
 		if err != nil {
 			return err
+		}
+		if err := f.cfg.Model.Open(e, f.keys); err != nil {
+			lost = ask.Faultf(ask.Unavailable, "the event at %s cannot be decrypted: %v", apievents.Position(f.cfg.Name, p, r.Offset), err)
+			break
 		}
 		list = append(list, apievents.Placed{Partition: p, Offset: r.Offset, Event: e})
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
+	"math/bits"
 	"slices"
 	"strings"
 	"sync"
@@ -62,7 +64,10 @@ type change struct {
 	// usual is the layout that a store has by default, which is named if the events fit it.
 	usual *storeConfig
 
+	records int64 // in the topic
+
 	mu       sync.Mutex
+	compared int               // number of events that were read
 	complete bool              // all events were read
 	types    map[[2]string]int // number of events by the types of aggregate and event
 	// misplaced names an event that is not where to would look for it. fromWrong and usualWrong report that the others have one.
@@ -76,10 +81,8 @@ type change struct {
 const (
 	// changeTime limits the reading of events for one validation.
 	changeTime = 2500 * time.Millisecond
-	// newest is the number of records at the end of each partition that are read before the others.
-	newest = 2000
-	// maxCompared is the number of events of a type that both models are applied to.
-	maxCompared = 200
+	// sliceLength is the number of consecutive records that are read together.
+	sliceLength = 2000
 )
 
 // checkChange returns the ways in which a new configuration of a store contradicts the events in its topic.
@@ -120,6 +123,7 @@ func (c *change) read(ctx context.Context, cl *kafka.Client, ends map[int32]kafk
 			continue
 		}
 
+		c.records += o.End - o.Start
 		g.Go(func() error {
 			turns <- struct{}{}
 			defer func() { <-turns }()
@@ -129,11 +133,12 @@ func (c *change) read(ctx context.Context, cl *kafka.Client, ends map[int32]kafk
 			past := cl.Past(c.to.Topic, p)
 			defer past.Close()
 
-			cut := max(o.Start, o.End-newest)
-			if err := past.Read(reading, cut, o.End, c.see); err != nil {
-				return err
+			for from, to := range allAges(o) {
+				if err := past.Read(reading, from, to, c.see); err != nil {
+					return err
+				}
 			}
-			return past.Read(reading, o.Start, cut, c.see)
+			return nil
 		})
 	}
 
@@ -143,6 +148,25 @@ func (c *change) read(ctx context.Context, cl *kafka.Client, ends map[int32]kafk
 		return nil
 	}
 	return err
+}
+
+// allAges yields the slices of a partition: the newest, the oldest, and then those halfway between the earlier ones. So a reader that runs
+// out of time has seen events of all ages.
+func allAges(o kafka.Offsets) iter.Seq2[int64, int64] {
+	return func(yield func(from, to int64) bool) {
+		newest := max(o.Start, o.End-sliceLength)
+		if !yield(newest, o.End) {
+			return
+		}
+
+		width := bits.Len64(uint64((newest - o.Start) / sliceLength))
+		for i := range uint64(1) << width {
+			from := o.Start + int64(bits.Reverse64(i)>>(64-width))*sliceLength
+			if from < newest && !yield(from, min(from+sliceLength, newest)) {
+				return
+			}
+		}
+	}
 }
 
 func (c *change) see(records []connectors.Record) error {
@@ -169,7 +193,8 @@ func (c *change) see(records []connectors.Record) error {
 
 		name := [2]string{strings.Clone(e.AggregateType), strings.Clone(e.Type)}
 		c.types[name]++
-		if c.from != nil && c.loses == nil && c.types[name] <= maxCompared {
+		c.compared++
+		if c.from != nil && c.loses == nil {
 			c.loses = c.to.Model.Loses(c.from.Model, e)
 		}
 	}
@@ -255,12 +280,12 @@ func (c *change) modelProblems() (out []config.Problem) {
 		})
 	}
 
-	if !c.complete && old == nil {
+	if !c.complete {
 		out = append(out, config.Problem{
 			Key:  "events.topic",
 			Note: true,
-			Reason: "It contains too many events to check now, so only the first " +
-				"and the last ones were compared with this configuration.",
+			Reason: fmt.Sprintf("There was only time to compare %d of about %d stored events with this configuration, taken from all ages. "+
+				"If the model cannot compute a value from one of the others, a notice will report it.", c.compared, c.records),
 		})
 	}
 	return out

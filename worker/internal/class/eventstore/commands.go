@@ -58,6 +58,11 @@ func (c *connector) decide(ctx context.Context, t *class.Task) error {
 		return commit.Permanent(err)
 	}
 
+	model, err := recordModel(ctx, lake, c.EventStore)
+	if err != nil {
+		return err
+	}
+
 	p := decisions.New(decisions.Options{
 		Store:     c.Name,
 		Client:    client,
@@ -67,7 +72,7 @@ func (c *connector) decide(ctx context.Context, t *class.Task) error {
 		TopicID:   topic.ID,
 		Reached:   h.next(partition),
 		Producer:  c.producer(partition),
-		Model:     c.Model,
+		Model:     model,
 		Keys:      t.Host.Keys(c.Keys),
 		Shelf:     c.shelf(lake, topic.ID, partition, t.Log),
 		Memory:    t.Host.EventStores().Memory(memshare.Aggregates.Of(t.MemoryLimit)),

@@ -5,6 +5,7 @@ package eventstore
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
@@ -69,7 +70,7 @@ func (c *connector) Check(ctx context.Context, n class.Node) []config.Problem {
 		return []config.Problem{{Key: "events.topic", Reason: err.Error()}}
 	}
 
-	out := append(checkChange(ctx, cl, old, s), sink.Unchecked(unread)...)
+	out := slices.Concat(recordReplaced(ctx, n, old, s), checkChange(ctx, cl, old, s), sink.Unchecked(unread))
 	for _, f := range faults {
 		out = append(out, config.Problem{Key: "events.topic", Reason: f})
 	}

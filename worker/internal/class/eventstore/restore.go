@@ -363,7 +363,7 @@ func (r *restore) checkKeys(ctx context.Context) error {
 		}
 	}
 
-	r.Notes = append(r.Notes, fmt.Sprintf("Topic %s is empty, and the lake has no copy of the keys of personal data. Partitions with "+
+	r.Notes = append(r.Notes, fmt.Sprintf("Topic %s is empty, and the lake has no copy of the keys of personal data. Aggregates with "+
 		"encrypted events are unavailable until you restore the topic's records from a Kafka backup.", r.c.Keys.Topic))
 	return nil
 }
