@@ -9,13 +9,18 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/api/query"
+	"sluice.io/sluice/internal/ownwrites"
 )
 
-// maxWait limits how long a query waits for events.
-const maxWait = 10 * time.Second
+// maxLookup limits how long a query waits for a store to find the events at its positions.
+const maxLookup = 10 * time.Second
 
-// ownWrites delays queries that name positions of events until the read models have these events, so that clients see
-// their own writes.
+// tableWaiter is an events.Store that can wait for each of its tables separately.
+type tableWaiter interface {
+	Waits(ctx context.Context, at events.Place) ([]ownwrites.Wait, error)
+}
+
+// ownWrites makes queries that name positions of events wait until their tables have these events, so that clients see their own writes.
 func (s *Server) ownWrites(store events.Store) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -28,27 +33,39 @@ func (s *Server) ownWrites(store events.Store) func(http.Handler) http.Handler {
 				writeError(w, asREST(r.Context(), err))
 				return
 			}
-			if err := await(r.Context(), store, text); err != nil {
+
+			waits, err := waitsFor(r.Context(), store, text)
+			if err != nil {
 				events.WriteError(w, events.Status(err), err.Error())
 				return
 			}
-			next.ServeHTTP(w, r)
+			next.ServeHTTP(w, r.WithContext(ownwrites.With(r.Context(), waits)))
 		})
 	}
 }
 
-func await(ctx context.Context, store events.Store, text string) error {
+// waitsFor returns the waits for a list of positions. If the store is no tableWaiter, it waits at once instead.
+func waitsFor(ctx context.Context, store events.Store, text string) (all []ownwrites.Wait, err error) {
 	places, err := events.ParsePositions(text)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	ctx, cancel := context.WithTimeout(ctx, maxLookup)
 	defer cancel()
 
 	for _, at := range places {
-		if err := store.Await(ctx, at); err != nil {
-			return err
+		var waits []ownwrites.Wait
+		if tables, ok := store.(tableWaiter); ok {
+			waits, err = tables.Waits(ctx, at)
+		} else {
+			err = store.Await(ctx, at)
 		}
+
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, waits...)
 	}
-	return nil
+
+	return all, nil
 }

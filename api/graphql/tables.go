@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/api/internal/consistency"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/ownwrites"
 )
 
 // tables opens the tables of a request with some fields of the root. The versions of the tables that these fields read are chosen together,
@@ -62,7 +63,8 @@ func (h *Handler) newestTables(r *http.Request, roots []string) (map[string]*tab
 
 	all := roots == nil || slices.Contains(roots, "__schema") || slices.Contains(roots, "__type")
 	out := map[string]*table{}
-	for name, path := range names(paths) {
+	waiter := ownwrites.From(r.Context())
+	for name, path := range names(waiter.Complete(paths)) {
 		if !all && !reads(roots, name) {
 			continue
 		}
@@ -71,6 +73,13 @@ func (h *Handler) newestTables(r *http.Request, roots []string) (map[string]*tab
 				return nil, &refusal{http.StatusForbidden, err}
 			}
 			continue
+		}
+
+		if reads(roots, name) {
+			waiter.Reads(strings.Join(path, "/"))
+		}
+		if _, err := waiter.Await(r.Context()); err != nil {
+			return nil, &refusal{http.StatusServiceUnavailable, err}
 		}
 
 		snap, err := h.newest(r.Context(), path)

@@ -121,6 +121,10 @@ func (h *REST) serve(w *answer, r *http.Request) error {
 		return h.describe(w, r)
 	}
 
+	if err := h.awaitWrites(r, func() error { _, _, err := h.bind(r, name, profileOf(r)); return err }); err != nil {
+		return err
+	}
+
 	if wantsEvents(r) {
 		asked := r.URL.RequestURI() + "\x00" + r.Header.Get("Range") + "\x00" + r.Header.Get("Accept-Profile")
 		return h.live(w, r, asked, func() (*sql.Query, schema.Schema, error) {
@@ -297,7 +301,7 @@ func (h *REST) shortName(r *http.Request, profile, table string) (string, error)
 	if h.Tables == nil {
 		return "", nil
 	}
-	paths, err := h.Tables(r.Context())
+	paths, err := h.nameable(r.Context())
 	if err != nil {
 		return "", err
 	}

@@ -25,6 +25,7 @@ import (
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/format"
 	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/ownwrites"
 )
 
 // Options configure a Handler.
@@ -170,6 +171,12 @@ func (h *Handler) serve(w *answer, r *http.Request) error {
 	}
 
 	w.Header().Set(DialectHeader, string(q.Dialect))
+	if show, err := syntax.ReadShow(q.SQL); show == nil && err == nil {
+		if err := h.awaitWrites(r, func() error { _, err := h.prepare(r, q, params); return err }); err != nil {
+			return err
+		}
+	}
+
 	if wantsEvents(r) {
 		return h.live(w, r, fmt.Sprintf("%s\x00%q\x00%s", q.SQL, q.Params, q.Dialect), func() (*sql.Query, schema.Schema, error) {
 			query, err := h.prepare(r, q, params)
@@ -277,6 +284,7 @@ func (g guarded) Table(ctx context.Context, name []string) (*delta.Table, error)
 	if err := g.h.May(g.r, sql.Path(name)); err != nil {
 		return nil, &refusal{http.StatusForbidden, err}
 	}
+	ownwrites.From(g.r.Context()).Reads(sql.Path(name))
 	return g.h.Catalog.Table(ctx, name)
 }
 
@@ -285,7 +293,11 @@ func (g guarded) readable(path string) bool { return g.h.May(g.r, path) == nil }
 // Names returns the tables that the sender of a request may read, by their whole and their short names.
 func (h *Handler) Names(r *http.Request) sql.Names {
 	catalog := guarded{h, r}
-	return sql.Names{Catalog: catalog, Tables: h.Tables, Readable: catalog.readable}
+	names := sql.Names{Catalog: catalog, Readable: catalog.readable}
+	if h.Tables != nil {
+		names.Tables = h.nameable
+	}
+	return names
 }
 
 func read(r *http.Request) (question, error) {

@@ -47,6 +47,12 @@ func (s *EventStore) Sink(own map[string]string, task string, d Defaults) (*Sink
 		props["silver.path"], props["silver.scd.type"] = histories, "2"
 	}
 
+	for _, def := range commitDefs(d) {
+		if value, ok := own[def.Name]; ok {
+			props[def.Name] = value
+		}
+	}
+
 	sink, err := Parse(props, d)
 	if err != nil {
 		return nil, err

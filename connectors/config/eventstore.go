@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors/events"
@@ -49,7 +50,7 @@ func eventStorePlugin(version string) Plugin {
 		Definitions: eventStoreDefs(Defaults{}),
 		TaskClass:   "io.sluice.EventStoreTask",
 		own:         eventStoreDefs,
-		rules:       (*evaluation).personal,
+		rules:       (*evaluation).eventStoreRules,
 		since:       storeVersion,
 	}
 }
@@ -114,7 +115,25 @@ func eventStoreDefs(d Defaults) defs {
 			"tasks are running.", masterKeys)
 
 	out.needs(anyValue(personalVersion))
-	return append(out, versionDefs()...)
+	return slices.Concat(out, commitDefs(d), versionDefs())
+}
+
+// commitPrefix begins the properties of a sink that an event store passes on to its tables.
+const commitPrefix = "commit."
+
+func commitDefs(d Defaults) (out defs) {
+	for _, def := range lakehouseDefs(d) {
+		if strings.HasPrefix(def.Name, commitPrefix) {
+			def.since = []since{anyValue(nextVersion)}
+			out = append(out, def)
+		}
+	}
+	return out
+}
+
+func (e *evaluation) eventStoreRules() {
+	e.personal()
+	e.warnOfIgnoredCostMode()
 }
 
 // modelVersion is the since of events.model.

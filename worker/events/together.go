@@ -110,11 +110,13 @@ func ofPart(i int, q *ask.Request, err error) error {
 	if !errors.As(err, &no) {
 		return err
 	}
+
 	what := q.Command
 	if what == "" {
 		what = "events"
 	}
-	return &ask.Fault{Reason: no.Reason, Lasting: no.Lasting, Text: fmt.Sprintf("number %d, %s of %s %s: %s", i+1, what, q.Type, q.ID, no.Text)}
+	text := fmt.Sprintf("number %d, %s of %s %s: %s", i+1, what, q.Type, q.ID, no.Text)
+	return &ask.Fault{Reason: no.Reason, Lasting: no.Lasting, Text: text}
 }
 
 // answerParts builds the answer to a request that consists of several.

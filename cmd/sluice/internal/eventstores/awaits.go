@@ -3,6 +3,7 @@ package eventstores
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	apievents "sluice.io/sluice/api/events"
@@ -13,48 +14,105 @@ import (
 	"sluice.io/sluice/connectors/events/ask"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/ownwrites"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/progress"
 )
 
-// Await implements apievents.Store: it waits until the read models of an event's aggregate type have it.
+// Await implements apievents.Store: it waits until all tables of the store have an event.
 func (s *Stores) Await(ctx context.Context, at apievents.Place) error {
-	cfg, err := s.find(ctx, at.Store)
+	waits, err := s.Waits(ctx, at)
 	if err != nil {
 		return err
 	}
-	if cfg.Model == nil || cfg.LakeURL != s.o.LakeURL { // no table that this node answers for
-		return nil
+	return ownwrites.All(ctx, waits)
+}
+
+// Waits returns a wait for each table that may be changed by the request whose last event is at a position.
+func (s *Stores) Waits(ctx context.Context, at apievents.Place) (waits []ownwrites.Wait, err error) {
+	cfg, err := s.find(ctx, at.Store)
+	if err != nil {
+		return nil, err
+	}
+	if cfg.LakeURL != s.o.LakeURL { // no table that this node answers for
+		return nil, nil
 	}
 
-	e, err := s.eventAt(ctx, cfg, at)
-	if err != nil || e == nil {
-		return err
+	written, err := s.writtenWith(ctx, cfg, at)
+	if len(written) == 0 {
+		return nil, err
 	}
 
 	c, err := s.o.Cluster.Connector(cfg.Name)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	sink, err := cfg.Sink(c.Config, "", s.o.Defaults)
 	if err != nil {
-		return err
+		return nil, err
+	}
+
+	add := func(path string, has func(context.Context) (bool, error)) {
+		await := func(ctx context.Context) error { return awaitTable(ctx, path, at, longestWait(c, sink), has) }
+		waits = append(waits, ownwrites.Wait{Path: path, Await: await})
 	}
 
 	source := config.ResolvePath(sink.BronzePath, cfg.Topic, nil, cfg.Name)
-	for _, template := range cfg.ReadModels() {
-		path := config.ResolvePath(template, cfg.Topic, &connectors.Source{Table: e.AggregateType}, cfg.Name)
-		if err := s.awaitTable(ctx, cfg, at, source, path, template); err != nil {
-			return err
+	for _, path := range []string{source, cfg.Path} {
+		add(path, func(ctx context.Context) (bool, error) { return s.appended(ctx, cfg, at, path) })
+	}
+
+	for name, sign := range signsOf(cfg.Model, written) {
+		for _, template := range cfg.ReadModels() {
+			pathOf := func(name string) string {
+				return config.ResolvePath(template, cfg.Topic, &connectors.Source{Table: name}, cfg.Name)
+			}
+			place := apievents.Place{Partition: at.Partition, Offset: sign.offset}
+			checked := int64(-1)
+			add(pathOf(name), func(ctx context.Context) (bool, error) {
+				return s.merged(ctx, cfg, place, source, pathOf(sign.table), template, &checked)
+			})
 		}
 	}
 
-	return nil
+	return waits, nil
 }
 
-// eventAt returns the event at a position, or nil if there is none.
-func (s *Stores) eventAt(ctx context.Context, cfg *config.EventStore, at apievents.Place) (e *events.Event, err error) {
+// sign is the merge of an event into a table, which shows that a read model is up to date.
+type sign struct {
+	table  string
+	offset int64
+}
+
+// signsOf returns the sign for each read model that some events may change. A table only commits if its rows change. So a view in which
+// the last event sets no row has the table of that event's aggregate as its sign, which is merged after all views.
+func signsOf(model *events.Model, written []apievents.Placed) map[string]sign {
+	signs := map[string]sign{}
+	for _, e := range written {
+		signs[e.AggregateType] = sign{e.AggregateType, e.Offset}
+	}
+
+	last := written[len(written)-1]
+	for _, view := range model.Views() {
+		signs[view] = signs[last.AggregateType]
+	}
+
+	if effect, err := model.Effect(last.Event); err == nil {
+		for _, change := range effect.Views {
+			if !change.Delete {
+				signs[change.View] = sign{change.View, last.Offset}
+			}
+		}
+	}
+
+	return signs
+}
+
+// writtenWith returns the event at a position, after the events that were written in the same batch, and so have the same timestamp.
+// One request may have changed aggregates of several types. The result is empty if there is no event at the position.
+func (s *Stores) writtenWith(ctx context.Context, cfg *config.EventStore, at apievents.Place) (written []apievents.Placed, err error) {
 	cl, err := s.o.Kafka(ctx, cfg.Kafka)
 	if err != nil {
 		return nil, err
@@ -68,42 +126,106 @@ func (s *Stores) eventAt(ctx context.Context, cfg *config.EventStore, at apieven
 		return nil, ask.Faultf(ask.Invalid, "event store %s has no event at %s", cfg.Name, apievents.Position(at.Store, at.Partition, at.Offset))
 	}
 
-	err = cl.Scan(ctx, cfg.Topic, at.Partition, max(at.Offset, 0), at.Offset+1, func(records []connectors.Record) error {
+	var timestamp int64
+	collect := func(records []connectors.Record) error {
 		for i := range records {
-			if r := &records[i]; r.Offset == at.Offset && r.Key != nil && kafka.Valid(r) {
-				e, err = events.Decode(r.Value)
+			r := &records[i]
+			isEvent := r.Key != nil && kafka.Valid(r)
+			if !isEvent || r.TimestampMs != timestamp {
+				written, timestamp = nil, r.TimestampMs
 			}
+			if !isEvent {
+				continue
+			}
+
+			e, err := events.Decode(r.Value)
+			if err != nil {
+				return err
+			}
+			written = append(written, apievents.Placed{Partition: r.Partition, Offset: r.Offset, Event: e})
 		}
-		return err
-	})
-	return e, err
+
+		return nil
+	}
+
+	for _, count := range []int64{16, 512, 8192} { // A batch has less than a MiB, and so fewer events than the last number.
+		written = nil
+		if err := cl.Scan(ctx, cfg.Topic, at.Partition, max(at.Offset+1-count, ends[at.Partition].Start), at.Offset+1, collect); err != nil {
+			return nil, err
+		}
+		if int64(len(written)) < count {
+			break
+		}
+	}
+
+	return written, nil
 }
 
-// awaitTable waits until a read model has the event at a position, which reaches it through the bronze table source. template is
-// the path of the task that merges it.
-func (s *Stores) awaitTable(ctx context.Context, cfg *config.EventStore, at apievents.Place, source, path, template string) error {
-	checked := int64(-1)
-	for pause := 10 * time.Millisecond; ; pause = delay.Double(pause, 200*time.Millisecond) {
-		there, err := s.merged(ctx, cfg, at, source, path, template, &checked)
+// longestWait returns the time after which a table that lacks an event is not just waiting for its next commit.
+func longestWait(c ownership.Connector, sink *config.Sink) time.Duration {
+	const (
+		// paused is the time for commits that had begun.
+		paused = 10 * time.Second
+		// work is the time for the merges, and for the event table's own interval.
+		work = 30 * time.Second
+		// costLimited is more than a request may take. Only the tasks know the interval that results from a cost limit.
+		costLimited = time.Hour
+	)
+
+	isLocal := strings.HasPrefix(sink.LakeURL, "file:") || !strings.Contains(sink.LakeURL, "://")
+	switch {
+	case c.Target != ownership.TargetRunning:
+		return paused
+	case sink.CommitCostLimit > 0 && !isLocal:
+		return costLimited
+	}
+	return 2*sink.CommitInterval + work
+}
+
+// awaitTable waits until a table has the event at a position. It leaves the query a twentieth of the request's time.
+func awaitTable(ctx context.Context, path string, at apievents.Place, limit time.Duration, has func(context.Context) (bool, error)) error {
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/20*19)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+
+	for began := time.Now(); ; {
+		there, err := has(ctx)
 		if there || (err != nil && !errors.Is(err, delta.ErrNotTable) && ctx.Err() == nil) {
 			return err
 		}
-		if !delay.Sleep(ctx, pause) {
+
+		// Each poll is a request to the lake, so a long wait makes them less often.
+		if !delay.Sleep(ctx, min(50*time.Millisecond+time.Since(began)/10, 2*time.Second)) {
 			return ask.Faultf(ask.Unavailable, "%s does not have the event at %s yet: try again", path, apievents.Position(at.Store, at.Partition,
 				at.Offset))
 		}
 	}
 }
 
-// merged reports whether a read model has an event. checked is the version of the bronze table that was looked at last.
-func (s *Stores) merged(ctx context.Context, cfg *config.EventStore, at apievents.Place, source, path, template string,
-	checked *int64) (bool, error) {
-	t, err := s.tables.Table(ctx, []string{path})
+// appended reports whether the bronze table or the event table has an event.
+func (s *Stores) appended(ctx context.Context, cfg *config.EventStore, at apievents.Place, path string) (bool, error) {
+	now, err := s.newest(ctx, path)
 	if err != nil {
 		return false, err
 	}
+	return bronze.Offsets(now, cfg.Name, cfg.Topic)[at.Partition] > at.Offset, nil
+}
 
-	now, err := t.Snapshot(ctx)
+func (s *Stores) newest(ctx context.Context, path string) (*delta.Snapshot, error) {
+	t, err := s.tables.Table(ctx, []string{path})
+	if err != nil {
+		return nil, err
+	}
+	return t.Snapshot(ctx)
+}
+
+// merged reports whether a read model has an event, which reaches it through the bronze table source. template is the path of the task
+// that merges it. checked is the version of the bronze table that was looked at last.
+func (s *Stores) merged(ctx context.Context, cfg *config.EventStore, at apievents.Place, source, path, template string,
+	checked *int64) (bool, error) {
+	now, err := s.newest(ctx, path)
 	if err != nil {
 		return false, err
 	}
