@@ -55,6 +55,10 @@ func (a *app) backupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
+			for _, warning := range restorenote.MissingKeys(ctx, lake) {
+				fmt.Fprintln(a.Err, "warning:", warning)
+			}
 			return a.printBackup(result, destination.URL())
 		},
 	}
