@@ -2309,7 +2309,7 @@ components:
       name: Sluice-Position
       in: header
       description: >-
-        Event positions, separated by commas. The query waits up to 10 seconds for the read models to include these events.
+        Event positions, separated by commas. The query waits until the tables of the event store that it reads include these events.
       schema: {type: string}
     latest:
       name: latest

@@ -32,6 +32,7 @@ var noticeTests = map[string]string{
 	"erasure-incomplete":         "worker/internal/erase.TestFormerNamesOfAColumn",
 	"erasure-waits":              "cmd/sluice/node.TestEraseWaitsForGold",
 	"event-type-unknown":         "connectors/cdc/events.TestNoticesOfModels",
+	"event-value-missing":        "connectors/cdc/events.TestAGapHasANoticeUntilItsReadModelChanges",
 	"events-lost":                "cmd/sluice/node.TestStartOfTheLogIsDeleted",
 	"events-overwritten":         "worker/silver.TestAppendedEventsInTableWithKey",
 	"file-missing":               "cmd/sluice/node.TestIncidents",
