@@ -52,7 +52,7 @@ func isOwnColumn(s schema.Schema, name string) bool {
 	}
 
 	own := []string{"_cdc_operation", "_cdc_timestamp", "_cdc_sequence", "_cdc_end_sequence", "_cdc_carried", "_cdc_source", "_event_id",
-		"_rescued_data"}
+		"_rescued_data", "_cdc_key_hash"}
 	return slices.Contains(own, name) && s.Index("_cdc_sequence") >= 0
 }
 

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/silver/draft"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/internal/keyhash"
 	"sluice.io/sluice/worker/silver/table"
 )
 
@@ -175,6 +176,12 @@ func (m *Merger) checkKeys(snap *delta.Snapshot) error {
 		return &Misfit{"silver.shards", "has a key without the shard",
 			fmt.Errorf("%w: silver.shards lists %s, whose key (%s) does not include the shard: rebuild the table (sluice table rebuild)",
 				ErrConfig, m.Delta.URL(), strings.Join(m.Keys, ", "))}
+	}
+
+	if len(m.Config.SilverKeys) > 0 && keyhash.In(snap.Schema()) {
+		const fact = "identifies its rows by the keys of their records, which differ from its key columns"
+		return &Misfit{"silver.keys", fact,
+			fmt.Errorf("%w: %s %s: remove silver.keys, or rebuild the table (sluice table rebuild)", ErrConfig, m.Delta.URL(), fact)}
 	}
 
 	want := slices.Sorted(slices.Values(spelling.Spell(m.Keys, m.ConfiguredKeys())))

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/internal/keyhash"
 	"sluice.io/sluice/worker/silver/replay"
 )
 
@@ -131,6 +132,11 @@ func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, err
 		return nil, err
 	}
 
+	h, err = m.identityOf(ctx, key, h)
+	if err != nil {
+		return nil, err
+	}
+
 	c, err := m.chronicle(ctx, past, math.MaxInt64, h)
 	if err != nil {
 		return nil, fmt.Errorf("read the events of %s: %w", m.options.Path, err)
@@ -138,7 +144,7 @@ func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, err
 
 	s := &Story{Table: m.options.Path, Version: m.Snap.Version, Key: jsonRow(m.Keys, key), Events: []StoryEvent{}, At: q.At}
 	t := &explainer{m: m, c: c, h: h, past: past, silverOnly: q.SilverOnly, merged: past.Merged(ctx, m.progress.Bronze())}
-	there, event, err := m.stored(ctx, key)
+	there, event, err := m.stored(ctx, key, h)
 	if err != nil {
 		return nil, err
 	}
@@ -162,6 +168,11 @@ func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, err
 		return nil, badQuestion("%s has no row with the key %s, and bronze has no event for it from where bronze.retention.ms lets it begin: %s",
 			m.options.Path, s.Key, s.Begins)
 	}
+	if there == nil && len(s.Events) == 0 && keyhash.In(m.Snap.Schema()) {
+		return nil, badQuestion("%s has no row with the key %s. Its key columns differ from the keys of its records, so to explain a deleted "+
+			"row, give the values of its record's key", m.options.Path, s.Key)
+	}
+
 	if there == nil && len(s.Events) == 0 {
 		return nil, badQuestion("%s has no row with the key %s, and bronze has no event for it: nothing with this key ever arrived, or it "+
 			"was erased. Is the key written as the table shows it (`sluice table cat`)?%s", m.options.Path, s.Key, t.lettersHint())
@@ -440,13 +451,12 @@ func (t *explainer) someEvent() string {
 	return "orders-0-17"
 }
 
-// stored returns the table's row for a key, or nil, and the event that produced it.
-func (m *Merger) stored(ctx context.Context, key []connectors.Value) (row []connectors.Value, event string, err error) {
-	var where rows.And
+// showing returns the condition for the rows that have some values in their key columns, or nil if the table lacks one of those.
+func (m *Merger) showing(key []connectors.Value) (where rows.And) {
 	for i, v := range key {
 		k := m.KeyCol(i)
 		if k < 0 {
-			return nil, "", nil
+			return nil
 		}
 		term := rows.Term{Column: m.Columns.Source[k].Name, Op: rows.Eq, Value: v}
 		if v.State != connectors.Present {
@@ -455,6 +465,56 @@ func (m *Merger) stored(ctx context.Context, key []connectors.Value) (row []conn
 		where = append(where, term)
 	}
 
+	return where
+}
+
+// identityOf returns the hash that identifies the newest row that shows a key. h is the hash of that key, and the result if there is none.
+func (m *Merger) identityOf(ctx context.Context, key []connectors.Value, h fold.Hash) (fold.Hash, error) {
+	if !keyhash.In(m.Snap.Schema()) {
+		return h, nil
+	}
+
+	var newest, value string
+	for b, err := range rows.Scan(ctx, m.Snap, rows.Options{Columns: []string{evolve.ColSequence, evolve.ColKeyHash}, Where: m.showing(key)}) {
+		if err != nil {
+			return h, err
+		}
+
+		for i := range int(b.Record.NumRows()) {
+			if sequence := columnar.ValueAt(b.Record.Column(0), schema.Of(schema.Binary), i).Str; sequence > newest {
+				newest = sequence
+				value = columnar.ValueAt(b.Record.Column(1), schema.Of(schema.Binary), i).Str
+			}
+		}
+	}
+
+	return keyhash.Identity(h, value)
+}
+
+// stored returns the table's row for a key with the identity h, or nil, and the event that produced it.
+func (m *Merger) stored(ctx context.Context, key []connectors.Value, h fold.Hash) (row []connectors.Value, event string, err error) {
+	where := m.showing(key)
+	if where == nil {
+		return nil, "", nil
+	}
+
+	if keyhash.In(m.Snap.Schema()) {
+		hasHash := rows.Term{Column: evolve.ColKeyHash, Op: rows.Eq, Value: connectors.Bytes(string(keyhash.Append(nil, h)))}
+		row, event, err = m.currentRow(ctx, rows.And{hasHash})
+		if err != nil {
+			return nil, "", err
+		}
+		if row != nil {
+			return row, event, nil
+		}
+		where = append(where, rows.Term{Column: evolve.ColKeyHash, Op: rows.IsNull})
+	}
+
+	return m.currentRow(ctx, where)
+}
+
+// currentRow returns a current row that meets a condition, or nil, and the event that produced it.
+func (m *Merger) currentRow(ctx context.Context, where rows.And) (row []connectors.Value, event string, err error) {
 	sch := m.Snap.Schema()
 	if sch.Index(evolve.ColEnd) >= 0 && sch.Index(evolve.ColEndSequence) >= 0 {
 		where = append(where, rows.Term{Column: evolve.ColEndSequence, Op: rows.IsNull})

@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/internal/keyhash"
 	"sluice.io/sluice/worker/silver/known"
 )
 
@@ -36,8 +37,12 @@ func (m *Merger) Find(key []connectors.Value) (rows.Place, error) {
 	if m.Suspended() {
 		return rows.Place{Version: m.Snap.Version}, ErrSuspended
 	}
+
 	p := rows.Place{Version: m.Index.Version}
 	if !m.ready || m.Broken != nil || m.Snap == nil || m.History() || len(key) == 0 || len(key) != len(m.Keys) {
+		return p, ErrNoPlace
+	}
+	if keyhash.In(m.Snap.Schema()) { // The index has the keys of the records, and not the values that a query asks for.
 		return p, ErrNoPlace
 	}
 

@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"iter"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -36,6 +37,7 @@ import (
 //	lateness      an event that comes late inside its partition changes nothing in the end
 //	memory        an index that is in runs, partly or entirely, produces the same rows, even if they are lost or damaged, or the
 //	              table is closed after each merge
+//	index         an index that is rebuilt from the table equals the live one (D8); TestShownKeyLaws: even if rows differ from their keys
 //	layout        a table that is partitioned, by whatever column, has the same rows
 //	columns       TestColumnLaws: names, features and types of columns, and who changes them, change nothing
 //	no key        TestKeylessLaws, TestKeylessOrderLaws, TestKeylessSourcesLaws: equal rows, rows that change, and truncates,
@@ -106,6 +108,7 @@ func (r *simRun) openKept(kept *silver.Kept) *silver.Merger {
 // move goes on with the index of one of some nodes, which it may have kept or warmed up, and compares it with the table.
 func (r *simRun) move(m *silver.Merger, nodes []*silver.Kept) *silver.Merger {
 	ctx := context.Background()
+	r.checkIndex(m)
 	m.Abandon()
 	if rapid.IntRange(0, 3).Draw(r.t, "damage") == 0 {
 		damageIndex(r.t, r.b, rand.New(rand.NewPCG(rapid.Uint64().Draw(r.t, "damage seed"), 0)))
@@ -127,6 +130,13 @@ func (r *simRun) move(m *silver.Merger, nodes []*silver.Kept) *silver.Merger {
 		r.t.Fatalf("%v", err)
 	}
 	return m
+}
+
+// checkIndex derives the entry of each stored row, as a rebuild of the index does, and compares it with the live index.
+func (r *simRun) checkIndex(m *silver.Merger) {
+	if err := m.Scrub(context.Background(), math.MaxInt); err != nil {
+		r.t.Fatalf("a rebuilt index would differ from the live one: %v", err)
+	}
 }
 
 // indexMemory returns the limit of the index for the next Merger.
@@ -196,6 +206,9 @@ func (r *simRun) merge(feed string, in []connectors.Change) {
 		}
 
 		at += k
+		if at == len(batches) {
+			r.checkIndex(m)
+		}
 		if suspends {
 			r.suspend(m)
 		}

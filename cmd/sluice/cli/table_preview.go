@@ -27,7 +27,7 @@ import (
 
 // bookkeeping are the columns that say where a row has come from. A preview does not compare them.
 var bookkeeping = []string{evolve.ColOperation, evolve.ColTimestamp, evolve.ColEventID, evolve.ColSequence, evolve.ColEndSequence,
-	evolve.ColCarried, evolve.ColLoadedAt}
+	evolve.ColCarried, evolve.ColLoadedAt, evolve.ColKeyHash}
 
 // previewRows is the number of rows that a preview shows of each side, and cleanUpTimeout limits the deletion of its table.
 const previewRows, cleanUpTimeout = 5, 5 * time.Minute

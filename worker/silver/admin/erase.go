@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/internal/keyhash"
 	"sluice.io/sluice/worker/silver/table"
 )
 
@@ -26,6 +27,8 @@ import (
 type Origin struct {
 	// Key is zero in a table without key.
 	Key fold.Hash
+	// Shown is the hash of a row's key columns. It differs from Key if they differ from the key of its record.
+	Shown fold.Hash
 	// Event is its _event_id. It is empty for a row of another writer.
 	Event string
 	// Us is the time of the change in the source, in µs.
@@ -74,6 +77,11 @@ func eachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, c *s
 	}
 
 	keyEnd, selected := len(columns), newColumnEdit(s.Schema(), c)
+	hasKeyHash := keyhash.In(s.Schema())
+	if hasKeyHash {
+		columns = append(columns, evolve.ColKeyHash)
+	}
+
 	nested := selected.ofMembers()
 	for _, field := range slices.Concat(selected.fields, nested.fields) {
 		if len(c.Names) > 0 && !slices.Contains(columns, field.Name) {
@@ -109,7 +117,15 @@ func eachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, c *s
 			}
 
 			if len(key) > 0 {
-				x.Key = fold.Sum(key)
+				x.Shown = fold.Sum(key)
+				x.Key = x.Shown
+			}
+
+			if hasKeyHash {
+				x.Key, err = keyhash.Identity(x.Shown, columnar.ValueAt(b.Record.Column(keyEnd), read.Fields[keyEnd].Type, i).Str)
+				if err != nil {
+					return err
+				}
 			}
 
 			hashesBy := func(edit columnEdit) (hashes []string) {

@@ -36,6 +36,8 @@ const (
 	ColEndSequence = "_cdc_end_sequence"
 	// ColLoadedAt is the time of the merge that wrote a row, under silver.load.time.
 	ColLoadedAt = "_cdc_loaded_at"
+	// ColKeyHash identifies a row whose key columns differ from the key of its record. It is added with the first such row.
+	ColKeyHash = "_cdc_key_hash"
 )
 
 // reserved lists the names that source columns cannot have: silver's own and those of Delta's change data feed.
@@ -47,6 +49,7 @@ var reserved = map[string]bool{
 	ColRescued:          true,
 	ColCarried:          true,
 	ColSource:           true,
+	ColKeyHash:          true,
 	ColDeleted:          true,
 	"__start_at":        true,
 	"__end_at":          true,
@@ -64,6 +67,9 @@ func Reserved(name string) bool { return reserved[strings.ToLower(name)] }
 func IsOwn(f schema.Field) bool {
 	if strings.EqualFold(f.Name, ColLoadedAt) {
 		return f.Metadata[lakenames.ColumnLoadTime] != nil
+	}
+	if strings.EqualFold(f.Name, ColKeyHash) { // Release 0.10 left this name to the source.
+		return f.Type.Kind == schema.Binary
 	}
 	return Reserved(f.Name)
 }

@@ -12,8 +12,11 @@ func (g *Gatherer) Expected(c *connectors.Change) (img *fold.Image, supplied []i
 	c = g.typed(g.keyed(g.mapped(c)))
 	plan, refused := g.Table.Columns.Observe(c.After, false)
 	if refused == "" && len(g.Table.Config.SilverKeys) == 0 {
-		refused = g.misfitKey(c.Key)
+		key := c.Key
+		c = g.compareShownKey(c)
+		refused = g.misfitKey(key)
 	}
+
 	if refused != "" {
 		return nil, nil, refused
 	}

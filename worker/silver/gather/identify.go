@@ -26,14 +26,14 @@ func NewIdentifier(w *Gatherer) *Identifier {
 }
 
 // OfKey returns the hash of a record's key, or the zero Hash if that does not have the table's key.
-func (x *Identifier) OfKey(key connectors.Row) fold.Hash {
-	key, _ = x.w.Table.Columns.Typed(key)
-	return x.hash(key)
+func (id *Identifier) OfKey(key connectors.Row) fold.Hash {
+	key, _ = id.w.Table.Columns.Typed(key)
+	return id.hash(key)
 }
 
 // Of returns the key of the row that a change is about, and its former key if the change moves it. Either may be zero.
-func (x *Identifier) Of(c *connectors.Change) (key, former fold.Hash) {
-	w := x.w
+func (id *Identifier) Of(c *connectors.Change) (key, former fold.Hash) {
+	w := id.w
 	c = w.typed(w.keyed(w.mapped(c)))
 	named := len(w.Table.Config.SilverKeys) > 0
 	rows := [...]connectors.Row{c.Key, c.After, c.Before}
@@ -42,7 +42,7 @@ func (x *Identifier) Of(c *connectors.Change) (key, former fold.Hash) {
 	}
 
 	for _, row := range rows {
-		key = x.hash(row)
+		key = id.hash(row)
 		if !key.IsZero() {
 			break
 		}
@@ -52,9 +52,9 @@ func (x *Identifier) Of(c *connectors.Change) (key, former fold.Hash) {
 		return key, former
 	}
 
-	former = x.hash(c.OldKey())
+	former = id.hash(c.OldKey())
 	if former.IsZero() && named && beforeIsReliable(c, w.Table.Keys) {
-		former = x.hash(c.Before)
+		former = id.hash(c.Before)
 	}
 	if former == key {
 		return key, fold.Hash{}
@@ -62,14 +62,20 @@ func (x *Identifier) Of(c *connectors.Change) (key, former fold.Hash) {
 	return key, former
 }
 
+// Shown returns the hash of the key columns in the row of a change, or the zero Hash if that lacks one. It may differ from the row's key.
+func (id *Identifier) Shown(c *connectors.Change) fold.Hash {
+	g := id.w
+	return id.hash(newestImage(g.typed(g.keyed(g.mapped(c)))))
+}
+
 // hash returns the hash of the key columns of a row, whatever other columns it has.
-func (x *Identifier) hash(row connectors.Row) fold.Hash {
+func (id *Identifier) hash(row connectors.Row) fold.Hash {
 	if row.IsZero() {
 		return fold.Hash{}
 	}
 
-	if !slices.Equal(row.Shape.Names, x.w.Table.Keys) {
-		p := x.project(row.Shape)
+	if !slices.Equal(row.Shape.Names, id.w.Table.Keys) {
+		p := id.project(row.Shape)
 		if p.at == nil {
 			return fold.Hash{}
 		}
@@ -80,21 +86,21 @@ func (x *Identifier) hash(row connectors.Row) fold.Hash {
 		row = connectors.Row{Shape: p.to, Values: values}
 	}
 
-	h, _ := x.w.KeyHash(row)
+	h, _ := id.w.KeyHash(row)
 	return h
 }
 
 // maxShapes limits the projections that are remembered.
 const maxShapes = 4096
 
-func (x *Identifier) project(from *connectors.Shape) projection {
-	p, ok := x.shapes[from]
+func (id *Identifier) project(from *connectors.Shape) projection {
+	p, ok := id.shapes[from]
 	if ok {
 		return p
 	}
 
-	p.to = &connectors.Shape{Names: x.w.Table.Keys}
-	for _, name := range x.w.Table.Keys {
+	p.to = &connectors.Shape{Names: id.w.Table.Keys}
+	for _, name := range id.w.Table.Keys {
 		i := spelling.Index(from.Names, name)
 		if i < 0 {
 			p = projection{}
@@ -110,9 +116,9 @@ func (x *Identifier) project(from *connectors.Shape) projection {
 		}
 	}
 
-	if len(x.shapes) >= maxShapes {
-		clear(x.shapes)
+	if len(id.shapes) >= maxShapes {
+		clear(id.shapes)
 	}
-	x.shapes[from] = p
+	id.shapes[from] = p
 	return p
 }

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/internal/keyhash"
 	"sluice.io/sluice/worker/silver/internal/nestedjson"
 )
 
@@ -66,7 +67,7 @@ type KeyReader struct {
 }
 
 // ownPlaces holds the indexes in KeyReader.Columns of silver's own columns, or -1 for absent ones.
-type ownPlaces struct{ seq, carried, end, event, source, time, rescued, deleted int }
+type ownPlaces struct{ seq, carried, end, event, source, time, rescued, deleted, keyHash int }
 
 // keyRecord is the current record of a KeyReader. seqs is the sequence column, set only if it has no NULLs.
 type keyRecord struct {
@@ -96,7 +97,7 @@ func (c *keyColumn) at(i int) connectors.Value {
 
 // NewKeyReader returns a reader of records that have its Columns and no others.
 func NewKeyReader(sch schema.Schema, id Identity) *KeyReader {
-	r := &KeyReader{id: id, Schema: sch, own: ownPlaces{event: -1, source: -1, time: -1}}
+	r := &KeyReader{id: id, Schema: sch, own: ownPlaces{event: -1, source: -1, time: -1, keyHash: -1}}
 	src := evolve.New(sch, evolve.Policy{})
 
 	if id.Keyed() {
@@ -114,6 +115,10 @@ func NewKeyReader(sch schema.Schema, id Identity) *KeyReader {
 				r.grows = append(r.grows, c.JSON != nil)
 			}
 		}
+	}
+
+	if keyhash.In(sch) {
+		r.own.keyHash = r.add(evolve.ColKeyHash)
 	}
 
 	r.own.seq = r.add(evolve.ColSequence)
@@ -244,6 +249,13 @@ func (r *KeyReader) Key(b columnar.Batch, i int) (*Key, error) {
 		k.End, err = fold.Parse(r.value(r.own.end, i).Str)
 		if err != nil {
 			return k, fmt.Errorf("row %d: %s: %w", k.Row, evolve.ColEndSequence, err)
+		}
+	}
+
+	if r.has(r.own.keyHash, i) {
+		k.Hash, err = keyhash.Identity(k.Hash, r.value(r.own.keyHash, i).Str)
+		if err != nil {
+			return k, fmt.Errorf("row %d: %w", k.Row, err)
 		}
 	}
 

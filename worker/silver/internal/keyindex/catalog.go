@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/internal/keyhash"
 	"sluice.io/sluice/worker/silver/internal/runs"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -154,6 +155,10 @@ func (k *Index) define() runs.Definition {
 	hashed := func(c *evolve.Column) {
 		physical := delta.PhysicalName(&sch.Fields[sch.Index(c.Name)])
 		d.Columns = append(d.Columns, fmt.Sprintf("%q %q %s", c.Source, physical, hashedAs(c.Type)))
+	}
+
+	if keyhash.In(sch) { // Release 0.10 ignores the column, so neither release may use the runs of the other.
+		d.Keys = append(slices.Clip(d.Keys), evolve.ColKeyHash)
 	}
 
 	if id.Keyed() {

@@ -21,6 +21,8 @@ const (
 	SnapshotLandmarks JSON = "snapshot-landmarks1"
 	// RefusedKeys has the keys for which events have become dead letters, as entries of silver.keys.former.
 	RefusedKeys List = "refused-keys"
+	// OwnValues says that a row has had another value than its record's key in a key column, which is its subject.
+	OwnValues Flag = "own-values"
 )
 
 // These kinds keep hidden columns hidden.
