@@ -21,6 +21,8 @@ type erasedKeys struct {
 	Keys    []fold.Hash `json:"keys"`
 	// Former has the keys that the rows had earlier. Earlier releases did not store them.
 	Former []formerKey `json:"former,omitempty"`
+	// Aliases has the keys that were given, if the rows showed other keys than their records had.
+	Aliases []alias `json:"aliases,omitempty"`
 }
 
 // formerKey is a key that an erased row has left at a time.
@@ -31,7 +33,7 @@ type formerKey struct {
 
 // saveKeys stores the keys that the search has found.
 func (sr *search) saveKeys(ctx context.Context) error {
-	stored := erasedKeys{Version: formatVersion}
+	stored := erasedKeys{Version: formatVersion, Aliases: sr.aliases}
 	for h, seen := range sr.keys {
 		if seen {
 			stored.Keys = append(stored.Keys, h)

@@ -82,7 +82,7 @@ func (sr *search) mentionsKey(r *connectors.Record) bool {
 
 	return slices.ContainsFunc(guesses, func(key map[string]string) bool {
 		h, err := sr.table.Parse(key)
-		return err == nil && has(sr.keys, h)
+		return err == nil && (has(sr.keys, h) || sr.given[h])
 	})
 }
 

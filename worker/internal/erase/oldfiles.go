@@ -68,7 +68,9 @@ func (sr *search) inOldSilver(ctx context.Context, t *delta.Table) error {
 	}
 
 	found := false
-	err = admin.EachOrigin(ctx, s, files, func(_ *delta.Add, _ int64, o admin.Origin) { found = found || has(sr.keys, o.Key) })
+	err = admin.EachOrigin(ctx, s, files, func(_ *delta.Add, _ int64, o admin.Origin) {
+		found = found || has(sr.keys, o.Key) || sr.given[o.Shown]
+	})
 	if found {
 		return errMayHaveKeys
 	}

@@ -104,6 +104,7 @@ type order struct {
 	// Receipt is the first one.
 	Receipt Receipt `json:"receipt"`
 	// Keys are those of the rows to erase from Receipt.Table, as they were given. Without any, the Receipt says what to erase.
+	// Once Found is set, they are the keys that identify these rows (shownkeys.go).
 	Keys []fold.Hash `json:"keys,omitempty"`
 	// Values are the hashes of the values of Receipt.Where, as they were given.
 	Values []string `json:"values,omitempty"`

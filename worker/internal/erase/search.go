@@ -50,12 +50,18 @@ type search struct {
 	// sources are the source tables of own, if it shares its topics with other tables and the configuration no longer says how.
 	sources []string
 
+	given   map[fold.Hash]bool // the keys of the request
 	keys    map[fold.Hash]bool // true once a row or an event was seen
 	moved   map[fold.Hash]bool // those whose row went on under a key that is not among them
 	found   found
 	bans    map[string]*bronze.Bans // by topic
 	moves   *moves
 	history *keyHistory
+	// aliases link the given keys to keys, if those differ (shownkeys.go).
+	aliases []alias
+	// compared counts the rows that were compared with their records' keys, and sawOtherKey reports whether one has differed.
+	compared    int
+	sawOtherKey bool
 	// unproven are the other silver tables that have some of the keys, in rows that none of the found events has produced.
 	unproven []string
 	// suspects has the IDs of the damaged records that may have the rows (damaged.go).
@@ -84,18 +90,7 @@ const maxSearches = 3
 
 // search finds what belongs to the keys of the order, and keeps more of it from entering bronze.
 func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
-	x := &search{
-		job:      j,
-		sc:       sc,
-		keys:     map[fold.Hash]bool{},
-		bans:     map[string]*bronze.Bans{},
-		moves:    newMoves(),
-		searched: map[string]bool{},
-		history:  newKeyHistory(),
-		moved:    map[fold.Hash]bool{},
-		found:    found{Records: bronze.Records{}, Ends: map[string]map[int32]int64{}},
-	}
-
+	x := &search{job: j, sc: sc, given: setOf(j.order.Keys)}
 	x.own = sc.silver[slices.IndexFunc(sc.silver, func(t *delta.Table) bool { return t.Path() == j.receipt.Table })]
 	var err error
 	x.table, x.reading, err = j.openKeys(ctx, x.own.Cached())
@@ -106,16 +101,16 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 		return nil, err
 	}
 
-	for _, h := range j.order.Keys {
-		x.keys[h] = false
-	}
-
+	x.reset()
 	for round, banned := 1, 0; ; round++ {
 		if err := x.inBronze(ctx); err != nil {
 			return nil, err
 		}
 
 		if round == 1 {
+			if err := x.followAliases(ctx); err != nil {
+				return nil, err
+			}
 			if err := x.underEarlierKeys(ctx); err != nil {
 				return nil, err
 			}
@@ -161,21 +156,22 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 	}
 	x.inDirect()
 
-	for _, seen := range x.keys {
-		if !seen {
+	seen := x.foundKeys()
+	for h := range x.given {
+		if !seen[h] {
 			x.found.NotFound++
 		}
 	}
 
 	for i, h := range j.order.Keys {
-		if !x.keys[h] {
+		if !seen[h] {
 			x.found.NotFoundAt = append(x.found.NotFoundAt, i+1)
 		}
 	}
 
 	x.found.Moved = len(x.moved)
 	x.found.Former = slices.SortedFunc(maps.Keys(x.moves.former), fold.ByHash)
-	if x.found.NotFound == len(x.keys) {
+	if x.found.NotFound == len(x.given) {
 		err = x.noneFound(ctx)
 	} else {
 		err = x.saveKeys(ctx)
@@ -184,7 +180,26 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	j.order.Keys = slices.SortedFunc(maps.Keys(x.keys), fold.ByHash)
 	return &x.found, nil
+}
+
+// reset makes the search begin with the keys of the order, and forgets what it has found.
+func (sr *search) reset() {
+	sr.found = found{Records: bronze.Records{}, Ends: map[string]map[int32]int64{}}
+	sr.bans = map[string]*bronze.Bans{}
+	sr.searched = map[string]bool{}
+	sr.last = place{}
+
+	sr.moves = newMoves()
+	sr.moved = map[fold.Hash]bool{}
+	sr.history = newKeyHistory()
+
+	sr.keys = map[fold.Hash]bool{}
+	for _, h := range sr.order.Keys {
+		sr.keys[h] = false
+	}
 }
 
 func (sr *search) banned() (n int) {
@@ -360,6 +375,7 @@ func (sr *search) takeNamed(r *connectors.Record, changes []connectors.Change) e
 
 		h, former := sr.table.Of(c)
 		sr.noteKey(c, h)
+		sr.compareShown(c, h)
 		if sr.elsewhere(c) || !has(sr.keys, h) {
 			others = true
 			continue
@@ -589,7 +605,7 @@ func (sr *search) inSilver(ctx context.Context) error {
 		keyed := false
 		same := false // equal names do not tell: the table may be of another source table, or its keys transformed
 		err = admin.EachOrigin(ctx, theirs, nil, func(_ *delta.Add, _ int64, o admin.Origin) {
-			keyed = keyed || has(sr.keys, o.Key)
+			keyed = keyed || has(sr.keys, o.Key) || sr.given[o.Shown]
 			same = same || (has(sr.keys, o.Key) && sr.found.hasEvent(o.Event))
 		})
 		if err != nil {
