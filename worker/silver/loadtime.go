@@ -40,14 +40,10 @@ func (m *Merger) continueLoadTime(s *delta.Snapshot) {
 	}
 }
 
-// LacksIncrementalColumns reports whether a table with silver.load.time has yet to get a column that incremental queries use.
+// LacksIncrementalColumns reports whether a table has yet to get the column for its load times or its soft deletes.
 func LacksIncrementalColumns(s *delta.Snapshot, c *config.Sink) bool {
-	if !c.SilverLoadTime {
-		return false
-	}
-
 	lacksDeleted := c.SilverDeleteMode == "soft" && s.Schema().Index(evolve.ColDeleted) < 0
-	return lacksDeleted || s.Schema().Index(evolve.ColLoadedAt) < 0
+	return lacksDeleted || (c.SilverLoadTime && s.Schema().Index(evolve.ColLoadedAt) < 0)
 }
 
 // addIncrementalColumns adds those columns to an existing table, so that the queries work before its next change.

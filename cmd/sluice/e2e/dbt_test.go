@@ -76,7 +76,8 @@ func followDbtPage(t *testing.T, server *s3.Server) {
 	catchUp()
 
 	page := string(expect.Must(os.ReadFile("../../../docs/dbt.md")))
-	mustSluice(t, strings.Fields(regexp.MustCompile(`connector put .*`).FindString(page))...)
+	put := regexp.MustCompile(`connector put .*`).FindString(strings.ReplaceAll(page, "\\\n", ""))
+	mustSluice(t, strings.Fields(put)...)
 	awaitAnswer(`SELECT count(_cdc_loaded_at) FROM silver."`+dbtOrders+`"`, 0)
 	project := newDbtProject(t, page, n.lake, server)
 	project.run("dbt run && dbt source freshness")

@@ -1,8 +1,10 @@
 package stories
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -103,9 +105,12 @@ func (f *fixture) nextEvent(table string, changes []string) (key, value string) 
 }
 
 // send produces records with exactly these values.
-func (f *fixture) send(values []string) {
+func (f *fixture) send(args []string) {
+	options, values := cutOptions(args)
+	key := expect.Must(url.PathUnescape(options["key"]))
+
 	for _, value := range values {
-		f.broker.Put(broker.Rec("web", 0, "", value))
+		f.broker.Put(broker.Rec(cmp.Or(options["topic"], "web"), 0, key, value))
 	}
 	pass(arrivalTime)
 }

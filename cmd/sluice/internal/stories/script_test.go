@@ -115,14 +115,14 @@ func (s *story) steps(l layout, values []string) (steps []*step) {
 }
 
 var (
-	shellWord  = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|[^\s'"])+`)
-	shellQuote = regexp.MustCompile(`'([^']*)'|"([^"]*)"`)
+	shellWord  = regexp.MustCompile(`(?:'[^']*'|"[^"]*"|\\'|[^\s'"])+`)
+	shellQuote = regexp.MustCompile(`'([^']*)'|"([^"]*)"|\\(')`)
 )
 
 // splitWords splits a command as a shell would.
 func splitWords(command string) (words []string) {
 	for _, word := range shellWord.FindAllString(command, -1) {
-		words = append(words, shellQuote.ReplaceAllString(word, "$1$2"))
+		words = append(words, shellQuote.ReplaceAllString(word, "$1$2$3"))
 	}
 	return words
 }

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/continuation"
+	"sluice.io/sluice/worker/internal/sink/goldimpact"
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/sink/rebuild"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
@@ -105,6 +106,8 @@ func (s *connector) Check(ctx context.Context, n class.Node) []config.Problem {
 	if slices.ContainsFunc(problems, func(p config.Problem) bool { return !p.Note }) {
 		return problems
 	}
+
+	problems = append(problems, s.goldWarnings(ctx, n, goldimpact.Change{Before: old, Next: s.Sink, Topics: topics})...)
 
 	// The advice about shared tasks comes last, since it may use up the time.
 	return slices.Concat(problems, r.routerWarnings(topics), r.checkContinuations(ctx), r.sharedTaskWarnings(ctx))

@@ -25,7 +25,11 @@ func (s *connector) rebuilder() *rebuild.Sink {
 
 // Rebuild implements class.Rebuilder.
 func (s *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuildapi.Request) (rebuildapi.Answer, error) {
-	return s.rebuilder().Rebuild(ctx, n, table, r)
+	answer, err := s.rebuilder().Rebuild(ctx, n, table, r)
+	if err == nil && !r.Preview {
+		s.warnOfGold(ctx, n, &answer)
+	}
+	return answer, err
 }
 
 // CancelRebuild implements class.RebuildCanceller.
