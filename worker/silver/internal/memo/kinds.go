@@ -65,6 +65,8 @@ const (
 	HiddenPast JSON = "hidden1"
 	// MissingRows counts the rows that a table without bronze has lost and not fetched again. 1 is the version of that format.
 	MissingRows JSON = "missing-rows1"
+	// TextField says that a column or member, which is its subject, is meant as text although it gets JSON numbers.
+	TextField Flag = "text-field"
 	// Beginning describes the first event of a table that began without a snapshot.
 	Beginning JSON = "beginning"
 	// MergingSnapshot has the time of the snapshot that a table without a key is merging, or the position of the first that was added.
