@@ -118,8 +118,34 @@ func (f Fixes) add(p *part, raw, path, fix string) {
 				f.add(p.members[k], value, join(path, name), AnyValue)
 			}
 		}
+	case raw == `""` && fix == AnyValue && (p.kind == schema.Long || p.kind == schema.Double): // A declared type reads it as NULL.
+		f.put(path, p.kind.String())
 	default:
 		f.put(path, fix)
+	}
+}
+
+// EachText calls visit with the path and the JSON of each member whose type was inferred as text. It skips names that no notice may have.
+func (l *Layout) EachText(column, text string, visit func(path, raw string)) {
+	l.root.eachText(column, text, visit)
+}
+
+func (p *part) eachText(path, raw string, visit func(path, raw string)) {
+	switch {
+	case p.declared || raw == "null":
+	case p.kind == schema.String:
+		visit(path, raw)
+	case p.kind == schema.Array && p.elem.kind == schema.Struct && strings.HasPrefix(raw, "["):
+		for _, element := range jsontext.Members(raw) {
+			p.elem.eachText(path, element, visit)
+		}
+	case p.kind == schema.Struct && strings.HasPrefix(raw, "{"):
+		for quoted, value := range jsontext.Members(raw) {
+			name := jsontext.Unquote(quoted)
+			if k := p.find(name); k >= 0 && !unfitName.MatchString(name) {
+				p.members[k].eachText(join(path, name), value, visit)
+			}
+		}
 	}
 }
 

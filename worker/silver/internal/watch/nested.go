@@ -123,7 +123,7 @@ func describeMembers(m *known.Table, col *evolve.Column, f state.Finding) (text,
 		emptied = "the column"
 	}
 	text = fmt.Sprintf("Values of %s do not fit their type (first seen in the event %s). In such rows %s is NULL, and the whole "+
-		"value of %s is stored in %s. The suggested fix stores only these parts as text. To keep the current type, dismiss this notice.",
+		"value of %s is stored in %s. The suggested fix gives only these parts a fitting type. To keep the current type, dismiss this notice.",
 		strings.Join(names, ", "), event, emptied, col.Name, evolve.ColRescued)
 
 	// A continued table has structs even without silver.json.nested=struct. The entry for a member would turn such a struct into text.

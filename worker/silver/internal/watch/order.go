@@ -180,6 +180,9 @@ func timePattern(text string) string {
 var orderedTypes = map[string]string{meansInteger: "long", meansFraction: "decimal(38,9)", meansTime: "timestamp"}
 
 func (wt *Watcher) describeTextOrder(f state.Finding) (text, repair string) {
+	if f.Text == emptyHint {
+		return wt.describeNumbers(f)
+	}
 	if len(f.Values) != 3 {
 		return "", ""
 	}

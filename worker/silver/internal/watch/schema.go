@@ -120,6 +120,11 @@ func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []strin
 				history = append(history, fmt.Sprintf("column %s has its first value in %s", name, evolve.ColRescued))
 			}
 
+			if f, _ := w.State.Findings.Get(kindRescued, name); f.Text == emptyHint && img.Rescue[k] != emptyJSON && leavesNull {
+				f.Text = hint(m.Columns.Source[k].Type, img.Rescue[k])
+				note(w, f)
+			}
+
 			if col := &m.Columns.Source[k]; col.JSON != nil || col.Type.Kind == schema.Struct || col.Type.Kind == schema.Array {
 				noteMembers(w, col, img.Rescue[k])
 			}
@@ -150,6 +155,9 @@ func (wt *Watcher) endFilled(w *decide.Work, shape *connectors.Shape, shown bool
 
 // hint returns what a rescued value shows about the type that its column needs, without giving the value away.
 func hint(column schema.Type, rescued string) string {
+	if rescued == emptyJSON && isNumber(column.Kind) {
+		return emptyHint
+	}
 	if column.Kind == schema.Decimal {
 		return widerDecimal(column, rescued)
 	}
@@ -280,6 +288,10 @@ func (wt *Watcher) describeRescued(f state.Finding) (text, repair string) {
 		return members, fix
 	}
 
+	if wt.hasOnlyEmpties(f) {
+		return text + " These values are empty strings. The suggested fix keeps the numbers, with NULL for each empty string.", wt.numbersFix()
+	}
+
 	// As text, the column of a continued table's hidden partition would break the time filters of its queries.
 	to := wt.holdingType(k)
 	isContinuedTime := m.Columns.IsFixed(k) && slices.Contains(timeColumns(m.Config), col.Source)
@@ -334,11 +346,15 @@ func (wt *Watcher) holdingType(k int) string {
 	switch t, differs := wt.configuredType(k); {
 	case differs:
 		return t.TypeText()
+	case wt.hasOnlyEmpties(f):
+		return col.Type.String()
 	case f.Text != "" && (t.Type.Kind == schema.Timestamp || t.Type.Kind == schema.TimestampNTZ) && !strings.HasSuffix(t.Text, f.Text+")"):
 		return t.Type.String() + "(" + f.Text + ")"
 	case col.Type.Kind == schema.Decimal && strings.HasPrefix(f.Text, "decimal("):
 		return f.Text
 	case f.Text == fractionHint && m.Columns.IsFixed(k): // It was not widened, because Iceberg cannot read a long as a double.
+		return f.Text
+	case f.Text == fractionHint && t.Type.Kind == schema.Long: // A declared type is not widened either.
 		return f.Text
 	}
 

@@ -78,6 +78,10 @@ func (wt *Watcher) Look(ctx context.Context, w *decide.Work) {
 		}
 	}
 
+	if err := wt.checkNumbers(ctx, w); err != nil {
+		wt.table.Log.Debug("cannot read the columns of text that get numbers", "error", err)
+	}
+
 	if len(w.Events) == 0 || !wt.table.Keyed() || wt.table.Config.Appends() {
 		return
 	}
