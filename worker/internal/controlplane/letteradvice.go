@@ -30,11 +30,14 @@ func (d *DeadLetters) AdviseOnLetters(ctx context.Context, c ownership.Connector
 	if err != nil { // Run logs it.
 		return nil
 	}
-	return d.advise(ctx, c, book.Known(c.Name).Report(letter.Selection{State: letter.Open}, 0).Groups)
+
+	known := book.Known(c.Name)
+	return d.advise(ctx, c, known, known.Report(letter.Selection{State: letter.Open}, 0).Groups)
 }
 
-// advise returns the next step for each topic whose plain records are open letters, given the connector's present configuration.
-func (d *DeadLetters) advise(ctx context.Context, c ownership.Connector, groups []letter.Group) map[string]letter.Advice {
+// advise returns the next step for each topic whose plain records or windows are open letters, given the connector's present configuration.
+func (d *DeadLetters) advise(ctx context.Context, c ownership.Connector, all *letters.Letters, groups []letter.Group,
+) map[string]letter.Advice {
 	cfg, err := config.Parse(c.Named().Config, d.cs.Defaults.ForTasks())
 	if err != nil { // It is not a sink, or its tasks report the error.
 		return nil
@@ -45,7 +48,13 @@ func (d *DeadLetters) advise(ctx context.Context, c ownership.Connector, groups 
 		if _, isAdvised := advice[g.Topic]; isAdvised || len(advice) == maxAdvised {
 			continue
 		}
-		if g.State == letter.Open && cfg.Reads(g.Topic) && needsAdvice(cfg.For(g.Topic), g.Reason) {
+		if g.State != letter.Open || !cfg.Reads(g.Topic) {
+			continue
+		}
+
+		if all.AreWindows(g.Topic) && dryrun.WindowSettings(cfg, g.Topic) != nil {
+			advice[g.Topic] = d.adviseOnWindows(ctx, cfg, all, g.Topic)
+		} else if needsAdvice(cfg.For(g.Topic), g.Reason) {
 			advice[g.Topic] = d.adviseOnPlainRecords(ctx, cfg.For(g.Topic), g.Topic)
 		}
 	}
@@ -154,6 +163,30 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 		Text:   "They are not change events. To keep each as a row, set cdc.format to append.",
 		Repair: strings.Join(lines, "\n"),
 	}
+}
+
+// adviseOnWindows returns the advice for a windowed topic. Its commands are comments if they could give stored rows other keys.
+func (d *DeadLetters) adviseOnWindows(ctx context.Context, cfg *config.Sink, all *letters.Letters, topic string) letter.Advice {
+	text := "Their keys end in a time, as in a windowed table of ksqlDB or Kafka Streams. To keep the latest row of each window, use " +
+		"cdc.format=debezium-flat and key.converter=" + config.ByteArrayConverter + "."
+
+	put := notice.Command("sluice", "connector", "put", cfg.Name, "--patch")
+	lines := []string{put + " " + notice.Command(dryrun.WindowSettings(cfg, topic)...)}
+	if cfg.ErrorsTolerance != "none" {
+		lines = append(lines, notice.Command("sluice", "connector", "letters", cfg.Name, "--topic", topic, "--retry"))
+	}
+
+	hasOtherKeys := slices.ContainsFunc(slices.Concat(cfg.Topics, d.cs.topics(cfg.Name)), func(t string) bool { return !all.AreWindows(t) })
+	switch {
+	case hasOtherKeys && cfg.KeyConverter.Class != config.ByteArrayConverter:
+		text += " The converter applies to all topics of a sink, so move this topic to its own sink, unless the others have JSON " +
+			"objects as keys."
+		return letter.Advice{Text: text, Repair: "# If the keys of all other topics are JSON objects: " + strings.Join(lines, " && ")}
+	case d.mayHaveRows(ctx, cfg.For(topic), topic):
+		return letter.Advice{Text: text, Repair: "# If every record of the topic is a window: " + strings.Join(lines, " && ")}
+	}
+
+	return letter.Advice{Text: text, Repair: strings.Join(lines, "\n")}
 }
 
 // mayHaveRows reports whether any record of a topic may have reached silver.

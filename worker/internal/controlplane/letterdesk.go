@@ -92,7 +92,7 @@ func (d *DeadLetters) ListLetters(ctx context.Context, c ownership.Connector, s 
 
 	report := l.Report(s, limit)
 	report.Table = table
-	report.Advice = d.advise(ctx, c, report.Groups)
+	report.Advice = d.advise(ctx, c, l, report.Groups)
 	d.explain(c, report.Groups)
 	return report, nil
 }

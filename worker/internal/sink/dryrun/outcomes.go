@@ -8,6 +8,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/forecast"
 	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -86,6 +88,8 @@ func refusal(cfg *config.Sink, topic string, dead connectors.DeadLetter) forecas
 	}
 
 	switch {
+	case dead.Record != nil && letters.IsWindowKey(dead.Record.Key) && WindowSettings(cfg, topic) != nil:
+		cause = "their keys are those of windows (give the topic its own sink, with " + notice.Command(WindowSettings(cfg, topic)...) + ")"
 	case letter.IsPlain(dead.Reason):
 		cause = "they are not change events (set " + Property(cfg, topic, "cdc.format") + "=append to keep every record, or " +
 			Property(cfg, topic, "silver.keys") + " to keep the latest of each key)"

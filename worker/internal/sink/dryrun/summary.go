@@ -47,6 +47,25 @@ func AppendSettings(cfg *config.Sink, topic string) []string {
 	return settings
 }
 
+// WindowSettings returns the settings that a sink is missing for one row for each window of a topic. It returns nil if the user has
+// chosen a format for other records.
+func WindowSettings(cfg *config.Sink, topic string) (settings []string) {
+	own := cfg.For(topic)
+	if own.Format == cdc.AutoName {
+		settings = append(settings, Property(own, topic, "cdc.format")+"=debezium-flat")
+	} else if own.Format != "debezium-flat" {
+		return nil
+	}
+
+	if own.KeyConverter.Class != config.ByteArrayConverter {
+		settings = append(settings, "key.converter="+config.ByteArrayConverter)
+	}
+	if len(own.SilverKeys) > 0 && settings != nil {
+		settings = append(settings, Property(own, topic, "silver.keys")+"= ") // In a patch, an empty value would remove the override.
+	}
+	return settings
+}
+
 // ChoosesKey reports whether the user has said which columns identify a row.
 func ChoosesKey(cfg *config.Sink) bool {
 	makesKey := func(value string) bool { return strings.HasSuffix(value, "ValueToKey") }

@@ -27,6 +27,8 @@ type group struct {
 	reason  string // of one letter
 	lastUs  int64  // when the last one failed
 	records Set
+	// hasWindows reports whether a record with the key of a window could not be decoded.
+	hasWindows bool
 }
 
 // summary has the letters of some files.
@@ -60,13 +62,14 @@ func (s *summary) add(o *summary) {
 		g := s.group(c, from.reason)
 		g.records.AddAll(from.records)
 		g.lastUs = max(g.lastUs, from.lastUs)
+		g.hasWindows = g.hasWindows || from.hasWindows
 	}
 }
 
-// summarize reads a file of the dead-letter table, without the bytes of its records.
+// summarize reads a file of the dead-letter table, without the values of its records.
 func summarize(ctx context.Context, s *delta.Snapshot, f *delta.Add) (*summary, error) {
 	o := rows.Options{
-		Columns:  []string{"connector", "topic", "stage", "error_class", "reason", "partition", "offset", "failed_at"},
+		Columns:  []string{"connector", "topic", "stage", "error_class", "reason", "partition", "offset", "failed_at", "kafka_key"},
 		Files:    []*delta.Add{f},
 		Parallel: 1,
 	}
@@ -95,6 +98,7 @@ func summarize(ctx context.Context, s *delta.Snapshot, f *delta.Add) (*summary, 
 
 			g.records.Add(letter.Place{Topic: g.topic, Partition: int32(at(5).Int), Offset: at(6).Int})
 			g.lastUs = max(g.lastUs, at(7).Int)
+			g.hasWindows = g.hasWindows || (g.stage == string(connectors.StageDecode) && IsWindowKey([]byte(at(8).Str)))
 		}
 	}
 
