@@ -67,7 +67,14 @@ func (r Restore) ownRowsAfter(ctx context.Context, before *config.Sink) (*stored
 		return nil, err
 	}
 	source.InBronze = records.has
+	source.MayBeComplete = r.hasAlwaysKeptRecords(feeds)
 	return source, nil
+}
+
+// hasAlwaysKeptRecords reports whether the table has always had bronze, from which nothing has expired.
+func (r Restore) hasAlwaysKeptRecords(feeds []feed) bool {
+	hasExpired := func(f feed) bool { return bronze.DescribeBegins(f.Snapshot) != "" }
+	return len(feeds) > 0 && !silver.WithoutBronze(r.Table) && !slices.ContainsFunc(feeds, hasExpired)
 }
 
 // OwnRowsDigest returns a number that changes with anything but the rows on which the result of copying OwnRows depends: the table's

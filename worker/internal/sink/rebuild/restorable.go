@@ -31,6 +31,8 @@ type Refusal struct {
 	text string
 	// isForLaterChange means that an undo is refused because properties have changed since the rebuild.
 	isForLaterChange bool
+	// lacksFiles means that an undo is refused because the old version is gone.
+	lacksFiles bool
 }
 
 // Error implements error.

@@ -170,13 +170,11 @@ func (r Reversal) isUnrelatedErasure(ctx context.Context, object string) bool {
 	return isUnrelated
 }
 
-const filesGone = "the old files are gone: %s. Only a backup has them"
-
 // versionOf returns a version of a table, or a *Refusal if it has expired.
 func versionOf(ctx context.Context, t *delta.Table, version int64) (*delta.Snapshot, error) {
 	old, err := t.SnapshotAt(ctx, version)
 	if errors.Is(err, delta.ErrVersionNotFound) || damage.Is(err) {
-		return nil, refusef(filesGone, fmt.Sprintf("version %d has expired", version))
+		return nil, refuseGone(fmt.Sprintf("version %d has expired", version))
 	}
 	return old, err
 }
@@ -194,7 +192,7 @@ func (r Reversal) oldVersion(ctx context.Context, version int64) (*delta.Snapsho
 		return nil, err
 	}
 	if len(unseen) > 0 {
-		return nil, refusef(filesGone, fmt.Sprintf("%d are missing or truncated, such as %s", len(unseen), slices.Sorted(maps.Keys(unseen))[0]))
+		return nil, refuseGone(fmt.Sprintf("%d are missing or truncated, such as %s", len(unseen), slices.Sorted(maps.Keys(unseen))[0]))
 	}
 
 	for f := range old.Files() {
@@ -204,7 +202,7 @@ func (r Reversal) oldVersion(ctx context.Context, version int64) (*delta.Snapsho
 
 		_, err := dv.Read(ctx, t.Bucket(), t.Path(), *f.DeletionVector)
 		if errors.Is(err, store.ErrNotFound) || errors.Is(err, dv.ErrCorrupt) {
-			return nil, refusef(filesGone, "the deletion vector of "+f.Path+" is missing or damaged")
+			return nil, refuseGone("the deletion vector of " + f.Path + " is missing or damaged")
 		}
 		if err != nil {
 			return nil, err

@@ -230,9 +230,13 @@ func (t *restoration) dropLaterOffsets(ctx context.Context, versions map[string]
 		}
 
 		earliest, err := versionOf(ctx, t.table.Table(), t.to.Version)
+		if IsRefusal(err) { // The check of the table reports it, when the whole plan is known.
+			return nil
+		}
 		if err != nil {
 			return err
 		}
+
 		later, err := versionOf(ctx, t.table.Table(), version)
 		if err != nil {
 			return err

@@ -166,7 +166,7 @@ func (s *Sink) planUndo(ctx context.Context, n class.Node, table *delta.Snapshot
 			"oldest, so that would come first: `%s`", other, undoCommand(other))
 	}
 
-	return u, u.check(ctx, n)
+	return u, u.offerRebuild(ctx, u.check(ctx, n))
 }
 
 // runningUndo returns the *needlessUndo that lets a repeated command wait for the tables that are not complete yet.
@@ -287,8 +287,8 @@ func (t *restoration) misfit() *silver.Misfit {
 
 // blame adds the name of a sibling to its refusal.
 func (u *retreat) blame(t *restoration, err error) error {
-	if IsRefusal(err) && t.path != u.named.path {
-		return refusef("%s must be restored too, and there %v", t.path, err)
+	if refusal, ok := errors.AsType[*Refusal](err); ok && t.path != u.named.path {
+		return &Refusal{text: fmt.Sprintf("%s must be restored too, and there %v", t.path, err), lacksFiles: refusal.lacksFiles}
 	}
 	return err
 }

@@ -162,9 +162,15 @@ func (p *piece) isFull(budget int64) bool {
 // where to continue. The batches move progress.CopyPositionFeed, the last of them to End, or to the end of the Increment.
 func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budget int64) ([]silver.Batch, error) {
 	p := &piece{next: max(0, merged(progress.CopyPositionFeed))}
-	// A negative position means that this is the first piece. InBronze is nil if bronze has all records of the table.
-	if merged(progress.CopyPositionFeed) < 0 && r.InBronze != nil {
-		r.describe(p)
+	// A negative position means that this is the first piece.
+	if merged(progress.CopyPositionFeed) < 0 {
+		keeps, err := r.keepsColumns(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if keeps {
+			r.describe(p)
+		}
 	}
 
 	if r.mayTakeShortcut() {

@@ -48,6 +48,8 @@ type Source struct {
 	Topics []string
 	// InBronze reports whether the rebuild gets a record from bronze. It is nil if bronze has all records of the table.
 	InBronze func(admin.Event) bool
+	// MayBeComplete means that bronze may only be missing offsets without records, such as the markers of transactions.
+	MayBeComplete bool
 
 	recipes admin.Recipes
 	// retention is the one that the rows have had.
@@ -226,6 +228,14 @@ func (s *Source) Shortfalls(ctx context.Context, cfg *config.Sink) (all []smt.Sh
 		return all, nil
 	}
 	return all, failure
+}
+
+// keepsColumns reports whether the new table begins with the old columns and types. If bronze has all records, those decide instead.
+func (s *Source) keepsColumns(ctx context.Context) (bool, error) {
+	if !s.MayBeComplete {
+		return s.InBronze != nil, nil
+	}
+	return s.findsGroup(ctx, func(int) bool { return true })
 }
 
 // findsGroup reports whether a row of a wanted group is copied. It reads files until it has found one.
