@@ -166,7 +166,7 @@ var kinds = []Kind{
 		"Old versions of a table take far more space than its current data.",
 		"`versions.max` is set, or the versions expire."},
 	{"order-as-text", Rows, ByRebuild,
-		"Text in `silver.sequence.by` sorts differently from its value.",
+		"Text in `silver.sequence.by` sorts differently from its value, or empty strings have made a field of numbers text.",
 		"The suggested rebuild finishes."},
 	{"outbox-envelope-unclear", Rows, ByConfiguration,
 		"A message of an outbox could be either an envelope or a payload.",
