@@ -47,6 +47,14 @@ func (d *Decoder) document(text string) (connectors.Row, error) {
 		text = t
 	}
 
+	// Most documents need no rewriting, and so no pass that checks them first.
+	if !d.options.Flatten {
+		if row, err := d.documentRow(text); err == nil {
+			return row, nil
+		}
+		d.reader.Err = nil
+	}
+
 	if js.Skip(text, js.Space(text, 0)) < 0 {
 		text = js.QuoteDoubles(text)
 	}
@@ -56,6 +64,10 @@ func (d *Decoder) document(text string) (connectors.Row, error) {
 		}
 	}
 
+	return d.documentRow(text)
+}
+
+func (d *Decoder) documentRow(text string) (connectors.Row, error) {
 	i := js.Space(text, 0)
 	if i >= len(text) || text[i] != '{' {
 		return connectors.Row{}, connectors.Poison(connectors.ClassMalformed, "a document is not an object: %q", js.Excerpt(text, 0))

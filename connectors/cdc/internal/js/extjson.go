@@ -16,33 +16,28 @@ import (
 func (r *Reader) DocumentRow(s string, i int, slot *Slot) (connectors.Row, int) {
 	decimals, detect := r.Decimals, r.Detect
 	r.Decimals, r.Detect = false, false // these are for relational sources
+	r.verbatim = true
 	row, next := r.PlainRow(s, i, slot)
+	r.verbatim = false
 	r.Decimals, r.Detect = decimals, detect
 	if next < 0 {
 		return row, next
 	}
 
-	var decimalFields []int
+	decimalFields := make([]int, 0, 16)
 	for k, name := range row.Shape.Names {
 		v := &row.Values[k]
-		if name == "_id" { // NULL is a valid id
-			if raw, ok := memberText(s, i, name); ok {
-				*v = connectors.Text(r.DocumentID(raw))
+		switch raw := v.Str; {
+		case name == "_id": // NULL is a valid id
+			if !v.IsJSON() {
+				raw, _ = memberText(s, i, name)
 			}
-			continue
-		}
-
-		if v.State != connectors.Present {
-			continue
-		}
-
-		if v.Kind == schema.String && v.Str != "" && (v.Str[0] == '{' || v.Str[0] == '[') {
-			if raw, ok := memberText(s, i, name); ok && raw[0] != '"' {
-				r.extended(raw, v, k)
-				if r.NativeTypes && isDecimal(raw) {
-					*v = connectors.Text(plainDecimal(v.Str))
-					decimalFields = append(decimalFields, k)
-				}
+			*v = connectors.Text(r.DocumentID(raw))
+		case v.IsJSON():
+			r.extended(raw, v, k)
+			if r.NativeTypes && v.Kind == schema.String && isDecimal(raw) {
+				*v = connectors.Text(plainDecimal(v.Str))
+				decimalFields = append(decimalFields, k)
 			}
 		}
 	}
@@ -187,7 +182,7 @@ func (r *Reader) extended(raw string, v *connectors.Value, col int) {
 			return
 		}
 	}
-	*v = connectors.JSON(string(AppendRelaxed(nil, raw)))
+	*v = connectors.JSON(Text(AppendRelaxed(r.Bytes(len(raw))[:0], raw)))
 }
 
 // Rescued sets v to NULL and keeps its text.

@@ -1,12 +1,10 @@
 package js
 
-import "strings"
-
 // Names recognises the members of objects whose members are known in advance. It expects them in the order of the
 // previous object, which makes the usual case fast.
 type Names struct {
 	ids map[string]uint8
-	raw []string // "name": in the order of the previous object
+	raw [][]byte // "name": in the order of the previous object
 	id  []uint8
 }
 
@@ -25,7 +23,7 @@ func (n *Names) Alias(name string, id uint8) { n.ids[name] = id }
 // Read reads the name of the k-th member at i and returns its identifier and the index of its value.
 func (n *Names) Read(s string, i, k int) (id uint8, next int) {
 	if k < len(n.raw) {
-		if raw := n.raw[k]; len(s)-i > len(raw) && s[i:i+len(raw)] == raw {
+		if raw := n.raw[k]; len(s)-i > len(raw) && s[i:i+len(raw)] == string(raw) {
 			i += len(raw)
 			if s[i] <= ' ' {
 				i = Space(s, i)
@@ -41,8 +39,13 @@ func (n *Names) Read(s string, i, k int) (id uint8, next int) {
 
 	id = n.ids[name]
 	if k < 64 && k <= len(n.raw) && len(name) < 256 {
-		n.raw = append(n.raw[:k], strings.Clone(s[i:i+len(name)+2])+":")
-		n.id = append(n.id[:k], id)
+		if k == len(n.raw) {
+			n.raw = append(n.raw, nil)
+			n.id = append(n.id, 0)
+		}
+		n.raw[k] = append(append(n.raw[k][:0], s[i:i+len(name)+2]...), ':')
+		n.id[k] = id
 	}
+
 	return id, next
 }

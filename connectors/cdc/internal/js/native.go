@@ -54,7 +54,11 @@ const maxExponent = 6176
 // plainDecimal returns the text of a Decimal128 without an exponent, as queries need it: 1.5E+3 becomes 1500. NaN and the infinities
 // stay as they are.
 func plainDecimal(text string) string {
-	mantissa, power, _ := strings.Cut(text, "E")
+	mantissa, power, hasExponent := strings.Cut(text, "E")
+	if !hasExponent {
+		return text
+	}
+
 	exponent, err := strconv.Atoi(power)
 	if err != nil || exponent < -maxExponent || exponent > maxExponent {
 		return text

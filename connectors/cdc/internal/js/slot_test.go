@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -37,18 +39,14 @@ func TestASlotKnowsRowsWithOptionalMembersAndWhiteSpace(t *testing.T) {
 func TestASlotStaysSmallAndKeepsLearning(t *testing.T) {
 	var r Reader
 	var slot Slot
-	for i := range 3000 {
+	for i := range 9000 {
 		text := fmt.Sprintf(`{"a%d":1,"b%d":2}`, i%40, i)
 		r.PlainRow(text, 0, &slot)
 		r.PlainRow(text, 0, &slot)
 
-		choices := 0
-		for g := slot.first; g != nil; g = g.other {
-			choices++
-		}
 		end := r.ReadKnownRow(text, 0, &slot, new(connectors.Row))
-		if end != len(text) || choices > maxChoices || slot.bytes > maxSlotBytes+4*gapBytes {
-			t.Fatalf("%s ends at %d, and the slot has %d first gaps and %d bytes", text, end, choices, slot.bytes)
+		if end != len(text) || len(slot.gaps) > maxSlotBytes/gapBytes {
+			t.Fatalf("%s ends at %d, and the slot has %d gaps", text, end, len(slot.gaps))
 		}
 	}
 }
@@ -81,4 +79,37 @@ func TestASlotDoesNotChangeWhatARowMeans(t *testing.T) {
 
 	expect.Equal[any](t, meaning(`{"a":` + decimal + `}`)[0], []connectors.Value{connectors.Text("1.5")})
 	expect.Contains(t, fmt.Sprint(meaning("{"+strings.Repeat(`"a":1,`, maxColumns)+`"a":1}`)), "more than 20000 fields")
+}
+
+func TestKnownGapsInAnyOrderAreReadAsTheParserReadsThem(t *testing.T) {
+	names := rapid.SampledFrom([]string{`"a":`, `"a": `, `"\u0061":`, `"b":`, ` "c" :`, `"d":`, `"e":`, `"f":`, `"":`})
+	values := rapid.SampledFrom([]string{`1`, `null`, `"\ud800"`, `{"a": 1}`, ` 2.5 `, `true`, ``})
+	member := rapid.Custom(func(t *rapid.T) string { return names.Draw(t, "name") + values.Draw(t, "value") })
+
+	rapid.Check(t, func(t *rapid.T) {
+		var r Reader
+		var slot Slot
+		var got, want []connectors.Row
+		for range 40 {
+			members := strings.Join(rapid.SliceOfN(member, 0, 5).Draw(t, "members"), ",")
+			if end := r.ReadKnownRow(","+members+"}", 0, &slot, new(connectors.Row)); end >= 0 {
+				t.Fatalf(",%s} is read as an object", members)
+			}
+
+			text := "{" + members + rapid.SampledFrom([]string{"}", " }", "},", ""}).Draw(t, "end")
+			row, end := r.PlainRow(text, 0, &slot)
+			parsed, parsedEnd := new(Reader).parseRow(text, 0, new(Slot))
+			if end != parsedEnd {
+				t.Fatalf("%s ends at %d, want %d", text, end, parsedEnd)
+			}
+			got, want = append(got, row), append(want, parsed)
+		}
+
+		describe := func(row connectors.Row) string { return fmt.Sprint(row.Shape, row.Values, row.Rescued()) }
+		for i := range got {
+			if describe(got[i]) != describe(want[i]) {
+				t.Fatalf("row %d is %s, want %s", i, describe(got[i]), describe(want[i]))
+			}
+		}
+	})
 }
