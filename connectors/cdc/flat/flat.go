@@ -10,7 +10,6 @@
 package flat
 
 import (
-	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -106,6 +105,8 @@ type Decoder struct {
 	plans     map[planKey]*plan
 	derived   *derived.Columns
 	added     map[addedColumn]*connectors.Shape
+	// meta has the metadata of the record that is being decoded.
+	meta map[string]connectors.Value
 	// plain is the source block of the last record without metadata, and what it depends on.
 	plain struct{ topic, connector, source string }
 }
@@ -133,6 +134,7 @@ func New(o cdc.Options) (*Decoder, error) {
 		prefix:    e.Setting("format.flat.prefix", "__"),
 		connector: e.Setting("format.flat.connector", ""),
 		plans:     map[planKey]*plan{},
+		meta:      map[string]connectors.Value{},
 		derived:   derived.Of(o.Config),
 	}, nil
 }
@@ -145,7 +147,9 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 		return dst, event.Explain(rec, err)
 	}
 
-	meta := map[string]connectors.Value{}
+	meta := d.meta
+	defer clear(meta) // Its values point into the record.
+
 	for i := range rec.Headers {
 		h := &rec.Headers[i]
 		if name, ok := strings.CutPrefix(h.Key, d.prefix); ok && known[name] != "" && h.Value != nil {
@@ -252,6 +256,7 @@ func (d *Decoder) split(full connectors.Row, meta map[string]connectors.Value, m
 		}
 
 		p = &plan{meta: make([]string, len(full.Shape.Names)), out: &connectors.Shape{Declared: full.Shape.Declared, Record: full.Shape.Record}}
+		p.out.Names = slices.Grow(p.out.Names, len(full.Shape.Names))
 		oracle, flattened := ofOracleCDC(full.Shape), key.marked || d.flattened(full.Shape)
 		for i, n := range full.Shape.Names {
 			if oracle && oracleCDC[n] != "" {
@@ -348,25 +353,6 @@ func (d *Decoder) place(c *connectors.Change, rec *connectors.Record, meta map[s
 		return d.inner.Place(c, d.plain.source)
 	}
 
-	src := map[string]any{"connector": connector}
-	for name, v := range meta {
-		field, ok := strings.CutPrefix(name, "source.")
-		if !ok || v.State != connectors.Present || field == "connector" {
-			continue
-		}
-
-		if v.Kind == schema.String {
-			src[field] = v.Str
-		} else if v.Kind == schema.Boolean {
-			src[field] = v.Int == 1
-		} else {
-			src[field] = v.Int
-		}
-	}
-
-	if src["table"] == nil && src["collection"] == nil {
-		src["table"] = rec.Topic // topics do not reliably contain the table's name, so no part is cut out
-	}
 	tx := connectors.Tx{TotalOrder: number(meta["tx_total"]), CollectionOrder: number(meta["tx_collection"])}
 	if v := meta["tx_id"]; v.State == connectors.Present {
 		tx.ID, tx.Group = v.Str, debezium.TxGroup(v.Str, connector)
@@ -382,12 +368,7 @@ func (d *Decoder) place(c *connectors.Change, rec *connectors.Record, meta map[s
 		c.CaptureTsNs = number(meta["capture_ms"]) * 1000000
 	}
 
-	b, err := json.Marshal(src)
-	if err != nil {
-		return connectors.Poison(connectors.ClassBadValue, "metadata: %v", err)
-	}
-
-	source := string(b)
+	source := sourceBlock(meta, connector, rec.Topic)
 	if isPlain {
 		d.plain.topic = strings.Clone(rec.Topic)
 		d.plain.connector = strings.Clone(connector)
