@@ -254,7 +254,7 @@ func (n *columnNames) inspect(ctx context.Context, batches []silver.Batch) {
 
 	var last topicShapes
 	for _, b := range batches {
-		for c := range b.Pack.Templates() {
+		for c := range b.Pack.Samples() {
 			shapes := topicShapes{c.Record.Topic, c.Source, c.After.Shape, c.Key.Shape, c.Kind == connectors.Control, nil}
 			if c.After.IsZero() && n.run.cfg.Upserts() {
 				shapes.deleted = c.Before.Shape

@@ -117,11 +117,17 @@ func (r Ref) TimestampMs() int64 { return int64(order.Uint64(r.fixed()[atTimesta
 // Of Raw it has only the Source of its template, and its record may be Stripped.
 func (r Ref) Unpack(s *Slot) *connectors.Change {
 	t := r.template
-	if r.at == t.at {
-		return &t.change
+	if r.at == t.at && !t.isVariant {
+		return t.change
 	}
 	if s.template != t {
 		s.become(t)
+	}
+
+	if t.stripped != nil && r.at != t.at {
+		s.record.Schemas = t.stripped
+	} else {
+		s.record.Schemas = t.change.Record.Schemas
 	}
 
 	c, fixed := &s.change, r.fixed()

@@ -4,6 +4,9 @@
 //
 // Most changes of a stream differ only in their values, position, offset and times. The first of each kind is kept as a template, and the
 // others are entries that have only these differences. Packs exist only in memory, so their layout may change at any time.
+//
+// Rows without a schema may each have other fields. The first change with further such shapes gets a *variant* of a template, which has
+// only these shapes and shares all else.
 package packed
 
 import (
@@ -41,18 +44,27 @@ type content struct {
 // entry locates a change in content.templates and content.entries.
 type entry struct{ template, at uint32 }
 
-// template is the first change of its kind in a pack.
+// template is the first change of its kind in a pack, or a variant of that.
 type template struct {
-	change connectors.Change
-	in     *content
-	at     uint32 // of its own entry
+	change *connectors.Change
+	// after and before are the shapes of the images. Those of a variant differ from the change's.
+	after, before *connectors.Shape
+	in            *content
+	// at locates the first change, whose record is whole. That of a variant has an entry like any other.
+	at        uint32
+	isVariant bool
 	// stripped is the Schemas of the other changes' records if those are stripped, and otherwise nil.
 	stripped *connectors.Schemas
 }
 
 // takes reports whether c can be an entry of the template. strip says whether its record is to be stripped.
 func (t *template) takes(c *connectors.Change, strip bool) bool {
-	return (t.stripped != nil) == strip && alike(&t.change, c)
+	return t.after == c.After.Shape && t.before == c.Before.Shape && t.resembles(c, strip)
+}
+
+// resembles reports whether c can be an entry of the template or of a variant of it.
+func (t *template) resembles(c *connectors.Change, strip bool) bool {
+	return (t.stripped != nil) == strip && alike(t.change, c)
 }
 
 // Len returns the number of changes.
@@ -108,17 +120,40 @@ func (p *Pack) All() iter.Seq2[int, *connectors.Change] {
 // Templates yields the templates of the changes, once each. See Ref.Template.
 func (p *Pack) Templates() iter.Seq[*connectors.Change] {
 	return func(yield func(*connectors.Change) bool) {
-		if p == nil {
-			return
-		}
-
-		seen := make([]bool, len(p.templates))
-		for _, e := range p.index {
-			if !seen[e.template] && !yield(&p.templates[e.template].change) {
+		seen := map[*connectors.Change]bool{}
+		for t := range p.usedTemplates {
+			if !seen[t.change] && !yield(t.change) {
 				return
 			}
-			seen[e.template] = true
+			seen[t.change] = true
 		}
+	}
+}
+
+// Samples is like Templates, but yields a change with its whole record for each shape. It is valid until the next one.
+func (p *Pack) Samples() iter.Seq[*connectors.Change] {
+	return func(yield func(*connectors.Change) bool) {
+		var slot Slot
+		for t := range p.usedTemplates {
+			if !yield(Ref{t, t.at}.Unpack(&slot)) {
+				return
+			}
+		}
+	}
+}
+
+// usedTemplates yields the templates and variants of the changes, once each.
+func (p *Pack) usedTemplates(yield func(*template) bool) {
+	if p == nil {
+		return
+	}
+
+	seen := make([]bool, len(p.templates))
+	for _, e := range p.index {
+		if !seen[e.template] && !yield(p.templates[e.template]) {
+			return
+		}
+		seen[e.template] = true
 	}
 }
 
@@ -217,7 +252,11 @@ type Ref struct {
 // Template returns a change that differs from this one at most in the values of its rows, Position, Sub, the times, the transaction,
 // and the offset, key, value and header values of its record. The header logpos.HeaderGeneration is the same, though.
 // A connectors.Description, and a change with key hints or rescued values, is its own template. A template's record is whole.
-func (r Ref) Template() *connectors.Change { return &r.template.change }
+// Images without a schema may have other fields in the template, so use Shapes for their names.
+func (r Ref) Template() *connectors.Change { return r.template.change }
+
+// Shapes returns the shapes of the change's images.
+func (r Ref) Shapes() (after, before *connectors.Shape) { return r.template.after, r.template.before }
 
 // Slot is memory for one unpacked change. The zero Slot is ready for use.
 type Slot struct {
@@ -233,25 +272,34 @@ type Slot struct {
 func (s *Slot) become(t *template) {
 	c := &s.change
 	s.template = t
-	*c = t.change
+	*c = *t.change
 	s.record = *c.Record
 	c.Record = &s.record
-	if t.stripped != nil {
-		s.record.Schemas = t.stripped
-	}
 	if len(s.record.Headers) > 0 {
 		s.headers = append(s.headers[:0], s.record.Headers...)
 		s.record.Headers = slices.Clip(s.headers)
 	}
 
-	n := countValues(c)
-	s.values = slices.Grow(s.values[:0], n)[:n]
-	free := s.values
-	for _, row := range [...]*connectors.Row{&c.Key, &c.After, &c.Before} {
-		if n := len(row.Values); n > 0 {
-			row.Values = free[:n:n]
-			free = free[n:]
-		}
+	key, after, before := len(c.Key.Values), width(&c.After, t.after), width(&c.Before, t.before)
+	c.After.Shape, c.Before.Shape = t.after, t.before
+	s.values = slices.Grow(s.values[:0], key+after+before)[:key+after+before]
+	setValues(&c.Key, s.values[:key])
+	setValues(&c.After, s.values[key:key+after])
+	setValues(&c.Before, s.values[key+after:])
+}
+
+// width returns the number of values that a template's row has in a variant with a shape.
+func width(row *connectors.Row, shape *connectors.Shape) int {
+	if shape == row.Shape {
+		return len(row.Values)
+	}
+	return len(shape.Names)
+}
+
+// setValues replaces the values of a row. If there are none, nil stays nil.
+func setValues(row *connectors.Row, values []connectors.Value) {
+	if len(row.Values)+len(values) > 0 {
+		row.Values = slices.Clip(values)
 	}
 }
 

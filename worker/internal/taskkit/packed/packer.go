@@ -25,6 +25,8 @@ const (
 	manyParts = 1024
 
 	slotBytes       = int64(unsafe.Sizeof(Slot{}))
+	variantBytes    = int64(unsafe.Sizeof(template{}) + unsafe.Sizeof(connectors.Shape{}))
+	nameBytes       = int64(unsafe.Sizeof(""))
 	timeStreakBytes = int(unsafe.Sizeof(timeStreak{}))
 	valueBytes      = int64(unsafe.Sizeof(connectors.Value{}))
 )
@@ -43,6 +45,8 @@ type Packer struct {
 	// The templates of the last pack that other changes may use: their indexes, and the newest index for each kind.
 	shared []uint32
 	byKind map[kind]uint32
+	// originals has the templates from which variants are made, by their kinds without the shapes of the images.
+	originals map[kind]*template
 	// The records of the last pack's templates. They are loaded when the pack is complete, since its memory moves while it grows.
 	records []storedRecord
 }
@@ -58,6 +62,11 @@ type kind struct {
 
 func kindOf(c *connectors.Change) kind {
 	return kind{c.Source, c.Key.Shape, c.After.Shape, c.Before.Shape, c.Record.Partition, c.Op, c.BeforeQuality}
+}
+
+func (k kind) withoutImages() kind {
+	k.after, k.before = nil, nil
+	return k
 }
 
 // Of returns packs with copies of some changes and their whole records.
@@ -114,6 +123,10 @@ func (w *Packer) addRecord(changes []connectors.Change) {
 			record = p.appendRecord(c, p.templates[t].stripped)
 		} else if i == 0 {
 			record = p.appendRecord(c, nil)
+		}
+
+		if !found {
+			t, found = w.addVariant(p, c, strip)
 		}
 
 		parts := countParts(c.Key.Values) + countParts(c.After.Values) + countParts(c.Before.Values)
@@ -232,12 +245,18 @@ func (w *Packer) complete() {
 
 	p := w.packs[len(w.packs)-1]
 	w.last = lengthsAfter(p)
-	for i, record := range w.records {
-		record.load(p.templates[i].change.Record, p.content)
+	records := w.records
+	for _, t := range p.templates {
+		if !t.isVariant {
+			records[0].load(t.change.Record, p.content)
+			records = records[1:]
+		}
 	}
+
 	w.records = w.records[:0]
 	w.shared = w.shared[:0]
 	clear(w.byKind)
+	clear(w.originals)
 }
 
 // findTemplate returns the index of a template that is like c.
@@ -255,9 +274,29 @@ func (w *Packer) findTemplate(p *Pack, c *connectors.Change, strip bool) (uint32
 	return i, ok && p.templates[i].takes(c, strip)
 }
 
+// addVariant adds a variant for c, whose entry must follow, and returns its index. It reports false if no template resembles c.
+func (w *Packer) addVariant(p *Pack, c *connectors.Change, strip bool) (uint32, bool) {
+	original := w.originals[kindOf(c).withoutImages()]
+	if original == nil || !isOrdinary(c) || !original.resembles(c, strip) {
+		return 0, false
+	}
+
+	variant := *original
+	variant.isVariant = true
+	variant.after, variant.before = c.After.Shape, c.Before.Shape
+	variant.at = uint32(len(p.entries))
+
+	i := uint32(len(p.templates))
+	p.templates = append(p.templates, &variant)
+	w.byKind[kindOf(c)] = i
+	w.shared = append(w.shared, i)
+	w.bytes += variantBytes + nameBytes*int64(countValues(c))
+	return i, true
+}
+
 // addTemplate appends a change as a template, and returns its index.
 func (w *Packer) addTemplate(p *Pack, c *connectors.Change, strip bool, record storedRecord) uint32 {
-	t := &template{change: *c.Own(), in: p.content, at: uint32(len(p.entries))}
+	t := &template{change: c.Own(), after: c.After.Shape, before: c.Before.Shape, in: p.content, at: uint32(len(p.entries))}
 	if strip {
 		t.stripped = strippedLike(c)
 		w.bytes += int64(len(t.stripped.Key))
@@ -280,7 +319,9 @@ func (w *Packer) addTemplate(p *Pack, c *connectors.Change, strip bool, record s
 	if isOrdinary(c) {
 		if w.byKind == nil {
 			w.byKind = map[kind]uint32{}
+			w.originals = map[kind]*template{}
 		}
+		w.originals[kindOf(c).withoutImages()] = t
 		w.byKind[kindOf(c)] = i
 		w.shared = append(w.shared, i)
 	}
@@ -304,11 +345,11 @@ func isOrdinary(c *connectors.Change) bool {
 		c.Key.Rescued() == nil && c.After.Rescued() == nil && c.Before.Rescued() == nil
 }
 
-// alike reports whether c differs from the template t only in what an entry holds.
+// alike reports whether c differs from the template t only in what an entry or a variant holds.
 func alike(t, c *connectors.Change) bool {
 	a, b := t.Record, c.Record
 	sameKind := t.Kind == c.Kind && t.Op == c.Op && t.ControlKind == c.ControlKind && t.Snapshot == c.Snapshot && t.Source == c.Source
-	sameRows := sameKind && alikeRow(&t.Key, &c.Key) && alikeRow(&t.After, &c.After) && alikeRow(&t.Before, &c.Before)
+	sameRows := sameKind && alikeRow(&t.Key, &c.Key) && alikeImage(&t.After, &c.After) && alikeImage(&t.Before, &c.Before)
 	if !sameRows {
 		return false
 	}
@@ -323,6 +364,14 @@ func alike(t, c *connectors.Change) bool {
 }
 
 func alikeRow(a, b *connectors.Row) bool { return a.Shape == b.Shape && len(a.Values) == len(b.Values) }
+
+// alikeImage reports whether two images have the same shape, or have no schema and differ only in their fields.
+func alikeImage(t, c *connectors.Row) bool {
+	if t.Shape == c.Shape || t.IsZero() || c.IsZero() {
+		return alikeRow(t, c)
+	}
+	return t.Shape.Types == nil && c.Shape.Types == nil && t.Shape.Record == c.Shape.Record && len(c.Values) == len(c.Shape.Names)
+}
 
 func alikeHeader(a, b connectors.Header) bool {
 	return a.Key == b.Key && (a.Value == nil) == (b.Value == nil) && (a.Key != logpos.HeaderGeneration || bytes.Equal(a.Value, b.Value))
