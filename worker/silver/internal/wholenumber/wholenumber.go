@@ -1,0 +1,24 @@
+// Package wholenumber has the rule for integers in columns of doubles. Many serializers write 12.0 as 12, so these are too common to
+// convert their whole rows. Such a row counts as fitting, and the value is converted when it is written.
+package wholenumber
+
+import (
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
+)
+
+// IsLarge reports whether a double may not hold an integer exactly.
+func IsLarge(n int64) bool { return n > 1<<53 || n < -1<<53 }
+
+// Fits reports whether v is an integer that a column of some kind stores as a double without loss.
+func Fits(v *connectors.Value, column schema.Kind) bool {
+	return v.Kind == schema.Long && column == schema.Double && v.State == connectors.Present && !IsLarge(v.Int)
+}
+
+// Float returns a value of a column of floats or doubles.
+func Float(v *connectors.Value) float64 {
+	if v.Kind == schema.Long {
+		return float64(v.Int)
+	}
+	return v.Float64()
+}
