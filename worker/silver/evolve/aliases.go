@@ -62,6 +62,10 @@ func (c *Columns) Spell(sh *connectors.Shape) *connectors.Shape {
 
 	out = sh
 	for i, name := range sh.Names {
+		if k, ok := c.by[name]; ok && len(sh.Declared) == 0 && c.Source[k].Name == name {
+			continue
+		}
+
 		d, declared := sh.Declared[name]
 		source, byAlias := c.sourceOf(name, d.Aliases, out)
 		if k := c.BySource(source); k >= 0 && byAlias {

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/docid"
+	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
 
 // This file has the rules for MongoDB's documents under silver.mongo.types=native. They have no schema that a value could break, so a
@@ -39,7 +40,7 @@ func FieldText(v connectors.Value) (connectors.Value, bool) {
 func isNumeric(k schema.Kind) bool { return k == schema.Long || k == schema.Double }
 
 func isLargeLong(v *connectors.Value) bool {
-	return v.Kind == schema.Long && (v.Int > 1<<53 || v.Int < -1<<53)
+	return v.Kind == schema.Long && wholenumber.IsLarge(v.Int)
 }
 
 // needsText reports whether a column must become text to hold field i of a document, and returns the form that it then has. A column

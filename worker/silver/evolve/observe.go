@@ -2,12 +2,14 @@ package evolve
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/internal/nestedjson"
+	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
 
 // This file finds the changes of the schema that a row needs, and applies them. A shape is *untyped* if it has only names, as that of plain
@@ -44,6 +46,11 @@ func (c *Columns) Observe(row connectors.Row, key bool) (*Plan, string) {
 	if p != nil && p.blind {
 		p = nil
 	}
+	if (p == nil || p.gen != c.Gen) && !key && c.valuesDecide(row) {
+		p = c.plan(row.Shape, key)
+		c.keep(plans, row.Shape, p)
+	}
+
 	if p != nil && p.gen == c.Gen && !p.untyped {
 		return p, p.reasons
 	}
@@ -86,24 +93,51 @@ func (c *Columns) Plan(row connectors.Row) *Plan {
 	return p
 }
 
+// valuesDecide reports whether the shape of a row needs no change by itself, so that surprises finds all that needs would. Rows with
+// optional fields have a new shape most of the time, and examining that takes far longer.
+func (c *Columns) valuesDecide(row connectors.Row) bool {
+	if row.Shape.Types != nil || c.policy.Drop == Reject {
+		return false
+	}
+
+	for name, d := range row.Shape.Declared {
+		k, hasColumn := c.by[name]
+		hasType := d.Type.Kind == schema.Void || (hasColumn && d.Type.Equal(c.Source[k].Type))
+		if !hasType || d.Postgres != "" || (d.JSONTypes != nil && !hasColumn) {
+			return false
+		}
+	}
+
+	// Such a value fits a wider column, but needsText would make that text.
+	isNarrow := func(v connectors.Value) bool {
+		return v.Kind == schema.Float || (integral(v.Kind) && v.Kind != schema.Long)
+	}
+	return !IsDocument(row.Shape) || !slices.ContainsFunc(row.Values, isNarrow)
+}
+
 // surprises reports whether an untyped row has a value that lacks a column or does not fit its column directly.
 func (c *Columns) surprises(p *Plan, row connectors.Row) bool {
 	fits := true
 	// For each column, Src has the index of its value in the row, and Mask the kinds that need no conversion.
 	for i, s := range p.Src {
-		if s >= 0 && c.Source[i].takesJSON(&row.Values[s]) {
-			found := c.Source[i].JSON.Check(row.Values[s].Str)
-			if c.jsonSurprises(&c.Source[i], found) {
+		if s < 0 || row.Values[s].State != connectors.Present {
+			continue
+		}
+
+		col, v := &c.Source[i], &row.Values[s]
+		if col.takesJSON(v) {
+			found := col.JSON.Check(v.Str)
+			if c.jsonSurprises(col, found) {
 				return true
 			}
 			fits = fits && !found.Has(c.rescues())
 			continue
 		}
 
-		if s >= 0 && row.Values[s].State == connectors.Present && p.Mask[i]&(1<<row.Values[s].Kind) == 0 {
+		if p.Mask[i]&(1<<v.Kind) == 0 && !wholenumber.Fits(v, col.Type.Kind) {
 			return true
 		}
-		if s >= 0 && IsDocument(row.Shape) && c.Source[i].fieldForm(row, int(s)) != "" {
+		if IsDocument(row.Shape) && col.fieldForm(row, int(s)) != "" {
 			return true
 		}
 	}
