@@ -1,7 +1,5 @@
 package jsontext
 
-import "strings"
-
 // The functions in this file only find where values begin and end. They follow quotes and brackets, and accept any word as a scalar, any
 // bytes in a string and any depth. Erasure relies on that, since MongoDB's documents contain NaN and dead letters may contain anything.
 
@@ -35,6 +33,10 @@ func ValueAt(s string, i int) Span {
 }
 
 func endOfString(s string, i int) int {
+	if end, _ := String(s, i); end >= 0 { // This is faster, but accepts only valid strings.
+		return end
+	}
+
 	for i++; i < len(s); i++ {
 		switch s[i] {
 		case '\\':
@@ -47,15 +49,18 @@ func endOfString(s string, i int) int {
 }
 
 func endOfWord(s string, i int) int {
-	switch n := strings.IndexAny(s[i:], ",:{}[]\" \t\n\r"); n {
-	case 0:
-		return -1
-	case -1:
-		return len(s)
-	default:
-		return i + n
+	end := i
+	for end < len(s) && !endsWord[s[end]] {
+		end++
 	}
+	if end == i {
+		return -1
+	}
+	return end
 }
+
+var endsWord = [256]bool{',': true, ':': true, '{': true, '}': true, '[': true, ']': true, '"': true, ' ': true, '\t': true, '\n': true,
+	'\r': true}
 
 func endOfContainer(s string, i int) (end, deepest int) {
 	for depth := 0; i >= 0 && i < len(s); {

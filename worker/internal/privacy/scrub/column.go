@@ -54,29 +54,37 @@ func withoutIndexes(name string) string {
 	return strings.Join(slices.DeleteFunc(strings.Split(name, "."), isIndex), ".")
 }
 
+// mayTouch reports false if the first letters show that the path neither covers a member nor leads into it. That is so for most members.
+func (p path) mayTouch(name string) bool {
+	if name == "" || p.text == "" {
+		return true
+	}
+
+	const lowerCase = 'a' - 'A'
+	a, b := name[0]|lowerCase, p.text[0]|lowerCase
+	areLetters := min(a, b) >= 'a' && max(a, b) <= 'z'
+	return a == b || !areLetters
+}
+
 // covers reports whether the whole value of a member belongs to the path. As in settings, case does not matter unless a sibling has
 // exactly the path's name.
 func (p path) covers(name string, siblings []string) bool {
-	if slices.Contains(siblings, p.text) {
-		return name == p.text
-	}
 	_, isInside := spelling.Within(withoutIndexes(name), p.text)
-	return isInside
+	if name == p.text {
+		return isInside || slices.Contains(siblings, p.text)
+	}
+	return isInside && !slices.Contains(siblings, p.text)
 }
 
 // below returns the rest of the path if it leads into a member.
 func (p path) below(name string, siblings []string) (rest path, ok bool) {
-	if slices.Contains(siblings, p.text) {
-		return p, false
-	}
-
 	name = withoutIndexes(name)
 	rest = p
 	rest.text, ok = spelling.CutPrefix(p.text, name+".")
 	if !ok && p.separator != "" {
 		rest.text, ok = spelling.CutPrefix(p.text, name+p.separator)
 	}
-	return rest, ok
+	return rest, ok && !slices.Contains(siblings, p.text)
 }
 
 // inJSON returns an object without the values at the path. It also looks into arrays, and into strings that contain JSON.
@@ -84,12 +92,25 @@ func (p path) inJSON(value string) string {
 	if !strings.HasPrefix(value, "{") {
 		return editInner(value, p.inJSON)
 	}
-	parts, _ := partsOf(value)
-	names := make([]string, len(parts))
+	return inObject(value, p)
+}
+
+// inObject returns an object without the values at some paths. It reads the members once for all of them.
+func inObject(object string, paths ...path) string {
+	parts, _ := appendParts(make([]part, 0, usualParts), object)
+	names := make([]string, 0, usualParts)
 	for i := range parts {
-		names[i] = parts[i].name
+		names = append(names, parts[i].name)
 	}
-	return replaceParts(value, parts, func(name, member string) string { return p.inMember(name, names, member) })
+
+	return replaceParts(object, parts, func(name, member string) string {
+		for _, p := range paths {
+			if p.mayTouch(name) {
+				member = p.inMember(name, names, member)
+			}
+		}
+		return member
+	})
 }
 
 func (p path) inMember(name string, siblings []string, value string) string {
@@ -206,10 +227,16 @@ func (c *Column) In(row connectors.Row) bool {
 	if row.IsZero() {
 		return false
 	}
+
+	paths := c.paths()
 	for i, name := range row.Shape.Names {
+		if !slices.ContainsFunc(paths, func(p path) bool { return p.mayTouch(name) }) {
+			continue
+		}
 		if _, had := c.FromValue(name, row.Shape.Names, typeAt(row, i), row.Values[i]); had {
 			return true
 		}
 	}
+
 	return false
 }

@@ -175,7 +175,7 @@ func (s *Scrubber) WithoutEvents(rec *connectors.Record, selection *Selection) (
 		return events <= len(selected) && selected[events-1]
 	}
 
-	out, _ := s.edited(original, func(text string) string {
+	out, _ := s.edited(original, func(text string, _ []part) string {
 		if s.batchPath != nil {
 			return dropFromBatch(text, s.batchPath, isSelected)
 		}
@@ -207,7 +207,7 @@ func (s *Scrubber) undecodableWithoutEvents(rec, original *connectors.Record, se
 		return selected
 	}
 
-	out, isJSON := s.edited(original, func(text string) string { return dropEvents(text, drop) })
+	out, isJSON := s.edited(original, func(text string, _ []part) string { return dropEvents(text, drop) })
 	switch {
 	case !isJSON && selects(string(original.Value)):
 		return nil // an event may continue on the next line

@@ -22,7 +22,13 @@ type part struct {
 }
 
 // partsOf returns the members or elements of a value, and reports whether it is a well-formed object or array.
-func partsOf(s string) (parts []part, ok bool) {
+func partsOf(s string) (parts []part, ok bool) { return appendParts(nil, s) }
+
+// usualParts is the number of parts for which callers of appendParts have room on their stack.
+const usualParts = 48
+
+// appendParts is like partsOf, but appends to a slice.
+func appendParts(parts []part, s string) (_ []part, ok bool) {
 	end := jsontext.Walk(s, 0, func(v jsontext.Span) bool {
 		p := part{start: v.Start, end: v.End}
 		if v.Name != "" {
@@ -59,6 +65,11 @@ func replaceParts(s string, parts []part, edit func(name, value string) string) 
 	for _, p := range parts {
 		value := s[p.start:p.end]
 		if edited := edit(p.name, value); edited != value {
+			if len(value) == len(s) {
+				return edited
+			}
+
+			out.Grow(len(s) - copied - len(value) + len(edited))
 			out.WriteString(s[copied:p.start])
 			out.WriteString(edited)
 			copied = p.end
@@ -68,7 +79,8 @@ func replaceParts(s string, parts []part, edit func(name, value string) string) 
 	if copied == 0 {
 		return s
 	}
-	return out.String() + s[copied:]
+	out.WriteString(s[copied:])
+	return out.String()
 }
 
 // editValues replaces the values at the top of a text.
@@ -100,12 +112,16 @@ func editMembers(value string, edit func(name, value string) string) string {
 	if !strings.HasPrefix(value, "{") {
 		return editInner(value, func(inner string) string { return editMembers(inner, edit) })
 	}
-	parts, _ := partsOf(value)
+	parts, _ := appendParts(make([]part, 0, usualParts), value)
 	return replaceParts(value, parts, edit)
 }
 
 // editPayload replaces a value, or its payload if it has the form {"schema": …, "payload": …}.
 func editPayload(value string, edit func(value string) string) string {
+	if !mayBeWrapped(value) {
+		return edit(value)
+	}
+
 	parts, _ := partsOf(value)
 	wrapped := len(parts) == 2 && ((parts[0].name == "schema" && parts[1].name == "payload") ||
 		(parts[0].name == "payload" && parts[1].name == "schema"))
@@ -119,4 +135,10 @@ func editPayload(value string, edit func(value string) string) string {
 		}
 		return edit(member)
 	})
+}
+
+// mayBeWrapped reports false if the name of its first member shows that a value is not a schema with a payload.
+func mayBeWrapped(value string) bool {
+	name, isEscaped, next := jsontext.Member(value, jsontext.Space(value, 1))
+	return next < 0 || isEscaped || name == "schema" || name == "payload"
 }

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/jsontext"
 	"sluice.io/sluice/internal/spelling"
 )
 
@@ -242,8 +243,9 @@ func (c *Column) appliesTo(x connectors.Change) bool {
 func (c *Column) lastNames() (names []string) {
 	for _, name := range c.Names {
 		for _, separator := range []string{".", cmp.Or(c.Separator, ".")} {
-			parts := strings.Split(name, separator)
-			name = parts[len(parts)-1]
+			for segment := range strings.SplitSeq(name, separator) {
+				name = segment
+			}
 		}
 		names = append(names, name)
 		if inSource := spelling.Unescaped(name); inSource != name {
@@ -263,14 +265,16 @@ func (c *Column) IsNamedIn(text string) bool {
 // mayBeIn reports whether a record of JSON may need a change. It spares the records of a column that the source excludes from being
 // decoded twice.
 func (c *Column) mayBeIn(rec *connectors.Record) bool {
-	text := string(rec.Value)
-	hasEscapes := strings.Contains(text, `\`)
-	hasStatement := strings.Contains(text, `query"`) || strings.Contains(text, `"sql"`)
-	return hasEscapes || hasStatement || c.IsNamedIn(text) || slices.ContainsFunc(rec.Headers, c.IsHeader)
+	text := jsontext.Text(rec.Value)
+	isIn := func(word string) bool { return strings.Contains(text, word) }
+	// An escape may spell the column's name, and a statement may quote its value.
+	return isIn(`\`) || slices.ContainsFunc(c.Names, isIn) || isIn(`query"`) || isIn(`"sql"`) || c.IsNamedIn(text) ||
+		slices.ContainsFunc(rec.Headers, c.IsHeader)
 }
 
-// edited returns a copy of a record whose JSON is edited, and reports whether its value is JSON or can be converted to it.
-func (s *Scrubber) edited(rec *connectors.Record, edit func(text string) string) (_ *connectors.Record, isJSON bool) {
+// edited returns a copy of a record whose JSON is edited, and reports whether its value is JSON or can be converted to it. edit gets
+// the text with the result of valuesOf.
+func (s *Scrubber) edited(rec *connectors.Record, edit func(text string, values []part) string) (_ *connectors.Record, isJSON bool) {
 	out := *rec
 	if rec.Value == nil {
 		return &out, true
@@ -286,7 +290,7 @@ func (s *Scrubber) edited(rec *connectors.Record, edit func(text string) string)
 		return &out, false
 	}
 
-	result := edit(text)
+	result := edit(text, values)
 	if result == text {
 		return &out, true
 	}
@@ -314,8 +318,8 @@ func selfContained(text, document string, rec *connectors.Record) (string, *conn
 
 // edit applies a function to the payload of each value in a record, and removes the headers that are named like the column.
 func (s *Scrubber) edit(rec *connectors.Record, c *Column, f func(payload string) string) (_ *connectors.Record, isJSON bool) {
-	out, isJSON := s.edited(rec, func(text string) string {
-		return editValues(text, func(value string) string { return editPayload(value, f) })
+	out, isJSON := s.edited(rec, func(text string, values []part) string {
+		return replaceParts(text, values, func(_, value string) string { return editPayload(value, f) })
 	})
 	return c.withoutHeaders(out), isJSON
 }
@@ -407,6 +411,10 @@ type envelope struct {
 var rowMembers = []string{"before", "after", "old", "fullDocumentBeforeChange", "updatedFields", "$set"}
 
 func (e envelope) inRow(row string) string {
+	if strings.HasPrefix(row, "{") {
+		return inObject(row, e.paths...)
+	}
+
 	for _, p := range e.paths {
 		row = p.inJSON(row)
 	}
