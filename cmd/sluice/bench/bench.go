@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/settings"
+	"sluice.io/sluice/internal/ordertable"
 )
 
 // childEnv marks a process that a bench has started.
@@ -50,13 +51,15 @@ func Child(ctx context.Context, args []string, in io.Reader, out io.Writer) (boo
 
 // Options select the measurements.
 type Options struct {
-	// Figures are "bronze", "backlog" and "fresh", and also "append", "many" and "events", which are measured only if they are
-	// named.
+	// Figures are "bronze", "backlog" and "fresh", and also "orders", "append", "many" and "events", which are measured only if
+	// they are named.
 	Figures []string
 	// Runs is the number of runs, of which the median is printed; 0: 3.
 	Runs int
 	// Events of bronze and of backlog or the rebuild of a read model; 0: 4 million and 1 million.
 	BronzeEvents, BacklogEvents int
+	// OrderEvents is the number of events of "orders"; 0: 400,000.
+	OrderEvents int
 	// FreshSeconds is the duration of "fresh" and "many"; 0: 30.
 	FreshSeconds int
 	// Tables is the number of tables for "many"; 0: 300.
@@ -70,12 +73,12 @@ type Options struct {
 	// Interval is commit.interval.ms, MaxBytes commit.max.bytes; 0: the defaults.
 	Interval, MaxBytes int64
 	// Format is the format of the events for "backlog": json, json-schema, or avro, which is compared with json-schema;
-	// empty: json.
+	// empty: json. For "orders", it is the name of an ordertable.Form, or all.
 	Format string
 	// Kafka is a broker for "events"; empty: one in memory. Postgres is a server to compare with, as libpq names it;
 	// empty: none.
 	Kafka, Postgres string
-	// Readers is the folder of delta-rs and Polars, with which "backlog" is compared if its format is json; empty: none.
+	// Readers is the folder of delta-rs and Polars, with which "orders", and "backlog" in json, are compared; empty: none.
 	Readers string
 	// Profile is the start of the names of CPU profiles; empty: none.
 	Profile string
@@ -86,6 +89,7 @@ func (o *Options) fill() {
 	o.Runs = cmp.Or(o.Runs, 3)
 	o.BronzeEvents = cmp.Or(o.BronzeEvents, 4_000_000)
 	o.BacklogEvents = cmp.Or(o.BacklogEvents, 1_000_000)
+	o.OrderEvents = cmp.Or(o.OrderEvents, 400_000)
 	o.FreshSeconds = cmp.Or(o.FreshSeconds, 30)
 	o.Format = cmp.Or(o.Format, formatJSON)
 	o.Tables = cmp.Or(o.Tables, 300)
@@ -120,6 +124,8 @@ func Run(ctx context.Context, o Options) error {
 		}
 
 		switch f {
+		case "orders":
+			measure = func() error { return ordersFigure(ctx, o) }
 		case "append":
 			measure = func() error { return appendFigure(ctx, o) }
 		case "many":
@@ -158,14 +164,24 @@ func backlogIn(ctx context.Context, o Options) error {
 
 func figure(ctx context.Context, o Options, what, format string) error {
 	events, partitions := o.BacklogEvents, 4
+	hasPeer := what == "backlog" && format == formatJSON
+	var form *ordertable.Form
 	switch what {
+	case "orders":
+		named, err := ordertable.Named(format)
+		if err != nil {
+			return err
+		}
+		form = &named
+		events = o.OrderEvents
+		hasPeer = deltaRSReads(named)
 	case "bronze":
 		events, partitions = o.BronzeEvents, 16
 	case "fresh":
 		events = 10_000
 	case "backlog":
 	default:
-		return fmt.Errorf("unknown figure %q; use bronze, backlog, append, fresh, many or events", what)
+		return fmt.Errorf("unknown figure %q; use bronze, backlog, orders, append, fresh, many or events", what)
 	}
 
 	broker, err := spawn(ctx, nil, "bench", "broker-process", what, strconv.Itoa(events), strconv.Itoa(partitions), format)
@@ -180,7 +196,7 @@ func figure(ctx context.Context, o Options, what, format string) error {
 	}
 	var theirs *deltaRS
 
-	if what == "backlog" && format == formatJSON && o.Readers != "" {
+	if hasPeer && o.Readers != "" {
 		theirs, err = newDeltaRS(ctx, o)
 		if err != nil {
 			return err
@@ -198,6 +214,7 @@ func figure(ctx context.Context, o Options, what, format string) error {
 			Interval:   o.Interval,
 			MaxBytes:   o.MaxBytes,
 			Format:     format,
+			Form:       form,
 		}
 
 		r, err := once(ctx, o, what, broker, j, i)
@@ -226,12 +243,17 @@ func figure(ctx context.Context, o Options, what, format string) error {
 
 	ours := median(runs)
 	print(o.Out, what, "median "+what, ours)
+
 	if theirs != nil {
 		m := median(theirs.runs)
 		print(o.Out, what, "median delta-rs", m)
-		fmt.Fprintf(o.Out, "Sluice does %.1f times the events per CPU second of delta-rs with Polars, and %.1f times until it is at rest\n",
-			m.CPU/ours.CPU, m.CPU/ours.RestCPU)
+		line := fmt.Sprintf("Sluice does %.1f times the events per CPU second of delta-rs with Polars", m.CPU/ours.CPU)
+		if ours.RestCPU > 0 {
+			line += fmt.Sprintf(", and %.1f times until it is at rest", m.CPU/ours.RestCPU)
+		}
+		fmt.Fprintln(o.Out, line)
 	}
+
 	return nil
 }
 
@@ -253,7 +275,11 @@ func once(ctx context.Context, o Options, what string, broker *process, j job, n
 
 	if o.Profile != "" {
 		j.Profile = fmt.Sprintf("%s-%s-%d.prof", o.Profile, what, n)
+		if j.Form != nil {
+			j.Profile = fmt.Sprintf("%s-%s-%s-%d.prof", o.Profile, what, j.Form.Name, n)
+		}
 	}
+
 	text, err := json.Marshal(j)
 	if err != nil {
 		return result{}, err
@@ -338,7 +364,7 @@ func print(out io.Writer, what, name string, r result) {
 		name, r.Events, r.Seconds, float64(r.Events)/r.Seconds, r.CPU, float64(r.Events)/r.CPU, r.peak>>20, r.brokerCPU, r.Commits)
 
 	switch what {
-	case "backlog", "append":
+	case "backlog", "orders", "append":
 		line += fmt.Sprintf(", %d merges, %d rows", r.Merges, r.Rows)
 	case "fresh":
 		line = fmt.Sprintf("%-16s %9d events in %6.2f s: p50 %.0f ms, p99 %.0f ms, p99.9 %.0f ms, %.3f cores, peak %d MB, broker %.3f "+

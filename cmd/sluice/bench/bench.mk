@@ -2,6 +2,10 @@
 
 ##@ Benchmarks
 
+# Installs delta-rs, Polars and a Kafka client, unless READERS_HOME is set to nothing.
+WITH_PEER = export READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)}; \
+	[ -z "$$READERS_HOME" ] || "$$READERS_HOME/venv/bin/python" -m pip install -q confluent-kafka==2.16.2;
+
 .PHONY: bench bench-bronze bench-backlog bench-pairs bench-stages bench-fresh bench-many bench-idle
 bench: build ## Print all figures: bronze, backlog, freshness
 	./bin/sluice bench all $(ARGS)
@@ -9,12 +13,11 @@ bench-bronze: build ## Small JSON events into bronze
 	./bin/sluice bench bronze $(ARGS)
 bench-backlog: ## Debezium events into bronze and silver with default settings, vs. delta-rs with Polars (installs them); then appends
 	$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice
-	export READERS_HOME=$${READERS_HOME-$$(.ci/stack/install readers | tail -n 1)}; \
-		[ -z "$$READERS_HOME" ] || "$$READERS_HOME/venv/bin/python" -m pip install -q confluent-kafka==2.16.2; \
-		./bin/sluice bench backlog append --memory 0 $(ARGS)
-bench-pairs: ## Backlogs of all formats in turns with another build: CPU, memory, size, freshness (Linux; OLD=PATH, ARGS='mysql|avro')
+	$(WITH_PEER) ./bin/sluice bench backlog append --memory 0 $(ARGS)
+bench-pairs: ## Backlogs of all formats in turns with another build, and orders vs. delta-rs (Linux; OLD=PATH, ARGS='mysql|orders')
 	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
-	SLUICE_BINARY=$(abspath $(or $(SLUICE_BINARY),bin/sluice)) SLUICE_BENCH_OLD=$(abspath $(OLD)) $(PAIRS) -bench 'Pairs/($(ARGS))'
+	$(WITH_PEER) SLUICE_BINARY=$(abspath $(or $(SLUICE_BINARY),bin/sluice)) SLUICE_BENCH_OLD=$(abspath $(OLD)) \
+		$(PAIRS) -bench 'Pairs/($(ARGS))'
 bench-stages: ## CPU time of each stage of bench-backlog, beside a lower bound for the same bytes
 	CGO_ENABLED=0 $(GO) test -run '^$$' -bench Stages -benchtime 5x ./cmd/sluice/bench
 bench-fresh: build ## From the append in Kafka to the commit in silver

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/devbroker"
+	"sluice.io/sluice/internal/ordertable"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -51,7 +52,7 @@ func brokerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 		return err
 	}
 	gen := backlogOrders(int32(partitions))
-	if err := fill(ctx, cl, args[0], events, int32(partitions), gen, newEncoder(args[3])); err != nil {
+	if err := fill(ctx, cl, args[0], events, int32(partitions), gen, args[3]); err != nil {
 		return err
 	}
 
@@ -87,7 +88,17 @@ func createTopics(ctx context.Context, cl *kgo.Client, partitions int32) error {
 	return err
 }
 
-func fill(ctx context.Context, cl *kgo.Client, what string, events int, partitions int32, gen *orders, enc *encoder) error {
+func fill(ctx context.Context, cl *kgo.Client, what string, events int, partitions int32, gen *orders, format string) error {
+	enc := newEncoder(format, eventColumns)
+	nextChange := func() (*kgo.Record, error) { return enc.encode(gen.next()) }
+	if what == "orders" {
+		form, err := ordertable.Named(format)
+		if err != nil {
+			return err
+		}
+		nextChange = orderRecords(form, partitions)
+	}
+
 	var failed error
 	for i := range events {
 		var r *kgo.Record
@@ -103,7 +114,7 @@ func fill(ctx context.Context, cl *kgo.Client, what string, events int, partitio
 			}
 		default:
 			var err error
-			r, err = enc.encode(gen.next())
+			r, err = nextChange()
 			if err != nil {
 				return err
 			}

@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"sluice.io/sluice/internal/ordertable"
 )
 
 //go:embed deltars.py
@@ -16,7 +18,7 @@ var deltaRSScript string
 // deltaRSBatch is the number of events in a commit of delta-rs. They have about the size of the default commit.max.bytes.
 const deltaRSBatch = 100_000
 
-// deltaRS is the pipeline that backlog is compared with: librdkafka reads the same topic, Polars parses the events, and delta-rs appends
+// deltaRS is the pipeline to compare backlogs with: librdkafka reads the same topic, Polars parses the events, and delta-rs appends
 // them to bronze and merges the newest change of each key into silver. It does not pay for starting Python, and it keeps no offsets, no
 // tombstones and no dead letters.
 type deltaRS struct {
@@ -24,6 +26,9 @@ type deltaRS struct {
 	dir    string
 	runs   []result
 }
+
+// deltaRSReads reports whether the pipeline can decode a form. Polars cannot read single records of Avro.
+func deltaRSReads(form ordertable.Form) bool { return form.Encoding != formatAvro }
 
 // newDeltaRS returns nil, and prints why, if the installation cannot read Kafka.
 func newDeltaRS(ctx context.Context, o Options) (*deltaRS, error) {
@@ -49,6 +54,10 @@ func (d *deltaRS) run(ctx context.Context, j job, rows int64) (result, error) {
 	defer os.RemoveAll(lake)
 
 	cmd := exec.CommandContext(ctx, d.python, "-c", deltaRSScript, lake, j.Broker, j.topic(), fmt.Sprint(j.Events), fmt.Sprint(deltaRSBatch))
+	if j.Form != nil {
+		cmd.Args = append(cmd.Args, string(marshal(j.Form)), string(marshal(j.Form.Columns())))
+	}
+
 	cmd.Stderr = os.Stderr
 	output, err := cmd.Output()
 	if err != nil {

@@ -1,4 +1,7 @@
-"""deltars.py LAKE BROKER TOPIC EVENTS BATCH: the usual pipeline of a Kafka consumer, Polars and delta-rs."""
+"""deltars.py LAKE BROKER TOPIC EVENTS BATCH [FORM COLUMNS]: the usual pipeline of a Kafka consumer, Polars and delta-rs.
+
+FORM and COLUMNS are the JSON of an ordertable.Form and of its columns. Without them, the topic has the narrow table.
+"""
 import json
 import sys
 import time
@@ -7,17 +10,39 @@ import polars as pl
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 from deltalake import DeltaTable, write_deltalake
 
-ROW = pl.Struct({
+NARROW = pl.Struct({
     "id": pl.Int64, "customer_id": pl.Int64, "status": pl.String, "total": pl.String, "currency": pl.String,
     "placed_at": pl.Int64, "updated_at": pl.Int64, "note": pl.String,
 })
+FORM = json.loads(sys.argv[6]) if sys.argv[6:] else {"Envelope": "postgres"}
+ATTRIBUTES = pl.Struct({"gift": pl.Boolean, "source": pl.String, "visits": pl.Int64})
+DATE = pl.Struct({"$date": pl.Int64})
+TYPES = {"integer": pl.Int64, "double": pl.Float64} | {
+    "plain": {"decimal": pl.Float64, "object": ATTRIBUTES},
+    "mongodb": {"decimal": pl.Struct({"$numberDecimal": pl.String}), "time": DATE, "date": DATE, "object": ATTRIBUTES},
+}.get(FORM["Envelope"], {"time": pl.Int64, "date": pl.Int64})
+ROW = pl.Struct({c["Name"]: TYPES.get(c["Type"], pl.String) for c in json.loads(sys.argv[7])}) if sys.argv[6:] else NARROW
 EVENT = pl.Struct({"before": ROW, "after": ROW, "op": pl.String, "source": pl.Struct({"lsn": pl.Int64, "ts_ms": pl.Int64})})
+
+
+def decode(records: pl.DataFrame, fields: pl.Struct) -> pl.DataFrame:
+    """Return the fields of the records' values."""
+    if FORM.get("Encoding") == "json-schema":
+        return records.select(pl.col("value").str.json_decode(pl.Struct({"payload": fields}))).unnest("value").unnest("payload")
+    return records.select(pl.col("value").str.json_decode(fields)).unnest("value")
 
 
 def newest(records: pl.DataFrame) -> pl.DataFrame:
     """Return the newest change of each key."""
-    events = records.select(pl.col("value").str.json_decode(EVENT)).unnest("value")
-    rows = events.select(pl.coalesce("after", "before").alias("row"), "op", "source").unnest("row", "source")
+    if FORM["Envelope"] == "flat":
+        rows = decode(records, pl.Struct(dict(ROW) | {"__op": pl.String, "__lsn": pl.Int64})).rename({"__op": "op", "__lsn": "lsn"})
+    elif FORM["Envelope"] == "mongodb":
+        events = decode(records, pl.Struct({"after": pl.String, "op": pl.String}))
+        rows = events.with_columns(pl.col("after").str.json_decode(ROW)).unnest("after")
+        scalars = [pl.col(name).struct[0].alias(name) for name, kind in ROW if kind.is_nested() and kind != ATTRIBUTES]
+        rows = rows.with_columns(*scalars, id=records["key"], lsn=records["offset"])
+    else:
+        rows = decode(records, EVENT).select(pl.coalesce("after", "before").alias("row"), "op", "source").unnest("row", "source")
     return rows.sort("lsn").unique("id", keep="last")
 
 
@@ -64,8 +89,14 @@ def main(lake: str, broker: str, topic: str, events: int, batch: int) -> None:
     done, commits = 0, 0
     while done < events:
         records = read(consumer, min(batch, events - done))
-        write_deltalake(lake + "/bronze", records, mode="append")
-        merge(lake + "/silver", newest(records))
+        if excluded := FORM.get("Excluded"):
+            records = records.with_columns(pl.col("value").str.replace_all(f'"{excluded}":"[^"]*"', f'"{excluded}":null'))
+        if not FORM.get("WithoutBronze"):
+            write_deltalake(lake + "/bronze", records, mode="append")
+        if FORM["Envelope"] == "plain":
+            write_deltalake(lake + "/silver", decode(records, ROW), mode="append")
+        else:
+            merge(lake + "/silver", newest(records))
         done += len(records)
         commits += 1
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"math"
 	"net"
 	"net/http"
 	"strings"
@@ -22,7 +23,7 @@ const (
 
 // column is a member of a record in all forms.
 type column struct {
-	name, kind string // string, int64, or a struct of columns
+	name, kind string // a type of Connect, or empty for a struct of columns
 	optional   bool
 	meaning    string // a name of Debezium's types
 	columns    []column
@@ -90,7 +91,7 @@ func connectSchema(columns []column, name, field string, optional bool) object {
 func avroSchema(columns []column, name string) object {
 	var fields []object
 	for _, c := range columns {
-		var t any = map[string]string{"int64": "long", "string": "string"}[c.kind]
+		var t any = map[string]string{"int32": "int", "int64": "long", "double": "double", "string": "string"}[c.kind]
 		if c.meaning != "" {
 			t = object{"type": t, "connect.version": 1, "connect.name": c.meaning}
 		}
@@ -117,14 +118,16 @@ func marshal(v any) []byte {
 // encoder converts events to another format.
 type encoder struct {
 	format                 string
+	event                  []column
 	keySchema, valueSchema []byte
 }
 
-func newEncoder(format string) *encoder {
+func newEncoder(format string, event []column) *encoder {
 	return &encoder{
 		format:      format,
+		event:       event,
 		keySchema:   marshal(connectSchema(keyColumns, "bench.Key", "", false)),
-		valueSchema: marshal(connectSchema(eventColumns, "bench.Envelope", "", false)),
+		valueSchema: marshal(connectSchema(event, "bench.Envelope", "", false)),
 	}
 }
 
@@ -143,7 +146,7 @@ func (e *encoder) encode(r *kgo.Record) (*kgo.Record, error) {
 	var err error
 	out.Key, err = framed(1, r.Key, keyColumns)
 	if err == nil {
-		out.Value, err = framed(2, r.Value, eventColumns)
+		out.Value, err = framed(2, r.Value, e.event)
 	}
 	return &out, err
 }
@@ -173,8 +176,7 @@ func appendAvro(b []byte, o object, columns []column) []byte {
 		case object:
 			b = appendAvro(b, v, c.columns)
 		case json.Number:
-			n, _ := v.Int64()
-			b = binary.AppendVarint(b, n)
+			b = appendAvroNumber(b, v, c.kind)
 		case string:
 			b = append(binary.AppendVarint(b, int64(len(v))), v...)
 		}
@@ -183,8 +185,18 @@ func appendAvro(b []byte, o object, columns []column) []byte {
 	return b
 }
 
+func appendAvroNumber(b []byte, number json.Number, kind string) []byte {
+	if kind == "double" {
+		f, _ := number.Float64()
+		return binary.LittleEndian.AppendUint64(b, math.Float64bits(f))
+	}
+
+	n, _ := number.Int64()
+	return binary.AppendVarint(b, n)
+}
+
 // serveSchemas is the schema registry of the events in Avro. It returns its URL.
-func serveSchemas() (url string, stop func(), err error) {
+func serveSchemas(event []column) (url string, stop func(), err error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", nil, err
@@ -193,7 +205,7 @@ func serveSchemas() (url string, stop func(), err error) {
 	s := &http.Server{
 		ReadHeaderTimeout: time.Minute,
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			columns, name := eventColumns, "Envelope"
+			columns, name := event, "Envelope"
 			if strings.HasSuffix(r.URL.Path, "/1") {
 				columns, name = keyColumns, "Key"
 			}

@@ -22,6 +22,7 @@ import (
 //	SLUICE_BENCH_PAIRS    the number of runs of each build (5)
 //	SLUICE_BENCH_PERCENT  the size of the backlogs (100)
 //	SLUICE_BENCH_PROFILE  the start of the names of CPU profiles of SLUICE_BINARY, if any
+//	READERS_HOME          the directory of delta-rs, Polars and confluent-kafka, if they are to load the ordinary table too
 func BenchmarkPairs(b *testing.B) {
 	builds := []string{os.Getenv("SLUICE_BINARY")}
 	if builds[0] == "" {
@@ -92,8 +93,12 @@ func compareBacklogs(b *testing.B, w workload, builds []string, pairs int) {
 	w.produce(b, broker.Addr())
 
 	figures := make([]samples, len(builds))
+	peer := peerOf(b, w)
+	var beside samples
+
 	var digests []string
 	for pair := range pairs {
+		var rows int64
 		for turn := range builds {
 			build := (pair + turn) % len(builds) // Neither build always runs first.
 			n := serve(b, builds[build], broker.Addr(), w)
@@ -105,18 +110,40 @@ func compareBacklogs(b *testing.B, w workload, builds []string, pairs int) {
 			n.measure(&figures[build])
 			endProfile()
 			n.Kill()
+			rows, _ = n.newest("silver").NumRecords()
 			if pair == 0 {
 				digests = append(digests, n.digest())
 			}
 			check(b, os.RemoveAll(n.dir))
 		}
+
+		if peer != nil {
+			r, err := peer.run(b.Context(), job{Broker: broker.Addr(), Events: int64(w.events), Form: w.form}, rows)
+			check(b, err)
+			rate := float64(r.Events) / r.CPU
+			beside.add("delta-rs: events per CPU second", rate)
+			beside.add("times as fast as delta-rs", figures[0].values[cpuRate][pair]/rate)
+		}
 	}
 
 	printFigures(w.name, figures)
+	printFigures(w.name, []samples{beside})
 	if len(slices.Compact(slices.Clone(digests))) > 1 {
 		b.Fatalf("the lakes have different rows: %q", digests)
 	}
 	fmt.Printf("FIGURE %-9s each lake has %s\n", w.name, digests[0])
+}
+
+// peerOf returns the pipeline that also loads a workload, or nil.
+func peerOf(b *testing.B, w workload) *deltaRS {
+	readers := os.Getenv("READERS_HOME")
+	if readers == "" || w.form == nil || !deltaRSReads(*w.form) {
+		return nil
+	}
+
+	peer, err := newDeltaRS(b.Context(), Options{Readers: readers, Out: os.Stdout})
+	check(b, err)
+	return peer
 }
 
 // compareFreshness runs sluice bench fresh. That needs a fraction of a core, so both builds run at once.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -22,6 +23,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/ordertable"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -35,6 +37,9 @@ type servedNode struct {
 	lake     store.Bucket
 	tables   map[string]*delta.Table
 }
+
+// cpuRate names the figure that is compared with delta-rs.
+const cpuRate = "events per CPU second until silver"
 
 const loadTimeout = 5 * time.Minute
 
@@ -97,12 +102,24 @@ func (n *servedNode) measure(figures *samples) {
 		config["value.converter.schema.registry.url"] = serveViewSchemas(n.b)
 	}
 
+	if w.form != nil {
+		maps.Copy(config, w.form.Properties())
+	}
+
+	if w.form != nil && w.form.Encoding == formatAvro {
+		url, stop, err := serveSchemas(eventColumnsOf(*w.form))
+		check(n.b, err)
+		defer stop()
+		config["value.converter"] = "io.confluent.connect.avro.AvroConverter"
+		config["value.converter.schema.registry.url"] = url
+	}
+
 	before := n.cpuSeconds()
 	began := time.Now()
 	n.configure(config)
 	n.awaitSilver()
 	figures.add("events a second until silver", float64(w.events)/time.Since(began).Seconds())
-	figures.add("events per CPU second until silver", float64(w.events)/(n.cpuSeconds()-before))
+	figures.add(cpuRate, float64(w.events)/(n.cpuSeconds()-before))
 
 	if w.untilRest {
 		n.awaitRest(config)
@@ -229,8 +246,9 @@ var digestSeed = maphash.MakeSeed()
 // varyingColumns returns the columns that differ between two runs of one build.
 func (w workload) varyingColumns() []string {
 	switch {
-	case !w.hasBronze(): // The positions of appended events number the partitions in the order of their arrival.
-		return []string{"_cdc_sequence"}
+	case w.view != nil, w.form != nil && w.form.Envelope == ordertable.Plain:
+		// The positions of appended events number the partitions in the order of their arrival.
+		return []string{"processed_at", "_cdc_sequence"}
 	case w.name == "mysql": // In release 0.7, a row can name either record of an event that was sent twice.
 		return []string{"processed_at", "_event_id", "_cdc_sequence"}
 	}

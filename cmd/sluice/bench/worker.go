@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"runtime/pprof"
 	"strconv"
@@ -18,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/ordertable"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
 )
@@ -50,7 +52,7 @@ func (s *static) AddActiveTopics(context.Context, string, ...string) error { ret
 
 // job is the job of a worker's process.
 type job struct {
-	What       string // bronze, backlog, append, fresh
+	What       string // bronze, backlog, orders, append, fresh
 	Broker     string
 	Lake       string
 	LakeURL    string // replaces the directory Lake, unless it is empty
@@ -61,6 +63,8 @@ type job struct {
 	Interval int64
 	MaxBytes int64
 	Format   string // of backlog's events
+	// Form is set for the figure "orders".
+	Form *ordertable.Form
 	// BronzeOnly turns silver off, as the figure "bronze" does anyway.
 	BronzeOnly bool
 	Profile    string // file for a CPU profile; a heap profile is written beside it
@@ -77,6 +81,14 @@ func (j job) topic() string {
 }
 
 func (j job) hasSilver() bool { return j.What != "bronze" && !j.BronzeOnly }
+
+// inSilver returns the number of events that the table has. Without bronze, they become its rows without a merge.
+func (j job) inSilver(st worker.Stats) int64 {
+	if j.Form != nil && j.Form.WithoutBronze {
+		return st.Tables[0].Rows
+	}
+	return st.Tables[0].Events
+}
 
 // workerMain is the process of one run. It prints "up", runs until all events are in the lake (or until its input ends,
 // for "fresh"), and prints the measurements.
@@ -100,6 +112,12 @@ func workerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 		conf["cdc.format"] = config.AppendFormat
 	}
 
+	event := eventColumns
+	if j.Form != nil {
+		maps.Copy(conf, j.Form.Properties())
+		event = eventColumnsOf(*j.Form)
+	}
+
 	if j.Interval > 0 {
 		conf["commit.interval.ms"] = strconv.FormatInt(j.Interval, 10)
 	}
@@ -108,7 +126,7 @@ func workerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 	}
 
 	if j.Format == formatAvro {
-		url, stop, err := serveSchemas()
+		url, stop, err := serveSchemas(event)
 		if err != nil {
 			return err
 		}
@@ -256,7 +274,7 @@ func untilCaughtUp(ctx context.Context, rt *worker.Runtime, j job) error {
 		}
 
 		if len(st.Topics) == 1 && st.Topics[0].Appended >= j.Events {
-			if !j.hasSilver() || (len(st.Tables) == 1 && st.Tables[0].Events >= j.Events) {
+			if !j.hasSilver() || (len(st.Tables) == 1 && j.inSilver(st) >= j.Events) {
 				return nil
 			}
 		}

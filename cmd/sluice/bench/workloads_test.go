@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"sluice.io/sluice/internal/ordertable"
 )
 
 const workloadPartitions = 4
@@ -33,10 +35,12 @@ type workload struct {
 	// insertsFirst makes the first half of the events insert the rows that the second half changes.
 	insertsFirst bool
 	history      bool
+	// form is set for the ordinary table, instead of change and view.
+	form *ordertable.Form
 }
 
 func workloads() []workload {
-	return []workload{
+	all := []workload{
 		{name: "debezium", events: 1_000_000, change: func(*kgo.Record) {}, untilRest: true},
 		{name: "mysql", events: 400_000, change: fromMySQL},
 		{name: "before", events: 400_000, change: withBeforeImages()},
@@ -49,12 +53,19 @@ func workloads() []workload {
 		{name: "avro", events: 1_000_000, view: pageView.avro, converter: "io.confluent.connect.avro.AvroConverter"},
 		{name: "protobuf", events: 1_000_000, view: pageView.protobuf, converter: "io.confluent.connect.protobuf.ProtobufConverter"},
 	}
+
+	for _, form := range ordertable.Forms() {
+		all = append(all, workload{name: "orders-" + form.Name, events: 400_000, form: &form, untilRest: form.Name == formatJSON})
+	}
+	return all
 }
 
-func (w workload) hasBronze() bool { return w.change != nil }
+func (w workload) hasBronze() bool {
+	return w.change != nil || (w.form != nil && !w.form.WithoutBronze)
+}
 
 func (w workload) topic() string {
-	if w.hasBronze() {
+	if w.view == nil {
 		return ordersTopic
 	}
 	return clicksTopic
@@ -74,10 +85,19 @@ func (w workload) produce(b *testing.B, broker string) {
 		changes = newOrders(w.events/2, workloadPartitions, 1)
 	}
 
+	var nextOrder func() (*kgo.Record, error)
+	if w.form != nil {
+		nextOrder = orderRecords(*w.form, workloadPartitions)
+	}
+
 	produced := kgo.AbortingFirstErrPromise(client)
 	for i := range int64(w.events) {
 		record := kgo.Record{Topic: clicksTopic, Partition: int32(i % workloadPartitions)}
 		switch {
+		case w.form != nil:
+			order, err := nextOrder()
+			check(b, err)
+			record = *order
 		case w.insertsFirst && int(i) < w.events/2:
 			record = *changes.insert(int(i))
 			w.change(&record)
@@ -151,7 +171,7 @@ func withTextKey(r *kgo.Record) {
 }
 
 func withSchemas() func(*kgo.Record) {
-	schemas := newEncoder(formatSchema)
+	schemas := newEncoder(formatSchema, eventColumns)
 	return func(r *kgo.Record) {
 		r.Key = fmt.Appendf(nil, `{"schema":%s,"payload":%s}`, schemas.keySchema, r.Key)
 		r.Value = fmt.Appendf(nil, `{"schema":%s,"payload":%s}`, schemas.valueSchema, r.Value)
