@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/internal/lakememory"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
@@ -55,6 +56,20 @@ func (n *Node) guardLake(ctx context.Context, url string) error {
 		return err
 	}
 	return n.memory.Check(ctx, lake)
+}
+
+// openTaskLake opens a lake for the worker.
+func (n *Node) openTaskLake(ctx context.Context, url string) (store.Bucket, error) {
+	openLake := n.o.OpenLake
+	if openLake == nil {
+		openLake = stores.Open
+	}
+	if n.o.Crash != nil {
+		// Only the kill test sets Crash, a hook with which it stops the process in the middle of a commit.
+		openLake = openInFlight(openLake, n.o.Crash, n.log)
+	}
+
+	return n.guardTasks(n.lakes.watching(n.writes.Watch(openLake)))(ctx, url)
 }
 
 // guardTasks is guardLake for the worker, which holds a lock while it opens a lake, and so must not wait for a request.

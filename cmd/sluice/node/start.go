@@ -20,7 +20,6 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/internal/iceberg/publisher"
@@ -273,20 +272,11 @@ func (n *Node) createWorker(ctx context.Context, defaults config.Defaults) error
 	n.letters = worker.NewDeadLetters(n.connectors, n.loggers.Logger("worker"))
 	n.formats = formats.Default()
 
-	openLake := n.o.OpenLake
-	if openLake == nil {
-		openLake = stores.Open
-	}
-	if n.o.Crash != nil {
-		// Only the kill test sets Crash, a hook with which it stops the process in the middle of a commit.
-		openLake = openInFlight(openLake, n.o.Crash, n.log)
-	}
-
 	n.worker, err = worker.New(worker.Options{
 		Node:            s.NodeID,
 		Ownership:       owner,
 		Kafka:           kafka.Properties(s.Kafka),
-		OpenLake:        n.guardTasks(n.lakes.watching(n.writes.Watch(openLake))),
+		OpenLake:        n.openTaskLake,
 		Formats:         n.formats,
 		Defaults:        defaults.ForTasks(),
 		DataDir:         s.DataDir,
