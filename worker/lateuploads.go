@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 )
@@ -26,7 +26,7 @@ const (
 
 // withdrawingLake is a lake that deletes a data file again if its table was fenced against this node during the upload.
 type withdrawingLake struct {
-	store.Bucket
+	lakelayer.Wrapper
 	tenure *tenure
 }
 
@@ -60,8 +60,7 @@ func (b withdrawingLake) begin(ctx context.Context, key string) (finish func(err
 	settled := b.tenure.settled.Load()
 
 	return func(outcome error) error {
-		isData := strings.HasSuffix(key, ".parquet") && !strings.Contains(key, "/_delta_log/")
-		hasValues := isData || path.Base(key) == lakenames.GoldCheckpoint
+		hasValues := lakelayer.Request{Key: key}.IsDataFile() || path.Base(key) == lakenames.GoldCheckpoint
 		if !hasValues || time.Since(began) < slowUpload {
 			return outcome
 		}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
@@ -36,15 +37,15 @@ func TestAFrozenNodeDeletesAnUploadThatAnErasureHasOvertaken(t *testing.T) {
 	} {
 		for _, streams := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				bucket, lease := storetest.Wrap(lakeWithFence(t, c.fence)), &testLease{}
-				all := newLakes(func(context.Context, string) (store.Bucket, error) { return bucket, nil }, func() {}, func(string, string) {})
-				all.tenure = &tenure{Lease: lease}
-				all.tenure.settled.Store(7)
-				lake := expect.Must(all.get(t.Context(), bucket.URL()))
+				bucket, node := storetest.Wrap(lakeWithFence(t, c.fence)), &standbyCluster{cluster: newCluster()}
+				open := func(context.Context, string) (store.Bucket, error) { return bucket, nil }
+				rt := expect.Must(New(Options{Ownership: node, OpenLake: open, Formats: formats.Default()}))
+				rt.tenure.settled.Store(7)
+				lake := expect.Must(rt.lakes.get(t.Context(), bucket.URL()))
 
 				bucket.Before(storetest.Write, func(context.Context, storetest.Request) error {
 					time.Sleep(72 * time.Hour)
-					lease.lost.Store(true)
+					node.lost.Store(true)
 					return nil
 				})
 

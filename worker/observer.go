@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"strconv"
-	"strings"
 	"sync"
 
 	"sluice.io/sluice/worker/internal/class"
@@ -45,9 +44,9 @@ type lastVersions struct {
 	byLake map[string]map[string]int64
 }
 
-// note notes that a file was added to the log of a table.
-func (v *lastVersions) note(lake, path, file string) {
-	version, err := strconv.ParseInt(strings.TrimSuffix(file, ".json"), 10, 64)
+// note notes that a version was added to the log of a table.
+func (v *lastVersions) note(lake, path, digits string) {
+	version, err := strconv.ParseInt(digits, 10, 64)
 	if err != nil {
 		return // it is no commit
 	}

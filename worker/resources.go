@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/cache"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/taskkit/patient"
@@ -18,18 +17,24 @@ import (
 
 // lakes opens each lake only once.
 type lakes struct {
-	open      func(context.Context, string) (store.Bucket, error)
-	taken     func() // a commit met another
-	committed func(lake, path string)
-	cache     *cache.Cache // nil: none
-	tenure    *tenure
-	versions  lastVersions
-	mu        sync.Mutex
-	m         map[string]store.Bucket
+	open     func(context.Context, string) (store.Bucket, error)
+	layers   lakelayer.Stack
+	versions lastVersions
+	mu       sync.Mutex
+	m        map[string]store.Bucket
 }
 
-func newLakes(open func(context.Context, string) (store.Bucket, error), taken func(), committed func(lake, path string)) *lakes {
-	return &lakes{open: open, taken: taken, committed: committed, tenure: newTenure(nil), m: map[string]store.Bucket{}}
+// lakeLayers returns the worker's layers of each lake. lakelayer.Stack.Around has their order.
+func (r *Runtime) lakeLayers() lakelayer.Stack {
+	return lakelayer.Stack{
+		Cache:     r.opts.Cache.Wrap,
+		Signal:    r.signalCommits,
+		Conflicts: func(b store.Bucket) store.Bucket { return commit.Fenced(b, r.sinks.NoteConflict) },
+		Lease:     r.tenure.requireLease,
+		Withdraw:  func(b store.Bucket) store.Bucket { return withdrawingLake{lakelayer.Wrapper{Bucket: b}, r.tenure} },
+		Repeat:    patient.Wrap,
+		Count:     r.sinks.Bills.Count,
+	}
 }
 
 func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
@@ -44,8 +49,7 @@ func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lake.url %s: %w", url, err)
 	}
-	b = leasedLake{withdrawingLake{patient.Wrap(b), l.tenure}, l.tenure.Lease}
-	b = l.cache.Wrap(&signalling{commit.Fenced(b, l.taken), l.committed, &l.versions})
+	b = l.layers.Around(b)
 	l.m[url] = b
 	return b, nil
 }
@@ -61,22 +65,17 @@ func (l *lakes) close() error {
 	return errors.Join(errs...)
 }
 
-// signalling is a bucket that reports commits. All tasks write through it, so none has to remember that.
-type signalling struct {
-	store.Bucket
-	committed func(lake, path string)
-	versions  *lastVersions
-}
-
-// PutIfAbsent implements store.Bucket.
-func (b *signalling) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	err := b.Bucket.PutIfAbsent(ctx, key, data)
-	path, name, inLog := strings.Cut(key, "/_delta_log/")
-	if inLog && strings.HasSuffix(name, ".json") && (err == nil || errors.Is(err, store.ErrUnknownOutcome)) {
-		b.committed(b.URL(), path)
-		b.versions.note(b.URL(), path, name)
-	}
-	return err
+// signalCommits returns a lake that reports commits. All tasks write through it, so none has to remember that.
+func (r *Runtime) signalCommits(b store.Bucket) store.Bucket {
+	return lakelayer.Wrap(b, lakelayer.PutIfAbsent, func(_ context.Context, request lakelayer.Request, next func() error) error {
+		err := next()
+		table, version, isCommit := request.Commit()
+		if isCommit && (err == nil || errors.Is(err, store.ErrUnknownOutcome)) {
+			r.sinks.NoteCommit(b.URL(), table)
+			r.lakes.versions.note(b.URL(), table, version)
+		}
+		return err
+	})
 }
 
 // clients shares Kafka clients between tasks that have the same properties.

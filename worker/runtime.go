@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/diskspace"
@@ -174,9 +175,7 @@ func New(opts Options) (*Runtime, error) {
 	})
 	r.sinks.NewNameCheck = tabletask.NewNameCheck
 
-	r.lakes = newLakes(r.sinks.CountRequests(opts.OpenLake), r.sinks.NoteConflict, r.sinks.NoteCommit)
-	r.lakes.cache = opts.Cache
-	r.lakes.tenure = r.tenure
+	r.lakes = &lakes{open: opts.OpenLake, layers: r.lakeLayers(), m: map[string]store.Bucket{}}
 	r.status = newReporter(opts)
 	r.disks = &diskWatch{o: &r.opts, lakes: r.localLakes, usage: diskspace.Of}
 

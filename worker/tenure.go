@@ -3,12 +3,12 @@ package worker
 import (
 	"context"
 	"errors"
-	"io"
 	"strings"
 	"sync/atomic"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
@@ -110,43 +110,24 @@ func (r *Runtime) acknowledgeFences() {
 	r.tenure.settled.Store(max(r.tenure.reconciled, r.tenure.obeyed))
 }
 
-// leasedLake is a lake that refuses deletions without a lease, and all writes once the node's tasks must stop. A process that has just
-// been resumed would otherwise write before it gets around to stopping them.
-type leasedLake struct {
-	store.Bucket
-	lease Lease
+// requireLease returns a lake that refuses deletions without a lease, and all writes once the node's tasks must stop. A process that has
+// just been resumed would otherwise write before it gets around to stopping them.
+func (t *tenure) requireLease(b store.Bucket) store.Bucket {
+	const ops = lakelayer.Put | lakelayer.PutIfAbsent | lakelayer.Create | lakelayer.Delete
+	return lakelayer.Wrap(b, ops, func(_ context.Context, r lakelayer.Request, next func() error) error {
+		if !t.permits(r) {
+			return lease.ErrMissing
+		}
+		return next()
+	})
 }
 
-// Put implements store.Bucket.
-func (b leasedLake) Put(ctx context.Context, key string, data []byte) error {
-	if !b.lease.MayContinue() {
-		return lease.ErrMissing
+func (t *tenure) permits(r lakelayer.Request) bool {
+	if r.Op != lakelayer.Delete {
+		return t.MayContinue()
 	}
-	return b.Bucket.Put(ctx, key, data)
-}
 
-// PutIfAbsent implements store.Bucket.
-func (b leasedLake) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	if !b.lease.MayContinue() {
-		return lease.ErrMissing
-	}
-	return b.Bucket.PutIfAbsent(ctx, key, data)
-}
-
-// Create implements store.Bucket.
-func (b leasedLake) Create(ctx context.Context, key string) (io.WriteCloser, error) {
-	if !b.lease.MayContinue() {
-		return nil, lease.ErrMissing
-	}
-	return b.Bucket.Create(ctx, key)
-}
-
-// Delete implements store.Bucket.
-func (b leasedLake) Delete(ctx context.Context, key string) error {
-	checksum := strings.HasSuffix(key, ".crc")                     // a Delta checkpoint deletes Hadoop's checksum of the former hint
-	groups := strings.HasSuffix(key, "/"+lakenames.GoldCheckpoint) // it may contain erased values, and losing it costs only time
-	if !checksum && !groups && !b.lease.HoldsLease() {
-		return lease.ErrMissing
-	}
-	return b.Bucket.Delete(ctx, key)
+	checksum := strings.HasSuffix(r.Key, ".crc")                     // a Delta checkpoint deletes Hadoop's checksum of the former hint
+	groups := strings.HasSuffix(r.Key, "/"+lakenames.GoldCheckpoint) // it may contain erased values, and losing it costs only time
+	return checksum || groups || t.HoldsLease()
 }

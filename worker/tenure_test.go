@@ -113,7 +113,7 @@ func TestWithheldTaskStartsWhenItIsReleased(t *testing.T) {
 func TestWhatATaskMayDoToItsLakeWithoutALease(t *testing.T) {
 	t.Parallel()
 	l := &testLease{}
-	lake := leasedLake{mem.New("lake"), l}
+	lake := (&tenure{Lease: l}).requireLease(mem.New("lake"))
 	ctx := t.Context()
 	l.lost.Store(true)
 	if err := lake.Put(ctx, "file", nil); err != nil {

@@ -3,10 +3,10 @@ package commit
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync/atomic"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 )
 
 // fenceKey finds the fence of a commit in its context.
@@ -32,24 +32,17 @@ func (f *Fence) Refused(err error) bool {
 	return err != nil && f.ctx.Err() != nil && f.refused.Load()
 }
 
-// fenced is a bucket that reports the answers of logs to the Fence in a commit's context.
-type fenced struct {
-	store.Bucket
-	taken func()
-}
-
 // Fenced returns a bucket that reports refusals to Watch. It calls taken for each commit that met a version of another
 // writer; such a commit is either tried again on top of that version or refused.
-func Fenced(bucket store.Bucket, taken func()) store.Bucket { return &fenced{bucket, taken} }
-
-// PutIfAbsent implements store.Bucket.
-func (b *fenced) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	err := b.Bucket.PutIfAbsent(ctx, key, data)
-	if errors.Is(err, store.ErrExists) && strings.Contains(key, "/_delta_log/") && strings.HasSuffix(key, ".json") {
-		b.taken()
-		if f, ok := ctx.Value(fenceKey{}).(*Fence); ok {
-			f.refused.Store(true)
+func Fenced(bucket store.Bucket, taken func()) store.Bucket {
+	return lakelayer.Wrap(bucket, lakelayer.PutIfAbsent, func(ctx context.Context, r lakelayer.Request, next func() error) error {
+		err := next()
+		if _, _, isCommit := r.Commit(); isCommit && errors.Is(err, store.ErrExists) {
+			taken()
+			if f, ok := ctx.Value(fenceKey{}).(*Fence); ok {
+				f.refused.Store(true)
+			}
 		}
-	}
-	return err
+		return err
+	})
 }

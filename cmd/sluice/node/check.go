@@ -26,6 +26,7 @@ import (
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/coordinator/peer"
 	"sluice.io/sluice/internal/iceberg/publisher"
+	"sluice.io/sluice/internal/lakelayer"
 )
 
 // checkProperties returns what is wrong with the settings under kafka., without connecting.
@@ -221,7 +222,7 @@ func (l *lakes) getUnchecked(ctx context.Context, url string) (store.Bucket, err
 		return b, nil
 	}
 
-	b, err := l.watching(stores.Open)(ctx, url)
+	b, err := stores.Open(ctx, url)
 	if err != nil {
 		return nil, err
 	}
@@ -232,23 +233,12 @@ func (l *lakes) getUnchecked(ctx context.Context, url string) (store.Bucket, err
 		l.open = map[string]store.Bucket{}
 	}
 
+	if l.journal != nil {
+		b = l.journal.Watch(b)
+	}
 	b = l.cache.Wrap(b)
 	l.open[url] = b
 	return b, nil
-}
-
-// lakeOpener opens a lake by its URL.
-type lakeOpener = func(ctx context.Context, url string) (store.Bucket, error)
-
-// watching returns a function that opens lakes whose changes the journal records.
-func (l *lakes) watching(open lakeOpener) lakeOpener {
-	return func(ctx context.Context, url string) (store.Bucket, error) {
-		b, err := open(ctx, url)
-		if err != nil || l.journal == nil {
-			return b, err
-		}
-		return l.journal.Watch(b), nil
-	}
 }
 
 func (l *lakes) close() error {
@@ -285,7 +275,7 @@ func (l *lakes) probeUnchecked(ctx context.Context, url string) string {
 		return problem
 	}
 
-	if _, near := b.(store.IntoReader); near {
+	if lakelayer.IsLocal(b) {
 		return ""
 	}
 	// D2 depends on the store's conditional writes. A store that accepts the condition and ignores it would silently

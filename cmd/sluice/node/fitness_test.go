@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -22,8 +21,7 @@ func TestANodeOfAClusterReportsAFailedWriteUntilItsOwnTestSucceeds(t *testing.T)
 	n := startNode(t, brokers, nil, "peer.listen", seed)
 
 	refusing := storetest.Wrap(mem.New("lake")).Fail(storetest.Write, "silver/t/data", store.ErrPermission)
-	open := n.writes.Watch(func(context.Context, string) (store.Bucket, error) { return refusing, nil })
-	lake := expect.Must(open(t.Context(), n.o.Settings.LakeURL))
+	lake := n.writes.Watch(refusing, n.o.Settings.LakeURL)
 	expect.Equal(t, lake.Put(t.Context(), "silver/t/data.parquet", nil), store.ErrPermission)
 	expect.Equal(t, len(n.writes.Writes()), 1)
 

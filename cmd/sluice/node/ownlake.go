@@ -11,8 +11,8 @@ import (
 	"sluice.io/sluice/cmd/sluice/internal/lakememory"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
 )
@@ -58,65 +58,47 @@ func (n *Node) guardLake(ctx context.Context, url string) error {
 	return n.memory.Check(ctx, lake)
 }
 
-// openTaskLake opens a lake for the worker.
+// openTaskLake opens a lake for the worker, with the node's layers. lakelayer.Stack.Around has their order. The worker holds a lock
+// meanwhile, so unlike guardLake, this must not wait for a request.
 func (n *Node) openTaskLake(ctx context.Context, url string) (store.Bucket, error) {
-	openLake := n.o.OpenLake
-	if openLake == nil {
-		openLake = stores.Open
+	layers := lakelayer.Stack{
+		Journal:    n.lakes.journal.Watch,
+		WriteCheck: func(b store.Bucket) store.Bucket { return n.writes.Watch(b, url) },
 	}
 	if n.o.Crash != nil {
-		// Only the kill test sets Crash, a hook with which it stops the process in the middle of a commit.
-		openLake = openInFlight(openLake, n.o.Crash, n.log)
+		layers.InFlight = n.inFlight
 	}
 
-	return n.guardTasks(n.lakes.watching(n.writes.Watch(openLake)))(ctx, url)
-}
-
-// guardTasks is guardLake for the worker, which holds a lock while it opens a lake, and so must not wait for a request.
-func (n *Node) guardTasks(open lakeOpener) lakeOpener {
-	recorder := n.recorder.Load()
-	if recorder == nil {
-		return open
-	}
-
-	return func(ctx context.Context, url string) (store.Bucket, error) {
-		if !n.isInOwnLake(url) {
-			return open(ctx, url)
-		}
+	if recorder := n.recorder.Load(); recorder != nil && n.isInOwnLake(url) {
 		if err := recorder.CheckTasks(); err != nil {
 			return nil, err
 		}
-
-		lake, err := open(ctx, url)
-		if err != nil {
-			return nil, err
-		}
-		return guardedLake{lake, n}, nil
+		layers.Mount = func(b store.Bucket) store.Bucket { return lakelayer.Wrap(b, lakelayer.PutIfAbsent, n.requireMount) }
 	}
+
+	lake, err := n.o.OpenLake(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	return layers.Around(lake), nil
 }
 
-// guardedLake keeps running tasks from creating their tables again if the lake is unmounted. They would be faster than the next probe.
-type guardedLake struct {
-	store.Bucket
-	n *Node
-}
+// requireMount keeps running tasks from creating their tables again if the lake is unmounted. They would be faster than the next probe.
+func (n *Node) requireMount(ctx context.Context, r lakelayer.Request, next func() error) error {
+	n.memory.NoteErasures() // An erasure can begin and end between two probes, but not without a commit.
 
-// PutIfAbsent implements store.Bucket.
-func (b guardedLake) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	b.n.memory.NoteErasures() // An erasure can begin and end between two probes, but not without a commit.
-
-	if strings.HasSuffix(key, "/_delta_log/00000000000000000000.json") {
-		lake, err := b.n.uncheckedLake(ctx)
+	if _, version, isCommit := r.Commit(); isCommit && version == "00000000000000000000" {
+		lake, err := n.uncheckedLake(ctx)
 		if err != nil {
 			return err
 		}
-		_ = b.n.memory.Examine(ctx, lake) // Err has the outcome
+		_ = n.memory.Examine(ctx, lake) // Err has the outcome
 	}
 
-	if err := b.n.memory.Err(); errors.Is(err, lakememory.ErrMissing) {
+	if err := n.memory.Err(); errors.Is(err, lakememory.ErrMissing) {
 		return err
 	}
-	return b.Bucket.PutIfAbsent(ctx, key, data)
+	return next()
 }
 
 // isInOwnLake reports whether a URL names the node's lake, or a directory that would be unmounted together with it.

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/internal/iceberg/publisher"
@@ -85,6 +86,9 @@ func Start(ctx context.Context, o Options) (_ *Node, err error) {
 func newNode(o Options) *Node {
 	if o.Log == nil {
 		o.Log = slog.DiscardHandler
+	}
+	if o.OpenLake == nil {
+		o.OpenLake = stores.Open
 	}
 
 	n := &Node{o: o, loggers: loggers.New(o.Log), metrics: prometheus.NewRegistry()}

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/iceberg/publisher"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -74,4 +75,15 @@ func TestACommitToAnUnmountedLakeIsNeitherSentNorNoted(t *testing.T) {
 	expect.ErrorIs(t, err, lakememory.ErrMissing)
 	expect.Equal(t, record, "")
 	h.wantAbsent(h.lake + "/new")
+}
+
+func TestTheLayersOfANodeDoNotHideItsDisk(t *testing.T) {
+	t.Parallel()
+
+	n := startNodeWith(t, Options{Crash: func(string) {}}, broker.Start(t).Servers())
+	for name, open := range map[string]func(context.Context, string) (store.Bucket, error){"tasks": n.openTaskLake, "erasures": n.lakes.get} {
+		lake := expect.Must(open(t.Context(), t.TempDir()))
+		_, isDisk := lakelayer.Find[lakelayer.Disk](lake)
+		expect.Equal(t, []bool{isDisk, lakelayer.IsLocal(lake)}, []bool{true, true}, name)
+	}
 }

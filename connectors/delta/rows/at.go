@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 )
 
 // Place is the location of a row.
@@ -20,10 +20,7 @@ type Place struct {
 }
 
 // Near reports whether small reads of a table's files are cheap.
-func Near(t *delta.Table) bool {
-	_, near := t.Bucket().(store.IntoReader)
-	return near
-}
+func Near(t *delta.Table) bool { return lakelayer.IsLocal(t.Bucket()) }
 
 // pointBlock is the number of bytes of a column to read at once when looking for a single row, which mostly skips
 // pages.
@@ -45,7 +42,7 @@ func ReadAt(ctx context.Context, s *delta.Snapshot, a *delta.Add, at []int64, co
 		return nil, sc.place(err)
 	}
 
-	f, err := OpenFile(ctx, s.Table(), a)
+	f, err := openFile(ctx, s.Table(), a, Near(s.Table()))
 	if err != nil {
 		return nil, atVersion(err, s.Version)
 	}

@@ -137,7 +137,7 @@ func (c *checker) file(a *delta.Add) error {
 	}
 
 	cache.Forget(t.Bucket(), key) // it is the store that is checked
-	f, err := openObject(c.ctx, t, key, cache.Version{Size: st.Size})
+	f, err := openObject(c.ctx, t, key, cache.Version{Size: st.Size}, Near(t))
 	if err != nil {
 		return c.unread(a, err)
 	}

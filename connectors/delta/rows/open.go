@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/cache"
+	"sluice.io/sluice/internal/lakelayer"
 )
 
 // wholeFile is the size up to which a data file is read with a single request.
@@ -65,13 +66,17 @@ func (o *objectReader) ReadRanges(ranges []parquet.Range) ([][]byte, error) {
 // than reading large ones into new memory.
 type localReader struct {
 	ctx  context.Context
-	from store.IntoReader
+	from lakelayer.Wrapper
 	key  string
 }
 
 // ReadAt implements io.ReaderAt.
 func (o *localReader) ReadAt(p []byte, off int64) (int, error) {
-	return o.from.ReadInto(o.ctx, o.key, p, off)
+	n, err := o.from.ReadLocal(o.ctx, o.key, p, off)
+	if err == nil && n < len(p) {
+		return n, io.EOF
+	}
+	return n, err
 }
 
 // localBlock is the number of bytes of a column to read at once from such an object.
@@ -79,7 +84,7 @@ const localBlock = 256 << 10
 
 // blockOf returns the number of bytes of a column to read at once; 0 leaves it to the Parquet reader.
 func blockOf(t *delta.Table) int {
-	if _, near := t.Bucket().(store.IntoReader); near {
+	if Near(t) {
 		return localBlock
 	}
 	return 0
@@ -87,6 +92,12 @@ func blockOf(t *delta.Table) int {
 
 // OpenFile opens a data file of a table. ctx applies to all reads of the file.
 func OpenFile(ctx context.Context, t *delta.Table, a *delta.Add) (*columnar.File, error) {
+	return openFile(ctx, t, a, false)
+}
+
+// openFile is OpenFile, through a localReader if near is set. That suits only callers which read in small blocks, since it does not use
+// the index of pages: a merge would read most of a column to find a few rows.
+func openFile(ctx context.Context, t *delta.Table, a *delta.Add, near bool) (*columnar.File, error) {
 	key, err := t.ObjectKey(a.Path)
 	if err != nil {
 		return nil, err
@@ -94,7 +105,7 @@ func OpenFile(ctx context.Context, t *delta.Table, a *delta.Add) (*columnar.File
 	if newest := t.Cached(); newest == nil || !hasFile(newest, a) { // it may have been deleted for an erasure
 		cache.Forget(t.Bucket(), key)
 	}
-	f, err := openObject(ctx, t, key, cache.Version{Size: a.Size, Modified: a.ModificationTime})
+	f, err := openObject(ctx, t, key, cache.Version{Size: a.Size, Modified: a.ModificationTime}, near)
 	return f, noteMissing(ctx, t, a, err)
 }
 
@@ -104,11 +115,11 @@ func hasFile(s *delta.Snapshot, a *delta.Add) bool {
 }
 
 // openObject opens a Parquet file. A table that is deleted and created again may use a name again, so the version belongs to it.
-func openObject(ctx context.Context, t *delta.Table, key string, version cache.Version) (*columnar.File, error) {
+func openObject(ctx context.Context, t *delta.Table, key string, version cache.Version, near bool) (*columnar.File, error) {
 	object, size := &cache.Object{Bucket: t.Bucket(), Key: key, Version: version}, version.Size
 	var r io.ReaderAt = &objectReader{ctx, object}
-	if near, ok := t.Bucket().(store.IntoReader); ok {
-		r = &localReader{ctx, near, key}
+	if near {
+		r = &localReader{ctx, lakelayer.Wrapper{Bucket: t.Bucket()}, key}
 	}
 
 	if size <= wholeFile {

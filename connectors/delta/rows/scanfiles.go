@@ -70,7 +70,10 @@ func (sc *scanner) open(ctx context.Context, f wantedFile) *opened {
 	}
 
 	o := &opened{add: f.add, parts: f.parts}
-	o.deleted, o.err = withDeleted(sc.table, f.vector, func() (err error) { o.file, err = OpenFile(ctx, sc.table, f.add); return err })
+	o.deleted, o.err = withDeleted(sc.table, f.vector, func() (err error) {
+		o.file, err = openFile(ctx, sc.table, f.add, Near(sc.table))
+		return err
+	})
 	if o.err == nil {
 		skip := newSkipper(sc.opts.Where, sc.asked, sc.layout)
 		o.groups = skip.keepGroups(o.file)

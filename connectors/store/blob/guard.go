@@ -9,14 +9,17 @@ import (
 	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 )
 
 // Guard returns b with a check before the first conditional write: none is sent to a store that ignores the condition
 // (store.ErrOverwrites), since a lake may have moved after its settings were checked.
-func Guard(b store.Bucket) store.Bucket { return &guarded{Bucket: b, turn: make(chan struct{}, 1)} }
+func Guard(b store.Bucket) store.Bucket {
+	return &guarded{Wrapper: lakelayer.Wrapper{Bucket: b}, turn: make(chan struct{}, 1)}
+}
 
 type guarded struct {
-	store.Bucket
+	lakelayer.Wrapper
 
 	turn chan struct{} // a lock for kept, for which a caller can stop waiting
 	kept bool

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 )
 
 const (
@@ -63,21 +64,21 @@ func (c *Cache) Stats() Stats {
 
 // carrier is a bucket whose Objects use a cache.
 type carrier struct {
-	store.Bucket
+	lakelayer.Wrapper
 	cache *Cache
 }
 
-// Wrap returns a bucket whose Objects use the cache, or b itself if it is not remote. Another wrapper around the result hides the cache.
+// Wrap returns a bucket whose Objects use the cache, or b itself if it is not remote. A struct that embeds the result hides the cache.
 func (c *Cache) Wrap(b store.Bucket) store.Bucket {
 	if c == nil || !store.Remote(b) {
 		return b
 	}
-	return &carrier{b, c}
+	return &carrier{lakelayer.Wrapper{Bucket: b}, c}
 }
 
 // of returns the cache of a bucket, or nil.
 func of(b store.Bucket) *Cache {
-	if c, ok := b.(*carrier); ok {
+	if c, ok := lakelayer.Find[*carrier](b); ok {
 		return c.cache
 	}
 	return nil

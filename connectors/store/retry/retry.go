@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 )
 
 // Options limit the attempts.
@@ -32,11 +33,11 @@ func Wrap(b store.Bucket, o Options) store.Bucket {
 	if o.Most <= 0 {
 		o.Most = 3 * time.Second
 	}
-	return &bucket{Bucket: b, o: o}
+	return &bucket{Wrapper: lakelayer.Wrapper{Bucket: b}, o: o}
 }
 
 type bucket struct {
-	store.Bucket
+	lakelayer.Wrapper
 	o     Options
 	hedge hedge
 }
@@ -105,6 +106,11 @@ func (b *bucket) Get(ctx context.Context, key string) ([]byte, error) {
 
 func (b *bucket) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
 	return b.read(ctx, length, func(ctx context.Context) ([]byte, error) { return b.Bucket.ReadRange(ctx, key, offset, length) })
+}
+
+func (b *bucket) ReadLocal(ctx context.Context, key string, p []byte, offset int64) (n int, err error) {
+	err = b.do(ctx, func() error { n, err = b.Wrapper.ReadLocal(ctx, key, p, offset); return err })
+	return n, err
 }
 
 func (b *bucket) Stat(ctx context.Context, key string) (info store.Info, err error) {

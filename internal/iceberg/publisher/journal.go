@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/internal/lakenames"
 )
 
@@ -67,14 +67,14 @@ func (j *Journal) After(c Cursor) Report {
 }
 
 // note records that an object was written or deleted, if that matters to publications.
-func (j *Journal) note(b store.Bucket, key string, deleted bool) {
-	changed, _, matters := strings.Cut(key, "/_delta_log/")
+func (j *Journal) note(b store.Bucket, r lakelayer.Request) {
+	changed, _, matters := r.InLog()
 	switch {
 	case matters:
-	case deleted:
-		changed, _, matters = strings.Cut(key, "/"+lakenames.PublishedFolder)
+	case r.Op == lakelayer.Delete:
+		changed, _, matters = strings.Cut(r.Key, "/"+lakenames.PublishedFolder)
 	default:
-		changed, matters = path.Dir(key), strings.HasPrefix(key, lakenames.States)
+		changed, matters = path.Dir(r.Key), strings.HasPrefix(r.Key, lakenames.States)
 	}
 
 	if !matters {
@@ -93,43 +93,12 @@ func (j *Journal) note(b store.Bucket, key string, deleted bool) {
 	j.changes[Change{b.URL(), changed}] = j.last.Number
 }
 
-// Watch returns a bucket whose changes the Journal records.
+// Watch returns a bucket whose changes the Journal records. A write that has failed is recorded too, since its outcome may be unknown.
 func (j *Journal) Watch(b store.Bucket) store.Bucket {
-	w := &watched{b, j}
-	if reader, ok := b.(store.IntoReader); ok {
-		return &watchedReader{w, reader}
-	}
-	return w
-}
-
-type watched struct {
-	store.Bucket
-	journal *Journal
-}
-
-type watchedReader struct {
-	*watched
-	store.IntoReader
-}
-
-// RemoveLeftovers passes on the method by which an erasure removes half-written files from a disk.
-func (b *watched) RemoveLeftovers(folder string, before time.Time) error {
-	if disk, ok := b.Bucket.(*file.Bucket); ok {
-		return disk.RemoveLeftovers(folder, before)
-	}
-	return nil
-}
-
-// PutIfAbsent implements store.Bucket. A write that has failed is recorded too, since its outcome may be unknown.
-func (b *watched) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	defer b.journal.note(b.Bucket, key, false)
-	return b.Bucket.PutIfAbsent(ctx, key, data)
-}
-
-// Delete implements store.Bucket.
-func (b *watched) Delete(ctx context.Context, key string) error {
-	if ctx.Value(meterKey{}) == nil { // The publisher knows what it deletes itself.
-		defer b.journal.note(b.Bucket, key, true)
-	}
-	return b.Bucket.Delete(ctx, key)
+	return lakelayer.Wrap(b, lakelayer.PutIfAbsent|lakelayer.Delete, func(ctx context.Context, r lakelayer.Request, next func() error) error {
+		if r.Op != lakelayer.Delete || ctx.Value(meterKey{}) == nil { // The publisher knows what it deletes itself.
+			defer j.note(b, r)
+		}
+		return next()
+	})
 }

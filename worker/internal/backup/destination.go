@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/internal/backup/lakefiles"
 )
@@ -150,9 +151,7 @@ func (r *replicator) announce(ctx context.Context, c *cut) error {
 // removeLeftovers removes what a listing of a directory omits and may contain erased values: the temporary files of killed runs, and the
 // empty directories of partitions.
 func (r *replicator) removeLeftovers() error {
-	disk, ok := r.destination.(interface {
-		RemoveLeftovers(folder string, before time.Time) error
-	})
+	disk, ok := lakelayer.Find[lakelayer.Disk](r.destination)
 	if !ok {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
@@ -126,9 +127,7 @@ func (j *job) run(ctx context.Context) (err error) {
 
 // removeLeftovers removes, on a disk, the half-written files that killed processes have left in the tables before a time.
 func (j *job) removeLeftovers(before time.Time) error {
-	disk, ok := j.lake.(interface {
-		RemoveLeftovers(folder string, before time.Time) error
-	})
+	disk, ok := lakelayer.Find[lakelayer.Disk](j.lake)
 	if !ok {
 		return nil
 	}

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -23,6 +22,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 	"sluice.io/sluice/worker/silver"
 )
@@ -75,33 +75,13 @@ func change(n, key int64, op connectors.Op) connectors.Change {
 
 // counted counts the bytes that are written.
 type counted struct {
-	store.Bucket
+	lakelayer.Wrapper
 	n atomic.Int64
 }
 
-func (c *counted) Put(ctx context.Context, key string, data []byte) error {
-	c.n.Add(int64(len(data)))
-	return c.Bucket.Put(ctx, key, data)
-}
-
-func (c *counted) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	c.n.Add(int64(len(data)))
-	return c.Bucket.PutIfAbsent(ctx, key, data)
-}
-
-func (c *counted) Create(ctx context.Context, key string) (io.WriteCloser, error) {
-	w, err := c.Bucket.Create(ctx, key)
-	return &countedWriter{w, &c.n}, err
-}
-
-type countedWriter struct {
-	io.WriteCloser
-	n *atomic.Int64
-}
-
-func (w *countedWriter) Write(p []byte) (int, error) {
-	w.n.Add(int64(len(p)))
-	return w.WriteCloser.Write(p)
+func (c *counted) count(_ context.Context, r lakelayer.Request, next func() error) error {
+	c.n.Add(int64(len(r.Data)))
+	return next()
 }
 
 func open(ctx context.Context, dir string) (*silver.Merger, *counted, error) {
@@ -118,7 +98,8 @@ func openWith(ctx context.Context, dir string, maintenance silver.Upkeep) (*silv
 
 func openAs(ctx context.Context, b store.Bucket, dir string, maintenance silver.Upkeep,
 	set func(*config.Sink)) (*silver.Merger, *counted, error) {
-	c := &counted{Bucket: b}
+	c := &counted{}
+	c.Bucket = lakelayer.Wrap(b, lakelayer.Writes, c.count)
 	m, err := silver.Open(ctx, mergerOptions(c, dir, maintenance, set))
 	return m, c, err
 }

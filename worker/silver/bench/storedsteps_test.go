@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/cache"
 	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -63,7 +64,11 @@ func runStoredStep(ctx context.Context, description string) error {
 		return err
 	}
 
-	reads := &readCounter{Bucket: disk, remote: step.Remote}
+	reads := &readCounter{Wrapper: lakelayer.Wrapper{Bucket: disk}, remote: step.Remote}
+	if step.Remote {
+		reads.Bucket = struct{ store.Bucket }{disk} // This hides ReadInto.
+	}
+
 	options := mergerOptions(cache.New(64<<20).Wrap(reads), step.Dir, silver.Upkeep{Manual: true}, func(c *config.Sink) {
 		if step.Kind != kindOmitted {
 			c.SilverSCDType = 2
@@ -230,7 +235,7 @@ func document(key int64) string {
 
 // readCounter counts the reads of data files.
 type readCounter struct {
-	store.Bucket
+	lakelayer.Wrapper
 	remote          bool
 	bytes, requests atomic.Int64
 }
@@ -252,6 +257,12 @@ func (c *readCounter) ReadRange(ctx context.Context, key string, offset, length 
 	data, err := c.Bucket.ReadRange(ctx, key, offset, length)
 	c.count(key, data)
 	return data, err
+}
+
+func (c *readCounter) ReadLocal(ctx context.Context, key string, p []byte, offset int64) (n int, err error) {
+	n, err = c.Wrapper.ReadLocal(ctx, key, p, offset)
+	c.count(key, p[:n])
+	return n, err
 }
 
 func (c *readCounter) count(key string, data []byte) {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/redact"
@@ -53,24 +54,22 @@ type failure struct {
 // write is a request that stores an object.
 type write struct {
 	lake     store.Bucket
-	openedAs string // as in watchedLake
+	openedAs string // the URL with its parameters, which Bucket.URL omits
 	key      string
 	size     int
-	method   method
+	method   lakelayer.Op
 }
-
-// method is the method of store.Bucket that a write uses.
-type method int
-
-const (
-	put method = iota
-	putIfAbsent
-	create
-)
 
 // New returns the Monitor of a node.
 func New(node string) *Monitor {
 	return &Monitor{node: node, commits: map[string]ownership.TableWrites{}, failures: map[string]*failure{}}
+}
+
+// Watch returns a lake that reports its writes to m. Each step of an upload counts as a write of all bytes so far.
+func (m *Monitor) Watch(lake store.Bucket, openedAs string) store.Bucket {
+	return lakelayer.Wrap(lake, lakelayer.Writes, func(ctx context.Context, r lakelayer.Request, next func() error) error {
+		return m.observe(ctx, &write{lake: lake, openedAs: openedAs, key: r.Key, size: int(r.Offset) + len(r.Data), method: r.Op}, next)
+	})
 }
 
 // Writes returns how the latest writes to each table have ended.
@@ -265,9 +264,9 @@ func (w *write) tryAndDelete(ctx context.Context, data []byte) error {
 
 func (w *write) send(ctx context.Context, data []byte) error {
 	switch w.method {
-	case putIfAbsent:
+	case lakelayer.PutIfAbsent:
 		return w.lake.PutIfAbsent(ctx, w.key, data)
-	case create:
+	case lakelayer.Create, lakelayer.Upload:
 		object, err := w.lake.Create(ctx, w.key)
 		if err != nil {
 			return err
@@ -288,7 +287,8 @@ func (w *write) noAnswer() error {
 }
 
 func (w *write) isCommit() bool {
-	return w.method == putIfAbsent && path.Base(path.Dir(w.key)) == "_delta_log" && path.Ext(w.key) == ".json"
+	_, _, ok := lakelayer.Request{Op: w.method, Key: w.key}.Commit()
+	return ok
 }
 
 // table returns the URL of the table that is written.

@@ -39,19 +39,15 @@ const lakeURL = "mem://lake?profile=reader"
 
 func isUsed(url string) bool { return url == lakeURL }
 
-func watch(t *testing.T, lake store.Bucket) (*Monitor, store.Bucket) {
+func watch(lake store.Bucket) (*Monitor, store.Bucket) {
 	m := New("n1")
-	watched, err := m.Watch(func(context.Context, string) (store.Bucket, error) { return lake, nil })(t.Context(), lakeURL)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m, watched
+	return m, m.Watch(lake, lakeURL)
 }
 
 func TestAFailureLastsUntilALikeWriteSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lake := &narrowLake{Bucket: mem.New("lake")}
-		m, watched := watch(t, lake)
+		m, watched := watch(lake)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 
@@ -82,7 +78,7 @@ func TestAFailureLastsUntilALikeWriteSucceeds(t *testing.T) {
 
 func TestFailuresEndWhenTheURLOfTheLakeIsCorrected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, watched := watch(t, &narrowLake{Bucket: mem.New("lake")})
+		m, watched := watch(&narrowLake{Bucket: mem.New("lake")})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 
@@ -99,7 +95,7 @@ func TestFailuresEndWhenTheURLOfTheLakeIsCorrected(t *testing.T) {
 }
 
 func TestLostRacesAndCanceledWritesAreNoFailures(t *testing.T) {
-	m, watched := watch(t, &narrowLake{Bucket: mem.New("lake")})
+	m, watched := watch(&narrowLake{Bucket: mem.New("lake")})
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 
@@ -142,7 +138,7 @@ func TestEachTableHasItsOwnSeriesOfWrites(t *testing.T) {
 
 func playWrites(t *testing.T, steps []string) string {
 	var denied string
-	m, watched := watch(t, storetest.Wrap(mem.New("lake")).Before(storetest.Write, func(_ context.Context, r storetest.Request) error {
+	m, watched := watch(storetest.Wrap(mem.New("lake")).Before(storetest.Write, func(_ context.Context, r storetest.Request) error {
 		if denied != "" && strings.HasPrefix(r.Key, denied) {
 			return store.ErrPermission
 		}
@@ -180,7 +176,7 @@ func playWrites(t *testing.T, steps []string) string {
 
 func TestARetestRepeatsTheLargestFailedWriteSeveralTimes(t *testing.T) {
 	var sizes []int
-	m, watched := watch(t, storetest.Wrap(mem.New("lake")).Before(storetest.Write, func(_ context.Context, r storetest.Request) error {
+	m, watched := watch(storetest.Wrap(mem.New("lake")).Before(storetest.Write, func(_ context.Context, r storetest.Request) error {
 		if r.Key == "t/f" {
 			return store.ErrPermission
 		}
@@ -203,7 +199,7 @@ func TestARetestRepeatsTheLargestFailedWriteSeveralTimes(t *testing.T) {
 func TestOneRetestForgetsAllTablesOfALakeThatIsNotUsed(t *testing.T) {
 	lake := storetest.Wrap(mem.New("lake"))
 	lake.Fail(storetest.Write, "", store.ErrPermission)
-	m, watched := watch(t, lake)
+	m, watched := watch(lake)
 	for _, key := range []string{"a/f", "b/f", "c/f"} {
 		if err := watched.Put(t.Context(), key, nil); err == nil {
 			t.Fatal("the write has succeeded")
@@ -237,7 +233,7 @@ func (u *fullUpload) Close() error {
 
 func TestAStreamedUploadIsRetestedWithAllItsBytesUpToALimit(t *testing.T) {
 	for part, tested := range map[int]int{6: 12, maxTestSize/2 + 1: maxTestSize} {
-		m, watched := watch(t, fullLake{mem.New("lake")})
+		m, watched := watch(fullLake{mem.New("lake")})
 		object := expect.Must(watched.Create(t.Context(), "t/f"))
 		for range 2 {
 			expect.Equal(t, expect.Must(object.Write(make([]byte, part))), part)
@@ -252,7 +248,7 @@ func TestAStreamedUploadIsRetestedWithAllItsBytesUpToALimit(t *testing.T) {
 func TestARetestUsesTheMethodOfTheWriteAndMayFindItsOwnObject(t *testing.T) {
 	var last storetest.Request
 	answer := store.ErrPermission
-	m, watched := watch(t, storetest.Wrap(mem.New("lake")).Before(storetest.Write, func(_ context.Context, r storetest.Request) error {
+	m, watched := watch(storetest.Wrap(mem.New("lake")).Before(storetest.Write, func(_ context.Context, r storetest.Request) error {
 		last = r
 		return answer
 	}))
@@ -267,7 +263,7 @@ func TestARetestUsesTheMethodOfTheWriteAndMayFindItsOwnObject(t *testing.T) {
 
 func TestACommitDuringAFailingRetestEndsTheFailure(t *testing.T) {
 	lake := storetest.Wrap(mem.New("lake")).Fail(storetest.Put, "", store.ErrPermission)
-	m, watched := watch(t, lake)
+	m, watched := watch(lake)
 	expect.Equal(t, watched.Put(t.Context(), "silver/t/f", nil), store.ErrPermission)
 
 	m.Retest(t.Context(), func(string) bool { return watched.PutIfAbsent(t.Context(), firstCommit, nil) == nil })
@@ -277,8 +273,8 @@ func TestACommitDuringAFailingRetestEndsTheFailure(t *testing.T) {
 
 func TestAFailureUnderTheCorrectedURLIsNotForgotten(t *testing.T) {
 	lake := storetest.Wrap(mem.New("lake")).Fail(storetest.Write, "", store.ErrPermission)
-	m, corrected := watch(t, lake)
-	former := watchedLake{Bucket: lake, openedAs: "mem://lake?profile=wrong", monitor: m}
+	m, corrected := watch(lake)
+	former := m.Watch(lake, "mem://lake?profile=wrong")
 	expect.Equal(t, former.Put(t.Context(), "t/f", []byte("large")), store.ErrPermission)
 	expect.Equal(t, corrected.Put(t.Context(), "t/f", nil), store.ErrPermission)
 
@@ -288,7 +284,7 @@ func TestAFailureUnderTheCorrectedURLIsNotForgotten(t *testing.T) {
 
 func TestOldCommitsAndTooManyFailuresAreNotReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, watched := watch(t, storetest.Wrap(mem.New("lake")).Fail(storetest.Write, "denied", store.ErrPermission))
+		m, watched := watch(storetest.Wrap(mem.New("lake")).Fail(storetest.Write, "denied", store.ErrPermission))
 		for _, age := range []string{"old", "new"} {
 			for i := range 10 {
 				expect.NoError(t, watched.PutIfAbsent(t.Context(), fmt.Sprint(age, i, "/_delta_log/0.json"), nil))

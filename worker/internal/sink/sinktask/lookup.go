@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/commandversion"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -272,7 +273,7 @@ func (r *Runner) SilverOptions(lake store.Bucket, path string, cfg *config.Sink)
 	}
 
 	if r.Crashes {
-		o.Bucket = &crashBucket{Bucket: lake, crash: r.Options.Crash}
+		o.Bucket = lakelayer.Wrap(lake, lakelayer.Put|lakelayer.PutIfAbsent, r.crashBefore)
 	}
 	if r.Options.DataDir != "" {
 		o.DataDir = filepath.Join(r.Options.DataDir, "index")

@@ -22,7 +22,8 @@ func TestATopicWithItsOwnIntervalIsNotCharged(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	bills, lake := newAccounts(), &counted{Bucket: mem.New("lake")}
+	bills := newAccounts()
+	lake := bills.Count(mem.New("lake"))
 	for _, topic := range []string{"cheap", "fresh", "fresh"} {
 		ctx := bills.pays(t.Context(), "c")
 		Charge(ctx, cfg, topic)
@@ -38,7 +39,8 @@ func TestATopicWithItsOwnIntervalIsNotCharged(t *testing.T) {
 
 func TestOnlySuccessfulUploadsCountAsTheWritesOfACommit(t *testing.T) {
 	t.Parallel()
-	bills, lake := newAccounts(), &counted{Bucket: mem.New("lake")}
+	bills := newAccounts()
+	lake := bills.Count(mem.New("lake"))
 	ctx, end := ForCommit(bills.pays(t.Context(), "c"))
 	Charge(ctx, &config.Sink{CommitCostLimit: 1000}, "t")
 

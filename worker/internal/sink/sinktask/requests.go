@@ -2,7 +2,6 @@ package sinktask
 
 import (
 	"context"
-	"io"
 	"iter"
 	"sync"
 	"sync/atomic"
@@ -10,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/internal/source/round"
@@ -141,7 +141,10 @@ type accounts struct {
 	m  map[string]*account
 }
 
-func newAccounts() *accounts { return &accounts{m: map[string]*account{}} }
+// newAccounts returns the accounts of a new node. Its own account has no name, and is reported even before its first request.
+func newAccounts() *accounts {
+	return &accounts{m: map[string]*account{"": {samples: []sample{{at: time.Now()}}}}}
+}
 
 // Of returns the account of a connector.
 func (as *accounts) Of(connector string) *account {
@@ -185,21 +188,15 @@ func (as *accounts) anyBilled() bool {
 	return false
 }
 
-// count counts the requests to the lakes that open returns.
-func (as *accounts) count(open func(context.Context, string) (store.Bucket, error)) func(context.Context, string) (store.Bucket, error) {
-	nobody := &payer{account: as.Of("")}
-	return func(ctx context.Context, url string) (store.Bucket, error) {
-		b, err := open(ctx, url)
-		if err != nil {
-			return nil, err
-		}
-		return &counted{b, nobody}, nil
-	}
+// Count returns a lake that counts its requests, and reports them to the watchdog of their task.
+func (as *accounts) Count(lake store.Bucket) store.Bucket {
+	b := &counted{lakelayer.Wrapper{Bucket: lake}, &payer{account: as.Of("")}}
+	return lakelayer.Wrap(b, lakelayer.Writes, b.write)
 }
 
-// counted is a bucket that counts its requests, and reports them to the watchdog of their task.
+// counted is the part of that lake which sees reads and listings.
 type counted struct {
-	store.Bucket
+	lakelayer.Wrapper
 	nobody *payer // for requests without a connector
 }
 
@@ -210,84 +207,43 @@ func (b *counted) payer(ctx context.Context) *payer {
 	return b.nobody
 }
 
+// write is the lakelayer.Layer for writes. An object of many parts is several requests; such are rare enough to count as one.
+func (b *counted) write(ctx context.Context, r lakelayer.Request, next func() error) error {
+	answered := watchdog.From(ctx).Request("write", r.Key, r.Offset)
+	err := next()
+	if r.Op != lakelayer.Upload {
+		b.payer(ctx).countUpload(ctx, err)
+	}
+	answered(err)
+	return err
+}
+
+func countRead[T any](ctx context.Context, b *counted, verb, key string, offset int64, read func() (T, error)) (T, error) {
+	b.payer(ctx).reads.Add(1)
+	answered := watchdog.From(ctx).Request(verb, key, offset)
+	result, err := read()
+	answered(err)
+	return result, err
+}
+
 // Get implements store.Bucket.
 func (b *counted) Get(ctx context.Context, key string) ([]byte, error) {
-	b.payer(ctx).reads.Add(1)
-	answered := watchdog.From(ctx).Request("read", key, 0)
-	data, err := b.Bucket.Get(ctx, key)
-	answered(err)
-	return data, err
+	return countRead(ctx, b, "read", key, 0, func() ([]byte, error) { return b.Bucket.Get(ctx, key) })
 }
 
 // ReadRange implements store.Bucket.
 func (b *counted) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
-	b.payer(ctx).reads.Add(1)
-	answered := watchdog.From(ctx).Request("read", key, offset)
-	data, err := b.Bucket.ReadRange(ctx, key, offset, length)
-	answered(err)
-	return data, err
+	return countRead(ctx, b, "read", key, offset, func() ([]byte, error) { return b.Bucket.ReadRange(ctx, key, offset, length) })
+}
+
+// ReadLocal overrides that of lakelayer.Wrapper.
+func (b *counted) ReadLocal(ctx context.Context, key string, p []byte, offset int64) (int, error) {
+	return countRead(ctx, b, "read", key, offset, func() (int, error) { return b.Wrapper.ReadLocal(ctx, key, p, offset) })
 }
 
 // Stat implements store.Bucket.
 func (b *counted) Stat(ctx context.Context, key string) (store.Info, error) {
-	b.payer(ctx).reads.Add(1)
-	answered := watchdog.From(ctx).Request("look at", key, 0)
-	info, err := b.Bucket.Stat(ctx, key)
-	answered(err)
-	return info, err
-}
-
-// Put implements store.Bucket.
-func (b *counted) Put(ctx context.Context, key string, data []byte) error {
-	answered := watchdog.From(ctx).Request("write", key, 0)
-	err := b.Bucket.Put(ctx, key, data)
-	b.payer(ctx).countUpload(ctx, err)
-	answered(err)
-	return err
-}
-
-// PutIfAbsent implements store.Bucket.
-func (b *counted) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	answered := watchdog.From(ctx).Request("write", key, 0)
-	err := b.Bucket.PutIfAbsent(ctx, key, data)
-	b.payer(ctx).countUpload(ctx, err)
-	answered(err)
-	return err
-}
-
-// Create implements store.Bucket. An object of many parts is several requests; such are rare enough to count as one.
-func (b *counted) Create(ctx context.Context, key string) (io.WriteCloser, error) {
-	answered := watchdog.From(ctx).Request("write", key, 0)
-	w, err := b.Bucket.Create(ctx, key)
-	b.payer(ctx).countUpload(ctx, err)
-	answered(err)
-	if err != nil {
-		return nil, err
-	}
-	return &upload{WriteCloser: w, watchdog: watchdog.From(ctx), key: key}, nil
-}
-
-// upload reports each piece of a large object to a watchdog.
-type upload struct {
-	io.WriteCloser
-	watchdog *watchdog.Watch
-	key      string
-	size     int64
-}
-
-func (u *upload) Write(p []byte) (int, error) {
-	answered := u.watchdog.Request("write", u.key, u.size)
-	n, err := u.WriteCloser.Write(p)
-	u.size += int64(n)
-	answered(err)
-	return n, err
-}
-
-func (u *upload) Close() error {
-	answered := u.watchdog.Request("write", u.key, u.size)
-	err := u.WriteCloser.Close()
-	answered(err)
-	return err
+	return countRead(ctx, b, "look at", key, 0, func() (store.Info, error) { return b.Bucket.Stat(ctx, key) })
 }
 
 // listPage is the number of objects in the answer to a request for a list.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/taskkit/lakeview"
@@ -16,12 +15,6 @@ import (
 
 // Metrics returns the collector of the figures.
 func (r *Runner) Metrics() prometheus.Collector { return r.Statistics }
-
-// CountRequests counts the requests to the lakes that open returns, and reports them to the watchdog of their task.
-func (r *Runner) CountRequests(open func(context.Context, string) (store.Bucket, error),
-) func(context.Context, string) (store.Bucket, error) {
-	return r.Bills.count(open)
-}
 
 // Pays attributes the requests made with the returned context to a connector, and lets it save some through the node's views.
 func (r *Runner) Pays(ctx context.Context, connector string) context.Context {

@@ -73,8 +73,7 @@ func (c *Cluster) NewNode(name string) *Node {
 	}
 
 	signalling := storetest.Wrap(n.Requests).Around(storetest.PutIfAbsent, n.signalCommit)
-	open := n.CountRequests(func(context.Context, string) (store.Bucket, error) { return signalling, nil })
-	n.lake = expect.Must(open(ctx, c.Lake.URL()))
+	n.lake = n.Bills.Count(signalling)
 
 	var background sync.WaitGroup
 	background.Go(func() { n.CommitGroupOffsets(ctx) })

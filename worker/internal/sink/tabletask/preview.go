@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/sink/continuation"
 	"sluice.io/sluice/worker/internal/sink/layout"
@@ -76,7 +77,7 @@ func Preview(ctx context.Context, o sinktask.PreviewOptions) (_ sinktask.Preview
 
 	p.merged = p.past.Merged(ctx, versions)
 	p.merger, err = silver.Open(ctx, silver.Options{
-		Bucket:      confined{o.Lake, o.Into + "/"},
+		Bucket:      confined(o.Lake, o.Into+"/"),
 		Path:        o.Into,
 		Connector:   o.Config.Name,
 		Config:      o.Config,
@@ -205,33 +206,14 @@ func (p *previewRun) merge(ctx context.Context, s *delta.Snapshot) error {
 	}
 }
 
-// confined is a lake that ignores small writes outside of a folder. A Merger asks its questions about sweeps in the folder of the table
-// that it stands in for, and those of a preview are not meant to be answered.
-type confined struct {
-	store.Bucket
-	folder string
-}
-
-// Put implements store.Bucket.
-func (c confined) Put(ctx context.Context, key string, data []byte) error {
-	if !strings.HasPrefix(key, c.folder) {
-		return nil
-	}
-	return c.Bucket.Put(ctx, key, data)
-}
-
-// PutIfAbsent implements store.Bucket.
-func (c confined) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	if !strings.HasPrefix(key, c.folder) {
-		return nil
-	}
-	return c.Bucket.PutIfAbsent(ctx, key, data)
-}
-
-// Delete implements store.Bucket.
-func (c confined) Delete(ctx context.Context, key string) error {
-	if !strings.HasPrefix(key, c.folder) {
-		return nil
-	}
-	return c.Bucket.Delete(ctx, key)
+// confined returns a lake that ignores small writes outside of a folder. A Merger asks its questions about sweeps in the folder of the
+// table that it stands in for, and those of a preview are not meant to be answered.
+func confined(lake store.Bucket, folder string) store.Bucket {
+	const ops = lakelayer.Put | lakelayer.PutIfAbsent | lakelayer.Delete
+	return lakelayer.Wrap(lake, ops, func(_ context.Context, r lakelayer.Request, next func() error) error {
+		if !strings.HasPrefix(r.Key, folder) {
+			return nil
+		}
+		return next()
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/retry"
 	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
 )
@@ -54,9 +55,9 @@ func callerOf(ctx context.Context) Caller {
 }
 
 // Wrap returns a bucket that obeys With.
-func Wrap(b store.Bucket) store.Bucket { return &bucket{b} }
+func Wrap(b store.Bucket) store.Bucket { return &bucket{lakelayer.Wrapper{Bucket: b}} }
 
-type bucket struct{ store.Bucket }
+type bucket struct{ lakelayer.Wrapper }
 
 func mayPass(err error) bool { return retry.Temporary(err) && commit.Transient(err) }
 
@@ -119,6 +120,15 @@ func (b *bucket) ReadRange(ctx context.Context, key string, offset, length int64
 func (b *bucket) isShorter(ctx context.Context, key string, size int64) bool {
 	info, err := b.Bucket.Stat(ctx, key)
 	return err == nil && info.Size < size
+}
+
+// ReadLocal overrides that of lakelayer.Wrapper.
+func (b *bucket) ReadLocal(ctx context.Context, key string, p []byte, offset int64) (n int, err error) {
+	err = b.repeat(ctx, func() error {
+		n, err = b.Wrapper.ReadLocal(ctx, key, p, offset)
+		return err
+	})
+	return n, err
 }
 
 // Stat implements store.Bucket.
