@@ -22,7 +22,6 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/sink/sinktask"
 )
 
 // The helpers in this file run nodes without a broker, so that they work in the simulated time of testing/synctest.
@@ -43,8 +42,6 @@ type standbyCluster struct {
 	// suspension is how long the next call of Owned takes.
 	suspension time.Duration
 }
-
-var _ sinktask.StandbyPort = (*standbyCluster)(nil)
 
 func (c *standbyCluster) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	c.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
@@ -17,8 +18,9 @@ import (
 // reporter sends statuses and releases to the cluster, only the newest of each task, and repeats them while there is no
 // leader. The data path never waits for it.
 type reporter struct {
-	port Ownership
-	log  *slog.Logger
+	port    Ownership
+	cluster clusterport.Cluster
+	log     *slog.Logger
 
 	mu       sync.Mutex
 	newest   map[ownership.TaskID]ownership.TaskStatus
@@ -28,9 +30,10 @@ type reporter struct {
 	poke     chan struct{}
 }
 
-func newReporter(o Options) *reporter {
+func newReporter(o Options, cluster clusterport.Cluster) *reporter {
 	return &reporter{
 		port:     o.Ownership,
+		cluster:  cluster,
 		log:      o.Logger,
 		newest:   map[ownership.TaskID]ownership.TaskStatus{},
 		dirty:    map[ownership.TaskID]bool{},
@@ -164,7 +167,7 @@ func (p *reporter) sendReleases(ctx context.Context, epochs map[ownership.TaskID
 	if len(epochs) == 0 {
 		return nil
 	}
-	if err := releaseAll(ctx, p.port, epochs); err != nil {
+	if err := p.cluster.ReleaseAll(ctx, epochs); err != nil {
 		return err
 	}
 
@@ -175,20 +178,4 @@ func (p *reporter) sendReleases(ctx context.Context, epochs map[ownership.TaskID
 
 	delay.Sleep(ctx, controlround.Pause(remaining)) // The tasks that end meanwhile share the next entry in the Raft log.
 	return nil
-}
-
-// releaseAll releases tasks with one request, if the Ownership supports that.
-func releaseAll(ctx context.Context, port Ownership, epochs map[ownership.TaskID]uint64) error {
-	cluster, ok := port.(interface {
-		ReleaseAll(ctx context.Context, epochs map[ownership.TaskID]uint64) error
-	})
-	if ok {
-		return cluster.ReleaseAll(ctx, epochs)
-	}
-
-	var errs []error
-	for id, epoch := range epochs {
-		errs = append(errs, port.Release(ctx, id, epoch))
-	}
-	return errors.Join(errs...)
 }

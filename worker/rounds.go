@@ -70,13 +70,12 @@ func (r *Runtime) askNode(ctx context.Context, node string, q round.Request) (re
 
 // otherNodes returns the other nodes that have tasks of each connector.
 func (r *Runtime) otherNodes() map[string][]string {
-	cluster, ok := r.opts.Ownership.(interface{ Assignments() []ownership.Assignment })
-	if !ok || r.opts.AskNode == nil || r.opts.Direct != nil {
+	if r.opts.AskNode == nil || r.opts.Direct != nil {
 		return nil
 	}
 
 	nodes := map[string][]string{}
-	for _, a := range cluster.Assignments() {
+	for _, a := range r.port.Assignments() {
 		connector := a.Task.ID.Connector
 		if a.Node != "" && a.Node != r.opts.Node && !slices.Contains(nodes[connector], a.Node) {
 			nodes[connector] = append(nodes[connector], a.Node)

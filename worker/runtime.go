@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/diskspace"
@@ -54,7 +55,8 @@ type Runtime struct {
 	usage      usageMeter
 	tenure     *tenure               // whether the node may still run its tasks
 	versions   class.VersionRequirer // may be nil
-	cluster    class.Cluster
+	cluster    class.Cluster         // may be nil
+	port       clusterport.Cluster
 
 	starts *controlround.Gate
 
@@ -143,6 +145,7 @@ func New(opts Options) (*Runtime, error) {
 		tenure:     newTenure(opts.Ownership),
 	}
 
+	r.port = clusterport.Adapt(opts.Ownership)
 	r.cluster, _ = opts.Ownership.(class.Cluster)
 	r.versions, _ = opts.Ownership.(class.VersionRequirer)
 	r.hard, r.kill = context.WithCancel(r.tenure.guard(context.WithoutCancel(opts.BaseContext())))
@@ -155,7 +158,8 @@ func New(opts Options) (*Runtime, error) {
 	r.tables = commit.NewTables(opts.Logger)
 	r.rings = newRings()
 	r.sinks = sinktask.New(r.hard, sinkHost{r}, sinktask.Options{
-		Ownership:       opts.Ownership,
+		Ownership:       r.port,
+		TopicsUnknown:   !clusterport.HasTopics(opts.Ownership),
 		Tables:          r.tables,
 		Node:            opts.Node,
 		Formats:         opts.Formats,
@@ -176,7 +180,7 @@ func New(opts Options) (*Runtime, error) {
 	r.sinks.NewNameCheck = tabletask.NewNameCheck
 
 	r.lakes = &lakes{open: opts.OpenLake, layers: r.lakeLayers(), m: map[string]store.Bucket{}}
-	r.status = newReporter(opts)
+	r.status = newReporter(opts, r.port)
 	r.disks = &diskWatch{o: &r.opts, lakes: r.localLakes, usage: diskspace.Of}
 
 	if opts.Registerer != nil {

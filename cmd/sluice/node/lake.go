@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/worker"
@@ -28,8 +27,6 @@ var (
 	_ api.Rebuilder = lakePort{}
 	_ api.Continuer = lakePort{}
 	_ api.Dropper   = lakePort{}
-
-	_ worker.VersionRequirer = (*coordinator.Coordinator)(nil)
 )
 
 // convert applies f to each element of a list.

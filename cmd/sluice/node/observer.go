@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/coordinator"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/worker"
@@ -26,8 +27,8 @@ type observedCluster struct {
 }
 
 var (
-	_ worker.VersionRequirer = observedCluster{}
-	_ rollback.Cluster       = observedCluster{}
+	_ clusterport.Cluster = observedCluster{}
+	_ rollback.Cluster    = observedCluster{}
 )
 
 func (n *Node) observed() observedCluster { return observedCluster{n.coord, n} }

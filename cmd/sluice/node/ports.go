@@ -3,12 +3,19 @@ package node
 import (
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/coordinator"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/worker"
 )
 
 // The coordinator implements the interfaces that the other packages declare.
 var (
 	_ api.Cluster           = (*coordinator.Coordinator)(nil)
-	_ worker.Ownership      = (*coordinator.Coordinator)(nil)
 	_ coordinator.Discovery = discovery{}
 )
+
+// workerCluster is what a node gives its worker, so that the worker uses none of its fallbacks for smaller clusters.
+type workerCluster interface {
+	worker.Ownership
+	worker.Lease
+	clusterport.Cluster
+}

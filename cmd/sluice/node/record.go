@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker"
 )
 
 // admissionPoll is how often the worker asks for its tasks while the node may not run any.
@@ -53,7 +52,7 @@ func (n *Node) recordedClusters(ctx context.Context) ([]coordinator.RecordedClus
 }
 
 // createKeeper prepares the cluster's record in the lake, if the node keeps one. It returns the coordinator as the worker must see it.
-func (n *Node) createKeeper() (worker.Ownership, error) {
+func (n *Node) createKeeper() (workerCluster, error) {
 	if !n.keepsRecord() {
 		return n.coord, nil
 	}
@@ -126,13 +125,6 @@ type admittedOwnership struct {
 	*coordinator.Coordinator
 	recorder *clusterstate.Recorder
 }
-
-var _ worker.Lease = admittedOwnership{}
-
-// Without this method, the worker would release its tasks one by one.
-var _ interface {
-	ReleaseAll(ctx context.Context, epochs map[ownership.TaskID]uint64) error
-} = admittedOwnership{}
 
 // Owned implements worker.Ownership.
 func (o admittedOwnership) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {

@@ -2,7 +2,8 @@ package class
 
 import (
 	"context"
-	"errors"
+
+	"sluice.io/sluice/internal/clusterport"
 )
 
 // Continuer begins a generation in each bronze table whose topic was replaced by another one of the same name.
@@ -34,9 +35,5 @@ type VersionRequirer interface {
 
 // Require calls the method of VersionRequirer.
 func (n Node) Require(ctx context.Context, version uint32) error {
-	cluster, ok := n.Cluster.(VersionRequirer)
-	if !ok {
-		return errors.New("this cluster cannot check that all its nodes are upgraded")
-	}
-	return cluster.Require(ctx, version)
+	return clusterport.Adapt(n.Cluster).Require(ctx, version)
 }

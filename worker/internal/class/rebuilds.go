@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/commandversion"
 )
 
@@ -30,7 +31,6 @@ func AllKnow(ctx context.Context, cluster VersionRequirer, version uint32) bool 
 const PointVersion = commandversion.Signals
 
 // IsKnownByAll reports whether all nodes of a cluster know a version of commands. Unlike AllKnow, it keeps no older node out.
-func IsKnownByAll(cluster any, version uint32) bool {
-	members, hasMembers := cluster.(interface{ CanRequire(version uint32) bool })
-	return !hasMembers || members.CanRequire(version)
+func IsKnownByAll(cluster Cluster, version uint32) bool {
+	return clusterport.Adapt(cluster).CanRequire(version)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
@@ -45,11 +46,12 @@ const kindStandbyMissing = "standby-missing"
 // noteStandbys raises a notice while the cluster has too few members for the standbys of a table. Members that are down count, so that
 // a restart raises none.
 func (s *connector) noteStandbys(n class.Node, tasks []ownership.Task) {
-	cluster, ok := n.Cluster.(interface{ Members() []ownership.Member })
-	if !ok {
+	nodes := len(clusterport.Adapt(n.Cluster).Members())
+	if nodes == 0 {
 		return
 	}
-	want, nodes := 0, len(cluster.Members())
+
+	want := 0
 	for _, t := range tasks {
 		want = max(want, s.Standbys(t))
 	}

@@ -41,10 +41,7 @@ func watchHeartbeats(env *sinktask.TaskRun, cfg *config.Sink, lake store.Bucket,
 
 // watchSchemaChanges reports the migrations that Debezium announces in the run's topic. Only the run with the first partition does that.
 func watchSchemaChanges(env *sinktask.TaskRun, cfg *config.Sink, lake store.Bucket) {
-	cluster, knowsTopics := env.Runner.Options.Ownership.(interface {
-		Topics(connector string) []ownership.Topic
-	})
-	if !knowsTopics || cfg.Appends() || !slices.Contains(env.Task.Partitions, 0) {
+	if env.Runner.Options.TopicsUnknown || cfg.Appends() || !slices.Contains(env.Task.Partitions, 0) {
 		return
 	}
 
@@ -54,7 +51,7 @@ func watchSchemaChanges(env *sinktask.TaskRun, cfg *config.Sink, lake store.Buck
 		Formats: env.Runner.Options.Formats,
 		Lake:    lake,
 		Tables:  env.Runner.Tables,
-		Topics:  func() []ownership.Topic { return cluster.Topics(cfg.Name) },
+		Topics:  func() []ownership.Topic { return env.Runner.Options.Ownership.Topics(cfg.Name) },
 		Notices: env.Notices,
 		Log:     env.Log,
 	}

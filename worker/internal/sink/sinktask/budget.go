@@ -66,16 +66,13 @@ func (r *Runner) takeSurvey(started []ownership.Task) {
 		}
 	}
 
-	cluster, ok := r.Options.Ownership.(interface {
-		Topics(connector string) []ownership.Topic
-	})
-	if !ok {
+	if r.Options.TopicsUnknown {
 		return
 	}
 
 	whole := map[topicKey]bool{}
 	for c := range connectors {
-		for _, t := range cluster.Topics(c) {
+		for _, t := range r.Options.Ownership.Topics(c) {
 			n := mine[topicKey{c, t.Name}]
 			whole[topicKey{c, t.Name}] = n > 0 && n == int(t.Partitions)
 		}
@@ -88,9 +85,8 @@ func (r *Runner) takeSurvey(started []ownership.Task) {
 
 // writers returns the nodes that append to each topic. It is empty unless this node uses an object store.
 func (r *Runner) writers() map[topicKey]writers {
-	cluster, ok := r.Options.Ownership.(interface{ Assignments() []ownership.Assignment })
-	if !ok || !r.Bills.anyBilled() {
+	if !r.Bills.anyBilled() {
 		return nil
 	}
-	return writersByTopic(r.Options.Node, cluster.Assignments())
+	return writersByTopic(r.Options.Node, r.Options.Ownership.Assignments())
 }

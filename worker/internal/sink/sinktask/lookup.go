@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/lakelayer"
 	"sluice.io/sluice/worker/silver"
@@ -240,10 +241,15 @@ const (
 	requireTimeout = 10 * time.Second
 )
 
-// versionGate is an Ownership whose cluster may have nodes of an earlier release.
-type versionGate interface {
-	CanRequire(version uint32) bool
-	Require(ctx context.Context, version uint32) error
+// finishUpgrade implements silver.Options.FinishUpgrade.
+func (r *Runner) finishUpgrade(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requireTimeout)
+	defer cancel()
+
+	if err := r.Options.Ownership.Require(ctx, timeOrderVersion); !errors.Is(err, clusterport.ErrNoVersions) {
+		return err
+	}
+	return nil
 }
 
 // SilverOptions returns the options that merging a table and following it have in common.
@@ -263,14 +269,8 @@ func (r *Runner) SilverOptions(lake store.Bucket, path string, cfg *config.Sink)
 		o.Published = func(ctx context.Context) bool { return published(ctx, lake, cfg.Catalog != nil) }
 	}
 
-	if cluster, ok := r.Options.Ownership.(versionGate); ok {
-		o.Upgrading = func() bool { return !cluster.CanRequire(timeOrderVersion) }
-		o.FinishUpgrade = func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, requireTimeout)
-			defer cancel()
-			return cluster.Require(ctx, timeOrderVersion)
-		}
-	}
+	o.Upgrading = func() bool { return !r.Options.Ownership.CanRequire(timeOrderVersion) }
+	o.FinishUpgrade = r.finishUpgrade
 
 	if r.Crashes {
 		o.Bucket = lakelayer.Wrap(lake, lakelayer.Put|lakelayer.PutIfAbsent, r.crashBefore)

@@ -35,14 +35,7 @@ func (u *TaskRun) IsResting() bool {
 // HasRunningPartitions reports whether a partition task for one of a connector's topics is still reported as running. One that is paused
 // reports that only after its last commit.
 func (r *Runner) HasRunningPartitions(connector string, topics []string) bool {
-	cluster, ok := r.Options.Ownership.(interface {
-		Status(name string) (ownership.ConnectorStatus, error)
-	})
-	if !ok {
-		return false
-	}
-
-	status, _ := cluster.Status(connector) // it has no tasks if the connector was deleted meanwhile
+	status, _ := r.Options.Ownership.Status(connector) // it has no tasks if the connector was deleted meanwhile
 	return slices.ContainsFunc(status.Tasks, func(t ownership.TaskStatus) bool {
 		return t.State == ownership.Running && t.ID.Kind == ownership.PartitionTask && slices.Contains(topics, t.ID.Topic)
 	})
@@ -57,10 +50,10 @@ func (r *Runner) IsAppending(connector string, topics []string) bool {
 	})
 }
 
-// assignments returns those of all nodes.
+// assignments returns those of all nodes, or those of this node if the cluster lists none.
 func (r *Runner) assignments() []ownership.Assignment {
-	if cluster, ok := r.Options.Ownership.(interface{ Assignments() []ownership.Assignment }); ok {
-		return cluster.Assignments()
+	if all := r.Options.Ownership.Assignments(); len(all) > 0 {
+		return all
 	}
 	_, assignments, _ := r.Options.Ownership.Owned()
 	return assignments

@@ -1,25 +1,26 @@
 package sinktask
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // otherNodes is a cluster whose tasks all run on other nodes.
 type otherNodes struct {
+	clusterport.Cluster
 	connectors []ownership.Connector
 	tasks      []ownership.TaskStatus
 }
 
-func (c otherNodes) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
-	return c.connectors, nil, nil
-}
+func (c otherNodes) Connectors() []ownership.Connector { return c.connectors }
 
 func (c otherNodes) Assignments() (all []ownership.Assignment) {
 	for _, task := range c.tasks {
@@ -79,13 +80,15 @@ func TestATaskLooksAtItsOwnSinkWhenItEnds(t *testing.T) {
 // loneNode is a node that knows only its own tasks.
 type loneNode []ownership.Assignment
 
+func (loneNode) Release(context.Context, ownership.TaskID, uint64) error { return nil }
+
 func (n loneNode) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	return nil, n, nil
 }
 
 func TestANodeWithoutAClusterWaitsForItsOwnPartitionTasks(t *testing.T) {
 	id := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t"}
-	r := &Runner{Options: Options{Ownership: loneNode{{Task: ownership.Task{ID: id}}}}}
+	r := &Runner{Options: Options{Ownership: clusterport.Adapt(loneNode{{Task: ownership.Task{ID: id}}})}}
 	expect.Equal(t, r.IsAppending("c", []string{"t"}), true)
 	expect.Equal(t, r.HasRunningPartitions("c", []string{"t"}), false)
 }

@@ -78,10 +78,4 @@ func (u *TaskRun) Fail(text string) {
 func TracksGaps(cfg *config.Sink) bool { return !cfg.OfEventStore }
 
 // AllConnectors returns the connectors of the cluster.
-func (r *Runner) AllConnectors() []ownership.Connector {
-	if cluster, ok := r.Options.Ownership.(interface{ Connectors() []ownership.Connector }); ok {
-		return cluster.Connectors() // cheaper than Owned, which also sorts all tasks of the node
-	}
-	all, _, _ := r.Options.Ownership.Owned()
-	return all
-}
+func (r *Runner) AllConnectors() []ownership.Connector { return r.Options.Ownership.Connectors() }

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/commit"
@@ -38,14 +39,11 @@ type Host interface {
 	HasTask(ownership.TaskID) bool
 }
 
-// Ownership is the part of the cluster that the tasks need. If it has the methods of StandbyPort, the node follows the tables of others.
-type Ownership interface {
-	Owned() (connectors []ownership.Connector, mine []ownership.Assignment, changed <-chan struct{})
-}
-
 // Options configure a Runner.
 type Options struct {
-	Ownership Ownership
+	Ownership clusterport.Cluster
+	// TopicsUnknown is set if another program has given worker.New a cluster that cannot list topics.
+	TopicsUnknown bool
 	// Tables are the tables that the node appends to.
 	Tables *commit.Tables
 

@@ -22,12 +22,6 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-// StandbyPort is what an Ownership has if nodes follow the tables of others.
-type StandbyPort interface {
-	Standbys() []ownership.Standby
-	Assignments() []ownership.Assignment
-}
-
 const (
 	// A next owner looks at the log every nextPoll, and a standby every standbyPoll.
 	nextPoll, standbyPoll = time.Second, 5 * time.Second
@@ -95,13 +89,8 @@ func (r *Runner) KeyIndexes() []ownership.KeyIndex {
 
 // reconcile starts and stops followers. One whose task has come to this node finishes its step, which the run waits for.
 func (s *standbys) reconcile(conns []ownership.Connector) {
-	port, ok := s.rt.Options.Ownership.(StandbyPort)
-	if !ok {
-		return
-	}
-
 	now := time.Now()
-	for _, want := range port.Standbys() {
+	for _, want := range s.rt.Options.Ownership.Standbys() {
 		id := want.Task.ID
 		at := slices.IndexFunc(conns, func(c ownership.Connector) bool { return c.Name == id.Connector })
 		if at < 0 || s.rt.Host.HasTask(id) {
@@ -139,14 +128,9 @@ func (s *standbys) reconcile(conns []ownership.Connector) {
 
 // noteLeft finds the tasks of other nodes whose indexes are left here, for placement to prefer this node.
 func (s *standbys) noteLeft() {
-	port, ok := s.rt.Options.Ownership.(StandbyPort)
-	if !ok {
-		return
-	}
-
 	var left []ownership.KeyIndex
 	has := s.rt.Indexes.has()
-	for _, a := range port.Assignments() {
+	for _, a := range s.rt.Options.Ownership.Assignments() {
 		if id := a.Task.ID; id.Kind == ownership.TableTask && !s.rt.Host.HasTask(id) && has(id) {
 			left = append(left, ownership.KeyIndex{Task: id})
 		}

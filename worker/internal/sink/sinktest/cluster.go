@@ -138,10 +138,22 @@ func (c *Cluster) Assignments() []ownership.Assignment {
 	return slices.Clone(c.assignments)
 }
 
-// Owned implements sinktask.Ownership.
+// Owned implements clusterport.Cluster.
 func (c *Cluster) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
-	return []ownership.Connector{c.Connector()}, c.Assignments(), nil
+	return c.Connectors(), c.Assignments(), nil
 }
+
+// Connectors returns the sink.
+func (c *Cluster) Connectors() []ownership.Connector { return []ownership.Connector{c.Connector()} }
+
+// Standbys names none.
+func (*Cluster) Standbys() []ownership.Standby { return nil }
+
+// Members lists none.
+func (*Cluster) Members() []ownership.Member { return nil }
+
+// ReleaseAll does nothing, since a task is released when its Run ends.
+func (*Cluster) ReleaseAll(context.Context, map[ownership.TaskID]uint64) error { return nil }
 
 // Status reports all assigned tasks as running.
 func (c *Cluster) Status(string) (status ownership.ConnectorStatus, _ error) {

@@ -32,7 +32,7 @@ func (table *silverTable) admitWriters(ctx context.Context, old *delta.Table) er
 	run, snap := table.run, old.Cached()
 	isUpgraded := run.env.Versions == nil || class.AllKnow(ctx, run.env.Versions, class.RebuildOrderVersion)
 	if run.rebuilds.IsAwaited(table.path) {
-		isUpgraded = isUpgraded && class.IsKnownByAll(run.env.Runner.Options.Ownership, class.PointVersion)
+		isUpgraded = isUpgraded && run.env.Runner.Options.Ownership.CanRequire(class.PointVersion)
 	}
 
 	reason, err := table.restoreOf(snap).WhyWritersWait(table.former, isUpgraded)

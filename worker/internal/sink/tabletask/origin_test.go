@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
@@ -11,11 +12,9 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 )
 
-type emptyCluster struct{}
+type emptyCluster struct{ clusterport.Cluster }
 
-func (emptyCluster) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
-	return nil, nil, nil
-}
+func (emptyCluster) Connectors() []ownership.Connector { return nil }
 
 func TestANewTableMissesOnlyTheExpiredRecordsOfItsOwnTopics(t *testing.T) {
 	t.Parallel()

@@ -40,11 +40,11 @@ func (run *tableRun) newRebuilds() *rebuild.Task {
 func (run *tableRun) configFence() ownership.Fence {
 	all := run.env.Runner.AllConnectors()
 	i := slices.IndexFunc(all, func(c ownership.Connector) bool { return c.Name == run.cfg.Name })
-	cluster, isMember := run.env.Runner.Options.Ownership.(interface{ ClusterID() string })
-	if i < 0 || !isMember {
+	cluster := run.env.Runner.Options.Ownership.ClusterID()
+	if i < 0 || cluster == "" {
 		return ownership.Fence{}
 	}
-	return ownership.Fence{Cluster: cluster.ClusterID(), Index: all[i].Version}
+	return ownership.Fence{Cluster: cluster, Index: all[i].Version}
 }
 
 // startUndo begins or continues the undo of a table that is new to the run, if it has one.

@@ -1,0 +1,25 @@
+// Package clusterport declares what the worker needs of its cluster.
+package clusterport
+
+import (
+	"context"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+// Cluster is the coordinator as tasks see it, and package coordinator documents the methods. The released interfaces, such as
+// worker.Ownership, cannot gain methods, so a new one belongs here. The compiler checks that a node has them all.
+type Cluster interface {
+	Owned() (connectors []ownership.Connector, mine []ownership.Assignment, changed <-chan struct{})
+	Connectors() []ownership.Connector
+	Status(connector string) (ownership.ConnectorStatus, error)
+	Topics(connector string) []ownership.Topic
+	Assignments() []ownership.Assignment
+	Standbys() []ownership.Standby
+	ReleaseAll(ctx context.Context, epochs map[ownership.TaskID]uint64) error
+
+	ClusterID() string
+	Members() []ownership.Member
+	CanRequire(version uint32) bool
+	Require(ctx context.Context, version uint32) error
+}
