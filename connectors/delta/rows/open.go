@@ -96,7 +96,7 @@ func OpenFile(ctx context.Context, t *delta.Table, a *delta.Add) (*columnar.File
 }
 
 // openFile is OpenFile, through a localReader if near is set. That suits only callers which read in small blocks, since it does not use
-// the index of pages: a merge would read most of a column to find a few rows.
+// the index of pages: a merge would read much of a column to find a few rows.
 func openFile(ctx context.Context, t *delta.Table, a *delta.Add, near bool) (*columnar.File, error) {
 	key, err := t.ObjectKey(a.Path)
 	if err != nil {
