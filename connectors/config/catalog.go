@@ -43,7 +43,8 @@ func catalogDefs(add addFunc, out *defs) {
 	out.needs(anyValue(directVersion))
 
 	define(sinkcatalog.IntervalKey, String, text(sinkcatalog.DefaultInterval), "Publication interval",
-		"Time between two publications of a changing table.", unlessBlank(func(v string) error {
+		"Time between two publications of a changing table. In a new lake, the default depends on the table (docs/catalogs.md).",
+		unlessBlank(func(v string) error {
 			_, err := sinkcatalog.ParseInterval(v)
 			return err
 		}))

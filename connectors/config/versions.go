@@ -61,7 +61,8 @@ func versionDefs() defs {
 		check:       optional(between(1, maxRetentionMs)),
 		since:       []since{anyValue(followVersion)},
 		Doc: "How long a table keeps a version after it was replaced, in milliseconds. Values below 30 minutes count as 30 minutes. This " +
-			"property sets delta.deletedFileRetentionDuration and delta.logRetentionDuration. By default, you can time travel seven days back.",
+			"property sets delta.deletedFileRetentionDuration and delta.logRetentionDuration. By default, you can time travel seven days back, " +
+			"unless versions.max deletes a version earlier.",
 	}}
 }
 

@@ -112,7 +112,7 @@ func replaceBlock(t *testing.T, path, name, text string) {
 	}
 }
 
-func cell(s string) string { return strings.ReplaceAll(s, "|", "\\|") }
+func cell(s string) string { return strings.NewReplacer("|", "\\|", "\n", " ").Replace(s) }
 
 func settingsTable() string {
 	var b strings.Builder

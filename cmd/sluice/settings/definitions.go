@@ -250,7 +250,7 @@ var definitions = []Definition{
 		Name:    "catalog.interval",
 		Kind:    Duration,
 		Default: "1m",
-		Help:    "how often a changing table is published in an Iceberg catalog",
+		Help:    "how often a changing table is published in an Iceberg catalog; in a new lake, the default depends on the table",
 		set:     as(duration, func(s *Settings) *time.Duration { return &s.CatalogInterval }),
 	},
 	{
