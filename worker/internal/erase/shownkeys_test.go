@@ -22,27 +22,27 @@ func TestErasureByTheShownKey(t *testing.T) {
 		"expired events": func(w *world) { w.expire("bronze/db", "db") },
 		"a row that only bronze has": func(w *world) {
 			w.send(w.delete(1, secret)[1])
-			w.check(admin.PurgeDeleted(w.t.Context(), w.snapshot("silver/a").Table(), func(_, _ int64) {}))
+			w.check(admin.PurgeDeleted(w.t.Context(), w.snapshot("silver/db").Table(), func(_, _ int64) {}))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(_ *testing.T, w *world) {
 				w.sink("a")
-				w.sink("history", "silver.scd.type=2")
+				w.sink("history", "silver.scd.type=2", "bronze.path=bronze/history", "silver.path=silver/history")
 				inserted := w.showing("c", 1, 7, secret)
 				w.send(inserted, w.showing("u", 1, 2, secret), w.showing("c", 2, 3, "ann"))
 				prepare(w)
 
 				for range 2 { // The key is also that of Ann's records.
-					w.erase("silver/a", "id=2")
+					w.erase("silver/db", "id=2")
 					w.send(resent(inserted))
 					w.wantNoSecret()
-					w.wantRows("silver/a", "id,name", "3,ann")
+					w.wantRows("silver/db", "id,name", "3,ann")
 					w.wantRows("silver/history", "id,name", "3,ann")
 				}
 
 				w.send(w.showing("u", 2, 3, "anna"))
-				w.wantRows("silver/a", "id,name", "3,anna")
+				w.wantRows("silver/db", "id,name", "3,anna")
 			})
 		})
 	}
@@ -52,9 +52,9 @@ func TestMaskedRowIsErasedByItsRecordKey(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.sink("a", "transforms=m", "transforms.m.type=MaskField$Value", "transforms.m.fields=id")
 		w.send(w.insert(1, secret), w.insert(2, "ann"), w.insert(0, "bob")) // All rows show 0, which is also the key of one.
-		w.erase("silver/a", "id=1")
+		w.erase("silver/db", "id=1")
 		w.wantNoSecret()
-		w.wantRows("silver/a", "id,name", "0,ann", "0,bob")
+		w.wantRows("silver/db", "id,name", "0,ann", "0,bob")
 	})
 }
 
@@ -62,9 +62,9 @@ func TestRowThatShowsAnotherKeyNowIsReported(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.sink("a")
 		w.send(w.showing("c", 1, 7, "ann"), w.showing("u", 1, 8, "ann"), w.showing("c", 2, 7, secret))
-		w.await(w.request("silver/a", "id=7"), Incomplete)
+		w.await(w.request("silver/db", "id=7"), Incomplete)
 		w.wantNoSecret()
-		w.wantRows("silver/a", "id,name", "8,ann")
+		w.wantRows("silver/db", "id,name", "8,ann")
 	})
 }
 
@@ -83,9 +83,9 @@ func TestShownKeyIsErasedFromRowsWithoutHashes(t *testing.T) {
 				w.remove("a")
 				w.sink("a")
 
-				w.erase("silver/a", key)
+				w.erase("silver/db", key)
 				w.wantNoSecret()
-				w.wantRows("silver/a", "id,name", "9,ann")
+				w.wantRows("silver/db", "id,name", "9,ann")
 			})
 		})
 	}
