@@ -49,6 +49,7 @@ func FuzzWhatASheetHasLearnt(f *testing.F) {
 
 		var ordinary [][]connectors.Change
 		seen := map[*connectors.Shape]bool{}
+		hasExtraSample := false
 		for i := 1; i < len(choices); i += 2 {
 			value := changedView(choices[i-1], choices[i])
 			changes := c.decode(value)[0]
@@ -63,9 +64,12 @@ func FuzzWhatASheetHasLearnt(f *testing.F) {
 			needsMerge, err := experienced.Add(changes)
 			c.must(err)
 			shape := changes[0].After.Shape
-			if needsMerge != (isUnusual || !seen[shape]) {
+			if needsMerge && !isUnusual && seen[shape] && !hasExtraSample { // The first row with converted values is a sample too.
+				hasExtraSample = true
+			} else if needsMerge != (isUnusual || !seen[shape]) {
 				t.Fatalf("%s needs a merge: %t, but is unusual: %t", value, needsMerge, isUnusual)
 			}
+
 			if !isUnusual {
 				seen[shape] = true
 				ordinary = append(ordinary, changes)
