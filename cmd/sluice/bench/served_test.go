@@ -246,8 +246,8 @@ var digestSeed = maphash.MakeSeed()
 // varyingColumns returns the columns that differ between two runs of one build.
 func (w workload) varyingColumns() []string {
 	switch {
-	case w.view != nil, w.form != nil && w.form.Envelope == ordertable.Plain:
-		// The positions of appended events number the partitions in the order of their arrival.
+	case w.view != nil, w.form != nil && (w.form.Envelope == ordertable.Plain || w.form.Envelope == ordertable.MongoDB):
+		// The positions of appended events and documents number the partitions in the order of their arrival.
 		return []string{"processed_at", "_cdc_sequence"}
 	case w.name == "mysql": // In release 0.7, a row can name either record of an event that was sent twice.
 		return []string{"processed_at", "_event_id", "_cdc_sequence"}

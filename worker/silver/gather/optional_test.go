@@ -104,3 +104,19 @@ func TestAnIntegerAmongDoublesPassesTheSieveWithoutAllocating(t *testing.T) {
 	isOrdinary, _ = s.Row(&c, &row)
 	expect.Equal(t, isOrdinary, false)
 }
+
+func TestARenamedHiddenColumnIsHeldAlthoughItsRowSharesATemplate(t *testing.T) {
+	t.Parallel()
+
+	for _, connector := range []string{"postgresql", "dms"} {
+		rows := changes{insert("id=1", "a pin", atSecond(1)), insert("id=2", "a new", atSecond(2))}
+		rows[0].Source.Connector = connector
+		rows[1].Source, rows[1].Key.Shape = rows[0].Source, rows[0].Key.Shape
+
+		m := mergesWith("silver.columns.mask=pin")
+		m.AddPack(packed.Of(rows)[0])
+		m.CheckHidden(nil, nil)
+		expect.Equal(t, m.Events[0].Template() == m.Events[1].Template(), true, connector)
+		expect.Equal(t, len(m.Holds) == 1 && m.Holds[0].Column == "new", true, connector, m.Holds)
+	}
+}
