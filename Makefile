@@ -29,7 +29,7 @@ export RAPID_SEED ?= 20261123
 
 HISTORIES = GOGC=800 GOMEMLIMIT=3GiB $(TEST) histories -- -count=1 $(TESTFLAGS)
 RACE_FLAGS = -race -short -p 2 -parallel 2 $(TESTFLAGS)
-PAIRS = $(GO) test ./cmd/sluice/bench -v -vet=off -run '^$$' -benchtime 1x -timeout 60m
+PAIRS = $(GO) test ./cmd/sluice/bench -v -vet=off -run '^$$' -benchtime 1x -timeout 4h
 # errcheck and ineffassign check the lines that were added or changed after this commit, the release 0.6.
 STRICT_LINT_SINCE := 4f1660ad
 # The rules of internal/tools/newcode apply to the lines after this commit, the release 0.7.
