@@ -50,7 +50,9 @@ func TestARestoreWithoutKeysAffectsOnlyTheirAggregates(t *testing.T) {
 	name("Bo", 200)
 	keys := copyOfTopic(t, b, "events.crm.keys")
 	n.call("DELETE", "/sluice/v1/events/crm/person/Bo/personal", "", 200)
-	n.until("/rest/v1/crm.person?select=version", "2")
+	n.until("/rest/v1/crm.person?select=version", `"version":2`)
+	n.until("/rest/v1/crm.item?select=version", `"version":1`)
+	n.until("/rest/v1/crm.person?select=name", `"name":"Ana"`)
 	proc.Eventually(t, time.Minute, "the warning of a backup", func() (bool, string) {
 		text := fmt.Sprint(restorenote.MissingKeys(t.Context(), expect.Must(file.Open(lake))))
 		return strings.Contains(text, "events.crm.keys"), text
@@ -88,7 +90,7 @@ func TestARestoreWithoutKeysAffectsOnlyTheirAggregates(t *testing.T) {
 	put(", 'n': version", 200)
 	n.until("/connectors/crm/status", "no longer has key")
 	b.Put(keys...)
-	n.until("/rest/v1/crm.item?select=version", "2")
+	n.until("/rest/v1/crm.item?select=version", `"version":2`)
 	n.until("/sluice/v1/events/crm/person/Ana", `"name":"Ana"`)
 	for id, want := range map[string]string{"Ana": `"Ana"`, "Bo": "null", "Cy": `"Cy"`} {
 		n.until("/rest/v1/crm.person?select=name,n&aggregate_id=eq."+id, `{"name":`+want+`,"n":1}`)

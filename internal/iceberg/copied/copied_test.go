@@ -14,7 +14,10 @@ func TestStoredRecords(t *testing.T) {
 	expect.Equal(t, string(expect.Must(lake.Get(t.Context(), first.Key()))), golden)
 	expect.Equal(t, expect.Must(All(t.Context(), lake)), []Record{first})
 
-	expect.NoError(t, Record{Table: "silver/a", Location: "s3://managed/2"}.Save(t.Context(), lake))
+	const withPublication = `{"version":1,"table":"silver/a","entry":"","location":"s3://managed/2","publication":"0f"}`
+	second := Record{Table: "silver/a", Location: "s3://managed/2", Publication: "0f"}
+	expect.NoError(t, second.Save(t.Context(), lake))
+	expect.Equal(t, string(expect.Must(lake.Get(t.Context(), second.Key()))), withPublication)
 	expect.Equal(t, len(expect.Must(All(t.Context(), lake))), 2)
 
 	expect.NoError(t, lake.Put(t.Context(), first.Key(), []byte(`{"version":2}`)))

@@ -146,6 +146,7 @@ func TestAPurgeWaitsForTheCatalogButNotForAFirstCopy(t *testing.T) {
 
 		records := expect.Must(copied.All(w.Context(), w.lake))
 		expect.Prints(t, records, "[{1 silver/large silver.large "+large.entry().Location+" "+records[0].Publication+"}]")
+		expect.Equal(t, records[0].Publication != "", true)
 	})
 }
 
