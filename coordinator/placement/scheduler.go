@@ -46,6 +46,7 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 		current[in.Current[i].Task.ID] = &in.Current[i]
 	}
 
+	s.rememberFailedWarmUps(in.Reports)
 	s.barFailedWarmUps(&in, current)
 
 	// The moves that were held back stay valid unless something has happened to one of their group.
@@ -54,7 +55,7 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 		runEnded := assignment == nil || assignment.Revoked || assignment.Epoch != move.Epoch
 		targetRefuses := !accepts[move.To] || closed[move.To]
 		drainWithdrawn := move.Why == "drain" && accepts[move.From]
-		return runEnded || targetRefuses || drainWithdrawn || in.obstructs(move)
+		return runEnded || targetRefuses || drainWithdrawn || in.obstructs(move) || s.drainsToFailedNode(move)
 	}
 	groups := slices.DeleteFunc(s.held, func(group []Move) bool { return slices.ContainsFunc(group, isObsolete) })
 
@@ -69,10 +70,12 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 	s.held = nil
 	groups = slices.Concat(groups, newGroups)
 	s.movesMany = len(groups) > manyFamilies || (s.movesMany && len(groups) > 0)
+
+	waits := func(move Move) bool { return in.waits(move) && !s.drainsToFailedNode(move) }
 	for _, group := range groups {
-		group = s.dropFailedWarmUp(&in, group)
+		group = in.dropFailedWarmUp(group)
 		skipsWarmUp := s.movesMany && len(now) < coldMovesAtOnce && !slices.ContainsFunc(group, in.mayHaveLargeIndex)
-		if slices.ContainsFunc(group, in.waits) && !skipsWarmUp {
+		if slices.ContainsFunc(group, waits) && !skipsWarmUp {
 			s.held = append(s.held, group)
 		} else {
 			now = append(now, group...)

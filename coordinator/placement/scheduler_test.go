@@ -98,7 +98,7 @@ func TestMoveWaitsForTheNextOwner(t *testing.T) {
 		owners, followers string
 	}{
 		"ready":         {func(c *cluster) { c.has("b", ownership.KeyIndex{Following: true, Ready: true}) }, "bbb", ""},
-		"cannot follow": {func(c *cluster) { c.has("b", ownership.KeyIndex{Following: true, Problem: "no"}) }, "bbb", ""},
+		"cannot follow": {func(c *cluster) { c.has("b", ownership.KeyIndex{Following: true, Problem: "no"}) }, "aaa", "c:t:true"},
 		"owner hurries": {func(c *cluster) { c.in.Reports["a"] = Report{Hurries: true} }, "bbb", ""},
 		"older release": {func(c *cluster) { c.in.Reports["b"] = Report{} }, "bbb", ""},
 		"undrained":     {func(c *cluster) { c.in.Nodes[0].Draining = false }, "aaa", ""},

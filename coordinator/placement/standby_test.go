@@ -203,3 +203,29 @@ func TestBalancingGivesNoTableToANodeThatFailsToWarmItUp(t *testing.T) {
 		expect.Equal(t, tasks, 12, name)
 	}
 }
+
+func TestDrainTriesEachNodeOnce(t *testing.T) {
+	for owners, outcome := range map[string]ownership.KeyIndex{"ccc": indexReady, "bbb": indexFails} {
+		c := newCluster(ownership.Needs{Together: true}, "t")
+		c.in.Nodes[0].Draining = true
+		c.in.Rebalance = true
+		c.want(t, "aaa", "b:t:true")
+
+		c.has("b", indexFails)
+		for range 2 * warmUpRetryRounds {
+			c.want(t, "aaa", "c:t:true")
+			clear(c.in.Reports["b"].Indexes)
+		}
+
+		c.has("c", outcome)
+		c.want(t, owners, "")
+	}
+}
+
+func TestFailoverAvoidsAStandbyThatFails(t *testing.T) {
+	c := newCluster(withStandbys(1), "t")
+	c.want(t, "aaa", "b:t:false")
+	c.has("b", indexFails)
+	c.kill(0)
+	c.want(t, "ccc", "")
+}

@@ -10,20 +10,35 @@ import (
 // warmUpRetryRounds is the number of balancing rounds after which a table is offered again to a node that has failed to warm it up.
 const warmUpRetryRounds = 24
 
+// rememberFailedWarmUps notes the tables that nodes cannot follow, because a node stops reporting its failure when it stops following.
+func (s *Scheduler) rememberFailedWarmUps(reports map[string]Report) {
+	if s.failedWarmUps == nil {
+		s.failedWarmUps = map[Seat]int{}
+	}
+
+	for node, report := range reports {
+		for task, index := range report.Indexes {
+			if index.Problem != "" {
+				s.failedWarmUps[Seat{task, node}] = warmUpRetryRounds
+			}
+		}
+	}
+}
+
+// drainsToFailedNode reports whether a drain gives a table to a node that has failed to warm it up. If such a move was held back, it is
+// planned again. If the planner finds no better node, the move does not wait.
+func (s *Scheduler) drainsToFailedNode(move Move) bool {
+	return move.Why == "drain" && s.failedWarmUps[Seat{move.Task, move.To}] > 0
+}
+
 // dropFailedWarmUp calls off a family's moves if balancing would give its table to a node that cannot follow it. The moves of a drain
-// remain. The node stops reporting its failure when it stops following, so the Scheduler remembers it.
-func (s *Scheduler) dropFailedWarmUp(in *Input, group []Move) []Move {
+// remain.
+func (in *Input) dropFailedWarmUp(group []Move) []Move {
 	isOptional := func(move Move) bool { return move.Why != "drain" }
 	for _, move := range group {
-		if !isOptional(move) || in.Reports[move.To].Indexes[move.Task].Problem == "" {
-			continue
+		if isOptional(move) && in.Reports[move.To].Indexes[move.Task].Problem != "" {
+			return slices.DeleteFunc(group, isOptional)
 		}
-
-		if s.failedWarmUps == nil {
-			s.failedWarmUps = map[Seat]int{}
-		}
-		s.failedWarmUps[Seat{move.Task, move.To}] = warmUpRetryRounds
-		return slices.DeleteFunc(group, isOptional)
 	}
 
 	return group
@@ -40,7 +55,7 @@ func (s *Scheduler) barFailedWarmUps(in *Input, current map[ownership.TaskID]*ow
 		}
 
 		bars[seat] = Recovering
-		if in.Rebalance {
+		if in.Rebalance && len(s.held) == 0 { // A drain must not alternate between nodes that fail slowly.
 			s.failedWarmUps[seat]--
 		}
 	}
