@@ -7,7 +7,6 @@ package goldimpact
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -52,16 +51,18 @@ func (c Change) Warnings(ctx context.Context, n class.Node, defaults config.Defa
 	}
 
 	readers := readersIn(n.Cluster, c.Next.LakeURL, defaults)
+	tables := &catalog{node: n, lakeURL: c.Next.LakeURL, byPath: map[string]opened{}}
 	for _, r := range readers {
-		found := &impact{reader: r, views: map[string]view{}}
+		found := &impact{reader: r, tables: tables, views: map[string]view{}}
 		for _, path := range r.inputs {
-			if err := c.examine(ctx, n, found, path); err != nil && !errors.Is(err, delta.ErrNotTable) {
-				unchecked = append(unchecked, r.Path)
-			}
+			c.examine(ctx, found, path)
 		}
 
 		if len(found.sentences) > 0 {
-			warnings = append(warnings, strings.Join(found.sentences, " ")+dependents(readers, r.Path)+found.fix(ctx, c.Rebuilt != nil))
+			warnings = append(warnings, strings.Join(found.sentences, " ")+dependents(readers, r.Path)+found.fix(ctx))
+		}
+		if found.isIncomplete {
+			unchecked = append(unchecked, r.Path)
 		}
 	}
 
@@ -120,34 +121,34 @@ func dependents(readers []reader, path string) string {
 }
 
 // examine adds what the change does to one input of a gold table.
-func (c Change) examine(ctx context.Context, n class.Node, to *impact, path string) error {
+func (c Change) examine(ctx context.Context, to *impact, path string) {
 	isRebuilt := slices.Contains(c.Rebuilt, path)
 	isAltered := func(topic string) bool { return config.PathMatches(c.Next.SilverTable(topic), path) && c.alters(topic) }
 	if !isRebuilt && !slices.ContainsFunc(c.Topics, isAltered) {
-		return nil
+		return
 	}
 
-	s, err := n.Snapshot(ctx, c.Next.LakeURL, path)
+	s, err := to.tables.snapshot(ctx, path)
 	if err != nil {
-		return err
+		to.noteUnread(err)
+		return
 	}
+
 	topics := rebuild.TopicsOf(c.Next, s, c.Topics)
 	writers, _ := silver.Writers(s) // A path with variables may also match a table that is not silver.
 	if len(topics) == 0 || !slices.Contains(writers, c.Next.Name) {
-		return nil
+		return
 	}
 
 	in := input{Snapshot: s, path: path, before: c.Before.ForTopics(topics...), next: c.Next.ForTopics(topics...), isRebuilt: isRebuilt}
 	text, _ := s.Property(table.PropKeys)
 	in.keys, _ = table.DecodeKeys(text) // The table's task reports a damaged property.
 
-	to.lake = s.Table().Bucket()
-	v := view{columns: s.Schema().Fields, condition: to.checkRows(ctx, in)}
+	v := view{input: in, condition: to.checkRows(ctx, in)}
 	v.constants = to.checkColumns(ctx, in, hiding.PolicyOf(c.Next, topics[0]))
 	if v.condition != "" || len(v.constants) > 0 {
 		to.views[path] = v
 	}
-	return ctx.Err()
 }
 
 // input is a silver table before the change, with its own properties.
@@ -179,7 +180,7 @@ func (m *impact) checkRows(ctx context.Context, in input) (condition string) {
 	losesHistory := in.before.SilverSCDType == 2 && !isHistory && !m.names(ctx, in, evolve.ColEnd)
 	if ignoresDeletes || losesHistory || in.before.Appends() != in.next.Appends() {
 		m.addf("will count other rows, because %s treats updates or deletes differently. If that is not intended, run `%s %s`.", in.path,
-			notice.Rebuild(m.lake.URL(), in.path, in.next.Name), notice.Command(former...))
+			notice.Rebuild(in.Table().Bucket().URL(), in.path, in.next.Name), notice.Command(former...))
 	}
 	return strings.Join(conditions, " AND ")
 }

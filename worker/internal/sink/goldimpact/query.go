@@ -3,37 +3,46 @@ package goldimpact
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/syntax"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // impact is what a change does to one gold table.
 type impact struct {
 	reader
-	lake      store.Bucket
+	tables    *catalog
 	sentences []string
 	// views has the subqueries that the fix reads, by the paths of their tables.
 	views map[string]view
+	// isIncomplete is set if a table could not be read.
+	isIncomplete bool
 }
 
 // view is a subquery of one table.
 type view struct {
-	columns   []schema.Field
+	input
 	constants map[string]string
 	condition string
 }
 
 func (m *impact) addf(format string, args ...any) {
 	m.sentences = append(m.sentences, m.Path+" "+fmt.Sprintf(format, args...))
+}
+
+func (m *impact) noteUnread(err error) {
+	if !errors.Is(err, delta.ErrNotTable) {
+		m.isIncomplete = true
+	}
 }
 
 func (m *impact) mentions(name string) bool {
@@ -58,11 +67,15 @@ func (m *impact) names(ctx context.Context, in input, column string) bool {
 // prepare returns nil if a query cannot be planned.
 func (m *impact) prepare(ctx context.Context, text string) *sql.Query {
 	dialect := sql.Dialect(cmp.Or(m.Dialect, m.NodeDialect))
-	query, err := sql.Prepare(ctx, text, sql.Lake{Bucket: m.lake}, sql.Options{Dialect: dialect, Now: time.Now()})
-	if err != nil {
-		return nil
+	query, err := sql.Prepare(ctx, text, m.tables, sql.Options{Dialect: dialect, Now: time.Now()})
+	if err == nil {
+		return query
 	}
-	return query
+
+	if _, isOfTable := errors.AsType[*sql.SourceError](err); isOfTable || ctx.Err() != nil {
+		m.noteUnread(err)
+	}
+	return nil
 }
 
 // reading returns the query with subqueries in the place of some tables.
@@ -87,8 +100,8 @@ func (m *impact) items(query *sql.Query, path string) (items []string) {
 		return []string{"*"}
 	}
 
-	for _, f := range v.columns {
-		isUsed := query != nil && query.Uses(path, f.Name)
+	for _, f := range v.Schema().Fields {
+		isUsed := query.Uses(path, f.Name)
 		if constant := v.constants[f.Name]; constant != "" && (isUsed || m.mentions(f.Name)) {
 			items = append(items, constant+" AS "+syntax.Quote(f.Name))
 		} else if isUsed {
@@ -98,28 +111,73 @@ func (m *impact) items(query *sql.Query, path string) (items []string) {
 	return items
 }
 
-// fix returns the sentence with the corrected query. It is a command only if that query can be planned and stored.
-func (m *impact) fix(ctx context.Context, isRebuild bool) string {
+// when returns the words for the time from which the corrected query works, or "" if it works now.
+func (m *impact) when() (words string) {
+	for _, v := range m.views {
+		for _, column := range []string{evolve.ColDeleted, evolve.ColStart, evolve.ColEnd} {
+			exists := v.Schema().Index(column) >= 0
+			isAwaited := !exists && strings.Contains(v.condition, column)
+			isStillNeeded := exists && v.constants[column] != "" && m.mentions(column)
+			if isStillNeeded || (isAwaited && v.isRebuilt) {
+				return " after the rebuild"
+			}
+			if isAwaited {
+				words = " once silver has the new column"
+			}
+		}
+	}
+
+	return words
+}
+
+// usesOnlyAliases reports whether each qualified name in a query begins with the alias of a table. A subquery can take over such an
+// alias, but not a longer name, as in silver.orders.id.
+func usesOnlyAliases(text string) bool {
+	query, err := syntax.Parse(text)
+	if err != nil {
+		return false
+	}
+
+	aliases := map[string]bool{}
+	query.Tables(func(from *syntax.Source) { aliases[cmp.Or(from.Alias, from.Parts[len(from.Parts)-1])] = true })
+
+	hasOthers := false
+	query.Walk(func(n syntax.Node) {
+		if name, isName := n.(*syntax.Name); isName && len(name.Parts) > 1 && !aliases[name.Parts[0]] {
+			hasOthers = true
+		}
+	})
+	return !hasOthers
+}
+
+// fix returns the sentence with the corrected query. It is a command only if that query is known to work, and can be stored.
+func (m *impact) fix(ctx context.Context) string {
 	if len(m.views) == 0 {
 		return ""
 	}
 
-	// The conditions cannot be tried, since the tables do not have their columns yet.
-	query, when := m.prepare(ctx, m.Query), ""
+	when := m.when()
+	losesColumns := slices.ContainsFunc(m.inputs, func(path string) bool { return len(m.views[path].constants) > 0 })
+
+	var query *sql.Query
+	if losesColumns {
+		query = m.prepare(ctx, m.Query)
+		if query == nil {
+			return fmt.Sprintf(" To correct it%s, edit the gold.query of %s, so that it no longer uses that data.", when, m.Name)
+		}
+	}
+
+	// The conditions cannot be tried, since the tables may not have their columns yet.
 	fixed, tried := map[string]string{}, map[string]string{}
 	for path, v := range m.views {
 		fixed[path] = subquery(m.items(query, path), path, v.condition)
 		tried[path] = subquery(m.items(query, path), path, "")
-		if isRebuild {
-			when = " after the rebuild"
-		} else if v.condition != "" {
-			when = " once silver has the new column"
-		}
 	}
 
 	hasReference := strings.Contains(m.stored.Config["gold.query"], "${")
+	mayFail := losesColumns || !usesOnlyAliases(m.Query)
 	switch {
-	case hasReference || m.prepare(ctx, m.reading(tried)) == nil:
+	case hasReference || (mayFail && m.prepare(ctx, m.reading(tried)) == nil):
 		return fmt.Sprintf(" To correct it%s, edit the gold.query of %s, so that it only needs rows like those of %s.", when, m.Name,
 			strings.Join(slices.Sorted(maps.Values(fixed)), " and "))
 	case m.stored.Origin.File != "":
