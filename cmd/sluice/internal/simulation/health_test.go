@@ -123,6 +123,9 @@ func (w *world) followAdvice() {
 				w.unlist(unlisted[1])
 			}
 
+			if _, command, found := strings.Cut(n.Repair, "changed the salt on purpose, on all nodes: "); found {
+				n.Repair = command
+			}
 			for command := range strings.SplitSeq(n.Repair, " && ") {
 				if command != "" {
 					w.note("the operator runs %s: %v", command, w.runCommand(n.Table, command))

@@ -301,7 +301,8 @@ func (table *silverTable) handleMisfit(ctx context.Context, opening error) error
 		return err
 	}
 
-	setting, fact := table.run.cfg.Reword(misfit.Key), table.run.cfg.Reword(misfit.Fact)
+	setting := table.run.cfg.Reword(settingAtFault(misfit, t.Cached(), table.cfg))
+	fact := table.run.cfg.Reword(misfit.Fact)
 	conflict := lifecycle.SettingsConflict{Setting: setting, Fact: fact, Empty: t.Cached().NumFiles() == 0}
 	conflict.IsReverted = table.run.rebuilds.AwaitsUndo(t.Cached())
 	if err := table.handle(ctx, conflict); err != nil {
@@ -321,6 +322,7 @@ func (table *silverTable) isReplacing() bool { return table.state.Replacing() }
 func (table *silverTable) report() {
 	state := table.state
 	state.MayTakeRows = table.run.isShared()
+	state.Blocker = table.reportedBlocker()
 	state.Report(table.run.env.Notices, table.name(), table.run.policy)
 }
 
