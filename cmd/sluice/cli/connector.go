@@ -458,9 +458,14 @@ func (a *app) printValid(report configReport) error {
 	return err
 }
 
-// warnAbout prints the warnings of a configuration that was accepted. Broker and lake know if a topic or table is misspelt.
+// warnAbout prints the warnings of a configuration that was accepted. Broker, lake and database know if a name is misspelt.
 func (a *app) warnAbout(ctx context.Context, r *restClient, config map[string]string) {
-	if report, err := validate(ctx, r, config, fmt.Sprintf("&reach=%t", config["topics"]+config["gold.query"] != "")); err == nil {
+	options := fmt.Sprintf("&reach=%t", config["topics"]+config["gold.query"] != "")
+	if hasTableList(config) {
+		options = "&reach=true&connector=" + url.QueryEscape(config["name"]) // The database's password may be hidden.
+	}
+
+	if report, err := validate(ctx, r, config, options); err == nil {
 		for _, effect := range report.Effects { // earlyWarnings has reported those of the change.
 			report.Warnings = filter(report.Warnings, func(text string) bool { return text != effect.Text })
 		}
@@ -469,13 +474,13 @@ func (a *app) warnAbout(ctx context.Context, r *restClient, config map[string]st
 }
 
 // warnAboutPatch prints the warnings about the properties that a patch has set. info is the answer to the patch, with the whole
-// configuration. If the patch sets a gold table's query, it also prints what the node says about the table.
+// configuration. If the patch sets a gold table's query or a source's list of tables, it prints all that the node reports.
 func (a *app) warnAboutPatch(ctx context.Context, r *restClient, info json.RawMessage, patch map[string]string) {
 	var connector struct{ Config map[string]string }
 	if json.Unmarshal(info, &connector) != nil {
 		return
 	}
-	if patch["gold.query"] != "" {
+	if patch["gold.query"] != "" || hasTableList(patch) {
 		a.warnAbout(ctx, r, connector.Config)
 		return
 	}

@@ -44,6 +44,16 @@ func joinIgnored(warnings []string) (lines []string) {
 	return lines
 }
 
+// hasTableList reports whether the properties include or exclude tables of a source, by their own names or those of their schemas.
+func hasTableList(props map[string]string) bool {
+	for _, noun := range []string{"table", "collection", "schema", "database"} {
+		if props[noun+".include.list"]+props[noun+".exclude.list"] != "" {
+			return true
+		}
+	}
+	return false
+}
+
 // effectVersionLimit is the kind of an effect that is no warning, since nearly every connector in a new lake has it.
 const effectVersionLimit = "version-limit"
 

@@ -130,3 +130,32 @@ func TestAChangeIsNotSilentWithoutEffects(t *testing.T) {
 	ofEarlierRelease := configReport{Warnings: []string{restapi.RevealWarning + "mail"}}
 	wantParts(t, put(script{validationRoute: {ofEarlierRelease}}), "readable: mail", "!not checked")
 }
+
+func TestAChangeOfASourcesListsIsComparedWithTheDatabase(t *testing.T) {
+	t.Parallel()
+	const (
+		route   = "PUT /connector-plugins/MySQLSource/config/validate"
+		stored  = `{"connector.class":"MySQLSource","name":"shop","database.password":"[hidden]","table.exclude.list":"tokens"}`
+		info    = `{"name":"shop","config":` + stored + `}`
+		warning = "tokens in a list matches nothing"
+	)
+
+	for line, want := range map[string]int{
+		"create shop connector.class=MySQLSource table.exclude.list=tokens": 1,
+		"put shop connector.class=MySQLSource database.include.list=tokens": 1,
+		"put shop --patch table.exclude.list=tokens":                        1,
+		"put shop --patch database.port=3307":                               0,
+	} {
+		n := newScriptedNode(script{
+			shopConfigRoute:                 {stored},
+			"POST /connectors":              {info},
+			"PUT /connectors/shop/config":   {info},
+			"PATCH /connectors/shop/config": {info},
+			route:                           {`{"effects":[],"warnings":["` + warning + `"]}`},
+		})
+
+		out := n.run(t, exitOK, "connector "+line)
+		expect.Equal(t, strings.Count(n.queries[route], "reach=true&connector=shop"), want, line)
+		expect.Equal(t, strings.Count(out, "warning: "+warning), want, line, out)
+	}
+}
