@@ -28,6 +28,7 @@ const (
 	kindDoubled   = "snapshot-running"
 	kindUnmatched = "column-unknown"
 	kindStatement = "source-statement-logged"
+	kindIgnored   = "properties-ignored"
 )
 
 const (
@@ -39,7 +40,7 @@ const (
 
 // tableNotices are the notices that follow from the state of the tables.
 var tableNotices = notice.OfKinds(kindSkipped, kindStale, kindGone, kindWarning, kindLoss, kindBlocked, kindGap, kindNoTables,
-	kindUnmatched, kindDoubled, kindColumnHeld)
+	kindUnmatched, kindDoubled, kindColumnHeld, kindIgnored)
 
 // showTables updates the status and the notices from the state of the tables.
 func (r *session) showTables() {
@@ -99,8 +100,7 @@ func (r *session) showTables() {
 			}
 		case t.Stale != "":
 			st.State, st.Reason = "stale", t.Stale
-			raise(kindStale, t.Topic, name, fmt.Sprintf("the topic of table %s is missing changes to its rows: %s", name, t.Stale),
-				notice.Command("sluice", "source", "snapshot", r.Options.Name, name))
+			raise(kindStale, t.Topic, name, r.staleText(t), notice.Command("sluice", "source", "snapshot", r.Options.Name, name))
 		}
 
 		if t.Suspect.Reason != "" && t.Copy == "" && r.repairable(t) {
@@ -141,7 +141,7 @@ func (r *session) showTables() {
 	}
 
 	for _, entry := range r.unmatchedNames {
-		raise(kindNoTables, "", entry.setting, entry.text, "")
+		raise(kindIgnored, "", entry.setting, entry.text, "")
 	}
 
 	for _, f := range r.parentWarnings {
@@ -153,8 +153,7 @@ func (r *session) showTables() {
 			"will not contain the changes in between. "+r.head.Gap, "")
 	}
 	if len(tables) == deselected && !r.head.Finished {
-		raise(kindNoTables, "", "", "the include and exclude lists select no table in the database; their patterns must match whole names, "+
-			"such as SCHEMA.TABLE", notice.Command("sluice", "source", "check", r.Options.Name))
+		raise(kindNoTables, "", "", noTablesText, notice.Command("sluice", "source", "check", r.Options.Name))
 	}
 
 	notice.Sync(r.Notices, tableNotices, open...)
@@ -179,6 +178,14 @@ func stillExcludedNotice(t *table, c column) notice.Notice {
 		Text: fmt.Sprintf("column %s stays excluded, because column.exclude.list has %s, which may be its former name. To store its "+
 			"values, remove that name from the list too", name, c.ExcludedAs),
 	}
+}
+
+func (r *session) staleText(t *table) string {
+	text := fmt.Sprintf("the topic of table %s is missing changes to its rows: %s", t.id, t.Stale)
+	if t.Suspect.Statement {
+		text += ". " + r.statementAdvice(t)
+	}
+	return text
 }
 
 func skippedText(id capture.TableID, problem *capture.Finding) string {

@@ -59,6 +59,8 @@ type rig struct {
 	incomplete      bool
 	storedPositions map[capture.Position]bool
 	violation       string
+	// unverified turns background verification off, as it is by default in a cluster.
+	unverified bool
 }
 
 // simulate runs a test on a simulated clock, with a simulated broker and the intervals of production.
@@ -146,7 +148,7 @@ func (r *rig) configOf(p *process) Config {
 		Kafka:    simClient{r.kafka, p},
 		Topics:   r.topics,
 		Notices:  &r.notices,
-		Verified: true,
+		Verified: !r.unverified,
 		Watch:    &r.watch,
 		Sinks:    func() []*config.Sink { return locked(r.world, func() []*config.Sink { return r.sinks }) },
 	}

@@ -16,6 +16,12 @@ import (
 // overdueAfter is how long a table may wait for a repair before that is worth a notice.
 const overdueAfter = 15 * time.Minute
 
+// weeklyVerification is the setting that notices suggest for turning repairs on. They do not wait for the interval.
+const weeklyVerification = config.VerifyIntervalKey + "=604800000"
+
+// staleByStatement is the only reason for a stale table that a repair by difference can remove. It is stored.
+const staleByStatement = "a statement was logged without its rows"
+
 // suspicion records that rows of a table may have changed without events, so that it needs a repair by difference. It is stored.
 type suspicion struct {
 	// Reason is empty if there is no suspicion.
@@ -84,15 +90,34 @@ func (r *session) statementLogged(ev *capture.Event) {
 		r.dirty[t.id] = true
 	}
 
+	repair := notice.Command("sluice", "connector", "notices", r.Options.Name, "--dismiss", kindStatement)
+	if !r.repairable(t) {
+		repair = notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String()) + "\n" + repair
+	}
+
 	r.Notices.Raise(notice.Notice{
 		Key:     notice.Key{Kind: kindStatement, Subject: t.id.String()},
 		Reopens: true,
-		Repair:  notice.Command("sluice", "connector", "notices", r.Options.Name, "--dismiss", kindStatement),
-		Text: fmt.Sprintf("a session whose binlog_format is not ROW has logged a statement instead of its changes to table %s. Sessions keep "+
-			"their format, so reconnect them, including those in connection pools. The table is repaired in the background, or else is reported "+
-			"as stale. If triggers or stored functions may have changed other tables, run `%s`. Then dismiss this notice", t.id,
+		Repair:  repair,
+		Text: fmt.Sprintf("a session has logged a statement instead of its changes to table %s. %s. If triggers or stored functions may "+
+			"have changed other tables, run `%s`. Finally, dismiss this notice", t.id, r.statementAdvice(t),
 			notice.Command("sluice", "source", "verify", r.Options.Name)),
 	})
+}
+
+// statementAdvice returns the steps, in their order, that correct a table after a statement was logged without its rows.
+func (r *session) statementAdvice(t *table) string {
+	advice := "First reconnect the sessions whose binlog_format is not ROW, including those in connection pools, since they keep their format"
+	if r.repairable(t) {
+		return advice + ". The table is repaired in the background"
+	}
+
+	advice += ". Only then take a snapshot of the table, or the next statement makes it stale again"
+	if r.allowsRepairs(t) {
+		advice += fmt.Sprintf(". Instead of the snapshot, you can turn on background verification, which repairs such tables: `%s`",
+			setCommand(r.Options.Name, weeklyVerification))
+	}
+	return advice
 }
 
 // reviewSuspicions runs after each poll of the catalog. The log is read with the foreign keys of the last check, so it may have missed a
@@ -117,7 +142,10 @@ func (r *session) reviewSuspicions() {
 		}
 
 		if t.Suspect.Statement && t.Stale == "" && !r.repairable(t) {
-			t.Stale = "a statement was logged without its rows"
+			t.Stale = staleByStatement
+			r.dirty[id] = true
+		} else if t.Stale == staleByStatement && r.repairable(t) { // the suspicion remains, and orders the repair
+			t.Stale = ""
 			r.dirty[id] = true
 		}
 
@@ -128,10 +156,13 @@ func (r *session) reviewSuspicions() {
 	}
 }
 
-// repairable reports whether background verification can repair a table by difference. All sinks get the events, so all silver tables
+// repairable reports whether background verification can repair a table by difference.
+func (r *session) repairable(t *table) bool { return r.Verified && r.allowsRepairs(t) }
+
+// allowsRepairs reports whether a table is repairable once background verification is on. All sinks get the events, so all silver tables
 // must be meant to equal the database.
-func (r *session) repairable(t *table) bool {
-	if !r.Verified || r.Options.Skipped != "" || r.Options.SnapshotMode == capture.NoData || r.Options.SnapshotMode == capture.InitialOnly {
+func (r *session) allowsRepairs(t *table) bool {
+	if r.Options.Skipped != "" || r.Options.SnapshotMode == capture.NoData || r.Options.SnapshotMode == capture.InitialOnly {
 		return false
 	}
 

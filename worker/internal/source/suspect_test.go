@@ -1,6 +1,7 @@
 package source
 
 import (
+	"strings"
 	"testing"
 
 	"sluice.io/sluice/internal/capture"
@@ -20,6 +21,26 @@ func TestALoggedStatementIsRepairedByDifference(t *testing.T) {
 	r.expectText(r.awaitNotice(kindStatement).Text, "public.a", "reconnect")
 	r.await("the pending repair", func() bool { return r.status("a").RepairBacksOff })
 	r.expectRepair(4)
+	r.expect("the notices", r.kinds(), []string{kindStatement})
+}
+
+func TestALoggedStatementIsRepairedOnceVerificationIsTurnedOn(t *testing.T) {
+	r := newRepairRig(t, true, nil)
+	r.unverified = true
+	r.killAndStart()
+	r.db.logStatement(scramble)
+	for _, kind := range []string{kindStale, kindStatement} {
+		n := r.awaitNotice(kind)
+		r.expectText(n.Text, "First reconnect", "Only then take a snapshot", "sluice connector put s1 --patch verify.interval.ms=604800000")
+		r.expectText(n.Repair, "sluice source snapshot s1 public.a")
+	}
+
+	r.unverified = false
+	r.killAndStart()
+	r.settle()
+	r.await("the pending repair", func() bool { return r.status("a").RepairBacksOff })
+	r.expectRepair(4)
+	r.expect("the state", r.status("a").State, "streaming")
 	r.expect("the notices", r.kinds(), []string{kindStatement})
 }
 
@@ -43,6 +64,7 @@ func TestLoggedStatementsNeverRestartACopy(t *testing.T) {
 
 		// Without a sink, nothing can be compared.
 		r.expect("the fix", r.awaitNotice(kindStale).Repair, "sluice source snapshot shop public.a")
+		r.expect("verification is offered", strings.Contains(r.awaitNotice(kindStale).Text, "verify.interval.ms"), false)
 		r.snapshot("a")
 		r.expectEqual()
 		r.expect("the notices", r.kinds(), []string{kindStatement})

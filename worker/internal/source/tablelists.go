@@ -11,6 +11,9 @@ import (
 	"sluice.io/sluice/internal/capture"
 )
 
+const noTablesText = "the include and exclude lists select no table in the database; their patterns must match whole names, " +
+	"such as SCHEMA.TABLE"
+
 // unmatchedName is an entry of a table list or a schema list that matches nothing in the catalog.
 type unmatchedName struct {
 	setting string // PROPERTY=ENTRY
@@ -19,17 +22,23 @@ type unmatchedName struct {
 	hasMatched bool
 }
 
-// ListWarnings returns a warning for each entry of the table and schema lists that matches nothing in a database.
+// ListWarnings returns a warning for each entry of the table and schema lists that matches nothing in a database, and one if they
+// select no table.
 func ListWarnings(ctx context.Context, o *capture.Options, db capture.Database) (texts []string) {
 	if len(o.Tables.Include)+len(o.Tables.Exclude)+len(o.Schemas.Include)+len(o.Schemas.Exclude) == 0 {
 		return nil
 	}
-	if _, err := timed(ctx, db.Tables); err != nil {
+
+	selected, err := timed(ctx, db.Tables)
+	if err != nil {
 		return []string{"the include and exclude lists were not checked: " + err.Error()}
 	}
 
 	for _, entry := range unmatchedNames(o, db, nil) {
 		texts = append(texts, entry.text)
+	}
+	if len(selected) == 0 {
+		texts = append(texts, noTablesText)
 	}
 	return texts
 }
@@ -71,13 +80,23 @@ func unmatchedNames(o *capture.Options, db capture.Database, stored []capture.Ta
 		storedSchemas = append(storedSchemas, id.Schema)
 	}
 
-	review := func(noun, verb string, patterns []*regexp.Regexp, names, former []string, advice string) {
+	schema, table := listNouns(db.Dialect().Connector)
+	review := func(noun, verb string, patterns []*regexp.Regexp, names, former []string) {
 		for _, pattern := range patterns {
 			if slices.ContainsFunc(names, pattern.MatchString) {
 				continue
 			}
 
 			key, expr := noun+"."+verb+".list", capture.Expression(pattern)
+			advice := "Correct or remove the entry"
+			if noun == table {
+				advice = tableAdvice(expr, strings.ToUpper(schema+"."+table))
+			}
+			if verb == "exclude" {
+				advice += ". A table that was already copied stays in the lake: remove its topic from the sinks and from Kafka, and then " +
+					"delete its bronze and silver tables with `sluice table drop`"
+			}
+
 			all = append(all, unmatchedName{
 				setting:    key + "=" + expr,
 				hasMatched: slices.ContainsFunc(former, pattern.MatchString),
@@ -87,15 +106,20 @@ func unmatchedNames(o *capture.Options, db capture.Database, stored []capture.Ta
 		}
 	}
 
-	schema, table := listNouns(db.Dialect().Connector)
-	advice := "Correct or remove the entry"
-	review(schema, "include", o.Schemas.Include, inventory.Schemas, storedSchemas, advice)
-	review(schema, "exclude", o.Schemas.Exclude, inventory.Schemas, storedSchemas, advice)
-
-	advice = "Write it as " + strings.ToUpper(schema+"."+table) + ", or remove it. Views are never read"
-	review(table, "include", o.Tables.Include, inSelectedSchemas, storedTables, advice)
-	review(table, "exclude", o.Tables.Exclude, tables, storedTables, advice)
+	review(schema, "include", o.Schemas.Include, inventory.Schemas, storedSchemas)
+	review(schema, "exclude", o.Schemas.Exclude, inventory.Schemas, storedSchemas)
+	review(table, "include", o.Tables.Include, inSelectedSchemas, storedTables)
+	review(table, "exclude", o.Tables.Exclude, tables, storedTables)
 	return all
+}
+
+// tableAdvice returns the fix for an entry of a table list that matches nothing. form describes a whole name, such as SCHEMA.TABLE.
+func tableAdvice(expr, form string) string {
+	fix := "Write it as " + form
+	if hasTwoParts := strings.Count(strings.ReplaceAll(expr, ".*", ""), ".") == 1; hasTwoParts {
+		fix = "Correct its spelling"
+	}
+	return fix + ", or remove it. Views are never read"
 }
 
 // listNouns returns the words with which the properties for Options.Schemas and Options.Tables begin in a dialect.

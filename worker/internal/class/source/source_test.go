@@ -127,7 +127,8 @@ func TestCheckWarnsOfAListEntryThatMatchesNothing(t *testing.T) {
 	expect(t, "the problems", problems, []config.Problem{{
 		Note: true,
 		Reason: "tokens in table.exclude.list matches no table that the source can read, so it excludes nothing; the nearest is " +
-			"public.tokens. Write it as SCHEMA.TABLE, or remove it. Views are never read",
+			"public.tokens. Write it as SCHEMA.TABLE, or remove it. Views are never read. A table that was already copied stays in the " +
+			"lake: remove its topic from the sinks and from Kafka, and then delete its bronze and silver tables with `sluice table drop`",
 	}})
 }
 
