@@ -85,9 +85,7 @@ func (n *Node) restoreRecord(ctx context.Context, cluster string, mayStillRun fu
 
 // actsOutsideLake reports whether a connector is a source, has a lake of its own, stores events in Kafka, or sends signals to Debezium.
 func (n *Node) actsOutsideLake(c ownership.Connector) bool {
-	plugin := n.connectors.Defaults.Registry.Connector(c.Config["connector.class"])
-	isEventStore := plugin != nil && plugin.Class == config.EventStoreClass
-	return !n.needsOwnLake(c) || isEventStore || c.Config[debeziumprops.Prefix+"signal.kafka.topic"] != ""
+	return !n.needsOwnLake(c) || n.connectors.FencesWriters(c) || c.Config[debeziumprops.Prefix+"signal.kafka.topic"] != ""
 }
 
 // recreate creates a restored connector, with its origin if it has one.

@@ -24,6 +24,8 @@ type Class struct {
 	Name string
 	// Parse returns the connector that a configuration describes. c.Config has the key name.
 	Parse func(c ownership.Connector, d config.Defaults) (Connector, error)
+	// FencesWriters means that its tasks take over partitions of Kafka from any other writer, even from one in another cluster.
+	FencesWriters bool
 }
 
 // Versions of commands that all nodes must know before an operation begins. Properties declare theirs in connectors/config.

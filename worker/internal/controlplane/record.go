@@ -55,6 +55,12 @@ func (cs *Connectors) tablesInOwnLake(connector ownership.Connector) (paths []st
 	return slices.Compact(paths)
 }
 
+// FencesWriters returns that field of a connector's class. It needs none of the connector's secrets.
+func (cs *Connectors) FencesWriters(c ownership.Connector) bool {
+	of, err := classes.Of(c.Config, cs.Defaults)
+	return err == nil && of.FencesWriters
+}
+
 // CanRun reports whether tasks would accept a connector's configuration.
 func (cs *Connectors) CanRun(c ownership.Connector) bool { return cs.Load(c) == nil }
 

@@ -19,7 +19,7 @@ import (
 )
 
 // Class is EventStore.
-var Class = class.Class{Name: config.EventStoreClass, Parse: parse}
+var Class = class.Class{Name: config.EventStoreClass, Parse: parse, FencesWriters: true}
 
 type connector struct {
 	*config.EventStore

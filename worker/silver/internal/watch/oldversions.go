@@ -143,5 +143,6 @@ func (wt *Watcher) describeOldVersions(f state.Finding) string {
 
 	return fmt.Sprintf("A rebuild has hidden %s in the current rows, but old versions of the table and of its gold tables show the values "+
 		"until they are vacuumed. The statistics in their logs may keep some until those expire. You can wait for that, or dismiss the "+
-		"notice to accept the values.%s", describeParts(m, columns), wt.erasureAdvice(columns))
+		"notice to accept the values. A gold table that is no longer updated keeps them until you correct its query or drop it.%s",
+		describeParts(m, columns), wt.erasureAdvice(columns))
 }
