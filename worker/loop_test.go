@@ -217,6 +217,7 @@ func TestTheWritesOfASinkAreCountedOnAllItsNodes(t *testing.T) {
 		}
 
 		n, _ := scriptedNode(t, nil, func(o *Options) { o.AskNode = answer })
+		n.configure(configured("a", "Scripted"), configured("b", "Scripted"))
 		n.change(func() {
 			for _, owner := range []string{"n1 a", "n2 a", "n2 a", " a", "n3 a", "n4 a", "n3 b", "n5 unlimited"} {
 				node, sink, _ := strings.Cut(owner, " ")
