@@ -141,7 +141,15 @@ func TestDrainWaitsForTheNextOwner(t *testing.T) {
 			}
 
 			f.report(next, outcome)
-			eventually(t, "the table to move", func() bool { return ownsTable(next) })
+			takers := []*testNode{next}
+			if outcome.Problem != "" { // The third node is tried next. If it fails too, the drain waits no longer.
+				third := f.nodes[slices.IndexFunc(f.nodes, func(n *testNode) bool { return n != owner && n != next })]
+				eventually(t, "the third node to follow", func() bool { return len(third.c.Standbys()) == 1 })
+				f.report(third, outcome)
+				takers = append(takers, third)
+			}
+
+			eventually(t, "the table to move", func() bool { return slices.ContainsFunc(takers, ownsTable) })
 			f.awaitFollowers(0, true)
 		})
 	}
