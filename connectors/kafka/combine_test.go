@@ -2,8 +2,10 @@ package kafka
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -39,17 +41,61 @@ func withDistantBroker(t *testing.T, test func(*testing.T, *distantBroker, *Clie
 
 		b.Control(func(req kmsg.Request) (kmsg.Response, error, bool) {
 			b.requests[req.Key()].Add(1)
-			if kmsg.Key(req.Key()) != kmsg.ApiVersions {
-				b.SleepControl(func() { time.Sleep(100 * time.Millisecond) })
-			}
 			return nil, nil, false
 		})
 		test(t, b, c)
 	})
 }
 
+// distantConn delays the requests of a connection, one after another. The broker's own SleepControl cannot do that, because it has a data
+// race if a request follows directly on one that has slept.
+type distantConn struct {
+	net.Conn
+	requests chan []byte
+	stop     context.CancelFunc
+}
+
+func (b *distantBroker) connect(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := b.Network.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+
+	open, stop := context.WithCancel(context.Background())
+	c := &distantConn{Conn: conn, requests: make(chan []byte, fleetSize), stop: stop}
+	go c.forward(open)
+	return c, nil
+}
+
+// Write takes one whole request. It must not wait, since the client holds a mutex, which would stop the simulated time.
+func (c *distantConn) Write(request []byte) (int, error) {
+	c.requests <- slices.Clone(request)
+	return len(request), nil
+}
+
+func (c *distantConn) Close() error {
+	c.stop()
+	return c.Conn.Close()
+}
+
+func (c *distantConn) forward(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case request := <-c.requests:
+			if key := kmsg.Key(binary.BigEndian.Uint16(request[4:])); key != kmsg.ApiVersions {
+				time.Sleep(100 * time.Millisecond)
+			}
+			if _, err := c.Conn.Write(request); err != nil {
+				return
+			}
+		}
+	}
+}
+
 func (b *distantBroker) dial(t *testing.T) *Client {
-	ctx := standin.With[standin.Dial](t.Context(), b.Network.DialContext)
+	ctx := standin.With[standin.Dial](t.Context(), b.connect)
 	c, err := Dial(ctx, Properties{"bootstrap.servers": b.Servers()}, Options{})
 	if err != nil {
 		t.Fatal(err)
