@@ -283,15 +283,20 @@ func (c *column) present() {
 	c.n++
 }
 
+// beginBitmap creates the bitmap of a column that has had no null so far.
+func (c *column) beginBitmap() {
+	c.valid = make([]byte, (c.n+7)/8, (c.n+7)/8+64)
+	for i := range c.valid {
+		c.valid[i] = 0xff
+	}
+	if r := c.n & 7; r != 0 {
+		c.valid[len(c.valid)-1] = 1<<r - 1
+	}
+}
+
 func (c *column) appendNull() {
 	if c.valid == nil {
-		c.valid = make([]byte, (c.n+7)/8, (c.n+7)/8+64)
-		for i := range c.valid {
-			c.valid[i] = 0xff
-		}
-		if r := c.n & 7; r != 0 {
-			c.valid[len(c.valid)-1] = 1<<r - 1
-		}
+		c.beginBitmap()
 	}
 
 	if c.n&7 == 0 {
@@ -372,6 +377,13 @@ func (c *column) appendDecimal(n decimal128.Num) {
 // maxDoubled is the size up to which the memory of a column's texts doubles. append adds only a quarter, and so copies them five times.
 const maxDoubled = 256 << 10
 
+// doubleData doubles the memory of the texts if it is small and has less than need bytes.
+func (c *column) doubleData(need int) {
+	if need > cap(c.data) && need < maxDoubled {
+		c.data = append(make([]byte, 0, len(c.data)+need), c.data...)
+	}
+}
+
 func (c *column) appendString(s string) error {
 	if len(c.data)+len(s) > math.MaxInt32 {
 		return ErrFull
@@ -380,10 +392,7 @@ func (c *column) appendString(s string) error {
 		c.offs = append(c.offs, 0)
 	}
 
-	if need := len(c.data) + len(s); need > cap(c.data) && need < maxDoubled {
-		c.data = append(make([]byte, 0, len(c.data)+need), c.data...)
-	}
-
+	c.doubleData(len(c.data) + len(s))
 	c.data = append(c.data, s...)
 	c.offs = append(c.offs, int32(len(c.data)))
 	c.present()

@@ -3,7 +3,6 @@ package columnar
 import (
 	"encoding/binary"
 	"fmt"
-	"math/bits"
 	"unsafe"
 
 	"github.com/apache/arrow/go/v17/arrow"
@@ -169,39 +168,22 @@ func appendFixed(dst []byte, x num, size int) []byte {
 	return append(dst, b[16-size:]...)
 }
 
-// fillValid copies the values that are not null.
-func fillValid(v *parquet.Vector, t schema.Type, a arrow.Array) error {
-	if l, ok := layout(t, a); ok && (l == w4 || l == w8 || l == wBytes) {
-		n := a.Len() - a.NullN()
-		v.Values = n
-
-		switch l {
-		case w4:
-			v.W4 = compact(make([]uint32, 0, n), view[uint32](a), a)
-		case w8:
-			v.W8 = compact(make([]uint64, 0, n), view[uint64](a), a)
-		default:
-			// Nulls have no bytes in arrays that were built here, but may have some in others.
-			offs, data := stringParts(a)
-			v.Offs, v.Data = make([]int32, 1, n+1), data
-			v.Offs[0] = offs[0]
-			if tight(offs, a) {
-				eachRun(a, func(from, to int) { v.Offs = append(v.Offs, offs[from+1:to+1]...) })
-				v.Data = data[:v.Offs[len(v.Offs)-1]]
-				return nil
-			}
-
-			v.Offs[0], v.Data = 0, nil
-			eachRun(a, func(from, to int) {
-				base := int32(len(v.Data)) - offs[from]
-				v.Data = append(v.Data, data[offs[from]:offs[to]]...)
-				for _, o := range offs[from+1 : to+1] {
-					v.Offs = append(v.Offs, o+base)
-				}
-			})
-		}
-
+// fillValid copies the values that are not null, which have the level top in v.Defs.
+func fillValid(v *parquet.Vector, t schema.Type, a arrow.Array, top uint8) error {
+	v.Values = a.Len() - a.NullN()
+	switch l, ok := layout(t, a); {
+	case ok && l == w4:
+		v.W4 = compact(view[uint32](a), v, top)
 		return nil
+	case ok && l == w8:
+		v.W8 = compact(view[uint64](a), v, top)
+		return nil
+	case ok && l == wBytes:
+		if offs, data := stringParts(a); tight(offs, v.Defs, top) {
+			end := offs[a.Len()]
+			v.Offs, v.Data = append(compact(offs, v, top), end), data[:end]
+			return nil
+		}
 	}
 
 	pick := make([]int32, 0, a.Len())
@@ -214,44 +196,24 @@ func fillValid(v *parquet.Vector, t schema.Type, a arrow.Array) error {
 	return fillPicked(v, t, a, pick)
 }
 
-// tight reports whether the nulls of a string array have no bytes.
-func tight(offs []int32, a arrow.Array) bool {
-	var valid int32
-	eachRun(a, func(from, to int) { valid += offs[to] - offs[from] })
-	return valid == offs[a.Len()]-offs[0]
-}
-
-func compact[T any](dst, src []T, a arrow.Array) []T {
-	eachRun(a, func(from, to int) { dst = append(dst, src[from:to]...) })
-	return dst
-}
-
-// eachRun calls fn for each run of values that are not null.
-func eachRun(a arrow.Array, fn func(from, to int)) {
-	valid, off, n := a.NullBitmapBytes(), a.Data().Offset(), a.Len()
-	at := func(i int) bool { p := off + i; return valid[p>>3]>>(p&7)&1 == 1 }
-	for i := 0; i < n; {
-		if !at(i) {
-			if p := off + i; p&7 == 0 && n-i >= 8 {
-				i += max(bits.TrailingZeros8(valid[p>>3]), 1)
-				continue
-			}
-			i++
-			continue
-		}
-
-		from := i
-		for i < n && at(i) {
-			if p := off + i; p&7 == 0 && n-i >= 8 {
-				k := bits.TrailingZeros8(^valid[p>>3])
-				i += max(k, 1)
-				continue
-			}
-			i++
-		}
-
-		fn(from, i)
+// tight reports whether the nulls of a string array have no bytes. That holds for the arrays that were built here.
+func tight(offs []int32, defs []uint8, top uint8) bool {
+	var inNulls int32
+	for i, level := range defs {
+		inNulls |= (offs[i+1] - offs[i]) * int32(top-level)
 	}
+	return inNulls == 0
+}
+
+// compact returns the elements that have the level top in v.Defs, with room for one more. It also copies the others and then overwrites
+// them, which is faster than a branch that cannot be predicted.
+func compact[T any](all []T, v *parquet.Vector, top uint8) []T {
+	kept, n := make([]T, v.Values+1), 0
+	for i, level := range v.Defs {
+		kept[n] = all[i]
+		n += int(level + 1 - top)
+	}
+	return kept[:n]
 }
 
 // fillPicked copies the values whose indexes are in pick.

@@ -10,7 +10,7 @@ import (
 var silverOrder = []string{"", "internal/watch", "internal/audit", "internal/drift", "decide", "internal/indexcache", "bag", "gather",
 	"replay", "known", "admin", "progress", "draft", "internal/sorting", "internal/rowsort", "upkeep", "internal/keyindex", "internal/runs",
 	"follow", "table", "record", "index", "internal/memo", "state", "internal/keyhash", "evolve", "internal/nestedjson",
-	"internal/wholenumber", "fold"}
+	"internal/wholenumber", "internal/rowblock", "fold"}
 
 // silverRank returns the index in silverOrder of a folder or import path, or -1. ok is false if it is not a part of silver.
 func silverRank(path string) (rank int, ok bool) {

@@ -133,7 +133,7 @@ type recordID struct {
 }
 
 func (w *Work) recordOf(e *gather.Event) recordID {
-	r := e.Template().Record
+	r := e.Prototype().Record
 	return recordID{fold.PartKey{Topic: r.Topic, Partition: r.Partition}, e.Stamp.Off, e.TimestampMs() * 1000}
 }
 

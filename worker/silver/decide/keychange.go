@@ -252,7 +252,7 @@ func (w *Work) newlyLeft(d *replay.Departure, second *gather.Event, atMs int64) 
 // hasKeyChangeDelete reports whether a group has the first half of a key change, whose row the new key may need.
 func (w *Work) hasKeyChangeDelete(g *Group) bool {
 	for i := g.head; i >= 0; i = w.Events[i].Next {
-		if e := &w.Events[i]; e.Op == connectors.Delete && e.Template().NewKey().Shape != nil {
+		if e := &w.Events[i]; e.Op == connectors.Delete && e.Prototype().NewKey().Shape != nil {
 			return true
 		}
 	}

@@ -62,7 +62,7 @@ func (c *Columns) Spell(sh *connectors.Shape) *connectors.Shape {
 
 	out = sh
 	for i, name := range sh.Names {
-		if k, ok := c.by[name]; ok && len(sh.Declared) == 0 && c.Source[k].Name == name {
+		if k, ok := c.find(name); ok && len(sh.Declared) == 0 && c.Source[k].Name == name {
 			continue
 		}
 

@@ -119,6 +119,8 @@ type Columns struct {
 	limit   limit
 	// jsonFits is the result of ObservedJSONFits.
 	jsonFits bool
+	// hints has the guesses of find: the index of a source column plus one, or 0.
+	hints [1 << hintBits]uint16
 }
 
 // LeftOut in Plan.Src marks a column that is NULL in new rows, whatever the event contains.

@@ -2,6 +2,7 @@ package evolve
 
 import (
 	"slices"
+	"unsafe"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
@@ -42,6 +43,25 @@ func (c *Columns) extendEmptyPlan() {
 	c.empty = &Plan{gen: c.Gen, Src: append(old.Src, -1), Mask: append(old.Mask, mask), From: append(old.From, schema.Type{})}
 }
 
+// hintBits is the logarithm of the number of Columns.hints.
+const hintBits = 11
+
+// find looks a name of a shape up in c.by. The shapes of a decoder share the memory of their names, so a name's address usually tells its
+// column, which saves hashing it.
+func (c *Columns) find(name string) (col int, ok bool) {
+	address := uint64(uintptr(unsafe.Pointer(unsafe.StringData(name))))
+	hint := &c.hints[address*0x9e3779b97f4a7c15>>(64-hintBits)]
+	if guess := int(*hint) - 1; guess >= 0 && guess < len(c.Source) && c.Source[guess].Source == name {
+		return guess, true
+	}
+
+	col, ok = c.by[name]
+	if ok {
+		*hint = uint16(col + 1)
+	}
+	return col, ok
+}
+
 func (c *Columns) plan(sh *connectors.Shape, key bool) *Plan {
 	empty := c.emptyPlan()
 	p := &Plan{gen: c.Gen, untyped: sh.Types == nil, Whole: true, Src: slices.Clone(empty.Src), Mask: empty.Mask, From: empty.From}
@@ -61,7 +81,7 @@ func (c *Columns) plan(sh *connectors.Shape, key bool) *Plan {
 	}
 
 	for i, name := range sh.Names {
-		k, ok := c.by[name]
+		k, ok := c.find(name)
 		if ok && p.Src[k] == LeftOut {
 			continue
 		}

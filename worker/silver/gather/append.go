@@ -40,7 +40,7 @@ func (g *Gatherer) NoteRecordTypes() {
 	known := memo.RecordTypes.Get(g.State.Findings, "")
 	names := slices.Clip(known)
 	for i := 0; i < len(g.Events) && len(names) < 2; i++ {
-		if shape := g.Events[i].Template().After.Shape; shape != nil && !slices.Contains(names, shape.Record) {
+		if shape := g.Events[i].Prototype().After.Shape; shape != nil && !slices.Contains(names, shape.Record) {
 			names = append(names, shape.Record)
 		}
 	}

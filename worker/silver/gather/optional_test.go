@@ -62,8 +62,12 @@ func TestPackedRowsKeepTheirOwnFields(t *testing.T) {
 	for i := range rows {
 		rows[i].Source, rows[i].Key.Shape = rows[0].Source, rows[0].Key.Shape
 	}
+
 	m.AddPack(packed.Of(rows)[0])
 	expect.Equal(t, m.Mentions("b"), true)
+	for i := range rows {
+		expect.Equal(t, m.Events[i].Template().After.Shape.Names, rows[i].After.Shape.Names)
+	}
 
 	m.Table.Columns.SetBackfill(m.Table.Columns.BySource("a"), &evolve.Backfill{Kind: schema.Long, Int: 7, Always: true})
 	m.Backfill()
@@ -116,7 +120,37 @@ func TestARenamedHiddenColumnIsHeldAlthoughItsRowSharesATemplate(t *testing.T) {
 		m := mergesWith("silver.columns.mask=pin")
 		m.AddPack(packed.Of(rows)[0])
 		m.CheckHidden(nil, nil)
-		expect.Equal(t, m.Events[0].Template() == m.Events[1].Template(), true, connector)
+		expect.Equal(t, m.Events[0].Prototype() == m.Events[1].Prototype(), true, connector)
 		expect.Equal(t, len(m.Holds) == 1 && m.Holds[0].Column == "new", true, connector, m.Holds)
 	}
+}
+
+func TestAppendedRowsAreJudgedAlikeWithAndWithoutEarlierOnes(t *testing.T) {
+	t.Parallel()
+
+	values := rapid.SampledFrom([]connectors.Value{
+		connectors.NullValue(), connectors.Int(schema.Long, 1), connectors.Int(schema.Long, 1<<60), connectors.Float(0.5),
+		connectors.Text(""), connectors.Text("a"), {State: connectors.Unavailable},
+	})
+
+	rapid.Check(t, func(t *rapid.T) {
+		settings := "cdc.format=append" + rapid.SampledFrom([]string{"", " silver.partition.by=x"}).Draw(t, "settings")
+		learning, forgetting := mergesWith(settings), mergesWith(settings)
+		learning.next()
+		forgetting.next()
+
+		usual := insert("", "n=1 x", fromApplication)
+		for i := range 30 {
+			c := usual
+			c.After.Values = []connectors.Value{values.Draw(t, "n"), values.Draw(t, "x")}
+			learning.Add(changes{c})
+			forgetting.wholeRows = wholeRows{}
+			forgetting.Add(changes{c})
+
+			got, want := learning.HasAllColumns(&learning.Events[i]), forgetting.HasAllColumns(&forgetting.Events[i])
+			if got != want || !learning.Table.Columns.Schema.Equal(forgetting.Table.Columns.Schema) {
+				t.Fatalf("row %d is whole: %v, want %v, in %s", i, got, want, learning.Table.Columns.Schema)
+			}
+		}
+	})
 }

@@ -2,6 +2,7 @@ package record_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -35,6 +36,7 @@ func TestRowsAreWrittenAlikeOneByOneAndInBlocks(t *testing.T) {
 		rows = append(rows, record.Row{Change: change, Stamp: &fold.Stamp{Epoch: 1, Off: offset}, Op: 'c', TsUs: 100 * offset, Source: "d.t"})
 	}
 
+	rows = slices.Repeat(rows, 25) // They fill several blocks.
 	want := write(t, cols, rows)
 	w, b := record.NewRowWriter(&record.Writer{Columns: cols, Now: time.Now}), columnar.NewBuilder(cols.Schema)
 	for i := range rows {

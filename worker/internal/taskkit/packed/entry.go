@@ -198,7 +198,13 @@ func appendValues(b []byte, values []connectors.Value) []byte {
 // readValues is the inverse of appendValues. It returns the index after the values.
 func (p *content) readValues(at int, values []connectors.Value) int {
 	b := p.entries
-	for i := range values {
+	for i := 0; i < len(values); i++ {
+		read, end := readShort(b[:cap(b)], at, values[i:])
+		i, at = i+read, end
+		if i == len(values) {
+			break
+		}
+
 		v, from := &values[i], (*[slack]byte)(b[at:at+slack])
 		size := from[1] &^ hasKids
 		at += 3 + int(size)
@@ -222,12 +228,40 @@ func (p *content) readValues(at int, values []connectors.Value) int {
 
 		v.State = connectors.State(from[0] >> 6)
 		v.Kind = schema.Kind(from[0] & 63)
-		v.Int = int64(order.Uint64(from[3:]) & (uint64(1)<<(8*uint(size)) - 1))
+		v.Int = int64(order.Uint64(from[3:]) & integerMasks[size])
 		v.Str = str
 	}
 
 	return at
 }
+
+// readShort is like readValues, but stops at a long text and where parts must be set or dropped. It also returns the number of values that
+// it has read. Its loop has no calls, and no branch that depends on whether a value is NULL.
+func readShort(b []byte, at int, values []connectors.Value) (read, end int) {
+	for i := range values {
+		v := &values[i]
+		_ = b[at+slack-1] // This is the only check of bounds, so b must include the slack.
+		from := (*[slack]byte)(unsafe.Pointer(&b[at]))
+		size, length := int(from[1]), int(from[2])
+		if size >= len(integerMasks) || length == longText || v.Kind >= schema.Array {
+			return i, at
+		}
+
+		v.State = connectors.State(from[0] >> 6)
+		v.Kind = schema.Kind(from[0] & 63)
+		v.Int = int64(order.Uint64(from[3:]) & integerMasks[size])
+
+		// An empty text must not keep the pack in memory.
+		first := [2]*byte{nil, &from[3+size]}[(length+255)>>8&1]
+		v.Str = unsafe.String(first, length)
+		at += 3 + size + length
+	}
+
+	return len(values), at
+}
+
+// integerMasks has the bits of an integer of each size.
+var integerMasks = [...]uint64{0, 1<<8 - 1, 1<<16 - 1, 1<<24 - 1, 1<<32 - 1, 1<<40 - 1, 1<<48 - 1, 1<<56 - 1, 1<<64 - 1}
 
 // text returns b as a string without copying it.
 func text(b []byte) string {

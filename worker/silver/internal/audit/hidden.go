@@ -173,7 +173,7 @@ func (x *check) trackHidden() {
 	i := slices.IndexFunc(x.w.Events, func(e gather.Event) bool { return e.Op != connectors.Delete })
 	if i >= 0 { // only a row brings the columns that were omitted
 		if p.Topic == "" {
-			p.Topic = x.w.Events[i].Template().Record.Topic
+			p.Topic = x.w.Events[i].Prototype().Record.Topic
 		}
 		p.advance(x.table)
 	}

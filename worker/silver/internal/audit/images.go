@@ -22,7 +22,7 @@ func (x *check) wantsBeforeImages() bool {
 
 // hasBeforeImage reports whether an event is an update whose before image can be decoded from its record.
 func (x *check) hasBeforeImage(e *gather.Event) bool {
-	c := e.Template()
+	c := e.Prototype()
 	return e.Op == connectors.Update && c.BeforeQuality >= connectors.BeforePartial && fromDebezium(c) && !packed.Stripped(x.w.Peek(e).Record)
 }
 
@@ -74,7 +74,7 @@ func follows(e *gather.Event, row, next *fold.Image) bool {
 	if row.Stamp.Pos == "" || comparePositions(e.Stamp, row.Stamp) <= 0 || next.Meta.TsUs < row.Meta.TsUs {
 		return false
 	}
-	n := min(fold.TxLen(e.Template().Source), len(e.Stamp.Pos))
+	n := min(fold.TxLen(e.Prototype().Source), len(e.Stamp.Pos))
 	return n == 0 || row.Meta.Op == 'r' || !strings.HasPrefix(row.Stamp.Pos, e.Stamp.Pos[:n])
 }
 

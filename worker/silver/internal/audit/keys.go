@@ -42,7 +42,7 @@ func (x *check) isTakenTwice(head int32) bool {
 	var previous *gather.Event
 	for i := head; i >= 0; i = x.w.Events[i].Next {
 		e := &x.w.Events[i]
-		if (e.Op == connectors.Insert || e.Op == connectors.Read) && x.hasFinerKey(e.Template()) && x.findsRow(e, previous) {
+		if (e.Op == connectors.Insert || e.Op == connectors.Read) && x.hasFinerKey(e.Prototype()) && x.findsRow(e, previous) {
 			return true
 		}
 		previous = e

@@ -55,12 +55,12 @@ func (x *check) findUnknownRows() {
 		}
 
 		e := &w.Events[events[0]]
-		if e.Op != connectors.Update || !fromDebezium(e.Template()) || !x.isNew(e) {
+		if e.Op != connectors.Update || !fromDebezium(e.Prototype()) || !x.isNew(e) {
 			continue
 		}
 
 		// A row that comes from another key or table is no sign of a loss, unless its update omits a value.
-		if (x.mayHaveMoved(e.Template()) || routed.GetsSomeRows(x.table.Config)) && !slices.ContainsFunc(w.Peek(e).After.Values, isOmitted) {
+		if (x.mayHaveMoved(e.Prototype()) || routed.GetsSomeRows(x.table.Config)) && !slices.ContainsFunc(w.Peek(e).After.Values, isOmitted) {
 			continue
 		}
 		if _, known, _ := x.table.Index.Get(e.Hash); !known {
@@ -76,7 +76,7 @@ func isOmitted(v connectors.Value) bool { return v.State == connectors.Unavailab
 
 // isNew reports whether an event has a position, and its partition had not passed that before the merge. Others are late or sent again.
 func (x *check) isNew(e *gather.Event) bool {
-	c, lineages := e.Template(), x.table.State.Lineages
+	c, lineages := e.Prototype(), x.table.State.Lineages
 	key := fold.PartKey{Topic: c.Record.Topic, Partition: c.Record.Partition}
 	if name := gather.LogName(c); name != lineages.First {
 		key.Source = name
@@ -128,7 +128,7 @@ func (x *check) sampleUpdates() (keys []fold.Hash) {
 		if e.Op != connectors.Update || e.Drop {
 			continue
 		}
-		if ((images && x.hasBeforeImage(e)) || (collisions && x.hasFinerKey(e.Template()))) && !slices.Contains(keys, e.Hash) {
+		if ((images && x.hasBeforeImage(e)) || (collisions && x.hasFinerKey(e.Prototype()))) && !slices.Contains(keys, e.Hash) {
 			keys = append(keys, e.Hash)
 		}
 	}

@@ -130,10 +130,10 @@ func (x *check) findUnfinished() {
 
 	for i := range x.w.Events {
 		e := &x.w.Events[i]
-		if e.Op == connectors.Read || e.Template().Snapshot != connectors.NotSnapshot || !fromDebezium(e.Template()) {
+		if e.Op == connectors.Read || e.Prototype().Snapshot != connectors.NotSnapshot || !fromDebezium(e.Prototype()) {
 			continue
 		}
-		source := x.sourceOf(e.Template())
+		source := x.sourceOf(e.Prototype())
 		if began, ok := open[source]; ok && positionOf(e.Stamp) > began {
 			x.ledger.add(x.suspectOf(unfinished, e))
 			delete(open, source)

@@ -87,7 +87,7 @@ func (wt *Watcher) suspects(w *decide.Work) map[string]*contents {
 			continue
 		}
 
-		shape := e.Template().After.Shape
+		shape := e.Prototype().After.Shape
 		if shape == nil || shape.Types != nil || evolve.IsDocument(shape) || (!sampled && w.HasAllColumns(e)) {
 			continue
 		}

@@ -50,7 +50,7 @@ func (wt *Watcher) checkOverlap(w *decide.Work) {
 	doubled := s.findDoubled(w)
 	if doubled != nil {
 		s.Doubled = doubled.Stamp.Append(nil)
-		note(w, overlapFinding(w, doubled.Template().Source))
+		note(w, overlapFinding(w, doubled.Prototype().Source))
 	}
 	if s.Pos != nil || doubled != nil {
 		markChanged(w, memo.KeylessSnapshot.Put(&w.State.Findings, "", s))
@@ -68,7 +68,7 @@ func (s *keylessSnapshot) findDoubled(w *decide.Work) (doubled *gather.Event) {
 	read := map[fold.Hash]bool{}
 	for i := range w.Events {
 		e := &w.Events[i]
-		if e.Op != connectors.Read || !isFromDebezium(e) || !e.Template().Snapshot.InitialSnapshot() {
+		if e.Op != connectors.Read || !isFromDebezium(e) || !e.Prototype().Snapshot.InitialSnapshot() {
 			continue
 		}
 
@@ -135,7 +135,7 @@ func isNamedAfterItsTable(t state.Topic) bool {
 
 // isFromDebezium reports whether an event counts, and has a position from one of Debezium's relational connectors.
 func isFromDebezium(e *gather.Event) bool {
-	return !e.Drop && e.Stamp.Pos != "" && !e.Stamp.CommitOrdered() && gather.Relational(e.Template().Source)
+	return !e.Drop && e.Stamp.Pos != "" && !e.Stamp.CommitOrdered() && gather.Relational(e.Prototype().Source)
 }
 
 // hasEqualRow reports whether the table stores a row like that of an event, with an accepted verdict about the event's age.

@@ -215,7 +215,7 @@ func tableOf(w *decide.Work) string {
 	}
 
 	for i := range w.Events {
-		if src := w.Events[i].Template().Source; src != nil && src.Table != "" {
+		if src := w.Events[i].Prototype().Source; src != nil && src.Table != "" {
 			return src.Table + "/"
 		}
 	}

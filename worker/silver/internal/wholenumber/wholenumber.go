@@ -8,7 +8,7 @@ import (
 )
 
 // IsLarge reports whether a double may not hold an integer exactly.
-func IsLarge(n int64) bool { return n > 1<<53 || n < -1<<53 }
+func IsLarge(n int64) bool { return uint64(n+1<<53) > 1<<54 }
 
 // Fits reports whether v is an integer that a column of some kind stores as a double without loss.
 func Fits(v *connectors.Value, column schema.Kind) bool {
