@@ -23,7 +23,7 @@ func extendHash(list, name uint64) uint64 { return 31*bits.RotateLeft64(list, 7)
 // ShapeOf returns the shape of columns without declared types. Equal lists share one shape.
 func (r *Reader) ShapeOf(names []string) *connectors.Shape {
 	for _, s := range r.recent {
-		if s != nil && slices.Equal(s.Names, names) {
+		if hasNames(s, names) {
 			return s
 		}
 	}
@@ -41,29 +41,50 @@ func (r *Reader) shape(names []string) *connectors.Shape {
 		hash = extendHash(hash, hashName(name))
 	}
 
-	shape, isNew := r.sharedShape(names, hash)
-	if isNew {
-		for i, name := range names {
-			shape.Names[i] = strings.Clone(name)
-		}
-	}
-	return shape
+	return r.sharedShape(names, hash, true)
 }
 
-// sharedShape returns the cached shape of some names, or a new one that shares their texts.
-func (r *Reader) sharedShape(names []string, hash uint64) (_ *connectors.Shape, isNew bool) {
-	if shape := r.shapes[hash]; shape != nil && slices.Equal(shape.Names, names) {
-		return shape, false
+// sharedShape returns the cached shape of some names, or a new one. That shares their texts unless they are borrowed.
+func (r *Reader) sharedShape(names []string, hash uint64, areBorrowed bool) *connectors.Shape {
+	if shape := r.shapes[hash]; hasNames(shape, names) {
+		return shape
 	}
 	if r.shapes == nil {
 		r.shapes = map[uint64]*connectors.Shape{}
 	}
+
 	if len(r.shapes) >= maxShapes {
 		clear(r.shapes)
 		clear(r.recent[:])
+		r.usesPool = true
+	}
+
+	shape := r.uncachedShape(names, hash, areBorrowed)
+	r.shapes[hash] = shape
+	return shape
+}
+
+// uncachedShape is sharedShape for names that the Reader's own cache lacks.
+func (r *Reader) uncachedShape(names []string, hash uint64, areBorrowed bool) *connectors.Shape {
+	if r.usesPool {
+		if shape := pooledShapes.get(hash); hasNames(shape, names) {
+			return shape
+		}
 	}
 
 	shape := &connectors.Shape{Names: append([]string{}, names...)}
-	r.shapes[hash] = shape
-	return shape, true
+	if areBorrowed {
+		for i, name := range names {
+			shape.Names[i] = strings.Clone(name)
+		}
+	}
+
+	if r.usesPool {
+		pooledShapes.put(hash, shape)
+	}
+	return shape
+}
+
+func hasNames(shape *connectors.Shape, names []string) bool {
+	return shape != nil && slices.Equal(shape.Names, names)
 }

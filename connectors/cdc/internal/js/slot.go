@@ -165,7 +165,7 @@ func (r *Reader) findShape(slot *Slot) bool {
 		hash = extendHash(hash, g.field.hash)
 	}
 
-	slot.shape, _ = r.sharedShape(r.names, hash)
+	slot.shape = r.sharedShape(r.names, hash, false)
 	return true
 }
 
