@@ -184,7 +184,8 @@ tags: ## Create the missing git tags of the releases that CONTRIBUTING.md lists
 .PHONY: pgo
 pgo: build ## Renew the profile of make install, packages and the image: changes, compaction and appends in all formats (Linux)
 	rm -f bin/pgo-*
-	SLUICE_BINARY=$(CURDIR)/bin/sluice SLUICE_BENCH_OLD= SLUICE_BENCH_PAIRS=1 SLUICE_BENCH_PROFILE=$(CURDIR)/bin/pgo $(PAIRS) -bench Pairs
+	SLUICE_BINARY=$(CURDIR)/bin/sluice SLUICE_BENCH_OLD= READERS_HOME= SLUICE_BENCH_PAIRS=1 SLUICE_BENCH_PROFILE=$(CURDIR)/bin/pgo \
+		$(PAIRS) -bench Pairs
 	$(GO) tool pprof -proto -taghide=. -output cmd/sluice/cpu.pgo bin/pgo-*.prof
 	rm bin/pgo-*
 

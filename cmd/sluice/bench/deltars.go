@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	_ "embed"
 	"encoding/json"
@@ -64,8 +65,11 @@ func (d *deltaRS) run(ctx context.Context, j job, rows int64) (result, error) {
 		return result{}, fmt.Errorf("run delta-rs: %w", err)
 	}
 
-	r := result{peak: peakMemory(cmd.ProcessState)}
-	if err := json.Unmarshal(output, &r.measured); err != nil {
+	var r struct {
+		measured
+		Peak int64
+	}
+	if err := json.Unmarshal(output, &r); err != nil {
 		return result{}, fmt.Errorf("read the figures of delta-rs: %w", err)
 	}
 
@@ -73,5 +77,5 @@ func (d *deltaRS) run(ctx context.Context, j job, rows int64) (result, error) {
 	if r.Rows < rows || r.Rows > rows+rows/1000 {
 		return result{}, fmt.Errorf("the silver table of delta-rs has %d rows, and that of Sluice %d", r.Rows, rows)
 	}
-	return r, nil
+	return result{measured: r.measured, peak: cmp.Or(r.Peak, peakMemory(cmd.ProcessState))}, nil
 }

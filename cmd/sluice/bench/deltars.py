@@ -5,6 +5,7 @@ FORM and COLUMNS are the JSON of an ordertable.Form and of its columns. Without 
 import json
 import sys
 import time
+from pathlib import Path
 
 import polars as pl
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
@@ -76,6 +77,12 @@ def read(consumer: Consumer, count: int) -> pl.DataFrame:
     }).cast({"partition": pl.Int32, "key": pl.String, "value": pl.String})
 
 
+def peak_memory() -> int:
+    """Return the most bytes that were resident, or 0 outside of Linux. There, getrusage also counts the memory of the parent."""
+    status = Path("/proc/self/status")
+    return int(status.read_text().split("VmHWM:")[1].split()[0]) << 10 if status.exists() else 0
+
+
 def main(lake: str, broker: str, topic: str, events: int, batch: int) -> None:
     # By default, librdkafka pauses for a second whenever its queue is full.
     consumer = Consumer({
@@ -103,7 +110,8 @@ def main(lake: str, broker: str, topic: str, events: int, batch: int) -> None:
     seconds, cpu = time.perf_counter() - began, time.process_time() - used
     consumer.close()
     rows = pl.scan_delta(lake + "/silver").select(pl.len()).collect().item()
-    print(json.dumps({"Events": done, "Seconds": seconds, "CPU": cpu, "Commits": commits, "Merges": commits, "Rows": rows}))
+    figures = {"Events": done, "Seconds": seconds, "CPU": cpu, "Commits": commits, "Merges": commits, "Rows": rows, "Peak": peak_memory()}
+    print(json.dumps(figures))
 
 
 main(*sys.argv[1:4], int(sys.argv[4]), int(sys.argv[5]))

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/internal/devbroker"
 )
@@ -22,7 +23,7 @@ import (
 //	SLUICE_BENCH_PAIRS    the number of runs of each build (5)
 //	SLUICE_BENCH_PERCENT  the size of the backlogs (100)
 //	SLUICE_BENCH_PROFILE  the start of the names of CPU profiles of SLUICE_BINARY, if any
-//	READERS_HOME          the directory of delta-rs, Polars and confluent-kafka, if they are to load the ordinary table too
+//	READERS_HOME          the directory of delta-rs, Polars and confluent-kafka, if they are to load the main backlogs too
 func BenchmarkPairs(b *testing.B) {
 	builds := []string{os.Getenv("SLUICE_BINARY")}
 	if builds[0] == "" {
@@ -71,7 +72,7 @@ func printFigures(workload string, builds []samples) {
 	middle := func(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 	for _, name := range builds[0].names {
 		values := builds[0].values[name]
-		line := fmt.Sprintf("FIGURE %-9s %-42s %9.1f", workload, name, middle(values))
+		line := fmt.Sprintf("FIGURE %-23s %-42s %9.1f", workload, name, middle(values))
 
 		for _, old := range builds[1:] {
 			var ratios []float64
@@ -85,19 +86,21 @@ func printFigures(workload string, builds []samples) {
 	}
 }
 
-// compareBacklogs measures a workload, and checks that the lakes of the first pair have the same rows.
+// compareBacklogs measures a workload, and checks that the first pair has the same rows, columns and notices.
 func compareBacklogs(b *testing.B, w workload, builds []string, pairs int) {
+	began := time.Now()
 	broker, err := devbroker.Open(devbroker.Options{})
 	check(b, err)
 	defer broker.Close()
-	w.produce(b, broker.Addr())
+	w.bytes = w.produce(b, broker.Addr())
 
 	figures := make([]samples, len(builds))
 	peer := peerOf(b, w)
 	var beside samples
 
-	var digests []string
+	var outcomes []string
 	for pair := range pairs {
+		isCompared := pair == 0 && len(builds) > 1
 		var rows int64
 		for turn := range builds {
 			build := (pair + turn) % len(builds) // Neither build always runs first.
@@ -107,37 +110,52 @@ func compareBacklogs(b *testing.B, w workload, builds []string, pairs int) {
 				endProfile = n.profile(fmt.Sprintf("%s-%s-%d", prefix, w.name, pair))
 			}
 
-			n.measure(&figures[build])
+			notices := n.measure(&figures[build], isCompared || w.untilRest)
 			endProfile()
 			n.Kill()
 			rows, _ = n.newest("silver").NumRecords()
-			if pair == 0 {
-				digests = append(digests, n.digest())
+			if isCompared {
+				outcomes = append(outcomes, fmt.Sprintf("%s, %s, and the notices %q", n.digestOf(n.layers()...), n.columns(), notices))
 			}
 			check(b, os.RemoveAll(n.dir))
 		}
 
-		if peer != nil {
-			r, err := peer.run(b.Context(), job{Broker: broker.Addr(), Events: int64(w.events), Form: w.form}, rows)
-			check(b, err)
-			rate := float64(r.Events) / r.CPU
-			beside.add("delta-rs: events per CPU second", rate)
-			beside.add("times as fast as delta-rs", figures[0].values[cpuRate][pair]/rate)
+		if peer == nil {
+			continue
 		}
+		r, err := peer.run(b.Context(), job{Broker: broker.Addr(), Events: int64(w.events), Form: w.form}, rows)
+		if err != nil {
+			b.Error(err) // The figures of the builds are still of use.
+			continue
+		}
+
+		cost := 1e6 * r.CPU / float64(r.Events)
+		beside.add("delta-rs: CPU µs for an event", cost)
+		beside.add("delta-rs: events a second", float64(r.Events)/r.Seconds)
+		beside.add("delta-rs: peak memory in MB", float64(r.peak>>20))
+		beside.add("times as fast as delta-rs per CPU second", cost/figures[0].values[cpuCost][pair])
 	}
 
 	printFigures(w.name, figures)
 	printFigures(w.name, []samples{beside})
-	if len(slices.Compact(slices.Clone(digests))) > 1 {
-		b.Fatalf("the lakes have different rows: %q", digests)
+	fmt.Printf("FIGURE %-23s %d events of %d bytes, measured in %.0f s\n", w.name, w.events, w.bytes/w.events, time.Since(began).Seconds())
+	if len(outcomes) == 0 {
+		return
 	}
-	fmt.Printf("FIGURE %-9s each lake has %s\n", w.name, digests[0])
+
+	if outcomes[0] != outcomes[1] {
+		b.Fatalf("the lakes differ:\nnew: %s\nold: %s", outcomes[0], outcomes[1])
+	}
+	fmt.Printf("FIGURE %-23s each lake has %s\n", w.name, outcomes[0])
 }
+
+// besidePeer names the workloads that delta-rs loads too. sluice bench orders compares the other forms with it.
+var besidePeer = []string{"debezium", "orders-json", "orders-wide", "orders-append", "orders-append-sparse"}
 
 // peerOf returns the pipeline that also loads a workload, or nil.
 func peerOf(b *testing.B, w workload) *deltaRS {
 	readers := os.Getenv("READERS_HOME")
-	if readers == "" || w.form == nil || !deltaRSReads(*w.form) {
+	if readers == "" || !slices.Contains(besidePeer, w.name) {
 		return nil
 	}
 

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -24,6 +25,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/ordertable"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -38,8 +40,8 @@ type servedNode struct {
 	tables   map[string]*delta.Table
 }
 
-// cpuRate names the figure that is compared with delta-rs.
-const cpuRate = "events per CPU second until silver"
+// cpuCost names the figure that is compared with delta-rs.
+const cpuCost = "CPU µs for an event until silver"
 
 const loadTimeout = 5 * time.Minute
 
@@ -84,8 +86,8 @@ func (n *servedNode) configure(config map[string]string) {
 	check(n.b, put(n.b.Context(), n.url+"/connectors/bench/config", config))
 }
 
-// measure loads the backlog.
-func (n *servedNode) measure(figures *samples) {
+// measure loads the backlog. With untilRest, it also waits for the compactions, and returns the notices.
+func (n *servedNode) measure(figures *samples, untilRest bool) (notices []string) {
 	w := n.workload
 	config := map[string]string{"connector.class": "LakehouseSink", "topics": w.topic()}
 	if !w.hasBronze() {
@@ -118,16 +120,44 @@ func (n *servedNode) measure(figures *samples) {
 	began := time.Now()
 	n.configure(config)
 	n.awaitSilver()
-	figures.add("events a second until silver", float64(w.events)/time.Since(began).Seconds())
-	figures.add(cpuRate, float64(w.events)/(n.cpuSeconds()-before))
+	elapsed, used := time.Since(began).Seconds(), n.cpuSeconds()-before
 
-	if w.untilRest {
+	events := float64(w.events)
+	figures.add(cpuCost, 1e6*used/events)
+	figures.add("events per CPU second until silver", events/used)
+	figures.add("MB per CPU second until silver", float64(w.bytes)/1e6/used)
+	figures.add("events a second until silver", events/elapsed)
+	figures.add("MB a second until silver", float64(w.bytes)/1e6/elapsed)
+	figures.add("peak memory in MB until silver", n.megabytes("VmHWM"))
+	if !untilRest {
+		return nil
+	}
+
+	n.awaitIdle(time.Second)
+	notices = n.notices() // A new configuration may end some.
+	if w.hasBronze() {
 		n.awaitRest(config)
-		figures.add("events per CPU second until rest", float64(w.events)/(n.cpuSeconds()-before))
 		n.measureBronze(figures)
 	}
 
-	figures.add("peak memory in MB", n.megabytes("VmHWM"))
+	figures.add("silver's bytes for an event at rest", float64(n.newest("silver").SizeBytes())/events)
+	figures.add("events per CPU second until rest", events/(n.cpuSeconds()-before))
+	figures.add("peak memory in MB until rest", n.megabytes("VmHWM"))
+	return notices
+}
+
+// notices names the connector's notices. Their texts and counts depend on where batches end.
+func (n *servedNode) notices() (names []string) {
+	text, err := n.get("/sluice/v1/connectors/bench/notices?all=true")
+	check(n.b, err)
+	var notices []restapi.Notice
+	check(n.b, json.Unmarshal(text, &notices))
+
+	for _, notice := range notices {
+		names = append(names, notice.Kind+" "+notice.Table+" "+notice.Subject)
+	}
+	slices.Sort(names)
+	return names
 }
 
 func (n *servedNode) megabytes(field string) float64 {
@@ -174,10 +204,9 @@ func (n *servedNode) awaitMerges() float64 {
 	return (merged - first) / time.Since(firstAt).Seconds()
 }
 
-// awaitRest waits until both tables are compacted. A node pauses for many seconds between two compactions of bronze. A new configuration
+// awaitRest waits until an idle node has compacted bronze. It pauses for many seconds between two compactions. A new configuration
 // with a short interval ends that pause, and it turns silver off so that its key index is not loaded again.
 func (n *servedNode) awaitRest(config map[string]string) {
-	n.awaitIdle(time.Second)
 	config["silver.enabled"] = "false"
 
 	for round, version := 0, int64(-1); version != n.newest("bronze").Version; round++ {
@@ -212,7 +241,7 @@ func (n *servedNode) measureBronze(figures *samples) {
 	}
 
 	figures.add("bronze's bytes for an event at rest", float64(s.SizeBytes())/float64(n.workload.events))
-	figures.add("the same in compacted files", float64(size)/float64(count))
+	figures.add("the same in compacted files", float64(size)/float64(max(count, 1)))
 	figures.add("percent of events in compacted files", 100*float64(count)/float64(n.workload.events))
 }
 
@@ -255,10 +284,20 @@ func (w workload) varyingColumns() []string {
 	return []string{"processed_at"}
 }
 
-// digest describes the rows of all tables, whatever their order is. The order of the columns does not count either, since a column comes
-// later if it is NULL in the first event that arrives.
-func (n *servedNode) digest() string { return n.digestOf(n.layers()...) }
+// columns describes the names and types of the columns of all tables.
+func (n *servedNode) columns() string {
+	var count, sum uint64
+	for _, layer := range n.layers() {
+		for _, f := range n.newest(layer).Schema().Fields {
+			sum += maphash.String(digestSeed, fmt.Sprintln(layer, f.Name, f.Type.String(), f.Nullable))
+			count++
+		}
+	}
+	return fmt.Sprintf("%d columns (%016x)", count, sum)
+}
 
+// digestOf describes the rows of some tables, whatever their order is. The order of the columns does not count either, since a column comes
+// later if it is NULL in the first event that arrives.
 func (n *servedNode) digestOf(layers ...string) string {
 	varying := n.workload.varyingColumns()
 	var tables []string
@@ -292,7 +331,7 @@ func (n *servedNode) profile(prefix string) (end func()) {
 	var running sync.WaitGroup
 	running.Go(func() {
 		for i := 0; !ended.Load(); i++ {
-			data, err := n.get("/debug/pprof/profile?seconds=5")
+			data, err := n.get("/debug/pprof/profile?seconds=2")
 			if err := errors.Join(err, os.WriteFile(fmt.Sprintf("%s-%d.prof", prefix, i), data, 0o600)); err != nil {
 				n.b.Error(err)
 				return

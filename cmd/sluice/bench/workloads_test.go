@@ -24,13 +24,15 @@ const workloadPartitions = 4
 type workload struct {
 	name   string
 	events int
+	// bytes is the result of produce.
+	bytes int
 	// change rewrites an event of backlogOrders. Such workloads have bronze.
 	change func(r *kgo.Record)
 	// view encodes a plain event instead, which is appended without bronze.
 	view func(pageView) []byte
 	// converter is set for values that need the schema registry.
 	converter string
-	// untilRest also measures the compaction that follows the backlog.
+	// untilRest measures the compaction that follows the backlog in every pair, and not only in the first.
 	untilRest bool
 	// insertsFirst makes the first half of the events insert the rows that the second half changes.
 	insertsFirst bool
@@ -71,8 +73,8 @@ func (w workload) topic() string {
 	return clicksTopic
 }
 
-// produce fills the workload's topic.
-func (w workload) produce(b *testing.B, broker string) {
+// produce fills the workload's topic, and returns the size of all keys and values before compression.
+func (w workload) produce(b *testing.B, broker string) (size int) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(50*time.Millisecond), kgo.ProducerBatchMaxBytes(512<<10), kgo.MaxBufferedRecords(100_000),
 		kgo.ProducerBatchCompression(kgo.Lz4Compression()))
@@ -108,10 +110,12 @@ func (w workload) produce(b *testing.B, broker string) {
 			record.Value = w.view(newPageView(i, changes.rnd))
 		}
 
+		size += len(record.Key) + len(record.Value)
 		client.Produce(b.Context(), &record, produced.Promise())
 	}
 
 	check(b, produced.Err())
+	return size
 }
 
 // insert makes the event that inserts a row.
