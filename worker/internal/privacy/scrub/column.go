@@ -56,14 +56,26 @@ func withoutIndexes(name string) string {
 
 // mayTouch reports false if the first letters show that the path neither covers a member nor leads into it. That is so for most members.
 func (p path) mayTouch(name string) bool {
-	if name == "" || p.text == "" {
-		return true
-	}
+	a, b := initial(name), initial(p.text)
+	return a == b || a == 0 || b == 0
+}
 
+// initial returns the first character of a name in lower case, or 0 if another spelling of the name may begin differently.
+func initial(name string) byte {
 	const lowerCase = 'a' - 'A'
-	a, b := name[0]|lowerCase, p.text[0]|lowerCase
-	areLetters := min(a, b) >= 'a' && max(a, b) <= 'z'
-	return a == b || !areLetters
+	if name != "" && name[0]|lowerCase >= 'a' && name[0]|lowerCase <= 'z' {
+		return name[0] | lowerCase
+	}
+	if strings.HasPrefix(name, "__") { // A single underscore may begin an escape.
+		return '_'
+	}
+	return 0
+}
+
+// touches reports whether the path covers a member or leads into it.
+func (p path) touches(name string, siblings []string) bool {
+	_, leadsInto := p.below(name, siblings)
+	return leadsInto || p.covers(name, siblings)
 }
 
 // covers reports whether the whole value of a member belongs to the path. As in settings, case does not matter unless a sibling has
@@ -177,10 +189,7 @@ func (p path) inValue(t schema.Type, v connectors.Value) connectors.Value {
 
 // Touches reports whether a column of a row is c, or may contain it. siblings are the names of all columns of the row.
 func (c *Column) Touches(name string, siblings []string) bool {
-	return slices.ContainsFunc(c.paths(), func(p path) bool {
-		_, leadsInto := p.below(name, siblings)
-		return leadsInto || p.covers(name, siblings)
-	})
+	return slices.ContainsFunc(c.paths(), func(p path) bool { return p.touches(name, siblings) })
 }
 
 // Covers reports whether all values of a column or nested member belong to c.

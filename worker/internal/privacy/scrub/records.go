@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -69,6 +70,8 @@ type Scrubber struct {
 	await func(connectors.Awaited) bool
 	// failures and guesses are the results of Failures and Guesses.
 	failures, guesses int
+	// changesRoom is memory for the change of the current record, and proofRoom for that of its edited copy.
+	changesRoom, proofRoom [1]connectors.Change
 }
 
 // New returns a Scrubber for the records that a sink reads.
@@ -129,8 +132,12 @@ func (s *Scrubber) Decoder() connectors.Decoder { return s.dec }
 // Decode returns the changes of a record before the connector's transforms, or none if it is a dead letter. They are valid until the
 // next call of Without or WithoutEvents.
 func (s *Scrubber) Decode(rec *connectors.Record) ([]connectors.Change, error) {
+	return s.decodeInto(nil, rec)
+}
+
+func (s *Scrubber) decodeInto(room []connectors.Change, rec *connectors.Record) ([]connectors.Change, error) {
 	for {
-		changes, err := s.dec.Decode(nil, rec)
+		changes, err := s.dec.Decode(room[:0], rec)
 		missing, isMissing := errors.AsType[connectors.Awaited](err)
 		if isMissing && s.await != nil {
 			if s.await(missing) {
@@ -231,7 +238,7 @@ func (s *Scrubber) begin(rec *connectors.Record) (*connectors.Record, []connecto
 	s.converter.Recycle()
 	original := *rec
 	original.JoinValue()
-	changes, err := s.Decode(&original)
+	changes, err := s.decodeInto(s.changesRoom[:], &original)
 	return &original, changes, err
 }
 
@@ -369,17 +376,12 @@ func (s *Scrubber) decodedWithout(rec *connectors.Record, changes []connectors.C
 
 	delete(e.images, "")
 	delete(e.images, null)
-	precise := e.inEnvelope
 	if len(e.images) == 0 { // the payload is the row itself
 		e.paths = append(e.paths, path{text: "__query"}, path{text: "__source_query"})
-		precise = func(payload string) string { return e.inRow(e.inUpdate(payload)) }
 	}
-	thorough := func(payload string) string { return c.anywhere(precise(payload)) }
 
-	// An event without images, such as a delete of MongoDB, is not a row if its own members have the column's name.
-	for _, f := range []func(string) string{precise, e.inEnvelope, thorough} {
-		out, _ := s.edit(rec, c, f)
-		again, err := s.Decode(out)
+	for out := range s.attempts(rec, c, e) {
+		again, err := s.decodeInto(s.proofRoom[:], out)
 		if err != nil {
 			return nil, err
 		}
@@ -389,6 +391,29 @@ func (s *Scrubber) decodedWithout(rec *connectors.Record, changes []connectors.C
 	}
 
 	return nil, ErrNeeded
+}
+
+// attempts returns edited copies of a record, beginning with the most precise one.
+func (s *Scrubber) attempts(rec *connectors.Record, c *Column, e envelope) iter.Seq[*connectors.Record] {
+	return func(yield func(*connectors.Record) bool) {
+		// The shortcut compares objects with each image, so it is not for batches of events.
+		if rec.Schemas == nil && len(e.images) <= 2 {
+			value, ok := e.spliced(jsontext.Text(rec.Value))
+			out := *rec
+			out.Value = value
+			if ok && !yield(c.withoutHeaders(&out)) {
+				return
+			}
+		}
+
+		// An event without images, such as a delete of MongoDB, is not a row if its own members have the column's name.
+		thorough := func(payload string) string { return c.anywhere(e.inPayload(payload)) }
+		for _, f := range []func(string) string{e.inPayload, e.inEnvelope, thorough} {
+			if out, _ := s.edit(rec, c, f); !yield(out) {
+				return
+			}
+		}
+	}
 }
 
 func (c *Column) inImages(x connectors.Change) bool { return c.In(x.Before) || c.In(x.After) }
@@ -410,6 +435,14 @@ type envelope struct {
 // rowMembers are the members in which tools send rows that a decoder may not read.
 var rowMembers = []string{"before", "after", "old", "fullDocumentBeforeChange", "updatedFields", "$set"}
 
+// inPayload edits an event, which is the row itself if it has no images.
+func (e envelope) inPayload(payload string) string {
+	if len(e.images) == 0 {
+		return e.inRow(e.inUpdate(payload))
+	}
+	return e.inEnvelope(payload)
+}
+
 func (e envelope) inRow(row string) string {
 	if strings.HasPrefix(row, "{") {
 		return inObject(row, e.paths...)
@@ -429,21 +462,29 @@ func (e envelope) inEnvelope(value string) string {
 		return editInner(value, e.inEnvelope)
 	}
 
-	return editMembers(value, func(name, member string) string {
-		switch {
-		case isStatement(name, member):
-			return null
-		case slices.Contains(rowMembers, name):
-			return e.inRow(member)
-		}
-		return e.inEnvelope(member)
-	})
+	return editMembers(value, e.inMember)
 }
+
+// inMember edits a member of an object that is not a row.
+func (e envelope) inMember(name, member string) string {
+	switch {
+	case isStatement(name, member):
+		return null
+	case !strings.ContainsRune(member, '{'):
+		return member
+	case slices.Contains(rowMembers, name):
+		return e.inRow(member)
+	}
+
+	return e.inEnvelope(member)
+}
+
+func describesUpdate(name string) bool { return name == "updateDescription" || name == "patch" }
 
 // inUpdate edits the changed fields in an update of MongoDB that has no document.
 func (e envelope) inUpdate(payload string) string {
 	return editMembers(payload, func(name, member string) string {
-		if name == "updateDescription" || name == "patch" {
+		if describesUpdate(name) {
 			return e.inEnvelope(member)
 		}
 		return member

@@ -35,7 +35,8 @@ func plainlyWithout(p path, value string) string {
 	})
 }
 
-var trickyNames = []string{"k", "K", "\u212a", "b", "k.b", "K_b", "0.k", "k.0.b", ".k", "_x006B_", "k b", "k_x0020_b", "", "é", "É", "1"}
+var trickyNames = []string{"k", "K", "\u212a", "b", "k.b", "K_b", "0.k", "k.0.b", ".k", "_x006B_", "k b", "k_x0020_b", "", "é", "É", "1",
+	"__k", "__x006B_", "_x005F__k", "_"}
 
 func anyObject(t *rapid.T, depth int) string {
 	var members []string
@@ -66,6 +67,69 @@ func TestOnePassRemovesWhatEachPathWould(t *testing.T) {
 	})
 }
 
+// anyEvent returns an object with the members of envelopes, and declares some of the objects in it to be images.
+func anyEvent(t *rapid.T, depth int, images map[string]bool) string {
+	names := rapid.SampledFrom([]string{"k", "after", "source", "b", "query", "x", "old", "K", "patch", "schema", "payload", `\u006b`, "0.k"})
+	var members []string
+	for _, name := range rapid.SliceOfN(names, 0, 4).Draw(t, "names") {
+		values := []string{`"text"`, "1", null, "NaN"}
+		if depth > 0 {
+			inner := anyEvent(t, depth-1, images)
+			values = []string{inner, `"text"`, inner, "[" + inner + "]", string(jsontext.Quote(inner))}
+		}
+		members = append(members, `"`+name+`": `+rapid.SampledFrom(values).Draw(t, "value"))
+	}
+
+	event := "{" + strings.Join(members, " ,") + "}"
+	if rapid.IntRange(0, 3).Draw(t, "image") == 3 {
+		images[event] = true
+	}
+	return event
+}
+
+func TestSplicingGivesWhatTheGeneralCodeDoes(t *testing.T) {
+	edits := 0
+	rapid.Check(t, func(t *rapid.T) {
+		for range 30 {
+			column := Column{Names: rapid.SliceOfN(rapid.SampledFrom([]string{"k", "b", "K", "x.k", "\u212a"}), 1, 2).Draw(t, "paths")}
+			e := envelope{paths: column.paths(), images: map[string]bool{}}
+			text := anyEvent(t, rapid.IntRange(1, 3).Draw(t, "depth"), e.images)
+			text = rapid.SampledFrom([]string{text, text, text, text + "\n" + text, text[:len(text)/2]}).Draw(t, "text")
+
+			want := editValues(text, func(value string) string { return editPayload(value, e.inPayload) })
+			got, ok := e.spliced(text)
+			if ok && string(got) != want {
+				t.Fatalf("%s became %s, want %s", text, got, want)
+			}
+			if ok && want != text {
+				edits++
+			}
+		}
+	})
+
+	if edits == 0 {
+		t.Error("the shortcut has edited no event")
+	}
+}
+
+func BenchmarkExcludingAColumn(b *testing.B) {
+	for name, format := range map[string]string{"json": "auto", "append": "append"} {
+		generator := ordertable.New(expect.Must(ordertable.Named(name)))
+		records := make([]connectors.Record, 5000)
+		for i := range records {
+			order := generator.Next()
+			records[i] = connectors.Record{Key: order.Key, Value: order.Value}
+		}
+
+		b.Run(name, func(b *testing.B) {
+			s, column := newScrubber(b, "cdc.format="+format), &Column{Names: []string{"email"}}
+			for i := 0; b.Loop(); i++ {
+				expect.Must(s.WithoutUnlessInKey(&records[i%len(records)], column))
+			}
+		})
+	}
+}
+
 func TestNoMemberOfAColumnIsSkippedForItsFirstLetter(t *testing.T) {
 	for _, listed := range trickyNames {
 		column := Column{Names: []string{listed}, Separator: "_"}
@@ -84,7 +148,7 @@ func TestAPayloadIsFoundHoweverItsWrapperIsWritten(t *testing.T) {
 }
 
 func TestExcludingAColumnTakesFewAllocationsAtAnyWidth(t *testing.T) {
-	for name, limit := range map[string]float64{"json": 16, "wide": 20} {
+	for name, limit := range map[string]float64{"json": 10, "wide": 10} {
 		order := ordertable.New(expect.Must(ordertable.Named(name))).Next()
 		s, column := newScrubber(t), &Column{Names: []string{"email"}}
 		var clean *connectors.Record
