@@ -1,7 +1,9 @@
 package jsontext
 
 import (
-	"strings"
+	"encoding/binary"
+	"math/bits"
+	"slices"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -9,14 +11,11 @@ import (
 // AppendUnescaped appends the text of the inside of a valid JSON string to d. A lone surrogate becomes U+FFFD, and lossy is then true.
 func AppendUnescaped(d []byte, raw string) (_ []byte, lossy bool) {
 	for i := 0; i < len(raw); {
-		j := strings.IndexByte(raw[i:], '\\')
-		if j < 0 {
-			d = append(d, raw[i:]...)
+		d, i = appendLiteral(d, raw, i)
+		if i == len(raw) {
 			break
 		}
 
-		d = append(d, raw[i:i+j]...)
-		i += j
 		switch raw[i+1] {
 		case 'b':
 			d = append(d, '\b')
@@ -55,4 +54,36 @@ func AppendUnescaped(d []byte, raw string) (_ []byte, lossy bool) {
 	}
 
 	return d, lossy
+}
+
+// appendLiteral appends raw from i on, up to an escape that it leaves to the caller, and returns the index of that. JSON within a string
+// has an escaped quote every few bytes, so it copies whole words, and overwrites what it has copied too much.
+func appendLiteral(d []byte, raw string, i int) (_ []byte, next int) {
+	n := len(d)
+	d = slices.Grow(d, len(raw)-i)[:n+len(raw)-i]
+
+	for b := View(raw); i+8 <= len(b); {
+		word := binary.LittleEndian.Uint64(b[i:])
+		binary.LittleEndian.PutUint64(d[n:], word)
+		word ^= ones * '\\'
+		backslashes := (word - ones) &^ word & highs
+		if backslashes == 0 {
+			i, n = i+8, n+8
+			continue
+		}
+
+		plain := bits.TrailingZeros64(backslashes) >> 3
+		i, n = i+plain, n+plain
+		if b[i+1] != '"' {
+			return d[:n], i
+		}
+		d[n] = '"'
+		i, n = i+2, n+1
+	}
+
+	for ; i < len(raw) && raw[i] != '\\'; i++ {
+		d[n] = raw[i]
+		n++
+	}
+	return d[:n], i
 }

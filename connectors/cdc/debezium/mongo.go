@@ -40,11 +40,7 @@ func (d *Decoder) documents(c *connectors.Change) error {
 // document decodes a JSON string that holds a document in extended JSON, as a row of its fields.
 func (d *Decoder) document(text string) (connectors.Row, error) {
 	if text[0] == '"' {
-		t, _, next := d.reader.Str(text, 0)
-		if next < 0 {
-			return connectors.Row{}, d.reader.Err
-		}
-		text = t
+		text, _ = d.reader.Unescape(text[1 : len(text)-1]) // The string was checked with its envelope.
 	}
 
 	// Most documents need no rewriting, and so no pass that checks them first.

@@ -14,7 +14,10 @@ import (
 func TestEachFieldOfADocumentIsConvertedFromItsOwnText(t *testing.T) {
 	names := rapid.SampledFrom([]string{"_id", "a", "b", "c"})
 	values := rapid.SampledFrom([]string{`1`, `null`, `"{\"$date\": 1}"`, `{"$date": 1}`, `{ "$oid" : "0123456789abcdef01234567" }`,
-		`{"$numberDecimal": "1.50"}`, `[{"$date":1}, {"$date":2}]`, `{"x": {"$numberLong": "5"}}`, `{"$symbol": [1, 2]}`})
+		`{"$numberDecimal": "1.50"}`, `[{"$date":1}, {"$date":2}]`, `{"x": {"$numberLong": "5"}}`, `{"$symbol": [1, 2]}`,
+		`{"$date": -62135596800001}`, `{"$date": 253402300800000}`, `{"$date": 1.5}`, `{"$date": 1, "x": 2}`, `{"$date":  1}`,
+		`{"$numberDecimal": "\u0031"}`, `{"$numberDecimal": 1}`, `{"$numberDecimal": "1", "x": "2"}`,
+		`{"a b": [1.50 , { }, "\" \\", [ ]], "\u0024date" : 1}`, `{"\u0024date": 1}`, `[]`})
 	field := rapid.Custom(func(t *rapid.T) string { return fmt.Sprintf("%q: %s", names.Draw(t, "name"), values.Draw(t, "value")) })
 
 	rapid.Check(t, func(t *rapid.T) {
@@ -28,6 +31,8 @@ func TestEachFieldOfADocumentIsConvertedFromItsOwnText(t *testing.T) {
 				switch raw := MemberText(text, name); {
 				case name == "_id":
 					want = connectors.Text(other.DocumentID(raw))
+				case (raw[0] == '{' || raw[0] == '[') && !strings.Contains(raw, "$"):
+					want = connectors.JSON(string(AppendRelaxed(nil, raw)))
 				case raw[0] == '{' || raw[0] == '[':
 					other.extended(raw, &want, k)
 				default:

@@ -8,7 +8,11 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/jsontext"
 )
+
+// firstMillis and lastMillis are the limits of the years 1 to 9999.
+const firstMillis, lastMillis = -62135596800000, 253402300799999
 
 // DocumentRow decodes a MongoDB document in extended JSON (v1 strict, v2 canonical or relaxed) as a row of its fields.
 // Scalars become typed values, nested documents and arrays become relaxed extended JSON. The column _id has the form
@@ -34,7 +38,9 @@ func (r *Reader) DocumentRow(s string, i int, slot *Slot) (connectors.Row, int) 
 			}
 			*v = connectors.Text(r.DocumentID(raw))
 		case v.IsJSON():
-			r.extended(raw, v, k)
+			if !usualScalar(raw, v) {
+				r.extended(raw, v, k)
+			}
 			if r.NativeTypes && v.Kind == schema.String && isDecimal(raw) {
 				*v = connectors.Text(plainDecimal(v.Str))
 				decimalFields = append(decimalFields, k)
@@ -129,8 +135,32 @@ func single(s string, i int) (name, arg string, ok bool) {
 	return name, s[at:end], true
 }
 
+// usualScalar is a shortcut of extended for a date or a decimal in valid JSON, as Debezium spells them. It reports whether it has set v.
+func usualScalar(raw string, v *connectors.Value) bool {
+	const date, decimal = `{"$date": `, `{"$numberDecimal": `
+	switch {
+	case strings.HasPrefix(raw, date):
+		if ms, end := jsontext.Integer(raw, len(date)); end == len(raw)-1 && ms >= firstMillis && ms <= lastMillis {
+			*v = connectors.Int(schema.Timestamp, ms*1000)
+			return true
+		}
+	case strings.HasPrefix(raw, decimal):
+		if end, isEscaped := String(raw, len(decimal)); end == len(raw)-1 && !isEscaped {
+			*v = connectors.Text(raw[len(decimal)+1 : end-1])
+			return true
+		}
+	}
+
+	return false
+}
+
 // extended converts a scalar in extended JSON to its value; other objects and arrays become relaxed text.
 func (r *Reader) extended(raw string, v *connectors.Value, col int) {
+	if !strings.Contains(raw, "$") {
+		*v = connectors.JSON(compact(raw))
+		return
+	}
+
 	if name, arg, ok := single(raw, 0); ok {
 		text := arg
 		if arg[0] == '"' {
@@ -156,7 +186,7 @@ func (r *Reader) extended(raw string, v *connectors.Value, col int) {
 			return
 		case "$date":
 			if ms, ok := dateMillis(arg); ok {
-				if ms >= -62135596800000 && ms <= 253402300799999 {
+				if ms >= firstMillis && ms <= lastMillis {
 					*v = connectors.Int(schema.Timestamp, ms*1000)
 				} else {
 					r.Rescued(col, strconv.FormatInt(ms, 10), v)
@@ -363,7 +393,7 @@ func relaxedScalar(dst []byte, name, arg string) ([]byte, bool) {
 		}
 	case "$date":
 		if ms, ok := dateMillis(arg); ok {
-			if ms < 0 || ms > 253402300799999 {
+			if ms < 0 || ms > lastMillis {
 				dst = append(dst, `{"$date":{"$numberLong":"`...)
 				dst = strconv.AppendInt(dst, ms, 10)
 				return append(dst, `"}}`...), true
