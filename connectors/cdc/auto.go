@@ -33,6 +33,7 @@ type Auto struct {
 	others []connectors.Decoder // the subs besides main
 
 	detector *detector // nil until the main format has refused a record
+	run      flatRun
 
 	mu    sync.Mutex
 	found map[foundKey]*Found
@@ -57,6 +58,11 @@ func NewAuto(reg *Registry, main string, o Options) (*Auto, error) {
 
 // Decode implements connectors.Decoder.
 func (a *Auto) Decode(dst []connectors.Change, rec *connectors.Record) ([]connectors.Change, error) {
+	if out, ok := a.run.decode(dst, rec); ok {
+		a.noteFinding(rec, a.run.finding)
+		return out, nil
+	}
+
 	out, err := a.main.Decode(dst, rec)
 	if err == nil && len(out) > len(dst) && out[len(out)-1].Kind == connectors.Tombstone {
 		if _, flat := rec.Header(flatHeader); flat { // the headers of a flattened delete hold its position
@@ -114,7 +120,11 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 		a.others = append(a.others, d)
 	}
 
-	return d.Decode(dst, rec)
+	out, err := d.Decode(dst, rec)
+	if err == nil {
+		a.run.learn(rec, a.detector, f, d, out[len(dst):])
+	}
+	return out, err
 }
 
 // whyNoRow returns the reason of the dead letter for a JSON object in no known format, which the main format has refused with err.

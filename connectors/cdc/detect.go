@@ -73,6 +73,9 @@ var detectNames = []string{"metadata", "specversion", "op", "source", "op_type",
 // controlEvent is the Finding.Why of transaction boundaries, schema changes, heartbeats and notifications.
 const controlEvent = "it has the fields of a Debezium control event"
 
+// flatMarks is the Finding.Why of a row that has the metadata of a flattened event.
+const flatMarks = "__op, __deleted or __crdb__ is present"
+
 // flatHeader is the header in which ExtractNewRecordState names the operation, if add.headers asks for it.
 const flatHeader = "__op"
 
@@ -215,7 +218,7 @@ func (d *detector) detect(rec *connectors.Record) Finding {
 	case flat: // must come before all cases that columns of a row may look like
 		f.Format, f.Why = "debezium-flat", "a header __op is present"
 	case has(mOpMark), has(mDeletedMark), has(mCRDB):
-		f.Format, f.Why = "debezium-flat", "__op, __deleted or __crdb__ is present"
+		f.Format, f.Why = "debezium-flat", flatMarks
 	case has(mOpType) && (has(mBefore) || has(mAfter)):
 		f.Format, f.Why = "goldengate", "op_type is present, with images"
 	case (begins(mData, "[") || (begins(mOld, "[") && has(mPkNames) && !object(mData))) && typed():

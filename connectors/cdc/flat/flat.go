@@ -106,7 +106,7 @@ type Decoder struct {
 	derived   *derived.Columns
 	added     map[addedColumn]*connectors.Shape
 	// meta has the metadata of the record that is being decoded.
-	meta map[string]connectors.Value
+	meta metadata
 	// plain is the source block of the last record without metadata, and what it depends on.
 	plain struct{ topic, connector, source string }
 }
@@ -134,7 +134,6 @@ func New(o cdc.Options) (*Decoder, error) {
 		prefix:    e.Setting("format.flat.prefix", "__"),
 		connector: e.Setting("format.flat.connector", ""),
 		plans:     map[planKey]*plan{},
-		meta:      map[string]connectors.Value{},
 		derived:   derived.Of(o.Config),
 	}, nil
 }
@@ -147,23 +146,23 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 		return dst, event.Explain(rec, err)
 	}
 
-	meta := d.meta
-	defer clear(meta) // Its values point into the record.
+	meta := &d.meta
+	defer meta.reset() // Its values point into the record.
 
 	for i := range rec.Headers {
 		h := &rec.Headers[i]
 		if name, ok := strings.CutPrefix(h.Key, d.prefix); ok && known[name] != "" && h.Value != nil {
-			meta[known[name]] = headerValue(h.Value)
+			meta.set(known[name], headerValue(h.Value))
 		}
 	}
 
-	_, marked := meta["op"]
+	marked := meta.index("op") >= 0
 	var row connectors.Row
 	if !none {
 		row = d.split(full, meta, marked)
 	}
 
-	if v := meta[changefeed]; v.State == connectors.Present {
+	if v := meta.get(changefeed); v.State == connectors.Present {
 		d.feed(v.Str, meta)
 		if len(row.Values) == 0 { // a resolved timestamp: all changes before it have been sent
 			event.Control(&c, connectors.Heartbeat)
@@ -176,7 +175,7 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 		return dst, err
 	}
 
-	switch op := meta["op"].Str; {
+	switch op := meta.get("op").Str; {
 	case none && op != "d":
 		event.Tombstone(&c)
 		c.Op = connectors.Delete
@@ -184,7 +183,7 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 		c.Op = connectors.Delete
 		c.OpText = "d"
 		c.Raw.Complete = rec.Value == nil
-	case truth(meta["deleted"]) || op == "d":
+	case truth(meta.get("deleted")) || op == "d":
 		c.Op, c.OpText = connectors.Delete, "d"
 	case op == "c":
 		c.Op, c.OpText = connectors.Insert, "c"
@@ -192,7 +191,7 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 		c.Op, c.OpText = connectors.Read, "r"
 	case op == "u" || op == "":
 		c.Op, c.OpText = connectors.Update, "u"
-	case op == "t" && meta[rowID].State != connectors.Absent: // the transform never sends one
+	case op == "t" && meta.get(rowID).State != connectors.Absent: // the transform never sends one
 		c.Kind = connectors.TruncateTable
 		c.Op = connectors.Truncate
 		c.OpText = "t"
@@ -232,22 +231,23 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 }
 
 // feed reads the time of a change from the changefeed column.
-func (d *Decoder) feed(text string, meta map[string]connectors.Value) {
+func (d *Decoder) feed(text string, meta *metadata) {
 	at := js.MemberText(text, "updated")
 	if at == "" {
 		at = js.MemberText(text, "mvcc_timestamp")
 	}
 
 	if at != "" {
-		meta["source.ts_hlc"], meta["source.connector"] = connectors.Text(d.Str(at)), connectors.Text("cockroachdb")
+		meta.set("source.ts_hlc", connectors.Text(d.Str(at)))
+		meta.set("source.connector", connectors.Text("cockroachdb"))
 		if wall, err := strconv.ParseInt(strings.SplitN(d.Str(at), ".", 2)[0], 10, 64); err == nil {
-			meta["source.ts_ns"] = connectors.Int(schema.Long, wall)
+			meta.set("source.ts_ns", connectors.Int(schema.Long, wall))
 		}
 	}
 }
 
 // split moves the metadata from the row into meta. marked reports whether a header says that the row has any.
-func (d *Decoder) split(full connectors.Row, meta map[string]connectors.Value, marked bool) connectors.Row {
+func (d *Decoder) split(full connectors.Row, meta *metadata, marked bool) connectors.Row {
 	key := planKey{full.Shape, marked}
 	p := d.plans[key]
 	if p == nil {
@@ -287,7 +287,7 @@ func (d *Decoder) split(full connectors.Row, meta map[string]connectors.Value, m
 	k := 0
 	for i, m := range p.meta {
 		if m != "" {
-			meta[m] = full.Values[i]
+			meta.set(m, full.Values[i])
 			continue
 		}
 		row.Values[k] = full.Values[i]
@@ -324,8 +324,8 @@ func truth(v connectors.Value) bool {
 }
 
 // connectorOf returns the source's connector: the one that is named, or the one that the members point to.
-func (d *Decoder) connectorOf(rec *connectors.Record, meta map[string]connectors.Value) string {
-	if v := meta["source.connector"]; v.Str != "" {
+func (d *Decoder) connectorOf(rec *connectors.Record, meta *metadata) string {
+	if v := meta.get("source.connector"); v.Str != "" {
 		return v.Str
 	}
 	if h, ok := rec.Header("__debezium.context.connectorName"); ok {
@@ -338,7 +338,7 @@ func (d *Decoder) connectorOf(rec *connectors.Record, meta map[string]connectors
 	for _, x := range [...]struct{ member, connector string }{{"source.lsn", "postgresql"}, {"source.sequence", "postgresql"},
 		{"source.file", "mysql"},
 		{"source.commit_lsn", "sqlserver"}, {"source.commit_scn", "oracle"}, {"source.scn", "oracle"}} {
-		if meta[x.member].State == connectors.Present {
+		if meta.get(x.member).State == connectors.Present {
 			return x.connector
 		}
 	}
@@ -347,25 +347,25 @@ func (d *Decoder) connectorOf(rec *connectors.Record, meta map[string]connectors
 }
 
 // place rebuilds the source block from the metadata and lets package debezium read it.
-func (d *Decoder) place(c *connectors.Change, rec *connectors.Record, meta map[string]connectors.Value, connector string) error {
-	isPlain := len(meta) == 0
+func (d *Decoder) place(c *connectors.Change, rec *connectors.Record, meta *metadata, connector string) error {
+	isPlain := len(meta.members) == 0
 	if isPlain && d.plain.topic == rec.Topic && d.plain.connector == connector && d.plain.source != "" {
 		return d.inner.Place(c, d.plain.source)
 	}
 
-	tx := connectors.Tx{TotalOrder: number(meta["tx_total"]), CollectionOrder: number(meta["tx_collection"])}
-	if v := meta["tx_id"]; v.State == connectors.Present {
+	tx := connectors.Tx{TotalOrder: number(meta.get("tx_total")), CollectionOrder: number(meta.get("tx_collection"))}
+	if v := meta.get("tx_id"); v.State == connectors.Present {
 		tx.ID, tx.Group = v.Str, debezium.TxGroup(v.Str, connector)
 	}
 	c.SetTx(&tx)
 
 	switch {
-	case meta["capture_ns"].State == connectors.Present:
-		c.CaptureTsNs = number(meta["capture_ns"])
-	case meta["capture_us"].State == connectors.Present:
-		c.CaptureTsNs = number(meta["capture_us"]) * 1000
+	case meta.get("capture_ns").State == connectors.Present:
+		c.CaptureTsNs = number(meta.get("capture_ns"))
+	case meta.get("capture_us").State == connectors.Present:
+		c.CaptureTsNs = number(meta.get("capture_us")) * 1000
 	default:
-		c.CaptureTsNs = number(meta["capture_ms"]) * 1000000
+		c.CaptureTsNs = number(meta.get("capture_ms")) * 1000000
 	}
 
 	source := sourceBlock(meta, connector, rec.Topic)

@@ -29,22 +29,22 @@ func ofOracleCDC(s *connectors.Shape) bool {
 var oracleOps = map[string]string{"R": "r", "I": "c", "U": "u", "D": "d", "T": "t"}
 
 // fromOracleCDC brings its metadata into the form that Debezium's have. The table is one text, such as ORCLPDB1.HR.EMPLOYEES.
-func fromOracleCDC(meta map[string]connectors.Value) {
-	if _, ok := meta[rowID]; !ok {
+func fromOracleCDC(meta *metadata) {
+	if meta.index(rowID) < 0 {
 		return
 	}
-	if op := oracleOps[meta["op"].Str]; op != "" {
-		meta["op"] = connectors.Text(op)
+	if op := oracleOps[meta.get("op").Str]; op != "" {
+		meta.set("op", connectors.Text(op))
 	}
-	if meta["op"].Str == "r" {
-		meta["source.snapshot"] = connectors.Text("true")
+	if meta.get("op").Str == "r" {
+		meta.set("source.snapshot", connectors.Text("true"))
 	}
 
-	meta["source.connector"] = connectors.Text("oracle")
-	parts := strings.Split(meta["source.table"].Str, ".")
+	meta.set("source.connector", connectors.Text("oracle"))
+	parts := strings.Split(meta.get("source.table").Str, ".")
 	for i, name := range [...]string{"source.table", "source.schema", "source.db"} {
 		if at := len(parts) - 1 - i; at >= 0 && parts[at] != "" {
-			meta[name] = connectors.Text(parts[at])
+			meta.set(name, connectors.Text(parts[at]))
 		}
 	}
 }

@@ -11,17 +11,12 @@ import (
 )
 
 // sourceBlock returns the source block that some metadata describes, as json.Marshal would write a map of its members.
-func sourceBlock(meta map[string]connectors.Value, connector, topic string) string {
-	type member struct {
-		name  string
-		value connectors.Value
-	}
-
+func sourceBlock(meta *metadata, connector, topic string) string {
 	members := append(make([]member, 0, 8), member{"connector", connectors.Text(connector)})
 	hasTable := false
-	for key, v := range meta {
-		if name, ok := strings.CutPrefix(key, "source."); ok && v.State == connectors.Present && name != "connector" {
-			members = append(members, member{name, v})
+	for _, m := range meta.members {
+		if name, ok := strings.CutPrefix(m.name, "source."); ok && m.value.State == connectors.Present && name != "connector" {
+			members = append(members, member{name, m.value})
 			hasTable = hasTable || name == "table" || name == "collection"
 		}
 	}
@@ -41,15 +36,17 @@ func sourceBlock(meta map[string]connectors.Value, connector, topic string) stri
 }
 
 func appendValue(b []byte, v connectors.Value) []byte {
-	isUnusual := func(r rune) bool { return r < ' ' || r > '~' || r == '<' || r == '>' || r == '&' }
 	switch {
 	case v.Kind == schema.Boolean:
 		return strconv.AppendBool(b, v.Int == 1)
 	case v.Kind != schema.String:
 		return strconv.AppendInt(b, v.Int, 10)
-	case strings.ContainsFunc(v.Str, isUnusual):
-		return append(b, jsontext.Quote(v.Str)...)
 	}
 
+	for _, c := range []byte(v.Str) {
+		if c < ' ' || c > '~' || c == '<' || c == '>' || c == '&' {
+			return append(b, jsontext.Quote(v.Str)...)
+		}
+	}
 	return jsontext.AppendString(b, v.Str)
 }

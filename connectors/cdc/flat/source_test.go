@@ -16,12 +16,12 @@ func TestTheSourceBlockIsWhatMarshalWouldWrite(t *testing.T) {
 	texts := rapid.OneOf(rapid.String(), rapid.SampledFrom([]string{`["1","2"]`, "a<b", "\xff", `\`}))
 
 	rapid.Check(t, func(t *rapid.T) {
-		meta := map[string]connectors.Value{"op": connectors.Text("c"), "source.connector": connectors.Text("other")}
+		meta := &metadata{[]member{{"op", connectors.Text("c")}, {"source.connector", connectors.Text("other")}}}
 		want := map[string]any{"connector": "mysql"}
 		for name, kind := range rapid.MapOf(names, rapid.IntRange(0, 3)).Draw(t, "members") {
 			text, n := texts.Draw(t, "text"), rapid.Int64().Draw(t, "number")
 			values := []connectors.Value{connectors.Text(text), connectors.Int(schema.Long, n), connectors.Bool(n > 0), connectors.NullValue()}
-			meta["source."+name] = values[kind]
+			meta.set("source."+name, values[kind])
 			if values[kind].State == connectors.Present {
 				want[name] = []any{text, n, n > 0}[kind]
 			}

@@ -30,8 +30,22 @@ func TestOrdersAreDecodedAlikeWithAndWithoutShortcuts(t *testing.T) {
 	}
 }
 
+func BenchmarkOrders(b *testing.B) {
+	for _, name := range []string{"json", "flat", "mongodb"} {
+		format, records := ordersIn(name, 5000)
+		b.Run(name, func(b *testing.B) {
+			d := expect.Must(Default().New(format, cdc.Options{}))
+			var changes []connectors.Change
+			for i := 0; b.Loop(); i++ {
+				changes = expect.Must(d.Decode(changes[:0], &records[i%len(records)]))
+				connectors.Recycle(d)
+			}
+		})
+	}
+}
+
 func TestDecodingAnOrderTakesFewAllocations(t *testing.T) {
-	for name, limit := range map[string]float64{"json": 0, "wide": 0, "flat": 5, "mongodb": 3, "append-sparse": 2, "append-40-sparse": 2} {
+	for name, limit := range map[string]float64{"json": 0, "wide": 0, "flat": 2, "mongodb": 3, "append-sparse": 2, "append-40-sparse": 2} {
 		format, records := ordersIn(name, 2000)
 		d := expect.Must(Default().New(format, cdc.Options{}))
 		var changes []connectors.Change
