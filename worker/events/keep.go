@@ -28,6 +28,7 @@ type portion struct {
 	list     []aggregate
 	recent   []shelf.Did
 	receipts map[events.CommandID]receipt
+	isLast   bool // the next owner waits for it
 
 	set *shelf.Set // the result
 	err error
@@ -96,7 +97,12 @@ func (p *Partition) save(ctx context.Context, x *portion) {
 	for id, r := range x.receipts {
 		entries = append(entries, shelf.Receipt(id, r.Did, r.until))
 	}
-	x.set, x.err = p.o.Shelf.Save(ctx, x.from, entries, x.upto, x.recent)
+
+	save := p.o.Shelf.Save
+	if x.isLast {
+		save = p.o.Shelf.SaveQuickly
+	}
+	x.set, x.err = save(ctx, x.from, entries, x.upto, x.recent)
 	if errors.Is(x.err, shelf.ErrDamaged) { // it would always fail
 		p.lost(x.from, x.err)
 	}
@@ -140,13 +146,39 @@ func (p *Partition) keep(x *portion) {
 	}
 }
 
-// catchUp is like tidy, while a log is read, and waits for the result.
+// An owner that stops saves its aggregates if the next one would have to read handOverFrom events. It tries that for handOverTimeout.
+const handOverFrom = 2000
+
+var handOverTimeout = time.Second
+
+// handOver spares the next owner the reading of the log. ctx has ended.
+func (p *Partition) handOver(ctx context.Context) {
+	s := p.state
+	if p.saving {
+		s.kept(<-p.saved)
+	}
+	if !p.taken || s.behind < handOverFrom || len(s.erased) > 0 {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handOverTimeout)
+	defer cancel()
+
+	x := s.portion()
+	x.isLast = true
+	p.save(ctx, x)
+	if x.err != nil {
+		p.o.Logger.Info("the aggregate state was not saved, so the next owner has to read more events", "error", x.err)
+	}
+}
+
+// catchUp is like tidy, while a log is read, and waits for the result. So do all commands, and therefore it saves only when it must.
 func (p *Partition) catchUp(ctx context.Context) error {
 	if p.saving {
 		p.keep(<-p.saved)
 	}
 	s := p.state
-	if s.behind < farBehind && !s.crowded() {
+	if s.behind < farBehind && !s.full() {
 		return nil
 	}
 

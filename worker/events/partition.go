@@ -247,6 +247,7 @@ func (p *Partition) Run(ctx context.Context) error {
 		}
 	}
 
+	p.handOver(ctx)
 	return nil
 }
 

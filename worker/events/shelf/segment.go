@@ -45,6 +45,9 @@ type block struct {
 // blockSize is approximately the size of the entries in a block, which is what a look-up reads.
 const blockSize = 16 << 10
 
+// mergeRead is how much of a segment a merge reads with one request.
+const mergeRead = 512 << 10
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // writeSegment writes entries, whose keys must ascend, as a segment. most is an upper bound for their number.
@@ -166,7 +169,7 @@ func openSegment(ctx context.Context, b store.Bucket, dir string, i info) (*segm
 
 func (s *segment) damaged() error { return fmt.Errorf("%s%s: %w", s.dir, s.Name, ErrDamaged) }
 
-// get returns the entry of a key and the location of its places, or nil.
+// get returns the entry of a key and the location of its places, or nil. The entry has the places if those of its block are few.
 func (s *segment) get(ctx context.Context, key string) (e *Entry, places, size int64, err error) {
 	if !s.filter.has(key) {
 		return nil, 0, 0, nil
@@ -181,10 +184,16 @@ func (s *segment) get(ctx context.Context, key string) (e *Entry, places, size i
 	}
 
 	b := s.blocks[i]
-	text, err := s.b.ReadRange(ctx, s.dir+s.Name, b.entries, b.end-b.entries)
+	from := b.start
+	if b.entries-b.start > blockSize {
+		from = b.entries
+	}
+	read, err := s.b.ReadRange(ctx, s.dir+s.Name, from, b.end-from)
 	if err != nil {
 		return nil, 0, 0, fmt.Errorf("read %s%s: %w", s.dir, s.Name, err)
 	}
+
+	text := read[b.entries-from:]
 	if crc32.Checksum(text, castagnoli) != b.sum {
 		return nil, 0, 0, s.damaged()
 	}
@@ -194,9 +203,15 @@ func (s *segment) get(ctx context.Context, key string) (e *Entry, places, size i
 		if d.fault {
 			return nil, 0, 0, s.damaged()
 		}
-		if string(k) == key {
-			return body.rest(key)
+		if string(k) != key {
+			continue
 		}
+
+		e, places, size, err = body.rest(key)
+		if err == nil && places >= from && places+size <= b.entries {
+			e.Places.steps = read[places-from:][:size:size]
+		}
+		return e, places, size, err
 	}
 
 	return nil, 0, 0, nil
@@ -207,6 +222,9 @@ func (s *segment) places(ctx context.Context, key string) (Places, error) {
 	e, at, size, err := s.get(ctx, key)
 	if e == nil || err != nil || size == 0 {
 		return Places{}, err
+	}
+	if e.Places.steps != nil {
+		return e.Places, nil
 	}
 
 	steps, err := s.b.ReadRange(ctx, s.dir+s.Name, at, size)
@@ -220,8 +238,13 @@ func (s *segment) places(ctx context.Context, key string) (Places, error) {
 // all returns all entries, with their places.
 func (s *segment) all(ctx context.Context) iter.Seq2[*Entry, error] {
 	return func(yield func(*Entry, error) bool) {
+		var ahead []byte // from the start of the next block on
 		for _, b := range s.blocks {
-			text, err := s.b.ReadRange(ctx, s.dir+s.Name, b.start, b.end-b.start)
+			var err error
+			length := b.end - b.start
+			if int64(len(ahead)) < length {
+				ahead, err = s.b.ReadRange(ctx, s.dir+s.Name, b.start, min(max(length, mergeRead), s.Index-b.start))
+			}
 			if errors.Is(err, store.ErrNotFound) {
 				err = fmt.Errorf("%w: %w", ErrDamaged, err) // merging the segment would fail, too
 			}
@@ -230,6 +253,8 @@ func (s *segment) all(ctx context.Context) iter.Seq2[*Entry, error] {
 				return
 			}
 
+			text := ahead[:length]
+			ahead = ahead[length:]
 			d := decoder{b: text[b.entries-b.start:]}
 			if crc32.Checksum(d.b, castagnoli) != b.sum {
 				yield(nil, s.damaged())

@@ -129,6 +129,18 @@ func (s *Shelf) open(ctx context.Context, name string) (*Set, error) {
 // Save returns the next Set after set. entries must have different keys and everything that has happened since, up to
 // offset upto.
 func (s *Shelf) Save(ctx context.Context, set *Set, entries []*Entry, upto int64, recent []Did) (*Set, error) {
+	return s.save(ctx, set, entries, upto, recent, true)
+}
+
+// mostUnmerged is the number of segments from which even SaveQuickly merges.
+const mostUnmerged = 8
+
+// SaveQuickly is Save with two requests. It leaves merges and deletions to the next owner, unless there are many segments.
+func (s *Shelf) SaveQuickly(ctx context.Context, set *Set, entries []*Entry, upto int64, recent []Did) (*Set, error) {
+	return s.save(ctx, set, entries, upto, recent, len(set.segments) >= mostUnmerged)
+}
+
+func (s *Shelf) save(ctx context.Context, set *Set, entries []*Entry, upto int64, recent []Did, tidies bool) (*Set, error) {
 	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.Key, b.Key) })
 	next := &Set{Upto: upto, Recent: recent, segments: slices.Clone(set.segments), manifest: fmt.Sprintf("%s%020d.json", manifestPrefix, upto)}
 
@@ -146,7 +158,7 @@ func (s *Shelf) Save(ctx context.Context, set *Set, entries []*Entry, upto int64
 		next.segments = append(next.segments, x)
 	}
 
-	if from := due(next.segments); from < len(next.segments)-1 {
+	if from := due(next.segments); tidies && from < len(next.segments)-1 {
 		old := next.segments[from:]
 		keys := int64(0)
 		for _, x := range old {
@@ -183,7 +195,7 @@ func (s *Shelf) Save(ctx context.Context, set *Set, entries []*Entry, upto int64
 	}
 
 	for _, name := range set.unused { // readers of the previous Set start again
-		if name == next.manifest {
+		if !tidies || name == next.manifest {
 			continue
 		}
 		if err := s.b.Delete(ctx, s.dir+name); err != nil {
