@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"sluice.io/sluice/connectors"
+	cdcevents "sluice.io/sluice/connectors/cdc/events"
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/redact"
@@ -160,6 +162,16 @@ func (s *state) weigh(key string, a *aggregate) {
 	a.bytes = n
 }
 
+// decode is events.Decode, in a tenth of the time for most records. It copies, so that an aggregate keeps no whole fetch in memory.
+func decode(r connectors.Record) (*events.Event, error) {
+	r.Value = slices.Clone(r.Value)
+	if e, standing, err := cdcevents.Read(&r); err == nil && standing == cdcevents.Valid {
+		e.AggregateType = strings.Clone(e.AggregateType)
+		return e, nil
+	}
+	return events.Decode(r.Value)
+}
+
 // read applies a record that another owner or an earlier process of this node has written. Barriers and void records
 // have no effect.
 func (s *state) read(r *connectors.Record) error {
@@ -171,7 +183,7 @@ func (s *state) read(r *connectors.Record) error {
 			"event store", r.Topic, r.Partition, r.Offset, err)
 	}
 
-	e, err := events.Decode(r.Value)
+	e, err := decode(*r)
 	if err != nil {
 		return wrong(redact.Errorf("it is not an event: %w", redact.Value(err)))
 	}

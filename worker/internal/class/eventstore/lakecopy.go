@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	decisions "sluice.io/sluice/worker/events"
@@ -26,17 +27,23 @@ func (c *connector) readLake(ctx context.Context, open func(ctx context.Context,
 	}
 
 	l := &lakeCopy{c: c}
+	reads := guard.New() // Commands wait for both when their partition has moved.
 	for path, s := range map[string]**delta.Snapshot{cfg.BronzeTable(c.Topic): &l.bronze, c.Path: &l.events} {
-		t, err := open(ctx, path)
-		if errors.Is(err, delta.ErrNotTable) {
-			continue
-		}
-		if err != nil {
-			return nil, fmt.Errorf("compare topic %s with the lake: %w", c.Topic, err)
-		}
-		*s = t.Cached()
+		reads.Go(func() error {
+			t, err := open(ctx, path)
+			if errors.Is(err, delta.ErrNotTable) {
+				return nil
+			}
+			if err == nil {
+				*s = t.Cached()
+			}
+			return err
+		})
 	}
 
+	if err := reads.Wait(); err != nil {
+		return nil, fmt.Errorf("compare topic %s with the lake: %w", c.Topic, err)
+	}
 	return l, nil
 }
 
