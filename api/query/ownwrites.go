@@ -40,6 +40,5 @@ func (h *Handler) inTurn(r *http.Request, do func() error) error {
 
 // nameable returns the paths of the tables that a short name may stand for.
 func (h *Handler) nameable(ctx context.Context) ([]string, error) {
-	paths, err := h.Tables(ctx)
-	return ownwrites.From(ctx).Complete(paths), err
+	return ownwrites.From(ctx).List(ctx, h.Tables)
 }

@@ -284,8 +284,18 @@ func (g guarded) Table(ctx context.Context, name []string) (*delta.Table, error)
 	if err := g.h.May(g.r, sql.Path(name)); err != nil {
 		return nil, &refusal{http.StatusForbidden, err}
 	}
-	ownwrites.From(g.r.Context()).Reads(sql.Path(name))
-	return g.h.Catalog.Table(ctx, name)
+
+	waiter, path := ownwrites.From(g.r.Context()), sql.Path(name)
+	waiter.Reads(path)
+	if err := waiter.Absence(path); err != nil {
+		return nil, err
+	}
+
+	table, err := g.h.Catalog.Table(ctx, name)
+	if errors.Is(err, delta.ErrNotTable) {
+		waiter.NoteAbsence(path, err)
+	}
+	return table, err
 }
 
 func (g guarded) readable(path string) bool { return g.h.May(g.r, path) == nil }

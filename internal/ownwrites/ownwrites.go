@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // Wait is the wait for an event in one table.
@@ -16,7 +17,9 @@ type Wait struct {
 
 // Waiter has the waits of one request. Which of them matter is only known when its query is bound to tables. A nil Waiter has none.
 type Waiter struct {
-	paths []string
+	paths  []string
+	listed atomic.Pointer[[]string]
+	absent sync.Map // errors by path
 
 	mu     sync.Mutex
 	unread map[string][]Wait // by path
@@ -50,6 +53,40 @@ func (w *Waiter) Complete(listing []string) []string {
 	all := slices.Concat(listing, w.paths)
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+// List returns the completed result of list. A query is bound before and after its wait, but must not pay for a second listing.
+func (w *Waiter) List(ctx context.Context, list func(context.Context) ([]string, error)) ([]string, error) {
+	if w == nil {
+		return list(ctx)
+	}
+
+	if w.listed.Load() == nil {
+		listing, err := list(ctx)
+		if err != nil {
+			return nil, err
+		}
+		w.listed.Store(&listing)
+	}
+	return w.Complete(*w.listed.Load()), nil
+}
+
+// NoteAbsence remembers that a table does not exist, unless an awaited event may create it. Finding that out also takes listings.
+func (w *Waiter) NoteAbsence(path string, err error) {
+	if w != nil && !slices.Contains(w.paths, path) {
+		w.absent.Store(path, err)
+	}
+}
+
+// Absence returns the error that NoteAbsence has remembered for a table, or nil.
+func (w *Waiter) Absence(path string) error {
+	if w == nil {
+		return nil
+	}
+
+	noted, _ := w.absent.Load(path)
+	err, _ := noted.(error)
+	return err
 }
 
 // Reads notes that the query reads a table. It does not wait.

@@ -70,9 +70,9 @@ func (s *Stores) Waits(ctx context.Context, at apievents.Place) (waits []ownwrit
 				return config.ResolvePath(template, cfg.Topic, &connectors.Source{Table: name}, cfg.Name)
 			}
 			place := apievents.Place{Partition: at.Partition, Offset: sign.offset}
-			checked := int64(-1)
+			var known arrival
 			add(pathOf(name), func(ctx context.Context) (bool, error) {
-				return s.merged(ctx, cfg, place, source, pathOf(sign.table), template, &checked)
+				return s.merged(ctx, cfg, place, source, pathOf(sign.table), template, &known)
 			})
 		}
 	}
@@ -221,17 +221,35 @@ func (s *Stores) newest(ctx context.Context, path string) (*delta.Snapshot, erro
 	return t.Snapshot(ctx)
 }
 
+// arrival narrows down the version of bronze that has added an event, since reading an older version costs a listing of the log.
+type arrival struct {
+	earliest, latest int64
+	isThere          bool // latest is known
+}
+
 // merged reports whether a read model has an event, which reaches it through the bronze table source. template is the path of the task
-// that merges it. checked is the version of the bronze table that was looked at last.
+// that merges it. known is what the earlier calls have found out.
 func (s *Stores) merged(ctx context.Context, cfg *config.EventStore, at apievents.Place, source, path, template string,
-	checked *int64) (bool, error) {
+	known *arrival) (bool, error) {
+	if !known.isThere {
+		newest, err := s.newest(ctx, source)
+		if err != nil {
+			return false, err
+		}
+		if bronze.Offsets(newest, cfg.Name, cfg.Topic)[at.Partition] <= at.Offset {
+			known.earliest = newest.Version + 1
+			return false, nil
+		}
+		known.latest, known.isThere = newest.Version, true
+	}
+
 	now, err := s.newest(ctx, path)
 	if err != nil {
 		return false, err
 	}
 	upto := silver.Merged(now, cfg.Name, source)
-	if upto < 0 || upto == *checked {
-		return false, nil
+	if upto < known.earliest || upto >= known.latest {
+		return upto >= known.latest, nil
 	}
 
 	from, err := s.tables.Table(ctx, []string{source})
@@ -248,7 +266,7 @@ func (s *Stores) merged(ctx context.Context, cfg *config.EventStore, at apievent
 		return false, err
 	}
 
-	*checked = upto
+	known.earliest = upto + 1 // A further call only follows if this version lacks the event.
 	return bronze.Offsets(then, cfg.Name, cfg.Topic)[at.Partition] > at.Offset, nil
 }
 

@@ -74,6 +74,40 @@ func TestOwnWritesAreReadUnderTheDefaultCostLimit(t *testing.T) {
 	})
 }
 
+func TestWaitingForOwnWritesDoesNotRaiseTheBill(t *testing.T) {
+	// The store gets an event every second, which is more than its budget can commit one by one.
+	bill := func(waits bool) (requests int) {
+		withPacedSink(t, 1, 1, func(p *pacedSink) {
+			p.createStore(5, map[string]string{})
+			p.readOwnWrite(1, "silver.shop.item", "silver.shop.view_a")
+			p.takeBill("")
+
+			var clients sync.WaitGroup
+			for n := range 120 {
+				_, position := p.exchange("POST", "/sluice/v1/events/shop/item/1/events", `{"event_type":"Counted","event_data":{"n":1}}`, "")
+				if !waits {
+					position = ""
+				}
+
+				clients.Go(func() {
+					text, _ := p.exchange("GET", fmt.Sprintf("/rest/v1/shop.item?select=n&version=gte.%d", n+2), "", position)
+					expect.Equal(t, !waits || strings.Contains(text, `{"n":1}`), true, text)
+				})
+				p.wait(time.Second)
+			}
+
+			_, requests = p.takeBill("")
+			clients.Wait()
+		})
+		return requests
+	}
+
+	without, with := bill(false), bill(true)
+	t.Logf("%d billed requests with waits, and %d without", with, without)
+	const twoRounds = 40 // of commits, which may fall on either side of the end
+	expect.Equal(t, with <= without+twoRounds, true, with, without)
+}
+
 func TestOwnWritesAreReadSoonWithoutACostLimit(t *testing.T) {
 	withPacedSink(t, 1, 1, func(p *pacedSink) {
 		p.createStore(5, map[string]string{"commit.cost.limit": "0"})
