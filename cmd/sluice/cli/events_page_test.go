@@ -12,9 +12,24 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"sluice.io/sluice/internal/testkit/proc"
 )
 
 func TestEventSourcingPage(t *testing.T) { runPage(t, "event-sourcing.md", 20) }
+
+func TestABackupSaysThatItLacksTheKeysOfPersonalData(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	s.page([]string{"sluice", "connector", "create", "people", "connector.class=EventStore", "events.partitions=2",
+		"events.personal.secret=" + strings.Repeat("k", 32), "events.model={person: {personal: [name], events: {Named: }}}"})
+	s.until("events append people person P1 Named name=Ana", "Named")
+
+	proc.Eventually(t, time.Minute, "the warning", func() (bool, string) {
+		text := s.page([]string{"sluice", "backup", s.table(""), filepath.Join(s.dir, "backup")})
+		return strings.Contains(text, "does not contain the keys of the personal data in event store people"), text
+	})
+}
 
 // runPage executes the commands of a page one after the other, and compares the output with that of the page, where …
 // matches any text.

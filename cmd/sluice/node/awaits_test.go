@@ -85,4 +85,11 @@ note: {events: {Added: }}`
 	at = n.post("shop/commands", "["+fmt.Sprintf(add, "cart")+strings.Repeat(","+fmt.Sprintf(add, "bill"), 20)+"]", 200)
 	count("cart", at, 2)
 	count("events.shop", at, 29)
+
+	// Gold answers with what it has.
+	n.call("PUT", "/connectors/notes/config", object("connector.class", "LakehouseGold", "gold.query",
+		`SELECT aggregate_id, count(*) AS n FROM silver."shop.note" GROUP BY aggregate_id`), 201)
+	n.until("/sluice/v1/sql?sql=SELECT+n+FROM+gold.notes", `{"n":1}`)
+	n.call("DELETE", "/connectors/notes", "", 204)
+	count("gold.notes WHERE aggregate_id = '1'", n.post("shop/note/2/events", `{"event_type": "Added"}`, 200), 1)
 }

@@ -92,8 +92,10 @@ func TestARestoreWithoutKeysAffectsOnlyTheirAggregates(t *testing.T) {
 	b.Put(keys...)
 	n.until("/rest/v1/crm.item?select=version", `"version":2`)
 	n.until("/sluice/v1/events/crm/person/Ana", `"name":"Ana"`)
+
 	for id, want := range map[string]string{"Ana": `"Ana"`, "Bo": "null", "Cy": `"Cy"`} {
 		n.until("/rest/v1/crm.person?select=name,n&aggregate_id=eq."+id, `{"name":`+want+`,"n":1}`)
 	}
 	expect.Equal(t, strings.Count(n.call("GET", "/sluice/v1/events/crm/events", "", 200), "\n"), 6)
+	n.until("/sluice/v1/sql?sql=SELECT+count(*)+AS+n+FROM+events.crm", `{"n":6}`)
 }
