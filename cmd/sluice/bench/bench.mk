@@ -32,6 +32,14 @@ bench-idle: build ## A node with 2 000 idle tables, beside one with 200
 bench-events: ## Appends to an event store on Apache Kafka vs. PostgreSQL (SLUICE_KAFKA_LIBS, SLUICE_POSTGRES; SLUICE_BENCH_SECONDS=30)
 	$(GO) test -tags real,$(TAGS) -v -count=1 -run '^$$' -bench Events -benchtime 1x -timeout 30m ./cmd/sluice/e2e
 
+.PHONY: bench-old-store
+# More variables are in cmd/sluice/e2e/oldstore_bench_test.go.
+bench-old-store: ## An event store of 10^7 events (EVENTS=500000) on three nodes and S3 vs. PostgreSQL: new model, restarts (Linux; 12 GB)
+	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
+	$(MINIO) $(POSTGRES) SLUICE_BINARY=$(or $(SLUICE_BINARY),$(CURDIR)/bin/sluice) SLUICE_BENCH_EVENTS=$(EVENTS) \
+		$(if $(SLUICE_KAFKA_LIBS),,SLUICE_KAFKA_LIBS=$$(.ci/stack/install kafka | tail -n 1)) \
+		$(GO) test -tags real,$(TAGS) -v -vet=off -run '^$$' -bench OldStore -benchtime 1x -timeout 0 ./cmd/sluice/e2e
+
 .PHONY: bench-source
 # It measures the binary that make install builds, or SLUICE_BINARY. SLUICE_BENCH_COPY_ROWS=1000000,10000000 sets the sizes of the copy.
 bench-source: ## First copy vs. connectorx with delta-rs (installs them); sources vs. Debezium (SLUICE_DEBEZIUM, SLUICE_KAFKA_LIBS)
