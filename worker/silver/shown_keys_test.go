@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -213,4 +214,81 @@ func TestShownKeyBecomesTheKeyOnlyByARebuild(t *testing.T) {
 	if !errors.Is(err, silver.ErrConfig) {
 		t.Errorf("silver.keys was accepted, although it would not find the rows: %v", err)
 	}
+}
+
+const replaceField = "transforms=r transforms.r.type=ReplaceField$Value transforms.r."
+
+// person returns an event with a full image of the row with an ID. Its position is also in the column n.
+func (w *wire) person(op string, id, n int) []connectors.Change {
+	before, after := "", fmt.Sprintf(`{"id":%d,"n":%d}`, id, n)
+	if op == "d" {
+		before, after = after, ""
+	}
+	source := fmt.Sprintf(`"server_id":1,"file":"b.000001","pos":%d,"row":0`, n)
+	return w.event("mysql", op, source, fmt.Sprintf(`{"id":%d}`, id), before, after)
+}
+
+func TestKeyDoesNotFillAColumnThatATransformHides(t *testing.T) {
+	t.Parallel()
+	for _, way := range []string{"exclude=ID", "include=n", "renames=id:ssn silver.columns.exclude=ssn"} {
+		for _, mode := range []string{"", "silver.delete.mode=soft", "silver.scd.type=2"} {
+			t.Run(way+" "+mode, func(t *testing.T) {
+				x := newWatched(t, strings.Fields(replaceField+way+" "+mode)...)
+				x.merge(x.w.person("d", 9, 10)...)
+				x.merge(slices.Concat(x.w.person("c", 1, 11), x.w.person("c", 2, 12), x.w.person("c", 3, 13), x.w.person("c", 4, 14))...)
+				x.open("silver/t")
+				x.merge(slices.Concat(x.w.person("u", 1, 15), x.w.person("d", 2, 16), x.w.record(`{"id":3}`, ""))...)
+				x.must(x.m.Scrub(t.Context(), math.MaxInt))
+
+				var current []string
+				for _, row := range canonicalRows(t, x.b, "silver/t") {
+					if !strings.Contains(row, `"__END_AT":"`) && !strings.Contains(row, `"_cdc_deleted":true`) {
+						current = append(current, regexp.MustCompile(`"n":\d+`).FindString(row))
+					}
+				}
+				slices.Sort(current)
+
+				if !slices.Equal(current, []string{`"n":14`, `"n":15`}) || regexp.MustCompile(`"id":[^n]`).MatchString(x.rows()) {
+					t.Errorf("the current rows are %v, of %s", current, x.rows())
+				}
+			})
+		}
+	}
+}
+
+func TestKeyStillFillsOtherColumns(t *testing.T) {
+	t.Parallel()
+	const elsewhere = " transforms.r.predicate=p predicates=p predicates.p.type=TopicNameMatches predicates.p.pattern=other"
+	for _, way := range []string{"exclude=note", "renames=id:number", "exclude=id" + elsewhere} {
+		x := newWatched(t, strings.Fields(replaceField+way)...)
+		x.merge(x.w.pg("c", 1, 1, 1, `{"n":5}`)...)
+		x.want(`{"id":1,"n":5}`)
+	}
+
+	// An include list has no reason to name a column that is only in the key, as with ksqlDB.
+	x := newWatched(t)
+	x.reads(strings.Fields(replaceField + "include=n cdc.format=debezium-flat")...)
+	chain, err := x.conf.Chain()
+	x.must(err)
+	x.w.dec = smt.Wrap(x.w.dec, chain)
+
+	x.merge(x.w.record(`{"id":1}`, `{"n":5,"note":"a"}`)...)
+	x.want(`{"id":1,"n":5}`)
+}
+
+func TestTableWithRowsShowsItsKeyUntilARebuild(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t)
+	x.merge(x.w.person("c", 1, 11)...)
+
+	x.set(strings.Fields(replaceField + "exclude=id")...)
+	x.open("silver/t")
+	changes := slices.Concat(x.w.person("u", 1, 12), x.w.person("c", 2, 13))
+	x.merge(changes...)
+	x.want(`{"id":1,"n":12}`, `{"id":2,"n":13}`)
+	x.expect("before the rebuild", 2, "values-readable", "sluice table rebuild")
+
+	x.rebuild(changes)
+	x.want(`{"id":null,"n":12}`, `{"id":null,"n":13}`)
+	x.expect("after it", 2, "values-readable", "A rebuild has hidden id")
 }

@@ -90,3 +90,19 @@ func TestShownKeyIsErasedFromRowsWithoutHashes(t *testing.T) {
 		})
 	}
 }
+
+func TestRowWithoutItsKeyIsErasedByItsRecordKey(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		removesKey := []string{"transforms=r", "transforms.r.type=ReplaceField$Value", "transforms.r.exclude=id"}
+		w.sink("a", removesKey...)
+		w.sink("history", append(removesKey, "silver.scd.type=2", "bronze.path=bronze/history", "silver.path=silver/history")...)
+		inserted := w.insert(1, secret)
+		w.send(inserted, w.insert(2, "ann"))
+
+		w.erase("silver/db", "id=1")
+		w.send(resent(inserted))
+		w.wantNoSecret()
+		w.wantRows("silver/db", "id,name", ",ann")
+		w.wantRows("silver/history", "id,name", ",ann")
+	})
+}

@@ -3,9 +3,12 @@ package gather
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/internal/memo"
 )
@@ -14,6 +17,9 @@ import (
 //
 // A key column has *own values* from the first row on that has another value there than its record's key. From then on, the key need not
 // fit the column's type, and no longer fills the column for a row that lacks it, because the rows' values may be masks.
+//
+// So has a column that the sink's transforms hide in the first rows of a table. A table that already has rows goes on showing its key until
+// it is rebuilt, since its readers may depend on that, and so does a node of release 0.10.
 
 // hasOwnValues reports whether a key column has own values.
 func (g *Gatherer) hasOwnValues(column string) bool {
@@ -29,6 +35,10 @@ func (g *Gatherer) compareShownKey(c *connectors.Change) *connectors.Change {
 
 	for at, name := range c.Key.Shape.Names {
 		i := g.findShown(row.Shape, name, at)
+		if i < 0 && len(g.Table.Config.Transforms) > 0 {
+			g.noteHiddenKey(c, name)
+		}
+
 		switch {
 		case i < 0 && g.hasOwnValues(name):
 			c = withoutKeyValue(c, at)
@@ -42,6 +52,24 @@ func (g *Gatherer) compareShownKey(c *connectors.Change) *connectors.Change {
 	}
 
 	return c
+}
+
+// noteHiddenKey gives own values to a key column that the row of c lacks, if the transforms hide it and the table has no rows.
+func (g *Gatherer) noteHiddenKey(c *connectors.Change, column string) {
+	m := g.Table
+	asked := [2]string{c.Record.Topic, column}
+	if (m.Snap != nil && m.Snap.NumFiles() > 0) || slices.Contains(g.lackedKeys, asked) || !slices.Contains(m.Keys, column) {
+		return
+	}
+	g.lackedKeys = append(g.lackedKeys, asked)
+
+	// An include list only hides what rows have had. Those of a database have their key, apart from what identifies a shard.
+	wasInRow := (Relational(c.Source) || FromMongoDB(c)) && column != evolve.ColShard && !strings.HasPrefix(column, "__dbz__")
+	policy := hiding.PolicyOf(m.Config, c.Record.Topic)
+	if !g.hasOwnValues(column) && (policy.HidesInValue(column) || (wasInRow && policy.Discards(column))) {
+		memo.OwnValues.Set(&g.State.Findings, column)
+		g.StateChanged = true
+	}
 }
 
 // findShown returns the index in s of the nth column of a key, or -1. It first tries the place that the column had in the last row.

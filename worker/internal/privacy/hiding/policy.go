@@ -205,6 +205,15 @@ func (p Policy) Discards(column string) bool {
 	return false
 }
 
+// HidesInValue reports whether a transform blanks or removes a column by its name, or renames it to one that is masked or excluded. None of
+// that changes the record's key.
+func (p Policy) HidesInValue(column string) bool {
+	becomesHidden := func(r Rename) bool {
+		return !r.KeepsAlias && strings.EqualFold(r.From, column) && spelling.Covers(slices.Concat(p.masked, p.leftOut), r.To)
+	}
+	return spelling.Covers(withNewNames(p.sink, ByTransforms(p.sink, p.topic)), column) || slices.ContainsFunc(Renames(p.sink), becomesHidden)
+}
+
 // includes reports whether the include list has all of a column or member.
 func (p Policy) includes(path string) bool {
 	return len(p.included) == 0 || spelling.Covers(p.included, path)

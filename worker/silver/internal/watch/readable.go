@@ -107,12 +107,13 @@ func Reveals(m *known.Table, column string, v connectors.Value) bool {
 func coverOf(m *known.Table, column string) cover {
 	c := m.Config
 	identifies := m.Bag() || slices.Contains(m.Keys, column)
+	namesColumn := func(t config.Transform) bool { return m.Columns.Lists(hiding.ByTransform(t), column, nil) }
 	switch {
 	case !identifies && unlisted(m, column):
 		return dropped
 	case m.Columns.Lists(m.Lists().Masked, column, nil):
 		return hashed
-	case slices.Contains(m.Keys, column): // the record's key supplies it
+	case slices.Contains(m.Keys, column) && !slices.ContainsFunc(c.Transforms, namesColumn): // The record's key may supply it.
 		return nil
 	}
 
