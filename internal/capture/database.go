@@ -168,6 +168,7 @@ const (
 	// Cascaded says that a foreign key may have changed rows of a table without events. It has Commit, ID and Reason.
 	Cascaded
 	// Statement says that a statement, which is logged in place of its rows, may have changed a table. It has Commit, ID and Reason.
+	// The ID is zero if it names no captured table. In any case, a trigger that the user cannot see may have changed others.
 	Statement
 )
 

@@ -53,6 +53,8 @@ type TableStatus struct {
 	PendingRepair string `json:"pending_repair,omitempty"`
 	// RepairBacksOff means that its cause is a fault which tends to recur, so that repairs in a row wait longer each time.
 	RepairBacksOff bool `json:"-"`
+	// RepairIsPrecaution means that the table has probably not changed, so other repairs go first.
+	RepairIsPrecaution bool `json:"-"`
 	// Verification is nil if the table was never compared with silver, and no comparison is scheduled.
 	Verification *Verification `json:"verification,omitempty"`
 }

@@ -64,7 +64,8 @@ func (s *sideEffects) scan(q query) (updates, deletes, calls bool) {
 	return updates, deletes, calls
 }
 
-// writeWithoutRows queues an event for each captured table that a statement may have changed, or fails if those are unknown.
+// writeWithoutRows queues an event for each captured table that a statement names or reaches by foreign keys. It fails if the statement is
+// known to have other side effects. Since a trigger may be invisible, a statement on any other table of a user gets an event without an ID.
 func (l *log) writeWithoutRows(ctx context.Context, q query, targets []effect) (err error) {
 	if len(*l.published) == 0 {
 		return nil
@@ -97,10 +98,17 @@ func (l *log) writeWithoutRows(ctx context.Context, q query, targets []effect) (
 		}
 	}
 
+	queued := len(l.queue)
 	for _, id := range *l.published { // any other name is just a word, or a table that has yet to be copied
 		if slices.Contains(changed, id) {
 			l.queue = append(l.queue, capture.Event{Kind: capture.Statement, Commit: l.commit, ID: id, Reason: loggedWithoutRows})
 		}
+	}
+
+	// System tables have no triggers, and Amazon RDS always logs statements for its own.
+	mayHaveTrigger := func(e effect) bool { return e.id.Schema != "" && !slices.Contains(systemSchemas, e.id.Schema) }
+	if len(l.queue) == queued && slices.ContainsFunc(targets, mayHaveTrigger) {
+		l.queue = append(l.queue, capture.Event{Kind: capture.Statement, Commit: l.commit, Reason: loggedWithoutRows})
 	}
 	return nil
 }

@@ -105,7 +105,8 @@ func (r *session) showTables() {
 
 		if t.Suspect.Reason != "" && t.Copy == "" && r.repairable(t) {
 			st.PendingRepair = t.Suspect.Reason
-			st.RepairBacksOff = t.Suspect.Statement
+			st.RepairIsPrecaution = t.Suspect.Reason == byInvisibleTrigger
+			st.RepairBacksOff = t.Suspect.Statement || st.RepairIsPrecaution
 			if text := t.overdueText(); text != "" && t.Stale == "" {
 				raise(kindStale, t.Topic, name, text, notice.Command("sluice", "source", "snapshot", r.Options.Name, name))
 			}

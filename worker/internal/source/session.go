@@ -52,6 +52,7 @@ type session struct {
 	cutAfter     uint64        // no cut is made until the log has reached it
 	cutTimeout   time.Duration // how long a cut waits for the log
 	repair       *repairCut    // of the last repair by difference, unless that is complete
+	repairsAll   bool          // all tables were repairable at the last poll of the catalog
 	still        standstill
 
 	// Only a direct source uses these.

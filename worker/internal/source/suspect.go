@@ -22,6 +22,9 @@ const weeklyVerification = config.VerifyIntervalKey + "=604800000"
 // staleByStatement is the only reason for a stale table that a repair by difference can remove. It is stored.
 const staleByStatement = "a statement was logged without its rows"
 
+// byInvisibleTrigger is the reason for suspecting the tables that such a statement does not name. It is stored, and yields to any other.
+const byInvisibleTrigger = "a statement that was logged without its rows may have run a trigger or function"
+
 // suspicion records that rows of a table may have changed without events, so that it needs a repair by difference. It is stored.
 type suspicion struct {
 	// Reason is empty if there is no suspicion.
@@ -45,7 +48,8 @@ type repairState struct {
 // suspect orders a repair by difference. Like the order to copy, it is stored together with its evidence (law 4).
 func (r *session) suspect(t *table, why string, certain bool) {
 	t.suspicions++
-	if t.Suspect.Reason == "" || (certain && !t.Suspect.Certain) {
+	replacesPrecaution := t.Suspect.Reason == byInvisibleTrigger && why != byInvisibleTrigger
+	if t.Suspect.Reason == "" || replacesPrecaution || (certain && !t.Suspect.Certain) {
 		t.Suspect = suspicion{Reason: why, SinceMs: cmp.Or(t.Suspect.SinceMs, time.Now().UnixMilli()), Certain: certain}
 		r.dirty[t.id] = true
 		r.unsaved = true
@@ -76,38 +80,56 @@ func (r *session) cascaded(ev *capture.Event) {
 }
 
 // statementLogged handles a statement that is logged in place of its rows. Unlike outdated, it never restarts a copy, which would not end
-// while the session goes on writing. An operator must dismiss the notice, since nothing shows that the session has ended, or what a trigger
-// that is hidden from the source has changed.
+// while the session goes on writing. An operator must dismiss the notice, since nothing shows that the session has ended.
+//
+// The log does not say whether a statement has run a trigger or a stored function, and the catalog hides both from a user who may only
+// read. So all other tables are compared too.
 func (r *session) statementLogged(ev *capture.Event) {
-	t := r.tables[ev.ID]
-	if t == nil || t.Gone || t.unlisted {
-		return
+	for _, t := range r.tables {
+		if !t.Gone && !t.unlisted {
+			r.suspect(t, byInvisibleTrigger, false)
+		}
 	}
 
-	r.suspect(t, ev.Reason, false)
-	if !t.Suspect.Statement {
-		t.Suspect.Statement = true
-		r.dirty[t.id] = true
+	n := notice.Notice{
+		Key:         notice.Key{Kind: kindStatement},
+		Reopens:     true,
+		Information: r.repairsAll,
+		Text:        "a session has logged a statement instead of its changes to a table that is not captured. " + reconnectAdvice,
 	}
 
-	repair := notice.Command("sluice", "connector", "notices", r.Options.Name, "--dismiss", kindStatement)
-	if !r.repairable(t) {
-		repair = notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String()) + "\n" + repair
+	if t := r.tables[ev.ID]; t != nil && !t.Gone && !t.unlisted {
+		r.suspect(t, ev.Reason, false)
+		if !t.Suspect.Statement {
+			t.Suspect.Statement = true
+			r.dirty[t.id] = true
+		}
+
+		n.Subject = t.id.String()
+		n.Information = false
+		n.Text = fmt.Sprintf("a session has logged a statement instead of its changes to table %s. %s", t.id, r.statementAdvice(t))
+		if !r.repairable(t) {
+			n.Repair = notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String()) + "\n"
+		}
 	}
 
-	r.Notices.Raise(notice.Notice{
-		Key:     notice.Key{Kind: kindStatement, Subject: t.id.String()},
-		Reopens: true,
-		Repair:  repair,
-		Text: fmt.Sprintf("a session has logged a statement instead of its changes to table %s. %s. If triggers or stored functions may "+
-			"have changed other tables, run `%s`. Finally, dismiss this notice", t.id, r.statementAdvice(t),
-			notice.Command("sluice", "source", "verify", r.Options.Name)),
-	})
+	others := "they are compared and repaired in the background"
+	if !r.repairsAll {
+		others = "verify all tables, and take a snapshot of those that differ"
+		n.Repair += notice.Command("sluice", "source", "verify", r.Options.Name) + " && "
+	}
+
+	n.Text += ". A trigger or stored function may have changed other tables, so " + others + ". Finally, dismiss this notice"
+	n.Repair += notice.Command("sluice", "connector", "notices", r.Options.Name, "--dismiss", kindStatement)
+	r.Notices.Raise(n)
 }
+
+const reconnectAdvice = "First reconnect the sessions whose binlog_format is not ROW, including those in connection pools, since they " +
+	"keep their format"
 
 // statementAdvice returns the steps, in their order, that correct a table after a statement was logged without its rows.
 func (r *session) statementAdvice(t *table) string {
-	advice := "First reconnect the sessions whose binlog_format is not ROW, including those in connection pools, since they keep their format"
+	advice := reconnectAdvice
 	if r.repairable(t) {
 		return advice + ". The table is repaired in the background"
 	}
@@ -128,10 +150,12 @@ func (r *session) reviewSuspicions() {
 		cascades[w.Table] += w.Cascades
 	}
 
+	r.repairsAll = true
 	for id, t := range r.tables {
 		if t.Gone || t.unlisted {
 			continue
 		}
+		r.repairsAll = r.repairsAll && r.repairable(t)
 
 		if t.Cascades != cascades[id] {
 			t.Cascades = cascades[id]

@@ -70,3 +70,47 @@ func TestLoggedStatementsNeverRestartACopy(t *testing.T) {
 		r.expect("the notices", r.kinds(), []string{kindStatement})
 	})
 }
+
+// logTrigger changes the table a. The log only has a statement that names another table, or none that is captured.
+func (d *simDB) logTrigger(named string) {
+	d.alter("a", func(t *simTable) {
+		scramble(t)
+		d.record(simChange{kind: capture.Statement, table: "a", reason: "a statement"})
+		d.log[len(d.log)-1].table = named
+	})
+}
+
+func TestTheWritesOfAnInvisibleTriggerAreRepaired(t *testing.T) {
+	r := newRepairRig(t, true, nil)
+	r.killAndStart()
+	r.settle()
+	r.db.logTrigger("uncaptured")
+	r.expect("an operator is needed", r.awaitNotice(kindStatement).NeedsAttention(), false)
+	r.await("the pending repair", func() bool { return r.status("a").RepairBacksOff })
+	r.expectRepair(4)
+}
+
+func TestAnInvisibleTriggerNeedsAttentionWithoutVerification(t *testing.T) {
+	for _, named := range []string{"b", "uncaptured"} {
+		simulateCase(t, named, func(r *rig) {
+			r.incomplete = true
+			r.unverified = true
+			r.setSink()
+			r.db.create("a", true, 5)
+			r.db.create("b", true, 1)
+			r.start()
+			r.settle()
+
+			r.db.logTrigger(named)
+			n := r.awaitNotice(kindStatement)
+			r.expect("an operator is needed", n.NeedsAttention(), true)
+			r.expectText(n.Repair, "sluice source verify shop")
+			r.settle()
+			r.expect("the table goes on", []any{r.copies("a"), r.status("a").State}, "[1 streaming]")
+
+			r.unverified = false
+			r.killAndStart()
+			r.await("the pending repair", func() bool { return r.status("a").PendingRepair != "" })
+		})
+	}
+}

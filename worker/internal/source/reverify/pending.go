@@ -31,11 +31,17 @@ func IsPending(st capture.Status, table string) bool {
 
 // nextPending returns the table whose pending repair is next, if there is time for one.
 func (s *Schedule) nextPending(targets []target) (next target, ok bool) {
-	earliest := time.Now()
+	precedes := func(a, b capture.TableStatus) bool {
+		if a.RepairIsPrecaution != b.RepairIsPrecaution {
+			return b.RepairIsPrecaution
+		}
+		return s.pending[a.Name].notBefore.Before(s.pending[b.Name].notBefore)
+	}
+
 	for _, t := range targets {
-		if at := s.pending[t.table.Name].notBefore; t.table.PendingRepair != "" && t.copied() && at.Before(earliest) {
+		isDue := t.table.PendingRepair != "" && t.copied() && s.pending[t.table.Name].notBefore.Before(time.Now())
+		if isDue && (!ok || precedes(t.table, next.table)) {
 			next = t
-			earliest = at
 			ok = true
 		}
 	}

@@ -117,3 +117,17 @@ func TestRepairsOfARecurringFaultBackOff(t *testing.T) {
 		r.do(func() { r.expect("they are frequent again after a quiet time", r.patches > 10, true) })
 	})
 }
+
+func TestAPrecautionWaitsForOtherRepairs(t *testing.T) {
+	changed := target{table: capture.TableStatus{Name: "changed", State: "streaming", PendingRepair: "a statement"}}
+	other := target{table: capture.TableStatus{Name: "other", State: "streaming", PendingRepair: "a trigger", RepairIsPrecaution: true}}
+	for wait, want := range map[time.Duration]string{-time.Hour: "changed", time.Hour: "other"} {
+		s := &Schedule{}
+		s.pending = map[string]pendingState{"changed": {notBefore: time.Now().Add(wait)}}
+		for _, targets := range [][]target{{changed, other}, {other, changed}} {
+			if next, _ := s.nextPending(targets); next.table.Name != want {
+				t.Errorf("%s is next, want %s", next.table.Name, want)
+			}
+		}
+	}
+}
