@@ -17,6 +17,8 @@ func TestKindsAreStoredAsInEarlierReleases(t *testing.T) {
 	RefusedKeys.Put(&got, "", []string{"id"})
 	KeylessSnapshot.Put(&got, "", 1)
 	Alterations.Put(&got, "", 2)
+	OwnValues.Set(&got, "id")
+	TextField.Set(&got, "code")
 
 	want := state.Findings{
 		{Kind: "other-keys", Subject: "orders"},
@@ -27,6 +29,8 @@ func TestKindsAreStoredAsInEarlierReleases(t *testing.T) {
 		{Kind: "refused-keys", Values: []string{"id"}},
 		{Kind: "keyless-snapshot1", Text: "1"},
 		{Kind: "alterations1", Text: "2"},
+		{Kind: "own-values", Subject: "id"},
+		{Kind: "text-field", Subject: "code"},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
