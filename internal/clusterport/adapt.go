@@ -92,6 +92,10 @@ func (a adapter) ReleaseAll(ctx context.Context, epochs map[ownership.TaskID]uin
 	return errors.Join(errs...)
 }
 
+func (adapter) Patch(context.Context, string, map[string]*string) (ownership.Connector, error) {
+	return ownership.Connector{}, errors.New("this cluster does not let tasks change connectors")
+}
+
 func (a adapter) ClusterID() string {
 	if c, ok := a.cluster.(interface{ ClusterID() string }); ok {
 		return c.ClusterID()

@@ -17,6 +17,7 @@ type Cluster interface {
 	Assignments() []ownership.Assignment
 	Standbys() []ownership.Standby
 	ReleaseAll(ctx context.Context, epochs map[ownership.TaskID]uint64) error
+	Patch(ctx context.Context, connector string, patch map[string]*string) (ownership.Connector, error)
 
 	ClusterID() string
 	Members() []ownership.Member

@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -175,10 +176,19 @@ func (h holds) heldBy(sink *config.Sink) (columns []string) {
 func (r *session) publishHolds() {
 	headers := map[string][]byte{}
 	for _, t := range r.tables {
-		if len(t.holds.inSinks) > 0 {
-			headers[t.Topic] = marshal(t.holds.inSinks)
+		bySink := map[string][]hiding.Hold{}
+		maps.Copy(bySink, t.holds.inSinks)
+		for _, sink := range r.sinks {
+			for _, hold := range t.dormantHolds(sink) {
+				bySink[sink.Name] = append(bySink[sink.Name], hold)
+			}
+		}
+
+		if len(bySink) > 0 {
+			headers[t.Topic] = marshal(bySink)
 		}
 	}
+
 	r.heldHeaders.Store(&headers)
 }
 

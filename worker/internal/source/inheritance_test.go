@@ -1,9 +1,13 @@
 package source
 
 import (
+	"context"
+	"errors"
+	"maps"
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/capture"
 )
@@ -135,4 +139,76 @@ func TestAParentIsANoticeEvenIfItsChildIsNotSelected(t *testing.T) {
 		r.db.drop("child")
 		r.awaitNoNotice()
 	})
+}
+
+// patchSink changes the only sink.
+func (r *rig) patchSink(_ context.Context, _ string, patch map[string]*string) error {
+	if !r.mayPatch {
+		return errors.New("a file defines the sink")
+	}
+
+	props := maps.Clone(r.onlySink().Raw)
+	for key, value := range patch {
+		props[key] = *value
+	}
+
+	sink, err := config.Parse(props, config.Defaults{LakeURL: "file:///lake"}.ForTasks())
+	if err == nil {
+		r.do(func() { r.sinks = []*config.Sink{sink} })
+	}
+	return err
+}
+
+func (r *rig) onlySink() *config.Sink {
+	return locked(r.world, func() *config.Sink { return r.sinks[0] })
+}
+
+func TestANewChildGetsTheMasksOfItsParent(t *testing.T) {
+	const parent = " topic.override.db.public.a."
+	const mask = parent + "silver.columns.mask=big"
+	for _, c := range []struct {
+		name, settings string
+		keyless        bool
+		want           string // a property of the child, or nothing if it must wait
+	}{
+		{name: "a mask", settings: mask, want: "silver.columns.mask=big"},
+		{name: "without a key", settings: mask, keyless: true, want: "silver.columns.mask=big"},
+		{name: "beside another", settings: "silver.columns.mask=child1" + mask, want: "silver.columns.mask=child1,big"},
+		{name: "a salt", settings: mask + parent + "silver.columns.mask.salt=${env:PATH}", want: "silver.columns.mask.salt=${env:PATH}"},
+		{name: "an exclusion", settings: parent + "silver.columns.exclude=big", want: "silver.columns.exclude=big"},
+		{name: "never stored", settings: parent + "bronze.columns.exclude=big", want: "bronze.columns.exclude=big"},
+		{name: "a literal salt", settings: mask + parent + "silver.columns.mask.salt=pepper"},
+		{name: "an exclusion without a key", settings: parent + "silver.columns.exclude=big", keyless: true},
+		{name: "without holds", settings: "columns.new=allow" + mask},
+	} {
+		simulateCase(t, c.name, func(r *rig) {
+			r.mayHold = true
+			r.mayPatch = true
+			r.lake = mem.New("lake")
+			r.incomplete = true
+			r.setSink(strings.Fields(c.settings)...)
+			r.run()
+
+			r.db.createChild("child", "a", !c.keyless)
+			r.db.createChild("sibling", "a", !c.keyless)
+			r.settle()
+			if c.want == "" {
+				r.expect("the overridden topics", r.onlySink().Overridden(), "[db.public.a]")
+				r.expect("the state", r.status("child").State, "skipped")
+				return
+			}
+
+			key, value, _ := strings.Cut(c.want, "=")
+			for _, name := range []string{"child", "sibling"} {
+				r.expect(key, r.onlySink().For("db.public." + name).Raw[key], value)
+				r.expect("the state", r.status(name).State, "streaming")
+				r.expectText(r.events(name), `"column":"big"`) // The hold protects the column if the override is lost.
+			}
+			r.expect("the notices", r.kinds(), []string{kindWarning})
+
+			r.setSink(strings.Fields(c.settings)...)
+			r.settle()
+			r.expect("the overridden topics after their removal", r.onlySink().Overridden(), "[db.public.a]")
+		})
+	}
 }

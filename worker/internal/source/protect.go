@@ -111,6 +111,7 @@ func (r *session) protect(ctx context.Context, entries []capture.Entry) {
 	for i := range entries {
 		r.protectEntry(ctx, &entries[i])
 	}
+	r.passOnMasks(ctx, entries)
 	r.needed = r.exclusionsNeededBy(entries)
 
 	for i := range entries {

@@ -48,6 +48,7 @@ type rig struct {
 	// unreadable is the result of Config.UnreadableSinks, and lakeReads counts the calls of Config.OpenLake.
 	unreadable []string
 	mayHold    bool
+	mayPatch   bool
 	lakeReads  atomic.Int64
 	// lakeDown makes those calls fail.
 	lakeDown atomic.Bool
@@ -153,6 +154,7 @@ func (r *rig) configOf(p *process) Config {
 		Sinks:    func() []*config.Sink { return locked(r.world, func() []*config.Sink { return r.sinks }) },
 	}
 
+	c.PatchSink = r.patchSink
 	c.MayHold = func(context.Context) bool { return r.mayHold }
 	c.UnreadableSinks = func() []string { return locked(r.world, func() []string { return r.unreadable }) }
 

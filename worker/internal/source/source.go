@@ -43,6 +43,8 @@ type Config struct {
 	UnreadableSinks func() []string
 	// MayHold reports whether all nodes know held columns, and if so keeps older ones out. If it is nil, a table waits instead.
 	MayHold func(context.Context) bool
+	// PatchSink sets properties of a sink. It is nil in a dry run.
+	PatchSink func(ctx context.Context, sink string, patch map[string]*string) error
 	// SinksRun means that these are connectors of a cluster, which commands can change. Otherwise they are only planned.
 	SinksRun bool
 	// Verified means that background verification runs, and calls RepairRows for the tables that have a PendingRepair.

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -51,6 +53,7 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	cfg.Sinks = background{r}.Sinks
 	cfg.UnreadableSinks = func() []string { return c.unreadableSinks(t.Connectors()) }
 	cfg.MayHold = func(ctx context.Context) bool { return class.AllKnow(ctx, t.Versions, class.HeldColumnVersion) }
+	cfg.PatchSink = r.patchSink
 	cfg.OpenLake = t.Host.Lake
 	cfg.VectorWrites = t.Host.VectorWrites
 	cfg.Written = t.Host.Written
@@ -79,6 +82,16 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 		return commit.Permanent(errors.New(c.Scrub(public)))
 	}
 
+	return err
+}
+
+// patchSink changes properties of a sink, unless a file defines it.
+func (r *run) patchSink(ctx context.Context, name string, patch map[string]*string) error {
+	if slices.ContainsFunc(r.task.Connectors(), func(c ownership.Connector) bool { return c.Name == name && c.Origin.File != "" }) {
+		return errors.New("a file in connectors.dir defines the sink; hide the columns for all of its topics there")
+	}
+
+	_, err := clusterport.Adapt(r.task.Cluster).Patch(ctx, name, patch)
 	return err
 }
 

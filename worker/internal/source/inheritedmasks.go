@@ -1,0 +1,124 @@
+package source
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/privacy/succession"
+)
+
+// A new child gets what a sink hides for its parent's topic as overrides in that sink's configuration, where erasures, rebuilds,
+// verification and the nodes of earlier releases all find it. Whoever replaces the configuration may not know of these overrides. So the
+// child's records still ask for a hold, which takes effect if they are lost, and a sink that would ignore it is not changed. A child that
+// is captured gets no overrides, so the source never competes with a tool that removes them.
+
+// maxMaskingAncestors limits how many ancestors with different masks a child can follow. Each takes one change of the configuration.
+const maxMaskingAncestors = 4
+
+// passOnMasks adds the overrides for new children to the sinks. If that fails, their columns are held or the children wait.
+func (r *session) passOnMasks(ctx context.Context, entries []capture.Entry) {
+	for range maxMaskingAncestors {
+		if r.PatchSink == nil || !r.patchSinks(ctx, entries) {
+			return
+		}
+
+		r.sinks = r.currentSinks()
+		for i := range entries {
+			if len(entries[i].InheritsFrom) > 0 {
+				r.protectEntry(ctx, &entries[i])
+			}
+		}
+	}
+}
+
+// patchSinks changes each sink at most once, and reports whether it has changed any.
+func (r *session) patchSinks(ctx context.Context, entries []capture.Entry) (changed bool) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+
+	for _, sink := range r.sinks {
+		patch := map[string]*string{}
+		for _, e := range entries {
+			for _, setting := range r.tables[e.ID].inheritedSettings(sink, e) {
+				key, value, _ := strings.Cut(setting, "=")
+				patch[key] = &value
+			}
+		}
+
+		if len(patch) == 0 {
+			continue
+		}
+
+		if err := r.PatchSink(ctx, sink.Name, patch); err != nil {
+			r.Log.Warn("new child tables cannot get the masks of their parents", "sink", sink.Name, "error", err)
+		} else {
+			changed = true
+		}
+	}
+
+	return changed
+}
+
+// inheritedSettings returns the overrides that a new child needs for the first ancestor in which a sink hides more. t may be nil.
+func (t *table) inheritedSettings(sink *config.Sink, e capture.Entry) []string {
+	if t == nil || len(e.InheritsFrom) == 0 || t.isCaptured() {
+		return nil
+	}
+
+	own := sink.For(t.Topic)
+	i := slices.IndexFunc(t.Former, func(f formerName) bool { return f.Inherited && f.Lookalike && len(t.lostMasks(sink, f)) > 0 })
+	if i < 0 || !hiding.Guesses(own) || hiding.Reshapes(own) || len(hiding.Renames(own)) > 0 {
+		return nil
+	}
+
+	f := t.Former[i]
+	parent := sink.For(f.Topic)
+	settings := t.lostMasks(sink, f)
+
+	// A table without a key cannot hold a column. It stops by itself if it loses a mask, but not if it loses an exclusion.
+	excludes := func(setting string) bool {
+		return !strings.HasPrefix(setting, config.OverrideKey(t.Topic, config.MaskKey)+"=")
+	}
+	if len(e.Key) == 0 && slices.ContainsFunc(settings, excludes) {
+		return nil
+	}
+
+	if lost := without(hiding.NeverStored(parent), hiding.NeverStored(own)); len(lost) > 0 {
+		list := strings.Join(slices.Concat(hiding.NeverStored(own), lost), ",")
+		settings = append(settings, config.OverrideKey(t.Topic, config.BronzeExcludeKey)+"="+list)
+	}
+
+	salt, saltKey := parent.Raw[config.SaltKey], config.OverrideKey(t.Topic, config.SaltKey)
+	switch {
+	case salt == own.Raw[config.SaltKey]:
+		return settings
+	case config.HasReference(salt) && sink.Raw[saltKey] == "": // A restore would ask for each copy of a literal secret.
+		return append(settings, saltKey+"="+salt)
+	}
+	return nil
+}
+
+// dormantHolds returns holds for the columns that a sink hides both in a child and in its parent, but not in all tables.
+func (t *table) dormantHolds(sink *config.Sink) (dormant []hiding.Hold) {
+	for _, f := range t.Former {
+		if !f.Inherited || f.Released || !t.isMerged(sink) {
+			continue
+		}
+
+		names := succession.InOrder(t.names())
+		for _, hold := range hiding.PolicyOf(sink, "").Exposed(hiding.PolicyOf(sink, f.Topic), succession.Columns(names, names), t.Key) {
+			hold.Topic = t.Topic
+			hold.Origin = f.Topic
+			hold.Reason = "the connector hides it in the parent table " + f.Topic
+			if !hiding.Keeps(sink, hold) {
+				dormant = append(dormant, hold)
+			}
+		}
+	}
+
+	return dormant
+}
