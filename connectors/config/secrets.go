@@ -11,11 +11,12 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"sluice.io/sluice/internal/secretref"
 	"sluice.io/sluice/internal/textfile"
 )
 
-// reference matches ${provider:key} and ${provider:path:key} for the built-in providers.
-var reference = regexp.MustCompile(`\$\{(env|file|directory):([^}]*)\}`)
+// reference matches a reference to a secret.
+var reference = secretref.Pattern
 
 // Secrets limits what ${env:VAR}, ${file:path:key} and ${directory:path:file} may read. The zero value allows
 // everything.

@@ -12,13 +12,11 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/secretref"
 )
 
 // fileProperty matches the properties that name a file which only a running task opens, so parsing does not notice that it is missing.
 var fileProperty = regexp.MustCompile(`\.(ssl\.\w+\.location|kerberos\.keytab|converter\.schema\.file)$|^database\.ssl(rootcert|cert|key)$`)
-
-// reference matches a reference to a secret without the text around it, which may be secret itself.
-var reference = regexp.MustCompile(`\$\{(env|file|directory):[^}]*\}`)
 
 // loader has the results of the last round, by connector. Parsing is expensive, so it is repeated only after a change or a failure.
 type loader struct {
@@ -89,7 +87,7 @@ func (l *loader) resolve(c ownership.Connector) (secrets []string, likelyCause s
 			continue
 		}
 		secrets = append(secrets, value)
-		inputs = append(inputs, reference.FindAllString(c.Config[key], -1)...)
+		inputs = append(inputs, secretref.In(c.Config[key])...)
 	}
 
 	if len(missing) > 0 {
