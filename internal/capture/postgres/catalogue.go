@@ -274,8 +274,10 @@ func (c *catalogue) keyOf(t *table) ([]string, error) {
 // harm returns a finding if PostgreSQL refuses updates and deletes of a table once it is published.
 func (c *catalogue) harm(t *table) *capture.Finding {
 	var repairs []string
+	var first *relation // of those without a replica identity
 	for _, r := range t.leaves {
 		if r.Identity != "f" && len(r.Replica) == 0 {
+			first = cmp.Or(first, r)
 			repairs = append(repairs, identityFull(r))
 		}
 
@@ -295,16 +297,22 @@ func (c *catalogue) harm(t *table) *capture.Finding {
 	if repairs == nil {
 		return nil
 	}
+
+	subject := "table " + t.id().String()
+	if first.id() != t.id() {
+		subject = fmt.Sprintf("partition %s of %s", first.id(), subject)
+	}
+
 	why := "no primary key"
-	if len(t.Primary) > 0 {
+	if len(first.Primary) > 0 {
 		why = "a primary key that is deferrable or not used for replication"
 	}
 
 	return &capture.Finding{
 		Table:  t.id(),
 		Repair: strings.Join(repairs, "\n"),
-		Text: fmt.Sprintf("table %s has no replica identity (it has "+
-			"%s), so PostgreSQL rejects updates and deletes on it while it is published", t.id(), why),
+		Text: fmt.Sprintf("%s has no replica identity (it has "+
+			"%s), so PostgreSQL rejects updates and deletes on it while it is published", subject, why),
 	}
 }
 

@@ -1,6 +1,11 @@
 package postgres
 
-import "sluice.io/sluice/internal/capture"
+import (
+	"testing"
+
+	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/testkit/expect"
+)
 
 func testKeysOfPartitions(f *fixture) {
 	keyed := func(table string, columns ...string) {
@@ -26,4 +31,13 @@ func testKeysOfPartitions(f *fixture) {
 	f.publish()
 	f.sql("INSERT INTO a VALUES (7, 2); UPDATE a SET m = 3")
 	f.expect("insert a (*id=7 m=2)", "delete a (*id=7 m=?)", "insert a (*id=7 m=3)")
+}
+
+func TestThePartitionWithoutAKeyIsNamed(t *testing.T) {
+	parent := &table{relation: &relation{Schema: "public", Name: "log", Kind: "p"}}
+	parent.leaves = []*relation{{Schema: "public", Name: "may", Replica: []string{"id"}}, {Schema: "public", Name: "june"}}
+
+	harm := new(catalogue).harm(parent)
+	expect.Contains(t, harm.Text, "partition public.june of table public.log has no replica identity (it has no primary key)")
+	expect.Equal(t, harm.Table, parent.id())
 }
