@@ -56,7 +56,7 @@ func (a *app) backupCommand() *cobra.Command {
 				return err
 			}
 
-			for _, warning := range restorenote.MissingKeys(ctx, lake) {
+			for _, warning := range append(restorenote.MissingKeys(ctx, lake), restorenote.OtherLakes(ctx, lake, args[0])...) {
 				fmt.Fprintln(a.Err, "warning:", warning)
 			}
 			return a.printBackup(result, destination.URL())

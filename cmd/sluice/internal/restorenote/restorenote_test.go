@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestTheNoteShowsWhatTheBackupHides(t *testing.T) {
@@ -45,4 +46,15 @@ func TestTheNoteShowsWhatTheBackupHides(t *testing.T) {
 	if got := Of(t.Context(), lake); got != want {
 		t.Error(got)
 	}
+}
+
+func TestConnectorsWithAnotherLakeAreNamed(t *testing.T) {
+	t.Parallel()
+	lake := mem.New("lake")
+	expect.NoError(t, lake.Put(t.Context(), lakenames.Clusters+"c.json", []byte(`{"version":1,"cluster":"c","connectors":[
+		{"name":"crm","target":"RUNNING","config":{"lake.url":"s3://other/lake"}},
+		{"name":"shop","target":"RUNNING","config":{"lake.url":"file:///lake/"}},
+		{"name":"web","target":"RUNNING","config":{"topics":"clicks"}}]}`)))
+
+	expect.Equal(t, OtherLakes(t.Context(), lake, "/lake"), []string{"connector crm has its tables in s3://other/lake. Back up that lake too"})
 }
