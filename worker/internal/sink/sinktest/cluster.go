@@ -138,6 +138,11 @@ func (c *Cluster) Assignments() []ownership.Assignment {
 	return slices.Clone(c.assignments)
 }
 
+// Patch implements clusterport.Cluster. No task of a sink calls it.
+func (c *Cluster) Patch(context.Context, string, map[string]*string) (ownership.Connector, error) {
+	return ownership.Connector{}, errors.ErrUnsupported
+}
+
 // Owned implements clusterport.Cluster.
 func (c *Cluster) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	return c.Connectors(), c.Assignments(), nil
