@@ -106,6 +106,12 @@ func (r *rehearsal) summarize(ctx context.Context, result *Result) error {
 		topic.Summary += ". The table keeps only the first record of each key; without silver.keys, it would keep every record"
 	}
 
+	// Debezium's record key has a document's _id under the name id.
+	if format == "debezium-flat" && !ChoosesKey(r.Config) && r.describeKey() == "id" && r.last.merger.Columns.BySource("_id") >= 0 {
+		topic.Summary += ". If these are MongoDB's documents, set " + Property(r.Config, topic.Name, "format.flat.connector") +
+			"=mongodb, which makes _id the key"
+	}
+
 	if format != plainRows || counts[deletes] > 0 || r.expectsUpserts(ctx) {
 		return nil
 	}
