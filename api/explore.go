@@ -173,7 +173,8 @@ type databaseTable struct {
 	Rows    int64    `json:"estimated_rows"`
 	Problem *finding `json:"problem,omitempty"`
 	// Selected reports whether an existing source reads the table.
-	Selected bool `json:"selected,omitempty"`
+	Selected     bool     `json:"selected,omitempty"`
+	InheritsFrom []string `json:"inherits_from,omitempty"`
 }
 
 // draftSource reads the configuration of a source that does not have to exist.
@@ -284,6 +285,9 @@ func (s *Server) listTables(ctx context.Context, c ownership.Connector) ([]datab
 	out := []databaseTable{}
 	for _, e := range entries {
 		t := databaseTable{Name: e.ID.String(), Key: list(e.Key), Rows: e.Rows}
+		for _, parent := range e.InheritsFrom {
+			t.InheritsFrom = append(t.InheritsFrom, parent.String())
+		}
 		if p := e.Problem; p != nil {
 			t.Problem = &finding{p.Text, p.Repair, p.Warning}
 		}

@@ -2776,6 +2776,7 @@ components:
           type: array
           items: {type: string}
         estimated_rows: {type: integer, format: int64}
+        inherits_from: {type: array, items: {type: string}}
         problem: {$ref: '#/components/schemas/Finding'}
         selected:
           type: boolean

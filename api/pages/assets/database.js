@@ -5,7 +5,7 @@ import {at, button, copyable, count, dialog, failed, text} from "./kit.js";
 import {commonPrefix} from "./names.js";
 import {checklist, pattern} from "./pick.js";
 
-/** @typedef {{name: string, key: string[], estimated_rows: number, selected?: boolean, problem?: {text: string, repair?: string}}} Entry */
+/** @typedef {{name: string, key: string[], estimated_rows: number, selected?: boolean, inherits_from?: string[], problem?: {text: string, repair?: string}}} Entry */
 
 const examples = {mysql: "mysql://user:password@host:3306/database", mongo: "mongodb://user:password@host:27017/database",
   postgres: "postgres://user:password@host:5432/database"};
@@ -28,20 +28,26 @@ export async function obstacles(config, listed = []) {
  * tableChoice lists the tables of a database. lists returns the properties that select the checked ones; the one that is not needed is null.
  * @param {Entry[]} tables @param {string} kind the class of the source
  * @param {boolean} open whether tables that are created later are read @param {() => void} changed
+ * @param {(name: string) => boolean} isCopied such a table goes on although its parent is excluded
  */
-function tableChoice(tables, kind, open, changed) {
+function tableChoice(tables, kind, open, changed, isCopied = () => false) {
   const [include, exclude] = listKeys(kind), prefix = commonPrefix(tables.map((t) => t.name));
-  const later = h("input", {type: "checkbox", checked: open, onchange: changed}), total = h("span", {class: "muted", role: "status"});
+  const later = h("input", {type: "checkbox", checked: open, onchange: () => { recount(); changed(); }});
+  const total = h("span", {class: "muted", role: "status"});
   const note = (/** @type {Entry} */ t) => (t.problem ? h("span", {class: "error"}, "cannot be read yet")
     : [t.estimated_rows > 0 && "about " + count(t.estimated_rows, "row"), t.key.length === 0 && "no key"].filter(Boolean).join(" · "));
   let chosen = new Set(tables.filter((t) => t.selected).map((t) => t.name));
-  const recount = () => text(total, `${chosen.size} of ${count(tables.length, "table")}` + (prefix && ` in ${prefix.slice(0, -1)}`));
+  const recount = () => {
+    const excluded = new Set(tables.map((t) => t.name).filter((name) => later.checked && !chosen.has(name)));
+    for (const t of tables) if (t.inherits_from?.some((parent) => excluded.has(parent)) && !isCopied(t.name)) chosen.delete(t.name);
+    list.check((name) => chosen.has(name));
+    text(total, `${chosen.size} of ${count(tables.length, "table")}` + (prefix && ` in ${prefix.slice(0, -1)}`));
+  };
   const list = checklist("tables", tables.map((t) => ({name: t.name, label: t.name.slice(prefix.length), note: note(t)})), (names) => {
     chosen = new Set(names);
     recount();
     changed();
   }, total);
-  list.check((name) => chosen.has(name));
   recount();
   const unreadable = tables.filter((t) => t.problem);
   return {
@@ -64,7 +70,9 @@ export async function chooseTables(source, kind) {
   const [tables, config] = await Promise.all([ask("/sluice/v1" + rest + "/source/tables"), ask(rest + "/config?secrets=hidden")]);
   const lists = listKeys(kind).map((key) => config[key] ?? ""), known = new Set(tables.map((t) => pattern(t.name)));
   const patterns = lists.flatMap((list) => list.split(",")).filter((p) => p && !known.has(p));
-  const choice = tableChoice(tables, kind, !lists[0], () => {}), fault = h("div");
+  const status = await ask("/sluice/v1" + rest + "/source").catch(() => null); // A source that is not running cannot tell.
+  const isCopied = (/** @type {string} */ name) => !status?.tables?.length || status.tables.some((t) => t.name === name);
+  const choice = tableChoice(tables, kind, !lists[0], () => {}, isCopied), fault = h("div");
   await dialog(`Choose the tables of ${source}`, (done) => [choice.element,
     patterns.length > 0 && notice(`Saving replaces these patterns by the names of the tables: ${patterns.join(", ")}`, "wait"),
     h("p", {class: "muted"}, "Tables that you add are copied. Those that you remove stay in the lake, and are no longer updated."), fault,

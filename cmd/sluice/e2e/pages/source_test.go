@@ -63,6 +63,23 @@ func TestConsoleOfSource(t *testing.T) {
 		` === "orders321 rows|orders321 rows"`)
 }
 
+// TestConsoleUnticksTheChildrenOfAnExcludedTable checks that the form shows the tables that a new source would read.
+func TestConsoleUnticksTheChildrenOfAnExcludedTable(t *testing.T) {
+	db := pgserver.Start(t)
+	db.Exec(t, "postgres", `CREATE TABLE logins (id int PRIMARY KEY); CREATE TABLE may (PRIMARY KEY (id)) INHERITS (logins);
+		CREATE TABLE orders (id int PRIMARY KEY)`)
+	base, database := mirror(t, db)
+	p := browser.Start(t).Open(t, base+"/console/create?class=PostgresSource", browser.Look{})
+	p.Wait(t, `document.getElementById("key-database.hostname")?.checkVisibility() === false`)
+	fill(t, p, "#database-url", database)
+	p.Press(t, "Enter")
+
+	ticked := texts(".checklist input:checked + span")
+	p.Wait(t, ticked+` === "logins|may|orders"`)
+	press(t, p, ".checklist input")
+	p.Wait(t, ticked+` === "orders"`)
+}
+
 // TestColumnsOfAMirror reads what becomes of each column, and approves one by the name of the mirror.
 func TestColumnsOfAMirror(t *testing.T) {
 	db := pgserver.Start(t)
