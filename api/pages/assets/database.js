@@ -5,7 +5,10 @@ import {at, button, copyable, count, dialog, failed, text} from "./kit.js";
 import {commonPrefix} from "./names.js";
 import {checklist, pattern} from "./pick.js";
 
-/** @typedef {{name: string, key: string[], estimated_rows: number, selected?: boolean, inherits_from?: string[], problem?: {text: string, repair?: string}}} Entry */
+/**
+ * @typedef {{name: string, key: string[], estimated_rows: number, selected?: boolean, inherits_from?: string[],
+ *   problem?: {text: string, repair?: string}}} Entry
+ */
 
 const examples = {mysql: "mysql://user:password@host:3306/database", mongo: "mongodb://user:password@host:27017/database",
   postgres: "postgres://user:password@host:5432/database"};
