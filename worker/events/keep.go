@@ -71,6 +71,10 @@ func (s *state) kept(p *portion) {
 func (p *Partition) save(ctx context.Context, x *portion) {
 	entries := make([]*shelf.Entry, len(x.list))
 	for i := range x.list {
+		if x.err = ctx.Err(); x.err != nil { // Looking up a key of personal data may wait for the broker, and ignores ctx.
+			return
+		}
+
 		a := &x.list[i]
 		e := &shelf.Entry{
 			Key:     events.Key(a.Type, a.ID),
@@ -178,7 +182,8 @@ func (p *Partition) catchUp(ctx context.Context) error {
 		p.keep(<-p.saved)
 	}
 	s := p.state
-	if s.behind < farBehind && !s.full() {
+	hasRoomForCommands := s.bytes <= s.memory.share()*3/2
+	if s.behind < farBehind && hasRoomForCommands {
 		return nil
 	}
 
