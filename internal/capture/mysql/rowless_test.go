@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"strings"
 
 	"sluice.io/sluice/internal/capture"
@@ -22,7 +23,7 @@ func statementsWithoutRows(f *fixture) {
 		{"INSERT INTO b SELECT * FROM v", "b"},
 		{"UPDATE /* top */ a x JOIN `b` y USING (id) SET x.n = 3, y.n = 4", "a b"},
 		{"DELETE FROM " + f.schema + ".a WHERE id = 2", "a"},
-		{"INSERT INTO top VALUES (1, 1)", ""},
+		{"INSERT INTO top VALUES (1, 1)", "unknown"},
 		{"UPDATE top SET id = 2", "updated"},
 		{"REPLACE INTO top VALUES (2, 2)", "deleted"},
 		{"DELETE FROM top", "deleted"},
@@ -31,7 +32,7 @@ func statementsWithoutRows(f *fixture) {
 		var changed []string
 		f.ok(f.drain(func(e *capture.Event) {
 			f.equal(e.Kind, capture.Statement)
-			changed = append(changed, e.ID.Name)
+			changed = append(changed, cmp.Or(e.ID.Name, "unknown"))
 		}))
 		f.equal(step[0]+": "+strings.Join(changed, " "), step[0]+": "+step[1])
 	}
