@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
@@ -19,6 +21,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/internal/source/rowdiff"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/evolve"
 )
 
 const (
@@ -181,11 +184,22 @@ func (v *verification) awaitCopy(ctx context.Context) error {
 	})
 }
 
+// hasNoColumnsYet reports whether the silver table is missing, or has only Sluice's own columns since a truncate has created it.
+func (v *verification) hasNoColumnsYet(ctx context.Context) bool {
+	table, err := delta.Open(ctx, v.Lake, v.path)
+	if err != nil {
+		return errors.Is(err, delta.ErrNotTable)
+	}
+
+	s := table.Cached()
+	return s.NumFiles() == 0 && !slices.ContainsFunc(s.Schema().Fields, func(f schema.Field) bool { return !evolve.IsOwn(f) })
+}
+
 func (v *verification) attempt(ctx context.Context, wait time.Duration) (capture.Verdict, error) {
-	// Without schema.follow, silver gets no table for a source table that never had rows.
-	if _, err := delta.Open(ctx, v.Lake, v.path); errors.Is(err, delta.ErrNotTable) && !v.Options.Follow {
+	// Without schema.follow, silver learns the columns of a source table from its first row.
+	if !v.Options.Follow && v.hasNoColumnsYet(ctx) {
 		if v.patch != nil {
-			return capture.Verdict{}, needsCopyError("it has no silver table yet")
+			return capture.Verdict{}, needsCopyError("silver has no rows of it yet")
 		}
 		if empty, err := v.isEmpty(ctx, wait); empty || err != nil {
 			return capture.Verdict{}, err

@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/worker/bronze"
@@ -170,6 +171,20 @@ func TestAColumnThatSilverDoesNotHaveIsADifference(t *testing.T) {
 	r.must(r.owner.Snapshot(r.ctx(), []string{"public.a"}))
 	v := r.verify(to)
 	r.expect("the verdict on an empty table", []any{v.Equal(), v.Rows, v.Extra, v.MissingColumns}, []any{false, 0, 0, []string{"big"}})
+}
+
+func TestATableThatHasNeverHadRowsIsEqualWithoutItsColumns(t *testing.T) {
+	t.Parallel()
+	r, to := mirrorTo(t, true, 0, map[string]string{"silver.path": "silver/a"})
+	r.must(r.owner.Snapshot(r.ctx(), []string{"public.a"})) // It sends a truncate.
+	r.await("the silver table", func() bool {
+		_, err := delta.Open(r.ctx(), to.Lake, "silver/a")
+		return err == nil
+	})
+
+	if v := r.verify(to); !v.Equal() {
+		t.Errorf("both are empty: %+v", v)
+	}
 }
 
 func TestVerifyAdvisesNoSnapshotForAWrongKey(t *testing.T) {
