@@ -179,8 +179,8 @@ func (r *session) publishHolds() {
 		bySink := map[string][]hiding.Hold{}
 		maps.Copy(bySink, t.holds.inSinks)
 		for _, sink := range r.sinks {
-			for _, hold := range t.dormantHolds(sink) {
-				bySink[sink.Name] = append(bySink[sink.Name], hold)
+			if dormant := t.dormantHolds(sink); len(dormant) > 0 {
+				bySink[sink.Name] = append(bySink[sink.Name], dormant...)
 			}
 		}
 
