@@ -71,7 +71,8 @@ func (s *state) kept(p *portion) {
 func (p *Partition) save(ctx context.Context, x *portion) {
 	entries := make([]*shelf.Entry, len(x.list))
 	for i := range x.list {
-		if x.err = ctx.Err(); x.err != nil { // Looking up a key of personal data may wait for the broker, and ignores ctx.
+		if ctx.Err() != nil { // Looking up a key of personal data may wait for the broker, and ignores ctx.
+			x.err = ctx.Err()
 			return
 		}
 
