@@ -128,7 +128,10 @@ func Check(ctx context.Context, c Config) (findings []capture.Finding) {
 			findings = append(findings, r.checkHiding(ctx)...)
 			r.preferHiding(ctx, findings)
 			findings = append(findings, c.checkNumbers(ctx, db)...)
+		} else if err == nil {
+			findings = append(findings, r.checkExcludedTables(ctx)...)
 		}
+
 		db.Close()
 	}
 

@@ -43,6 +43,21 @@ func ListWarnings(ctx context.Context, o *capture.Options, db capture.Database) 
 	return texts
 }
 
+// checkExcludedTables warns of unmatched entries in a database that is not ready, since its script would publish the tables that they miss.
+func (r *session) checkExcludedTables(ctx context.Context) (findings []capture.Finding) {
+	if len(r.Options.Tables.Exclude)+len(r.Options.Schemas.Exclude) == 0 {
+		return nil
+	}
+
+	if selected, err := timed(ctx, r.db.Tables); err == nil && len(selected) > 0 { // Otherwise the other findings name the cause.
+		r.reviewLists()
+	}
+	for _, entry := range r.unmatchedNames {
+		findings = append(findings, capture.Finding{Warning: true, Text: entry.text})
+	}
+	return findings
+}
+
 // reviewLists finds the entries that have never matched. It runs after a poll of the catalog, before its result is applied.
 func (r *session) reviewLists() {
 	stored := slices.AppendSeq(slices.Collect(maps.Keys(r.tables)), maps.Keys(r.excluded))

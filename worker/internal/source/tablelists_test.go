@@ -67,3 +67,12 @@ func TestValidationWarnsOfListsThatSelectNoTable(t *testing.T) {
 		r.expect("the warnings", ListWarnings(r.ctx(), c.Options, db), []string{})
 	})
 }
+
+func TestTheCheckOfAnUnpreparedDatabaseReportsListEntries(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.options.Tables.Exclude = patterns("sessions")
+		r.db.create("sessions", true, 1)
+		r.db.findings = []capture.Finding{{Text: "the publication is missing"}}
+		r.expectText(Check(r.ctx(), r.config()), "the publication is missing", "the nearest is public.sessions")
+	})
+}
