@@ -196,6 +196,43 @@ func TestAHeaderHoldsAColumnInEverySinkThatHidesItsOrigin(t *testing.T) {
 	}
 }
 
+// ofChild returns an event as Sluice's source sends it for a child of s.p.old. The header is a stored format.
+func ofChild(x *watched, event pgEvent) []connectors.Change {
+	changes := x.decode(event)
+	source := *changes[0].Source
+	source.Version = "sluice"
+	changes[0].Source = &source
+	changes[0].Record.Headers = []connectors.Header{{Key: "__sluice.ancestors", Value: []byte("s.p.other,s.p.old")}}
+	return changes
+}
+
+func TestAChildHoldsWhatASinkHidesInAnAncestor(t *testing.T) {
+	t.Parallel()
+
+	const parent = "topic.override.s.p.old.silver.columns."
+	for settings, want := range map[string]string{
+		parent + "mask=b":    "b",
+		parent + "exclude=b": "b",
+		parent + "include=a": "b",
+		parent + "mask=b topic.override.s.p.t.silver.columns.mask=b": "",
+		"silver.columns.mask=b": "",
+	} {
+		x := newWatched(t, append(strings.Fields(settings), "topics=s.p.t,s.p.old", anySalt)...)
+		expect.Equal(t, x.heldAfter(ofChild(x, rowOf(1, "a *b"))), want, settings)
+		expect.Equal(t, want != "" && x.has("hidden"), false, settings) // The decoder of this fixture ignores the masks of a topic.
+	}
+
+	x := newWatched(t, "topics=s.p.t,s.p.old", anySalt, parent+"mask=b,c")
+	x.play(rowOf(1, "a b"))
+	expect.Equal(t, x.heldAfter(ofChild(x, rowOf(2, "a b *c"))), "c", "a column that the table already shows goes on")
+
+	x = newWatched(t, "topics=s.p.t,s.p.old", anySalt, parent+"mask=id")
+	changes := ofChild(x, rowOf(1, "a"))
+	for range 2 {
+		expect.Equal(t, x.conflictOf(changes) != nil, true, "a table waits for the mask of its key")
+	}
+}
+
 func TestTheAdviceKeepsAHeldColumnAsHiddenAsItsFormerName(t *testing.T) {
 	t.Parallel()
 	for settings, advice := range map[string]string{

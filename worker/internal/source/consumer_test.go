@@ -38,6 +38,7 @@ type event struct {
 	hasBig        bool // a value of the column big, under any name
 	excluded      string
 	held          string
+	ancestors     string
 }
 
 // endsCopy reports whether the event is the last row of a copy, or the truncate that stands for an empty table.
@@ -64,6 +65,8 @@ func parseEvent(r connectors.Record) (event, error) {
 	e.excluded = string(excluded)
 	held, _ := r.Header(hiding.HeaderHeld)
 	e.held = string(held)
+	ancestors, _ := r.Header(hiding.HeaderAncestors)
+	e.ancestors = string(ancestors)
 	from, _ := r.Header(logpos.HeaderFrom)
 	e.from, _ = strconv.ParseUint(string(from), 10, 64)
 

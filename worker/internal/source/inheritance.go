@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
@@ -122,6 +123,26 @@ func (r *session) unmaskedChildNotices(t *table) (notices []notice.Notice) {
 	}
 
 	return notices
+}
+
+// publishAncestors passes the values of hiding.HeaderAncestors on to the senders. A child that is listed by name, and goes on with a
+// notice, gets none, since the header would stop it in the sink.
+func (r *session) publishAncestors() {
+	headers := map[string][]byte{}
+	for _, t := range r.tables {
+		var topics []string
+		for _, f := range t.Former {
+			if f.Inherited && !f.Released {
+				topics = append(topics, f.Topic)
+			}
+		}
+
+		if len(topics) > 0 && (!r.Options.IncludesByName(t.id) || len(r.unmaskedChildNotices(t)) == 0) {
+			headers[t.Topic] = []byte(strings.Join(topics, ","))
+		}
+	}
+
+	r.ancestorHeaders.Store(&headers)
 }
 
 // withAncestors returns the entries, and copies of the children under the names of their parents. A setting for a parent has an effect

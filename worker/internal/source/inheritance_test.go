@@ -211,4 +211,36 @@ func TestANewChildGetsTheMasksOfItsParent(t *testing.T) {
 			r.expect("the overridden topics after their removal", r.onlySink().Overridden(), "[db.public.a]")
 		})
 	}
+
+	simulateCase(t, "before the first start", func(r *rig) {
+		r.mayHold = true
+		r.mayPatch = true
+		r.lake = mem.New("lake")
+		r.incomplete = true
+		r.setSink("topic.override.db.public.parent.silver.columns.mask=big")
+		r.db.create("parent", true, 2)
+		r.db.createChild("child", "parent", true)
+		r.run()
+		r.settle()
+		r.expect("the mask", r.onlySink().For("db.public.child").Raw[config.MaskKey], "big")
+	})
+}
+
+func TestAChildNamesItsAncestorsBeforeAnySinkExists(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.sinks = nil
+		r.db.create("parent", true, 2)
+		r.db.createChild("child", "parent", true)
+		r.run()
+		r.db.insert("child", 1)
+		r.db.insert("parent", 1)
+		r.settle()
+
+		for name, want := range map[string]string{"parent": "", "child": "db.public.parent"} {
+			r.expect("it has records", len(r.events(name)) > 0, true)
+			for _, e := range r.events(name) {
+				r.expect("the ancestors of "+name, e.ancestors, want)
+			}
+		}
+	})
 }

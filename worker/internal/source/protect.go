@@ -121,6 +121,7 @@ func (r *session) protect(ctx context.Context, entries []capture.Entry) {
 		r.noteReusedNames(t, listed)
 	}
 	r.publishHolds()
+	r.publishAncestors()
 }
 
 func (r *session) protectEntry(ctx context.Context, e *capture.Entry) {

@@ -21,6 +21,7 @@ type sender struct {
 	bytes   int64 // not reported yet
 
 	generation, excluded, held []byte // of the messages that are being converted
+	ancestors                  []byte // the value of hiding.HeaderAncestors
 }
 
 func (r *session) newSender() *sender {
@@ -48,6 +49,10 @@ func (s *sender) send(ctx context.Context, topic, generation string, messages []
 	if headers := s.source.heldHeaders.Load(); headers != nil {
 		s.held = (*headers)[topic]
 	}
+	if headers := s.source.ancestorHeaders.Load(); headers != nil {
+		s.ancestors = (*headers)[topic]
+	}
+
 	return s.writer.Add(ctx, topic, s.convert(messages)...)
 }
 
@@ -90,6 +95,9 @@ func (s *sender) convert(messages []capture.Message) []connectors.Record {
 		}
 		if s.held != nil {
 			s.headers = append(s.headers, connectors.Header{Key: hiding.HeaderHeld, Value: s.held})
+		}
+		if s.ancestors != nil {
+			s.headers = append(s.headers, connectors.Header{Key: hiding.HeaderAncestors, Value: s.ancestors})
 		}
 
 		s.records = append(s.records, connectors.Record{Key: m.Key, ValuePrefix: m.ValuePrefix, Value: m.Value, Headers: s.headers[from:]})

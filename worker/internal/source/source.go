@@ -119,6 +119,8 @@ type Source struct {
 	followed  *followedExclusions
 	// heldHeaders has the values of hiding.HeaderHeld by topic. It is nil before the first poll of the catalog.
 	heldHeaders atomic.Pointer[map[string][]byte]
+	// ancestorHeaders is the same for hiding.HeaderAncestors.
+	ancestorHeaders atomic.Pointer[map[string][]byte]
 
 	// Only Run uses these.
 	started  bool // a session has got as far as the log

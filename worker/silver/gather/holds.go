@@ -1,6 +1,7 @@
 package gather
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/privacy/succession"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -27,6 +29,9 @@ type holding struct {
 	reviewed      [2]*connectors.Shape
 	reviewedTopic string
 	heldHeader    string
+	// ancestors is the value of hiding.HeaderAncestors that was last followed, for a row with childShape.
+	ancestors  string
+	childShape *connectors.Shape
 }
 
 // Hold adds to Holds those that are new, and about which nobody has decided.
@@ -52,6 +57,7 @@ func (g *Gatherer) noteHolds(c *connectors.Change) {
 		g.review(c)
 	case FromOwnSource(c):
 		g.followHeader(c.Record)
+		g.followAncestors(c)
 	}
 }
 
@@ -124,6 +130,33 @@ func (g *Gatherer) followHeader(rec *connectors.Record) {
 		for _, hold := range bySink[sink] {
 			if sink == g.Table.Connector || (!isAsked && hiding.PolicyOf(g.Table.Config, hold.Origin).HidesMore(own)) {
 				hold.Topic = rec.Topic
+				g.Hold(hold)
+			}
+		}
+	}
+}
+
+// followAncestors holds the columns of a child that this connector hides in one of its ancestors, unless the table already has them.
+func (g *Gatherer) followAncestors(c *connectors.Change) {
+	m, shape := g.Table, cmp.Or(c.After.Shape, c.Before.Shape)
+	text, _ := c.Record.Header(hiding.HeaderAncestors)
+	if len(text) == 0 || shape == nil || (shape == g.childShape && string(text) == g.ancestors) || !hiding.Guesses(m.Config) {
+		return
+	}
+	g.ancestors = string(text)
+	g.childShape = shape
+
+	key := m.Keys
+	if len(key) == 0 && c.Key.Shape != nil {
+		key = c.Key.Shape.Names
+	}
+
+	own, names := hiding.PolicyOf(m.Config, c.Record.Topic), succession.InOrder(shape.Names)
+	for topic := range strings.SplitSeq(g.ancestors, ",") {
+		for _, hold := range own.Exposed(hiding.PolicyOf(m.Config, topic), succession.Columns(names, names), key) {
+			hold.Origin = topic
+			hold.Reason = "the connector hides it in the parent table " + topic
+			if m.Columns.BySource(hold.Column) < 0 {
 				g.Hold(hold)
 			}
 		}

@@ -7,3 +7,7 @@ const HeaderExcluded = "__sluice.excluded"
 // HeaderHeld is on the records of a source table that may be a copy of one in which a sink hides more. The value is a JSON object with
 // the Holds that each such sink needs, by its name.
 const HeaderHeld = "__sluice.held"
+
+// HeaderAncestors is on the records of a table that inherits from others. The value has their topics, separated by commas. It lets a sink
+// hold what it hides there, even if it was created after the record was sent.
+const HeaderAncestors = "__sluice.ancestors"
