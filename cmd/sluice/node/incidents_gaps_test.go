@@ -120,6 +120,8 @@ func TestStartsThatAreNoGaps(t *testing.T) {
 		}},
 		{"without bronze, while Kafka has all records", nil, func(s *gapScene) {
 			s.createAndCatchUp()
+			s.await("table history "+s.path(gapBronze), "SET TBLPROPERTIES") // A move during that commit would be another incident.
+			awaitEndOfCommit(s.t, s.path(gapBronze))
 			s.move(gapBronze)
 		}},
 	} {

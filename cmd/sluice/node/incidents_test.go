@@ -548,6 +548,7 @@ var incidents = []incident{
 		fix:    (*scene).coverGap,
 		before: (*scene).beginAtLatest,
 		happen: func(s *scene) {
+			s.awaitProperties("bronze/orders")
 			s.moveAway("bronze/orders")
 			s.put(s.change("c", 4))
 		},

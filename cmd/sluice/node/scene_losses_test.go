@@ -3,12 +3,17 @@ package node_test
 import (
 	"bytes"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"testing"
+	"time"
+
+	"sluice.io/sluice/internal/testkit/proc"
 )
 
 // This file has the steps of incidents in which Kafka or the lake loses something.
@@ -100,9 +105,30 @@ func (s *scene) loseDirectories(paths ...string) {
 	s.Until("/sluice/v1/sql?sql="+url.QueryEscape(s.selectIDs()), `[{"id":4}]`)
 }
 
+// awaitProperties waits for the commit that stores the version limit in a new table. It comes a moment after the first rows, and a table
+// that is moved away during a commit is an incident of its own.
+func (s *scene) awaitProperties(table string) {
+	s.t.Helper()
+	s.await(table+" has its properties", func() (bool, string) {
+		history := s.run(0, "table", "history", table)
+		return strings.Contains(history, "SET TBLPROPERTIES"), history
+	})
+	awaitEndOfCommit(s.t, filepath.Join(s.LakeDir(), table))
+}
+
+// awaitEndOfCommit waits until the log of the table in dir has no temporary file. Readers see a commit before its writer is done.
+func awaitEndOfCommit(t *testing.T, dir string) {
+	t.Helper()
+	proc.Eventually(t, time.Minute, "the commit has ended", func() (bool, string) {
+		files, err := fs.Glob(os.DirFS(dir), "_delta_log/.sluice-tmp-*")
+		return err == nil && len(files) == 0, strings.Join(files, " ")
+	})
+}
+
 // loseBronze deletes the bronze table after Kafka has deleted all records, and adds a row.
 func (s *scene) loseBronze(id int) {
 	s.t.Helper()
+	s.awaitProperties("bronze/orders")
 	s.expire(s.end)
 	s.moveAway("bronze/orders")
 	s.put(s.change("c", id))

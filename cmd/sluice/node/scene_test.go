@@ -184,6 +184,7 @@ func (s *scene) snapshot() *delta.Snapshot {
 // restore adds the row 4, and then restores the version before it.
 func (s *scene) restore() {
 	s.t.Helper()
+	s.awaitProperties(s.table)
 	before := s.snapshot()
 	s.put(s.change("c", 4))
 	s.awaitRows(1, 2, 3, 4)
