@@ -20,16 +20,12 @@ var _ class.RebuildUndoer = (*connector)(nil)
 // rebuilder returns the sink in the form that serves the requests about rebuilds.
 func (s *connector) rebuilder() *rebuild.Sink {
 	decoder := func(cfg *config.Sink) (connectors.Decoder, error) { return Decoder(formats.Default(), cfg) }
-	return &rebuild.Sink{Sink: s.Sink, Agreed: s.agreed, Defaults: s.defaults, Decoder: decoder, Columns: s}
+	return &rebuild.Sink{Sink: s.Sink, Agreed: s.agreed, Defaults: s.defaults, Decoder: decoder, Columns: s, AddWarnings: s.warnOfGold}
 }
 
 // Rebuild implements class.Rebuilder.
 func (s *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuildapi.Request) (rebuildapi.Answer, error) {
-	answer, err := s.rebuilder().Rebuild(ctx, n, table, r)
-	if err == nil && !r.Preview {
-		s.warnOfGold(ctx, n, &answer)
-	}
-	return answer, err
+	return s.rebuilder().Rebuild(ctx, n, table, r)
 }
 
 // CancelRebuild implements class.RebuildCanceller.

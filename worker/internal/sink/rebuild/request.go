@@ -48,6 +48,9 @@ func (s *Sink) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot,
 	for _, covered := range j.tables {
 		answer.Tables = append(answer.Tables, covered.describe())
 	}
+	if s.AddWarnings != nil {
+		s.AddWarnings(ctx, n, &answer)
+	}
 
 	if storedrows.CanRebuild(table, p.nextConfig()) && class.IsKnownByAll(n.Cluster, class.RebuildOrderVersion) {
 		answer.Needs = class.RebuildOrderVersion

@@ -25,6 +25,8 @@ type Sink struct {
 	Defaults config.Defaults
 	Decoder  func(*config.Sink) (connectors.Decoder, error)
 	Columns  Columns
+	// AddWarnings may be nil. It runs before a rebuild is submitted, since a small table may be replaced before the request is answered.
+	AddWarnings func(context.Context, class.Node, *rebuildapi.Answer)
 
 	// progress keeps the bronze and offsets tables, which many silver tables may share.
 	progress class.RecentTables
