@@ -186,7 +186,7 @@ pgo: build ## Renew the profile of make install, packages and the image: changes
 	rm -f bin/pgo-*
 	SLUICE_BINARY=$(CURDIR)/bin/sluice SLUICE_BENCH_OLD= READERS_HOME= SLUICE_BENCH_PAIRS=1 SLUICE_BENCH_PROFILE=$(CURDIR)/bin/pgo \
 		$(PAIRS) -bench Pairs
-	$(GO) tool pprof -proto -taghide=. -output cmd/sluice/cpu.pgo bin/pgo-*.prof
+	$(GO) tool pprof -proto -taghide=. -symbolize=none -output cmd/sluice/cpu.pgo bin/sluice bin/pgo-*.prof
 	rm bin/pgo-*
 
 ##@ Measure it
