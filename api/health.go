@@ -86,6 +86,7 @@ func (s *Server) tableHealths(g *lineage.Graph, source string) map[string]string
 func showNotice(n notice.Notice) restapi.Notice {
 	return restapi.Notice{
 		Kind:        n.Kind,
+		Title:       notice.Title(n.Kind),
 		Table:       n.Table,
 		Subject:     n.Subject,
 		Text:        n.Text,

@@ -2667,6 +2667,7 @@ components:
       required: [kind, table, text, repair, count, first_ms, last_ms, dismissed]
       properties:
         kind: {type: string}
+        title: {type: string}
         table: {type: string}
         subject: {type: string}
         text: {type: string}

@@ -73,7 +73,7 @@ func (n Notice) Effect() Effect {
 	if n.Information {
 		return Information
 	}
-	return effectOf(n.Kind)
+	return kindOf(n.Kind).Effect
 }
 
 // NeedsAttention reports whether the notice lowers the health of its connector.
