@@ -133,8 +133,6 @@ func (e *evaluation) versionLimitNotes() []Problem {
 		return nil
 	}
 
-	text := fmt.Sprintf("To limit disk use, each table keeps its latest %d versions (one for each commit), and at least 30 minutes of them. "+
-		"Time travel and undo reach back only that far, but current rows are not affected. With versions.max=0, any number of versions "+
-		"is kept for seven days.", limit)
+	text := fmt.Sprintf("Time travel and undo reach back %d versions, or 7 days with versions.max=0.", limit)
 	return []Problem{{Key: VersionsMaxKey, Reason: text, Note: true, Kind: effectVersionLimit}}
 }

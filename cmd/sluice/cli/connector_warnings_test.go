@@ -85,7 +85,7 @@ func TestTheLimitOfANewLakeIsAnnouncedOnceAndIsNoWarning(t *testing.T) {
 	o, br := newOperator(t)
 	br.Topic("orders", 2)
 
-	out := o.run(0, "connector create shop topics=orders filter=true", "(?m)^To limit disk use", "did you mean silver.filter")
+	out := o.run(0, "connector create shop topics=orders filter=true", "(?m)^Time travel .{1,68}$", "did you mean silver.filter")
 	expect.Equal(t, strings.Count(out, "Time travel and undo"), 1, out)
 	o.run(0, "connector put shop topics=orders tasks.max=2", "!Time travel")
 }
