@@ -56,6 +56,8 @@ type Forecast struct {
 	Rows    int     `json:"rows"`
 	Others  []Group `json:"others,omitempty"`
 	ByTopic []Topic `json:"by_topic,omitempty"`
+	// Tally is the result of CountFates, for the console.
+	Tally string `json:"tally,omitempty"`
 	// Doubts are warnings about the keys and columns of the rows.
 	Doubts []string `json:"doubts,omitempty"`
 	// Problems says why topics could not be sampled.
@@ -83,6 +85,46 @@ func (f *Forecast) Add(topic string, outcome Outcome) {
 	if !slices.Contains(group.Topics, topic) {
 		group.Topics = append(group.Topics, topic)
 	}
+}
+
+// fateNames has the words with which one and several records of each fate are counted.
+var fateNames = []struct {
+	fate         Fate
+	one, several string
+}{
+	{Row, "new row", "new rows"},
+	{Update, "update", "updates"},
+	{Delete, "delete", "deletes"},
+	{Skipped, "left out", "left out"},
+	{DeadLetter, "dead letter", "dead letters"},
+	{Blocked, "waiting", "waiting"},
+}
+
+// CountFates returns a line that counts each record once, such as "20 records: 15 new rows, 2 updates, 3 deletes", or "" without records.
+func (f *Forecast) CountFates() string {
+	if f.Records == 0 {
+		return ""
+	}
+
+	records := map[Fate]int{Row: f.Rows}
+	for _, g := range f.Others {
+		records[g.Fate] += g.Records
+	}
+
+	var parts []string
+	for _, name := range fateNames {
+		if n := records[name.fate]; n > 0 {
+			parts = append(parts, counted(n, name.one, name.several))
+		}
+	}
+	return counted(f.Records, "record", "records") + ": " + strings.Join(parts, ", ")
+}
+
+func counted(n int, one, several string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprint(n, " ", several)
 }
 
 // Warnings returns the doubts, after warnings if no record of the sink, or of a topic, would become a row. f may be nil.
@@ -142,7 +184,7 @@ func (f *Forecast) Lines() (lines []string) {
 	}
 
 	if f.Records > 0 {
-		lines = append(lines, fmt.Sprintf("%d of %d records would become rows", f.Rows, f.Records))
+		lines = append(lines, f.CountFates())
 	} else if len(f.Topics) > 0 && len(f.Problems) == 0 {
 		lines = append(lines, "no records were found")
 	}

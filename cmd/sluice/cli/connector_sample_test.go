@@ -28,7 +28,7 @@ func TestASampleWithoutRowsIsTheFirstWarning(t *testing.T) {
 	wantParts(t, rest, "readable: mail", "shop was created")
 
 	wantParts(t, n.run(t, exitOK, "connector validate shop topics=t"),
-		"sample: 0 of 1 records would become rows valid warning: the properties are valid, but no sampled record would become a row")
+		"sample: 1 record: 1 dead letter valid warning: the properties are valid, but no sampled record would become a row")
 	expect.Contains(t, n.queries[validationRoute], "sample=true")
 	expect.Contains(t, n.bodies[validationRoute], `"name":"shop"`)
 }

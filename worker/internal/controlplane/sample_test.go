@@ -68,16 +68,16 @@ func TestAForecastExplainsEachRecordWithoutItsValues(t *testing.T) {
 
 	for settings, wants := range map[string][]string{
 		"cdc.format=auto silver.filter=after.n>0": {
-			"1 of 5 records would become rows",
-			"1 of the records in a would be treated as deletes",
+			"5 records: 1 new row, 1 delete, 1 left out, 2 dead letters",
+			"1 of the records in a would delete the row of an earlier record",
 			"1 of the records in a would be left out, because silver.filter",
 			"1 of the records in a would be dead letters, because they are malformed",
 			"1 of the records in b would be dead letters, because they are not change events",
 		},
 		"cdc.format=auto silver.keys=absent":                     {"no sampled record would become a row: ", "key"},
 		"cdc.format=auto columns.new=review":                     {"no sampled record", "3 of the records in a would wait for an operator"},
-		"cdc.format=auto errors.tolerance=none topics.exclude=a": {"stop their task", "0 of 1 records"},
-		"bronze.enabled=false":                                   {"3 of 5 records", "they have no value"},
+		"cdc.format=auto errors.tolerance=none topics.exclude=a": {"stop their task", "1 record: 1 dead letter"},
+		"bronze.enabled=false":                                   {"5 records: 3 new rows", "they have no value"},
 		"topics.exclude=a silver.columns.types=at:timestamp silver.retention.column=at silver.retention.ms=86400000": {"older than"},
 	} {
 		got := l.forecast(l.sink("s", settings, "a", "b"))
@@ -88,6 +88,55 @@ func TestAForecastExplainsEachRecordWithoutItsValues(t *testing.T) {
 	}
 
 	expect.Equal(t, len(l.objects()), 0)
+}
+
+func TestTheNumbersOfAForecastAddUp(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	b := l.startBroker()
+	b.Topic("a", 2)
+	b.Topic("canal", 2)
+
+	put := func(op string, id, lsn, n int) {
+		const event = `{"op":%q,%q:{"id":%d,"n":%d},"source":{"connector":"postgresql","db":"d","table":"t","lsn":%d,"ts_ms":%[5]d}}`
+		image := "after"
+		if op == "d" {
+			image = "before"
+		}
+		b.Put(broker.Rec("a", int32(id%2), fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(event, op, image, id, n, lsn)))
+	}
+
+	put("c", 1, 10, 1)
+	put("c", 2, 20, 1)
+	put("c", 3, 30, 1)
+	put("u", 1, 40, 2)
+	put("u", 1, 35, 3) // It is superseded.
+	put("c", 4, 50, 0) // The filter drops it.
+	put("d", 6, 60, 1) // Its row is older than the sample.
+	put("d", 2, 70, 1)
+	b.Put(broker.Rec("a", 0, `{"id":2}`, ""), broker.Rec("a", 1, "", "{"))
+
+	cfg := l.sink("s", "cdc.format=auto silver.filter=after.n>0", "a")
+	f := expect.Must(l.Answers.Forecast(t.Context(), formats.Default(), cfg))
+	expect.Equal(t, f.Tally, "10 records: 3 new rows, 1 update, 3 deletes, 2 left out, 1 dead letter")
+
+	for _, want := range []string{
+		"1 of the records in a would delete the row of an earlier record",
+		"2 of the records in a would be treated as deletes, but remove no row",
+		"10 records would leave 2 rows (3 added, 1 removed)",
+	} {
+		expect.Contains(t, strings.Join(f.Lines(), "\n"), want)
+	}
+
+	soft := l.forecast(l.sink("s", "cdc.format=auto silver.delete.mode=soft", "a"))
+	for _, want := range []string{"4 new rows", "1 of the records in a would add a row that is marked as deleted", "leave 5 rows\n"} {
+		expect.Contains(t, soft+"\n", want)
+	}
+
+	b.Put(broker.Rec("canal", 1, "",
+		`{"type":"INSERT","database":"d","table":"t","pkNames":["id"],"isDdl":false,"es":1,"ts":1,"id":1,"data":[{"id":"1"},{"id":"2"}]}`))
+	expect.Contains(t, l.forecast(l.sink("s", "cdc.format=canal", "canal")), "2 rows (2 added by 1 record, 0 removed)")
 }
 
 func TestAForecastIsLimitedAndPrefersTopicsWithRecords(t *testing.T) {
@@ -104,7 +153,7 @@ func TestAForecastIsLimitedAndPrefersTopicsWithRecords(t *testing.T) {
 	b.Put(broker.Rec("t9", 0, "", `{"n":1}`))
 
 	got := l.forecast(l.sink("s", "", "t.*"))
-	expect.Contains(t, got, "1 of 20 records would become rows")
+	expect.Contains(t, got, "20 records: 1 new row, 19 dead letters")
 	expect.Contains(t, got, "1 of 30 topics were sampled")
 }
 
@@ -200,7 +249,7 @@ func TestAForecastWarnsOfMistakenSettings(t *testing.T) {
 
 	for _, settings := range []string{mask + "TZ,home.zip", "silver.columns.exclude=pin", "bronze.columns.exclude=pin", "silver.sort.by=n"} {
 		first, _, _ := strings.Cut(l.forecast(l.sink("s", settings, "a", "b")), "\n")
-		expect.Equal(t, first, "2 of 2 records would become rows", settings)
+		expect.Equal(t, first, "2 records: 2 new rows", settings)
 	}
 }
 
@@ -237,6 +286,6 @@ func TestAForecastWarnsOnlyOfTopicsThatMayLoseRecords(t *testing.T) {
 	lines := strings.Join(f.Lines(), "\n")
 	expect.Contains(t, lines, "changes (format: debezium; key: user): 5 records would leave 2 rows\n")
 	expect.Contains(t, lines, "clicks (format: plain rows; key: user): 5 records would leave 2 rows\n")
-	expect.Contains(t, lines, "deleted (format: plain rows; key: user): 6 records would leave 1 row\n")
+	expect.Contains(t, lines, "deleted (format: plain rows; key: user): 6 records would leave 1 row (2 added, 1 removed)\n")
 	expect.Prints(t, f.ByTopic[2].Approvals, "[clicks.page clicks.user]")
 }

@@ -272,6 +272,9 @@ func (r *rehearsal) merge(ctx context.Context, record *connectors.Record, change
 			if outcome == becomesRow && rowsBefore > 0 && table.rows() <= rowsBefore {
 				outcome = updates
 			}
+			if outcome == deletes {
+				outcome = deletion(table.rows() - rowsBefore)
+			}
 
 			if verdict.Outcome != becomesRow {
 				verdict.Outcome = outcome

@@ -17,7 +17,9 @@ var (
 	becomesRow = forecast.Outcome{Fate: forecast.Row}
 	updates    = forecast.Outcome{Fate: forecast.Update, Reason: "replace the row of an earlier record with the same key"}
 	superseded = skipped("they are duplicates, or older than their rows")
-	deletes    = forecast.Outcome{Fate: forecast.Delete, Reason: "be treated as deletes"}
+	deletes    = forecast.Outcome{Fate: forecast.Delete, Reason: "be treated as deletes, but remove no row of this sample"}
+	removes    = forecast.Outcome{Fate: forecast.Delete, Reason: "delete the row of an earlier record"}
+	marks      = forecast.Outcome{Fate: forecast.Delete, Reason: "add a row that is marked as deleted"}
 	erased     = skipped("their rows were erased")
 )
 
@@ -57,6 +59,17 @@ func outcomeOf(cfg *config.Sink, c *connectors.Change, merged silver.Result) for
 	}
 
 	return becomesRow
+}
+
+// deletion returns the outcome of a delete by which its table has grown or shrunk.
+func deletion(growth int64) forecast.Outcome {
+	switch {
+	case growth < 0:
+		return removes
+	case growth > 0: // It is a soft delete of a row that is older than the sample.
+		return marks
+	}
+	return deletes
 }
 
 // causes explains the classes of dead letters.

@@ -96,12 +96,8 @@ func (r *rehearsal) summarize(ctx context.Context, result *Result) error {
 		return err
 	}
 
-	var rows int64
-	for _, table := range r.tables {
-		rows += table.rows()
-	}
 	topic.Summary = fmt.Sprintf("%s (format: %s; key: %s): %s would leave %s", topic.Name, format, r.describeKey(),
-		counted(int64(len(result.Verdicts)), "record"), counted(rows, "row"))
+		counted(int64(len(result.Verdicts)), "record"), r.describeRows(topic.Rows+counts[marks]))
 	if r.Config.Appends() && len(r.Config.SilverKeys) > 0 {
 		topic.Summary += ". The table keeps only the first record of each key; without silver.keys, it would keep every record"
 	}
@@ -112,7 +108,7 @@ func (r *rehearsal) summarize(ctx context.Context, result *Result) error {
 			"=mongodb, which makes _id the key"
 	}
 
-	if format != plainRows || counts[deletes] > 0 || r.expectsUpserts(ctx) {
+	if format != plainRows || counts[deletes]+counts[removes]+counts[marks] > 0 || r.expectsUpserts(ctx) {
 		return nil
 	}
 
@@ -123,6 +119,26 @@ func (r *rehearsal) summarize(ctx context.Context, result *Result) error {
 		topic.Summary += ". The table keeps the latest record of each key; " + property + "=append would keep every record"
 	}
 	return nil
+}
+
+// describeRows counts the rows that remain. It explains the number if deletes, or records with several rows, make it differ from that of
+// the records that have added rows.
+func (r *rehearsal) describeRows(addingRecords int) string {
+	var rows, removed int64
+	for _, table := range r.tables {
+		rows += table.rows()
+		removed += table.removed
+	}
+
+	text := counted(rows, "row")
+	switch added := rows + removed; {
+	case added != int64(addingRecords):
+		text += fmt.Sprintf(" (%d added by %s, %d removed)", added, counted(int64(addingRecords), "record"), removed)
+	case removed > 0:
+		text += fmt.Sprintf(" (%d added, %d removed)", added, removed)
+	}
+
+	return text
 }
 
 func counted(n int64, noun string) string {

@@ -34,6 +34,8 @@ type Table struct {
 	merger  *silver.Merger
 	merges  int64
 	letters map[string]connectors.DeadLetter // by the ID of the record
+	// removed is the number of rows by which merges have shrunk the table.
+	removed int64
 	// conflict is set once the table waits for an operator. It takes no further records then.
 	conflict *silver.Conflict
 }
@@ -138,7 +140,10 @@ func (t *Table) merge(ctx context.Context, changes []connectors.Change) (silver.
 	}
 
 	t.conflict, _ = errors.AsType[*silver.Conflict](err)
+	rowsBefore := t.rows()
 	t.Snapshot = t.merger.Snap
+	t.removed += max(rowsBefore-t.rows(), 0)
+
 	t.noteHolds()
 	return result, err
 }
