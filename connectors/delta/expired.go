@@ -57,6 +57,8 @@ const (
 	explainTimeout = 15 * time.Second
 	// explainRequests limits its concurrent requests.
 	explainRequests = 16
+	// checkedSuccessors is the number of later versions that must have their files too, for a version to count as the oldest.
+	checkedSuccessors = 8
 )
 
 // ExplainExpiry prepares the error of opening a version for a user. If it is an ExpiredError, the result names the oldest version whose
@@ -98,6 +100,23 @@ func (s *Snapshot) ExplainExpiry(ctx context.Context, err error) error {
 	return files.withOldest(ctx, *s.table.expired(s.Version, -1), s.Version+1)
 }
 
+// OldestReadable returns the version back to which time travel reaches, given both the log and the data files. The time of its commit is
+// zero if it cannot be read. The search opens a logarithmic number of versions, and fails if it takes more than 15 seconds.
+func (t *Table) OldestReadable(ctx context.Context) (version int64, committed time.Time, err error) {
+	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
+	defer cancel()
+
+	files, err := newFileCheck(ctx, t)
+	if err != nil {
+		return -1, time.Time{}, err
+	}
+	first, err := files.newest.OldestVersion(ctx)
+	if err != nil {
+		return -1, time.Time{}, err
+	}
+	return files.oldest(ctx, first)
+}
+
 // fileCheck finds out which old versions of a table still have their files.
 type fileCheck struct {
 	newest *Snapshot
@@ -113,39 +132,73 @@ func newFileCheck(ctx context.Context, t *Table) (*fileCheck, error) {
 	return &fileCheck{newest: newest, kept: newest.objectKeys()}, nil
 }
 
-// withOldest returns e with the oldest readable version that is not before from. Vacuum deletes files in the order in which commits have
-// removed them, so the readable versions are the newest ones.
+// withOldest returns e with the oldest readable version that is not before from.
 func (c *fileCheck) withOldest(ctx context.Context, e ExpiredError, from int64) error {
-	t := c.newest.table
+	e.table = nil
+	e.Oldest, e.OldestAt, _ = c.oldest(ctx, from) // The error is useful without that version, too.
+	return &e
+}
+
+// oldest returns the oldest readable version that is not before from, or -1 with an error. Vacuum deletes files in the order in which
+// commits have removed them, so the readable versions are the newest ones.
+func (c *fileCheck) oldest(ctx context.Context, from int64) (version int64, committed time.Time, err error) {
 	readable := func(version int64) (bool, error) {
-		s, err := t.SnapshotAt(ctx, version)
+		keys, err := c.keysFrom(ctx, version)
 		if errors.Is(err, ErrVersionNotFound) {
 			return false, nil
 		}
 		if err != nil {
 			return false, err
 		}
-		return c.complete(ctx, s)
+		return c.exist(ctx, keys)
 	}
 
-	oldest := from
+	version = from
 	ok, err := readable(from)
 	if err == nil && !ok {
-		oldest, err = bisect(from, c.newest.Version, readable)
+		version, err = bisect(from, c.newest.Version, readable)
+	}
+	if err != nil {
+		return -1, time.Time{}, err
 	}
 
-	e.table = nil
-	e.Oldest = -1
-	if err == nil {
-		e.Oldest = oldest
-		e.OldestAt, _ = t.commitTime(ctx, c.newest, oldest) // The number is enough if the time cannot be read.
+	committed, _ = c.newest.table.commitTime(ctx, c.newest, version) // The number is enough if the time cannot be read.
+	return version, committed, nil
+}
+
+// keysFrom returns the keys of the files that a version and its checkedSuccessors use. A single version would mislead the search, because
+// one that is empty or has just been compacted stays readable when a vacuum has ended those after it.
+func (c *fileCheck) keysFrom(ctx context.Context, version int64) (map[string]bool, error) {
+	if version >= c.newest.Version {
+		return nil, nil
 	}
-	return &e
+
+	t := c.newest.table
+	s, err := t.SnapshotAt(ctx, version)
+	if err != nil {
+		return nil, err
+	}
+
+	keys := s.objectKeys()
+	for commit, err := range t.Commits(ctx, version+1, min(version+checkedSuccessors, c.newest.Version)) {
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range commit.Actions.Adds {
+			t.addObjectKeys(keys, f)
+		}
+	}
+
+	return keys, nil
 }
 
 // complete reports whether all files of a snapshot exist that the newest version no longer uses.
 func (c *fileCheck) complete(ctx context.Context, s *Snapshot) (bool, error) {
-	keys := s.objectKeys()
+	return c.exist(ctx, s.objectKeys())
+}
+
+// exist reports whether some files exist. It modifies keys.
+func (c *fileCheck) exist(ctx context.Context, keys map[string]bool) (bool, error) {
 	maps.DeleteFunc(keys, func(key string, _ bool) bool { return c.kept[key] })
 	var missing atomic.Bool
 	g, ctx := guard.WithContext(ctx)
@@ -157,7 +210,7 @@ func (c *fileCheck) complete(ctx context.Context, s *Snapshot) (bool, error) {
 		}
 
 		g.Go(func() error {
-			_, err := s.table.bucket.Stat(ctx, key)
+			_, err := c.newest.table.bucket.Stat(ctx, key)
 			if errors.Is(err, store.ErrNotFound) {
 				missing.Store(true)
 				return nil
@@ -176,19 +229,21 @@ func (c *fileCheck) complete(ctx context.Context, s *Snapshot) (bool, error) {
 
 // objectKeys returns the keys of the data files and deletion vectors of a snapshot that are in its bucket.
 func (s *Snapshot) objectKeys() map[string]bool {
-	t := s.table
 	keys := map[string]bool{}
 	for f := range s.Files() {
-		if key, err := t.ObjectKey(f.Path); err == nil {
-			keys[key] = true
-		}
-		if f.DeletionVector == nil {
-			continue
-		}
-		if key, err := dv.Key(t.bucket.URL(), t.path, *f.DeletionVector); err == nil { // An inline vector has no key.
-			keys[key] = true
-		}
+		s.table.addObjectKeys(keys, f)
 	}
-
 	return keys
+}
+
+func (t *Table) addObjectKeys(keys map[string]bool, f *Add) {
+	if key, err := t.ObjectKey(f.Path); err == nil {
+		keys[key] = true
+	}
+	if f.DeletionVector == nil {
+		return
+	}
+	if key, err := dv.Key(t.bucket.URL(), t.path, *f.DeletionVector); err == nil { // An inline vector has no key.
+		keys[key] = true
+	}
 }

@@ -233,7 +233,7 @@ func (a *app) tableInfo() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.printInfo(s.Table(), s, txns)
+			return a.printInfo(cmd.Context(), s, txns)
 		},
 	}
 
@@ -242,8 +242,12 @@ func (a *app) tableInfo() *cobra.Command {
 	return c
 }
 
-func (a *app) printInfo(t *delta.Table, s *delta.Snapshot, txns bool) error {
-	info := delta.Describe(s)
+func (a *app) printInfo(ctx context.Context, s *delta.Snapshot, txns bool) error {
+	info := struct {
+		delta.Description
+		Oldest oldestVersion `json:"oldest_readable"`
+	}{delta.Describe(s), findOldestVersion(ctx, s.Table())}
+
 	if txns {
 		info.Progress = map[string]int64{}
 		for x := range s.Txns() {
@@ -258,6 +262,7 @@ func (a *app) printInfo(t *delta.Table, s *delta.Snapshot, txns bool) error {
 	lines := [][]string{
 		{"table", info.URL},
 		{"version", fmt.Sprintf("%d, committed %s", info.Version, timeText(info.Committed))},
+		{"oldest readable", info.Oldest.text()},
 		{"rows", rowsText(info.Rows, info.RowsExact)},
 		{"files", fmt.Sprintf("%s, %s, %s of them with deletion vectors", countText(int64(info.Files)), bytesText(info.Bytes),
 			countText(info.DeletionVectors))},
