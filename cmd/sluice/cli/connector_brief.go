@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/restapi"
 )
 
-// A status in a terminal lists at most briefTasks tasks, briefWaits tables for each reason, and briefNotices notices for each fix.
+// A status in a terminal lists at most briefTasks tasks, briefWaits tables for each reason, and briefNotices notices of each kind.
 const briefTasks, briefWaits, briefNotices = 10, 5, 3
 
 // briefStatusLines is statusLines for a terminal. What needs attention comes first, and the healthy tasks share one line.
@@ -23,27 +23,25 @@ func briefStatusLines(ctx context.Context, r *restClient, name string, width int
 		return nil, err
 	}
 
-	var notices []restapi.Notice
-	if err := askOwn(ctx, r, name, "/notices", &notices); err != nil {
+	urgent, information, err := askBriefNotices(ctx, r, name, width)
+	if err != nil {
 		return nil, err
 	}
-	source, err := askSourceLines(ctx, r, name, tasks, width)
+	source, err := askSourceLines(ctx, r, name, tasks, width, true)
 	if err != nil {
 		return nil, err
 	}
 
-	due, notices := foldSnapshots(name, notices, width)
 	return slices.Concat(
 		headLines(st, width),
 		troubledTaskLines(tasks, width),
-		noticesByFix(name, filter(notices, func(n restapi.Notice) bool { return !n.Information }), width),
-		due,
+		urgent,
 		waitLines(st.Waits, time.Now(), width, briefWaits),
 		[]string{""},
 		live.Wrap(taskSummary(name, tasks), "  ", width),
-		figureLines(tasks, width),
+		briefFigureLines(tasks, width),
 		source,
-		noticesByFix(name, filter(notices, func(n restapi.Notice) bool { return n.Information }), width),
+		information,
 	), nil
 }
 
@@ -94,27 +92,49 @@ func taskSummary(connector string, tasks []live.Task) string {
 	if len(lags) > 0 {
 		text += ", largest lag " + countText(slices.Max(lags))
 	}
-	return text + "; `" + notice.Command("sluice", "connector", "describe", connector) + "` lists all tasks"
+	return text + "; " + fullStatusHint(connector)
 }
 
-// noticesByFix prints notices by table. Those of a table that have the same fix are followed by it once.
-func noticesByFix(connector string, notices []restapi.Notice, width int) []string {
-	byTable := slices.Concat(groupBy(notices, func(n restapi.Notice) string { return n.Table })...)
-	groups := groupBy(byTable, func(n restapi.Notice) [2]string { return [2]string{n.Table, n.Repair} })
+func fullStatusHint(connector string) string {
+	return "`" + notice.Command("sluice", "connector", "status", connector, "--all") + "` lists them"
+}
 
-	var shown []restapi.Notice
-	for _, group := range groups[:min(len(groups), maxStatusNotices)] {
-		group = group[:min(len(group), briefNotices)]
-		for i := range len(group) - 1 {
-			group[i].Repair = ""
-		}
-		shown = append(shown, group...)
+// briefFigureLines is figureLines with one sum for all tasks, if many of them have left out events.
+func briefFigureLines(tasks []live.Task, width int) []string {
+	dropping := filter(tasks, func(t live.Task) bool { return t.Figures != nil && t.Figures.Filtered+t.Figures.Expired > 0 })
+	if len(dropping) <= briefTasks {
+		return figureLines(tasks, width)
 	}
 
-	out := noticeLines(shown, width)
-	if len(shown) < len(notices) {
-		list := notice.Command("sluice", "connector", "notices", connector)
-		out = append(out, "", fmt.Sprintf("`%s` lists these notices and %d more", list, len(notices)-len(shown)))
+	var filtered, expired int64
+	for _, t := range dropping {
+		filtered += t.Figures.Filtered
+		expired += t.Figures.Expired
+	}
+
+	out := paceLines(tasks, width)
+	if expired > 0 {
+		out = append(out, "  events left out as older than silver.retention.ms: "+countText(expired))
+	}
+	if filtered > 0 {
+		out = append(out, "  events dropped by a filter since the tasks started: "+countText(filtered))
 	}
 	return out
+}
+
+// askBriefNotices prints the first notices of each kind: those that need attention, and the others.
+func askBriefNotices(ctx context.Context, r *restClient, name string, width int) (urgent, information []string, err error) {
+	var notices []restapi.Notice
+	if err := askOwn(ctx, r, name, "/notices", &notices); err != nil {
+		return nil, nil, err
+	}
+
+	urgent, information = groupedNoticeLines(name, notices, width, briefNotices)
+	return urgent, information, nil
+}
+
+// briefStatusNotices is statusNotices for a terminal.
+func briefStatusNotices(ctx context.Context, r *restClient, name string, width int) ([]string, error) {
+	urgent, information, err := askBriefNotices(ctx, r, name, width)
+	return append(urgent, information...), err
 }

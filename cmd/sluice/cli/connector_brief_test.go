@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -17,7 +18,7 @@ func TestAStatusInATerminalBeginsWithWhatNeedsAttention(t *testing.T) {
 
 	var tasks []live.Task
 	for i := range 120 {
-		figures := &live.Figures{Lag: new(int64(i))}
+		figures := &live.Figures{Lag: new(int64(i)), Filtered: 2, Expired: 1}
 		tasks = append(tasks, live.Task{ID: i, Kind: "table", Table: fmt.Sprint("silver/t", i), State: "RUNNING", Figures: figures})
 	}
 	tasks[3].Trace = ownership.TraceNoInput + "bronze/t3"
@@ -31,25 +32,90 @@ func TestAStatusInATerminalBeginsWithWhatNeedsAttention(t *testing.T) {
 		"GET /sluice/v1/connectors/shop/tasks":  {tasks},
 		"GET /sluice/v1/connectors/shop/notices": {[]restapi.Notice{
 			{Table: "a", Text: "good to know", Information: true},
-			{Table: "a", Text: "first of a", Repair: "rebuild a"},
-			{Table: "b", Text: "first of b", Repair: "rebuild b"},
-			{Table: "a", Text: "second of a", Repair: "sweep a"},
-			{Table: "a", Text: "third of a", Repair: "rebuild a"},
+			{Kind: "rebuild-needed", Table: "a", Text: "a is stuck", Repair: "rebuild a"},
+			{Kind: "sweep-waits", Table: "a", Text: "rows are missing", Repair: "sweep a"},
+			{Kind: "rebuild-needed", Table: "b", Text: "b is stuck", Repair: "rebuild b"},
 		}},
 	}
 
 	brief := strings.Join(expect.Must(briefStatusLines(t.Context(), newScriptedNode(status).client(), "shop", 140)), "\n")
 	rest := brief
-	for _, part := range []string{"silver/t119", "silver/t70", "access is denied", "first of a", "third of a", "rebuild a", "sweep a",
-		"rebuild b", "wait for memory", "118 of 120, 1 without input so far, largest lag 118", "good to know"} {
+	for _, part := range []string{"silver/t119", "silver/t70", "access is denied", "A rebuild is needed", "rebuild a", "rebuild b",
+		"sweep a", "wait for memory", "118 of 120, 1 without input so far, largest lag 118", "status shop --all", "retention.ms: 120",
+		"started: 240", "good to know"} {
 		expect.Contains(t, rest, part, brief)
 		_, rest, _ = strings.Cut(rest, part)
 	}
-	expect.Equal(t, []int{strings.Count(brief, "silver/t"), strings.Count(brief, "rebuild a")}, []int{2, 1}, brief)
+	expect.Equal(t, []int{strings.Count(brief, "silver/t"), strings.Count(brief, "is stuck")}, []int{2, 1}, brief)
 
 	piped := strings.Join(expect.Must(statusLines(t.Context(), newScriptedNode(status).client(), "shop", 0)), "\n")
-	expect.Equal(t, []int{strings.Count(piped, "silver/t"), strings.Count(piped, "rebuild a")}, []int{120, 2}, piped)
+	expect.Equal(t, []int{strings.Count(piped, "silver/t"), strings.Count(piped, "is stuck")}, []int{120, 2}, piped)
 	expect.Contains(t, piped, "wait for memory")
+}
+
+func TestTheHealthyTablesOfASourceShareALineInATerminal(t *testing.T) {
+	t.Parallel()
+
+	var st capture.Status
+	for i := range 80 {
+		st.Tables = append(st.Tables, capture.TableStatus{Name: fmt.Sprint("public.t", i), Topic: fmt.Sprint("t", i), State: "streaming"})
+	}
+	st.Tables[40].State = "copying"
+
+	for brief, listed := range map[bool]int{true: 2, false: 80} {
+		n := newScriptedNode(script{
+			"GET /sluice/v1/connectors/shop/source": {st},
+			"GET /sluice/v1/connectors/shop/health": {sourceHealth{Tables: map[string]string{"t1": "ok", "t70": "attention"}}},
+		})
+
+		got := strings.Join(expect.Must(askSourceLines(t.Context(), n.client(), "shop", []live.Task{{Kind: "source"}}, 140, brief)), "\n")
+		wantParts(t, got, "public.t40", "public.t70")
+		expect.Equal(t, strings.Count(got, "\npublic.t"), listed, got)
+		expect.Equal(t, strings.Contains(got, "healthy tables: 78 of 80"), brief, got)
+	}
+}
+
+func TestLikeNoticesShareATextAndKeepTheirDetails(t *testing.T) {
+	t.Parallel()
+
+	const kind = "rebuild-needed"
+	notices := []restapi.Notice{
+		{Kind: kind, Table: "e", Text: "It is harmless.", Information: true},
+		{Kind: kind, Table: "d", Text: "Updates have stopped in d."},
+		{Kind: kind, Table: "a", Subject: "id", Text: "Updates have stopped in a.", Repair: "stop a\nrebuild a"},
+		{Kind: "newer", Title: "A newer title", Text: "It is new."},
+		{Kind: kind, Table: "b", Text: "Updates have stopped in b.", Repair: "revert", Count: 2},
+		{Kind: kind, Table: "c", Text: "Updates have stopped in c.", Repair: "revert"},
+		{Kind: kind, Table: "f", Text: "f has another cause.", Repair: "rebuild f"},
+	}
+
+	printed := func(limit int) string {
+		urgent, information := groupedNoticeLines("shop", notices, 140, limit)
+		return strings.ReplaceAll(strings.Join(append(urgent, information...), "\n"), timeText(time.UnixMilli(0)), "T")
+	}
+
+	expect.Equal(t, printed(len(notices)), `
+A rebuild is needed (notice rebuild-needed)
+  Updates have stopped in <table>.
+  - a id (at T)
+    repair: stop a
+            rebuild a
+  - b (2 times, first at T, last at T)
+  - c (at T)
+    repair: revert
+  - d (at T)
+  f has another cause.
+  - f (at T)
+    repair: rebuild f
+
+A newer title (notice newer)
+  It is new.
+  - the connector (at T)
+
+A rebuild is needed (notice rebuild-needed, for information)
+  It is harmless.
+  - e (at T)`)
+	expect.Contains(t, printed(2), "- d (at T)\n  and 3 more; `sluice connector notices shop` lists them\n\nA newer title")
 }
 
 func TestWaitsAreListedByReasonWithTheOldestFirst(t *testing.T) {

@@ -56,10 +56,7 @@ func checkHealth(ctx context.Context, r *restClient, names []string) error {
 func noticeLines(all []restapi.Notice, width int) (out []string) {
 	for _, n := range all {
 		head := strings.Join(strings.Fields(n.Kind+" "+n.Table+" "+n.Subject), " ")
-		times := "at " + timeText(time.UnixMilli(n.FirstMs))
-		if n.Count > 1 {
-			times = fmt.Sprintf("%s times, first %s, last at %s", countText(n.Count), times, timeText(time.UnixMilli(n.LastMs)))
-		}
+		times := noticeTimes(n)
 		if n.Information {
 			times += ", for information"
 		}
@@ -77,6 +74,15 @@ func noticeLines(all []restapi.Notice, width int) (out []string) {
 	return out
 }
 
+// noticeTimes says when and how often a notice was raised.
+func noticeTimes(n restapi.Notice) string {
+	first := timeText(time.UnixMilli(n.FirstMs))
+	if n.Count > 1 {
+		return fmt.Sprintf("%s times, first at %s, last at %s", countText(n.Count), first, timeText(time.UnixMilli(n.LastMs)))
+	}
+	return "at " + first
+}
+
 // maxStatusNotices limits the notices in a status. A connector with hundreds of tables may have one for each.
 const maxStatusNotices = 10
 
@@ -88,7 +94,7 @@ func statusNotices(ctx context.Context, r *restClient, name string, width int) (
 	}
 
 	total := len(all)
-	out, all := foldSnapshots(name, all, width)
+	out, all := foldSnapshots(name, "notice "+kindSnapshotDue, all, width)
 	all = slices.Concat(filter(all, func(n restapi.Notice) bool { return !n.Information }),
 		filter(all, func(n restapi.Notice) bool { return n.Information }))
 	out = append(out, noticeLines(all[:min(len(all), maxStatusNotices)], width)...)
@@ -142,8 +148,8 @@ func (a *app) connectorNotices(client clientFunc) *cobra.Command {
 			case len(list) == 0:
 				_, err = fmt.Fprintf(a.Out, "%s has no open notices\n", args[0])
 			case isTerminal(a.Out) && !all:
-				due, others := foldSnapshots(args[0], list, a.size().Width)
-				_, err = fmt.Fprintln(a.Out, strings.Join(append(noticeLines(others, a.size().Width), due...)[1:], "\n"))
+				urgent, information := groupedNoticeLines(args[0], list, a.size().Width, len(list))
+				_, err = fmt.Fprintln(a.Out, strings.Join(append(urgent, information...)[1:], "\n"))
 			default:
 				_, err = fmt.Fprintln(a.Out, strings.Join(noticeLines(list, a.size().Width)[1:], "\n"))
 			}

@@ -205,8 +205,10 @@ func troubleText(trace string, letters int64, reason string) string {
 	return "dead letters, mostly: " + reason
 }
 
+type statusFlags struct{ watch, check, all bool }
+
 func (a *app) connectorStatus(client clientFunc) *cobra.Command {
-	var watch, check bool
+	var flags statusFlags
 	c := &cobra.Command{
 		Use:     "status NAME…",
 		Short:   "Show a connector's health, its notices and the activity of each task",
@@ -217,27 +219,34 @@ func (a *app) connectorStatus(client clientFunc) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if watch && check {
+			if flags.watch && flags.check {
 				return errWatchAndCheck
 			}
-			return a.statusOf(cmd.Context(), r, args, watch, check)
+			if flags.watch && flags.all {
+				return usagef("--all and --watch cannot be combined: use one of them")
+			}
+			return a.statusOf(cmd.Context(), r, args, flags)
 		},
 	}
 
-	watchFlag(c, &watch)
-	c.Flags().BoolVar(&check, "check", false, "exit with status 1 unless the health is ok")
+	watchFlag(c, &flags.watch)
+	c.Flags().BoolVar(&flags.all, "all", false, "list every task and table in a terminal too")
+	c.Flags().BoolVar(&flags.check, "check", false, "exit with status 1 unless the health is ok")
 	return c
 }
 
 var errWatchAndCheck = usagef("--check and --watch cannot be combined: use one of them")
 
 // statusOf shows the status of some connectors.
-func (a *app) statusOf(ctx context.Context, r *restClient, names []string, watch, check bool) error {
-	if watch && a.output != "json" {
+func (a *app) statusOf(ctx context.Context, r *restClient, names []string, flags statusFlags) error {
+	if flags.watch && a.output != "json" {
 		return a.watchStatus(ctx, r, names)
 	}
-	if err := a.printStatus(ctx, r, names); err != nil || !check {
+	if err := a.printStatus(ctx, r, names, flags.all); err != nil {
 		return err
+	}
+	if !flags.check {
+		return nil
 	}
 	return checkHealth(ctx, r, names)
 }
@@ -257,7 +266,7 @@ func (a *app) watchStatus(ctx context.Context, r *restClient, names []string) er
 	})
 }
 
-func (a *app) printStatus(ctx context.Context, r *restClient, names []string) error {
+func (a *app) printStatus(ctx context.Context, r *restClient, names []string, listsAllTasks bool) error {
 	if a.output == "json" {
 		all := make([]connectorStatus, len(names))
 		for i, name := range names {
@@ -271,7 +280,7 @@ func (a *app) printStatus(ctx context.Context, r *restClient, names []string) er
 	}
 
 	linesOf := statusLines
-	if isTerminal(a.Out) {
+	if isTerminal(a.Out) && !listsAllTasks {
 		linesOf = briefStatusLines
 	}
 
@@ -375,7 +384,7 @@ func statusLines(ctx context.Context, r *restClient, name string, width int) ([]
 		return append(append(out, "no tasks"), notices...), nil
 	}
 
-	source, err := askSourceLines(ctx, r, name, tasks, width)
+	source, err := askSourceLines(ctx, r, name, tasks, width, false)
 	waits := waitLines(st.Waits, time.Now(), width, len(st.Waits))
 	return slices.Concat(out, taskTable(tasks), figureLines(tasks, width), traceLines(tasks, width), source, waits, notices), err
 }

@@ -13,10 +13,10 @@ const kindSnapshotDue = "snapshot-due"
 
 // foldSnapshots prints one line for each table whose snapshot is due, and returns the notices that those lines do not cover. Tables that
 // wait for the same reason are followed by it once.
-func foldSnapshots(connector string, notices []restapi.Notice, width int) (out []string, others []restapi.Notice) {
+func foldSnapshots(connector, heading string, notices []restapi.Notice, width int) (out []string, others []restapi.Notice) {
 	due := filter(notices, func(n restapi.Notice) bool { return n.Kind == kindSnapshotDue && n.AwaitsSnapshot != "" })
 	for _, group := range groupBy(due, textForSeveral) {
-		out = append(out, "", "notice "+kindSnapshotDue)
+		out = append(out, "", heading)
 
 		var repairs []string
 		for _, n := range group {

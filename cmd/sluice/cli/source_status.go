@@ -27,8 +27,8 @@ func askSource(ctx context.Context, r *restClient, name string, tasks []live.Tas
 	return &st
 }
 
-// sourceLines prints how far a source is with its log and with each table. st may be nil.
-func sourceLines(st *capture.Status, h sourceHealth, width int) []string {
+// sourceLines prints how far a source is with its log and with some of its tables.
+func sourceLines(st *capture.Status, tables []capture.TableStatus, h sourceHealth, width int) []string {
 	head := fmt.Sprintf("%s; position %s; %s events since the task started", live.SourceSummary(*st), cmp.Or(st.Position, "-"),
 		countText(st.Events))
 	if st.RetainedBytes > 0 {
@@ -39,7 +39,7 @@ func sourceLines(st *capture.Status, h sourceHealth, width int) []string {
 	if st.LastGap != "" {
 		out = append(out, live.Wrap("the log was lost: "+st.LastGap, "  ", width)...)
 	}
-	if len(st.Tables) == 0 {
+	if len(tables) == 0 {
 		return out
 	}
 
@@ -53,7 +53,7 @@ func sourceLines(st *capture.Status, h sourceHealth, width int) []string {
 	}
 
 	var reasons []string
-	for _, t := range st.Tables {
+	for _, t := range tables {
 		row := []string{t.Name, h.of(t), copiedText(t)}
 		if h.MirrorSink == "" {
 			row = append(row, t.Topic)
@@ -92,8 +92,9 @@ func (h sourceHealth) of(t capture.TableStatus) string {
 	return tableCondition(cmp.Or(h.Tables[t.Topic], own), t.State == "gone")
 }
 
-// askSourceLines returns the lines about a source and its tables, or none for another connector.
-func askSourceLines(ctx context.Context, r *restClient, name string, tasks []live.Task, width int) ([]string, error) {
+// askSourceLines returns the lines about a source and its tables, or none for another connector. With brief, many healthy tables share
+// one line.
+func askSourceLines(ctx context.Context, r *restClient, name string, tasks []live.Task, width int, brief bool) ([]string, error) {
 	st := askSource(ctx, r, name, tasks)
 	if st == nil {
 		return nil, nil
@@ -102,7 +103,20 @@ func askSourceLines(ctx context.Context, r *restClient, name string, tasks []liv
 	if err := askOwn(ctx, r, name, "/health?tables=true", &h); err != nil {
 		return nil, err
 	}
-	return sourceLines(st, h, width), nil
+
+	listed := filter(st.Tables, h.isNotable)
+	healthy := len(st.Tables) - len(listed)
+	if !brief || healthy <= briefTasks {
+		return sourceLines(st, st.Tables, h, width), nil
+	}
+
+	summary := fmt.Sprintf("healthy tables: %d of %d; %s", healthy, len(st.Tables), fullStatusHint(name))
+	return append(sourceLines(st, listed, h, width), summary), nil
+}
+
+// isNotable reports whether there is more to say about a table than that it is streaming.
+func (h sourceHealth) isNotable(t capture.TableStatus) bool {
+	return t.State != "streaming" || h.of(t) != "ok" || t.PendingRepair != "" || verificationNote(t.Verification) != ""
 }
 
 func copiedText(t capture.TableStatus) string {

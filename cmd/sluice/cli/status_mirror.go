@@ -66,7 +66,7 @@ func (a *app) namedStatus(ctx context.Context, r *restClient, names []string, wa
 
 	var err error
 	if len(sinks) == 0 || a.output == "json" {
-		err = a.statusOf(ctx, r, names, watch, false)
+		err = a.statusOf(ctx, r, names, statusFlags{watch: watch})
 	} else {
 		err = a.watched(ctx, watch, func(ctx context.Context, size live.Size) (out []string, _ error) {
 			for _, name := range names {
@@ -95,6 +95,11 @@ func mirrorLines(ctx context.Context, r *restClient, name, sink string, width in
 		return statusLines(ctx, r, name, width)
 	}
 
+	noticesOf := statusNotices
+	if width > 0 {
+		noticesOf = briefStatusNotices
+	}
+
 	var parts []overview
 	var problems, tables, notices []string
 	for _, part := range []string{name, sink} {
@@ -105,7 +110,7 @@ func mirrorLines(ctx context.Context, r *restClient, name, sink string, width in
 
 		parts = append(parts, overview{State: st.Connector.State, health: st.health})
 		problems = append(problems, problemLines(st, width)...)
-		lines, err := askSourceLines(ctx, r, part, tasks, width)
+		lines, err := askSourceLines(ctx, r, part, tasks, width, false)
 		if err != nil {
 			return nil, err
 		}
@@ -115,7 +120,7 @@ func mirrorLines(ctx context.Context, r *restClient, name, sink string, width in
 		}
 
 		tables = slices.Concat(tables, lines, waitLines(st.Waits, time.Now(), width, briefWaits))
-		lines, err = statusNotices(ctx, r, part, width)
+		lines, err = noticesOf(ctx, r, part, width)
 		if err != nil {
 			return nil, err
 		}
