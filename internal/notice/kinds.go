@@ -170,7 +170,7 @@ var kinds = []Kind{
 	{"old-versions", "Old versions take a lot of space", Information, ByConfiguration,
 		"Old versions of a table take far more space than its current data.",
 		"`versions.max` is set, or the versions expire."},
-	{"order-as-text", "Changes are ordered as text", Rows, ByRebuild,
+	{"order-as-text", "Values are compared as text", Rows, ByRebuild,
 		"Text in `silver.sequence.by` sorts differently from its value, or empty strings have made a field of numbers text.",
 		"The suggested rebuild finishes."},
 	{"outbox-envelope-unclear", "An outbox message is ambiguous", Rows, ByConfiguration,
