@@ -286,8 +286,9 @@ func RestoredElsewhere(connector string) notice.Notice {
 	return notice.Notice{
 		Key: restoredElsewhere,
 		Text: "The connector is stopped, because its backup was restored at another address, and the original cluster may still use the " +
-			"same database, topics or lake.url. In a drill, leave it stopped. Resume it only if the original cluster no longer runs.",
-		Repair: notice.Command("sluice", "connector", "resume", connector),
+			"same database, topics or lake.url. In a drill, leave it stopped.",
+		Repair: "# Only if the original cluster is gone for good, and never in a drill: " +
+			notice.Command("sluice", "connector", "resume", connector),
 	}
 }
 

@@ -27,3 +27,10 @@ func TestABucketAtAnotherEndpointIsAnotherLake(t *testing.T) {
 		expect.Equal(t, record.IsAtOtherService(c.lake), c.isOther, c)
 	}
 }
+
+func TestPastingTheFixOfADrillResumesNothing(t *testing.T) {
+	const want = "# Only if the original cluster is gone for good, and never in a drill: sluice connector resume shop"
+	if got := RestoredElsewhere("shop").Repair; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
