@@ -87,7 +87,7 @@ var LakeObjects = []Object{
 	{Snapshots, Required, "each sink that signals Debezium", "its requests for snapshots", "when it is replaced"},
 	{Dismissed, Required, "the leader", "which notices of each connector were dismissed", "with the notices"},
 	{Backup, Required, "`backup`, in its destination", "what the backup contains, and the rest of an interrupted run", "at a restore"},
-	{Columns, Derived, "table tasks", "which of the columns that settings name have been seen", "never"},
+	{Columns, Derived, "table tasks", "which configured columns have been seen, and the fingerprints of salts", "never"},
 	{Tables, Derived, "table tasks", "which tables look alike, to recognize renamed ones", "never"},
 	{Erased, Required, "erasures", "hashes and column names that keep erased values from returning", "never"},
 	{ErasureReceipts, Required, "erasures", "receipts", "never"},

@@ -123,7 +123,7 @@ func (w *world) followAdvice() {
 				w.unlist(unlisted[1])
 			}
 
-			if _, command, found := strings.Cut(n.Repair, "changed the salt on purpose, on all nodes: "); found {
+			if _, command, found := strings.Cut(n.Repair, "all nodes have the right salt: "); found {
 				n.Repair = command
 			}
 			for command := range strings.SplitSeq(n.Repair, " && ") {
@@ -157,10 +157,16 @@ func (w *world) tidyUp(kind, subject, text, repair string) {
 	case kind == "override-unused" && w.isFormerTopic(subject):
 		w.note("the operator runs %s: %v", repair, w.runCommand("", repair))
 	case kind == "column-unknown" && topic != nil && (w.isFormerTopic(topic[1]) || w.wasRenamedAgain(subject)),
+		kind == "mask-lost" && subject == "silver.columns.mask.salt" && w.hasChangedSalt(), // A former table may keep the old salt.
 		kind == "values-readable" && subject == "old versions":
 		route := "/sluice/v1/connectors/" + sinkName + "/notices/" + kind + "/dismiss?subject=" + url.QueryEscape(subject)
 		w.note("the operator dismisses the notice about %s: %v", subject, w.try("POST", route, nil, nil))
 	}
+}
+
+func (w *world) hasChangedSalt() (changed bool) {
+	w.locked(func() { changed = len(w.salts) > 1 })
+	return changed
 }
 
 var extendAdvice = regexp.MustCompile(`--extend-erasure (\S+)`)

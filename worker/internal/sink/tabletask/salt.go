@@ -34,9 +34,9 @@ func (table *silverTable) reportedBlocker() lifecycle.Blocker {
 	node := table.run.env.Runner.Options.Node
 	name := table.name()
 	return lifecycle.MigrationConflict{
-		Text: fmt.Sprintf("It was masked with another salt than node %s has in %s. First check that %s has the right value on that node. "+
-			"A rebuild would mask all rows with the new value.", node, config.SaltKey, source),
-		Repair: fmt.Sprintf("# Correct %s on node %s, and restart that node.\n# Only if you have changed the salt on purpose, on all nodes: %s",
+		Text: fmt.Sprintf("It was masked with another salt than node %s has in %s. Unless you have changed the salt, %s is wrong on that "+
+			"node, or was wrong on the node that wrote the table. Compare it on all nodes.", node, config.SaltKey, source),
+		Repair: fmt.Sprintf("# If %s is wrong on node %s, correct it and restart that node.\n# Only once all nodes have the right salt: %s",
 			source, node, notice.Rebuild(name.Lake, name.Path, name.Connector)),
 	}
 }
