@@ -444,3 +444,28 @@ func TestIdleTableIsDeleted(t *testing.T) {
 		t.Errorf("%v", left)
 	}
 }
+
+func TestHashesAreNotReadableOnceTheirExclusionIsAMaskAgain(t *testing.T) {
+	t.Parallel()
+
+	const masks = "silver.columns.mask=a,b"
+	for _, rebuilds := range []bool{false, true} {
+		x := newWatched(t, anySalt, "silver.columns.mask=a")
+		x.merge(x.decode(rowOf(1, "a b"))...)
+		x.set("silver.columns.exclude=a,b")
+		for range 2 {
+			x.open("silver/t")
+			x.expect("excluded", 1, "values-readable", "excludes a, b, but")
+			x.must(x.m.Flush(t.Context()))
+		}
+
+		x.set(anySalt, masks)
+		if rebuilds {
+			x.rebuild(x.decode(rowOf(1, "a b")))
+			x.expect("rebuilt", 1, "values-readable", "has hidden b in")
+		} else {
+			x.open("silver/t")
+			x.expect("masked", 1, "values-readable", "excludes b, but")
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 )
@@ -95,7 +96,30 @@ func (n *columnNames) foundElsewhere(ctx context.Context, x *columnName) error {
 	}
 
 	_, err := n.run.lake.Get(ctx, x.missedPrefix()) // where a65f80c4 has noted it
+	if errors.Is(err, store.ErrNotFound) {
+		return n.foundInOtherList(ctx, x)
+	}
 	return err
+}
+
+// foundInOtherList is foundElsewhere for a name that has moved between the masks and the exclusions, while its tables get no changes.
+func (n *columnNames) foundInOtherList(ctx context.Context, x *columnName) error {
+	other := map[string]string{config.MaskKey: config.ExcludeKey, config.ExcludeKey: config.MaskKey}[x.name]
+	if other == "" {
+		return store.ErrNotFound
+	}
+
+	prefix := hiding.FoundPrefix(x.cfg, other, x.Column)
+	for o, err := range n.run.lake.List(ctx, prefix, "") {
+		if err != nil {
+			return err
+		}
+		if topic := strings.TrimPrefix(o.Key, prefix); x.cfg.Reads(topic) && listsColumn(x.cfg.For(topic), x.Setting, x.Column) {
+			return nil
+		}
+	}
+
+	return store.ErrNotFound
 }
 
 func (name *columnName) foundPrefix() string {

@@ -413,3 +413,19 @@ func TestAMatchCountsOnlyInATopicThatStillHasTheName(t *testing.T) {
 		}
 	})
 }
+
+func TestANameStaysKnownWhenItsExclusionBecomesAMask(t *testing.T) {
+	t.Parallel()
+
+	for mask, notices := range map[string]int{config.MaskKey: 0, config.OverrideKey("b", config.MaskKey): 1} {
+		lake, board := mem.New("lake"), &notice.List{}
+		check := func(property, topic, row string) {
+			c := connector("c", "name", "c", "topics", "a,b", config.SaltKey, "s", property, "mail")
+			checkNames(t, expect.Must(config.Parse(c.Config, config.Defaults{})).ForTopics(topic), lake, board, topic, "silver/"+topic, row)
+		}
+
+		check(config.ExcludeKey, "a", `{"id":1,"mail":"x"}`)
+		check(mask, "b", `{"id":1}`)
+		expect.Equal(t, len(board.All()), notices, mask)
+	}
+}

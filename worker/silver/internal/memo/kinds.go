@@ -29,6 +29,10 @@ const (
 const (
 	// Hold has the hiding.Hold of the column that is its subject. 1 is the version of that format.
 	Hold JSON = "hold1"
+	// AskedHolds has the holds for which the source's newest row has asked, whether or not they are in force. 1 is the version of that format.
+	AskedHolds JSON = "asked-holds1"
+	// OnlyHashes has the excluded columns that are reported as readable only because earlier rows have their masks.
+	OnlyHashes List = "only-hashes"
 	// LastColumns has the source's columns in their order, and the time of the first event that had them.
 	LastColumns TimedList = "last-columns"
 	// ReviewedColumns has the possible renames of hidden columns whose new names an operator has hidden once. Whoever removes such a name

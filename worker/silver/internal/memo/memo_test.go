@@ -19,6 +19,8 @@ func TestKindsAreStoredAsInEarlierReleases(t *testing.T) {
 	Alterations.Put(&got, "", 2)
 	OwnValues.Set(&got, "id")
 	TextField.Set(&got, "code")
+	AskedHolds.Put(&got, "", []int{3})
+	OnlyHashes.Put(&got, "", []string{"ssn"})
 
 	want := state.Findings{
 		{Kind: "other-keys", Subject: "orders"},
@@ -31,6 +33,8 @@ func TestKindsAreStoredAsInEarlierReleases(t *testing.T) {
 		{Kind: "alterations1", Text: "2"},
 		{Kind: "own-values", Subject: "id"},
 		{Kind: "text-field", Subject: "code"},
+		{Kind: "asked-holds1", Text: "[3]"},
+		{Kind: "only-hashes", Values: []string{"ssn"}},
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)

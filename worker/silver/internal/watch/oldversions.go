@@ -35,7 +35,6 @@ const (
 func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, oldState *state.State) error {
 	findings := oldState.Findings
 	f, _ := findings.Get(kindReadable, subjectOldVersions)
-	reported, _ := findings.Get(kindReadable, "")
 
 	// The old table may never have been inspected with this configuration. A new mask for its key, for example, keeps it from opening.
 	covers := coversAfterRebuild(t.Config, old, oldState)
@@ -44,7 +43,7 @@ func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, o
 		sampled = slices.Collect(maps.Keys(covers))
 	}
 
-	if readable := slices.Concat(reported.Values, sampled); len(readable) > 0 {
+	if readable := slices.Concat(notedInClear(findings), sampled); len(readable) > 0 {
 		for file := range old.Files() {
 			key, err := old.Table().ObjectKey(file.Path)
 			if err != nil {

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/taskkit/advice"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/internal/memo"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -36,6 +37,8 @@ const (
 type hidden struct {
 	read     bool
 	readable []string
+	// onlyHashes has those of them that a mask would cover.
+	onlyHashes []string
 	// nextVacuumCheck is when recheckOldVersions looks into the lake again.
 	nextVacuumCheck time.Time
 }
@@ -234,8 +237,7 @@ func (wt *Watcher) findReadable(ctx context.Context) error {
 			}
 		}
 
-		f, _ := m.State.Findings.Get(kindReadable, "")
-		noted := slices.DeleteFunc(slices.Clone(f.Values), func(name string) bool {
+		noted := slices.DeleteFunc(notedInClear(m.State.Findings), func(name string) bool {
 			i := m.Columns.BySource(name)
 			return i < 0 || covers[m.Columns.Source[i].Source] == nil
 		})
@@ -245,9 +247,19 @@ func (wt *Watcher) findReadable(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
+		h.onlyHashes, err = sampleHashes(ctx, m, sampled)
+		if err != nil {
+			return err
+		}
+
 		h.read = true
 		h.readable = slices.Concat(noted, sampled, keptAsIdentity(m))
 		slices.Sort(h.readable)
+	}
+
+	if !slices.Equal(h.onlyHashes, memo.OnlyHashes.Get(m.State.Findings, "")) {
+		m.Unsaved = memo.OnlyHashes.Put(&m.State.Findings, "", h.onlyHashes) || m.Unsaved
 	}
 
 	if len(h.readable) == 0 {
@@ -271,6 +283,26 @@ func (wt *Watcher) findReadable(ctx context.Context) error {
 			describeHiding(m, h.readable), rows),
 	}) || m.Unsaved
 	return nil
+}
+
+// notedInClear returns the columns that are noted as readable, except those with only hashes, which each configuration judges anew.
+func notedInClear(findings state.Findings) []string {
+	f, _ := findings.Get(kindReadable, "")
+	hashes := memo.OnlyHashes.Get(findings, "")
+	return slices.DeleteFunc(slices.Clone(f.Values), func(name string) bool { return slices.Contains(hashes, name) })
+}
+
+// sampleHashes returns those of some columns that the configuration leaves out, and in which a sample has only hashes.
+func sampleHashes(ctx context.Context, m *known.Table, columns []string) ([]string, error) {
+	covers := map[string]cover{}
+	for _, name := range columns {
+		if unlisted(m, name) {
+			covers[name] = hashed
+		}
+	}
+
+	inClear, err := sampleReadable(ctx, m.Snap, covers)
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(covers)), func(name string) bool { return slices.Contains(inClear, name) }), err
 }
 
 // describeHiding returns a clause that says what the configuration does with some columns that it does not show.
