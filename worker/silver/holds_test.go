@@ -350,3 +350,27 @@ func TestATableReportsTheColumnsOfItsSource(t *testing.T) {
 		LastHidden: []string{"pin"},
 	})
 }
+
+func TestAColumnThatWouldBeHeldIsNotReportedAsRevealed(t *testing.T) {
+	t.Parallel()
+
+	const parent = "topic.override.s.p.old.silver.columns.mask=b"
+	x := newAudited(t, anySalt, "silver.columns.mask=a,b")
+	revealedBy := func(settings ...string) []string {
+		x.set(append(settings, anySalt, "topics=s.p.t,s.p.old")...)
+		return expect.Must(silver.SourceColumnsAt(t.Context(), x.m.Snap, x.conf)).LastHidden
+	}
+
+	first, second := ofChild(x.watched, rowOf(1, "a b")), ofChild(x.watched, rowOf(2, "a b"))
+	first[0].Record.Headers = []connectors.Header{
+		{Key: "__sluice.held", Value: []byte(`{"c":[{"column":"b","topic":"s.p.t","origin":"s.p.old","paths":["b"]}]}`)},
+	}
+	x.merge(first...)
+	expect.Prints(t, revealedBy(parent), "[a]")
+	expect.Prints(t, revealedBy(), "[a b]")
+	expect.Prints(t, revealedBy(parent, "columns.approved=*.b"), "[a b]")
+	expect.Prints(t, revealedBy(parent, "columns.new=allow"), "[a b]")
+
+	x.merge(second...)
+	expect.Prints(t, revealedBy(parent), "[a b]", "the source no longer asks for the hold")
+}

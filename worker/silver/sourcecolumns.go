@@ -2,11 +2,14 @@ package silver
 
 import (
 	"context"
+	"slices"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/drift"
+	"sluice.io/sluice/worker/silver/internal/memo"
 )
 
 // ColumnReport has the source names of a table's columns.
@@ -17,7 +20,8 @@ type ColumnReport struct {
 	Stored []string
 	// Held has the reason for each hold, which is empty for a review.
 	Held map[string]string
-	// LastHidden has the columns and members that the newest rows hide, whatever the configuration is now.
+	// LastHidden has the columns and members that the newest rows hide, whatever the configuration is now. It omits those that
+	// the table would hold at the request of its source, since they stay hidden.
 	LastHidden []string
 }
 
@@ -54,6 +58,14 @@ func (m *Merger) columnReport() ColumnReport {
 		report.Held[hold.Column] = hold.Reason
 	}
 
-	report.LastHidden = audit.LastHidden(&m.Table, report.All)
+	report.LastHidden = slices.DeleteFunc(audit.LastHidden(&m.Table, report.All), m.wouldHold)
 	return report
+}
+
+// wouldHold reports whether the next row would hold a column or member, because another table, such as its parent, still hides it.
+func (m *Merger) wouldHold(path string) bool {
+	applies := func(h hiding.Hold) bool {
+		return slices.Contains(h.Paths, path) && hiding.Keeps(m.Config, h) && !hiding.PolicyOf(m.Config, h.Origin).Shows(path)
+	}
+	return hiding.Guesses(m.Config) && slices.ContainsFunc(memo.Decode[[]hiding.Hold](m.State.Findings, memo.AskedHolds, ""), applies)
 }

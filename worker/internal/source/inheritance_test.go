@@ -6,6 +6,7 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store/mem"
@@ -208,7 +209,7 @@ func TestANewChildGetsTheMasksOfItsParent(t *testing.T) {
 
 			r.setSink(strings.Fields(c.settings)...)
 			r.settle()
-			r.expect("the overridden topics after their removal", r.onlySink().Overridden(), "[db.public.a]")
+			r.expect("the property after its removal", r.onlySink().For("db.public.child").Raw[key], value)
 		})
 	}
 
@@ -242,5 +243,36 @@ func TestAChildNamesItsAncestorsBeforeAnySinkExists(t *testing.T) {
 				r.expect("the ancestors of "+name, e.ancestors, want)
 			}
 		}
+	})
+}
+
+func TestOnlyMasksThatWerePassedOnReturnAndNotWithoutLimit(t *testing.T) {
+	simulateCase(t, "a mask", func(r *rig) {
+		put := func(settings ...string) []string {
+			r.setSink(append(settings, "topic.override.db.public.a.silver.columns.mask=big")...)
+			r.settle()
+			return r.onlySink().Overridden()
+		}
+
+		r.mayHold = true
+		r.mayPatch = true
+		r.lake = mem.New("lake")
+		r.incomplete = true
+		r.run()
+		r.db.createChild("older", "a", true)
+		r.settle()
+		put()
+		r.db.createChild("child", "a", true)
+		r.settle()
+		r.killAndStart()
+
+		r.expect("with an approval", put("columns.approved=db.public.child.big"), "[db.public.a]")
+		for range 5 {
+			r.expect("after a put", put(), "[db.public.a db.public.child]")
+		}
+		r.expect("against a tool that keeps removing them", put(), "[db.public.a]")
+
+		r.sleep(time.Hour)
+		r.expect("an hour later", r.onlySink().Overridden(), "[db.public.a db.public.child]")
 	})
 }

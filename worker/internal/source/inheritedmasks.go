@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
@@ -13,8 +14,17 @@ import (
 
 // A new child gets what a sink hides for its parent's topic as overrides in that sink's configuration, where erasures, rebuilds,
 // verification and the nodes of earlier releases all find it. Whoever replaces the configuration may not know of these overrides. So the
-// child's records still ask for a hold, which takes effect if they are lost, and a sink that would ignore it is not changed. A child that
-// is captured gets no overrides, so the source never competes with a tool that removes them.
+// child's records still ask for a hold, which takes effect if they are lost, and a sink that would ignore it is not changed. The next poll
+// adds the lost overrides again, which releases the hold. A child that was captured without them gets none.
+
+// maxRestorations is how often in an hour a sink gets lost overrides again. A tool may keep removing them, and each time can cost a rebuild.
+const maxRestorations = 5
+
+// restorations counts those changes by sink.
+type restorations struct {
+	since  time.Time
+	counts map[string]int
+}
 
 // maxMaskingAncestors limits how many ancestors with different masks a child can follow. Each takes one change of the configuration.
 const maxMaskingAncestors = 4
@@ -40,12 +50,23 @@ func (r *session) patchSinks(ctx context.Context, entries []capture.Entry) (chan
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
+	if time.Since(r.restorations.since) >= time.Hour {
+		r.restorations = restorations{since: time.Now(), counts: map[string]int{}}
+	}
+
 	for _, sink := range r.sinks {
 		patch := map[string]*string{}
+		var children []*table
 		for _, e := range entries {
-			for _, setting := range r.tables[e.ID].inheritedSettings(sink, e) {
+			t := r.tables[e.ID]
+			if t.isCaptured() && !r.mayRestoreMasks(t, sink) {
+				continue
+			}
+
+			for _, setting := range t.inheritedSettings(sink, e) {
 				key, value, _ := strings.Cut(setting, "=")
 				patch[key] = &value
+				children = append(children, t)
 			}
 		}
 
@@ -53,19 +74,36 @@ func (r *session) patchSinks(ctx context.Context, entries []capture.Entry) (chan
 			continue
 		}
 
+		if slices.ContainsFunc(children, (*table).isCaptured) {
+			r.restorations.counts[sink.Name]++
+		}
+
 		if err := r.PatchSink(ctx, sink.Name, patch); err != nil {
-			r.Log.Warn("new child tables cannot get the masks of their parents", "sink", sink.Name, "error", err)
-		} else {
-			changed = true
+			r.Log.Warn("child tables cannot get the masks of their parents", "sink", sink.Name, "error", err)
+			continue
+		}
+
+		changed = true
+		for _, t := range children {
+			t.MaskedIn = append(without(t.MaskedIn, []string{sink.Name}), sink.Name)
+			r.dirty[t.id] = true
 		}
 	}
 
 	return changed
 }
 
-// inheritedSettings returns the overrides that a new child needs for the first ancestor in which a sink hides more. t may be nil.
+// mayRestoreMasks reports whether a captured child may get its overrides again. An approval shows that they were removed on purpose.
+func (r *session) mayRestoreMasks(t *table, sink *config.Sink) bool {
+	if !slices.Contains(t.MaskedIn, sink.Name) || r.restorations.counts[sink.Name] >= maxRestorations {
+		return false
+	}
+	return !slices.ContainsFunc(t.holdsIn(sink), func(h hiding.Hold) bool { return !hiding.Keeps(sink, h) })
+}
+
+// inheritedSettings returns the overrides that a child needs for the first ancestor in which a sink hides more. t may be nil.
 func (t *table) inheritedSettings(sink *config.Sink, e capture.Entry) []string {
-	if t == nil || len(e.InheritsFrom) == 0 || t.isCaptured() {
+	if t == nil || len(e.InheritsFrom) == 0 {
 		return nil
 	}
 

@@ -82,6 +82,8 @@ type tableState struct {
 	// Gone means that the table is no longer captured, and Absence says why.
 	Gone    bool    `json:"gone,omitempty"`
 	Absence absence `json:"absence,omitempty"`
+	// MaskedIn has the sinks to which the source has added overrides for this child.
+	MaskedIn []string `json:"masked_in,omitempty"`
 	generationState
 	repairState
 	ancestry

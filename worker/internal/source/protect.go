@@ -50,11 +50,9 @@ type protection struct {
 	// recorded has the former names that this session has written into lakes.
 	recorded map[lakeTopic][]renames.Former
 
-	inspections inspections
+	inspections  inspections
+	restorations restorations
 }
-
-// saltPlaceholder makes a command fail until it is replaced, so that no table gets another salt by mistake.
-const saltPlaceholder = "${env:THE_OLD_SALT}"
 
 // maxWithheld limits protection.withheld.
 const maxWithheld = 4096
@@ -310,8 +308,8 @@ func (r *session) exposure(t *table) *capture.Finding {
 			if settings := t.lostMasks(sink, f); len(settings) > 0 && !isHeld && applies {
 				causes = append(causes, fmt.Sprintf("%s, and connector %s would show columns that it hides there", f.relation(), sink.Name))
 				if hasSecretSalt(sink, f.Topic, t.Topic) {
-					causes = append(causes, "it had a salt of its own, which you must write in place of "+saltPlaceholder)
-					settings = append(settings, config.OverrideKey(t.Topic, config.SaltKey)+"="+saltPlaceholder)
+					causes = append(causes, "it had a salt of its own, which you must write in place of "+hiding.SaltPlaceholder)
+					settings = append(settings, config.OverrideKey(t.Topic, config.SaltKey)+"="+hiding.SaltPlaceholder)
 				}
 				repairs = append(repairs, setCommand(sink.Name, append(settings, lostOverrides(sink, f.Topic, t.Topic)...)...))
 				break

@@ -244,8 +244,8 @@ func TestTheAdviceForARenamedTableRepeatsItsOtherSettings(t *testing.T) {
 		n := r.awaitNotice(kindSkipped)
 		_, settings, _ := strings.Cut(n.Repair, "--patch ")
 		r.expect("the settings", settings, next+"columns.mask=big '"+
-			next+"columns.mask.salt="+saltPlaceholder+"' "+next+"scd.type=2")
-		r.expectText(n.Text, saltPlaceholder)
+			next+"columns.mask.salt=${env:THE_OLD_SALT}' "+next+"scd.type=2")
+		r.expectText(n.Text, "${env:THE_OLD_SALT}")
 		r.expect("the salt is shown", strings.Contains(n.Text, "a-literal-salt"), false)
 	})
 }

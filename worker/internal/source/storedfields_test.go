@@ -50,3 +50,10 @@ func TestTheStoredSuspicionOfATrigger(t *testing.T) {
 	expect.Equal(t, stored, want)
 	expect.Equal(t, string(expect.Must(json.Marshal(want))), golden)
 }
+
+// These bytes are stored, so they must stay readable.
+func TestTheStoredSinksWithMasksForAChild(t *testing.T) {
+	var stored tableState
+	expect.NoError(t, json.Unmarshal([]byte(`{"topic":"t","masked_in":["lake"]}`), &stored))
+	expect.Equal(t, stored, tableState{Topic: "t", MaskedIn: []string{"lake"}})
+}

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/succession"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/internal/memo"
 )
 
 // A table holds a column by leaving its values in bronze until an operator has decided. This file finds such columns while a merge gathers
@@ -29,6 +30,8 @@ type holding struct {
 	reviewed      [2]*connectors.Shape
 	reviewedTopic string
 	heldHeader    string
+	// asksNothing means that the state is known to have no memo.AskedHolds.
+	asksNothing bool
 	// ancestors is the value of hiding.HeaderAncestors that was last followed, for a row with childShape.
 	ancestors  string
 	childShape *connectors.Shape
@@ -56,7 +59,7 @@ func (g *Gatherer) noteHolds(c *connectors.Change) {
 	case hiding.Reviews(conf):
 		g.review(c)
 	case FromOwnSource(c):
-		g.followHeader(c.Record)
+		g.followHeader(c)
 		g.followAncestors(c)
 	}
 }
@@ -115,8 +118,14 @@ func (g *Gatherer) review(c *connectors.Change) {
 // followHeader adds the holds that a source asks this connector for, if it has bronze and columns.new is unset. A hold's Origin is the
 // topic in which the values are hidden. Holds for other connectors count if this one hides more in their Origin too, since it may have been
 // created after the record was sent.
-func (g *Gatherer) followHeader(rec *connectors.Record) {
+func (g *Gatherer) followHeader(c *connectors.Change) {
+	rec := c.Record
 	text, _ := rec.Header(hiding.HeaderHeld)
+	if len(text) == 0 && c.Kind == connectors.RowChange && !g.asksNothing {
+		g.noteAsked(nil)
+		g.heldHeader = ""
+	}
+
 	if len(text) == 0 || string(text) == g.heldHeader || !hiding.Guesses(g.Table.Config) {
 		return
 	}
@@ -124,7 +133,9 @@ func (g *Gatherer) followHeader(rec *connectors.Record) {
 
 	var bySink map[string][]hiding.Hold
 	_ = json.Unmarshal(text, &bySink) // only a source writes it
-	_, isAsked := bySink[g.Table.Connector]
+	asked, isAsked := bySink[g.Table.Connector]
+	g.noteAsked(asked)
+
 	own := hiding.PolicyOf(g.Table.Config, rec.Topic)
 	for _, sink := range slices.Sorted(maps.Keys(bySink)) {
 		for _, hold := range bySink[sink] {
@@ -133,6 +144,16 @@ func (g *Gatherer) followHeader(rec *connectors.Record) {
 				g.Hold(hold)
 			}
 		}
+	}
+}
+
+// noteAsked records the holds that the source asks for, which show what a change of the configuration would leave hidden.
+func (g *Gatherer) noteAsked(holds []hiding.Hold) {
+	g.asksNothing = len(holds) == 0
+	if g.asksNothing {
+		g.StateChanged = memo.Remove(&g.State.Findings, memo.AskedHolds, "") || g.StateChanged
+	} else {
+		g.StateChanged = memo.AskedHolds.Put(&g.State.Findings, "", holds) || g.StateChanged
 	}
 }
 

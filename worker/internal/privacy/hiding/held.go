@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/approval"
 	"sluice.io/sluice/internal/fieldid"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/secretref"
 	"sluice.io/sluice/internal/spelling"
 )
 
@@ -279,12 +280,36 @@ func commands(sink *config.Sink, key []string, holds []Hold) string {
 		lines = append(lines, "# To keep the column out of every bronze table with this list: "+sink.SetCommand(config.BronzeExcludeKey, list))
 	}
 	if len(paths) > 0 {
-		lines = append(lines, hidingCommand(sink, paths))
+		lines = append(lines, hidingCommands(sink, holds[0], paths)...)
 	}
 	if len(patterns) > 0 {
 		lines = append(lines, "# If the values may be visible: "+decision(sink, "--approve", patterns))
 	}
 	return strings.Join(lines, "\n")
+}
+
+// SaltPlaceholder makes a command fail until it is replaced, so that no table gets another salt by mistake.
+const SaltPlaceholder = "${env:THE_OLD_SALT}"
+
+// hidingCommands returns the alternatives that hide some paths. If the origin of a hold masks one, its table can get the same masks.
+func hidingCommands(sink *config.Sink, h Hold, paths []string) []string {
+	origin := sink.For(h.Origin)
+	if h.Origin == "" || !slices.ContainsFunc(paths, func(path string) bool { return spelling.Covers(origin.SilverColumnsMask, path) }) {
+		return []string{hidingCommand(sink, paths)}
+	}
+
+	const label = "# To mask the column in this table"
+	masks := strings.Join(append(approval.Entries(sink.Raw[config.MaskKey]), paths...), ",")
+	command := notice.Command("sluice", "connector", "put", sink.Name, "--patch", config.OverrideKey(h.Topic, config.MaskKey)+"="+masks)
+	salt, saltKey := origin.Raw[config.SaltKey], config.OverrideKey(h.Topic, config.SaltKey)
+
+	switch salt {
+	case sink.Raw[config.SaltKey]:
+		return slices.Compact([]string{hidingCommand(sink, paths), label + ": " + command})
+	case strings.Join(secretref.In(salt), ""): // It has no secret text.
+		return []string{label + ": " + command + " " + notice.Command(saltKey+"="+salt)}
+	}
+	return []string{label + ", fill in the salt of " + h.Origin + ": " + command + " " + notice.Command(saltKey+"="+SaltPlaceholder)}
 }
 
 // hidingCommand returns the line that masks some paths, or that leaves them out if the sink has no salt.

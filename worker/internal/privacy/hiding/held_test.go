@@ -149,3 +149,17 @@ func TestADeclaredRenameEndsOnlyTheReviewOfItsNewName(t *testing.T) {
 	holds := []Hold{{Column: "b"}, {Column: "d", Paths: []string{"d"}}, {Column: "a"}}
 	expect.Equal(t, ForRebuild(sinkWithLists(t, "renames=a:b,c:d"), slices.Clone(holds)), holds[1:])
 }
+
+func TestTheAdviceHidesAColumnAsInItsOriginAndOnlyInItsTable(t *testing.T) {
+	const parent, child = " topic.override.p.silver.columns.", "topic.override.t.silver.columns."
+	holds := []Hold{{Column: "mail", Topic: "t", Origin: "p", Paths: []string{"mail"}}}
+	for settings, want := range map[string]string{
+		parent + "mask=mail" + parent + "mask.salt=${env:PATH}":                 "mask=mail '" + child + "mask.salt=${env:PATH}'",
+		parent + "mask=mail" + parent + "mask.salt=pepper${env:PATH}":           "mask=mail '" + child + "mask.salt=${env:THE_OLD_SALT}'",
+		parent + "mask=mail silver.columns.mask=pin silver.columns.mask.salt=s": "mask=pin,mail",
+	} {
+		_, repair := Advice(sinkWithSettings(t, "topics=t,p"+settings).ForTopics("t"), "silver/t", nil, holds)
+		expect.Contains(t, repair, "sluice connector put c --patch "+child+want+"\n")
+		expect.Equal(t, strings.Contains(repair, "exclude"), false, repair)
+	}
+}
