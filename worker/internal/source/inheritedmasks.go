@@ -17,7 +17,7 @@ import (
 // child's records still ask for a hold, which takes effect if they are lost, and a sink that would ignore it is not changed. The next poll
 // adds the lost overrides again, which releases the hold. A child that was captured without them gets none.
 
-// maxRestorations is how often in an hour a sink gets lost overrides again. A tool may keep removing them, and each time can cost a rebuild.
+// maxRestorations is how often in an hour a sink gets lost overrides again. A tool may keep removing them, at the cost of a rebuild.
 const maxRestorations = 5
 
 // restorations counts those changes by sink.

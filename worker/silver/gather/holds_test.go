@@ -55,7 +55,9 @@ func TestTheHoldsOfOtherSinksCountOnlyIfThisOneWasNotAsked(t *testing.T) {
 	} {
 		g := gathererWith(c.settings)
 		asked := expect.Must(json.Marshal(map[string][]hiding.Hold{"b": holdsOf("k"), c.second: holdsOf("m", "n")}))
-		g.followHeader(&connectors.Record{Topic: "t", Headers: []connectors.Header{{Key: hiding.HeaderHeld, Value: asked}}})
+		g.State = state.New()
+		record := &connectors.Record{Topic: "t", Headers: []connectors.Header{{Key: hiding.HeaderHeld, Value: asked}}}
+		g.followHeader(&connectors.Change{Record: record})
 		expect.Equal(t, g.Holds, c.want, c.settings, c.second)
 	}
 

@@ -121,8 +121,7 @@ func (c *saltCheck) compare(ctx context.Context) error {
 		name, _ := url.PathUnescape(strings.TrimPrefix(o.Key, c.prefix)) // Another program's object gets no topic.
 		fingerprint, rest, _ := strings.Cut(name, "/")
 		topic, path, _ := strings.Cut(rest, "/")
-		present := c.run.cfg.SilverTable(topic)
-		isWritten := isRead[topic] && (present == path || config.PathNeedsRow(present))
+		isWritten := isRead[topic] && (c.run.cfg.SilverTable(topic) == path || layout.Of(c.run.cfg, topic).HasManyTables())
 		if salt := referencedSalt(c.run.cfg.For(topic)); salt != "" && isWritten {
 			bySalt[salt] = append(bySalt[salt], saltMarker{o.Key, fingerprint, path})
 		}
