@@ -33,6 +33,10 @@ func (run *tableRun) deadLetterWriter(table string) func(context.Context, []conn
 		if err := run.tables.refuseCopiedRows(table, ls); err != nil {
 			return err
 		}
+
+		run.letterStates.mu.Lock() // Views are merged side by side, and also share the run's decoders.
+		defer run.letterStates.mu.Unlock()
+
 		if box == nil {
 			box = run.env.Runner.Letters.Box(run.lake, run.cfg, table, run.env.Notices)
 		}

@@ -174,8 +174,12 @@ func (s *tableSet) merge(ctx context.Context, batches []silver.Batch) error {
 		return err
 	}
 
-	var merged []*silverTable
 	// An event store commits its views first. A query that finds an event in the aggregate's table can then rely on the views too.
+	if err := s.mergeOpenViews(ctx, parts); err != nil {
+		return err
+	}
+
+	var merged []*silverTable
 	for _, path := range viewsFirst(run.cfg, slices.Sorted(maps.Keys(parts))) {
 		table, err := s.add(ctx, path, bronzePathsOf(parts[path]))
 		if err != nil {

@@ -1,13 +1,16 @@
 package tabletask
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/worker/silver"
 )
 
 const viewsPrefix = lakenames.FeedViews
@@ -38,6 +41,35 @@ func routesFeed(cfg *config.Sink, topic string) string {
 		return fmt.Sprintf("%s%.8x", viewsPrefix, sha256.Sum256([]byte(routes)))
 	}
 	return viewsFeed(cfg)
+}
+
+// mergeOpenViews merges side by side into the views that are open and exist. They then skip these batches, as in a repeated step.
+// It does nothing if the task has dead letters, because all merges share their states. Each merge waits for its own turn of memory.
+func (s *tableSet) mergeOpenViews(ctx context.Context, parts map[string][]silver.Batch) error {
+	views := tablesWhere(s.all, func(table *silverTable) bool { return table.isViewReadyFor(parts[table.path]) })
+	if len(views) < 2 || len(s.run.letterStates.all()) > 0 {
+		return nil
+	}
+
+	return s.run.sideBySide(views, func(view *silverTable) error {
+		err := view.merger.merge(ctx, view.path, parts[view.path])
+		view.mergedAt = time.Now()
+		if eventOf(err) != nil { // The caller's merge gets the same error, and changes the phase of the table.
+			return nil
+		}
+		return err
+	})
+}
+
+// isViewReadyFor reports whether the table is a view whose Merger can take some batches as they are: they are new, and not of a backlog.
+func (table *silverTable) isViewReadyFor(batches []silver.Batch) bool {
+	_, isView := table.run.cfg.Views[table.path]
+	if !isView || len(batches) == 0 || table.isBlocked() || table.merger == nil || !table.merger.hasTable {
+		return false
+	}
+
+	isBacklog := func(b silver.Batch) bool { return isRowsFeed(b.Feed, bronzeOf(b.Feed)) }
+	return batches[0].Version > table.merger.Progress(batches[0].Feed) && !slices.ContainsFunc(batches, isBacklog)
 }
 
 // viewsFirst returns the paths of tables in the order of their commits. Not every event changes a view, so a query that
