@@ -55,7 +55,7 @@ func (p *planner) gather() {
 			continue
 		}
 
-		for _, n := range u.takers {
+		for _, n := range p.candidates(u) {
 			from, to := &p.nodes[u.node], &p.nodes[n]
 			if n != u.node && to.kin[u.family] >= from.kin[u.family] && to.burden(u) <= from.relief(u)+rounding {
 				p.left--
@@ -157,9 +157,9 @@ func (p *planner) trade(u *unit, other int) (back []step) {
 	return back
 }
 
-// movable returns the units that may leave a node, the heaviest first.
+// movable returns the units that a node may trade, the heaviest first.
 func (p *planner) movable(node int) []*unit {
-	units := slices.DeleteFunc(slices.Clone(p.nodes[node].units), func(u *unit) bool { return u.pinned })
+	units := slices.DeleteFunc(slices.Clone(p.nodes[node].units), func(u *unit) bool { return u.pinned || u.serves })
 	slices.SortStableFunc(units, func(a, b *unit) int { return cmp.Compare(b.cpu, a.cpu) })
 	return units
 }

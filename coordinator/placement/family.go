@@ -42,6 +42,7 @@ type unit struct {
 	cpu, memory  float64
 	origin, node int  // now, and in the draft
 	pinned       bool // balancing leaves it alone
+	serves       bool // it is a partition for which clients wait
 }
 
 // items returns the tasks in order.
@@ -192,6 +193,11 @@ func (p *planner) addFamily(number int, family []*item) {
 func (p *planner) addUnit(family int, head *item, items []*item) *unit {
 	u := &unit{items: items, head: head, family: family, origin: head.node, node: nowhere}
 	u.takers, _ = p.takersFor(items)
+	u.serves = p.in.Needs[head.task.ID.Connector].Serves && len(head.task.Partitions) > 0
+	if u.serves {
+		p.serving[family]++
+	}
+
 	for _, it := range items {
 		u.cpu += float64(it.load)
 		u.memory += float64(max(p.in.Memory[it.task.ID]-smallIndex, 0))

@@ -24,6 +24,8 @@ type host struct {
 	Node
 	units []*unit
 	kin   map[int]int // number of units, by family
+	// serving is like kin, but counts only the units that serve.
+	serving map[int]int
 
 	cpu, cpuShare       float64
 	memory, memoryShare float64
@@ -74,6 +76,9 @@ func (h *host) add(u *unit) {
 	h.kin[u.family]++
 	h.cpu += u.cpu
 	h.memory += u.memory
+	if u.serves {
+		h.serving[u.family]++
+	}
 }
 
 func (h *host) remove(u *unit) {
@@ -81,6 +86,9 @@ func (h *host) remove(u *unit) {
 	h.kin[u.family]--
 	h.cpu -= u.cpu
 	h.memory -= u.memory
+	if u.serves {
+		h.serving[u.family]--
+	}
 }
 
 func (h *host) busy() float64 { return h.cpu / h.cpuShare }

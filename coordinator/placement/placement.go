@@ -107,6 +107,7 @@ type planner struct {
 	left   int // moves of running tasks still allowed
 	// negligible is negligibleLoad in shares of an average node.
 	negligible float64
+	serving    map[int]int // the number of units that serve, by family
 }
 
 // Plan returns the moves, tasks without a home first.
@@ -120,13 +121,13 @@ func Plan(in Input) []Move {
 
 // newPlanner returns a draft in which every task has a home, provided that some node takes tasks.
 func newPlanner(in Input) *planner {
-	p := &planner{in: in, left: in.MaxMoves}
+	p := &planner{in: in, left: in.MaxMoves, serving: map[int]int{}}
 	if in.MaxMoves <= 0 {
 		p.left = len(in.Tasks)
 	}
 
 	for i, n := range slices.SortedFunc(slices.Values(in.Nodes), func(a, b Node) int { return cmp.Compare(a.ID, b.ID) }) {
-		p.nodes = append(p.nodes, host{Node: n, kin: map[int]int{}})
+		p.nodes = append(p.nodes, host{Node: n, kin: map[int]int{}, serving: map[int]int{}})
 		if n.takes() {
 			p.takers = append(p.takers, i)
 		}
@@ -206,10 +207,27 @@ func (p *planner) warmth(node int, id ownership.TaskID) int {
 	return p.in.Reports[p.nodes[node].ID].warmth(id)
 }
 
+// candidates returns the nodes to which a unit may move. No node gets more than its share of an event store's partitions while another
+// one can take them. They use little CPU, but their clients all wait when the node stops.
+func (p *planner) candidates(u *unit) []int {
+	if !u.serves {
+		return u.takers
+	}
+
+	mean := float64(p.serving[u.family]) / float64(len(p.takers))
+	isFull := func(n int) bool {
+		return n != u.node && float64(p.nodes[n].serving[u.family]) >= mean*p.nodes[n].cpuShare
+	}
+	if others := slices.DeleteFunc(slices.Clone(u.takers), isFull); len(others) > 0 {
+		return others
+	}
+	return u.takers
+}
+
 // home returns the node that has most of the unit's family and room for more, or else the one that it burdens least.
 func (p *planner) home(u *unit) int {
 	best, most := nowhere, 0
-	for _, n := range u.takers {
+	for _, n := range p.candidates(u) {
 		if h := &p.nodes[n]; h.kin[u.family] > most && h.hasRoom(u) {
 			best, most = n, h.kin[u.family]
 		}
@@ -223,7 +241,7 @@ func (p *planner) home(u *unit) int {
 
 // lightest returns the node that the unit would burden least; among equals, the one with most of its family.
 func (p *planner) lightest(u *unit) int {
-	return slices.MinFunc(u.takers, func(a, b int) int {
+	return slices.MinFunc(p.candidates(u), func(a, b int) int {
 		x, y := &p.nodes[a], &p.nodes[b]
 		if order := cmp.Compare(x.burden(u), y.burden(u)); order != 0 {
 			return order

@@ -15,6 +15,8 @@ type Needs struct {
 	// Recomputes reports whether a task must compute its state again after a move. It then runs apart from its input, whatever Together
 	// and Billed say.
 	Recomputes bool
+	// Serves reports whether clients wait while a partition moves, as those of an event store do.
+	Serves bool
 	// AllBrokers reports whether a partition task uses other topics than its own, or a coordinator, so that it may need any broker.
 	AllBrokers bool
 	// Standbys returns the number of nodes that follow the tables of a task beside its owner; nil: none.

@@ -10,7 +10,7 @@ func (cs *Connectors) Placement(c ownership.Connector) ownership.Needs {
 	conn, err := able[class.Placer](cs, c, "placement")
 	if err != nil {
 		_, err := able[class.DatabaseReader](cs, c, "placement")
-		return ownership.Needs{Stays: err == nil, AllBrokers: true}
+		return ownership.Needs{Stays: err == nil, Serves: cs.FencesWriters(c), AllBrokers: true}
 	}
 
 	spreader, ok := conn.(class.Spreader)

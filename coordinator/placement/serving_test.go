@@ -1,0 +1,40 @@
+package placement
+
+import (
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/internal/ownership"
+)
+
+// By CPU alone, two busy tables would get a node each, and leave all partitions to the third.
+func TestThePartitionsOfAnEventStoreStaySpread(t *testing.T) {
+	const partitions = 16
+	c := newCluster(ownership.Needs{Serves: true})
+	c.in.Rebalance = true
+	for p := range int32(partitions) {
+		id := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t", Group: p}
+		c.in.Tasks = append(c.in.Tasks, ownership.Task{ID: id, Partitions: []int32{p}})
+		c.in.Loads[id] = ownership.Core / 100
+	}
+
+	for _, table := range []string{"events", "models"} {
+		c.in.Tasks = append(c.in.Tasks, ownership.Task{ID: tableTask(table), Topics: []string{"t"}})
+		c.in.Loads[tableTask(table)] = ownership.Core / 2
+	}
+
+	wantAtMost := func(most int) {
+		for range 4 * settleRounds {
+			owners := c.plan()
+			for _, n := range c.in.Nodes {
+				if strings.Count(owners[:partitions], n.ID) > most {
+					t.Fatalf("%s has more than %d partitions: %s", n.ID, most, owners)
+				}
+			}
+		}
+	}
+
+	wantAtMost(6)
+	c.kill(0)
+	wantAtMost(8)
+}
