@@ -42,7 +42,7 @@ type oldStore struct {
 // rolling restart and a kill. It fails for a wrong state, but not for a slow one. It needs Linux, and 1.2 GB of disk for a million events.
 //
 //	SLUICE_BENCH_EVENTS    the events of the past (10 000 000, at least 100 000)
-//	SLUICE_BENCH_COMMANDS  the commands of each measurement of throughput (40 000), 40 for each active aggregate
+//	SLUICE_BENCH_COMMANDS  the commands of each measurement of throughput (20 000), 40 for each active aggregate
 //	SLUICE_BENCH_STATES    the aggregates without commands whose state is also read from their owner (2000)
 //	SLUICE_BENCH_START     a file to wait for after the rebuild, since the long steps up to there may share the machine
 func BenchmarkOldStore(b *testing.B) {
@@ -54,26 +54,33 @@ func BenchmarkOldStore(b *testing.B) {
 	s.age()
 	active := s.take(s.active)
 	s.measureReads()
-	s.measureThroughput("old store", "bank", active)
 
-	fmt.Println("REBUILDING: the measurements that follow the rebuild need a calm machine")
+	fmt.Println("REBUILDING")
 	s.changeModel()
-	rebuiltAt := time.Now()
-	s.awaitStart()
-	s.measureThroughput(fmt.Sprintf("%.0f s after the rebuild", time.Since(rebuiltAt).Seconds()), "bank", active)
-	s.measureFirstCommands()
-	s.measureYoung(active)
+	s.measureThroughput("directly after the rebuild", "bank", active)
+	s.measureYoung("young", active)
+	s.awaitTables()
 
-	s.measureRoll(active)
-	s.measureKill(active)
+	s.awaitStart()
+	s.measureSpaced("first command after a new column", func(id string) { s.command("bank", id, "Deposit") })
+	s.measureThroughput("old store", "bank", active)
+	s.measureYoung("younger", active)
+	s.measurePostgres()
 
 	s.measureOwnWrites("default settings, five busy models", "Flag", active)
 	s.props["commit.cost.limit"] = "0"
-	s.nodes[0].put(b, "bank", s.props)
+	s.put("bank")
 	s.measureOwnWrites("commit.cost.limit=0, five busy models", "Flag", active)
-	s.measureOwnWrites("commit.cost.limit=0, one of five models busy", "Deposit", active)
 
-	s.measurePostgres()
+	delete(s.props, "commit.cost.limit")
+	waits := s.during("Deposit", active, func() {
+		s.put("bank")
+		time.Sleep(3 * time.Second) // All tasks restart, as for a new model.
+	})
+	s.figure("a changed setting: %s (machine: %s)", describeWaits(waits), loadAverage())
+
+	s.measureRoll(active)
+	s.measureKill(active)
 	fmt.Println("MEASURED: the remaining checks may share the machine")
 	s.verify()
 }
@@ -92,7 +99,7 @@ func newOldStore(b *testing.B) *oldStore {
 		http:     http.Client{Timeout: 2 * time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: bankClients}},
 		props:    map[string]string{"connector.class": "EventStore", "events.model": bankModel("")},
 		size:     max(envInt(b, "SLUICE_BENCH_EVENTS", 10_000_000), 100_000),
-		commands: envInt(b, "SLUICE_BENCH_COMMANDS", 40_000),
+		commands: envInt(b, "SLUICE_BENCH_COMMANDS", 20_000),
 		spaced:   map[int][]*pastAccount{},
 	}
 	s.active = s.commands / 40
@@ -113,17 +120,29 @@ func (s *oldStore) figure(format string, args ...any) {
 	fmt.Printf("FIGURE [%4.0f s] %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// await polls every second, and says every minute what it sees.
+// await polls, and says every minute what it sees. It rests longer after an expensive poll.
 func (s *oldStore) await(what string, done func() (bool, string)) {
 	told := time.Now()
-	proc.Eventually(s.b, 3*time.Hour, what, func() (bool, string) {
-		time.Sleep(time.Second)
+	var rest time.Duration
+	proc.Eventually(s.b, 12*time.Hour, what, func() (bool, string) {
+		time.Sleep(rest)
+		began := time.Now()
 		ok, seen := done()
+		rest = min(time.Second+10*time.Since(began), 30*time.Second)
+
 		if time.Since(told) > time.Minute {
 			told = time.Now()
 			fmt.Printf("waiting until %s: %.300s %s\n", what, seen, s.nodes[0].failedTasks(s.b, "bank"))
 		}
 		return ok, seen
+	})
+}
+
+// put repeats its request, because a validation can run out of time on a busy machine.
+func (s *oldStore) put(store string) {
+	s.await("the configuration is accepted", func() (bool, string) {
+		status, body := s.nodes[0].call(s.b, "PUT", "/connectors/"+store+"/config", s.props)
+		return status == http.StatusOK || status == http.StatusCreated, body
 	})
 }
 
@@ -166,14 +185,14 @@ func (s *oldStore) nodesCPU() (sum time.Duration) {
 }
 
 func (s *oldStore) age() {
-	s.fillPostgres()
-	s.figure("PostgreSQL has %d events", s.size)
-	s.writePast()
-	s.figure("the topic has %d events", s.stored.Load())
-
 	s.startAll(s.b, []int{0, 1, 2})
 	s.whole(s.b)
-	s.nodes[0].put(s.b, "bank", s.props)
+	s.writePast()
+	s.figure("the topic has %d events; the first node is at %s", s.stored.Load(), s.nodes[0].rest)
+
+	s.put("bank")
+	s.fillPostgres()
+	s.figure("PostgreSQL has %d events", s.size)
 	s.awaitTables()
 
 	for _, a := range s.spaced[1] {
@@ -187,14 +206,16 @@ func (s *oldStore) age() {
 }
 
 // measureYoung measures a new store on the same nodes.
-func (s *oldStore) measureYoung(accounts []string) {
-	s.nodes[0].put(s.b, "young", s.props)
-	s.inParallel(len(accounts), func(i int) { s.command("young", accounts[i], "Open") })
+func (s *oldStore) measureYoung(store string, accounts []string) {
+	s.put(store)
+	s.inParallel(len(accounts), func(i int) { s.command(store, accounts[i], "Open") })
 	time.Sleep(5 * time.Second) // Its tables are created.
-	s.measureThroughput("young store", "young", accounts)
+	s.measureThroughput("young store", store, accounts)
 
-	status, body := s.nodes[0].call(s.b, "DELETE", "/connectors/young", nil)
-	expect.Equal(s.b, status, http.StatusNoContent, body)
+	s.await("the young store is deleted", func() (bool, string) {
+		status, body := s.nodes[0].call(s.b, "DELETE", "/connectors/"+store, nil)
+		return status == http.StatusNoContent || status == http.StatusNotFound, body
+	})
 	time.Sleep(5 * time.Second) // Its tasks end.
 }
 
@@ -254,17 +275,12 @@ func (s *oldStore) measureReads() {
 	})
 }
 
-func (s *oldStore) measureFirstCommands() {
-	s.awaitTables()
-	s.measureSpaced("first command after a new column", func(id string) { s.command("bank", id, "Deposit") })
-}
-
 // changeModel adds a column, and returns as soon as the read model has been rebuilt.
 func (s *oldStore) changeModel() {
 	began, cpuBefore := time.Now(), s.nodesCPU()
 	waits := s.during("Deposit", s.take(100), func() {
 		s.props["events.model"] = bankModel(", 'latest': int(data.amount)")
-		s.nodes[0].put(s.b, "bank", s.props)
+		s.put("bank")
 		s.await("the read model is rebuilt", func() (bool, string) {
 			_, body := s.nodes[0].sql(s.b, `SELECT latest FROM silver."bank.account" WHERE latest > 0 LIMIT 1`)
 			return strings.Contains(body, `{"latest":`), body
@@ -348,7 +364,7 @@ func (s *oldStore) measureOwnWrites(settings, command string, accounts []string)
 			time.Sleep(time.Duration(i%5) * 200 * time.Millisecond) // Otherwise each command would directly follow a commit.
 			began := time.Now()
 			if i == warmUps {
-				deadline = began.Add(time.Minute)
+				deadline = began.Add(40 * time.Second)
 			}
 
 			position := s.command("bank", id, command)

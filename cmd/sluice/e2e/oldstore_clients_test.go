@@ -49,7 +49,7 @@ func (s *oldStore) request(method, path, body string) (answer []byte, position s
 		if err == nil {
 			return answer, position
 		}
-		if time.Since(began) > 2*time.Minute || s.b.Failed() {
+		if time.Since(began) > 20*time.Minute || s.b.Failed() {
 			s.b.Errorf("%s %s: %v", method, path, err)
 			return nil, ""
 		}
@@ -86,6 +86,7 @@ func (s *oldStore) inParallel(count int, job func(i int)) []time.Duration {
 }
 
 // during runs step while the clients send up to 80 commands a second to some accounts, and returns how long each command has waited.
+// They slow down with each minute, so that they do not dominate the cost of a long step.
 func (s *oldStore) during(command string, accounts []string, step func()) (waits []time.Duration) {
 	var clients sync.WaitGroup
 	defer clients.Wait()
@@ -93,9 +94,10 @@ func (s *oldStore) during(command string, accounts []string, step func()) (waits
 	defer stop()
 
 	var mu sync.Mutex
+	start := time.Now()
 	for range bankClients {
 		clients.Go(func() {
-			for delay.Sleep(ctx, rand.N(400*time.Millisecond)) {
+			for delay.Sleep(ctx, rand.N(400*time.Millisecond+time.Since(start).Truncate(time.Minute)/60)) {
 				began := time.Now()
 				s.command("bank", accounts[rand.IntN(len(accounts))], command)
 
