@@ -33,7 +33,7 @@ type letterStates struct {
 
 	readAt, lookedAt time.Time
 
-	// mu is taken by the methods that tables call side by side (see forEach). Nothing else uses the states during that time.
+	// mu is taken by the methods that tables call side by side (see forEach and mergeOpenViews). Nothing else uses the states meanwhile.
 	mu standin.Mutex
 }
 

@@ -61,15 +61,19 @@ func (s *tableSet) mergeOpenViews(ctx context.Context, parts map[string][]silver
 	})
 }
 
-// isViewReadyFor reports whether the table is a view whose Merger can take some batches as they are: they are new, and not of a backlog.
+// isViewReadyFor reports whether the table is a view whose Merger can take some batches as they are: they are new, from a known bronze
+// table, and not of a backlog.
 func (table *silverTable) isViewReadyFor(batches []silver.Batch) bool {
 	_, isView := table.run.cfg.Views[table.path]
 	if !isView || len(batches) == 0 || table.isBlocked() || table.merger == nil || !table.merger.hasTable {
 		return false
 	}
 
-	isBacklog := func(b silver.Batch) bool { return isRowsFeed(b.Feed, bronzeOf(b.Feed)) }
-	return batches[0].Version > table.merger.Progress(batches[0].Feed) && !slices.ContainsFunc(batches, isBacklog)
+	needsPreparation := func(b silver.Batch) bool {
+		path := bronzeOf(b.Feed)
+		return isRowsFeed(b.Feed, path) || !slices.Contains(table.bronzePaths, path)
+	}
+	return batches[0].Version > table.merger.Progress(batches[0].Feed) && !slices.ContainsFunc(batches, needsPreparation)
 }
 
 // viewsFirst returns the paths of tables in the order of their commits. Not every event changes a view, so a query that
