@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"sluice.io/sluice/api/access"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
 )
@@ -105,5 +106,6 @@ func (s *Server) rebuild(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	s.note(r, c.Name, activity.Rebuild, "A rebuild of {tables} was requested", table)
 	return answer{status: http.StatusAccepted, body: restapi.Result{Message: text}}, nil
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
 )
@@ -38,6 +39,7 @@ func (s *Server) continueOffsets(r request) (answer, error) {
 
 	message := "No topic of " + c.Name + " was recreated since it was last read, so nothing has changed."
 	if len(continued) > 0 {
+		s.note(r, c.Name, activity.Offsets, "The offsets of {tables} were moved to the start of a recreated topic", continued...)
 		message = c.Name + " keeps its tables. When it is resumed, it continues at the start of " + strings.Join(continued, ", ") + "."
 	}
 	if len(missing) > 0 {

@@ -92,6 +92,7 @@ func (e endpoint) serve(r *http.Request) (answer, error) {
 	handle := m.handle
 	if right.Role >= access.Operator && name != http.MethodGet {
 		handle = e.server.saving(handle)
+		r = withActivityCaller(r)
 	}
 
 	a, err := handle(request{Request: r, vars: vars})

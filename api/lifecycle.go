@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
@@ -182,6 +183,13 @@ func (s *Server) restart(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+
+	text := "The connector was restarted"
+	if o.OnlyFailed {
+		text = "A restart of what had failed was requested"
+	}
+	s.note(r, c.Name, activity.Restarted, text)
+
 	if o == (ownership.RestartOptions{}) {
 		return empty(http.StatusNoContent)
 	}
@@ -199,7 +207,8 @@ func (s *Server) restartTask(r request) (answer, error) {
 		return answer{}, err
 	}
 	unknown := fail(http.StatusNotFound, "Unknown task: %s-%d", c.Name, n)
-	if n < 0 || n >= len(s.tasksOf(c)) {
+	tasks := s.tasksOf(c)
+	if n < 0 || n >= len(tasks) {
 		return answer{}, unknown
 	}
 
@@ -210,6 +219,12 @@ func (s *Server) restartTask(r request) (answer, error) {
 	}
 	if err != nil {
 		return answer{}, err
+	}
+
+	if s.Activity != nil {
+		e := activity.Event{Kind: activity.Restarted, Text: "A restart of a task was requested for {tables}"}
+		e.Tasks = []ownership.TaskID{tasks[n].ID}
+		s.Activity.Record(r.Context(), c.Name, e)
 	}
 	return empty(http.StatusNoContent)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/usertime"
@@ -148,11 +149,18 @@ func (s *Server) move(r request, c ownership.Connector, to []Offset, done string
 	if err := s.lake(); err != nil {
 		return answer{}, err
 	}
+
 	if len(to) > 0 {
 		doing(r.Context(), "changing the offsets of connector %s", c.Name)
 		if err := s.Lake.Move(r.Context(), c, to); err != nil {
 			return answer{}, err
 		}
+
+		var topics []string
+		for _, o := range to {
+			topics = append(topics, o.Topic)
+		}
+		s.note(r, c.Name, activity.Offsets, "The offsets of {tables} were "+done, topics...)
 	}
 
 	return ok(restapi.Result{Message: "The offsets for this connector have been " + done + " successfully"})

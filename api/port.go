@@ -177,6 +177,8 @@ type Options struct {
 	Registry *config.Registry
 	// Graph returns the current lineage of all tables; nil: connectors inherit no health from their inputs.
 	Graph func() *lineage.Graph
+	// Activity keeps what has happened to connectors; nil: nothing is kept.
+	Activity activityLog
 	// Defaults are settings of the node that connectors inherit.
 	Defaults config.Defaults
 	// Reach is asked by validate, and by writes that create a connector or point it elsewhere; nil: not.

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
@@ -43,6 +44,12 @@ func (s *Server) rebuildTable(r request) (answer, error) {
 	if req.DryRun {
 		return ok(out)
 	}
+
+	text := "A rebuild of {tables} was requested"
+	if req.Undo {
+		text = "An undo of the last change of {tables} was requested"
+	}
+	s.note(r, out.Connector, activity.Rebuild, text, req.Table)
 
 	out.Config = nil
 	return answer{status: http.StatusAccepted, body: out}, nil
@@ -107,6 +114,7 @@ func (s *Server) cancelRebuild(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	s.note(r, out.Connector, activity.Rebuild, "The rebuild of {tables} was cancelled", req.Table)
 	return ok(out)
 }
 

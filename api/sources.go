@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"sluice.io/sluice/api/access"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/debeziumprops"
 	"sluice.io/sluice/internal/ownership"
@@ -72,8 +73,12 @@ func (s *Server) askSource(op string, status int) handler {
 		if err != nil {
 			return answer{}, err
 		}
+
 		doing(r.Context(), "waiting for a response from the task of connector %s", c.Name)
 		out, err := s.sources.AskSource(r.Context(), c, op, r.URL.Query()["table"], r.vars["id"])
+		if err == nil && op == "snapshot" {
+			s.note(r, c.Name, activity.Snapshot, "A snapshot was requested for {tables}", r.URL.Query()["table"]...)
+		}
 		return answer{status: status, body: out}, err
 	}
 }
@@ -179,5 +184,6 @@ func (s *Server) moveSource(r request, c ownership.Connector, partition, offset 
 	if err := s.sources.SetSourceOffset(r.Context(), c, partition, offset); err != nil {
 		return answer{}, err
 	}
+	s.note(r, c.Name, activity.Offsets, "The offsets were "+done)
 	return ok(restapi.Result{Message: "The offsets for this connector have been " + done + " successfully"})
 }

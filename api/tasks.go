@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
 )
@@ -104,6 +105,7 @@ func (s *Server) ownRoutes(on func(path string, methods ...method)) {
 	on("/sluice/v1/connectors", get(access.Read, s.ownConnectors))
 	on("/sluice/v1/connectors/{connector}/tasks", get(access.Read, s.ownTasks))
 	on("/sluice/v1/connectors/{connector}/health", get(access.Read, s.connectorHealth))
+	on("/sluice/v1/connectors/{connector}/activity", get(access.Read, s.listActivity))
 	on("/sluice/v1/connectors/{connector}/notices", get(access.Read, s.notices))
 	on("/sluice/v1/connectors/{connector}/notices/{kind}/dismiss", does(http.MethodPost, access.Operate, s.dismiss))
 	on("/sluice/v1/connectors/{connector}/epoch", does(http.MethodPost, access.Operate, s.raiseEpoch))
@@ -256,6 +258,7 @@ func (s *Server) raiseEpoch(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	s.note(r, c.Name, activity.Offsets, "A new epoch was started for {tables}", q.Get("table"))
 	return ok(out)
 }
 

@@ -48,6 +48,7 @@ func (l *leadership) members(ctx context.Context) error {
 				}
 			}
 
+			leaving := view(l.c.m, func(s *state.State) departures { return departuresOfDead(s, m.ID) })
 			err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_MarkMember{MarkMember: &raftv1.MarkMember{
 				Id:          m.ID,
 				Incarnation: m.Incarnation,
@@ -67,6 +68,7 @@ func (l *leadership) members(ctx context.Context) error {
 			// Only now is it a fact. A leader that was frozen finds every node silent, and cannot commit that.
 			if !v.alive {
 				l.logDeath(m, v)
+				leaving.report(ctx)
 				l.pulses.noteLapse(m.ID, time.Now())
 			}
 		}

@@ -111,10 +111,14 @@ func (l *leadership) plan(ctx context.Context) error {
 
 	l.c.log.Info("placing tasks", "moves", len(moves), "new", why["new"], "drain", why["drain"], "balance", why["balance"], "gravity",
 		why["gravity"])
+	leaving := view(l.c.m, func(s *state.State) departures { return plannedDepartures(s, moves) })
 	err := l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_Place{Place: cmd}})
 	if err == nil && l.c.m.changes.Load() == changes {
 		l.planned = changes + 1 // no further move was possible; there is nothing to do before the next change
+	} else if err == nil {
+		leaving.report(ctx)
 	}
+
 	return err
 }
 

@@ -642,6 +642,54 @@ paths:
               schema: {$ref: '#/components/schemas/State'}
         default: {$ref: '#/components/responses/Error'}
 
+  /sluice/v1/connectors/{connector}/activity:
+    get:
+      operationId: listActivity
+      tags: [Connectors]
+      summary: List what has happened to a connector
+      description: See monitoring.md. The status is 503 while the lake is unavailable.
+      x-permission: reader
+      parameters:
+        - {$ref: '#/components/parameters/connector'}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, default: 200}}
+      responses:
+        '200':
+          description: The newest events first.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [events, more]
+                properties:
+                  more: {type: boolean}
+                  events:
+                    type: array
+                    items:
+                      type: object
+                      required: [time, kind, level, text, count]
+                      properties:
+                        time: {type: string, format: date-time}
+                        until: {type: string, format: date-time}
+                        open: {type: boolean}
+                        kind: {type: string}
+                        level: {type: string, enum: [info, warning, error]}
+                        text: {type: string}
+                        by: {type: string}
+                        count: {type: integer}
+                        tables: {type: array, items: {type: string}}
+                        more_tables: {type: integer}
+                        changes:
+                          type: array
+                          items:
+                            type: object
+                            required: [property, text]
+                            properties:
+                              property: {type: string}
+                              old: {type: string}
+                              new: {type: string}
+                              text: {type: string}
+        default: {$ref: '#/components/responses/Error'}
+
   /sluice/v1/connectors/{connector}/columns:
     get:
       operationId: listColumns

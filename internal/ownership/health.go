@@ -70,6 +70,19 @@ func (t TaskStatus) KeepsFailing() bool {
 	return t.MayRun() && t.Health() >= HealthStalled && t.Deaths.Count < DeathsBeforeDelay
 }
 
+// FailureKind returns a clause about why the task has failed. It quotes nothing from the trace, which may contain values of rows.
+func (t TaskStatus) FailureKind() string {
+	switch {
+	case strings.Contains(t.Trace, TraceRetried):
+		return "access was denied"
+	case strings.Contains(t.Trace, "errors.tolerance is none"):
+		return "a record was a dead letter, and errors.tolerance is none"
+	case strings.Contains(t.Trace, "was deleted and created again"):
+		return "a topic was deleted and created again"
+	}
+	return "an error that is in the log of " + cmp.Or(t.Node, "the leader")
+}
+
 // HasNoInput reports whether the task waits for its first input.
 func (t TaskStatus) HasNoInput() bool { return strings.HasPrefix(t.Trace, TraceNoInput) }
 

@@ -4,14 +4,19 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/upstream"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/audit"
 	"sluice.io/sluice/worker/silver/internal/watch"
 	"sluice.io/sluice/worker/silver/progress"
@@ -55,6 +60,23 @@ func (m *Merger) inspect(ctx context.Context) {
 func (m *Merger) report() {
 	if m.reports() && !m.rebuilding() {
 		m.watcher.Report(m.auditor.Notices())
+	}
+}
+
+// reportActivity reports the changed columns and the ends of snapshots in a merge. A rebuild only meets the earlier ones again.
+func (a *mergeAttempt) reportActivity(ctx context.Context) {
+	if a.merger.rebuilding() {
+		return
+	}
+
+	o := &a.merger.options
+	if len(a.schemaChanges) > 0 {
+		activity.Report(ctx, o.Connector, activity.New(activity.Columns, "In {tables}, "+strings.Join(a.schemaChanges, "; "), o.Path))
+	}
+
+	endsSnapshot := func(t gather.Truncate) bool { return t.Change.Kind == connectors.RowChange }
+	if len(a.Ends) > 0 || (!a.Ended && slices.ContainsFunc(a.Truncates, endsSnapshot)) {
+		activity.Report(ctx, o.Connector, activity.New(activity.Snapshot, "A complete snapshot arrived for {tables}", o.Path))
 	}
 }
 

@@ -33,7 +33,7 @@ func (a *app) connectorCommand() *cobra.Command {
 		a.connectorVerb(client, "delete", "DELETE", "", "Delete a connector; its tables stay, and a new one with this name continues them"),
 		a.connectorValidate(client), a.connectorDescribe(client), a.connectorOffsets(client), a.applyCommand(client), a.pluginsCommand(client),
 		a.loggersCommand(client), a.connectorNotices(client), a.connectorLetters(client), a.connectorSweep(client),
-		a.connectorState(client), a.connectorConfirm(client), a.connectorColumns(client),
+		a.connectorState(client), a.connectorConfirm(client), a.connectorColumns(client), a.connectorActivity(client),
 	)
 	return c
 }

@@ -2,8 +2,10 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"sluice.io/sluice/api"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
 )
@@ -17,35 +19,94 @@ type clusterPort struct {
 
 var _ api.Cluster = clusterPort{}
 
+// catchUpTimeout limits how long a follower tries to learn of the newest changes before it makes one.
+const catchUpTimeout = 200 * time.Millisecond
+
+// recorded calls write, which turns a copy of a connector into what it has stored, and records the difference as activity.
+func (p clusterPort) recorded(ctx context.Context, name string, write func(*ownership.Connector) error) (ownership.Connector, error) {
+	if !p.LeaderInfo().Self {
+		brief, cancel := context.WithTimeout(ctx, catchUpTimeout)
+		_ = p.Sync(brief) // At worst, the difference includes a change that was just made through another node.
+		cancel()
+	}
+
+	before, _ := p.Connector(name) // It is the zero value for a new one.
+	after := before
+	if err := write(&after); err != nil {
+		return ownership.Connector{}, err
+	}
+
+	p.n.activity.Load().RecordChange(ctx, before, after)
+	return after, nil
+}
+
+// change is recorded for a write that can take the writer away from a topic.
+func (p clusterPort) change(ctx context.Context, name string, write func(*ownership.Connector) error) (ownership.Connector, error) {
+	return p.recorded(ctx, name, func(c *ownership.Connector) error {
+		return p.connectors.Change(name, func() error { return write(c) })
+	})
+}
+
+// Create implements api.Cluster.
+func (p clusterPort) Create(ctx context.Context, name string, config map[string]string,
+	initial ownership.TargetState) (ownership.Connector, error) {
+	c, err := p.Coordinator.Create(ctx, name, config, initial)
+	if err == nil {
+		p.n.activity.Load().RecordChange(ctx, ownership.Connector{}, c)
+	}
+	return c, err
+}
+
+// SetTarget implements api.Cluster.
+func (p clusterPort) SetTarget(ctx context.Context, name string, target ownership.TargetState) error {
+	_, err := p.recorded(ctx, name, func(c *ownership.Connector) error {
+		c.Target = target
+		return p.Coordinator.SetTarget(ctx, name, target)
+	})
+	return err
+}
+
 // Delete implements api.Cluster.
 func (p clusterPort) Delete(ctx context.Context, name string) error {
-	return p.connectors.Change(name, func() error { return p.Coordinator.Delete(ctx, name) })
+	_, err := p.change(ctx, name, func(c *ownership.Connector) error {
+		*c = ownership.Connector{}
+		return p.Coordinator.Delete(ctx, name)
+	})
+	return err
 }
 
 // Put implements api.Cluster.
 func (p clusterPort) Put(ctx context.Context, name string, config map[string]string) (c ownership.Connector, created bool, err error) {
-	err = p.connectors.Change(name, func() (err error) {
-		c, created, err = p.Coordinator.Put(ctx, name, config)
+	c, err = p.change(ctx, name, func(c *ownership.Connector) (err error) {
+		*c, created, err = p.Coordinator.Put(ctx, name, config)
 		return err
 	})
 	return c, created, err
 }
 
 // PutFromFile implements connectordir.Cluster.
-func (p clusterPort) PutFromFile(ctx context.Context, c ownership.Connector) error {
-	return p.connectors.Change(c.Name, func() error { return p.Coordinator.PutFromFile(ctx, c) })
+func (p clusterPort) PutFromFile(ctx context.Context, next ownership.Connector) error {
+	_, err := p.change(activity.WithCaller(ctx, "file "+next.Origin.File), next.Name, func(c *ownership.Connector) error {
+		*c = next
+		return p.Coordinator.PutFromFile(ctx, next)
+	})
+	return err
 }
 
 // DeleteFromFile implements connectordir.Cluster.
 func (p clusterPort) DeleteFromFile(ctx context.Context, name string, remember map[string]string) error {
-	return p.connectors.Change(name, func() error { return p.Coordinator.DeleteFromFile(ctx, name, remember) })
+	old, _ := p.Connector(name) // If it is missing, the deletion fails.
+	_, err := p.change(activity.WithCaller(ctx, "file "+old.Origin.File), name, func(c *ownership.Connector) error {
+		*c = ownership.Connector{}
+		return p.Coordinator.DeleteFromFile(ctx, name, remember)
+	})
+	return err
 }
 
 // Patch implements api.Cluster.
-func (p clusterPort) Patch(ctx context.Context, name string, patch map[string]*string) (c ownership.Connector, err error) {
-	err = p.connectors.Change(name, func() (err error) {
-		c, err = p.Coordinator.Patch(ctx, name, patch)
+func (p clusterPort) Patch(ctx context.Context, name string, patch map[string]*string) (ownership.Connector, error) {
+	return p.change(ctx, name, func(c *ownership.Connector) (err error) {
+		*c, err = p.Coordinator.Patch(ctx, name, patch)
 		return err
 	})
-	return c, err
 }

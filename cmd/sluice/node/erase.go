@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"sluice.io/sluice/api"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/worker"
 )
 
@@ -25,7 +26,12 @@ func (n *Node) serveErasures() {
 
 	n.api.Erase(api.Eraser{
 		Erase: func(ctx context.Context, e api.Erasure) (any, error) {
-			return n.erasures.Request(ctx, worker.ErasureRequest(e))
+			receipt, err := n.erasures.Request(ctx, worker.ErasureRequest(e))
+			if err == nil {
+				text := "The erasure " + receipt.ID + " in {tables} was requested"
+				n.activity.Load().Record(ctx, receipt.Connector, activity.New(activity.Erasure, text, receipt.Table))
+			}
+			return receipt, err
 		},
 		Receipt:  func(ctx context.Context, id string) (any, error) { return n.erasures.Receipt(ctx, id) },
 		Receipts: n.listErasures,

@@ -71,7 +71,9 @@ func (n *Node) fileProblems() []string {
 }
 
 // restartFailed restarts the failed connectors that ask for it, until ctx ends.
-func (n *Node) restartFailed(ctx context.Context) error { return autorestart.Run(ctx, n.coord, n.log) }
+func (n *Node) restartFailed(ctx context.Context) error {
+	return autorestart.Run(n.recording(ctx), n.coord, n.log)
+}
 
 // fileRules validates the connectors of files as REST does.
 type fileRules struct{ n *Node }

@@ -17,8 +17,8 @@ import (
 func (n *Node) isMirror() bool { return n.direct != nil || len(n.o.Settings.Mirror.Sources) > 0 }
 
 func (n *Node) createProbes() {
-	n.kafkaProbe = &probe{service: "Kafka", contact: n.checkBroker, check: n.pingBroker}
-	n.lakeProbe = &probe{service: "the lake", contact: n.contactLake, check: n.pingLake}
+	n.kafkaProbe = &probe{service: "Kafka", contact: n.checkBroker, check: n.pingBroker, recovered: n.recordOutage}
+	n.lakeProbe = &probe{service: "the lake", contact: n.contactLake, check: n.pingLake, recovered: n.recordOutage}
 }
 
 func (n *Node) pingBroker(ctx context.Context) error {

@@ -20,6 +20,7 @@ import (
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/api/loggers"
+	"sluice.io/sluice/cmd/sluice/internal/activitylog"
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/cmd/sluice/internal/configcheck"
 	"sluice.io/sluice/cmd/sluice/internal/connectordir"
@@ -32,6 +33,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/coordinator"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/release"
@@ -87,6 +89,7 @@ type Node struct {
 	letters    *worker.DeadLetters
 	missing    *worker.MissingFiles
 	observer   atomic.Pointer[worker.Observer]
+	activity   atomic.Pointer[activitylog.Log]
 	api        *api.Server
 	names      *namedLake
 	restoring  restoring
@@ -186,7 +189,7 @@ func (n *Node) Run(ctx context.Context) error {
 
 	server := newServer(traced(n.api), headerTime, slog.NewLogLogger(n.loggers.Handler(), slog.LevelDebug))
 	server.BaseContext = func(net.Listener) context.Context { return context.WithoutCancel(ctx) }
-	coordDone := part("coordinator", coordHard, n.coord.Run)
+	coordDone := part("coordinator", n.recording(coordHard), n.coord.Run)
 	restDone := part("rest", hard, func(context.Context) error {
 		if err := server.Serve(n.ln); !errors.Is(err, http.ErrServerClosed) {
 			return err
@@ -204,7 +207,12 @@ func (n *Node) Run(ctx context.Context) error {
 		part("mysql", soft, func(ctx context.Context) error { return n.mysql.server.Serve(ctx, n.mysql.ln) })
 	}
 
-	part("erasures", soft, n.runErasures)
+	if n.o.Settings.LakeURL != "" {
+		part("activity", coordHard, n.activity.Load().Run)
+	}
+
+	part("start", soft, n.recordStart)
+	part("erasures", n.recording(soft), n.runErasures)
 	part("sources", soft, n.idle.Run)
 	part("letters", soft, n.letters.Run)
 	part("feeds", soft, n.connectors.WatchFeeds)
@@ -236,6 +244,8 @@ func (n *Node) Run(ctx context.Context) error {
 	limit, cancel := context.WithTimeout(hard, n.o.Settings.ShutdownTimeout)
 	defer cancel()
 
+	self := n.o.Settings.NodeID
+	n.recordForAll(limit, n.connectorsOn(self), activity.New(activity.Node, "{nodes} shut down", self))
 	n.leave(limit)
 	n.DrainSources(limit)
 	stopWorker()
@@ -316,6 +326,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 		Cluster:        clusterPort{n.observed(), n.connectors},
 		Graph:          n.connectors.Graph,
 		Lake:           lake,
+		Activity:       n.activity.Load(),
 		Registry:       d.Registry,
 		Defaults:       d,
 		Reach:          n.reach,
@@ -329,7 +340,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 		Metrics:        promhttp.HandlerFor(n.metrics, promhttp.HandlerOpts{}),
 		Drain:          n.drainMember,
 		RaiseEpoch:     lake.raiseEpoch,
-		Leave:          n.coord.DrainUntilRestart,
+		Leave:          n.drainUntilRestart,
 		Admin:          n.coord,
 		AllowOrigin:    n.o.Settings.AllowOrigin,
 		AllowMethods:   n.o.Settings.AllowMethods,
@@ -384,10 +395,14 @@ func (n *Node) leave(ctx context.Context) {
 	}
 }
 
+func (n *Node) drainUntilRestart(ctx context.Context, member string) error {
+	return n.recordDrain(ctx, member, func() error { return n.coord.DrainUntilRestart(ctx, member) })
+}
+
 // drainMember implements draining for REST, without waiting for the end.
 func (n *Node) drainMember(ctx context.Context, member string, on bool) error {
 	if on {
-		return n.coord.Drain(ctx, member, false)
+		return n.recordDrain(ctx, member, func() error { return n.coord.Drain(ctx, member, false) })
 	}
 	return n.coord.Undrain(ctx, member)
 }

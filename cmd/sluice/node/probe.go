@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -31,6 +32,8 @@ type probe struct {
 	service string
 	// contact is the thorough check that must succeed once, and check is the cheap one that follows.
 	contact, check func(context.Context) error
+	// recovered, if it is set, is called at the end of an outage.
+	recovered func(ctx context.Context, p *probe, since time.Time)
 	// awaitsPeers means that the first contact must wait until the node has asked the others about their lake.
 	awaitsPeers bool
 	// missing is set while the node reaches only some brokers of Kafka.
@@ -43,6 +46,7 @@ type probe struct {
 	failures  int // in a row
 	err       error
 	began     time.Time // of the attempt that is running, or zero
+	failedAt  time.Time // when the first of the last failures in a row began
 	othersAt  time.Time // when another node was last known to reach the service
 }
 
@@ -61,6 +65,9 @@ func (p *probe) run(ctx context.Context, log *slog.Logger) {
 		case reach == ownership.Reachable && reported:
 			log.Info("this node reaches " + p.service + " again")
 			reported = false
+			if p.recovered != nil {
+				p.recovered(ctx, p, p.failedAt) // Only this goroutine writes the time.
+			}
 		}
 
 		select {
@@ -89,6 +96,10 @@ func (p *probe) attempt(ctx context.Context) {
 func (p *probe) note(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
+	if err != nil && p.failures == 0 {
+		p.failedAt = cmp.Or(p.began, time.Now())
+	}
 
 	p.began = time.Time{}
 	p.err = err

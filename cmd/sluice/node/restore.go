@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
 	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/debeziumprops"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -89,11 +90,16 @@ func (n *Node) actsOutsideLake(c ownership.Connector) bool {
 }
 
 // recreate creates a restored connector, with its origin if it has one.
-func (n *Node) recreate(ctx context.Context, c ownership.Connector) error {
+func (n *Node) recreate(ctx context.Context, c ownership.Connector) (err error) {
 	if c.Origin.File != "" {
-		return n.coord.PutFromFile(ctx, c)
+		err = n.coord.PutFromFile(ctx, c)
+	} else {
+		_, err = n.coord.Create(ctx, c.Name, c.Config, c.Target)
 	}
-	_, err := n.coord.Create(ctx, c.Name, c.Config, c.Target)
+
+	if err == nil {
+		n.activity.Load().Record(ctx, c.Name, activity.New(activity.Changed, "The connector was restored from the lake"))
+	}
 	return err
 }
 

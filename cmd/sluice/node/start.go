@@ -243,6 +243,7 @@ func (n *Node) openCoordinator(ctx context.Context) (err error) {
 	}
 
 	n.connectors.Cluster = n.observed()
+	n.createActivity()
 	return nil
 }
 
@@ -301,7 +302,7 @@ func (n *Node) createWorker(ctx context.Context, defaults config.Defaults) error
 		MissingFile:     n.missing.Report,
 		Direct:          n.clients.direct,
 		Published:       n.publishing.isPublished,
-		BaseContext:     func() context.Context { return ctx },
+		BaseContext:     func() context.Context { return n.recording(ctx) },
 	})
 	if err != nil {
 		return err

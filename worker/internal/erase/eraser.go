@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/iceberg/copied"
 	"sluice.io/sluice/internal/notice"
@@ -316,6 +317,8 @@ func (j *job) attempt(ctx context.Context) bool {
 		j.notify(nil)
 		if err = j.lake.Delete(ctx, orderFolder+j.id+".json"); err == nil {
 			j.Log.Info("an erasure has ended", "erasure", j.id, "table", j.receipt.Table, "state", j.receipt.State)
+			text := "The erasure " + j.id + " in {tables} ended as " + j.receipt.State
+			activity.Report(ctx, j.receipt.Connector, activity.New(activity.Erasure, text, j.receipt.Table))
 			return true
 		}
 	}

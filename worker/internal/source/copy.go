@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/logpos"
@@ -375,6 +376,7 @@ func (c *copier) copy(ctx context.Context, t *table, ranges bool) error {
 
 	if complete {
 		c.Log.Info("a table is copied", "table", t.id.String(), "rows", t.Rows, "because", t.Copy)
+		activity.Report(ctx, c.Options.Name, activity.New(activity.Snapshot, "A snapshot of {tables} was read from the database", t.id.String()))
 		t.Incomplete = false
 		c.endCopy(t)
 		if t.Rows > 0 || c.Options.Follow { // the description of an empty table has its columns too

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
@@ -106,6 +107,7 @@ func (s *series) restart(ctx context.Context, cluster Cluster, log *slog.Logger,
 	s.restarts++
 	s.delay = delay.Double(s.delay, maxDelay)
 	log.Info("restarted a failed connector automatically", "connector", name, "restarts", s.restarts)
+	activity.Report(ctx, name, activity.New(activity.Restarted, "The failed tasks were restarted automatically"))
 }
 
 // mayRestart reports whether something has failed, and nothing of it needs an operator's decision. That is needed for a task that the

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/activity"
 )
 
 // This file decides when a signal is sent, and for which tables.
@@ -278,6 +279,7 @@ func (l *Loop) produce(ctx context.Context, id string, batch []*entry) error {
 	for _, e := range batch {
 		e.Attempt.IsSent = true
 		l.Log.Info("asked Debezium for a snapshot", "table", e.Name, "signal", id, "attempt", e.Attempts)
+		activity.Report(ctx, l.Sink.Name, activity.New(activity.Snapshot, "Debezium was asked for a snapshot of {tables}", e.Name))
 	}
 	return nil
 }

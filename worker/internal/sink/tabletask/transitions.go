@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
@@ -254,6 +255,7 @@ func (table *silverTable) replace(ctx context.Context) error {
 
 	if done {
 		run.env.Log.Info("the rebuilt table has replaced the old one", "table", table.path)
+		activity.Report(ctx, run.cfg.Name, activity.New(activity.Rebuild, "The rebuild of {tables} finished", table.path))
 		if table.state.Migration != nil { // the new copy has none of the earlier changes of columns
 			notice.ClearIf(run.env.Notices, "schema-changed", func(k notice.Key) bool { return k.Table == table.path })
 		}

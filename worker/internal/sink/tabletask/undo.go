@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class/sink"
 	"sluice.io/sluice/worker/internal/sink/layout"
@@ -118,6 +119,9 @@ func (table *silverTable) endUndo(ctx context.Context, event lifecycle.Event) er
 		return fmt.Errorf("%w: %w", errRestart, err)
 	}
 
+	if !hasFailed {
+		activity.Report(ctx, table.run.cfg.Name, activity.New(activity.Rebuild, "The last change of {tables} was undone", table.path))
+	}
 	env.Log.Info("the undo has ended", "table", table.path)
 	table.undone = nil
 	return nil

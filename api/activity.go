@@ -1,0 +1,63 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"strconv"
+
+	"sluice.io/sluice/internal/activity"
+	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/restapi"
+)
+
+// activityLog keeps what has happened to connectors. The Cluster records its own changes, which may also come from files.
+type activityLog interface {
+	activity.Recorder
+	// List returns the newest events first. The error wraps ownership.ErrInvalid if the node keeps none.
+	List(ctx context.Context, connector string) ([]restapi.ActivityEvent, error)
+}
+
+// withActivityCaller returns an admitted request whose events are attributed to its caller, or else to its address.
+func withActivityCaller(r *http.Request) *http.Request {
+	if inProcess(r.Context()) {
+		return r
+	}
+	return r.WithContext(activity.WithCaller(r.Context(), cmp.Or(callerOf(r.Context()).Name, remoteHost(r))))
+}
+
+// note records what a request has done to a connector.
+func (s *Server) note(r request, connector string, kind activity.Kind, text string, tables ...string) {
+	if s.Activity != nil {
+		s.Activity.Record(r.Context(), connector, activity.New(kind, text, tables...))
+	}
+}
+
+// listActivity also answers for a deleted connector, as long as it has events.
+func (s *Server) listActivity(r request) (answer, error) {
+	if s.Activity == nil {
+		return answer{}, statusError(http.StatusNotFound)
+	}
+	limit, _ := strconv.Atoi(cmp.Or(r.URL.Query().Get("limit"), "200")) // It is 0 for anything but a number.
+	if limit < 1 {
+		return answer{}, fail(http.StatusBadRequest, "The limit must be a positive number")
+	}
+
+	doing(r.Context(), "reading the activity of connector %s", r.connector())
+	events, err := s.Activity.List(r.Context(), r.connector())
+	if errors.Is(err, ownership.ErrInvalid) {
+		return answer{}, err
+	}
+	if err != nil {
+		return answer{}, fail(http.StatusServiceUnavailable, "The activity of %s cannot be read from the lake; try again when that is "+
+			"available: %v", r.connector(), err)
+	}
+
+	if len(events) == 0 {
+		if _, err := s.found(r, notFound); err != nil {
+			return answer{}, err
+		}
+	}
+	return ok(restapi.Activity{Events: events[:min(limit, len(events))], More: len(events) > limit})
+}

@@ -1,0 +1,157 @@
+package activitylog
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"sluice.io/sluice/internal/activity"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/restapi"
+)
+
+// A sentence has at most namesInText names, and the list beside it namesListed.
+const namesInText, namesListed = 3, 100
+
+// saveRequest asks a node to save its news about a connector. Earlier releases refuse it.
+type saveRequest struct {
+	Connector string `json:"save_activity"`
+}
+
+// Answer answers a request from List on any node. mine is false for other requests. l is nil while the node is starting.
+func (l *Log) Answer(ctx context.Context, body []byte) (mine bool, err error) {
+	if l == nil || !bytes.HasPrefix(body, []byte(`{"save_activity":`)) {
+		return false, nil
+	}
+
+	var r saveRequest
+	if err := json.Unmarshal(body, &r); err != nil {
+		return true, err
+	}
+	return true, l.save(ctx, r.Connector)
+}
+
+// List returns the lines of a connector, the newest first. It has all nodes save their news first, so each gives the same current list.
+func (l *Log) List(ctx context.Context, connector string) ([]restapi.ActivityEvent, error) {
+	l.saveEverywhere(ctx, connector)
+	ctx, cancel := context.WithTimeout(ctx, lakeTimeout)
+	defer cancel()
+
+	lake, err := l.Lake(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d, err := load(ctx, lake, connector)
+	if err != nil {
+		return nil, err
+	}
+
+	d.Lines.trim()
+	events := []restapi.ActivityEvent{}
+	for _, stored := range slices.Backward(d.Lines) {
+		events = append(events, stored.show())
+	}
+	return events, nil
+}
+
+func (l *Log) saveEverywhere(ctx context.Context, connector string) {
+	ctx, cancel := context.WithTimeout(ctx, briefTimeout)
+	defer cancel()
+
+	var asking sync.WaitGroup
+	for _, m := range l.Cluster.Members() {
+		if m.Alive {
+			asking.Go(func() { _, _ = l.Cluster.Ask(ctx, m.ID, encode(saveRequest{connector})) }) // At worst, its news appear later.
+		}
+	}
+	asking.Wait()
+}
+
+func (l *line) show() restapi.ActivityEvent {
+	e := restapi.ActivityEvent{
+		Time:  l.Time.Truncate(time.Millisecond),
+		Open:  len(l.Open) > 0,
+		Kind:  string(l.Kind),
+		Level: cmp.Or(string(l.Level), "info"),
+		By:    l.By,
+		Count: l.Count,
+	}
+	if !e.Open && l.Until.After(l.Time) {
+		e.Until = l.Until.Truncate(time.Millisecond)
+	}
+
+	text := l.Text
+	if l.IsCondition && l.Kind == activity.Notice {
+		text = fmt.Sprintf("The notice %q (%s) opened for {tables}", notice.Title(l.Text), l.Text)
+	}
+
+	names := slices.DeleteFunc(slices.Clone(l.Names), func(name string) bool { return name == "" })
+	noun := "nodes"
+	if strings.Contains(text, "{tables}") {
+		noun = "tables"
+		e.Tables = names[:min(len(names), namesListed)]
+		e.MoreTables = len(names) - len(e.Tables) + l.MoreNames
+	}
+
+	e.Text = strings.Replace(text, "{"+noun+"}", l.enumerate(names, noun), 1) + l.ending()
+	if len(l.Causes) > 0 {
+		e.Text += " Cause: " + strings.Join(l.Causes, "; ") + "."
+	}
+	for _, c := range l.Changes {
+		e.Changes = append(e.Changes, restapi.ActivityChange{Change: c, Text: describe(c)})
+	}
+	return e
+}
+
+func (l *line) enumerate(names []string, noun string) string {
+	switch last := len(names) - 1; {
+	case last < 0 && strings.HasPrefix(l.Text, "{"):
+		return "The connector"
+	case last < 0:
+		return "the connector"
+	case last == 0:
+		return names[0]
+	case last < namesInText:
+		return strings.Join(names[:last], ", ") + " and " + names[last]
+	}
+
+	return fmt.Sprint(len(names)+l.MoreNames, " ", noun)
+}
+
+// ending completes the sentence with the duration and the repetitions. It does not depend on the present time, so all nodes agree on it.
+func (l *line) ending() string {
+	span := l.Until.Sub(l.Time)
+	lasted := durationText(span - l.Gaps)
+	repeated := ""
+	if l.Count > 1 {
+		lasted += " in total"
+		repeated = fmt.Sprintf(" This happened %d times within %s.", l.Count, durationText(span))
+	}
+
+	switch {
+	case len(l.Open) > 0 && len(l.Open) < len(l.Names):
+		return fmt.Sprintf(".%s It has not ended for %d of them.", repeated, len(l.Open))
+	case len(l.Open) > 0:
+		return "." + repeated + " It has not ended."
+	case l.IsCondition && l.Kind == activity.Notice:
+		return ", and closed after " + lasted + "." + repeated
+	case l.IsHalted:
+		return " for " + lasted + ", until the connector was paused, stopped or deleted." + repeated
+	case l.IsCondition:
+		return ", and recovered after " + lasted + "." + repeated
+	case l.Kind == activity.Outage:
+		return " for " + lasted + "." + repeated
+	case l.Count == 1 && span > joinWindow:
+		return ", in the course of " + lasted + "."
+	}
+
+	return "." + repeated
+}
+
+func durationText(d time.Duration) string { return max(d.Round(time.Second), time.Second).String() }
