@@ -77,7 +77,7 @@ func (s *Server) askSource(op string, status int) handler {
 		doing(r.Context(), "waiting for a response from the task of connector %s", c.Name)
 		out, err := s.sources.AskSource(r.Context(), c, op, r.URL.Query()["table"], r.vars["id"])
 		if err == nil && op == "snapshot" {
-			s.note(r, c.Name, activity.Snapshot, "A snapshot was requested for {tables}", r.URL.Query()["table"]...)
+			s.note(r, c.Name, activity.Snapshot, "A snapshot of {tables} was requested", r.URL.Query()["table"]...)
 		}
 		return answer{status: status, body: out}, err
 	}

@@ -36,10 +36,11 @@ var fitsAnyway = map[string][]string{
 		"sink/removalplan.go", "sink/change.go refusal", "sink/gaps.go gapNotice", "tabletask/transitions.go start",
 		"rebuild/losses.go checkMissingFiles",
 	},
-	"it means the snapshots of Iceberg":     {"internal/iceberg/", "node/publish.go"},
-	"the users of these constants must ask": {"watch/changed.go constants", "lifecycle/events.go constants"},
-	"a sink checks no appended table":       {"sink/dbcheck/"},
-	"it names Kafka as the alternative":     {"rebuild/retention.go reportRetention", "lifecycle/notices.go notice"},
+	"it means the snapshots of Iceberg":      {"internal/iceberg/", "node/publish.go"},
+	"the users of these constants must ask":  {"watch/changed.go constants", "lifecycle/events.go constants"},
+	"a sink checks no appended table":        {"sink/dbcheck/"},
+	"it reports a request, and is no advice": {"api/sources.go askSource"},
+	"it names Kafka as the alternative":      {"rebuild/retention.go reportRetention", "lifecycle/notices.go notice"},
 }
 
 // mentions reports whether some code has a name or a string that matches.

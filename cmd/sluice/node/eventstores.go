@@ -13,6 +13,7 @@ func (n *Node) serveEvents(d config.Defaults) {
 	s := eventstores.New(eventstores.Options{
 		Node:         n.o.Settings.NodeID,
 		Cluster:      n.coord,
+		Activity:     n.activity.Load(),
 		Worker:       n.worker,
 		Defaults:     d.ForTasks(),
 		LakeURL:      n.o.Settings.LakeURL,

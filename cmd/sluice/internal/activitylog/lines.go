@@ -16,8 +16,9 @@ const (
 	namesKept  = 10
 	causesKept = 3
 
-	// Like events share a line if they are at most eventWindow apart.
+	// Like events in a row share a line if they are at most eventWindow apart, and others after frequent ones within flapWindow.
 	eventWindow = 10 * time.Minute
+	frequent    = 3
 	// The conditions of several tables share a line if they begin within joinWindow, and those of one if it returns within flapWindow.
 	joinWindow = time.Minute
 	flapWindow = time.Hour
@@ -37,6 +38,8 @@ type line struct {
 	MoreNames int `json:"more_names,omitempty"`
 
 	IsCondition bool `json:"condition,omitempty"`
+	// Joined is when the condition last began for a name.
+	Joined time.Time `json:"joined,omitzero"`
 	// Open has the names for which the condition still holds.
 	Open   []string `json:"open,omitempty"`
 	Causes []string `json:"causes,omitempty"`
@@ -47,23 +50,29 @@ type line struct {
 // lines is a list with the oldest line first.
 type lines []line
 
-// add adds an event. Requests only share a line if no other came between them, since their order matters.
+// add adds an event, to the last like line if that does not hide the order of events, or if the event is frequent. Changes of the
+// configuration or the state never share a line.
 func (all *lines) add(e line) {
-	for i, old := range slices.Backward(*all) {
-		isLike := old.subject() == e.subject() && old.By == e.By && e.Kind != activity.Changed
-		if isLike && e.Time.Sub(old.Until) <= eventWindow && old.Time.Sub(e.Until) <= shortGap {
-			(*all)[i].absorb(e)
-			return
+	last, recent := -1, 0
+	for i, old := range *all {
+		isLike := old.subject() == e.subject() && old.By == e.By
+		if isLike && e.Time.Sub(old.Until) <= flapWindow && old.Time.Sub(e.Until) <= shortGap {
+			last = i
+			recent += old.Count
 		}
-		if e.isRequest() && old.isRequest() {
-			break
+	}
+
+	if last >= 0 && e.Kind != activity.Changed && e.Kind != activity.Target {
+		gap := e.Time.Sub((*all)[last].Until)
+		followsDirectly := last == len(*all)-1 && gap <= eventWindow
+		if gap <= shortGap || followsDirectly || recent >= frequent {
+			(*all)[last].absorb(e)
+			return
 		}
 	}
 
 	*all = append(*all, e)
 }
-
-func (l *line) isRequest() bool { return l.By != "" || l.Kind == activity.Target }
 
 func (l *line) subject() subject { return subject{l.Kind, l.Level, l.Text} }
 
@@ -72,7 +81,7 @@ func (l *line) absorb(e line) {
 	names := union(l.Names, e.Names)
 	isAboutSame := len(names) == 0 || len(names) < len(l.Names)+len(e.Names) || e.Kind == activity.Outage
 	gap := e.Time.Sub(l.Until)
-	if isAboutSame && (gap > shortGap || e.isRequest() || e.Kind == activity.Restarted) {
+	if isAboutSame && (gap > shortGap || e.By != "" || e.Kind == activity.Restarted) {
 		l.Count += e.Count
 		l.Gaps += gap + e.Gaps
 	} else {
@@ -120,11 +129,8 @@ func (all *lines) lineFor(key conditionKey, since time.Time) *line {
 			continue
 		}
 
-		window := joinWindow
-		if slices.Contains(l.Names, key.name) {
-			window = flapWindow
-		}
-		if since.Sub(l.Until) <= window {
+		returns := slices.Contains(l.Names, key.name) && since.Sub(l.Until) <= flapWindow
+		if returns || since.Sub(l.Joined).Abs() <= joinWindow {
 			return &(*all)[i]
 		}
 	}
@@ -143,6 +149,7 @@ func (l *line) open(name string, c condition) {
 	l.Names = union(l.Names, []string{name})
 	l.Open = union(l.Open, []string{name})
 	l.Until = later(l.Until, c.since)
+	l.Joined = later(l.Joined, c.since)
 	l.addCause(c.cause)
 }
 

@@ -157,8 +157,12 @@ func (p *poll) addTask(t ownership.TaskStatus, table string, before poll) {
 	p.waitingSince[t.ID] = c.since
 	isLate := t.Health() == ownership.HealthStalled || t.IsBehind()
 	if isLate && t.Wait != nil {
-		c = condition{earlier(c.since, time.UnixMilli(t.Wait.SinceMs)), "records waited for " + t.Wait.Reason}
+		c.since = earlier(c.since, time.UnixMilli(t.Wait.SinceMs))
+		if t.Wait.Cause != "task" { // That would only repeat that the task has stalled.
+			c.cause = "records waited for " + t.Wait.Reason
+		}
 	}
+
 	if isLate || p.at.Sub(c.since) >= usualWait {
 		p.add(conditionKey{delayed, table}, c, before)
 	}

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
@@ -36,6 +37,9 @@ type Cluster interface {
 
 // Options configure Stores.
 type Options struct {
+	// Activity is told of erasures. It may be nil.
+	Activity activity.Recorder
+
 	// Node is this node's id.
 	Node    string
 	Cluster Cluster

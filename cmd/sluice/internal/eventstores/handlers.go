@@ -6,6 +6,7 @@ import (
 	apievents "sluice.io/sluice/api/events"
 	"sluice.io/sluice/connectors/events/ask"
 	"sluice.io/sluice/connectors/events/handler"
+	"sluice.io/sluice/internal/activity"
 )
 
 // handledStores are event stores with commands that an external handler decides.
@@ -36,5 +37,11 @@ func (s handledStores) Do(ctx context.Context, q *ask.Request) (*ask.Answer, err
 	if address := cfg.Model.Handler(q.Type, q.Command); address != "" {
 		return s.handlers.Do(ctx, cfg.Model, address, q, s.Stores.Do)
 	}
-	return s.Stores.Do(ctx, q)
+
+	a, err := s.Stores.Do(ctx, q)
+	if err == nil && q.Erase && len(a.Events) > 0 && s.o.Activity != nil { // The ID of the aggregate is a key, so it is left out.
+		e := activity.New(activity.Erasure, "The personal data of an aggregate of the type "+q.Type+" was erased")
+		s.o.Activity.Record(activity.WithCaller(ctx, q.By), q.Store, e)
+	}
+	return a, err
 }

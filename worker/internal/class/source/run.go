@@ -3,10 +3,12 @@ package source
 import (
 	"context"
 	"errors"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/memshare"
@@ -92,6 +94,10 @@ func (r *run) patchSink(ctx context.Context, name string, patch map[string]*stri
 	}
 
 	_, err := clusterport.Adapt(r.task.Cluster).Patch(ctx, name, patch)
+	if err == nil {
+		text := "The source " + r.Options.Name + " changed " + strings.Join(slices.Sorted(maps.Keys(patch)), ", ") + " to keep columns hidden"
+		activity.Report(ctx, name, activity.New(activity.Changed, text))
+	}
 	return err
 }
 

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+	"testing"
+
+	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestTheActivityNamesWhoHasChangedAConnector(t *testing.T) {
+	t.Parallel()
+	const path = "/sluice/v1/connectors/shop/activity"
+	h, v, n := startWithFiles(t)
+	n.call("GET", path, "", http.StatusNotFound)
+
+	n.createSink("shop", "orders")
+	h.flows(n)
+	n.call("PATCH", "/connectors/shop/config", object("tasks.max", "many"), http.StatusBadRequest)
+	n.call("POST", "/sluice/v1/tables/silver%2Forders/rebuild", `{"dry_run":true}`, http.StatusOK)
+	n.call("POST", "/connectors/shop/tasks/0/restart", "", http.StatusNoContent)
+	for range 2 { // The second time changes nothing.
+		n.call("PATCH", "/connectors/shop/config", object("tasks.max", "7"), http.StatusOK)
+		n.call("PUT", "/connectors/shop/stop", "", http.StatusNoContent)
+	}
+
+	n.call("DELETE", "/connectors/shop/offsets", "", http.StatusOK)
+	n.call("DELETE", "/connectors/shop", "", http.StatusNoContent)
+	expect.Contains(t, n.call("GET", path+"?limit=1", "", http.StatusOK), `"more":true`)
+	n.call("GET", path+"?limit=all", "", http.StatusBadRequest)
+
+	v.set("lake.yaml", "name: shop\n"+shopFile)
+	var list restapi.Activity
+	expect.NoError(t, json.Unmarshal([]byte(n.until(path, "file lake.yaml")), &list))
+
+	var got []string
+	for _, e := range slices.Backward(list.Events) {
+		if e.By != "" {
+			got = append(got, e.By+": "+e.Text)
+		}
+	}
+
+	expect.Equal(t, got, []string{
+		"127.0.0.1: The connector was created.",
+		"127.0.0.1: A restart of a task was requested for silver/orders.",
+		"127.0.0.1: The configuration was changed.",
+		"127.0.0.1: The connector was stopped.",
+		"127.0.0.1: The offsets of orders were reset.",
+		"127.0.0.1: The connector was deleted.",
+		"file lake.yaml: The connector was created.",
+	})
+}
