@@ -137,6 +137,9 @@ func (s *Server) guarded(need access.Right, h http.Handler) http.Handler {
 			writeError(w, asREST(r.Context(), err))
 			return
 		}
+		if r.Method == http.MethodDelete { // It may erase personal data in an event store.
+			r = withActivityCaller(r)
+		}
 		h.ServeHTTP(w, r)
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"strings"
 
-	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -174,11 +173,5 @@ func (s *Server) dismiss(r request) (answer, error) {
 	if err := s.Dismiss(r.Context(), st.Name, keys); err != nil {
 		return answer{}, err
 	}
-
-	var tables []string
-	for _, k := range keys {
-		tables = append(tables, k.Table)
-	}
-	s.note(r, st.Name, activity.Decision, "The notice "+kind+" was dismissed for {tables}", tables...)
 	return ok(out)
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/access"
-	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
@@ -34,8 +33,8 @@ type Letters interface {
 func (s *Server) letterRoutes(on func(path string, methods ...method)) {
 	const path = "/sluice/v1/connectors/{connector}/letters"
 	on(path, get(access.Read, s.withLetters(s.listLetters)))
-	on(path+"/dismiss", does(http.MethodPost, access.Operate, s.withLetters(s.dismissLetters)))
-	on(path+"/retry", does(http.MethodPost, access.Operate, s.withLetters(s.retryLetters)))
+	on(path+"/dismiss", does(http.MethodPost, access.Operate, s.withLetters(dismissLetters)))
+	on(path+"/retry", does(http.MethodPost, access.Operate, s.withLetters(retryLetters)))
 }
 
 // withLetters returns a handler for the letters that ?state=, ?topic= and ?record= select.
@@ -99,26 +98,22 @@ func (s *Server) listLetters(r request, lake Letters, c ownership.Connector, sel
 	return ok(report)
 }
 
-func (s *Server) dismissLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (answer, error) {
+func dismissLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (answer, error) {
 	n, err := lake.DismissLetters(r.Context(), c, selected)
 	if err != nil {
 		return answer{}, err
-	}
-	if n > 0 {
-		s.note(r, c.Name, activity.Decision, "Dead letters were dismissed")
 	}
 	return ok(map[string]int64{"dismissed": n})
 }
 
 // retryLetters starts a retry and waits for it. If the answer is 202, the same request with ?id= waits again.
-func (s *Server) retryLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (_ answer, err error) {
+func retryLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (_ answer, err error) {
 	id := r.URL.Query().Get("id")
 	if id == "" {
 		id, err = lake.RetryLetters(r.Context(), c, selected)
 		if err != nil {
 			return answer{}, err
 		}
-		s.note(r, c.Name, activity.Decision, "A retry of dead letters was requested")
 	}
 
 	out, err := lake.AwaitRetry(r.Context(), c, id)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 
-	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
 )
@@ -42,6 +41,5 @@ func (s *Server) sweep(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	s.note(r, c.Name, activity.Decision, "A sweep of {tables} was "+given+"ed", q.Get("table"))
 	return answer{status: http.StatusAccepted, body: restapi.Result{Message: text}}, nil
 }

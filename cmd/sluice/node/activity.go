@@ -3,18 +3,13 @@ package node
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/internal/activitylog"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
-
-// startConcerns is how long after its start a node may get tasks of a connector for the start to appear in that connector's activity.
-const startConcerns = time.Minute
 
 func (n *Node) createActivity() {
 	n.activity.Store(&activitylog.Log{Cluster: n.observed(), Lake: n.activityLake, MayBegin: n.memory.Examine, Logger: n.log})
@@ -47,42 +42,6 @@ func (n *Node) activityLake(ctx context.Context) (store.Bucket, error) {
 	return n.names.bucket(ctx)
 }
 
-// connectorsOn returns the connectors that have tasks on a node.
-func (n *Node) connectorsOn(node string) (names []string) {
-	for _, a := range n.coord.Assignments() {
-		if a.Node == node {
-			names = append(names, a.Task.ID.Connector)
-		}
-	}
-	return slices.Compact(names)
-}
-
-func (n *Node) recordForAll(ctx context.Context, connectors []string, e activity.Event) {
-	for _, name := range connectors {
-		n.activity.Load().Record(ctx, name, e)
-	}
-}
-
-// recordStart records the node's start for the existing connectors whose tasks it gets. It returns when ctx ends.
-func (n *Node) recordStart(ctx context.Context) error {
-	wait(ctx, n.coord.Ready())
-	e := activity.New(activity.Node, "{nodes} started with version "+n.o.Version, n.o.Settings.NodeID)
-	e.Time = time.Now()
-
-	remaining := convert(n.coord.Connectors(), func(c ownership.Connector) string { return c.Name })
-	for len(remaining) > 0 && time.Since(e.Time) < startConcerns && delay.Sleep(ctx, time.Second) {
-		for _, name := range n.connectorsOn(n.o.Settings.NodeID) {
-			if i := slices.Index(remaining, name); i >= 0 {
-				remaining = slices.Delete(remaining, i, i+1)
-				n.activity.Load().Record(ctx, name, e)
-			}
-		}
-	}
-
-	<-ctx.Done()
-	return nil
-}
-
 // recordOutage records an outage that has just ended for the running connectors that need the service. Each node records its own, so the
 // line survives the loss of the leader.
 func (n *Node) recordOutage(ctx context.Context, p *probe, since time.Time) {
@@ -95,16 +54,4 @@ func (n *Node) recordOutage(ctx context.Context, p *probe, since time.Time) {
 			n.activity.Load().Record(ctx, c.Name, e)
 		}
 	}
-}
-
-// recordDrain calls drain, and records who has asked for it.
-func (n *Node) recordDrain(ctx context.Context, member string, drain func() error) error {
-	connectors := n.connectorsOn(member)
-	e := activity.Event{Kind: activity.Node, Text: "A drain of " + member + " was requested", Time: time.Now()}
-	if err := drain(); err != nil {
-		return err
-	}
-
-	n.recordForAll(ctx, connectors, e)
-	return nil
 }

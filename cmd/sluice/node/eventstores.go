@@ -48,10 +48,6 @@ func (n *Node) work(ctx context.Context, body []byte) ([]byte, error) {
 	if out, mine, err := n.answerObserver(body); mine {
 		return out, err
 	}
-	if mine, err := n.activity.Load().Answer(ctx, body); mine {
-		return nil, err
-	}
-
 	if out, mine, err := n.files.Load().Answer(body); mine {
 		return out, err
 	}

@@ -33,7 +33,6 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/coordinator"
-	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/release"
@@ -211,7 +210,6 @@ func (n *Node) Run(ctx context.Context) error {
 		part("activity", coordHard, n.activity.Load().Run)
 	}
 
-	part("start", soft, n.recordStart)
 	part("erasures", n.recording(soft), n.runErasures)
 	part("sources", soft, n.idle.Run)
 	part("letters", soft, n.letters.Run)
@@ -244,8 +242,6 @@ func (n *Node) Run(ctx context.Context) error {
 	limit, cancel := context.WithTimeout(hard, n.o.Settings.ShutdownTimeout)
 	defer cancel()
 
-	self := n.o.Settings.NodeID
-	n.recordForAll(limit, n.connectorsOn(self), activity.New(activity.Node, "{nodes} shut down", self))
 	n.leave(limit)
 	n.DrainSources(limit)
 	stopWorker()
@@ -340,7 +336,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 		Metrics:        promhttp.HandlerFor(n.metrics, promhttp.HandlerOpts{}),
 		Drain:          n.drainMember,
 		RaiseEpoch:     lake.raiseEpoch,
-		Leave:          n.drainUntilRestart,
+		Leave:          n.coord.DrainUntilRestart,
 		Admin:          n.coord,
 		AllowOrigin:    n.o.Settings.AllowOrigin,
 		AllowMethods:   n.o.Settings.AllowMethods,
@@ -395,14 +391,10 @@ func (n *Node) leave(ctx context.Context) {
 	}
 }
 
-func (n *Node) drainUntilRestart(ctx context.Context, member string) error {
-	return n.recordDrain(ctx, member, func() error { return n.coord.DrainUntilRestart(ctx, member) })
-}
-
 // drainMember implements draining for REST, without waiting for the end.
 func (n *Node) drainMember(ctx context.Context, member string, on bool) error {
 	if on {
-		return n.recordDrain(ctx, member, func() error { return n.coord.Drain(ctx, member, false) })
+		return n.coord.Drain(ctx, member, false)
 	}
 	return n.coord.Undrain(ctx, member)
 }

@@ -59,8 +59,9 @@ func compare(before, after map[string]string) (changes []activity.Change) {
 			continue
 		}
 
-		c := activity.Change{Property: clip(key)}
-		if !mayQuoteRows.MatchString(config.PlainKey(key)) {
+		name, _, _ := strings.Cut(key, ".with.salt.") // Debezium's masks have their secret in the name.
+		c := activity.Change{Property: clip(name)}
+		if !mayQuoteRows.MatchString(config.PlainKey(key)) && !strings.Contains(old+value, "jdbc:") { // Hide misses some JDBC passwords.
 			c.Old = storedValue(key, before, after)
 			c.New = storedValue(key, after, before)
 		}

@@ -15,10 +15,13 @@ const (
 	// namesKept is the number of names that a line keeps once nothing can join it.
 	namesKept  = 10
 	causesKept = 3
+	// recentNames limits the names that all newer lines keep beyond that.
+	recentNames = 10_000
 
-	// Like events in a row share a line if they are at most eventWindow apart, and others after frequent ones within flapWindow.
+	// Like events in a row share a line if they are at most eventWindow apart.
 	eventWindow = 10 * time.Minute
-	frequent    = 3
+	// After this many like events within flapWindow, further ones share a line even if other events come between them.
+	frequent = 3
 	// The conditions of several tables share a line if they begin within joinWindow, and those of one if it returns within flapWindow.
 	joinWindow = time.Minute
 	flapWindow = time.Hour
@@ -50,8 +53,8 @@ type line struct {
 // lines is a list with the oldest line first.
 type lines []line
 
-// add adds an event, to the last like line if that does not hide the order of events, or if the event is frequent. Changes of the
-// configuration or the state never share a line.
+// add adds an event. It joins the last line with its text if both happened together, if no other line lies between them, or if it is
+// frequent. Changes of the configuration or the state never share a line.
 func (all *lines) add(e line) {
 	last, recent := -1, 0
 	for i, old := range *all {
@@ -116,8 +119,23 @@ func (all *lines) observe(o observation) {
 	}
 
 	for _, key := range o.oldestFirst() {
-		if !isOpen[key] {
+		if !isOpen[key] && !o.conditions[key].onlyContinues {
 			all.lineFor(key, o.conditions[key].since).open(key.name, o.conditions[key])
+		}
+	}
+}
+
+// addEnded adds the conditions whose beginning and end a former leader has observed. The others are left to its successor.
+func (all *lines) addEnded(observations []observation) {
+	var seen lines
+	for _, o := range observations {
+		seen.observe(o)
+	}
+
+	for _, l := range seen {
+		covers := func(old line) bool { return old.subject() == l.subject() && old.Time.Equal(l.Time) }
+		if len(l.Open) == 0 && !slices.ContainsFunc(*all, covers) {
+			*all = append(*all, l)
 		}
 	}
 }
@@ -168,17 +186,21 @@ func (all *lines) trim() {
 	slices.SortStableFunc(*all, func(a, b line) int { return a.Time.Compare(b.Time) })
 
 	var kept lines
+	names := 0
 	used := map[activity.Kind]int{}
 	for _, l := range slices.Backward(*all) {
-		if l.endedBefore(flapWindow) && len(l.Names) > namesKept {
-			l.MoreNames += len(l.Names) - namesKept
-			l.Names = l.Names[:namesKept]
+		short := l
+		short.Names = l.Names[:min(len(l.Names), namesKept)]
+		short.MoreNames += len(l.Names) - len(short.Names)
+		names += len(l.Names)
+		if l.endedBefore(flapWindow) || (len(l.Open) == 0 && names > recentNames) {
+			l = short
 		}
 
 		if len(l.Open) > 0 {
 			kept = append(kept, l)
 		} else if used[l.Kind] < kindBytes && !l.endedBefore(retention) {
-			used[l.Kind] += len(encode(l))
+			used[l.Kind] += len(encode(short))
 			kept = append(kept, l)
 		}
 	}

@@ -1,16 +1,15 @@
 package activitylog
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/restapi"
@@ -19,29 +18,14 @@ import (
 // A sentence has at most namesInText names, and the list beside it namesListed.
 const namesInText, namesListed = 3, 100
 
-// saveRequest asks a node to save its news about a connector. Earlier releases refuse it.
-type saveRequest struct {
-	Connector string `json:"save_activity"`
-}
-
-// Answer answers a request from List on any node. mine is false for other requests. l is nil while the node is starting.
-func (l *Log) Answer(ctx context.Context, body []byte) (mine bool, err error) {
-	if l == nil || !bytes.HasPrefix(body, []byte(`{"save_activity":`)) {
-		return false, nil
-	}
-
-	var r saveRequest
-	if err := json.Unmarshal(body, &r); err != nil {
-		return true, err
-	}
-	return true, l.save(ctx, r.Connector)
-}
-
-// List returns the lines of a connector, the newest first. It has all nodes save their news first, so each gives the same current list.
+// List returns the lines of a connector, the newest first. It saves this node's news first, so callers see their own changes.
 func (l *Log) List(ctx context.Context, connector string) ([]restapi.ActivityEvent, error) {
-	l.saveEverywhere(ctx, connector)
 	ctx, cancel := context.WithTimeout(ctx, lakeTimeout)
 	defer cancel()
+
+	if err := l.save(ctx, connector); errors.Is(err, store.ErrPermission) { // After other errors, the news only appear later.
+		return nil, err
+	}
 
 	lake, err := l.Lake(ctx)
 	if err != nil {
@@ -58,19 +42,6 @@ func (l *Log) List(ctx context.Context, connector string) ([]restapi.ActivityEve
 		events = append(events, stored.show())
 	}
 	return events, nil
-}
-
-func (l *Log) saveEverywhere(ctx context.Context, connector string) {
-	ctx, cancel := context.WithTimeout(ctx, briefTimeout)
-	defer cancel()
-
-	var asking sync.WaitGroup
-	for _, m := range l.Cluster.Members() {
-		if m.Alive {
-			asking.Go(func() { _, _ = l.Cluster.Ask(ctx, m.ID, encode(saveRequest{connector})) }) // At worst, its news appear later.
-		}
-	}
-	asking.Wait()
 }
 
 func (l *line) show() restapi.ActivityEvent {

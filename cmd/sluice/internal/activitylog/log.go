@@ -21,7 +21,6 @@ import (
 	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/standin"
 )
 
 const (
@@ -29,7 +28,7 @@ const (
 	// After burstSaves quick saves, a connector that keeps having news is saved once in each slowInterval.
 	burstSaves   = 20
 	slowInterval = 45 * time.Second
-	// lakeTimeout limits a save or a read, and briefTimeout a save for which a reader or a stopping node waits.
+	// lakeTimeout limits a save or a read, and briefTimeout a save for which a stopping node waits.
 	lakeTimeout  = 10 * time.Second
 	briefTimeout = 2 * time.Second
 )
@@ -38,12 +37,9 @@ const (
 type Cluster interface {
 	LeaderInfo() ownership.LeaderInfo
 	HoldsLease() bool
-	Members() []ownership.Member
 	Connectors() []ownership.Connector
 	Status(connector string) (ownership.ConnectorStatus, error)
 	Tasks(connector string) ([]ownership.Task, error)
-	// Ask passes a request to Log.Answer on any node.
-	Ask(ctx context.Context, node string, body []byte) ([]byte, error)
 }
 
 // Log is one node's access to the lists. It is safe for concurrent use.
@@ -68,7 +64,7 @@ type queue struct {
 	paidUntil time.Time // Each save advances it by slowInterval.
 
 	// saving guards attempted, which is repeated unchanged until it is known to be stored.
-	saving    standin.Mutex
+	saving    chan struct{}
 	attempted *batch
 }
 
@@ -110,7 +106,7 @@ func (l *Log) enqueue(connector string, add func(*queue)) {
 		l.queues = map[string]*queue{}
 	}
 	if l.queues[connector] == nil {
-		l.queues[connector] = &queue{}
+		l.queues[connector] = &queue{saving: make(chan struct{}, 1)}
 	}
 	l.queues[connector].isDirty = true
 	add(l.queues[connector])
@@ -176,13 +172,23 @@ func (l *Log) save(ctx context.Context, connector string) error {
 		return nil
 	}
 
-	q.saving.Lock()
-	defer q.saving.Unlock()
+	select {
+	case q.saving <- struct{}{}:
+		defer func() { <-q.saving }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+
 	if err := l.store(ctx, connector, q.attempted); err != nil {
 		return err
 	}
 
+	earlier := q.attempted
 	q.attempted = l.take(q)
+	if earlier != nil && q.attempted != nil && !l.Cluster.LeaderInfo().Self { // What began in one batch may end in the next.
+		q.attempted.observations = slices.Concat(earlier.observations, q.attempted.observations)
+	}
+
 	if err := l.store(ctx, connector, q.attempted); err != nil {
 		return err
 	}

@@ -60,15 +60,6 @@ func (m member) Status(string) (status ownership.ConnectorStatus, _ error) {
 func (m member) HoldsLease() bool                       { return true }
 func (m member) Tasks(string) ([]ownership.Task, error) { return m.tasks, nil }
 
-func (m member) Members() []ownership.Member {
-	return []ownership.Member{{ID: "n1", Alive: true}, {ID: "n2", Alive: true}}
-}
-
-func (m member) Ask(ctx context.Context, node string, body []byte) ([]byte, error) {
-	_, err := map[string]*Log{"n1": m.n1, "n2": m.n2}[node].Answer(ctx, body)
-	return nil, err
-}
-
 func (r *rig) locked(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -138,6 +129,7 @@ func (r *rig) notices(d time.Duration, all ...notice.Notice) {
 }
 
 func (r *rig) texts() (texts []string) {
+	expect.NoError(r.t, r.n1.save(r.t.Context(), "shop"))
 	for _, e := range expect.Must(r.n2.List(r.t.Context(), "shop")) {
 		texts = append(texts, strings.TrimSpace(e.By+" "+e.Text))
 		for _, c := range e.Changes {
@@ -167,7 +159,7 @@ func TestAnOrdinaryStartLeavesNoLineAndQuietCostsNoRequest(t *testing.T) {
 		r.hold(usualWait/2, 3*tables, ownership.Unassigned, "")
 		r.hold(time.Minute, 3*tables, ownership.Running, ownership.TraceNoInput+"t")
 		r.well(time.Hour)
-		expect.Equal(t, len(r.lake.TakeRequests()), 0)
+		expect.Equal(t, len(r.lake.TakeRequests()), 1) // That is the search for the lists of deleted connectors.
 		r.want()
 	})
 }
@@ -233,15 +225,27 @@ func TestANewLeaderContinuesTheOpenNotices(t *testing.T) {
 	})
 }
 
-func TestAFormerLeaderOpensNothing(t *testing.T) {
+func TestAFormerLeaderAddsOnlyWhatHasEnded(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		defer r.start()()
 		r.lake.Fail(storetest.Write, "", errors.New("down"))
+		r.hold(time.Minute, 3, ownership.Running, ownership.TraceStalled)
+		r.well(time.Minute)
 		r.hold(time.Minute, 1, ownership.Failed, "")
 		r.locked(func() { r.leader = "n2" })
 		r.well(time.Minute)
 		r.lake.Unhook()
-		r.want()
+		r.want("silver/t0 and silver/t1 stalled or fell behind, and recovered after 1m0s.")
+	})
+}
+
+func TestANewLeaderDoesNotTakeAWaitForARecovery(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		defer r.start()()
+		r.hold(time.Minute, 1, ownership.Running, "waiting to retry")
+		r.locked(func() { r.leader = "n2" })
+		r.hold(usualWait/2, 5, ownership.Running, "waiting to retry")
+		r.want("silver/t0 stalled or fell behind. It has not ended.")
 	})
 }
 

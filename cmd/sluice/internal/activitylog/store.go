@@ -94,10 +94,7 @@ func (l *Log) store(ctx context.Context, connector string, b *batch) error {
 			return err
 		}
 
-		if leader := l.Cluster.LeaderInfo(); !leader.Self { // The next leader would not know that it has to close these conditions.
-			b.observations = nil
-		}
-		if !d.apply(b) {
+		if !d.apply(b, l.Cluster.LeaderInfo().Self) {
 			for _, key := range d.replaced {
 				_ = lake.Delete(ctx, key) // The next save tries again.
 			}
@@ -119,7 +116,7 @@ func (l *Log) store(ctx context.Context, connector string, b *batch) error {
 }
 
 // apply adds a batch, and reports whether that has changed the list.
-func (d *document) apply(b *batch) bool {
+func (d *document) apply(b *batch, isLeader bool) bool {
 	if slices.Contains(d.Batches, b.id) {
 		return false
 	}
@@ -129,9 +126,14 @@ func (d *document) apply(b *batch) bool {
 		d.Lines.add(e)
 	}
 
-	for _, o := range b.observations {
-		d.Lines.observe(o)
+	if isLeader {
+		for _, o := range b.observations {
+			d.Lines.observe(o)
+		}
+	} else {
+		d.Lines.addEnded(b.observations)
 	}
+
 	if bytes.Equal(before, encode(d.Lines)) {
 		return false
 	}
@@ -149,7 +151,7 @@ func encode(v any) []byte {
 
 // expire deletes the outdated lists of deleted connectors while this node is the leader, until ctx ends.
 func (l *Log) expire(ctx context.Context) {
-	for delay.Sleep(ctx, expiryInterval) {
+	for pause := time.Hour; delay.Sleep(ctx, pause); pause = expiryInterval {
 		if !l.leads() {
 			continue
 		}

@@ -46,6 +46,8 @@ type conditionKey struct {
 type condition struct {
 	since time.Time
 	cause string
+	// onlyContinues marks a wait whose age a new leader does not know. It keeps a line open, but opens none.
+	onlyContinues bool
 }
 
 // observation has all conditions that hold for a connector at one time.
@@ -74,8 +76,10 @@ func (l *Log) leads() bool { return l.Cluster.LeaderInfo().Self && l.Cluster.Hol
 func (l *Log) watch(ctx context.Context) {
 	var last map[string]poll
 	for delay.Sleep(ctx, max(pollInterval, time.Duration(len(last))*pollPerConnector)) {
-		if !l.leads() {
+		if !l.Cluster.LeaderInfo().Self {
 			last = nil
+		}
+		if !l.leads() {
 			continue
 		}
 
@@ -141,12 +145,12 @@ func (l *Log) poll(ctx context.Context, c ownership.Connector, before poll) poll
 // add adds a condition. It keeps the beginning and the cause that were found first, so that it only changes when it ends.
 func (p *poll) add(key conditionKey, c condition, before poll) {
 	old := cmp.Or(p.conditions[key], before.conditions[key])
-	p.conditions[key] = condition{cmp.Or(old.since, c.since.UTC()), cmp.Or(old.cause, c.cause)}
+	p.conditions[key] = condition{cmp.Or(old.since, c.since.UTC()), cmp.Or(old.cause, c.cause), c.onlyContinues && (old.since.IsZero() || old.onlyContinues)}
 }
 
 func (p *poll) addTask(t ownership.TaskStatus, table string, before poll) {
 	if t.State == ownership.Failed {
-		p.add(conditionKey{failed, table}, condition{p.at, t.FailureKind()}, before)
+		p.add(conditionKey{failed, table}, condition{since: p.at, cause: t.FailureKind()}, before)
 		return
 	}
 	if p.isHalted {
@@ -163,8 +167,10 @@ func (p *poll) addTask(t ownership.TaskStatus, table string, before poll) {
 		}
 	}
 
-	if isLate || p.at.Sub(c.since) >= usualWait {
-		p.add(conditionKey{delayed, table}, c, before)
+	key := conditionKey{delayed, table}
+	c.onlyContinues = !isLate && p.at.Sub(c.since) < usualWait
+	if !c.onlyContinues || before.at.IsZero() || before.conditions[key].onlyContinues {
+		p.add(key, c, before)
 	}
 }
 
@@ -175,7 +181,7 @@ func (p *poll) addNotice(n notice.Notice, before poll) {
 	} else if n.Dismissed || n.Kind == "schema-changed" { // The task has reported the columns themselves.
 		return
 	}
-	p.add(conditionKey{s, n.Table}, condition{since: time.UnixMilli(n.FirstMs)}, before)
+	p.add(conditionKey{s, n.Table}, condition{since: later(time.UnixMilli(n.FirstMs), before.at)}, before)
 }
 
 // tableNamer returns a function for the name under which a task is listed. That is the table which it writes or feeds, or else its topic.

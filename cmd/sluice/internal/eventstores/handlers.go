@@ -1,6 +1,7 @@
 package eventstores
 
 import (
+	"cmp"
 	"context"
 
 	apievents "sluice.io/sluice/api/events"
@@ -41,7 +42,7 @@ func (s handledStores) Do(ctx context.Context, q *ask.Request) (*ask.Answer, err
 	a, err := s.Stores.Do(ctx, q)
 	if err == nil && q.Erase && len(a.Events) > 0 && s.o.Activity != nil { // The ID of the aggregate is a key, so it is left out.
 		e := activity.New(activity.Erasure, "The personal data of an aggregate of the type "+q.Type+" was erased")
-		s.o.Activity.Record(activity.WithCaller(ctx, q.By), q.Store, e)
+		s.o.Activity.Record(activity.WithCaller(ctx, cmp.Or(q.By, activity.Caller(ctx))), q.Store, e)
 	}
 	return a, err
 }

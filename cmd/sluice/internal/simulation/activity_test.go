@@ -67,7 +67,7 @@ func TestTheActivityTellsOfABadNight(t *testing.T) {
 			}
 			if method == "PUT" {
 				c.wait(time.Minute)
-				c.awaitActivity("A drain of", "which was drained")
+				c.awaitActivity("which was drained")
 			}
 		}
 
@@ -80,6 +80,6 @@ func TestTheActivityTellsOfABadNight(t *testing.T) {
 		tells("n1, n2 and n3 could not reach the lake for")
 
 		c.startSoon(c.stopAll())
-		tells("shut down", "started with version")
+		tells()
 	})
 }
