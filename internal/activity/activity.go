@@ -20,12 +20,10 @@ const (
 	Target    Kind = "state"     // it was paused, stopped or resumed
 	Restarted Kind = "restarted" // it was restarted, or one of its tasks
 	Offsets   Kind = "offsets"
-	Decision  Kind = "decision" // an operator has answered a notice
 	Failed    Kind = "failed"
 	Delayed   Kind = "delayed"
 	Notice    Kind = "notice"
 	Outage    Kind = "outage"
-	Node      Kind = "node"
 	Moved     Kind = "moved"
 	Rebuild   Kind = "rebuild"
 	Snapshot  Kind = "snapshot"

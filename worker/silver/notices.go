@@ -65,12 +65,12 @@ func (m *Merger) report() {
 
 // reportActivity reports the changed columns and the ends of snapshots in a merge. A rebuild only meets the earlier ones again.
 func (a *mergeAttempt) reportActivity(ctx context.Context) {
-	if a.merger.rebuilding() {
+	if a.merger.watcher == nil || a.merger.rebuilding() {
 		return
 	}
 
 	o := &a.merger.options
-	if len(a.schemaChanges) > 0 {
+	if len(a.schemaChanges) > 0 && a.merger.Columns.Room() > 0 { // The names of fields beyond the limit may be keys of a map.
 		activity.Report(ctx, o.Connector, activity.New(activity.Columns, "In {tables}, "+strings.Join(a.schemaChanges, "; "), o.Path))
 	}
 

@@ -255,7 +255,7 @@ func TestTheListOfADeletedConnectorIsClosedAndExpires(t *testing.T) {
 		r.hold(time.Minute, 1, ownership.Failed, ownership.TraceRetried)
 		r.locked(func() { r.connectors = []ownership.Connector{{Name: "shop2"}} })
 		r.well(time.Minute)
-		r.n2.Record(t.Context(), "shop2", activity.New(activity.Node, "The last words"))
+		r.n2.Record(t.Context(), "shop2", activity.New(activity.Moved, "The last words"))
 		stop()
 
 		time.Sleep(retention - time.Hour)
@@ -342,7 +342,7 @@ func TestAlternatingEventsShareLinesOnlyOnceTheyAreFrequent(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		for range 100 {
 			for _, text := range []string{"{nodes} left", "{nodes} came"} {
-				r.n1.Record(t.Context(), "shop", activity.New(activity.Node, text, "n3"))
+				r.n1.Record(t.Context(), "shop", activity.New(activity.Moved, text, "n3"))
 				expect.NoError(t, r.n1.save(t.Context(), "shop"))
 				time.Sleep(time.Minute)
 			}
@@ -401,7 +401,7 @@ func TestAStoredListOpensAndADamagedOneIsReplaced(t *testing.T) {
 			"ann Changed.", `p was changed from "1" to "2"`)
 
 		expect.NoError(t, r.lake.Put(t.Context(), key, []byte(golden[:100])))
-		r.n1.Record(t.Context(), "shop", activity.New(activity.Node, "New"))
+		r.n1.Record(t.Context(), "shop", activity.New(activity.Moved, "New"))
 		r.want("New.")
 	})
 }
