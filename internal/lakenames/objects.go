@@ -87,7 +87,7 @@ var LakeObjects = []Object{
 	{Verified, Derived, "verification", "when each table was verified, and the result", "when it is replaced"},
 	{Snapshots, Required, "each sink that signals Debezium", "its requests for snapshots", "when it is replaced"},
 	{Dismissed, Required, "the leader", "which notices of each connector were dismissed", "with the notices"},
-	{Activity, Derived, "each node", "what has happened to each connector", "after 30 days"},
+	{Activity, Derived, "each node", "what has happened to each connector", "when it is replaced, or 30 days after its connector"},
 	{Backup, Required, "`backup`, in its destination", "what the backup contains, and the rest of an interrupted run", "at a restore"},
 	{Columns, Derived, "table tasks", "which configured columns have been seen, and the fingerprints of salts", "never"},
 	{Tables, Derived, "table tasks", "which tables look alike, to recognize renamed ones", "never"},

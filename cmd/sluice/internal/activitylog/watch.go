@@ -145,7 +145,10 @@ func (l *Log) poll(ctx context.Context, c ownership.Connector, before poll) poll
 // add adds a condition. It keeps the beginning and the cause that were found first, so that it only changes when it ends.
 func (p *poll) add(key conditionKey, c condition, before poll) {
 	old := cmp.Or(p.conditions[key], before.conditions[key])
-	p.conditions[key] = condition{cmp.Or(old.since, c.since.UTC()), cmp.Or(old.cause, c.cause), c.onlyContinues && (old.since.IsZero() || old.onlyContinues)}
+	c.since = cmp.Or(old.since, c.since.UTC())
+	c.cause = cmp.Or(old.cause, c.cause)
+	c.onlyContinues = c.onlyContinues && (old.since.IsZero() || old.onlyContinues)
+	p.conditions[key] = c
 }
 
 func (p *poll) addTask(t ownership.TaskStatus, table string, before poll) {
