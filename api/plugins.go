@@ -63,6 +63,8 @@ type reportBody struct {
 	Effects     []restapi.Effect   `json:"effects,omitzero"`
 	Suggestions []string           `json:"suggestions,omitempty"`
 	Sample      *forecast.Forecast `json:"sample,omitempty"`
+	// DefaultVersionsMax is sent with the warnings, for the forms of the console.
+	DefaultVersionsMax int64 `json:"default_versions_max,omitempty"`
 }
 
 type configBody struct {
@@ -173,6 +175,7 @@ func (s *Server) validate(r request) (answer, error) {
 			body.Effects = append(body.Effects, restapi.Effect{Kind: effect.Kind, Text: effect.Reason})
 		}
 
+		body.DefaultVersionsMax = s.defaultVersionsMax(props)
 		body.Warnings = slices.Concat(body.Sample.Warnings(), rep.Warnings, exclusionWarnings(props))
 		if rep.ErrorCount == 0 && r.flag("reach", true) {
 			body.Warnings = append(body.Warnings, s.absentTopics(r.Context(), props)...)

@@ -52,14 +52,15 @@ var All = []Page{
 		Module: "connector.js",
 		Files: []string{"console.css", "kit.js", "configuration.js", "form.js", "anew.js", "notices.js", "source.js",
 			"attention.js", "connector-tables.js", "connector-columns.js", "names.js", "sorting.js", "figure.js", "database.js", "pick.js",
-			"verification.js"},
+			"verification.js", "connector-activity.js", "connector-tasks.js", "connector-gold.js", "hide-column.js"},
 	},
 	{Path: "/tables", Title: "Tables", Menu: true, Module: "tables.js", Files: []string{"console.css", "kit.js", "names.js", "sorting.js"}},
 	{
 		Path:   "/tables/{table:.+}",
 		Title:  "Table",
 		Module: "table.js",
-		Files:  []string{"console.css", "kit.js", "anew.js", "table-rows.js", "table-history.js", "life.js", "names.js", "verification.js"},
+		Files: []string{"console.css", "records.css", "kit.js", "anew.js", "table-rows.js", "table-history.js", "life.js", "names.js",
+			"verification.js", "table-records.js", "record.js", "record-query.js", "record-key.js"},
 	},
 	{
 		Path:   "/sql",

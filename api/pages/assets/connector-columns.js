@@ -1,27 +1,58 @@
 // The columns of a sink: whether bronze stores each, what silver does with it, and which property has decided that.
-import {ask, h, show} from "./ui.js";
-import {at, failed, how, matcher, sluice} from "./kit.js";
+import {ask, badge, h, show, toast} from "./ui.js";
+import {at, button, failed, how, matcher, sluice} from "./kit.js";
+import {hideColumn} from "./hide-column.js";
+import {paging} from "./paging.js";
+
+// The properties separate names by commas, so they cannot list a name that contains one.
+const canHide = (c) => (c.silver === "shown" || c.silver === "held") && !c.column.includes(",");
 
 /** columnList fills a section with the columns of a sink or a source, held ones first. @param {HTMLElement} section @param {string} name */
 export function columnList(section, name) {
+  let columns = [];
+  const pages = paging("columns", draw);
   const place = h("div", {}, h("p", {class: "muted"}, "Reading the lake…")), body = h("tbody");
-  const search = h("input", {type: "search", "aria-label": "Filter columns", placeholder: "Filter: topic, column, held"});
-  const head = h("tr", {}, ["Topic", "Column", "Bronze", "Silver", "Decided by"].map((title) => h("th", {scope: "col"}, title)));
-  show(section, h("div", {class: "tools-row"}, search), place,
+  const search = h("input", {type: "search", "aria-label": "Filter columns",
+    placeholder: "Filter: topic, column, held", oninput: pages.restart});
+  const head = h("tr", {}, ["Topic", "Column", "Bronze", "Silver", "Decided by", h("span", {class: "hidden"}, "Actions")]
+    .map((title) => h("th", {scope: "col"}, title)));
+  const list = h("div", {class: "panel flush scroll tall", tabindex: "0", role: "region", "aria-label": "Columns"},
+    h("table", {class: "columns"}, h("thead", {}, head), body));
+  show(section, h("div", {class: "tools-row"}, search, pages.element), place,
     how(sluice("connector", "columns", name), sluice("connector", "columns", name, "--approve", "TOPIC.COLUMN")));
 
-  ask("/sluice/v1" + at("connectors", name) + "/columns").then((columns) => {
-    const silver = (c) => c.silver + (c.hidden_members ? ", except " + c.hidden_members.join(", ") : "");
+  const action = (way, c) => button(way + "…", "operator", async () => {
+    const isShared = columns.some((other) => other !== c && other.sink === c.sink && other.column === c.column);
+    if (!await hideColumn(way, c, isShared)) return;
+
+    toast("Saved. Rebuild the table to apply this to its earlier rows.");
+    await load();
+    search.focus();
+  }, {class: "quiet", "aria-label": `${way} ${c.column} of ${c.topic}`});
+
+  function draw() {
+    const matches = matcher(search.value);
     const hasSeveralSinks = columns.some((c) => c.sink !== columns[0].sink);
     const topic = (c) => c.topic + (hasSeveralSinks ? " in " + c.sink : "");
-    const rows = columns.sort((a, b) => Number(b.silver === "held") - Number(a.silver === "held"))
-      .map((c) => [topic(c), c.column, c.bronze, silver(c), c.decided_by ?? "–"]);
-    search.oninput = () => {
-      const matches = matcher(search.value);
-      show(body, rows.filter((cells) => matches(cells.join(" "))).map((cells) => h("tr", {}, cells.map((cell) => h("td", {}, cell)))));
-    };
-    search.dispatchEvent(new Event("input"));
-    show(place, rows.length > 0 ? h("div", {class: "panel flush scroll tall"}, h("table", {}, h("thead", {}, head), body))
-      : h("p", {class: "muted"}, "It has stored no rows yet."));
-  }, (e) => failed(place, e));
+    const silver = (c) => [c.silver === "shown" ? c.silver : badge(c.silver, c.silver === "held" ? "wait" : "idle"),
+      c.hidden_members && ", except " + c.hidden_members.join(", ")];
+
+    const found = columns.filter((c) => matches([topic(c), c.column, c.bronze, c.silver, c.hidden_members, c.decided_by].join(" ")));
+    show(body, pages.current(found).map((c) => h("tr", {},
+      [topic(c), c.column, c.bronze, silver(c), c.decided_by ?? "–"].map((cell) => h("td", {}, cell)),
+      h("td", {class: "number"}, canHide(c) && [action("Mask", c), action("Exclude", c)]))));
+  }
+
+  async function load() {
+    try {
+      columns = await ask("/sluice/v1" + at("connectors", name, "columns"));
+      columns.sort((a, b) => Number(b.silver === "held") - Number(a.silver === "held"));
+      draw();
+      show(place, columns.length > 0 ? list : h("p", {class: "muted"}, "It has stored no rows yet."));
+    } catch (e) {
+      failed(place, e);
+    }
+  }
+
+  load();
 }

@@ -2,6 +2,7 @@
 // The tables of a connector, with their figures.
 import {ago, ask, confirm, duration, h, number, show, toast} from "./ui.js";
 import {at, button, count, keyed, matcher, redraw, severity, tableCondition, tableLink, text} from "./kit.js";
+import {goldFreshness} from "./connector-gold.js";
 import {breakable, byUrgency, compare, fullName, tableNames} from "./names.js";
 import {sorting} from "./sorting.js";
 import {copyProgress} from "./source.js";
@@ -50,7 +51,7 @@ export function tableList(/** @type {HTMLElement} */ section, /** @type {{name: 
         h("div", {class: "error clamp"}, [t.dead_letters && count(t.dead_letters, "dead letter"), t.notices && count(t.notices, "notice"), t.trouble]
           .filter(Boolean).join(" · "))]);
       const figures = [number(t.path ? t.rows : t.events), t.rate ? number(t.rate) : "–",
-        number(t.state === "RUNNING" ? t.lag : null), t.delay_ms ? duration(t.delay_ms) : "–"];
+        number(t.state === "RUNNING" ? t.lag : null), t.reads ? goldFreshness(t) : t.delay_ms ? duration(t.delay_ms) : "–"];
       cells.forEach((cell, i) => text(cell, figures[i]));
       redraw(commit, t.last_commit_ms, () => (t.last_commit_ms ? ago(t.last_commit_ms) : "–"));
     }};

@@ -1,12 +1,15 @@
 // One connector: what is wrong with it, its tables, tasks, progress and configuration, and the actions on it.
 import {ask, duration, h, notice, number, show, title, toast} from "./ui.js";
-import {at, board, button, condition, curl, dialog, entries, failed, how, joinMirrors, keyed, limits, main, matcher, part, redraw, severity, since,
-  sluice, stat, tableLink, tablePage, text} from "./kit.js";
+import {at, board, button, condition, dialog, entries, failed, how, joinMirrors, keyed, limits, main, part, redraw, severity, sluice, stat,
+  tablePage, text} from "./kit.js";
 import {hasOwnProblem, problem} from "./attention.js";
+import {activityList} from "./connector-activity.js";
 import {columnList} from "./connector-columns.js";
 import {configuration} from "./configuration.js";
+import {goldFigures, goldQuery} from "./connector-gold.js";
 import {tableList} from "./connector-tables.js";
-import {shortener, untiered} from "./names.js";
+import {taskList} from "./connector-tasks.js";
+import {shortener} from "./names.js";
 import {notices} from "./notices.js";
 import {sorting} from "./sorting.js";
 import {sourceSection} from "./source.js";
@@ -52,6 +55,8 @@ show(main, h("div", {class: "head"}, h("div", {class: "row"}, h("h1", {}, h("a",
 
 // ---- its state, and the actions on it ----
 
+const isGold = () => /LakehouseGold/.test(connector.class);
+
 function head(parts) {
   const c = connector, sum = (of) => tables.reduce((n, t) => n + (of(t) ?? 0), 0), delay = Math.max(0, ...tables.map((t) => t.delay_ms ?? 0));
   const [whole] = joinMirrors(parts);
@@ -61,9 +66,9 @@ function head(parts) {
   redraw(heading, c.mirror_source ?? "", () =>
     (c.mirror_source ? [h("a", {class: "crumb", href: at("console", "connectors", c.mirror_source)}, c.mirror_source), " / Lake"] : name));
   redraw(state, [whole.state, whole.health, whole.class], () => [condition(whole), h("span", {class: "tag"}, whole.class)]);
-  show(figures, stat("Tables", number(tables.length)), stat("Rows", number(sum((t) => t.rows))),
+  show(figures, isGold() ? goldFigures(tables[0]) : [stat("Tables", number(tables.length)), stat("Rows", number(sum((t) => t.rows))),
     stat("Events per second", number(Math.round(sum((t) => t.rate) * 10) / 10)),
-    stat("Lag", number(c.state === "RUNNING" ? c.lag : null)), stat("Freshness", delay ? duration(delay) : "–"));
+    stat("Lag", number(c.state === "RUNNING" ? c.lag : null)), stat("Freshness", delay ? duration(delay) : "–")]);
   const focused = buttons.contains(document.activeElement);
   actions(c);
   if (focused && !buttons.contains(document.activeElement)) buttons.querySelector("button").focus();
@@ -82,7 +87,7 @@ function actions(c) {
     button("Delete…", "operator", remove)]);
   redraw(commands, [c.state, c.failed > 0], () => how(running ? command("pause", name) : command("resume", name), c.state !== "STOPPED" && command("stop", name),
     running && command("restart", name, "--tasks"), c.failed > 0 && command("restart", name, "--tasks", "--failed"), command("delete", name), command("describe", name),
-    c.signals && sluice("source", "snapshot", name, "SCHEMA.TABLE"),
+    command("activity", name), c.signals && sluice("source", "snapshot", name, "SCHEMA.TABLE"),
     c.source && [sluice("source", "verify", name), sluice("source", "snapshot", name, "SCHEMA.TABLE")]));
 }
 
@@ -111,7 +116,7 @@ async function remove() {
 // ---- sections ----
 
 const sections = {tables: ["Tables", tableSection], configuration: ["Configuration", () => configuration(section, name)], progress: ["Progress", progress],
-  columns: ["Columns", () => columnList(section, name)], tasks: ["Tasks", taskTable]};
+  columns: ["Columns", () => columnList(section, name)], tasks: ["Tasks", taskSection], activity: ["Activity", () => activityList(section, name)]};
 let draw = null;
 
 function open() {
@@ -123,65 +128,17 @@ function open() {
   show(tabs, Object.entries(sections).filter(([id]) => id !== "progress" || !connector.source && !connector.mirror_source)
     .filter(([id]) => id !== "columns" || connector.source || connector.mirror_sink || /Sink/.test(connector.class))
     .map(([id, [t]]) => h("a", {href: "#" + id, "aria-current": id === here && "page"}, t)),
-  connector.mirror_sink && h("a", {href: at("console", "connectors", connector.mirror_sink) + "#configuration"}, "Lake settings"));
+  connector.mirror_sink && h("a", {href: at("console", "connectors", connector.mirror_sink) + "#configuration"}, "Lake settings"),
+  connector.mirror_sink && h("a", {href: at("console", "connectors", connector.mirror_sink) + "#activity"}, "Lake activity"));
   show(section);
   close = sections[here][1]() ?? null;
 }
 addEventListener("hashchange", open);
 
-// taskTable lists the tasks, with everything they wait for.
-function taskTable() {
-  const body = h("tbody"), none = h("p", {class: "muted"}, "No tasks. They are assigned when the connector runs and has found its input.");
-  const search = h("input", {type: "search", "aria-label": "Filter tasks", placeholder: "Filter: table, state, node", oninput: () => draw()});
-  const subject = (t) => untiered(t.table ?? t.topic ?? ""), tools = h("div", {class: "tools-row"}, search);
-  const order = sorting([{name: "Task", by: (t) => t.id}, {name: "What it does", by: subject}, {name: "State", by: severity, down: true},
-    {name: "Node", by: (t) => t.node}, {name: "Lag", class: "number", by: (t) => t.figures?.lag},
-    {name: "Newest row", by: (t) => t.figures?.last_commit_ms || null, down: true}, {name: "Actions"}], () => draw());
-  const table = h("div", {class: "panel flush scroll"}, h("table", {class: "tasks"}, order.head, body));
-  let nameOf = subject;
-  show(section, tools, table, none);
-  const put = keyed(body, (t) => {
-    const state = h("td"), node = h("td"), lag = h("td", {class: "number"}), newest = h("td"), why = h("div");
-    const what = t.kind === "source" ? h("a", {href: "#tables"}, "reads the database")
-      : t.kind === "debezium" ? "follows Debezium"
-      : t.kind === "table" ? h("a", {href: tableLink({connector: name, path: t.table}), title: t.table}, "merges " + nameOf(t))
-      : connector.mirror_source ? `stores the changes of ${nameOf(t)}`
-      : `reads ${nameOf(t)}, ${t.partitions?.length === 1 ? "partition" : "partitions"} ${ranges(t.partitions ?? [])}`;
-    const element = h("tr", {}, h("td", {}, t.id), h("td", {}, what, why), state, node, lag, newest, h("td", {}, button("Restart", "operator", async () => {
-      await ask(`${rest}/tasks/${t.id}/restart`, {method: "POST"});
-      toast(`Task ${t.id} restarts.`);
-    }, {class: "quiet", "aria-label": `Restart task ${t.id}`, title: curl("POST", `${rest}/tasks/${t.id}/restart`)})));
-    let trace = null;
-    return {element, set(now) {
-      if (state.dataset.state !== now.state + now.health) { state.dataset.state = now.state + now.health; show(state, condition(now)); }
-      text(node, now.node || "–");
-      text(lag, number(now.figures?.lag));
-      text(newest, now.figures?.last_commit_ms ? duration(since(now.figures.last_commit_ms)) + " old" : "–");
-      if (trace === (now.trace ?? "")) return;
-      trace = now.trace ?? "";
-      const [first, ...more] = trace.split("\n");
-      show(why, trace && h("p", {class: now.state === "FAILED" ? "error" : "muted"}, first), more.length > 0 && h("details", {}, h("summary", {}, "Details"), h("pre", {class: "trace", tabindex: "0"}, trace)));
-    }};
-  }, (t) => t.name);
-  draw = () => {
-    const matches = matcher(search.value);
-    none.hidden = tasks.length > 0;
-    table.hidden = tasks.length === 0;
-    tools.hidden = tasks.length < 10;
-    nameOf = shortener(tasks, subject, (t) => t.kind);
-    put(order.sorted(tasks.filter((t) => matches([subject(t), t.state, t.health, t.node].join(" "))).sort((a, b) => severity(b) - severity(a))));
-  };
-  if (connector) draw();
-}
-
-// ranges writes 0, 1, 2, 5 as 0–2, 5.
-function ranges(list) {
-  const out = [];
-  for (const n of list) {
-    const last = out[out.length - 1];
-    if (last && n === last[1] + 1) last[1] = n; else out.push([n, n]);
-  }
-  return out.map(([a, b]) => (a === b ? a : `${a}–${b}`)).join(", ");
+function taskSection() {
+  const set = taskList(section, connector);
+  draw = () => set(tasks);
+  draw();
 }
 
 // progress shows the offsets of each partition in bronze and in Kafka.
@@ -251,6 +208,7 @@ async function move(p) {
 
 function tableSection() {
   const list = connector.source ? sourceSection(section, connector) : tableList(section, connector);
+  if (isGold()) section.prepend(goldQuery(name));
   draw = () => list.set(tables);
   draw();
   return list.close;

@@ -1,7 +1,7 @@
 // A new connector: what it reads, its name and its settings, or an existing configuration as text.
 import {ask, h, show, toast} from "./ui.js";
 import {at, button, dialog, failed, how, limits, main, sluice, text} from "./kit.js";
-import {form} from "./form.js";
+import {form, versionLimit} from "./form.js";
 import {databasePicker, obstacles} from "./database.js";
 import {topicPicker} from "./pick.js";
 
@@ -16,13 +16,18 @@ const told = {
 
 let kind = new URLSearchParams(location.search).get("class") ?? "LakehouseSink";
 const values = {};
-const name = h("input", {id: "name", required: true, autocomplete: "off", autocapitalize: "none", spellcheck: "false", oninput: renamed});
+const name = h("input", {id: "name", required: true, autocomplete: "off", autocapitalize: "none", spellcheck: "false",
+  "aria-describedby": "name-error", oninput: renamed});
 const choices = h("fieldset", {class: "choices"}, h("legend", {class: "hidden"}, "What it reads"));
 const stopped = h("input", {type: "checkbox"});
 const count = h("span", {class: "muted", role: "status"}), command = h("div");
 
-const above = h("div", {class: "group-list"}), below = h("div", {class: "group-list"}), mirror = h("input", {type: "checkbox", checked: true});
-const limited = h("input", {type: "checkbox"});
+const above = h("div", {class: "group-list"}), below = h("div", {class: "group-list"}), mirror = h("input", {type: "checkbox", checked: true, onchange: showStatus});
+const versions = h("input", {id: "sink-versions", type: "number", min: 0});
+const versionsField = h("label", {class: "field"}, h("span", {}, "Versions to keep ", h("code", {}, "versions.max")), versions,
+  h("small", {}, "How many versions each of these tables keeps for time travel. 0 means no limit."));
+const nameError = h("small", {class: "error", id: "name-error"});
+let existing = []; // the names of the cluster's connectors
 const readsDatabase = () => /Source$|^io\.debezium\./.test(kind);
 const settings = h("details", {class: "group"}, h("summary", {}, "Settings ", h("small", {}, "· TLS, columns, types, snapshots")));
 let topics = null, database = null, proposed = ""; // the name follows the topics or the database until somebody types one
@@ -33,6 +38,7 @@ const f = form({values, about: () => ({name: name.value.trim(), class: kind}), s
   settings.open = true; // it has the text that was pasted
 }, changed(problems, report) {
   checked = {problems, report};
+  if (report) versions.placeholder = versionLimit(report.versions);
   topics?.update(problems.every(([key]) => key === "name"));
   showStatus();
   say();
@@ -40,9 +46,26 @@ const f = form({values, about: () => ({name: name.value.trim(), class: kind}), s
 
 let checked = {}; // the result of the form's last check
 
-function showStatus() { text(count, status(checked, topics?.verdict() ?? {})); }
+// takenName returns a name that this form needs and that a connector has already. Validation would take that for a change of the connector.
+function takenName() {
+  const wanted = name.value.trim();
+  return [wanted, readsDatabase() && mirror.checked && wanted + "-lake"].find((n) => existing.includes(n));
+}
+
+async function loadNames() {
+  existing = await ask("/connectors");
+  showStatus();
+}
+
+function showStatus() {
+  text(nameError, takenName() ? `The connector ${takenName()} exists already. Choose another name.` : "");
+  name.setAttribute("aria-invalid", String(!!takenName()));
+  versionsField.hidden = !mirror.checked;
+  text(count, status(checked, topics?.verdict() ?? {}));
+}
 
 function status({problems, report}, sample) {
+  if (takenName()) return "The name is taken";
   if (!report) return "";
   if (readsDatabase() && Object.keys(values).length === 0) return "Enter the URL of the database";
   if (problems.length > 0) return problems.length > 1 ? `${problems.length} things are missing or wrong` : "One thing is missing or wrong";
@@ -69,7 +92,7 @@ function choose(c) {
   if (database) settings.append(f.element);
   show(below, !database ? f.element : [settings,
     h("label", {class: "row"}, mirror, "Also create the connector NAME-lake, which keeps these tables in the lake"),
-    h("label", {class: "row"}, limited, "Keep only the latest 1000 versions of these tables (versions.max). In a new lake in a directory, that is the default.")]);
+    versionsField]);
 }
 
 // adoptURL takes the settings that a URL stands for. The picker stays, even if the URL is that of another kind of database.
@@ -104,13 +127,16 @@ function say() {
 
 choose(kind);
 show(main, h("div", {class: "head"}, h("h1", {}, h("a", {class: "crumb", href: "/console"}, "Connectors"), " / New")), limits("operator"), choices, above,
-  h("div", {class: "field"}, h("label", {for: "name"}, h("b", {}, "Name")), name, h("small", {}, "Commands and the API refer to the connector by this name.")), below, command,
+  h("div", {class: "field"}, h("label", {for: "name"}, h("b", {}, "Name")), name, nameError,
+    h("small", {}, "Commands and the API refer to the connector by this name.")), below, command,
   h("div", {class: "actions stick"}, count, h("label", {class: "row"}, stopped, "Create it stopped"), button("Create", "operator", create, {class: "primary"})));
 
 async function create() {
   await database?.settle();
   if (!name.value.trim()) { name.setAttribute("aria-invalid", "true"); name.focus(); toast("Enter a name.", "bad"); return; }
-  name.removeAttribute("aria-invalid");
+  await loadNames();
+  if (takenName()) { name.focus(); toast(nameError.textContent, "bad"); return; }
+  if (versions.checkVisibility() && !versions.reportValidity()) return;
   if (!await f.check()) { toast("Please correct this first: " + f.problems().map(([k, e]) => `${k}: ${e}`).slice(0, 3).join(" "), "bad"); return; }
   const lacks = readsDatabase() ? await obstacles(draft.config()) : [];
   if (lacks.length > 0 && !await dialog("The database is not ready", (done) => [...lacks, h("div", {class: "actions"},
@@ -118,13 +144,14 @@ async function create() {
   const given = name.value.trim();
   const post = (name, config) => ask("/connectors", {method: "POST", body: {name, config, ...(stopped.checked && {initial_state: "STOPPED"})}});
   const sink = readsDatabase() && mirror.checked && await ask("/sluice/v1/database/sink", {method: "POST", body: draft.config()});
-  if (sink && limited.checked) sink["versions.max"] = "1000";
+  if (sink && versions.value) sink["versions.max"] = String(versions.valueAsNumber);
   await post(given, {"connector.class": kind, ...values});
   if (sink) await post(sink.name, sink).catch((e) => { throw new Error(`${given} was created, but not ${sink.name}: ${e.message}`); });
   location.href = at("console", "connectors", given);
 }
 
 try {
+  await loadNames();
   const foreign = /^io\.debezium\.|\.IcebergSinkConnector$/; // these are for pasted configurations
   const all = (await ask("/connector-plugins")).filter((p) => !foreign.test(p.class));
   const place = (p) => (Object.keys(told).indexOf(p.class) + 1) || 99;

@@ -2,7 +2,7 @@
 // The flow of data as a picture: from databases and topics through bronze and silver to gold and dashboards.
 import {ask, compact, duration, h, number} from "./ui.js";
 import {at, count, keyed, matcher, redraw, severity, svg, tableLink, text} from "./kit.js";
-import {breakable, byUrgency, compare, fullName, tableNames} from "./names.js";
+import {breakable, byUrgency, caughtUp, compare, fullName, tableNames} from "./names.js";
 
 /** @typedef {import("./kit.js").Table} Table */
 /** @typedef {import("./kit.js").Connector} Connector */
@@ -86,6 +86,15 @@ function trouble(list) {
   return t.state !== "RUNNING" ? t.state.toLowerCase() : t.dead_letters ? count(t.dead_letters, "dead letter") : t.notices ? count(t.notices, "notice") : "waits";
 }
 
+// progress says how far some tables are behind, or returns false if that is too little to matter.
+function progress(/** @type {Table[]} */ list) {
+  const waiting = list.filter((t) => !caughtUp(t));
+  if (waiting.length === 0) return !trouble(list) && "up to date";
+
+  const delay = Math.max(...waiting.map((t) => t.delay_ms ?? 0)), lag = sum(waiting, (t) => t.lag);
+  return delay > 10000 ? `${duration(delay)} behind` : lag > 1000 && `lag ${compact(lag)}`;
+}
+
 /**
  * groups divides tables among the boxes of a column. Those that are not healthy get their own first, then busy ones, those that others read,
  * and large ones. The others are grouped by connector, or all together.
@@ -120,12 +129,11 @@ function layout(connectors, all, dashboards, matches) {
   };
   const together = (list) => "/tables?q=" + encodeURIComponent(list.every((t) => t.connector === list[0].connector) ? list[0].connector : "");
   const tableBox = (list, column) => {
-    const t = list[0], one = list.length === 1, behind = sum(list, (x) => x.lag), delay = Math.max(...list.map((x) => x.delay_ms ?? 0));
+    const t = list[0], one = list.length === 1;
     const id = add(`${column} ${one ? t.path : "more"} ${t.connector}`, column, {
       name: one ? nameOf(t) : count(list.length, "more table"), title: one ? t.path : undefined,
       href: one ? tableLink(t) : together(list), kind: kindOf(list) + (one ? "" : " many"),
-      note: words(trouble(list), list.some((x) => x.rows != null) && short(sum(list, (x) => x.rows), "row"),
-        delay > 10000 ? `${duration(delay)} behind` : behind > 1000 && `lag ${compact(behind)}`)});
+      note: words(trouble(list), list.some((x) => x.rows != null) && short(sum(list, (x) => x.rows), "row"), progress(list))});
     for (const x of list) boxOf.set(x.path, id);
     return id;
   };

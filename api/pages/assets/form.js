@@ -1,15 +1,16 @@
 // The form of a configuration: required keys first, then the others by group, validated while the user types. It can also be edited as text, in any format
 // that the command line reads.
 import {ask, h, notice, show} from "./ui.js";
-import {text} from "./kit.js";
+import {matcher, text} from "./kit.js";
 
 const fixed = ["name", "connector.class"]; // these are on the page that has the form
 const long = /\.(query|model|mapping)$/;
 // first has the keys that most people start with.
 const first = ["topics", "topics.regex", "gold.query", "events.model", "cdc.format", "silver.keys", "lake.url", "database.hostname", "database.port",
   "database.dbname", "database.user", "database.password", "mongodb.connection.string", "topic.prefix", "versions.max"];
-// suggested has values that suit most people, for keys that have no default.
-const suggested = {"versions.max": "1000"};
+
+// versionLimit returns the placeholder of versions.max, whose default depends on the lake.
+export const versionLimit = (/** @type {number|undefined} */ limit) => `${limit ?? "no limit"} (default)`;
 
 // inert reports whether a key exists only because Kafka Connect has it. The form hides such a key unless it is set.
 function inert(/** @type {{name: string, documentation: string}} */ d, /** @type {boolean} */ source) {
@@ -18,11 +19,16 @@ function inert(/** @type {{name: string, documentation: string}} */ d, /** @type
 }
 
 // form edits the keys of values. about() returns the current {name, class}, connector is the name of an existing connector, adopt takes
-// name and class from a pasted text, and changed gets the errors of each check, and {warnings, reached, masks} unless it has failed.
+// name and class from a pasted text, and changed gets the errors of each check, and {warnings, reached, masks, versions} unless it has failed.
 // sampled() returns the verdict of the preview, if there is one. form returns {element, values, check, problems, look, warnOfMasks}.
 export function form({values, about, connector, adopt, changed, sampled}) {
   const top = h("div", {class: "fields"}), groups = h("div", {}), others = h("div", {class: "other"}), fault = h("div");
-  const fields = h("div", {class: "group-list"}, top, groups,
+  const search = h("input", {type: "search", "aria-label": "Search properties", placeholder: "Search all properties", oninput: narrow});
+  const showsAll = h("input", {type: "checkbox", checked: !connector, onchange: narrow});
+  const found = h("span", {class: "muted end", "aria-live": "polite"});
+  const finder = h("div", {class: "tools-row"}, search,
+    connector && h("label", {class: "row"}, showsAll, "Show those that are not set"), found);
+  const fields = h("div", {class: "group-list"}, finder, top, groups,
     h("details", {class: "group"}, h("summary", {}, "Other properties ", h("small")),
     h("p", {class: "small muted"}, "Known keys of transforms, converters and Kafka clients move to the groups above."), others, adder()));
   const area = h("textarea", {rows: 18, spellcheck: "false", "aria-label": "Configuration as text", oninput: typed, "aria-describedby": "text-faults"});
@@ -90,7 +96,7 @@ export function form({values, about, connector, adopt, changed, sampled}) {
       report = null;
       show(fault, notice(e.message, "bad"));
     }
-    changed?.(problems(), report && {warnings: report.warnings ?? [], reached, masks: !!masks.warning});
+    changed?.(problems(), report && {warnings: report.warnings ?? [], reached, masks: !!masks.warning, versions: report.default_versions_max});
     warnOfMasks();
     return report?.error_count === 0;
   }
@@ -137,7 +143,8 @@ export function form({values, about, connector, adopt, changed, sampled}) {
       if (!f) {
         have.set(key, f = field(c.definition));
         const place = tables && key.startsWith("topics") ? -1 : first.indexOf(key); // these classes do not read topics
-        if (place < 0 && !c.definition.required) group(c.definition.group ?? "More").body.append(f.element);
+        if (place < 0 && connector && key in values) top.appendChild(f.element).dataset.place = first.length;
+        else if (place < 0 && !c.definition.required) group(c.definition.group ?? "More").body.append(f.element);
         else top.insertBefore(f.element, [...top.children].find((e) => Number(e.dataset.place) > place) ?? null).dataset.place = place;
       }
       f.set(c.value, (report.warnings ?? []).filter((w) => w.split(/:? /)[0] === key));
@@ -153,9 +160,27 @@ export function form({values, about, connector, adopt, changed, sampled}) {
     }
     const rest = others.closest("details");
     text(rest.querySelector("summary small"), extra.size ? `· ${extra.size} set` : "");
-    if ([...extra.keys()].some((k) => wrong.has(k) || warned.has(k))) rest.open = true;
+    if ([...extra.keys()].some((k) => connector || wrong.has(k) || warned.has(k))) rest.open = true;
     show(faults, [...wrong].map(([key, why]) => h("li", {class: "error"}, h("button", {type: "button", class: "quiet", onclick: () => find(key)}, key), " ", why)),
       (report.warnings ?? []).map((w) => h("li", {class: "muted"}, w)));
+    narrow();
+  }
+
+  // narrow shows the fields that match the search. Without one, an existing connector shows those that matter: they are set or have a
+  // problem, or did since the form was opened. A field with an error is always shown.
+  function narrow() {
+    const isSearching = search.value.trim() !== "", matches = matcher(search.value);
+    for (const f of have.values()) f.element.hidden = !f.wrong && !(isSearching ? matches(f.about) : showsAll.checked || f.matters);
+
+    const isEmpty = (list) => [...list.children].every((e) => e.hidden);
+    top.hidden = isEmpty(top);
+    for (const g of sections.values()) {
+      g.element.hidden = isEmpty(g.body);
+      if (isSearching && !g.element.hidden) g.element.open = true;
+    }
+
+    const shown = [...have.values()].filter((f) => !f.element.hidden).length;
+    text(found, shown < have.size ? `${shown} of ${have.size} properties` : "");
   }
 
   // find selects a key in the text.
@@ -183,7 +208,7 @@ export function form({values, about, connector, adopt, changed, sampled}) {
 
   function field(d) {
     const id = "key-" + d.name, secret = d.type === "PASSWORD" || values[d.name] === "[hidden]";
-    const about = {id, "aria-describedby": `${id}-doc ${id}-error ${id}-warning`, oninput: store, spellcheck: "false", autocomplete: "off", placeholder: d.default_value ?? (suggested[d.name] ? "suggested: " + suggested[d.name] : ""), "aria-required": d.required && "true"};
+    const about = {id, "aria-describedby": `${id}-doc ${id}-error ${id}-warning`, oninput: store, spellcheck: "false", autocomplete: "off", placeholder: d.default_value ?? "", "aria-required": d.required && "true"};
     const input = d.type === "BOOLEAN" ? h("select", about, h("option", {value: ""}, d.default_value === null ? "not set" : `${d.default_value} (default)`), h("option", {}, "true"), h("option", {}, "false"))
       : long.test(d.name) ? h("textarea", {...about, rows: 8}) : h("input", {...about, list: id + "-list", type: secret ? "password" : "text"});
     const offers = h("datalist", {id: id + "-list"}), error = h("small", {class: "error", id: id + "-error"});
@@ -195,7 +220,7 @@ export function form({values, about, connector, adopt, changed, sampled}) {
       look();
     }
     const f = {
-      element, wrong: false,
+      element, wrong: false, matters: false, about: [d.name, d.display_name, d.group, d.documentation].join(" "),
       load() { input.value = values[d.name] ?? ""; },
       set(v, warnings) {
         text(warning, warnings.slice(0, 5).join(" "));
@@ -204,6 +229,8 @@ export function form({values, about, connector, adopt, changed, sampled}) {
         if (offers.dataset.said !== said) { offers.dataset.said = said; show(offers, v.recommended_values.map((r) => h("option", {value: r}))); }
         const wrong = v.errors.length > 0 && (strict || d.name in values) ? plain(d.name, v.errors[0]) : "";
         f.wrong = wrong !== "";
+        f.matters ||= d.name in values || f.wrong || warnings.length > 0;
+        if (d.name === "versions.max") input.placeholder = versionLimit(report.default_versions_max);
         text(error, wrong);
         if (wrong) input.setAttribute("aria-invalid", "true"); else input.removeAttribute("aria-invalid");
       },

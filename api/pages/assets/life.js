@@ -1,7 +1,7 @@
 // @ts-check
 // The life of a row: each of its events, what it changed, and why it won or lost.
 import {ask, badge, exact, h, notice, show} from "./ui.js";
-import {at, cell, count, dialog, failed, how, ownColumn, sh} from "./kit.js";
+import {at, cell, count, dialog, failed, how, ownColumn, sh, tablePage} from "./kit.js";
 
 /**
  * @typedef {object} StoryEvent an event of GET /sluice/v1/tables/{path}/why
@@ -37,7 +37,7 @@ export function life(table, /** @type {Record<string, any>} */ row = {}) {
     show(story, h("p", {class: "muted"}, "Reading its events from bronze…"));
     try {
       const s = await ask(`/sluice/v1${at("tables", table.path, "why")}?${new URLSearchParams(key.map((k) => ["key", k]))}`, {revive: exact});
-      if (mine === turn) show(story, summary(s), timeline(s.events ?? []), how(sh("sluice", "table", "why", table.url, ...key.flatMap((k) => ["--key", k]))));
+      if (mine === turn) show(story, summary(s), timeline(table, s.events ?? []), how(sh("sluice", "table", "why", table.url, ...key.flatMap((k) => ["--key", k]))));
     } catch (e) {
       if (mine === turn) failed(story, e);
     }
@@ -59,8 +59,16 @@ function summary(s) {
   s.bronze_begins && notice("Older events have expired: " + s.bronze_begins, "wait")];
 }
 
+// recordLink returns the ID of an event, as a link to its record if it is clear which bronze table has that.
+function recordLink(table, /** @type {string} */ id) {
+  const [, topic, partition, offset] = id.match(/^(.+)-(\d+)-(\d+)$/) ?? [];
+  const inputs = (table.inputs ?? []).flatMap((input) => input.table ?? []);
+  const bronze = inputs.length === 1 ? inputs[0] : inputs.find((path) => path.endsWith("/" + topic));
+  return topic && bronze ? h("a", {href: `${tablePage(bronze)}?partition=${partition}&offset=${offset}`}, id) : id;
+}
+
 // timeline lists the events, the newest first. Each one is compared with the row that the events before it had produced.
-function timeline(/** @type {StoryEvent[]} */ events) {
+function timeline(table, /** @type {StoryEvent[]} */ events) {
   let row = null;
   const steps = events.map((e) => {
     const before = row;
@@ -71,7 +79,7 @@ function timeline(/** @type {StoryEvent[]} */ events) {
   return [h("ol", {class: "timeline"}, steps.slice(-most).reverse().map(({e, before}) => {
     const [word, kind, why] = outcomes[e.did]?.(e) ?? [e.did, "idle", ""];
     return h("li", {class: kind}, h("div", {class: "row"}, h("b", {}, e.operation || "record"), badge(word, kind),
-      h("span", {class: "muted small"}, Date.parse(e.time) > 0 && new Date(e.time).toLocaleString() + " · ", e.event)),
+      h("span", {class: "muted small"}, Date.parse(e.time) > 0 && new Date(e.time).toLocaleString() + " · ", recordLink(table, e.event))),
     h("p", {class: "muted"}, why, e.late && " It arrived late, after a newer event.", e.from_key && ` The key was ${pairs(e.from_key)} before.`,
       e.to_key && ` The key became ${pairs(e.to_key)}.`), e.did !== "repeat" && changes(e, before));
   })), steps.length > most && h("p", {class: "muted"}, `The command below also lists ${count(steps.length - most, "older event")}.`)];

@@ -53,8 +53,11 @@ export const breakable = (/** @type {string} */ name) => name.split(/(?<=[._/])/
 /** widespread reports whether so many tables are unhealthy that they share a cause, which a list should not repeat in each row. */
 export const widespread = (/** @type {{health?: string}[]} */ tables) => tables.filter((t) => severity(t) > 0).length > 10;
 
+/** caughtUp reports whether no record waits for a table. Its delay then only says how long the last ones took. */
+export const caughtUp = (/** @type {Table} */ t) => t.state === "RUNNING" && t.lag === 0 && !t.wait;
+
 /** late reports whether a table is more than a minute behind, beyond two of its turns. */
-export const late = (/** @type {Table} */ t) => t.delay_ms > 60000 + 2 * (t.wait?.turn_ms ?? 0);
+export const late = (/** @type {Table} */ t) => !caughtUp(t) && t.delay_ms > 60000 + 2 * (t.wait?.turn_ms ?? 0);
 
 // activity ranks a table by the order of magnitude of its rate, so that tables do not trade places at each update. A table that is not busy
 // counts as active for five minutes after its last commit.

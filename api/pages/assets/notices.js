@@ -1,7 +1,7 @@
 // @ts-check
 // The open notices of a connector, each with its repair.
 import {ago, ask, h, number, show, toast} from "./ui.js";
-import {at, button, copyable, count, failed} from "./kit.js";
+import {at, button, copyable, count, failed, sluice} from "./kit.js";
 import {remake} from "./anew.js";
 
 // about returns the table and the subject of a notice, unless its text has them already.
@@ -10,11 +10,22 @@ function about(n) {
   return [!topicOfSubject && n.table, n.subject].filter((name) => name && !n.text.includes(name));
 }
 
+const titleOf = (n) => n.title ?? n.kind;
+
+// A group draws at most this many of its notices.
+const mostInGroup = 100;
+
+// extent says what some notices of one kind are about.
+function extent(alike) {
+  const tables = [...new Set(alike.map((n) => n.table).filter(Boolean))];
+  return tables.length > 3 ? count(tables.length, "table") : [count(alike.length, "notice"), tables.join(", ")].filter(Boolean).join(" · ");
+}
+
 /**
  * notices returns {element, update}. update gets the number of open notices whenever the connector has changed, and whether the
  * page shows the dead letters by itself.
  * @param {string} connector
- * @param {number} most limits what is drawn: a connector with hundreds of tables may have a notice for each
+ * @param {number} most limits the lines that are drawn
  * @param {boolean} [information] whether it shows the notices on which nobody needs to act, instead of the others
  */
 export function notices(connector, most, information = false) {
@@ -25,24 +36,38 @@ export function notices(connector, most, information = false) {
     await ask(`${path}/${encodeURIComponent(n.kind)}/dismiss?${new URLSearchParams({table: n.table, subject: n.subject ?? ""})}`, {method: "POST"});
     toast("The notice is dismissed.");
   };
-  const one = (n) => h("div", {class: "cause"},
-    h("div", {}, h("p", {}, n.text), h("p", {class: "small muted"}, [n.kind, ...about(n)].join(" · "), " · ",
+  const one = (n, heading = titleOf(n)) => h("div", {class: "cause"},
+    h("div", {}, h("b", {}, heading), h("p", {}, n.text), h("p", {class: "small muted"}, [n.kind, ...about(n).filter((name) => name !== heading)].join(" · "), " · ",
       n.count > 1 && [`${number(n.count)} times, first `, ago(n.first_ms), ", last "], ago(n.last_ms)),
     n.repair && h("details", {class: "how", open: !/^sluice /.test(n.repair)}, h("summary", {}, "Repair"), copyable(n.repair))),
     h("div", {class: "row"},
       /^sluice connector put /m.test(n.repair) && h("a", {class: "button", href: page + "#configuration"}, "Change the configuration"),
       /^sluice table rebuild /m.test(n.repair) && button("Rebuild…", "operator", () => remake(connector, {about: n.table})),
       button("Dismiss", "operator", dismiss(n))));
-  // A table that waits for a snapshot takes one line, which opens to its notices.
+
+  // Notices that belong together take one line, which opens to them and stays open when the list is drawn again.
   const expanded = new Set();
-  const folded = (due, all) => {
-    const table = due.awaits_snapshot, own = [due, ...all.filter((n) => n !== due && n.awaits_snapshot === table)];
-    const state = due.repair ? "needs you to request a snapshot" : "is waiting for a snapshot";
-    const line = h("details", {class: "due", open: expanded.has(table)},
-      h("summary", {}, `${table} ${state} · ${count(own.length, "notice")}`), h("div", {class: "causes"}, own.map(one)));
-    line.addEventListener("toggle", () => line.hasAttribute("open") ? expanded.add(table) : expanded.delete(table));
+  const fold = (kind, name, summary, ...content) => {
+    const line = h("details", {class: kind, open: expanded.has(name)}, h("summary", {}, summary), h("div", {class: "causes"}, content));
+    line.addEventListener("toggle", () => line.hasAttribute("open") ? expanded.add(name) : expanded.delete(name));
     return line;
   };
+  const dueTable = (due, all) => {
+    const table = due.awaits_snapshot, own = [due, ...all.filter((n) => n !== due && n.awaits_snapshot === table)];
+    const state = due.repair ? "needs you to request a snapshot" : "is waiting for a snapshot";
+    return fold("due", table, `${table} ${state} · ${count(own.length, "notice")}`, own.map((n) => one(n)));
+  };
+  const group = (alike, all) => {
+    const [first] = alike;
+    if (first.awaits_snapshot) return dueTable(first, all);
+    if (alike.length === 1) return one(first);
+
+    return fold("alike", first.kind, [h("b", {}, titleOf(first)), h("span", {class: "muted"}, " · " + extent(alike))],
+      alike.slice(0, mostInGroup).map((n) => one(n, n.table)),
+      alike.length > mostInGroup && h("p", {class: "small muted"}, h("code", {}, sluice("connector", "notices", connector)),
+        ` lists ${count(alike.length - mostInGroup, "more notice")}.`));
+  };
+
   return {element, async update(/** @type {number} */ open, /** @type {boolean} */ withoutLetters) {
     const now = `${open} ${withoutLetters}`;
     if (now === known && (open === 0 || Date.now() - asked < 60000)) return;
@@ -52,10 +77,11 @@ export function notices(connector, most, information = false) {
       const all = open === 0 ? [] : (await ask(path)).filter((n) => !withoutLetters || n.kind !== "dead-letters");
       if (mine !== turn) return;
       const shown = all.filter((n) => !!n.information === information && (!n.awaits_snapshot || n.kind === "snapshot-due"));
-      show(element, shown.slice(0, most).map((n) => n.awaits_snapshot ? folded(n, all) : one(n)),
+      const groups = [...Map.groupBy(shown, (n) => (n.awaits_snapshot ? n : n.kind)).values()];
+      show(element, groups.slice(0, most).map((alike) => group(alike, all)),
         information && all.some((n) => n.information && n.awaits_snapshot) &&
           h("p", {class: "small muted"}, "The notices of tables that wait for a snapshot are listed above."),
-        shown.length > most && h("p", {class: "small"}, h("a", {href: page}, count(shown.length - most, "more notice"))));
+        groups.length > most && h("p", {class: "small"}, h("a", {href: page}, count(groups.slice(most).flat().length, "more notice"))));
     } catch (e) {
       failed(element, e);
     }

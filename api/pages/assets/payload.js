@@ -4,7 +4,10 @@ import {h, number} from "./ui.js";
 // header returns the value of a header, which is Base64, in readable form.
 export const header = (base64) => read(bytesOf(base64)) ?? hex(bytesOf(base64));
 
-const bytesOf = (base64) => (base64 === null || base64 === undefined ? null : Uint8Array.from(atob(base64), (c) => c.charCodeAt(0)));
+// hexDigits returns two digits for each byte, without spaces.
+export const hexDigits = (bytes) => Array.from(bytes, (b) => b.toString(16).padStart(2, "0")).join("");
+
+export const bytesOf = (base64) => (base64 === null || base64 === undefined ? null : Uint8Array.from(atob(base64), (c) => c.charCodeAt(0)));
 
 // payload shows bytes as text, or as hexadecimal numbers if they are not text or the user prefers that. If a message contains its schema,
 // the payload is shown first.
@@ -23,12 +26,17 @@ export function payload(name, base64) {
   return h("div", {}, h("div", {class: "row"}, h("h3", {}, name), h("span", {class: "muted small"}, `${number(bytes.length)} bytes`), choice), pre);
 }
 
+// exactNumber returns a value that JSON.stringify writes with these digits.
+export const exactNumber = (text) => JSON.rawJSON?.(text) ?? text;
+
 // digits preserves digits that JavaScript's numbers would lose.
-const digits = (_, v, c) => (typeof v === "number" && c?.source && String(v) !== c.source ? JSON.rawJSON?.(c.source) ?? c.source : v);
+const digits = (_, v, c) => (typeof v === "number" && c?.source && String(v) !== c.source ? exactNumber(c.source) : v);
+
+export const parseExactly = (text) => JSON.parse(text, digits);
 
 function withoutSchema(text) {
   try {
-    const all = JSON.parse(text, digits);
+    const all = parseExactly(text);
     return all && typeof all === "object" && "schema" in all && "payload" in all ? JSON.stringify(all.payload, null, 2) : null;
   } catch {
     return null;
@@ -36,7 +44,7 @@ function withoutSchema(text) {
 }
 
 // read decodes bytes as UTF-8. It returns null if they are not text.
-function read(bytes) {
+export function read(bytes) {
   if (bytes === null) return "";
   try {
     const text = new TextDecoder("utf-8", {fatal: true}).decode(bytes);
@@ -46,10 +54,10 @@ function read(bytes) {
   }
 }
 
-function pretty(text) {
+export function pretty(text) {
   if (!/^\s*[{[]/.test(text) || text.length > 1000000) return text;
   try {
-    return JSON.stringify(JSON.parse(text, digits), null, 2);
+    return JSON.stringify(parseExactly(text), null, 2);
   } catch {
     return text;
   }

@@ -86,7 +86,8 @@ const isFailure = (outcome) => outcome.fate === "dead-letter" || outcome.fate ==
 
 function doubtAbout(sample) {
   if (sample.records > 0 && sample.rows === 0) return "no sampled record would become a row";
-  if (sample.others?.some(isFailure)) return `only ${number(sample.rows)} of ${count(sample.records, "sampled record")} would become rows`;
+  const failures = (sample.others ?? []).filter(isFailure).reduce((n, group) => n + group.records, 0);
+  if (failures > 0) return `${number(failures)} of ${count(sample.records, "sampled record")} would not be applied`;
   if (sample.doubts) return sample.doubts[0];
   return sample.problems && "not all topics could be sampled";
 }
@@ -94,7 +95,7 @@ function doubtAbout(sample) {
 function counts(sample) {
   const sentence = (group) => `${number(group.records)} of the records in ${group.topics.join(", ")} would ${group.reason}.`;
   return [
-    sample.records > 0 && h("p", {}, h("b", {}, `${number(sample.rows)} of ${count(sample.records, "sampled record")} would become rows.`),
+    sample.records > 0 && h("p", {}, h("b", {}, `Sampled ${sample.tally ?? count(sample.records, "record")}.`),
       sample.more_topics > 0 && ` The sample covers ${sample.topics.length} of ${number(sample.topics.length + sample.more_topics)} topics.`),
     sample.others?.map((group) => isFailure(group) ? notice(sentence(group), "wait") : muted(sentence(group))),
     sample.doubts?.map((doubt) => notice(doubt, "wait")),
@@ -138,10 +139,11 @@ function rows(s) {
 }
 
 function otherRecords(s) {
-  const others = s.preview.fates.filter((f) => f.fate !== "row" && f.fate !== "update");
+  const others = s.preview.fates.filter((f) => f.fate !== "row");
   const line = (f) => [f.partition, f.offset, f.detail ? "Dead letter: " + f.detail : `Such records would ${f.reason}.`];
   return others.length > 0 && h("details", {class: "sample-others", open: others.every((f) => f.detail)},
-    h("summary", {}, `${count(others.length, "record")} without a row`), grid("Records without a row", ["Partition", "Offset", "Reason"], others.map(line)));
+    h("summary", {}, `${count(others.length, "record")} that ${others.length === 1 ? "adds" : "add"} no row`),
+    grid("Records that add no row", ["Partition", "Offset", "Reason"], others.map(line)));
 }
 
 function newestRecord(topic, s) {

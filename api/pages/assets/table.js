@@ -5,6 +5,7 @@ import {at, board, button, count, entries, failed, how, main, redraw, severity, 
 import {remake} from "./anew.js";
 import {breakable, commonPrefix} from "./names.js";
 import {snippets} from "./snippets.js";
+import {recordBrowser} from "./table-records.js";
 import {rowBrowser} from "./table-rows.js";
 import {tableHistory} from "./table-history.js";
 import {verificationText, verify} from "./verification.js";
@@ -16,6 +17,7 @@ const why = h("div", {class: "group-list"}), verified = h("div", {class: "row ve
 const waiting = h("p", {class: "notice", hidden: true});
 const tabs = h("nav", {class: "tabs", "aria-label": path}), section = h("section", {class: "group-list"}, h("p", {class: "muted"}, "Reading the log of the table…"));
 const sections = {
+  records: ["Records", recordBrowser],
   rows: ["Rows", (t) => (t.query ? rowBrowser(t) : notice("This table is not in the lake of this node. Use `sluice table cat` to read it."))],
   columns: ["Columns", columns], history: ["History", tableHistory], details: ["Details", details],
 };
@@ -56,7 +58,7 @@ function head(t) {
   showHealth(t);
   show(figures, t.rows_made_anew !== null &&
     notice(`This table is being rebuilt: ${number(t.rows_made_anew)} rows so far. Until the new table is complete you see the old one.`, "wait"),
-  h("div", {class: "stats plain"}, stat("Rows", (t.rows_exact ? "" : "≥ ") + number(t.rows)), stat("Key", table.key.join(", ") || "none"),
+  h("div", {class: "stats plain"}, stat("Rows", (t.rows_exact ? "" : "≥ ") + number(t.rows)), t.kind !== "bronze" && stat("Key", table.key.join(", ") || "none"),
     stat("Size", `${bytes(t.bytes)} in ${count(t.files, "file")}`), stat("Last commit", ago(t.committed)),
     t.connector && stat("Written by", t.abandoned ? "no connector" : h("a", {href: at("console", "connectors", t.connector)}, t.connector))),
   t.version !== table.version && h("p", {class: "muted"}, `The table is at version ${number(t.version)}, and below is what it was at ` +
@@ -114,8 +116,10 @@ function followVerification(/** @type {import("./kit.js").Table} */ {source, top
 
 function open() {
   if (!table) return;
-  const here = Object.hasOwn(sections, location.hash.slice(1)) ? location.hash.slice(1) : "rows", focused = tabs.contains(document.activeElement);
-  show(tabs, Object.entries(sections).map(([id, [name]]) => h("a", {href: "#" + id, "aria-current": id === here && "page"}, name)));
+  const offered = Object.keys(sections).filter((id) => id !== "records" || table.kind === "bronze" && table.query);
+  const first = /[?&](column|sort|page)=/.test(location.search) ? "rows" : offered[0]; // These parameters choose rows.
+  const here = offered.includes(location.hash.slice(1)) ? location.hash.slice(1) : first, focused = tabs.contains(document.activeElement);
+  show(tabs, offered.map((id) => h("a", {href: "#" + id, "aria-current": id === here && "page"}, sections[id][0])));
   if (focused) tabs.querySelector("[aria-current]").focus();
   show(section, sections[here][1](table));
 }

@@ -60,7 +60,7 @@ func TestConsoleOfSource(t *testing.T) {
 	p.Wait(t, `fetch("/connectors/again-lake/config").then((r) => r.json()).then((c) => c["transactions.source"] === "again")`)
 	p.Go(t, base+"/")
 	p.Wait(t, says(".flow [aria-label=Source]", "againPostgreSQL")+" && "+texts(".flow [aria-label=Silver] .box")+
-		` === "orders321 rows|orders321 rows"`)
+		` === "orders321 rows · up to date|orders321 rows · up to date"`)
 }
 
 // TestConsoleUnticksTheChildrenOfAnExcludedTable checks that the form shows the tables that a new source would read.
@@ -90,7 +90,8 @@ func TestColumnsOfAMirror(t *testing.T) {
 	p := browser.Start(t).Open(t, base+"/console/connectors/shop", browser.Look{})
 	p.Wait(t, says("table.list tbody", `^users`)+" && "+says("[aria-label='Needs attention']", "awaiting review"))
 
-	const rows = `[...document.querySelectorAll("main .panel tbody tr")].map((r) => [...r.cells].slice(1).map((c) => c.textContent)).join("|")`
+	const rows = `[...document.querySelectorAll("main .panel tbody tr")].map((r) => [...r.cells].slice(1, 5)` +
+		`.map((c) => c.textContent)).join("|")`
 	const others = "id,stored,shown,columns.approved|email,stored,masked,silver.columns.mask"
 	const held, excluded = "<b>note</b>,stored,held,columns.new", "pw,excluded,excluded,column.exclude.list"
 	click(t, p, "Columns")

@@ -1,0 +1,100 @@
+// @ts-check
+// The dialog that masks a column in silver, or excludes it. It shows the node's warnings before anything is saved.
+import {ask, h, notice, show} from "./ui.js";
+import {at, button, dialog, failed, how, sluice} from "./kit.js";
+
+/** @typedef {{sink: string, topic: string, column: string}} Column */
+
+const saltKey = "silver.columns.mask.salt";
+const ways = {
+  Mask: {key: "silver.columns.mask", effect: "New rows in silver get a salted hash instead of the value."},
+  Exclude: {key: "silver.columns.exclude", effect: "New rows in silver do not get the value, unless it identifies the row."},
+};
+
+const override = (topic, key) => `topic.override.${topic}.${key}`;
+
+// listsWith returns the lists that hide a column in one topic, or in all if topic is empty. A topic's own list replaces the connector's.
+// So a new one must repeat the connector's entries, and a column of all topics must join every list.
+function listsWith(/** @type {Record<string, string>} */ config, key, column, topic) {
+  const overrides = Object.keys(config).filter((name) => name.startsWith("topic.override.") && name.endsWith("." + key));
+  return Object.fromEntries((topic ? [override(topic, key)] : [key, ...overrides]).map((name) => {
+    const entries = (config[name] || config[key] || "").split(",").map((entry) => entry.trim()).filter(Boolean);
+    return [name, [...new Set([...entries, column])].join(",")];
+  }));
+}
+
+// validate returns the errors of a patch, and the warnings that `sluice connector put --patch` prints for it.
+async function validate(sink, config, patch) {
+  const route = at("connector-plugins", config["connector.class"], "config", "validate");
+  const report = await ask(`${route}?warnings=true&connector=${encodeURIComponent(sink)}`, {method: "PUT", body: {...config, ...patch}});
+  const aboutPatch = (report.warnings ?? []).filter((warning) => warning.split(/:? /)[0] in patch);
+  return {
+    errors: report.configs.flatMap((c) => c.value.errors.slice(0, 1)),
+    warnings: [...new Set([...(report.effects ?? []).map((effect) => effect.text), ...aboutPatch])],
+  };
+}
+
+/**
+ * hideColumn resolves to true if the sink was changed.
+ * @param {"Mask"|"Exclude"} way @param {Column} column @param {boolean} isShared whether other topics have a column of that name
+ */
+export async function hideColumn(way, {sink, topic, column}, isShared) {
+  const route = at("connectors", sink, "config"), {key, effect} = ways[way];
+  let turn = 0, timer = 0, reviewed = "";
+
+  const scope = h("select", {name: "scope", onchange: review},
+    h("option", {value: ""}, `In all tables of ${sink}`), h("option", {value: topic, selected: isShared}, `Only in ${topic}`));
+  const salt = h("input", {name: "salt", autocomplete: "off", spellcheck: "false", placeholder: "${env:MASK_SALT}", oninput: review});
+  const saltField = h("label", {class: "field", hidden: true}, h("span", {}, "Salt"), salt,
+    h("small", {}, "A secret text, or better a reference to one (docs/hiding.md)."));
+  const verdict = h("div", {class: "group-list", "aria-live": "polite"});
+
+  // plan reads the configuration each time, since the patch replaces lists that somebody else may have changed.
+  async function plan() {
+    const config = await ask(route + "?secrets=hidden");
+    const needsSalt = way === "Mask" && !config[saltKey] && !config[override(scope.value, saltKey)];
+    return {config, needsSalt, patch: {...listsWith(config, key, column, scope.value), ...needsSalt && {[saltKey]: salt.value}}};
+  }
+
+  async function check(mine) {
+    const {config, needsSalt, patch} = await plan();
+    const lacksSalt = needsSalt && !patch[saltKey];
+    const {errors = [], warnings = []} = lacksSalt ? {} : await validate(sink, config, patch);
+    if (mine !== turn) return;
+
+    const words = Object.entries(patch).map(([name, value]) => `${name}=${name === saltKey && !value.startsWith("${") ? "…" : value}`);
+    show(verdict, errors.map((error) => notice(error, "bad")), warnings.map((warning) => notice(warning, "wait")),
+      how(sluice("connector", "put", sink, "--patch", ...words)));
+    saltField.hidden = !needsSalt;
+    save.disabled = lacksSalt || errors.length > 0;
+    reviewed = JSON.stringify(patch);
+  }
+
+  function review() {
+    const mine = ++turn;
+    save.disabled = true;
+    show(verdict, h("p", {class: "muted"}, "Checking…"));
+    clearTimeout(timer);
+    timer = setTimeout(() => check(mine).catch((e) => mine === turn && failed(verdict, e)), 300);
+  }
+
+  let close = (/** @type {boolean} */ _) => {};
+  const save = button(way, "operator", async () => {
+    try {
+      const {patch} = await plan();
+      if (JSON.stringify(patch) !== reviewed) throw new Error("Somebody has just changed the connector. Cancel, and try again.");
+      await ask(route, {method: "PATCH", body: patch});
+      close(true);
+    } catch (e) {
+      failed(verdict, e);
+    }
+  }, {class: "primary"});
+
+  review();
+  return dialog(`${way} ${column}?`, (done) => {
+    close = done;
+    return [h("p", {}, effect, " Earlier rows stay readable until you rebuild the table, and bronze keeps the values."),
+      h("label", {class: "field"}, h("span", {}, "Where"), scope), saltField, verdict,
+      h("div", {class: "actions"}, h("button", {type: "button", onclick: () => done(false)}, "Cancel"), save)];
+  }, "medium");
+}

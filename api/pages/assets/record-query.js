@@ -1,0 +1,75 @@
+// @ts-check
+// The query for a page of a bronze table's records, newest first.
+import {rows} from "./kit.js";
+import {allOf, anyOf, listOf, sql} from "./clause.js";
+import {encodedDecimal} from "./logical-types.js";
+import {hasKey} from "./record-key.js";
+
+/** @typedef {Partial<Record<"key"|"text"|"operation"|"partition"|"offset"|"from"|"until", string>>} Filter its times are in UTC */
+
+export const pageSize = 50;
+
+// The order begins with a plain column, so that the node reads only the files whose statistics have the newest times.
+const order = `kafka_timestamp DESC NULLS LAST, "offset" DESC, "partition" DESC, topic DESC`;
+
+// olderThan is true of the records that follow a row in that order. Unlike with OFFSET, new records do not shift the pages.
+function olderThan(row) {
+  const time = row.kafka_timestamp;
+  const losesTie = sql`"offset" < ${row.offset} OR "offset" = ${row.offset} AND
+    ("partition" < ${row.partition} OR "partition" = ${row.partition} AND topic < ${row.topic})`;
+  const hasNoTime = sql`kafka_timestamp IS NULL`;
+  return time === null ? allOf(hasNoTime, losesTie)
+    : anyOf(sql`kafka_timestamp < ${time}`, allOf(sql`kafka_timestamp = ${time}`, losesTie), hasNoTime);
+}
+
+// around is true of some rows, which are in that order, and of few others. The node can test it against the statistics of files.
+function around(places) {
+  const times = places.map((row) => row.kafka_timestamp);
+  return allOf(sql`"offset" IN ${listOf(places.map((row) => row.offset))}`,
+    times.at(-1) && sql`kafka_timestamp >= ${times.at(-1)} AND kafka_timestamp <= ${times[0]}`);
+}
+
+// hasOffset takes one offset, or a range of which either end may be missing.
+function hasOffset(/** @type {string} */ range) {
+  const [first, last = first] = range.split("-");
+  return allOf(first && sql`"offset" >= ${first}`, last && sql`"offset" <= ${last}`);
+}
+
+// hasText looks for a text as it is, as JSON writes it, and as an encoded decimal.
+function hasText(/** @type {string} */ text) {
+  const columns = [sql`"after"`, sql`"before"`, sql`CAST(kafka_key AS string)`, sql`CAST(kafka_value AS string)`];
+  const forms = [...new Set([text, JSON.stringify(text).slice(1, -1)])];
+  const decimal = encodedDecimal(text);
+  const matches = (column) => anyOf(...forms.map((form) => sql`contains(lower(${column}), lower(${form}))`),
+    decimal && sql`contains(${column}, ${decimal})`);
+  return anyOf(...columns.map(matches));
+}
+
+async function keySchemas(table, /** @type {AbortSignal} */ signal) {
+  if (!table.columns.some((column) => column.name === "key_schema")) return [];
+  const found = await rows(`SELECT DISTINCT key_schema FROM ${table.query} WHERE key_schema IS NOT NULL`, {signal});
+  return found.rows.map((row) => row.key_schema);
+}
+
+/** readRecords returns {records, hasOlder}. previous is the last row of the page before, if there is one. */
+export async function readRecords(table, /** @type {Filter} */ filter, previous, /** @type {AbortSignal} */ signal) {
+  const where = allOf(
+    filter.from && sql`kafka_timestamp >= ${filter.from}`,
+    filter.until && sql`kafka_timestamp < ${new Date(Date.parse(filter.until) + 1000).toISOString()}`, // It includes its last second.
+    filter.operation && (filter.operation === "undecoded" ? sql`operation IS NULL` : sql`operation = ${filter.operation}`),
+    filter.partition && sql`"partition" = ${filter.partition}`,
+    filter.offset && hasOffset(filter.offset),
+    previous && olderThan(previous),
+    filter.key && hasKey(filter.key, await keySchemas(table, signal)),
+    filter.text && hasText(filter.text));
+
+  async function select(columns, condition, limit) {
+    const query = `SELECT ${columns} FROM ${table.query} WHERE ${condition.text} ORDER BY ${order} LIMIT ${limit}`;
+    return (await rows(query, {params: condition.params, signal})).rows;
+  }
+
+  // If thousands of records have the same time, the node sorts whole files. So the search reads only small columns.
+  const places = await select(`kafka_timestamp, "offset"`, where, pageSize + 1);
+  const records = places.length > 0 ? await select("*", allOf(around(places), where), pageSize) : [];
+  return {records, hasOlder: places.length > pageSize};
+}

@@ -1,0 +1,93 @@
+// @ts-check
+// What a row of a bronze table says about its Kafka record: the key, the value, and the fields that the event has changed.
+import {badge} from "./ui.js";
+import {decode} from "./avro.js";
+import {logicalTypes} from "./logical-types.js";
+import {bytesOf, hexDigits, parseExactly, read} from "./payload.js";
+
+/** operations has the name and the colour of each value of the column operation. "undecoded" stands for NULL. */
+export const operations = new Map([
+  ["c", ["Create", "ok"]], ["u", ["Update", "wait"]], ["d", ["Delete", "bad"]], ["r", ["Snapshot", "idle"]], ["t", ["Truncate", "bad"]],
+  ["m", ["Message", "idle"]], ["tombstone", ["Tombstone", "idle"]], ["control", ["Control", "idle"]], ["erased", ["Erased", "idle"]],
+  ["undecoded", ["Not decoded", "bad"]],
+]);
+
+export const operationBadge = (row) => badge(...operations.get(row.operation ?? "undecoded") ?? [row.operation]);
+
+const hasFields = (value) => value !== null && typeof value === "object" && !Array.isArray(value) && !JSON.isRawJSON?.(value);
+
+/** valueText returns a text as it is, and any other value as JSON. */
+export const valueText = (value) => (typeof value === "string" ? value : JSON.stringify(value));
+
+// parse returns the value of a JSON text, or the text itself if it is not JSON.
+function parse(/** @type {string} */ text) {
+  try {
+    return parseExactly(text);
+  } catch {
+    return text;
+  }
+}
+
+// content returns what the bytes of a key or a value mean, or undefined if they are neither Avro, JSON nor text.
+function content(/** @type {string} */ base64, /** @type {string|null} */ schema) {
+  const document = schema?.startsWith('{"schemaType":') ? parse(schema) : {};
+  const data = bytesOf(base64).subarray(document.skip, -document.end || undefined);
+  if (document.zlib || document.schemaType === "PROTOBUF") return undefined;
+
+  if (document.schemaType === "AVRO") {
+    try {
+      return decode(document, data);
+    } catch {
+      return undefined;
+    }
+  }
+
+  const text = read(data);
+  if (text === null) return undefined;
+  const value = parse(text);
+  return hasFields(value) && "schema" in value && "payload" in value ? value.payload : value;
+}
+
+/** keyText returns the key of a record in the form that the filter accepts, such as "order=7, line=2". It returns null for no key. */
+export function keyText(row) {
+  if (row.kafka_key == null) return null;
+  const key = content(row.kafka_key, row.key_schema);
+  if (key === undefined) return "0x" + hexDigits(bytesOf(row.kafka_key));
+  if (!hasFields(key)) return valueText(key);
+
+  const quoted = (text) => (/^$|^["\s]|[,\n\r]|\s$/.test(text) ? JSON.stringify(text) : text);
+  return Object.entries(key).map(([name, value]) => `${name}=${quoted(valueText(value))}`).join(", ");
+}
+
+/** valueOf returns the value of a record that bronze stores whole, or undefined if it has none that can be read. */
+export const valueOf = (row) => (row.kafka_value == null ? undefined : content(row.kafka_value, row.value_schema));
+
+// imageOf returns the fields of a row image as a Map, or null. MongoDB's documents are JSON within a JSON string.
+function imageOf(value) {
+  for (let depth = 0; depth < 2 && typeof value === "string"; depth++) value = parse(value);
+  return hasFields(value) ? new Map(Object.entries(value)) : null;
+}
+
+// Debezium sends these instead of a large value that an update has left as it was.
+const unavailable = ["__debezium_unavailable_value", btoa("__debezium_unavailable_value")];
+
+/**
+ * changeOf returns the fields of a record. They are compared only if the before image is full, since a field that is missing from it
+ * would look changed. A field's values are texts, null for NULL, or undefined if the image does not have the field.
+ */
+export function changeOf(row) {
+  const before = imageOf(row.before);
+  const after = imageOf(row.after) ?? (before ? null : imageOf(valueOf(row)));
+  const isDocument = !!row.before?.startsWith('"'); // A document is always whole, and may gain fields.
+  const isCompared = !!before && !!after && (isDocument || [...after.keys()].every((name) => before.has(name)));
+  const readable = logicalTypes(row.value_schema);
+
+  const fields = [...new Set([...after?.keys() ?? [], ...before?.keys() ?? []])].map((name) => {
+    const old = before?.get(name), now = after?.get(name);
+    const isSent = (now !== undefined || isDocument) && !unavailable.includes(now);
+    const shown = (value) => (value == null ? value : readable(name, value));
+    return {name, before: shown(old), after: shown(now), isChanged: isCompared && isSent && JSON.stringify(old) !== JSON.stringify(now)};
+  });
+
+  return {fields, isCompared, sides: [before && "before", after && "after"].filter(Boolean)};
+}
