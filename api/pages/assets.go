@@ -73,6 +73,7 @@ var kinds = map[string]string{
 	".js":   "text/javascript; charset=utf-8",
 	".css":  "text/css; charset=utf-8",
 	".html": "text/html; charset=utf-8",
+	".json": "application/json",
 	".png":  "image/png",
 	".svg":  "image/svg+xml",
 }

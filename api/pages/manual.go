@@ -1,6 +1,7 @@
 package pages
 
 import (
+	"encoding/json"
 	"io/fs"
 	"net/http"
 	"path"
@@ -38,7 +39,27 @@ func manualHandler(p Page, files fs.FS) http.Handler {
 	})
 }
 
+// indexName is the file with the text of all pages, which the search loads.
+const indexName = "index.json"
+
+var manualIndex = sync.OnceValues(func() (*file, error) {
+	sections, err := manual.Index(manual.Files)
+	if err != nil {
+		return nil, err
+	}
+
+	text, err := json.Marshal(sections)
+	if err != nil {
+		return nil, err
+	}
+	return newFile(indexName, text), nil
+})
+
 func manualFile(p Page, files fs.FS, name string) (*file, error) {
+	if name == indexName {
+		return manualIndex()
+	}
+
 	source, err := fs.ReadFile(files, name)
 	if err != nil {
 		return nil, err

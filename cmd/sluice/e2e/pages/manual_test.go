@@ -24,3 +24,23 @@ func TestHintsOfTheForm(t *testing.T) {
 	p.Wait(t, says(".manual h1", "Event topics")+` && document.querySelector(".manual pre[tabindex]")`)
 	sound(t, p, base)
 }
+
+func TestSearchOfTheManual(t *testing.T) {
+	s := newSession(t, broker.Start(t))
+	s.open(t, "/manual")
+	fill(t, s.Page, "[type=search]", odd1)
+	s.Wait(t, says(".results", "No section matches"))
+
+	// The second time, the result is on the page that is open.
+	for range 2 {
+		fill(t, s.Page, "[type=search]", "Review new columns")
+		s.Wait(t, says(".results a", "Hiding columns › Review new columns"))
+		s.inspect(t, "manual-search")
+
+		press(t, s.Page, ".results a")
+		s.Wait(t, `document.querySelector("#review-new-columns:target")?.checkVisibility() && `+says(".contents", "Review new columns"))
+	}
+
+	press(t, s.Page, `.contents [href="#hide-a-column"]`)
+	s.awaitTexts(t, ".contents [aria-current=true]", "Hide a column")
+}
