@@ -55,13 +55,19 @@ func shots(t *testing.T, p *browser.Page, name string) {
 	p.Look(t, browser.Look{})
 }
 
+// sourceRestarts matches the answer to a page that polls a source's status just while its task restarts. The page then asks again.
+var sourceRestarts = regexp.MustCompile(`\b409 .*/source$`)
+
 // sound fails the test if there was an error in the page, if it sent requests to another host, or if axe finds
 // accessibility problems.
 func sound(t *testing.T, p *browser.Page, address string) {
 	t.Helper()
 	for _, f := range p.Faults() {
-		t.Errorf("the browser says: %s", f)
+		if !sourceRestarts.MatchString(f) {
+			t.Errorf("the browser says: %s", f)
+		}
 	}
+
 	host := strings.Split(address, "/")[2]
 	if hosts := p.Hosts(); len(hosts) != 1 || hosts[0] != host {
 		t.Errorf("the page asked %q, not %s alone", hosts, host)
