@@ -15,13 +15,13 @@ func TestTheIndexOfTheManualHasEachSectionAsText(t *testing.T) {
 	const page = "# Sinks\n\nRead *this*.\n\n## Set `a_b`\n\n    <h2 id=\"x\">\n\n| one | two |\n| - | - |\n"
 
 	sections := expect.Must(manual.Index(map[string]fs.FS{
-		"docs":   fstest.MapFS{"sinks.md": {Data: []byte(page)}, "api.yaml": {Data: []byte("# No page\n")}},
-		"deploy": fstest.MapFS{"runbooks/lag.md": {Data: []byte("# Lag\n")}},
+		"user":  fstest.MapFS{"sinks.md": {Data: []byte(page)}, "api.yaml": {Data: []byte("# No page\n")}},
+		"admin": fstest.MapFS{"runbooks/lag.md": {Data: []byte("# Lag\n")}},
 	}))
 
 	expect.Equal(t, sections, []manual.Section{
-		{Link: "deploy/runbooks/lag.md#lag", Page: "Lag", Heading: "Lag"},
-		{Link: "docs/sinks.md#sinks", Page: "Sinks", Heading: "Sinks", Text: "Read this."},
-		{Link: "docs/sinks.md#set-a_b", Page: "Sinks", Heading: "Set a_b", Text: `<h2 id="x"> one two`},
+		{Link: "admin/runbooks/lag.md#lag", Page: "Lag", Heading: "Lag"},
+		{Link: "user/sinks.md#sinks", Page: "Sinks", Heading: "Sinks", Text: "Read this."},
+		{Link: "user/sinks.md#set-a_b", Page: "Sinks", Heading: "Set a_b", Text: `<h2 id="x"> one two`},
 	})
 }

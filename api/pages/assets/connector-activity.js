@@ -48,7 +48,7 @@ const dayRow = (/** @type {string} */ day) => h("tr", {class: "day"}, h("th", {c
 export function activityList(section, name) {
   /** @type {ActivityEvent[]} */
   let events = [];
-  let view = "All", limit = firstEvents, timer = 0, running = new AbortController();
+  let hasMore = false, view = "All", limit = firstEvents, timer = 0, running = new AbortController();
 
   const search = h("input", {type: "search", "aria-label": "Filter the activity",
     placeholder: "Filter: table, property, user", oninput: draw});
@@ -75,7 +75,8 @@ export function activityList(section, name) {
     tools.hidden = events.length === 0;
     list.hidden = shown.length === 0;
     text(status, events.length === 0 ? "Nothing was recorded in the last 30 days. An event can take a minute to appear."
-      : `${shown.length < events.length ? number(shown.length) + " of " : ""}${count(events.length, "event")}. Times are in ${zone}.`);
+      : `${shown.length < events.length ? number(shown.length) + " of " : ""}${count(events.length, "event")}. Times are in ${zone}.` +
+        (hasMore ? " There are older events, which are neither listed nor searched." : ""));
   }
 
   function stop() {
@@ -95,6 +96,7 @@ export function activityList(section, name) {
     try {
       const answer = await ask(`/sluice/v1${at("connectors", name, "activity")}?limit=${limit}`, {signal});
       events = answer.events;
+      hasMore = answer.more;
       older.hidden = !answer.more || limit === mostEvents;
       show(fault);
       draw();

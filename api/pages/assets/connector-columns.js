@@ -22,10 +22,9 @@ export function columnList(section, name) {
     how(sluice("connector", "columns", name), sluice("connector", "columns", name, "--approve", "TOPIC.COLUMN")));
 
   const action = (way, c) => button(way + "…", "operator", async () => {
-    const isShared = columns.some((other) => other !== c && other.sink === c.sink && other.column === c.column);
-    if (!await hideColumn(way, c, isShared)) return;
+    if (!await hideColumn(way, c)) return;
 
-    toast("Saved. Rebuild the table to apply this to its earlier rows.");
+    toast(c.silver === "shown" ? "Saved. Rebuild the table to apply this to its earlier rows." : "Saved.");
     await load();
     search.focus();
   }, {class: "quiet", "aria-label": `${way} ${c.column} of ${c.topic}`});

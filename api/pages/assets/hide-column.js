@@ -3,22 +3,29 @@
 import {ask, h, notice, show} from "./ui.js";
 import {at, button, dialog, failed, how, sluice} from "./kit.js";
 
-/** @typedef {{sink: string, topic: string, column: string}} Column */
+/** @typedef {{sink: string, topic: string, column: string, bronze: string, silver: string}} Column */
 
-const saltKey = "silver.columns.mask.salt";
+const saltKey = "silver.columns.mask.salt", includeKey = "silver.columns.include";
 const ways = {
   Mask: {key: "silver.columns.mask", effect: "New rows in silver get a salted hash instead of the value."},
   Exclude: {key: "silver.columns.exclude", effect: "New rows in silver do not get the value, unless it identifies the row."},
 };
 
+const entriesOf = (list = "") => list.split(",").map((entry) => entry.trim()).filter(Boolean);
 const override = (topic, key) => `topic.override.${topic}.${key}`;
 
 // listsWith returns the lists that hide a column in one topic, or in all if topic is empty. A topic's own list replaces the connector's.
 // So a new one must repeat the connector's entries, and a column of all topics must join every list.
 function listsWith(/** @type {Record<string, string>} */ config, key, column, topic) {
+  // A table cannot have lists of both kinds. An empty include list would show all columns.
+  const included = entriesOf(config[override(topic, includeKey)] ?? config[includeKey]);
+  if (topic && key === ways.Exclude.key && included.length > 1 && included.includes(column)) {
+    return {[override(topic, includeKey)]: included.filter((entry) => entry !== column).join(",")};
+  }
+
   const overrides = Object.keys(config).filter((name) => name.startsWith("topic.override.") && name.endsWith("." + key));
   return Object.fromEntries((topic ? [override(topic, key)] : [key, ...overrides]).map((name) => {
-    const entries = (config[name] || config[key] || "").split(",").map((entry) => entry.trim()).filter(Boolean);
+    const entries = entriesOf(config[name] ?? config[key]);
     return [name, [...new Set([...entries, column])].join(",")];
   }));
 }
@@ -36,14 +43,14 @@ async function validate(sink, config, patch) {
 
 /**
  * hideColumn resolves to true if the sink was changed.
- * @param {"Mask"|"Exclude"} way @param {Column} column @param {boolean} isShared whether other topics have a column of that name
+ * @param {"Mask"|"Exclude"} way @param {Column} column
  */
-export async function hideColumn(way, {sink, topic, column}, isShared) {
+export async function hideColumn(way, {sink, topic, column, bronze, silver}) {
   const route = at("connectors", sink, "config"), {key, effect} = ways[way];
   let turn = 0, timer = 0, reviewed = "";
 
   const scope = h("select", {name: "scope", onchange: review},
-    h("option", {value: ""}, `In all tables of ${sink}`), h("option", {value: topic, selected: isShared}, `Only in ${topic}`));
+    h("option", {value: ""}, `In all tables of ${sink}`), h("option", {value: topic, selected: true}, `Only in ${topic}`));
   const salt = h("input", {name: "salt", autocomplete: "off", spellcheck: "false", placeholder: "${env:MASK_SALT}", oninput: review});
   const saltField = h("label", {class: "field", hidden: true}, h("span", {}, "Salt"), salt,
     h("small", {}, "A secret text, or better a reference to one (docs/hiding.md)."));
@@ -93,7 +100,8 @@ export async function hideColumn(way, {sink, topic, column}, isShared) {
   review();
   return dialog(`${way} ${column}?`, (done) => {
     close = done;
-    return [h("p", {}, effect, " Earlier rows stay readable until you rebuild the table, and bronze keeps the values."),
+    return [h("p", {}, effect, silver === "shown" && " Earlier rows stay readable until you rebuild the table.",
+      bronze === "stored" ? " Bronze keeps the values." : " Bronze does not store the values, so they cannot be restored."),
       h("label", {class: "field"}, h("span", {}, "Where"), scope), saltField, verdict,
       h("div", {class: "actions"}, h("button", {type: "button", onclick: () => done(false)}, "Cancel"), save)];
   }, "medium");

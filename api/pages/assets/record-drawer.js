@@ -4,7 +4,7 @@ import {h} from "./ui.js";
 import {cell, count, dialog} from "./kit.js";
 import {localTime} from "./clock.js";
 import {header, payload, pretty} from "./payload.js";
-import {changeOf, keyText, operationBadge} from "./record.js";
+import {changeOf, keyFilter, keyText, operationBadge} from "./record.js";
 
 const fact = (name, value) => (value ? [h("dt", {}, name), h("dd", {class: "mono"}, value)] : null);
 
@@ -44,7 +44,7 @@ export function openRecord(row, findKey) {
     h("div", {class: "actions"}, h("button", {type: "button", onclick: () => close()}, "Close")),
     h("div", {class: "group-list record"},
       h("div", {class: "head"}, h("div", {class: "row"}, operationBadge(row), h("span", {class: "record-key"}, cell(key ?? "No key"))),
-        !!key && h("button", {type: "button", onclick: () => { close(); findKey(key); }}, "All records with this key")),
+        !!key && h("button", {type: "button", onclick: () => { close(); findKey(keyFilter(row)); }}, "All records with this key")),
       h("dl", {class: "facts"}, fact("Topic", row.topic), fact("Position", `partition ${row.partition}, offset ${row.offset}`),
         fact("Source table", [row.source_db, row.source_schema, row.source_table].filter(Boolean).join(".")),
         fact("Time in the source", localTime(row.source_ts_ms)), fact("Time in Kafka", localTime(row.kafka_timestamp)),

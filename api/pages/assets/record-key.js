@@ -25,7 +25,7 @@ function termsOf(/** @type {string} */ typed) {
 }
 
 // spellings returns a regular expression for a text within JSON, where a writer may have escaped any punctuation or accent.
-function spellings(/** @type {string} */ text) {
+export function spellings(/** @type {string} */ text) {
   return text.replace(/\W/gu, (character) => {
     const units = character.split("").map((unit) => "\\\\u" + unit.charCodeAt(0).toString(16).padStart(4, "0")).join("");
     const short = {"\n": "|\\\\n", "\r": "|\\\\r", "\t": "|\\\\t"}[character] ?? "";
@@ -48,6 +48,8 @@ function inJSON(/** @type {Term[][]} */ readings) {
 
 // inRow is for binary keys that cannot be compared. The row of a change event repeats the fields of its key.
 function inRow(/** @type {Term[]} */ terms) {
+  if (!terms.every((term) => term.name)) return null;
+
   const inImage = (image) => allOf(...terms.map((term) => hasField(image, term)));
   return anyOf(inImage(sql`"before"`), inImage(sql`"after"`));
 }

@@ -3,7 +3,7 @@
 import {rows} from "./kit.js";
 import {allOf, anyOf, listOf, sql} from "./clause.js";
 import {encodedDecimal} from "./logical-types.js";
-import {hasKey} from "./record-key.js";
+import {hasKey, spellings} from "./record-key.js";
 
 /** @typedef {Partial<Record<"key"|"text"|"operation"|"partition"|"offset"|"from"|"until", string>>} Filter its times are in UTC */
 
@@ -38,9 +38,10 @@ function hasOffset(/** @type {string} */ range) {
 // hasText looks for a text as it is, as JSON writes it, and as an encoded decimal.
 function hasText(/** @type {string} */ text) {
   const columns = [sql`"after"`, sql`"before"`, sql`CAST(kafka_key AS string)`, sql`CAST(kafka_value AS string)`];
-  const forms = [...new Set([text, JSON.stringify(text).slice(1, -1)])];
+  const mayBeEscaped = /[^\w .,:@-]/.test(text);
   const decimal = encodedDecimal(text);
-  const matches = (column) => anyOf(...forms.map((form) => sql`contains(lower(${column}), lower(${form}))`),
+  const matches = (column) => anyOf(
+    mayBeEscaped ? sql`regexp_matches(${column}, ${"(?i)" + spellings(text)})` : sql`contains(lower(${column}), lower(${text}))`,
     decimal && sql`contains(${column}, ${decimal})`);
   return anyOf(...columns.map(matches));
 }

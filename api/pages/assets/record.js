@@ -59,6 +59,9 @@ export function keyText(row) {
   return Object.entries(key).map(([name, value]) => `${name}=${quoted(valueText(value))}`).join(", ");
 }
 
+/** keyFilter returns the filter for a record's key. Only the bytes identify a key with nested values. */
+export const keyFilter = (row) => (/[{[]/.test(keyText(row)) ? "0x" + hexDigits(bytesOf(row.kafka_key)) : keyText(row));
+
 /** valueOf returns the value of a record that bronze stores whole, or undefined if it has none that can be read. */
 export const valueOf = (row) => (row.kafka_value == null ? undefined : content(row.kafka_value, row.value_schema));
 
@@ -71,12 +74,22 @@ function imageOf(value) {
 // Debezium sends these instead of a large value that an update has left as it was.
 const unavailable = ["__debezium_unavailable_value", btoa("__debezium_unavailable_value")];
 
+// withoutPadding returns only the key of a before image in which Debezium has filled in the columns that PostgreSQL did not send.
+function withoutPadding(before, row) {
+  if (!before || row.kafka_key == null || parse(row.source)?.connector !== "postgresql") return before;
+
+  const key = imageOf(content(row.kafka_key, row.key_schema));
+  const isFiller = (value) => /^(|null|false|0(\.0+)?|AA==|\[]|\{}|1970-01-01T00:00:00[.0]*Z)$/.test(valueText(value));
+  const isPadded = key && [...before].every(([name, value]) => key.has(name) || isFiller(value));
+  return isPadded ? new Map([...before].filter(([name]) => key.has(name))) : before;
+}
+
 /**
  * changeOf returns the fields of a record. They are compared only if the before image is full, since a field that is missing from it
  * would look changed. A field's values are texts, null for NULL, or undefined if the image does not have the field.
  */
 export function changeOf(row) {
-  const before = imageOf(row.before);
+  const before = withoutPadding(imageOf(row.before), row);
   const after = imageOf(row.after) ?? (before ? null : imageOf(valueOf(row)));
   const isDocument = !!row.before?.startsWith('"'); // A document is always whole, and may gain fields.
   const isCompared = !!before && !!after && (isDocument || [...after.keys()].every((name) => before.has(name)));
@@ -84,7 +97,7 @@ export function changeOf(row) {
 
   const fields = [...new Set([...after?.keys() ?? [], ...before?.keys() ?? []])].map((name) => {
     const old = before?.get(name), now = after?.get(name);
-    const isSent = (now !== undefined || isDocument) && !unavailable.includes(now);
+    const isSent = (now !== undefined || isDocument) && !unavailable.includes(now) && !unavailable.includes(old);
     const shown = (value) => (value == null ? value : readable(name, value));
     return {name, before: shown(old), after: shown(now), isChanged: isCompared && isSent && JSON.stringify(old) !== JSON.stringify(now)};
   });

@@ -9,6 +9,7 @@ import {recordFilter} from "./record-filter.js";
 import {pageSize, readRecords} from "./record-query.js";
 
 const headings = [`Time (${zone})`, "Operation", "Key", "Partition", "Offset", "Value"];
+const partialKeys = "For Avro and Protobuf, only the whole key as it is listed also finds tombstones and appended events.";
 const mostFields = 12;
 const brief = (/** @type {string|null} */ text) => (text?.length > 100 ? text.slice(0, 100) + "…" : text ?? "NULL");
 
@@ -30,7 +31,8 @@ export function recordBrowser(table) {
 
   const filter = recordFilter(() => read([]));
   const place = h("div", {class: "record-list"}), status = h("span", {class: "muted", role: "status"});
-  const turn = (label, to) => h("button", {type: "button", disabled: true, onclick: () => read(to())}, label);
+  const turn = (label, to) => h("button", {type: "button", disabled: true,
+    onclick: () => { if (!place.hasAttribute("aria-busy")) read(to()); }}, label);
   const newer = turn("Newer", () => ends.slice(0, -1)), older = turn("Older", () => [...ends, records.at(-1)]);
   const open = (row) => openRecord(row, (key) => filter.apply({key}));
 
@@ -73,7 +75,8 @@ export function recordBrowser(table) {
     if (records.length === 0) {
       status.textContent = Object.keys(filter.current()).length + ends.length > 0 ? "No record matches." : "The table has no records.";
       show(place, filter.current().text && h("p", {class: "muted"},
-        "The text is compared with the records as they were sent, in which dates and numbers may be encoded."));
+        "The text is compared with the records as they were sent, in which dates and numbers may be encoded."),
+      filter.current().key && h("p", {class: "muted"}, partialKeys));
       return;
     }
 
@@ -81,7 +84,8 @@ export function recordBrowser(table) {
     const heading = (name) => h("th", {scope: "col", class: (name === "Partition" || name === "Offset") && "number"}, name);
     status.textContent = `Records ${number(skipped + 1)} to ${number(skipped + records.length)}, newest first`;
     show(place, h("div", {class: "panel flush scroll tall", tabindex: "0", role: "region", "aria-label": "Records"},
-      h("table", {class: "records"}, h("thead", {}, h("tr", {}, headings.map(heading))), h("tbody", {}, records.map(line)))));
+      h("table", {class: "records"}, h("thead", {}, h("tr", {}, headings.map(heading))), h("tbody", {}, records.map(line)))),
+    filter.current().key && records.some((row) => row.key_schema) && h("p", {class: "muted"}, partialKeys));
   }
 
   // A link to one record opens it.

@@ -99,7 +99,7 @@ func readKeysWithoutSchemas(t *testing.T, s session, br *broker.Broker) {
 
 	write := writeInOrder(br, "mixed")
 	write(0, `{"shop": "a, \u003cb>ana<\/b>", "n": 7}`, cdctest.Event{After: fmt.Sprintf(`{"id":1,%q:%q}`, odd1, quote), LSN: 1}.String())
-	write(1, cdctest.ID(7), cdctest.Event{Op: "u", Before: cdctest.ID(7), After: `{"id":7,"n":1}`, LSN: 2}.String())
+	write(1, cdctest.ID(7), cdctest.Event{Op: "u", Before: `{"id":7,"n":0}`, After: `{"id":7,"n":1}`, LSN: 2}.String())
 	write(0, quote, odd1)
 	write(0, "\x01\xff", "\x01\xfe")
 	write(1, "", cdctest.Event{After: cdctest.ID(3), LSN: 3}.String())
@@ -108,7 +108,7 @@ func readKeysWithoutSchemas(t *testing.T, s session, br *broker.Broker) {
 	s.awaitRows(t, "bronze/mixed", 5)
 	s.open(t, "/tables/bronze/mixed")
 	s.awaitTexts(t, shownKeys, "none", "0x01ff", quote, "id=7", composite)
-	s.awaitTexts(t, ".records ins") // The update's before image is not full.
+	s.awaitTexts(t, ".records ins") // The update's before image has only the key, and a filler.
 	s.inspect(t, "records")
 
 	for _, key := range []string{"0x01ff", quote, "id=7", composite} {
@@ -118,6 +118,7 @@ func readKeysWithoutSchemas(t *testing.T, s session, br *broker.Broker) {
 	s.search(t, "key", "7", "id=7", composite)
 	s.search(t, "key", ".*")
 	s.search(t, "text", quote, quote, composite)
+	s.search(t, "text", odd2, composite)
 	s.search(t, "text", "<IMG", quote, composite)
 	s.search(t, "text", "' OR ''='")
 	s.search(t, "partition", "1", "none", "id=7")
