@@ -28,6 +28,9 @@ var targetVerbs = map[ownership.TargetState]string{
 
 // RecordChange records how a write has changed a connector. One that does not exist is the zero value.
 func (l *Log) RecordChange(ctx context.Context, before, after ownership.Connector) {
+	if before.Name == "" && after.Name == "" { // This follower has not learned of the connector yet.
+		return
+	}
 	if after.Name == "" {
 		l.Record(ctx, before.Name, activity.New(activity.Changed, "The connector was deleted"))
 		return
