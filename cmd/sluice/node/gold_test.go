@@ -82,8 +82,9 @@ func TestGoldOverREST(t *testing.T) {
 	if text := n.call("GET", "/rest/v1/earned?select=total&n=gt.2", "", 200); text != `[{"total":13}]`+"\n" {
 		t.Errorf("rest: %s", text)
 	}
-	if text := n.call("GET", "/sluice/v1/tables", "", 200); !strings.Contains(text, `"path":"gold/earned"`) ||
-		!strings.Contains(text, `"kind":"gold"`) {
+
+	// The node keeps a listing of the lake for a moment, and the longer the busier it is.
+	if text := n.until("/sluice/v1/tables", `"path":"gold/earned"`); !strings.Contains(text, `"kind":"gold"`) {
 		t.Errorf("tables: %s", text)
 	}
 
