@@ -89,7 +89,7 @@ func (n Names) Table(ctx context.Context, name []string) (*delta.Table, error) {
 	}
 
 	meant := n.nearest(name, paths)
-	if meant == "" || !errors.Is(missing, delta.ErrNotTable) {
+	if meant == "" || meant == Path(name) || !errors.Is(missing, delta.ErrNotTable) {
 		return nil, missing
 	}
 	return nil, fmt.Errorf("the lake has no table %s (did you mean %s?): %w", Path(name), NameOf(meant), delta.ErrNotTable)
