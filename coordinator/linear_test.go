@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -224,4 +226,52 @@ func ask(n *testNode, req request) answer {
 	}
 
 	return ans
+}
+
+func TestTheLeaderShowsNoOlderStateThanAFollowerHasShown(t *testing.T) {
+	t.Parallel()
+
+	stall, release := context.WithCancel(t.Context())
+	defer release()
+
+	var isSlow [3]atomic.Bool
+	k := newCluster(t, 3, nil, func(i int, o *Options) {
+		o.Observe = func(e Event) {
+			if isSlow[i].Load() && e.Text == "deleted" {
+				<-stall.Done()
+			}
+		}
+	})
+
+	k.startAll()
+	k.voters(3)
+
+	names := []string{"first", "second"}
+	for _, name := range names {
+		eventually(t, "a connector", func() bool { return !ask(k.leader(), request{op: "put", name: name}).unknown })
+	}
+
+	i := slices.Index(k.nodes, k.leader())
+	leader, follower := k.nodes[i], k.nodes[(i+1)%3]
+	eventually(t, "the follower has both connectors", func() bool { return len(follower.c.Connectors()) == len(names) })
+	isSlow[i].Store(true)
+
+	for _, name := range names {
+		eventually(t, "the follower has applied the deletion", func() bool {
+			brief, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			defer cancel()
+
+			_ = follower.c.Delete(brief, name) // The leader commits it, but cannot answer.
+			_, err := follower.c.Connector(name)
+			return errors.Is(err, ownership.ErrNotFound)
+		})
+	}
+
+	read := request{op: "read", name: "second"}
+	if got := ask(leader, read); !got.unknown && !got.absent {
+		t.Error("the leader still shows a connector that is gone on a follower")
+	}
+
+	release()
+	eventually(t, "the leader shows the deletion", func() bool { return ask(leader, read).absent })
 }

@@ -165,7 +165,7 @@ func (c *Coordinator) serveForward(ctx context.Context, req *peerv1.ForwardReque
 		res, err = c.patchOnLeader(ctx, op.Patch)
 	case *peerv1.ForwardRequest_Read:
 		if err = c.node.Verify(ctx); err == nil {
-			res.Index = view(c.m, (*state.State).Index)
+			res.Index, err = c.node.ReadIndex(view(c.m, (*state.State).Index))
 		}
 	default:
 		return refuse("unimplemented", errors.New("the leader does not support this request; upgrade it"))

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -351,6 +352,33 @@ func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 
 // CommitIndex returns the highest index that this node knows to be committed.
 func (n *Node) CommitIndex() uint64 { return n.raft.CommitIndex() }
+
+// ReadIndex returns the index of the last committed command, given the index that the machine has applied. A read must wait for that
+// command, because a follower may already have applied it and shown its result. Raft's own entries never reach the machine.
+func (n *Node) ReadIndex(applied uint64) (uint64, error) {
+	committed := n.CommitIndex()
+	if committed <= applied {
+		return applied, nil
+	}
+
+	// A restored state may have a lower index than the commands before its snapshot, which will never be applied again.
+	snapshot, _ := strconv.ParseUint(n.Stats()["last_snapshot_index"], 10, 64) // Raft always reports a number.
+	for index := committed; index > max(applied, snapshot); index-- {
+		var entry raft.Log
+		err := n.stores.log.GetLog(index, &entry)
+		if errors.Is(err, raft.ErrLogNotFound) { // A newer snapshot has replaced the rest.
+			break
+		}
+		if err != nil {
+			return 0, fmt.Errorf("read the raft log at index %d: %w", index, err)
+		}
+		if entry.Type == raft.LogCommand {
+			return index, nil
+		}
+	}
+
+	return applied, nil
+}
 
 // AppliedIndex is the highest index that the machine has applied or passed.
 func (n *Node) AppliedIndex() uint64 { return n.raft.AppliedIndex() }
