@@ -114,6 +114,8 @@ func (l *line) ending() string {
 		return ", and closed after " + lasted + "." + repeated
 	case l.IsHalted:
 		return " for " + lasted + ", until the connector was paused, stopped or deleted." + repeated
+	case l.IsCondition && len(l.Names) > 1:
+		return ", and the last of them recovered after " + lasted + "." + repeated
 	case l.IsCondition:
 		return ", and recovered after " + lasted + "." + repeated
 	case l.Kind == activity.Outage:

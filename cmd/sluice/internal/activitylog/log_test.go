@@ -181,7 +181,7 @@ func TestAnOutageAppearsOnceItIsOver(t *testing.T) {
 		r.well(time.Minute)
 
 		expect.Equal(t, len(r.stored()), 1)
-		r.want("80 tables stalled or fell behind, and recovered after 5m0s.", "n1 and n2 lost it for 5m0s.")
+		r.want("80 tables stalled or fell behind, and the last of them recovered after 5m0s.", "n1 and n2 lost it for 5m0s.")
 	})
 }
 
@@ -235,7 +235,7 @@ func TestAFormerLeaderAddsOnlyWhatHasEnded(t *testing.T) {
 		r.locked(func() { r.leader = "n2" })
 		r.well(time.Minute)
 		r.lake.Unhook()
-		r.want("silver/t0 and silver/t1 stalled or fell behind, and recovered after 1m0s.")
+		r.want("silver/t0 and silver/t1 stalled or fell behind, and the last of them recovered after 1m0s.")
 	})
 }
 
