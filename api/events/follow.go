@@ -2,6 +2,8 @@ package events
 
 import (
 	"encoding/json"
+	"errors"
+	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -9,6 +11,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/internal/restapi"
 )
 
 // following is the path of the stream.
@@ -77,6 +81,7 @@ func (h *Handler) follow(w http.ResponseWriter, c *call) error {
 		return nil // the client reconnects with its last positions
 	}
 
+	s.explain(err)
 	panic(http.ErrAbortHandler) // so that the client notices that the rest is missing
 }
 
@@ -98,6 +103,15 @@ func (s *stream) begin(after map[int32]int64) {
 	s.w.WriteHeader(http.StatusOK)
 	s.begun = true
 	_ = s.c.out.Flush() // a client that has disconnected is noticed at the first event
+}
+
+// explain tells the client why its stream breaks off, if reconnecting will not help.
+func (s *stream) explain(err error) {
+	if fault, ok := errors.AsType[*ask.Fault](err); ok && fault.Lasting {
+		s.pace.Renew()
+		_, _ = io.WriteString(s.w, restapi.StreamErrorPrefix+fault.Text) // The connection is closed in any case.
+		_ = s.c.out.Flush()
+	}
 }
 
 // Positions names a place in each partition.

@@ -100,3 +100,7 @@ const (
 	OverriddenWarning    = "overridden: "
 	ConflictNote         = "Tables that conflict with this configuration are not updated until they are rebuilt: "
 )
+
+// StreamErrorPrefix begins the reason with which a stream of events breaks off. That line is not JSON and has no newline, so that no client
+// takes it for an event.
+const StreamErrorPrefix = "error: "

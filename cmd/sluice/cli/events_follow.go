@@ -15,6 +15,7 @@ import (
 
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/restapi"
 )
 
 // follower reads the stream of a store, and continues at the same position when a connection ends.
@@ -64,6 +65,7 @@ func (a *app) eventsFollow(client clientFunc) *cobra.Command {
 // run prints events until ctx ends. It continues if a node stops, since the next connection may reach another node, or
 // the same one again.
 func (f *follower) run(ctx context.Context) error {
+	var warnedBlocked bool
 	for warned := false; ; {
 		n, err := f.listen(ctx)
 		var no *restError
@@ -74,14 +76,16 @@ func (f *follower) run(ctx context.Context) error {
 			return nil
 		case (errors.As(err, &no) && no.Status < 500) || errors.Is(err, errPrint):
 			return err
+		case f.ends && errors.Is(err, errBlocked):
+			return err
 		case len(f.last) == 0 && err != nil:
 			return err // it has never worked
 		}
 
-		warned = warned && n == 0
-		if !warned {
-			fmt.Fprintln(f.a.Err, "sluice: the connection was lost; events are shown when it is restored")
-			warned = true
+		isBlocked := errors.Is(err, errBlocked)
+		if !warned || n > 0 || isBlocked != warnedBlocked {
+			f.warn(err)
+			warned, warnedBlocked = true, isBlocked
 		}
 		if !delay.Sleep(ctx, time.Second) {
 			return nil
@@ -89,7 +93,18 @@ func (f *follower) run(ctx context.Context) error {
 	}
 }
 
-var errPrint = errors.New("the events cannot be printed")
+func (f *follower) warn(err error) {
+	if errors.Is(err, errBlocked) {
+		fmt.Fprintln(f.a.Err, "sluice:", err)
+		return
+	}
+	fmt.Fprintln(f.a.Err, "sluice: the connection was lost; events are shown when it is restored")
+}
+
+var (
+	errPrint   = errors.New("the events cannot be printed")
+	errBlocked = errors.New("the stream is blocked")
+)
 
 // listen prints the events of one connection and returns their number.
 func (f *follower) listen(ctx context.Context) (n int, err error) {
@@ -120,7 +135,11 @@ func (f *follower) listen(ctx context.Context) (n int, err error) {
 		if errors.Is(err, io.EOF) && len(text) == 0 {
 			return n, nil
 		}
+
 		if err != nil {
+			if reason, found := strings.CutPrefix(string(text), restapi.StreamErrorPrefix); found {
+				return n, fmt.Errorf("%w: %s", errBlocked, reason)
+			}
 			return n, err
 		}
 

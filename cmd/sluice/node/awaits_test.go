@@ -42,6 +42,8 @@ order: {events: {Placed: {set: "{'item': data.item}"}}}
 		ask("/sluice/v1/sql?sql="+url.QueryEscape(`SELECT count(*) AS n FROM history."crm.customer"`), at, 200, fmt.Sprintf(`[{"n":%d}]`, i+1))
 	}
 
+	ask("/rest/v1/crm.customer", "crm-77@1", 400, "")
+
 	// Events of another type are not in this table, so nobody waits for them.
 	_, _, _, at := n.send("POST", "/sluice/v1/events/crm/order/O1/events", `{"event_type": "Placed", "event_data": {"item": "pen"}}`)
 	ask("/rest/v1/crm.order?select=item", at+", "+last, 200, `[{"item":"pen"}]`)

@@ -84,6 +84,8 @@ func TestARestoreWithoutKeysAffectsOnlyTheirAggregates(t *testing.T) {
 	})
 
 	lines, _, _ := n.listen("after=" + first)
+	expect.Equal(t, lines.Scan(), true)
+	expect.Contains(t, lines.Text(), "error: the event at", "no longer has key")
 	expect.Equal(t, lines.Scan(), false)
 	expect.Error(t, lines.Err(), "unexpected EOF")
 

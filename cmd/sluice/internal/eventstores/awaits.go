@@ -113,6 +113,11 @@ func signsOf(model *events.Model, written []apievents.Placed) map[string]sign {
 // writtenWith returns the event at a position, after the events that were written in the same batch, and so have the same timestamp.
 // One request may have changed aggregates of several types. The result is empty if there is no event at the position.
 func (s *Stores) writtenWith(ctx context.Context, cfg *config.EventStore, at apievents.Place) (written []apievents.Placed, err error) {
+	noEvent := ask.Faultf(ask.Invalid, "event store %s has no event at %s", cfg.Name, apievents.Position(at.Store, at.Partition, at.Offset))
+	if at.Partition >= cfg.Partitions {
+		return nil, noEvent
+	}
+
 	cl, err := s.o.Kafka(ctx, cfg.Kafka)
 	if err != nil {
 		return nil, err
@@ -122,8 +127,8 @@ func (s *Stores) writtenWith(ctx context.Context, cfg *config.EventStore, at api
 	if err != nil {
 		return nil, err
 	}
-	if at.Partition >= cfg.Partitions || at.Offset >= ends[at.Partition].End {
-		return nil, ask.Faultf(ask.Invalid, "event store %s has no event at %s", cfg.Name, apievents.Position(at.Store, at.Partition, at.Offset))
+	if at.Offset >= ends[at.Partition].End {
+		return nil, noEvent
 	}
 
 	var timestamp int64

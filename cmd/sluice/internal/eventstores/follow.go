@@ -2,6 +2,7 @@ package eventstores
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/events/ask"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/worker/events/keys"
 )
 
 const (
@@ -212,10 +214,14 @@ func (f *stream) hand(records []connectors.Record) error {
 		if err != nil {
 			return err
 		}
+
 		if err := f.cfg.Model.Open(e, f.keys); err != nil {
-			lost = ask.Faultf(ask.Unavailable, "the event at %s cannot be decrypted: %v", apievents.Position(f.cfg.Name, p, r.Offset), err)
+			fault := ask.Faultf(ask.Unavailable, "the event at %s cannot be decrypted: %v", apievents.Position(f.cfg.Name, p, r.Offset), err)
+			fault.Lasting = errors.Is(err, keys.ErrMissing)
+			lost = fault
 			break
 		}
+
 		list = append(list, apievents.Placed{Partition: p, Offset: r.Offset, Event: e})
 	}
 
