@@ -47,7 +47,7 @@ export async function remake(connector, {topic, table, about} = {}) {
 
 // watch shows the progress of a table until its line is removed.
 async function watch(table, line) {
-  const path = "/sluice/v1" + at("tables", table) + "?optional=true";
+  const path = "/sluice/v1" + at("tables", table) + "?optional=true&catalog_name=false";
   for (let seen = false; ;) {
     await new Promise((go) => setTimeout(go, 1000));
     if (!line.isConnected) return;

@@ -46,7 +46,7 @@ async function load() {
 async function loadClosed() {
   if (!past.open) return;
   try {
-    const there = await ask("/sluice/v1/tables/bronze%2F_dead_letters?optional=true") !== null;
+    const there = await ask("/sluice/v1/tables/bronze%2F_dead_letters?optional=true&catalog_name=false") !== null;
     const named = new Set(there ? (await rows(`SELECT DISTINCT connector FROM ${table}`)).rows.map((r) => r.connector) : []);
     const groups = (await groupsOf((await ask("/connectors")).filter((c) => named.has(c)), "all")).filter((g) => g.state !== "open");
     show(closed, panels(groups), h("p", {class: "muted"}, groups.length === 0 && "There are none. ",

@@ -30,10 +30,13 @@ show(main, h("div", {class: "head"}, h("div", {},
   h("p", {class: "mono muted"}, breakable(path))), buttons), warning, why, waiting, figures, verified, tabs, section);
 addEventListener("hashchange", open);
 
+// A table's name in the catalog depends on all other tables. Finding it lists the lake, so only the details ask for it.
+const route = (/** @type {boolean} */ withName) =>
+  `/sluice/v1${at("tables", path)}?catalog_name=${withName}` + (lake ? "&lake=" + encodeURIComponent(lake) : "");
+
 // Opening a large table takes a while, so there is only one request at a time. Callers share the one that is pending.
 let pending = null;
-const describe = () => pending ??= ask("/sluice/v1" + at("tables", path) + (lake ? "?lake=" + encodeURIComponent(lake) : ""))
-  .finally(() => { pending = null; });
+const describe = () => pending ??= ask(route(false)).finally(() => { pending = null; });
 
 load();
 
@@ -132,9 +135,17 @@ function details(t) {
     t.partition_columns?.length > 0 && fact("Partitioned by", t.partition_columns.join(", ")),
     fact("Protocol", `reader ${t.min_reader_version}, writer ${t.min_writer_version}` + (t.writer_features?.length ? ": " + t.writer_features.join(", ") : "")),
     set.length > 0 && fact("Properties", set.map(([k, v]) => h("div", {class: "mono"}, `${k} = ${v}`)))),
-  t.catalog_name && [h("h2", {}, "Read this table with other engines"), snippets(t.catalog_name)],
+  t.query && otherEngines(),
   how(sh("sluice", "table", "info", t.url), sh("sluice", "table", "history", t.url), sh("sluice", "table", "cat", t.url, "--limit", "10"),
     t.kind === "silver" && t.connector && sh("sluice", "table", "rebuild", t.url, "--connector", t.connector, "--yes"))];
+}
+
+function otherEngines() {
+  const place = h("div", {class: "group-list"}, h("p", {class: "muted"}, "Looking up the table's name in the catalog…"));
+  ask(route(true)).then(
+    (t) => show(place, t.catalog_name && [h("h2", {}, "Read this table with other engines"), snippets(t.catalog_name)]),
+    (e) => failed(place, e));
+  return place;
 }
 
 function columns(t) {

@@ -111,6 +111,9 @@ func readKeysWithoutSchemas(t *testing.T, s session, br *broker.Broker) {
 	s.awaitTexts(t, ".records ins") // The update's before image has only the key, and a filler.
 	s.inspect(t, "records")
 
+	// A large lake takes minutes to list, so the records must not wait for the table's name in the catalog.
+	s.Wait(t, `performance.getEntriesByType("resource").some((r) => r.name.endsWith("mixed?catalog_name=false"))`)
+
 	for _, key := range []string{"0x01ff", quote, "id=7", composite} {
 		s.search(t, "key", key, key)
 	}
