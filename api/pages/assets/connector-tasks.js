@@ -10,7 +10,7 @@ import {sorting} from "./sorting.js";
 const few = 10;
 
 const subject = (task) => untiered(task.table ?? task.topic ?? "");
-const isQuiet = (task) => !task.trace && (task.state === "PAUSED" || task.state === "RUNNING" && severity(task) === 0);
+const isQuiet = (task) => (task.state === "RUNNING" ? severity(task) === 0 : task.state === "PAUSED" && !task.trace);
 
 // ranges writes 0, 1, 2, 5 as 0–2, 5.
 function ranges(/** @type {number[]} */ list) {
