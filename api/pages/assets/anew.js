@@ -36,13 +36,42 @@ export async function remake(connector, {topic, table, about} = {}) {
         }
       }
     }, {class: "primary"});
+    const warnings = warningsOfChoice(connector, boxes);
     return show(body, h("p", {}, "Each table is rebuilt from all records in bronze, with the current configuration. Dead letters are tried again. " +
       "An appended table uses its own rows where bronze has no records, and does not try their dead letters again. " +
       "Readers see the old table until the new one replaces it. The tasks of the table restart."),
     h("ul", {class: "checklist"}, fixed.map((t, i) => h("li", {}, h("label", {title: t}, boxes[i], t.slice(prefix.length))))),
+    warnings,
     how(fixed.map((t) => curl("POST", order(t)))),
     h("div", {class: "actions"}, h("button", {type: "button", onclick: () => done()}, "Cancel"), go));
   });
+}
+
+// warningsOfChoice returns an element with the warnings of a dry run for each chosen table, such as the gold tables that would break.
+function warningsOfChoice(/** @type {string} */ connector, /** @type {HTMLInputElement[]} */ boxes) {
+  const list = h("div", {class: "group-list", "aria-live": "polite"});
+  let queue = Promise.resolve(); // A dry run opens tables, so there is one at a time.
+
+  for (const box of boxes) {
+    let line = null;
+    const check = async () => {
+      const route = "/sluice/v1" + at("tables", box.value, "rebuild");
+      const answer = await ask(route, {method: "POST", body: {connector, dry_run: true}}).catch(() => null); // The rebuild reports errors.
+      if (answer?.warning) show(line, answer.warning.split("\n").map((text) => notice(text, "wait"))); else line.remove();
+    };
+
+    const update = () => {
+      if (box.checked && !line) {
+        line = list.appendChild(h("div", {}, h("p", {class: "muted"}, `Checking what depends on ${box.value}…`)));
+        queue = queue.then(check);
+      }
+      if (line) line.hidden = !box.checked;
+    };
+    box.addEventListener("change", update);
+    update();
+  }
+
+  return list;
 }
 
 // watch shows the progress of a table until its line is removed.

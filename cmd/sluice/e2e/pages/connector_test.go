@@ -38,13 +38,14 @@ func TestTabsOfAConnector(t *testing.T) {
 	tryATakenName(t, s)
 	searchTheConfiguration(t, s)
 	hideColumns(t, s)
+	seeThatARebuildBreaksGold(t, s)
 	findTheFailedTask(t, s, br)
 }
 
 func seeAGoldTable(t *testing.T, s session) {
 	s.put(t, "shop-lake", map[string]string{
 		"connector.class": "LakehouseGold",
-		"gold.query":      "SELECT id, '" + odd2 + "' AS who FROM silver.users",
+		"gold.query":      "SELECT id, note, '" + odd2 + "' AS who FROM silver.users",
 	})
 	s.open(t, "/console/connectors/shop-lake")
 	s.Wait(t, says(".gold-query pre", odd2)+" && "+says(".stats", "Rows1FreshnessUp to date"))
@@ -120,6 +121,14 @@ func hideColumns(t *testing.T, s session) {
 	expect.Equal(t, props["silver.columns.mask"], "mail")
 	expect.Equal(t, props["silver.columns.exclude"], "pin,"+odd2)
 	expect.Equal(t, props["topic.override.users.silver.columns.exclude"], "pin,note,"+odd2)
+}
+
+func seeThatARebuildBreaksGold(t *testing.T, s session) {
+	s.open(t, "/tables/silver/users#details")
+	s.Wait(t, says("main section", "Read this table with other engines"))
+	click(t, s.Page, "Rebuild…")
+	s.Wait(t, says("dialog", "shop.lake"))
+	s.inspect(t, "rebuild")
 }
 
 func findTheFailedTask(t *testing.T, s session, br *broker.Broker) {

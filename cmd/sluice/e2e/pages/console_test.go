@@ -148,6 +148,7 @@ func TestConsole(t *testing.T) {
 	inspect("difference")
 	click(t, p, "Save")
 	click(t, p, "Rebuild tables…")
+	p.Wait(t, says("dialog", "Each table is rebuilt")+" && !"+says("dialog", "Checking what"))
 	click(t, p, "Rebuild")
 	p.Wait(t, says("dialog[open]", "done, 2 rows"))
 	click(t, p, "Close")
