@@ -102,21 +102,34 @@ func checkChange(ctx context.Context, cl *kafka.Client, from, to *storeConfig) [
 		sealed: map[[2]string]bool{},
 		usual:  &storeConfig{EventStore: &config.EventStore{Partitions: int32(len(ends))}},
 	}
+
+	limited, cancel := context.WithTimeout(ctx, changeTime)
+	defer cancel()
+
 	if err == nil {
-		err = c.read(ctx, cl, ends)
+		err = c.read(limited, cl, ends)
 	}
-	if err != nil {
+	if err != nil && limited.Err() == nil {
 		return []config.Problem{{Key: "events.topic", Reason: "the configuration cannot be compared with the stored events: " + err.Error()}}
+	}
+	return c.problems(ends)
+}
+
+// problems judges the events that were read. A new layout needs at least one of them, since a wrong layout would split aggregates.
+func (c *change) problems(ends map[int32]kafka.Offsets) []config.Problem {
+	keepsLayout := c.from != nil && c.from.layout() == c.to.layout()
+	if !c.complete && c.compared == 0 && !keepsLayout {
+		return []config.Problem{{
+			Key:    "events.topic",
+			Reason: "no stored event was read in time, so events.partitions and events.route could not be checked: try again",
+		}}
 	}
 	return slices.Concat(c.layoutProblems(ends), c.modelProblems(), c.personalProblems())
 }
 
-// read looks at the events for as long as changeTime allows.
+// read looks at the events until ctx ends.
 func (c *change) read(ctx context.Context, cl *kafka.Client, ends map[int32]kafka.Offsets) error {
-	limited, cancel := context.WithTimeout(ctx, changeTime)
-	defer cancel()
-
-	g, reading := guard.WithContext(limited)
+	g, reading := guard.WithContext(ctx)
 	turns := make(chan struct{}, 32)
 	for p, o := range ends {
 		if o.End <= max(o.Start, 1) { // offset 0 has a barrier
@@ -144,9 +157,6 @@ func (c *change) read(ctx context.Context, cl *kafka.Client, ends map[int32]kafk
 
 	err := g.Wait()
 	c.complete = err == nil
-	if limited.Err() != nil && len(c.types) > 0 {
-		return nil
-	}
 	return err
 }
 
@@ -281,12 +291,18 @@ func (c *change) modelProblems() (out []config.Problem) {
 	}
 
 	if !c.complete {
+		extent := "There was no time to compare any stored events with this configuration."
+		if c.compared > 0 {
+			extent = fmt.Sprintf("There was only time to compare %d of about %d stored events with this configuration, taken from all ages.",
+				c.compared, c.records)
+		}
+
 		out = append(out, config.Problem{
-			Key:  "events.topic",
-			Note: true,
-			Reason: fmt.Sprintf("There was only time to compare %d of about %d stored events with this configuration, taken from all ages. "+
-				"If the model cannot compute a value from one of the others, a notice will report it.", c.compared, c.records),
+			Key:    "events.topic",
+			Note:   true,
+			Reason: extent + " If the model cannot compute a value from an event that was not compared, a notice will report it.",
 		})
 	}
+
 	return out
 }

@@ -52,3 +52,18 @@ func TestAnIncompleteComparisonSaysHowFarItGot(t *testing.T) {
 	expect.Equal(t, problems[0].Note, true)
 	expect.Contains(t, problems[0].Reason, "40 of about 900")
 }
+
+func TestOnlyANewLayoutIsRefusedIfNoEventWasReadInTime(t *testing.T) {
+	t.Parallel()
+
+	model := expect.Must(events.Parse([]byte("a: {events: {B: }}")))
+	store := &storeConfig{EventStore: &config.EventStore{Model: model, Partitions: 2}}
+	routed := &storeConfig{EventStore: store.EventStore, route: "aggregate_type"}
+
+	for from, want := range map[*storeConfig]string{store: "no time to compare any", routed: "try again", nil: "try again"} {
+		problems := (&change{from: from, to: store, types: map[[2]string]int{}}).problems(nil)
+		expect.Equal(t, len(problems), 1)
+		expect.Equal(t, problems[0].Note, from == store)
+		expect.Contains(t, problems[0].Reason, want)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
 	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
@@ -44,12 +45,29 @@ func (c *connector) Claims([]string) []claim.Claim {
 }
 
 // Check implements class.Checker. It checks the path and the topics of the store, and the configuration against the stored events.
+//
+// Reading the tables and reading the events may each use up all the time, so no other check waits for them.
 func (c *connector) Check(ctx context.Context, n class.Node) []config.Problem {
-	taken, unread := c.checkTables(ctx, n)
+	var taken []config.Problem
+	var unread []string
+	tables, reading := guard.WithContext(ctx)
+	tables.Go(func() error {
+		taken, unread = c.checkTables(reading, n)
+		return nil
+	})
+
+	problems := c.checkEvents(ctx, n)
+	if err := tables.Wait(); err != nil {
+		return []config.Problem{{Key: "events.path", Reason: err.Error()}}
+	}
 	if taken != nil {
 		return taken
 	}
+	return append(problems, sink.Unchecked(unread)...)
+}
 
+// checkEvents checks the model and the topics. It compares the stored events last, in the time that remains.
+func (c *connector) checkEvents(ctx context.Context, n class.Node) []config.Problem {
 	s, old := withTexts(c.EventStore, c.agreed.Config), c.running(n)
 	if leaks := s.Model.Leaks(); len(leaks) > 0 && (old == nil || old.model != s.model) {
 		return []config.Problem{{Key: "events.model", Reason: leaks.Error()}}
@@ -70,15 +88,22 @@ func (c *connector) Check(ctx context.Context, n class.Node) []config.Problem {
 		return []config.Problem{{Key: "events.topic", Reason: err.Error()}}
 	}
 
-	out := slices.Concat(recordReplaced(ctx, n, old, s), checkChange(ctx, cl, old, s), sink.Unchecked(unread))
+	out := recordReplaced(ctx, n, old, s)
 	for _, f := range faults {
 		out = append(out, config.Problem{Key: "events.topic", Reason: f})
 	}
+
+	ofKeys := checkKeyTopic(ctx, cl, old, s)
+	return slices.Concat(out, checkChange(ctx, cl, old, s), ofKeys)
+}
+
+// checkKeyTopic checks the topic with the keys of personal data, if the store has one.
+func checkKeyTopic(ctx context.Context, cl *kafka.Client, old, s *storeConfig) (out []config.Problem) {
 	if len(s.Keys.Masters) == 0 {
-		return out
+		return nil
 	}
 
-	faults, err = cl.CheckKeyed(ctx, s.Keys.Topic)
+	faults, err := cl.CheckKeyed(ctx, s.Keys.Topic)
 	if err != nil && !errors.Is(err, kafka.ErrUnknownTopic) {
 		faults = []string{err.Error()}
 	}

@@ -6,14 +6,17 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
@@ -83,4 +86,34 @@ func TestValidationTellsUnreadTablesFromAbsentOnes(t *testing.T) {
 	taken, unread = c.checkTables(t.Context(), n)
 	expect.Equal(t, len(taken), 0)
 	expect.Contains(t, strings.Join(unread, " "), c.Path+" silver/crm.customer")
+}
+
+type emptyCluster struct{ class.Cluster }
+
+func (emptyCluster) Connector(string) (ownership.Connector, error) {
+	return ownership.Connector{}, errors.New("no such connector")
+}
+
+func TestSlowTablesLeaveTheBrokerItsTime(t *testing.T) {
+	ctx, expire := context.WithTimeout(t.Context(), time.Minute)
+	defer expire()
+
+	props := map[string]string{"name": "crm", "connector.class": config.EventStoreClass, "events.model": "a: {events: {B: }}"}
+	c := &connector{EventStore: expect.Must(config.ParseEventStore(props, config.Defaults{LakeURL: "file:///lake"}))}
+	problems := c.Check(ctx, class.Node{
+		Cluster: emptyCluster{},
+		Lake: func(ctx context.Context, _ string) (store.Bucket, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		},
+		Kafka: func(ctx context.Context, _ map[string]string) (*kafka.Client, error) {
+			expect.NoError(t, ctx.Err())
+			expire()
+			return nil, errors.New("the broker's answer")
+		},
+	})
+
+	expect.Equal(t, len(problems), 2)
+	expect.Equal(t, problems[0].Reason, "the broker's answer")
+	expect.Contains(t, problems[1].Reason, "not checked: "+c.Path)
 }
