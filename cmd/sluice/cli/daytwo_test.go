@@ -53,7 +53,7 @@ func TestRestoreEvents(t *testing.T) {
 
 	o.run(0, "connector restart crm") // the store creates the topic again
 	o.run(1, "events append crm person P1 Joined name=Twin --new", "deleted and created again.*`sluice events restore crm`")
-	o.run(0, "events restore crm", "is restored")
+	o.run(0, "events restore crm", "is restored", `must go back.*: crm-0@-?\d+, crm-1@`)
 	o.run(1, "events append crm person P1 Joined name=Twin --new", "already exists at version 1")
 	o.run(0, "events append crm person P1 Joined name=Ana --key first -o json", `"repeated": true`)
 	o.run(0, "events append crm person P1 Moved city=Porto", "2 +Moved")

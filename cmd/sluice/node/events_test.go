@@ -85,6 +85,7 @@ func TestEventsOverREST(t *testing.T) {
 		{"GET", c1 + "?at=2001-01-01T00:00:00Z", "", nil, 404, "customer C1 had no events at 2001-01-01T00:00:00Z", ""},
 		{"GET", "/sluice/v1/events/crm/customer/%FF", "", nil, 400, "UTF-8", ""},
 		{"GET", "/sluice/v1/events/crm/events?after=crm-0@99999", "", nil, 400, "beyond the last event", ""},
+		{"GET", "/sluice/v1/events/crm/events?after=crm-1@99999", "", nil, 400, "printed, or to crm-1@-1", ""},
 		{"GET", "/sluice/v1/events/crm/events?after=8812", "", nil, 400, "not an event position", ""},
 		{"GET", "/sluice/v1/events/crm/events?after=crm-7@0", "", nil, 400, "does not have: it has 2", ""},
 		{"POST", c1 + "/events", `[{"event_type": 5}]`, nil, 400, "event_type is a JSON number, but must be a string", ""},

@@ -96,8 +96,9 @@ func (s *Stores) Follow(ctx context.Context, store string, span apievents.Span, 
 
 		if at, ok := span.After[p]; ok {
 			if at >= ends[p].End {
-				return ask.Faultf(ask.Invalid, "%s is beyond the last event of its partition, which ends before %d", apievents.Position(store, p, at),
-					ends[p].End)
+				return ask.Faultf(ask.Invalid, "%s is beyond the last event of its partition, which ends before %d. If the store was restored, "+
+					"new events reuse the positions of lost ones, so retrying would skip them: go back to the position that `sluice events restore` "+
+					"printed, or to %s for the whole partition", apievents.Position(store, p, at), ends[p].End, apievents.Position(store, p, -1))
 			}
 			f.next[p] = at + 1
 		}

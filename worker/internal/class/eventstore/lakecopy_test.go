@@ -51,3 +51,14 @@ func TestBothTablesShowWhatTheLakeHasOfATopic(t *testing.T) {
 		expect.Error(t, l.check(kafka.Topic{ID: c.topicID}), c.refusal, name)
 	}
 }
+
+func TestARestoreNamesThePositionsToGoBackTo(t *testing.T) {
+	t.Parallel()
+
+	c := &connector{EventStore: &config.EventStore{Name: "s", Topic: "t", Partitions: 3}}
+	r := &restore{
+		lakeCopy: &lakeCopy{c: c, bronze: tableThatHasRead(t, "t", 5, 3, 2)},
+		note:     restoreNote{Tail: []tailRecord{{Partition: 1, Offset: 6}}},
+	}
+	expect.Contains(t, r.adviceForSubscribers(), ": s-0@2, s-1@6, s-2@-1")
+}

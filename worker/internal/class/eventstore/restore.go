@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -25,8 +26,8 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 )
 
-// A restore gives each event the offset that it had, in a new topic of the same name. So the progress of all tables and the positions that
-// clients have stay valid, and the keys of personal data stay where they are. The tables accept the id of the new topic only when it is
+// A restore gives each event the offset that it had, in a new topic of the same name. So the progress of all tables and the positions of
+// these events stay valid, and the keys of personal data stay where they are. The tables accept the id of the new topic only when it is
 // complete, and until then the store refuses commands. The ends of the topic are the progress, so a restore continues after any failure.
 
 var _ class.Restorer = (*connector)(nil)
@@ -383,6 +384,18 @@ func (r *restore) targets() []int64 {
 	return out
 }
 
+// adviceForSubscribers names the last restored position of each partition. Nothing records how far a lost topic had got, so the offsets
+// of events that never reached the lake are used again.
+func (r *restore) adviceForSubscribers() string {
+	var last []string
+	for p, end := range r.targets() {
+		last = append(last, fmt.Sprintf("%s-%d@%d", url.PathEscape(r.c.Name), p, end-1))
+	}
+
+	return "If the old topic had newer events than those restored, new events reuse their positions. A subscriber that has saved a later " +
+		"position than one of these must go back to it, or it will skip new events: " + strings.Join(last, ", ")
+}
+
 // RestoreSpan is the time after which a call of Restore begins no more work. Tests shorten it.
 var RestoreSpan = 10 * time.Second
 
@@ -413,6 +426,7 @@ func (c *connector) Restore(ctx context.Context, n class.Node, replace bool) (cl
 	err = r.fill(ctx, time.Now().Add(RestoreSpan))
 	if err == nil && r.Written == r.Total {
 		r.Needed = false
+		r.Notes = append(r.Notes, r.adviceForSubscribers())
 		err = r.finish(ctx)
 	}
 	return r.Restore, err
