@@ -55,6 +55,7 @@ func (l *Log) RecordChange(ctx context.Context, before, after ownership.Connecto
 }
 
 func compare(before, after map[string]string) (changes []activity.Change) {
+	isKnown := knownProperties(after["connector.class"])
 	for _, key := range union(slices.Collect(maps.Keys(before)), slices.Collect(maps.Keys(after))) {
 		old, wasSet := before[key]
 		value, isSet := after[key]
@@ -64,7 +65,8 @@ func compare(before, after map[string]string) (changes []activity.Change) {
 
 		name, _, _ := strings.Cut(key, ".with.salt.") // Debezium's masks have their secret in the name.
 		c := activity.Change{Property: clip(name)}
-		if !mayQuoteRows.MatchString(config.PlainKey(key)) && !strings.Contains(old+value, "jdbc:") { // Hide misses some JDBC passwords.
+		plain := config.PlainKey(key)
+		if isKnown[plain] && !mayQuoteRows.MatchString(plain) && !strings.Contains(old+value, "jdbc:") { // Hide misses some JDBC passwords.
 			c.Old = storedValue(key, before, after)
 			c.New = storedValue(key, after, before)
 		}
@@ -72,6 +74,29 @@ func compare(before, after map[string]string) (changes []activity.Change) {
 	}
 
 	return changes
+}
+
+// knownProperties returns those that a class or a converter defines. Any other may be a misspelled secret, which Hide does not recognize.
+func knownProperties(class string) map[string]bool {
+	registry := config.NewRegistry("")
+	known := map[string]bool{}
+	if plugin := registry.Connector(class); plugin != nil {
+		for _, d := range registry.Definitions(plugin, config.Defaults{}) {
+			known[d.Name] = true
+		}
+	}
+
+	for _, plugin := range registry.Plugins(false) {
+		if plugin.Kind != config.KindConverter {
+			continue
+		}
+		for _, d := range plugin.Definitions {
+			known["key.converter."+d.Name] = true
+			known["value.converter."+d.Name] = true
+		}
+	}
+
+	return known
 }
 
 // storedValue returns a property without its secrets, or nil if it is not set. Of a long list, it returns the items that other lacks.

@@ -164,6 +164,19 @@ func TestAnOrdinaryStartLeavesNoLineAndQuietCostsNoRequest(t *testing.T) {
 	})
 }
 
+func TestTheTraceOfAConnectorOnlyCountsIfItHasFailed(t *testing.T) {
+	inRig(t, func(t *testing.T, r *rig) {
+		defer r.start()()
+		r.locked(func() { r.status.Trace = "its input may be stale or wrong" })
+		r.well(time.Minute)
+		r.want()
+
+		r.locked(func() { r.status.State = ownership.Failed })
+		r.well(time.Minute)
+		expect.Contains(t, strings.Join(r.texts(), " "), "The connector failed")
+	})
+}
+
 func TestAnOutageAppearsOnceItIsOver(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		defer r.start()()
@@ -356,29 +369,33 @@ func TestAlternatingEventsShareLinesOnlyOnceTheyAreFrequent(t *testing.T) {
 func TestChangesContainNeitherSecretsNorExpressions(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
 		many := strings.Repeat("topic,", maxText)
-		before := map[string]string{"database.password": "hush1", "silver.filter": "mail <> 'hush'", "tasks.max": "1", "topics": many + "a"}
+		before := map[string]string{"silver.filter": "mail <> 'hush'", "tasks.max": "1", "topics": many + "a"}
 		after := map[string]string{
-			"database.password":                 "hush2",
-			"catalog.token":                     "${env:TOKEN}",
-			"catalog.url":                       "https://me:hush@catalog.invalid",
-			"events.model":                      "hush",
-			"gold.query":                        "hush",
-			"topic.override.models.silver.keys": "id",
-			"topics":                            many + "b",
-			"transforms.a.static.value":         "hush",
+			"connector.class":                      "LakehouseSink",
+			"datbase.pasword":                      "hush",
+			"value.converter.basic.auth.user.info": "me:hush",
+			"silver.columns.mask.salt":             "${env:TOKEN}",
+			"lake.url":                             "https://me:hush@lake.invalid",
+			"events.model":                         "hush",
+			"gold.query":                           "hush",
+			"topic.override.models.silver.keys":    "id",
+			"topics":                               many + "b",
+			"transforms.a.static.value":            "hush",
 		}
 
 		r.n1.RecordChange(t.Context(), ownership.Connector{Name: "shop", Config: before}, ownership.Connector{Name: "shop", Config: after})
 		const unrecorded = " was changed (its values are not recorded)"
 		r.want("The configuration was changed.",
-			`catalog.token was set to "${env:TOKEN}"`,
-			`catalog.url was set to "https://[hidden]@catalog.invalid"`,
-			`database.password was changed from "[hidden]" to "[hidden]"`,
-			"events.model"+unrecorded, "gold.query"+unrecorded, "silver.filter"+unrecorded,
+			`connector.class was set to "LakehouseSink"`,
+			"datbase.pasword"+unrecorded, "events.model"+unrecorded, "gold.query"+unrecorded,
+			`lake.url was set to "https://[hidden]@lake.invalid"`,
+			`silver.columns.mask.salt was set to "${env:TOKEN}"`,
+			"silver.filter"+unrecorded,
 			`tasks.max was removed (it was "1")`,
 			`topic.override.models.silver.keys was set to "id"`,
 			`topics was changed from "a,…" to "b,…"`,
-			"transforms.a.static.value"+unrecorded)
+			"transforms.a.static.value"+unrecorded,
+			`value.converter.basic.auth.user.info was set to "[hidden]"`)
 		expect.Equal(t, strings.Contains(r.stored()[0], "hush"), false)
 	})
 }

@@ -117,8 +117,10 @@ func (l *Log) poll(ctx context.Context, c ownership.Connector, before poll) poll
 	}
 
 	tableOf := l.tableNamer(c.Name)
-	itself := ownership.TaskStatus{State: status.State, Node: status.Node, Trace: status.Trace}
-	for _, t := range append(status.Tasks, itself) {
+	if status.State == ownership.Failed { // The trace of a running connector is a remark, for example about its input, and no delay.
+		p.addTask(ownership.TaskStatus{State: status.State, Node: status.Node, Trace: status.Trace}, "", before)
+	}
+	for _, t := range status.Tasks {
 		if t.Health() != ownership.HealthOK {
 			p.addTask(t, tableOf(t.ID), before)
 		}
