@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/progress"
@@ -219,6 +220,34 @@ func TestAppendFollowsColumns(t *testing.T) {
 	x.merge(slices.Concat(x.w.record("", `{"n":1.5,"secret":"b"}`), x.w.record("", `{"n":"2","more":true}`))...)
 	x.want(`{"more":null,"n":1,"secret":"a"}`, `{"more":null,"n":1.5,"secret":null}`, `{"more":true,"n":2,"secret":null}`)
 	x.wantOnlyAppends()
+}
+
+type activityTexts []string
+
+func (all *activityTexts) Record(_ context.Context, _ string, e activity.Event) {
+	*all = append(*all, e.Text)
+}
+
+func TestAppendReportsNewAndWidenedColumnsOnce(t *testing.T) {
+	t.Parallel()
+
+	for _, role := range []silver.Role{silver.SoleWriter, silver.Contributor} {
+		x := newAppended(t)
+		m := expect.Must(silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf, Role: role}))
+		m.Notify(&x.board)
+
+		var texts activityTexts
+		ctx := activity.WithRecorder(t.Context(), &texts)
+		for i, value := range []string{`{"n":1}`, `{"n":1,"a":true}`, `{"n":1.5,"b":true}`, `{"n":2}`} {
+			batch := silver.Batch{Feed: "bronze/t", Version: int64(i), Changes: x.eventAt(int32(i%2), int64(i), value)}
+			expect.Must(m.Merge(ctx, []silver.Batch{batch}))
+		}
+
+		expect.Equal(t, texts, activityTexts{
+			"In {tables}, column a was added as boolean",
+			"In {tables}, column n was widened from long to double; column b was added as boolean",
+		}, role)
+	}
 }
 
 func TestAppendNeedsRebuildOfOtherTables(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/audit"
+	"sluice.io/sluice/worker/silver/internal/drift"
 	"sluice.io/sluice/worker/silver/internal/watch"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/state"
@@ -64,20 +65,44 @@ func (m *Merger) report() {
 }
 
 // reportActivity reports the changed columns and the ends of snapshots in a merge. A rebuild only meets the earlier ones again.
-func (a *mergeAttempt) reportActivity(ctx context.Context) {
+func (a *mergeAttempt) reportActivity(ctx context.Context, before []schema.Field) {
 	if a.merger.watcher == nil || a.merger.rebuilding() {
 		return
 	}
 
 	o := &a.merger.options
-	if len(a.schemaChanges) > 0 && a.merger.Columns.Room() > 0 { // The names of fields beyond the limit may be keys of a map.
-		activity.Report(ctx, o.Connector, activity.New(activity.Columns, "In {tables}, "+strings.Join(a.schemaChanges, "; "), o.Path))
+	changes := a.columnChanges(before)
+	if len(changes) > 0 && a.merger.Columns.Room() > 0 { // The names of fields beyond the limit may be keys of a map.
+		activity.Report(ctx, o.Connector, activity.New(activity.Columns, "In {tables}, "+strings.Join(changes, "; "), o.Path))
 	}
 
 	endsSnapshot := func(t gather.Truncate) bool { return t.Change.Kind == connectors.RowChange }
 	if len(a.Ends) > 0 || (!a.Ended && slices.ContainsFunc(a.Truncates, endsSnapshot)) {
 		activity.Report(ctx, o.Connector, activity.New(activity.Snapshot, "A complete snapshot arrived for {tables}", o.Path))
 	}
+}
+
+// columnChanges returns schemaChanges, and the changes that no source has declared and that got a commit of their own before the rows.
+func (a *mergeAttempt) columnChanges(before []schema.Field) []string {
+	changes := slices.Clone(a.schemaChanges)
+	for _, col := range a.merger.Columns.Source {
+		isDeclared := slices.ContainsFunc(a.drift.Changes, func(c drift.Change) bool { return c.Column == col.Source || c.From == col.Source })
+
+		var text string
+		switch {
+		case before == nil || isDeclared:
+		case col.At >= len(before):
+			text = fmt.Sprintf("column %s was added as %s", col.Source, col.Type)
+		case before[col.At].Type.Kind != col.Type.Kind:
+			text = fmt.Sprintf("column %s was widened from %s to %s", col.Source, before[col.At].Type, col.Type)
+		}
+
+		if text != "" && !slices.Contains(changes, text) {
+			changes = append(changes, text)
+		}
+	}
+
+	return changes
 }
 
 // inherit starts a rebuild with what the old table has learnt about its generation, its key and the types of its columns.
