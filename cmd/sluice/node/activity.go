@@ -3,13 +3,18 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/internal/activitylog"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/activity"
+	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
 )
+
+// startConcerns is how long after its start a node may get tasks of a connector for the start to appear in that connector's activity.
+const startConcerns = time.Minute
 
 func (n *Node) createActivity() {
 	n.activity.Store(&activitylog.Log{Cluster: n.observed(), Lake: n.activityLake, MayBegin: n.memory.Examine, Logger: n.log})
@@ -40,6 +45,43 @@ func (n *Node) activityLake(ctx context.Context) (store.Bucket, error) {
 	}
 
 	return n.names.bucket(ctx)
+}
+
+// hostedConnectors returns the connectors that have tasks on this node.
+func (n *Node) hostedConnectors() (names []string) {
+	for _, a := range n.coord.Assignments() {
+		if a.Node == n.o.Settings.NodeID {
+			names = append(names, a.Task.ID.Connector)
+		}
+	}
+	return slices.Compact(names)
+}
+
+// recordStart records the node's start for the existing connectors whose tasks it gets. If all nodes were down, nothing else
+// shows it. It returns when ctx ends.
+func (n *Node) recordStart(ctx context.Context) error {
+	wait(ctx, n.coord.Ready())
+	e := activity.New(activity.Restarted, "{nodes} started with version "+n.o.Version, n.o.Settings.NodeID)
+	e.Time = time.Now()
+
+	remaining := convert(n.coord.Connectors(), func(c ownership.Connector) string { return c.Name })
+	for len(remaining) > 0 && time.Since(e.Time) < startConcerns && delay.Sleep(ctx, time.Second) {
+		for _, name := range n.hostedConnectors() {
+			if i := slices.Index(remaining, name); i >= 0 {
+				remaining = slices.Delete(remaining, i, i+1)
+				n.activity.Load().Record(ctx, name, e)
+			}
+		}
+	}
+
+	<-ctx.Done()
+	return nil
+}
+
+func (n *Node) recordShutdown(ctx context.Context) {
+	for _, name := range n.hostedConnectors() {
+		n.activity.Load().Record(ctx, name, activity.New(activity.Restarted, "{nodes} shut down", n.o.Settings.NodeID))
+	}
 }
 
 // recordOutage records an outage that has just ended for the running connectors that need the service. Each node records its own, so the

@@ -210,6 +210,7 @@ func (n *Node) Run(ctx context.Context) error {
 		part("activity", coordHard, n.activity.Load().Run)
 	}
 
+	part("start", soft, n.recordStart)
 	part("erasures", n.recording(soft), n.runErasures)
 	part("sources", soft, n.idle.Run)
 	part("letters", soft, n.letters.Run)
@@ -242,6 +243,7 @@ func (n *Node) Run(ctx context.Context) error {
 	limit, cancel := context.WithTimeout(hard, n.o.Settings.ShutdownTimeout)
 	defer cancel()
 
+	n.recordShutdown(limit)
 	n.leave(limit)
 	n.DrainSources(limit)
 	stopWorker()

@@ -80,6 +80,6 @@ func TestTheActivityTellsOfABadNight(t *testing.T) {
 		tells("n1, n2 and n3 could not reach the lake for")
 
 		c.startSoon(c.stopAll())
-		tells()
+		tells("shut down", "started with version")
 	})
 }
