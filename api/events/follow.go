@@ -105,7 +105,7 @@ func (s *stream) begin(after map[int32]int64) {
 	_ = s.c.out.Flush() // a client that has disconnected is noticed at the first event
 }
 
-// explain tells the client why its stream breaks off, if reconnecting will not help.
+// explain writes the reason why the stream breaks off, if reconnecting will not help.
 func (s *stream) explain(err error) {
 	if fault, ok := errors.AsType[*ask.Fault](err); ok && fault.Lasting {
 		s.pace.Renew()

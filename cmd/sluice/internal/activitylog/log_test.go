@@ -111,7 +111,7 @@ func (r *rig) start() (stop func()) {
 	}
 }
 
-// hold gives the first tasks a state for some time.
+// hold sets the state of the first tasks, and lets some time pass.
 func (r *rig) hold(d time.Duration, tasks int, state ownership.State, trace string) {
 	var all []ownership.TaskStatus
 	for _, task := range r.tasks[:tasks] {

@@ -37,7 +37,7 @@ type Cluster interface {
 
 // Options configure Stores.
 type Options struct {
-	// Activity is told of erasures. It may be nil.
+	// Activity records erasures. It may be nil.
 	Activity activity.Recorder
 
 	// Node is this node's id.
