@@ -25,6 +25,11 @@ import (
 
 // decodeStorable returns a record as it may be stored, and its changes. The record is nil if all of it was erased.
 func (g *Guard) decodeStorable(rec *connectors.Record) (*connectors.Record, []connectors.Change, error) {
+	rec, err := g.withoutInherited(rec)
+	if err != nil {
+		return nil, nil, err
+	}
+
 	if g.scrubber == nil { // No erasure edits the records of this topic, which is the usual case.
 		changes, err := g.decode(rec)
 		return rec, changes, err

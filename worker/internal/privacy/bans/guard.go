@@ -90,6 +90,7 @@ type Guard struct {
 	scrubber   *scrub.Scrubber // nil unless values must be removed from records
 	columns    *columnWatch    // nil if no erased column concerns the topic
 	excluded   []string        // the result of Excluded
+	inherited  inherited
 	// lacksOrigins means that the Guard has not looked for the erased columns of other tables yet, and may have to.
 	lacksOrigins bool
 }
