@@ -520,7 +520,7 @@ func (p *Partition) again(ctx context.Context, r *request, a reply) (*request, e
 	}
 	err := p.recall(ctx, next, a.set)
 	if err == nil && a.find {
-		next.found, err = p.find(ctx, &a.aggregate, a.set)
+		next.found, err = p.findFor(ctx, r, a)
 	}
 
 	if err != nil {

@@ -155,6 +155,21 @@ func (p *Partition) bury(ctx context.Context) error {
 	return nil
 }
 
+// findFor is find for a request. If that erases an aggregate whose key is missing, it first gives the key up, since nothing else would
+// let the events be read again. The gravestone then precedes the erasure's event, but the caller repeats a request that has failed.
+func (p *Partition) findFor(ctx context.Context, r *request, a reply) (*found, error) {
+	f, err := p.find(ctx, &a.aggregate, a.set)
+	isSureToErase := r.Erase && r.Expected == nil
+	if !isSureToErase || !errors.Is(err, keys.ErrMissing) {
+		return f, err
+	}
+
+	if err := p.o.Keys.Erase(ctx, events.Key(r.Type, r.ID)); err != nil {
+		return nil, fmt.Errorf("record the loss of its key: %w", err)
+	}
+	return p.find(ctx, &a.aggregate, a.set)
+}
+
 // buryEvery is the least time between attempts to delete keys whose topic refuses that.
 const buryEvery = time.Second
 

@@ -49,10 +49,11 @@ func TestARestoreWithoutKeysAffectsOnlyTheirAggregates(t *testing.T) {
 	name("Ana", 200)
 	name("Bo", 200)
 	keys := copyOfTopic(t, b, "events.crm.keys")
+	name("Di", 200) // No backup has this key.
 	n.call("DELETE", "/sluice/v1/events/crm/person/Bo/personal", "", 200)
 	n.until("/rest/v1/crm.person?select=version", `"version":2`)
 	n.until("/rest/v1/crm.item?select=version", `"version":1`)
-	n.until("/rest/v1/crm.person?select=name", `"name":"Ana"`)
+	n.until("/rest/v1/crm.person?select=name", `"name":"Di"`)
 	proc.Eventually(t, time.Minute, "the warning of a backup", func() (bool, string) {
 		text := fmt.Sprint(restorenote.MissingKeys(t.Context(), expect.Must(file.Open(lake))))
 		return strings.Contains(text, "events.crm.keys"), text
@@ -64,7 +65,7 @@ func TestARestoreWithoutKeysAffectsOnlyTheirAggregates(t *testing.T) {
 	b.Forget()
 	proc.Eventually(t, time.Minute, "the restore", func() (bool, string) {
 		status, text := n.try("POST", "/sluice/v1/connectors/crm/events/restore?replace=true", "")
-		return status == 200, text
+		return status == 200 && strings.Contains(text, "The lake has no copy of the keys"), text
 	})
 	n.call("PUT", "/connectors/crm/resume", "", 202)
 
@@ -92,12 +93,15 @@ func TestARestoreWithoutKeysAffectsOnlyTheirAggregates(t *testing.T) {
 	put(", 'n': version", 200)
 	n.until("/connectors/crm/status", "no longer has key")
 	b.Put(keys...)
+	n.until("/sluice/v1/events/crm/person/Di", "`sluice events erase` if no backup has the key")
+	n.call("DELETE", "/sluice/v1/events/crm/person/Di/personal", "", 200)
 	n.until("/rest/v1/crm.item?select=version", `"version":2`)
 	n.until("/sluice/v1/events/crm/person/Ana", `"name":"Ana"`)
 
 	for id, want := range map[string]string{"Ana": `"Ana"`, "Bo": "null", "Cy": `"Cy"`} {
 		n.until("/rest/v1/crm.person?select=name,n&aggregate_id=eq."+id, `{"name":`+want+`,"n":1}`)
 	}
-	expect.Equal(t, strings.Count(n.call("GET", "/sluice/v1/events/crm/events", "", 200), "\n"), 6)
-	n.until("/sluice/v1/sql?sql=SELECT+count(*)+AS+n+FROM+events.crm", `{"n":6}`)
+	n.until("/rest/v1/crm.person?select=name,version&aggregate_id=eq.Di", `{"name":null,"version":2}`)
+	expect.Equal(t, strings.Count(n.call("GET", "/sluice/v1/events/crm/events", "", 200), "\n"), 8)
+	n.until("/sluice/v1/sql?sql=SELECT+count(*)+AS+n+FROM+events.crm", `{"n":8}`)
 }

@@ -334,7 +334,8 @@ func (r *Ring) Key(aggregate string, id events.KeyID) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !known:
-		return nil, fmt.Errorf("topic %s no longer has key %s, and %w: was the topic emptied or recreated? Restore its records",
+		return nil, fmt.Errorf("topic %s no longer has key %s, and %w: was the topic emptied or recreated? Restore its records, "+
+			"or erase that aggregate's personal data with `sluice events erase` if no backup has the key",
 			r.o.Topic, recordKey(aggregate, id), ErrMissing)
 	case e.id == events.KeyID{}:
 		return nil, events.ErrErased

@@ -63,5 +63,12 @@ func (r *Ring) stir(ctx context.Context, last *time.Time) (time.Duration, error)
 		*last = time.Now()
 	}
 
-	return min(stirEvery(lag), settingsPollInterval), nil
+	return min(stirEvery(lag), settingsPollInterval), r.sweepKnown(ctx)
+}
+
+// sweepKnown deletes the erased keys that the Ring has seen return, as they do when the topic is restored from a backup.
+func (r *Ring) sweepKnown(ctx context.Context) error {
+	r.topic.Lock()
+	defer r.topic.Unlock()
+	return r.sweep(ctx)
 }

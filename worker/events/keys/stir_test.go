@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // lastValues returns what compaction would leave of a Ring's topic, by partition and name.
@@ -98,4 +99,20 @@ func TestStirWritesWhenDue(t *testing.T) {
 	if key, err := next.Key(m.Aggregate, m.ID); err != nil || !bytes.Equal(key, m.Key) || next.next[0] != 2 {
 		t.Errorf("%x, %v after %d records", key, err, next.next[0])
 	}
+}
+
+func TestStirDeletesAnErasedKeyThatWasRestored(t *testing.T) {
+	b, open := rings(t)
+	r := open(old)
+	m := keep(t, r, "customer/C1")
+	expect.NoError(t, r.Erase(t.Context(), m.Aggregate))
+
+	name, master := recordKey(m.Aggregate, m.ID), masterOf(old)
+	b.Put(broker.Rec("events.crm.keys", 0, name, string(master.wrap(name, m.Key))))
+	expect.NoError(t, r.Look(t.Context()))
+	expect.Equal(t, lastValues(t, r)["0 "+name] != nil, true, "the key is back")
+
+	_, err := r.stir(t.Context(), &time.Time{})
+	expect.NoError(t, err)
+	expect.Equal(t, lastValues(t, r)["0 "+name] == nil, true, "the key is deleted")
 }

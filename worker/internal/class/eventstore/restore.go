@@ -131,7 +131,11 @@ func (c *connector) planRestore(ctx context.Context, n class.Node) (_ *restore, 
 	for _, end := range r.targets() {
 		r.Total += end
 	}
-	return r, r.checkKeys(ctx)
+	if len(r.c.Model.Personal()) > 0 {
+		r.Notes = append(r.Notes, r.adviceForKeys())
+	}
+
+	return r, nil
 }
 
 // fits returns an error unless the configuration is the one that the tables were written with.
@@ -348,25 +352,12 @@ func tailOf(rec *connectors.Record) tailRecord {
 	return t
 }
 
-// checkKeys adds a note if the keys of personal data seem to be lost, too.
-func (r *restore) checkKeys(ctx context.Context) error {
-	if len(r.c.Model.Personal()) == 0 {
-		return nil
-	}
-	ends, err := r.client.AllOffsets(ctx, r.c.Keys.Topic)
-	if err != nil && !errors.Is(err, kafka.ErrUnknownTopic) {
-		return err
-	}
-
-	for _, log := range ends {
-		if log.End > log.Start {
-			return nil
-		}
-	}
-
-	r.Notes = append(r.Notes, fmt.Sprintf("Topic %s is empty, and the lake has no copy of the keys of personal data. Aggregates with "+
-		"encrypted events are unavailable until you restore the topic's records from a Kafka backup.", r.c.Keys.Topic))
-	return nil
+// adviceForKeys says what a restore cannot bring back. The topic of the keys does not show whether it has lost any, since a running store
+// recreates it and writes to it.
+func (r *restore) adviceForKeys() string {
+	return fmt.Sprintf("The lake has no copy of the keys of personal data. If topic %s has lost records too, restore them from a Kafka "+
+		"backup: their aggregates are unavailable until then. If no backup has an aggregate's key, give it up with `%s`.",
+		r.c.Keys.Topic, notice.Command("sluice", "events", "erase", r.c.Name, "TYPE", "ID"))
 }
 
 // targets returns the end that each partition of the new topic must have.
