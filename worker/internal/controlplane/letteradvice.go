@@ -154,11 +154,14 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 		}
 	}
 
+	byRecordKey := put + notice.Command(dryrun.Property(cfg, topic, "cdc.format")+"=debezium-flat")
 	lines := []string{appendAll}
 	if cfg.ErrorsTolerance != "none" { // A task that has stopped reads the record again after the change.
 		lines = append(lines, list+" --retry")
 	}
-	lines = append(lines, "# To keep only the latest record of each key, begin with this instead: "+keepLatest)
+
+	lines = append(lines, "# To keep only the latest record of each key, begin with this instead: "+keepLatest,
+		"# If the records' own keys identify the rows, for example in tombstones, begin with this: "+byRecordKey)
 	return letter.Advice{
 		Text:   "They are not change events. To keep each as a row, set cdc.format to append.",
 		Repair: strings.Join(lines, "\n"),
