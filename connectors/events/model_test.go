@@ -64,6 +64,7 @@ func TestMistakes(t *testing.T) {
 		{"empty", "", "line 1, column 1: the model is empty"},
 		{"comment only", "# soon\n", "line 1, column 1: the model is empty"},
 		{"no YAML", "a:\n  b: [1,\nc: 2", "not YAML"},
+		{"name of a file", "club.yaml", "write @FILE to read it from a file"},
 		{"list", "[1]", "line 1, column 1: the model must be a mapping, not a list"},
 		{"two documents", "a: {events: {X: }}\n---\nb: 1", "unexpected second document"},
 		{"name of a type", "a/b: {events: {X: }}", "line 1, column 1: the aggregate type \"a/b\""},

@@ -67,7 +67,10 @@ func Parse(model []byte) (*Model, error) {
 	var p page
 	m := &Model{types: map[string]*aggregateType{}, views: map[string]*view{}}
 
-	if root := p.read(model); root != nil {
+	root := p.read(model)
+	if root != nil && root.Kind == yaml.ScalarNode && !isNull(root) {
+		p.wrong(root, "the model must be a mapping, not a single value; on the command line, write @FILE to read it from a file")
+	} else if root != nil {
 		all := p.members(root, "the model")
 		for _, x := range all {
 			m.types[x.name] = nil // so that no view takes the name

@@ -135,7 +135,7 @@ func (a *app) eventsAppend(client clientFunc) *cobra.Command {
 		Use:     "append STORE TYPE ID EVENT [name=value …]",
 		Short:   "Append an event directly, without a command",
 		Args:    cobra.MinimumNArgs(4),
-		Example: "  sluice events append crm customer C101 CustomerAddressChanged new_city=Faro --version 3",
+		Example: "  sluice events append crm customer C101 CustomerAddressChanged new_city=Faro floor:=2 --version 3",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			data, err := dataOf(args[4:])
 			if err != nil {

@@ -205,7 +205,9 @@ func (c *change) see(records []connectors.Record) error {
 		c.types[name]++
 		c.compared++
 		if c.from != nil && c.loses == nil {
-			c.loses = c.to.Model.Loses(c.from.Model, e)
+			if err := c.to.Model.Loses(c.from.Model, e); err != nil {
+				c.loses = fmt.Errorf("%w (offset %d of %s-%d)", err, r.Offset, r.Topic, r.Partition)
+			}
 		}
 	}
 
