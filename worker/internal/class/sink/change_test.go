@@ -129,7 +129,7 @@ func TestValidationRefusesToHideAKeyOrAPeriod(t *testing.T) {
 		"a period":          {byDay, "", "silver.columns.exclude=at_day topic.override.t.commit.interval.ms=900", "error *.exclude" + hidden},
 		"for one topic":     {byDay, "", own + "=at_day", "error " + own + hidden},
 		"it was accepted":   {byDay, "put silver.columns.exclude=at_day", "tasks.max=2", ""},
-		"a plain partition": {byDay, "", salted + "silver.columns.mask=n", ""},
+		"a plain partition": {byDay, "", salted + "silver.columns.mask=n", "note : new rows only: a mask is text**"},
 		"a stored key":      {"silver.keys=n,zip", "", "cdc.format=debezium silver.keys= bronze.columns.exclude=zip", emptied + ", *. *"},
 		"another key":       {"silver.keys=n,zip", "", "cdc.format=debezium silver.keys=n bronze.columns.exclude=zip", "note **"},
 		"a former key":      {"silver.keys=n,zip", "", "silver.keys= bronze.columns.exclude=zip", "note **"},

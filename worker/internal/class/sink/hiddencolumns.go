@@ -9,11 +9,13 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/silver/evolve"
 	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
@@ -36,6 +38,23 @@ func (c *tableCheck) checkExcludedKeys(table *delta.Snapshot) {
 				Reason: fmt.Sprintf("it would empty the key column %s of %s, so rows could not be identified: remove the column from this "+
 					"list. To hide it in silver, add it to %s and rebuild the table", column, c.path, config.MaskKey),
 			})
+		}
+	}
+}
+
+// checkMaskedTypes warns of each new mask for a column that cannot store a hash. A key with a new mask has its own warning.
+func (c *tableCheck) checkMaskedTypes(table *delta.Snapshot) {
+	if c.misfit != nil {
+		return
+	}
+
+	before, own := hiding.ListsOf(c.before).Masked, hiding.ListsOf(c.own).Masked
+	for _, column := range evolve.New(table.Schema(), evolve.Policy{}).Source {
+		isNew := spelling.Covers(own, column.Source) && !spelling.Covers(before, column.Source)
+		if isNew && column.Type.Kind != schema.String {
+			text := fmt.Sprintf("a mask is text, but %s of %s has the type %s, so changed rows may have NULL there until you rebuild the "+
+				"table. After that, a gold table that computes with the column fails.", column.Name, c.path, column.Type)
+			c.problems = append(c.problems, warning(restapi.EffectConversion, restapi.NewRowsWarning+text))
 		}
 	}
 }

@@ -52,3 +52,14 @@ func TestANameHasNeverMatchedOnlyIfTheLakeShowsThat(t *testing.T) {
 	unreadable := storetest.Wrap(s.lake).Fail(storetest.List, "", store.ErrPermission)
 	expect.Equal(t, s.sink.HasNeverMatched(t.Context(), unreadable, "zip", "u", "t"), false)
 }
+
+func TestValidationWarnsOfANewMaskForAColumnThatIsNotText(t *testing.T) {
+	t.Parallel()
+
+	const mask = salted + "silver.columns.mask="
+	wantFindings(t, map[string]sceneCase{
+		"a number":        {"", "", mask + "n,zip", "note : new rows only: a mask is text, but n of s has the type long, **"},
+		"a text":          {"", "", mask + "zip", ""},
+		"it was accepted": {"", "put " + mask + "n", "commit.interval.ms=900", ""},
+	})
+}

@@ -121,6 +121,7 @@ func (r *review) readTables(ctx context.Context) {
 
 			if table != nil {
 				c.checkConversions(table)
+				c.checkMaskedTypes(table)
 				c.checkRetention(counting, table)
 				err = cmp.Or(err, c.readColumns(ctx, table))
 			}
