@@ -64,6 +64,7 @@ func (g *Guard) withoutInherited(rec *connectors.Record) (*connectors.Record, er
 func (g *Guard) inherit(ancestors string) (err error) {
 	o := &g.topic.opts
 	var entries []string
+
 	if o.Sink != nil && hiding.Guesses(o.Sink) {
 		for topic := range strings.SplitSeq(ancestors, ",") {
 			for _, entry := range o.Sink.For(topic).BronzeColumnsExclude {

@@ -233,7 +233,7 @@ func explain(table string, holds []Hold) string {
 			sentences = append(sentences, "Its approval must end in "+approval.MovedSuffix+".")
 		}
 		if h.NeverStored {
-			sentences = append(sentences, "Bronze has its values so far, and `"+EraseCommand(table, h.Paths[0])+"` removes them.")
+			sentences = append(sentences, "Bronze may have its values, and `"+EraseCommand(table, h.Paths[0])+"` removes them.")
 		}
 	}
 

@@ -110,7 +110,7 @@ func TestTheAdviceExplainsEachHoldWithinALimit(t *testing.T) {
 	text, _ := Advice(sink, "s", nil, holds)
 	expect.Equal(t, text, "The column a is awaiting review, because of m. Its approval must end in :moved. "+
 		"The column b is awaiting review, because of n. "+
-		"Bronze has its values so far, and `sluice table erase s --column b.pin` removes them. "+
+		"Bronze may have its values, and `sluice table erase s --column b.pin` removes them. "+
 		"To cover all tenants or months with one approval, write * for that part of the topic.")
 
 	text, _ = Advice(sink, "s", nil, slices.Repeat(holds, maxAdvised))
