@@ -59,6 +59,8 @@ type totals struct {
 	// Rate is the number of records that are read from Kafka in a second.
 	Rate float64 `json:"rate"`
 	Lag  int64   `json:"lag"`
+	// LagUnknown means that Lag omits a stalled connector which cannot measure its own, as in an outage of the lake.
+	LagUnknown bool `json:"lag_unknown,omitempty"`
 	// DelayMs is that of the slowest table.
 	DelayMs     int64   `json:"delay_ms"`
 	WritesADay  int64   `json:"store_writes_a_day"`
@@ -176,9 +178,14 @@ func (s *Server) tablesOf(c ownership.Connector, tasks []ownTask, now time.Time,
 	for _, x := range out {
 		sum.DelayMs = max(sum.DelayMs, x.DelayMs)
 	}
+
+	isStalled := func(x shownTable) bool { return ownership.ParseHealth(x.Health) == ownership.HealthStalled }
 	if lag := lags.lag(); lag != nil {
 		sum.Lag += *lag
+	} else if len(names) > 0 && slices.ContainsFunc(out, isStalled) {
+		sum.LagUnknown = true
 	}
+
 	return out
 }
 

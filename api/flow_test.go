@@ -82,6 +82,20 @@ func TestFiguresOfTables(t *testing.T) {
 	}
 }
 
+func TestAStalledSinkWithoutFiguresHasAnUnknownLag(t *testing.T) {
+	t.Parallel()
+	s, _, _ := newTestServer(t, func(*Options) {})
+
+	for health, want := range map[string]bool{"ok": false, "stalled": true} {
+		var sum totals
+		s.tablesOf(ownership.Connector{Name: "a"}, []ownTask{
+			{Kind: "partitions", Topic: "users", State: "RUNNING", Health: "ok"},
+			{Kind: "partitions", Topic: "orders", State: "RUNNING", Health: health},
+		}, time.Now(), &sum)
+		expect.Equal(t, sum.LagUnknown, want, health)
+	}
+}
+
 func TestHistoryKeepsAnHour(t *testing.T) {
 	t.Parallel()
 	lag := int64(0)

@@ -6,7 +6,7 @@ import {svg, text} from "./kit.js";
 /**
  * @typedef {{retained_bytes: number, held_by?: {sink?: string, topic?: string}}} Log what a database keeps for a source
  * @typedef {{ms: number, rate: number, lag: number, delay_ms: number, store_dollars_a_day: number, store_writes_a_day: number,
- *   store_burst_writes_a_day?: number,
+ *   store_burst_writes_a_day?: number, lag_unknown?: boolean,
  *   logs?: Record<string, Log>}} Point
  */
 

@@ -14,7 +14,7 @@ let disk; // undefined until the node has answered, and null if its lake is not 
 const alarms = h("div", {class: "group-list", hidden: true});
 const verdict = h("section", {class: "verdict", role: "status"}), problems = attention(5), picture = flow(), nodes = h("ul", {class: "nodes"});
 const rate = figure("Events per second", (t) => t.rate, (n) => (n < 10000 ? number(n < 100 ? n : Math.round(n)) : compact(n)), 10);
-const lag = figure("Lag", (t) => t.lag, (n) => (n < 100000 ? number(n) : compact(n)), 100);
+const lag = figure("Lag", (t) => (t.lag_unknown ? undefined : t.lag), (n) => (n < 100000 ? number(n) : compact(n)), 100);
 const freshness = figure("Freshness", (t) => t.delay_ms, (n) => (n ? duration(n) : "No delay"), 2000);
 const retained = figure("Retained WAL", (t) => t.logs && Object.values(t.logs).reduce((n, log) => n + log.retained_bytes, 0), bytes, 1 << 20);
 const cost = figure("Cost per day", (t) => t.store_dollars_a_day, (n) => "$" + n.toFixed(2), 0.1), space = diskUse();
