@@ -37,6 +37,7 @@ export function configuration(section, name) {
     const yes = await dialog(`Change ${name}`, (done) => [
       h("div", {class: "scroll"}, h("table", {}, h("thead", {}, h("tr", {}, ["Key", "Now", "Then"].map((t) => h("th", {scope: "col"}, t)))),
         h("tbody", {}, keys.map((k) => h("tr", {}, h("td", {}, h("code", {}, k)), h("td", {class: "before"}, shown(k, before[k])), h("td", {class: "after"}, shown(k, f.values[k]))))))),
+      f.effects().map((effect) => notice(effect, "wait")),
       h("p", {class: "muted"}, "The tasks restart with it, and continue where they are."), how(command),
       h("div", {class: "actions"}, h("button", {type: "button", onclick: () => done(false)}, "Continue editing"), h("button", {type: "button", class: "primary", onclick: () => done(true)}, "Save"))], true);
     if (!yes) return;

@@ -89,7 +89,8 @@ const draw = keyed(body, (id) => {
       if (state.dataset.state !== c.state + c.health) { state.dataset.state = c.state + c.health; show(state, condition(c)); }
       text(tasks, c.tasks ? `${c.running}/${c.tasks}` : "–");
       text(lag, number(c.lag));
-      const trouble = c.health === "stalled" ? c.health_reason : c.trouble;
+      const distracts = c.trouble_harmless && c.notices + c.dead_letters > 0;
+      const trouble = c.health === "stalled" ? c.health_reason : !distracts && c.trouble;
       const now = JSON.stringify([trouble, c.health, c.notices, c.dead_letters, c.dead_letter_reason]);
       if (now !== said) {
         said = now;

@@ -20,7 +20,7 @@ function inert(/** @type {{name: string, documentation: string}} */ d, /** @type
 
 // form edits the keys of values. about() returns the current {name, class}, connector is the name of an existing connector, adopt takes
 // name and class from a pasted text, and changed gets the errors of each check, and {warnings, reached, masks, versions} unless it has failed.
-// sampled() returns the verdict of the preview, if there is one. form returns {element, values, check, problems, look, warnOfMasks}.
+// sampled() returns the verdict of the preview, if there is one. form returns {element, values, check, problems, effects, look, warnOfMasks}.
 export function form({values, about, connector, adopt, changed, sampled}) {
   const top = h("div", {class: "fields"}), groups = h("div", {}), others = h("div", {class: "other"}), fault = h("div");
   const search = h("input", {type: "search", "aria-label": "Search properties", placeholder: "Search all properties", oninput: narrow});
@@ -271,6 +271,8 @@ export function form({values, about, connector, adopt, changed, sampled}) {
   look();
   return {
     element, values, problems, look, warnOfMasks,
+    // effects returns what the last check has found that the change does to existing tables.
+    effects: () => (report?.effects ?? []).map((effect) => effect.text),
     // check validates everything, including lake and broker, and moves the focus to the first error.
     async check() {
       strict = true;
