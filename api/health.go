@@ -1,9 +1,11 @@
 package api
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -173,5 +175,11 @@ func (s *Server) dismiss(r request) (answer, error) {
 	if err := s.Dismiss(r.Context(), st.Name, keys); err != nil {
 		return answer{}, err
 	}
+
+	var tables []string
+	for _, key := range keys {
+		tables = append(tables, key.Table)
+	}
+	s.note(r, st.Name, activity.Notice, fmt.Sprintf("The notice %q (%s) was dismissed for {tables}", notice.Title(kind), kind), tables...)
 	return ok(out)
 }

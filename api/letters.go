@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/access"
+	"sluice.io/sluice/internal/activity"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
@@ -33,8 +34,8 @@ type Letters interface {
 func (s *Server) letterRoutes(on func(path string, methods ...method)) {
 	const path = "/sluice/v1/connectors/{connector}/letters"
 	on(path, get(access.Read, s.withLetters(s.listLetters)))
-	on(path+"/dismiss", does(http.MethodPost, access.Operate, s.withLetters(dismissLetters)))
-	on(path+"/retry", does(http.MethodPost, access.Operate, s.withLetters(retryLetters)))
+	on(path+"/dismiss", does(http.MethodPost, access.Operate, s.withLetters(s.dismissLetters)))
+	on(path+"/retry", does(http.MethodPost, access.Operate, s.withLetters(s.retryLetters)))
 }
 
 // withLetters returns a handler for the letters that ?state=, ?topic= and ?record= select.
@@ -98,22 +99,26 @@ func (s *Server) listLetters(r request, lake Letters, c ownership.Connector, sel
 	return ok(report)
 }
 
-func dismissLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (answer, error) {
+func (s *Server) dismissLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (answer, error) {
 	n, err := lake.DismissLetters(r.Context(), c, selected)
 	if err != nil {
 		return answer{}, err
+	}
+	if n > 0 {
+		s.note(r, c.Name, activity.Notice, "Dead letters were dismissed")
 	}
 	return ok(map[string]int64{"dismissed": n})
 }
 
 // retryLetters starts a retry and waits for it. If the answer is 202, the same request with ?id= waits again.
-func retryLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (_ answer, err error) {
+func (s *Server) retryLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (_ answer, err error) {
 	id := r.URL.Query().Get("id")
 	if id == "" {
 		id, err = lake.RetryLetters(r.Context(), c, selected)
 		if err != nil {
 			return answer{}, err
 		}
+		s.note(r, c.Name, activity.Notice, "A retry of dead letters was requested")
 	}
 
 	out, err := lake.AwaitRetry(r.Context(), c, id)

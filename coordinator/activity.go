@@ -29,6 +29,13 @@ func (all departures) report(ctx context.Context) {
 	}
 }
 
+// reportReturn reports that the node which these tasks have left was only frozen or cut off. One that restarts reports that itself.
+func (all departures) reportReturn(ctx context.Context, node string) {
+	for d := range all {
+		activity.Report(ctx, d.connector, activity.New(activity.Restarted, "{nodes} responded again", node))
+	}
+}
+
 // plannedDepartures explains the moves of tasks that have an owner.
 func plannedDepartures(s *state.State, moves []placement.Move) departures {
 	all := departures{}

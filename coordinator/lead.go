@@ -25,8 +25,9 @@ type leadership struct {
 	poke  chan struct{} // holds at most one wake-up
 
 	pulses     *pulses
-	entering   standin.Mutex // held while members or votes change
-	departed   sync.Map      // the incarnations that have said farewell, by node
+	entering   standin.Mutex         // held while members or votes change
+	departed   sync.Map              // the incarnations that have said farewell, by node
+	absent     map[string]departures // the tasks that dead nodes have lost in this term
 	discoverer *discoverer
 	revoked    map[ownership.TaskID]revocation
 	balanced   time.Time
@@ -99,6 +100,7 @@ func (c *Coordinator) leadOnce(ctx context.Context) {
 		term:    term,
 		since:   time.Now(),
 		poke:    make(chan struct{}, 1),
+		absent:  map[string]departures{},
 		revoked: map[ownership.TaskID]revocation{},
 	}
 

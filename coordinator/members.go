@@ -66,9 +66,13 @@ func (l *leadership) members(ctx context.Context) error {
 			}
 
 			// Only now is it a fact. A leader that was frozen finds every node silent, and cannot commit that.
-			if !v.alive {
+			if v.alive {
+				l.absent[m.ID].reportReturn(ctx, m.ID)
+				delete(l.absent, m.ID)
+			} else {
 				l.logDeath(m, v)
 				leaving.report(ctx)
+				l.absent[m.ID] = leaving
 				l.pulses.noteLapse(m.ID, time.Now())
 			}
 		}

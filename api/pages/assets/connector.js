@@ -28,7 +28,8 @@ const putInformation = keyed(remarks, (c) => {
   return {element: list.element, set: (now) => list.update(now.information, false)};
 }, (c) => c.name);
 const pace = h("p", {class: "muted", hidden: true});
-const gone = notice(`There is no connector ${name}. If it was deleted, its tables still exist.`, "wait");
+const gone = h("div", {class: "group-list"}, notice(`There is no connector ${name}. If it was deleted, its tables still exist.`, "wait"),
+  h("p", {}, h("a", {href: "#activity"}, "Show its activity")));
 let connector = null, tasks = [], tables = [], shown = "", close = null;
 gone.hidden = true;
 
@@ -38,15 +39,15 @@ const {live, lost} = board({of: "connector,table,task", connector: name}, (all) 
   tasks = entries(all, "task").sort((a, b) => a.id - b.id);
   tables = entries(all, "table");
   gone.hidden = connector !== null;
-  for (const e of [state, buttons, commands, tabs, section]) e.hidden = !connector;
+  for (const e of [state, buttons, commands, tabs]) e.hidden = !connector;
   figures.hidden = !connector || !!connector.source;
   wrong.hidden = !connector || parts.every((c) => severity(c) === 0);
   information.hidden = !connector || !parts.some((c) => c.information);
   text(pace, paceText(parts.find((c) => !c.source) ?? {}));
   pace.hidden = !pace.textContent;
+  open();
   if (!connector) return;
   head(parts);
-  open();
   draw?.();
 });
 
@@ -121,19 +122,25 @@ let draw = null;
 
 function open() {
   const here = Object.hasOwn(sections, location.hash.slice(1)) ? location.hash.slice(1) : "tables";
-  if (!connector || here === shown) return;
-  if (close && close() === false) { history.replaceState(null, "", "#" + shown); return; }
-  shown = here;
-  draw = null;
-  show(tabs, Object.entries(sections).filter(([id]) => id !== "progress" || !connector.source && !connector.mirror_source)
-    .filter(([id]) => id !== "columns" || connector.source || connector.mirror_sink || /Sink/.test(connector.class))
-    .map(([id, [t]]) => h("a", {href: "#" + id, "aria-current": id === here && "page"}, t)),
-  connector.mirror_sink && h("a", {href: at("console", "connectors", connector.mirror_sink) + "#configuration"}, "Lake settings"),
-  connector.mirror_sink && h("a", {href: at("console", "connectors", connector.mirror_sink) + "#activity"}, "Lake activity"));
-  show(section);
-  close = sections[here][1]() ?? null;
+  section.hidden = !connector && here !== "activity"; // That outlives the connector.
+  if (!section.hidden && here !== shown) {
+    if (close && close() === false) { history.replaceState(null, "", "#" + shown); return; }
+    shown = here;
+    draw = null;
+    show(section);
+    close = sections[here][1]() ?? null;
+  }
+  if (connector) redraw(tabs, shown, tabLinks);
 }
 addEventListener("hashchange", open);
+
+function tabLinks() {
+  const lakeTab = (id, label) => connector.mirror_sink && h("a", {href: at("console", "connectors", connector.mirror_sink) + "#" + id}, label);
+  return [Object.entries(sections).filter(([id]) => id !== "progress" || !connector.source && !connector.mirror_source)
+    .filter(([id]) => id !== "columns" || connector.source || connector.mirror_sink || /Sink/.test(connector.class))
+    .map(([id, [t]]) => h("a", {href: "#" + id, "aria-current": id === shown && "page"}, t)),
+  lakeTab("configuration", "Lake settings"), lakeTab("activity", "Lake activity")];
+}
 
 function taskSection() {
   const set = taskList(section, connector);

@@ -351,6 +351,7 @@ func TestDeadLettersNeedAttention(t *testing.T) {
 	n.until("/metrics", `sluice_connector_notices{connector="orders",kind="dead-letters"} 1`)
 	n.call("POST", own+"/notices/dead-letters/dismiss?table=other", "", 404)
 	n.call("POST", own+"/notices/dead-letters/dismiss?table=orders", "", 200)
+	n.until(own+"/activity", "(dead-letters) was dismissed for orders.")
 	c.awaitHealth("ok")
 	n.until(own+"/notices?all=true", `"dismissed":true`)
 	br.Put(broker.Rec("orders", 0, "", "no JSON either"))

@@ -109,6 +109,7 @@ func TestRetryOfDeadLetters(t *testing.T) {
 		if text := n.call("POST", c.own+"/letters/dismiss?record="+name+"/0@6", "", 200); text != `{"dismissed":1}` {
 			t.Error(text)
 		}
+		n.until(c.own+"/activity", "Dead letters were dismissed.")
 		n.call("PUT", "/connectors/"+name+"/resume", "", 202)
 		n.until(c.own+"/health", `"health":"ok"`)
 		n.until(c.own+"/letters", `{"open":0,"resolved":3,"dismissed":1,"groups":[]`)

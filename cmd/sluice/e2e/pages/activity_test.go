@@ -19,6 +19,12 @@ func TestActivityShowsAChange(t *testing.T) {
 	s.open(t, oddPage+"#activity")
 	s.Wait(t, says("table.activity", "silver.columns.exclude: pin → "+odd2+".*127.0.0.1.*created"))
 	s.inspect(t, "activity-change")
+
+	s.Eval(t, fmt.Sprintf(`fetch("/connectors/" + encodeURIComponent(%q), {method: "DELETE"}); true`, odd1), nil)
+	s.Wait(t, says(".notice.wait", "There is no connector"))
+	s.open(t, oddPage)
+	click(t, s.Page, "Show its activity")
+	s.Wait(t, says("table.activity", "was deleted.*created"))
 }
 
 // TestActivityOfABadNight draws fixed answers. The tests of the route check that a node gives such answers.

@@ -83,3 +83,19 @@ func TestTheActivityTellsOfABadNight(t *testing.T) {
 		tells("shut down", "started with version")
 	})
 }
+
+func TestTheActivityTellsThatANodeIsBack(t *testing.T) {
+	s := clusterSetup{setup: setup{kinds: []kind{plain}}, founders: 3, latency: time.Millisecond}
+	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *cluster) {
+		c.recover()
+
+		// The leader has no tasks after this, so it stays the leader while their owner is cut off.
+		c.call("PUT", "/sluice/v1/cluster/members/"+c.leader().name+"/drain", nil, nil)
+		c.wait(time.Minute)
+
+		owner := c.owner(plain)
+		c.cutOffFor(owner, 10*time.Second)
+		c.wait(time.Minute)
+		c.awaitActivity("moved from "+owner.name+", which had died or stopped responding", owner.name+" responded again")
+	})
+}
