@@ -159,7 +159,7 @@ func (p *Partition) bury(ctx context.Context) error {
 // let the events be read again. The gravestone then precedes the erasure's event, but the caller repeats a request that has failed.
 func (p *Partition) findFor(ctx context.Context, r *request, a reply) (*found, error) {
 	f, err := p.find(ctx, &a.aggregate, a.set)
-	isSureToErase := r.Erase && r.Expected == nil
+	isSureToErase := r.Erase && r.Expected == nil && len(p.o.Model.PersonalPaths(r.Type)) > 0
 	if !isSureToErase || !errors.Is(err, keys.ErrMissing) {
 		return f, err
 	}
