@@ -21,10 +21,11 @@ func TestActivityShowsAChange(t *testing.T) {
 	s.inspect(t, "activity-change")
 
 	s.Eval(t, fmt.Sprintf(`fetch("/connectors/" + encodeURIComponent(%q), {method: "DELETE"}); true`, odd1), nil)
-	s.Wait(t, says(".notice.wait", "There is no connector"))
+	s.Wait(t, `document.querySelector("main").innerText.includes("There is no connector")`)
 	s.open(t, oddPage)
 	click(t, s.Page, "Show its activity")
 	s.Wait(t, says("table.activity", "was deleted.*created"))
+	s.inspect(t, "activity-deleted")
 }
 
 // TestActivityOfABadNight draws fixed answers. The tests of the route check that a node gives such answers.
