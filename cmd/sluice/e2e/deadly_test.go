@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -17,10 +19,17 @@ func TestTaskThatKillsItsNodesIsDelayed(t *testing.T) {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			t.Parallel()
 
-			// A version limit is committed a moment after the first rows. If that came after the restart, both tables would be deadly.
-			c, w := wideCluster(t, size, 2, 1, 10, map[string]string{"commit.interval.ms": "200", "versions.max": "0"})
+			c, w := wideCluster(t, size, 2, 1, 10, map[string]string{"commit.interval.ms": "200"})
 			feeds := w.feeds()
+
+			// Bronze gets its properties a moment after the first rows, and silver then commits its progress over that version. If that came
+			// after the restart, both tables would be deadly.
+			for _, topic := range w.topics {
+				awaitProperties(t, c.nodes[0].lake, "silver/"+topic)
+				awaitProperties(t, c.nodes[0].lake, "bronze/"+topic)
+			}
 			c.nodes[0].caughtUp(t, "shop", w.ends, feeds, time.Minute)
+
 			restart := func(env ...string) {
 				for _, n := range c.nodes {
 					n.Kill()
@@ -55,4 +64,25 @@ func TestTaskThatKillsItsNodesIsDelayed(t *testing.T) {
 			c.nodes[0].caughtUp(t, "shop", w.ends, feeds, 3*time.Minute)
 		})
 	}
+}
+
+// awaitProperties waits for the commit that stores how long a new table keeps its versions. It follows the creation and the first rows.
+func awaitProperties(t *testing.T, lake, table string) {
+	t.Helper()
+	bucket := expect.Must(stores.Open(t.Context(), lake))
+	defer bucket.Close()
+
+	proc.Eventually(t, time.Minute, table+" has its properties", func() (bool, string) {
+		for object, err := range bucket.List(t.Context(), table+"/_delta_log/", "") {
+			if err != nil {
+				return false, err.Error()
+			}
+			commit, _ := bucket.Get(t.Context(), object.Key) // A temporary file may be gone.
+			if strings.HasSuffix(object.Key, ".json") && strings.Contains(string(commit), "SET TBLPROPERTIES") {
+				return true, ""
+			}
+		}
+
+		return false, "no commit sets them"
+	})
 }
