@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -9,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/internal/testkit/broker"
@@ -55,19 +53,12 @@ func TestFullTables(t *testing.T) {
 	n.start(t)
 	n.ready(t)
 	const topic, path = "full.s.t", "silver/full.s.t"
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-
-	if _, err := kadm.NewClient(b.Client()).CreateTopic(ctx, 1, 1, nil, topic); err != nil {
-		t.Fatal(err)
-	}
+	b.Topic(topic, 1)
 
 	offset := int64(0)
 	put := func(op, fields string, id int64, row string) {
 		t.Helper()
-		if err := b.Client().ProduceSync(ctx, event(topic, offset, id, op, fields, row)).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		b.Put(event(topic, offset, id, op, fields, row))
 		offset++
 	}
 
