@@ -51,6 +51,10 @@ var kept = map[string]struct{ features, history string }{
 		"tabular debezium-schemas by-field shared-topic empty-fillers repeats fresh-load",
 		"a1:put a2:put b1:put a2:delete step a1:repeat",
 	},
+	"misfit before a retried row": {
+		"lakehouse debezium by-topic misfits fresh-load wrong-format retries-late",
+		"a1:put step b1:put a4:misfit b1:misfit",
+	},
 	"unseen row beside a quiet topic": {
 		"lakehouse debezium one-table older-rows bronze-exclude hides-late",
 		"a1:put b1:put step a8:older",

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -41,6 +42,7 @@ func (r *run) checkLaws() error {
 		}
 
 		r.sinks[1].isAdvised = first.isAdvised
+		r.sinks[1].retypedTables = first.retypedTables
 		r.settle()
 		if _, err := r.awaitLawful(); err != nil {
 			return fmt.Errorf("after a rebuild: %w", err)
@@ -274,6 +276,9 @@ func (s *sink) follow(n notice) error {
 		for table := range sourceTables {
 			s.source.snapshot(table)
 		}
+	}
+	if n.Kind == "value-rescued" {
+		s.retypedTables = append(s.retypedTables, path.Base(n.Table))
 	}
 	if n.Kind == "column-held" && s.meet(needsApprovalPerTopic) {
 		n.Repair = strings.NewReplacer(topics[0]+".", "*.", topics[1]+".", "*.").Replace(n.Repair)

@@ -45,6 +45,8 @@ type sink struct {
 	name string
 	// isAdvised means that the operator has followed the advice of the notices.
 	isAdvised bool
+	// retypedTables names the tables, without their directory, for which that advice was to declare a type.
+	retypedTables []string
 }
 
 // play runs a scenario, and returns the first violation of a law.
