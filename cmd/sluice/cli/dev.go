@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -14,6 +15,9 @@ import (
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
 )
+
+// setByDemo has the settings that the demo derives from --data and from its own broker.
+var setByDemo = []string{"data.dir", "lake.url", "kafka.bootstrap.servers"}
 
 func (a *app) devCommand() *cobra.Command {
 	o := dev.Options{Program: os.Args[0]}
@@ -39,8 +43,7 @@ func (a *app) devCommand() *cobra.Command {
 		"peer.listen": "127.0.0.1:8093",
 		"node.id":     "dev",
 		"log.level":   "warn",
-	},
-		"data.dir", "lake.url", "kafka.bootstrap.servers", "cluster.join")
+	}, append(setByDemo, "cluster.join")...)
 
 	referToServe(c, "rest-listen")
 	c.Flags().IntVar(&nodes, "nodes", 0, "run a cluster of this many node processes")
@@ -74,6 +77,10 @@ func (a *app) devCommand() *cobra.Command {
 			return usageError{err}
 		}
 
+		if err := a.warnOfIgnoredSettings(src); err != nil {
+			return usageError{err}
+		}
+
 		defaultData := filepath.Join("data", "dev")
 		if cmd.Flags().Changed("nodes") {
 			defaultData = filepath.Join("data", "cluster")
@@ -103,6 +110,23 @@ func (a *app) devCommand() *cobra.Command {
 		return dev.Run(cmd.Context(), o)
 	}
 	return c
+}
+
+// warnOfIgnoredSettings names the given settings that the demo replaces. They are not refused, because the environment or the settings
+// file may be meant for other commands.
+func (a *app) warnOfIgnoredSettings(src settings.Sources) error {
+	given, err := src.Given()
+	if err != nil {
+		return err
+	}
+
+	for _, name := range setByDemo {
+		if given[name] != "" {
+			fmt.Fprintf(a.Err, "warning: the demo ignores %s, because it has its own broker and stores everything in --data; "+
+				"to use this setting, run `sluice serve`\n", name)
+		}
+	}
+	return nil
 }
 
 // devLog returns the log of the node. It writes to a file if the view uses the terminal, and otherwise to standard
