@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -49,6 +50,22 @@ func TestStatusWithoutLeader(t *testing.T) {
 				o.run(0, "cluster members", "n2 +voter +unknown")
 			}
 		})
+	}
+}
+
+func TestRemovingADeadNodeIsOnlySuggestedWithALeader(t *testing.T) {
+	t.Parallel()
+
+	const members = `[{"id":"a","alive":true,"voter":true},{"id":"b","voter":true},{"id":"c","alive":true,"voter":true}]`
+	for leader, want := range map[string]string{"a": "cluster remove b", "": "!cluster remove"} {
+		cluster := fmt.Sprintf(`{"node":"a","leader":%q,"members":%s}`, leader, members)
+		n := newScriptedNode(script{
+			"GET /sluice/v1/cluster":                                      {cluster},
+			"GET /sluice/v1/connectors":                                   {`[]`},
+			"GET /sluice/v1/connector-files":                              {`null`},
+			"GET /connector-plugins/" + config.LakehouseClass + "/config": {`[]`},
+		})
+		wantParts(t, n.run(t, exitOK, "status"), "node b is dead", want)
 	}
 }
 

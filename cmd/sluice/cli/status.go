@@ -138,8 +138,7 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		at := slices.IndexFunc(cluster.Conditions, func(c condition) bool { return c.Node == m.ID && c.needsAttention() })
 		switch {
 		case !m.Alive && (at < 0 || cluster.Conditions[at].DiskProblem == ""):
-			s.Problems = append(s.Problems, fmt.Sprintf("node %s is dead or cut off: start it, or check that the nodes can connect to each "+
-				"other. If it is gone for good, run `sluice cluster remove %s`", m.ID, m.ID))
+			s.Problems = append(s.Problems, describeDeadNode(m.ID, s.outage))
 		case at >= 0:
 			remark := cluster.Conditions[at].remarks(time.Now())[0]
 			s.Problems = append(s.Problems, "node "+m.ID+" "+strings.TrimPrefix(remark, "it "))
@@ -154,6 +153,15 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		s.worsen(ownership.ParseHealth(c.Health))
 	}
 	return s, nil
+}
+
+// describeDeadNode returns the problem of a dead node. Only a leader can remove a node, so that is not suggested during an outage.
+func describeDeadNode(id string, o outage) string {
+	text := "node " + id + " is dead or cut off: start it, or check that the nodes can connect to each other"
+	if o.Problem != "" {
+		return text
+	}
+	return text + ". If it is gone for good, run `sluice cluster remove " + id + "`"
 }
 
 // needsAttention reports whether a live node cannot run tasks. Its first remark is then the reason.
