@@ -91,14 +91,14 @@ func (g connector) missing(ctx context.Context, lake store.Bucket) (sentences []
 			}
 		}
 
-		text := "The table " + sql.NameOf(source.Path) + " does not exist yet, so the connector waits for it"
+		text := "The table " + sql.NameOf(source.Path) + " does not exist yet"
 		switch {
 		case meant != "":
-			sentences = append(sentences, text+"; did you mean "+sql.NameOf(meant)+"?")
+			sentences = append(sentences, text+", so the connector waits for it; did you mean "+sql.NameOf(meant)+"?")
 		case isBare(source):
 			sentences = append(sentences, text+". "+wholeNameAdvice)
 		default:
-			sentences = append(sentences, text+".")
+			sentences = append(sentences, text+", so the connector waits for it.")
 		}
 	}
 

@@ -19,5 +19,8 @@ func TestAShortNameOfAMissingTableIsExplained(t *testing.T) {
 		if strings.Contains(note, "whole name") != short || strings.Contains(status, "whole name") != short {
 			t.Errorf("for %s, the note is %q, and the status %q", table, note, status)
 		}
+		if strings.Contains(note, "waits for it") == short {
+			t.Errorf("for %s, the note is %q, but waiting only helps with a whole name", table, note)
+		}
 	}
 }
