@@ -154,8 +154,7 @@ func (k *sourceKeys) connection() {
 			"disable", "allow", "prefer", "require", "verify-ca", "verify-full")
 	} else {
 		k.add("database.server.id", Long, Low, "", "Server id", "Server ID that the source uses as a replica. It must be unique among the "+
-			"replicas. By default, it is derived from the\n"+
-			"connector's name.", between(1, math.MaxUint32))
+			"replicas. By default, it is derived from the connector's name.", between(1, math.MaxUint32))
 		d := k.enum("database.ssl.mode", "preferred", "TLS", "How connections are secured. MariaDB's names for the modes are also accepted.",
 			slices.Sorted(maps.Keys(tlsModes))...)
 		d.recommend = []string{"disabled", "preferred", "required", "verify_ca", "verify_identity"}
@@ -280,8 +279,7 @@ func (k *sourceKeys) snapshots() {
 	k.add("incremental.snapshot.chunk.size", Int, Low, "20000", "Chunk size", "Number of rows that a reader copies with one query.",
 		between(1, 100_000_000))
 	k.add("snapshot.hold.ms", Long, Low, "5000", "Snapshot hold time", "How long the source reads from one database snapshot while changes "+
-		"wait, in milliseconds. Each reader copies at least\n"+
-		"one chunk.", between(0, 3_600_000))
+		"wait, in milliseconds. Each reader copies at least one chunk.", between(0, 3_600_000))
 	k.add("snapshot.on.schema.change", Boolean, Low, k.or("true", "false"), "Copy after schema changes", "Whether a table is copied again "+
 		"when its rows change without change events, for example when a column with a default is added.", nil)
 	k.add(FollowKey, Boolean, Medium, "false", "Follow migrations", "Whether silver tables follow all migrations by themselves: if a "+

@@ -49,9 +49,8 @@ func VerificationOf(props map[string]string) Verification {
 func (k *sourceKeys) verification() {
 	k.start("Verification")
 	k.add(VerifyIntervalKey, Long, Low, "0", "Background verification", "How often each table is compared with its silver table, in "+
-		"milliseconds. Rows that differ are repaired, also soon after a dropped partition or a cascade "+
-		"that the database does not log. Set 0\n"+
-		"to disable this. sluice mirror sets it to one week.", between(0, maxVerifyMs))
+		"milliseconds. Rows that differ are repaired, also soon after a dropped partition or a cascade that the database does not log. "+
+		"Set 0 to disable this. sluice mirror sets it to one week.", between(0, maxVerifyMs))
 
 	k.out.needs(someValues(followVersion, func(v string) bool {
 		return VerificationOf(map[string]string{VerifyIntervalKey: v}).Interval > 0
@@ -60,6 +59,5 @@ func (k *sourceKeys) verification() {
 		"percentage", "Maximum percentage of time that background "+
 		"verification spends reading the database. It pauses after each table to stay within this limit.", between(1, 100))
 	k.add(verifyTimeoutKey, Long, Low, strconv.Itoa(defaultVerifyTimeoutMs), "Time limit for a table", "How long background verification "+
-		"may read from one database snapshot, in milliseconds. A table that takes longer is\n"+
-		"not verified.", between(1, maxVerifyMs))
+		"may read from one database snapshot, in milliseconds. A table that takes longer is not verified.", between(1, maxVerifyMs))
 }
