@@ -14,17 +14,17 @@ type Stack struct {
 }
 
 // Around returns a lake with its layers. A request passes them from top to bottom. On object storage, it then passes retry.Wrap and
-// blob.Guard, which stores.Open adds for all callers.
+// blob.Guard, which stores.Open adds for all callers. retry.Wrap only makes a few quick attempts, whereas Repeat outlasts an outage.
 func (s Stack) Around(lake store.Bucket) store.Bucket {
 	layers := []func(store.Bucket) store.Bucket{
 		// The worker adds these in Runtime.lakeLayers, around those of the node.
 		s.Cache,     // It only carries the cache for readers, so its position does not matter.
 		s.Signal,    // It wakes those who watch a table. Above Repeat, it sees only the final outcome of a commit.
-		s.Conflicts, // It reports a taken version to the context's commit.Fence. Below Repeat, a commit could conflict with itself (D3).
-		s.Lease,     // It refuses the changes of a node that has lost its tasks. Below Repeat, that would count as an outage.
+		s.Conflicts, // It reports a taken version to the commit.Fence (D3). Were it below Repeat, a commit could conflict with itself.
+		s.Lease,     // It refuses the changes of a node that has lost its tasks. Were it below Repeat, that would count as an outage.
 		s.Withdraw,  // It deletes an upload that an erasure has overtaken, which Lease would refuse. Above Repeat, it times all attempts.
-		s.Repeat,    // It waits out an outage while the context has a patient.Caller and a lease.
-		s.Count,     // It reports to the context's payer, with its purpose, and to its watchdog. Below Repeat, it sees each attempt.
+		s.Repeat,    // It waits out an outage while the node has its lease, if the context names a patient.Caller to inform.
+		s.Count,     // It charges the context's connector, and tells its watchdog. It is below Repeat, so it sees each attempt.
 
 		// The node adds these in Node.openTaskLake.
 		s.Mount,      // It refuses commits to an unmounted lake. The next two must not take that for a change, or for a fault of the node.
