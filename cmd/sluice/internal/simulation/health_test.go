@@ -156,7 +156,7 @@ func (w *world) tidyUp(kind, subject, text, repair string) {
 		w.hideHeld(text, repair)
 	case kind == "override-unused" && w.isFormerTopic(subject):
 		w.note("the operator runs %s: %v", repair, w.runCommand("", repair))
-	case kind == "column-unknown" && topic != nil && (w.isFormerTopic(topic[1]) || w.wasRenamedAgain(subject)),
+	case kind == "column-unknown" && topic != nil && (w.isFormerTopic(topic[1]) || w.wasRenamedAgain(subject) || w.isOffTheList(subject)),
 		kind == "mask-lost" && subject == "silver.columns.mask.salt" && w.hasChangedSalt(), // A former table may keep the old salt.
 		kind == "values-readable" && subject == "old versions":
 		route := "/sluice/v1/connectors/" + sinkName + "/notices/" + kind + "/dismiss?subject=" + url.QueryEscape(subject)
@@ -195,6 +195,13 @@ func (w *world) wasRenamedAgain(subject string) bool {
 	return w.hiding.ssn == byGrant && name != nil && w.db.table(masked).column("email").name != name[1]
 }
 
+// isOffTheList reports whether the subject of a notice has a new name of the masked column that the source's include list lacks. That
+// happens if the operator follows two notices at once, of which one masks the column in the sink, and the other keeps it from the sink.
+func (w *world) isOffTheList(subject string) bool {
+	name := renamedColumn.FindStringSubmatch(subject)
+	return name != nil && slices.Contains(w.offList, name[1])
+}
+
 var unlistAdvice = regexp.MustCompile(`its column (\w+) may be .* remove it from column.include.list`)
 
 // unlisted reports whether a column is the one for e-mail addresses, which the source stores until an operator takes it off the list.
@@ -203,6 +210,8 @@ func (w *world) unlisted(column string) bool { return stem(column) == "email" &&
 // unlist replaces the source's include list with the names that it matches, except for one column.
 func (w *world) unlist(name string) {
 	w.advised[name] = true
+	w.offList = append(w.offList, name)
+
 	list := slices.DeleteFunc([]string{"id", "shard", "n", "note", "email", "x", "xb", "xnew"},
 		func(other string) bool { return other == name })
 	patch := map[string]string{"column.include.list": `.*\.(` + strings.Join(list, "|") + ")"}

@@ -177,3 +177,6 @@ func TestStatesFollowATruncateDuringTheFirstCopy(t *testing.T) {
 
 // In this seed, a new session repeats changes from before an excluded column was renamed and its neighbor dropped.
 func TestADroppedColumnGoesAlthoughItsChangesAreRepeated(t *testing.T) { runSeed(t, 733) }
+
+// In this seed, the operator masks a renamed column in the sink, and also takes it off the source's include list.
+func TestAColumnStaysHiddenIfTwoNoticesAdviseOnIt(t *testing.T) { runSeed(t, 270145322) }

@@ -113,6 +113,8 @@ type world struct {
 	fixes map[string]string
 	// advised has the names that the operator's fixes have hidden.
 	advised map[string]bool
+	// offList has the columns that the operator has taken off the source's include list.
+	offList []string
 	// withoutArguments means that the mirror starts with nothing but its URL.
 	withoutArguments bool
 	// onlyLogged limits the comparison of tables to loggedColumns.
