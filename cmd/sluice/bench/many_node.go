@@ -65,7 +65,7 @@ func startNode(ctx context.Context, broker, dir string) (n *node.Node, life cont
 		"rest.listen":             "127.0.0.1:0",
 		"peer.listen":             "127.0.0.1:0",
 		"peer.advertised":         "127.0.0.1:1",
-		"log.level":               "warn",
+		"log.level":               "error", // The events have no schemas, and a warning about that for each table would bury the figures.
 	}})
 	if err != nil {
 		return nil, nil, nil, err
