@@ -2,9 +2,16 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
+	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/internal/testkit/proc"
 )
 
 // laidOut is the sink shop, which reads the topics clicks and views in one of the four layouts.
@@ -29,6 +36,11 @@ func TestOperationsInAllLayouts(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, bronze %t", c.name, hasBronze), func(t *testing.T) {
 				l := &laidOut{shop: newClicks(t), even: c.even, odd: c.odd, views: c.views}
 				l.create(fmt.Sprint(c.settings, " bronze.enabled=", hasBronze))
+				if hasBronze && c.even != c.odd {
+					l.awaitMarks("clicks", c.even, c.odd)
+					l.awaitMarks("views", c.views)
+				}
+
 				l.validate()
 				l.rebuild()
 				l.retry()
@@ -48,6 +60,21 @@ func (l *laidOut) awaitClicks(even, odd int) {
 	want[l.odd] += odd
 	for table, rows := range want {
 		l.until("table list", fmt.Sprintf(`%s +\d+ +%d `, table, rows))
+	}
+}
+
+// awaitMarks waits until the bronze table of a topic lists some of its many tables. That takes a commit of its own, which follows a
+// table's first rows. Only then does a validation know the table.
+func (l *laidOut) awaitMarks(topic string, tables ...string) {
+	l.t.Helper()
+	for _, table := range tables {
+		proc.Eventually(l.t, time.Minute, "bronze lists "+table, func() (bool, string) {
+			var log strings.Builder
+			for _, commit := range expect.Must(filepath.Glob(filepath.Join(l.table("bronze/"+topic), "_delta_log", "*.json"))) {
+				log.Write(expect.Must(os.ReadFile(commit)))
+			}
+			return strings.Contains(log.String(), lakenames.FeedTable+table), log.String()
+		})
 	}
 }
 
