@@ -177,6 +177,41 @@ func TestLeaveDrainRemoveAndTransfer(t *testing.T) {
 	k.voters(3)
 }
 
+func TestALeaderThatHandsOverDuringItsFarewellHasLeft(t *testing.T) {
+	t.Parallel()
+	k := newCluster(t, 3, nil, nil)
+	k.startAll()
+	k.voters(3)
+
+	// The leader holds this lock while it hands over, so its own farewell waits until it no longer leads.
+	var leaver *testNode
+	var term *leadership
+	eventually(t, "a term", func() bool {
+		leaver = k.leader()
+		term = leaver.c.leading()
+		return term != nil
+	})
+	term.entering.Lock()
+
+	left := make(chan error, 1)
+	go func() { left <- leaver.c.Leave(t.Context()) }()
+	time.Sleep(5 * quick().Stable) // The first node lingers before its farewell.
+
+	for deadline := time.Now().Add(waitTimeout); leaver.c.node.IsLeader() && time.Now().Before(deadline); {
+		_ = leaver.c.node.Transfer(t.Context(), "", "")
+	}
+	term.entering.Unlock()
+
+	if err := <-left; err != nil {
+		t.Fatal(err)
+	}
+
+	// The node still runs, so nothing but its farewell can take it off the list.
+	eventually(t, "the others to know that the node has left", func() bool {
+		return len(k.leader().c.Members()) == 2
+	})
+}
+
 func TestScaleOutToNonvoters(t *testing.T) {
 	t.Parallel()
 	b := &broker{}

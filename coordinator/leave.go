@@ -163,11 +163,18 @@ func (l *leadership) farewell(ctx context.Context, cmd *raftv1.Command) *peerv1.
 	defer l.entering.Unlock()
 
 	mark := cmd.GetMarkMember()
-	if !votes.MayStop(l.electorate(ctx), mark.GetId()) {
+	nodes := l.electorate(ctx)
+	if !votes.MayStop(nodes, mark.GetId()) {
 		return refuse(codeNoLeader, errVoteNeeded)
 	}
 
-	if mark.GetId() != l.c.opts.NodeID {
+	// Leadership may have moved while this node's own farewell waited for the lock. Then the new leader must record it.
+	isOwn := mark.GetId() == l.c.opts.NodeID
+	if isOwn && slices.ContainsFunc(nodes, func(n votes.Node) bool { return n.Votes && n.ID != mark.GetId() }) {
+		return l.c.notLeader()
+	}
+
+	if !isOwn {
 		// This precedes the proposal, so that members cannot revive the node between the commit and this record.
 		l.departed.Store(mark.GetId(), mark.GetIncarnation())
 		if err := l.propose(ctx, cmd); err != nil {
