@@ -93,6 +93,8 @@ func (g connector) missing(ctx context.Context, lake store.Bucket) (sentences []
 
 		text := "The table " + sql.NameOf(source.Path) + " does not exist yet"
 		switch {
+		case meant != "" && isBare(source):
+			sentences = append(sentences, text+"; did you mean "+sql.NameOf(meant)+"? "+wholeNameAdvice)
 		case meant != "":
 			sentences = append(sentences, text+", so the connector waits for it; did you mean "+sql.NameOf(meant)+"?")
 		case isBare(source):
