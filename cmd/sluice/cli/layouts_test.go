@@ -64,7 +64,7 @@ func (l *laidOut) awaitClicks(even, odd int) {
 }
 
 // awaitMarks waits until the bronze table of a topic lists some of its many tables. That takes a commit of its own, which follows a
-// table's first rows. Only then does a validation know the table.
+// table's first rows. Until then, a validation can only warn that a table may hide a column, without naming the table.
 func (l *laidOut) awaitMarks(topic string, tables ...string) {
 	l.t.Helper()
 	for _, table := range tables {

@@ -9,12 +9,14 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 )
 
 // boards is a cluster of which only the connectors' notices are known.
@@ -99,6 +101,33 @@ func TestValidationWarnsBeforeHiddenValuesBecomeReadable(t *testing.T) {
 		"its topics return":    {hides, "put topics=x " + shows, "topics=t,u", reveals("zip in s")},
 		"in many tables":       {routed + hides, "put topics=u", shows, reveals("zip in s/a; zip in s/b")},
 	})
+}
+
+func TestValidationWarnsOfATableThatBronzeDoesNotListYet(t *testing.T) {
+	t.Parallel()
+
+	const hides, shows = "topics=t silver.path=s/${table} silver.columns.exclude=zip", "silver.columns.exclude="
+	for _, c := range []struct {
+		name, history        string
+		hasRecords, isMerged bool
+		want                 string
+	}{
+		{"a table may be new", "", true, false, "**not checked may hide zip, but new rows will not**"},
+		{"the name is a typing error", "zip missed", true, false, "[]"},
+		{"all records are merged", "", true, true, "[]"},
+		{"there are no records", "", false, false, "[]"},
+	} {
+		s := newEmptyScene(t, hides).play(c.history)
+		records := s.progressOf("t")
+		if c.hasRecords {
+			s.storeInBronze("t", letter.Place{})
+		}
+		if c.isMerged {
+			s.addTxn(records, layout.LedgerApp("c", "s/${table}"), expect.Must(records.Snapshot(t.Context())).Version)
+		}
+
+		wantText(t, fmt.Sprint(s.with(shows).Check(t.Context(), s.node)), c.want, c.name)
+	}
 }
 
 func TestValidationSaysWhatItCouldNotRead(t *testing.T) {

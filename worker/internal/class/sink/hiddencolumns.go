@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver/evolve"
 	silvertable "sluice.io/sluice/worker/silver/table"
 )
@@ -96,6 +97,9 @@ func (g *topicGroup) hides(path string) bool {
 	return !policy.Shows(path) || (hiding.Reviews(g.own) && policy.Naming(column, nil) == "")
 }
 
+// outsideInclude stands for the columns that an include list hides, whose names only the tables know.
+const outsideInclude = "the columns outside the include list"
+
 // unlisted returns what only the old configuration hides, whether or not the tables have such columns.
 func (g *topicGroup) unlisted() []string {
 	lists, topic := hiding.ListsOf(g.before), g.topics[0]
@@ -104,9 +108,23 @@ func (g *topicGroup) unlisted() []string {
 	had, has := hiding.Included(g.before, topic), hiding.Included(g.own, topic)
 	isAdded := func(name string) bool { return !spelling.Covers(had, name) }
 	if len(had) > 0 && (len(has) == 0 || slices.ContainsFunc(has, isAdded)) {
-		names = append(names, "the columns outside the include list")
+		names = append(names, outsideInclude)
 	}
 	return names
+}
+
+// findUnconfirmed sets unconfirmed. It sends no requests unless the new configuration hides less than the old one.
+func (g *topicGroup) findUnconfirmed(ctx context.Context, open layout.Open) error {
+	names, topic := g.unlisted(), g.topics[0]
+	if len(names) == 0 || !g.isWritten() {
+		return nil
+	}
+
+	mayOmit, err := layout.Of(g.old, topic).MayOmitTables(open)
+	if mayOmit {
+		g.unconfirmed = slices.DeleteFunc(names, func(name string) bool { return g.HasNeverMatched(ctx, g.lake, name, topic) })
+	}
+	return err
 }
 
 // HasNeverMatched reports whether the tasks of some topics have looked for a hidden name, and none has found it. No row hides anything
@@ -167,9 +185,10 @@ func hiddenPeriods(sink *config.Sink) (problems []config.Problem) {
 	return problems
 }
 
-// revealWarning warns of the hidden values that become readable. Where a table is unread, it compares the two configurations.
+// revealWarning warns of the hidden values that become readable. Where a table is unread, or may be too new to be listed, it
+// compares the two configurations.
 func (r *review) revealWarning() (warnings []config.Problem) {
-	var stored, unlisted []string
+	var stored, revealed, unlisted []string
 	for _, g := range r.groups {
 		if g.hasUnread {
 			unlisted = append(unlisted, g.unlisted()...)
@@ -177,6 +196,17 @@ func (r *review) revealWarning() (warnings []config.Problem) {
 		for _, c := range g.tables {
 			if len(c.revealed) > 0 {
 				stored = append(stored, strings.Join(c.revealed, ", ")+" in "+c.path)
+				revealed = append(revealed, c.revealed...)
+			}
+		}
+	}
+
+	// A busy topic may always have a new table. That is only worth a warning for what no other table has shown.
+	for _, g := range r.groups {
+		for _, name := range g.unconfirmed {
+			isShown := spelling.Covers(revealed, name) || (name == outsideInclude && len(revealed) > 0)
+			if !isShown {
+				unlisted = append(unlisted, name)
 			}
 		}
 	}
