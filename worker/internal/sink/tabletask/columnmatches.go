@@ -46,8 +46,13 @@ const billedFoundPoll = 6 * time.Hour
 
 // report raises and clears the notices. If the store fails, it tries again later.
 func (n *columnNames) report(ctx context.Context) {
+	n.reportIf(ctx, func(x *columnName) bool { return x.found || x.missed })
+}
+
+// reportIf is report for some of the names that were found or missed.
+func (n *columnNames) reportIf(ctx context.Context, isChosen func(*columnName) bool) {
 	n.open = slices.DeleteFunc(n.open, func(x *columnName) bool {
-		if (!x.found && !x.missed) || time.Now().Before(x.due) {
+		if !isChosen(x) || time.Now().Before(x.due) {
 			return false
 		}
 		x.due = time.Now().Add(foundPoll)

@@ -106,8 +106,16 @@ func (run *tableRun) columnNames() (*columnNames, error) {
 	return n, nil
 }
 
-func (n *columnNames) afterMerge(ctx context.Context, batches []silver.Batch) error {
-	n.inspect(ctx, batches)
+// beforeMerge records the matches before any row hides a value under their names. Validation would otherwise take such a name for a
+// misspelt one, and not warn if its mask is removed.
+func (n *columnNames) beforeMerge(ctx context.Context, batches []silver.Batch) {
+	n.checkNewShapes(batches)
+	n.reportIf(ctx, func(x *columnName) bool { return x.found })
+}
+
+// afterMerge raises the notices. They come later, since their repairs name the tables.
+func (n *columnNames) afterMerge(ctx context.Context, _ []silver.Batch) error {
+	n.report(ctx)
 	return nil
 }
 
@@ -246,8 +254,14 @@ func hasMember(s *connectors.Shape, path string) bool {
 	})
 }
 
-// inspect checks one change of each new shape.
+// inspect checks some batches, and reports the result.
 func (n *columnNames) inspect(ctx context.Context, batches []silver.Batch) {
+	n.checkNewShapes(batches)
+	n.report(ctx)
+}
+
+// checkNewShapes checks one change of each new shape.
+func (n *columnNames) checkNewShapes(batches []silver.Batch) {
 	if len(n.open) == 0 {
 		return
 	}
@@ -274,8 +288,6 @@ func (n *columnNames) inspect(ctx context.Context, batches []silver.Batch) {
 			n.check(c)
 		}
 	}
-
-	n.report(ctx)
 }
 
 func (n *columnNames) check(c *connectors.Change) {

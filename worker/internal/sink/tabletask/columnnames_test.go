@@ -61,6 +61,20 @@ func checkNames(t *testing.T, cfg *config.Sink, lake store.Bucket, board notice.
 	names.report(t.Context())
 }
 
+// Validation does not warn of a removed name that has never matched, so no row may hide a value before the match is stored.
+func TestAMatchIsStoredBeforeTheRows(t *testing.T) {
+	withBothRouters(t, "silver.columns.exclude=pin ", func(t *testing.T, r *rig) {
+		r.send("t", 0, `b1,"pin":7`)
+		run := r.open("")
+		r.onFiles("s", func() error { return errLake })
+		_, err := r.tryStep()
+		expect.Error(t, err, errLake.Error())
+
+		_, err = r.Lake.Stat(r.ctx, hiding.FoundPrefix(run.cfg, config.ExcludeKey, "pin")+"t")
+		expect.NoError(t, err)
+	})
+}
+
 // A name that no table of the connector has is a notice. It ends when any task finds the column, and stays away after that.
 func TestNamesThatMatchNoColumn(t *testing.T) {
 	t.Parallel()

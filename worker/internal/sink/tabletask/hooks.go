@@ -45,6 +45,10 @@ type (
 	tableHook interface {
 		tableAdded(table *silverTable)
 	}
+	// batchHook sees batches before any table merges them.
+	batchHook interface {
+		beforeMerge(ctx context.Context, batches []silver.Batch)
+	}
 	// mergeHook sees batches after the tables have merged them, and before the router's progress passes them.
 	mergeHook interface {
 		afterMerge(ctx context.Context, batches []silver.Batch) error
@@ -65,6 +69,7 @@ type (
 
 var (
 	_ = []tableHook{(*vacuums)(nil), (*latecomers)(nil)}
+	_ = []batchHook{(*columnNames)(nil)}
 	_ = []mergeHook{erasedRows{}, (*columnNames)(nil), (*unroutedRecords)(nil)}
 	_ = []stepHook{(*sharedTables)(nil), (*latecomers)(nil), (*overdueStops)(nil), (*undos)(nil), (*saltCheck)(nil)}
 	_ = []caughtUpHook{(*forgetful)(nil), (*undos)(nil)}
@@ -88,6 +93,14 @@ func (all hooks) tableAdded(table *silverTable) {
 	for _, hook := range all {
 		if h, ok := hook.(tableHook); ok {
 			h.tableAdded(table)
+		}
+	}
+}
+
+func (all hooks) beforeMerge(ctx context.Context, batches []silver.Batch) {
+	for _, hook := range all {
+		if h, ok := hook.(batchHook); ok {
+			h.beforeMerge(ctx, batches)
 		}
 	}
 }

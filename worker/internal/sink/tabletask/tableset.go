@@ -174,6 +174,8 @@ func (s *tableSet) merge(ctx context.Context, batches []silver.Batch) error {
 		return err
 	}
 
+	run.hooks.beforeMerge(ctx, batches)
+
 	// An event store commits its views first. A query that finds an event in the aggregate's table can then rely on the views too.
 	if err := s.mergeOpenViews(ctx, parts); err != nil {
 		return err
