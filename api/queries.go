@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/api/access"
@@ -62,7 +63,14 @@ func (s *Server) mayRead(open func(*http.Request, string) error) func(*http.Requ
 // had in it.
 func (s *Server) qualifyGold(r request, props map[string]*string, old map[string]string) error {
 	text := props["gold.query"]
-	if text == nil || s.queries == nil || *text == old["gold.query"] {
+	if text == nil || s.queries == nil {
+		return nil
+	}
+
+	// A stored name without a folder is a short one whose table did not exist then, so setting the same query again resolves it.
+	stored, _ := sql.Reads(old["gold.query"]) // a new connector has none
+	isShort := func(path string) bool { return !strings.Contains(path, "/") }
+	if *text == old["gold.query"] && !slices.ContainsFunc(stored, isShort) {
 		return nil
 	}
 
@@ -75,7 +83,7 @@ func (s *Server) qualifyGold(r request, props map[string]*string, old map[string
 	}
 
 	names := s.queries.Names(r.Request)
-	names.Preferred, _ = sql.Reads(old["gold.query"]) // a new connector has none
+	names.Preferred = stored
 	qualified, err := names.Qualify(r.Context(), *text)
 	if err != nil {
 		return fail(http.StatusBadRequest, "gold.query: %s", err)

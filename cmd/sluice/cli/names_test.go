@@ -194,3 +194,25 @@ func TestStoredQueriesKeepTheirTables(t *testing.T) {
 	o.run(0, "connector get totals", "FROM silver.shop.public.orders")
 	o.run(0, "dashboard show board", "FROM silver.shop.public.orders")
 }
+
+func TestSettingAGoldQueryAgainResolvesAShortNameWhoseTableHasAppeared(t *testing.T) {
+	t.Parallel()
+	o, br := newOperator(t)
+	br.Topic("shop", 2)
+	o.run(0, "connector create shop commit.interval.ms=20 topics=shop silver.path=silver/shop/orders")
+	o.until("connector status shop", "silver/shop/orders")
+
+	query := "connector.class=LakehouseGold gold.query=@" + o.file("g.sql", "SELECT count(*) AS n FROM later")
+	o.run(0, "connector validate name=misspelt connector.class=LakehouseGold gold.query=@"+o.file("m.sql", "SELECT count(*) FROM ordres"),
+		`did you mean silver."shop/orders"`)
+	o.run(0, "connector create totals "+query, "Set gold.query again")
+
+	br.Topic("later", 2)
+	br.Put(broker.Rec("later", 1, `{"id":7}`, cdctest.Event{After: `{"id":7}`, LSN: 1}.String()))
+	o.run(0, "connector create later commit.interval.ms=20 topics=later silver.path=silver/shop/later")
+	o.until("table list", `silver/shop/later +\d+ +1 `)
+	o.run(0, "sql --url "+o.url+" @"+o.file("q.sql", "SELECT id FROM silver.shop.later"), `\b7\b`)
+
+	o.run(0, "connector put totals "+query, "!does not exist")
+	o.until("table list", `gold/totals +\d+ +1 `)
+}

@@ -117,7 +117,7 @@ func (g connector) Check(ctx context.Context, n class.Node) []config.Problem {
 		return []config.Problem{{Key: "gold.query", Reason: err.Error()}}
 	}
 	if errors.Is(err, delta.ErrNotTable) {
-		sentences = g.missing(ctx, b)
+		sentences = g.missing(ctx, b, g.plannedTables(n.Cluster))
 	} else if err != nil {
 		sentences = []string{"It was not checked, because its tables could not be read, or not in time."}
 	}

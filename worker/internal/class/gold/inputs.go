@@ -1,17 +1,21 @@
 package gold
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
@@ -59,8 +63,8 @@ func noteLostColumns(ctx context.Context, t *class.Task, k *gold.Keeper, checked
 	}
 }
 
-const wholeNameAdvice = "A short name works only if its table exists when the query is set, so write the whole name in gold.query, such " +
-	"as silver.shop.public.orders."
+const wholeNameAdvice = "A short name works only if its table exists when the query is set. Set gold.query again once it does, or write " +
+	`the whole name, such as silver.shop.public.orders, or silver."kinds/click" for a table in a subfolder.`
 
 // isBare reports whether the name of an input has no directory. It was probably meant as a short name.
 func isBare(input lineage.Place) bool { return !strings.Contains(input.Path, "/") }
@@ -73,26 +77,23 @@ func (g connector) waitReason(err error) string {
 	return err.Error()
 }
 
-// missing returns a sentence for each table of the query that does not exist.
-func (g connector) missing(ctx context.Context, lake store.Bucket) (sentences []string) {
-	var known []string
+// missing returns a sentence for each table of the query that does not exist. planned has the paths of the tables that connectors write.
+func (g connector) missing(ctx context.Context, lake store.Bucket, planned []string) (sentences []string) {
+	var absent []lineage.Place
 	for _, source := range g.flow().Inputs {
-		if _, err := delta.Open(ctx, lake, source.Path); !errors.Is(err, delta.ErrNotTable) {
-			continue
+		if _, err := delta.Open(ctx, lake, source.Path); errors.Is(err, delta.ErrNotTable) {
+			absent = append(absent, source)
 		}
-		if known == nil {
-			known, _ = delta.FindOutermost(ctx, lake) // they are only for a suggestion
-		}
+	}
 
-		meant, name := spelling.Nearest(source.Path, known, 2), source.Path[strings.LastIndexAny(source.Path, "/.")+1:]
-		for _, path := range known {
-			if meant == "" && !strings.HasPrefix(path, "bronze/") && path[strings.LastIndexAny(path, "/.")+1:] == name {
-				meant = path
-			}
-		}
+	ctx, cancel := context.WithTimeout(ctx, findTimeout)
+	defer cancel()
+	found, _ := delta.FindOutermost(ctx, lake) // they are only for a suggestion
+	known := slices.Concat(found, planned)
 
+	for _, source := range absent {
 		text := "The table " + sql.NameOf(source.Path) + " does not exist yet"
-		switch {
+		switch meant := meantBy(source, known); {
 		case meant != "" && isBare(source):
 			sentences = append(sentences, text+"; did you mean "+sql.NameOf(meant)+"? "+wholeNameAdvice)
 		case meant != "":
@@ -105,4 +106,52 @@ func (g connector) missing(ctx context.Context, lake store.Bucket) (sentences []
 	}
 
 	return sentences
+}
+
+// findTimeout limits the search of the lake for a suggestion. It takes a request for each table, which is too slow in a large lake.
+const findTimeout = 2 * time.Second
+
+// plannedTables returns the paths of the tables that have a task of their own in the connector's lake. They may not exist yet.
+func (g connector) plannedTables(cluster class.Cluster) (paths []string) {
+	for _, c := range cluster.Connectors() {
+		if c.Name == g.Name || cmp.Or(c.Config["lake.url"], g.defaults.LakeURL) != g.LakeURL {
+			continue
+		}
+
+		tasks, _ := cluster.Tasks(c.Name) // it may just have been deleted
+		for _, task := range tasks {
+			if task.ID.Kind == ownership.TableTask && !config.PathNeedsRow(task.ID.Table) {
+				paths = append(paths, task.ID.Table)
+			}
+		}
+	}
+
+	return paths
+}
+
+// meantBy returns the known path that a missing input probably stands for, or "".
+func meantBy(input lineage.Place, known []string) string {
+	const mostEdits = 2
+	if slices.Contains(known, input.Path) {
+		return ""
+	}
+	if meant := spelling.Nearest(input.Path, known, mostEdits); meant != "" {
+		return meant
+	}
+
+	lastName := func(path string) string { return path[strings.LastIndexAny(path, "/.")+1:] }
+	known = slices.DeleteFunc(slices.Clone(known), func(path string) bool { return strings.HasPrefix(path, "bronze/") })
+	var names []string
+	for _, path := range known {
+		names = append(names, lastName(path))
+	}
+
+	name := lastName(input.Path)
+	if isBare(input) && !slices.Contains(names, name) {
+		name = spelling.Nearest(name, names, min(mostEdits, len(name)/3))
+	}
+	if i := slices.Index(names, name); i >= 0 {
+		return known[i]
+	}
+	return ""
 }

@@ -20,17 +20,31 @@ func TestAShortNameWithASuggestionIsNotWaitedFor(t *testing.T) {
 
 	for table, waits := range map[string]bool{"cargo": false, "silver.ferry.public.carg": true} {
 		g := connector{Gold: &config.Gold{Query: "SELECT count(*) AS n FROM " + table}}
-		note := strings.Join(g.missing(t.Context(), lake), " ")
+		note := strings.Join(g.missing(t.Context(), lake, nil), " ")
 		if !strings.Contains(note, "did you mean silver.ferry.public.cargo?") || strings.Contains(note, "waits for it") != waits {
 			t.Errorf("for %s, the note is %q", table, note)
 		}
 	}
 }
 
+func TestTheTablesOfConnectorsAreSuggestedWithoutTheLake(t *testing.T) {
+	planned := []string{"silver/ferry.public.cargo", "silver/ferry.public.cargo2", "silver/ferry.public.crews"}
+	for table, want := range map[string]string{
+		"crews":                     "did you mean silver.ferry.public.crews?",
+		"cerws":                     "did you mean silver.ferry.public.crews?",
+		"cargo":                     "did you mean silver.ferry.public.cargo?",
+		"harbours":                  "does not exist yet. A short name",
+		"silver.ferry.public.cargo": "so the connector waits for it.",
+	} {
+		g := connector{Gold: &config.Gold{Query: "SELECT count(*) AS n FROM " + table}}
+		expect.Contains(t, strings.Join(g.missing(t.Context(), mem.New("lake"), planned), " "), want, table)
+	}
+}
+
 func TestAShortNameOfAMissingTableIsExplained(t *testing.T) {
 	for table, short := range map[string]bool{"cargo": true, "silver.ferry.public.cargo": false} {
 		g := connector{Gold: &config.Gold{Query: "SELECT count(*) AS n FROM " + table}}
-		note := strings.Join(g.missing(t.Context(), mem.New("lake")), " ")
+		note := strings.Join(g.missing(t.Context(), mem.New("lake"), nil), " ")
 		status := g.waitReason(fmt.Errorf("%w: %w", gold.ErrWaiting, delta.ErrNotTable))
 		if strings.Contains(note, "whole name") != short || strings.Contains(status, "whole name") != short {
 			t.Errorf("for %s, the note is %q, and the status %q", table, note, status)
