@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/ownership"
@@ -67,6 +68,22 @@ func TestRemovingADeadNodeIsOnlySuggestedWithALeader(t *testing.T) {
 		})
 		wantParts(t, n.run(t, exitOK, "status"), "node b is dead", want)
 	}
+}
+
+// frozenNode accepts requests and answers none.
+type frozenNode struct{}
+
+func (frozenNode) RoundTrip(r *http.Request) (*http.Response, error) {
+	<-r.Context().Done()
+	return nil, r.Context().Err()
+}
+
+func TestStatusGivesUpOnAFrozenNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := &restClient{base: "http://n1:8083", http: &http.Client{Transport: frozenNode{}}}
+		_, err := new(app).askCluster(t.Context(), client)
+		expect.Error(t, err, "may be frozen")
+	})
 }
 
 func TestStatusSaysHowManyNodesMayFail(t *testing.T) {

@@ -121,6 +121,8 @@ func (e silenceError) Error() string {
 		return fmt.Sprintf("%s does not use TLS; use http:// instead of https://", e.base)
 	case errors.Is(e.err, syscall.ECONNREFUSED):
 		return fmt.Sprintf("no node answers at %s: start one with `sluice dev`, `mirror` or `serve`, or specify another with --url", e.base)
+	case errors.Is(e.err, context.DeadlineExceeded):
+		return fmt.Sprintf("no node answers at %s in time: it may be frozen, overloaded or cut off; specify another with --url", e.base)
 	case dns != nil && dns.IsNotFound:
 		return fmt.Sprintf("no node answers at %s: there is no host %s; specify another with --url", e.base, dns.Name)
 	}

@@ -90,6 +90,10 @@ func (a *app) statusCommand() *cobra.Command {
 	return c
 }
 
+// firstAnswerTimeout is how long the status waits for a node to list the members. That needs no leader and no lake, so a node that takes
+// longer is probably frozen.
+const firstAnswerTimeout = 15 * time.Second
+
 // askCluster collects the status.
 func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 	var cluster struct {
@@ -99,7 +103,10 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 		Conditions []condition      `json:"conditions"`
 		Problems   []string         `json:"problems"`
 	}
-	if _, err := r.do(ctx, "GET", "/sluice/v1/cluster", nil, &cluster); err != nil {
+
+	first, cancel := context.WithTimeout(ctx, firstAnswerTimeout)
+	defer cancel()
+	if _, err := r.do(first, "GET", "/sluice/v1/cluster", nil, &cluster); err != nil {
 		return nil, err
 	}
 
