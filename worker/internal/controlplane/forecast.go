@@ -69,7 +69,7 @@ func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *
 
 	result.Tally = result.CountFates()
 	if result.MoreTopics == 0 { // Otherwise a name may be meant for one of the other topics.
-		result.Doubts = append(result.Doubts, unmatchedNames(cfg, result.Topics, runs)...)
+		result.Doubts = append(result.Doubts, cs.unmatchedNames(ctx, cfg, result.Topics, runs)...)
 	}
 	result.Doubts = append(result.Doubts, rescuedValues(result.Topics, runs)...)
 	return result, nil

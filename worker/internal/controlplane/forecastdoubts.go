@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -74,8 +75,9 @@ func namedColumns(cfg *config.Sink) map[string][]string {
 }
 
 // unmatchedNames returns a warning for each name in a property that no sampled row has. A running sink reports that too, but only after it
-// has stored rows, and the values that a misspelled name was meant to hide. runs has the result for each topic.
-func unmatchedNames(cfg *config.Sink, topics []string, runs []dryrun.Result) (warnings []string) {
+// has stored rows, and the values that a misspelled name was meant to hide. runs has the result for each topic. A name that the
+// sink has found in earlier records gets no warning.
+func (cs *Connectors) unmatchedNames(ctx context.Context, cfg *config.Sink, topics []string, runs []dryrun.Result) (warnings []string) {
 	for _, property := range slices.Sorted(maps.Keys(unmatchedEffects)) {
 		isMatched := map[string]bool{}
 		for i, topic := range topics {
@@ -92,7 +94,7 @@ func unmatchedNames(cfg *config.Sink, topics []string, runs []dryrun.Result) (wa
 		}
 
 		for _, name := range slices.Sorted(maps.Keys(isMatched)) {
-			if !isMatched[name] {
+			if !isMatched[name] && !cs.hasMatched(ctx, cfg, topics, property, name) {
 				warnings = append(warnings, fmt.Sprintf("%s lists %q, but no sampled record has that column, so %s: check the spelling",
 					property, name, unmatchedEffects[property]))
 			}
@@ -100,6 +102,20 @@ func unmatchedNames(cfg *config.Sink, topics []string, runs []dryrun.Result) (wa
 	}
 
 	return warnings
+}
+
+// hasMatched reports whether a task of the sink has found a name of a property in one of some topics. It reports false if the lake
+// cannot be read.
+func (cs *Connectors) hasMatched(ctx context.Context, cfg *config.Sink, topics []string, property, name string) bool {
+	lake, err := cs.Lake(ctx, cfg.LakeURL)
+	if err != nil {
+		return false
+	}
+
+	return slices.ContainsFunc(topics, func(topic string) bool {
+		_, err := lake.Stat(ctx, hiding.FoundPrefix(cfg, cfg.For(topic).KeyName(property), name)+topic)
+		return err == nil
+	})
 }
 
 func sampledColumns(run dryrun.Result) []string {

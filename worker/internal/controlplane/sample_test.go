@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/privacy/bans"
+	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 )
 
@@ -88,6 +89,23 @@ func TestAForecastExplainsEachRecordWithoutItsValues(t *testing.T) {
 	}
 
 	expect.Equal(t, len(l.objects()), 0)
+}
+
+func TestAForecastTrustsANameThatTheSinkHasFound(t *testing.T) {
+	t.Parallel()
+
+	l := newLakehouse(t)
+	b := l.startBroker()
+	b.Topic("a", 2)
+	b.Topic("b", 1)
+	b.Put(broker.Rec("a", 1, `{"id":1}`, insertOf(1, `"n":1`)))
+
+	cfg := l.sink("s", "cdc.format=auto silver.columns.exclude=pin,typo", "a", "b")
+	expect.NoError(t, l.lake.Put(t.Context(), hiding.FoundPrefix(cfg, config.ExcludeKey, "pin")+"b", nil))
+
+	got := l.forecast(cfg)
+	expect.Contains(t, got, `lists "typo", but no sampled record has that column`)
+	expect.Equal(t, strings.Contains(got, `"pin"`), false, got)
 }
 
 func TestTheNumbersOfAForecastAddUp(t *testing.T) {
