@@ -22,6 +22,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
+	"github.com/aws/smithy-go/logging"
 
 	"sluice.io/sluice/connectors/store"
 )
@@ -128,6 +129,7 @@ func OpenS3(ctx context.Context, u *url.URL) (*Bucket, error) {
 	brief := awshttp.NewBuildableClient().WithTimeout(timeout).WithTransportOptions(func(t *http.Transport) { pingIdle(t, timeout) })
 	load := []func(*config.LoadOptions) error{
 		config.WithHTTPClient(brief),
+		config.WithLogger(withoutUnreadBodies(logging.NewStandardLogger(os.Stderr))),
 		config.WithEndpointCredentialOptions(func(o *endpointcreds.Options) { o.HTTPClient = brief }),
 		config.WithCredentialsCacheOptions(func(o *aws.CredentialsCacheOptions) { // renew them before they expire
 			o.ExpiryWindow, o.ExpiryWindowJitterFrac = 5*time.Minute, 0.5
@@ -169,6 +171,15 @@ func OpenS3(ctx context.Context, u *url.URL) (*Bucket, error) {
 
 	s := newS3Service(cfg, u.Host, endpoint, pathStyle)
 	return &Bucket{url: "s3://" + u.Host + strings.TrimSuffix(u.Path, "/"), objects: escaped{service: s}, prefix: folderOf(u.Path)}, nil
+}
+
+// withoutUnreadBodies drops the SDK's warning about the rest of an answer that it could not read. Any cancelled request may cause that.
+func withoutUnreadBodies(next logging.Logger) logging.Logger {
+	return logging.LoggerFunc(func(class logging.Classification, format string, args ...any) {
+		if !strings.HasPrefix(format, "failed to discard remaining HTTP response body") {
+			next.Logf(class, format, args...)
+		}
+	})
 }
 
 // newS3Service returns the clients of a bucket. The endpoint is empty for Amazon's own.
