@@ -13,15 +13,12 @@ import (
 )
 
 // ShortNames returns all names of the table at a path. For silver/shop.public.orders they include orders, public.orders and silver.orders,
-// and silver.shop_public_orders for tools that split names at dots. Those of silver/kinds/click include silver.kinds.click.
+// and silver.shop_public_orders for tools that split names at dots.
 func ShortNames(path string) []string {
 	names := []string{path}
 	folder, rest, ok := strings.Cut(path, "/")
 	if ok {
 		names = append(names, folder+"."+strings.ReplaceAll(rest, ".", "_"))
-	}
-	if strings.Contains(rest, "/") {
-		names = append(names, strings.ReplaceAll(path, "/", "."))
 	}
 
 	for ok {

@@ -3,7 +3,6 @@ package sql
 import (
 	"context"
 	"errors"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -16,7 +15,7 @@ func namedLake(t *testing.T, paths ...string) Names {
 	t.Helper()
 	b := mem.New("lake")
 	for i, path := range paths {
-		makeTable(t, b, path, "id long", strconv.Itoa(i))
+		makeTable(t, b, path, "id long", string(rune('0'+i)))
 	}
 	return Names{Catalog: Lake{Bucket: b}, Tables: func(context.Context) ([]string, error) { return paths, nil }}
 }
@@ -24,7 +23,7 @@ func namedLake(t *testing.T, paths ...string) Names {
 func TestShortNames(t *testing.T) {
 	names := namedLake(t, "silver/shop.public.orders", "bronze/shop.public.orders", "silver/shop.public.users", "silver/shop.auth.users",
 		"silver/shop.public.items", "items", "silver/shop.public.cards", "silver/shop.secret.cards", "silver/shop.secret.salaries",
-		"bronze/shop.public.visits", "silver/kinds/click")
+		"bronze/shop.public.visits")
 	names.Readable = func(path string) bool { return !strings.Contains(path, "secret") }
 
 	for query, want := range map[string]string{
@@ -35,7 +34,6 @@ func TestShortNames(t *testing.T) {
 		"SELECT id FROM silver.shop_public_orders":   "0",
 		"SELECT id FROM bronze.orders":               "1",
 		"SELECT id FROM bronze.visits":               "9",
-		"SELECT id - 9 FROM silver.kinds.click":      "1",
 		"SELECT id FROM visits":                      "the lake has no table visits (SHOW TABLES",
 		"SELECT id FROM auth.users":                  "3",
 		"SELECT id FROM items":                       "5",

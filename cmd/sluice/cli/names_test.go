@@ -211,7 +211,6 @@ func TestSettingAGoldQueryAgainResolvesAShortNameWhoseTableHasAppeared(t *testin
 	br.Put(broker.Rec("later", 1, `{"id":7}`, cdctest.Event{After: `{"id":7}`, LSN: 1}.String()))
 	o.run(0, "connector create later commit.interval.ms=20 topics=later silver.path=silver/shop/later")
 	o.until("table list", `silver/shop/later +\d+ +1 `)
-	o.run(0, "sql --url "+o.url+" @"+o.file("q.sql", "SELECT id FROM silver.shop.later"), `\b7\b`)
 
 	o.run(0, "connector put totals "+query, "!does not exist")
 	o.until("table list", `gold/totals +\d+ +1 `)

@@ -80,16 +80,18 @@ func (g connector) waitReason(err error) string {
 // missing returns a sentence for each table of the query that does not exist. planned has the paths of the tables that connectors write.
 func (g connector) missing(ctx context.Context, lake store.Bucket, planned []string) (sentences []string) {
 	var absent []lineage.Place
+	var nested []string
 	for _, source := range g.flow().Inputs {
 		if _, err := delta.Open(ctx, lake, source.Path); errors.Is(err, delta.ErrNotTable) {
 			absent = append(absent, source)
+			nested = append(nested, inSubfolders(ctx, lake, source.Path)...)
 		}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	found, _ := delta.FindOutermost(ctx, lake) // they are only for a suggestion
-	known := slices.Concat(found, planned)
+	known := slices.Concat(nested, found, planned)
 
 	for _, source := range absent {
 		text := "The table " + sql.NameOf(source.Path) + " does not exist yet"
@@ -106,6 +108,17 @@ func (g connector) missing(ctx context.Context, lake store.Bucket, planned []str
 	}
 
 	return sentences
+}
+
+// inSubfolders returns the tables whose paths have slashes for the first dots of a path, such as silver/kinds/click for silver/kinds.click.
+func inSubfolders(ctx context.Context, lake store.Bucket, path string) (tables []string) {
+	for strings.Contains(path, ".") {
+		path = strings.Replace(path, ".", "/", 1)
+		if _, err := delta.Open(ctx, lake, path); err == nil {
+			tables = append(tables, path)
+		}
+	}
+	return tables
 }
 
 // findTimeout limits the search of the lake for a suggestion. It takes a request for each table, which is too slow in a large lake.

@@ -1,6 +1,7 @@
 package gold
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/gold"
 )
@@ -25,6 +27,21 @@ func TestAShortNameWithASuggestionIsNotWaitedFor(t *testing.T) {
 			t.Errorf("for %s, the note is %q", table, note)
 		}
 	}
+}
+
+func TestATableInASubfolderIsSuggestedIfTheLakeCannotBeSearched(t *testing.T) {
+	lake := mem.New("lake")
+	columns := schema.Schema{Fields: []schema.Field{{Name: "n", Type: schema.Of(schema.Long), Nullable: true}}}
+	expect.Must(delta.Create(t.Context(), lake, "silver/kinds/click", delta.CreateOptions{Schema: columns}))
+	large := storetest.Wrap(lake).Before(storetest.List, func(_ context.Context, r storetest.Request) error {
+		if r.Key == "" {
+			return context.DeadlineExceeded
+		}
+		return nil
+	})
+
+	g := connector{Gold: &config.Gold{Query: "SELECT count(*) AS n FROM silver.kinds.click"}}
+	expect.Contains(t, strings.Join(g.missing(t.Context(), large, nil), " "), `did you mean silver."kinds/click"?`)
 }
 
 func TestTheTablesOfConnectorsAreSuggestedWithoutTheLake(t *testing.T) {

@@ -107,7 +107,7 @@ func (run *tableRun) columnNames() (*columnNames, error) {
 }
 
 // beforeMerge records the matches before any row hides a value under their names. Validation would otherwise take such a name for a
-// misspelt one, and not warn if its mask is removed.
+// misspelt one, and not warn if its mask is removed. If the store fails, the rows do not wait for that.
 func (n *columnNames) beforeMerge(ctx context.Context, batches []silver.Batch) {
 	n.checkNewShapes(batches)
 	n.reportIf(ctx, func(x *columnName) bool { return x.found })
