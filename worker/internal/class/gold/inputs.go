@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -95,11 +96,11 @@ func (g connector) missing(ctx context.Context, lake store.Bucket, planned []str
 
 	for _, source := range absent {
 		text := "The table " + sql.NameOf(source.Path) + " does not exist yet"
-		switch meant := meantBy(source, known); {
+		switch meant := alternatives(meantBy(source, known)); {
 		case meant != "" && isBare(source):
-			sentences = append(sentences, text+"; did you mean "+sql.NameOf(meant)+"? "+wholeNameAdvice)
+			sentences = append(sentences, text+"; did you mean "+meant+"? "+wholeNameAdvice)
 		case meant != "":
-			sentences = append(sentences, text+", so the connector waits for it; did you mean "+sql.NameOf(meant)+"?")
+			sentences = append(sentences, text+", so the connector waits for it; did you mean "+meant+"?")
 		case isBare(source):
 			sentences = append(sentences, text+". "+wholeNameAdvice)
 		default:
@@ -142,29 +143,39 @@ func (g connector) plannedTables(cluster class.Cluster) (paths []string) {
 	return paths
 }
 
-// meantBy returns the known path that a missing input probably stands for, or "".
-func meantBy(input lineage.Place, known []string) string {
+// meantBy returns the known paths that a missing input probably stands for.
+func meantBy(input lineage.Place, known []string) []string {
 	const mostEdits = 2
 	if slices.Contains(known, input.Path) {
-		return ""
+		return nil
 	}
 	if meant := spelling.Nearest(input.Path, known, mostEdits); meant != "" {
-		return meant
+		return []string{meant}
 	}
 
+	byName := map[string][]string{}
 	lastName := func(path string) string { return path[strings.LastIndexAny(path, "/.")+1:] }
-	known = slices.DeleteFunc(slices.Clone(known), func(path string) bool { return strings.HasPrefix(path, "bronze/") })
-	var names []string
 	for _, path := range known {
-		names = append(names, lastName(path))
+		if !strings.HasPrefix(path, "bronze/") {
+			byName[lastName(path)] = append(byName[lastName(path)], path)
+		}
 	}
 
 	name := lastName(input.Path)
-	if isBare(input) && !slices.Contains(names, name) {
-		name = spelling.Nearest(name, names, min(mostEdits, len(name)/3))
+	if isBare(input) && byName[name] == nil {
+		name = spelling.Nearest(name, slices.Sorted(maps.Keys(byName)), min(mostEdits, len(name)/3))
 	}
-	if i := slices.Index(names, name); i >= 0 {
-		return known[i]
+	return byName[name]
+}
+
+// alternatives joins the names of the first different tables among some paths.
+func alternatives(paths []string) string {
+	const most = 8
+	paths = slices.Compact(slices.Sorted(slices.Values(paths)))
+
+	var names []string
+	for _, path := range paths[:min(len(paths), most)] {
+		names = append(names, sql.NameOf(path))
 	}
-	return ""
+	return strings.Join(names, " or ")
 }

@@ -46,10 +46,12 @@ func TestATableInASubfolderIsSuggestedIfTheLakeCannotBeSearched(t *testing.T) {
 
 func TestTheTablesOfConnectorsAreSuggestedWithoutTheLake(t *testing.T) {
 	planned := []string{"silver/ferry.public.cargo", "silver/ferry.public.cargo2", "silver/ferry.public.crews"}
+	planned = append(planned, "silver/ferry.public.ports", "silver/rail.ports", "silver/rail.ports")
 	for table, want := range map[string]string{
 		"crews":                     "did you mean silver.ferry.public.crews?",
 		"cerws":                     "did you mean silver.ferry.public.crews?",
 		"cargo":                     "did you mean silver.ferry.public.cargo?",
+		"ports":                     "did you mean silver.ferry.public.ports or silver.rail.ports?",
 		"harbours":                  "does not exist yet. A short name",
 		"silver.ferry.public.cargo": "so the connector waits for it.",
 	} {
