@@ -86,8 +86,11 @@ func (t Topic) MayOmitTables(open Open) (bool, error) {
 	}
 
 	feed, err := open(t.sink.BronzeTable(t.name))
-	if err != nil || feed == nil {
+	if err != nil {
 		return false, err
+	}
+	if feed == nil {
+		return false, nil
 	}
 
 	// The commit that stores the progress is a version too, but has no records.
