@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
@@ -20,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/sink/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -134,7 +134,7 @@ func (g connector) plannedTables(cluster class.Cluster) (paths []string) {
 
 		tasks, _ := cluster.Tasks(c.Name) // it may just have been deleted
 		for _, task := range tasks {
-			if task.ID.Kind == ownership.TableTask && !config.PathNeedsRow(task.ID.Table) {
+			if task.ID.Kind == ownership.TableTask && !layout.TaskHasManyTables(task.ID) {
 				paths = append(paths, task.ID.Table)
 			}
 		}
