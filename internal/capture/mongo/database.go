@@ -25,6 +25,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/delay"
 )
 
 const (
@@ -151,17 +152,30 @@ func position(commit uint64) capture.Position {
 	return capture.Position{Commit: commit, Text: fmt.Sprintf("Timestamp(%d, %d)", commit>>32, uint32(commit))}
 }
 
-// now returns the commit after the last write.
+// now returns the commit after the last write. A replica set that has just been initiated tells no time until it has made the keys
+// with which it signs times, so now waits for that.
 func (d *database) now(ctx context.Context) (uint64, error) {
-	answer, err := d.admin(ctx, "ping")
-	if err != nil {
-		return 0, fmt.Errorf("asking %s for its time: %w", d.server, err)
+	const pause = 100 * time.Millisecond
+	deadline := time.Now().Add(connectTimeout)
+
+	for {
+		answer, err := d.admin(ctx, "ping")
+		if err != nil {
+			return 0, fmt.Errorf("asking %s for its time: %w", d.server, err)
+		}
+
+		seconds, increment, ok := answer.Lookup("operationTime").TimestampOK()
+		switch {
+		case ok:
+			return commitOf(seconds, increment) + 1, nil
+		case !d.sharded && !d.replica:
+			return 0, d.noOplog()
+		case time.Now().After(deadline):
+			return 0, fmt.Errorf("%s has no cluster time yet: try again once a majority of its members are running", d.server)
+		}
+
+		delay.Sleep(ctx, pause) // If ctx ends, the next command fails.
 	}
-	seconds, increment, ok := answer.Lookup("operationTime").TimestampOK()
-	if !ok {
-		return 0, d.noOplog()
-	}
-	return commitOf(seconds, increment) + 1, nil
 }
 
 func (d *database) noOplog() *capture.Finding {

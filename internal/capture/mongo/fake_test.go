@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
@@ -92,6 +93,19 @@ func TestPositionAfterTheOplog(t *testing.T) {
 	f.open(f.now())
 	_, err := f.db.Open(t.Context(), position(100<<32|11), nil)
 	wantError[*capture.GapError](t, err, "resume at Timestamp(100, 11)", "ends at Timestamp(100, 10)")
+}
+
+func TestAReplicaSetWithoutATimeIsAskedAgain(t *testing.T) {
+	for _, role := range []string{mongoserver.Primary, mongoserver.Router} {
+		f := fake(t, role, map[string][]string{"ping": {"", "", `"operationTime": {"$timestamp": {"t": 100, "i": 9}}`}})
+		f.equal(f.now().Text, "Timestamp(100, 10)")
+	}
+
+	f := fake(t, mongoserver.Primary, map[string][]string{"ping": {""}})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	_, err := f.db.Attach(ctx)
+	wantError[error](t, err, "for its time")
 }
 
 func TestUnusualChanges(t *testing.T) {
