@@ -17,7 +17,16 @@ var unfitForEvents = regexp.MustCompile(`(?i)bronze[ .,/]|snapshot|send all rows
 func (s *shop) followEventAdvice(pattern string) {
 	s.t.Helper()
 	notices := s.awaitNotice("clicks", pattern)
-	fix := regexp.MustCompile(`(?m)sluice (table \w+ file:|connector stop ).*$`).FindString(notices)
+
+	// Other notices have commands too. That of a rebuild, which offers to cancel it, closes only a moment after the rebuild has ended.
+	var fix string
+	for notice := range strings.SplitSeq(notices, "\nnotice ") {
+		if regexp.MustCompile(pattern).MatchString(notice) {
+			fix = regexp.MustCompile(`(?m)sluice (table \w+ file:|connector stop ).*$`).FindString(notice)
+			break
+		}
+	}
+
 	if fix == "" || unfitForEvents.MatchString(notices) {
 		s.t.Fatalf("the advice does not fit the table:\n%s", notices)
 	}
