@@ -114,7 +114,9 @@ func (s *Server) cancelRebuild(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	s.note(r, out.Connector, activity.Rebuild, "The rebuild of {tables} was cancelled", req.Table)
+	if !out.FoundNone {
+		s.note(r, out.Connector, activity.Rebuild, "The rebuild of {tables} was cancelled", req.Table)
+	}
 	return ok(out)
 }
 

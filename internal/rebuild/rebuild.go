@@ -94,6 +94,8 @@ type Answer struct {
 	Topics []string `json:"topics,omitempty"`
 	// Config is the connector's configuration with the settings of the request.
 	Config map[string]string `json:"config,omitempty"`
+	// FoundNone reports whether a cancellation has found no rebuild that it could stop.
+	FoundNone bool `json:"-"`
 	// Needs is the version of commands that the rebuild makes the cluster use, apart from what its settings need, or 0.
 	Needs uint32 `json:"-"`
 }

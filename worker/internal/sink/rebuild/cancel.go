@@ -78,14 +78,16 @@ func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to 
 		return rebuildapi.Answer{}, errors.Join(err, restartTasks(ctx, n, s.Name, []string{path}, nil))
 	}
 
-	text := "No rebuild of " + path + " is under way."
+	var answer rebuildapi.Answer
 	switch {
 	case hasReplaced:
-		text = "The rebuild of " + path + " has already replaced the table."
+		answer = tooLate(path)
 	case stored.Rebuilds():
-		text = "The rebuild of " + path + " is cancelled, and the table keeps its rows."
+		answer.Message = "The rebuild of " + path + " is cancelled, and the table keeps its rows."
 	case slices.Contains(s.board(n).Keys(rebuildapi.KindAbandoned), rebuildapi.NoticeKey(rebuildapi.KindAbandoned, path)):
-		text = "The notice about the abandoned rebuild of " + path + " is cleared, and the table keeps its rows."
+		answer.Message = "The notice about the abandoned rebuild of " + path + " is cleared, and the table keeps its rows."
+	default:
+		answer = rebuildapi.Answer{Message: "No rebuild of " + path + " is under way.", FoundNone: true}
 	}
 
 	s.clearNotices(n, path)
@@ -99,7 +101,14 @@ func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to 
 	if stored.Rebuilds() {
 		err = errors.Join(err, restartTasks(ctx, n, s.Name, []string{path}, nil))
 	}
-	return rebuildapi.Answer{Message: text + describeReverted(patch)}, err
+
+	answer.Message += describeReverted(patch)
+	return answer, err
+}
+
+// tooLate returns the answer to the cancellation of a rebuild that has just finished.
+func tooLate(path string) rebuildapi.Answer {
+	return rebuildapi.Answer{Message: "The rebuild of " + path + " has already replaced the table.", FoundNone: true}
 }
 
 // forgetReversal keeps the topics from taking the reverted properties for a change, whose undo would set the cancelled ones again.
@@ -155,7 +164,7 @@ func (sc *scope) cancelTopics(ctx context.Context, n class.Node, named *plan, r 
 		err = errors.Join(err, topic.Settle(ctx, waiting...))
 	}
 
-	answer := rebuildapi.Answer{Message: "The rebuild of " + named.path + " has already replaced the table."}
+	answer := tooLate(named.path)
 	if err == nil && sc.unfinished() != nil {
 		s.clearNotices(n, append(waiting, named.path)...)
 		answer, err = sc.takeBack(ctx, n, named, r.Config)
