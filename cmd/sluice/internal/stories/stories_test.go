@@ -191,6 +191,9 @@ const patience = 2 * time.Minute
 
 // take takes a step. After a wrong output the story goes on, since later steps often show the consequences.
 func (f *fixture) take(s *step) {
+	// The node answers a command before its tasks have restarted. On a busy machine, this step could otherwise meet the old ones.
+	synctest.Wait()
+
 	text, mayWait := strings.CutPrefix(s.text, "eventually ")
 	deadline := time.Now().Add(patience)
 	output, isRight := f.try(text, s.want)
