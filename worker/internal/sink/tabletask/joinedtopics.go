@@ -46,7 +46,7 @@ func (h *joinedTopics) afterStep(ctx context.Context, _ []*silverTable) error {
 		if s == nil || s.Metadata.Configuration[delta.PropHistoryDropped] == "" {
 			continue
 		}
-		c := h.checkOf(table.path, s)
+		c := h.checkOf(table, s)
 		if c.search == nil {
 			continue
 		}
@@ -66,7 +66,8 @@ func (h *joinedTopics) afterStep(ctx context.Context, _ []*silverTable) error {
 }
 
 // checkOf returns the state of a table, in which it starts a search if a version has other topics.
-func (h *joinedTopics) checkOf(path string, s *delta.Snapshot) *topicsCheck {
+func (h *joinedTopics) checkOf(table *silverTable, s *delta.Snapshot) *topicsCheck {
+	path := table.path
 	if h.checks[path] == nil {
 		h.checks[path] = &topicsCheck{}
 	}
@@ -76,7 +77,7 @@ func (h *joinedTopics) checkOf(path string, s *delta.Snapshot) *topicsCheck {
 	}
 
 	c.version = s.Version
-	if topics := h.topicsToCheck(s); !slices.Equal(topics, c.topics) {
+	if topics := h.topicsToCheck(s, table.merger); !slices.Equal(topics, c.topics) {
 		c.topics = topics
 		c.search = &erase.NewTopicSearch{Lake: run.lake, Config: run.cfg, Notices: run.env.Notices, Table: path, Topics: topics}
 	}
@@ -84,14 +85,16 @@ func (h *joinedTopics) checkOf(path string, s *delta.Snapshot) *topicsCheck {
 }
 
 // topicsToCheck returns those topics of the run that have fed a table, unless the table has only ever had one.
-func (h *joinedTopics) topicsToCheck(s *delta.Snapshot) (topics []string) {
+func (h *joinedTopics) topicsToCheck(s *delta.Snapshot, m *merger) (topics []string) {
 	feeds, offsets := silverprogress.Of(s, "").Bronze(), silver.AppendedOffsets(s)
 	if len(feeds)+len(offsets) <= 1 {
 		return nil
 	}
 
 	for _, topic := range h.run.env.Task.Topics {
-		if _, isFeed := feeds[h.run.cfg.BronzeTable(topic)]; isFeed || len(offsets[topic]) > 0 {
+		// Progress alone proves nothing, since a rebuild gives one of many tables that of all topics of its task.
+		_, isFeed := feeds[h.run.cfg.BronzeTable(topic)]
+		if (isFeed || len(offsets[topic]) > 0) && m.hasRecordsOf(topic) {
 			topics = append(topics, topic)
 		}
 	}

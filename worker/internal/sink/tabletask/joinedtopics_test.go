@@ -50,3 +50,26 @@ func TestATopicThatJoinsATableAfterAnErasureHasANotice(t *testing.T) {
 		})
 	}
 }
+
+func TestTheTopicOfASiblingDoesNotJoinATableThroughItsRebuild(t *testing.T) {
+	simulateCase(t, "many tables", manyTables, func(t *testing.T, r *rig) {
+		r.send("t", 0, "a1")
+		r.send("u", 0, "b1")
+		r.mergeAll("")
+		r.orderRebuild("s/a", "")
+		r.mergeAll("")
+		r.wantLive("s/a", 1)
+		r.storeReceipt("1", "s/a", "t")
+		r.Edit("s/a", func(p rebuildlog.Properties) { p[delta.PropHistoryDropped] = "after version 1" })
+
+		r.start("")
+		r.send("t", 1, "a2")
+		sinktest.Pass(time.Minute)
+		r.WantNotices("")
+
+		r.send("u", 0, "a3")
+		sinktest.Pass(time.Minute)
+		const kind = "erasure-incomplete"
+		expect.Equal(t, r.Notices.Keys(kind), []notice.Key{{Kind: kind, Subject: "topic u in s/a"}})
+	})
+}

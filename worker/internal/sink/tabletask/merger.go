@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/state"
 )
 
 // This file opens the silver tables of a task, and merges batches into them. A table is *blocked* while it waits for an operator. Events
@@ -36,6 +37,8 @@ type merger struct {
 	known map[string]knownRecords
 	// layout is silver.Merger.Layout.
 	layout func(topic string) *silver.Layout
+	// hasRecordsOf reports whether the table has merged records of a topic.
+	hasRecordsOf func(topic string) bool
 	// forgetHolds performs lifecycle.ForgetHolds.
 	forgetHolds func(context.Context) error
 	// createEmpty is silver.Merger.CreateEmpty.
@@ -93,6 +96,9 @@ func (table *silverTable) open(ctx context.Context) error {
 	m.hadTable = resumed.Snap != nil
 	m.layout = resumed.Layout
 	m.createEmpty = resumed.CreateEmpty
+	m.hasRecordsOf = func(topic string) bool {
+		return slices.ContainsFunc(resumed.State.Topics, func(t state.Topic) bool { return t.Name == topic })
+	}
 	table.merger = m
 	table.holds = resumed.StoredHolds()
 	if err := table.attachMerger(ctx, resumed); err != nil {
