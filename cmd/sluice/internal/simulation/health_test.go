@@ -123,6 +123,11 @@ func (w *world) followAdvice() {
 				w.unlist(unlisted[1])
 			}
 
+			if key := heldKeyAdvice.FindStringSubmatch(n.Repair); key != nil {
+				w.approve(key[1])
+				continue
+			}
+
 			if _, command, found := strings.Cut(n.Repair, "all nodes have the right salt: "); found {
 				n.Repair = command
 			}

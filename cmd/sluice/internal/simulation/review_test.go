@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -27,6 +28,18 @@ func (w *world) hideHeld(text, repair string) {
 	default:
 		w.note("the operator runs %s: %v", command, w.runCommand("", command))
 	}
+}
+
+// heldKeyAdvice finds the key among the columns that a table waits for. If it is renamed together with the masked column, a sink cannot
+// tell the two apart.
+var heldKeyAdvice = regexp.MustCompile(`--approve (?:\S+,)?([\w.]+\.id_\d+)`)
+
+// approve lets the sink show a held column, as sluice connector columns does.
+func (w *world) approve(pattern string) {
+	list := append(approval.Entries(w.fixes[approval.ApprovedKey]), pattern)
+	slices.Sort(list)
+	err := w.configure(map[string]string{approval.ApprovedKey: strings.Join(slices.Compact(list), ",")})
+	w.note("the operator approves %s: %v", pattern, err)
 }
 
 // mask adds some paths to the sink's lists of masks, as sluice connector columns does.
