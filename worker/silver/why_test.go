@@ -32,6 +32,9 @@ func TestWhyLaws(t *testing.T) {
 				if mode.flat {
 					conf.SilverSCDType = 1 // its deletes have no source time
 				}
+				if mode.doubts {
+					conf.SilverSCDType = 1 // histories are not checked against bronze, as in historyModes
+				}
 
 				r := &simRun{t: t, rng: rng, conf: conf, b: mem.New("lake"), recalls: conf.SilverSCDType == 1}
 				r.merge("bronze/t", in)
