@@ -60,6 +60,7 @@ func TestNodesReportTheirCondition(t *testing.T) {
 	k.nodes[2].start()
 	k.nodes[2].ready()
 	k.voters(3)
+	eventually(t, "a lease to lose", k.nodes[2].c.HoldsLease)
 	for _, a := range k.addrs[:2] {
 		k.net.set(k.addrs[2], a, true)
 	}

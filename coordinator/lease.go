@@ -31,6 +31,9 @@ func (c *Coordinator) renewLease(sent time.Time, d time.Duration, forever bool) 
 
 	c.mu.forever = forever
 	has := c.mu.forever || time.Now().Before(c.mu.lease)
+	if has && !had && c.mu.granted { // The last lease has run out, and watchLease has not seen that.
+		c.countLoss()
+	}
 	if has {
 		c.mu.granted = true
 	}
@@ -101,8 +104,13 @@ func (c *Coordinator) checkLease() (left time.Duration, forever, lost bool) {
 	lost = c.mu.granted && !c.mu.forever && left <= 0
 	if lost {
 		c.mu.granted = false
-		c.mu.lost++
-		c.mu.lostAt = time.Now()
+		c.countLoss()
 	}
 	return left, c.mu.forever, lost
+}
+
+// countLoss records that a lease has run out. The caller holds c.mu.
+func (c *Coordinator) countLoss() {
+	c.mu.lost++
+	c.mu.lostAt = time.Now()
 }

@@ -37,6 +37,22 @@ func TestWorkerLearnsOfALeaseThatEndedUnwatched(t *testing.T) {
 	})
 }
 
+// A lease can also end and be renewed between two looks of its watcher.
+func TestALeaseThatEndedUnwatchedIsCountedOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := &Coordinator{log: testLogger(t), m: &machine{}}
+		c.renewLease(time.Now(), time.Second, false)
+		time.Sleep(2 * time.Second)
+		c.renewLease(time.Now(), time.Second, false)
+		c.renewLease(time.Now(), time.Second, false)
+
+		if _, _, lost := c.checkLease(); lost || c.mu.lost != 1 {
+			t.Fatalf("%d losses are counted, and the present lease is lost: %v", c.mu.lost, lost)
+		}
+	})
+}
+
 func TestNodeContinuesWithoutALeaseOnlyIfAllMembersFence(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
