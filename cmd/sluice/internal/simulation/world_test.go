@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -200,9 +201,21 @@ func inWorld(t *testing.T, port int, seed uint64, s setup, run func(*world)) {
 		defer w.close()
 
 		run(w)
-		if s.closesTables && w.closed.Load() == 0 { // how often depends on the story
-			t.Error("no table was closed, although each should be whenever it is idle")
+		if s.closesTables {
+			w.awaitClosedTable()
 		}
+	})
+}
+
+// awaitClosedTable checks that closesTables has its effect. It stops the writes first, because a table stays open while its key index has
+// work in the background, and with manyRuns each merge of a short story may have started some.
+func (w *world) awaitClosedTable() {
+	w.stopWriting()
+	w.await(func() error {
+		if w.closed.Load() == 0 {
+			return errors.New("no table was closed, although each should be whenever it is idle")
+		}
+		return nil
 	})
 }
 
