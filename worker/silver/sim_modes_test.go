@@ -7,8 +7,12 @@ func historyModes() map[string]simMode {
 	m := modes()
 	delete(m, "late placeholders")
 	delete(m, "late one")
-	delete(m, "snapshots toast") // histories are not checked against bronze
-	delete(m, "flat")            // null-valued records have no source time
+	delete(m, "flat") // null-valued records have no source time
+
+	// If a row moves to a key whose delete was lost, and the end of the next snapshot is late, the move is taken for an update of that key's
+	// row. Only the check against bronze corrects its omitted values, and histories have none.
+	delete(m, "snapshots toast")
+
 	m["new snapshots lineage one"] = simMode{tombs: true, full: true, parts: 1, keys: 8, failover: 2, resnap: true, repeats: true}
 	m["new snapshots lineage named"] = simMode{
 		tombs:    true,
