@@ -2,7 +2,10 @@ package simulation
 
 import (
 	"slices"
+	"testing"
 	"time"
+
+	"sluice.io/sluice/internal/testkit/ports"
 )
 
 // okWhileStill is how long a node may call a table ok that is not being updated. The manual gives a task 30 seconds to
@@ -60,4 +63,26 @@ func (c *cluster) busyTables() map[string]func() (*transaction, error) {
 		tables[c.path(k)] = func() (*transaction, error) { return c.shows(k) }
 	}
 	return tables
+}
+
+// A task that is restarted or moved gets its full time to find Kafka again. Only the observers know for how long the table has stood still.
+func TestRestartsDoNotHideAnOutageOfKafka(t *testing.T) {
+	s := clusterSetup{setup: setup{kinds: []kind{plain}}, founders: 3}
+	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *cluster) {
+		const outage = 2 * okWhileStill
+		until := time.Now().Add(outage)
+		for _, m := range c.enabled() {
+			c.afflict(m, outage, brokerLost)
+			for i := range brokers {
+				c.links.refuse(link{m.name, brokerName(i)}, until)
+			}
+		}
+
+		for time.Now().Before(until) {
+			c.wait(okWhileStill / 3)
+			for _, connector := range []string{sourceName, sinkName} {
+				c.call("POST", "/connectors/"+connector+"/restart?includeTasks=true", nil, nil)
+			}
+		}
+	})
 }

@@ -196,8 +196,7 @@ func (w *watch) noteReport(now time.Time, rs reports, newest versions, limit tim
 		if !wasRunning && len(waiting) > 0 { // a start is no progress
 			w.awaited = waiting
 		} else if w.awaited.advance(waiting) {
-			w.since = now
-			w.stored = stored{}
+			w.noteAdvance(now, run)
 		}
 
 		w.noteDue(now, run)
@@ -210,6 +209,25 @@ func (w *watch) noteReport(now time.Time, rs reports, newest versions, limit tim
 	w.isNew = false
 }
 
+// noteAdvance records that a run has advanced in all inputs that are known to wait. If Kafka has not told the ends, none is known to, so
+// only the run's last step counts. Otherwise each move or restart during an outage of Kafka would keep the table ok for longer.
+func (w *watch) noteAdvance(now time.Time, run watchdog.Progress) {
+	at := now
+	if w.readsPartitions() && w.missedEnds > 0 {
+		at = now.Add(-run.SinceStep)
+	}
+
+	if !at.Before(w.since) {
+		w.since = at
+		w.stored = stored{}
+	}
+}
+
+func (w *watch) readsPartitions() bool { return w.stage != nil && w.stage.Kind == claim.Bronze }
+
+// judgedBySteps reports whether the task reads partitions whose ends are lost, so that only its steps show whether it keeps up.
+func (w *watch) judgedBySteps() bool { return w.readsPartitions() && w.endsLost() }
+
 // noteDue takes a run's explanation of why its input waits.
 func (w *watch) noteDue(now time.Time, run watchdog.Progress) {
 	if cause := run.Wait.Cause; cause == watchdog.Rebuild || cause == watchdog.Reset {
@@ -218,8 +236,7 @@ func (w *watch) noteDue(now time.Time, run watchdog.Progress) {
 
 	// A new run of partitions has nothing to say until it has read some records, so the explanation of the previous one holds.
 	due := now.Add(w.awaited.firstDue(run))
-	readsPartitions := w.stage != nil && w.stage.Kind == claim.Bronze
-	if !readsPartitions || due.After(w.due) {
+	if !w.readsPartitions() || due.After(w.due) {
 		w.due = due
 	}
 }
@@ -299,10 +316,10 @@ func (w *watch) mergesInput(i int) bool {
 }
 
 // overdue returns for how long the task has stood still beyond what its pacing explains. An input may wait for two intervals, since it
-// can arrive just after a commit has begun.
+// can arrive just after a commit has begun. Without the ends, the time counts from the last step, and waiting for a commit is one.
 func (w *watch) overdue(now time.Time) time.Duration {
 	overdue := now.Sub(w.since)
-	if w.stage != nil {
+	if w.stage != nil && !w.judgedBySteps() {
 		overdue -= 2 * w.stage.Interval
 	}
 	return min(overdue, now.Sub(w.due)) - w.slack
@@ -339,7 +356,7 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 		return
 	}
 
-	unknown := w.stage == nil || w.stored.err != nil || (w.stage.Kind == claim.Bronze && w.endsLost())
+	unknown := w.stage == nil || w.stored.err != nil || w.judgedBySteps()
 	isSuspect := w.stored.confirmed || unknown || !w.running
 	hasOtherCause := w.status.Node == "" || w.silent || w.stored.err != nil
 	switch {
@@ -381,6 +398,8 @@ func (w *watch) culprit() string {
 		return "its owner " + node + " does not answer; `sluice cluster status` shows the state of that node"
 	case w.stored.err != nil:
 		return "its table cannot be read; `sluice doctor` checks lake.url, the storage and the credentials"
+	case w.running && w.judgedBySteps():
+		return "the task on node " + node + " reads nothing, and Kafka does not answer for its partitions; `sluice doctor` checks the brokers"
 	case w.running:
 		return "the task on node " + node + " does not process its input; " + restart
 	default:

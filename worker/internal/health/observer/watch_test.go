@@ -132,6 +132,37 @@ func TestNeitherARebuildNorARestartUsesUpTheTurnsOfAPartition(t *testing.T) {
 	}
 }
 
+func TestWithoutTheEndsOnlyStepsCountAsProgress(t *testing.T) {
+	t.Parallel()
+
+	const limit, round = 30 * time.Second, 5 * time.Second
+	for name, c := range map[string]struct {
+		sinceStep time.Duration
+		isStalled bool
+	}{
+		"only this node lacks Kafka":            {sinceStep: time.Second},
+		"the owner has an earlier release":      {sinceStep: 0},
+		"each round finds a run that has begun": {sinceStep: watchdog.Never, isStalled: true},
+	} {
+		now := time.Now()
+		topics := []ownership.Topic{{Name: "t"}}
+		w := &watch{since: now, stage: &class.Stage{Kind: claim.Bronze, Topics: topics, Partitions: []int32{0}, Interval: time.Hour}}
+		w.status = ownership.TaskStatus{State: ownership.Running, Node: "n1"}
+		run := watchdog.Progress{Reached: map[string]int64{"0": 5}, Due: -limit, SinceStep: c.sinceStep}
+
+		for range limit / round {
+			expect.Equal(t, w.verdict, Verdict{}, name)
+			now = now.Add(round)
+			w.noteEnds(nil)
+			w.noteReport(now, reports{"n1": {Runs: map[string]watchdog.Progress{w.status.ID.String(): run}}}, nil, limit)
+			w.judge(now, limit)
+		}
+
+		expect.Equal(t, w.verdict.Stalled, c.isStalled, name)
+		expect.Equal(t, strings.Contains(w.verdict.Reason, "Kafka does not answer"), c.isStalled, name)
+	}
+}
+
 // sinkOfBothLayouts reads the topic direct without bronze, and the topic raw with it.
 func sinkOfBothLayouts() *config.Sink {
 	return expect.Must(config.Parse(map[string]string{

@@ -2,6 +2,7 @@ package watchdog
 
 import (
 	"maps"
+	"math"
 	"time"
 )
 
@@ -20,11 +21,17 @@ type Progress struct {
 	Turn time.Duration `json:"turn,omitempty"`
 	// Slack is how much longer than the usual limit the run may take for a step, because its steps are slow.
 	Slack time.Duration `json:"slack,omitempty"`
+	// SinceStep is the time since the task has completed a step or ended its rest. It is Never if the task has not done so since it was
+	// moved or restarted. Earlier releases leave it out.
+	SinceStep time.Duration `json:"since_step,omitempty"`
 	// Stuck reports that the run has shown no sign of progress within its limit.
 	Stuck bool `json:"stuck,omitempty"`
 	// Wait says why input waits, if any does.
 	Wait Wait `json:"wait,omitzero"`
 }
+
+// Never is the Progress.SinceStep of a task without a completed step.
+const Never = time.Duration(math.MaxInt64)
 
 // longWorkFraction is the part of the least limit from which a step counts as long work. The requests of shorter steps prove nothing, since
 // a run that only polls makes them too.
@@ -90,6 +97,11 @@ func (w *Watch) Progress() Progress {
 		Slack:   limit - w.least,
 		Stuck:   time.Since(later(stepBegan, w.moved)) > limit,
 		Wait:    w.wait(),
+	}
+
+	p.SinceStep = Never
+	if w.hasStepped {
+		p.SinceStep = max(time.Since(w.done), 0)
 	}
 
 	for input, until := range w.held {

@@ -39,6 +39,8 @@ type Watch struct {
 	moved time.Time     // when long work last moved
 	pace  time.Duration // usual time for a step
 	began time.Time     // of the current run
+	// hasStepped reports that Done has been called. Until then, done is when the Watch was made.
+	hasStepped bool
 	// failing and failed are the first and the last time that an attempt has failed since done, and failure is the last reason.
 	failing, failed time.Time
 	failure         string
@@ -119,6 +121,7 @@ func (w *Watch) Done(rest time.Duration) {
 	}
 
 	w.done = now.Add(rest)
+	w.hasStepped = true
 	w.restarts = 0
 	w.forgetFailures()
 	if len(w.seen) > 0 {

@@ -126,6 +126,23 @@ func TestATurnLastsOnlyForItsRun(t *testing.T) {
 	expect.Equal(t, w.Progress().Turn, 0)
 }
 
+func TestTheTimeSinceAStepLeavesOutRestsAndOutlastsARun(t *testing.T) {
+	t.Parallel()
+
+	synctest.Test(t, func(t *testing.T) {
+		w := New(time.Minute)
+		w.Begin()
+		expect.Equal(t, w.Progress().SinceStep, Never)
+
+		w.Done(10 * time.Second)
+		expect.Equal(t, w.Progress().SinceStep, 0)
+
+		time.Sleep(15 * time.Second)
+		w.Begin()
+		expect.Equal(t, w.Progress().SinceStep, 5*time.Second)
+	})
+}
+
 func TestAStallWithFailuresDatesFromTheLastCompleteStep(t *testing.T) {
 	t.Parallel()
 
