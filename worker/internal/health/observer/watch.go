@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/layout"
+	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
 
@@ -209,11 +210,11 @@ func (w *watch) noteReport(now time.Time, rs reports, newest versions, limit tim
 	w.isNew = false
 }
 
-// noteAdvance records that a run has advanced in all inputs that are known to wait. If Kafka has not told the ends, none is known to, so
-// only the run's last step counts. Otherwise each move or restart during an outage of Kafka would keep the table ok for longer.
+// noteAdvance records that a run has advanced in all inputs that are known to wait. If Kafka has not answered, more records may be waiting,
+// so only the run's last step counts. Otherwise each move or restart during an outage of Kafka would keep the table ok for longer.
 func (w *watch) noteAdvance(now time.Time, run watchdog.Progress) {
 	at := now
-	if w.readsPartitions() && w.missedEnds > 0 {
+	if w.missedEnds > 0 && w.readsKafka() {
 		at = now.Add(-run.SinceStep)
 	}
 
@@ -225,8 +226,10 @@ func (w *watch) noteAdvance(now time.Time, run watchdog.Progress) {
 
 func (w *watch) readsPartitions() bool { return w.stage != nil && w.stage.Kind == claim.Bronze }
 
-// judgedBySteps reports whether the task reads partitions whose ends are lost, so that only its steps show whether it keeps up.
-func (w *watch) judgedBySteps() bool { return w.readsPartitions() && w.endsLost() }
+func (w *watch) readsKafka() bool { return w.readsPartitions() && w.stage.Topics[0].ID != pipe.TopicID }
+
+// judgedBySteps reports whether Kafka no longer tells the ends of the task's partitions, so that only its steps show whether it keeps up.
+func (w *watch) judgedBySteps() bool { return w.endsLost() && w.readsKafka() }
 
 // noteDue takes a run's explanation of why its input waits.
 func (w *watch) noteDue(now time.Time, run watchdog.Progress) {
@@ -316,7 +319,7 @@ func (w *watch) mergesInput(i int) bool {
 }
 
 // overdue returns for how long the task has stood still beyond what its pacing explains. An input may wait for two intervals, since it
-// can arrive just after a commit has begun. Without the ends, the time counts from the last step, and waiting for a commit is one.
+// can arrive just after a commit has begun. That does not apply to steps, which a run also completes while it waits for a commit.
 func (w *watch) overdue(now time.Time) time.Duration {
 	overdue := now.Sub(w.since)
 	if w.stage != nil && !w.judgedBySteps() {
@@ -356,7 +359,7 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 		return
 	}
 
-	unknown := w.stage == nil || w.stored.err != nil || w.judgedBySteps()
+	unknown := w.stage == nil || w.stored.err != nil || (w.readsPartitions() && w.endsLost())
 	isSuspect := w.stored.confirmed || unknown || !w.running
 	hasOtherCause := w.status.Node == "" || w.silent || w.stored.err != nil
 	switch {

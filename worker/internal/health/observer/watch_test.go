@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/table"
@@ -137,15 +138,17 @@ func TestWithoutTheEndsOnlyStepsCountAsProgress(t *testing.T) {
 
 	const limit, round = 30 * time.Second, 5 * time.Second
 	for name, c := range map[string]struct {
+		topicID   string
 		sinceStep time.Duration
 		isStalled bool
 	}{
 		"only this node lacks Kafka":            {sinceStep: time.Second},
 		"the owner has an earlier release":      {sinceStep: 0},
 		"each round finds a run that has begun": {sinceStep: watchdog.Never, isStalled: true},
+		"a direct source needs no Kafka":        {sinceStep: watchdog.Never, topicID: pipe.TopicID},
 	} {
 		now := time.Now()
-		topics := []ownership.Topic{{Name: "t"}}
+		topics := []ownership.Topic{{Name: "t", ID: c.topicID}}
 		w := &watch{since: now, stage: &class.Stage{Kind: claim.Bronze, Topics: topics, Partitions: []int32{0}, Interval: time.Hour}}
 		w.status = ownership.TaskStatus{State: ownership.Running, Node: "n1"}
 		run := watchdog.Progress{Reached: map[string]int64{"0": 5}, Due: -limit, SinceStep: c.sinceStep}
