@@ -69,15 +69,7 @@ func (c *cluster) busyTables() map[string]func() (*transaction, error) {
 func TestRestartsDoNotHideAnOutageOfKafka(t *testing.T) {
 	s := clusterSetup{setup: setup{kinds: []kind{plain}}, founders: 3}
 	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *cluster) {
-		const outage = 2 * okWhileStill
-		until := time.Now().Add(outage)
-		for _, m := range c.enabled() {
-			c.afflict(m, outage, brokerLost)
-			for i := range brokers {
-				c.links.refuse(link{m.name, brokerName(i)}, until)
-			}
-		}
-
+		until := c.loseKafkaEverywhere(2 * okWhileStill)
 		for time.Now().Before(until) {
 			c.wait(okWhileStill / 3)
 			for _, connector := range []string{sourceName, sinkName} {
@@ -85,4 +77,36 @@ func TestRestartsDoNotHideAnOutageOfKafka(t *testing.T) {
 			}
 		}
 	})
+}
+
+// No node has watched the tables for long enough to call them stalled, but none has a reason to call them ok either.
+func TestNewNodesCallNoTableOKDuringAnOutageOfKafka(t *testing.T) {
+	s := clusterSetup{setup: setup{kinds: []kind{plain}}, founders: 3}
+	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *cluster) {
+		c.loseKafkaEverywhere(2 * okWhileStill)
+		c.restartInTurn(plain)
+		c.wait(okWhileStill / 3) // for a whole round of each observer, which waits for the brokers
+
+		for _, m := range c.enabled() {
+			var tables []health
+			c.must(m.ask("/sluice/v1/tables", &tables))
+			for path := range c.busyTables() {
+				i := slices.IndexFunc(tables, func(h health) bool { return h.Path == path })
+				if i < 0 || tables[i].Health == "ok" {
+					c.fatal("%s omits %s, or calls it ok: %v", m, path, tables)
+				}
+			}
+		}
+	})
+}
+
+// loseKafkaEverywhere makes all brokers refuse the connections of all nodes for a while, and returns the time at which that ends.
+func (c *cluster) loseKafkaEverywhere(d time.Duration) (until time.Time) {
+	for _, m := range c.enabled() {
+		until = c.afflict(m, d, brokerLost)
+		for i := range brokers {
+			c.links.refuse(link{m.name, brokerName(i)}, until)
+		}
+	}
+	return until
 }

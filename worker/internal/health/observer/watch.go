@@ -1,6 +1,7 @@
 package observer
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"strconv"
@@ -342,6 +343,9 @@ func (w *watch) noteGrace(now time.Time, gap, limit time.Duration, isLakeDown bo
 
 const mayRecover = "the task is late, but may still catch up by itself, as after an outage of a node or of the lake"
 
+const noKafka = "the task reads nothing, and Kafka does not answer this node's requests for its partitions; " +
+	"`sluice doctor` checks the brokers"
+
 const missedTurns = "records are waiting, and the table has missed its commits; if its task was moved or restarted, " +
 	"`sluice cluster status` shows whether nodes are failing"
 
@@ -355,7 +359,7 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 	}
 
 	if w.overdue(now) < limit {
-		w.verdict = w.verdictAfterMove()
+		w.verdict = cmp.Or(w.verdictAfterMove(), w.verdictWithoutKafka())
 		return
 	}
 
@@ -391,6 +395,17 @@ func (w *watch) verdictAfterMove() Verdict {
 	return Verdict{Since: w.since, Reason: "the task has not advanced since it failed on node " + f.node + ": " + f.trace}
 }
 
+// verdictWithoutKafka keeps a table from being ok if neither Kafka nor the task shows that it is up to date. It needs no waiting time,
+// since a node that has just started cannot know for how long that has been so.
+func (w *watch) verdictWithoutKafka() Verdict {
+	lacksEnds := w.missedEnds > 0 && w.ends == nil && w.readsKafka()
+	hasStepped := w.running && w.run.SinceStep != watchdog.Never
+	if w.resting || !lacksEnds || hasStepped {
+		return Verdict{}
+	}
+	return Verdict{Since: w.since, Reason: noKafka}
+}
+
 // culprit says why the task makes no progress, and what to do.
 func (w *watch) culprit() string {
 	restart := "`sluice connector restart " + w.status.ID.Connector + " --tasks` starts the task again"
@@ -401,8 +416,8 @@ func (w *watch) culprit() string {
 		return "its owner " + node + " does not answer; `sluice cluster status` shows the state of that node"
 	case w.stored.err != nil:
 		return "its table cannot be read; `sluice doctor` checks lake.url, the storage and the credentials"
-	case w.running && w.judgedBySteps():
-		return "the task on node " + node + " reads nothing, and Kafka does not answer for its partitions; `sluice doctor` checks the brokers"
+	case w.judgedBySteps():
+		return noKafka
 	case w.running:
 		return "the task on node " + node + " does not process its input; " + restart
 	default:

@@ -154,15 +154,15 @@ func TestWithoutTheEndsOnlyStepsCountAsProgress(t *testing.T) {
 		run := watchdog.Progress{Reached: map[string]int64{"0": 5}, Due: -limit, SinceStep: c.sinceStep}
 
 		for range limit / round {
-			expect.Equal(t, w.verdict, Verdict{}, name)
+			expect.Equal(t, w.verdict.Stalled, false, name)
 			now = now.Add(round)
 			w.noteEnds(nil)
 			w.noteReport(now, reports{"n1": {Runs: map[string]watchdog.Progress{w.status.ID.String(): run}}}, nil, limit)
 			w.judge(now, limit)
+			expect.Equal(t, w.verdict.Reason != "", c.isStalled, name)
 		}
 
-		expect.Equal(t, w.verdict.Stalled, c.isStalled, name)
-		expect.Equal(t, strings.Contains(w.verdict.Reason, "Kafka does not answer"), c.isStalled, name)
+		expect.Equal(t, []bool{w.verdict.Stalled, w.verdict.Reason == noKafka}, []bool{c.isStalled, c.isStalled}, name)
 	}
 }
 
