@@ -65,6 +65,7 @@ func (r *rig) checkTable(name string, state tableState, from uint64) {
 		case c.commit >= from:
 			ahead[c.new.id] = true
 			altered = altered || c.kind >= capture.Altered
+		case r.mayWithhold && (len(events) == 0 || c.commit < events[0].commit): // the copy must make up for it, which is checked below
 		case c.commit >= r.db.attached && r.sends(c.kind) && !sent[place{commit: c.commit, ordinal: c.ordinal}]:
 			r.broken("position %d is stored, but the topic lacks the change %d-%d of table %s", from, c.commit, c.ordinal, name)
 		}

@@ -114,6 +114,7 @@ func (h *history) step() {
 		}
 	case "rename":
 		if name != "a" {
+			h.do(func() { h.mayWithhold = true })
 			d.rename(name, h.newName())
 		}
 	case "rewrite":

@@ -57,7 +57,10 @@ type rig struct {
 	limit time.Duration
 
 	// incomplete means that the test makes the topics differ from the tables on purpose.
-	incomplete      bool
+	incomplete bool
+	// mayWithhold allows a topic to lack the first changes of its table. Until the second poll after a rename, the source leaves out those
+	// of unknown tables, which might show hidden values.
+	mayWithhold     bool
 	storedPositions map[capture.Position]bool
 	violation       string
 	// unverified turns background verification off, as it is by default in a cluster.
