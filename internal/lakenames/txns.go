@@ -70,6 +70,7 @@ const (
 	FeedRefetched        = "#refetched:"
 	FeedTable            = "#table/"
 	FeedViews            = "#views/"
+	FeedSwitch           = "#switch1"
 	FeedAudited          = "#audited1:"
 	FeedFiltered         = "#filtered1:"
 	FeedDeleted          = "#deleted1:"
@@ -109,6 +110,7 @@ var Feeds = []Stored{
 	{FeedRefetched, "0.7", withTable, "resets and undos", "counts commits of records that were fetched again"},
 	{FeedTable, "0.1", notInSilver, "sinks", "lists one of a topic's many tables"},
 	{FeedViews, "0.2", notInSilver, "the table task", "the views or routes for which the progress is valid"},
+	{FeedSwitch, "0.11", notInSilver, "the table task", "even while the progress depends on an unfinished rebuild"},
 	{FeedAudited, "0.8", notInSilver, "the table task", "a table whose audit has waited"},
 	{FeedFiltered, "0.8", notInSilver, "the table task", "a filter that has dropped a change"},
 	{FeedDeleted, "0.7", notInSilver, "the table task", "the last delete of a partition"},

@@ -179,7 +179,7 @@ func TestStatesFollowATruncateDuringTheFirstCopy(t *testing.T) {
 func TestADroppedColumnGoesAlthoughItsChangesAreRepeated(t *testing.T) { runSeed(t, 733) }
 
 // In this seed, a mirror finishes the rebuild of a table after the cluster that adopts it has begun the same rebuild.
-func TestARebuildThatAFormerOwnerFinishesLosesNoChange(t *testing.T) { runSeed(t, 589060889) }
+func TestAnAdoptionDuringARebuildLosesNoChange(t *testing.T) { runSeed(t, 589060889) }
 
 // In this seed, the operator masks a renamed column in the sink, and also takes it off the source's include list.
 func TestAColumnStaysHiddenIfTwoNoticesAdviseOnIt(t *testing.T) { runSeed(t, 270145322) }

@@ -18,7 +18,8 @@ import (
 // ledger is what a task with many tables stores in one bronze table: its progress there, and the silver tables that it has made of it.
 //
 // Each entry is a txn whose name is that of the ledger with a suffix. The suffix is empty for the merged version. Otherwise it is that of
-// another feed, or layout.TableMark and the path of a table, or the result of routesFeed, or one of those of loneTombstones.
+// another feed, or layout.TableMark and the path of a table, or switchSuffix, or the result of routesFeed, or one of
+// those of loneTombstones.
 type ledger struct {
 	run    *tableRun
 	bronze *delta.Table // nil if it did not exist when the run began
@@ -111,7 +112,24 @@ func (l *ledger) tables() (paths []string) {
 	return paths
 }
 
-// rewindIfOutdated starts over if changes now go to other tables, or if one of its tables is among those that are gone.
+// switchSuffix is that of the entry which is even while the progress has passed changes that only the replacement of a table has.
+//
+// That progress is valid only once this run has switched the table. A former owner that is still running may do so first, with an earlier
+// replacement. The next run then finds no rebuild, and would skip the changes in between.
+const switchSuffix = lakenames.FeedSwitch
+
+// awaitsSwitch reports whether the entries were made while a table was being rebuilt.
+func awaitsSwitch(entries map[string]int64) bool { return versionOf(entries, switchSuffix)%2 == 0 }
+
+// noteRebuild records whether one of the ledger's tables is being rebuilt.
+func (l *ledger) noteRebuild(isRebuilding bool) {
+	if isRebuilding != awaitsSwitch(l.at) {
+		l.at[switchSuffix] = versionOf(l.at, switchSuffix) + 1
+	}
+}
+
+// rewindIfOutdated starts over if changes now go to other tables, if one of its tables is among those that are gone, or if the last run
+// has not finished a rebuild.
 func (l *ledger) rewindIfOutdated(ctx context.Context, gone []string) error {
 	routes := ""
 	for suffix := range l.saved {
@@ -124,7 +142,7 @@ func (l *ledger) rewindIfOutdated(ctx context.Context, gone []string) error {
 	switch {
 	case rerouted && l.run.cfg.Routes() == "": // A table of the Iceberg sink stays in the ledger, since it keeps its rows under its name.
 		return l.rewind(ctx, nil)
-	case rerouted, slices.ContainsFunc(gone, l.has):
+	case rerouted, slices.ContainsFunc(gone, l.has), awaitsSwitch(l.saved):
 		return l.rewind(ctx, slices.DeleteFunc(l.tables(), func(path string) bool { return slices.Contains(gone, path) }))
 	}
 	return nil

@@ -224,3 +224,38 @@ func TestAnUndoResetsATopicOnlyOnceThatHasPassedItsTable(t *testing.T) {
 		r.WantGaps("u", "")
 	})
 }
+
+func TestARebuildThatAFormerOwnerFinishesLosesNoChange(t *testing.T) {
+	for name, isBacklog := range map[string]bool{"version by version": false, "as a backlog": true} {
+		simulateCase(t, name, manyTables, func(_ *testing.T, r *rig) {
+			r.send("t", 0, "a1 b2")
+			r.mergeAll("")
+			r.submit("s/a", lifecycle.Rebuild)
+			r.open("")
+
+			otherRun, otherTask := r.run, r.task
+			r.run, r.task = nil, nil
+			r.owner, r.reader = r.reader, r.owner
+			switchOwners := func() {
+				r.run, otherRun = otherRun, r.run
+				r.task, otherTask = otherTask, r.task
+				r.owner, r.reader = r.reader, r.owner
+			}
+
+			r.open("").inputs[0].needsBacklog = isBacklog
+			switchOwners()
+			r.Must(r.stepUntilIdle())
+			r.crash()
+			r.wantLive("s/a", 1)
+
+			// The new owner merges this into a replacement that is no longer wanted.
+			switchOwners()
+			r.send("t", 0, "a3 b4")
+			_ = r.stepUntilIdle() // It may or may not notice that.
+
+			r.mergeAll("")
+			r.WantRows("s/a", "1 3")
+			r.WantRows("s/b", "2 4")
+		})
+	}
+}

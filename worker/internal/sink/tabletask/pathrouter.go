@@ -426,18 +426,17 @@ const lazyProgress = time.Minute
 func (r *pathRouter) advance(ctx context.Context, batches []silver.Batch, tables []*silverTable) error {
 	r.lone.finishStep()
 
-	hasNewTable := false
+	urgent := false
 	for _, table := range tables {
 		if !table.isBlocked() && !table.state.Replacing() && !table.merger.hasTable {
 			continue // only dead letters so far
 		}
 		for _, feed := range table.bronzePaths {
 			r.ledgers[feed].record(table.path)
-			hasNewTable = hasNewTable || !r.ledgers[feed].has(table.path) // lists of tables show only those that bronze has recorded
+			urgent = urgent || !r.ledgers[feed].has(table.path) // lists of tables show only those that bronze has recorded
 		}
 	}
 
-	urgent := false
 	for _, b := range batches {
 		l, suffix := r.entry(b.Feed)
 		l.at[suffix] = max(l.at[suffix], b.Version)
@@ -445,25 +444,13 @@ func (r *pathRouter) advance(ctx context.Context, batches []silver.Batch, tables
 		urgent = urgent || b.Version == r.progress(filesFeed(b.Feed)) // the tables could not skip a backlog that is read again
 	}
 
-	if urgent {
+	if urgent || time.Since(r.savedAt) > lazyProgress {
 		return r.saveProgress(ctx)
-	}
-	if hasNewTable || time.Since(r.savedAt) > lazyProgress {
-		return r.save(ctx, (*silverTable).mayLackChanges)
 	}
 	return nil
 }
 
-// mayLackChanges reports whether a later run could find the table without changes that this run has passed. During a rebuild these go only
-// to the replacement, and a former owner that is still running may switch the table to an earlier version of that.
-func (table *silverTable) mayLackChanges() bool { return table.isBlocked() || table.isReplacing() }
-
 func (r *pathRouter) saveProgress(ctx context.Context) error {
-	return r.save(ctx, (*silverTable).isBlocked)
-}
-
-// save stores the ledgers, but not their progress in those bronze tables that feed a table for which holdsBack is true.
-func (r *pathRouter) save(ctx context.Context, holdsBack func(*silverTable) bool) error {
 	r.savedAt = time.Now()
 	r.recordAudits()
 
@@ -472,9 +459,13 @@ func (r *pathRouter) save(ctx context.Context, holdsBack func(*silverTable) bool
 			continue
 		}
 
-		// The next run must read the changes of such a table again, and retention must keep them.
+		r.ledgers[input.path].noteRebuild(slices.ContainsFunc(r.run.tables.all, func(table *silverTable) bool {
+			return table.isReplacing() && slices.Contains(table.bronzePaths, input.path)
+		}))
+
+		// The next run must read the changes of a blocked table again, and retention must keep them.
 		holdsInput := func(table *silverTable) bool {
-			return holdsBack(table) && slices.Contains(table.bronzePaths, input.path)
+			return table.isBlocked() && slices.Contains(table.bronzePaths, input.path)
 		}
 		held := slices.ContainsFunc(r.run.tables.all, holdsInput)
 		steps := r.ledgers[input.path].unsaved(held)
@@ -534,7 +525,7 @@ func (r *pathRouter) whenIdle(ctx context.Context, quiet []*silverTable) error {
 		return err
 	}
 	if time.Since(r.savedAt) > lazyProgress { // readers depend on it once the last version that a table has merged expires
-		return r.save(ctx, (*silverTable).mayLackChanges)
+		return r.saveProgress(ctx)
 	}
 	return nil
 }

@@ -255,7 +255,7 @@ func (s *tableSet) flush(ctx context.Context) error {
 // close saves the progress and closes all tables.
 func (s *tableSet) close(ctx context.Context) error {
 	var errs []error
-	if !s.unflushed.Load() && s.replacing() == nil { // for the reason, see mayLackChanges
+	if !s.unflushed.Load() {
 		errs = append(errs, s.run.router.saveProgress(ctx))
 	}
 	for table := range s.opened() {
