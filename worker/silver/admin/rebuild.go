@@ -196,6 +196,22 @@ func deleteBelow(ctx context.Context, b store.Bucket, prefix string) error {
 	return nil
 }
 
+// checkNotReplaced returns an error if the table in folder is gone because it has taken the place of the one at path. The owner that did so
+// may have read it before the caller's last merges.
+func checkNotReplaced(ctx context.Context, b store.Bucket, path, folder string) error {
+	t, err := delta.Open(ctx, b, path)
+	switch {
+	case errors.Is(err, delta.ErrNotTable):
+		return nil
+	case err != nil:
+		return err
+	case WasReplacedBy(t.Cached(), folder):
+		return errors.New("another owner has completed the rebuild")
+	}
+
+	return nil
+}
+
 // TakePlace replaces the table at path with the one rebuilt in folder. If the rebuilt table has not caught up yet, it does
 // nothing and returns false. Both tables must belong to connector, and no Merger may be open on either. If bronze produced no
 // rows at all, the old table stays.
@@ -206,6 +222,9 @@ func TakePlace(ctx context.Context, b store.Bucket, path, folder, connector stri
 	}
 	made, err := delta.Open(ctx, b, path+"/"+folder)
 	if errors.Is(err, delta.ErrNotTable) {
+		if err := checkNotReplaced(ctx, b, path, folder); err != nil {
+			return fail(err)
+		}
 		if cause, err := MigrationOf(ctx, b, path); err != nil || cause != nil { // the old table would only request it again
 			return false, err
 		}

@@ -94,3 +94,16 @@ func TestOnlyAnUnreachableFileStopsTheCountOfRowsThatARebuildWouldLose(t *testin
 		expect.Error(t, err, want, cause)
 	}
 }
+
+// The caller may have merged more changes into the replacement than the table has got.
+func TestASwitchByAnotherOwnerIsNotReportedAsDone(t *testing.T) {
+	t.Parallel()
+
+	ctx, old := t.Context(), tableOf(t, nil)
+	folder := expect.Must(BeginRebuild(ctx, old.Bucket(), "s", nil))
+	expect.Must(delta.Create(ctx, old.Bucket(), "s/"+folder, delta.CreateOptions{Schema: old.Cached().Schema()}))
+	expect.Equal(t, expect.Must(TakePlace(ctx, old.Bucket(), "s", folder, "c", slog.Default())), true)
+
+	_, err := TakePlace(ctx, old.Bucket(), "s", folder, "c", slog.Default())
+	expect.Error(t, err, "another owner has completed the rebuild")
+}
