@@ -229,7 +229,7 @@ func (w *watch) readsPartitions() bool { return w.stage != nil && w.stage.Kind =
 
 func (w *watch) readsKafka() bool { return w.readsPartitions() && w.stage.Topics[0].ID != pipe.TopicID }
 
-// judgedBySteps reports whether Kafka no longer tells the ends of the task's partitions, so that only its steps show whether it keeps up.
+// judgedBySteps reports whether the ends of the task's partitions in Kafka are unknown, so that only its steps show whether it keeps up.
 func (w *watch) judgedBySteps() bool { return w.endsLost() && w.readsKafka() }
 
 // noteDue takes a run's explanation of why its input waits.

@@ -115,7 +115,7 @@ func (l *ledger) tables() (paths []string) {
 // switchSuffix is that of the entry which is even while the progress has passed changes that only the replacement of a table has.
 //
 // That progress is valid only once this run has switched the table. A former owner that is still running may do so first, with an earlier
-// replacement. The next run then finds no rebuild, and would skip the changes in between.
+// replacement. The next run then finds no rebuild, and would skip the changes in between (D1).
 const switchSuffix = lakenames.FeedSwitch
 
 // awaitsSwitch reports whether the entries were made while a table was being rebuilt.

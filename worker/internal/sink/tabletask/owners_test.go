@@ -248,7 +248,7 @@ func TestARebuildThatAFormerOwnerFinishesLosesNoChange(t *testing.T) {
 			r.crash()
 			r.wantLive("s/a", 1)
 
-			// The new owner merges this into a replacement that is no longer wanted.
+			// The new owner merges this into its replacement, although the table has been switched.
 			switchOwners()
 			r.send("t", 0, "a3 b4")
 			_ = r.stepUntilIdle() // It may or may not notice that.
