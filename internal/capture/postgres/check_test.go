@@ -83,6 +83,8 @@ func testSettings(f *fixture) {
 	_, err := f.db.Cut(f.Context(), nil, 1, time.Minute)
 	fails[*capture.Finding](f, err, "max_replication_slots")
 	f.sql("SELECT pg_drop_replication_slot('other')")
+	// The server ends a sender a moment after its client has left.
+	f.eventually("the sender of the cut has ended", "count(*) = 1 FROM pg_stat_replication")
 	f.options.Name = "another"
 	f.check(finding{text: "senders, but only 1 of 2 are free", repair: "max_wal_senders = 11;"}, unlimited,
 		finding{warning: true, text: `(application "sluice postgres")`})
