@@ -148,7 +148,7 @@ func (cs *Connectors) checkUnused(ctx context.Context, d *dropping, dryRun bool)
 	}
 
 	if writer != nil && !cs.hasEnded(d.graph, writer) {
-		return nil, cmp.Or(cs.checkFinished(d, writer), refuseWritten(d, writer.Connector, writer.Kind))
+		return nil, cmp.Or(cs.checkFinished(writer, d.place.Path, "dropped"), refuseWritten(d, writer.Connector, writer.Kind))
 	}
 	if writer != nil && !dryRun {
 		if err := checkFeedsDropped(ctx, d, writer); err != nil {

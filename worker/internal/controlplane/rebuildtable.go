@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/rollback"
@@ -44,6 +45,10 @@ func (cs *Connectors) RebuildTable(ctx context.Context, r rebuild.Request) (rebu
 // rebuildIn serves every request to rebuild a table.
 func (cs *Connectors) rebuildIn(ctx context.Context, lake store.Bucket, r rebuild.Request) (rebuild.Answer, error) {
 	r.DryRun = r.DryRun || r.Preview
+	if err := cs.awaitRemoval(ctx, lake, strings.Trim(r.Table, "/")); err != nil {
+		return rebuild.Answer{}, err
+	}
+
 	table, c, err := cs.tableAndWriter(ctx, lake, r)
 	if err != nil {
 		return rebuild.Answer{}, err
@@ -178,8 +183,12 @@ func (cs *Connectors) tableAndWriter(ctx context.Context, lake store.Bucket, r r
 		return fail(class.Invalidf("%s in %s is not the table with the id %s: it was replaced, or the request is for a different lake",
 			path, lake.URL(), r.TableID))
 	}
-	name := cs.presentWriter(ctx, lake, path, table)
-	if name == "" {
+
+	var name string
+	present := cs.presentWriter(ctx, lake, path, table)
+	if present != nil {
+		name = present.Connector
+	} else {
 		name = cs.nextWriter(ctx, lake, path, past, r.Settings)
 	}
 
@@ -192,7 +201,11 @@ func (cs *Connectors) tableAndWriter(ctx context.Context, lake store.Bucket, r r
 		return fail(class.Invalidf("%s: no connector of this cluster writes this table (%s did); create a connector that writes its topic to "+
 			"this path", path, strings.Join(past, ", ")))
 	case r.Connector != "" && name != r.Connector:
-		return fail(class.Invalidf("%s is written by %s, not by %s", path, name, r.Connector))
+		var unfinished error
+		if present != nil {
+			unfinished = cs.checkFinished(present, path, "rebuilt by "+r.Connector)
+		}
+		return fail(cmp.Or(unfinished, class.Invalidf("%s is written by %s, not by %s", path, name, r.Connector)))
 	}
 
 	c, err := cs.Cluster.Connector(name)
@@ -207,18 +220,14 @@ func pastWriters(table *delta.Snapshot) ([]string, error) {
 	return silver.Writers(table)
 }
 
-// presentWriter returns the connector that writes the table at a path of a lake, or "". table is nil if it does not exist yet.
-func (cs *Connectors) presentWriter(ctx context.Context, lake store.Bucket, path string, table *delta.Snapshot) string {
+// presentWriter returns the connector that writes the table at a path of a lake, or nil. table is nil if it does not exist yet.
+func (cs *Connectors) presentWriter(ctx context.Context, lake store.Bucket, path string, table *delta.Snapshot) *lineage.Writer {
 	g := cs.Graph()
 	place := cs.placeOf(ctx, g, lake, path)
-	w := g.Writer(place)
-	if table != nil { // it tells which of several paths with variables has made it
-		w = cmp.Or(writerOf(g, place, table), w)
+	if table == nil {
+		return g.Writer(place)
 	}
-	if w == nil {
-		return ""
-	}
-	return w.Connector
+	return cmp.Or(writerOf(g, place, table), g.Writer(place)) // The table tells which of several paths with variables has made it.
 }
 
 // nextWriter returns the connector that will write a table which has no writer, or "": one to whose topic the settings of a rebuild give

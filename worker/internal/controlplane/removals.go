@@ -5,10 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/class/sink"
+	"sluice.io/sluice/worker/internal/classes"
 )
 
 // A topic that is removed from a sink may have records in bronze that silver lacks. The leader keeps planning a table task for it until
@@ -16,6 +19,9 @@ import (
 
 // removalTimeout limits how long the tables of removed topics delay a plan. Those that were not examined wait for the next one.
 const removalTimeout = 10 * time.Second
+
+// A request to rebuild waits at most planTimeout for the leader to plan a removal, and checks that once every planPoll.
+const planTimeout, planPoll = 10 * time.Second, 50 * time.Millisecond
 
 // RemovedTopics returns the topics that a new configuration may leave unfinished.
 func (cs *Connectors) RemovedTopics(old, next ownership.Connector) []string {
@@ -49,8 +55,41 @@ func (cs *Connectors) PlanRemovals(ctx context.Context, c ownership.Connector, t
 	return finisher.PlanRemovals(ctx, cs.Node, class.RemovalInput{Tasks: tasks, Assigned: assigned, Writers: writers})
 }
 
-// checkFinished refuses to drop a table whose flow only exists to finish removed topics.
-func (cs *Connectors) checkFinished(d *dropping, w *lineage.Writer) error {
+// awaitRemoval waits while the table at a path has no writer, but may get its former one back to finish a removed topic.
+//
+// A request to rebuild that is meant for another connector would even bring that about, since the table then seems to lack all records.
+// The former writer would take the request, and rebuild the table with its own settings.
+func (cs *Connectors) awaitRemoval(ctx context.Context, lake store.Bucket, path string) error {
+	deadline := time.Now().Add(planTimeout)
+	for {
+		all := cs.Cluster.Connectors()
+		former := slices.IndexFunc(all, func(c ownership.Connector) bool { return cs.mayFinish(ctx, c, lake, path) })
+		if former < 0 || cs.presentWriter(ctx, lake, path, nil) != nil {
+			return nil
+		}
+
+		if time.Now().After(deadline) {
+			name := all[former].Name
+			return ownership.Errorf(ownership.ErrConflict, "connector %s has not yet checked whether %s lacks records of a removed topic. "+
+				"Repeat the command in a minute, or pause that connector until the rebuild has begun: %s",
+				name, path, notice.Command("sluice", "connector", "pause", name))
+		}
+		if !class.Sleep(ctx, planPoll) {
+			return ctx.Err()
+		}
+	}
+}
+
+// mayFinish reports whether a running connector has a removed topic that has fed the table at a path.
+func (cs *Connectors) mayFinish(ctx context.Context, c ownership.Connector, lake store.Bucket, path string) bool {
+	return c.Target == ownership.TargetRunning && slices.ContainsFunc(c.Removals, func(r ownership.Removal) bool {
+		former, _, err := classes.Parse(c.Before(r), cs.Defaults.ForTasks())
+		return err == nil && cs.claimsTable(ctx, former.Claims(r.Topics), lake, path)
+	})
+}
+
+// checkFinished refuses an action, such as "dropped", on a table whose flow only exists to finish removed topics.
+func (cs *Connectors) checkFinished(w *lineage.Writer, path, action string) error {
 	c, err := cs.Cluster.Connector(w.Connector)
 	if err != nil {
 		return err
@@ -61,7 +100,7 @@ func (cs *Connectors) checkFinished(d *dropping, w *lineage.Writer) error {
 	if len(w.Topics()) == 0 || slices.ContainsFunc(w.Topics(), isRead) {
 		return nil
 	}
-	return ownership.Errorf(ownership.ErrConflict, "connector %s is still merging the records of a removed topic, so %s cannot be dropped "+
+	return ownership.Errorf(ownership.ErrConflict, "connector %s is still merging the records of a removed topic, so %s cannot be %s "+
 		"yet. Wait until `sluice table list` omits it, which takes seconds if the connector is running and you end the merge: %s",
-		c.Name, d.place.Path, sink.AbandonCommand(c.Name, w.Topics()[0]))
+		c.Name, path, action, sink.AbandonCommand(c.Name, w.Topics()[0]))
 }
