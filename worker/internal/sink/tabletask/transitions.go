@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/activity"
@@ -15,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/lease"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
+	silverprogress "sluice.io/sluice/worker/silver/progress"
 )
 
 // Package lifecycle decides what happens to a table: for its state and an event, it returns the next state and some actions. This file
@@ -225,13 +227,10 @@ func (table *silverTable) replace(ctx context.Context) error {
 		return err
 	}
 
-	// One of many tables knows only of the versions that had something for it, so it would seem older than the table that it replaces.
-	// Empty batches bring its progress up to that of the task.
-	var ends []silver.Batch
-	for _, input := range run.inputs {
-		ends = append(ends, silver.Batch{Feed: input.path, Version: run.router.progress(input.path)})
+	ends, err := table.lastBatches(ctx)
+	if err != nil {
+		return err
 	}
-
 	if err := table.merge(ctx, ends); err != nil {
 		return err
 	}
@@ -279,6 +278,33 @@ func (table *silverTable) replace(ctx context.Context) error {
 	}
 
 	return table.open(ctx)
+}
+
+// lastBatches returns empty batches that bring the progress of a replacement up to that of the task.
+//
+// One of many tables knows only of the versions that had something for it, so it would seem older than the table that it replaces. It gets
+// no progress in a bronze table that has fed neither of the two, since that would make the topic count as one of its own.
+func (table *silverTable) lastBatches(ctx context.Context) (ends []silver.Batch, err error) {
+	run := table.run
+	isOther := func(input *bronzeInput) bool { return !slices.Contains(table.bronzePaths, input.path) }
+
+	var oldFeeds map[string]int64
+	if slices.ContainsFunc(run.inputs, isOther) {
+		old, err := layout.In(ctx, run.lake)(table.path)
+		if err != nil {
+			return nil, err
+		}
+		if old != nil {
+			oldFeeds = silverprogress.Of(old, run.cfg.Name).Bronze()
+		}
+	}
+
+	for _, input := range run.inputs {
+		if _, hasFedOld := oldFeeds[input.path]; hasFedOld || !isOther(input) {
+			ends = append(ends, silver.Batch{Feed: input.path, Version: run.router.progress(input.path)})
+		}
+	}
+	return ends, nil
 }
 
 // eventOf returns the event that an error of a merge stands for, or nil if it is a failure.
