@@ -13,8 +13,11 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -163,7 +166,7 @@ func TestSettingsForOneTable(t *testing.T) {
 
 func TestRebuildOfATableThatHasMoved(t *testing.T) {
 	t.Parallel()
-	s := newShop(t, "shop.a", "shop.b")
+	s := newShop(t, "shop.a", "shop.b", "shop.c")
 	s.run(0, "connector create old topics=shop.a,shop.b commit.interval.ms=50")
 	s.awaitRows("silver/shop.b", 3)
 	s.run(0, "connector put old --patch topics=shop.a")
@@ -171,8 +174,12 @@ func TestRebuildOfATableThatHasMoved(t *testing.T) {
 	table := s.table("silver/shop.b")
 	s.run(1, "table rebuild --yes "+table, `no connector .* writes this table \(old did\)`)
 
+	// The path of this sink could stand for the table, which it has never written.
+	s.run(0, "connector create any topics=shop.c silver.path=silver/${table} commit.interval.ms=50")
+	s.awaitRows("silver/c", 3)
+
 	create := "connector create new topics=shop.b commit.interval.ms=50 silver.keys=code bronze.path=raw/${topic}"
-	refusal := s.run(1, create, "does not write it yet", "topic.override.shop.b.silver.enabled=false")
+	refusal := s.run(1, create, "does not write it yet", "topic.override.shop.b.silver.enabled=false", "!snapshot")
 	s.run(0, create+" topic.override.shop.b.silver.enabled=false")
 	s.awaitRows("raw/shop.b", 3)
 	s.follow(refusal, "3 rows")
@@ -206,6 +213,35 @@ func TestSettingsForOneOfManyTables(t *testing.T) {
 	s.run(0, "table rebuild --yes "+s.table("silver/a"), "2 rows")
 	s.run(0, "table info "+s.table("silver/a"), `sluice.keys = \["id"\]`, "__START_AT")
 	s.run(0, "table info "+s.table("silver/b"), `sluice.keys = \["code"\]`)
+
+	// A rebuild does not make the other topics count as those of the table.
+	s.run(0, "table rebuild --yes "+s.table("silver/b")+" silver.keys=mail", "3 rows", "!silver/a")
+	if props := s.config("shop"); props["topic.override.shop.b.silver.keys"] != "mail" || props["topic.override.shop.a.silver.keys"] != "" {
+		t.Errorf("configuration %v", props)
+	}
+}
+
+// The rebuilds of earlier releases have given one of many tables progress in all bronze tables of its task.
+func TestRebuildOfATableWithProgressOfAnotherTopic(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, "shop.a", "shop.b")
+	s.run(0, "connector create shop topics=shop.a,shop.b silver.path=silver/${table} commit.interval.ms=50")
+	s.awaitRows("silver/a", 3)
+	s.awaitRows("silver/b", 3)
+	s.run(0, "connector stop shop")
+
+	lake := expect.Must(stores.Open(t.Context(), "file://"+s.table("")))
+	proc.Eventually(t, time.Minute, "the commit follows the last one of the task", func() (bool, string) {
+		table := expect.Must(delta.Open(t.Context(), lake, "silver/b"))
+		commit := table.NewCommit(table.Cached())
+		commit.Progress("sluice/shop/bronze/shop.a", -1, 1)
+		outcome := commit.Do(t.Context())
+		return outcome.Kind == delta.Committed, fmt.Sprint(outcome.Err)
+	})
+
+	s.run(0, "connector resume shop")
+	s.epochs("shop", 3)
+	s.run(0, "table rebuild --yes "+s.table("silver/b"), "3 rows")
 }
 
 func TestEmptyTableTakesAnotherKey(t *testing.T) {

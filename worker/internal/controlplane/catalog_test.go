@@ -183,7 +183,8 @@ func TestAStoppedSinkIsTheNextWriterOfTheTablesThatItClaimsOrHasWritten(t *testi
 			l, s := newLakehouse(t), controlplanetest.Configured("s", "LakehouseSink cdc.format=append "+c.settings)
 			s.Target = target
 			l.Add(s)
-			expect.Equal(t, controlplane.NextWriter(l.Answers, t.Context(), l.lake, "silver/t.a", []string{c.past}, nil), want, c, target)
+			next, _ := controlplane.NextWriter(l.Answers, t.Context(), l.lake, "silver/t.a", []string{c.past}, nil)
+			expect.Equal(t, next, want, c, target)
 		}
 	}
 }

@@ -134,7 +134,8 @@ func TestAStoppedSinkThatHasMovedToAnotherLakeIsNoNextWriter(t *testing.T) {
 	l := newLakehouse(t)
 	l.sink("s", "", "t")
 	l.All[0].Target = ownership.TargetStopped
-	expect.Equal(t, controlplane.NextWriter(l.Answers, t.Context(), mem.New("former"), "silver/t", []string{"s"}, nil), "")
+	next, _ := controlplane.NextWriter(l.Answers, t.Context(), mem.New("former"), "silver/t", []string{"s"}, nil)
+	expect.Equal(t, next, "")
 }
 
 func TestARemovedTopicWaitsForItsTasksUnlessAnotherSinkHasTakenItOver(t *testing.T) {

@@ -184,13 +184,7 @@ func (cs *Connectors) tableAndWriter(ctx context.Context, lake store.Bucket, r r
 			path, lake.URL(), r.TableID))
 	}
 
-	var name string
-	present := cs.presentWriter(ctx, lake, path, table)
-	if present != nil {
-		name = present.Connector
-	} else {
-		name = cs.nextWriter(ctx, lake, path, past, r.Settings)
-	}
+	name, present := cs.rebuilderOf(ctx, lake, path, table, past, r.Settings)
 
 	switch {
 	case table == nil && r.Connector != "" && name != r.Connector:
@@ -220,19 +214,34 @@ func pastWriters(table *delta.Snapshot) ([]string, error) {
 	return silver.Writers(table)
 }
 
-// presentWriter returns the connector that writes the table at a path of a lake, or nil. table is nil if it does not exist yet.
-func (cs *Connectors) presentWriter(ctx context.Context, lake store.Bucket, path string, table *delta.Snapshot) *lineage.Writer {
+// rebuilderOf returns the connector that would rebuild the table at a path of a lake, or "", and the flow that writes it at present, or
+// nil. table is nil if it does not exist yet.
+func (cs *Connectors) rebuilderOf(ctx context.Context, lake store.Bucket, path string, table *delta.Snapshot, past []string,
+	settings map[string]string) (name string, present *lineage.Writer) {
 	g := cs.Graph()
 	place := cs.placeOf(ctx, g, lake, path)
-	if table == nil {
-		return g.Writer(place)
+	matching := g.Writer(place)
+
+	present = matching
+	if table != nil { // It tells which of several paths with variables has made it, if any.
+		present = writerOf(g, place, table)
 	}
-	return cmp.Or(writerOf(g, place, table), g.Writer(place)) // The table tells which of several paths with variables has made it.
+	if present != nil {
+		return present.Connector, present
+	}
+
+	name, isNamed := cs.nextWriter(ctx, lake, path, past, settings)
+	if matching != nil && !isNamed {
+		return matching.Connector, nil
+	}
+	return name, nil
 }
 
 // nextWriter returns the connector that will write a table which has no writer, or "": one to whose topic the settings of a rebuild give
-// the table, or else a stopped one that claims it or has written it, since its topics are not known until it runs.
-func (cs *Connectors) nextWriter(ctx context.Context, lake store.Bucket, path string, past []string, settings map[string]string) string {
+// the table, or else a stopped one that claims it or has written it, since its topics are not known until it runs. isNamed reports that
+// the settings give it this very path, and not one whose variables can stand for it.
+func (cs *Connectors) nextWriter(ctx context.Context, lake store.Bucket, path string, past []string, settings map[string]string,
+) (name string, isNamed bool) {
 	patch := rebuild.Patch{}
 	for name, value := range settings {
 		if _, _, ok := config.SplitOverride(name); ok {
@@ -240,20 +249,23 @@ func (cs *Connectors) nextWriter(ctx context.Context, lake store.Bucket, path st
 		}
 	}
 
-	stopped := ""
+	var matching, stopped string
 	for _, c := range cs.Cluster.Connectors() {
 		c.Config = rebuild.Patched(c.Config, patch)
 		claims := cs.claims(c)
 		claimed := cs.claimsTable(ctx, claims, lake, path)
 		if claimed && len(patch) > 0 {
-			return c.Name
+			if slices.ContainsFunc(claims, func(own claim.Claim) bool { return own.Path == path }) {
+				return c.Name, true
+			}
+			matching = cmp.Or(matching, c.Name)
 		}
 		if c.Target == ownership.TargetStopped && (claimed || (slices.Contains(past, c.Name) && cs.isLake(ctx, lakeOf(claims), lake))) {
 			stopped = c.Name
 		}
 	}
 
-	return stopped
+	return cmp.Or(matching, stopped), false
 }
 
 // claimsTable reports whether one of some claims names the silver table at a path of a lake, or has variables that can stand for it.

@@ -5,13 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/class/sink"
-	"sluice.io/sluice/worker/internal/classes"
 )
 
 // A topic that is removed from a sink may have records in bronze that silver lacks. The leader keeps planning a table task for it until
@@ -63,8 +63,14 @@ func (cs *Connectors) awaitRemoval(ctx context.Context, lake store.Bucket, path 
 	deadline := time.Now().Add(planTimeout)
 	for {
 		all := cs.Cluster.Connectors()
-		former := slices.IndexFunc(all, func(c ownership.Connector) bool { return cs.mayFinish(ctx, c, lake, path) })
-		if former < 0 || cs.presentWriter(ctx, lake, path, nil) != nil {
+		former := slices.IndexFunc(all, func(c ownership.Connector) bool { return cs.awaitsPlan(ctx, c, lake, path) })
+		if former < 0 {
+			return nil
+		}
+
+		// A path with variables may stand for any table, so only one without them shows that the table has a new writer.
+		g := cs.Graph()
+		if w := g.Writer(cs.placeOf(ctx, g, lake, path)); w != nil && w.Matches == nil {
 			return nil
 		}
 
@@ -80,11 +86,18 @@ func (cs *Connectors) awaitRemoval(ctx context.Context, lake store.Bucket, path 
 	}
 }
 
-// mayFinish reports whether a running connector has a removed topic that has fed the table at a path.
-func (cs *Connectors) mayFinish(ctx context.Context, c ownership.Connector, lake store.Bucket, path string) bool {
+// awaitsPlan reports whether a running connector has a removed topic without a task that may have fed the table at a path.
+func (cs *Connectors) awaitsPlan(ctx context.Context, c ownership.Connector, lake store.Bucket, path string) bool {
 	return c.Target == ownership.TargetRunning && slices.ContainsFunc(c.Removals, func(r ownership.Removal) bool {
-		former, _, err := classes.Parse(c.Before(r), cs.Defaults.ForTasks())
-		return err == nil && cs.claimsTable(ctx, former.Claims(r.Topics), lake, path)
+		former, err := config.Parse(c.Before(r).Named().Config, cs.Defaults.ForTasks())
+		if err != nil { // Such a removal gets no task.
+			return false
+		}
+
+		isUnplanned := func(topic string) bool {
+			return !slices.Contains(r.Finishing, topic) && config.PathMatches(former.SilverTable(topic), path)
+		}
+		return slices.ContainsFunc(r.Topics, isUnplanned) && cs.isLake(ctx, former.LakeURL, lake)
 	})
 }
 

@@ -94,10 +94,11 @@ func TestARebuildHandsATableOverOnlyAfterItsRemovalIsPlanned(t *testing.T) {
 				}
 				l.All[0].Removals = []ownership.Removal{{Config: former.Raw, Topics: []string{"moved"}}}
 				if c.isOfAnother {
-					other := controlplanetest.Configured("old", "LakehouseSink topics=kept,other")
+					other := controlplanetest.Configured("old", "LakehouseSink topics=kept,moved,other")
 					l.All[0].Removals = []ownership.Removal{{Config: other.Config, Topics: []string{"other"}}}
 				}
 				l.append(l.sink("new", "bronze.path=raw/${topic} topic.override.moved.silver.enabled=false", "moved"), "moved", `{"n":1}`)
+				l.sink("any", "silver.path=silver/${table} format.append.table.field=kind", "unrelated")
 
 				leader := &planningLeader{Pipeline: l.Pipeline, plansAt: time.Now().Add(c.plansAfter)}
 				if c.isFinishing {

@@ -243,8 +243,11 @@ func (c *tableCheck) refusal(others bool) string {
 			notice.Command(c.own.Settings("silver.path", "${connector}/"+c.own.SilverPath)...)
 		if len(c.tables) == 1 && rebuild.IsRefusal(c.obstacle) {
 			text += ". To replace it once bronze contains all its rows, add " + notice.Command(c.own.Settings("silver.enabled", "false")...) +
-				", and then run:\n" + c.own.RebuildCommand(c.lake.URL(), c.path, "silver.enabled", "true") + "\nAt present"
-			return text + " " + c.obstacle.Error()
+				", and then run:\n" + c.own.RebuildCommand(c.lake.URL(), c.path, "silver.enabled", "true")
+			if c.hasOtherBronze() { // The obstacle would only say that the new bronze table lacks the rows, and advise a snapshot.
+				return text
+			}
+			return text + "\nAt present " + c.obstacle.Error()
 		}
 		text += ". The reason"
 	case others:
@@ -252,6 +255,15 @@ func (c *tableCheck) refusal(others bool) string {
 	}
 
 	return text + ": " + c.obstacle.Error()
+}
+
+// hasOtherBronze reports whether the table was merged from bronze, but from none of the tables that the new configuration has.
+func (c *tableCheck) hasOtherBronze() bool {
+	_, feeds, _ := silver.Feeds(c.table) // It has none if it is not a silver table.
+	return len(feeds) > 0 && !slices.ContainsFunc(c.topics, func(topic string) bool {
+		_, isMerged := feeds[c.BronzeTable(topic)]
+		return isMerged
+	})
 }
 
 const (

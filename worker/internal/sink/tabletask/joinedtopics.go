@@ -92,7 +92,7 @@ func (h *joinedTopics) topicsToCheck(s *delta.Snapshot, m *merger) (topics []str
 	}
 
 	for _, topic := range h.run.env.Task.Topics {
-		// Progress alone proves nothing, since a rebuild gives one of many tables that of all topics of its task.
+		// Progress alone proves nothing, since a rebuild by an earlier release gave one of many tables that of all topics of its task.
 		_, isFeed := feeds[h.run.cfg.BronzeTable(topic)]
 		if (isFeed || len(offsets[topic]) > 0) && m.hasRecordsOf(topic) {
 			topics = append(topics, topic)
