@@ -83,8 +83,7 @@ func testSettings(f *fixture) {
 	_, err := f.db.Cut(f.Context(), nil, 1, time.Minute)
 	fails[*capture.Finding](f, err, "max_replication_slots")
 	f.sql("SELECT pg_drop_replication_slot('other')")
-	// The server ends a sender a moment after its client has left.
-	f.eventually("the sender of the cut has ended", "count(*) = 1 FROM pg_stat_replication")
+	f.awaitSenders(1) // That of the failed cut must have ended.
 	f.options.Name = "another"
 	f.check(finding{text: "senders, but only 1 of 2 are free", repair: "max_wal_senders = 11;"}, unlimited,
 		finding{warning: true, text: `(application "sluice postgres")`})
@@ -98,6 +97,20 @@ func testSettings(f *fixture) {
 	f.restart(func(*pgserver.Server) {})
 	f.check(finding{text: "does not have the replication privilege", repair: `GRANT rds_replication TO "app";`}, unlimited,
 		finding{warning: true, text: "synchronous_standby_names contains *"})
+}
+
+// awaitSenders waits until the server has a number of WAL senders, since it ends one a moment after its client has left. A recording has
+// neither these queries nor that delay.
+func (f *fixture) awaitSenders(n int) {
+	f.Helper()
+	if f.server == nil {
+		return
+	}
+
+	proc.Eventually(f, time.Minute, "the other senders have ended", func() (bool, string) {
+		count, err := f.server.Try("postgres", "SELECT count(*) FROM pg_stat_replication")
+		return err == nil && count == strconv.Itoa(n), fmt.Sprint(count, err)
+	})
 }
 
 // finding describes a capture.Finding by parts of its text and its repair. An empty repair stands for none.
