@@ -260,6 +260,7 @@ func (cs *Connectors) nextWriter(ctx context.Context, lake store.Bucket, path st
 			}
 			matching = cmp.Or(matching, c.Name)
 		}
+
 		if c.Target == ownership.TargetStopped && (claimed || (slices.Contains(past, c.Name) && cs.isLake(ctx, lakeOf(claims), lake))) {
 			stopped = c.Name
 		}

@@ -92,6 +92,7 @@ func TestARebuildHandsATableOverOnlyAfterItsRemovalIsPlanned(t *testing.T) {
 				if c.isPaused {
 					l.All[0].Target = ownership.TargetPaused
 				}
+
 				l.All[0].Removals = []ownership.Removal{{Config: former.Raw, Topics: []string{"moved"}}}
 				if c.isOfAnother {
 					other := controlplanetest.Configured("old", "LakehouseSink topics=kept,moved,other")
@@ -113,11 +114,13 @@ func TestARebuildHandsATableOverOnlyAfterItsRemovalIsPlanned(t *testing.T) {
 					DryRun:    true,
 					Config:    anyPatch{},
 				})
+
 				if c.refusal == "" {
 					expect.NoError(t, err)
 				} else {
 					expect.Error(t, err, c.refusal)
 				}
+
 				expect.Equal(t, !time.Now().Before(leader.plansAt), c.waitsForPlan, "the answer follows the plan")
 			})
 		})

@@ -241,6 +241,7 @@ func (c *tableCheck) refusal(others bool) string {
 	case !slices.ContainsFunc(c.topics, c.hasWritten) || c.old.LakeURL != c.LakeURL:
 		text += ". The connector does not write it yet. To leave it as it is, add " +
 			notice.Command(c.own.Settings("silver.path", "${connector}/"+c.own.SilverPath)...)
+
 		if len(c.tables) == 1 && rebuild.IsRefusal(c.obstacle) {
 			text += ". To replace it once bronze contains all its rows, add " + notice.Command(c.own.Settings("silver.enabled", "false")...) +
 				", and then run:\n" + c.own.RebuildCommand(c.lake.URL(), c.path, "silver.enabled", "true")
@@ -249,6 +250,7 @@ func (c *tableCheck) refusal(others bool) string {
 			}
 			return text + "\nAt present " + c.obstacle.Error()
 		}
+
 		text += ". The reason"
 	case others:
 		text += " (to change only some tables, set " + config.OverrideKey("<topic>", c.misfit.Key) + ")"
