@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,6 +22,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	eventstore "sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/faultstore"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
@@ -337,6 +339,47 @@ func TestEachEventOnce(t *testing.T) {
 			t.Fatalf("%s has %d events, and %d came (%v)", key, n, len(got), err)
 		}
 	}
+}
+
+// overtaken is a lake in which something else happens just before the first commit.
+type overtaken struct {
+	store.Bucket
+	once  sync.Once
+	first func()
+}
+
+func (b *overtaken) PutIfAbsent(ctx context.Context, key string, data []byte) error {
+	if strings.Contains(key, "_delta_log/") {
+		b.once.Do(b.first)
+	}
+	return b.Bucket.PutIfAbsent(ctx, key, data)
+}
+
+// The other node may have read an older version of bronze, so the loser cannot tell how current the table is.
+func TestALostCommitDoesNotCountAsHavingSeenBronze(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 2)
+	winner := w.keeper(0)
+	w.l.grow(t, 20, 5)
+	w.toBronze()
+	w.step(winner)
+
+	w.l.grow(t, 20, 5)
+	w.toBronze()
+	loser := w.keeper(0)
+	loser.o.Tables = commit.NewTables(nil)
+	loser.o.Bucket = &overtaken{Bucket: w.lake, first: func() { w.step(winner) }}
+
+	w.step(loser)
+	if version := loser.SeenVersion(); version != -1 {
+		t.Errorf("the loser has seen version %d of bronze", version)
+	}
+
+	w.step(loser)
+	if got, want := loser.SeenVersion(), winner.SeenVersion(); got != want || got < 1 {
+		t.Errorf("after another step, the loser has seen version %d, and the winner %d", got, want)
+	}
+	w.check()
 }
 
 // A rebuilt bronze table does not lead to duplicate events, and a recreated topic is reported.
