@@ -227,7 +227,7 @@ func (t *trickleTable) load(broker *devbroker.Broker, config map[string]string) 
 }
 
 // warmUp sends changes until the row cache has all but a hundredth of the rows that are read. It gives up after a minute, plus another for
-// every two million rows.
+// every two million rows. It takes at least half of that time, because a table without a row cache also has more work after a start.
 func (t *trickleTable) warmUp(keys string, coldSpan time.Duration) {
 	const step = 5 * time.Second
 	limit := time.Duration(1+t.rows/2_000_000) * time.Minute
@@ -239,7 +239,8 @@ func (t *trickleTable) warmUp(keys string, coldSpan time.Duration) {
 
 		misses := t.nodes[0].metric("sluice_row_cache_misses_total") - before
 		lag := t.nodes[0].metric("sluice_silver_lag_records")
-		if changes := trickleRate * step.Seconds(); misses <= changes/100 && lag < changes/2 {
+		changes := trickleRate * step.Seconds()
+		if span >= limit/2 && misses <= changes/100 && lag < changes/2 {
 			break
 		}
 	}
