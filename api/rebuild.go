@@ -164,6 +164,15 @@ func (c configurer) Validate(ctx context.Context, connector string, patch rebuil
 	return c.s.checkPatch(ctx, old, patch, c.consent)
 }
 
+// CheckConsent implements rebuild.Configurer.
+func (c configurer) CheckConsent(ctx context.Context, connector string, patch rebuild.Patch) error {
+	old, err := c.s.Cluster.Connector(connector)
+	if err != nil {
+		return err
+	}
+	return c.s.refuseToReveal(ctx, c.consent, rebuild.Patched(old.Config, patch))
+}
+
 // Store implements rebuild.Configurer.
 func (c configurer) Store(ctx context.Context, connector string, patch rebuild.Patch) error {
 	doing(ctx, "waiting for the cluster to agree on connector %s", connector)
@@ -176,6 +185,9 @@ type readOnly struct{}
 
 // Validate implements rebuild.Configurer.
 func (readOnly) Validate(context.Context, string, rebuild.Patch) error { return nil }
+
+// CheckConsent implements rebuild.Configurer.
+func (readOnly) CheckConsent(context.Context, string, rebuild.Patch) error { return nil }
 
 // Store implements rebuild.Configurer.
 func (readOnly) Store(ctx context.Context, connector string, _ rebuild.Patch) error {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/broker"
 )
 
@@ -54,6 +55,38 @@ func TestANodeCanRequireConfirmationsOfRevealingChanges(t *testing.T) {
 	o.run(0, "table rebuild silver/shop.a --yes --reveal silver.columns.mask=")
 	o.run(0, "connector put shop"+maskedShop, "removed: topic.override.shop.a.silver.columns.mask=")
 	o.run(0, "connector apply --reveal -f "+file, "shop changed")
+}
+
+func TestACancellationThatIsNotConfirmedLetsTheRebuildGoOn(t *testing.T) {
+	t.Parallel()
+	o, br := newOperator(t, "connectors.reveal.confirm", "true")
+	br.Topic("shop.a", 1)
+	br.Put(broker.Rec("shop.a", 0, `{"id":1}`, `{"id":1,"mail":"ann@example.org"}`))
+	o.run(0, "connector create shop"+unmaskedShop)
+	s := &shop{operator: o}
+	s.awaitRows("silver/shop.a", 1)
+
+	// A damaged file keeps the rebuild from finishing.
+	file := s.dataFiles("bronze/shop.a")[0]
+	data, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(file, make([]byte, len(data)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	request := rebuild.Request{Settings: map[string]string{"silver.columns.mask": "mail"}}
+	if _, err := s.request("POST", "/sluice/v1/tables/silver%2Fshop.a/rebuild", request, nil); err != nil {
+		t.Fatal(err)
+	}
+	o.until("connector status shop", "rebuild-running")
+
+	o.run(1, "table rebuild shop.a --cancel --yes", "would reveal hidden data", "--reveal", "!under way any more")
+	o.run(0, "connector get shop", "mask.*mail")
+
+	o.run(0, "table rebuild shop.a --cancel --reveal", "is cancelled")
+	o.run(0, "connector get shop", "!mail")
 }
 
 func TestOnlyAPersonIsAskedAboutARevealingChangeByDefault(t *testing.T) {

@@ -74,6 +74,11 @@ func stop(ctx context.Context, lake store.Bucket, path string) (before lifecycle
 // cancelTable is Cancel for a rebuild that its topic does not record.
 func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to rebuildapi.Configurer) (rebuildapi.Answer, error) {
 	s, path := named.connector, named.path
+	changes, _ := readFormerSettings(ctx, named.table, s.Agreed) // The rebuild must stop even so. revertSettings reports the error.
+	if err := s.checkConsent(ctx, changes, to); err != nil {
+		return rebuildapi.Answer{}, err
+	}
+
 	stored, hasReplaced, err := stop(ctx, named.lake(), path)
 	if err != nil {
 		return rebuildapi.Answer{}, errors.Join(err, restartTasks(ctx, n, s.Name, []string{path}, nil))
@@ -109,6 +114,15 @@ func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to 
 
 	answer.Message += describeReverted(patch)
 	return answer, err
+}
+
+// checkConsent returns an error if reverting a rebuild's changes needs a confirmation. It comes first, so that a user who declines still
+// has the rebuild.
+func (s *Sink) checkConsent(ctx context.Context, changes rebuildlog.Changes, to rebuildapi.Configurer) error {
+	if len(changes) == 0 || s.isFromFile() {
+		return nil
+	}
+	return to.CheckConsent(ctx, s.Name, changes.Revert())
 }
 
 // tooLate returns the answer to the cancellation of a rebuild that has just finished.
@@ -155,6 +169,9 @@ func describeReverted(patch rebuildapi.Patch) string {
 // cancelTopics stops all tables of the unfinished rebuild, and returns their topics to the point before it.
 func (sc *scope) cancelTopics(ctx context.Context, n class.Node, named *plan, r rebuildapi.Request) (rebuildapi.Answer, error) {
 	s, waiting := named.connector, slices.Sorted(maps.Keys(sc.unfinished().Waiting))
+	if err := s.checkConsent(ctx, s.inForce(sc.unfinished().Changes), r.Config); err != nil {
+		return rebuildapi.Answer{}, err
+	}
 	if !r.Reveal && slices.ContainsFunc(sc.topics, (*point.Status).MayBeOnlyCopy) {
 		if err := sc.refuseToReveal(ctx, n, named); err != nil {
 			return rebuildapi.Answer{}, err
