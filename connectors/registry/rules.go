@@ -66,7 +66,7 @@ func (c *contract) fieldsOf(r rule, d registry.Document) (names []string) {
 	}
 	for path, tags := range c.tags(d) {
 		if slices.ContainsFunc(tags, func(tag string) bool { return slices.Contains(r.Tags, tag) }) {
-			names = append(names, lastPart(path))
+			names = append(names, path[strings.LastIndexByte(path, '.')+1:])
 		}
 	}
 	return names
@@ -75,7 +75,7 @@ func (c *contract) fieldsOf(r rule, d registry.Document) (names []string) {
 // namedField matches a comparison in the guard of a rule, as in name == 'ssn' ; '***'.
 var namedField = regexp.MustCompile(`\b(?:name|fullName)\s*==\s*['"](?:[\w.]*\.)?(\w+)['"]`)
 
-// maskedFields returns the sorted paths of the fields in the schema d that only readers rewrite. Records have their original values.
+// maskedFields returns the sorted fields of the schema d that only readers rewrite, so that records have their original values.
 func (c *contract) maskedFields(d registry.Document) (names []string) {
 	for _, r := range c.RuleSet.Domain {
 		if r.Disabled || r.Mode != "READ" || r.Kind != "TRANSFORM" || r.Type != "CEL_FIELD" {
@@ -93,7 +93,7 @@ func (c *contract) maskedFields(d registry.Document) (names []string) {
 		}
 	}
 
-	return withPaths(d, names)
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
 // tags returns the tags of fields, from the schema's text and from its metadata, by the fields' names or paths.
@@ -117,7 +117,7 @@ func (c *contract) tags(d registry.Document) map[string][]string {
 	}
 
 	for path, tags := range c.Metadata.Tags {
-		if name := lastPart(path); strings.Contains(name, "*") || mentions(d, name) {
+		if name := path[strings.LastIndexByte(path, '.')+1:]; strings.Contains(name, "*") || mentions(d, name) {
 			out[path] = append(out[path], tags...)
 		}
 	}

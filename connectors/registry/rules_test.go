@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,7 +54,7 @@ func TestEncryptedFields(t *testing.T) {
 			`{"name":"city","type":"string","confluent:tags":["GEO"]}]}`
 		proto = `syntax = "proto3"; message R { string card = 1 [(confluent.field_meta).tags = "PCI"];
 			string pin = 2 [(confluent.field_meta) = { tags: ["X", "PCI"] }]; string city = 3; }`
-		object = `{"properties":{"card":{"oneOf":[{"type":"null"},{"type":"string","confluent:tags":["PCI"]}]}}}`
+		object = `{"type":"object","properties":{"card":{"oneOf":[{"type":"null"},{"type":"string","confluent:tags":["PCI"]}]}}}`
 		pci    = `"ruleSet":{"domainRules":[{"name":"r","kind":"TRANSFORM","mode":"WRITEREAD","type":"ENCRYPT","tags":["PCI"]}]}`
 	)
 
@@ -96,26 +97,48 @@ func TestEncryptedFields(t *testing.T) {
 	}
 }
 
-// A notice names each field that a contract masks only for readers, unless the connector hides it too.
 func TestMaskedFieldsAreNamedByTheirPaths(t *testing.T) {
 	t.Parallel()
-	const person = `{"type":"record","name":"a.P","fields":[{"name":"ssn","type":"string"},{"name":"heir","type":["null","a.P"]}]}`
-	const order = `{"type":"record","name":"O","fields":[{"name":"buyer","type":["null",` + person + `]},{"name":"seller","type":"P"}]}`
-	for schema, want := range map[string]string{
-		person: "ssn",
-		order:  "buyer.ssn seller.ssn",
-		`{"type":"record","name":"E","fields":[{"name":"before","type":` + order + `},{"name":"after","type":"O"}]}`: "buyer.ssn seller.ssn",
-		`{"properties":{"buyers":{"type":"array","items":{"properties":{"ssn":{"type":"string"}}}}}}`:                "buyers.ssn",
-		`syntax = "proto3"; message P { string ssn = 1; }`:                                                           "ssn",
+	const (
+		person = `{"type":"record","name":"a.P","fields":[{"name":"ssn","type":"string"},{"name":"heir","type":["null","a.P"]}]}`
+		order  = `{"type":"record","name":"O","fields":[{"name":"buyer","type":["null",` + person + `]},{"name":"seller","type":"a.P"}]}`
+		event  = `{"type":"record","name":"E","fields":[{"name":"before","type":` + order + `},{"name":"after","type":"O"},` +
+			`{"name":"source","type":"a.P"},{"name":"op","type":"string"}]}`
+		object = `{"type":"object","properties":{"ssn":{"type":"string"}}}`
+		proto  = `syntax = "proto3"; message O { P buyer = 1; map<string, P> others = 2; oneof payer { P company = 3; } } ` +
+			`message P { string ssn = 1; }`
+	)
+
+	for _, c := range []struct{ language, schema, want string }{
+		{registry.Avro, person, "ssn"},
+		{registry.Avro, order, "buyer.ssn seller.ssn"},
+		{registry.Avro, event, "buyer.ssn seller.ssn"},
+		{registry.Avro, `{"type":"record","name":"O","fields":[{"name":"all","type":{"type":"map","values":` + person + `}}]}`, "all"},
+		{registry.JSON, `{"type":"object","properties":{"buyers":{"type":"array","items":` + object + `}}}`, "buyers.ssn"},
+		{registry.JSON, `{"type":"object","properties":{"buyer":{"$ref":"#/$defs/p"}},"$defs":{"p":` + object + `}}`, "buyer.ssn"},
+		{registry.Protobuf, proto, "buyer.ssn others payer_0.company.ssn"},
 	} {
-		rules := contract{}
-		rules.RuleSet.Domain = []rule{{Kind: "TRANSFORM", Type: "CEL_FIELD", Mode: "READ", Expr: "name == 'ssn' ; '***'"}}
-		if got := strings.Join(rules.maskedFields(registry.Document{Schema: schema}), " "); got != want {
-			t.Errorf("%s: got %q, want %q", schema, got, want)
+		schema, _ := json.Marshal(c.schema)
+		url := serve(t, func(*http.Request) (int, string) {
+			return 200, `{"schemaType":"` + c.language + `","schema":` + string(schema) +
+				`,"ruleSet":{"domainRules":[{"kind":"TRANSFORM","type":"CEL_FIELD","mode":"READ","expr":"name == 'ssn' ; '***'"}]}}`
+		})
+
+		var board notice.List
+		_, _ = decode(t, "debezium-flat", cdc.Options{ // The schema raises the notices, even if the record does not fit it.
+			Notices:        &board,
+			ValueConverter: config.Converter{Class: config.AvroConverter, Options: map[string]string{"schema.registry.url": url}},
+		}, &connectors.Record{Topic: "t", Key: []byte(`{"id":1}`), Value: []byte("\x00\x00\x00\x00\x01\x00")})
+
+		var got []string
+		for _, k := range board.Keys("unmasked-fields") {
+			got = append(got, k.Subject)
 		}
+		expect.Equal(t, strings.Join(slices.Sorted(slices.Values(got)), " "), c.want, c.schema)
 	}
 }
 
+// A notice names each field that a contract masks only for readers, unless the connector hides it too.
 func TestMaskedFields(t *testing.T) {
 	t.Parallel()
 	schema, _ := json.Marshal(`{"type":"record","name":"R","fields":[{"name":"ssn","type":"string","confluent:tags":["PII"]},` +
@@ -129,7 +152,8 @@ func TestMaskedFields(t *testing.T) {
 		{rule: `"mode":"READ","expr":"name == 'other' ; '***'"`},
 		{rule: `"mode":"WRITE","tags":["PII"],"expr":"'***'"`},
 		{rule: `"disabled":true,` + byTag},
-		{rule: byTag, property: "silver.columns.mask", list: "a,user.ssn"},
+		{rule: byTag, property: "silver.columns.mask", list: "a,ssn"},
+		{rule: byTag, property: "silver.columns.mask", list: "a,user.ssn", want: "ssn"},
 		{rule: byTag, property: "bronze.columns.exclude", list: "ssn"},
 		{rule: byTag, property: "silver.columns.include", list: "city"},
 		{rule: byTag, property: "silver.columns.include", list: "city,ssn", want: "ssn"},

@@ -176,7 +176,6 @@ func (c *Converter) find(f frame, data []byte) (*Schema, error) {
 		return nil, err
 	}
 	c.notices.encrypted(c.topic, c.side, d.Encrypted)
-	c.notices.masked(c.topic, d.Masked)
 	x := choice{frame: f.skip}
 	d.Skip, d.End, d.Zlib = f.skip, f.end, f.ref.Zlib
 
@@ -201,7 +200,10 @@ func (c *Converter) find(f frame, data []byte) (*Schema, error) {
 	x.schema, err = Compile(d.Text())
 	if err != nil {
 		x.schema, x.err = nil, unreadable(f.ref, err)
+	} else {
+		c.notices.masked(c.topic, pathsOf(x.schema.connect, d.Masked))
 	}
+
 	c.known[f.ref] = append(c.known[f.ref], x)
 	c.last, c.lastRef = x, f.ref
 	return x.schema, x.err

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/cdc/registry/connect"
 	"sluice.io/sluice/internal/approval"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
@@ -12,18 +13,59 @@ import (
 // noticeUnmasked is the kind of the notice for a field that a rule of the registry makes readers mask.
 const noticeUnmasked = "unmasked-fields"
 
-// hides reports whether a list of the connector hides a field. If its path is unknown, field is only the last part.
-func (n *noticer) hides(field string) bool {
-	lists := func(keys ...string) bool {
-		return slices.ContainsFunc(keys, func(key string) bool {
-			return slices.ContainsFunc(approval.Entries(n.config[key]), func(path string) bool {
-				return spelling.Covers([]string{path}, field) || strings.EqualFold(path[strings.LastIndexByte(path, '.')+1:], field)
-			})
-		})
+// pathsOf replaces the names of fields with their paths in a row, as the lists of a sink need them. A name stays if no field has it.
+func pathsOf(s *connect.Schema, names []string) (paths []string) {
+	for _, name := range names {
+		found := findField(rowOf(s), "", name)
+		paths = append(paths, found...)
+		if len(findField(s, "", name)) == 0 {
+			paths = append(paths, name)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(paths)))
+}
+
+// rowOf returns the row of a change event, and any other schema as it is.
+func rowOf(s *connect.Schema) *connect.Schema {
+	index := func(name string) int {
+		return slices.IndexFunc(s.Fields, func(f *connect.Schema) bool { return f.Field == name })
+	}
+	if s == nil || index("after") < 0 || index("op") < 0 {
+		return s
+	}
+	return s.Fields[index("after")]
+}
+
+// findField returns the paths of the fields with a name in the value at a path. A list cannot name a field in the values of a map, so that
+// has the path of the map.
+func findField(s *connect.Schema, path, name string) (found []string) {
+	if s == nil {
+		return nil
+	}
+	if path != "" && len(findField(s.Values, path, name)) > 0 {
+		return []string{path}
 	}
 
-	isOmitted := n.config["silver.columns.include"] != "" && field != "*" && !lists("silver.columns.include")
-	return isOmitted || lists("silver.columns.mask", "silver.columns.exclude", "bronze.columns.exclude")
+	for _, f := range s.Fields {
+		inner := strings.TrimPrefix(path+"."+f.Field, ".")
+		if f.Field == name {
+			found = append(found, inner)
+		}
+		found = append(found, findField(f, inner, name)...)
+	}
+	return append(found, findField(s.Items, path, name)...)
+}
+
+// hides reports whether a list of the connector hides a field.
+func (n *noticer) hides(field string) bool {
+	included := approval.Entries(n.config["silver.columns.include"])
+	if len(included) > 0 && field != "*" && !spelling.Covers(included, field) && !spelling.Touches(included, field) {
+		return true
+	}
+
+	return slices.ContainsFunc([]string{"silver.columns.mask", "silver.columns.exclude", "bronze.columns.exclude"}, func(key string) bool {
+		return spelling.Covers(approval.Entries(n.config[key]), field)
+	})
 }
 
 // masked reports the fields of a topic that its other consumers see only masked. n may be nil.
