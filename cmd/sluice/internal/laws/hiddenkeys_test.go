@@ -125,6 +125,23 @@ func TestAKeyThatEqualsAHiddenValueByChanceIsNoCopy(t *testing.T) {
 	})
 }
 
+func TestAHiddenValueThatIsTheKeyOfOnlySomeRowsIsReported(t *testing.T) {
+	tell(t, func(s story) {
+		for id := range 20 {
+			mail := fmt.Sprintf("user%d@example.org", id)
+			key := fmt.Sprint("account-", id)
+			if id%5 == 4 { // Guests have no account.
+				key = mail
+			}
+			record := &kgo.Record{Topic: topics[0], Key: toJSON(key), Value: toJSON(object{"n": id, "mail": mail})}
+			must(s.producer.ProduceSync(context.Background(), record).FirstErr())
+		}
+
+		s.run("connector create c topics=shop.orders cdc.format=debezium-flat silver.columns.mask=mail silver.columns.mask.salt=s")
+		s.run("connector notices c", "hides mail, but the record keys")
+	})
+}
+
 func TestOnlyTellingValuesShowThatAKeyRepeatsAHiddenColumn(t *testing.T) {
 	const settings = " topics=shop.orders cdc.format=debezium-flat silver.columns.mask=level silver.columns.mask.salt=s"
 	for value, isTelling := range map[string]bool{`7`: false, `"1234"`: false, `4915112345678`: true, `"ann"`: true} {

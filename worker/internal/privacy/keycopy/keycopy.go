@@ -9,7 +9,9 @@
 package keycopy
 
 import (
+	"cmp"
 	"fmt"
+	"hash/maphash"
 	"maps"
 	"slices"
 	"strings"
@@ -35,8 +37,8 @@ const (
 // The sample has the first rows of each topic, and then one of every sampleEvery.
 const sampleFirst, sampleEvery = 100, 1000
 
-// A Detector counts the samples of at most maxLeads fields. It forgets all but maxDeficit samples against one, since keys may change.
-const maxLeads, maxDeficit = 10_000, 10
+// A Detector remembers the samples of at most this many fields.
+const maxFields = 10_000
 
 // Detector examines the records of a sink. It belongs to one goroutine.
 type Detector struct {
@@ -45,16 +47,29 @@ type Detector struct {
 	// plain decodes records without the transforms.
 	plain *scrub.Scrubber
 	// rows counts the records with a row, by topic.
-	rows map[string]*int
-	// leads has, for each hidden field, by how many samples those whose key has its value outnumber the others.
-	leads map[topicField]int
+	rows    map[string]*int
+	samples map[topicField]fieldSamples
+	seed    maphash.Seed
 }
 
 type topicField struct{ topic, field string }
 
+// fieldSamples is what the samples of a hidden field have shown.
+type fieldSamples struct {
+	firstMatch  uint64 // the hash of the first value that was in its record's key, or 0
+	hasDiffered bool   // a value was not in the key
+}
+
 // New returns a Detector that raises its notices on a board.
 func New(sink *config.Sink, plain *scrub.Scrubber, board notice.Board) *Detector {
-	return &Detector{sink: sink, board: board, plain: plain, rows: map[string]*int{}, leads: map[topicField]int{}}
+	return &Detector{
+		sink:    sink,
+		board:   board,
+		plain:   plain,
+		rows:    map[string]*int{},
+		samples: map[topicField]fieldSamples{},
+		seed:    maphash.MakeSeed(),
+	}
 }
 
 // Examine compares a record as Kafka has it with its changes after the transforms, if it belongs to the sample. stored is the record as
@@ -96,7 +111,7 @@ func (d *Detector) compare(plain, final *connectors.Change, stored *connectors.R
 
 		cover := policy.FieldCover(field)
 		isInKey := slices.ContainsFunc(keys, func(key string) bool { return strings.Contains(key, value) })
-		if cover == hiding.Visible || !d.isMostlyInKey(topic, field, isInKey) {
+		if cover == hiding.Visible || !d.isCopy(topic, field, value, isInKey) {
 			continue
 		}
 
@@ -114,21 +129,22 @@ func (d *Detector) compare(plain, final *connectors.Change, stored *connectors.R
 	}
 }
 
-// isMostlyInKey counts a sample, and reports whether its key has the value of a field, like those of most samples. A few may do so by
-// chance, as when a user has created their own account.
-func (d *Detector) isMostlyInKey(topic, field string, isInKey bool) bool {
+// isCopy notes a sample, and reports whether it shows that keys repeat a field. One value among others that differ from their keys may be
+// chance, as when an administrator has created all accounts, including their own.
+func (d *Detector) isCopy(topic, field, value string, isInKey bool) bool {
 	of := topicField{topic, strings.Clone(field)}
-	lead, isKnown := d.leads[of]
+	seen, isKnown := d.samples[of]
+	hash := maphash.String(d.seed, value)
 	if isInKey {
-		lead++
+		seen.firstMatch = cmp.Or(seen.firstMatch, hash)
 	} else {
-		lead = max(lead-1, -maxDeficit)
+		seen.hasDiffered = true
 	}
 
-	if isKnown || len(d.leads) < maxLeads {
-		d.leads[of] = lead
+	if isKnown || len(d.samples) < maxFields {
+		d.samples[of] = seen
 	}
-	return isInKey && lead > 0
+	return isInKey && (!seen.hasDiffered || hash != seen.firstMatch)
 }
 
 // sourceFields returns the texts of a row's fields by their paths, without the columns that Sluice makes of the record.
