@@ -151,18 +151,40 @@ func TestAGoldTableWithTheNewestRowsHasTheTimeOfItsInput(t *testing.T) {
 
 func TestAGoldTableGetsNoTimeFromASinkThatTheNodeCannotLoad(t *testing.T) {
 	t.Parallel()
+	for name, failed := range map[string]string{"other nodes can": "", "no node can": "c"} {
+		observe(t, name, func(t *testing.T) {
+			n := startObservedNode(t, mem.New("lake"))
+			n.catchUp()
+			n.failed.Store(&failed)
+			n.set(func() {
+				n.conns = slices.Clone(n.conns)
+				n.conns[0] = withProperty(n.conns[0], "silver.columns.mask.salt", "${env:SLUICE_TEST_UNSET_SALT}")
+			})
+			pass(10 * time.Second)
+
+			sent := n.insertAndNote()
+			pass(5 * time.Minute)
+			expect.Equal(t, n.asOf(goldLayer).Before(sent), true)
+		})
+	}
+}
+
+func TestAFailedSinkDoesNotHoldUpAGoldTableOfOtherInputs(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := startObservedNode(t, mem.New("lake"))
 		n.catchUp()
-		n.set(func() {
-			n.conns = slices.Clone(n.conns)
-			n.conns[0] = withProperty(n.conns[0], "silver.columns.mask.salt", "${env:SLUICE_TEST_UNSET_SALT}")
-		})
+
+		// Without its sink, the silver table is like one that another program writes.
+		forgotten := connector("forgotten", "silver.columns.mask.salt", "${env:SLUICE_TEST_UNSET_SALT}")
+		n.failed.Store(&forgotten.Name)
+		n.run(n.tasks[goldLayer])
+		n.set(func() { n.conns = []ownership.Connector{forgotten, n.conns[1]} })
 		pass(10 * time.Second)
 
-		sent := n.insertAndNote()
+		began := time.Now()
 		pass(5 * time.Minute)
-		expect.Equal(t, n.asOf(goldLayer).Before(sent), true)
+		expect.Equal(t, n.asOf(goldLayer).After(began), true)
 	})
 }
 

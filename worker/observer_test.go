@@ -55,6 +55,7 @@ type observedNode struct {
 	rows     int
 	warnings lines
 
+	failed atomic.Pointer[string] // a connector that no node can load
 	owner  atomic.Pointer[string]
 	answer atomic.Pointer[func(ProgressReport) (ProgressReport, error)] // changes the report of n1
 }
@@ -161,6 +162,10 @@ func (n *observedNode) Status(name string) (ownership.ConnectorStatus, error) {
 	if name == "c" && n.Connectors()[0].Target != ownership.TargetRunning {
 		st.State = ownership.Paused
 	}
+	if failed := n.failed.Load(); failed != nil && name == *failed {
+		st.State = ownership.Failed
+	}
+
 	for _, task := range n.tasks {
 		if task.ID.Connector == name {
 			st.Tasks = append(st.Tasks, ownership.TaskStatus{ID: task.ID, Node: *n.owner.Load(), State: ownership.Running})

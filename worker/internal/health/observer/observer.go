@@ -61,6 +61,8 @@ type Observer struct {
 	logged  map[loggedWait]time.Time
 	judged  time.Time // the time of the last round
 	began   time.Time
+	// unloaded has the connectors whose tables this node does not know, because it cannot load them.
+	unloaded []ownership.ConnectorStatus
 
 	times     atomic.Pointer[map[ownership.TaskID]shownTime] // nil before the first round
 	hurriedAt atomic.Pointer[time.Time]
@@ -221,6 +223,7 @@ func (ob *Observer) round(ctx context.Context) error {
 func (ob *Observer) updateWatches() {
 	watches := make(map[ownership.TaskID]*watch, len(ob.watches))
 	plans := make(map[string]*plan, len(ob.plans))
+	ob.unloaded = nil
 	for _, c := range ob.o.Cluster.Connectors() {
 		st, err := ob.o.Cluster.Status(c.Name)
 		if err != nil {
@@ -228,8 +231,11 @@ func (ob *Observer) updateWatches() {
 		}
 		p := ob.planOf(c)
 		plans[c.Name] = p
-		tasks := st.Tasks
+		if p.hasUnknownTables {
+			ob.unloaded = append(ob.unloaded, st)
+		}
 
+		tasks := st.Tasks
 		if c.Target == ownership.TargetStopped { // it has no tasks, but its tables have a lag
 			tasks = nil
 			for id := range p.stages {

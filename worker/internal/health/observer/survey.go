@@ -3,7 +3,6 @@ package observer
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/layout"
 	"sluice.io/sluice/worker/internal/source/pipe"
@@ -149,10 +149,9 @@ func (ob *Observer) findInputs() {
 		}
 	}
 
-	hasUnknownTables := slices.ContainsFunc(slices.Collect(maps.Values(ob.plans)), func(p *plan) bool { return p.hasUnknownTables })
 	for _, w := range tables {
 		w.inputs = rs.of(w)
-		w.hasForeignInput = false
+		w.hasForeignInput, w.complete.mayLackInputs = false, false
 		if w.stage.Kind != claim.Gold {
 			continue
 		}
@@ -160,10 +159,27 @@ func (ob *Observer) findInputs() {
 		for _, path := range w.stage.Tables {
 			found := writers.of(w.root + "/" + path)
 			w.inputs = append(w.inputs, found...)
-			w.hasForeignInput = w.hasForeignInput || len(found) == 0
+			if len(found) == 0 {
+				w.hasForeignInput = true
+				w.complete.mayLackInputs = w.complete.mayLackInputs || ob.mayBeOfUnloaded(path)
+			}
 		}
-		w.complete.mayLackInputs = w.hasForeignInput && hasUnknownTables
 	}
+}
+
+// mayBeOfUnloaded reports whether the table at a path may belong to a connector that this node cannot load. One that has failed on all
+// nodes gets no new tables, so its tasks tell which it has.
+func (ob *Observer) mayBeOfUnloaded(path string) bool {
+	mayWrite := func(t ownership.TaskStatus) bool {
+		if t.ID.Kind == ownership.TableTask {
+			return config.PathMatches(t.ID.Table, path)
+		}
+		return strings.Contains(path, t.ID.Topic)
+	}
+
+	return slices.ContainsFunc(ob.unloaded, func(c ownership.ConnectorStatus) bool {
+		return c.State != ownership.Failed || slices.ContainsFunc(c.Tasks, mayWrite)
+	})
 }
 
 // tableWriters finds the tasks that write a table by its whole address.
