@@ -168,7 +168,7 @@ func (f *tableFinder) futureWriter(ctx context.Context, name string) (connector,
 		if f.a.get(ctx, "/sluice/v1"+connectorPath(c.Name, "/tasks"), &tasks) != nil {
 			continue
 		}
-		if len(tasks) == 0 && c.State != string(ownership.Stopped) {
+		if len(tasks) == 0 && c.State != string(ownership.Stopped) && c.State != string(ownership.Failed) {
 			connector = c.Name
 		}
 
