@@ -130,7 +130,8 @@ func (s *Server) pluginConfig(r request) (answer, error) {
 // validate answers 200 with the errors in the body. A body that is no configuration at all is 400, as in create. It has
 // parameters of its own: reach=false does not contact lake and broker, for clients that validate while the user types;
 // warnings=true adds warnings, effects and suggestions; sample=true tries the newest records of a sink's topics, whatever reach is;
-// connector names the connector that has the secrets for values of [hidden]; confirm=true refuses what a change would have to confirm.
+// connector names the connector that has the secrets for values of [hidden]; confirm=true refuses what a change would have to confirm,
+// after the connectors that the parameters delete name are gone.
 func (s *Server) validate(r request) (answer, error) {
 	in, err := readObject(r.Request)
 	if err != nil {
@@ -167,7 +168,8 @@ func (s *Server) validate(r request) (answer, error) {
 	}
 
 	if r.flag("confirm", false) && isValidAfterDeletions(rep) {
-		if err := s.refuseToReveal(r.Context(), consentOf(r), rebuild.Patched(map[string]string{}, props)); err != nil {
+		next := rebuild.Patched(map[string]string{}, props)
+		if err := s.refuseToReveal(r.Context(), consentOf(r), next, r.URL.Query()["delete"]...); err != nil {
 			return answer{}, err
 		}
 	}

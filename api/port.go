@@ -183,8 +183,9 @@ type Options struct {
 	Defaults config.Defaults
 	// Reach is asked by validate, and by writes that create a connector or point it elsewhere; nil: not.
 	Reach config.Reach
-	// Reveals returns a phrase for everything that storing a configuration would reveal. If it is nil, no request is refused for that.
-	Reveals func(ctx context.Context, config map[string]string) []string
+	// Reveals returns a phrase for everything that storing a configuration would reveal, after some connectors are deleted. If it is nil,
+	// no request is refused for that.
+	Reveals func(ctx context.Context, config map[string]string, deletes []string) []string
 	// ConfirmsReveals makes every such request need the parameter reveal=true.
 	ConfirmsReveals bool
 	// KafkaClusterID returns the id of the Kafka cluster for GET /, or "" if it is not known; nil: never known.

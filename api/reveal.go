@@ -19,13 +19,14 @@ func consentOf(r request) consent {
 }
 
 // refuseToReveal returns an error if a configuration would reveal hidden data, and lacks a confirmation that the node or the caller
-// wants. A mirror's own requests need none, since its command line decides what it hides.
-func (s *Server) refuseToReveal(ctx context.Context, c consent, next map[string]string) error {
+// wants. A mirror's own requests need none, since its command line decides what it hides. deletes has the connectors that the caller
+// is going to delete first.
+func (s *Server) refuseToReveal(ctx context.Context, c consent, next map[string]string, deletes ...string) error {
 	if s.Reveals == nil || c.isGiven || (!c.isWanted && !s.ConfirmsReveals) || inProcess(ctx) {
 		return nil
 	}
 
-	found := s.Reveals(ctx, next)
+	found := s.Reveals(ctx, next, deletes)
 	if len(found) == 0 {
 		return nil
 	}

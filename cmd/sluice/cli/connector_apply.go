@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -225,13 +226,19 @@ func diffOf(old, now map[string]string) []string {
 // checkPlan validates the configurations, and has them confirmed, before anything is changed. If connectors are also deleted, it ignores
 // that a table has another writer already, since that may be one of those to delete; the change itself checks it.
 func (a *app) checkPlan(ctx context.Context, r *restClient, plan []change, dry bool) error {
-	deletes := slices.ContainsFunc(plan, func(c change) bool { return c.Action == "delete" })
+	options := url.Values{"confirm": {strconv.FormatBool(!dry)}}
+	for _, c := range plan {
+		if c.Action == "delete" {
+			options.Add("delete", c.Name)
+		}
+	}
+
 	var errs []error
 	for _, c := range plan {
 		if !c.configures {
 			continue
 		}
-		report, err := validate(ctx, r, c.want.Config, "&confirm="+strconv.FormatBool(!dry))
+		report, err := validate(ctx, r, c.want.Config, "&"+options.Encode())
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s (%s): %w", c.Name, c.want.From, err))
 			continue
@@ -245,7 +252,7 @@ func (a *app) checkPlan(ctx context.Context, r *restClient, plan []change, dry b
 		}
 
 		for _, e := range report.problems() {
-			if !deletes || !strings.Contains(e, phrase.OneWriter) {
+			if !options.Has("delete") || !strings.Contains(e, phrase.OneWriter) {
 				errs = append(errs, fmt.Errorf("%s (%s): %s", c.Name, c.want.From, e))
 			}
 		}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"sluice.io/sluice/api"
@@ -58,7 +59,7 @@ func (l catalogLake) Names(ctx context.Context, maxAge time.Duration) (map[laken
 }
 
 // reveals implements api.Options.Reveals.
-func (n *Node) reveals(ctx context.Context, config map[string]string) []string {
+func (n *Node) reveals(ctx context.Context, config map[string]string, deletes []string) []string {
 	plan := reveal.Plan{
 		Puts:        []ownership.Connector{{Name: config["name"], Config: config}},
 		Current:     map[string]ownership.Connector{},
@@ -68,7 +69,9 @@ func (n *Node) reveals(ctx context.Context, config map[string]string) []string {
 
 	for _, c := range n.coord.Connectors() {
 		plan.Current[c.Name] = c
+		if slices.Contains(deletes, c.Name) {
+			plan.Deletes = append(plan.Deletes, c)
+		}
 	}
-	plan.Deletes = reveal.Displaced(ctx, plan)
 	return reveal.Find(ctx, plan)
 }

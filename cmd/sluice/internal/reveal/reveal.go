@@ -69,21 +69,6 @@ func Find(ctx context.Context, p Plan) (all []string) {
 	return slices.Compact(all)
 }
 
-// Displaced returns the connectors that hide data, and whose input and tables a new one takes over. They must be deleted for that.
-func Displaced(ctx context.Context, p Plan) (displaced []ownership.Connector) {
-	for _, old := range p.Current {
-		displaces := func(next ownership.Connector) bool {
-			_, exists := p.Current[next.Name]
-			return !exists && sameInput(old.Config, next.Config) && hides(old.Config) && p.ShareTables(ctx, old, next)
-		}
-		if slices.ContainsFunc(p.Puts, displaces) {
-			displaced = append(displaced, old)
-		}
-	}
-
-	return displaced
-}
-
 // hides reports whether a configuration has a mask or an exclusion.
 func hides(props map[string]string) bool { return len(revealed(props, nil)) > 0 }
 
@@ -204,12 +189,13 @@ func rulesOf(props map[string]string) map[string]rule {
 	}
 
 	routers := ""
-	var renames, hidden []string // hidden has the renames to a name that is hidden afterwards
+	var renames, hidden []string       // hidden has the renames to a name that is hidden afterwards
+	renamedIn := map[string][]string{} // the renames that apply to all records, by their side: Key or Value
 	for _, alias := range proplist.Entries(props["transforms"]) {
 		prefix := "transforms." + alias + "."
 		class := strings.TrimSpace(props[prefix+"type"])
 		class = class[strings.LastIndexByte(class, '.')+1:]
-		kind, _, _ := strings.Cut(class, "$")
+		kind, side, _ := strings.Cut(class, "$")
 		if kind == "RegexRouter" {
 			routers += " after routing " + props[prefix+"regex"] + " to " + props[prefix+"replacement"] + predicateOf(props, prefix, "")
 		}
@@ -221,13 +207,17 @@ func rulesOf(props map[string]string) map[string]rule {
 			name := fmt.Sprintf(transformRule+"%s%s (%s)", class, predicateOf(props, prefix, routers), current)
 			fields, how := proplist.Entries(props[prefix+option]), config.HidesOtherColumns
 			if current != "include" {
-				fields, how = withoutRenamed(fields, renames), config.HidesListed
+				fields, how = withoutRenamed(fields, renamedIn[side]), config.HidesListed
 				hidden = append(hidden, renamesTo(fields, renames)...)
 			}
 			rules[name] = rule{how, rules[name].value + "," + strings.Join(fields, ",")}
 		}
 
-		renames = append(renames, proplist.Entries(props[prefix+"renames"])...)
+		own := proplist.Entries(props[prefix+"renames"])
+		renames = append(renames, own...)
+		if predicateOf(props, prefix, "") == "" {
+			renamedIn[side] = append(renamedIn[side], own...)
+		}
 	}
 
 	for name, r := range rules {
