@@ -188,7 +188,7 @@ func (j *job) dropOldFiles(ctx context.Context, t *delta.Table, e *bronze.Eraser
 		}
 	}
 
-	late := &lateRecords{Eraser: j.Eraser, erasure: j.id, erased: e, first: before.Version, kept: used}
+	late := &lateRecords{Eraser: j.Eraser, erasure: j.id, erased: e, known: newKnownFiles(before.Version, used)}
 	j.scheduleRechecks(t.URL()+" "+j.id, t, late.recheck)
 	return len(old), j.deleteAll(ctx, old)
 }

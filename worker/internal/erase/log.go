@@ -25,14 +25,13 @@ type cutLog struct {
 	lake  store.Bucket
 	path  string
 	first int64
-	// kept has the files that the erasure has left in the table.
-	kept uses
+	known *knownFiles
 }
 
 // dropLog deletes the log before a version that has a checkpoint, and schedules the search for late commits and uploads.
 func (j *job) dropLog(ctx context.Context, first *delta.Snapshot, kept uses) error {
 	t := first.Table()
-	log := &cutLog{lake: j.lake, path: t.Path(), first: first.Version, kept: kept}
+	log := &cutLog{lake: j.lake, path: t.Path(), first: first.Version, known: newKnownFiles(first.Version, kept)}
 	plan, err := log.plan(ctx)
 	if err != nil {
 		return err
@@ -84,5 +83,5 @@ func (l *cutLog) dropLateWrites(ctx context.Context, t *delta.Table) error {
 	if err := gold.DeleteStaleCheckpoint(ctx, t); err != nil {
 		return err
 	}
-	return dropStrays(ctx, t, l.first, l.kept, l.predates)
+	return dropStrays(ctx, t, l.known, l.predates)
 }

@@ -58,9 +58,10 @@ func TestALateCommitIsDeletedOnlyFromTheTableThatWasCut(t *testing.T) {
 		w.copyObjects("silver/db/", "copy/")
 
 		s := w.snapshot("copy")
+		first := s.ErasedVersions().Successor
 		for id, kept := range map[string]int{"another": 1, s.Metadata.ID: 0} {
 			w.write(commitKey("copy", 0), late)
-			log := &cutLog{lake: w.lake, path: "copy", first: s.ErasedVersions().Successor}
+			log := &cutLog{lake: w.lake, path: "copy", first: first, known: newKnownFiles(first, nil)}
 			w.must((&recheck{lake: w.lake, path: "copy", tableID: id, clean: log.dropLateWrites}).run(t.Context()))
 			expect.Equal(t, len(w.list(commitKey("copy", 0))), kept, id)
 		}

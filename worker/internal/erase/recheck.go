@@ -52,7 +52,7 @@ func (e *Eraser) runRechecks(ctx context.Context) time.Duration {
 	for name, r := range e.rechecks {
 		if time.Until(r.due) <= 0 {
 			if err := r.run(ctx); err != nil && ctx.Err() == nil {
-				e.Log.Warn("cannot check for files that have arrived after an erasure", "table", r.path, "error", err)
+				e.Log.Warn("cannot check for files that have arrived after an erasure; trying again later", "table", r.path, "error", err)
 			}
 			r.due = time.Now().Add(time.Since(r.cleanedAt))
 		}

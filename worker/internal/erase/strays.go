@@ -22,8 +22,8 @@ import (
 // strayTest reports whether a file that is not in a version cannot be in a later one either.
 type strayTest func(context.Context, *delta.Snapshot, *delta.Add) (bool, error)
 
-// dropStrays deletes the strays of a table that are obsolete. kept has the files that the erasure has left, as of the version first.
-func dropStrays(ctx context.Context, t *delta.Table, first int64, kept uses, isObsolete strayTest) error {
+// dropStrays deletes the strays of a table that are obsolete.
+func dropStrays(ctx context.Context, t *delta.Table, known *knownFiles, isObsolete strayTest) error {
 	listed, err := objects(ctx, t)
 	if err != nil {
 		return err
@@ -44,13 +44,16 @@ func dropStrays(ctx context.Context, t *delta.Table, first int64, kept uses, isO
 	var failures []error
 	for _, info := range listed {
 		name := strings.TrimPrefix(info.Key, t.Path()+"/")
-		if !isOwnData(name) || kept[info.Key] || committed[info.Key] {
+		if !isOwnData(name) || known.has(info.Key) || committed[info.Key] {
 			continue
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
 		}
 
 		obsolete, err := isObsolete(ctx, s, &delta.Add{Path: rows.EncodePath(name), Size: info.Size})
 		if obsolete && err == nil {
-			err = dropUnlessCommitted(ctx, t, first, info.Key)
+			err = dropUnlessCommitted(ctx, t, known, info.Key)
 		}
 		if !errors.Is(err, store.ErrNotFound) {
 			failures = append(failures, err)
@@ -60,27 +63,11 @@ func dropStrays(ctx context.Context, t *delta.Table, first int64, kept uses, isO
 	return errors.Join(failures...)
 }
 
-// dropUnlessCommitted deletes a file unless a version from first on has added it. The newest version is not enough to tell, since it lacks
-// change files and expired tombstones.
-func dropUnlessCommitted(ctx context.Context, t *delta.Table, first int64, key string) error {
-	for commit, err := range t.Commits(ctx, first, -1) {
-		if err != nil {
-			return err
-		}
-
-		added := uses{}
-		for _, f := range commit.Adds {
-			added.add(t, f.Path, nil)
-		}
-
-		for _, f := range commit.CDC {
-			added.add(t, f.Path, nil)
-		}
-		if added[key] {
-			return nil
-		}
+// dropUnlessCommitted deletes a file unless a version since the erasure has had it.
+func dropUnlessCommitted(ctx context.Context, t *delta.Table, known *knownFiles, key string) error {
+	if err := known.catchUp(ctx, t); err != nil || known.has(key) {
+		return err
 	}
-
 	return t.Bucket().Delete(ctx, key)
 }
 
@@ -100,8 +87,7 @@ type lateRecords struct {
 	*Eraser
 	erasure string
 	erased  *bronze.Eraser
-	first   int64
-	kept    uses
+	known   *knownFiles
 	// suspects are the strays that had erased values at the last recheck.
 	suspects []string
 }
@@ -109,10 +95,15 @@ type lateRecords struct {
 // recheck deletes the appends that the table has overtaken (D2). Nothing proves that other strays are obsolete: the erasure of a column may
 // have been lifted, for example. So one that has erased values, and stays until the next recheck, makes the erasure incomplete.
 func (l *lateRecords) recheck(ctx context.Context, t *delta.Table) error {
+	// The name of a file does not tell whether it is old, so each one that is not known would have to be read.
+	if err := l.known.catchUp(ctx, t); err != nil {
+		return err
+	}
+
 	earlier := l.suspects
 	l.suspects = nil
 
-	return dropStrays(ctx, t, l.first, l.kept, func(ctx context.Context, s *delta.Snapshot, f *delta.Add) (bool, error) {
+	return dropStrays(ctx, t, l.known, func(ctx context.Context, s *delta.Snapshot, f *delta.Add) (bool, error) {
 		// For an Eraser without records, only the offsets make a file obsolete.
 		isOvertaken, err := (&bronze.Eraser{Mark: l.erased.Mark}).Obsolete(ctx, s, f)
 		if err != nil {

@@ -3,7 +3,9 @@ package erase
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,6 +57,36 @@ func TestAnUploadThatArrivesAfterTheErasureIsDeleted(t *testing.T) {
 	})
 }
 
+// A busy table gets thousands of small files a day, which a checkpoint forgets soon after they are compacted.
+func TestRechecksReadNoFileThatHasBeenCommittedSinceTheErasure(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		ids := w.smallLake()
+		arrive := w.holdUploads("bronze/db/bronze-")
+		w.erase("silver/db", "id=7")
+
+		for range 10 {
+			w.send(w.update(1, "Ann", "Ann"))
+		}
+		w.compact("bronze/db")
+		s := w.snapshot("bronze/db")
+		expect.Must(s.Table().Checkpoint(t.Context(), s, delta.CheckpointOptions{NoTombstones: true}))
+
+		committed := w.list("bronze/db/bronze-")
+		var reads atomic.Int64
+		w.watched.watch(func(op, key string) error {
+			if op == "read" && slices.Contains(committed, key) {
+				reads.Add(1)
+			}
+			return nil
+		})
+
+		arrive()
+		expect.Equal(t, reads.Load(), 0)
+		expect.Equal(t, w.list("bronze/db/bronze-"), committed)
+		w.wantSmallLakeErased(ids)
+	})
+}
+
 func TestALateUploadOfATableWithoutBronzeIsDeleted(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.directSink("a")
@@ -83,6 +115,29 @@ func TestALateUploadThatMightBeCommittedMakesTheErasureIncomplete(t *testing.T) 
 	})
 }
 
+func TestAFileOfAnExpiredCommitIsNoStrayWhileAVersionHasIt(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.smallLake()
+		checkpoint := func() *delta.Snapshot {
+			s := w.snapshot("bronze/db")
+			expect.Must(s.Table().Checkpoint(t.Context(), s, delta.CheckpointOptions{NoTombstones: true}))
+			return s
+		}
+
+		w.send(w.update(1, "Ann", "Ann"))
+		for version := range checkpoint().Version {
+			w.deleteObjects(commitKey("bronze/db", version))
+		}
+		w.compact("bronze/db")
+		table, committed := checkpoint().Table(), w.list("bronze/db/bronze-")
+
+		w.write("bronze/db/bronze-late.parquet", nil)
+		always := func(context.Context, *delta.Snapshot, *delta.Add) (bool, error) { return true, nil }
+		w.must(dropStrays(t.Context(), table, newKnownFiles(0, nil), always))
+		expect.Equal(t, w.list("bronze/db/bronze-"), committed)
+	})
+}
+
 func TestACommittedChangeFileIsNoStray(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.sink("a", "silver.change.data.feed=true")
@@ -93,7 +148,7 @@ func TestACommittedChangeFileIsNoStray(t *testing.T) {
 
 		w.write("silver/db/_change_data/late.parquet", nil)
 		always := func(context.Context, *delta.Snapshot, *delta.Add) (bool, error) { return true, nil }
-		w.must(dropStrays(t.Context(), w.snapshot("silver/db").Table(), 0, nil, always))
+		w.must(dropStrays(t.Context(), w.snapshot("silver/db").Table(), newKnownFiles(0, nil), always))
 		expect.Equal(t, w.list("silver/db/_change_data/"), committed)
 	})
 }
