@@ -168,7 +168,7 @@ func (a *app) describeErasure(ctx context.Context, path string, e erasure) strin
 		fmt.Fprintln(a.Err, "warning: the rows were not counted:", err)
 		return e.what
 	}
-	return plural(count.Rows, "current row") + " and all earlier versions of " + plural(len(keys), "key")
+	return plural(count.Rows, "row") + " and all earlier versions of " + plural(len(keys), "key")
 }
 
 func plural(n int, noun string) string {

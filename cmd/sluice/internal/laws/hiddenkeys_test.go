@@ -87,7 +87,7 @@ func TestAnErasureHoldsUnderAnotherSalt(t *testing.T) {
 			s.sendMembers("a", 1, 2, 3)
 
 			erase := "table erase silver/shop.orders --key mail="
-			for key, rows := range map[string]string{"x": "3 current rows", plantedValue(2): "1 current row "} {
+			for key, rows := range map[string]string{"x": "3 rows and", plantedValue(2): "1 row and"} {
 				if err := s.command("sluice " + erase + key); !strings.Contains(fmt.Sprint(err), "permanently erases "+rows) {
 					s.t.Errorf("the prompt should count %s: %v", rows, err)
 				}
