@@ -82,6 +82,9 @@ func diskLimit(text string) (int64, error) {
 	if !ok {
 		return 0, errors.New("use auto, 0, or a size such as 20GiB")
 	}
+	if n < 1<<20 {
+		return 0, errors.New("a number without a unit counts bytes, so use 0 or at least 1MiB, such as 20GiB")
+	}
 	return n, nil
 }
 

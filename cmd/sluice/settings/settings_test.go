@@ -78,6 +78,7 @@ func TestErrorsNameTheFix(t *testing.T) {
 		{"size", "memory.limit: lots", `memory.limit is "lots": use a number of bytes`},
 		{"small", "memory.limit: 1MiB", "at least 64MiB"},
 		{"disk", "row.cache.limit: 50%", "use auto, 0, or a size such as 20GiB"},
+		{"disk without a unit", "row.cache.limit: 50", "a number without a unit counts bytes"},
 		{"level", "log.level: loud", "must be one of debug, info, warn, error"},
 		{"lake path", "lake.url: ./lake", "the lake must be a URL: file://"},
 		{"lake scheme", "lake.url: hdfs://x/y", "unknown storage type hdfs"},

@@ -29,7 +29,9 @@ const checkDiskEvery = 2 * time.Second
 var errLimit = errors.New("the row cache has no room for a data file, so its rows are read from the lake")
 
 var (
-	errNoRoom    = fmt.Errorf("%w; it needs more than a fifth of the disk of data.dir to be free, and stays within row.cache.limit", errLimit)
+	errNoRoom    = fmt.Errorf("%w; it needs more than a fifth of the disk of data.dir to be free", errLimit)
+	errAtLimit   = fmt.Errorf("%w; raise row.cache.limit", errLimit)
+	errNoMore    = fmt.Errorf("%w; it has as many copies as memory.limit and the limit on open files allow", errLimit)
 	errNoMemory  = fmt.Errorf("%w; raise memory.limit, which is too low for rows of this width", errLimit)
 	errLargeRows = fmt.Errorf("%w; some of its rows have several megabytes", errLimit)
 )
@@ -120,20 +122,29 @@ func (c *Cache) spareBytes() (spare, size int64) {
 	return int64(usage.FreeBytes) - size/5 - c.options.IndexBytes(), size
 }
 
-// hasRoom reports whether copies may take more bytes. It leaves a margin, or the next write of anybody else would drop a copy.
-func (c *Cache) hasRoom(bytes int64) bool {
+// checkRoom returns an error unless copies may take more bytes. It leaves a margin, or the next write of anybody else would drop a copy.
+func (c *Cache) checkRoom(bytes int64) error {
 	spare, size := c.spareBytes()
-	return bytes <= spare-min(size/50, 1<<30) && bytes <= c.options.Limit-c.bytes.Load()
+	switch {
+	case bytes > c.options.Limit-c.bytes.Load():
+		return errAtLimit
+	case bytes > spare-min(size/50, 1<<30):
+		return errNoRoom
+	}
+	return nil
 }
 
-// mayCopy reports whether there is room for the copy of a data file of some size. The copy is two or three times as large, and is
+// checkCopy returns an error unless there is room for the copy of a data file of some size. The copy is two or three times as large, and is
 // made from a download.
-func (c *Cache) mayCopy(size int64) bool {
+func (c *Cache) checkCopy(size int64) error {
 	c.mu.Lock()
 	isFull := len(c.copied) >= c.maxCopies || c.memory >= c.options.Memory-c.bufferBytes()
 	c.mu.Unlock()
 
-	return !isFull && c.hasRoom(4*size)
+	if isFull {
+		return errNoMore
+	}
+	return c.checkRoom(4 * size)
 }
 
 // bufferBytes returns the most memory for making a copy. The rest of the share is for describing the finished ones.

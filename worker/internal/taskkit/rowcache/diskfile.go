@@ -28,8 +28,8 @@ func (c *Cache) createFile() (*diskFile, error) {
 
 // grow makes room for more bytes at the end of the file, and returns their offset.
 func (f *diskFile) grow(bytes int64) (offset int64, err error) {
-	if !f.cache.hasRoom(bytes) {
-		return 0, errNoRoom
+	if err := f.cache.checkRoom(bytes); err != nil {
+		return 0, err
 	}
 
 	offset = f.size

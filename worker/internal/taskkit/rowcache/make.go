@@ -28,8 +28,8 @@ const (
 
 // makeCopy copies a data file with the columns of a version.
 func (c *Cache) makeCopy(ctx context.Context, snap *delta.Snapshot, add *delta.Add) (*fileCopy, error) {
-	if !c.mayCopy(add.Size) {
-		return nil, errNoRoom
+	if err := c.checkCopy(add.Size); err != nil {
+		return nil, err
 	}
 
 	file, err := c.createFile()
