@@ -41,7 +41,7 @@ func Patched(props map[string]string, patch Patch) map[string]string {
 type Configurer interface {
 	// Validate returns the error with which a patch would be refused.
 	Validate(ctx context.Context, connector string, patch Patch) error
-	// CheckConsent returns an error if a patch would reveal hidden data, and the caller has yet to confirm that. Validate includes this check.
+	// CheckConsent returns an error if a patch would reveal hidden data, and the caller has yet to confirm that. Validate does too.
 	CheckConsent(ctx context.Context, connector string, patch Patch) error
 	// Store applies a patch that Validate has accepted.
 	Store(ctx context.Context, connector string, patch Patch) error

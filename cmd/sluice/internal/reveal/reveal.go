@@ -145,6 +145,10 @@ func revealedBy(old, next map[string]rule) (found []string) {
 		}
 	}
 
+	if added := proplist.Without(proplist.Entries(next[escapesRule].value), proplist.Entries(old[escapesRule].value)); len(added) > 0 {
+		found = append(found, "renames "+strings.Join(added, ", ")+" in some records before a transform can hide it")
+	}
+
 	hides := func(r rule) bool {
 		return r.value != "" && (r.how == config.HidesListed || r.how == config.HidesOtherColumns)
 	}
@@ -165,6 +169,9 @@ func revealedBy(old, next map[string]rule) (found []string) {
 
 // transformRule begins the names of the rules of transforms.
 const transformRule = "the transform "
+
+// escapesRule lists the fields that a transform hides only in some records, because an earlier one renames them in others.
+const escapesRule = "the fields that escape"
 
 // stricterLists has the lists to which a column can move without being revealed.
 var stricterLists = map[string][]string{
@@ -189,8 +196,10 @@ func rulesOf(props map[string]string) map[string]rule {
 	}
 
 	routers := ""
-	var renames, hidden []string       // hidden has the renames to a name that is hidden afterwards
-	renamedIn := map[string][]string{} // the renames that apply to all records, by their side: Key or Value
+	var renames, hidden []string // hidden has the renames to a name that is hidden afterwards
+	// These have the renames that apply to all records and to some, by their side: Key or Value.
+	renamedIn, partlyRenamedIn := map[string][]string{}, map[string][]string{}
+	var escapes []string
 	for _, alias := range proplist.Entries(props["transforms"]) {
 		prefix := "transforms." + alias + "."
 		class := strings.TrimSpace(props[prefix+"type"])
@@ -209,6 +218,7 @@ func rulesOf(props map[string]string) map[string]rule {
 			if current != "include" {
 				fields, how = withoutRenamed(fields, renamedIn[side]), config.HidesListed
 				hidden = append(hidden, renamesTo(fields, renames)...)
+				escapes = append(escapes, proplist.Without(fields, withoutRenamed(slices.Clone(fields), partlyRenamedIn[side]))...)
 			}
 			rules[name] = rule{how, rules[name].value + "," + strings.Join(fields, ",")}
 		}
@@ -217,6 +227,8 @@ func rulesOf(props map[string]string) map[string]rule {
 		renames = append(renames, own...)
 		if predicateOf(props, prefix, "") == "" {
 			renamedIn[side] = append(renamedIn[side], own...)
+		} else {
+			partlyRenamedIn[side] = append(partlyRenamedIn[side], own...)
 		}
 	}
 
@@ -228,6 +240,7 @@ func rulesOf(props map[string]string) map[string]rule {
 
 	hidden = slices.Compact(slices.Sorted(slices.Values(hidden)))
 	rules["the renames of hidden columns"] = rule{config.HidesListed, strings.Join(hidden, ",")}
+	rules[escapesRule] = rule{config.HidesNothing, strings.Join(escapes, ",")}
 	return rules
 }
 

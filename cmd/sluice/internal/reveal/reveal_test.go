@@ -74,6 +74,8 @@ func TestRevealed(t *testing.T) {
 			"removes A from the transform MaskField$Value (fields)"},
 		{both + "transforms=r,m transforms.m.fields=A transforms.r.renames=A:b transforms.r.predicate=p predicates.p.pattern=a", "",
 			"removes A from the transform MaskField$Value (fields)"},
+		{both + "transforms=m transforms.m.fields=B", both + "transforms=r,m transforms.m.fields=B transforms.r.renames=B:c " +
+			"transforms.r.predicate=p predicates.p.pattern=a", "renames B in some records before a transform can hide it"},
 		{both + "transforms=m,r transforms.m.fields=A", both + "transforms=r,m transforms.m.fields=A",
 			"removes A from the transform MaskField$Value (fields)"},
 		{replace + "transforms.r.renames=A:a,B:b silver.columns.mask=a", replace + "silver.columns.mask=a",
