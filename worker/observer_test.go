@@ -164,6 +164,9 @@ func (n *observedNode) Status(name string) (ownership.ConnectorStatus, error) {
 	}
 	if failed := n.failed.Load(); failed != nil && name == *failed {
 		st.State = ownership.Failed
+		if name != "c" {
+			st.Tasks = []ownership.TaskStatus{{ID: ownership.TaskID{Connector: name, Kind: ownership.TableTask, Table: "silver/" + name}}}
+		}
 	}
 
 	for _, task := range n.tasks {

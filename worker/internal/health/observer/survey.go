@@ -168,7 +168,7 @@ func (ob *Observer) findInputs() {
 }
 
 // mayBeOfUnloaded reports whether the table at a path may belong to a connector that this node cannot load. One that has failed on all
-// nodes gets no new tables, so its tasks tell which it has.
+// nodes gets no new tables, so its tasks tell which it has, unless a stop has cleared them.
 func (ob *Observer) mayBeOfUnloaded(path string) bool {
 	mayWrite := func(t ownership.TaskStatus) bool {
 		if t.ID.Kind == ownership.TableTask {
@@ -178,7 +178,7 @@ func (ob *Observer) mayBeOfUnloaded(path string) bool {
 	}
 
 	return slices.ContainsFunc(ob.unloaded, func(c ownership.ConnectorStatus) bool {
-		return c.State != ownership.Failed || slices.ContainsFunc(c.Tasks, mayWrite)
+		return c.State != ownership.Failed || len(c.Tasks) == 0 || slices.ContainsFunc(c.Tasks, mayWrite)
 	})
 }
 
