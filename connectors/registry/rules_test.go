@@ -113,6 +113,7 @@ func TestMaskedFieldsAreNamedByTheirPaths(t *testing.T) {
 		{registry.Avro, person, "ssn"},
 		{registry.Avro, order, "buyer.ssn seller.ssn"},
 		{registry.Avro, event, "buyer.ssn seller.ssn"},
+		{registry.Avro, strings.Replace(event, `"op"`, `"op_type"`, 1), "buyer.ssn seller.ssn"},
 		{registry.Avro, `{"type":"record","name":"O","fields":[{"name":"all","type":{"type":"map","values":` + person + `}}]}`, "all"},
 		{registry.JSON, `{"type":"object","properties":{"buyers":{"type":"array","items":` + object + `}}}`, "buyers.ssn"},
 		{registry.JSON, `{"type":"object","properties":{"buyer":{"$ref":"#/$defs/p"}},"$defs":{"p":` + object + `}}`, "buyer.ssn"},

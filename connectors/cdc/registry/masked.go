@@ -30,7 +30,7 @@ func rowOf(s *connect.Schema) *connect.Schema {
 	index := func(name string) int {
 		return slices.IndexFunc(s.Fields, func(f *connect.Schema) bool { return f.Field == name })
 	}
-	if s == nil || index("after") < 0 || index("op") < 0 {
+	if s == nil || index("after") < 0 || (index("before") < 0 && index("op") < 0) {
 		return s
 	}
 	return s.Fields[index("after")]
