@@ -16,6 +16,8 @@ type knownFiles struct {
 	seed   maphash.Seed
 	hashes map[uint64]struct{}
 	next   int64 // the first commit that has not been read
+	// hasSkipped reports that commits have expired unread. Their files are then known only when they are removed.
+	hasSkipped bool
 }
 
 // newKnownFiles begins with the files that the erasure has left, as of the version first.
@@ -48,6 +50,7 @@ func (k *knownFiles) catchUp(ctx context.Context, t *delta.Table) error {
 		return err
 	}
 	k.next = max(k.next, oldest+1) // Its own commit may be gone as well.
+	k.hasSkipped = true
 	return k.readCommits(ctx, t)
 }
 
@@ -64,8 +67,10 @@ func (k *knownFiles) readCommits(ctx context.Context, t *delta.Table) error {
 		for _, f := range commit.CDC {
 			files.add(t, f.Path, nil)
 		}
-		for _, f := range commit.Removes { // An expired commit may have added it.
-			files.add(t, f.Path, nil)
+		if k.hasSkipped {
+			for _, f := range commit.Removes {
+				files.add(t, f.Path, nil)
+			}
 		}
 
 		k.add(files)

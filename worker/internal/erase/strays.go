@@ -96,14 +96,12 @@ type lateRecords struct {
 // have been lifted, for example. So one that has erased values, and stays until the next recheck, makes the erasure incomplete.
 func (l *lateRecords) recheck(ctx context.Context, t *delta.Table) error {
 	// The name of a file does not tell whether it is old, so each one that is not known would have to be read.
-	if err := l.known.catchUp(ctx, t); err != nil {
-		return err
-	}
+	logErr := l.known.catchUp(ctx, t) // Files can be reported without the log.
 
 	earlier := l.suspects
 	l.suspects = nil
 
-	return dropStrays(ctx, t, l.known, func(ctx context.Context, s *delta.Snapshot, f *delta.Add) (bool, error) {
+	err := dropStrays(ctx, t, l.known, func(ctx context.Context, s *delta.Snapshot, f *delta.Add) (bool, error) {
 		// For an Eraser without records, only the offsets make a file obsolete.
 		isOvertaken, err := (&bronze.Eraser{Mark: l.erased.Mark}).Obsolete(ctx, s, f)
 		if err != nil {
@@ -124,6 +122,7 @@ func (l *lateRecords) recheck(ctx context.Context, t *delta.Table) error {
 		}
 		return false, l.report(ctx, t, f.Path)
 	})
+	return errors.Join(logErr, err)
 }
 
 // report makes the erasure incomplete because of a file, unless that was done before. An erasure that has not ended owns its receipt.
