@@ -31,14 +31,15 @@ type trickleKind struct {
 	properties map[string]string
 }
 
-// trickleGroups has the kinds. Those of a group take turns on one table, since loading it takes longer than measuring it.
+// trickleGroups has the kinds. Those of a group take turns on one table, since loading it takes longer than measuring it. The
+// feed comes last, because a table keeps it.
 var trickleGroups = [][]trickleKind{
 	{
 		{"plain", nil},
 		{"omitted", nil},
 		{"feed", map[string]string{"silver.change.data.feed": "true"}},
-		{"gold", map[string]string{"silver.change.data.feed": "false"}},
 	},
+	{{"gold", nil}},
 	{{"history", map[string]string{"silver.scd.type": "2"}}},
 	{{"soft", map[string]string{"silver.delete.mode": "soft"}}},
 }
