@@ -162,6 +162,7 @@ func (n *observedNode) Status(name string) (ownership.ConnectorStatus, error) {
 	if name == "c" && n.Connectors()[0].Target != ownership.TargetRunning {
 		st.State = ownership.Paused
 	}
+
 	if failed := n.failed.Load(); failed != nil && name == *failed {
 		st.State = ownership.Failed
 		if name != "c" {

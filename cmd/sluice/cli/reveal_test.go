@@ -35,6 +35,7 @@ func TestANodeCanRequireConfirmationsOfRevealingChanges(t *testing.T) {
 	renamed := o.file("renamed.yaml", "name: shop2\nconfig: {connector.class: LakehouseSink, topics: shop.a, cdc.format: debezium-flat}")
 	byPattern := o.file("pattern.yaml",
 		"name: shop2\nconfig: {connector.class: LakehouseSink, topics.regex: shop.*, cdc.format: debezium-flat}")
+
 	for _, line := range []string{
 		"connector apply --prune -f " + renamed,
 		"connector apply --prune -f " + byPattern,

@@ -67,6 +67,7 @@ func (k *knownFiles) readCommits(ctx context.Context, t *delta.Table) error {
 		for _, f := range commit.CDC {
 			files.add(t, f.Path, nil)
 		}
+
 		if k.hasSkipped {
 			for _, f := range commit.Removes {
 				files.add(t, f.Path, nil)

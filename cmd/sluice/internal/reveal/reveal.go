@@ -197,6 +197,7 @@ func rulesOf(props map[string]string) map[string]rule {
 
 	routers := ""
 	var renames, hidden []string // hidden has the renames to a name that is hidden afterwards
+
 	// These have the renames that apply to all records and to some, by their side: Key or Value.
 	renamedIn, partlyRenamedIn := map[string][]string{}, map[string][]string{}
 	var escapes []string
