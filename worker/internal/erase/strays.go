@@ -65,8 +65,11 @@ func dropStrays(ctx context.Context, t *delta.Table, known *knownFiles, isObsole
 
 // dropUnlessCommitted deletes a file unless a version since the erasure has had it.
 func dropUnlessCommitted(ctx context.Context, t *delta.Table, known *knownFiles, key string) error {
-	if err := known.catchUp(ctx, t); err != nil || known.has(key) {
+	if err := known.catchUp(ctx, t); err != nil {
 		return err
+	}
+	if known.has(key) {
+		return nil
 	}
 	return t.Bucket().Delete(ctx, key)
 }
