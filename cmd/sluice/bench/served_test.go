@@ -43,7 +43,8 @@ type servedNode struct {
 // cpuCost names the figure that is compared with delta-rs.
 const cpuCost = "CPU µs for an event until silver"
 
-const loadTimeout = 5 * time.Minute
+// loadTimeout leaves time for the compaction that follows a load of 25 million rows.
+const loadTimeout = 20 * time.Minute
 
 func serve(b *testing.B, binary, broker string, w workload) *servedNode {
 	return serveLake(b, binary, broker, w, "")
