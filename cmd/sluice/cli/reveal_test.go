@@ -70,15 +70,7 @@ func TestACancellationThatIsNotConfirmedLetsTheRebuildGoOn(t *testing.T) {
 	s := &shop{operator: o}
 	s.awaitRows("silver/shop.a", 1)
 
-	// A damaged file keeps the rebuild from finishing.
-	file := s.dataFiles("bronze/shop.a")[0]
-	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(file, make([]byte, len(data)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	s.zeroFirstFile("bronze/shop.a") // This keeps the rebuild from finishing.
 
 	request := rebuild.Request{Settings: map[string]string{"silver.columns.mask": "mail"}}
 	if _, err := s.request("POST", "/sluice/v1/tables/silver%2Fshop.a/rebuild", request, nil); err != nil {

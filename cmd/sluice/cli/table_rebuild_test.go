@@ -299,6 +299,19 @@ func TestRebuildAfterBronzeWasDeleted(t *testing.T) {
 	s.run(0, "table cat silver/shop.short", "m1@example.com")
 }
 
+// zeroFirstFile damages a data file of a table, but keeps its size.
+func (s *shop) zeroFirstFile(path string) {
+	s.t.Helper()
+	file := s.dataFiles(path)[0]
+	data, err := os.ReadFile(file)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if err := os.WriteFile(file, make([]byte, len(data)), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
 // A rebuild cannot get past a file that is damaged but has its size. A cancellation takes back its settings, too.
 func TestCancelRebuild(t *testing.T) {
 	t.Parallel()
@@ -306,14 +319,7 @@ func TestCancelRebuild(t *testing.T) {
 	s.run(0, "connector create shop topics=shop.a commit.interval.ms=50 topic.override.shop.a.silver.filter=after.id>0")
 	s.awaitRows("silver/shop.a", 3)
 	before := fmt.Sprint(s.config("shop"))
-	file := s.dataFiles("bronze/shop.a")[0]
-	data, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(file, make([]byte, len(data)), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	s.zeroFirstFile("bronze/shop.a")
 
 	for _, settings := range []map[string]string{{"silver.keys": "code", "silver.filter": "after.id>1"}, {"silver.filter": "after.id>9"}} {
 		if _, err := s.request("POST", "/sluice/v1/tables/silver%2Fshop.a/rebuild", rebuild.Request{Settings: settings}, nil); err != nil {
