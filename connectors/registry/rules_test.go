@@ -54,7 +54,7 @@ func TestEncryptedFields(t *testing.T) {
 			`{"name":"city","type":"string","confluent:tags":["GEO"]}]}`
 		proto = `syntax = "proto3"; message R { string card = 1 [(confluent.field_meta).tags = "PCI"];
 			string pin = 2 [(confluent.field_meta) = { tags: ["X", "PCI"] }]; string city = 3; }`
-		object = `{"type":"object","properties":{"card":{"oneOf":[{"type":"null"},{"type":"string","confluent:tags":["PCI"]}]}}}`
+		object = `{"properties":{"card":{"oneOf":[{"type":"null"},{"type":"string","confluent:tags":["PCI"]}]}}}`
 		pci    = `"ruleSet":{"domainRules":[{"name":"r","kind":"TRANSFORM","mode":"WRITEREAD","type":"ENCRYPT","tags":["PCI"]}]}`
 	)
 

@@ -228,6 +228,7 @@ func TestFormerBronzeAndTableWithoutItAreDropped(t *testing.T) {
 	s.awaitHealthy("clicks")
 	s.run(0, "table verify clicks", `clicks +0 +5 +5 +0 +every offset once`)
 	s.until("status", "health +ok") // The node may still have to replace what it has observed during the stop.
+	s.run(0, "status", "!attention")
 	s.run(0, "table cat clicks", "k1")
 
 	// Nothing of a dropped table remains, so a new connector reads the topic from its beginning.
