@@ -25,6 +25,8 @@ import (
 type alias struct {
 	Shown fold.Hash `json:"shown"`
 	Key   fold.Hash `json:"key"`
+	// IsSalted means that Shown is a record key which rows hide, and that Key is its hash with the salt of that time.
+	IsSalted bool `json:"salted,omitempty"`
 }
 
 // aliasSearch finds the rows that have shown the given keys.
@@ -33,6 +35,8 @@ type aliasSearch struct {
 	aliases map[alias]bool
 	// newest has the newest known version of each of these rows.
 	newest map[fold.Hash]rowVersion
+	// wasSalted has the given keys that an earlier erasure has taken for hidden record keys.
+	wasSalted map[fold.Hash]bool
 }
 
 type rowVersion struct {
@@ -47,7 +51,7 @@ func (s *aliasSearch) note(key fold.Hash, v rowVersion) {
 	}
 
 	if s.given[v.shown] {
-		s.aliases[alias{v.shown, key}] = true
+		s.aliases[alias{Shown: v.shown, Key: key}] = true
 	}
 	if !isKnown || cmp.Or(cmp.Compare(v.us, last.us), cmp.Compare(v.offset, last.offset)) >= 0 {
 		s.newest[key] = v
@@ -101,7 +105,7 @@ func (sr *search) followAliases(ctx context.Context) error {
 		return nil
 	}
 
-	s := &aliasSearch{given: sr.given, aliases: map[alias]bool{}, newest: map[fold.Hash]rowVersion{}}
+	s := &aliasSearch{given: sr.given, aliases: map[alias]bool{}, newest: map[fold.Hash]rowVersion{}, wasSalted: map[fold.Hash]bool{}}
 	for _, find := range []func(context.Context, *aliasSearch) error{sr.erasedAliases, sr.aliasesInBronze, sr.aliasesInSilver} {
 		if err := find(ctx, s); err != nil {
 			return err
@@ -134,19 +138,19 @@ func (sr *search) followAliases(ctx context.Context) error {
 }
 
 // addSalted adds the given keys that no row has shown, as record keys. Events have their usual hashes, and rows may have salted ones. It
-// also adds those that are known to be record keys, since an earlier erasure may have had another salt.
+// also adds those that are known to be record keys, since an earlier erasure may have had a salt that the table lacks.
 func (sr *search) addSalted(s *aliasSearch) {
 	unshown := maps.Clone(sr.given)
 	for a := range s.aliases {
-		if !s.aliases[alias{a.Shown, a.Shown}] {
+		if !s.aliases[alias{Shown: a.Shown, Key: a.Shown}] {
 			delete(unshown, a.Shown)
 		}
 	}
 
 	for h := range unshown {
-		if salted := sr.table.Stored(h); salted != h {
+		if salted := sr.table.Stored(h); salted != h || s.wasSalted[h] {
 			for _, key := range []fold.Hash{h, salted} {
-				s.aliases[alias{h, key}] = true
+				s.aliases[alias{Shown: h, Key: key, IsSalted: key != h}] = true
 				s.newest[key] = rowVersion{shown: h} // whatever the row shows in place of the hidden key
 			}
 		}
@@ -176,6 +180,7 @@ func (sr *search) erasedAliases(ctx context.Context, s *aliasSearch) error {
 		for _, a := range stored.Aliases {
 			if s.given[a.Shown] {
 				s.note(a.Key, rowVersion{shown: a.Shown})
+				s.wasSalted[a.Shown] = s.wasSalted[a.Shown] || a.IsSalted
 			}
 		}
 	}

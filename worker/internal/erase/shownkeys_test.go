@@ -3,6 +3,7 @@ package erase
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/silver/admin"
@@ -65,6 +66,20 @@ func TestRowThatShowsAnotherKeyNowIsReported(t *testing.T) {
 		w.await(w.request("silver/db", "id=7"), Incomplete)
 		w.wantNoSecret()
 		w.wantRows("silver/db", "id,name", "8,ann")
+	})
+}
+
+func TestARepeatedErasureSparesAnotherRowWithTheSameRecordKey(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.sink("a")
+		w.send(w.showing("c", 7, 7, secret), w.showing("c", 8, 7, secret))
+		w.erase("silver/db", "id=7")
+
+		time.Sleep(time.Minute)
+		w.send(w.showing("c", 7, 9, "bob"))
+		w.await(w.request("silver/db", "id=7"), Incomplete)
+		w.wantNoSecret()
+		w.wantRows("silver/db", "id,name", "9,bob")
 	})
 }
 

@@ -81,9 +81,10 @@ func TestATableKeepsItsHashesUntilItIsRebuiltWithASalt(t *testing.T) {
 }
 
 func TestAnErasureHoldsUnderAnotherSalt(t *testing.T) {
-	for _, first := range []string{"", "silver.columns.mask.salt=pepper"} {
+	const salt = "silver.columns.mask.salt="
+	for _, c := range []struct{ first, second string }{{"", salt + "ginger"}, {salt + "pepper", salt + "ginger"}, {salt + "pepper", salt}} {
 		tell(t, func(s story) {
-			s.run(createBlanking + first)
+			s.run(createBlanking + c.first)
 			s.sendMembers("a", 1, 2, 3)
 
 			erase := "table erase silver/shop.orders --key mail="
@@ -96,7 +97,7 @@ func TestAnErasureHoldsUnderAnotherSalt(t *testing.T) {
 			s.run(erase+plantedValue(2)+" --yes", "done", "!NOT FOUND")
 			s.wantPlans(topics[0], "1,a 3,a")
 
-			s.run("table rebuild silver/shop.orders --yes silver.columns.mask.salt=ginger")
+			s.run("table rebuild silver/shop.orders --yes " + c.second)
 			s.wantPlans(topics[0], "1,a 3,a")
 			s.run(erase+plantedValue(2)+" --yes", "done") // A key that was never in the table would be refused.
 
