@@ -33,18 +33,16 @@ func dropStrays(ctx context.Context, t *delta.Table, known *knownFiles, isObsole
 		return err
 	}
 
-	committed := uses{}
+	// A tombstone protects no file, since the erasure has left one for each file that it has deleted.
+	live := uses{}
 	for f := range s.Files() {
-		committed.add(t, f.Path, nil)
-	}
-	for f := range s.Tombstones() {
-		committed.add(t, f.Path, nil)
+		live.add(t, f.Path, nil)
 	}
 
 	var failures []error
 	for _, info := range listed {
 		name := strings.TrimPrefix(info.Key, t.Path()+"/")
-		if !isOwnData(name) || known.has(info.Key) || committed[info.Key] {
+		if !isOwnData(name) || known.has(info.Key) || live[info.Key] {
 			continue
 		}
 		if ctx.Err() != nil {

@@ -57,6 +57,25 @@ func TestAnUploadThatArrivesAfterTheErasureIsDeleted(t *testing.T) {
 	})
 }
 
+// A frozen writer may repeat an upload that had succeeded, so the file has the name that the erasure has removed.
+func TestAnErasedFileThatArrivesAgainIsDeleted(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		ids := w.smallLake()
+		late := map[string][]byte{}
+		for _, prefix := range []string{"bronze/db/bronze-", "silver/db/part-"} {
+			key := w.filesWith(prefix, secret)[0]
+			late[key] = w.read(key)
+		}
+		w.erase("silver/db", "id=7")
+
+		for key, data := range late {
+			w.write(key, data)
+		}
+		time.Sleep(time.Minute)
+		w.wantSmallLakeErased(ids)
+	})
+}
+
 // A busy table gets thousands of small files a day, which a checkpoint forgets soon after they are compacted.
 func TestRechecksReadNoFileThatHasBeenCommittedSinceTheErasure(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
