@@ -138,6 +138,14 @@ func (r *Report) Repair(ctx context.Context, dropRows bool) error {
 	}
 
 	out, done := rows.Repair(ctx, r.snapshot, r.inFiles)
+	if errors.Is(out.Err, delta.ErrConflict) { // The table's owner has committed during the check.
+		newest, err := t.Snapshot(ctx)
+		if err != nil {
+			return err
+		}
+		out, done = rows.Repair(ctx, newest, remainingIn(newest, r.inFiles))
+	}
+
 	if out.Kind != delta.Committed {
 		return fmt.Errorf("repair: %w", out.Err)
 	}
@@ -145,6 +153,22 @@ func (r *Report) Repair(ctx context.Context, dropRows bool) error {
 		r.Removed = append(r.Removed, f.File)
 	}
 	return nil
+}
+
+// remainingIn returns the findings about the data files that a later version still has.
+func remainingIn(s *delta.Snapshot, found []rows.Finding) (remaining []rows.Finding) {
+	for _, f := range found {
+		if f.Add == nil {
+			continue
+		}
+
+		if add, ok := s.File(f.Add.Path); ok {
+			f.Add = add
+			remaining = append(remaining, f)
+		}
+	}
+
+	return remaining
 }
 
 // losesRows reports whether a finding means that rows cannot be read.
