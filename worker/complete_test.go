@@ -169,23 +169,26 @@ func TestAGoldTableGetsNoTimeFromASinkThatTheNodeCannotLoad(t *testing.T) {
 	}
 }
 
-func TestAFailedSinkDoesNotHoldUpAGoldTableOfOtherInputs(t *testing.T) {
+// The sink called forgotten has a task for another table. A stop has cleared the tasks of the other sink, so any table may be its own.
+func TestAFailedSinkHoldsUpOnlyTheGoldTablesWhoseInputsItMayWrite(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		n := startObservedNode(t, mem.New("lake"))
-		n.catchUp()
+	for name, getsTime := range map[string]bool{"forgotten": true, "cleared": false} {
+		observe(t, name, func(t *testing.T) {
+			n := startObservedNode(t, mem.New("lake"))
+			n.catchUp()
 
-		// Without its sink, the silver table is like one that another program writes.
-		forgotten := connector("forgotten", "silver.columns.mask.salt", "${env:SLUICE_TEST_UNSET_SALT}")
-		n.failed.Store(&forgotten.Name)
-		n.run(n.tasks[goldLayer])
-		n.set(func() { n.conns = []ownership.Connector{forgotten, n.conns[1]} })
-		pass(10 * time.Second)
+			// Without its sink, the silver table is like one that another program writes.
+			failed := connector(name, "silver.columns.mask.salt", "${env:SLUICE_TEST_UNSET_SALT}")
+			n.failed.Store(&failed.Name)
+			n.run(n.tasks[goldLayer])
+			n.set(func() { n.conns = []ownership.Connector{failed, n.conns[1]} })
+			pass(10 * time.Second)
 
-		began := time.Now()
-		pass(5 * time.Minute)
-		expect.Equal(t, n.asOf(goldLayer).After(began), true)
-	})
+			began := time.Now()
+			pass(5 * time.Minute)
+			expect.Equal(t, n.asOf(goldLayer).After(began), getsTime)
+		})
+	}
 }
 
 func withProperty(c ownership.Connector, key, value string) ownership.Connector {

@@ -165,7 +165,7 @@ func (n *observedNode) Status(name string) (ownership.ConnectorStatus, error) {
 
 	if failed := n.failed.Load(); failed != nil && name == *failed {
 		st.State = ownership.Failed
-		if name != "c" {
+		if name == "forgotten" {
 			st.Tasks = []ownership.TaskStatus{{ID: ownership.TaskID{Connector: name, Kind: ownership.TableTask, Table: "silver/" + name}}}
 		}
 	}

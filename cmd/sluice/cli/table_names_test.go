@@ -91,6 +91,21 @@ func TestAPathWithVariablesCountsForTheShortNamesThatItMayHave(t *testing.T) {
 	}
 }
 
+func TestOnlyAConnectorThatCanStillGetTasksMayCreateAMissingTable(t *testing.T) {
+	t.Parallel()
+
+	for state, want := range map[string]string{"RUNNING": "shop", "UNASSIGNED": "shop", "STOPPED": "", "FAILED": ""} {
+		node := newScriptedNode(script{
+			"GET /sluice/v1/connectors":            {`[{"name":"shop","state":"` + state + `"}]`},
+			"GET /sluice/v1/connectors/shop/tasks": {`[]`},
+		})
+		f := tableFinder{a: &app{url: node.listen(t)}}
+
+		connector, _ := f.futureWriter(t.Context(), "orders")
+		expect.Equal(t, connector, want, state)
+	}
+}
+
 func TestTheShortNameOfAnAbandonedTableLeadsToItsWholeName(t *testing.T) {
 	t.Parallel()
 	o, b := newOperator(t)
