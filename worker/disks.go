@@ -54,6 +54,12 @@ type connectorLakes struct {
 	lakes   []directory
 }
 
+// diskUsage measures the disk of a directory, after the row cache has freed the space that other files need.
+func (r *Runtime) diskUsage(dir string) (diskspace.Usage, bool) {
+	r.sinks.RowCache.GiveWay()
+	return diskspace.Of(dir)
+}
+
 func (w *diskWatch) run(ctx context.Context) {
 	tick := time.NewTicker(diskCheckEvery)
 	defer tick.Stop()

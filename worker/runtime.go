@@ -18,7 +18,6 @@ import (
 	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/cores"
-	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
@@ -183,7 +182,7 @@ func New(opts Options) (*Runtime, error) {
 
 	r.lakes = &lakes{open: opts.OpenLake, layers: r.lakeLayers(), m: map[string]store.Bucket{}}
 	r.status = newReporter(opts, r.port)
-	r.disks = &diskWatch{o: &r.opts, lakes: r.localLakes, usage: diskspace.Of}
+	r.disks = &diskWatch{o: &r.opts, lakes: r.localLakes, usage: r.diskUsage}
 
 	if opts.Registerer != nil {
 		err := errors.Join(opts.Registerer.Register(r.sinks.Metrics()), opts.Registerer.Register(&r.services), opts.Registerer.Register(r.disks))

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 )
 
@@ -127,6 +128,13 @@ func TestFollowerKeepsOnDiskWhatExceedsItsMemory(t *testing.T) {
 		if !p.follower.log.has("key index built") || p.follower.log.has("key index built", `"in runs"=0`) {
 			t.Error("the follower keeps the whole index in memory")
 		}
+
+		x, giveBack, err := p.follower.rt.sinks.BorrowIndex(t.Context(), p.task.ID, "mem://lake", ordersTable)
+		expect.NoError(t, err)
+		inMemory, onDisk := x.Bytes(), x.DiskBytes()
+		giveBack()
+		expect.Equal(t, onDisk > 0, true)
+		expect.Equal(t, p.follower.rt.sinks.AllIndexBytes(), inMemory+onDisk, "what the row cache leaves free")
 	})
 }
 

@@ -129,12 +129,13 @@ func (m *Merger) startSort(ctx context.Context, behind bool) {
 	m.stats.Compactions++
 	job := &sortJob{inputs: map[string]*delta.Add{}, began: m.now()}
 	job.Job = sorting.Job{
-		Files:   *m.Files(),
-		Order:   m.sortOrder(),
-		Runs:    s.plan.Runs,
-		Memory:  min(max(cmp.Or(share, maxSortMemory), minSortMemory), maxSortMemory),
-		Dir:     cmp.Or(m.options.DataDir, os.TempDir()),
-		Attempt: job.began.UnixNano(),
+		Files:    *m.Files(),
+		Order:    m.sortOrder(),
+		Runs:     s.plan.Runs,
+		Memory:   min(max(cmp.Or(share, maxSortMemory), minSortMemory), maxSortMemory),
+		Dir:      cmp.Or(m.options.DataDir, os.TempDir()),
+		FreeDisk: m.options.RowCache.GiveWay,
+		Attempt:  job.began.UnixNano(),
 	}
 
 	for _, f := range slices.Concat(job.Runs...) {

@@ -502,7 +502,7 @@ var definitions = []Definition{
 		Kind:    Size,
 		Default: "auto",
 		Help: "maximum disk space in data.dir for the row cache, which speeds up histories and change data feeds; auto uses what is free " +
-			"beyond a fifth of the disk, and 0 turns the cache off",
+			"beyond a fifth of the disk and the size of the key indexes, and 0 turns the cache off",
 		set: as(diskLimit, func(s *Settings) *int64 { return &s.RowCacheLimit }),
 	},
 	{

@@ -40,12 +40,13 @@ type KeptIndex struct {
 	*silver.Kept
 	key IndexKey
 	// busy is closed when the background job that uses Kept has ended; nil: there is none. moves counts the job's progress.
-	busy  chan struct{}
-	moves atomic.Int64
-	run   bool // a run has it open
-	used  time.Time
-	large bool
-	bytes int64 // as counted in indexes.bytes
+	busy      chan struct{}
+	moves     atomic.Int64
+	run       bool // a run has it open
+	used      time.Time
+	large     bool
+	bytes     int64 // as counted in indexes.bytes
+	diskBytes int64
 	// followed means that a follower has used it last.
 	followed bool
 }
@@ -103,7 +104,7 @@ func (xs *indexes) Give(x *KeptIndex) {
 	if xs.replaced(x) {
 		x.Release()
 	}
-	large, bytes := x.Large(), x.Bytes()
+	large, bytes, diskBytes := x.Large(), x.Bytes(), x.DiskBytes()
 	xs.mu.Lock()
 	defer xs.mu.Unlock()
 
@@ -111,11 +112,26 @@ func (xs *indexes) Give(x *KeptIndex) {
 	if x.busy != nil {
 		close(x.busy)
 	}
+
 	x.busy = nil
 	x.followed = !x.run
 	x.run = false
 	x.used = time.Now()
 	x.large = large
+	x.diskBytes = diskBytes
+}
+
+// followedBytes returns the size of the indexes that followers keep, in memory and on disk.
+func (xs *indexes) followedBytes() (sum int64) {
+	xs.mu.Lock()
+	defer xs.mu.Unlock()
+
+	for _, x := range xs.m {
+		if x.followed && !x.run {
+			sum += x.bytes + x.diskBytes
+		}
+	}
+	return sum
 }
 
 // replaced reports whether the place of a run that was left behind has gone to another run. Nothing would free its index later.

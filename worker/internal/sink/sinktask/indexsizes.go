@@ -15,8 +15,9 @@ func (r *Runner) IndexSizes() map[ownership.TaskID]int64 {
 	return sizes
 }
 
-// allIndexBytes returns the sum of IndexSizes.
-func (r *Runner) allIndexBytes() (sum int64) {
+// AllIndexBytes returns the bytes of all key indexes on this node, including those of standbys.
+func (r *Runner) AllIndexBytes() int64 {
+	sum := r.Indexes.followedBytes()
 	for _, bytes := range r.IndexSizes() {
 		sum += bytes
 	}

@@ -143,7 +143,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.RowCache = rowcache.New(rowcache.Options{
 		Dir:        o.DataDir,
 		Limit:      o.RowCacheLimit,
-		IndexBytes: r.allIndexBytes,
+		IndexBytes: r.AllIndexBytes,
 		Memory:     memshare.Cache.Of(o.MemoryLimit),
 		Parts:      o.Cache,
 	})

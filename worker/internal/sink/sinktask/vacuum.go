@@ -71,6 +71,7 @@ func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o retentio
 	}
 
 	o.DiskFull = func() bool {
+		r.RowCache.GiveWay()
 		usage, _ := diskspace.OfURL(url)
 		return usage.NearlyFull()
 	}

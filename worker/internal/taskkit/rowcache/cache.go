@@ -29,7 +29,7 @@ const checkDiskEvery = 2 * time.Second
 var errLimit = errors.New("the row cache has no room for a data file, so its rows are read from the lake")
 
 var (
-	errNoRoom    = fmt.Errorf("%w; it needs more than a fifth of the disk of data.dir to be free", errLimit)
+	errNoRoom    = fmt.Errorf("%w; enlarge the disk of data.dir: a fifth of it stays free, plus the size of the key indexes", errLimit)
 	errAtLimit   = fmt.Errorf("%w; raise row.cache.limit", errLimit)
 	errNoMore    = fmt.Errorf("%w; it has as many copies as memory.limit and the limit on open files allow", errLimit)
 	errNoMemory  = fmt.Errorf("%w; raise memory.limit, which is too low for rows of this width", errLimit)
@@ -61,6 +61,7 @@ type Cache struct {
 	turn      chan struct{} // held while a copy is made
 
 	bytes, hits, misses atomic.Int64
+	givingWay           sync.Mutex // held until the dropped copies have left the disk
 
 	// mu also guards the Tables and their entries.
 	mu     sync.Mutex
@@ -105,11 +106,22 @@ func (c *Cache) Stats() Stats {
 // Run drops copies whenever other files need their space, until ctx ends.
 func (c *Cache) Run(ctx context.Context) {
 	for c != nil && delay.Sleep(ctx, checkDiskEvery) {
-		if c.bytes.Load() > 0 {
-			spare, _ := c.spareBytes()
-			c.free(-spare)
-		}
+		c.GiveWay()
 	}
+}
+
+// GiveWay drops the copies whose space other files need. Other files may grow faster than Run notices, so whoever acts on a full disk calls
+// GiveWay before measuring it.
+func (c *Cache) GiveWay() {
+	if c == nil || c.bytes.Load() == 0 {
+		return
+	}
+
+	c.givingWay.Lock()
+	defer c.givingWay.Unlock()
+
+	spare, _ := c.spareBytes()
+	c.free(-spare)
 }
 
 // spareBytes returns the free space beyond what must stay free, which may be negative, and the size of the disk.

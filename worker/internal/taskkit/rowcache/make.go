@@ -28,10 +28,6 @@ const (
 
 // makeCopy copies a data file with the columns of a version.
 func (c *Cache) makeCopy(ctx context.Context, snap *delta.Snapshot, add *delta.Add) (*fileCopy, error) {
-	if err := c.checkCopy(add.Size); err != nil {
-		return nil, err
-	}
-
 	file, err := c.createFile()
 	if err != nil {
 		return nil, err

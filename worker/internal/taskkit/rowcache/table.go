@@ -151,10 +151,14 @@ func (t *Table) discard(e *entry, failed *fileCopy, err error) {
 	closeAll(dropped)
 }
 
-// noteFailure postpones the next copy of a file, and logs errors that may need an operator. The caller holds cache.mu.
+// noteFailure postpones the next copy of a file. The caller holds cache.mu.
 func (t *Table) noteFailure(e *entry, err error) {
 	e.failures = min(e.failures+1, 10)
+	t.logFailure(err)
+}
 
+// logFailure logs an error that may need an operator. The caller holds cache.mu.
+func (t *Table) logFailure(err error) {
 	isExpected := errors.Is(err, errOtherColumns) || errors.Is(err, os.ErrClosed)
 	if isExpected || time.Since(t.loggedAt) < logEvery {
 		return
@@ -294,7 +298,13 @@ func (t *Table) copyNext() bool {
 		return false
 	}
 	add, _ := e.due.File(id.path)
-	made, err := t.cache.makeCopy(ctx, e.due, add)
+
+	var made *fileCopy
+	err := t.cache.checkCopy(add.Size)
+	isRefused := err != nil
+	if !isRefused {
+		made, err = t.cache.makeCopy(ctx, e.due, add)
+	}
 
 	var dropped []*fileCopy
 	t.cache.mu.Lock()
@@ -306,6 +316,8 @@ func (t *Table) copyNext() bool {
 		t.cache.attach(e, made)
 	case err == nil:
 		dropped = append(dropped, made)
+	case isWanted && isRefused: // That has cost nothing, and the file should get its copy soon after there is room.
+		t.logFailure(err)
 	case isWanted:
 		t.noteFailure(e, err)
 	}

@@ -116,7 +116,7 @@ func TestWithoutRoomThereAreNoCopies(t *testing.T) {
 		{"turned off", func(o *Options) { o.Limit = 0 }, ""},
 		{"a low limit", func(o *Options) { o.Limit = 100_000 }, "row.cache.limit"},
 		{"little memory", func(o *Options) { o.Memory = 1 << 20 }, "raise memory.limit"},
-		{"large key indexes", func(o *Options) { o.IndexBytes = func() int64 { return diskBytes / 5 * 4 } }, "a fifth of the disk"},
+		{"large key indexes", func(o *Options) { o.IndexBytes = func() int64 { return diskBytes / 5 * 4 } }, "the size of the key indexes"},
 	} {
 		simulate(t, c.name, func(t *testing.T) {
 			n := newNode(t, c.change)
@@ -181,6 +181,50 @@ func TestCopiesGiveWayToOtherFilesWithinSeconds(t *testing.T) {
 		n.otherBytes.Add(n.freeBytes() - diskBytes/10)
 		expect.Equal(t, copied(), []bool{false, false, false})
 		expect.Equal(t, n.Stats().Bytes, 0)
+	})
+}
+
+func TestCopiesGiveWayAtOnceWhenTheyAreAsked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, nil)
+		expect.Equal(t, n.notesTable(3000).warm("0"), true)
+		n.GiveWay()
+		expect.Equal(t, n.Stats().Bytes > 0, true)
+
+		n.otherBytes.Add(n.freeBytes())
+		n.GiveWay()
+		expect.Equal(t, n.Stats().Bytes, 0)
+	})
+}
+
+func TestATableWarmsUpAsUsualAfterALongLackOfRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, nil)
+		tab := n.notesTable(2000)
+		n.otherBytes.Store(diskBytes)
+		for range 10 {
+			expect.Equal(t, tab.warm("0"), false)
+		}
+
+		n.otherBytes.Store(0)
+		expect.Equal(t, tab.warm("0"), true)
+	})
+}
+
+func TestACopyThatRunsOutOfRoomMidwayLeavesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, nil)
+		tab := n.notesTable(5000)
+		n.options.IndexBytes = func() int64 { // The indexes grow once the copy has begun to follow its download.
+			if n.Stats().Bytes > tab.file("0").Size+writeBytes {
+				return diskBytes
+			}
+			return 0
+		}
+
+		expect.Equal(t, tab.warm("0"), false)
+		expect.Equal(t, n.Stats().Bytes, 0)
+		expect.Contains(t, n.log.String(), "the row cache has no room")
 	})
 }
 

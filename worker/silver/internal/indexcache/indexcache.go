@@ -60,6 +60,14 @@ func (k *Index) Bytes() int64 {
 	return k.keys.MemoryBytes()
 }
 
+// DiskBytes returns the size of the index's local files.
+func (k *Index) DiskBytes() int64 {
+	if k.keys == nil {
+		return 0
+	}
+	return k.keys.DiskBytes()
+}
+
 // LargeFrom is the number of keys from which it is worth taking a table to a node that has its index. Tests lower it.
 var LargeFrom = 100_000
 

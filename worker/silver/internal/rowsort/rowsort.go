@@ -20,6 +20,8 @@ type Options struct {
 	Memory int
 	// Dir is the directory for temporary files.
 	Dir string
+	// FreeDisk is called before the disk of Dir is measured, so that caches can make room. It may be nil.
+	FreeDisk func()
 }
 
 // Sorter collects rows and returns them in order. One goroutine uses it, and must close it.
@@ -79,7 +81,7 @@ func (s *Sorter) encode(i int) {
 // flush moves the buffer's items to a new part of the temporary file.
 func (s *Sorter) flush() (err error) {
 	if s.spill == nil {
-		s.spill, err = newSpill(s.options.Dir)
+		s.spill, err = newSpill(s.options.Dir, s.options.FreeDisk)
 		if err != nil {
 			return err
 		}

@@ -170,6 +170,19 @@ func TestManyPartsWithRowsLargerThanABlock(t *testing.T) {
 	}
 }
 
+func TestASortThatSpillsAsksCachesForRoom(t *testing.T) {
+	nulls := slices.Repeat([]int{-1}, len(testColumns))
+	rows := slices.Repeat([][]int{nulls}, 50)
+	for memory, spills := range map[int]bool{100: true, 1 << 20: false} {
+		wasAsked := false
+		s := New(Options{Keys: []Key{{Path: []int{1}}}, Memory: memory, Dir: t.TempDir(), FreeDisk: func() { wasAsked = true }})
+		must(t, s.Add(recordOf(t, rows), func(int) bool { return false }))
+		must(t, s.Sort(t.Context()))
+		s.Close()
+		expect.Equal(t, wasAsked, spills, memory)
+	}
+}
+
 func TestNaNSortsAboveAllNumbers(t *testing.T) {
 	expect.Equal(t, bytes.Compare(appendFloat(nil, math.Copysign(math.NaN(), -1)), appendFloat(nil, math.Inf(1))), 1)
 }

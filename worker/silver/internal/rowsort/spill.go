@@ -25,15 +25,16 @@ const (
 
 // spill is a temporary file with sorted parts. It has no name, so that no rows stay on the disk after a crash or an erasure.
 type spill struct {
-	dir     string
-	file    *os.File
-	parts   []*io.SectionReader
-	size    int64
-	largest int   // the size of the largest item
-	checkAt int64 // the size at which the disk is checked next
+	dir      string
+	freeDisk func() // may be nil
+	file     *os.File
+	parts    []*io.SectionReader
+	size     int64
+	largest  int   // the size of the largest item
+	checkAt  int64 // the size at which the disk is checked next
 }
 
-func newSpill(dir string) (*spill, error) {
+func newSpill(dir string, freeDisk func()) (*spill, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -43,7 +44,7 @@ func newSpill(dir string) (*spill, error) {
 	}
 
 	_ = os.Remove(file.Name()) // Where an open file cannot be removed, close does it.
-	return &spill{dir: dir, file: file}, nil
+	return &spill{dir: dir, freeDisk: freeDisk, file: file}, nil
 }
 
 func (s *spill) close() {
@@ -83,6 +84,10 @@ func (s *spill) checkDisk() error {
 	}
 
 	s.checkAt = s.size + checkDiskEvery
+	if s.freeDisk != nil {
+		s.freeDisk()
+	}
+
 	if usage, _ := diskspace.Of(s.dir); usage.LowOnBytes() {
 		return fmt.Errorf("%w in %s, where %s: enlarge that disk", ErrNoRoom, s.dir, usage)
 	}
@@ -94,7 +99,7 @@ var ErrNoRoom = errors.New("there is no room for a temporary file")
 
 // mergeParts returns a new file that has one part for each width parts of this one.
 func (s *spill) mergeParts(ctx context.Context, width int) (*spill, error) {
-	merged, err := newSpill(s.dir)
+	merged, err := newSpill(s.dir, s.freeDisk)
 	if err != nil {
 		return nil, err
 	}

@@ -37,8 +37,9 @@ type Job struct {
 	Runs  [][]*delta.Add
 	// Memory is the number of bytes that the job may use. Half of it holds rows, and the rest is for reading and writing files.
 	Memory int64
-	// Dir is the directory for temporary files.
-	Dir string
+	// Dir is the directory for temporary files. FreeDisk makes room on its disk, and may be nil.
+	Dir      string
+	FreeDisk func()
 	// Attempt is part of the names of the files, so that a job never replaces those of an earlier one, whose commit may still arrive (D3).
 	Attempt int64
 
@@ -69,7 +70,7 @@ func (j *Job) Discard(ctx context.Context) error {
 }
 
 func (j *Job) sort(ctx context.Context, run []*delta.Add) error {
-	sorter := rowsort.New(rowsort.Options{Keys: j.Order.keys, Memory: int(j.Memory / 2), Dir: j.Dir})
+	sorter := rowsort.New(rowsort.Options{Keys: j.Order.keys, Memory: int(j.Memory / 2), Dir: j.Dir, FreeDisk: j.FreeDisk})
 	defer sorter.Close()
 
 	var live, bytes int64
