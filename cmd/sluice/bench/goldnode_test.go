@@ -86,6 +86,27 @@ func (n *goldNode) keep(query string, interval time.Duration) {
 
 // awaitResult waits until the gold table reflects a version of its source, or a later one.
 func (n *goldNode) awaitResult(source *delta.Snapshot) {
+	n.awaitVersion(source.Table(), source.Version)
+}
+
+// awaitLastChange is like awaitResult, but does not wait for compactions, which a gold table records only after a minute.
+func (n *goldNode) awaitLastChange(source *delta.Snapshot) {
+	const recentCommits = 10
+
+	changed := source.Version
+	for commit, err := range source.Table().Commits(n.b.Context(), max(source.Version-recentCommits, 0), source.Version) {
+		check(n.b, err)
+		for _, add := range commit.Adds {
+			if add.DataChange {
+				changed = commit.Version
+			}
+		}
+	}
+
+	n.awaitVersion(source.Table(), changed)
+}
+
+func (n *goldNode) awaitVersion(source *delta.Table, wanted int64) {
 	proc.Eventually(n.b, loadTimeout, "the gold table is current", func() (bool, string) {
 		if n.result == nil {
 			var err error
@@ -95,8 +116,8 @@ func (n *goldNode) awaitResult(source *delta.Snapshot) {
 
 		s, err := n.result.Snapshot(n.b.Context())
 		check(n.b, err)
-		version, _ := s.Txn(gold.AppID("result", source.Table().Path()))
-		return version >= source.Version, fmt.Sprint("it reflects version ", version)
+		version, _ := s.Txn(gold.AppID("result", source.Path()))
+		return version >= wanted, fmt.Sprint("it reflects version ", version)
 	})
 }
 

@@ -339,12 +339,18 @@ func (t *trickleTable) measure(keys, phase string, window time.Duration, times i
 	for range times {
 		t.measureWindow(keys, phase, window, figures)
 	}
+
+	// A gold table records a version that changes none of its rows only after a minute, so the last change is one that it counts.
+	if t.kind == "gold" {
+		t.send(t.rows+t.sent, 'c')
+		check(t.b, t.client.Flush(t.b.Context()))
+	}
 	ended := time.Now()
 
 	for i, n := range t.nodes {
 		n.awaitEvents(t.sent - n.missed)
 		if t.kind == "gold" {
-			n.awaitResult(n.newest("silver"))
+			n.awaitLastChange(n.newest("silver"))
 			figures[i].add(phase+": ms until gold has the last change", float64(time.Since(ended).Milliseconds()))
 		}
 	}
