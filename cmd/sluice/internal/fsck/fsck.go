@@ -31,6 +31,7 @@ type Report struct {
 	// NeedsRefetch takes its place for a table without bronze, whose rows only Kafka or a backup can restore.
 	NeedsRefetch bool `json:"-"`
 
+	isDeep   bool
 	snapshot *delta.Snapshot
 	inLog    []delta.LogFinding
 	inFiles  []rows.Finding
@@ -50,7 +51,7 @@ func Check(ctx context.Context, lake store.Bucket, path string, open func() (*de
 	if err != nil {
 		return nil, err
 	}
-	r := &Report{Version: -1, Problems: []Problem{}, inLog: inLog}
+	r := &Report{Version: -1, Problems: []Problem{}, isDeep: o.Deep, inLog: inLog}
 	for _, f := range inLog {
 		r.Problems = append(r.Problems, Problem{string(f.Trouble), f.File, f.Text})
 	}
@@ -89,10 +90,9 @@ func (r *Report) checkFiles(ctx context.Context, o rows.FsckOptions) error {
 		r.Problems = append(r.Problems, Problem{string(f.Trouble), f.File, f.Text})
 	}
 
-	if silver.IsTable(s) && slices.ContainsFunc(r.inFiles, losesRows) {
-		r.NeedsRefetch = silver.WithoutBronze(s)
-		r.NeedsRebuild = !r.NeedsRefetch
-	}
+	lacksRows := silver.IsTable(s) && slices.ContainsFunc(r.inFiles, losesRows)
+	r.NeedsRefetch = lacksRows && silver.WithoutBronze(s)
+	r.NeedsRebuild = lacksRows && !r.NeedsRefetch
 	return nil
 }
 
@@ -127,25 +127,33 @@ func (r *Report) Repair(ctx context.Context, dropRows bool) error {
 	for _, d := range r.inIndex {
 		r.Removed = append(r.Removed, d.Object)
 	}
+
+	err = r.removeFiles(ctx, dropRows)
+	if !errors.Is(err, delta.ErrConflict) {
+		return err
+	}
+
+	// The table's owner has committed during the check, and may have replaced the damaged files or their deletion vectors.
+	if err := r.checkDamagedFilesAgain(ctx); err != nil {
+		return err
+	}
+	return r.removeFiles(ctx, dropRows)
+}
+
+// removeFiles removes the missing data files from the table.
+func (r *Report) removeFiles(ctx context.Context, dropRows bool) error {
 	if (r.NeedsRebuild || r.NeedsRefetch) && !dropRows {
 		return nil
 	}
 
-	for i, f := range r.inFiles {
+	findings := slices.Clone(r.inFiles)
+	for i, f := range findings {
 		if r.NeedsRefetch && losesRows(f) { // A file that cannot be read would keep the table from finding out which records it lacks.
-			r.inFiles[i].Trouble = rows.MissingFile
+			findings[i].Trouble = rows.MissingFile
 		}
 	}
 
-	out, done := rows.Repair(ctx, r.snapshot, r.inFiles)
-	if errors.Is(out.Err, delta.ErrConflict) { // The table's owner has committed during the check.
-		newest, err := t.Snapshot(ctx)
-		if err != nil {
-			return err
-		}
-		out, done = rows.Repair(ctx, newest, remainingIn(newest, r.inFiles))
-	}
-
+	out, done := rows.Repair(ctx, r.snapshot, findings)
 	if out.Kind != delta.Committed {
 		return fmt.Errorf("repair: %w", out.Err)
 	}
@@ -155,20 +163,24 @@ func (r *Report) Repair(ctx context.Context, dropRows bool) error {
 	return nil
 }
 
-// remainingIn returns the findings about the data files that a later version still has.
-func remainingIn(s *delta.Snapshot, found []rows.Finding) (remaining []rows.Finding) {
-	for _, f := range found {
-		if f.Add == nil {
-			continue
-		}
+// checkDamagedFilesAgain replaces the findings about data files with those of the same files in the newest version.
+func (r *Report) checkDamagedFilesAgain(ctx context.Context) error {
+	newest, err := r.snapshot.Table().Snapshot(ctx)
+	if err != nil {
+		return err
+	}
 
-		if add, ok := s.File(f.Add.Path); ok {
-			f.Add = add
-			remaining = append(remaining, f)
+	remaining := []*delta.Add{} // nil would mean all files
+	for _, f := range r.inFiles {
+		r.Problems = slices.DeleteFunc(r.Problems, func(p Problem) bool { return p.File == f.File })
+		if add, ok := newest.File(f.File); ok && !slices.Contains(remaining, add) {
+			remaining = append(remaining, add)
 		}
 	}
 
-	return remaining
+	r.snapshot = newest
+	r.inFiles = nil
+	return r.checkFiles(ctx, rows.FsckOptions{Deep: r.isDeep, Files: remaining})
 }
 
 // losesRows reports whether a finding means that rows cannot be read.

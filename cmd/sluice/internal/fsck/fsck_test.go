@@ -25,7 +25,7 @@ func TestARepairOutlastsACommitDuringTheCheck(t *testing.T) {
 	expect.NoError(t, writer.Write(row.NewRecord()))
 	expect.Must(writer.Close())
 
-	names := []string{"missing.parquet", "replaced.parquet"}
+	names := []string{"missing.parquet", "replaced.parquet", "restored.parquet"}
 	appending := table.NewCommit(table.Cached())
 	for _, name := range names {
 		expect.NoError(t, lake.Put(t.Context(), "t/"+name, file.Bytes()))
@@ -46,8 +46,10 @@ func TestARepairOutlastsACommitDuringTheCheck(t *testing.T) {
 	rival.SetMetadata(checked.Metadata)
 	rival.Remove(replaced)
 	expect.NoError(t, rival.Do(t.Context()).Err)
+	expect.NoError(t, lake.Put(t.Context(), "t/restored.parquet", file.Bytes()))
 
 	expect.NoError(t, report.Repair(t.Context(), true))
 	expect.Equal(t, report.Removed, []string{"missing.parquet"})
-	expect.Equal(t, expect.Must(owner.Snapshot(t.Context())).NumFiles(), 0)
+	expect.Equal(t, expect.Must(owner.Snapshot(t.Context())).NumFiles(), 1)
+	expect.Equal(t, report.Damaged(), false)
 }
