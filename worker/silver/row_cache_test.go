@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
@@ -25,6 +26,9 @@ import (
 type countingLake struct {
 	store.Bucket
 	bytes atomic.Int64
+	// If stallsCopies is set, the download of a whole file never ends, and counts as stalled.
+	stallsCopies bool
+	stalled      atomic.Int64
 }
 
 func (l *countingLake) count(key string, data []byte) {
@@ -40,6 +44,11 @@ func (l *countingLake) Get(ctx context.Context, key string) ([]byte, error) {
 }
 
 func (l *countingLake) ReadRange(ctx context.Context, key string, offset, length int64) ([]byte, error) {
+	if l.stallsCopies && offset == 0 && length > 256<<10 {
+		l.stalled.Add(1)
+		<-ctx.Done()
+	}
+
 	data, err := l.Bucket.ReadRange(ctx, key, offset, length)
 	l.count(key, data)
 	return data, err
@@ -145,6 +154,23 @@ func TestTheReadsOfAWarmMergeDoNotGrowWithTheTable(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestMergesDoNotWaitForACopyThatHasStalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tab := newCachedTable(t, rowReaders["feed"], 30_000, math.MaxInt64)
+		tab.lake.stallsCopies = true
+		began := time.Now()
+
+		tab.warmUp()
+		expect.Equal(t, tab.lake.stalled.Load(), 1)
+		expect.Equal(t, tab.mergeScattered(10) > 0, true)
+		expect.Equal(t, tab.cache.Stats().Bytes > 0, true)
+
+		expect.NoError(t, tab.m.Close(t.Context()))
+		expect.Equal(t, tab.cache.Stats().Bytes, 0)
+		expect.Equal(t, time.Since(began), 0) // The simulated clock moves only if everything waits.
+	})
 }
 
 func TestACompactedTableStaysWarm(t *testing.T) {

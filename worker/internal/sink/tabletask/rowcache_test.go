@@ -3,7 +3,10 @@ package tabletask
 import (
 	"fmt"
 	"math"
+	"strings"
 	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -30,10 +33,29 @@ func TestCopiesBelongToARunWhoseMergesReadStoredRows(t *testing.T) {
 				r.settle()
 			}
 
-			stats := r.owner.RowCache.Stats()
-			expect.Equal(t, stats.Bytes > 0 && stats.Hits > 0, hasCopies, settings, stats)
+			running := r.rowCacheMetrics()
+			expect.Equal(t, running["bytes"] > 0, hasCopies, settings, running)
+			expect.Equal(t, running["hits_total"] > 0, hasCopies, settings, running)
+			expect.Equal(t, running["misses_total"] > 0, hasCopies, settings, running)
+
 			r.stop()
-			expect.Equal(t, r.owner.RowCache.Stats().Bytes, 0, settings)
+			running["bytes"] = 0
+			expect.Equal(t, r.rowCacheMetrics(), running, settings)
 		})
 	}
+}
+
+// rowCacheMetrics returns the owner's metrics of the row cache, by the end of their names.
+func (r *rig) rowCacheMetrics() map[string]float64 {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(r.owner.Metrics())
+
+	values := map[string]float64{}
+	for _, family := range expect.Must(registry.Gather()) {
+		if name, ok := strings.CutPrefix(family.GetName(), "sluice_row_cache_"); ok {
+			sample := family.GetMetric()[0]
+			values[name] = sample.GetGauge().GetValue() + sample.GetCounter().GetValue()
+		}
+	}
+	return values
 }
