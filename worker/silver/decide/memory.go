@@ -45,7 +45,10 @@ func (k storedKey) compare(o storedKey) int {
 }
 
 // Release returns the memory that Decide has reserved for stored rows. The caller has finished with the decisions.
-func (w *Work) Release() { w.memory.grant.Release() }
+func (w *Work) Release() {
+	w.Table.LentBytes = 0
+	w.memory.grant.Release()
+}
 
 // budget returns how many bytes of rows a commit may hold. It is half of the pool, since the rows are also written to a file.
 func (w *Work) budget() int64 {
@@ -79,11 +82,21 @@ func (w *Work) admit(ctx context.Context, keys []storedKey, extra int64) (n int,
 		n++
 	}
 
-	if w.memory.stored > unreserved {
-		w.Release()
-		w.memory.grant, err = w.Table.RowMemory.Reserve(ctx, 2*w.memory.stored)
+	if w.memory.stored <= unreserved {
+		return n, nil
 	}
-	return n, err
+
+	w.Release()
+	w.memory.grant, err = w.Table.RowMemory.Reserve(ctx, 2*w.memory.stored)
+	if err != nil {
+		return 0, err
+	}
+
+	// While the rows are read, neither the half for writing them nor their extra bytes are in use.
+	reserved := min(2*w.memory.stored, w.Table.RowMemory.Size())
+	inUse := w.memory.stored - int64(n)*extra
+	w.Table.LentBytes = max(reserved-inUse, 0)
+	return n, nil
 }
 
 func (w *Work) rowSizes(k storedKey) table.RowSizes {

@@ -55,7 +55,15 @@ func ReadEach[T any](ctx context.Context, t *known.Table, columns []string, item
 	}
 
 	// All reads end before the first call of use, which may change the table's columns.
-	reader := stored.Reader{Files: t.Files(), Schema: t.Columns.Schema, Columns: columns, IsReserved: true}
+	reader := stored.Reader{
+		Files:      t.Files(),
+		Schema:     t.Columns.Schema,
+		Columns:    columns,
+		Memory:     t.RowMemory,
+		IsReserved: true,
+		LentBytes:  t.LentBytes,
+	}
+
 	err := reader.Read(ctx, wanted, func(piece stored.Piece) error {
 		reads[piece.File].reader = record.NewImageReader(piece.Record, columns, t.Columns, t.State.Topics)
 		return nil

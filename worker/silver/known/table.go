@@ -41,6 +41,8 @@ type Table struct {
 	CutKeys   int
 	// RowMemory limits the stored rows that the merges of all tables hold. It may be nil.
 	RowMemory *memshare.Pool
+	// LentBytes is the part of RowMemory that the running merge has reserved, and needs only after it has read its stored rows.
+	LentBytes int64
 	// RowSizes caches the sizes of stored rows, by the path of their file.
 	RowSizes map[string]table.RowSizes
 	// FileOffsets is only used if rows are appended and have no key.

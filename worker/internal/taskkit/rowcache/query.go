@@ -114,6 +114,8 @@ type Layout struct {
 	columns []columnLayout
 	// pageBytes is about the memory for one page of each column, compressed and decompressed.
 	pageBytes int64
+	// groupBytes is the compressed size of the largest row group.
+	groupBytes int64
 }
 
 type groupLayout struct{ end, rowBytes int64 }
@@ -136,10 +138,11 @@ func LayoutOf(meta *parquet.Meta) *Layout {
 
 	for _, group := range meta.RowGroups {
 		rows := max(group.NumRows, 1)
-		var bytes, pageBytes int64
+		var bytes, compressed, pageBytes int64
 		for i, leaf := range meta.Leaves {
 			decoded := group.Columns[i].DecodedSize(leaf)
 			bytes += decoded
+			compressed += group.Columns[i].Compressed
 			for _, size := range []int64{decoded, group.Columns[i].Compressed} {
 				pageBytes += min(size*min(pageRows, rows)/rows, maxPageBytes)
 			}
@@ -147,6 +150,7 @@ func LayoutOf(meta *parquet.Meta) *Layout {
 
 		l.groups = append(l.groups, groupLayout{end: group.FirstRow + group.NumRows, rowBytes: bytes / rows})
 		l.pageBytes = max(l.pageBytes, pageBytes)
+		l.groupBytes = max(l.groupBytes, compressed)
 	}
 
 	return l
@@ -193,8 +197,8 @@ func (l *Layout) has(key columnKey) bool {
 	return slices.ContainsFunc(l.columns, func(c columnLayout) bool { return key.mayBe(c.columnKey) })
 }
 
-// ParquetBytes estimates the bytes of the file that are read for some ascending rows.
-func (l *Layout) ParquetBytes(q *Query, rows []int64) (bytes int64) {
+// parquetBytes estimates the bytes of the file that are read for some ascending rows.
+func (l *Layout) parquetBytes(q *Query, rows []int64) (bytes int64) {
 	pages := spansWith(rows, pageRows)
 	for _, column := range l.columns {
 		if q.names[column.name] {
@@ -205,13 +209,18 @@ func (l *Layout) ParquetBytes(q *Query, rows []int64) (bytes int64) {
 	return bytes
 }
 
+// BufferBytes estimates how much of parquetBytes is in memory at once. A reader holds the pages of one row group at a time.
+func (l *Layout) BufferBytes(q *Query, rows []int64) int64 {
+	return min(l.parquetBytes(q, rows), l.groupBytes)
+}
+
 // openCost is what it takes to open a Parquet file and to find its pages. Costs are in bytes of Parquet that take as long to read.
 const openCost = 64 << 10
 
 // saving estimates how much less it costs to read some rows from a copy. It is negative if they are a large share of the file.
 func (l *Layout) saving(q *Query, rows []int64) int64 {
 	blockCost := max(blockBytes, l.largestRow()) / 2
-	return openCost + l.ParquetBytes(q, rows) - spansWith(rows, l.blockRows())*blockCost
+	return openCost + l.parquetBytes(q, rows) - spansWith(rows, l.blockRows())*blockCost
 }
 
 // FavorsCopy reports whether some rows are cheaper to read from a copy.

@@ -53,7 +53,7 @@ func (s *source) bufferBytes(rows []int64) int64 {
 	if s.file == nil && s.layout.FavorsCopy(s.query, rows) {
 		return 0
 	}
-	return s.layout.ParquetBytes(s.query, rows)
+	return s.layout.BufferBytes(s.query, rows)
 }
 
 // read returns some ascending rows.

@@ -21,21 +21,26 @@ import (
 // concurrentFiles is the number of files that are read at a time. On object storage each takes several round trips.
 const concurrentFiles = 8
 
-// retryEvery is how often a piece that waits for its turn asks for memory again.
+// retryEvery is how often a piece that waits for memory asks for it again.
 const retryEvery = 10 * time.Millisecond
 
 // Reader reads several files at a time, and passes their rows on in order and in pieces.
 //
-// A piece that is read before its turn needs a reservation in Memory. When its turn comes, it is read in any case. So a Reader does not
-// depend on memory that its merge may hold itself, and it holds about one piece beyond its reservations (D9).
+// A piece needs a reservation in Memory, for its rows and for the Parquet pages that contain them. However, a Reader must not depend on
+// memory that its merge may hold itself, so it holds about one piece beyond its reservations (D9). That is the piece whose turn it is. If
+// the rows are reserved already, no piece has to wait for its turn, and the Reader has room of its own for the pages of one row group.
 type Reader struct {
 	Files *table.Files
 	// Schema may have more columns than the table, which are NULL. Columns selects some of them, and nil selects all.
 	Schema  schema.Schema
 	Columns []string
 	Memory  *memshare.Pool
-	// IsReserved means that the caller has reserved memory for all the rows. Each file is then one piece.
+	// IsReserved means that the caller has reserved memory for all the rows. Each file is then one piece, and needs only room for its pages.
 	IsReserved bool
+	// LentBytes is the memory that such a caller has reserved besides, and does not use yet.
+	LentBytes int64
+
+	own *memshare.Pool // for pages, if IsReserved
 }
 
 // Wanted names rows of a data file.
@@ -60,7 +65,7 @@ type fileRead struct {
 	rows   iter.Seq[int64]
 	// pieces is closed after the last piece, and never after an error.
 	pieces chan Piece
-	// turn tells a goroutine without memory that its next piece is awaited.
+	// turn tells a goroutine without memory that its next piece is awaited. It is nil if the rows are reserved.
 	turn chan struct{}
 }
 
@@ -74,8 +79,15 @@ func (r *Reader) Read(ctx context.Context, wanted []Wanted, use func(Piece) erro
 
 	reads := make([]*fileRead, len(wanted))
 	for i, w := range wanted {
-		reads[i] = &fileRead{index: i, rows: w.Rows, pieces: make(chan Piece, 1), turn: make(chan struct{})}
+		reads[i] = &fileRead{index: i, rows: w.Rows, pieces: make(chan Piece, 1)}
 		reads[i].source = source{files: r.Files, path: w.Path, options: options, query: query}
+		if !r.IsReserved {
+			reads[i].turn = make(chan struct{})
+		}
+	}
+
+	if r.IsReserved {
+		r.own = memshare.NewPool(r.LentBytes + r.Files.RowGroupBytes)
 	}
 
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -125,6 +137,10 @@ func (r *Reader) readFile(ctx context.Context, read *fileRead) error {
 	}
 
 	for rows, bytes := range r.split(read.rows, from.layout.RowBytes) {
+		if r.IsReserved {
+			bytes = 0
+		}
+
 		piece := Piece{File: read.index, Rows: rows}
 		piece.memory, err = r.admit(ctx, read, bytes+from.bufferBytes(rows))
 		if err != nil {
@@ -172,7 +188,7 @@ func (r *Reader) split(all iter.Seq[int64], sizeOf func(row int64) int64) iter.S
 // admit reserves memory for the next piece of a file, or else waits until there is some or it is the file's turn.
 func (r *Reader) admit(ctx context.Context, read *fileRead, bytes int64) (memshare.Grant, error) {
 	for {
-		if grant, ok := r.Memory.TryReserve(bytes); ok {
+		if grant, ok := r.tryReserve(bytes); ok {
 			return grant, nil
 		}
 
@@ -184,6 +200,15 @@ func (r *Reader) admit(ctx context.Context, read *fileRead, bytes int64) (memsha
 			return memshare.Grant{}, ctx.Err()
 		}
 	}
+}
+
+func (r *Reader) tryReserve(bytes int64) (memshare.Grant, bool) {
+	if r.IsReserved {
+		if grant, ok := r.own.TryReserve(bytes); ok {
+			return grant, true
+		}
+	}
+	return r.Memory.TryReserve(bytes)
 }
 
 func (f *fileRead) send(ctx context.Context, piece Piece) error {
