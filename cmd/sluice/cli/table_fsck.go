@@ -45,7 +45,8 @@ func (a *app) tableFsck() *cobra.Command {
 			if r.Unreadable != nil {
 				r.Table = strings.TrimSuffix(lake, "/") + "/" + path
 			} else if repair && r.Damaged() {
-				if err := r.Repair(ctx, dropRows); err != nil {
+				options := fsck.RepairOptions{DropRows: dropRows, IsChosenVersion: v.version >= 0 || v.asOf != ""}
+				if err := r.Repair(ctx, options); err != nil {
 					return changeError(args[0], err)
 				}
 			}

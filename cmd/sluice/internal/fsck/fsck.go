@@ -58,6 +58,7 @@ func Check(ctx context.Context, lake store.Bucket, path string, open func() (*de
 
 	r.snapshot, r.Unreadable = open()
 	if r.Unreadable == nil {
+		r.describe(r.snapshot)
 		if err := r.checkFiles(ctx, o); err != nil {
 			return nil, err
 		}
@@ -75,13 +76,15 @@ func Check(ctx context.Context, lake store.Bucket, path string, open func() (*de
 	return r, nil
 }
 
-func (r *Report) checkFiles(ctx context.Context, o rows.FsckOptions) error {
-	s := r.snapshot
+func (r *Report) describe(s *delta.Snapshot) {
 	r.Table = s.Table().URL()
 	r.Version = s.Version
 	r.Files = s.NumFiles()
 	r.Rows, r.RowsExact = s.NumRecords()
+}
 
+func (r *Report) checkFiles(ctx context.Context, o rows.FsckOptions) error {
+	s := r.snapshot
 	for f, err := range rows.Fsck(ctx, s, o) {
 		if err != nil {
 			return err
@@ -106,11 +109,20 @@ func (r *Report) checkIndex(ctx context.Context, deep bool) (err error) {
 }
 
 // Damaged reports whether there are problems that have not been repaired.
-func (r *Report) Damaged() bool { return len(r.Problems) > len(r.Removed) }
+func (r *Report) Damaged() bool {
+	return slices.ContainsFunc(r.Problems, func(p Problem) bool { return !slices.Contains(r.Removed, p.File) })
+}
 
-// Repair makes the safe repairs in a table that can be opened. It removes the missing files of a silver table only with dropRows,
-// since the table would then be readable, and lack rows.
-func (r *Report) Repair(ctx context.Context, dropRows bool) error {
+// RepairOptions configure Repair.
+type RepairOptions struct {
+	// DropRows allows removing the missing files of a silver table, which is then readable, and lacks rows.
+	DropRows bool
+	// IsChosenVersion means that the user has named the checked version, so a later one cannot take its place.
+	IsChosenVersion bool
+}
+
+// Repair makes the safe repairs in a table that can be opened.
+func (r *Report) Repair(ctx context.Context, o RepairOptions) error {
 	t := r.snapshot.Table()
 	logDone, err := delta.RepairLog(ctx, t.Bucket(), t.Path(), r.inLog)
 	if err != nil {
@@ -128,8 +140,8 @@ func (r *Report) Repair(ctx context.Context, dropRows bool) error {
 		r.Removed = append(r.Removed, d.Object)
 	}
 
-	err = r.removeFiles(ctx, dropRows)
-	if !errors.Is(err, delta.ErrConflict) {
+	err = r.removeFiles(ctx, o.DropRows)
+	if !errors.Is(err, delta.ErrConflict) || o.IsChosenVersion {
 		return err
 	}
 
@@ -137,10 +149,10 @@ func (r *Report) Repair(ctx context.Context, dropRows bool) error {
 	if err := r.checkDamagedFilesAgain(ctx); err != nil {
 		return err
 	}
-	return r.removeFiles(ctx, dropRows)
+	return r.removeFiles(ctx, o.DropRows)
 }
 
-// removeFiles removes the missing data files from the table.
+// removeFiles removes the missing data files from the table, and also the unreadable ones if it has no bronze table.
 func (r *Report) removeFiles(ctx context.Context, dropRows bool) error {
 	if (r.NeedsRebuild || r.NeedsRefetch) && !dropRows {
 		return nil

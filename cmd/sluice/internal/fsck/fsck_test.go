@@ -2,6 +2,7 @@ package fsck
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 
 	"sluice.io/sluice/connectors"
@@ -48,8 +49,17 @@ func TestARepairOutlastsACommitDuringTheCheck(t *testing.T) {
 	expect.NoError(t, rival.Do(t.Context()).Err)
 	expect.NoError(t, lake.Put(t.Context(), "t/restored.parquet", file.Bytes()))
 
-	expect.NoError(t, report.Repair(t.Context(), true))
+	expect.Equal(t, errors.Is(report.Repair(t.Context(), RepairOptions{IsChosenVersion: true}), delta.ErrConflict), true)
+	expect.NoError(t, report.Repair(t.Context(), RepairOptions{}))
 	expect.Equal(t, report.Removed, []string{"missing.parquet"})
 	expect.Equal(t, expect.Must(owner.Snapshot(t.Context())).NumFiles(), 1)
 	expect.Equal(t, report.Damaged(), false)
+}
+
+func TestRemovingAFileRepairsAllItsProblems(t *testing.T) {
+	report := Report{Problems: []Problem{{Kind: "wrong-size", File: "a"}, {Kind: "corrupt-file", File: "a"}}, Removed: []string{"a"}}
+	expect.Equal(t, report.Damaged(), false)
+
+	report.Problems = append(report.Problems, Problem{Kind: "wrong-stats", File: "b"})
+	expect.Equal(t, report.Damaged(), true)
 }
