@@ -114,6 +114,7 @@ func peakHeap(call func()) int64 {
 		}
 	})
 
+	defer isDone.Store(true) // The call may end the test.
 	call()
 	isDone.Store(true)
 	sampler.Wait()

@@ -92,7 +92,7 @@ func (w *Work) admit(ctx context.Context, keys []storedKey, extra int64) (n int,
 		return 0, err
 	}
 
-	// While the rows are read, neither the half for writing them nor their extra bytes are in use.
+	// While the rows are read, the half for writing them is not in use, and neither are most of their extra bytes.
 	reserved := min(2*w.memory.stored, w.Table.RowMemory.Size())
 	inUse := w.memory.stored - int64(n)*extra
 	w.Table.LentBytes = max(reserved-inUse, 0)

@@ -28,7 +28,8 @@ const retryEvery = 10 * time.Millisecond
 //
 // A piece needs a reservation in Memory, for its rows and for the Parquet pages that contain them. However, a Reader must not depend on
 // memory that its merge may hold itself, so it holds about one piece beyond its reservations (D9). That is the piece whose turn it is. If
-// the rows are reserved already, no piece has to wait for its turn, and the Reader has room of its own for the pages of one row group.
+// the rows are reserved already, there are no turns. A file then waits until its pages fit into Memory or into the Reader's own pool, which
+// holds LentBytes plus one row group.
 type Reader struct {
 	Files *table.Files
 	// Schema may have more columns than the table, which are NULL. Columns selects some of them, and nil selects all.
