@@ -152,8 +152,8 @@ func TestErasureInEachKindOfSilverTable(t *testing.T) {
 		want       []string
 	}{
 		{"silver.merge.mode=copy-on-write", 1, 1, []string{"1,Ann"}},
-		{"silver.delete.mode=soft", 2, 0, []string{"1,Ann", "3,Bob"}},
-		{"silver.scd.type=2", 3, 0, []string{"1,Ann", "3,Bob"}},
+		{"silver.delete.mode=soft", 2, 1, []string{"1,Ann", "3,Bob"}},
+		{"silver.scd.type=2", 3, 1, []string{"1,Ann", "3,Bob"}},
 		{"silver.partition.by=name", 1, 1, []string{"1,Ann"}},
 	} {
 		t.Run(c.settings, func(t *testing.T) {

@@ -124,7 +124,7 @@ func (e *Eraser) CountRows(ctx context.Context, s *delta.Snapshot, keys []map[st
 	if err != nil {
 		return 0, err
 	}
-	return countLive(ctx, s.Table(), places)
+	return countVisible(ctx, s.Table(), places)
 }
 
 // Request stores the order to erase rows of a silver table, which Run then carries out. Each key has the text of each key column. by

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -42,10 +41,10 @@ func (sr *search) inSilver(ctx context.Context) error {
 		}
 	})
 
-	// Other tables keep deleted rows, or have no source in which rows could be deleted.
-	mirrorsSource := sr.cfg.SilverSCDType != 2 && sr.cfg.SilverDeleteMode == "hard" && !sr.cfg.Appends()
+	// Other tables do not show which rows are deleted, or have no source in which rows could be deleted.
+	mirrorsSource := sr.cfg.SilverDeleteMode != "ignore" && !sr.cfg.Appends()
 	if err == nil && mirrorsSource {
-		sr.found.Live, err = countLive(ctx, sr.own, places)
+		sr.found.Live, err = countLive(ctx, s, places)
 	}
 
 	if err != nil {
@@ -85,23 +84,6 @@ func (sr *search) inSilver(ctx context.Context) error {
 		sr.found.Doubtful = sr.unproven
 	}
 	return nil
-}
-
-// countLive returns how many of some rows are not deleted.
-func countLive(ctx context.Context, t *delta.Table, places map[*delta.Add][]int64) (n int, err error) {
-	for f, positions := range places {
-		deleted, err := rows.DeletedRows(ctx, t, f)
-		if err != nil {
-			return 0, err
-		}
-		for _, at := range positions {
-			if deleted == nil || !deleted.Contains(uint64(at)) {
-				n++
-			}
-		}
-	}
-
-	return n, nil
 }
 
 func (f *found) hasEvent(id string) bool {
