@@ -42,9 +42,46 @@ func TestASoftDeleteWithOnlyTheKeyKeepsTheValues(t *testing.T) {
 	}
 }
 
-func TestASoftDeleteOfARowWithoutOtherColumnsNeedsNoStoredRow(t *testing.T) {
+func TestAComputedColumnDoesNotCompleteAnOldRowWithOnlyTheKey(t *testing.T) {
 	t.Parallel()
+	remove := deleteWithOnlyTheKey(2, 1)
+	remove.Before = rec(cOp, 2, 1, "computed", connectors.UnavailableValue()).After
+
 	x := newBench(t, func(c *config.Sink) { c.SilverDeleteMode = "soft" })
-	x.merge(rec(cOp, 1, 2), deleteWithOnlyTheKey(3, 1))
-	x.want(`{"id":1}`, `{"id":2}`)
+	x.merge(rec(cOp, 1, 1, "a", text("x"), "computed", text("X")))
+	x.merge(remove)
+	x.want(`{"a":"x","computed":"X","id":1}`)
+}
+
+func TestADeleteWithOnlyTheKeyOfAnUnknownRowDoesNotDependOnTheMerges(t *testing.T) {
+	t.Parallel()
+	remove, other := deleteWithOnlyTheKey(1, 1), rec(cOp, 2, 2, "a", text("other"))
+
+	for name, set := range map[string]func(*config.Sink){
+		"soft":    func(c *config.Sink) { c.SilverDeleteMode = "soft" },
+		"history": func(c *config.Sink) { c.SilverSCDType = 2 },
+	} {
+		together, apart := newBench(t, set), newBench(t, set)
+		together.merge(remove, other)
+		apart.merge(remove)
+		apart.merge(other)
+
+		expect.Equal(t, canonicalRows(t, together.b, "silver/t"), canonicalRows(t, apart.b, "silver/t"), name)
+		if name == "soft" {
+			together.want(`{"a":"other","id":2}`, `{"a":null,"id":1}`)
+		}
+	}
+}
+
+func TestTheDefaultOfANewColumnDoesNotCompleteAnOldRowWithOnlyTheKey(t *testing.T) {
+	t.Parallel()
+	events := []pgEvent{pg("c", 1, 1, `"n":9`, countField), pg("d", 2, 1, ""), pg("c", 3, 2, `"n":2,"plan":"pro"`, countField, planField)}
+
+	together, apart := newWatched(t, "silver.delete.mode=soft"), newWatched(t, "silver.delete.mode=soft")
+	together.merge(together.decode(events...)...)
+	apart.play(events...)
+
+	for _, x := range []*watched{together, apart} {
+		expect.Equal(t, x.has(`"id":1`, `"n":9`, `"plan":"free"`, `"_cdc_deleted":true`), true, x.rows())
+	}
 }
