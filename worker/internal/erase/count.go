@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/apache/arrow/go/v17/arrow"
-
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
@@ -56,7 +54,7 @@ func countLive(ctx context.Context, s *delta.Snapshot, places map[*delta.Add][]i
 		}
 
 		for row, at := range batch.Positions {
-			if _, isWanted := slices.BinarySearch(places[batch.File], at); isWanted && !isPast(batch.Record, read, row) {
+			if _, isWanted := slices.BinarySearch(places[batch.File], at); isWanted && !isPast(batch, read, row) {
 				n++
 			}
 		}
@@ -66,10 +64,10 @@ func countLive(ctx context.Context, s *delta.Snapshot, places map[*delta.Add][]i
 }
 
 // isPast reports whether a row is a soft delete or a version that has ended.
-func isPast(rec arrow.Record, columns schema.Schema, row int) bool {
+func isPast(batch rows.Batch, columns schema.Schema, row int) bool {
 	valueOf := func(name string) (v connectors.Value) {
 		if i := columns.Index(name); i >= 0 {
-			v = columnar.ValueAt(rec.Column(i), columns.Fields[i].Type, row)
+			v = columnar.ValueAt(batch.Record.Column(i), columns.Fields[i].Type, row)
 		}
 		return v
 	}
