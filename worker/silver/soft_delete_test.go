@@ -85,3 +85,22 @@ func TestTheDefaultOfANewColumnDoesNotCompleteAnOldRowWithOnlyTheKey(t *testing.
 		expect.Equal(t, x.has(`"id":1`, `"n":9`, `"plan":"free"`, `"_cdc_deleted":true`), true, x.rows())
 	}
 }
+
+func TestASoftDeleteWithOnlyTheKeyKeepsRescuedValues(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t, "silver.delete.mode=soft", "schema.evolution.type=ignore", "silver.columns.max=2")
+	for _, change := range []connectors.Change{
+		rec(cOp, 1, 2, "n", long(9)),
+		rec(cOp, 2, 1, "n", text("many"), "surplus", text("more")),
+		deleteWithOnlyTheKey(3, 1),
+	} {
+		change.Source = &connectors.Source{} // The limit does not apply to the columns of a database.
+		x.merge(change)
+	}
+
+	x.want(`{"id":1,"n":null}`, `{"id":2,"n":9}`)
+	all := strings.Join(canonicalRows(t, x.b, "silver/t"), "\n")
+	for _, part := range []string{`"_cdc_deleted":true`, "many", "more"} {
+		expect.Equal(t, strings.Contains(all, part), true, part, all)
+	}
+}

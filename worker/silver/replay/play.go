@@ -395,11 +395,7 @@ func (p *player) softDelete(l *Line, e *Event, last *fold.Image) *fold.Image {
 
 	img = img.Clone()
 	if e.Before != nil && last != nil {
-		for i := range img.Vals {
-			if fold.Gaps(&img.Vals[i]) {
-				img.Vals[i] = fold.FillGaps(img.Vals[i], last.At(i))
-			}
-		}
+		fillFromLast(img, last)
 	}
 
 	// If the delete describes another row than it has found, a late truncate may show that this one was gone by then.
@@ -419,6 +415,24 @@ func (p *player) softDelete(l *Line, e *Event, last *fold.Image) *fold.Image {
 		img.Meta = e.Image.Meta
 	}
 	return img
+}
+
+// fillFromLast fills the gaps in the old row of a delete from the row that it removes, including what that row has rescued.
+func fillFromLast(img, last *fold.Image) {
+	for i := range img.Vals {
+		if fold.Unknown(&img.Vals[i]) {
+			if raw, ok := last.Rescue[i]; ok {
+				img.SetRescue(i, raw)
+			}
+			if img.Surplus == nil {
+				img.Surplus = last.Surplus
+			}
+		}
+
+		if fold.Gaps(&img.Vals[i]) {
+			img.Vals[i] = fold.FillGaps(img.Vals[i], last.At(i))
+		}
+	}
 }
 
 // tidy drops the notes that the rows no longer need. If sure is set, no more events could be read, and no value is in doubt.
