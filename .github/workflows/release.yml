@@ -16,7 +16,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26.8" # as in deploy/docker/Dockerfile; go.mod only has the oldest version that works
+          go-version: "1.27.5" # as in deploy/docker/Dockerfile; go.mod only has the oldest version that works
       - name: Check that the tag is the version in internal/release
         run: grep -Fx "const Number = \"${GITHUB_REF_NAME#v}\"" internal/release/release.go
       - run: .ci/ship

@@ -1,6 +1,6 @@
 # docker build -f deploy/docker/Dockerfile -t sluice .
 # The compiler runs on the builder's own platform, so other architectures need no emulation.
-FROM --platform=$BUILDPLATFORM golang:1.26.8 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27.5 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -7,10 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/cel-go/cel"
-	"github.com/google/cel-go/common/types"
-	"github.com/google/cel-go/common/types/ref"
-	"github.com/google/cel-go/ext"
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
 )
 
 var input = map[string]any{"d": map[string]any{
@@ -26,7 +25,7 @@ var input = map[string]any{"d": map[string]any{
 }}
 
 func environment(t *testing.T) *cel.Env {
-	env, err := cel.NewEnv(cel.Variable("d", cel.MapType(cel.StringType, cel.DynType)), ext.Strings(), ext.Math(), cel.OptionalTypes(),
+	env, err := cel.NewEnv(cel.Variable("d", cel.MapType(cel.StringType, cel.DynType)), Strings(), Math(), Optionals(),
 		cel.CrossTypeNumericComparisons(true))
 	if err != nil {
 		t.Fatal(err)
@@ -134,6 +133,26 @@ func TestEachFunctionHasAPrice(t *testing.T) {
 		}
 		if !known {
 			t.Errorf("%s needs an entry in prices, unless its cost is proportional to its arguments", name)
+		}
+	}
+}
+
+func TestTimestampAcceptsWhatEarlierReleasesAccepted(t *testing.T) {
+	env := environment(t)
+	for text, want := range map[string]string{
+		"timestamp('2026-01-02T03:04:05,25Z')":           "2026-01-02T03:04:05.25Z",
+		"timestamp('2026-01-02T3:04:05Z')":               "2026-01-02T03:04:05Z",
+		"timestamp(dyn('2026-01-02T03:04:05,25+01:00'))": "2026-01-02T03:04:05.25+01:00",
+		"timestamp(timestamp(d.n))":                      "1970-01-01T00:00:07Z",
+	} {
+		if got, err := evaluate(t, env, "string("+text+")"); err != nil || got != types.String(want) {
+			t.Errorf("%s is %v, %v; want %s", text, got, err, want)
+		}
+	}
+
+	for _, text := range []string{"timestamp(d.short)", "timestamp(d.none)", "timestamp('0000-01-01T00:00:0' + string(d.n) + 'Z')"} {
+		if got, err := evaluate(t, env, text); err == nil {
+			t.Errorf("%s is %v, want an error", text, got)
 		}
 	}
 }
