@@ -66,8 +66,7 @@ func (s *Server) admit(r *http.Request, need access.Right) (*http.Request, error
 		rec.caller = c.Name
 	}
 
-	var no *access.Refusal
-	if errors.As(err, &no) {
+	if no, ok := errors.AsType[*access.Refusal](err); ok {
 		s.refused(r, c, need, no)
 		e := &restError{status: no.Status, message: no.Reason}
 		if no.Status == http.StatusServiceUnavailable {

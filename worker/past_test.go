@@ -151,10 +151,10 @@ func TestWhy(t *testing.T) {
 
 	for want, q := range map[string]silver.Question{
 		`"order" is not a key column; the key of silver/shop.public.orders is (id)`: {Key: map[string]string{"order": "1"}},
-		`the value of "id" is missing`:                                              {},
-		`"x" is not a valid value for the key column "id", which is `:               {Key: map[string]string{"id": "x"}},
-		"nothing with this key ever arrived":                                        id(99),
-		"is not a time":                                                             {Key: map[string]string{"id": "1"}, At: "yesterday"},
+		`the value of "id" is missing`:                                {},
+		`"x" is not a valid value for the key column "id", which is `: {Key: map[string]string{"id": "x"}},
+		"nothing with this key ever arrived":                          id(99),
+		"is not a time":                                               {Key: map[string]string{"id": "1"}, At: "yesterday"},
 	} {
 		if _, err := w.why(c, "silver/"+topic, q); !errors.Is(err, silver.ErrQuestion) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)

@@ -10,8 +10,7 @@ func newLog(w io.Writer) *slog.Logger { return slog.New(slog.NewTextHandler(w, n
 
 // refusal returns the status of a *Refusal, 0 for other errors.
 func refusal(err error) int {
-	var r *Refusal
-	if errors.As(err, &r) {
+	if r, ok := errors.AsType[*Refusal](err); ok {
 		return r.Status
 	}
 	return 0

@@ -224,8 +224,8 @@ func TestSignaturesForACatalogStayAtAllowedHosts(t *testing.T) {
 	d.Secrets.Own = &Own{Hosts: []string{"allowed"}}
 
 	for given, refused := range map[string]bool{
-		"catalog.token=t":              false,
-		"catalog.rest.auth.type=sigv4": true,
+		"catalog.token=t":                                                    false,
+		"catalog.rest.auth.type=sigv4":                                       true,
 		"catalog.rest.auth.type=sigv4 catalog.uri=https://allowed":           false,
 		"catalog.type=glue catalog.uri=":                                     false,
 		"catalog.type=glue catalog.uri= catalog.glue.endpoint=https://other": true,

@@ -77,18 +77,18 @@ func TestEachRuleOfTheIcebergSinkAppliesAlone(t *testing.T) {
 	const signs = "catalog.rest.auth.type=sigv4 catalog.rest.signing-region=eu-west-1 "
 
 	for settings, want := range map[string]string{
-		"/silver.path=s":                                                                 "properties decide that",
-		"/" + TableFieldKey + "=kind":                                                    "properties decide that",
-		"catalog.rest.auth.type=google":                                                  "basic, oauth2 or sigv4",
-		"tables.cdc-field=op /bronze.enabled=false":                                      "records that replace rows are merged",
-		"/bronze.enabled=false":                                                          "",
-		"tables=db.a,db.b /silver.continue=true":                                         "",
-		"tables.cdc-field=__op /bronze.columns.exclude=__op":                             "",
-		"tables.cdc-field=_cdc.op /bronze.columns.exclude=_cdc":                          "",
-		basic + "username=u":                                                             "basic needs",
-		basic + "password=p":                                                             "basic needs",
-		signs + "catalog.rest.access-key-id=a":                                           "set both",
-		signs + "catalog.client.credentials-provider=com.example.Own":                    "credentials-provider",
+		"/silver.path=s":                                              "properties decide that",
+		"/" + TableFieldKey + "=kind":                                 "properties decide that",
+		"catalog.rest.auth.type=google":                               "basic, oauth2 or sigv4",
+		"tables.cdc-field=op /bronze.enabled=false":                   "records that replace rows are merged",
+		"/bronze.enabled=false":                                       "",
+		"tables=db.a,db.b /silver.continue=true":                      "",
+		"tables.cdc-field=__op /bronze.columns.exclude=__op":          "",
+		"tables.cdc-field=_cdc.op /bronze.columns.exclude=_cdc":       "",
+		basic + "username=u":                                          "basic needs",
+		basic + "password=p":                                          "basic needs",
+		signs + "catalog.rest.access-key-id=a":                        "set both",
+		signs + "catalog.client.credentials-provider=com.example.Own": "credentials-provider",
 		"tables= tables.dynamic-enabled=true tables.route-field=r /silver.continue=true": "not known in advance",
 	} {
 		report := checkIcebergSink(t, icebergSink(strings.Fields(settings)...), nodeWithLake)

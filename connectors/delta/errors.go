@@ -90,8 +90,7 @@ func (e *lineError) Unwrap() error { return e.err }
 
 func corrupt(table string, version int64, file string, err error) error {
 	c := &CorruptError{Table: table, Version: version, File: file, Offset: -1, Err: err}
-	var l *lineError
-	if errors.As(err, &l) {
+	if l, ok := errors.AsType[*lineError](err); ok {
 		c.Line, c.Offset, c.Err = l.line, l.offset, l.err
 	}
 	return c

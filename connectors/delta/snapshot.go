@@ -327,8 +327,7 @@ func (r *replay) done(base *Snapshot) (*Snapshot, error) {
 		}
 
 		sc, err := s.Metadata.parse()
-		var unknown schema.UnknownTypeError
-		if errors.As(err, &unknown) {
+		if _, ok := errors.AsType[schema.UnknownTypeError](err); ok {
 			return nil, fmt.Errorf("open delta table %s: %w", s.table.URL(), &UnsupportedError{
 				Protocol: s.Protocol,
 				Reason:   fmt.Sprintf("%v (use a newer release, or the engine that wrote the table)", err),

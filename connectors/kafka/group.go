@@ -88,8 +88,7 @@ func askGroup[T any](ctx context.Context, c *Client, group string, call func(*sa
 				return v, nil
 			}
 			c.forgetCoordinator(group)
-			var k sarama.KError
-			if !errors.As(err, &k) { // the coordinator is gone, and another one takes its place
+			if _, ok := errors.AsType[sarama.KError](err); !ok { // the coordinator is gone, and another one takes its place
 				err = fmt.Errorf("%w: %w", sarama.ErrConsumerCoordinatorNotAvailable, err)
 			}
 		}

@@ -74,7 +74,7 @@ func TestLargeValuesComeInSmallBatches(t *testing.T) {
 
 	o := Options{Memory: 32 << 20}
 	for text, want := range map[string]string{
-		"SELECT length(" + tenMB + ")":                                                                                    "10000000",
+		"SELECT length(" + tenMB + ")": "10000000",
 		"SELECT sum(id), sum(length(name || s)) FILTER (WHERE id % 2 = 0)" + joined:                                       "44850 30000545",
 		"SELECT sum(id)" + joined + " AND ends_with(s || name, '9')":                                                      "4620",
 		"SELECT id" + joined + " ORDER BY s || name DESC LIMIT 1":                                                         "99",

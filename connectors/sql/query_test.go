@@ -357,10 +357,10 @@ func TestMemoryIsBounded(t *testing.T) {
 	t.Parallel()
 	lake := shopLake(t)
 	for query, what := range map[string]string{
-		"SELECT id, count(*)" + from + "GROUP BY id":               "groups",
-		"SELECT id" + from + "ORDER BY id":                         "ordered rows",
-		"SELECT DISTINCT status" + from:                            "different rows",
-		"SELECT id" + from + "WHERE id IN (SELECT id" + from + ")": "joined tables",
+		"SELECT id, count(*)" + from + "GROUP BY id":                                                           "groups",
+		"SELECT id" + from + "ORDER BY id":                                                                     "ordered rows",
+		"SELECT DISTINCT status" + from:                                                                        "different rows",
+		"SELECT id" + from + "WHERE id IN (SELECT id" + from + ")":                                             "joined tables",
 		"SELECT o.id" + from + `JOIN silver."shop.public.customers" c ON c.id = o.customer_id AND c.name > ''`: "joined tables",
 	} {
 		if _, err := answer(lake, query, Options{Memory: 10}); !errors.Is(err, ErrMemory) || !strings.Contains(err.Error(), what) {

@@ -46,8 +46,7 @@ func Transient(err error) bool {
 	if err == nil {
 		return false
 	}
-	var retry *retryError
-	if errors.As(err, &retry) {
+	if _, ok := errors.AsType[*retryError](err); ok {
 		return true
 	}
 

@@ -335,8 +335,7 @@ func (p *Partition) takeOver(ctx context.Context) error {
 		return p.catchUp(ctx)
 	})
 
-	var gone *kafka.PartitionError
-	if errors.As(err, &gone) {
+	if _, ok := errors.AsType[*kafka.PartitionError](err); ok {
 		return p.unreadable(err)
 	}
 	if err != nil {

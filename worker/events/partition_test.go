@@ -85,8 +85,7 @@ func add(id string, n int, key string, expected int64) *ask.Request {
 }
 
 func reasonOf(err error) ask.Reason {
-	var no *ask.Fault
-	if errors.As(err, &no) {
+	if no, ok := errors.AsType[*ask.Fault](err); ok {
 		return no.Reason
 	}
 	return ""

@@ -172,8 +172,7 @@ func codeOf(status int) connect.Code {
 
 // failure returns an error with its code.
 func failure(err error) error {
-	var done *connect.Error
-	if errors.As(err, &done) {
+	if _, ok := errors.AsType[*connect.Error](err); ok {
 		return err
 	}
 

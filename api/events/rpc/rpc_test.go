@@ -53,8 +53,7 @@ func (s *small) Do(_ context.Context, q *ask.Request) (*ask.Answer, error) {
 		list, s.a, err = s.m.Append(s.a, c, q.Events)
 	}
 
-	var no *eventstore.Refused
-	if errors.As(err, &no) {
+	if no, ok := errors.AsType[*eventstore.Refused](err); ok {
 		return nil, &ask.Fault{
 			Reason: map[eventstore.Reason]ask.Reason{
 				eventstore.Rule:    ask.Rule,

@@ -189,8 +189,7 @@ func (r *restClient) open(ctx context.Context, method, path string, body any, he
 }
 
 func unwrapURL(err error) error {
-	var u *url.Error
-	if errors.As(err, &u) {
+	if u, ok := errors.AsType[*url.Error](err); ok {
 		return u.Err
 	}
 	return err

@@ -96,7 +96,6 @@ func Main(s Streams, environ, args []string, version string) int {
 	c, err := root.ExecuteContextC(ctx)
 	err = a.explain(ctx, c, err)
 	var found foundError
-	var usage usageError
 
 	switch {
 	case err == nil:
@@ -112,7 +111,7 @@ func Main(s Streams, environ, args []string, version string) int {
 		text = strings.ReplaceAll(text, "\n", "\n  ")
 	}
 	fmt.Fprintf(a.Err, "sluice: %s\n", text)
-	if errors.As(err, &usage) {
+	if _, ok := errors.AsType[usageError](err); ok {
 		return exitUsage
 	}
 	return exitFailure

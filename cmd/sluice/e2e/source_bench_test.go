@@ -99,10 +99,10 @@ func (d *benchDatabase) insert(table string, from, to int) string {
 // source returns the configuration of a connector that reads some tables into topics with its name.
 func (d *benchDatabase) source(class, name, tables string) map[string]string {
 	c := map[string]string{
-		"connector.class":                           class,
-		"database.hostname":                         "127.0.0.1",
-		"topic.prefix":                              name,
-		"table.include.list":                        d.schema + `\.(` + tables + ")",
+		"connector.class":    class,
+		"database.hostname":  "127.0.0.1",
+		"topic.prefix":       name,
+		"table.include.list": d.schema + `\.(` + tables + ")",
 		"topic.creation.default.replication.factor": "1",
 		"topic.creation.default.partitions":         strconv.Itoa(benchPartitions),
 	}

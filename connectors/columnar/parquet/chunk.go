@@ -86,8 +86,7 @@ func (e *placeError) Unwrap() error { return e.err }
 
 // Place returns the offset in the file at which an error of this package occurred, if it is known.
 func Place(err error) (int64, bool) {
-	var p *placeError
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*placeError](err); ok {
 		return p.at, true
 	}
 	return 0, false

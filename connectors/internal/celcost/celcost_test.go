@@ -145,8 +145,12 @@ func TestTimestampAcceptsWhatEarlierReleasesAccepted(t *testing.T) {
 		"timestamp(dyn('2026-01-02T03:04:05,25+01:00'))": "2026-01-02T03:04:05.25+01:00",
 		"timestamp(timestamp(d.n))":                      "1970-01-01T00:00:07Z",
 	} {
-		if got, err := evaluate(t, env, "string("+text+")"); err != nil || got != types.String(want) {
-			t.Errorf("%s is %v, %v; want %s", text, got, err, want)
+		got, err := evaluate(t, env, "string("+text+")")
+		if err != nil {
+			t.Fatalf("%s: %v", text, err)
+		}
+		if got != types.String(want) {
+			t.Errorf("%s is %v, want %s", text, got, want)
 		}
 	}
 

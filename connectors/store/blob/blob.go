@@ -88,17 +88,14 @@ func (b *Bucket) Close() error { return b.objects.close() }
 
 // httpStatus returns the status code in the error of an SDK, or 0 if there was no response.
 func httpStatus(err error) int {
-	var re *awshttp.ResponseError
-	if errors.As(err, &re) {
+	if re, ok := errors.AsType[*awshttp.ResponseError](err); ok {
 		return re.HTTPStatusCode()
 	}
-	var ae *azcore.ResponseError
-	if errors.As(err, &ae) {
+	if ae, ok := errors.AsType[*azcore.ResponseError](err); ok {
 		return ae.StatusCode
 	}
 
-	var ge *googleapi.Error
-	if errors.As(err, &ge) {
+	if ge, ok := errors.AsType[*googleapi.Error](err); ok {
 		return ge.Code
 	}
 	return 0
@@ -160,8 +157,7 @@ func (throttledError) RetryAfter() time.Duration { return throttlePause }
 
 // refused reports whether the store denies access or rejects the request.
 func refused(err error) bool {
-	var api smithy.APIError
-	if errors.As(err, &api) {
+	if api, ok := errors.AsType[smithy.APIError](err); ok {
 		switch api.ErrorCode() {
 		// Not all compatible servers answer these with 403: versitygw answers 404 for an unknown user.
 		case "AccessDenied", "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "XAdminUserNotFound", "XAdminNoSuchUser":

@@ -168,11 +168,11 @@ func TestOpenFailures(t *testing.T) {
 	quick := hangingUp + "/?serverSelectionTimeoutMS=50"
 	for url, want := range map[string]string{
 		"app:hunter2@" + refusing + "/shop?directConnection=true": `"app", or the user does not exist in database "shop"`,
-		"app:hunter2@" + quick:                                                         "the primary of MongoDB at " + hangingUp,
-		"app:hunter2%@" + quick:                                                        "cannot be used. Write it",
-		quick + "&tlsCertificateKeyFilePassword=hunter2&w=-1":                          "cannot be used. Write it",
-		quick + "&connectTimeoutMS=soon":                                               "cannot be used: ",
-		quick + "&authMechanism=mongodb-aws":                                           "own identity",
+		"app:hunter2@" + quick:                                "the primary of MongoDB at " + hangingUp,
+		"app:hunter2%@" + quick:                               "cannot be used. Write it",
+		quick + "&tlsCertificateKeyFilePassword=hunter2&w=-1": "cannot be used. Write it",
+		quick + "&connectTimeoutMS=soon":                      "cannot be used: ",
+		quick + "&authMechanism=mongodb-aws":                  "own identity",
 		quick + "&authMechanism=MONGODB-OIDC&authMechanismProperties=ENVIRONMENT:test": "own identity",
 	} {
 		_, err := Open(t.Context(), &capture.Options{URL: "mongodb://" + url})

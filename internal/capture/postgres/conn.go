@@ -159,8 +159,7 @@ func connect(ctx context.Context, o *capture.Options, replication bool) (*conn, 
 // explainConnect returns a Finding for a failed attempt to connect, unless it is likely to pass by itself.
 func explainConnect(o *capture.Options, replication bool, err error) error {
 	at := "PostgreSQL at " + address(o)
-	var server *pgconn.PgError
-	if errors.As(err, &server) {
+	if server, ok := errors.AsType[*pgconn.PgError](err); ok {
 		f := &capture.Finding{}
 		switch {
 		case server.Code == codeProtocol && strings.Contains(server.Message, "unsupported startup parameter"): // PgBouncer

@@ -167,8 +167,7 @@ func (p *Process) ExitCode() int {
 		return -1
 	}
 
-	var exit *exec.ExitError
-	if errors.As(p.err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](p.err); ok {
 		return exit.ExitCode()
 	}
 	if p.err != nil {

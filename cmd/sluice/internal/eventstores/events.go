@@ -135,8 +135,7 @@ func (s *Stores) Model(ctx context.Context, store string) (*events.Model, error)
 // partitionOf returns the partition of a request: that of all of its aggregates.
 func partitionOf(cfg *config.EventStore, q *ask.Request) (int32, error) {
 	invalid := func(err error) error {
-		var no *events.Refused
-		if errors.As(err, &no) {
+		if no, ok := errors.AsType[*events.Refused](err); ok {
 			return ask.Faultf(ask.Invalid, "%s", no.Text)
 		}
 		return err
