@@ -41,7 +41,14 @@ jobs:
         if: matrix.name == 'real'
         with:
           distribution: temurin
-          java-version: "17"
+          java-version: "25"
+      - uses: actions/setup-python@v5
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v4
+        if: matrix.name == 'real'
+        with:
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         if: contains(fromJSON('["deploy", "real"]'), matrix.name)
       - uses: actions/cache@v4
