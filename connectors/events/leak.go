@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	celast "cel.dev/cel-go/common/ast"
+	celast "github.com/google/cel-go/common/ast"
 	"go.yaml.in/yaml/v3"
 )
 

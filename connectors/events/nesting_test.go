@@ -1,6 +1,7 @@
 package events
 
 import (
+	"bytes"
 	"errors"
 	"strings"
 	"testing"
@@ -31,11 +32,9 @@ func TestDepthOfEvents(t *testing.T) {
 		}
 	}
 
-	deep := Event{ID: "e", Type: "Made", AggregateType: "a", AggregateID: "1", Version: 1, CreatedAt: noon, Data: nested(10_000)}
-	value, err := deep.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
+	// Earlier releases could write this depth, but today's encoder counts the event itself as a level.
+	shallow := Event{ID: "e", Type: "Made", AggregateType: "a", AggregateID: "1", Version: 1, CreatedAt: noon, Data: nested(2)}
+	value := bytes.Replace(expect.Must(shallow.Encode()), nested(2), nested(10_000), 1)
 
 	e, err := Decode(value)
 	if err == nil {

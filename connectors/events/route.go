@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"strings"
 
-	"cel.dev/cel-go/cel"
-	"cel.dev/cel-go/common/types"
+	"github.com/google/cel-go/cel"
+	"github.com/google/cel-go/common/types"
+	"github.com/google/cel-go/ext"
 
 	"sluice.io/sluice/connectors/internal/celcost"
 )
@@ -21,7 +22,7 @@ func ParseRoute(text string) (*Route, error) {
 	// With the container, the names of the aggregate take precedence over those of CEL, where type has another meaning.
 	env, err := cel.NewEnv(cel.Container("aggregate"), cel.Variable("aggregate.type", cel.StringType), cel.Variable("aggregate.id",
 		cel.StringType),
-		celcost.Strings(), cel.ASTValidators(cel.ValidateRegexLiterals()))
+		ext.Strings(), cel.ASTValidators(cel.ValidateRegexLiterals()))
 	if err != nil {
 		return nil, err
 	}

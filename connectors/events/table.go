@@ -6,7 +6,7 @@ import (
 	"hash"
 	"slices"
 
-	"cel.dev/cel-go/common/types"
+	"github.com/google/cel-go/common/types"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/celcost"

@@ -6,15 +6,13 @@ import (
 	"strings"
 	"sync"
 
-	"cel.dev/cel-go/cel"
-	celast "cel.dev/cel-go/common/ast"
-	"cel.dev/cel-go/common/operators"
-	"cel.dev/cel-go/common/types"
-	"cel.dev/cel-go/common/types/ref"
-	"cel.dev/cel-go/common/types/traits"
-	"cel.dev/cel-go/parser"
-
-	"sluice.io/sluice/connectors/internal/celcost"
+	"github.com/google/cel-go/cel"
+	celast "github.com/google/cel-go/common/ast"
+	"github.com/google/cel-go/common/operators"
+	"github.com/google/cel-go/common/types"
+	"github.com/google/cel-go/common/types/ref"
+	"github.com/google/cel-go/common/types/traits"
+	"github.com/google/cel-go/parser"
 )
 
 // This file takes filters and computed columns apart without running them. Both are CEL expressions, in which the variable after is the
@@ -22,7 +20,7 @@ import (
 // the present ones.
 
 // syntax parses expressions in a way that lets their parts be printed.
-var syntax = sync.OnceValues(func() (*cel.Env, error) { return cel.NewEnv(celcost.Optionals(), cel.EnableMacroCallTracking()) })
+var syntax = sync.OnceValues(func() (*cel.Env, error) { return cel.NewEnv(cel.OptionalTypes(), cel.EnableMacroCallTracking()) })
 
 // expr is a part of a parsed expression. Its text does not depend on spaces or quotes.
 type expr struct {
