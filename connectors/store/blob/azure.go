@@ -24,7 +24,6 @@ import (
 	azblob "github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
-	"gocloud.dev/blob/azureblob"
 
 	"sluice.io/sluice/connectors/store"
 )
@@ -43,23 +42,16 @@ func OpenAzure(ctx context.Context, u *url.URL) (*Bucket, error) {
 	if err != nil {
 		return fail(err)
 	}
-	var s azureService
 
-	// The opener only turns the parameters and the environment into the URL of the service.
-	opener := azureblob.URLOpener{
-		ServiceURLOptions: *azureblob.NewDefaultServiceURLOptions(),
-		MakeClient: func(at azureblob.ServiceURL, _ azureblob.ContainerName) (_ *container.Client, err error) {
-			s.client, err = azureClient(string(at), u.Host, timeout)
-			return s.client, err
-		},
-	}
-
-	b, err := opener.OpenBucketURL(ctx, &url.URL{Scheme: u.Scheme, Host: u.Host, RawQuery: q.Encode()})
+	service, err := azureServiceURL(q)
 	if err != nil {
 		return fail(err)
 	}
-	_ = b.Close() // it holds nothing
-	return &Bucket{url: nameOf(u), objects: escaped{s, azureOdd}, prefix: folderOf(u.Path)}, nil
+	client, err := azureClient(service, u.Host, timeout)
+	if err != nil {
+		return fail(err)
+	}
+	return &Bucket{url: nameOf(u), objects: escaped{azureService{client}, azureOdd}, prefix: folderOf(u.Path)}, nil
 }
 
 // azureOdd are the characters that gocloud.dev escapes on Azure.
@@ -74,11 +66,11 @@ func azureClient(serviceURL, name string, timeout time.Duration) (*container.Cli
 
 	token := os.Getenv("AZURE_STORAGE_SAS_TOKEN")
 	if token != "" { // whoever may set a lake's URL must not be able to send the token elsewhere
-		own, err := azureblob.NewServiceURL(azureblob.NewDefaultServiceURLOptions())
+		own, err := azureServiceURL(nil)
 		if err != nil {
 			return nil, err
 		}
-		if u, err := url.Parse(string(own)); err != nil || u.Scheme != at.Scheme || !strings.EqualFold(u.Host, at.Host) {
+		if u, err := url.Parse(own); err != nil || u.Scheme != at.Scheme || !strings.EqualFold(u.Host, at.Host) {
 			return nil, errors.New("the URL refers to a different service than the one that AZURE_STORAGE_SAS_TOKEN is for: remove its " +
 				"parameters, and set AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_DOMAIN")
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
@@ -197,7 +198,10 @@ func newS3Service(cfg aws.Config, bucket, endpoint string, pathStyle bool) s3Ser
 		renew = func(o *s3.Options) { o.Retryer = &renewer{o.Retryer, r} }
 	}
 
-	client := s3.NewFromConfig(cfg, style, renew)
+	// By default, the SDK gives up within a fifth of a second. These waits take seconds, which outlasts the restart of a proxy.
+	patient := func(o *s3.Options) { o.Retryer = retry.AddWithMaxBackoffDelay(o.Retryer, retry.DefaultMaxBackoff) }
+
+	client := s3.NewFromConfig(cfg, style, patient, renew)
 	// The caller must see whether a failed write may have taken effect (D3), so the SDK must not retry.
 	once := s3.NewFromConfig(cfg, style, func(o *s3.Options) { o.Retryer = aws.NopRetryer{} }, renew)
 	s := s3Service{bucket: &bucket, client: client, once: once}
