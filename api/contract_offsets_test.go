@@ -93,7 +93,7 @@ func TestGoldenOffsets(t *testing.T) {
 		{do: "PATCH /connectors/a/offsets", body: one(t0, `{"kafka_offset":1.5}`), status: 400, want: "need to be integers"},
 		{do: "PATCH /connectors/a/offsets", body: one(t0, `{"kafka_offset":-5}`), status: 400, want: "negative"},
 		{do: "PATCH /connectors/a/offsets", body: `{"offsets":{}}`, status: 400, want: errorOf(400, "Unexpected JSON object in offsets")},
-		{do: "PATCH /connectors/a/offsets", body: `{"offsets":[1]}`, status: 400, want: errorOf(400, "Unexpected JSON number in offsets")},
+		{do: "PATCH /connectors/a/offsets", body: `{"offsets":[1]}`, status: 400, want: errorOf(400, "Unexpected JSON number in offsets.0")},
 		{
 			do:     "PATCH /connectors/a/offsets",
 			body:   one(`"x"`, `{"kafka_offset":5}`),

@@ -5,12 +5,17 @@ import (
 	"strings"
 )
 
+const plainQuotes = "JSON requires plain double quotes, not typographic ones"
+
 // jsonHints are the mistakes behind messages of encoding/json that people make most.
 var jsonHints = []struct{ message, hint string }{
 	{"invalid character '}' looking for beginning of object key string", "remove the comma before it"},
 	{"invalid character ']' looking for beginning of value", "remove the comma before it"},
 	{`invalid character '\'' looking for`, "JSON requires double quotes"},
-	{"invalid character 'â' looking for", "JSON requires plain double quotes, not typographic ones"}, // their first byte
+	{"invalid character '“' looking for", plainQuotes},
+	{"invalid character '”' looking for", plainQuotes},
+	{"invalid character '„' looking for", plainQuotes},
+	{"invalid character '‘' looking for", plainQuotes},
 	{"invalid character '/' looking for", "JSON has no comments"},
 	{"invalid character '#' looking for", "JSON has no comments"},
 	{"unexpected end of JSON input", "a closing bracket or quote is missing"},

@@ -206,8 +206,17 @@ func referToServe(c *cobra.Command, except ...string) {
 	c.Annotations = map[string]string{listedSettings: strings.Join(except, " ")}
 }
 
+// plainValue hides that a value is a boolean, so that pflag does not print [=true|false] after its flag.
+type plainValue struct{ pflag.Value }
+
 // printUsage prints cobra's usage, but the many settings of a node come after the flags of the command itself.
 func printUsage(c *cobra.Command) error {
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() == "bool" {
+			f.Value = plainValue{f.Value}
+		}
+	})
+
 	listed, refers := c.Annotations[listedSettings]
 	settings := pflag.NewFlagSet("", pflag.ContinueOnError)
 	c.LocalFlags().VisitAll(func(f *pflag.Flag) {

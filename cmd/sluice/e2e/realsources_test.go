@@ -341,7 +341,8 @@ func (n *node) awaitRows(t *testing.T, path string, want []string) {
 		var got []string
 		for _, line := range n.cat(t, path) {
 			m := members(t, line)
-			got = append(got, strings.ReplaceAll(fmt.Sprintf("%s%s|%s|%s", m["id"], m["_id"], m["n"], m["note"]), `"`, ""))
+			id := string(m["id"]) + string(m["_id"])
+			got = append(got, strings.ReplaceAll(id+"|"+string(m["n"])+"|"+string(m["note"]), `"`, ""))
 		}
 
 		slices.Sort(got)
