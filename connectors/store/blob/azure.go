@@ -43,11 +43,7 @@ func OpenAzure(ctx context.Context, u *url.URL) (*Bucket, error) {
 		return fail(err)
 	}
 
-	service, err := azureServiceURL(q)
-	if err != nil {
-		return fail(err)
-	}
-	client, err := azureClient(service, u.Host, timeout)
+	client, err := azureClient(q, u.Host, timeout)
 	if err != nil {
 		return fail(err)
 	}
@@ -57,11 +53,11 @@ func OpenAzure(ctx context.Context, u *url.URL) (*Bucket, error) {
 // azureOdd are the characters that gocloud.dev escapes on Azure.
 const azureOdd = "\"#%?\\\x7f"
 
-// azureClient returns the client of a container in the service at serviceURL.
-func azureClient(serviceURL, name string, timeout time.Duration) (*container.Client, error) {
-	at, err := url.Parse(serviceURL)
+// azureClient returns the client of a container in the service that the parameters of a lake's URL name.
+func azureClient(parameters url.Values, name string, timeout time.Duration) (*container.Client, error) {
+	at, err := azureServiceURL(parameters)
 	if err != nil {
-		return nil, errors.New("the account and the domain do not form a valid URL") // the error of Parse would show the token
+		return nil, err
 	}
 
 	token := os.Getenv("AZURE_STORAGE_SAS_TOKEN")
@@ -70,7 +66,7 @@ func azureClient(serviceURL, name string, timeout time.Duration) (*container.Cli
 		if err != nil {
 			return nil, err
 		}
-		if u, err := url.Parse(own); err != nil || u.Scheme != at.Scheme || !strings.EqualFold(u.Host, at.Host) {
+		if own.Scheme != at.Scheme || !strings.EqualFold(own.Host, at.Host) {
 			return nil, errors.New("the URL refers to a different service than the one that AZURE_STORAGE_SAS_TOKEN is for: remove its " +
 				"parameters, and set AZURE_STORAGE_ACCOUNT and AZURE_STORAGE_DOMAIN")
 		}

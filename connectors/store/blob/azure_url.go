@@ -13,27 +13,32 @@ import (
 
 // azureServiceURL returns the URL of the service that the environment and the parameters of a lake's URL name, with the SAS token if there
 // is one. gocloud.dev would allow only Microsoft's public domains and an emulator on this machine.
-func azureServiceURL(parameters url.Values) (string, error) {
+func azureServiceURL(parameters url.Values) (*url.URL, error) {
 	o := azureblob.NewDefaultServiceURLOptions()
 	for name, values := range parameters {
 		if err := setAzureParameter(o, name, values); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 
 	if o.AccountName == "" {
-		return "", errors.New("the storage account is not known: set AZURE_STORAGE_ACCOUNT")
+		return nil, errors.New("the storage account is not known: set AZURE_STORAGE_ACCOUNT")
 	}
 	protocol := cmp.Or(o.Protocol, "https")
 	if protocol != "http" && protocol != "https" {
-		return "", fmt.Errorf("the protocol is %q: use http or https", protocol)
+		return nil, fmt.Errorf("the protocol is %q: use http or https", protocol)
 	}
 
 	service := protocol + "://" + azureLocation(o)
 	if o.SASToken != "" {
 		service += "?" + o.SASToken
 	}
-	return service, nil
+
+	at, err := url.Parse(service)
+	if err != nil {
+		return nil, errors.New("the account and the domain do not form a valid URL") // the error of Parse would show the token
+	}
+	return at, nil
 }
 
 func setAzureParameter(o *azureblob.ServiceURLOptions, name string, values []string) (err error) {

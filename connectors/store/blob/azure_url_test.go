@@ -20,7 +20,7 @@ func TestAzureAcceptsAnyDomain(t *testing.T) {
 		"domain=127.0.0.1:10000":                           "https://127.0.0.1:10000/shop",
 		"domain=cdn.example&cdn=true":                      "https://cdn.example",
 	} {
-		expect.Equal(t, expect.Must(azureServiceURL(expect.Must(url.ParseQuery(query)))), want)
+		expect.Equal(t, expect.Must(azureServiceURL(expect.Must(url.ParseQuery(query)))).String(), want)
 	}
 
 	for query, want := range map[string]string{
