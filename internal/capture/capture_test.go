@@ -118,7 +118,8 @@ func brief(t *testing.T, messages []Message) string {
 		if err := json.Unmarshal(m.Value, &v); m.Value != nil && err != nil {
 			t.Fatalf("%s: %v", m.Value, err)
 		}
-		lines = append(lines, strings.Join(strings.Fields(fmt.Sprintf("%s %s %s %s %s", m.Key, v.Op, v.Before, v.After, m.Headers)), " "))
+		line := fmt.Sprintf("%s %s %s %s %s", m.Key, v.Op, []byte(v.Before), []byte(v.After), m.Headers)
+		lines = append(lines, strings.Join(strings.Fields(line), " "))
 	}
 
 	return strings.ReplaceAll(strings.Join(lines, "\n"), `"`, "")

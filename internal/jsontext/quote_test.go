@@ -12,6 +12,8 @@ func TestSpellingsOfAString(t *testing.T) {
 		{"a<b&c", `"a\u003cb\u0026c"`, `"a<b&c"`},
 		{"<\"ß\\\n\x1f", `"\u003c\"ß\\\n\u001f"`, `"<\"ß\\\n\u001f"`},
 		{"\xff", `"\ufffd"`, `"\ufffd"`},
+		{"<\xe2\x82ß\ufffd", `"\u003c\ufffd\ufffdß` + "\ufffd\"", `"<\ufffd\ufffdß` + "\ufffd\""},
+		{"\b\f\x7f\u2028", `"\b\f` + "\x7f" + `\u2028"`, `"\b\f` + "\x7f" + `\u2028"`},
 	} {
 		if got := string(Quote(c.text)); got != c.quoted {
 			t.Errorf("Quote(%q) = %s, want %s", c.text, got, c.quoted)

@@ -26,9 +26,13 @@ func TestDeepAndWideEvents(t *testing.T) {
 		`{"a":` + strings.Repeat("[", 9999) + strings.Repeat("]", 9999) + "}",
 		"{" + strings.Join(wide, ",") + "}",
 	} {
+		// Earlier releases could write one level more than today's encoder.
+		const placeholder = `{"placeholder":0}`
 		e := customer(1)
-		e.Data, e.Metadata = []byte(data), []byte(data)
+		e.Data, e.Metadata = []byte(placeholder), []byte(placeholder)
 		rec := record(t, 1, e)
+		rec.Value = []byte(strings.ReplaceAll(string(rec.Value), placeholder, data))
+
 		changes, err := d.Decode(nil, &rec)
 		if err != nil {
 			t.Fatalf("%.40s: %v", data, err)
