@@ -42,7 +42,7 @@ type answer struct {
 	Error string  `json:"error"`
 }
 
-// recorded holds the answers of Kafka Connect 4.3.1, a line for each trial.
+// recorded holds the answers of Kafka Connect 4.3.1 on Java 25, a line for each trial.
 const recorded = "testdata/answers.jsonl"
 
 // TestAgainstJava compares the transformations with recorded answers of Kafka Connect. If SLUICE_CONNECT_LIBS is the

@@ -248,8 +248,7 @@ func (s *story) finish(n *node) {
 			proc.Eventually(s.t, waitTimeout, path+" equals the database", func() (bool, string) {
 				var got []string
 				for _, row := range n.cat(s.t, path) {
-					m := members(s.t, row)
-					got = append(got, strings.ReplaceAll(fmt.Sprintf("%s%s|%s|%s", m["id"], m["_id"], m["n"], m["note"]), `"`, ""))
+					got = append(got, itemLine(s.t, row))
 				}
 				slices.Sort(got)
 				return slices.Equal(got, want), fmt.Sprintf("silver has %d rows, and the database %d", len(got), len(want))

@@ -340,9 +340,7 @@ func (n *node) awaitRows(t *testing.T, path string, want []string) {
 		}
 		var got []string
 		for _, line := range n.cat(t, path) {
-			m := members(t, line)
-			id := string(m["id"]) + string(m["_id"])
-			got = append(got, strings.ReplaceAll(id+"|"+string(m["n"])+"|"+string(m["note"]), `"`, ""))
+			got = append(got, itemLine(t, line))
 		}
 
 		slices.Sort(got)
@@ -354,6 +352,13 @@ func (n *node) awaitRows(t *testing.T, path string, want []string) {
 
 		return len(got) == len(want), fmt.Sprintf("%d rows of %d", len(got), len(want))
 	})
+}
+
+// itemLine returns a row of JSON as id|n|note. A document of MongoDB has _id instead of id.
+func itemLine(t *testing.T, row string) string {
+	m := members(t, row)
+	id := string(m["id"]) + string(m["_id"])
+	return strings.ReplaceAll(id+"|"+string(m["n"])+"|"+string(m["note"]), `"`, "")
 }
 
 // fileWith returns a file below a folder that has a text, or "".

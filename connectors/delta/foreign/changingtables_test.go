@@ -191,8 +191,7 @@ func feedTables() []table {
 				k.add(10).del(3, 1, 1)
 				k.do(removed(k, 1), "DELETE")
 			},
-			cdf:       [][2]int64{{1, 3}},
-			wrongFeed: []string{"delta-rs"},
+			cdf: [][2]int64{{1, 3}},
 		},
 		{
 			name:  "feed-partitioned",

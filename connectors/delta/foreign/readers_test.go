@@ -160,10 +160,6 @@ func compare(t *testing.T, e *engines.Engine, todo []reading) {
 			refused++
 		case err != nil:
 			t.Errorf("%s: %v", what, err)
-		case r.what == "feed" && slices.Contains(r.table.wrongFeed, e.Name):
-			if slices.Equal(got, r.want) {
-				t.Errorf("%s: it is listed as read wrongly, and is right", what)
-			}
 		case slices.Equal(got, r.want):
 			if _, ok := r.table.wrong[e.Name]; ok && r.what == "newest" {
 				t.Errorf("%s: it is listed as read wrongly, and is right", what)

@@ -33,9 +33,6 @@ type table struct {
 	refused map[string]string
 	// wrong are the engines that are known to return wrong rows without an error, and how.
 	wrong map[string]string
-	// wrongFeed has the engines that read the change feed incorrectly. delta-rs 1.6.6 reports rows that the vector of a
-	// removed file deletes as deleted by that removal.
-	wrongFeed []string
 }
 
 func conf(kv ...string) map[string]string {
@@ -216,9 +213,6 @@ func partitionedTables() []table {
 				k.add(2, all...).checkpoint(delta.CheckpointV1).add(1, 3, 5)
 			},
 		}
-		if t.Kind == schema.Binary {
-			e.refused = map[string]string{"polars": ""}
-		}
 
 		if t.Kind == schema.String {
 			e.where = []string{"p = '日本語'", "p = 'a/b=c%25:d?#&+'", "p IS NULL", "p > 'u'"}
@@ -277,17 +271,17 @@ func vectorTables() []table {
 			parts: []string{"p"},
 			conf: withDVs(delta.PropStatsAsStruct, "true", delta.PropStatsAsJSON,
 				"false"),
-			fill:  fill(delta.CheckpointV1),
-			where: []string{"id > 40", "p = 'v0'"},
+			fill:    fill(delta.CheckpointV1),
+			where:   []string{"id > 40", "p = 'v0'"},
+			refused: map[string]string{"polars": "Missing numRecords"},
 		},
-		// Polars does not apply the deletion vector of a file whose path is escaped.
+		// Polars 2.1 did not apply the deletion vector of a file whose path is escaped.
 		{
 			name:  "dv-partition-escaped",
 			sc:    sc(),
 			parts: []string{"p"},
 			conf:  withDVs(),
 			fill:  func(k *kit) { k.add(10, 2, 11).del(3, 0, 1) },
-			wrong: map[string]string{"polars": ""},
 		},
 		{
 			name:    "dv-partition-checkpoint-v2-json",

@@ -5,7 +5,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
@@ -25,9 +24,6 @@ type written struct {
 	conf     map[string]string
 	features []string
 	fill     func(k *kit)
-	// refuses has the operations that an engine refuses, as "engine operation", with a part of its error. "" means all
-	// operations.
-	refuses map[string]string
 	// spark means that Spark writes to it, too. That takes half a minute for each table, so only a few tables with all
 	// important properties have it.
 	spark bool
@@ -38,14 +34,6 @@ func writtenTables() []written {
 	fill := func(k *kit) {
 		k.plain = true
 		k.add(20, 0, 1).del(4, 1, 2).add(12, 1, 2)
-	}
-
-	feature := map[string]string{
-		"delta-rs append":   "",
-		"delta-rs delete":   "",
-		"delta-rs update":   "",
-		"delta-rs merge":    "",
-		"delta-rs optimize": "",
 	}
 
 	return []written{
@@ -77,12 +65,11 @@ func writtenTables() []written {
 		},
 		{name: "feed", spark: true, conf: withDVs(delta.PropEnableCDF, "true"), fill: fill},
 		{
-			name:    "mapping",
-			spark:   true,
-			parts:   []string{"p"},
-			conf:    withDVs(delta.PropColumnMappingMode, "name"),
-			fill:    fill,
-			refuses: map[string]string{"delta-rs optimize": ""},
+			name:  "mapping",
+			spark: true,
+			parts: []string{"p"},
+			conf:  withDVs(delta.PropColumnMappingMode, "name"),
+			fill:  fill,
 		},
 		{
 			name:     "silver",
@@ -90,7 +77,6 @@ func writtenTables() []written {
 			parts:    []string{"p"},
 			conf:     withDVs(),
 			features: []string{delta.FeatureDomainMetadata},
-			refuses:  feature,
 			fill: func(k *kit) {
 				c := k.tab.NewCommit(k.s)
 				c.SetDomain("sluice.state", `{"epoch":3}`)
@@ -98,7 +84,7 @@ func writtenTables() []written {
 				fill(k)
 			},
 		},
-		{name: "in-commit-timestamps", conf: withDVs(delta.PropEnableICT, "true"), fill: fill, refuses: feature},
+		{name: "in-commit-timestamps", conf: withDVs(delta.PropEnableICT, "true"), fill: fill},
 	}
 }
 
@@ -177,7 +163,7 @@ func writers(t *testing.T, e *engines.Engine) {
 		t.Fatal(err)
 	}
 
-	done, refused := 0, 0
+	done := 0
 	for _, w := range writtenTables() {
 		if name == "spark" && !w.spark {
 			continue
@@ -190,17 +176,7 @@ func writers(t *testing.T, e *engines.Engine) {
 
 		at := filepath.Join(dir, w.name)
 		for _, op := range operations[name] {
-			_, err := e.Ask(op.make(at))
-			words, mayRefuse := w.refuses[name+" "+op.name]
-			switch {
-			case mayRefuse && err == nil:
-				t.Errorf("%s: %s %s is listed as refused, and was done", w.name, name, op.name)
-			case mayRefuse && !strings.Contains(err.Error(), words):
-				t.Errorf("%s: %s %s was refused, but not because of %q: %v", w.name, name, op.name, words, err)
-			case mayRefuse:
-				refused++
-				continue
-			case err != nil:
+			if _, err := e.Ask(op.make(at)); err != nil {
 				t.Errorf("%s: %s %s: %v", w.name, name, op.name, err)
 				continue
 			}
@@ -215,7 +191,7 @@ func writers(t *testing.T, e *engines.Engine) {
 		}
 	}
 
-	t.Logf("FIGURE foreign writer %s: %d operations on our tables, read and continued by Sluice; %d refused as listed", name, done, refused)
+	t.Logf("FIGURE foreign writer %s: %d operations on our tables, read and continued by Sluice", name, done)
 }
 
 // read asks the engine for the newest rows.
