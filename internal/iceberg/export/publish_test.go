@@ -132,7 +132,8 @@ func TestAnIdleEntryAsksToBeTidiedUntilOnlyWhatItUsesRemains(t *testing.T) {
 		for !p.TidyAt.IsZero() && len(got) < 9 {
 			time.Sleep(time.Until(p.TidyAt))
 			history, files := p.history(), 0
-			for range p.bucket.List(t.Context(), p.Path+"/"+lakenames.PublishedFolder, "") {
+			for _, err := range p.bucket.List(t.Context(), p.Path+"/"+lakenames.PublishedFolder, "") {
+				expect.NoError(t, err)
 				files++
 			}
 			got = append(got, fmt.Sprintf("%.0f: %s in %d files", time.Since(start).Minutes(), history, files))

@@ -33,7 +33,7 @@ func IsTableGone(ctx context.Context, lake, url string) bool {
 	}
 	defer b.Close()
 
-	for range b.List(ctx, "_delta_log/", "") { // Neither a file nor an error shows that the table is gone.
+	for range b.List(ctx, "_delta_log/", "") { //nolint:errcheck // Neither a file nor an error shows that the table is gone.
 		return false
 	}
 	return true

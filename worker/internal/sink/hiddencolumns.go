@@ -141,7 +141,7 @@ func (s *connector) HasNeverMatched(ctx context.Context, lake store.Bucket, name
 	// Tasks leave small objects in the lake that record where they have found a name, and where they have missed it.
 	wasMissed := false
 	for _, property := range properties {
-		for range lake.List(ctx, hiding.FoundPrefix(s.Sink, property, name), "") {
+		for range lake.List(ctx, hiding.FoundPrefix(s.Sink, property, name), "") { //nolint:errcheck // An error leaves it in doubt.
 			return false
 		}
 		for _, err := range lake.List(ctx, hiding.MissedPrefix(s.Sink, property, name)+"-", "") {

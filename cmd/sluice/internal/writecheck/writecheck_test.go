@@ -70,7 +70,8 @@ func TestAFailureLastsUntilALikeWriteSucceeds(t *testing.T) {
 		if writes := m.Writes(); len(writes) > 0 {
 			t.Errorf("after the repair: %+v", writes)
 		}
-		for object := range lake.List(t.Context(), "", "") {
+		for object, err := range lake.List(t.Context(), "", "") {
+			expect.NoError(t, err)
 			t.Errorf("%s is left behind", object.Key)
 		}
 	})

@@ -18,7 +18,7 @@ func simulateRequests(t *testing.T, test func(t *testing.T, v *Requests, queue f
 		v := NewRequests()
 		done := make(chan error, 1)
 		go func() { done <- v.Run(t.Context()) }()
-		t.Cleanup(func() { <-done })
+		t.Cleanup(func() { <-done }) //nolint:errcheck // It ends because the test does.
 
 		test(t, v, func(tables int) string {
 			c, err := v.Add(tables, func(ctx context.Context, _ int) []capture.Verdict {

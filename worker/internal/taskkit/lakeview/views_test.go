@@ -54,7 +54,8 @@ func TestAViewSendsEachRequestOnceUnlessItFails(t *testing.T) {
 	simulate(t, func(ctx context.Context, t *testing.T, _ *Views, lake *storetest.Bucket) {
 		view, release := Take(ctx, lake.Fail(storetest.Get, "", store.ErrPermission), "s", time.Now())
 		defer release()
-		for range view.List(ctx, "", "") {
+		for _, err := range view.List(ctx, "", "") {
+			expect.NoError(t, err)
 			break
 		}
 

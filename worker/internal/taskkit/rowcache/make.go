@@ -203,6 +203,7 @@ func (w *blockWriter) endBlock() {
 
 	start := len(w.blocks)
 	w.blocks = slices.Grow(w.blocks, checksumBytes+s2.MaxEncodedLen(len(w.rows)))
+	//nolint:staticcheck // S2 is deprecated, but its successor would be one more library.
 	compressed := s2.Encode(w.blocks[start+checksumBytes:cap(w.blocks)], w.rows)
 	w.blocks = binary.LittleEndian.AppendUint32(w.blocks, checksum((w.added-1)/w.blockRows, compressed))
 	w.blocks = w.blocks[:len(w.blocks)+len(compressed)]

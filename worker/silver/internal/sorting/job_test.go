@@ -72,7 +72,8 @@ func TestAJobWritesTheLiveRowsOfEachRunInFilesOfEqualSize(t *testing.T) {
 	expect.Equal(t, got, []string{"[1 2 3] at 2", "[4 5] at 2", "[7 8 9] at 3"})
 
 	expect.NoError(t, job.Discard(ctx))
-	for info := range lake.List(ctx, "s/opt-", "") {
+	for info, err := range lake.List(ctx, "s/opt-", "") {
+		expect.NoError(t, err)
 		t.Errorf("%s is left", info.Key)
 	}
 }
