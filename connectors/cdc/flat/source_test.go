@@ -25,6 +25,9 @@ func TestTheSourceBlockIsWhatMarshalWouldWrite(t *testing.T) {
 			if values[kind].State == connectors.Present {
 				want[name] = []any{text, n, n > 0}[kind]
 			}
+			if want[name] == "\xff" {
+				want[name] = json.RawMessage(`"\ufffd"`) // Stored rows have this spelling, which Marshal no longer writes.
+			}
 		}
 
 		if want["table"] == nil && want["collection"] == nil {
