@@ -32,7 +32,7 @@ func TestDepthOfEvents(t *testing.T) {
 		}
 	}
 
-	// Earlier releases could write this depth, but today's encoder counts the event itself as a level.
+	// A stored event may have this depth, although the encoder counts the event itself as a level.
 	shallow := Event{ID: "e", Type: "Made", AggregateType: "a", AggregateID: "1", Version: 1, CreatedAt: noon, Data: nested(2)}
 	value := bytes.Replace(expect.Must(shallow.Encode()), nested(2), nested(10_000), 1)
 

@@ -26,7 +26,7 @@ func TestDeepAndWideEvents(t *testing.T) {
 		`{"a":` + strings.Repeat("[", 9999) + strings.Repeat("]", 9999) + "}",
 		"{" + strings.Join(wide, ",") + "}",
 	} {
-		// Earlier releases could write one level more than today's encoder.
+		// A stored event may have one level more than the encoder accepts.
 		const placeholder = `{"placeholder":0}`
 		e := customer(1)
 		e.Data, e.Metadata = []byte(placeholder), []byte(placeholder)

@@ -26,7 +26,7 @@ func TestTheSourceBlockIsWhatMarshalWouldWrite(t *testing.T) {
 				want[name] = []any{text, n, n > 0}[kind]
 			}
 			if want[name] == "\xff" {
-				want[name] = json.RawMessage(`"\ufffd"`) // Stored rows have this spelling, which Marshal no longer writes.
+				want[name] = json.RawMessage(`"\ufffd"`) // Stored rows escape the replacement, and Marshal does not.
 			}
 		}
 
