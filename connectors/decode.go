@@ -112,3 +112,9 @@ func Poison(class, format string, args ...any) error {
 func IsPoison(err error) (*DecodeError, bool) {
 	return errors.AsType[*DecodeError](err)
 }
+
+// RecordViewer turns what bronze stores into JSON for people. It returns "" for data that it cannot decode.
+type RecordViewer interface {
+	Record(data, schema string) string
+	Row(text, schema string) string
+}

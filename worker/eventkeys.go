@@ -8,13 +8,13 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/ownership"
-	decisions "sluice.io/sluice/worker/events"
+	"sluice.io/sluice/worker/events"
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/eventstore"
 )
 
 // EventStores are the partitions of event stores that this node owns.
-func (r *Runtime) EventStores() *decisions.Partitions { return &r.stores }
+func (r *Runtime) EventStores() *events.Partitions { return &r.stores }
 
 // CommandTask returns the task whose owner decides the commands for a partition of an event store.
 func CommandTask(s *config.EventStore, partition int32) ownership.TaskID {

@@ -15,10 +15,11 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/spill"
 	"sluice.io/sluice/worker/commit"
-	decisions "sluice.io/sluice/worker/events"
+	"sluice.io/sluice/worker/events"
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/classes"
+	"sluice.io/sluice/worker/internal/eventstore"
 	"sluice.io/sluice/worker/internal/sink/partitiontask"
 	"sluice.io/sluice/worker/internal/sink/tabletask"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
@@ -101,6 +102,8 @@ func (s status) Measure(f func(*ownership.TaskFigures)) {
 // host implements class.Host.
 type host struct{ run *taskRun }
 
+var _ eventstore.Host = host{}
+
 func (h host) Lake(ctx context.Context, url string) (store.Bucket, error) {
 	return h.run.runtime.lakes.get(ctx, url)
 }
@@ -110,7 +113,7 @@ func (h host) Decoder(s *config.Sink) (connectors.Decoder, error) {
 func (h host) Tables() *commit.Tables              { return h.run.runtime.tables }
 func (h host) GoldMemory() *spill.Budget           { return h.run.runtime.goldMemory }
 func (h host) GoldProcessors() *timeshare.Pool     { return h.run.runtime.goldCores }
-func (h host) EventStores() *decisions.Partitions  { return h.run.runtime.EventStores() }
+func (h host) EventStores() *events.Partitions     { return h.run.runtime.EventStores() }
 func (h host) Keys(k *config.EventKeys) *keys.Ring { return h.run.runtime.Keys(k) }
 
 func (h host) Kafka(ctx context.Context, overrides map[string]string) (*kafka.Client, func(), error) {

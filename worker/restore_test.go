@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/connectors"
-	cdcevents "sluice.io/sluice/connectors/cdc/events"
+	"sluice.io/sluice/connectors/cdc/events"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
@@ -74,7 +74,7 @@ func TestRestoreInSteps(t *testing.T) {
 
 				if err := past.Read(ctx, 0, 7, func(records []connectors.Record) error {
 					for i := range records {
-						if _, standing, _ := cdcevents.Read(&records[i]); standing == cdcevents.Valid {
+						if _, standing, _ := events.Read(&records[i]); standing == events.Valid {
 							out = append(out, fmt.Sprint(records[i].Offset, string(records[i].Value)))
 						}
 					}

@@ -24,7 +24,7 @@ import (
 	"sluice.io/sluice/internal/redact"
 	"sluice.io/sluice/internal/spill"
 	"sluice.io/sluice/worker/commit"
-	decisions "sluice.io/sluice/worker/events"
+	"sluice.io/sluice/worker/events"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/classes"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
@@ -46,7 +46,7 @@ type Runtime struct {
 	tables     *commit.Tables
 	rings      *rings // the keys that encrypt personal data
 	sinks      *sinktask.Runner
-	stores     decisions.Partitions
+	stores     events.Partitions
 	services   services
 	goldMemory *spill.Budget
 	goldCores  *timeshare.Pool

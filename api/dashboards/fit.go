@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 )
@@ -139,7 +140,7 @@ func (t Tile) bind(ctx context.Context, c sql.Catalog) (warning string, err erro
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
-	q, err := sql.Prepare(ctx, t.query(anyStart), c, sql.Options{Now: time.Now()})
+	q, err := sql.Prepare(ctx, t.query(anyStart), c, sql.Options{Now: time.Now(), NewViewer: registry.NewViewer})
 	var away *sql.SourceError
 	switch {
 	case errors.As(err, &away), err != nil && !sql.AtFault(err):

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/format"
@@ -261,6 +262,7 @@ func (h *hub) ask(ctx context.Context, text string) (*answer, error) {
 
 	o := h.options
 	o.Now = time.Now()
+	o.NewViewer = registry.NewViewer
 	q, err := sql.Bind(ctx, text, sel, h.catalog, o)
 	if err != nil {
 		return nil, err

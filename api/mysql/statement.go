@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/syntax"
 )
@@ -76,12 +77,13 @@ func (c *session) selected(ctx context.Context, text string, words []word, param
 
 	cat.asked = wantedOf(s)
 	return sql.Bind(ctx, text, s, cat, sql.Options{
-		Now:    time.Now(),
-		Memory: c.server.Memory,
-		Shared: c.server.Shared,
-		Find:   c.server.Find,
-		States: c.server.States,
-		MySQL:  true,
+		Now:       time.Now(),
+		Memory:    c.server.Memory,
+		Shared:    c.server.Shared,
+		Find:      c.server.Find,
+		States:    c.server.States,
+		MySQL:     true,
+		NewViewer: registry.NewViewer,
 	})
 }
 

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/api/internal/consistency"
 	"sluice.io/sluice/api/internal/slowclient"
 	"sluice.io/sluice/api/internal/upload"
+	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
@@ -263,8 +264,16 @@ func (h *Handler) prepare(r *http.Request, asked question, params []syntax.Liter
 		return nil, err
 	}
 
-	q, err := sql.Prepare(r.Context(), asked.SQL, h.Names(r),
-		sql.Options{Params: params, Now: time.Now(), Memory: h.Memory, Shared: h.Shared, Find: h.Find, Dialect: asked.Dialect, States: states})
+	q, err := sql.Prepare(r.Context(), asked.SQL, h.Names(r), sql.Options{
+		Params:    params,
+		Now:       time.Now(),
+		NewViewer: registry.NewViewer,
+		Memory:    h.Memory,
+		Shared:    h.Shared,
+		Find:      h.Find,
+		Dialect:   asked.Dialect,
+		States:    states,
+	})
 	if err == nil && len(q.Tables()) == 0 {
 		if err := h.May(r, ""); err != nil {
 			return nil, &refusal{http.StatusForbidden, err}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/internal/destination"
-	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/sinkcatalog"
 )
 
@@ -349,7 +349,7 @@ func (s *Sink) At(path string) *Sink {
 
 	if r.Partitions != nil {
 		entries := r.Partitions.Of(one.table)
-		one.SilverPartitionBy = smt.PartitionColumns(entries)
+		one.SilverPartitionBy = period.Columns(entries)
 		one.Raw["silver.partition.by"] = strings.Join(entries, ",")
 	}
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/internal/destination"
-	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/period"
 )
 
 // A table that continues another writer's table inherits its partitions and generated columns, although the connector's properties do not
@@ -69,7 +69,7 @@ func (s *Sink) setPartitions(entries []string) {
 	const key = "silver.partition.by"
 	s.Raw[key] = strings.Join(entries, ",")
 	s.stages[key] = s.Raw[key]
-	s.SilverPartitionBy = smt.PartitionColumns(entries)
+	s.SilverPartitionBy = period.Columns(entries)
 	if s.SilverRetention > 0 {
 		s.SilverRetentionColumn = cmp.Or(s.SilverRetentionColumn, firstTimeColumn(entries))
 	}

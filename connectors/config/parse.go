@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/cdc/generic/mapping"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/tableprop"
 )
 
@@ -125,7 +126,7 @@ func (e *evaluation) parsed() *Sink {
 		SilverMongoNative:        get(MongoTypesKey).text == "native" || get(MongoTypesKey).text == mongoTextIDs,
 		SilverMongoTextIDs:       get(MongoTypesKey).text == mongoTextIDs,
 		SilverCompatibility:      get("silver.compatibility").text,
-		SilverPartitionBy:        smt.PartitionColumns(get("silver.partition.by").list),
+		SilverPartitionBy:        period.Columns(get("silver.partition.by").list),
 		SilverCDF:                yes("silver.change.data.feed"),
 		SilverLoadTime:           yes(loadTimeKey),
 		SilverMongoFlatten:       yes("silver.mongo.flatten"),

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"sluice.io/sluice/internal/period"
 )
 
 // A table without bronze can only be rebuilt from its own rows, which have already been filtered, masked and converted. This file compares
@@ -176,7 +178,7 @@ func (r Recipe) hides(path string, now Recipe) bool {
 
 	renames, _ := parseRenames(map[string]string{RenamesKey: now.Renames}, RenamesKey)
 	names := withFormerNames([]string{path}, renames)
-	stored := slices.Concat(r.Included, PartitionColumns(r.Partitions))
+	stored := slices.Concat(r.Included, period.Columns(r.Partitions))
 	isStored := len(r.Included) == 0
 	for _, name := range names {
 		if slices.ContainsFunc(withFormerNames(hidden, renames), func(other string) bool { return overlap(name, other) }) {
@@ -245,7 +247,7 @@ func (s *steps) addComputed(had, now Recipe) {
 // addPeriods is like addComputed for the entries of silver.partition.by. An entry that differs from the name of its column is a period,
 // such as day(at) with the column at_day. If it becomes month(at), then at_day is removed, and at_month is derived from at.
 func (s *steps) addPeriods(had, now Recipe) {
-	before, after := PartitionColumns(had.Partitions), PartitionColumns(now.Partitions)
+	before, after := period.Columns(had.Partitions), period.Columns(now.Partitions)
 	for i, entry := range had.Partitions {
 		if entry != before[i] && !hasName(after, before[i]) {
 			s.outdated = append(s.outdated, before[i])
@@ -253,7 +255,7 @@ func (s *steps) addPeriods(had, now Recipe) {
 	}
 
 	for i, entry := range now.Partitions {
-		source, _ := PartitionSource(entry)
+		source, _ := period.Source(entry)
 		isLost := had.leavesOut(source) || (entry != after[i] && had.hides(source, now))
 		switch {
 		case !isLost:

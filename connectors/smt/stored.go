@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/recordmeta"
 )
 
@@ -75,7 +76,7 @@ func NewStored(config map[string]string, had Recipe, mayBeMasked []string) (*Sto
 		return nil, err
 	}
 
-	s := &Stored{chain: chain, outdated: todo.outdated, added: slices.Concat(todo.final, PartitionColumns(had.Partitions))}
+	s := &Stored{chain: chain, outdated: todo.outdated, added: slices.Concat(todo.final, period.Columns(had.Partitions))}
 	for _, path := range slices.Concat(had.Lifted, now.Lifted) {
 		if !had.leavesOut(path) {
 			s.lifted = append(s.lifted, path)

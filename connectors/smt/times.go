@@ -2,7 +2,6 @@ package smt
 
 import (
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/timetext"
 )
 
@@ -151,47 +151,9 @@ func parseParts(v connectors.Value) (time.Time, bool) {
 
 const partitionKey = "silver.partition.by"
 
-// period matches an entry of silver.partition.by that is a function of a column.
-var period = regexp.MustCompile(`^(\w+)\s*\(\s*(.+?)\s*\)$`)
-
-// periods holds the type of each function's column, and the layout if that is text.
-var periods = map[string]struct {
-	kind   schema.Kind
-	layout string
-}{"year": {schema.Integer, ""}, "month": {schema.String, "2006-01"}, "day": {schema.Date, ""}, "hour": {schema.String, "2006-01-02-15"}}
-
-// parsePeriod splits an entry such as day(ts). The function is empty for any other entry, which is the name of a column.
-func parsePeriod(entry string) (function, of string) {
-	if m := period.FindStringSubmatch(entry); m != nil {
-		function = strings.TrimSuffix(strings.ToLower(m[1]), "s")
-		if periods[function].kind != schema.Void {
-			return function, m[2]
-		}
-	}
-	return "", entry
-}
-
-// PartitionColumns returns the columns that the entries of silver.partition.by stand for. That of day(ts) is ts_day.
-func PartitionColumns(entries []string) []string {
-	out := slices.Clone(entries)
-	for i, entry := range entries {
-		if function, of := parsePeriod(entry); function != "" {
-			out[i] = of + "_" + function
-		}
-	}
-	return out
-}
-
 // periodColumns returns the columns that the periods among some entries of silver.partition.by add.
 func periodColumns(entries []string) []string {
-	return slices.DeleteFunc(PartitionColumns(entries), func(column string) bool { return slices.Contains(entries, column) })
-}
-
-// PartitionSource returns the column that an entry of silver.partition.by needs, and the type of the partition column. That is void
-// unless the entry is a period.
-func PartitionSource(entry string) (column string, t schema.Type) {
-	function, of := parsePeriod(entry)
-	return of, schema.Of(periods[function].kind)
+	return slices.DeleteFunc(period.Columns(entries), func(column string) bool { return slices.Contains(entries, column) })
 }
 
 // TimeOf returns a time, a date, a number or a text as microseconds since 1970, and reports whether the value is a time.
@@ -214,7 +176,7 @@ func (c *Chain) addPeriods(config map[string]string) error {
 	}
 
 	for _, entry := range list(config[partitionKey]) {
-		function, of := parsePeriod(entry)
+		function, of := period.Parse(entry)
 		if function == "" {
 			continue
 		}
@@ -223,7 +185,8 @@ func (c *Chain) addPeriods(config map[string]string) error {
 		}
 
 		value := func(v connectors.Value) connectors.Value { return periodOf(function, v) }
-		columns = append(columns, timeColumn{name: of + "_" + function, source: of, typ: schema.Of(periods[function].kind), value: value})
+		_, typ := period.Source(entry)
+		columns = append(columns, timeColumn{name: of + "_" + function, source: of, typ: typ, value: value})
 	}
 
 	if columns == nil {
@@ -274,7 +237,7 @@ func (c *Chain) addPeriods(config map[string]string) error {
 
 // Period returns the value that an entry of silver.partition.by, which must be a period, has for a time.
 func Period(entry string, v connectors.Value) connectors.Value {
-	function, _ := parsePeriod(entry)
+	function, _ := period.Parse(entry)
 	return periodOf(function, v)
 }
 
@@ -283,17 +246,10 @@ func periodOf(function string, v connectors.Value) connectors.Value {
 	if v.State != connectors.Present {
 		return connectors.Value{State: v.State}
 	}
+
 	us, ok := TimeOf(v)
 	if !ok {
 		return connectors.NullValue()
 	}
-
-	switch p, t := periods[function], time.UnixMicro(us).UTC(); p.kind {
-	case schema.Integer:
-		return connectors.Int(p.kind, int64(t.Year()))
-	case schema.Date:
-		return connectors.Int(p.kind, floorDiv(us, dayUs))
-	default:
-		return connectors.Text(t.Format(p.layout))
-	}
+	return period.Of(function, connectors.Int(schema.Timestamp, us))
 }

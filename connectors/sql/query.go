@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql/expr"
@@ -25,6 +26,9 @@ type Options struct {
 	Now time.Time
 	// Clock replaces Now if it is not nil: now() is then no constant, and reads it for each batch.
 	Clock *time.Time
+	// NewViewer enables decode_record and decode_row. It is nil for a result that is stored, since later releases may format values
+	// differently.
+	NewViewer func() connectors.RecordViewer
 	// Star reports whether * includes a column of a table. If it is nil, * includes all.
 	Star func(table *delta.Snapshot, column string) bool
 	// Memory limits the memory of joins, groups and sorted rows, and that of the values of a row.
@@ -128,6 +132,7 @@ func bind(ctx context.Context, text string, s *syntax.Select, c Catalog, o Optio
 			Text:          text,
 			Now:           o.Now,
 			Clock:         o.Clock,
+			NewViewer:     o.NewViewer,
 			MySQL:         o.MySQL,
 			WholeDecimals: o.Repeatable,
 			Postgres:      o.Dialect == Postgres && !o.MySQL,

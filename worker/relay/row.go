@@ -15,10 +15,10 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/outbox"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // row is an event that an application has written to its outbox table.
@@ -190,5 +190,5 @@ func plain(v connectors.Value, t schema.Type) string {
 	case v.Kind == schema.String, v.Kind == schema.Binary:
 		return v.Str
 	}
-	return strings.Trim(string(evolve.AppendTyped(nil, v, t)), `"`)
+	return strings.Trim(string(columnar.AppendTypedJSON(nil, v, t)), `"`)
 }

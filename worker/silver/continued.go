@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -79,7 +80,7 @@ func (m *Merger) hiddenPartitions(origin continued.Origin) []string {
 		return nil
 	}
 	entries := m.Config.PartitionEntries()
-	return slices.DeleteFunc(smt.PartitionColumns(entries), func(column string) bool { return slices.Contains(entries, column) })
+	return slices.DeleteFunc(period.Columns(entries), func(column string) bool { return slices.Contains(entries, column) })
 }
 
 // withoutMapping returns fields without the metadata of column mapping.

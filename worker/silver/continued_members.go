@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/spelling"
@@ -24,7 +25,7 @@ type memberRules struct {
 
 // isMemberOf reports whether a path lies within a nested column.
 func isMemberOf(path string, column *schema.Field) bool {
-	_, isInside := spelling.CutPrefix(path, evolve.SourceName(column)+".")
+	_, isInside := spelling.CutPrefix(path, columnar.SourceName(column)+".")
 	return isInside && column.Type.Kind >= schema.Array
 }
 
@@ -37,14 +38,14 @@ func (r memberRules) apply(column schema.Field) (_ schema.Field, hasMembers bool
 	}
 
 	notes := layout.Notes()
-	edit := memberEdit{memberRules: r, column: evolve.SourceName(&column), declared: map[string]string{}}
+	edit := memberEdit{memberRules: r, column: columnar.SourceName(&column), declared: map[string]string{}}
 	maps.Copy(edit.declared, notes.Declared)
 	column.Type, hasMembers = edit.within(column.Type, "")
 
 	notes.Declared = edit.declared
 	text, _ := json.Marshal(notes) // It has only strings.
 	column.Metadata = maps.Clone(column.Metadata)
-	column.Metadata[evolve.MetaJSON] = json.RawMessage(evolve.TextJSON(string(text))) // Sluice's metadata is JSON within a string.
+	column.Metadata[evolve.MetaJSON] = json.RawMessage(columnar.TextJSON(string(text))) // Sluice's metadata is JSON within a string.
 	return column, hasMembers
 }
 
@@ -69,7 +70,7 @@ func (e *memberEdit) within(t schema.Type, prefix string) (_ schema.Type, remain
 
 	var members []schema.Field
 	for _, old := range t.Fields {
-		if member, remains := e.member(old, prefix+evolve.SourceName(&old)); remains {
+		if member, remains := e.member(old, prefix+columnar.SourceName(&old)); remains {
 			members = append(members, member)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/mongodb"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -207,7 +208,7 @@ func TestFieldsThatKeepTheirType(t *testing.T) {
 		x.merge(x.document("c", "1", `,"v":12`)...)
 		x.merge(x.document("c", "2", `,"v":"12b"`)...)
 		x.wantFields("v", map[string]string{"1": "12", "2": "null"})
-		x.expect("rescued", 2, evolve.ColRescued)
+		x.expect("rescued", 2, colname.ColRescued)
 	}
 }
 

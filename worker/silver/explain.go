@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/internal/usertime"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/internal/keyhash"
@@ -485,5 +485,5 @@ func appendMember(b []byte, name string, v connectors.Value, t schema.Type) []by
 	if v.State != connectors.Present {
 		return append(b, "null"...)
 	}
-	return evolve.AppendTyped(b, v, t)
+	return columnar.AppendTypedJSON(b, v, t)
 }

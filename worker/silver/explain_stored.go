@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/internal/keyhash"
@@ -38,7 +39,8 @@ func (m *Merger) identityOf(ctx context.Context, key []connectors.Value, h fold.
 	}
 
 	var newest, value string
-	for b, err := range rows.Scan(ctx, m.Snap, rows.Options{Columns: []string{evolve.ColSequence, evolve.ColKeyHash}, Where: m.showing(key)}) {
+	for b, err := range rows.Scan(ctx, m.Snap,
+		rows.Options{Columns: []string{colname.ColSequence, colname.ColKeyHash}, Where: m.showing(key)}) {
 		if err != nil {
 			return h, err
 		}
@@ -62,7 +64,7 @@ func (m *Merger) stored(ctx context.Context, key []connectors.Value, h fold.Hash
 	}
 
 	if keyhash.In(m.Snap.Schema()) {
-		hasHash := rows.Term{Column: evolve.ColKeyHash, Op: rows.Eq, Value: connectors.Bytes(string(keyhash.Append(nil, h)))}
+		hasHash := rows.Term{Column: colname.ColKeyHash, Op: rows.Eq, Value: connectors.Bytes(string(keyhash.Append(nil, h)))}
 		row, event, err = m.currentRow(ctx, rows.And{hasHash})
 		if err != nil {
 			return nil, "", err
@@ -70,7 +72,7 @@ func (m *Merger) stored(ctx context.Context, key []connectors.Value, h fold.Hash
 		if row != nil {
 			return row, event, nil
 		}
-		where = append(where, rows.Term{Column: evolve.ColKeyHash, Op: rows.IsNull})
+		where = append(where, rows.Term{Column: colname.ColKeyHash, Op: rows.IsNull})
 	}
 
 	return m.currentRow(ctx, where)
@@ -79,8 +81,8 @@ func (m *Merger) stored(ctx context.Context, key []connectors.Value, h fold.Hash
 // currentRow returns a current row that meets a condition, or nil, and the event that produced it.
 func (m *Merger) currentRow(ctx context.Context, where rows.And) (row []connectors.Value, event string, err error) {
 	sch := m.Snap.Schema()
-	if sch.Index(evolve.ColEnd) >= 0 && sch.Index(evolve.ColEndSequence) >= 0 {
-		where = append(where, rows.Term{Column: evolve.ColEndSequence, Op: rows.IsNull})
+	if sch.Index(colname.ColEnd) >= 0 && sch.Index(colname.ColEndSequence) >= 0 {
+		where = append(where, rows.Term{Column: colname.ColEndSequence, Op: rows.IsNull})
 	}
 
 	for b, err := range rows.Scan(ctx, m.Snap, rows.Options{Where: where}) {
@@ -96,7 +98,7 @@ func (m *Merger) currentRow(ctx context.Context, where rows.And) (row []connecto
 				}
 				return columnar.ValueAt(b.Record.Column(k), sch.Fields[k].Type, i)
 			}
-			if at(evolve.ColDeleted).Int == 1 {
+			if at(colname.ColDeleted).Int == 1 {
 				continue
 			}
 
@@ -104,7 +106,7 @@ func (m *Merger) currentRow(ctx context.Context, where rows.And) (row []connecto
 			for k := range m.Columns.Source {
 				row = append(row, at(m.Columns.Source[k].Name))
 			}
-			event = at(evolve.ColEventID).Str
+			event = at(colname.ColEventID).Str
 		}
 	}
 
@@ -125,7 +127,7 @@ func (t *explainer) compare(s *Story, row, there []connectors.Value, event strin
 		}
 
 		typ := t.m.Columns.Source[i].Type
-		s.Differs[t.m.Columns.Source[i].Name] = Difference{evolve.AppendTyped(nil, a, typ), evolve.AppendTyped(nil, b, typ)}
+		s.Differs[t.m.Columns.Source[i].Name] = Difference{columnar.AppendTypedJSON(nil, a, typ), columnar.AppendTypedJSON(nil, b, typ)}
 		agrees = false
 	}
 

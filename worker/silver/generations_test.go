@@ -23,6 +23,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/logpos"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver"
@@ -224,7 +225,7 @@ func (m *migrated) has(head string, want ...string) {
 	s := table.Cached()
 	var columns, got []string
 	for _, f := range s.Schema().Fields {
-		if !evolve.Reserved(f.Name) || f.Name == evolve.ColRescued {
+		if !evolve.Reserved(f.Name) || f.Name == colname.ColRescued {
 			columns = append(columns, f.Name+":"+f.Type.String())
 		}
 	}
@@ -235,7 +236,7 @@ func (m *migrated) has(head string, want ...string) {
 			var values []string
 			for i, f := range s.Schema().Fields {
 				if !evolve.Reserved(f.Name) {
-					values = append(values, string(evolve.AppendJSON(nil, columnar.ValueAt(b.Record.Column(i), f.Type, row))))
+					values = append(values, string(columnar.AppendJSON(nil, columnar.ValueAt(b.Record.Column(i), f.Type, row))))
 				}
 			}
 			got = append(got, strings.Join(values, ","))

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 )
 
@@ -23,7 +23,7 @@ func TestKeysAreParsedAsTheyArePrinted(t *testing.T) {
 
 	printed := func(typ schema.Type, v connectors.Value) {
 		t.Helper()
-		check(strings.Trim(string(evolve.AppendTyped(nil, v, typ)), `"`), typ, v)
+		check(strings.Trim(string(columnar.AppendTypedJSON(nil, v, typ)), `"`), typ, v)
 	}
 
 	binary, uuid := schema.Of(schema.Binary), connectors.Bytes("\x1f\x07'\xb7,\xc9i\x10\x92\x0c\xb1/-\x10\x06\xaa")

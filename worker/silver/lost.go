@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/internal/drift"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/state"
@@ -25,7 +25,7 @@ func LostColumns(ctx context.Context, s *delta.Snapshot) (columns []string, err 
 
 	lost := drift.Lost(st.Findings)
 	for _, f := range s.Schema().Fields {
-		if slices.Contains(lost, evolve.SourceName(&f)) {
+		if slices.Contains(lost, columnar.SourceName(&f)) {
 			columns = append(columns, f.Name)
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // drawJSON returns a value with few different names, so that its members collide with those of others.
@@ -69,12 +69,12 @@ func preserves(stored, sent any, t schema.Type) bool {
 	case schema.Struct:
 		object, isObject := sent.(map[string]any)
 		for name, member := range object {
-			if member != nil && !slices.ContainsFunc(t.Fields, func(f schema.Field) bool { return evolve.SourceName(&f) == name }) {
+			if member != nil && !slices.ContainsFunc(t.Fields, func(f schema.Field) bool { return columnar.SourceName(&f) == name }) {
 				return false
 			}
 		}
 		return isObject && !slices.ContainsFunc(t.Fields, func(f schema.Field) bool {
-			return !preserves(stored.(map[string]any)[f.Name], object[evolve.SourceName(&f)], f.Type)
+			return !preserves(stored.(map[string]any)[f.Name], object[columnar.SourceName(&f)], f.Type)
 		})
 	case schema.Array:
 		array, isArray := sent.([]any)

@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/succession"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
@@ -89,7 +91,7 @@ func (a *mergeAttempt) firstRows() (first []connectors.Change) {
 	}
 
 	return slices.DeleteFunc(first, func(c connectors.Change) bool {
-		if c.After.IsZero() || !gather.FromOtherTool(&c) {
+		if c.After.IsZero() || !cdc.FromOtherTool(&c) {
 			return true
 		}
 		return a.merger.Snap != nil && len(c.After.Shape.Names) <= len(a.merger.Keys) // the table has all its columns
@@ -151,7 +153,7 @@ func (a *mergeAttempt) exposureOf(c *connectors.Change, older olderTable) []hidi
 
 	// The older table has no trace of the columns that a transform has removed.
 	columns := union(older.columns, names, func(name string) bool { return was.Discards(name) || slices.Contains(was.Named(), name) })
-	if !gather.Relational(c.Source) || c.Omitted != connectors.OmittedGone { // later rows may have the columns that this one lacks
+	if !cdc.Relational(c.Source) || c.Omitted != connectors.OmittedGone { // later rows may have the columns that this one lacks
 		columns = union(columns, was.Named(), nil)
 		names = union(names, columns, nil)
 	}
@@ -181,8 +183,8 @@ func (t olderTable) judge(c *connectors.Change, was hiding.Policy, partitions in
 
 	now := gather.Observe(c.Source, slices.DeleteFunc(slices.Clone(c.After.Shape.Names), was.Discards))
 	now.Unplanned = c.Key.IsZero() || c.Omitted == connectors.OmittedUnchanged
-	now.Document = gather.FromMongoDB(c)
-	now.HadRows = gather.FollowsRows(c, partitions)
+	now.Document = cdc.FromMongoDB(c)
+	now.HadRows = cdc.FollowsRows(c, partitions)
 	columns := union(t.columns, now.Columns, func(name string) bool { return slices.Contains(was.Named(), name) })
 	return succession.Evidence{Old: gather.Observe(cmp.Or(t.source, &connectors.Source{}), columns), Now: now}.Judge()
 }
@@ -204,7 +206,7 @@ func (t olderTable) beganWith(ctx context.Context, c *connectors.Change) (bool, 
 	byAge := func(a, b *delta.Add) int { return cmp.Compare(a.ModificationTime, b.ModificationTime) }
 	oldest := slices.MinFunc(slices.Collect(t.snap.Files()), byAge)
 	for b, err := range rows.Scan(ctx, t.snap, rows.Options{
-		Columns:        []string{evolve.ColSequence},
+		Columns:        []string{colname.ColSequence},
 		Files:          []*delta.Add{oldest},
 		IncludeDeleted: true,
 		Parallel:       1,

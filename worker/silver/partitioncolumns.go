@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/period"
 )
 
 // A Delta table gets its partition columns when it is created, so they must exist by the first commit, even if no row has had a value for
@@ -51,7 +51,7 @@ func (a *mergeAttempt) choosePartition() ([]string, error) {
 // period, that is a string, which can hold any later value.
 func (m *Merger) partitionType(k int) schema.Type {
 	if entries := m.Config.PartitionEntries(); k < len(entries) {
-		if _, period := smt.PartitionSource(entries[k]); period.Kind != schema.Void {
+		if _, period := period.Source(entries[k]); period.Kind != schema.Void {
 			return period
 		}
 	}

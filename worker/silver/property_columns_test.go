@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
@@ -122,12 +123,12 @@ func sourceLines(t *rapid.T, s *delta.Snapshot, lines []string) []string {
 			if st, ok := v.(map[string]any); ok {
 				named := map[string]any{}
 				for _, k := range f.Type.Fields {
-					named[evolve.SourceName(&k)] = st[k.Name]
+					named[columnar.SourceName(&k)] = st[k.Name]
 				}
 				v = named
 			}
 
-			row[evolve.SourceName(&f)] = v
+			row[columnar.SourceName(&f)] = v
 		}
 
 		out = append(out, asJSON(t, row))

@@ -15,9 +15,9 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/timetext"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/known"
 )
 
@@ -176,7 +176,7 @@ func (p *expiryPass) find(ctx context.Context) (expired map[uint32]*roaring64.Bi
 func (p *expiryPass) timeColumn() int {
 	stored, columns := p.m.Snap.Schema(), p.m.Columns
 	if p.Column == "" {
-		return stored.Index(evolve.ColTimestamp)
+		return stored.Index(colname.ColTimestamp)
 	}
 	if i := columns.Meant(p.Column); i >= 0 {
 		return stored.Index(columns.Source[i].Name)

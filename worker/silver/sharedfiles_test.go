@@ -64,7 +64,7 @@ func TestAContinuedTableWithMappingKeepsTheNamesAndIDsOfItsFiles(t *testing.T) {
 	expect.NoError(t, Continue(t.Context(), o, OldTable{Columns: schema.Schema{Fields: []schema.Field{renamed}}, LastColumnID: 7}))
 
 	fields := expect.Must(delta.Open(t.Context(), o.Bucket, "s")).Cached().Schema().Fields
-	expect.Equal(t, evolve.SourceName(&fields[0]), "email")
+	expect.Equal(t, columnar.SourceName(&fields[0]), "email")
 	expect.Equal(t, columnar.PhysicalName(&fields[0], columnar.MapName), "mail")
 
 	for i, want := range []string{"3", "8"} {

@@ -18,8 +18,8 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // withShownIDs returns changes whose rows have other IDs, and whose keys are the same.
@@ -144,7 +144,7 @@ func TestFirstDifferingKeyComesLate(t *testing.T) {
 	x.reopen(nil)
 	x.merge(showing(cOp, 1, 1, long(1)), showing(cOp, 2, 2, long(2)), showing(cOp, 3, 3, long(3)))
 	x.reopen(nil)
-	if x.m.Schema().Index(evolve.ColKeyHash) >= 0 {
+	if x.m.Schema().Index(colname.ColKeyHash) >= 0 {
 		t.Fatal("a table whose rows show their keys has the column")
 	}
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	apievents "sluice.io/sluice/api/events"
+	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/worker/eventtable"
 )
 
@@ -58,7 +58,7 @@ func (a *app) eventsImport(client clientFunc) *cobra.Command {
 
 // importer sends events to a store, many at a time.
 type importer struct {
-	apievents.Imported
+	events.Imported
 	client *restClient
 	store  string
 	bar    *progress
@@ -78,7 +78,7 @@ func (im *importer) add(ctx context.Context, event []byte) error {
 }
 
 func (im *importer) send(ctx context.Context) error {
-	var out apievents.Imported
+	var out events.Imported
 	path := "/sluice/v1" + connectorPath(im.store, "/events/import")
 	status, err := im.client.do(ctx, "POST", path, append([]json.RawMessage{}, im.batch...), &out)
 	im.sent = im.sent || status == 200 || status == 400 || status >= 500
@@ -121,7 +121,7 @@ func readEventLines(ctx context.Context, name string, from io.Reader, im *import
 		if len(text) == 0 {
 			continue
 		}
-		if _, err := apievents.DecodeImported(text); err != nil {
+		if _, err := events.DecodeImported(text); err != nil {
 			return fmt.Errorf("line %d of %s is %w", line, name, err)
 		}
 		if err := im.add(ctx, text); err != nil {

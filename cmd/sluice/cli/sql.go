@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/format"
@@ -98,7 +99,7 @@ func (a *app) sqlCommand() *cobra.Command {
 			return err
 		}
 
-		o := sql.Options{Now: time.Now(), Memory: limit}
+		o := sql.Options{Now: time.Now(), NewViewer: registry.NewViewer, Memory: limit}
 		o.Dialect, err = a.dialect(cmd.Context(), dialect)
 		if err != nil {
 			return err

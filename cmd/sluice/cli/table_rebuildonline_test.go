@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/rebuild"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 func TestDryRunSaysWhyRecordsWouldWait(t *testing.T) {
@@ -75,7 +75,7 @@ func TestCommitsDuringACopyDoNotCountAsItsSuccess(t *testing.T) {
 	pageAt := func(version int64, receipt string) *tablePage {
 		page := &tablePage{}
 		page.Version = version
-		page.Configuration = map[string]string{silvertable.PropBronze: "false", rebuild.ReceiptProperty: receipt}
+		page.Configuration = map[string]string{table.PropBronze: "false", rebuild.ReceiptProperty: receipt}
 		return page
 	}
 

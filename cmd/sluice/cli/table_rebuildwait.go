@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/restapi"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 const (
@@ -105,7 +105,7 @@ func (w rebuildWatch) replaced(page *tablePage) bool {
 	}
 
 	// A table without bronze gets commits during its rebuild too, so only a new receipt shows that it was replaced.
-	if page.Configuration[silvertable.PropBronze] == "false" && !w.oldNode {
+	if page.Configuration[table.PropBronze] == "false" && !w.oldNode {
 		return page.Configuration[rebuild.ReceiptProperty] != w.before.Configuration[rebuild.ReceiptProperty]
 	}
 	return int64(len(since)) < page.Version-w.before.Version

@@ -3,7 +3,7 @@ package node
 import (
 	"context"
 
-	apievents "sluice.io/sluice/api/events"
+	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/cmd/sluice/internal/eventstores"
 	"sluice.io/sluice/connectors/config"
 )
@@ -23,7 +23,7 @@ func (n *Node) serveEvents(d config.Defaults) {
 	})
 
 	n.worker.EventStores().Ask = s.Do
-	o := apievents.Options{Store: s.WithHandlers(), May: anonymousAccess(n.o.Settings)}
+	o := events.Options{Store: s.WithHandlers(), May: anonymousAccess(n.o.Settings)}
 	if n.o.Settings.Queries == "false" {
 		o.Off = errQueriesOff
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/cdc/registry/connect"
 	"sluice.io/sluice/internal/jsontext"
@@ -23,6 +24,9 @@ type Viewer struct {
 	views map[string]*view
 	size  int // of the keys of views
 }
+
+// NewViewer returns a Viewer, as SQL needs it.
+func NewViewer() connectors.RecordViewer { return new(Viewer) }
 
 // view is a compiled schema. It is empty for one that cannot be used.
 type view struct {

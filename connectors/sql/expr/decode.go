@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"strings"
 
-	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql/vec"
 )
 
 // decoding returns decode_record or decode_row, which turn a column of bronze and its schema into JSON. The schema may be NULL.
-func (b *Binder) decoding(name string, decode func(v *registry.Viewer, data, schema string) string) function {
+func (b *Binder) decoding(name string, decode func(v connectors.RecordViewer, data, schema string) string) function {
 	return function{2, 2, func(args []*Expr) (*Expr, error) {
-		if b.Now.IsZero() { // Earlier releases could not run the query, and later ones may format values differently.
+		if b.NewViewer == nil {
 			return nil, fmt.Errorf("%s is for looking at records, so no table can be computed with it: select from the silver table", name)
 		}
 		for _, a := range args {
@@ -21,7 +21,7 @@ func (b *Binder) decoding(name string, decode func(v *registry.Viewer, data, sch
 			}
 		}
 
-		viewer := new(registry.Viewer)
+		viewer := b.NewViewer()
 		return growing(name, text, args, func(m *Meter, v []*vec.Vec, n int) (*vec.Vec, error) {
 			out := vec.New(text, n)
 			for i := range n {

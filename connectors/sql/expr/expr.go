@@ -328,6 +328,8 @@ type Binder struct {
 	// Members returns the values of a query after IN. For the same query it returns the same values. It is nil if such
 	// queries are not allowed.
 	Members func(*syntax.Select) (*Members, error)
+	// NewViewer returns the decoder for one use of decode_record or decode_row. If it is nil, the query may not use them.
+	NewViewer func() connectors.RecordViewer
 	// Meter limits the size of the query, and ends binding with its context. It may be nil.
 	Meter *Meter
 

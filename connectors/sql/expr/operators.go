@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"math"
 
-	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql/internal/numeral"
 	"sluice.io/sluice/connectors/sql/syntax"
@@ -31,9 +31,9 @@ func (b *Binder) contextual(n *syntax.Call) (f function, ok bool) {
 		}
 		return functions["power"], true
 	case "decode_record":
-		return b.decoding(n.Name, (*registry.Viewer).Record), true
+		return b.decoding(n.Name, connectors.RecordViewer.Record), true
 	case "decode_row":
-		return b.decoding(n.Name, (*registry.Viewer).Row), true
+		return b.decoding(n.Name, connectors.RecordViewer.Row), true
 	case "jsonb =":
 		return function{2, 2, jsonEqual}, true
 	case "?":

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/period"
 )
 
 // This file decides whether a data file of an Iceberg table can be copied into a Delta table as it is. If the column zip was renamed to
@@ -202,7 +202,7 @@ func (r *Reading) Partition(b columnar.Batch, row int) (delta.Partition, error) 
 	for i, p := range r.table.partitions {
 		values[i] = p.source.In(r.Value(b, p.source.Indexes[0], row))
 		if p.Transform != identity {
-			values[i] = smt.Period(r.table.PartitionBy[i], values[i])
+			values[i] = period.Of(p.Transform, values[i])
 		}
 	}
 	return r.table.partitionWith(r.file.URL, values)

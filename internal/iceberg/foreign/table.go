@@ -8,7 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/period"
 )
 
 // Unsupported is the error about a table that cannot be continued. It says how to change that.
@@ -161,7 +161,7 @@ func (t *Table) addPartitions() error {
 
 		source := leaves[i]
 		entry := f.Transform + "(" + source.Name + ")"
-		_, typ := smt.PartitionSource(entry)
+		_, typ := period.Source(entry)
 		if f.Transform == identity {
 			entry, typ = source.Name, source.Type
 		}
@@ -172,7 +172,7 @@ func (t *Table) addPartitions() error {
 			continue
 		}
 
-		name := smt.PartitionColumns([]string{entry})[0]
+		name := period.Columns([]string{entry})[0]
 		if t.Columns.IndexFold(name) < 0 {
 			t.Columns.Fields = append(t.Columns.Fields, schema.Field{Name: name, Type: typ, Nullable: true})
 		} else if name != entry {

@@ -21,7 +21,6 @@ import (
 	"sluice.io/sluice/internal/spill"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
-	decisions "sluice.io/sluice/worker/events"
 	"sluice.io/sluice/worker/events/keys"
 	"sluice.io/sluice/worker/internal/round"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
@@ -121,8 +120,7 @@ type Host interface {
 	// Board returns the board for the notices of another connector.
 	Board(c ownership.Connector) notice.Board
 
-	// EventStores returns the partitions that decide commands on this node, and Keys the keys of personal data.
-	EventStores() *decisions.Partitions
+	// Keys returns the keys of personal data.
 	Keys(*config.EventKeys) *keys.Ring
 }
 

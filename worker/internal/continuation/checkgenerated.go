@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/iceberg/foreign"
+	"sluice.io/sluice/internal/period"
 )
 
 // A Delta table does not record the time zone of its generated columns, so only their values show it. For 01:59 in UTC, Spark in New York
@@ -53,9 +54,9 @@ func (t *oldTable) generatedChecks(cfg *config.Sink) (checks generatedChecks, _ 
 
 	// An entry such as day(at) may fill a generated column too. The period of an entry that only names a column is Void.
 	for _, entry := range cfg.PartitionEntries() {
-		name, period := smt.PartitionSource(entry)
-		column, source := t.columns.IndexFold(smt.PartitionColumns([]string{entry})[0]), t.columns.IndexFold(name)
-		if period.Kind == schema.Void || column < 0 || source < 0 || t.delta.Schema().Fields[column].Metadata[generationKey] == nil {
+		name, periodType := period.Source(entry)
+		column, source := t.columns.IndexFold(period.Columns([]string{entry})[0]), t.columns.IndexFold(name)
+		if periodType.Kind == schema.Void || column < 0 || source < 0 || t.delta.Schema().Fields[column].Metadata[generationKey] == nil {
 			continue
 		}
 

@@ -22,14 +22,13 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/iceberg/export"
 	"sluice.io/sluice/internal/iceberg/foreign"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // fixture is an old table in a directory, and a lake. The table has the rows 0 to 2 in the region eu, and the rows 3 to 7 in the region
@@ -173,7 +172,7 @@ func (f *fixture) valuesOf(old *oldTable, adds []*delta.Add, name string) string
 	columns, lastID := rows.MapColumns(old.columns, 0, rows.OwnName)
 	table, err := delta.Create(f.Context(), f.lake, old.path, delta.CreateOptions{
 		Schema:           columns,
-		PartitionColumns: smt.PartitionColumns(old.partitionBy),
+		PartitionColumns: period.Columns(old.partitionBy),
 		Configuration:    map[string]string{delta.PropColumnMappingMode: "name", delta.PropMaxColumnID: strconv.Itoa(lastID)},
 		Files:            adds,
 	})
@@ -185,7 +184,7 @@ func (f *fixture) valuesOf(old *oldTable, adds []*delta.Add, name string) string
 		f.must(err)
 		for row := range int(b.Record.NumRows()) {
 			if v := columnar.ValueAt(b.Record.Column(0), typ, row); v.State == connectors.Present {
-				values = append(values, strings.ReplaceAll(string(evolve.AppendTyped(nil, v, typ)), `"`, ""))
+				values = append(values, strings.ReplaceAll(string(columnar.AppendTypedJSON(nil, v, typ)), `"`, ""))
 			}
 		}
 	}

@@ -16,10 +16,11 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/iceberg/catalog"
 	"sluice.io/sluice/internal/iceberg/foreign"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
@@ -281,7 +282,7 @@ func (h *handover) checkSettings(t *oldTable) (problems []error) {
 
 	wanted := cfg.PartitionEntries()
 	if t.delta != nil { // A column at_day may be continued by day(at).
-		wanted = smt.PartitionColumns(wanted)
+		wanted = period.Columns(wanted)
 	}
 	if !slices.EqualFunc(normalized(wanted), normalized(t.partitionBy), strings.EqualFold) {
 		refuse("the partitions of %s differ from the configured ones: remove those, or set %s=%s", t.name, cfg.WrittenKey("silver.partition.by"),
@@ -292,7 +293,7 @@ func (h *handover) checkSettings(t *oldTable) (problems []error) {
 	for i, f := range t.columns.Fields {
 		first := slices.IndexFunc(t.columns.Fields, func(other schema.Field) bool { return strings.EqualFold(other.Name, f.Name) })
 		switch {
-		case evolve.Reserved(f.Name), cfg.SilverLoadTime && strings.EqualFold(f.Name, evolve.ColLoadedAt):
+		case evolve.Reserved(f.Name), cfg.SilverLoadTime && strings.EqualFold(f.Name, colname.ColLoadedAt):
 			refuse("%s has the column %s, whose name Sluice needs: rename it", t.name, f.Name)
 		case first != i:
 			refuse("%s has the columns %s and %s, which Delta cannot tell apart: rename one", t.name,
@@ -318,9 +319,9 @@ func hides(cfg *config.Sink, column string) bool {
 
 // normalized returns entries of silver.partition.by in a form that is equal for day(at) and days( at ), but not for at_day.
 func normalized(entries []string) []string {
-	columns := smt.PartitionColumns(entries)
+	columns := period.Columns(entries)
 	for i, entry := range entries {
-		source, _ := smt.PartitionSource(entry)
+		source, _ := period.Source(entry)
 		columns[i] += " " + source
 	}
 	return columns

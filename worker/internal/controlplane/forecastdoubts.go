@@ -8,16 +8,16 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/approval"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/layout"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/sink"
 	"sluice.io/sluice/worker/internal/sink/dryrun"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // replacedRecords returns the warning for a run that may lose events.
@@ -66,7 +66,7 @@ var unmatchedEffects = map[string]string{
 func namedColumns(cfg *config.Sink) map[string][]string {
 	lists := sink.ColumnSettings(cfg)
 	for _, entry := range cfg.PartitionEntries() { // ColumnSettings has them only for appended tables.
-		column, _ := smt.PartitionSource(entry)
+		column, _ := period.Source(entry)
 		lists[partitionKey] = append(lists[partitionKey], column)
 	}
 
@@ -135,11 +135,11 @@ func sampledColumns(run dryrun.Result) []string {
 
 // rescuedValues returns a warning for each topic whose rows have values that do not fit their columns.
 func rescuedValues(topics []string, runs []dryrun.Result) (warnings []string) {
-	isRescued := func(field schema.Field) bool { return field.Name == evolve.ColRescued }
+	isRescued := func(field schema.Field) bool { return field.Name == colname.ColRescued }
 	for i, run := range runs {
 		if run.Table != nil && run.Table.Snapshot != nil && slices.ContainsFunc(run.Table.Snapshot.Schema().Fields, isRescued) {
 			warnings = append(warnings, fmt.Sprintf("some values in %s do not fit their columns, and would be stored in %s instead: check %s",
-				topics[i], evolve.ColRescued, config.ColumnTypesKey))
+				topics[i], colname.ColRescued, config.ColumnTypesKey))
 		}
 	}
 	return warnings

@@ -9,8 +9,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/internal/eventstore"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // NotReadModel returns an error if a table is a read model of an event store. Its rows are made by a model, which Why does
@@ -31,7 +31,7 @@ func NotReadModel(ctx context.Context, lake store.Bucket, path, connector string
 // formats and has no transforms.
 func PlainConfig(connector, lakeURL string, s *delta.Snapshot) (*config.Sink, error) {
 	props := map[string]string{"name": cmp.Or(connector, "sluice"), "connector.class": config.LakehouseClass, "topics": "any"}
-	if s.Schema().Index(evolve.ColEndSequence) >= 0 {
+	if s.Schema().Index(colname.ColEndSequence) >= 0 {
 		props["silver.scd.type"] = "2"
 	}
 	return config.Parse(props, config.Defaults{LakeURL: lakeURL}.ForTasks())

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/spelling"
@@ -14,7 +15,6 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/internal/privacy/succession"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/gather"
 )
 
 // columnNames collects the evidence for the other names of a column: in settings, in silver's schemas, and in the shapes of events.
@@ -96,7 +96,7 @@ func (n *columnNames) addChange(c *connectors.Change, shape *connectors.Shape) {
 		}
 	}
 
-	leavesColumnsOut := shape == c.After.Shape && c.Source != nil && (gather.Sparse(c) || gather.FromMongoDB(c))
+	leavesColumnsOut := shape == c.After.Shape && c.Source != nil && (cdc.Sparse(c) || cdc.FromMongoDB(c))
 	if leavesColumnsOut {
 		table := scrub.TableName(c.Source)
 		n.sparse[table] = true
@@ -105,7 +105,7 @@ func (n *columnNames) addChange(c *connectors.Change, shape *connectors.Shape) {
 		return
 	}
 
-	if !gather.Relational(c.Source) || c.Omitted != connectors.OmittedGone || shape != c.After.Shape {
+	if !cdc.Relational(c.Source) || c.Omitted != connectors.OmittedGone || shape != c.After.Shape {
 		return
 	}
 

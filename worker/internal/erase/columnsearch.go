@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/internal/lakenames"
@@ -19,7 +20,6 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/record"
 )
 
@@ -321,7 +321,7 @@ func (cs *columnSearch) note(c *connectors.Change) {
 		return column.In(c.After) || column.In(c.Before)
 	})
 
-	cs.removals = cs.removals || c.Op == connectors.Update || c.Op == connectors.Delete || gather.Relational(c.Source)
+	cs.removals = cs.removals || c.Op == connectors.Update || c.Op == connectors.Delete || cdc.Relational(c.Source)
 	kind := rowKind{shape: imageOf(c).Shape, isAfter: !c.After.IsZero()}
 	if c.Source != nil {
 		kind.table = scrub.TableName(c.Source)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/privacy/succession"
@@ -214,7 +215,7 @@ func (s *copySearch) firstTableIn(ctx context.Context, topic string) (*sourceTab
 			t.Columns = append(t.Columns, strings.Clone(name))
 		}
 		t.Unplanned = c.Key.IsZero()
-		t.Document = gather.FromMongoDB(c)
+		t.Document = cdc.FromMongoDB(c)
 		t.erased, err = s.erasedColumns(ctx, t.topics)
 		return t, err
 	}

@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/internal/colname"
 )
 
 // countVisible returns how many of some rows no deletion vector hides.
@@ -37,7 +37,7 @@ func countLive(ctx context.Context, s *delta.Snapshot, places map[*delta.Add][]i
 	}
 
 	options := rows.Options{Columns: []string{}, Files: slices.Collect(maps.Keys(places)), Positions: true, Reuse: true}
-	for _, name := range []string{evolve.ColDeleted, evolve.ColEndSequence} {
+	for _, name := range []string{colname.ColDeleted, colname.ColEndSequence} {
 		if s.Schema().Index(name) >= 0 {
 			options.Columns = append(options.Columns, name)
 		}
@@ -71,5 +71,5 @@ func isPast(batch rows.Batch, columns schema.Schema, row int) bool {
 		}
 		return v
 	}
-	return valueOf(evolve.ColDeleted).Int != 0 || valueOf(evolve.ColEndSequence).Str != ""
+	return valueOf(colname.ColDeleted).Int != 0 || valueOf(colname.ColEndSequence).Str != ""
 }

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"slices"
 
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/record"
 )
 
@@ -29,7 +29,7 @@ func (cs *columnSearch) addExisting(ctx context.Context) error {
 			return err
 		}
 
-		hasSeveral := t.silver.Cached().Schema().Index(evolve.ColSource) >= 0
+		hasSeveral := t.silver.Cached().Schema().Index(colname.ColSource) >= 0
 		for _, topic := range topics {
 			source := record.SourceOf(topic.Table)
 			cs.existing.Add(topic.Name, scrub.TableName(source))

@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/record"
 )
 
@@ -20,7 +20,7 @@ import (
 type span struct {
 	firstMs, lastMs    int64
 	beginsWithSnapshot bool
-	// hadRows means that gather.FollowsRows holds for an event.
+	// hadRows means that cdc.FollowsRows holds for an event.
 	hadRows bool
 	// These are about a key that is a number, and are 0 for any other.
 	highestKey, lowestInserted int64
@@ -33,7 +33,7 @@ func (s *span) add(c *connectors.Change) {
 		s.beginsWithSnapshot = c.Op == connectors.Read
 	}
 	s.lastMs = max(s.lastMs, ms)
-	s.hadRows = s.hadRows || gather.FollowsRows(c, 0)
+	s.hadRows = s.hadRows || cdc.FollowsRows(c, 0)
 
 	if len(c.Key.Values) == 1 && c.Key.Values[0].Kind >= schema.Byte && c.Key.Values[0].Kind <= schema.Long {
 		key := c.Key.Values[0].Int

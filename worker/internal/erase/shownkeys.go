@@ -10,9 +10,9 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/record"
@@ -78,7 +78,7 @@ func (sr *search) mayHaveAliases(ctx context.Context) (may bool, err error) {
 	switch {
 	case len(sr.cfg.SilverKeys) > 0:
 		return false, nil
-	case sr.sawOtherKey, sr.own.Cached().Schema().Index(evolve.ColKeyHash) >= 0:
+	case sr.sawOtherKey, sr.own.Cached().Schema().Index(colname.ColKeyHash) >= 0:
 		return true, nil
 	case !slices.Contains(slices.Collect(maps.Values(sr.keys)), false):
 		return false, nil

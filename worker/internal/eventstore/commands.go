@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/internal/memshare"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/commit"
-	decisions "sluice.io/sluice/worker/events"
+	"sluice.io/sluice/worker/events"
 	"sluice.io/sluice/worker/events/shelf"
 	"sluice.io/sluice/worker/internal/class"
 )
@@ -63,7 +63,7 @@ func (c *connector) decide(ctx context.Context, t *class.Task) error {
 		return err
 	}
 
-	p := decisions.New(decisions.Options{
+	p := events.New(events.Options{
 		Store:     c.Name,
 		Client:    client,
 		Topic:     c.Topic,
@@ -75,7 +75,7 @@ func (c *connector) decide(ctx context.Context, t *class.Task) error {
 		Model:     model,
 		Keys:      t.Host.Keys(c.Keys),
 		Shelf:     c.shelf(lake, topic.ID, partition, t.Log),
-		Memory:    t.Host.EventStores().Memory(memshare.Aggregates.Of(t.MemoryLimit)),
+		Memory:    partitionsOf(t).Memory(memshare.Aggregates.Of(t.MemoryLimit)),
 		Logger:    t.Log,
 		Trouble:   t.Status.Waiting,
 		Wrote:     t.Status.Worked,
@@ -88,7 +88,7 @@ func (c *connector) decide(ctx context.Context, t *class.Task) error {
 	search.own = newRing(client, c.Keys.Topic, c.Keys.Masters)
 	defer search.own.Close()
 
-	err = class.Beside(ctx, func(ctx context.Context) error { return t.Host.EventStores().Run(ctx, p) }, func(ctx context.Context) error {
+	err = class.Beside(ctx, func(ctx context.Context) error { return partitionsOf(t).Run(ctx, p) }, func(ctx context.Context) error {
 		return class.Beside(ctx, func(ctx context.Context) error {
 			watchCommands(ctx, t, p)
 			return nil
@@ -99,7 +99,7 @@ func (c *connector) decide(ctx context.Context, t *class.Task) error {
 			return nil
 		})
 	})
-	if errors.Is(err, decisions.ErrLog) {
+	if errors.Is(err, events.ErrLog) {
 		return commit.Permanent(err)
 	}
 	return err
@@ -118,7 +118,7 @@ func (c *connector) shelf(lake store.Bucket, topicID string, partition int32, lo
 }
 
 // watchCommands reports the progress of the owner of a partition, until ctx ends.
-func watchCommands(ctx context.Context, t *class.Task, p *decisions.Partition) {
+func watchCommands(ctx context.Context, t *class.Task, p *events.Partition) {
 	t.Status.Doing("deciding commands")
 	var served, left int64
 	for delay.Sleep(ctx, watchInterval) {

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/internal/phrase"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
-	decisions "sluice.io/sluice/worker/events"
+	"sluice.io/sluice/worker/events"
 )
 
 // lakeCopy is what the lake has of a store's topic. A table that does not exist is nil.
@@ -102,7 +102,7 @@ func (l *lakeCopy) otherTopic() error {
 func (l *lakeCopy) check(topic kafka.Topic) error {
 	if !l.isOf(topic.ID) {
 		return fmt.Errorf("topic %s "+phrase.Recreated+", and does not contain the events of table %s; %s", l.c.Topic, l.c.Path,
-			decisions.RestoreAdvice(l.c.Name))
+			events.RestoreAdvice(l.c.Name))
 	}
 	return l.otherTopic()
 }
@@ -112,7 +112,7 @@ func (c *connector) restoreAdvice(err error) error {
 	for _, loss := range []error{bronze.ErrTopicChanged, kafka.ErrTopicRecreated, kafka.ErrEndBelow, kafka.ErrTruncated,
 		kafka.ErrRetentionLoss} {
 		if errors.Is(err, loss) {
-			return commit.Permanent(fmt.Errorf("topic %s has lost records (%w); %s", c.Topic, loss, decisions.RestoreAdvice(c.Name)))
+			return commit.Permanent(fmt.Errorf("topic %s has lost records (%w); %s", c.Topic, loss, events.RestoreAdvice(c.Name)))
 		}
 	}
 	return err

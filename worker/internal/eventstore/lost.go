@@ -8,7 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/notice"
-	decisions "sluice.io/sluice/worker/events"
+	"sluice.io/sluice/worker/events"
 )
 
 // startInterval is how often an owner asks where its log starts.
@@ -20,7 +20,7 @@ type logStart struct {
 	partition int32
 	client    *kafka.Client
 	notices   notice.Board
-	owner     *decisions.Partition
+	owner     *events.Partition
 	readLake  func(context.Context) (*lakeCopy, error)
 	known     int64
 }
@@ -49,7 +49,7 @@ func (s *logStart) poll(ctx context.Context) {
 	s.known = start
 	lost := fmt.Sprintf("Kafka has deleted the records of %s-%d before offset %d", s.store.Topic, s.partition, start)
 	if h.whole() && h.next(s.partition) > 0 { // otherwise a restore may not help, and the saved state is all that there is
-		s.owner.Lacks(fmt.Errorf("%s; %s", lost, decisions.RestoreAdvice(s.store.Name)))
+		s.owner.Lacks(fmt.Errorf("%s; %s", lost, events.RestoreAdvice(s.store.Name)))
 		lost += ", so the partition rejects commands"
 	}
 

@@ -102,7 +102,7 @@ func (c *connector) relay(ctx context.Context, t *class.Task) error {
 
 	t.Status.Doing("sending rows to the event store")
 	send := func(ctx context.Context, q *ask.Request) (*ask.Answer, error) {
-		a, err := t.Host.EventStores().Ask(ctx, q)
+		a, err := partitionsOf(t).Ask(ctx, q)
 		if err == nil { // each row that is stored is progress, however large its batch is
 			t.Status.Moved()
 		}

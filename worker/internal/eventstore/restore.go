@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	cdcevents "sluice.io/sluice/connectors/cdc/events"
+	"sluice.io/sluice/connectors/cdc/events"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
@@ -299,7 +299,7 @@ func (r *restore) readTail(ctx context.Context) error {
 
 		r.Replaces = r.Replaces || (same && log.End > log.Start)
 		if err := r.read(ctx, p, from, log.End, func(rec *connectors.Record) error {
-			if _, standing, err := cdcevents.Read(rec); err != nil || standing != cdcevents.Valid {
+			if _, standing, err := events.Read(rec); err != nil || standing != events.Valid {
 				return nil //nolint:nilerr // it is no event
 			}
 			size += len(rec.Value)

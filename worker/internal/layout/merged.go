@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // This file says how much of a topic's bronze table silver has merged, which decides, for example, what bronze may expire. Silver stores
@@ -46,7 +46,7 @@ func (t Topic) OffsetsMergedWith(ctx context.Context, feed *delta.Snapshot, merg
 }
 
 // SilverProgress returns how far silver has merged the topic from the bronze table feed, or nil if it needs all of it.
-func (t Topic) SilverProgress(ctx context.Context, feed *delta.Snapshot) (*silverprogress.Progress, error) {
+func (t Topic) SilverProgress(ctx context.Context, feed *delta.Snapshot) (*progress.Progress, error) {
 	needsAll, err := t.rebuildNeedsAll(ctx, feed)
 	if err != nil {
 		return nil, err
@@ -66,16 +66,16 @@ func (t Topic) SilverProgress(ctx context.Context, feed *delta.Snapshot) (*silve
 	if table == nil || !silver.Follows(table, feed.Table().Path(), feed.Metadata.ID) {
 		return nil, nil
 	}
-	return silverprogress.Of(table, t.sink.Name), nil
+	return progress.Of(table, t.sink.Name), nil
 }
 
 // TaskProgress returns the progress that the topic's task has stored in the bronze table feed, or nil if the task has only one table,
 // which stores the progress itself.
-func (t Topic) TaskProgress(feed *delta.Snapshot) *silverprogress.Progress {
+func (t Topic) TaskProgress(feed *delta.Snapshot) *progress.Progress {
 	if !t.HasManyTables() {
 		return nil
 	}
-	return silverprogress.OfTask(feed, t.sink.Name, t.Path())
+	return progress.OfTask(feed, t.sink.Name, t.Path())
 }
 
 // MayOmitTables reports whether the topic may feed a table that Tables does not return yet. A task lists a new one of many tables in

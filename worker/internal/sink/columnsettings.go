@@ -5,7 +5,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
@@ -41,7 +42,7 @@ func optionalPartitionColumns(c *config.Sink) (columns []string) {
 		return nil
 	}
 	for _, entry := range c.PartitionEntries() {
-		column, _ := smt.PartitionSource(entry)
+		column, _ := period.Source(entry)
 		columns = append(columns, column)
 	}
 	return columns
@@ -59,7 +60,7 @@ func sortColumns(c *config.Sink) (names []string) {
 
 // isOwnColumn reports whether a name is that of a column that Sluice adds.
 func isOwnColumn(c *config.Sink, name string) bool {
-	return evolve.Reserved(name) || (c.SilverLoadTime && strings.EqualFold(name, evolve.ColLoadedAt))
+	return evolve.Reserved(name) || (c.SilverLoadTime && strings.EqualFold(name, colname.ColLoadedAt))
 }
 
 // lettersPerEdit is how many letters a name needs for each edit that a guess may make. Short names all resemble each other.

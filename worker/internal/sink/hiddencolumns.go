@@ -10,8 +10,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/layout"
@@ -165,7 +165,7 @@ func hiddenPeriods(sink *config.Sink) (problems []config.Problem) {
 		lists[config.BronzeExcludeKey] = hiding.ListsOf(own).NeverStored
 
 		entries := own.PartitionEntries()
-		for i, column := range smt.PartitionColumns(entries) {
+		for i, column := range period.Columns(entries) {
 			for _, key := range []string{config.MaskKey, config.ExcludeKey, config.BronzeExcludeKey} {
 				problem := config.Problem{
 					Key: key,

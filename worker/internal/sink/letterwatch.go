@@ -18,7 +18,7 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // Dead letters may stay open for a long time, so they are inspected less often where requests cost money.
@@ -163,8 +163,8 @@ func (w *letterWatch) merged(ctx context.Context, feed *delta.Snapshot) (bool, e
 		if err != nil {
 			return false, err
 		}
-		property, _ := t.Cached().Property(silvertable.PropKeys)
-		if keys, err := silvertable.DecodeKeys(property); err != nil || len(keys) == 0 { // a snapshot may only add to rows without a key
+		property, _ := t.Cached().Property(table.PropKeys)
+		if keys, err := table.DecodeKeys(property); err != nil || len(keys) == 0 { // a snapshot may only add to rows without a key
 			return false, err
 		}
 

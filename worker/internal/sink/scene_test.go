@@ -36,7 +36,7 @@ import (
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/progress"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // scene has the table s, to which the connector c appends the topics t and u. It is also the connector's cluster. No task
@@ -76,7 +76,7 @@ func newScene(t *testing.T, settings string) *scene {
 	s := newEmptyScene(t, settings)
 	s.table = expect.Must(delta.Create(t.Context(), s.lake, "s", delta.CreateOptions{
 		Schema:        schema.Schema{Fields: []schema.Field{{Name: "n", Type: schema.Of(schema.Long), Nullable: true}}},
-		Configuration: map[string]string{silvertable.PropAppend: "true", silvertable.PropBronze: strconv.FormatBool(s.sink.HasBronze("t"))},
+		Configuration: map[string]string{table.PropAppend: "true", table.PropBronze: strconv.FormatBool(s.sink.HasBronze("t"))},
 		Progress:      []delta.Txn{{AppID: progress.New("c").StateID()}},
 	}))
 	return s

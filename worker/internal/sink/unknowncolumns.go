@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/class"
@@ -89,7 +90,7 @@ func addedColumns(c *config.Sink) []string {
 	}
 
 	entries := c.PartitionEntries()
-	for i, column := range smt.PartitionColumns(entries) {
+	for i, column := range period.Columns(entries) {
 		if column != entries[i] { // It is at_day for day(at).
 			names = append(names, column)
 		}

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
@@ -69,7 +70,7 @@ func eachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, c *s
 		return err
 	}
 
-	columns, source := []string{evolve.ColEventID, evolve.ColTimestamp}, evolve.New(s.Schema(), evolve.Policy{})
+	columns, source := []string{colname.ColEventID, colname.ColTimestamp}, evolve.New(s.Schema(), evolve.Policy{})
 	for _, k := range keys {
 		if i := source.BySource(k); i >= 0 {
 			columns = append(columns, source.Source[i].Name)
@@ -79,7 +80,7 @@ func eachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, c *s
 	keyEnd, selected := len(columns), newColumnEdit(s.Schema(), c)
 	hasKeyHash := keyhash.In(s.Schema())
 	if hasKeyHash {
-		columns = append(columns, evolve.ColKeyHash)
+		columns = append(columns, colname.ColKeyHash)
 	}
 
 	nested := selected.ofMembers()

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -31,7 +31,7 @@ func HasKeys(s *delta.Snapshot, keys string) error {
 
 	for _, name := range strings.Split(keys, ",") {
 		name = strings.TrimSpace(name)
-		has := func(f schema.Field) bool { return strings.EqualFold(evolve.SourceName(&f), name) }
+		has := func(f schema.Field) bool { return strings.EqualFold(columnar.SourceName(&f), name) }
 		if name != "" && !slices.ContainsFunc(s.Schema().Fields, has) {
 			return fmt.Errorf("silver.keys is %s, and the table has no column %q: the events that it was merged from do not have it, and would be "+
 				"dead letters; correct silver.keys, or follow the reason of the dead letters", keys, name)

@@ -10,9 +10,9 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
 )
 
@@ -82,7 +82,7 @@ func TestOnlyAnUnreachableFileStopsTheCountOfRowsThatARebuildWouldLose(t *testin
 	t.Parallel()
 
 	options := delta.CreateOptions{Files: []*delta.Add{{Path: "f", Size: 20}}}
-	options.Schema.Fields = []schema.Field{{Name: evolve.ColEventID, Type: schema.Of(schema.String), Nullable: true}}
+	options.Schema.Fields = []schema.Field{{Name: colname.ColEventID, Type: schema.Of(schema.String), Nullable: true}}
 
 	for cause, want := range map[error]string{nil: "", store.ErrNotFound: "", errors.New("access denied"): "access denied"} {
 		lake := storetest.Wrap(mem.New("lake"))

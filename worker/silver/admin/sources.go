@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/state"
 )
@@ -12,7 +12,7 @@ import (
 // SourceTables returns the source tables that a silver table has rows of, or nil if they are not all known.
 func SourceTables(ctx context.Context, s *delta.Snapshot) (tables []string, err error) {
 	at, ok := s.Txn(progress.Of(s, "").StateID())
-	if !ok || s.Schema().Index(evolve.ColSource) >= 0 {
+	if !ok || s.Schema().Index(colname.ColSource) >= 0 {
 		return nil, nil
 	}
 	st, err := state.NewStore(s.Table().Bucket(), s.Table().Path()).Peek(ctx, at)

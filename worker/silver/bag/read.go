@@ -3,7 +3,7 @@ package bag
 import (
 	"context"
 
-	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/record"
 )
@@ -14,7 +14,7 @@ func (m *merge) readStamps(ctx context.Context, rows []*row) error {
 		r.at, err = from.Stamp(i)
 		return err
 	}
-	return gather.ReadEach(ctx, m.Table, []string{evolve.ColSequence}, rows, (*row).location, read)
+	return gather.ReadEach(ctx, m.Table, []string{colname.ColSequence}, rows, (*row).location, read)
 }
 
 // readVersions reads whole rows of a history.

@@ -21,7 +21,7 @@ import (
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/testkit/engines"
 	"sluice.io/sluice/internal/testkit/s3"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 //go:embed testdata/lookups.py
@@ -98,11 +98,11 @@ func (l *lookupLake) findKeys(b *testing.B) {
 func copyWithoutFilters(b *testing.B, from *delta.Snapshot, path string) {
 	ctx := b.Context()
 	properties := from.Metadata.Clone().Configuration
-	delete(properties, silvertable.PropKeys)
+	delete(properties, table.PropKeys)
 	to, err := delta.Create(ctx, from.Table().Bucket(), path, delta.CreateOptions{Schema: from.Schema(), Configuration: properties})
 	must(b, err)
 
-	files := silvertable.Files{Snap: to.Cached()}
+	files := table.Files{Snap: to.Cached()}
 	commit := to.NewCommit(to.Cached())
 	for f := range from.Files() {
 		n, _ := f.NumRecords()

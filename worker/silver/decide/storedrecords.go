@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/record"
@@ -39,15 +39,15 @@ func (w *Work) markStored(ctx context.Context, records map[recordID]bool) error 
 	}
 
 	inRange := rows.And{
-		rows.Term{Column: evolve.ColTimestamp, Op: rows.Ge, Value: connectors.Int(schema.Timestamp, from)},
-		rows.Term{Column: evolve.ColTimestamp, Op: rows.Le, Value: connectors.Int(schema.Timestamp, to)},
+		rows.Term{Column: colname.ColTimestamp, Op: rows.Ge, Value: connectors.Int(schema.Timestamp, from)},
+		rows.Term{Column: colname.ColTimestamp, Op: rows.Le, Value: connectors.Int(schema.Timestamp, to)},
 	}
 	boundsOf, err := rows.FileBounds(snap)
 	if err != nil {
 		return err
 	}
 
-	timeColumn := snap.Schema().Index(evolve.ColTimestamp)
+	timeColumn := snap.Schema().Index(colname.ColTimestamp)
 	byPath := map[string]known.OffsetRanges{} // without the files that have left the table
 	for file := range snap.Files() {
 		offsets, wasRead := w.Table.FileOffsets.ByPath[file.Path]
@@ -82,7 +82,7 @@ func (w *Work) markInFile(ctx context.Context, file *delta.Add, where rows.Predi
 	records map[recordID]bool) (known.OffsetRanges, error) {
 	offsets := known.OffsetRanges{}
 	o := rows.Options{
-		Columns:        []string{evolve.ColEventID, evolve.ColTimestamp},
+		Columns:        []string{colname.ColEventID, colname.ColTimestamp},
 		Files:          []*delta.Add{file},
 		Where:          where,
 		IncludeDeleted: true,

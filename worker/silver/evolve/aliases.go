@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakenames"
 )
@@ -34,7 +35,7 @@ func setMeta(f *schema.Field, key string, v any) {
 
 // getMeta is the inverse of setMeta.
 func getMeta[T any](f *schema.Field, key string) (v T) {
-	if s, ok := text(f.Metadata[key]); ok && json.Unmarshal([]byte(s), &v) != nil {
+	if s, ok := columnar.MetadataText(f.Metadata[key]); ok && json.Unmarshal([]byte(s), &v) != nil {
 		return *new(T)
 	}
 	return v

@@ -7,8 +7,10 @@ import (
 	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/docid"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/spelling"
@@ -163,13 +165,13 @@ func New(s schema.Schema, p Policy) *Columns {
 		if IsOwn(f) {
 			continue
 		}
-		name := SourceName(&f)
+		name := columnar.SourceName(&f)
 		// If other writers caused two columns to have the same source name, the one with MetaName wins.
 		if k, ok := c.by[name]; !ok || c.Schema.Fields[c.Source[k].At].Metadata[MetaName] == nil {
 			c.by[name] = len(c.Source)
 		}
 
-		form, _ := text(f.Metadata[MetaForm])
+		form, _ := columnar.MetadataText(f.Metadata[MetaForm])
 		c.Source = append(c.Source, Column{
 			Source:   name,
 			Name:     f.Name,
@@ -192,7 +194,7 @@ func Mapped(s schema.Schema) (out schema.Schema, maxID int) {
 	out.Fields = slices.Clone(s.Fields)
 	for i := range out.Fields {
 		if f := &out.Fields[i]; !IsOwn(*f) {
-			remember(f, SourceName(f))
+			remember(f, columnar.SourceName(f))
 		}
 	}
 	return rows.MapColumns(out, 0, rows.OwnName)
@@ -209,7 +211,7 @@ func (c *Columns) mapColumns() {
 		return
 	}
 	c.Schema, c.maxID = rows.MapColumns(c.Schema, c.maxID, func(_ *schema.Field, id int) string {
-		return physicalPrefix + uuid.NewSHA1(uuid.Nil, []byte(c.policy.Seed+"/"+strconv.Itoa(id))).String()
+		return columnar.PhysicalPrefix + uuid.NewSHA1(uuid.Nil, []byte(c.policy.Seed+"/"+strconv.Itoa(id))).String()
 	})
 	for i := range c.Source {
 		c.Source[i].Type = c.Schema.Fields[c.Source[i].At].Type
@@ -267,7 +269,7 @@ func (c *Columns) Ensure(name string, t schema.Type) int {
 	}
 
 	f := schema.Field{Name: name, Type: t, Nullable: true}
-	if name == ColLoadedAt {
+	if name == colname.ColLoadedAt {
 		setMeta(&f, lakenames.ColumnLoadTime, true)
 	}
 
@@ -345,7 +347,7 @@ func (c *Columns) wasApproved(name string, sh *connectors.Shape) bool {
 
 // IsConfigured reports whether a column of sh, which may be nil, exists only because a setting asks for it. It needs no review.
 func IsConfigured(name string, sh *connectors.Shape) bool {
-	return name == ColShard || (sh != nil && sh.Declared[name].Lifted)
+	return name == colname.ColShard || (sh != nil && sh.Declared[name].Lifted)
 }
 
 // hasIncludedMember reports whether a column of sh, which may be nil, was reduced to the nested members that the policy includes.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 )
 
@@ -77,7 +78,7 @@ func Convert(v connectors.Value, t schema.Type) (connectors.Value, bool) {
 		}
 	case schema.String:
 		if hasText(v.Kind) {
-			return connectors.Text(strings.Trim(string(AppendJSON(nil, v)), `"`)), true
+			return connectors.Text(strings.Trim(string(columnar.AppendJSON(nil, v)), `"`)), true
 		}
 	case schema.Array, schema.Map, schema.Struct:
 		return nested(v, t)

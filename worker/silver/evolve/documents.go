@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/docid"
 	"sluice.io/sluice/worker/silver/internal/wholenumber"
@@ -20,9 +21,6 @@ const (
 	// largeLongs is the form of a column that has had an integer which a double may not hold exactly.
 	largeLongs = "long:large"
 )
-
-// IsDocument reports whether rows of a shape are such documents. Only they have forms without types.
-func IsDocument(s *connectors.Shape) bool { return s.Types == nil && s.Forms != nil }
 
 // FieldText returns the value of a document's field as a column of text stores it. Numbers have no exponent, so that queries can compute
 // with them.
@@ -51,7 +49,7 @@ func isLargeLong(v *connectors.Value) bool {
 func (c *Columns) needsText(col *Column, row connectors.Row, i int) (form string, needs bool) {
 	v, have := row.Values[i], col.Type.Kind
 	switch {
-	case !IsDocument(row.Shape), have == schema.String, have == v.Kind, row.Shape.Declared[row.Shape.Names[i]].Type.Kind != schema.Void:
+	case !cdc.IsDocument(row.Shape), have == schema.String, have == v.Kind, row.Shape.Declared[row.Shape.Names[i]].Type.Kind != schema.Void:
 		return "", false
 	case c.policy.Type != "" && c.policy.Type != Evolve:
 		return "", false
@@ -91,7 +89,7 @@ type firstID struct{ name, form string }
 func (c *Columns) ExpectID(rows ...connectors.Row) {
 	c.formed.firstID = firstID{}
 	for _, row := range rows {
-		if row.IsZero() || !IsDocument(row.Shape) {
+		if row.IsZero() || !cdc.IsDocument(row.Shape) {
 			continue
 		}
 		i := slices.IndexFunc(row.Shape.Forms, docid.IsForm)

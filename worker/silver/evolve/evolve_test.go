@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 )
 
@@ -197,7 +198,7 @@ func TestConvertLosesNothing(t *testing.T) {
 		if !ok {
 			t.Fatalf("%v → %s: no way back", v, to)
 		}
-		a, b := string(AppendJSON(nil, v)), string(AppendJSON(nil, back))
+		a, b := string(columnar.AppendJSON(nil, v)), string(columnar.AppendJSON(nil, back))
 		if a != b {
 			t.Fatalf("%s %s → %s → %s", from, a, to, b)
 		}
@@ -208,7 +209,7 @@ func TestConvertFloatToDoubleShowsAllDigits(t *testing.T) {
 	v := connectors.Float(1.00390625)
 	v.Kind = schema.Float
 	w, ok := Convert(v, schema.Of(schema.Double))
-	if got := string(AppendJSON(nil, w)); !ok || got != "1.00390625" {
+	if got := string(columnar.AppendJSON(nil, w)); !ok || got != "1.00390625" {
 		t.Errorf("%s, %v", got, ok)
 	}
 }
@@ -216,7 +217,7 @@ func TestConvertFloatToDoubleShowsAllDigits(t *testing.T) {
 func TestConvertKeepsTheSignOfZero(t *testing.T) {
 	for _, to := range []schema.Type{schema.Of(schema.Long), schema.DecimalOf(10, 2)} {
 		if w, ok := Convert(connectors.Float(math.Copysign(0, -1)), to); ok {
-			t.Errorf("-0 became %s as %s", AppendJSON(nil, w), to)
+			t.Errorf("-0 became %s as %s", columnar.AppendJSON(nil, w), to)
 		}
 	}
 }
@@ -274,7 +275,7 @@ func TestTextsTakeScalars(t *testing.T) {
 		if !ok || !got.Equal(connectors.Text(c.want)) {
 			t.Errorf("%v: %q, %t, want %s", c.v, got.Str, ok, c.want)
 		}
-		if back, ok := FromJSON(string(AppendJSON(nil, c.v)), str); !ok || !back.Equal(got) {
+		if back, ok := FromJSON(string(columnar.AppendJSON(nil, c.v)), str); !ok || !back.Equal(got) {
 			t.Errorf("%s: %q, %t comes back", c.want, back.Str, ok)
 		}
 	}
@@ -285,7 +286,7 @@ func TestTextsTakeScalars(t *testing.T) {
 		if got, ok := Convert(v, str); ok {
 			t.Errorf("%v became %q", v, got.Str)
 		}
-		if back, ok := FromJSON(string(AppendJSON(nil, v)), str); ok {
+		if back, ok := FromJSON(string(columnar.AppendJSON(nil, v)), str); ok {
 			t.Errorf("%v came back as %q", v, back.Str)
 		}
 	}

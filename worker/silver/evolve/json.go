@@ -3,152 +3,25 @@ package evolve
 import (
 	"encoding/base64"
 	"encoding/json"
-	"math"
 	"math/big"
 	"strconv"
 	"strings"
-	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 )
-
-// AppendJSON appends v as JSON: numbers with all their digits, binary as base64, dates and times as ISO strings, NaN and
-// infinities as strings. Structs become arrays, since values carry no member names; see AppendTyped.
-func AppendJSON(dst []byte, v connectors.Value) []byte { return AppendTyped(dst, v, schema.Type{}) }
-
-// AppendTyped is like AppendJSON for a value of known type: structs become objects.
-func AppendTyped(dst []byte, v connectors.Value, t schema.Type) []byte {
-	if v.State != connectors.Present {
-		return append(dst, "null"...)
-	}
-
-	switch v.Kind {
-	case schema.Boolean:
-		return strconv.AppendBool(dst, v.Int != 0)
-	case schema.Byte, schema.Short, schema.Integer, schema.Long:
-		return strconv.AppendInt(dst, v.Int, 10)
-	case schema.Float, schema.Double:
-		f, size := v.Float64(), 64
-		if v.Kind == schema.Float {
-			size = 32
-		}
-		if math.IsNaN(f) || math.IsInf(f, 0) {
-			return appendText(dst, strings.TrimPrefix(strconv.FormatFloat(f, 'g', -1, size), "+"))
-		}
-		return strconv.AppendFloat(dst, f, 'g', -1, size)
-	case schema.Decimal:
-		return append(dst, decimalText(v.Str, int(v.Int))...)
-	case schema.Binary:
-		return appendText(dst, base64.StdEncoding.EncodeToString([]byte(v.Str)))
-	case schema.Date:
-		return appendText(dst, time.Unix(v.Int*86400, 0).UTC().Format("2006-01-02"))
-	case schema.Timestamp:
-		return appendText(dst, time.UnixMicro(v.Int).UTC().Format("2006-01-02T15:04:05.999999Z"))
-	case schema.TimestampNTZ:
-		return appendText(dst, time.UnixMicro(v.Int).UTC().Format("2006-01-02T15:04:05.999999"))
-	case schema.Map:
-		dst = append(dst, '{')
-		for i, kids := 0, v.Kids(); i+1 < len(kids); i += 2 {
-			if i > 0 {
-				dst = append(dst, ',')
-			}
-			if kids[i].Kind == schema.String {
-				dst = appendText(dst, kids[i].Str)
-			} else {
-				dst = appendText(dst, string(AppendJSON(nil, kids[i])))
-			}
-
-			dst = append(dst, ':')
-			dst = AppendTyped(dst, kids[i+1], elemOf(t))
-		}
-
-		return append(dst, '}')
-	case schema.Array, schema.Struct:
-		if t.Kind == schema.Struct {
-			return appendObject(dst, v, t)
-		}
-
-		dst = append(dst, '[')
-		for i, k := range v.Kids() {
-			if i > 0 {
-				dst = append(dst, ',')
-			}
-			dst = AppendTyped(dst, k, elemOf(t))
-		}
-
-		return append(dst, ']')
-	}
-
-	return appendText(dst, v.Str)
-}
-
-func elemOf(t schema.Type) schema.Type {
-	if t.Elem == nil {
-		return schema.Type{}
-	}
-	return *t.Elem
-}
-
-func appendObject(dst []byte, v connectors.Value, t schema.Type) []byte {
-	dst = append(dst, '{')
-	for i, k := range v.Kids() {
-		if i >= len(t.Fields) {
-			break
-		}
-		if i > 0 {
-			dst = append(dst, ',')
-		}
-		dst = append(appendText(dst, SourceName(&t.Fields[i])), ':')
-		dst = AppendTyped(dst, k, t.Fields[i].Type)
-	}
-
-	return append(dst, '}')
-}
-
-func appendText(dst []byte, s string) []byte {
-	b, err := json.Marshal(strings.ToValidUTF8(s, "\uFFFD"))
-	if err != nil {
-		return append(dst, `""`...)
-	}
-	return append(dst, b...)
-}
-
-func decimalText(unscaled string, scale int) string {
-	n := connectors.Unscaled(unscaled)
-	if scale <= 0 {
-		return n.String() + strings.Repeat("0", -scale)
-	}
-
-	neg := n.Sign() < 0
-	s := n.String()
-	if neg {
-		s = s[1:]
-	}
-	if len(s) <= scale {
-		s = strings.Repeat("0", scale-len(s)+1) + s
-	}
-
-	s = s[:len(s)-scale] + "." + s[len(s)-scale:]
-	if neg {
-		s = "-" + s
-	}
-	return s
-}
 
 // Rescue holds the values of a row that did not fit their columns, as raw JSON by column name.
 type Rescue map[string]string
 
 // Put stores a value of type t.
 func (r *Rescue) Put(column string, v connectors.Value, t schema.Type) {
-	r.PutRaw(column, string(AppendTyped(nil, v, t)))
+	r.PutRaw(column, string(columnar.AppendTypedJSON(nil, v, t)))
 }
 
 // PutText stores a value given as text.
-func (r *Rescue) PutText(column, text string) { r.PutRaw(column, TextJSON(text)) }
-
-// TextJSON returns text as the JSON string that a Rescue stores.
-func TextJSON(text string) string { return string(appendText(nil, text)) }
+func (r *Rescue) PutText(column, text string) { r.PutRaw(column, columnar.TextJSON(text)) }
 
 // PutRaw stores raw JSON.
 func (r *Rescue) PutRaw(column, raw string) {
@@ -164,7 +37,7 @@ func (r Rescue) Of(f *schema.Field) (name, raw string, ok bool) {
 		return "", "", false
 	}
 
-	source := SourceName(f)
+	source := columnar.SourceName(f)
 	for _, name := range []string{f.Name, source, strictName(source)} {
 		if raw, ok := r[name]; ok {
 			return name, raw, true
@@ -235,7 +108,7 @@ func FromJSON(raw string, t schema.Type) (connectors.Value, bool) {
 		}
 
 		f, err := strconv.ParseFloat(raw, 64)
-		if err != nil || string(AppendJSON(nil, connectors.Float(f))) != raw {
+		if err != nil || string(columnar.AppendJSON(nil, connectors.Float(f))) != raw {
 			return v, false
 		}
 		v = connectors.Float(f)

@@ -15,48 +15,23 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 )
 
-// The columns that silver adds to those of the source.
-const (
-	ColOperation = "_cdc_operation"
-	ColTimestamp = "_cdc_timestamp"
-	ColEventID   = "_event_id"
-	ColSequence  = "_cdc_sequence"
-	// ColRescued holds values that did not fit, as a JSON object by column. It is added with the first such value.
-	ColRescued = "_rescued_data"
-	// ColCarried records, for each value that the row's event omitted, the sequence it was carried over from. It is added with
-	// the first event that has unknown values.
-	ColCarried = "_cdc_carried"
-	// ColSource names a row's source table if that is not the first one seen in its topic. It is added with the first such row.
-	ColSource = "_cdc_source"
-	// ColDeleted marks deleted rows under silver.delete.mode=soft.
-	ColDeleted = "_cdc_deleted"
-	// ColStart and ColEnd bound the validity of a version under silver.scd.type=2.
-	ColStart, ColEnd = "__START_AT", "__END_AT"
-	// ColEndSequence is the sequence of the event that ended a version. Only histories have it.
-	ColEndSequence = "_cdc_end_sequence"
-	// ColLoadedAt is the time of the merge that wrote a row, under silver.load.time.
-	ColLoadedAt = "_cdc_loaded_at"
-	// ColKeyHash identifies a row whose key columns differ from the key of its record. It is added with the first such row.
-	ColKeyHash = "_cdc_key_hash"
-)
-
 // reserved lists the names that source columns cannot have: silver's own and those of Delta's change data feed.
 var reserved = map[string]bool{
-	ColOperation:        true,
-	ColTimestamp:        true,
-	ColEventID:          true,
-	ColSequence:         true,
-	ColRescued:          true,
-	ColCarried:          true,
-	ColSource:           true,
-	ColKeyHash:          true,
-	ColDeleted:          true,
-	"__start_at":        true,
-	"__end_at":          true,
-	ColEndSequence:      true,
-	"_change_type":      true,
-	"_commit_version":   true,
-	"_commit_timestamp": true,
+	colname.ColOperation:   true,
+	colname.ColTimestamp:   true,
+	colname.ColEventID:     true,
+	colname.ColSequence:    true,
+	colname.ColRescued:     true,
+	colname.ColCarried:     true,
+	colname.ColSource:      true,
+	colname.ColKeyHash:     true,
+	colname.ColDeleted:     true,
+	"__start_at":           true,
+	"__end_at":             true,
+	colname.ColEndSequence: true,
+	"_change_type":         true,
+	"_commit_version":      true,
+	"_commit_timestamp":    true,
 }
 
 // Reserved reports whether name is reserved, and so is not the name of a source column.
@@ -65,10 +40,10 @@ func Reserved(name string) bool { return reserved[strings.ToLower(name)] }
 // IsOwn reports whether silver has added a column to those of the source. Without silver.load.time, a source column can have the name
 // ColLoadedAt, so silver marks its own.
 func IsOwn(f schema.Field) bool {
-	if strings.EqualFold(f.Name, ColLoadedAt) {
+	if strings.EqualFold(f.Name, colname.ColLoadedAt) {
 		return f.Metadata[lakenames.ColumnLoadTime] != nil
 	}
-	if strings.EqualFold(f.Name, ColKeyHash) { // Release 0.10 left this name to the source.
+	if strings.EqualFold(f.Name, colname.ColKeyHash) { // Release 0.10 left this name to the source.
 		return f.Type.Kind == schema.Binary
 	}
 	return Reserved(f.Name)
@@ -99,7 +74,7 @@ func hasEscaped(fields []schema.Field, name string) bool {
 		for inner.Elem != nil {
 			inner = *inner.Elem
 		}
-		return (strings.EqualFold(f.Name, name) && SourceName(&f) != f.Name) || hasEscaped(inner.Fields, name)
+		return (strings.EqualFold(f.Name, name) && columnar.SourceName(&f) != f.Name) || hasEscaped(inner.Fields, name)
 	})
 }
 
@@ -107,37 +82,6 @@ func hasEscaped(fields []schema.Field, name string) bool {
 // so the result does not depend on when the column appears.
 func caseName(col string) string {
 	return fmt.Sprintf("%s_%08x", col, crc32.ChecksumIEEE([]byte(col)))
-}
-
-// physicalPrefix starts generated physical column names, as it does in Spark and the Delta kernels.
-const physicalPrefix = "col-"
-
-// SourceName returns the source name of a column or struct member. Renaming the column in the table does not change it: it is
-// the name under MetaName, or else the physical name of a column that predates column mapping.
-func SourceName(f *schema.Field) string {
-	if name, ok := text(f.Metadata[MetaName]); ok {
-		return name
-	}
-
-	physical, ok := text(f.Metadata[columnar.KeyPhysicalName])
-	switch {
-	case !ok:
-		return UnescapeName(f.Name)
-	case strings.HasPrefix(physical, physicalPrefix) && len(physical) == len(physicalPrefix)+36:
-		return f.Name // added by another writer
-	}
-
-	return UnescapeName(physical)
-}
-
-// text decodes a string value of field metadata.
-func text(raw json.RawMessage) (string, bool) {
-	if n := len(raw); n >= 2 && raw[0] == '"' && raw[n-1] == '"' && !strings.Contains(string(raw), `\`) {
-		return string(raw[1 : n-1]), true
-	}
-	var s string
-	ok := raw != nil && json.Unmarshal(raw, &s) == nil
-	return s, ok
 }
 
 // remember records a column's source name in its metadata.
@@ -160,7 +104,7 @@ func members(table, source []schema.Field) []int {
 	taken := make([]bool, len(table))
 	names := make([]string, len(table))
 	for k := range table {
-		names[k] = SourceName(&table[k])
+		names[k] = columnar.SourceName(&table[k])
 	}
 
 	find := func(matches func(k, i int) bool) {
@@ -185,6 +129,3 @@ func members(table, source []schema.Field) []int {
 	find(func(k, i int) bool { return strings.EqualFold(names[k], source[i].Name) })
 	return out
 }
-
-// ColShard names the source table of a row in a table of shards (silver.shards). It counts as a column of the source.
-const ColShard = "_shard"

@@ -7,7 +7,9 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/silver/internal/nestedjson"
 )
@@ -39,7 +41,7 @@ func SourceType(t schema.Type) schema.Type {
 	t.Fields = slices.Clone(t.Fields)
 	for i := range t.Fields {
 		f := &t.Fields[i]
-		*f = schema.Field{Name: SourceName(f), Type: SourceType(f.Type), Nullable: f.Nullable}
+		*f = schema.Field{Name: columnar.SourceName(f), Type: SourceType(f.Type), Nullable: f.Nullable}
 	}
 	return t
 }
@@ -166,7 +168,7 @@ func (c *Columns) jsonNeeds(k int, row connectors.Row, i, room int) (out []need,
 
 	text := v.Str
 	if !col.takesJSON(v) {
-		text = string(AppendJSON(nil, *v))
+		text = string(columnar.AppendJSON(nil, *v))
 	}
 
 	found := col.JSON.Check(text)
@@ -255,10 +257,10 @@ func (c *Columns) ReadJSON(col int, text string) (v connectors.Value, rescued st
 
 	raw, err := json.Marshal(json.RawMessage(text)) // as Rescue.JSON will spell it
 	if err != nil {
-		return v, TextJSON(text)
+		return v, columnar.TextJSON(text)
 	}
 	if found.Has(nestedjson.Malformed) {
-		return v, TextJSON(text)
+		return v, columnar.TextJSON(text)
 	}
 	return v, string(raw)
 }
@@ -267,7 +269,7 @@ func (c *Columns) ReadJSON(col int, text string) (v connectors.Value, rescued st
 func (c *Columns) PrepareRewrite() {
 	for _, col := range c.Source {
 		if from, isWidened := c.Widened[col.Name]; isWidened && hasLong(from) {
-			c.Ensure(ColRescued, schema.Of(schema.String))
+			c.Ensure(colname.ColRescued, schema.Of(schema.String))
 		}
 	}
 }
@@ -282,7 +284,7 @@ func Reread(v connectors.Value, rescued string, from schema.Type, to *nestedjson
 		if wider, fits := Convert(v, to.Type()); fits {
 			return wider, ""
 		}
-		rescued = string(AppendTyped(nil, v, from))
+		rescued = string(columnar.AppendTypedJSON(nil, v, from))
 	}
 
 	reread, found := new(nestedjson.Reader).Read(to, rescued)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 )
 
@@ -23,7 +24,7 @@ func TestNumbersInText(t *testing.T) {
 			Shape:  &connectors.Shape{Names: []string{"n"}, Types: []schema.Type{str}, Forms: []string{step.form}},
 			Values: []connectors.Value{connectors.Text("1.5")},
 		}, step.key)
-		if got, _ := text(c.Schema.Fields[0].Metadata[MetaForm]); got != step.want {
+		if got, _ := columnar.MetadataText(c.Schema.Fields[0].Metadata[MetaForm]); got != step.want {
 			t.Errorf("after %+v the form is %q", step, got)
 		}
 	}

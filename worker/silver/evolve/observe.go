@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/internal/nestedjson"
@@ -112,7 +113,7 @@ func (c *Columns) valuesDecide(row connectors.Row) bool {
 	isNarrow := func(v connectors.Value) bool {
 		return v.Kind == schema.Float || (integral(v.Kind) && v.Kind != schema.Long)
 	}
-	return !IsDocument(row.Shape) || !slices.ContainsFunc(row.Values, isNarrow)
+	return !cdc.IsDocument(row.Shape) || !slices.ContainsFunc(row.Values, isNarrow)
 }
 
 // surprises reports whether an untyped row has a value that lacks a column or does not fit its column directly.
@@ -137,7 +138,7 @@ func (c *Columns) surprises(p *Plan, row connectors.Row) bool {
 		if p.Mask[i]&(1<<v.Kind) == 0 && !wholenumber.Fits(v, col.Type.Kind) {
 			return true
 		}
-		if IsDocument(row.Shape) && col.fieldForm(row, int(s)) != "" {
+		if cdc.IsDocument(row.Shape) && col.fieldForm(row, int(s)) != "" {
 			return true
 		}
 	}
@@ -173,7 +174,7 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 
 		if id := c.formed.firstID; id.form != "" && id.name == name {
 			form = id.form
-		} else if IsDocument(row.Shape) && isLargeLong(&row.Values[i]) {
+		} else if cdc.IsDocument(row.Shape) && isLargeLong(&row.Values[i]) {
 			form = largeLongs
 		}
 
@@ -235,7 +236,7 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 			continue
 		}
 
-		if IsDocument(row.Shape) && (change == None || (c.Source[k].Type.Kind == schema.String && c.policy.Type != Reject)) {
+		if cdc.IsDocument(row.Shape) && (change == None || (c.Source[k].Type.Kind == schema.String && c.policy.Type != Reject)) {
 			if f := c.Source[k].fieldForm(row, i); f != "" {
 				out = append(out, need{col: k, name: name, to: c.Source[k].Type, form: f})
 			}
@@ -252,7 +253,7 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 			case c.policy.Widen == Reject:
 				return nil, fmt.Sprintf("column %q grows from %s to %s and schema.evolution.widen is reject", name, c.Source[k].Type, to)
 			case c.policy.Widen == Ignore:
-			case IsDocument(row.Shape): // A table of any size is rewritten, since a field's type is no fault of the source.
+			case cdc.IsDocument(row.Shape): // A table of any size is rewritten, since a field's type is no fault of the source.
 				out = append(out, need{col: k, name: name, to: to})
 			case c.mayWidenNow(k, to):
 				out = append(out, need{col: k, name: name, to: to, form: form})
@@ -349,7 +350,7 @@ func (c *Columns) name(others []schema.Field, source string) string {
 	if c.keepsStrictName(source) {
 		name = strictName(source)
 	}
-	if c.policy.LoadTime && strings.EqualFold(source, ColLoadedAt) {
+	if c.policy.LoadTime && strings.EqualFold(source, colname.ColLoadedAt) {
 		name = colname.Escape(source, true)
 	}
 

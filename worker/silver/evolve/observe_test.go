@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -69,11 +71,12 @@ func TestColumnsAndMembersAreNullableAndKeepTheirSourceNames(t *testing.T) {
 
 	nested := []schema.Type{schema.StructOf(schema.Field{Name: "a b", Type: schema.Of(schema.Long)})}
 	for isMapped, name := range map[bool]string{true: "a b", false: EscapeName("a b")} {
-		c, _ := observed(Policy{Mapped: isMapped}, row(nested, "a b", connectors.NullValue()), row(nested, ColSequence, connectors.NullValue()))
+		c, _ := observed(Policy{Mapped: isMapped}, row(nested, "a b", connectors.NullValue()),
+			row(nested, colname.ColSequence, connectors.NullValue()))
 		for _, f := range []schema.Field{c.Schema.Fields[0], c.Source[0].Type.Fields[0]} {
-			expect.Equal(t, []any{f.Name, SourceName(&f), f.Nullable}, []any{name, "a b", true})
+			expect.Equal(t, []any{f.Name, columnar.SourceName(&f), f.Nullable}, []any{name, "a b", true})
 		}
-		expect.Equal(t, c.Source[1].Name, EscapeName(ColSequence))
+		expect.Equal(t, c.Source[1].Name, EscapeName(colname.ColSequence))
 	}
 }
 
@@ -158,7 +161,7 @@ func TestAMappedMemberRemembersItsSourceWhenItIsRenamed(t *testing.T) {
 	c, _ := observed(Policy{Mapped: true}, row(nested, "a", connectors.NullValue()))
 	member := c.Source[0].Type.Fields[0]
 	member.Name = "renamed"
-	expect.Equal(t, SourceName(&member), "m")
+	expect.Equal(t, columnar.SourceName(&member), "m")
 }
 
 func TestAColumnThatIsExcludedLaterIsLeftOut(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 )
@@ -131,7 +132,7 @@ func TestAConfiguredColumnIsHeldOnlyIfItsMemberIsInDoubt(t *testing.T) {
 		lifted := declaring(connectors.Declaration{Lifted: true}, row(nil, name, connectors.Bool(true)))
 		expect.Equal(t, c.IsHeld(name, lifted.Shape), want, name)
 	}
-	expect.Equal(t, c.IsHeld(ColShard, nil), false)
+	expect.Equal(t, c.IsHeld(colname.ColShard, nil), false)
 }
 
 func TestNamesAndNewPartsAreFoundAtAnyDepth(t *testing.T) {
@@ -140,7 +141,7 @@ func TestNamesAndNewPartsAreFoundAtAnyDepth(t *testing.T) {
 	member := schema.Field{Name: "mail", Metadata: map[string]json.RawMessage{columnar.KeyPhysicalName: []byte(`"former"`)}}
 	list := schema.ArrayOf(schema.StructOf(member, member))
 	for _, f := range RememberNames([]schema.Field{member, {Type: list}})[1].Type.Elem.Fields {
-		expect.Equal(t, SourceName(&f), "mail")
+		expect.Equal(t, columnar.SourceName(&f), "mail")
 	}
 
 	grown := schema.ArrayOf(schema.MapOf(schema.Of(schema.String), list))

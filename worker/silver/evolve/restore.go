@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 )
 
@@ -35,7 +36,7 @@ func Restore(raw string, t schema.Type) (connectors.Value, bool) {
 	case t.Kind == schema.Float: // its shortest digits are not those of the equal double
 		f, err := strconv.ParseFloat(raw, 32)
 		v, _ := Convert(connectors.Float(f), t)
-		return v, err == nil && string(AppendJSON(nil, v)) == raw
+		return v, err == nil && string(columnar.AppendJSON(nil, v)) == raw
 	}
 
 	return FromJSON(raw, t)

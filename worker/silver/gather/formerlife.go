@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/internal/colname"
 )
 
 // HasKeyAmong reports whether the key of a change is one of some entries of silver.keys.former.
@@ -20,6 +20,6 @@ func KeyEntry(key connectors.Row) string {
 		return config.NoKey
 	}
 
-	names := slices.DeleteFunc(slices.Sorted(slices.Values(key.Shape.Names)), func(name string) bool { return name == evolve.ColShard })
+	names := slices.DeleteFunc(slices.Sorted(slices.Values(key.Shape.Names)), func(name string) bool { return name == colname.ColShard })
 	return strings.Clone(strings.Join(names, "+"))
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/pgcolumn"
 	"sluice.io/sluice/internal/spelling"
@@ -171,7 +172,7 @@ func (g *Gatherer) noteStreak(c *connectors.Change, superseded bool) {
 	if n := len(g.streaks); shape == nil || (n > 0 && g.streaks[n-1].shape == shape && g.streaks[n-1].unmerged == unmerged) {
 		return
 	}
-	if (c.Omitted != connectors.OmittedGone && !describes) || !Relational(c.Source) {
+	if (c.Omitted != connectors.OmittedGone && !describes) || !cdc.Relational(c.Source) {
 		return
 	}
 

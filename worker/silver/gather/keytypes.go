@@ -8,13 +8,14 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/known"
 )
 
@@ -24,14 +25,14 @@ import (
 func mayHaveSnapshots(c *connectors.Change) bool {
 	s := c.Source
 	namesDatabase := s != nil && (s.DB != "" || s.Schema != "")
-	return c.Position != "" || c.Snapshot != connectors.NotSnapshot || namesDatabase || Relational(s) || FromMongoDB(c)
+	return c.Position != "" || c.Snapshot != connectors.NotSnapshot || namesDatabase || cdc.Relational(s) || cdc.FromMongoDB(c)
 }
 
 // retypedKey returns the reason for refusing v as the value of the i-th key column. A database may have converted its keys to any values,
 // so only a snapshot brings its rows back. The rows of other producers exist only in bronze, and keep their keys as text.
 func (g *Gatherer) retypedKey(key connectors.Row, i int, v connectors.Value) string {
 	col := &g.Table.Columns.Source[g.Table.KeyCol(i)]
-	text := fmt.Sprintf("key column %q is %s, and the event's value %s does not fit; ", col.Name, col.Type, evolve.AppendJSON(nil, v))
+	text := fmt.Sprintf("key column %q is %s, and the event's value %s does not fit; ", col.Name, col.Type, columnar.AppendJSON(nil, v))
 	if g.snapshots {
 		g.noteRefusedKey(key)
 		if g.followsDebezium() {
@@ -109,7 +110,7 @@ func (g *Gatherer) nulledKey(key connectors.Row, i, at int) string {
 		wider = "long"
 	}
 	return fmt.Sprintf("key column %q is %s according to %s, and the event's value %s does not fit; to store the key as %s, run: %s",
-		name, declared, config.ColumnTypesKey, evolve.TextJSON(text), wider, g.rebuildAs(name, wider))
+		name, declared, config.ColumnTypesKey, columnar.TextJSON(text), wider, g.rebuildAs(name, wider))
 }
 
 // namesColumn reports whether an entry of silver.columns.types is about a column, in any source table.

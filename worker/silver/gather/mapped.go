@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // Mapping holds what the mapping of cdc.format=generic leaves to the table. The decoder cannot settle it, since a table that exists
@@ -96,7 +96,7 @@ func (g *Gatherer) asPlain(row connectors.Row) connectors.Row {
 		case t.Kind == schema.Binary, t.Kind == schema.Decimal && slices.Contains(g.Table.Keys, from.Names[i]): // a key must stay equal
 			v = connectors.Text(base64.StdEncoding.EncodeToString([]byte(v.Str)))
 		default:
-			v = connectors.Text(string(evolve.AppendTyped(nil, v, t)))
+			v = connectors.Text(string(columnar.AppendTypedJSON(nil, v, t)))
 		}
 
 		row.Values[i] = v

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -81,7 +82,7 @@ func TestRowsWhoseShapesWereNotNotedGetTheDefaultToo(t *testing.T) {
 func TestADocumentIsKnownByItsSourceOrItsShape(t *testing.T) {
 	t.Parallel()
 
-	expect.Equal(t, FromMongoDB(new(insert("id=1", ""))), false)
-	expect.Equal(t, FromMongoDB(new(deletion("id=1", func(c *connectors.Change) { c.Source.Connector = "mongodb" }))), true)
-	expect.Equal(t, FromMongoDB(new(insert("id=1", "", func(c *connectors.Change) { c.After.Shape.Forms = []string{""} }))), true)
+	expect.Equal(t, cdc.FromMongoDB(new(insert("id=1", ""))), false)
+	expect.Equal(t, cdc.FromMongoDB(new(deletion("id=1", func(c *connectors.Change) { c.Source.Connector = "mongodb" }))), true)
+	expect.Equal(t, cdc.FromMongoDB(new(insert("id=1", "", func(c *connectors.Change) { c.After.Shape.Forms = []string{""} }))), true)
 }

@@ -5,8 +5,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/spelling"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/record"
 )
@@ -68,8 +68,8 @@ func (g *Gatherer) reshape(s *connectors.Shape, key bool) *connectors.Shape {
 		}
 	}
 
-	if m.Sharded && s.Index(evolve.ColShard) < 0 {
-		out.Names = append(slices.Clip(out.Names), evolve.ColShard)
+	if m.Sharded && s.Index(colname.ColShard) < 0 {
+		out.Names = append(slices.Clip(out.Names), colname.ColShard)
 		if s.Types != nil {
 			out.Types = append(slices.Clip(s.Types), schema.Of(schema.String))
 		}
@@ -97,7 +97,7 @@ func (g *Gatherer) shardOf(c *connectors.Change) string {
 		if t.Table == "" {
 			return t.Name
 		}
-		if g.Mixed || g.Table.Columns.Schema.Index(evolve.ColSource) >= 0 {
+		if g.Mixed || g.Table.Columns.Schema.Index(colname.ColSource) >= 0 {
 			return ""
 		}
 		table = t.Table

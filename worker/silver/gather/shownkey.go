@@ -3,12 +3,11 @@ package gather
 import (
 	"bytes"
 	"slices"
-	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/internal/memo"
 )
@@ -64,16 +63,10 @@ func (g *Gatherer) noteHiddenKey(c *connectors.Change, column string) {
 	g.lackedKeys = append(g.lackedKeys, asked)
 
 	policy := hiding.PolicyOf(m.Config, c.Record.Topic)
-	if !g.hasOwnValues(column) && (policy.HidesInValue(column) || (HadInRow(c, column) && policy.Discards(column))) {
+	if !g.hasOwnValues(column) && (policy.HidesInValue(column) || (cdc.HadInRow(c, column) && policy.Discards(column))) {
 		memo.OwnValues.Set(&g.State.Findings, column)
 		g.StateChanged = true
 	}
-}
-
-// HadInRow reports whether the row of c had a key column before the transforms, so that an include list hides it. The rows of a database
-// have their key, apart from what identifies a shard.
-func HadInRow(c *connectors.Change, column string) bool {
-	return (Relational(c.Source) || FromMongoDB(c)) && column != evolve.ColShard && !strings.HasPrefix(column, "__dbz__")
 }
 
 // settleKey decides from the table's first change which columns its key has, and how they are hashed.
@@ -87,7 +80,7 @@ func (g *Gatherer) settleKey(c *connectors.Change, key connectors.Row) {
 
 	g.StateChanged = memo.KeysHashed.Set(&g.State.Findings, "") || g.StateChanged
 	policy := hiding.PolicyOf(m.Config, c.Record.Topic)
-	if slices.ContainsFunc(m.Keys, func(column string) bool { return policy.HidesKey(column, HadInRow(c, column)) }) {
+	if slices.ContainsFunc(m.Keys, func(column string) bool { return policy.HidesKey(column, cdc.HadInRow(c, column)) }) {
 		m.Salting.Begin(m.Config)
 	}
 }

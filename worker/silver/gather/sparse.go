@@ -1,11 +1,10 @@
 package gather
 
 import (
-	"cmp"
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/succession"
 	"sluice.io/sluice/worker/silver/internal/memo"
@@ -21,63 +20,14 @@ const seenSubject, recentSubject = "seen", "recent"
 // maxSparseColumns limits the names that are remembered. No relational database allows more columns.
 const maxSparseColumns = 4096
 
-// Sparse reports whether a change is a row of a database's table, although Relational does not hold.
-func Sparse(c *connectors.Change) bool {
-	s := c.Source
-	switch {
-	case s == nil:
-		return false
-	case s.Connector == "unknown": // a flattened event, unless it lacks all metadata
-		hasMetadata := s.DB != "" || s.Schema != "" || s.Table != c.Record.Topic || c.SourceTsNs != 0 || c.CaptureTsNs != 0
-		return hasMetadata && c.After.Shape.Index("_id") < 0 && !FromMongoDB(c)
-	}
-
-	if s.Connector == "debezium" { // DebeziumTransform has unwrapped it
-		return c.After.Shape.Index("_id") < 0
-	}
-	return s.Connector == "dms" || s.Connector == "goldengate"
-}
-
-// FromOwnSource reports whether Sluice's own source has read a change from a database.
-func FromOwnSource(c *connectors.Change) bool { return c.Source != nil && c.Source.Version == "sluice" }
-
-// FromOtherTool reports whether a change is a row of a database's table or collection that a tool such as Debezium has sent, and not
-// Sluice's own source.
-func FromOtherTool(c *connectors.Change) bool {
-	if c.Source == nil || FromOwnSource(c) {
-		return false
-	}
-	return Relational(c.Source) || Sparse(c) || FromMongoDB(c)
-}
-
 // Observe returns a source table with some columns.
 func Observe(s *connectors.Source, columns []string) succession.Observed {
 	return succession.Observed{Schema: s.DB + "." + s.Schema, Name: s.Table, Columns: columns}
 }
 
-// FollowsRows reports whether a change is the first record of its partition, and shows that its table had rows before.
-// partitions is the topic's partition count, or 0 if that is unknown.
-func FollowsRows(c *connectors.Change, partitions int32) bool {
-	// The first rows of a new table may have gone to other partitions, but hardly so many.
-	const rowsForEach, usualPartitions = 8, 12
-	firstNumbers := rowsForEach * int64(cmp.Or(partitions, usualPartitions))
-	if c.Record.Offset > 0 {
-		return false
-	}
-	if c.Op == connectors.Update || c.Op == connectors.Delete {
-		return true
-	}
-	if c.Op == connectors.Read || len(c.Key.Values) != 1 {
-		return false
-	}
-
-	key := c.Key.Values[0]
-	return key.Kind >= schema.Byte && key.Kind <= schema.Long && key.Int > firstNumbers
-}
-
 // checkSparse is CheckHidden for the rows for which Sparse holds.
 func (g *Gatherer) checkSparse() {
-	sightings := slices.DeleteFunc(g.Sightings(), func(x Sighting) bool { return !Sparse(x.Change) })
+	sightings := slices.DeleteFunc(g.Sightings(), func(x Sighting) bool { return !cdc.Sparse(x.Change) })
 	if len(sightings) == 0 {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/timetext"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
@@ -35,12 +36,12 @@ func (g *Gatherer) wallClock(v connectors.Value, col int) (connectors.Value, boo
 func (g *Gatherer) alignPeriods(img *fold.Image, col int) {
 	columns := g.Table.Columns.Source
 	for _, entry := range g.Table.Config.PartitionEntries() {
-		source, period := smt.PartitionSource(entry)
-		if period.Kind == schema.Void || !strings.EqualFold(source, columns[col].Source) {
+		source, periodType := period.Source(entry)
+		if periodType.Kind == schema.Void || !strings.EqualFold(source, columns[col].Source) {
 			continue
 		}
 
-		name := smt.PartitionColumns([]string{entry})[0]
+		name := period.Columns([]string{entry})[0]
 		at := slices.IndexFunc(columns, func(c evolve.Column) bool { return strings.EqualFold(c.Source, name) })
 		if at < 0 {
 			continue

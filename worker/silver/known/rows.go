@@ -6,9 +6,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/phrase"
 	"sluice.io/sluice/internal/spelling"
@@ -59,8 +61,8 @@ func (m *Rows) SettleKey(key connectors.Row, override bool) {
 // ConfiguredKeys returns the columns of silver.keys, and that of the shard if the table has shards.
 func (m *Rows) ConfiguredKeys() []string {
 	keys := slices.Clone(m.Config.SilverKeys)
-	if len(keys) > 0 && m.Sharded && !slices.Contains(keys, evolve.ColShard) {
-		keys = append(keys, evolve.ColShard)
+	if len(keys) > 0 && m.Sharded && !slices.Contains(keys, colname.ColShard) {
+		keys = append(keys, colname.ColShard)
 	}
 	return keys
 }
@@ -208,7 +210,7 @@ func KeyConvert(v connectors.Value, t schema.Type) (connectors.Value, bool) {
 		return c, true
 	}
 	if t.Kind == schema.String && v.State == connectors.Present {
-		return connectors.Text(strings.Trim(string(evolve.AppendJSON(nil, v)), `"`)), true
+		return connectors.Text(strings.Trim(string(columnar.AppendJSON(nil, v)), `"`)), true
 	}
 	return v, false
 }

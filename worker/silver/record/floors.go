@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 )
@@ -135,7 +136,7 @@ func readLate(cols *evolve.Columns, img *fold.Image, late []byte) error {
 	}
 
 	if r.err != nil {
-		return fmt.Errorf("%s: %w", evolve.ColCarried, r.err)
+		return fmt.Errorf("%s: %w", colname.ColCarried, r.err)
 	}
 	return nil
 }

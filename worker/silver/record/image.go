@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 )
@@ -58,17 +59,17 @@ func NewImageReader(rec arrow.Record, names []string, cols *evolve.Columns, topi
 		cols:    cols,
 		topics:  topics,
 		source:  make([]column, len(cols.Source)),
-		op:      own(evolve.ColOperation),
-		ts:      own(evolve.ColTimestamp),
-		event:   own(evolve.ColEventID),
-		table:   own(evolve.ColSource),
-		seq:     own(evolve.ColSequence),
-		rescued: own(evolve.ColRescued),
-		carried: own(evolve.ColCarried),
-		deleted: own(evolve.ColDeleted),
-		start:   own(evolve.ColStart),
-		end:     own(evolve.ColEnd),
-		endSeq:  own(evolve.ColEndSequence),
+		op:      own(colname.ColOperation),
+		ts:      own(colname.ColTimestamp),
+		event:   own(colname.ColEventID),
+		table:   own(colname.ColSource),
+		seq:     own(colname.ColSequence),
+		rescued: own(colname.ColRescued),
+		carried: own(colname.ColCarried),
+		deleted: own(colname.ColDeleted),
+		start:   own(colname.ColStart),
+		end:     own(colname.ColEnd),
+		endSeq:  own(colname.ColEndSequence),
 	}
 
 	for i := range cols.Source {
@@ -81,7 +82,7 @@ func NewImageReader(rec arrow.Record, names []string, cols *evolve.Columns, topi
 func (r *ImageReader) Stamp(row int) (fold.Stamp, error) {
 	s, err := fold.Parse(r.seq.text(row))
 	if err != nil {
-		return s, fmt.Errorf("%s: %w", evolve.ColSequence, err)
+		return s, fmt.Errorf("%s: %w", colname.ColSequence, err)
 	}
 	return s, nil
 }
@@ -141,7 +142,7 @@ func (r *ImageReader) Version(row int) (v fold.Version, err error) {
 		v.Ended, v.EndUs = true, r.end.int(row)
 		v.End, err = fold.Parse(q)
 		if err != nil {
-			return v, fmt.Errorf("%s: %w", evolve.ColEndSequence, err)
+			return v, fmt.Errorf("%s: %w", colname.ColEndSequence, err)
 		}
 		if v.End.Pos == "" {
 			v.End.Ts = v.EndUs

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/internal/keyhash"
@@ -118,14 +119,14 @@ func NewKeyReader(sch schema.Schema, id Identity) *KeyReader {
 	}
 
 	if keyhash.In(sch) {
-		r.own.keyHash = r.add(evolve.ColKeyHash)
+		r.own.keyHash = r.add(colname.ColKeyHash)
 	}
 
-	r.own.seq = r.add(evolve.ColSequence)
-	r.own.carried = r.add(evolve.ColCarried)
-	r.own.end = r.add(evolve.ColEndSequence)
-	r.own.rescued = r.add(evolve.ColRescued)
-	if !id.Keyed() && (len(id.Topics) > 1 || sch.Index(evolve.ColSource) >= 0) {
+	r.own.seq = r.add(colname.ColSequence)
+	r.own.carried = r.add(colname.ColCarried)
+	r.own.end = r.add(colname.ColEndSequence)
+	r.own.rescued = r.add(colname.ColRescued)
+	if !id.Keyed() && (len(id.Topics) > 1 || sch.Index(colname.ColSource) >= 0) {
 		r.apart = true
 		r.WithOrigin()
 	}
@@ -151,10 +152,10 @@ func (r *KeyReader) add(name string) int {
 // WithOrigin makes r fill in Key.Topic, Key.Source, Key.Us and Key.Deleted.
 func (r *KeyReader) WithOrigin() *KeyReader {
 	if r.own.event < 0 {
-		r.own.event = r.add(evolve.ColEventID)
-		r.own.source = r.add(evolve.ColSource)
-		r.own.time = r.add(evolve.ColTimestamp)
-		r.own.deleted = r.add(evolve.ColDeleted)
+		r.own.event = r.add(colname.ColEventID)
+		r.own.source = r.add(colname.ColSource)
+		r.own.time = r.add(colname.ColTimestamp)
+		r.own.deleted = r.add(colname.ColDeleted)
 	}
 	return r
 }
@@ -248,7 +249,7 @@ func (r *KeyReader) Key(b columnar.Batch, i int) (*Key, error) {
 		k.Ended = true
 		k.End, err = fold.Parse(r.value(r.own.end, i).Str)
 		if err != nil {
-			return k, fmt.Errorf("row %d: %s: %w", k.Row, evolve.ColEndSequence, err)
+			return k, fmt.Errorf("row %d: %s: %w", k.Row, colname.ColEndSequence, err)
 		}
 	}
 

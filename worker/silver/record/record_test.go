@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/record"
@@ -32,14 +33,14 @@ func columns(t *testing.T) *evolve.Columns {
 	}
 
 	for name, typ := range map[string]schema.Kind{
-		evolve.ColOperation: schema.String,
-		evolve.ColTimestamp: schema.Timestamp,
-		evolve.ColEventID:   schema.String,
-		evolve.ColSequence:  schema.Binary,
-		evolve.ColRescued:   schema.String,
-		evolve.ColCarried:   schema.String,
-		evolve.ColSource:    schema.String,
-		evolve.ColDeleted:   schema.Boolean,
+		colname.ColOperation: schema.String,
+		colname.ColTimestamp: schema.Timestamp,
+		colname.ColEventID:   schema.String,
+		colname.ColSequence:  schema.Binary,
+		colname.ColRescued:   schema.String,
+		colname.ColCarried:   schema.String,
+		colname.ColSource:    schema.String,
+		colname.ColDeleted:   schema.Boolean,
 	} {
 		cols.Ensure(name, schema.Of(typ))
 	}

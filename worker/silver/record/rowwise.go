@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
@@ -39,10 +40,10 @@ func NewRowWriter(w *Writer) *RowWriter {
 	columns := w.Columns.Schema
 	out := &RowWriter{
 		Writer:    w,
-		eventID:   columns.Index(evolve.ColEventID),
-		sequence:  columns.Index(evolve.ColSequence),
-		operation: columns.Index(evolve.ColOperation),
-		timestamp: columns.Index(evolve.ColTimestamp),
+		eventID:   columns.Index(colname.ColEventID),
+		sequence:  columns.Index(colname.ColSequence),
+		operation: columns.Index(colname.ColOperation),
+		timestamp: columns.Index(colname.ColTimestamp),
 	}
 
 	for _, column := range w.Columns.Source {

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/follow"
 	"sluice.io/sluice/worker/silver/index"
@@ -97,7 +98,7 @@ func (r *boundsReader) parser() func(path string) bounds {
 		}
 	}
 
-	timestamp := snap.Schema().Index(evolve.ColTimestamp)
+	timestamp := snap.Schema().Index(colname.ColTimestamp)
 	return func(path string) bounds {
 		add, ok := snap.File(path)
 		if !ok {

@@ -6,9 +6,10 @@ import (
 	"errors"
 	"slices"
 
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/table"
 )
 
@@ -79,7 +80,7 @@ func keyColumns(s *delta.Snapshot) (columns []string) {
 	text, _ := s.Property(table.PropKeys)
 	keys, _ := table.DecodeKeys(text) // other tables have none
 	for _, f := range s.Schema().Fields {
-		if slices.Contains(keys, evolve.SourceName(&f)) || (len(keys) > 0 && f.Name == evolve.ColStart) {
+		if slices.Contains(keys, columnar.SourceName(&f)) || (len(keys) > 0 && f.Name == colname.ColStart) {
 			columns = append(columns, f.Name)
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	apievents "sluice.io/sluice/api/events"
+	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
@@ -60,7 +60,7 @@ func TestReadModelWhoseVersionExpired(t *testing.T) {
 		tableWithTxns(t, lake, "silver/t.order", map[string]int64{"sluice/s/bronze/t": 1})
 		s := &Stores{tables: sql.NewTables(func(context.Context) (store.Bucket, error) { return lake, nil })}
 		for offset := range int64(10) {
-			got, err := s.merged(t.Context(), &config.EventStore{Name: "s", Topic: "t"}, apievents.Place{Offset: offset}, "bronze/t",
+			got, err := s.merged(t.Context(), &config.EventStore{Name: "s", Topic: "t"}, events.Place{Offset: offset}, "bronze/t",
 				"silver/t.order", template, &arrival{})
 			if err != nil || got != (offset < c.next) {
 				t.Errorf("%s: offset %d is merged: %t, %v", name, offset, got, err)

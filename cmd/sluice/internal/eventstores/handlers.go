@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	apievents "sluice.io/sluice/api/events"
+	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/connectors/events/ask"
 	"sluice.io/sluice/connectors/events/handler"
 	"sluice.io/sluice/internal/activity"
@@ -17,7 +17,7 @@ type handledStores struct {
 }
 
 // WithHandlers returns the stores with their handlers, as far as this node may call them.
-func (s *Stores) WithHandlers() apievents.Store {
+func (s *Stores) WithHandlers() events.Store {
 	return handledStores{s, handler.New(s.o.HandlerHosts)}
 }
 

@@ -8,11 +8,11 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/record"
 )
 
@@ -83,7 +83,7 @@ func (a *Appended) addRows(ctx context.Context, sets offsetSets, progress func(d
 
 	total, _ := a.Table.NumRecords()
 	var done int64
-	for batch, err := range rows.Scan(ctx, a.Table, rows.Options{Columns: []string{evolve.ColEventID}, Reuse: true}) {
+	for batch, err := range rows.Scan(ctx, a.Table, rows.Options{Columns: []string{colname.ColEventID}, Reuse: true}) {
 		if err != nil {
 			return a.Table.ExplainExpiry(ctx, err)
 		}

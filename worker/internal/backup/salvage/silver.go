@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/backup/lakefiles"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
 )
 
@@ -79,7 +79,7 @@ func (r *repair) repairSilver(ctx context.Context, t *table) error {
 	return r.commit(ctx, t, c, what)
 }
 
-func (t *table) isHistory() bool { return t.Schema().Index(evolve.ColEnd) >= 0 }
+func (t *table) isHistory() bool { return t.Schema().Index(colname.ColEnd) >= 0 }
 
 // bronzeHasAll reports whether bronze certainly contains every record that a silver table has merged.
 func (r *repair) bronzeHasAll(t *table) bool {

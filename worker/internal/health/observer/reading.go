@@ -17,7 +17,7 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/layout"
 	"sluice.io/sluice/worker/silver"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // reading is the progress of a stage as its tables record it.
@@ -228,10 +228,10 @@ func (r reader) compareOffsets(ctx context.Context, topic string, feed *delta.Sn
 // shownOffsets returns the offsets of the bronze table feed below which the stage's table shows all records of a topic.
 func (r reader) shownOffsets(ctx context.Context, topic string, feed *delta.Snapshot) (map[int32]int64, error) {
 	connector, path := r.stage.Task.Connector, feed.Table().Path()
-	var done *silverprogress.Progress
+	var done *progress.Progress
 	switch own := r.snapshots[r.stage.Path]; {
 	case r.progressIn != r.stage.Path:
-		done = silverprogress.OfTask(feed, connector, r.stage.Path)
+		done = progress.OfTask(feed, connector, r.stage.Path)
 	case own == nil:
 		return nil, nil
 	case r.stage.Kind == claim.Events:
@@ -239,7 +239,7 @@ func (r reader) shownOffsets(ctx context.Context, topic string, feed *delta.Snap
 	case !silver.Follows(own, path, feed.Metadata.ID):
 		return nil, nil
 	default:
-		done = silverprogress.Of(own, connector)
+		done = progress.Of(own, connector)
 	}
 
 	merged := done.At(path)

@@ -11,11 +11,11 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/internal/privacy/succession"
-	"sluice.io/sluice/worker/silver/gather"
 )
 
 // Tools such as Debezium send a renamed, copied or detached table under a new name, and nothing in its events refers to the old one. So a
@@ -224,7 +224,7 @@ func (g *Guard) needsOrigins(changes []connectors.Change, poison *connectors.Dec
 	if poison == nil && !hasRow {
 		return false
 	}
-	isOwn := len(changes) > 0 && gather.FromOwnSource(&changes[0])
+	isOwn := len(changes) > 0 && cdc.FromOwnSource(&changes[0])
 	g.lacksOrigins = !isOwn
 	return g.lacksOrigins
 }

@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/internal/pgcolumn"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
-	"sluice.io/sluice/worker/silver/gather"
 )
 
 // maxSightings limits columnWatch.sightings, since documents can have any number of shapes.
@@ -56,7 +56,7 @@ type sighting struct {
 	whole bool
 	// partial means that these may be only the columns that a statement has changed.
 	partial bool
-	// hadRows is the result of gather.FollowsRows.
+	// hadRows is the result of cdc.FollowsRows.
 	hadRows bool
 	// isDocument means that any field may be missing, and any other may appear.
 	isDocument bool
@@ -192,11 +192,11 @@ func newSighting(c *connectors.Change, partitions int32) *sighting {
 	withRow := *c
 	withRow.After = row
 	s.partial = !s.whole && (c.Op == connectors.Update || c.Op == connectors.Delete)
-	s.isDocument = gather.FromMongoDB(&withRow)
+	s.isDocument = cdc.FromMongoDB(&withRow)
 	// If the first record of a partition shows that its table had rows before, that may be an older table under a new name.
-	s.hadRows = gather.FollowsRows(c, partitions)
-	s.isOwn = gather.FromOwnSource(c)
-	s.isForeign = gather.FromOtherTool(&withRow)
+	s.hadRows = cdc.FollowsRows(c, partitions)
+	s.isOwn = cdc.FromOwnSource(c)
+	s.isForeign = cdc.FromOtherTool(&withRow)
 
 	for _, name := range row.Shape.Names {
 		name = strings.Clone(name)

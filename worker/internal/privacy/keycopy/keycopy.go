@@ -17,13 +17,13 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
-	"sluice.io/sluice/worker/silver/gather"
 )
 
 const (
@@ -189,7 +189,7 @@ func (d *Detector) copiesOf(value string, c *connectors.Change, policy hiding.Po
 	// The table reports the key columns that the configuration itself names.
 	for name, text := range columnsOf(c.Key) {
 		isNamed := spelling.Covers(hiding.ListsOf(d.sink).Excluded, name) ||
-			(identifiesByKey(d.sink) && policy.HidesKey(name, gather.HadInRow(c, name)))
+			(identifiesByKey(d.sink) && policy.HidesKey(name, cdc.HadInRow(c, name)))
 		isStored := identifiesByKey(d.sink) || (spelling.Covers(d.sink.SilverKeys, name) && spelling.Index(c.After.Shape.Names, name) < 0)
 		if isStored && !isNamed && repeats(text, value) {
 			copies = append(copies, name)

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/jsontext"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // Selection selects the events in which a column has one of some values. It is stored in the lake, and so has only their hashes.
@@ -89,7 +89,7 @@ func (c *Column) HashesOfValue(name string, siblings []string, t schema.Type, v 
 	if v.State != connectors.Present || !c.Touches(name, siblings) {
 		return nil
 	}
-	return c.HashesOfJSON(name, siblings, string(evolve.AppendTyped(nil, v, t)))
+	return c.HashesOfJSON(name, siblings, string(columnar.AppendTypedJSON(nil, v, t)))
 }
 
 // HashesIn returns the hashes of the values that a row, which may be zero, has in the column.

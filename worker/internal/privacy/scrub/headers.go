@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/internal/recordmeta"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // IsHeader reports whether a header is removed with the column. The header user belongs to the columns user and _kafka_header_user.
@@ -51,7 +51,7 @@ func (c *Column) appendTexts(texts []string, row connectors.Row) []string {
 			continue
 		}
 
-		value := string(evolve.AppendTyped(nil, row.Values[i], typeAt(row, i)))
+		value := string(columnar.AppendTypedJSON(nil, row.Values[i], typeAt(row, i)))
 		for _, p := range c.paths() {
 			texts = p.appendTexts(texts, name, row.Shape.Names, value)
 		}

@@ -7,8 +7,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/cdc/dms"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // The Iceberg sink's format takes the envelope of a change event for a row, and leaves it to a transform to open that. To follow the
@@ -88,7 +88,7 @@ func (s *Scrubber) Finds(rec *connectors.Record, c *Column) bool {
 	for _, change := range slices.Concat(changes, s.Open(changes)) {
 		for _, row := range []connectors.Row{change.After, change.Before, change.Key} {
 			for i, v := range row.Values {
-				value := string(evolve.AppendTyped(nil, v, typeAt(row, i)))
+				value := string(columnar.AppendTypedJSON(nil, v, typeAt(row, i)))
 				if slices.ContainsFunc(c.paths(), func(p path) bool { return p.isIn(row.Shape.Names[i], value) }) {
 					return true
 				}

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"strings"
 
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/layout"
 	"sluice.io/sluice/worker/internal/taskkit/upstream"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/gather"
 )
 
@@ -28,7 +28,7 @@ func (s silverTable) notices(ctx context.Context) ([]notice.Notice, error) {
 		return nil, nil
 	case !s.source.IsGone:
 		return s.changeNotices(ctx)
-	case s.has(evolve.ColSource): // Other source tables still feed it.
+	case s.has(colname.ColSource): // Other source tables still feed it.
 		return nil, nil
 	}
 

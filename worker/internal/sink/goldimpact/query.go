@@ -13,8 +13,8 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // impact is what a change does to one gold table.
@@ -114,7 +114,7 @@ func (m *impact) items(query *sql.Query, path string) (items []string) {
 // when returns the words for the time from which the corrected query works, or "" if it works now.
 func (m *impact) when() (words string) {
 	for _, v := range m.views {
-		for _, column := range []string{evolve.ColDeleted, evolve.ColStart, evolve.ColEnd} {
+		for _, column := range []string{colname.ColDeleted, colname.ColStart, colname.ColEnd} {
 			exists := v.Schema().Index(column) >= 0
 			isAwaited := !exists && strings.Contains(v.condition, column)
 			isStillNeeded := exists && v.constants[column] != "" && m.mentions(column)

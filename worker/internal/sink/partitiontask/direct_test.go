@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // withDirectSource runs a test whose topic gets its records from a source in the same process.
@@ -86,7 +86,7 @@ func TestADirectSourceWaitsWhileSilverIsNewerThanBronze(t *testing.T) {
 	withDirectSource(t, "", func(_ *testing.T, r *rig, _ *pipe.Writer) {
 		feed := expect.Must(layout.Of(r.Config, "t").CreateProgress(r.ctx, r.Lake)).Cached()
 		table := expect.Must(delta.Create(r.ctx, r.Lake, "s/a", delta.CreateOptions{Schema: feed.Schema()}))
-		c, merged := table.NewCommit(table.Cached()), silverprogress.New("c")
+		c, merged := table.NewCommit(table.Cached()), progress.New("c")
 		merged.Turn("bronze/t", feed.Metadata.ID, nil, 1)
 		merged.Put(c, map[string]int64{"bronze/t": 1})
 		r.Must(c.Do(r.ctx).Err)

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/rebuild/storedrows"
 	"sluice.io/sluice/worker/internal/taskkit/advice"
@@ -42,7 +42,7 @@ func (p *plan) hasRefetchedDrops(n class.Node) bool {
 }
 
 // filtersIn returns the part of a patch that changes filters.
-func filtersIn(patch rebuildapi.Patch) rebuildapi.Patch {
+func filtersIn(patch rebuild.Patch) rebuild.Patch {
 	filters := maps.Clone(patch)
 	maps.DeleteFunc(filters, func(name string, _ *string) bool { return config.PlainKey(name) != "silver.filter" })
 	return filters

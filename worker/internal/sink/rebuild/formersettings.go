@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/internal/lakejson"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/ownership"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/sink/rebuild/point"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
@@ -49,7 +49,7 @@ func readChanges(ctx context.Context, t *delta.Table, connector string, rebuilds
 }
 
 // saveFormerSettings records the values that a patch replaces. Secrets are left out, since others can read the lake.
-func saveFormerSettings(ctx context.Context, table *delta.Snapshot, c ownership.Connector, patch rebuildapi.Patch) error {
+func saveFormerSettings(ctx context.Context, table *delta.Snapshot, c ownership.Connector, patch rebuild.Patch) error {
 	changes, err := readFormerSettings(ctx, table, c)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func isSecret(name string, value *string) bool {
 }
 
 // revertSettings takes back the settings of a rebuild that has not replaced the table, and returns that patch.
-func revertSettings(ctx context.Context, table *delta.Snapshot, c ownership.Connector, to rebuildapi.Configurer) (rebuildapi.Patch, error) {
+func revertSettings(ctx context.Context, table *delta.Snapshot, c ownership.Connector, to rebuild.Configurer) (rebuild.Patch, error) {
 	t := table.Table()
 	now, err := t.Snapshot(ctx) // the rebuild may just have ended
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -26,7 +26,7 @@ func TestSettingsBeforeRebuild(t *testing.T) {
 	}
 
 	c := ownership.Connector{Name: "c", Config: map[string]string{filter: "a"}}
-	patch := rebuildapi.Patch{filter: nil, keys: new("code"), salt: new("pepper")}
+	patch := rebuild.Patch{filter: nil, keys: new("code"), salt: new("pepper")}
 	if err := saveFormerSettings(ctx, table.Cached(), c, patch); err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestSettingsBeforeRebuild(t *testing.T) {
 	}
 
 	// A setting that somebody has changed since is not taken back.
-	c.Config = rebuildapi.Patched(c.Config, patch)
+	c.Config = rebuild.Patched(c.Config, patch)
 	c.Config[keys] = "mail"
 	changes, err := readFormerSettings(ctx, table.Cached(), c)
 	expect.NoError(t, err)

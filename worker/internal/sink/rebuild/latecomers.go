@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/layout"
 	"sluice.io/sluice/worker/internal/sink/rebuild/point"
 	"sluice.io/sluice/worker/internal/sink/rebuild/storedrows"
@@ -110,7 +110,7 @@ func (t *Task) missedUndo(table *delta.Snapshot) *point.Undo {
 // isLatecomer reports whether some topics have created a table around the time of a request, with other properties than the present ones.
 func (t *Task) isLatecomer(table *delta.Snapshot, requestedMs int64, topics []string) bool {
 	own, properties := t.ownConfig(t.Config, table), rebuildlog.Of(table)
-	hasHadUndo := properties.Undo() != nil || properties[rebuildapi.UndoFailureProperty] != ""
+	hasHadUndo := properties.Undo() != nil || properties[rebuild.UndoFailureProperty] != ""
 	if hasHadUndo || !isCreatedAround(table, requestedMs) || !storedrows.CanRebuild(table, own) || admin.HasImportedRows(table) {
 		return false
 	}
@@ -183,7 +183,7 @@ func (u *retreat) planLatecomers(to points, template *restoration) {
 	}
 
 	for _, topic := range u.names() {
-		late.Settings[topic] = point.SettingsOf(rebuildapi.Patched(u.named.connector.Agreed.Config, u.patch), topic)
+		late.Settings[topic] = point.SettingsOf(rebuild.Patched(u.named.connector.Agreed.Config, u.patch), topic)
 	}
 	for _, p := range u.all {
 		if isCreatedAround(p.table, time.Now().UnixMilli()) {

@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/layout"
@@ -194,7 +194,7 @@ func (p *plan) checkShortfalls(ctx context.Context, n class.Node, source *stored
 	if len(wider) == 0 && p.hasRefetchedDrops(n) {
 		all = slices.DeleteFunc(all, isFilterShortfall)
 	}
-	if receipt := rebuildapi.ReceiptIn(rebuildlog.Of(p.table)); receipt != nil && receipt.Rows.Filtered > 0 {
+	if receipt := rebuild.ReceiptIn(rebuildlog.Of(p.table)); receipt != nil && receipt.Rows.Filtered > 0 {
 		all = append(all, wider...) // The filter may have left no row that shows it.
 	}
 
@@ -262,7 +262,7 @@ func (s *Sink) refillAdvice(ctx context.Context, n class.Node, p *plan) string {
 }
 
 // patchWords returns a patch as arguments of sluice connector put --patch.
-func patchWords(patch rebuildapi.Patch) (words []string) {
+func patchWords(patch rebuild.Patch) (words []string) {
 	for _, name := range slices.Sorted(maps.Keys(patch)) {
 		words = append(words, name+"="+patchText(name, patch[name]))
 	}

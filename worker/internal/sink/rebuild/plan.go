@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/continuation"
 	"sluice.io/sluice/worker/internal/layout"
@@ -36,14 +36,14 @@ type plan struct {
 	// topics feed the table under cfg, which is the connector's configuration with patch.
 	topics []string
 	cfg    *config.Sink
-	patch  rebuildapi.Patch
+	patch  rebuild.Patch
 	// joining are the topics that the settings lead to the table by a rename.
 	joining []string
 
 	// The checks set these. usesOwnRows reports whether some rows may be copied from the table itself.
 	warnings    []string
 	usesOwnRows bool
-	leftOut     rebuildapi.Account
+	leftOut     rebuild.Account
 
 	// existing are all topics of the connector.
 	existing []string
@@ -71,7 +71,7 @@ func (p *plan) ownConfig(cfg *config.Sink) *config.Sink {
 }
 
 // planRebuild turns the settings of a request into a change of the configuration. known are topics that the caller has found.
-func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuildapi.Request, known ...string,
+func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuild.Request, known ...string,
 ) (*plan, error) {
 	p := &plan{connector: s, table: table, path: table.Table().Path(), tablesOf: map[string][]string{}}
 	if _, err := silver.Writers(table); err != nil {
@@ -79,7 +79,7 @@ func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snaps
 	}
 
 	// The settings that name a topic come first, since they can lead it to the table.
-	named := rebuildapi.Patch{}
+	named := rebuild.Patch{}
 	for name, value := range r.Settings {
 		topic, key, ok := config.SplitOverride(name)
 		if ok {
@@ -123,11 +123,11 @@ func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snaps
 }
 
 // patched returns the configuration with a patch.
-func (s *Sink) patched(ctx context.Context, patch rebuildapi.Patch, r rebuildapi.Request) (*config.Sink, error) {
+func (s *Sink) patched(ctx context.Context, patch rebuild.Patch, r rebuild.Request) (*config.Sink, error) {
 	if len(patch) == 0 {
 		return s.Sink, nil
 	}
-	cfg, err := config.Parse(rebuildapi.Patched(s.Agreed.Config, patch), s.Defaults)
+	cfg, err := config.Parse(rebuild.Patched(s.Agreed.Config, patch), s.Defaults)
 	if err != nil {
 		return nil, cmp.Or(r.Config.Validate(ctx, s.Name, patch), class.Invalidf("%w", err)) // validation has the better words
 	}
@@ -190,10 +190,10 @@ func TopicsOf(cfg *config.Sink, table *delta.Snapshot, among []string) []string 
 // patchFor returns the change of the configuration that applies the settings of a request to a table. A key without a topic is set for all
 // topics of the table, unless the Iceberg sink has a property for that table alone. An override is removed if the connector has that value
 // anyway.
-func (s *Sink) patchFor(p *plan, r rebuildapi.Request) (rebuildapi.Patch, error) {
+func (s *Sink) patchFor(p *plan, r rebuild.Request) (rebuild.Patch, error) {
 	props, topics, settings := s.Agreed.Config, p.topics, r.Settings
 	own := s.ForTopics(topics...).At(p.path)
-	patch := rebuildapi.Patch{}
+	patch := rebuild.Patch{}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		value, targets := settings[name], topics
 		topic, key, overrides := config.SplitOverride(name)
@@ -324,7 +324,7 @@ func topicSettings(own *config.Sink, topics []string, key, value string) (words 
 // changedTopics returns the topics whose overrides the plan changes.
 func (p *plan) changedTopics() (topics []string) {
 	before := p.connector.Agreed.Config
-	after := rebuildapi.Patched(before, p.patch)
+	after := rebuild.Patched(before, p.patch)
 	for name := range p.patch {
 		if topic, _, ok := config.SplitOverride(name); ok && after[name] != before[name] && !slices.Contains(topics, topic) {
 			topics = append(topics, topic)
@@ -350,10 +350,10 @@ func (p *plan) forSibling(table *delta.Snapshot, topics []string) *plan {
 func (p *plan) lake() store.Bucket { return p.table.Table().Bucket() }
 
 // describe returns the table's entry in an answer.
-func (p *plan) describe() rebuildapi.Table {
+func (p *plan) describe() rebuild.Table {
 	rows, _ := p.table.NumRecords()
-	receipt := rebuildlog.Of(p.table)[rebuildapi.ReceiptProperty]
-	return rebuildapi.Table{Path: p.path, Version: p.table.Version, Rows: rows, Receipt: receipt, LeftOut: p.leftOut}
+	receipt := rebuildlog.Of(p.table)[rebuild.ReceiptProperty]
+	return rebuild.Table{Path: p.path, Version: p.table.Version, Rows: rows, Receipt: receipt, LeftOut: p.leftOut}
 }
 
 // forEach calls do for some tables at the same time, and returns the error of the first one that has any.

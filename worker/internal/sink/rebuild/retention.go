@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/notice"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/sink/rebuild/point"
 	"sluice.io/sluice/worker/internal/sink/rebuild/storedrows"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
@@ -55,7 +55,7 @@ func (t *Task) reportRetention(topic *point.Status) {
 	next := rebuildlog.RetentionOf(t.Config.For(topic.Name))
 	had := next
 	if topic.HasOpenChange() && topic.Open.Ended == "" && topic.Rebuild == nil {
-		former := rebuildapi.Patched(t.Props, topic.Open.Former.Revert(t.Props, topic.Name, true))
+		former := rebuild.Patched(t.Props, topic.Open.Former.Revert(t.Props, topic.Name, true))
 		if before, err := config.Parse(former, t.Defaults); err == nil {
 			had = rebuildlog.RetentionOf(before.For(topic.Name))
 		}

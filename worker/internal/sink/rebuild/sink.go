@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/rebuild/point"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
@@ -26,7 +26,7 @@ type Sink struct {
 	Decoder  func(*config.Sink) (connectors.Decoder, error)
 	Columns  Columns
 	// AddWarnings may be nil. It runs before a rebuild is submitted, since a small table may be replaced before the request is answered.
-	AddWarnings func(context.Context, class.Node, *rebuildapi.Answer)
+	AddWarnings func(context.Context, class.Node, *rebuild.Answer)
 
 	// progress keeps the bronze and offsets tables, which many silver tables may share.
 	progress class.RecentTables
@@ -49,7 +49,7 @@ func (s *Sink) topic(lake store.Bucket, name string) point.Topic {
 func (s *Sink) board(n class.Node) notice.Board { return n.Cluster.Board(s.Name, s.Agreed.Version) }
 
 // effectOf returns the part of a patch that changes the configuration.
-func (s *Sink) effectOf(patch rebuildapi.Patch) rebuildapi.Patch {
+func (s *Sink) effectOf(patch rebuild.Patch) rebuild.Patch {
 	effect := maps.Clone(patch)
 	maps.DeleteFunc(effect, func(name string, after *string) bool {
 		before, isSet := s.Agreed.Config[name]

@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/ownership"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/layout"
 	"sluice.io/sluice/worker/internal/sink/rebuild/point"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
@@ -28,7 +28,7 @@ func (t *Task) AwaitsConfig(old *delta.Snapshot) bool {
 }
 
 // PrepareSwitch stores the result of a rebuild and its way back in the replacement. The old table gets no more rows.
-func (t *Task) PrepareSwitch(ctx context.Context, old, replacement *delta.Table, account rebuildapi.Account) error {
+func (t *Task) PrepareSwitch(ctx context.Context, old, replacement *delta.Table, account rebuild.Account) error {
 	final, now := old.Cached(), time.Now()
 	origin, topics := rebuildlog.Of(final).Order().Origin, t.awaiting(old.Path())
 	dropped := rebuildlog.Of(final)[delta.PropHistoryDropped]
@@ -39,7 +39,7 @@ func (t *Task) PrepareSwitch(ctx context.Context, old, replacement *delta.Table,
 		}
 	}
 
-	receipt := rebuildapi.Receipt{Rows: account}
+	receipt := rebuild.Receipt{Rows: account}
 	for _, topic := range t.awaiting(old.Path()) {
 		if before := topic.Open; before != nil && before.Ended == "" && !before.IsErased(old.Path(), final.Metadata.ID, dropped) {
 			receipt.UndoUntil = before.UndoUntil(now)

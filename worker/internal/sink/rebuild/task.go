@@ -17,7 +17,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/worker/internal/layout"
 	"sluice.io/sluice/worker/internal/sink/rebuild/deferral"
@@ -211,7 +211,7 @@ func (t *Task) Conflict(table *delta.Snapshot, used *config.Sink) lifecycle.Even
 
 	var had smt.Recipe
 	var kept rebuildlog.Retention
-	if before, err := config.Parse(rebuildapi.Patched(t.Props, topics[0].Rebuild.Changes.InForce(t.Props).Revert()), t.Defaults); err == nil {
+	if before, err := config.Parse(rebuild.Patched(t.Props, topics[0].Rebuild.Changes.InForce(t.Props).Revert()), t.Defaults); err == nil {
 		had = t.ownConfig(before, table).Recipe()
 		kept = rebuildlog.RetentionOf(t.ownConfig(before, table))
 	}

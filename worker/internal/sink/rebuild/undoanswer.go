@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/layout"
@@ -23,11 +23,11 @@ import (
 // This file tells the user what an undo does, above all which columns it reveals.
 
 // describe returns the answer for a retreat that has been checked.
-func (u *retreat) describe() rebuildapi.Answer {
+func (u *retreat) describe() rebuild.Answer {
 	s := u.named.connector
-	answer := rebuildapi.Answer{
+	answer := rebuild.Answer{
 		Topics:       u.named.topics,
-		Config:       rebuildapi.Patched(s.Agreed.Config, u.patch),
+		Config:       rebuild.Patched(s.Agreed.Config, u.patch),
 		Waits:        s.Agreed.Target != ownership.TargetRunning,
 		Undoes:       true,
 		KeepsRebuild: u.keepsRebuild,

@@ -23,7 +23,7 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/state"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // This file says what a restored table has besides its files. In all of it, old is nil if the table is emptied.
@@ -74,7 +74,7 @@ func (t *Task) emptiedMetadata(ctx context.Context, now *delta.Snapshot, to rebu
 	m.SchemaString = schema.Schema{Fields: slices.DeleteFunc(slices.Clone(template.Schema().Fields), isAddedAgain)}.String()
 
 	properties := rebuildlog.Properties(m.Configuration)
-	for _, name := range []string{silvertable.PropKeys, silvertable.PropMask, silvertable.PropSalt, silvertable.PropTypeMap} {
+	for _, name := range []string{table.PropKeys, table.PropMask, table.PropSalt, table.PropTypeMap} {
 		delete(properties, name)
 		if value, isSet := template.Property(name); isSet {
 			properties[name] = value

@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/ownership"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -23,7 +23,7 @@ func TestWhichPropertiesAnUndoTakesFromWhichVersion(t *testing.T) {
 		"sluice.retention1":               "old",
 		"sluice.rebuild1.order":           "",
 		"sluice.rebuild1.origin":          "",
-		rebuildapi.ReceiptProperty:        "",
+		rebuild.ReceiptProperty:           "",
 		admin.PropRebuilding:              "",
 	}
 

@@ -22,9 +22,9 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 const (
@@ -218,7 +218,7 @@ func (n *node) drop(path string) {
 func (n *node) wantEvents(path string, want ...string) {
 	n.t.Helper()
 	var got []string
-	for batch, err := range rows.Scan(n.t.Context(), n.snapshot(path), rows.Options{Columns: []string{evolve.ColEventID}}) {
+	for batch, err := range rows.Scan(n.t.Context(), n.snapshot(path), rows.Options{Columns: []string{colname.ColEventID}}) {
 		n.must(err)
 		for i := range int(batch.Record.NumRows()) {
 			got = append(got, strings.Clone(columnar.ValueAt(batch.Record.Column(0), schema.Of(schema.String), i).Str))

@@ -19,7 +19,6 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 // Snapshot returns the newest version of a table, or nil.
@@ -52,7 +51,7 @@ func (c *Cluster) rowsOf(s *delta.Snapshot, columns []string) (words []string) {
 			var values []string
 			for i, name := range columns {
 				of := s.Schema().Fields[s.Schema().Index(name)].Type
-				text := evolve.AppendTyped(nil, columnar.ValueAt(batch.Record.Column(i), of, row), of)
+				text := columnar.AppendTypedJSON(nil, columnar.ValueAt(batch.Record.Column(i), of, row), of)
 				values = append(values, strings.Trim(string(text), `"`))
 			}
 			words = append(words, strings.Join(values, ":"))

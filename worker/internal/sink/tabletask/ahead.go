@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/silver"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // One of many tables is ahead of its task after a rewind or a crash. It skips the versions that it has merged, but a backlog has no
@@ -49,7 +49,7 @@ func (table *silverTable) knownIn(ctx context.Context, input *bronzeInput, backl
 
 	newest := input.table.Cached()
 	cursor := table.run.storedCursor(input.path, newest, func(feed string) int64 {
-		if passed, ok := silverprogress.PassedFeed(feed); ok {
+		if passed, ok := progress.PassedFeed(feed); ok {
 			return m.Progress(passed)
 		}
 		return -1
@@ -68,7 +68,7 @@ func (table *silverTable) knownIn(ctx context.Context, input *bronzeInput, backl
 func (r *pathRouter) shareOffsets(batches []silver.Batch, parts map[string][]silver.Batch) {
 	offsets := map[string][]silver.Batch{} // by bronze table
 	for _, b := range batches {
-		if passed, ok := silverprogress.PassedFeed(b.Feed); ok {
+		if passed, ok := progress.PassedFeed(b.Feed); ok {
 			path := bronzeOf(b.Feed)
 			offsets[path] = append(offsets[path], silver.Batch{Feed: passed, Version: b.Version, Lag: b.Lag})
 		}

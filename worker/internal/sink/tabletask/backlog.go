@@ -16,7 +16,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 	"sluice.io/sluice/worker/silver"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // If the feed bronze/t#files is 900 and bronze/t#900 is 50,000, the task has merged the first 50,000 rows of the backlog in the files of
@@ -122,7 +122,7 @@ func (run *tableRun) nextFromBacklog(ctx context.Context, input *bronzeInput, bu
 		b.begun = true
 		out := run.cursorBatches(input.path, b.cursor)
 		if !b.rows.Expired() && !run.offsetsCurrent(input) {
-			out = append(out, silver.Batch{Feed: silverprogress.OffsetsVersionFeed(input.path), Version: input.Merged.Load()})
+			out = append(out, silver.Batch{Feed: progress.OffsetsVersionFeed(input.path), Version: input.Merged.Load()})
 		}
 		return append(out, silver.Batch{Feed: filesFeed(input.path), Version: b.rows.Upto()}), 0, nil
 	}

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // beginBacklog sends three files to the topic u, and merges the first as a backlog. Each further step takes another one.
@@ -230,8 +230,8 @@ func TestATableLearnsAtTheEndOfABacklogWhichRecordsItHasPassed(t *testing.T) {
 		r.Must(r.stepUntilIdle())
 		r.stop()
 
-		passed, _ := silverprogress.PassedFeed(silverprogress.OffsetFeed("bronze/t", "t", 1))
-		expect.Equal(t, silverprogress.Of(r.Snapshot("s/b"), "c").At(passed), 1)
+		passed, _ := progress.PassedFeed(progress.OffsetFeed("bronze/t", "t", 1))
+		expect.Equal(t, progress.Of(r.Snapshot("s/b"), "c").At(passed), 1)
 	})
 }
 

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 	"sluice.io/sluice/worker/silver"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // A step takes the rows of a backlog in pieces of about a thousand. Goroutines decode several pieces at once, and the task's loop collects
@@ -67,7 +67,7 @@ func (run *tableRun) readBacklog(ctx context.Context, input *bronzeInput, budget
 	if ended {
 		upto := s.backlog.rows.Upto()
 		input.closeBacklog()
-		s.batches = append(s.batches, silver.Batch{Feed: silverprogress.OffsetsVersionFeed(input.path), Version: upto})
+		s.batches = append(s.batches, silver.Batch{Feed: progress.OffsetsVersionFeed(input.path), Version: upto})
 		s.batches = append(s.batches, silver.Batch{Feed: input.path, Version: upto})
 	} else if len(s.batches) == 0 {
 		s.backlog.dropBuffers() // This step has reserved no memory for that.

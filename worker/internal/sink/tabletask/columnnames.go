@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/layout"
@@ -469,7 +470,7 @@ func (n *columnNames) repair(x *columnName, corrections map[string][]string, tab
 	for i, v := range values {
 		entry := strings.TrimSpace(v)
 		from, to, _ := strings.Cut(entry, ":")
-		timeColumn, _ := smt.PartitionSource(entry)
+		timeColumn, _ := period.Source(entry)
 		sorted := sortorder.ParseEntry(entry).Name
 
 		if _, unknown := corrections[entry]; unknown {

@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/internal/erase"
 	"sluice.io/sluice/worker/silver"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // joinedTopicsRetry is the pause after a search has failed.
@@ -86,7 +86,7 @@ func (h *joinedTopics) checkOf(table *silverTable, s *delta.Snapshot) *topicsChe
 
 // topicsToCheck returns those topics of the run that have fed a table, unless the table has only ever had one.
 func (h *joinedTopics) topicsToCheck(s *delta.Snapshot, m *merger) (topics []string) {
-	feeds, offsets := silverprogress.Of(s, "").Bronze(), silver.AppendedOffsets(s)
+	feeds, offsets := progress.Of(s, "").Bronze(), silver.AppendedOffsets(s)
 	if len(feeds)+len(offsets) <= 1 {
 		return nil
 	}

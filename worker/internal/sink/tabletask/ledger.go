@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/layout"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // ledger is what a task with many tables stores in one bronze table: its progress there, and the silver tables that it has made of it.
@@ -173,7 +173,7 @@ func (l *ledger) unsaved(held bool) (steps []commit.Step) {
 	oneAhead := stored >= 0 && versionOf(l.at, "") == stored+1
 	for _, suffix := range slices.Sorted(maps.Keys(l.at)) {
 		from, to := versionOf(l.saved, suffix), l.at[suffix]
-		isVersion := suffix == "" || suffix == silverprogress.OffsetsVersionFeed("")
+		isVersion := suffix == "" || suffix == progress.OffsetsVersionFeed("")
 		if to == from || (isVersion && oneAhead) || (held && !strings.HasPrefix(suffix, layout.TableMark)) {
 			continue
 		}

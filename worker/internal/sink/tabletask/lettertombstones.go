@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/delta"
-	deltarows "sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/worker/bronze"
@@ -137,17 +137,17 @@ func recordsSince(ctx context.Context, in *delta.Snapshot, topic string, since m
 		from = min(from, offset)
 	}
 
-	o := deltarows.Options{
+	o := rows.Options{
 		Columns: []string{"partition", "offset", "kafka_key"},
-		Where: deltarows.And{
-			deltarows.Term{Column: "topic", Op: deltarows.Eq, Value: connectors.Text(topic)},
-			deltarows.Term{Column: "offset", Op: deltarows.Ge, Value: connectors.Int(schema.Long, from)},
+		Where: rows.And{
+			rows.Term{Column: "topic", Op: rows.Eq, Value: connectors.Text(topic)},
+			rows.Term{Column: "offset", Op: rows.Ge, Value: connectors.Int(schema.Long, from)},
 		},
 		Parallel: 1,
 	}
 
 	places := letters.Set{}
-	for b, err := range deltarows.Scan(ctx, in, o) {
+	for b, err := range rows.Scan(ctx, in, o) {
 		if err != nil {
 			return nil, err
 		}

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/sink"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // A silver table that was deleted is created again from bronze. This file keeps the result from being taken for the table that was lost
@@ -44,7 +44,7 @@ func (table *silverTable) noteSurvivor(ctx context.Context, input *bronzeInput, 
 			return nil
 		}
 		stored, err := delta.Open(ctx, table.run.lake, table.path)
-		if err != nil || !silverprogress.Of(stored.Cached(), table.run.cfg.Name).Restarted(input.path) {
+		if err != nil || !progress.Of(stored.Cached(), table.run.cfg.Name).Restarted(input.path) {
 			return err
 		}
 	}

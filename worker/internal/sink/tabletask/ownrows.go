@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // The rebuild of an appended table first copies the rows whose records bronze does not have, and then reads bronze like any other.
@@ -50,7 +50,7 @@ func (table *silverTable) needsOwnRows() bool {
 
 // isCopied reports whether the replacement is open, and its copy has reached the end.
 func (table *silverTable) isCopied() bool {
-	return table.merger != nil && table.merger.Progress(silverprogress.CopyPositionFeed) == storedrows.End
+	return table.merger != nil && table.merger.Progress(progress.CopyPositionFeed) == storedrows.End
 }
 
 // hasOwnRows reports whether the table that gets the changes has all the rows that it needs from the old one.
@@ -99,7 +99,7 @@ func (table *silverTable) beginCopy(ctx context.Context) error {
 	}
 
 	// A run that has ended just after creating the replacement has stored no digest, but its properties have chosen the columns.
-	if table.merger.hadTable && table.merger.Progress(silverprogress.CopyInputFeed) != input {
+	if table.merger.hadTable && table.merger.Progress(progress.CopyInputFeed) != input {
 		return table.startOver(ctx, old.Cached())
 	}
 

@@ -21,7 +21,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/taskkit/keydecoder"
 	"sluice.io/sluice/worker/silver"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // past returns changes from the bronze tables of a silver table (silver.Past).
@@ -133,7 +133,7 @@ func (p *past) storedOffsets(ctx context.Context, s *delta.Snapshot, topic strin
 		if err != nil {
 			return nil
 		}
-		done = silverprogress.Of(table.Cached(), p.cfg.Name)
+		done = progress.Of(table.Cached(), p.cfg.Name)
 	}
 
 	if !done.OffsetsCurrent(s.Table().Path()) {

@@ -21,7 +21,7 @@ import (
 	"sluice.io/sluice/worker/internal/sink/sinktask"
 	"sluice.io/sluice/worker/internal/taskkit/packed"
 	"sluice.io/sluice/worker/silver"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 // Limits of a preview: the bytes of changes in a merge and of its key index, and the reasons that it returns.
@@ -119,7 +119,7 @@ func (p *previewRun) copyOwnRows(ctx context.Context, restore rebuild.Restore) e
 	defer func() { p.isCopying = false }()
 
 	reader := storedrows.NewReader(source, slog.New(slog.DiscardHandler))
-	for p.merger.Progress(silverprogress.CopyPositionFeed) != storedrows.End {
+	for p.merger.Progress(progress.CopyPositionFeed) != storedrows.End {
 		batches, err := reader.Next(ctx, p.merger.Progress, previewBatch)
 		if err != nil {
 			return err

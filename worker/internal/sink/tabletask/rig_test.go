@@ -22,7 +22,7 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/progress"
 )
 
 const (
@@ -191,11 +191,11 @@ func (r *rig) stepUntilIdle() error {
 }
 
 // progress returns the task's stored progress in the bronze table of a topic.
-func (r *rig) progress(topic string) *silverprogress.Progress {
+func (r *rig) progress(topic string) *progress.Progress {
 	if own := layout.Of(r.Config, topic).TaskProgress(r.Snapshot(r.Config.BronzeTable(topic))); own != nil {
 		return own
 	}
-	return silverprogress.Of(r.Snapshot("s/a"), "c")
+	return progress.Of(r.Snapshot("s/a"), "c")
 }
 
 func (r *rig) wantOffsets(topic, want string) {

@@ -10,12 +10,12 @@ import (
 	"sluice.io/sluice/internal/secretref"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // settingAtFault returns the setting that a table contradicts. If its key is masked, another salt is first noticed as another mask.
 func settingAtFault(misfit *silver.Misfit, s *delta.Snapshot, cfg *config.Sink) string {
-	stored, isKnown := s.Property(silvertable.PropSalt)
+	stored, isKnown := s.Property(table.PropSalt)
 	if misfit.Key == config.MaskKey && isKnown && config.HasReference(cfg.Raw[config.SaltKey]) && stored != cfg.SaltFingerprint() {
 		return config.SaltKey
 	}

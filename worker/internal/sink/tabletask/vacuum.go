@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/delta"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // vacuums is the hook that has the tables of a run vacuumed and their versions expired, whatever their phase. That happens in the
@@ -28,7 +28,7 @@ func newVacuums(ctx context.Context, run *tableRun) *vacuums {
 
 // isForeign reports whether a table is not a silver table. A run adds a path before a Merger has checked what is there.
 func isForeign(s *delta.Snapshot) bool {
-	_, ok := s.Property(silvertable.PropKeys)
+	_, ok := s.Property(table.PropKeys)
 	return !ok
 }
 

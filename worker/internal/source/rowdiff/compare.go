@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 )
 
@@ -273,7 +273,7 @@ func keyText(view *silver.View, key []int, r Row) string {
 		b = append(append(b, name...), '=')
 
 		if values[i].State == connectors.Present {
-			b = evolve.AppendTyped(b, values[i], typ)
+			b = columnar.AppendTypedJSON(b, values[i], typ)
 		} else {
 			b = append(b, cmp.Or(r.Rescued[i], "null")...)
 		}

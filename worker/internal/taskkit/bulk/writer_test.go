@@ -14,15 +14,15 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/bulk"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 var passing = schema.Schema{Fields: []schema.Field{
 	{Name: "id", Type: schema.Of(schema.Long)},
-	{Name: evolve.ColSequence, Type: schema.Of(schema.Binary)},
+	{Name: colname.ColSequence, Type: schema.Of(schema.Binary)},
 }}
 
 // writerOf returns a Writer for an appended table with the columns a, id and b. Its batches have the passing columns.

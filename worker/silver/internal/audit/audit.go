@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/internal/logpos"
 	"sluice.io/sluice/worker/internal/taskkit/routed"
 	"sluice.io/sluice/worker/internal/taskkit/upstream"
@@ -227,7 +228,7 @@ func NoteEdit(t *known.Table, now time.Time) {
 // snapshot marker can be trusted. Sluice's own sources use that envelope too, but they notice their losses themselves.
 func fromDebezium(c *connectors.Change) bool {
 	hasEnvelope := c.Raw.Source != "" || routed.InDatabase(c.Source) != c.Source
-	return hasEnvelope && !logpos.Is(string(c.Position)) && gather.Relational(routed.InDatabase(c.Source))
+	return hasEnvelope && !logpos.Is(string(c.Position)) && cdc.Relational(routed.InDatabase(c.Source))
 }
 
 // sourceOf returns the key of a change's table in the database.

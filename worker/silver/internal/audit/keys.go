@@ -6,8 +6,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/internal/taskkit/routed"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
@@ -21,7 +22,7 @@ func (x *check) checksKeys() bool {
 // hasFinerKey reports whether the source's key of a change has a column that the table's key lacks.
 func (x *check) hasFinerKey(c *connectors.Change) bool {
 	return !c.Key.IsZero() && slices.ContainsFunc(c.Key.Shape.Names, func(name string) bool { return !slices.Contains(x.table.Keys, name) }) &&
-		gather.Relational(routed.InDatabase(c.Source))
+		cdc.Relational(routed.InDatabase(c.Source))
 }
 
 // keysTakenTwice returns keys that an insert finds occupied, or that one snapshot seems to have twice. Both are rare in a sound table.
@@ -65,7 +66,7 @@ func (x *check) findCollision(e *gather.Event, row, next *fold.Image) bool {
 		return false
 	}
 
-	key := slices.DeleteFunc(slices.Clone(c.Key.Shape.Names), func(name string) bool { return name == evolve.ColShard })
+	key := slices.DeleteFunc(slices.Clone(c.Key.Shape.Names), func(name string) bool { return name == colname.ColShard })
 	differs := slices.ContainsFunc(key, func(name string) bool {
 		col := x.table.Columns.BySource(name)
 		return col >= 0 && distinct(row.At(col), next.At(col)) && !distinct(c.Before.Get(name), c.After.Get(name))

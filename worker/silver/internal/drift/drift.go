@@ -14,9 +14,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/logpos"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/succession"
@@ -214,7 +216,7 @@ func storedColumns(w *gather.Gatherer, first gather.Sighting) (out []column) {
 	shape, stored := cols.Spell(first.Change.After.Shape), len(w.Table.Snap.Schema().Fields)
 	adds := slices.ContainsFunc(cols.Source, func(c evolve.Column) bool { return c.At >= stored && shape.Index(c.Source) >= 0 })
 	for _, c := range cols.Source {
-		if c.At < stored && c.Source != evolve.ColShard {
+		if c.At < stored && c.Source != colname.ColShard {
 			out = append(out, column{Name: c.Source, Stored: c.Type.String(), Gone: shape.Index(c.Source) < 0 && !(adds && whole(first.Change))})
 		}
 	}
@@ -229,7 +231,7 @@ func storedColumns(w *gather.Gatherer, first gather.Sighting) (out []column) {
 
 // whole reports whether the row of c has all columns that its source has.
 func whole(c *connectors.Change) bool {
-	return gather.Relational(c.Source) || (c.After.Shape.Types != nil && !gather.FromMongoDB(c))
+	return cdc.Relational(c.Source) || (c.After.Shape.Types != nil && !cdc.FromMongoDB(c))
 }
 
 // unwrapped reports whether DebeziumTransform has taken the row of c from its envelope.
@@ -324,7 +326,7 @@ func (f *follower) compare(x gather.Sighting) {
 		c.Lost = c.Lost && x.FirstUs <= f.Us
 		if c.Gone && !isWhole {
 			f.report(Change{Kind: Returned, Column: c.Name})
-		} else if c.Gone && gather.Relational(x.Change.Source) && !f.several && x.FirstUs > f.Us {
+		} else if c.Gone && cdc.Relational(x.Change.Source) && !f.several && x.FirstUs > f.Us {
 			c.Gone = false
 			f.report(Change{Kind: Added, Column: c.Name, Again: true, Filled: filled(x.Change)})
 		}
@@ -402,7 +404,7 @@ func mayRename(c *connectors.Change) bool {
 		return whole(c)
 	}
 	fromDatabase := c.Source.DB != "" || c.Source.Schema != "" || c.Position != "" || unwrapped(c)
-	return (whole(c) || fromDatabase) && c.Source.Connector != "outbox" && !gather.FromMongoDB(c)
+	return (whole(c) || fromDatabase) && c.Source.Connector != "outbox" && !cdc.FromMongoDB(c)
 }
 
 // table returns the columns with some indexes.
@@ -444,7 +446,7 @@ func (f *follower) compareStored() {
 
 		if c.Stored != "" && now != "" &&
 			!slices.ContainsFunc(f.changes, func(x Change) bool { return x.Kind == Retyped && x.Column == c.Name }) {
-			complete := now == "string" && evolve.IsDocument(f.shape) // the column still has all values, so nobody needs to act
+			complete := now == "string" && cdc.IsDocument(f.shape) // the column still has all values, so nobody needs to act
 			f.report(Change{Kind: Retyped, Column: c.Name, From: c.Stored, To: now, Filled: complete})
 		}
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/worker/silver/gather"
 )
@@ -26,7 +27,7 @@ func (s *source) noteEventTypes(sightings []gather.Sighting) {
 // eventType returns the name of a record's type in its schema registry, or "" if it has none or is the row of a database. The name has no
 // namespace, since that changes when a type is moved.
 func eventType(c *connectors.Change) string {
-	if c.Record.Schemas == nil || gather.Relational(c.Source) {
+	if c.Record.Schemas == nil || cdc.Relational(c.Source) {
 		return ""
 	}
 	var document registry.Document

@@ -10,6 +10,8 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -53,14 +55,14 @@ func newDescriber(s *delta.Snapshot, cfg *config.Sink) (*describer, error) {
 	d := &describer{boundsOf: boundsOf, window: windowOf(cfg.SilverRetention)}
 	columns := evolve.New(s.Schema(), evolve.Policy{})
 	entries := cfg.PartitionEntries()
-	for i, name := range smt.PartitionColumns(entries) {
-		_, period := smt.PartitionSource(entries[i])
+	for i, name := range period.Columns(entries) {
+		_, period := period.Source(entries[i])
 		if at := columnIndex(columns, name); at >= 0 && period.Kind != schema.Void {
 			d.periods = append(d.periods, columnar.PhysicalName(&columns.Schema.Fields[at], columnar.MapName))
 		}
 	}
 
-	for _, name := range []string{cmp.Or(cfg.SilverRetentionColumn, evolve.ColTimestamp), evolve.ColTimestamp} {
+	for _, name := range []string{cmp.Or(cfg.SilverRetentionColumn, colname.ColTimestamp), colname.ColTimestamp} {
 		if at := columnIndex(columns, name); at >= 0 {
 			d.times = append(d.times, at)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/logpos"
 	"sluice.io/sluice/internal/notice"
@@ -100,7 +101,7 @@ func (wt *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
 // altersSilently reports whether rows come from a database whose migrations change rows without events. Sluice's own sources copy such
 // a table again by themselves.
 func altersSilently(s gather.Sighting) bool {
-	return gather.Relational(s.Change.Source) && !logpos.Is(string(s.Change.Position))
+	return cdc.Relational(s.Change.Source) && !logpos.Is(string(s.Change.Position))
 }
 
 // clearFilled ends the notices about the changes of columns that a complete snapshot with a shape already reflects.

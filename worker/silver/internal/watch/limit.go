@@ -5,8 +5,8 @@ import (
 	"strconv"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/worker/silver/decide"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/state"
 )
 
@@ -30,7 +30,7 @@ func (wt *Watcher) describeColumnLimit(f state.Finding) (text, repair string) {
 	}
 
 	text = fmt.Sprintf("The table has reached the limit of %s columns in %s, so further fields are stored in %s (first seen in the event "+
-		"%s).", f.Values[1], config.ColumnsMaxKey, evolve.ColRescued, f.Values[0])
+		"%s).", f.Values[1], config.ColumnsMaxKey, colname.ColRescued, f.Values[0])
 	if wt.table.Keyed() && !wt.table.Config.Appends() {
 		text += " An update replaces all of these fields, even if it only contains what has changed."
 	}

@@ -8,8 +8,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/fieldpath"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/decide"
@@ -46,11 +48,11 @@ func eachText(col *evolve.Column, v connectors.Value, visit func(path, raw strin
 	switch {
 	case v.State != connectors.Present:
 	case col.JSON == nil:
-		visit(col.Source, string(evolve.AppendJSON(nil, v)))
+		visit(col.Source, string(columnar.AppendJSON(nil, v)))
 	case v.Kind == schema.String:
 		col.JSON.EachText(col.Source, v.Str, visit)
 	default:
-		col.JSON.EachText(col.Source, string(evolve.AppendTyped(nil, v, evolve.SourceType(col.Type))), visit)
+		col.JSON.EachText(col.Source, string(columnar.AppendTypedJSON(nil, v, evolve.SourceType(col.Type))), visit)
 	}
 }
 
@@ -224,7 +226,7 @@ func judgeNumbers(w *decide.Work, path string, s *textField) {
 func (wt *Watcher) describeNumbers(f state.Finding) (text, repair string) {
 	if f.Text == emptyHint {
 		return fmt.Sprintf("%s has numbers, but is stored as text because of empty strings or other text, so queries sort 9 after 120. "+
-				"The suggested fix stores numbers, with NULL for each empty string, and keeps other text in %s.", f.Subject, evolve.ColRescued),
+				"The suggested fix stores numbers, with NULL for each empty string, and keeps other text in %s.", f.Subject, colname.ColRescued),
 			wt.numbersFix()
 	}
 

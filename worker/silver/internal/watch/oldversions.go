@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/internal/keyhash"
@@ -46,7 +47,7 @@ func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, o
 	}
 
 	if _, isUnsalted := findings.Get(kindReadable, subjectUnsalted); isUnsalted && keyhash.In(old.Schema()) {
-		sampled = append(sampled, evolve.ColKeyHash)
+		sampled = append(sampled, colname.ColKeyHash)
 	}
 
 	if readable := slices.Concat(notedInClear(findings), sampled); len(readable) > 0 {
@@ -140,9 +141,9 @@ func (wt *Watcher) describeOldVersions(f state.Finding) (text, repair string) {
 	renames := m.Config.Raw[config.ColumnRenamesKey] != "" // a setting may hide a column by another name
 	columns := slices.DeleteFunc(slices.Clone(f.Values), func(name string) bool {
 		stillHidden := coverOf(m, name) != nil || unlisted(m, name) || m.Columns.Calls(listed, name, nil) || (renames && len(listed) > 0)
-		return !stillHidden || name == evolve.ColKeyHash
+		return !stillHidden || name == colname.ColKeyHash
 	})
-	if len(columns) == 0 && m.Salting.IsOn() && slices.Contains(f.Values, evolve.ColKeyHash) {
+	if len(columns) == 0 && m.Salting.IsOn() && slices.Contains(f.Values, colname.ColKeyHash) {
 		return "A rebuild has hashed the keys of the current rows with a salt, but old versions of the table have hashes without it until " +
 				"they are vacuumed. Whoever reads those can confirm a guess of a key.",
 			"# You can wait for that, shorten versions.retention.ms, or dismiss the notice to accept the hashes."

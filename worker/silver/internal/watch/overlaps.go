@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/worker/silver/decide"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/gather"
@@ -135,7 +136,7 @@ func isNamedAfterItsTable(t state.Topic) bool {
 
 // isFromDebezium reports whether an event counts, and has a position from one of Debezium's relational connectors.
 func isFromDebezium(e *gather.Event) bool {
-	return !e.Drop && e.Stamp.Pos != "" && !e.Stamp.CommitOrdered() && gather.Relational(e.Prototype().Source)
+	return !e.Drop && e.Stamp.Pos != "" && !e.Stamp.CommitOrdered() && cdc.Relational(e.Prototype().Source)
 }
 
 // hasEqualRow reports whether the table stores a row like that of an event, with an accepted verdict about the event's age.

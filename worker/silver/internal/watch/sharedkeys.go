@@ -10,9 +10,9 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/spelling"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/known"
 	"sluice.io/sluice/worker/silver/state"
@@ -76,14 +76,14 @@ func countSharedKeys(ctx context.Context, s *delta.Snapshot, keys []string) (sha
 	o := rows.Options{Reuse: true}
 	fields := s.Schema().Fields
 	for _, name := range keys {
-		i := slices.IndexFunc(fields, func(f schema.Field) bool { return strings.EqualFold(evolve.SourceName(&f), name) })
+		i := slices.IndexFunc(fields, func(f schema.Field) bool { return strings.EqualFold(columnar.SourceName(&f), name) })
 		if i < 0 {
 			return 0, 0, nil
 		}
 		o.Columns = append(o.Columns, fields[i].Name)
 	}
 
-	for _, name := range []string{evolve.ColSource, evolve.ColDeleted, evolve.ColEndSequence} {
+	for _, name := range []string{colname.ColSource, colname.ColDeleted, colname.ColEndSequence} {
 		if s.Schema().Index(name) >= 0 {
 			o.Columns = append(o.Columns, name)
 		}
@@ -110,9 +110,9 @@ func countSharedKeys(ctx context.Context, s *delta.Snapshot, keys []string) (sha
 			for col, name := range o.Columns {
 				v := columnar.ValueAt(b.Record.Column(col), read.Fields[col].Type, i)
 				switch name {
-				case evolve.ColDeleted:
+				case colname.ColDeleted:
 					counts = counts && v.Int == 0
-				case evolve.ColEndSequence:
+				case colname.ColEndSequence:
 					counts = counts && v.Str == ""
 				default:
 					key = fold.AppendCanonical(key, &v)

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/taskkit/advice"
 	"sluice.io/sluice/worker/silver/admin"
@@ -40,7 +41,7 @@ const recordTimeColumn = "_kafka_timestamp"
 func timeColumns(c *config.Sink) (columns []string) {
 	for _, entry := range c.PartitionEntries() {
 		// The type of the period is void for an entry that is a plain column.
-		if column, period := smt.PartitionSource(entry); period.Kind != schema.Void && !slices.Contains(columns, column) {
+		if column, period := period.Source(entry); period.Kind != schema.Void && !slices.Contains(columns, column) {
 			columns = append(columns, column)
 		}
 	}
@@ -72,7 +73,7 @@ func (wt *Watcher) checkTimes(w *decide.Work) {
 func (wt *Watcher) findUnreadable(w *decide.Work, column string) {
 	c := wt.table.Config
 	hasPeriod := slices.ContainsFunc(c.PartitionEntries(), func(entry string) bool {
-		of, period := smt.PartitionSource(entry)
+		of, period := period.Source(entry)
 		return of == column && period.Kind != schema.Void
 	})
 	// A declared type that ends in parentheses names the unit of its numbers, so they cannot be misread.
@@ -222,7 +223,7 @@ func (wt *Watcher) replaceTimeColumn(from, to string) (settings []string) {
 	c := wt.table.Config
 	var entries []string
 	for _, entry := range c.PartitionEntries() {
-		column, period := smt.PartitionSource(entry)
+		column, period := period.Source(entry)
 		function, _, _ := strings.Cut(entry, "(")
 		switch {
 		case column != from || period.Kind == schema.Void:

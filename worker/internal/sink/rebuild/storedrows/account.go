@@ -11,12 +11,12 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/record"
 )
@@ -127,7 +127,7 @@ func (a Audit) fitting(lost []*delta.Add) (func(letter.Place, int64) bool, error
 	}
 
 	var spans []rows.ColumnBounds
-	if column := a.Old.Schema().Index(evolve.ColTimestamp); column >= 0 {
+	if column := a.Old.Schema().Index(colname.ColTimestamp); column >= 0 {
 		for _, f := range lost {
 			spans = append(spans, boundsOf(f)[column])
 		}
@@ -172,7 +172,7 @@ func Records(ctx context.Context, s *delta.Snapshot, moved func()) (records lett
 
 // eachRecord calls visit with the record and the time of each row in a file. The offset is -1 if no record has brought the row.
 func eachRecord(ctx context.Context, s *delta.Snapshot, f *delta.Add, visit func(place letter.Place, us int64)) error {
-	o := rows.Options{Columns: []string{evolve.ColEventID, evolve.ColTimestamp}, Files: []*delta.Add{f}, Parallel: 1, Reuse: true}
+	o := rows.Options{Columns: []string{colname.ColEventID, colname.ColTimestamp}, Files: []*delta.Add{f}, Parallel: 1, Reuse: true}
 	lastTopic := ""
 	for batch, err := range rows.Scan(ctx, s, o) {
 		if err != nil {
@@ -224,8 +224,8 @@ func CountWithoutRecord(ctx context.Context, s, other *delta.Snapshot) (n int64,
 			continue
 		}
 
-		o := rows.Options{Columns: []string{evolve.ColEventID}, Files: []*delta.Add{f}, Reuse: true}
-		o.Where = rows.Term{Column: evolve.ColEventID, Op: rows.IsNull}
+		o := rows.Options{Columns: []string{colname.ColEventID}, Files: []*delta.Add{f}, Reuse: true}
+		o.Where = rows.Term{Column: colname.ColEventID, Op: rows.IsNull}
 
 		for batch, err := range rows.Scan(ctx, s, o) {
 			if err != nil && admin.IsDamage(ctx, s, f, err) {

@@ -9,8 +9,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/jsontext"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -40,11 +42,11 @@ type rowMapping struct {
 func newLayout(s schema.Schema, had []smt.Recipe, now smt.Recipe) *rowMapping {
 	l := &rowMapping{
 		columns:   evolve.New(s, evolve.Policy{}),
-		operation: s.Index(evolve.ColOperation),
-		eventID:   s.Index(evolve.ColEventID),
-		timestamp: s.Index(evolve.ColTimestamp),
-		sequence:  s.Index(evolve.ColSequence),
-		rescued:   s.Index(evolve.ColRescued),
+		operation: s.Index(colname.ColOperation),
+		eventID:   s.Index(colname.ColEventID),
+		timestamp: s.Index(colname.ColTimestamp),
+		sequence:  s.Index(colname.ColSequence),
+		rescued:   s.Index(colname.ColRescued),
 		shape:     &connectors.Shape{Declared: map[string]connectors.Declaration{}},
 		wider:     map[string]*connectors.Shape{},
 	}
@@ -272,7 +274,7 @@ func (l *rowMapping) shapeWith(fields []string, values []connectors.Value) *conn
 	return l.wider[key]
 }
 
-// appendJSON appends a value of a nested column. Unlike evolve.AppendTyped, it leaves out the members that are NULL, which the event
+// appendJSON appends a value of a nested column. Unlike columnar.AppendTypedJSON, it leaves out the members that are NULL, which the event
 // probably did not have, and writes a double so that it is not taken for an integer.
 func appendJSON(dst []byte, v connectors.Value, t schema.Type) []byte {
 	start := len(dst)
@@ -283,7 +285,7 @@ func appendJSON(dst []byte, v connectors.Value, t schema.Type) []byte {
 		dst = append(dst, '{')
 		for i, member := range v.Kids() {
 			if member.State == connectors.Present {
-				dst = jsontext.AppendString(appendComma(dst, start), evolve.SourceName(&t.Fields[i]))
+				dst = jsontext.AppendString(appendComma(dst, start), columnar.SourceName(&t.Fields[i]))
 				dst = appendJSON(append(dst, ':'), member, t.Fields[i].Type)
 			}
 		}
@@ -296,7 +298,7 @@ func appendJSON(dst []byte, v connectors.Value, t schema.Type) []byte {
 		return append(dst, ']')
 	}
 
-	dst = evolve.AppendTyped(dst, v, t)
+	dst = columnar.AppendTypedJSON(dst, v, t)
 	if t.Kind == schema.Double && !strings.ContainsAny(string(dst[start:]), `.e"`) {
 		dst = append(dst, ".0"...)
 	}

@@ -12,17 +12,17 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/evolve"
 )
 
 var storedColumns = schema.Schema{Fields: []schema.Field{
 	{Name: "zip", Type: schema.Of(schema.String), Nullable: true},
 	{Name: "n", Type: schema.Of(schema.Long), Nullable: true},
 	{Name: "at", Type: schema.Of(schema.Timestamp), Nullable: true},
-	{Name: evolve.ColTimestamp, Type: schema.Of(schema.Timestamp), Nullable: true},
+	{Name: colname.ColTimestamp, Type: schema.Of(schema.Timestamp), Nullable: true},
 }}
 
 // sinkWith returns a configuration with some words of the form key=value, whose keys lack the prefix "silver.".

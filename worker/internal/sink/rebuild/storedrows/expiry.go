@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
@@ -59,7 +60,7 @@ func newExpiry(s *delta.Snapshot, r rebuildlog.Retention, now time.Time) *expiry
 		return e
 	}
 
-	e.column = s.Schema().Index(evolve.ColTimestamp)
+	e.column = s.Schema().Index(colname.ColTimestamp)
 	// Rows that were imported from another writer's table (silver.continue) count as being as old as its last write.
 	if origin, err := continued.Of(s.Metadata.Configuration); err == nil && origin != nil {
 		e.imported = connectors.Int(schema.Timestamp, origin.LastWriteMs*1000)

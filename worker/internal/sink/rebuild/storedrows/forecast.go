@@ -18,7 +18,7 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/evolve"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // This file says what a copy would do, before it is requested.
@@ -153,8 +153,8 @@ func (s *Source) FinalChanges(ctx context.Context) ([]string, error) {
 
 // HasNewKey reports whether the new table has a key that the old one does not have.
 func (s *Source) HasNewKey() bool {
-	stored, _ := s.Table.Property(silvertable.PropKeys)
-	return len(s.Config.SilverKeys) > 0 && stored != silvertable.EncodeKeys(s.Config.SilverKeys)
+	stored, _ := s.Table.Property(table.PropKeys)
+	return len(s.Config.SilverKeys) > 0 && stored != table.EncodeKeys(s.Config.SilverKeys)
 }
 
 // finalChanges is FinalChanges for rows that were made by some recipes. table is their name in entries such as orders/price:long.

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 func TestAForecastCountsWhatANewPropertyWouldLose(t *testing.T) {
@@ -139,7 +139,7 @@ func TestAKeyIsNewUnlessTheTableHasIt(t *testing.T) {
 	t.Parallel()
 
 	o := newOldTable(t, "")
-	o.old.Metadata.Configuration[silvertable.PropKeys] = silvertable.EncodeKeys([]string{"n"})
+	o.old.Metadata.Configuration[table.PropKeys] = table.EncodeKeys([]string{"n"})
 	for settings, want := range map[string]bool{"": false, "keys=n": false, "keys=n,zip": true} {
 		expect.Equal(t, o.sourceWith(settings).HasNewKey(), want, settings)
 	}

@@ -10,12 +10,12 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/progress"
 )
 
@@ -31,7 +31,7 @@ func TestWhichRecordsCanHaveBeenInALostFile(t *testing.T) {
 
 	between := func(first, last int) *delta.Add {
 		const stats = `{"numRecords":2,"minValues":{%q:"1970-01-01T00:00:%d.000Z"},"maxValues":{%q:"1970-01-01T00:00:%d.000Z"}}`
-		return &delta.Add{Stats: fmt.Sprintf(stats, evolve.ColTimestamp, first, evolve.ColTimestamp, last)}
+		return &delta.Add{Stats: fmt.Sprintf(stats, colname.ColTimestamp, first, colname.ColTimestamp, last)}
 	}
 
 	audit := Audit{Old: table.Cached(), DeadLetters: letters.Set{}}
@@ -89,7 +89,7 @@ func TestALostFileCoversAllOfItsLastMillisecond(t *testing.T) {
 	merged.Put(commit, map[string]int64{progress.AppendedFeed("t", 0): 9})
 	expect.NoError(t, commit.Do(t.Context()).Err)
 
-	lost := &delta.Add{Stats: fmt.Sprintf(`{"numRecords":2,"maxValues":{%q:"1970-01-01T00:00:00.005Z"}}`, evolve.ColTimestamp)}
+	lost := &delta.Add{Stats: fmt.Sprintf(`{"numRecords":2,"maxValues":{%q:"1970-01-01T00:00:00.005Z"}}`, colname.ColTimestamp)}
 	fits := expect.Must(Audit{Old: table.Cached()}.fitting([]*delta.Add{lost}))
 	expect.Equal(t, fits(letter.Place{Topic: "t"}, 5999), true)
 	expect.Equal(t, fits(letter.Place{Topic: "t"}, 6000), false)

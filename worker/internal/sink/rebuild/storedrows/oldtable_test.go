@@ -15,11 +15,11 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/progress"
 )
@@ -57,9 +57,9 @@ func newOldTable(t *testing.T, had string, files ...[]oldRow) *oldTable {
 	o := &oldTable{copyRig: copyRig{T: t, lake: bucket, had: sinkWith(t, had)}, bucket: bucket}
 
 	fields := slices.Concat(storedColumns.Fields, []schema.Field{
-		{Name: evolve.ColEventID, Type: schema.Of(schema.String), Nullable: true},
-		{Name: evolve.ColOperation, Type: schema.Of(schema.String), Nullable: true},
-		{Name: evolve.ColSequence, Type: schema.Of(schema.Binary), Nullable: true},
+		{Name: colname.ColEventID, Type: schema.Of(schema.String), Nullable: true},
+		{Name: colname.ColOperation, Type: schema.Of(schema.String), Nullable: true},
+		{Name: colname.ColSequence, Type: schema.Of(schema.Binary), Nullable: true},
 	})
 
 	properties := rebuildlog.Properties{admin.PropRecipes: admin.NewRecipes(o.had.Recipe()).String()}

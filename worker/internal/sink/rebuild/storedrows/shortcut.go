@@ -7,8 +7,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/period"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/internal/taskkit/bulk"
 	"sluice.io/sluice/worker/silver"
@@ -26,7 +29,7 @@ import (
 const firstRows = 10_000
 
 // metadataColumns are those of Sluice's own columns that a copied row keeps.
-var metadataColumns = []string{evolve.ColOperation, evolve.ColTimestamp, evolve.ColEventID, evolve.ColSequence}
+var metadataColumns = []string{colname.ColOperation, colname.ColTimestamp, colname.ColEventID, colname.ColSequence}
 
 // shortcut has the rows of a piece that need no merge. A piece is one commit to the new table, and merged returns the named counters
 // (feeds) that this table has stored so far.
@@ -71,7 +74,7 @@ func (r *Reader) newShortcut(merged func(feed string) int64) *shortcut {
 			return slices.Index(r.columns, column.Name)
 		}
 
-		i := r.layout.shape.Index(evolve.SourceName(column))
+		i := r.layout.shape.Index(columnar.SourceName(column))
 		if i < 0 || evolve.IsOwn(*column) || isTouched[i] || !hasSameType(&r.Table.Schema().Fields[r.layout.at[i]], column) {
 			return -1
 		}
@@ -115,7 +118,7 @@ func (r *Reader) touchedColumns() []bool {
 // namedColumns returns the columns and paths in the types and partitions of a recipe. isComplete is false if it has other steps, such as a
 // mask or an expression, which may reach any column.
 func namedColumns(recipe smt.Recipe) (names []string, isComplete bool) {
-	names = slices.Concat(recipe.Lifted, smt.PartitionColumns(recipe.Partitions))
+	names = slices.Concat(recipe.Lifted, period.Columns(recipe.Partitions))
 	types, _ := smt.ParseTypes(recipe.Types) // It was valid when it was recorded.
 	for _, entry := range append(types, smt.UnionEntries(recipe.Types)...) {
 		names = append(names, entry.Column)

@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
@@ -177,7 +178,7 @@ func (r *copyRig) copy(s *Source, budget int64, hasShortcut bool) (c copied) {
 func (r *copyRig) describe(s *delta.Snapshot) []string {
 	lines := []string{fmt.Sprint(progress.Of(s, "").Appended())}
 	for _, f := range s.Schema().Fields {
-		if f.Name != evolve.ColRescued { // Widening stored rows adds it, even if no value needs it.
+		if f.Name != colname.ColRescued { // Widening stored rows adds it, even if no value needs it.
 			lines = append(lines, f.Name+": "+f.Type.String())
 		}
 	}
@@ -187,7 +188,7 @@ func (r *copyRig) describe(s *delta.Snapshot) []string {
 		for i := range int(batch.Record.NumRows()) {
 			var values []string
 			for k, f := range s.Schema().Fields {
-				values = append(values, f.Name+"="+string(evolve.AppendTyped(nil, columnar.ValueAt(batch.Record.Column(k), f.Type, i), f.Type)))
+				values = append(values, f.Name+"="+string(columnar.AppendTypedJSON(nil, columnar.ValueAt(batch.Record.Column(k), f.Type, i), f.Type)))
 			}
 			values = slices.DeleteFunc(values, func(v string) bool { return strings.HasSuffix(v, "=null") })
 			slices.Sort(values)
@@ -319,7 +320,7 @@ func TestContinuedStructIsCopiedAsAStruct(t *testing.T) {
 	for _, settings := range []string{"columns.mask=user.n", "columns.types=user.n:string"} {
 		text := strings.Join(r.compare(settings, 1<<20).lines, "\n")
 		isStruct := strings.Contains(text, "user: struct<n: string, at: timestamp>") && strings.Contains(text, `user={"n":"`)
-		if !isStruct || strings.Contains(text, "user.n") || strings.Contains(text, evolve.ColRescued) {
+		if !isStruct || strings.Contains(text, "user.n") || strings.Contains(text, colname.ColRescued) {
 			t.Errorf("%s: the table ends with\n%s", settings, text[len(text)-600:])
 		}
 	}

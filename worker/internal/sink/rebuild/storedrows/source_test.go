@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
-	silvertable "sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 func TestOnlyAnAppendedTableThatStaysSoIsRebuiltFromItsRows(t *testing.T) {
@@ -44,7 +44,7 @@ func TestHashesWithTwoSaltsAreNeverMixed(t *testing.T) {
 		{pepper, ""}:      "",
 	} {
 		s := newOldTable(t, settings[0]).sourceWith(settings[1])
-		s.Table.Metadata.Configuration[silvertable.PropSalt] = sinkWith(t, pepper).SaltFingerprint()
+		s.Table.Metadata.Configuration[table.PropSalt] = sinkWith(t, pepper).SaltFingerprint()
 		expect.Contains(t, fatalTexts(s.shortfallsOf(0, s.Config)), want, settings)
 	}
 }

@@ -1,11 +1,13 @@
-package sql
+package query
 
 import (
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"testing"
 
 	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -26,6 +28,11 @@ func TestRecordsAreDecodedWithTheSchemaThatBronzeStores(t *testing.T) {
 	}
 	protobuf := registry.Document{Type: registry.Protobuf, Message: "M", Schema: `syntax = "proto3"; message M { int64 n = 1; string s = 2; }`}
 
+	h := New(Options{Catalog: sql.Lake{Bucket: lake(t, 1)}, May: open})
+	answer := func(query string) string {
+		return text(t, ask(t, h, "GET", "/sluice/v1/sql?sql="+url.QueryEscape(query), ""))
+	}
+
 	for _, c := range []struct{ function, data, schema, want string }{
 		{"record", "\x00\x80\x02\x02", avro.Text(), `{"n":128,"day":"1970-01-02"}`},
 		{"record", "\x08\x96\x01\x12\x01a", protobuf.Text(), `{"n":150,"s":"a"}`},
@@ -41,16 +48,15 @@ func TestRecordsAreDecodedWithTheSchemaThatBronzeStores(t *testing.T) {
 		{"record", "\x00", `{"schemaType":"AVRO","schema":"\"long\"","skip":-1}`, ""},
 		{"record", "\x00", `{"schemaType":"AVRO","schema":"?"}`, ""},
 	} {
-		query := fmt.Sprintf("SELECT decode_%s(x'%x', nullif(CAST(x'%x' AS string), ''))", c.function, c.data, c.schema)
-		var got string
-		expect.NoError(t, json.Unmarshal([]byte(expect.Must(answer(Lake{}, query, Options{}))[0]), &got))
-		expect.Equal(t, got, c.want, c.data)
+		query := fmt.Sprintf("SELECT decode_%s(x'%x', nullif(CAST(x'%x' AS string), '')) AS v", c.function, c.data, c.schema)
+		var rows []struct{ V string }
+		expect.NoError(t, json.Unmarshal([]byte(answer(query)), &rows))
+		expect.Equal(t, rows[0].V, c.want, c.data)
 	}
 
-	expectAnswers(t, Lake{}, Sluice, map[string]string{
-		"SELECT decode_record(NULL, NULL)": "null",
-		"SELECT decode_record(1, NULL)":    "refused: needs text or bytes",
-	})
-	_, err := Prepare(t.Context(), "SELECT decode_record('1', NULL)", Lake{}, Options{Repeatable: true})
+	expect.Contains(t, answer("SELECT decode_record(NULL, NULL) AS v"), `{"v":null}`)
+	expect.Contains(t, answer("SELECT decode_record(1, NULL)"), "needs text or bytes")
+
+	_, err := sql.Prepare(t.Context(), "SELECT decode_record('1', NULL)", sql.Lake{}, sql.Options{Repeatable: true})
 	expect.Error(t, err, "no table can be computed")
 }
