@@ -5,11 +5,11 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/uuidv5"
 )
 
 // TestSizeOfTextUnderZstd checks that the kinds of text that events are made of take little more than the information in them.
@@ -25,7 +25,7 @@ func TestSizeOfTextUnderZstd(t *testing.T) {
 		maxBytes float64
 	}{
 		{"hexadecimal", func(int) string { return fmt.Sprintf("%016x", random.Uint64()) }, 8.3},
-		{"UUID", func(int) string { return uuid.Must(uuid.NewRandomFromReader(random)).String() }, 19},
+		{"UUID", func(int) string { return uuidv5.New(uuid.Nil(), fmt.Append(nil, random.Uint64())).String() }, 19},
 		{"time", func(i int) string { return start.Add(time.Duration(i) * time.Second).Format(time.RFC3339) }, 0.5},
 		{"event ID", func(i int) string { return fmt.Sprint("clicks:0:", i) }, 0.3},
 		{"URL", func(int) string { return fmt.Sprintf("/%x/articles/index.html?from=newsletter", random.Uint64()>>32) }, 8},

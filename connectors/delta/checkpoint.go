@@ -12,11 +12,11 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/apache/arrow/go/v17/parquet"
 	"github.com/apache/arrow/go/v17/parquet/compress"
 	"github.com/apache/arrow/go/v17/parquet/file"
-	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"
@@ -325,7 +325,7 @@ func (w *cpWriter) v2(ctx context.Context) (CheckpointInfo, error) {
 			break
 		}
 
-		name := uuid.NewString() + ".parquet"
+		name := uuid.New().String() + ".parquet"
 		n, err := w.write(ctx, w.t.key(logDir+"_sidecars/"+name), cpSidecar, func(yield func(cpRow) bool) {
 			for i, row, ok := 0, first, true; ok; row, ok = next() {
 				if !yield(row) {
@@ -356,7 +356,7 @@ func (w *cpWriter) v2(ctx context.Context) (CheckpointInfo, error) {
 		}
 	}
 
-	base := w.t.key(logDir + versionName(w.s.Version) + ".checkpoint." + uuid.NewString())
+	base := w.t.key(logDir + versionName(w.s.Version) + ".checkpoint." + uuid.New().String())
 	if w.o.Format == CheckpointV2Parquet {
 		n, err := w.write(ctx, base+".parquet", cpTop, top)
 		return CheckpointInfo{Key: base + ".parquet", Actions: w.rows, Bytes: total + n, Adds: w.adds}, err

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"strings"
 	"time"
+	"uuid"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
-	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/store"
@@ -222,7 +222,7 @@ func (c *Commit) isBlindAppend() bool {
 // what that has committed. If the winner has appended another partition, the loser tries version 7 with the same files. If the winner has
 // moved the same txn, the records are already in the table, and the loser gets ErrProgress (D2).
 func (c *Commit) Do(ctx context.Context) Outcome {
-	outcome := Outcome{Kind: Conflict, TxnID: uuid.NewString()}
+	outcome := Outcome{Kind: Conflict, TxnID: uuid.New().String()}
 	fail := func(err error) Outcome {
 		outcome.Err = fmt.Errorf("commit to delta table %s: %w", c.table.URL(), err)
 		outcome.Snapshot = c.base

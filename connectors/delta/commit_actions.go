@@ -7,8 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // This file turns a Commit into *actions*, the lines of an entry in the Delta log. They depend on the commit's *base*, the version that it
@@ -147,7 +146,7 @@ func fillInfo(i *CommitInfo, now int64) {
 		i.EngineInfo = EngineInfo
 	}
 	if i.TxnID == "" {
-		i.TxnID = uuid.NewString()
+		i.TxnID = uuid.New().String()
 	}
 }
 

@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store"
@@ -128,7 +127,7 @@ func Create(ctx context.Context, b store.Bucket, tablePath string, o CreateOptio
 
 	now := t.now().UnixMilli()
 	meta := &Metadata{
-		ID:               uuid.NewString(),
+		ID:               uuid.New().String(),
 		Name:             o.Name,
 		Description:      o.Description,
 		Format:           Format{Provider: "parquet"},

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/uuidv5"
 )
 
 // Aggregate is the state that results from the events of one aggregate. It is a value: functions that change it return
@@ -54,15 +54,18 @@ func (a *Aggregate) next(c *Command, list []Event) {
 // CommandID identifies a command forever, so that one that is sent twice has an effect only once.
 type CommandID [16]byte
 
+// urlNamespace is the namespace that RFC 9562 assigns to URLs.
+var urlNamespace = uuid.MustParse("6ba7b811-9dad-11d1-80b4-00c04fd430c8")
+
 // NewCommandID returns the id of the command that a client sent to an aggregate with a key (Idempotency-Key). The same
 // key identifies another command if it is sent to another aggregate.
 func NewCommandID(aggregateType, aggregateID, key string) CommandID {
-	return CommandID(uuid.NewSHA1(uuid.NameSpaceURL, fmt.Appendf(nil, "sluice:%q/%q/%s", aggregateType, aggregateID, key)))
+	return CommandID(uuidv5.New(urlNamespace, fmt.Appendf(nil, "sluice:%q/%q/%s", aggregateType, aggregateID, key)))
 }
 
 // EventID is the id of the command's event number i, from 0.
 func (c CommandID) EventID(i int) string {
-	return uuid.NewSHA1(uuid.UUID(c), fmt.Appendf(nil, "%d", i)).String()
+	return uuidv5.New(uuid.UUID(c), fmt.Appendf(nil, "%d", i)).String()
 }
 
 // maxSeen is the number of commands that an aggregate remembers.

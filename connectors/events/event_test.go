@@ -222,3 +222,14 @@ func FuzzParse(f *testing.F) {
 		m.Test()
 	})
 }
+
+// Event stores contain these IDs, and recognize a repeated command by them.
+func TestCommandAndEventIDsNeverChange(t *testing.T) {
+	command := NewCommandID("account", "Aß1", "key-1")
+	got := fmt.Sprintf("%x %s %s", command[:], command.EventID(0), command.EventID(12))
+
+	const want = "dee131e3a5c1540db34fa7c1e23747dc 9c83cba9-a434-56fa-92f4-69cbd1c2f11f e8a965cc-38d8-53d6-bcd2-6943dac69eb8"
+	if got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

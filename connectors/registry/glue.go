@@ -12,8 +12,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/cdc/registry"
 	"sluice.io/sluice/internal/awsid"

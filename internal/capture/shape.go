@@ -5,8 +5,7 @@ import (
 	"encoding/hex"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // maxTopic is the longest name that Kafka allows for a topic.

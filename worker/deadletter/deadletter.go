@@ -20,8 +20,7 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
@@ -306,7 +305,7 @@ func (b *Box) upload(ctx context.Context, t *delta.Table, letters []connectors.D
 		return delta.Add{}, commit.Permanent(err)
 	}
 
-	path := "dead-" + uuid.NewString() + ".parquet"
+	path := "dead-" + uuid.New().String() + ".parquet"
 	if err := b.o.Bucket.Put(ctx, t.Path()+"/"+path, buf.Bytes()); err != nil {
 		return delta.Add{}, err
 	}

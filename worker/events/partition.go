@@ -9,8 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/events"
@@ -470,7 +469,7 @@ func (p *Partition) full() error {
 // Do has the owner decide on a request. The error is an *ask.Fault, or one of reading the broker.
 func (p *Partition) Do(ctx context.Context, q *ask.Request) (*ask.Answer, error) {
 	q.Tidy()
-	r, err := p.request(ctx, q, cmp.Or(q.Key, uuid.NewString()))
+	r, err := p.request(ctx, q, cmp.Or(q.Key, uuid.New().String()))
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"uuid"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/events"
@@ -16,11 +17,9 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/tableprop"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
-
-	"github.com/google/uuid"
-	"sluice.io/sluice/internal/tableprop"
 )
 
 var (
@@ -133,7 +132,7 @@ const runPrefix = "events-"
 func writeRun(ctx context.Context, s *delta.Snapshot, aggregateType string, most int64, next func() (row, error)) (files []delta.Add,
 	err error) {
 	partition := delta.NewPartition(delta.PartitionValue{Name: partitioned, Value: aggregateType})
-	run := rows.PartitionFolder(s.Metadata, s.Schema(), partition) + runPrefix + uuid.NewString()
+	run := rows.PartitionFolder(s.Metadata, s.Schema(), partition) + runPrefix + uuid.New().String()
 	b := columnar.NewBuilder(fileSchema)
 	defer b.Release()
 

@@ -7,10 +7,10 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"uuid"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/apache/arrow/go/v17/arrow"
-	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/dv"

@@ -11,8 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
@@ -284,7 +283,7 @@ func (l *lakes) probeUnchecked(ctx context.Context, url string) string {
 	}
 	// D2 depends on the store's conditional writes. A store that accepts the condition and ignores it would silently
 	// lose commits.
-	if err := blob.Probe(ctx, b, "_sluice_probe-"+uuid.NewString()); err != nil {
+	if err := blob.Probe(ctx, b, "_sluice_probe-"+uuid.New().String()); err != nil {
 		return err.Error()
 	}
 	return ""

@@ -4,10 +4,10 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"uuid"
 
 	"github.com/apache/arrow/go/v17/arrow"
 	"github.com/apache/arrow/go/v17/arrow/array"
-	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
@@ -160,7 +160,7 @@ func (w *changeWriter) flush(ctx context.Context) error {
 			}
 		}
 
-		file, err := WriteFile(ctx, w.version, "cdc-"+uuid.NewString()+".parquet", w.stored, records,
+		file, err := WriteFile(ctx, w.version, "cdc-"+uuid.New().String()+".parquet", w.stored, records,
 			rows.WriteOptions{Partition: held.partition})
 		if err != nil {
 			return err

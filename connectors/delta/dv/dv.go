@@ -12,9 +12,9 @@ import (
 	"math"
 	"net/url"
 	"strings"
+	"uuid"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
-	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/guard"

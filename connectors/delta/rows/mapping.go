@@ -3,15 +3,14 @@ package rows
 import (
 	"encoding/json"
 	"strconv"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 )
 
 // NewName returns a physical name that no other column has.
-func NewName(*schema.Field, int) string { return "col-" + uuid.NewString() }
+func NewName(*schema.Field, int) string { return "col-" + uuid.New().String() }
 
 // OwnName uses the logical name as the physical one, for tables that already have files.
 func OwnName(f *schema.Field, _ int) string { return f.Name }

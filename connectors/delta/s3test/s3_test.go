@@ -12,8 +12,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
@@ -81,7 +80,7 @@ func TestContract(t *testing.T) {
 			}
 
 			storetest.Run(t, func(t *testing.T) store.Bucket {
-				b := open(t, s.URL(uuid.NewString()))
+				b := open(t, s.URL(uuid.New().String()))
 				if err := blob.Probe(context.Background(), b, "probe"); err != nil {
 					t.Fatal(err)
 				}

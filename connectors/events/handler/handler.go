@@ -14,8 +14,7 @@ import (
 	"net/url"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/events/ask"
@@ -95,7 +94,7 @@ func (h *Handlers) Do(ctx context.Context, m *events.Model, address string, q *a
 		write.Asked = q.Digest() // a handler may decide otherwise each time, so it is the command that must be the same
 		state.Key, state.Asked = q.Key, write.Asked
 	} else {
-		write.Key = uuid.NewString()
+		write.Key = uuid.New().String()
 	}
 
 	for try := 1; ; try++ {

@@ -5,8 +5,7 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta/rows"

@@ -5,8 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakelayer"
@@ -48,7 +47,7 @@ func (g *guarded) check(ctx context.Context) error {
 	if g.kept {
 		return nil
 	}
-	err := Probe(ctx, g.Bucket, "_sluice_probe-"+uuid.NewString())
+	err := Probe(ctx, g.Bucket, "_sluice_probe-"+uuid.New().String())
 	g.kept = err == nil
 	return err
 }

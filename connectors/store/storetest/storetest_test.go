@@ -6,10 +6,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"uuid"
 
 	"gocloud.dev/blob/memblob"
-
-	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/blob"
@@ -68,7 +67,7 @@ func TestRemote(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		u.Path = strings.TrimSuffix(u.Path, "/") + "/" + uuid.NewString()
+		u.Path = strings.TrimSuffix(u.Path, "/") + "/" + uuid.New().String()
 		b, err := stores.Open(context.Background(), u.String())
 		if err != nil {
 			t.Fatal(err)

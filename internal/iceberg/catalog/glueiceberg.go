@@ -7,8 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/store"
 )
@@ -154,7 +153,7 @@ func (g *glueIceberg) discardIfRefused(ctx context.Context, e *glueEntry, err er
 
 // store writes a metadata file, and makes an entry describe it. It keeps what others have added to the entry.
 func (g *glueIceberg) store(ctx context.Context, m document, e *glueEntry) error {
-	file := fmt.Sprintf("%s/metadata/%05d-%s.metadata.json", m.text("location"), m.number("last-sequence-number"), uuid.NewString())
+	file := fmt.Sprintf("%s/metadata/%05d-%s.metadata.json", m.text("location"), m.number("last-sequence-number"), uuid.New().String())
 	e.Parameters = maps.Clone(e.Parameters)
 	if previous := e.Parameters[metadataParameter]; previous != "" {
 		e.Parameters["previous_"+metadataParameter] = previous

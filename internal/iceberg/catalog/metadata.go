@@ -7,8 +7,7 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // document is a JSON object, such as the metadata of an Iceberg table. Unlike a struct, it keeps the members that other engines have added.
@@ -80,7 +79,7 @@ func (d document) remove(list, member string, values []any) {
 // newMetadata returns the metadata of a table without partitions or snapshots.
 func newMetadata(t NewTable) document {
 	d := decode(object{
-		"table-uuid":            uuid.NewString(),
+		"table-uuid":            uuid.New().String(),
 		"location":              t.Location,
 		"last-sequence-number":  0,
 		"last-updated-ms":       time.Now().UnixMilli(),

@@ -8,8 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
@@ -46,11 +45,10 @@ func timeText(v connectors.Value) connectors.Value {
 }
 
 func uuidText(v connectors.Value) connectors.Value {
-	id, err := uuid.FromBytes([]byte(v.Str))
-	if err != nil { // Its writer has stored the text.
+	if len(v.Str) != len(uuid.UUID{}) { // Its writer has stored the text.
 		return connectors.Text(v.Str)
 	}
-	return connectors.Text(id.String())
+	return connectors.Text(uuid.UUID([]byte(v.Str)).String())
 }
 
 // partAt follows a path of positions. The indexes [2, 0] lead to the first member of the third column.

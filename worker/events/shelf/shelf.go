@@ -10,8 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/store"
 )
@@ -145,7 +144,7 @@ func (s *Shelf) save(ctx context.Context, set *Set, entries []*Entry, upto int64
 	next := &Set{Upto: upto, Recent: recent, segments: slices.Clone(set.segments), manifest: fmt.Sprintf("%s%020d.json", manifestPrefix, upto)}
 
 	if len(entries) > 0 {
-		x, err := writeSegment(ctx, s.b, s.dir, segmentPrefix+uuid.NewString(), int64(len(entries)), func(yield func(*Entry, error) bool) {
+		x, err := writeSegment(ctx, s.b, s.dir, segmentPrefix+uuid.New().String(), int64(len(entries)), func(yield func(*Entry, error) bool) {
 			for _, e := range entries {
 				if !yield(e, nil) {
 					return
@@ -165,7 +164,7 @@ func (s *Shelf) save(ctx context.Context, set *Set, entries []*Entry, upto int64
 			keys += x.Keys
 		}
 
-		x, err := writeSegment(ctx, s.b, s.dir, segmentPrefix+uuid.NewString(), keys, unexpired(merge(ctx, old), time.Now()))
+		x, err := writeSegment(ctx, s.b, s.dir, segmentPrefix+uuid.New().String(), keys, unexpired(merge(ctx, old), time.Now()))
 		if err != nil {
 			return nil, err
 		}

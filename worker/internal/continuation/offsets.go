@@ -9,8 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
@@ -227,7 +226,7 @@ func (t *oldTable) sparkBatch() (batch int64, found bool) {
 
 	newest := int64(-1)
 	for txn := range t.delta.Txns() {
-		if uuid.Validate(txn.AppID) == nil && txn.LastUpdated > newest {
+		if _, err := uuid.Parse(txn.AppID); err == nil && txn.LastUpdated > newest {
 			batch, newest = txn.Version, txn.LastUpdated
 		}
 	}

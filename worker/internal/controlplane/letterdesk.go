@@ -10,8 +10,7 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/claim"
@@ -219,7 +218,7 @@ func (d *DeadLetters) RetryLetters(ctx context.Context, c ownership.Connector, s
 		return "", err
 	}
 
-	id = uuid.NewString()
+	id = uuid.New().String()
 	l, err := book.Update(ctx, c.Name, func(l *letters.Letters, state *letters.State) error {
 		wanted := l.Select(s).Without(l.Resolved)
 		left := wanted

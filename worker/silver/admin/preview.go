@@ -6,8 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/store"
 )
@@ -42,7 +41,7 @@ func NewPreview(ctx context.Context, b store.Bucket, path string, now time.Time)
 			}
 		}
 	}
-	return path + "/" + previewPrefix + uuid.NewString()[:13], nil
+	return path + "/" + previewPrefix + uuid.New().String()[:13], nil
 }
 
 // DeletePreview deletes the table at a path that NewPreview has returned.

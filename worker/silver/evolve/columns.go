@@ -3,8 +3,7 @@ package evolve
 import (
 	"slices"
 	"strconv"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/delta/rows"
@@ -12,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/docid"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/uuidv5"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/silver/internal/nestedjson"
 )
@@ -209,7 +209,7 @@ func (c *Columns) mapColumns() {
 		return
 	}
 	c.Schema, c.maxID = rows.MapColumns(c.Schema, c.maxID, func(_ *schema.Field, id int) string {
-		return physicalPrefix + uuid.NewSHA1(uuid.Nil, []byte(c.policy.Seed+"/"+strconv.Itoa(id))).String()
+		return physicalPrefix + uuidv5.New(uuid.Nil(), []byte(c.policy.Seed+"/"+strconv.Itoa(id))).String()
 	})
 	for i := range c.Source {
 		c.Source[i].Type = c.Schema.Fields[c.Source[i].At].Type

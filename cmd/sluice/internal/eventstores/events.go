@@ -8,8 +8,7 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/events"
@@ -175,7 +174,7 @@ func (s *Stores) Do(ctx context.Context, q *ask.Request) (*ask.Answer, error) {
 
 	q.Again = q.Key != ""
 	if !q.Again && q.Writes() {
-		q.Key = uuid.NewString()
+		q.Key = uuid.New().String()
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()

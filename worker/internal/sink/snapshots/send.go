@@ -6,8 +6,7 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/activity"
@@ -192,7 +191,7 @@ func (l *Loop) send(ctx context.Context, waiting []*entry, automatic []*dueTable
 		tables = append(tables, d.target)
 	}
 
-	now := attempt{ID: uuid.NewString(), Ms: time.Now().UnixMilli(), Notifications: maps.Clone(l.nextNotifications)}
+	now := attempt{ID: uuid.New().String(), Ms: time.Now().UnixMilli(), Notifications: maps.Clone(l.nextNotifications)}
 	if other, ok := l.waitingSignal(); ok {
 		now.ID = other.ID
 		now.IsSent = true

@@ -7,8 +7,7 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
@@ -252,7 +251,7 @@ func (k *Index) adopt(m *runs.Manifest) {
 }
 
 func (c *catalog) manifest() *runs.Manifest {
-	m := &runs.Manifest{ID: uuid.NewString(), Definition: c.definition, Unchecked: slices.Sorted(maps.Keys(c.unchecked))}
+	m := &runs.Manifest{ID: uuid.New().String(), Definition: c.definition, Unchecked: slices.Sorted(maps.Keys(c.unchecked))}
 	for _, r := range c.runs {
 		if r.uploaded {
 			m.Runs = append(m.Runs, r.Descriptor)

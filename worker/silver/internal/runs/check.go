@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/connectors/store"
 )
@@ -106,7 +105,7 @@ func (f Folder) DropDamaged(ctx context.Context, found []Damage) error {
 	if err != nil && !errors.Is(err, ErrDamaged) {
 		return err
 	}
-	m.ID = uuid.NewString()
+	m.ID = uuid.New().String()
 	m.Runs = slices.DeleteFunc(m.Runs, func(d Descriptor) bool {
 		return slices.ContainsFunc(found, func(x Damage) bool { return x.Run == d.ID })
 	})

@@ -6,8 +6,7 @@ import (
 	"path"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/memshare"
@@ -27,7 +26,7 @@ func (f Folder) Inherit(ctx context.Context, subdirectory, tableID string, inTab
 		return err
 	}
 
-	m := &Manifest{ID: uuid.NewString(), Definition: theirs.Definition}
+	m := &Manifest{ID: uuid.New().String(), Definition: theirs.Definition}
 	m.Definition.Table = tableID
 	for _, name := range theirs.Unchecked {
 		m.Unchecked = append(m.Unchecked, subdirectory+"/"+name)

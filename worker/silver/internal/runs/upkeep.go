@@ -5,8 +5,7 @@ import (
 	"errors"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // Grace is the age below which an object that the manifest does not refer to may be about to be listed in it.
@@ -87,7 +86,7 @@ func (f Folder) Purge(ctx context.Context, keep func(SourceID) bool) error {
 			}
 		}
 
-		m.ID, m.Runs = uuid.NewString(), list
+		m.ID, m.Runs = uuid.New().String(), list
 		if err := f.WriteManifest(ctx, m); err != nil {
 			return err
 		}

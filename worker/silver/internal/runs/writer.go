@@ -7,8 +7,7 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // shape is the number of records in the blocks of each level. Readers do not depend on it.
@@ -48,7 +47,7 @@ func (l *level) count() int { return len(l.records) / recordSize }
 
 // NewWriter starts a run. The Source of an entry is an index into sources. The caller must call Finish or Abort.
 func (f Folder) NewWriter(sources []Source) (*Writer, error) {
-	return f.newWriter(uuid.NewString(), sources, usual)
+	return f.newWriter(uuid.New().String(), sources, usual)
 }
 
 func (f Folder) newWriter(id string, sources []Source, s shape) (*Writer, error) {
