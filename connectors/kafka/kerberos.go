@@ -53,7 +53,7 @@ func (r *propertyReader) kerberos(c *sarama.GSSAPIConfig, options map[string]str
 		return nil
 	}
 
-	c.Username, c.Realm, _ = cutLast(principal, "@")
+	c.Username, c.Realm, _ = strings.CutLast(principal, "@")
 	c.Realm = cmp.Or(c.Realm, realms.LibDefaults.DefaultRealm)
 	principal = c.Username + "@" + c.Realm
 	if !realms.LibDefaults.DNSLookupKDC && !slices.ContainsFunc(realms.Realms, func(x krb5.Realm) bool { return x.Realm == c.Realm }) {

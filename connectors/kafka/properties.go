@@ -343,7 +343,7 @@ func (r *propertyReader) brokers(s *settings) {
 			continue
 		}
 
-		host, port, ok := cutLast(part, ":")
+		host, port, ok := strings.CutLast(part, ":")
 		n, err := strconv.Atoi(port)
 		if !ok || host == "" || err != nil || n < 1 || n > 65535 {
 			r.fail(key, "%q is not host:port", part)
@@ -355,11 +355,4 @@ func (r *propertyReader) brokers(s *settings) {
 	if len(s.brokers) == 0 {
 		r.fail(key, "list the brokers as host:port, separated by commas")
 	}
-}
-
-func cutLast(s, sep string) (before, after string, found bool) {
-	if i := strings.LastIndex(s, sep); i >= 0 {
-		return s[:i], s[i+len(sep):], true
-	}
-	return s, "", false
 }
