@@ -69,7 +69,7 @@ func decode(b []byte, into any) error {
 		return nil
 	case errors.As(err, &syntax):
 		line, column := place(b, syntax.Offset)
-		return fail(http.StatusBadRequest, "Malformed JSON at line %d, column %d: %s", line, column, textfile.JSONProblem(syntax))
+		return fail(http.StatusBadRequest, "Malformed JSON at line %d, column %d: %v", line, column, syntax)
 	case errors.As(err, &kind):
 		line, column := place(b, kind.Offset)
 		where := ""

@@ -195,7 +195,7 @@ func TestGoldenCreateAndUpdate(t *testing.T) {
 		},
 		{do: "PUT /connectors/a/config", body: sinkConfig("name", "b"), status: 400, want: "doesn't match"},
 		{do: "PUT /connectors/a/config", body: create("a"), status: 400, want: "send the configuration alone"},
-		{do: "PUT /connectors/a/config", body: `{"topics":"orders",}`, status: 400, want: "remove the comma before it"},
+		{do: "PUT /connectors/a/config", body: `{"topics":"orders",}`, status: 400, want: "invalid character '}'"},
 		{
 			do:     "PUT /connectors/a/config",
 			body:   `{"connector.class":"LakehouseSink","topics":"orders","k":null}`,

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding/charmap"
+
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/config"
@@ -119,21 +121,10 @@ func (latin1) Convert(_ *connectors.Record, data []byte) ([]byte, error) {
 	return fromLatin1(data), nil
 }
 
-// fromLatin1 converts ISO-8859-1 to UTF-8. It returns data itself if that is ASCII.
+// fromLatin1 converts ISO-8859-1 to UTF-8.
 func fromLatin1(data []byte) []byte {
-	ascii := true
-	for _, c := range data {
-		ascii = ascii && c < utf8.RuneSelf
-	}
-	if ascii {
-		return data
-	}
-
-	out := make([]byte, 0, len(data)+len(data)/4)
-	for _, c := range data {
-		out = utf8.AppendRune(out, rune(c))
-	}
-	return out
+	text, _ := charmap.ISO8859_1.NewDecoder().Bytes(data) // Every byte is a character.
+	return text
 }
 
 // raw decodes keys that are bytes. JSON is passed through, as with text.

@@ -153,7 +153,7 @@ func unmarshal(text string, into any) error {
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		before := text[:min(int(syntax.Offset), len(text))]
 		column := max(1, len(before)-strings.LastIndexByte(before, '\n')-1)
-		return &textfile.Error{Line: strings.Count(before, "\n") + 1, Column: column, Problem: "not JSON: " + textfile.JSONProblem(syntax)}
+		return &textfile.Error{Line: strings.Count(before, "\n") + 1, Column: column, Problem: "not JSON: " + syntax.Error()}
 	}
 	return err
 }

@@ -52,8 +52,8 @@ door:
 		}
 	}
 
-	if _, err := Parse(fmt.Appendf(nil, model, "noon")); !strings.Contains(fmt.Sprint(err), `now "noon" is not a time`) {
-		t.Errorf("got %v", err)
+	if r := mustParse(t, fmt.Sprintf(model, "noon")).Test()[0]; !strings.Contains(r.Fault, `now "noon" is not a time`) {
+		t.Errorf("got %q", r.Fault)
 	}
 }
 

@@ -2,7 +2,11 @@
 // keys of a connector and the properties of a Kafka client.
 package spelling
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/hbollon/go-edlib"
+)
 
 var separators = strings.NewReplacer("_", ".", "-", ".")
 
@@ -15,40 +19,18 @@ func Nearest(name string, known []string, most int) string {
 	best, least := "", most+1
 	folded := Fold(name)
 	for _, k := range known {
-		if d := Distance(folded, Fold(k), least); d < least {
+		candidate := Fold(k)
+		if len(folded)-len(candidate) >= least { // This keeps a very long name cheap.
+			continue
+		}
+		if d := Distance(folded, candidate); d < least {
 			best, least = k, d
 		}
 	}
+
 	return best
 }
 
-// Distance is the number of bytes to change, add, drop or swap to get from a to b (optimal string alignment), or limit when
-// it is not less.
-func Distance(a, b string, limit int) int {
-	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
-		return limit
-	}
-	before, prev := make([]int, len(b)+1), make([]int, len(b)+1)
-	cur := make([]int, len(b)+1)
-	for j := range prev {
-		prev[j] = j
-	}
-
-	for i := 1; i <= len(a); i++ {
-		cur[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			cur[j] = min(prev[j]+1, cur[j-1]+1, prev[j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				cur[j] = min(cur[j], before[j-2]+1)
-			}
-		}
-
-		before, prev, cur = prev, cur, before
-	}
-
-	return min(prev[len(b)], limit)
-}
+// Distance is the number of characters to change, add, drop or swap to get from a to b. A swap counts once, because it is the most common
+// typo, and short names are allowed only one edit.
+func Distance(a, b string) int { return edlib.OSADamerauLevenshteinDistance(a, b) }

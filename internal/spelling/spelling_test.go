@@ -21,20 +21,3 @@ func TestNearest(t *testing.T) {
 		}
 	}
 }
-
-func TestDistance(t *testing.T) {
-	for _, c := range []struct {
-		a, b        string
-		limit, want int
-	}{
-		{"", "", 5, 0}, {"abc", "abc", 5, 0}, {"abc", "", 5, 3}, {"ab", "ba", 5, 1}, {"kitten", "sitting", 5, 3}, {"kitten", "sitting", 2, 2},
-		{"a", "abcdef", 3, 3},
-	} {
-		if got := Distance(c.a, c.b, c.limit); got != c.want {
-			t.Errorf("Distance(%q, %q, %d) = %d, want %d", c.a, c.b, c.limit, got, c.want)
-		}
-		if got := Distance(c.b, c.a, c.limit); got != c.want {
-			t.Errorf("Distance(%q, %q, %d) = %d, want %d", c.b, c.a, c.limit, got, c.want)
-		}
-	}
-}

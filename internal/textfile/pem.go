@@ -10,12 +10,7 @@ import (
 
 // PEM returns the bytes of a PEM file without a byte-order mark, which would hide the first block. Text between the
 // blocks may have any encoding.
-func PEM(b []byte) []byte {
-	if text, err := Decode("", b); err == nil {
-		return []byte(text)
-	}
-	return b
-}
+func PEM(b []byte) []byte { return withoutMark(b) }
 
 // KeyPair reads a certificate and its key from two PEM files.
 func KeyPair(cert, key string) (tls.Certificate, error) {

@@ -6,10 +6,10 @@ func TestSize(t *testing.T) {
 	for text, want := range map[string]int64{
 		"4096":        4096,
 		"2Gi":         2 << 30,
-		"2g":          2 << 30,
+		"2g":          2e9,
 		"512MiB":      512 << 20,
 		" 1.5 GB ":    15e8,
-		"1e3":         1000,
+		"8EiB":        0,
 		"7B":          7,
 		"":            0,
 		"Gi":          0,

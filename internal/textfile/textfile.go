@@ -6,12 +6,14 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"os"
 	"strings"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // Error is the error for text that cannot be decoded.
@@ -48,74 +50,25 @@ func Read(path string) (string, error) {
 
 // Decode returns the text of a file's bytes. The error is an *Error.
 func Decode(name string, b []byte) (string, error) {
-	refuse := func(problem, hint string) (string, error) {
-		return "", &Error{Name: name, Line: 1, Column: 1, Problem: problem, Hint: hint}
+	b = withoutMark(b)
+	text, _, err := transform.Bytes(encoding.UTF8Validator, b)
+
+	// UTF-32, and UTF-16 without a byte-order mark, can be valid UTF-8 in which zero bytes separate the letters.
+	text, _, hasZero := bytes.Cut(text, []byte{0})
+	if err == nil && !hasZero {
+		return string(text), nil
 	}
 
-	switch {
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe, 0, 0}), bytes.HasPrefix(b, []byte{0, 0, 0xfe, 0xff}):
-		return refuse("the file is in UTF-32", saveIt)
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):
-		return fromUTF16(name, b[2:], binary.LittleEndian)
-	case bytes.HasPrefix(b, []byte{0xfe, 0xff}):
-		return fromUTF16(name, b[2:], binary.BigEndian)
-	}
-
-	text := string(bytes.TrimPrefix(b, []byte("\ufeff")))
-	for at, r := range text {
-		_, size := utf8.DecodeRuneInString(text[at:])
-		switch {
-		case r == utf8.RuneError && size == 1:
-			e := place(name, text[:at])
-			e.Problem, e.Hint = fmt.Sprintf("byte 0x%02x is not UTF-8", text[at]),
-				saveIt+" (it looks like Latin-1, which editors also call ANSI or Windows-1252)"
-			return "", e
-		case r == 0:
-			e := place(name, text[:at])
-			e.Problem, e.Hint = "there is a zero byte, as in UTF-16 without a byte-order mark", saveIt
-			return "", e
-		}
-	}
-
-	return text, nil
+	e := place(name, string(text))
+	e.Problem = fmt.Sprintf("byte 0x%02x is not UTF-8", b[len(text)])
+	e.Hint = "save it as UTF-8"
+	return "", e
 }
 
-const saveIt = "save it as UTF-8"
-
-func fromUTF16(name string, b []byte, order binary.ByteOrder) (string, error) {
-	units := make([]uint16, len(b)/2)
-	for i := range units {
-		units[i] = order.Uint16(b[2*i:])
-	}
-
-	var out strings.Builder
-	fail := func(problem string) (string, error) {
-		e := place(name, out.String())
-		e.Problem, e.Hint = problem, saveIt
-		return "", e
-	}
-
-	for i := 0; i < len(units); i++ {
-		r := rune(units[i])
-		if utf16.IsSurrogate(r) {
-			second := rune(0)
-			if i+1 < len(units) {
-				second = rune(units[i+1])
-			}
-			r = utf16.DecodeRune(r, second)
-			if r == utf8.RuneError {
-				return fail("the UTF-16 text has an unpaired surrogate")
-			}
-			i++
-		}
-
-		out.WriteRune(r)
-	}
-
-	if len(b)%2 != 0 {
-		return fail("the UTF-16 text ends in the middle of a character")
-	}
-	return out.String(), nil
+// withoutMark removes a byte-order mark, and converts the text to UTF-8 if the mark is that of UTF-16.
+func withoutMark(b []byte) []byte {
+	b, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), b) // It cannot fail: broken UTF-16 becomes U+FFFD.
+	return b
 }
 
 // place returns the position after the part of a text that could be decoded. Lines end with \n, \r or both.

@@ -31,12 +31,12 @@ func TestDecode(t *testing.T) {
 	}
 
 	for _, c := range []struct{ name, in, want string }{
-		{"Latin-1", "a: 1\r\nb: Stra\xdfe\n", "f.yaml:2: column 8: byte 0xdf is not UTF-8; save it as UTF-8 (it looks like Latin-1"},
+		{"Latin-1", "a: 1\r\nb: Stra\xdfe\n", "f.yaml:2: column 8: byte 0xdf is not UTF-8; save it as UTF-8"},
 		{"Latin-1 after old line ends", "a\rb\r\xe9", "f.yaml:3: column 1: byte 0xe9"},
-		{"UTF-16 without mark", "a\x00:\x00", "f.yaml:1: column 2: there is a zero byte"},
-		{"UTF-32", "\xff\xfe\x00\x00a\x00\x00\x00", "f.yaml:1: column 1: the file is in UTF-32"},
-		{"unpaired surrogate", "\xff\xfea\x00\x3d\xd8", "column 2: the UTF-16 text has an unpaired surrogate"},
-		{"cut off", "\xff\xfea\x00b", "column 2: the UTF-16 text ends in the middle"},
+		{"UTF-16 without mark", "a\x00:\x00", "f.yaml:1: column 2: byte 0x00 is not UTF-8; save it as UTF-8"},
+		{"UTF-32", "\xff\xfe\x00\x00a\x00\x00\x00", "f.yaml:1: column 1: byte 0x00"},
+		{"Latin-1 after a mark", "\ufeffab\xe9c", "f.yaml:1: column 3: byte 0xe9"},
+		{"Latin-1 in a long file", strings.Repeat("é\n", 9000) + "\xe9", "f.yaml:9001: column 1: byte 0xe9"},
 		{"a cut letter", "a\xc3", "column 2: byte 0xc3"},
 	} {
 		if got, err := Decode("f.yaml", []byte(c.in)); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -50,6 +50,19 @@ func TestDecode(t *testing.T) {
 	}
 	if got, err := Read(path); got != "a" || err != nil {
 		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestPEMHasNoMarkAndKeepsOtherBytes(t *testing.T) {
+	for in, want := range map[string]string{
+		"\ufeff-----BEGIN":                         "-----BEGIN",
+		utf16Of(binary.LittleEndian, "-----BEGIN"): "-----BEGIN",
+		"M\xfcller\r\n-----BEGIN":                  "M\xfcller\r\n-----BEGIN",
+		"":                                         "",
+	} {
+		if got := PEM([]byte(in)); string(got) != want {
+			t.Errorf("PEM(%q) = %q, want %q", in, got, want)
+		}
 	}
 }
 

@@ -179,10 +179,7 @@ func (a *app) queryText(arg string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if text, err := textfile.Decode("", b); err == nil {
-			return text, nil
-		}
-		return string(b), nil // the parser judges other bytes
+		return textfile.Decode("", b)
 	}
 
 	if file, ok := strings.CutPrefix(arg, "@"); ok {

@@ -125,7 +125,7 @@ func TestForeignEnvironment(t *testing.T) {
 }
 
 func TestSizes(t *testing.T) {
-	for text, want := range map[string]int64{"512MiB": 512 << 20, "2GB": 2e9, "134217728": 128 << 20, "1.5g": 3 << 29} {
+	for text, want := range map[string]int64{"512MiB": 512 << 20, "2GB": 2e9, "134217728": 128 << 20, "1.5Gi": 3 << 29} {
 		if got, err := size(text); err != nil || got != want {
 			t.Errorf("size(%s) = %d, %v", text, got, err)
 		}

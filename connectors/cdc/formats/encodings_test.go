@@ -50,9 +50,7 @@ func TestTheAdviceForBinaryValuesWorks(t *testing.T) {
 		compressed(t, snappy.NewBufferedWriter): "Snappy",
 		compressed(t, newZstd):                  "zstd",
 
-		"\xff\xfe{\x00}\x00": "UTF-16",
-		"{\x00 \x00}\x00":    "UTF-16",
-		"\x00{\x00 \x00}":    "UTF-16",
+		"\xff\xfe{\x00}\x00": "send UTF-8",
 		"\x0a\x02o1":         "schema.file",
 		"\x81\xa2id\xa1a":    "binary data",
 	} {
@@ -61,7 +59,8 @@ func TestTheAdviceForBinaryValuesWorks(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), cause) {
 				t.Fatalf("%s, %q: got %v, want an error that names %s", format, value, err, cause)
 			}
-			changes := expect.Must(decodeAsAdvised(format, err.Error(), value))
+			_, advice, _ := strings.Cut(err.Error(), "store their bytes")
+			changes := expect.Must(decodeAsAdvised(format, advice, value))
 			expect.Equal(t, changes[0].After.Get("value").Str, value)
 		}
 	}
@@ -79,7 +78,8 @@ func TestTheAdviceForLatin1Works(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "Latin-1") {
 			t.Fatalf("%s: got %v, want an error that names Latin-1", format, err)
 		}
-		changes := expect.Must(decodeAsAdvised(format, err.Error(), value))
+		advice, _, _ := strings.Cut(err.Error(), "store their bytes")
+		changes := expect.Must(decodeAsAdvised(format, advice, value))
 		expect.Equal(t, changes[0].After.Get("city").Str, "Köln")
 	}
 }

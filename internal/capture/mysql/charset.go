@@ -3,9 +3,12 @@ package mysql
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // The log has text in each column's character set, while the server converts the rows of a cut. So that both agree, the server is asked
@@ -79,26 +82,18 @@ func (s *charset) toUTF8(ctx context.Context, c *conn, buf, text []byte) ([]byte
 	switch s.name {
 	case "utf8mb4", "utf8mb3", "utf8", binaryCharset:
 		return text, nil
+	case "ucs2":
+		return appendCodePoints(buf, text, 2), nil
 	case "utf32":
-		for ; len(text) >= 4; text = text[4:] {
-			buf = utf8.AppendRune(buf, rune(bigEndian(text[:4])))
-		}
-		return buf, nil
-	case "ucs2", "utf16", "utf16le":
-		unit := bigEndian
+		return appendCodePoints(buf, text, 4), nil
+	case "utf16", "utf16le":
+		order := unicode.BigEndian
 		if s.name == "utf16le" {
-			unit = littleEndian
+			order = unicode.LittleEndian
 		}
 
-		for ; len(text) >= 2; text = text[2:] {
-			r := rune(unit(text[:2]))
-			if utf16.IsSurrogate(r) && len(text) >= 4 && s.name != "ucs2" {
-				r, text = utf16.DecodeRune(r, rune(unit(text[2:4]))), text[2:]
-			}
-			buf = utf8.AppendRune(buf, r)
-		}
-
-		return buf, nil
+		buf, _, err := transform.Append(unicode.UTF16(order, unicode.IgnoreBOM).NewDecoder(), buf, text)
+		return buf, err
 	}
 
 	ascii := s.name != "swe7"
@@ -123,4 +118,12 @@ func (s *charset) toUTF8(ctx context.Context, c *conn, buf, text []byte) ([]byte
 	}
 
 	return buf, nil
+}
+
+// appendCodePoints converts text whose characters all have one width. Unlike UTF-16, ucs2 has no surrogate pairs.
+func appendCodePoints(buf, text []byte, width int) []byte {
+	for char := range slices.Chunk(text, width) {
+		buf = utf8.AppendRune(buf, rune(bigEndian(char)))
+	}
+	return buf
 }

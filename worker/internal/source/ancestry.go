@@ -163,7 +163,7 @@ func (r *session) trace(e capture.Entry, listed map[capture.TableID]bool, exclud
 }
 
 // nameDistance returns how much the names of two tables differ.
-func nameDistance(a, b capture.TableID) int { return spelling.Distance(a.String(), b.String(), 256) }
+func nameDistance(a, b capture.TableID) int { return spelling.Distance(a.String(), b.String()) }
 
 // applyLists marks the columns that the lists hide under their present names.
 func (a *ancestry) applyLists(e capture.Entry, lists capture.List) {

@@ -167,7 +167,7 @@ func suggest(name string, known []string) string {
 		theirs := strings.Split(k, ".")
 		n := min(len(ours), len(theirs))
 		tail := func(parts []string) string { return spelling.Fold(strings.Join(parts[len(parts)-n:], ".")) }
-		if d := spelling.Distance(tail(ours), tail(theirs), least); d < least {
+		if d := spelling.Distance(tail(ours), tail(theirs)); d < least {
 			clause = "; the nearest is " + k
 			least = d
 		}

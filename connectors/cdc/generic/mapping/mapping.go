@@ -29,7 +29,6 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/textfile"
 )
 
 // Key is the setting that holds the mapping.
@@ -103,11 +102,7 @@ func Parse(text string) (*Mapping, error) {
 	m := &Mapping{}
 	d := json.NewDecoder(bytes.NewReader([]byte(text)))
 	d.DisallowUnknownFields()
-	err := d.Decode(m)
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return nil, fmt.Errorf("not a valid mapping object: %s", textfile.JSONProblem(syntax))
-	}
-	if err != nil {
+	if err := d.Decode(m); err != nil {
 		return nil, fmt.Errorf("not a valid mapping object: %w", err)
 	}
 	if m.After == nil {

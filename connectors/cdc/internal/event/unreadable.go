@@ -33,12 +33,6 @@ var signatures = []signature{
 	{"BZh", "compressed with bzip2", uncompress},
 	{"\xfd7zXZ", "compressed with xz", uncompress},
 	{"PK\x03\x04", "compressed with ZIP", uncompress},
-	{"\xff\xfe", "UTF-16 or UTF-32 text", sendUTF8},
-	{"\xfe\xff", "UTF-16 text", sendUTF8},
-	{"{\x00", "UTF-16 or UTF-32 text", sendUTF8},
-	{"[\x00", "UTF-16 or UTF-32 text", sendUTF8},
-	{"\x00{\x00", "UTF-16 text", sendUTF8},
-	{"\x00[\x00", "UTF-16 text", sendUTF8},
 	{"Obj\x01", "an Avro file", "have the producer send single Avro records, and set value.converter=AvroConverter"},
 	{"\xac\xed\x00", "a serialized Java object", "have the producer send JSON"},
 }
@@ -72,13 +66,11 @@ func Explain(rec *connectors.Record, err error) error {
 		return err
 	case strings.HasPrefix(value, `{"schema":{"sluice.schema":`): // A converter has made this text, and must stay.
 		return connectors.Poison(connectors.ClassMalformed, "a string in the value is not valid UTF-8: "+sendUTF8+", or declare it as bytes")
-	case isBinary, value[0] >= 0x80 && value[0] < 0xc0: // Maps of MessagePack and CBOR begin like that, but no word of Latin-1 does.
-		return connectors.Poison(connectors.ClassMalformed, "the value is binary data, not JSON. If it is Avro or Protobuf, set "+
-			"value.converter (AvroConverter or ProtobufConverter) and value.converter.schema.file"+keepBytes)
 	}
 
-	return connectors.Poison(connectors.ClassMalformed, "the value is not valid UTF-8. If all values of this connector are Latin-1 text, set "+
-		"value.converter=StringConverter and value.converter.converter.encoding=ISO-8859-1. Otherwise "+sendUTF8)
+	return connectors.Poison(connectors.ClassMalformed, "the value is binary data, or text that is not valid UTF-8. For Avro or Protobuf, "+
+		"set value.converter (AvroConverter or ProtobufConverter) and value.converter.schema.file. For Latin-1 text, set "+
+		"value.converter=StringConverter and value.converter.converter.encoding=ISO-8859-1. For other text, "+sendUTF8+keepBytes)
 }
 
 // missingConverter returns the error for a value that was written for a schema registry, or nil if it does not look like one.
