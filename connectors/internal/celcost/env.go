@@ -35,6 +35,16 @@ func Math() cel.EnvOption { return ext.Math(ext.MathVersion(mathVersion)) }
 // Optionals adds CEL's optional values.
 func Optionals() cel.EnvOption { return cel.OptionalTypes(cel.OptionalTypesVersion(optionalsVersion)) }
 
+// Message returns the text of a compiler's error for users. To an unknown name, cel-go adds remarks in parentheses, which can name
+// containers and options of its Go API.
+func Message(e *cel.Error) string {
+	if !strings.HasPrefix(e.Message, "undeclared reference to") {
+		return e.Message
+	}
+	message, _, _ := strings.Cut(e.Message, " (")
+	return message
+}
+
 // library is what all environments share. It accepts the times, time zones and calls of orValue that stored expressions may rely on, but
 // that cel-go refuses.
 type library struct{}
