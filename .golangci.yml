@@ -31,8 +31,6 @@ linters:
     rules:
       - path: _test\.go
         linters: [bodyclose]
-      - path: ^worker/silver/(follow/deprecated_\w+|upkeep/(moved|choose_test)|deprecated_index_test|bag/removals_test)\.go$
-        text: SA1019 # These files implement or test the deprecated ways of keeping a key index.
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -10,16 +9,7 @@ import (
 	apievents "sluice.io/sluice/api/events"
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/events/ask"
-	"sluice.io/sluice/internal/ownership"
 )
-
-// Restorer is a Lake that can fill the topic of an event store. Its results become JSON.
-type Restorer interface {
-	// PlanRestore returns what Restore would do.
-	PlanRestore(ctx context.Context, c ownership.Connector) (any, error)
-	// Restore works for some seconds and returns the progress. It deletes a topic that has events only if replace is set.
-	Restore(ctx context.Context, c ownership.Connector, replace bool) (any, error)
-}
 
 // backupRoutes serves restores and imports. They delete topics and write an audit log's past, so they are for admins.
 func (s *Server) backupRoutes(store apievents.Store) {
@@ -42,17 +32,13 @@ func (s *Server) restoreEvents(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	lake, can := s.Lake.(Restorer)
-	if !can {
-		return answer{}, statusError(http.StatusNotFound)
-	}
-
 	doing(r.Context(), "restoring the topic of event store %s", c.Name)
 	var out any
+
 	if r.Method == http.MethodPost {
-		out, err = lake.Restore(r.Context(), c, r.flag("replace", false))
+		out, err = s.Lake.Restore(r.Context(), c, r.flag("replace", false))
 	} else {
-		out, err = lake.PlanRestore(r.Context(), c)
+		out, err = s.Lake.PlanRestore(r.Context(), c)
 	}
 
 	if err != nil {

@@ -16,23 +16,23 @@ func (searchingLake) ListColumns(_ context.Context, c ownership.Connector) ([]re
 	return []restapi.Column{{Sink: c.Name, Topic: "t", Name: "id", Bronze: "stored", Silver: "shown"}}, nil
 }
 
-func (searchingLake) TablesWithAbandoned(context.Context) ([]Table, error) {
+func (searchingLake) SelectTables(_ context.Context, filter restapi.TableFilter) ([]Table, error) {
+	if !filter.Abandoned {
+		return nil, nil
+	}
 	return []Table{{Path: "left behind"}}, nil
 }
 
-func TestColumnsAndAbandonedTablesNeedALakeThatListsThem(t *testing.T) {
+func TestColumnsAndAbandonedTablesAreListed(t *testing.T) {
 	t.Parallel()
 
-	plain, searching := newWorld(t, nil), newWorld(t, func(o *Options) { o.Lake = searchingLake{o.Lake} })
-	for _, w := range []*world{plain, searching} {
-		w.cluster.enter("shop", map[string]string{"connector.class": "LakehouseSink", "topics": "t"}, ownership.TargetRunning)
-	}
+	w := newWorld(t, func(o *Options) { o.Lake = searchingLake{o.Lake} })
+	w.cluster.enter("shop", map[string]string{"connector.class": "LakehouseSink", "topics": "t"}, ownership.TargetRunning)
 
 	const columns, tables = "/sluice/v1/connectors/shop/columns", "/sluice/v1/tables"
-	get := func(w *world, path string) string { return w.send("GET", path, "", "").Body.String() }
+	get := func(path string) string { return w.send("GET", path, "", "").Body.String() }
 
-	expect.Contains(t, get(searching, columns), `[{"sink":"shop","topic":"t","column":"id","bronze":"stored","silver":"shown"}]`)
-	expect.Contains(t, get(plain, columns), "404")
-	expect.Contains(t, get(searching, tables+"?abandoned=true"), "left behind")
-	expect.Equal(t, get(searching, tables), get(plain, tables+"?abandoned=true"))
+	expect.Contains(t, get(columns), `[{"sink":"shop","topic":"t","column":"id","bronze":"stored","silver":"shown"}]`)
+	expect.Contains(t, get(tables+"?abandoned=true"), "left behind")
+	expect.Contains(t, get(tables), "[]")
 }

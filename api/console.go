@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"net/http"
 
@@ -56,11 +55,6 @@ func (s *Server) partitions(r request) (answer, error) {
 	return ok(out)
 }
 
-// catalogNamer is a Lake that knows the names of its tables in catalogs.
-type catalogNamer interface {
-	CatalogName(ctx context.Context, path string) string
-}
-
 func (s *Server) tablePage(r request) (answer, error) {
 	if err := s.lake(); err != nil {
 		return answer{}, err
@@ -80,8 +74,8 @@ func (s *Server) tablePage(r request) (answer, error) {
 	}
 
 	// The name depends on all other tables. Finding it may list the whole lake, so commands leave it out.
-	if namer, can := s.Lake.(catalogNamer); can && out.Query != "" && r.flag("catalog_name", true) {
-		out.CatalogName = namer.CatalogName(r.Context(), out.Path)
+	if out.Query != "" && r.flag("catalog_name", true) {
+		out.CatalogName = s.Lake.CatalogName(r.Context(), out.Path)
 	}
 	return ok(out)
 }

@@ -1,21 +1,11 @@
 package api
 
 import (
-	"context"
-	"net/http"
 	"strings"
 
 	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/restapi"
 )
-
-// Continuer is a Lake whose bronze tables can continue on topics that were recreated.
-type Continuer interface {
-	// ContinueOffsets begins a generation in each bronze table of a stopped sink whose topic is another one now. It returns these topics,
-	// and those that the broker does not have. The error wraps ownership.ErrConflict if not all nodes are upgraded.
-	ContinueOffsets(ctx context.Context, c ownership.Connector) (continued, missing []string, err error)
-}
 
 func (s *Server) continueOffsets(r request) (answer, error) {
 	c, err := s.stopped(r)
@@ -26,13 +16,8 @@ func (s *Server) continueOffsets(r request) (answer, error) {
 		return answer{}, err
 	}
 
-	lake, can := s.Lake.(Continuer)
-	if !can {
-		return answer{}, statusError(http.StatusNotFound)
-	}
-
 	doing(r.Context(), "starting new topic generations in the bronze tables of connector %s", c.Name)
-	continued, missing, err := lake.ContinueOffsets(r.Context(), c)
+	continued, missing, err := s.Lake.ContinueOffsets(r.Context(), c)
 	if err != nil {
 		return answer{}, err
 	}

@@ -1,19 +1,12 @@
 package api
 
 import (
-	"context"
 	"net/http"
 	"slices"
 	"strconv"
 
 	"sluice.io/sluice/internal/activity"
 )
-
-// Dropper is a Lake that can delete tables.
-type Dropper interface {
-	// DropTable deletes a table with all its versions. The error wraps ownership.ErrConflict if a connector writes or reads it.
-	DropTable(ctx context.Context, r DropRequest) (Dropped, error)
-}
 
 // DropRequest names a table to drop.
 type DropRequest struct {
@@ -37,11 +30,6 @@ type Dropped struct {
 
 // dropTable serves DELETE /sluice/v1/tables/{table}.
 func (s *Server) dropTable(r request) (answer, error) {
-	lake, can := s.Lake.(Dropper)
-	if !can {
-		return answer{}, statusError(http.StatusNotFound)
-	}
-
 	q := r.URL.Query()
 	for name := range q {
 		if !slices.Contains([]string{"lake", "table_id", "dry_run"}, name) { // a misspelt dry_run must not drop the table
@@ -59,7 +47,7 @@ func (s *Server) dropTable(r request) (answer, error) {
 
 	req := DropRequest{Lake: q.Get("lake"), Table: r.vars["table"], TableID: q.Get("table_id"), DryRun: dryRun}
 	doing(r.Context(), "dropping %s; repeat the request to continue", req.Table)
-	out, err := lake.DropTable(activity.WithRecorder(r.Context(), s.Activity), req) // Only the lake knows whose table it was.
+	out, err := s.Lake.DropTable(activity.WithRecorder(r.Context(), s.Activity), req) // Only the lake knows whose table it was.
 	if err != nil {
 		return answer{}, err
 	}

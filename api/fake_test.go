@@ -13,7 +13,9 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/restapi"
 )
 
 // fakeCluster is a Cluster in memory that behaves as the real one does: writes are in force when they return, tasks
@@ -372,6 +374,8 @@ func (f *fakeCluster) ResetActiveTopics(_ context.Context, name string) error {
 
 // fakeLake is a Lake in memory, with the progress and the records in bronze.
 type fakeLake struct {
+	Lake // nil; a test that needs further methods wraps the fake
+
 	mu      sync.Mutex
 	cluster *fakeCluster
 	next    map[string]map[string]Offset // connector → topic/partition → progress
@@ -436,7 +440,17 @@ func (l *fakeLake) Move(_ context.Context, c ownership.Connector, to []Offset) e
 	return nil
 }
 
-func (l *fakeLake) Tables(context.Context) ([]Table, error) {
+func (l *fakeLake) CatalogName(context.Context, string) string { return "" }
+
+func (l *fakeLake) CountLetters(context.Context, ownership.Connector) (letter.Count, map[ownership.TaskID]letter.Count) {
+	return letter.Count{}, nil
+}
+
+func (l *fakeLake) AdviseOnLetters(context.Context, ownership.Connector) map[string]letter.Advice {
+	return nil
+}
+
+func (l *fakeLake) SelectTables(context.Context, restapi.TableFilter) ([]Table, error) {
 	return []Table{{Path: "bronze/orders", Kind: "bronze", Connector: "a", Version: 3}}, nil
 }
 

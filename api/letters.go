@@ -18,20 +18,6 @@ import (
 	"sluice.io/sluice/internal/restapi"
 )
 
-// Letters is a Lake that knows the states of dead letters. Errors that wrap ownership.ErrInvalid are the caller's.
-type Letters interface {
-	// ListLetters describes the selected letters, with the places of up to limit records for each reason.
-	ListLetters(ctx context.Context, c ownership.Connector, s letter.Selection, limit int) (letter.Report, error)
-	// CountLetters returns the open letters of a connector, and those of each of its tasks. It waits only briefly.
-	CountLetters(ctx context.Context, c ownership.Connector) (letter.Count, map[ownership.TaskID]letter.Count)
-	// DismissLetters dismisses the selected letters, and returns how many of them were open.
-	DismissLetters(ctx context.Context, c ownership.Connector, s letter.Selection) (int64, error)
-	// RetryLetters starts a retry of the selected letters, and returns its id.
-	RetryLetters(ctx context.Context, c ownership.Connector, s letter.Selection) (string, error)
-	// AwaitRetry waits until a retry has ended, or for some seconds.
-	AwaitRetry(ctx context.Context, c ownership.Connector, id string) (letter.Retry, error)
-}
-
 func (s *Server) letterRoutes(on func(path string, methods ...method)) {
 	const path = "/sluice/v1/connectors/{connector}/letters"
 	on(path, get(access.Read, s.withLetters(s.listLetters)))
@@ -40,15 +26,11 @@ func (s *Server) letterRoutes(on func(path string, methods ...method)) {
 }
 
 // withLetters returns a handler for the letters that ?state=, ?topic= and ?record= select.
-func (s *Server) withLetters(h func(request, Letters, ownership.Connector, letter.Selection) (answer, error)) handler {
+func (s *Server) withLetters(h func(request, ownership.Connector, letter.Selection) (answer, error)) handler {
 	return func(r request) (answer, error) {
 		c, err := s.found(r, notFound)
 		if err != nil {
 			return answer{}, err
-		}
-		lake, can := s.Lake.(Letters)
-		if !can {
-			return answer{}, statusError(http.StatusNotFound)
 		}
 
 		q := r.URL.Query()
@@ -72,20 +54,20 @@ func (s *Server) withLetters(h func(request, Letters, ownership.Connector, lette
 			return answer{}, fail(http.StatusBadRequest, "The state is %q: use open, resolved, dismissed or all", selected.State)
 		}
 		doing(r.Context(), "reading the dead letters of connector %s", c.Name)
-		return h(r, lake, c, selected)
+		return h(r, c, selected)
 	}
 }
 
 // maxListedLetters limits the records that are named for each reason.
 const maxListedLetters = 10_000
 
-func (s *Server) listLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (answer, error) {
+func (s *Server) listLetters(r request, c ownership.Connector, selected letter.Selection) (answer, error) {
 	limit, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("limit"), "5"))
 	if err != nil || limit < 0 || limit > maxListedLetters {
 		return answer{}, fail(http.StatusBadRequest, "The limit must be a number from 0 to %d", maxListedLetters)
 	}
 
-	report, err := lake.ListLetters(r.Context(), c, selected, limit)
+	report, err := s.Lake.ListLetters(r.Context(), c, selected, limit)
 	if err != nil {
 		return answer{}, err
 	}
@@ -100,8 +82,8 @@ func (s *Server) listLetters(r request, lake Letters, c ownership.Connector, sel
 	return ok(report)
 }
 
-func (s *Server) dismissLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (answer, error) {
-	n, err := lake.DismissLetters(r.Context(), c, selected)
+func (s *Server) dismissLetters(r request, c ownership.Connector, selected letter.Selection) (answer, error) {
+	n, err := s.Lake.DismissLetters(r.Context(), c, selected)
 	if err != nil {
 		return answer{}, err
 	}
@@ -112,18 +94,18 @@ func (s *Server) dismissLetters(r request, lake Letters, c ownership.Connector, 
 }
 
 // retryLetters starts a retry and waits for it. If the answer is 202, the same request with ?id= waits again.
-func (s *Server) retryLetters(r request, lake Letters, c ownership.Connector, selected letter.Selection) (_ answer, err error) {
+func (s *Server) retryLetters(r request, c ownership.Connector, selected letter.Selection) (_ answer, err error) {
 	r.needsNoLine() // Waiting again changes nothing.
 	id := r.URL.Query().Get("id")
 	if id == "" {
-		id, err = lake.RetryLetters(r.Context(), c, selected)
+		id, err = s.Lake.RetryLetters(r.Context(), c, selected)
 		if err != nil {
 			return answer{}, err
 		}
 		s.note(r, c.Name, activity.Notice, "A retry of dead letters was requested")
 	}
 
-	out, err := lake.AwaitRetry(r.Context(), c, id)
+	out, err := s.Lake.AwaitRetry(r.Context(), c, id)
 	if err != nil {
 		return answer{}, err
 	}
@@ -133,19 +115,13 @@ func (s *Server) retryLetters(r request, lake Letters, c ownership.Connector, se
 	return ok(out)
 }
 
-// letterAdviser is a Lake that knows the next step for the open letters of some topics.
-type letterAdviser interface {
-	AdviseOnLetters(ctx context.Context, c ownership.Connector) map[string]letter.Advice
-}
-
 // adviceWait is how long a list of notices waits for the lake, before it keeps their general advice.
 const adviceWait = 2 * time.Second
 
 // adviseOnLetters gives the notices about dead letters the next step for the present configuration, which a stored notice cannot know.
 func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices []restapi.Notice) {
 	isAboutLetters := func(n restapi.Notice) bool { return n.Kind == "dead-letters" }
-	lake, can := s.Lake.(letterAdviser)
-	if !can || !slices.ContainsFunc(notices, isAboutLetters) {
+	if !slices.ContainsFunc(notices, isAboutLetters) {
 		return
 	}
 	c, err := s.Cluster.Connector(connector)
@@ -156,7 +132,7 @@ func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices 
 	ctx, cancel := context.WithTimeout(ctx, adviceWait)
 	defer cancel()
 
-	byTopic := lake.AdviseOnLetters(ctx, c)
+	byTopic := s.Lake.AdviseOnLetters(ctx, c)
 	for i, n := range notices {
 		if advice, ok := byTopic[n.Table]; ok && isAboutLetters(n) {
 			notices[i].Text = strings.Replace(n.Text, letter.GeneralAdvice, advice.Text, 1)
@@ -170,16 +146,11 @@ func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices 
 
 // countLetters replaces the letters that tasks have counted since their start by the open ones.
 func (s *Server) countLetters(ctx context.Context, figures map[ownership.TaskID]*taskFigures) {
-	lake, can := s.Lake.(Letters)
-	if !can {
-		return
-	}
-
 	counts := map[string]map[ownership.TaskID]letter.Count{}
 	for id, f := range figures {
 		byTask, known := counts[id.Connector]
 		if c, err := s.Cluster.Connector(id.Connector); !known && err == nil {
-			_, byTask = lake.CountLetters(ctx, c)
+			_, byTask = s.Lake.CountLetters(ctx, c)
 			counts[id.Connector] = byTask
 		}
 		f.DeadLetters, f.Reason = byTask[id].Open, byTask[id].Reason
@@ -193,13 +164,11 @@ func (s *Server) summaryFor(ctx context.Context, g *lineage.Graph, c ownership.C
 	out.Lag = lags.lag()
 	out.health = s.healthOf(g, st)
 
-	if lake, can := s.Lake.(Letters); can {
-		all, _ := lake.CountLetters(ctx, c)
-		out.DeadLetters = all.Open
-		out.Reason = all.Reason
-		if all.Reason != "" && !s.seesRows(ctx, c) {
-			out.Reason = withheld
-		}
+	all, _ := s.Lake.CountLetters(ctx, c)
+	out.DeadLetters = all.Open
+	out.Reason = all.Reason
+	if all.Reason != "" && !s.seesRows(ctx, c) {
+		out.Reason = withheld
 	}
 
 	return out

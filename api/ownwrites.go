@@ -15,11 +15,6 @@ import (
 // maxLookup limits how long a query waits for a store to find the events at its positions.
 const maxLookup = 10 * time.Second
 
-// tableWaiter is an events.Store that can wait for each of its tables separately.
-type tableWaiter interface {
-	Waits(ctx context.Context, at events.Place) ([]ownwrites.Wait, error)
-}
-
 // ownWrites makes queries that name positions of events wait until their tables have these events, so that clients see their own writes.
 func (s *Server) ownWrites(store events.Store) func(http.Handler) http.Handler {
 	return func(next http.Handler) http.Handler {
@@ -44,7 +39,7 @@ func (s *Server) ownWrites(store events.Store) func(http.Handler) http.Handler {
 	}
 }
 
-// waitsFor returns the waits for a list of positions. If the store is no tableWaiter, it waits at once instead.
+// waitsFor returns the waits for a list of positions.
 func waitsFor(ctx context.Context, store events.Store, text string) (all []ownwrites.Wait, err error) {
 	places, err := events.ParsePositions(text)
 	if err != nil {
@@ -54,13 +49,7 @@ func waitsFor(ctx context.Context, store events.Store, text string) (all []ownwr
 	defer cancel()
 
 	for _, at := range places {
-		var waits []ownwrites.Wait
-		if tables, ok := store.(tableWaiter); ok {
-			waits, err = tables.Waits(ctx, at)
-		} else {
-			err = store.Await(ctx, at)
-		}
-
+		waits, err := store.Waits(ctx, at)
 		if err != nil {
 			return nil, err
 		}

@@ -11,9 +11,12 @@ import (
 	"sluice.io/sluice/api/loggers"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/restapi"
 )
 
 // Cluster is what the cluster has agreed on. Reads answer at once from this node's copy. Writes return when they are in
@@ -67,24 +70,66 @@ type Offset struct {
 	Time time.Time
 }
 
-// Lake answers questions about tables, which have the progress (D1). Its methods honour ctx.
+// Lake answers questions about tables, which have the progress (D1). Its methods honour ctx. Errors that wrap ownership.ErrInvalid or
+// ownership.ErrNotFound are the caller's.
 type Lake interface {
 	// Offsets returns the progress of a connector, sorted by topic and partition, or none if nothing is committed.
 	Offsets(ctx context.Context, c ownership.Connector) ([]Offset, error)
 	// Move sets the progress of all given partitions, or of none. A negative Next removes the offset. The error is a
 	// *BackwardError if the records cannot be read again, and wraps ownership.ErrInvalid for offsets that Kafka does not have.
 	Move(ctx context.Context, c ownership.Connector, to []Offset) error
-	// Tables lists the tables of the connectors' lakes.
-	Tables(ctx context.Context) ([]Table, error)
+	// SelectTables lists those tables of the connectors' lakes that pass a filter.
+	SelectTables(ctx context.Context, filter restapi.TableFilter) ([]Table, error)
 	// Partitions reports how far a connector is with each partition that it reads, and how far Kafka is, sorted.
 	Partitions(ctx context.Context, c ownership.Connector) ([]Partition, error)
-	// Page describes the table with this path. lake is one of those in Tables, or empty for the lake of the node. The
+	// Page describes the table with this path. lake is one of those in SelectTables, or empty for the lake of the node. The
 	// error wraps ownership.ErrNotFound if there is no such table.
 	Page(ctx context.Context, lake, path string) (TablePage, error)
 	// Rebuild makes a connector rebuild one of its tables from its sources, with the current configuration. It returns
 	// once that is ordered, with a sentence about what will happen. The error wraps ownership.ErrInvalid if the table
 	// cannot be rebuilt.
 	Rebuild(ctx context.Context, c ownership.Connector, path string) (string, error)
+	// RebuildTable finds the writer of a table, makes all checks, stores the settings, and returns once the rebuild is requested. It
+	// refuses what Rebuild refuses.
+	RebuildTable(ctx context.Context, r rebuild.Request) (rebuild.Answer, error)
+	// CancelRebuild ends the rebuild of a table and takes back its settings.
+	CancelRebuild(ctx context.Context, r rebuild.Request) (rebuild.Answer, error)
+
+	// ListColumns returns the columns of a sink, or those of a source in each of its sinks. For other connectors, the error wraps
+	// ownership.ErrInvalid.
+	ListColumns(ctx context.Context, c ownership.Connector) ([]restapi.Column, error)
+	// CatalogName returns the name of a table in catalogs, or "".
+	CatalogName(ctx context.Context, path string) string
+	// ContinueOffsets begins a generation in each bronze table of a stopped sink whose topic is another one now. It returns these topics,
+	// and those that the broker does not have. The error wraps ownership.ErrConflict if not all nodes are upgraded.
+	ContinueOffsets(ctx context.Context, c ownership.Connector) (continued, missing []string, err error)
+	// DropTable deletes a table with all its versions. The error wraps ownership.ErrConflict if a connector writes or reads it.
+	DropTable(ctx context.Context, r DropRequest) (Dropped, error)
+	// Sweep confirms or rejects the waiting sweep of a table, and returns a sentence about the outcome. snapshot identifies the sweep; it may
+	// be empty if only one waits. The error wraps ownership.ErrInvalid if there is no such sweep.
+	Sweep(ctx context.Context, c ownership.Connector, table, snapshot string, confirm bool) (string, error)
+	// ReportMissing raises a notice if a data file of a silver table's newest version, or its deletion vector, really is missing.
+	// Readers in other processes report such files.
+	ReportMissing(ctx context.Context, lake, table, file string) error
+
+	// PlanRestore returns what Restore would do. The results of both become JSON.
+	PlanRestore(ctx context.Context, c ownership.Connector) (any, error)
+	// Restore fills the topic of an event store for some seconds, and returns the progress. It deletes a topic that has events only if
+	// replace is set.
+	Restore(ctx context.Context, c ownership.Connector, replace bool) (any, error)
+
+	// ListLetters describes the selected letters, with the places of up to limit records for each reason.
+	ListLetters(ctx context.Context, c ownership.Connector, s letter.Selection, limit int) (letter.Report, error)
+	// CountLetters returns the open letters of a connector, and those of each of its tasks. It waits only briefly.
+	CountLetters(ctx context.Context, c ownership.Connector) (letter.Count, map[ownership.TaskID]letter.Count)
+	// DismissLetters dismisses the selected letters, and returns how many of them were open.
+	DismissLetters(ctx context.Context, c ownership.Connector, s letter.Selection) (int64, error)
+	// RetryLetters starts a retry of the selected letters, and returns its id.
+	RetryLetters(ctx context.Context, c ownership.Connector, s letter.Selection) (string, error)
+	// AwaitRetry waits until a retry has ended, or for some seconds.
+	AwaitRetry(ctx context.Context, c ownership.Connector, id string) (letter.Retry, error)
+	// AdviseOnLetters returns the next step for the open letters, by topic.
+	AdviseOnLetters(ctx context.Context, c ownership.Connector) map[string]letter.Advice
 }
 
 // Partition is one partition of a topic that a connector reads.

@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/restapi"
 )
 
 // guardOf returns a guard for callers whose tokens are their names, and a function that replaces its files.
@@ -136,7 +137,7 @@ func TestRefusalsAreAudited(t *testing.T) {
 // secretLake has its tables in a lake that connectors name by a reference.
 type secretLake struct{ Lake }
 
-func (secretLake) Tables(context.Context) ([]Table, error) {
+func (secretLake) SelectTables(context.Context, restapi.TableFilter) ([]Table, error) {
 	return []Table{{Path: "silver/t", Lake: "s3://hush/lake"}}, nil
 }
 
@@ -152,7 +153,7 @@ func TestReadersSeeNoRowsAndNoLakes(t *testing.T) {
 	const trace = "record orders-0-7 is a dead letter, and errors.tolerance is none: hush is no number"
 	var id ownership.TaskID
 	w := newWorld(t, func(o *Options) {
-		o.Lake = secretLake{}
+		o.Lake = secretLake{o.Lake}
 		o.Defaults.Secrets.Lookup = func(string) (string, bool) { return "hush", true }
 		o.Stats = func() any { return map[string]any{"Tasks": []any{map[string]string{"Trace": trace}}} }
 		o.Figures = func(context.Context, string) []ownership.TaskFigures {

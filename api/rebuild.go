@@ -17,18 +17,9 @@ import (
 	"sluice.io/sluice/internal/rebuild"
 )
 
-// Rebuilder is a Lake that finds the writer of a table to rebuild it. Errors that wrap ownership.ErrInvalid or ownership.ErrNotFound are
-// the caller's.
-type Rebuilder interface {
-	// RebuildTable makes all checks, stores the settings, and returns once the rebuild is requested. It refuses what Lake.Rebuild refuses.
-	RebuildTable(ctx context.Context, r rebuild.Request) (rebuild.Answer, error)
-	// CancelRebuild ends the rebuild of a table and takes back its settings.
-	CancelRebuild(ctx context.Context, r rebuild.Request) (rebuild.Answer, error)
-}
-
 // rebuildTable serves POST /sluice/v1/tables/{table}/rebuild.
 func (s *Server) rebuildTable(r request) (answer, error) {
-	lake, req, err := s.rebuildRequest(r, "lake", "reveal")
+	req, err := s.rebuildRequest(r, "lake", "reveal")
 	if err != nil {
 		return answer{}, err
 	}
@@ -40,7 +31,7 @@ func (s *Server) rebuildTable(r request) (answer, error) {
 	}
 
 	doing(r.Context(), "checking and requesting the rebuild of %s", req.Table)
-	out, err := lake.RebuildTable(r.Context(), req)
+	out, err := s.Lake.RebuildTable(r.Context(), req)
 	if err != nil {
 		return answer{}, err
 	}
@@ -61,7 +52,7 @@ func (s *Server) rebuildTable(r request) (answer, error) {
 // planPreview serves POST /sluice/v1/tables/{table}/preview. It changes nothing, and returns what a caller needs to build a copy of the
 // table with other settings.
 func (s *Server) planPreview(r request) (answer, error) {
-	lake, req, err := s.rebuildRequest(r, "lake")
+	req, err := s.rebuildRequest(r, "lake")
 	if err != nil {
 		return answer{}, err
 	}
@@ -77,7 +68,7 @@ func (s *Server) planPreview(r request) (answer, error) {
 		req.Config = readOnly{}
 	}
 
-	out, err := lake.RebuildTable(r.Context(), req)
+	out, err := s.Lake.RebuildTable(r.Context(), req)
 	if err != nil {
 		return answer{}, err
 	}
@@ -107,13 +98,13 @@ func readRebuildOptions(r request, req *rebuild.Request) error {
 
 // cancelRebuild serves DELETE /sluice/v1/tables/{table}/rebuild.
 func (s *Server) cancelRebuild(r request) (answer, error) {
-	lake, req, err := s.rebuildRequest(r, "lake", "table_id", "connector", "reveal")
+	req, err := s.rebuildRequest(r, "lake", "table_id", "connector", "reveal")
 	if err != nil {
 		return answer{}, err
 	}
 
 	doing(r.Context(), "cancelling the rebuild of %s", req.Table)
-	out, err := lake.CancelRebuild(r.Context(), req)
+	out, err := s.Lake.CancelRebuild(r.Context(), req)
 	if err != nil {
 		return answer{}, err
 	}
@@ -124,16 +115,11 @@ func (s *Server) cancelRebuild(r request) (answer, error) {
 }
 
 // rebuildRequest reads the URL of a request, which may have some parameters. Others are refused, since ?dry_run=true must not be ignored.
-func (s *Server) rebuildRequest(r request, parameters ...string) (Rebuilder, rebuild.Request, error) {
-	lake, can := s.Lake.(Rebuilder)
-	if !can {
-		return nil, rebuild.Request{}, statusError(http.StatusNotFound)
-	}
-
+func (s *Server) rebuildRequest(r request, parameters ...string) (rebuild.Request, error) {
 	q := r.URL.Query()
 	for name := range q {
 		if !slices.Contains(parameters, name) {
-			return nil, rebuild.Request{}, fail(http.StatusBadRequest, "there is no parameter %q; put the options of a rebuild in the request body",
+			return rebuild.Request{}, fail(http.StatusBadRequest, "there is no parameter %q; put the options of a rebuild in the request body",
 				name)
 		}
 	}
@@ -146,7 +132,7 @@ func (s *Server) rebuildRequest(r request, parameters ...string) (Rebuilder, reb
 		Reveal:    q.Get("reveal") == "true",
 		Config:    configurer{s, consentOf(r)},
 	}
-	return lake, req, s.current(r.Context())
+	return req, s.current(r.Context())
 }
 
 // configurer changes a configuration as PATCH /connectors/{connector}/config does.

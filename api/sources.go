@@ -24,6 +24,9 @@ type Sources interface {
 	SetSourceOffset(ctx context.Context, c ownership.Connector, partition, offset map[string]any) error
 	// AskSource returns the answer of the running task to "status", "snapshot", "verify" or "verified".
 	AskSource(ctx context.Context, c ownership.Connector, op string, tables []string, id string) (json.RawMessage, error)
+	// SourceViews returns the plan of a gold table for each view of the database, in the order in which the tables can be created.
+	// prefix comes before their names.
+	SourceViews(ctx context.Context, c ownership.Connector, prefix string) ([]capture.ViewPlan, error)
 }
 
 // ServeSources adds the routes of connectors that read databases. It must be called before the first request.

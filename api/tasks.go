@@ -263,27 +263,6 @@ func (s *Server) raiseEpoch(r request) (answer, error) {
 	return ok(out)
 }
 
-// abandonedLister is a Lake that can also list the tables which connectors have left behind. That takes a search of their lakes.
-type abandonedLister interface {
-	TablesWithAbandoned(ctx context.Context) ([]Table, error)
-}
-
-// tableSelector is a Lake that can list some tables without reading the others.
-type tableSelector interface {
-	SelectTables(ctx context.Context, filter restapi.TableFilter) ([]Table, error)
-}
-
-// selectTables lists tables in the best way that the Lake has.
-func (s *Server) selectTables(ctx context.Context, filter restapi.TableFilter) ([]Table, error) {
-	if selector, canSelect := s.Lake.(tableSelector); canSelect {
-		return selector.SelectTables(ctx, filter)
-	}
-	if lister, canSearch := s.Lake.(abandonedLister); canSearch && filter.Abandoned {
-		return lister.TablesWithAbandoned(ctx)
-	}
-	return s.Lake.Tables(ctx)
-}
-
 func (s *Server) ownTables(r request) (answer, error) {
 	if s.Lake == nil {
 		return answer{}, statusError(http.StatusNotFound)
@@ -297,7 +276,7 @@ func (s *Server) ownTables(r request) (answer, error) {
 	filter := restapi.TableFilter{Connector: query.Get("connector"), Suffix: query.Get("suffix"), Abandoned: r.flag("abandoned", false)}
 
 	doing(r.Context(), "listing the tables of the lake")
-	tables, err := s.selectTables(r.Context(), filter)
+	tables, err := s.Lake.SelectTables(r.Context(), filter)
 	if err != nil {
 		return answer{}, fmt.Errorf("list tables: %w", err)
 	}

@@ -221,7 +221,7 @@ func TestWhenTheTopicsOfAConnectorAreRequestedAgain(t *testing.T) {
 
 func TestANewLeaderOfManyConnectorsAsksEagerlyOnlyAboutNewOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		none := DiscoveryFunc(func(context.Context, ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+		none := discoveryFunc(func(context.Context, ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
 			return nil, nil, nil
 		})
 		d := newDiscoverer(&Coordinator{timing: Timing{Discover: 4 * time.Second}, opts: Options{Discovery: none}})
@@ -246,7 +246,7 @@ func TestConnectorsOfAnyAgeShareTheirRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		rounds := map[*controlround.Round]bool{}
-		slow := DiscoveryFunc(func(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+		slow := discoveryFunc(func(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
 			time.Sleep(time.Duration(len(c.Name)) * 130 * time.Millisecond) // Most take longer than a round.
 			mu.Lock()
 			defer mu.Unlock()
@@ -268,4 +268,12 @@ func TestConnectorsOfAnyAgeShareTheirRounds(t *testing.T) {
 		d.wait()
 		expect.Equal(t, len(rounds), 10, "one in each second")
 	})
+}
+
+// discoveryFunc is a Discovery.
+type discoveryFunc func(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error)
+
+// Discover implements Discovery.
+func (f discoveryFunc) Discover(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+	return f(ctx, c)
 }

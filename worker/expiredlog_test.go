@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 const ordersBronze = "bronze/" + topic
@@ -247,7 +248,7 @@ func TestRebuildOutlastsTheVersionsOfBronze(t *testing.T) {
 		pass(time.Minute)
 		appendFiles(t, lake, 1, 11)
 		expireVersions(t, lake, ordersBronze)
-		if _, err := silver.RequestRebuild(t.Context(), lake, ordersTable); err != nil {
+		if _, err := admin.BeginRebuild(t.Context(), lake, ordersTable, nil); err != nil {
 			t.Fatal(err)
 		}
 

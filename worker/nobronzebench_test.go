@@ -136,7 +136,7 @@ func BenchmarkRebuildFromOwnRows(b *testing.B) {
 		b.Run(test[0], func(b *testing.B) {
 			settings := []string{"cdc.format", "append", "commit.interval.ms", "1000", "bronze.enabled", "false"}
 			w := drainVisits(b, withShard, settings)
-			if err := AskAnew(b.Context(), w.lake, path); err != nil {
+			if err := lifecycle.Submit(b.Context(), w.lake, path, lifecycle.Rebuild); err != nil {
 				b.Fatal(err)
 			}
 

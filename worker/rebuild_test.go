@@ -11,7 +11,9 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/internal/controlplane"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // columnsOf returns the names of a table's columns, or nil if there is no table.
@@ -60,15 +62,15 @@ func TestRebuildBeside(t *testing.T) {
 
 	for _, extra := range [][]string{{"silver.scd.type", "2"}, {"silver.partition.by", "note"}, {"silver.keys", "id,note"}, nil} {
 		stop()
-		if _, err := silver.OrderAnew(ctx, w.lake, path); err != nil {
+		if _, err := admin.BeginRebuild(ctx, w.lake, path, nil); err != nil {
 			t.Fatal(err)
 		}
 
 		// The remains of a rebuild that was killed.
-		if err := w.lake.Put(ctx, path+"/"+must(silver.Anew(ctx, w.lake, path))+"/part-1.parquet", []byte("half")); err != nil {
+		if err := w.lake.Put(ctx, path+"/"+must(admin.Anew(ctx, w.lake, path))+"/part-1.parquet", []byte("half")); err != nil {
 			t.Fatal(err)
 		}
-		folder, err := silver.OrderAnew(ctx, w.lake, path)
+		folder, err := admin.BeginRebuild(ctx, w.lake, path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -79,7 +81,7 @@ func TestRebuildBeside(t *testing.T) {
 			if n := w.tableRows(path); n < was {
 				t.Fatalf("readers find %d rows of %d", n, was)
 			}
-			return must(silver.Anew(ctx, w.lake, path)) == ""
+			return must(admin.Anew(ctx, w.lake, path)) == ""
 		})
 
 		if n := w.tableRows(path); n != 2*total {
@@ -129,12 +131,12 @@ func TestChangesDuringRebuild(t *testing.T) {
 	until(t, "rows", func() bool { return w.tableRows(path) == 5 })
 	w.c.set(func() { w.c.conns, w.c.mine = nil, nil })
 	until(t, "no task", func() bool { return len(w.rt.Stats().Tasks) == 0 })
-	if _, err := silver.OrderAnew(t.Context(), lake, path); err != nil {
+	if _, err := admin.BeginRebuild(t.Context(), lake, path, nil); err != nil {
 		t.Fatal(err)
 	}
 
 	w.c.set(func() { w.c.conns, w.c.mine = conns, own(6, tasks...) })
-	until(t, "the request is done", func() bool { return must(silver.Anew(t.Context(), lake, path)) == "" })
+	until(t, "the request is done", func() bool { return must(admin.Anew(t.Context(), lake, path)) == "" })
 	w.produce(0, 10, 5)
 	until(t, "it continues", func() bool { return w.tableRows(path) == 15 })
 	made, err := delta.Open(t.Context(), lake, path)
@@ -177,7 +179,7 @@ func TestRebuildByTheNextRun(t *testing.T) {
 			return w.tableRows(path) == 10
 		})
 
-		if err := AskAnew(ctx, w.lake, path); err != nil {
+		if err := lifecycle.Submit(ctx, w.lake, path, lifecycle.Rebuild); err != nil {
 			t.Fatal(err)
 		}
 
@@ -196,13 +198,13 @@ func TestRebuildByTheNextRun(t *testing.T) {
 
 			return false
 		}
-		if rows, err := MadeSoFar(ctx, w.lake, path); err != nil || rows == nil || *rows != 0 || made() {
-			t.Errorf("before the next run: %v, %v, made: %v", rows, err, made())
+		if rows := must(controlplane.MadeSoFar(ctx, w.lake, path)); rows == nil || *rows != 0 || made() {
+			t.Errorf("before the next run: %v, made: %v", rows, made())
 		}
 
 		run(6)
 		until(t, "the next run rebuilds it", func() bool {
-			rows, err := MadeSoFar(ctx, w.lake, path)
+			rows, err := controlplane.MadeSoFar(ctx, w.lake, path)
 			return err == nil && rows == nil && made()
 		})
 		w.produce(0, 20, 5)

@@ -64,7 +64,7 @@ func TestCancelledRebuildLosesNoChange(t *testing.T) {
 			until(t, "more in bronze", func() bool { return int(w.rows()) == total })
 		}
 
-		if err := AskAnew(ctx, w.lake, path); err != nil {
+		if err := lifecycle.Submit(ctx, w.lake, path, lifecycle.Rebuild); err != nil {
 			t.Fatal(err)
 		}
 		run(7, table)

@@ -10,7 +10,9 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/worker/internal/controlplane"
 	"sluice.io/sluice/worker/internal/sink/tabletask"
+	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 )
 
 // A rebuild says how many records it has left out, although they are stored as dead letters already. The next one ends that notice.
@@ -29,13 +31,13 @@ func TestRebuildTellsOfDeadLetters(t *testing.T) {
 	rebuild := func(extra ...string) (leftOut int64) {
 		w.c.set(func() { w.c.conns, w.c.mine = nil, nil })
 		until(t, "no task", func() bool { return len(w.rt.Stats().Tasks) == 0 })
-		if err := AskAnew(t.Context(), w.lake, path); err != nil {
+		if err := lifecycle.Submit(t.Context(), w.lake, path, lifecycle.Rebuild); err != nil {
 			t.Fatal(err)
 		}
 
 		run(extra...)
 		until(t, "the rebuild is done", func() bool {
-			rows, err := MadeSoFar(t.Context(), w.lake, path)
+			rows, err := controlplane.MadeSoFar(t.Context(), w.lake, path)
 			return rows == nil && err == nil
 		})
 

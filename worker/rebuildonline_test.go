@@ -285,7 +285,7 @@ func TestOwnRowsAreCopiedWhileSeveralNodesAppend(t *testing.T) {
 			}
 
 			c.assign(2, partitionTask(2, 2))
-			folder := must(admin.RequestRebuild(t.Context(), c.lake, path))
+			folder := must(admin.BeginRebuild(t.Context(), c.lake, path, nil))
 			if err := admin.StopWriters(t.Context(), open(), folder); err != nil {
 				t.Fatal(err)
 			}

@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/sink/sinktask"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 const ordersTable = "silver/" + topic
@@ -382,7 +382,7 @@ func TestFollowerOfATableThatIsReplaced(t *testing.T) {
 	for name, replace := range map[string]func(*pair){
 		"deleted": func(p *pair) { (&world{t: p.t, lake: p.lake}).deleteFolder(ordersTable + "/") },
 		"rebuilt": func(p *pair) {
-			if _, err := silver.OrderAnew(p.t.Context(), p.lake, ordersTable); err != nil {
+			if _, err := admin.BeginRebuild(p.t.Context(), p.lake, ordersTable, nil); err != nil {
 				p.t.Fatal(err)
 			}
 		},

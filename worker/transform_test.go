@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
+	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // texts returns some columns of a table as text, one string for each row, counted.
@@ -45,7 +46,7 @@ func texts(t *testing.T, lake store.Bucket, path string, names ...string) map[st
 		for i := range int(b.Record.NumRows()) {
 			row := ""
 			for col, f := range b.Record.Schema().Fields() {
-				typ, err := columnar.FromArrow(f.Type)
+				typ, err := schemas.FromArrow(f.Type)
 				if err != nil {
 					t.Fatal(err)
 				}

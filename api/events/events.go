@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/api/internal/upload"
 	"sluice.io/sluice/connectors/events"
 	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/internal/ownwrites"
 	"sluice.io/sluice/internal/usertime"
 )
 
@@ -31,8 +32,8 @@ type Store interface {
 	// Follow yields the events of a store. Before the first one it calls begun with the offset at which each partition
 	// starts.
 	Follow(ctx context.Context, store string, s Span, begun func(after map[int32]int64), each func([]Placed) error) error
-	// Await waits until the read models have the event at a place.
-	Await(ctx context.Context, at Place) error
+	// Waits returns a wait for each table that may be changed by the request whose last event is at a place.
+	Waits(ctx context.Context, at Place) ([]ownwrites.Wait, error)
 	// Model returns the model of a store, or nil if it has none.
 	Model(ctx context.Context, store string) (*events.Model, error)
 }

@@ -12,9 +12,6 @@ import (
 // empty for a query without tables.
 type Authorizer func(r *http.Request, table string) error
 
-// Door is another name for Authorizer.
-type Door = Authorizer
-
 var errClosed = errors.New("authentication is not configured on this node, so its tables can be read only on localhost and without a " +
 	"proxy: set access.users, or set query.enabled=true to let everybody who reaches the node read them")
 

@@ -8,11 +8,8 @@ import (
 	"sluice.io/sluice/connectors/sql"
 )
 
-// The headers that tell which state of the source database an answer shows.
-const (
-	StateHeader        = consistency.StateHeader   // the number and the time of the state, or "none"
-	StateWarningHeader = consistency.WarningHeader // a line that explains why a newer state could not be used
-)
+// StateWarningHeader is the header of an answer that explains why a newer state of the source database could not be used.
+const StateWarningHeader = consistency.WarningHeader
 
 // sqlStates returns what chooses the versions for a request with SQL. It is nil if the request asks for the newest versions.
 func (h *Handler) sqlStates(r *http.Request) (*sql.States, error) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/api/internal/consistency"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/lakestate/statetest"
 	"sluice.io/sluice/connectors/sql"
@@ -43,14 +44,14 @@ func TestAnswersShowAState(t *testing.T) {
 		{h.REST(), last + "&latest=is.true", "no column", "", ""},
 	} {
 		r := ask(t, c.handler, "GET", c.path, "", "Prefer", "count=exact")
-		if got := text(t, r); !strings.Contains(got, c.want) || r.Header.Get(StateHeader) != c.state ||
-			r.Header.Get("Content-Range") != c.total || r.Header.Get(StateWarningHeader) != "" {
+		if got := text(t, r); !strings.Contains(got, c.want) || r.Header.Get(consistency.StateHeader) != c.state ||
+			r.Header.Get("Content-Range") != c.total || r.Header.Get(consistency.WarningHeader) != "" {
 			t.Errorf("%s: %s %v", c.path, got, r.Header)
 		}
 	}
 
 	sink.Publish(sink.Capture(), "silver/a.b")
-	if r := ask(t, h, "GET", count, ""); !strings.Contains(r.Header.Get(StateWarningHeader), "silver/a.b is missing") {
+	if r := ask(t, h, "GET", count, ""); !strings.Contains(r.Header.Get(consistency.WarningHeader), "silver/a.b is missing") {
 		t.Errorf("at an earlier state: %v", r.Header)
 	}
 	server := httptest.NewServer(h)

@@ -2,24 +2,12 @@ package cdc
 
 import (
 	"fmt"
-	"slices"
-	"strings"
-	"sync"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/recordkey"
 )
-
-// Found is the number of records of a topic that were in one format.
-type Found struct {
-	Finding
-	Topic   string
-	Records int64
-	// First is the event id of the first record in the format.
-	First string
-}
 
 // Auto decodes each record by the format that Detect returns for it, so the meaning of a record does not depend on the
 // records before it (D7). It tries the main format first: the result is the same as with detection, and it is faster.
@@ -34,13 +22,7 @@ type Auto struct {
 
 	detector *detector // nil until the main format has refused a record
 	run      flatRun
-
-	mu    sync.Mutex
-	found map[foundKey]*Found
-	last  *Found
 }
-
-type foundKey struct{ topic, format, encoding string }
 
 // AutoName is the name of the format that detects the others.
 const AutoName = "auto"
@@ -53,13 +35,12 @@ func NewAuto(reg *Registry, main string, o Options) (*Auto, error) {
 		return nil, err
 	}
 	o.derived = derived.Of(o.Config)
-	return &Auto{reg: reg, opts: o, main: d, subs: map[string]connectors.Decoder{main: d}, found: map[foundKey]*Found{}}, nil
+	return &Auto{reg: reg, opts: o, main: d, subs: map[string]connectors.Decoder{main: d}}, nil
 }
 
 // Decode implements connectors.Decoder.
 func (a *Auto) Decode(dst []connectors.Change, rec *connectors.Record) ([]connectors.Change, error) {
 	if out, ok := a.run.decode(dst, rec); ok {
-		a.noteFinding(rec, a.run.finding)
 		return out, nil
 	}
 
@@ -71,11 +52,6 @@ func (a *Auto) Decode(dst []connectors.Change, rec *connectors.Record) ([]connec
 	}
 
 	if err == nil {
-		kind := "debezium"
-		if len(rec.Value) == 0 || out[len(out)-1].Kind == connectors.Tombstone {
-			kind = FormatTombstone
-		}
-		a.note(rec, kind)
 		return out, nil
 	}
 
@@ -98,14 +74,12 @@ func (a *Auto) other(dst []connectors.Change, rec *connectors.Record, err error)
 	}
 
 	if f.Format == "" {
-		a.noteFinding(rec, f)
 		if f.Encoding != "json" && f.Encoding != "json-schema" {
 			return dst, err
 		}
 		return dst, &connectors.DecodeError{Class: connectors.ClassUnknown, Reason: a.whyNoRow(rec, err)}
 	}
 
-	a.noteFinding(rec, f)
 	d, ok := a.subs[f.Format]
 	if (ok && d == a.main) || f.Format == FormatTombstone {
 		return dst, err
@@ -145,63 +119,6 @@ func (a *Auto) whyNoRow(rec *connectors.Record, err error) string {
 		return letter.PartialEvent + ": " + e.Reason
 	}
 	return letter.PlainRecord
-}
-
-// note counts a record of the main format without parsing it again.
-func (a *Auto) note(rec *connectors.Record, format string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	if l := a.last; l != nil && l.Format == format && l.Topic == rec.Topic {
-		l.Records++
-		return
-	}
-
-	k := foundKey{rec.Topic, format, ""}
-	f := a.found[k]
-	if f == nil {
-		x := Detect(rec)
-		x.Format = format
-		f = &Found{Finding: x, Topic: rec.Topic, First: rec.EventID()}
-		a.found[k] = f
-	}
-
-	f.Records++
-	a.last = f
-}
-
-func (a *Auto) noteFinding(rec *connectors.Record, x Finding) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	k := foundKey{rec.Topic, x.Format, x.Encoding}
-	f := a.found[k]
-	if f == nil {
-		f = &Found{Finding: x, Topic: rec.Topic, First: rec.EventID()}
-		a.found[k] = f
-	}
-	f.Records++
-}
-
-// Found returns the formats seen so far, the most frequent first.
-func (a *Auto) Found() []Found {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-
-	out := make([]Found, 0, len(a.found))
-	for _, f := range a.found {
-		out = append(out, *f)
-	}
-
-	slices.SortFunc(out, func(x, y Found) int {
-		if x.Records != y.Records {
-			return int(min(1, max(-1, y.Records-x.Records)))
-		}
-		if x.Topic != y.Topic {
-			return strings.Compare(x.Topic, y.Topic)
-		}
-		return strings.Compare(x.Format, y.Format)
-	})
-	return out
 }
 
 // Rebuild implements connectors.Rebuilder for the main format. Changes of other formats are never Complete.

@@ -10,5 +10,5 @@
 // everything that it points into: clone what outlives a batch.
 //
 // A record that cannot be decoded results in a *connectors.DecodeError, which makes it a dead letter. Decoders do not
-// panic, whatever the bytes are. Memory is bounded by a multiple of the record's size, and nesting by js.MaxDepth.
+// panic, whatever the bytes are. Memory is bounded by a multiple of the record's size, and nesting by jsontext.MaxDepth.
 package cdc

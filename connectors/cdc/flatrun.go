@@ -14,7 +14,6 @@ type flatRun struct {
 	// decoder is nil until a second record has had the same members. It returns the same shape only for the same members.
 	decoder connectors.Decoder
 	shape   *connectors.Shape
-	finding Finding
 	// start precedes the first value. It rules out a row within a payload or a string.
 	start string
 }
@@ -42,7 +41,7 @@ func (r *flatRun) learn(rec *connectors.Record, seen *detector, f Finding, d con
 
 	first, _, value := js.Member(text, 1)
 	if first != "schema" { // Otherwise the detector has seen a row within the payload.
-		*r = flatRun{decoder: d, shape: shape, finding: f, start: strings.Clone(text[:value])}
+		*r = flatRun{decoder: d, shape: shape, start: strings.Clone(text[:value])}
 	}
 }
 

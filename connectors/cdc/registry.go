@@ -49,12 +49,6 @@ func (r *Registry) Names() []string {
 	return names
 }
 
-// Format returns a format by name.
-func (r *Registry) Format(name string) (Format, bool) {
-	f, ok := r.formats[name]
-	return f, ok
-}
-
 // ErrUnknownFormat is the error for a format that does not exist. It lists those that do.
 type ErrUnknownFormat struct {
 	Name  string

@@ -8,11 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/apache/arrow/go/v17/arrow"
-
 	"sluice.io/sluice/connectors/columnar/parquet"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // rawFile writes columns under any schema, as other writers do.
@@ -267,14 +266,10 @@ func TestTypesOfArrow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		back, err := FromArrow(at)
+		back, err := schemas.FromArrow(at)
 		if err != nil || !back.Equal(ty) {
 			t.Errorf("%s is %s is %s: %v", ty, at, back, err)
 		}
-	}
-
-	if _, err := FromArrow(arrow.FixedWidthTypes.MonthInterval); !errors.Is(err, ErrType) {
-		t.Error(err)
 	}
 }
 

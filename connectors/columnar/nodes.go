@@ -52,39 +52,6 @@ func ColumnID(f *schema.Field) (int32, bool) {
 	return int32(n), err == nil
 }
 
-// PhysicalSchema returns the schema with the physical names of its fields, at every level.
-func PhysicalSchema(s schema.Schema, m Mapping) schema.Schema {
-	if m == MapNone {
-		return s
-	}
-	return schema.Schema{Fields: physicalFields(s.Fields, m)}
-}
-
-func physicalFields(fields []schema.Field, m Mapping) []schema.Field {
-	out := make([]schema.Field, len(fields))
-	for i := range fields {
-		out[i] = fields[i]
-		out[i].Name = PhysicalName(&fields[i], m)
-		out[i].Type = physicalType(fields[i].Type, m)
-	}
-	return out
-}
-
-func physicalType(t schema.Type, m Mapping) schema.Type {
-	switch t.Kind {
-	case schema.Struct:
-		t.Fields = physicalFields(t.Fields, m)
-	case schema.Array:
-		e := physicalType(*t.Elem, m)
-		t.Elem = &e
-	case schema.Map:
-		k, v := physicalType(*t.Key, m), physicalType(*t.Elem, m)
-		t.Key, t.Elem = &k, &v
-	}
-
-	return t
-}
-
 // fileSchema returns the Parquet schema for the files of a table: physical names, field ids if there is a mapping, and
 // no void columns. Delta forbids void inside arrays and maps, and structs that contain nothing else.
 func fileSchema(s schema.Schema, m Mapping) (*parquet.Node, error) {

@@ -42,13 +42,5 @@ func TestKeysOfColumnsAreChecked(t *testing.T) {
 				t.Errorf("%s=%s: %q", key, c[1], got)
 			}
 		}
-		if !ShapesColumns(c[0], c[1]) {
-			t.Errorf("older nodes may get %s", c[0])
-		}
-	}
-
-	if !ShapesColumns("transforms.x.type", transformsPackage+"Cast$Value") || !ShapesColumns("silver.partition.by", "day(ts)") ||
-		ShapesColumns("transforms.x.type", "MaskField$Value") || ShapesColumns("silver.partition.by", "day") {
-		t.Error("only new transforms and periods need new nodes")
 	}
 }

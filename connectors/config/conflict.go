@@ -6,18 +6,6 @@ import (
 	"sluice.io/sluice/internal/claim"
 )
 
-// Conflict returns a table that both connectors would write; only one connector may write a table. It does not ask the
-// broker, so two regular expressions conflict only if they are equal.
-func Conflict(a, b *Sink) (table string, found bool) {
-	others := []claim.Writer{{Name: b.Name, Claims: b.Claims(nil)}}
-	for _, o := range claim.Overlaps(claim.Writer{Name: a.Name, Claims: a.Claims(nil)}, others) {
-		if o.Connector != a.Name {
-			return o.Table, true
-		}
-	}
-	return "", false
-}
-
 // Claims returns the bronze and silver tables of a sink. known are topics that exist, which matter with topics.regex.
 func (s *Sink) Claims(known []string) []claim.Claim {
 	var out []claim.Claim

@@ -429,27 +429,6 @@ func (s *Sink) tableSettings(key, value string) (words []string) {
 	return words
 }
 
-// Changes returns the Settings, for a shell, that turn what the table of ForTopics has in an old configuration into this one. A secret
-// is replaced by a variable.
-func (s *Sink) Changes(old *Sink) string {
-	var words []string
-	for _, d := range lakehouseDefs(Defaults{}) {
-		differs := func(topic string) bool { return old.For(topic).valueOf(&d) != s.valueOf(&d) }
-		switch {
-		case !Overridable(d.Name) || hasAnyPrefix(d.Name, "bronze.", "commit.") || !slices.ContainsFunc(s.scope, differs):
-		case d.Type == Password && old.For(s.scope[0]).stages[d.Name] == s.stages[d.Name]: // a reference and its value
-		case d.Type == Password && s.Raw[d.Name] != "":
-			for _, w := range s.Settings(d.Name, "") {
-				words = append(words, w+`"${SALT:?set it to the new salt}"`)
-			}
-		default:
-			words = append(words, notice.Command(s.tableSettings(d.Name, s.valueOf(&d))...))
-		}
-	}
-
-	return strings.Join(words, " ")
-}
-
 // valueOf returns the text of a key, or its default.
 func (s *Sink) valueOf(d *Definition) string {
 	if v, ok := s.Raw[d.Name]; ok || d.Default == nil {

@@ -142,9 +142,6 @@ func TestAdviceSetsAPropertyForTheTopicsOfOneTable(t *testing.T) {
 	expect.Prints(t, cfg.ForTopics("t").Settings("silver.shards", "a"), "[silver.shards=a]")
 	expect.Prints(t, cfg.ForTopics("v").Settings("silver.shards", "a"), "[topic.override.v.silver.shards=a]")
 
-	changed := expect.Must(parseSettings(ExcludeKey + "=a"))
-	expect.Equal(t, changed.ForTopics("t").Changes(cfg), "topic.override.t.silver.columns.exclude=a")
-
 	problem, _ := cfg.Disagreement("silver/all", "t", "v")
 	expect.Equal(t, problem.Key, "topic.override.v.silver.keys")
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -92,4 +93,16 @@ func BenchmarkTaken(b *testing.B) {
 			}
 		})
 	}
+}
+
+// Conflict returns a table that both connectors would write; only one connector may write a table. It does not ask the
+// broker, so two regular expressions conflict only if they are equal.
+func Conflict(a, b *Sink) (table string, found bool) {
+	others := []claim.Writer{{Name: b.Name, Claims: b.Claims(nil)}}
+	for _, o := range claim.Overlaps(claim.Writer{Name: a.Name, Claims: a.Claims(nil)}, others) {
+		if o.Connector != a.Name {
+			return o.Table, true
+		}
+	}
+	return "", false
 }

@@ -78,7 +78,6 @@ type Commit struct {
 	progress      []progress
 	expected      []progress
 	domains       []*DomainMetadata
-	reads         map[string]bool
 	readsAll      bool
 	isolation     Isolation
 	rearrange     bool
@@ -179,17 +178,6 @@ func (c *Commit) Rearrange() { c.rearrange = true }
 // concurrent appends that are not blind (with Serializable all of them).
 func (c *Commit) ReadsTable() { c.readsAll = true }
 
-// ReadsFile declares that the commit was computed from a file that it does not change.
-func (c *Commit) ReadsFile(a *Add) {
-	if c.reads == nil {
-		c.reads = map[string]bool{}
-	}
-	c.reads[keyPath(a.Path)] = true
-}
-
-// Isolate overrides the isolation level of the table.
-func (c *Commit) Isolate(i Isolation) { c.isolation = i }
-
 // Base returns the snapshot that the commit continues, which is a newer one after a rebase.
 func (c *Commit) Base() *Snapshot { return c.base }
 
@@ -209,9 +197,8 @@ func (c *Commit) Preview() (*Actions, *Snapshot, error) {
 // isBlindAppend reports whether the commit only adds rows and depends on none.
 func (c *Commit) isBlindAppend() bool {
 	onlyAdds := len(c.adds) > 0 && len(c.removes) == 0 && len(c.vectorChanges) == 0 && !c.rearrange
-	readsRows := len(c.reads) > 0 || c.readsAll
 	altersTable := c.metadata != nil || c.protocol != nil || len(c.features) > 0 || len(c.domains) > 0
-	return onlyAdds && !readsRows && !altersTable
+	return onlyAdds && !c.readsAll && !altersTable
 }
 
 // Do makes the commit. If concurrent commits do not conflict with it, it is rebased on them, as often as necessary

@@ -154,9 +154,8 @@ func TestACommitTellsOtherWritersWhatItDependsOn(t *testing.T) {
 		want string // whether it is a blind append, and its isolation level
 	}{
 		"nothing":      {func(*Commit) {}, "true WriteSerializable"},
-		"serializable": {func(c *Commit) { c.Isolate(Serializable) }, "true Serializable"},
+		"serializable": {func(c *Commit) { c.isolation = Serializable }, "true Serializable"},
 		"a vector":     {func(c *Commit) { sales.deleteRows(c, "a", 0) }, "false WriteSerializable"},
-		"a read":       {func(c *Commit) { c.ReadsFile(a) }, "false WriteSerializable"},
 		"a compaction": {func(c *Commit) { c.Remove(a); c.Rearrange() }, "false SnapshotIsolation"},
 	} {
 		commit := sales.begin()

@@ -70,8 +70,7 @@ func TestConflicts(t *testing.T) {
 	progress := func(app string) edit { return func(_ *testing.T, c *Commit) { c.Progress(app, -1, 1) } }
 	expect := func(app string) edit { return func(_ *testing.T, c *Commit) { c.Expect(app, -1) } }
 	readsAll := func(_ *testing.T, c *Commit) { c.ReadsTable() }
-	serial := func(_ *testing.T, c *Commit) { c.ReadsTable(); c.Isolate(Serializable) }
-	reads := func(name string) edit { return func(t *testing.T, c *Commit) { c.ReadsFile(file1(t, c.Base(), name)) } }
+	serial := func(_ *testing.T, c *Commit) { c.ReadsTable(); c.isolation = Serializable }
 
 	for _, tc := range []struct {
 		name        string
@@ -102,7 +101,6 @@ func TestConflicts(t *testing.T) {
 		{"update and a reader of all", all(remove("B"), appendFile("n1")), all(readsAll, remove("A")), ErrConcurrentAppend},
 		{"delete and a reader of all", remove("B"), all(readsAll, remove("A")), ErrConcurrentRemove},
 		{"optimize and a reader of all", optimize("B", "o"), all(readsAll, appendFile("n1")), nil},
-		{"delete of a file that we read", remove("B"), all(reads("B"), appendFile("n1")), ErrConcurrentRemove},
 		{"metadata", comment, appendFile("n1"), ErrMetadataChanged},
 		{"append under our metadata change", appendFile("n1"), comment, ErrConcurrentAppend},
 		{"protocol upgrade under an append", feature(FeatureInCommitTimestamp), appendFile("n1"), nil},

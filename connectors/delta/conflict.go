@@ -84,9 +84,6 @@ func (c *Commit) removeConflict(ctx context.Context, winner *Actions, next *Snap
 		if c.readsAll && r.DataChange && !c.rearrange {
 			return fmt.Errorf("%w: %s, and this commit has read the whole table", ErrConcurrentRemove, r.Path)
 		}
-		if c.reads[keyPath(r.Path)] {
-			return fmt.Errorf("%w: %s, which this commit has read", ErrConcurrentRemove, r.Path)
-		}
 	}
 
 	for _, f := range c.removes {

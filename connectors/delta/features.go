@@ -69,7 +69,6 @@ const (
 	tagRowIDsPreserved        = "delta.rowTracking.preserved"
 	columnMappingNone         = "none"
 	columnMappingPhysicalName = "delta.columnMapping.physicalName"
-	columnMappingID           = "delta.columnMapping.id"
 )
 
 // feature is our support for a table feature of PROTOCOL.md.

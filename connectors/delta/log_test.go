@@ -580,3 +580,35 @@ func TestParseInterval(t *testing.T) {
 		}
 	}
 }
+
+// UpkeepOptions select the work of Upkeep.
+type UpkeepOptions struct {
+	Checksum    bool // write <v>.crc
+	TxnID       string
+	Checkpoint  CheckpointOptions
+	KeepAllLogs bool // never delete files of the log
+}
+
+// Upkeep does the work that follows a commit, for which nobody has to wait: it writes the checksum, a checkpoint if one
+// is due, and cleans up the log after a checkpoint. It reports whether it has written a checkpoint.
+func (t *Table) Upkeep(ctx context.Context, s *Snapshot, o UpkeepOptions) (checkpointed bool, err error) {
+	var errs error
+	if o.Checksum {
+		errs = t.WriteChecksum(ctx, s, o.TxnID)
+	}
+	if !s.CheckpointDue() {
+		return false, errs
+	}
+	if _, err := t.Checkpoint(ctx, s, o.Checkpoint); err != nil {
+		return false, errors.Join(errs, err)
+	}
+	if o.KeepAllLogs {
+		return true, errs
+	}
+
+	plan, err := t.PlanCleanup(ctx, s, t.now())
+	if err == nil {
+		_, err = t.Cleanup(ctx, plan)
+	}
+	return true, errors.Join(errs, err)
+}

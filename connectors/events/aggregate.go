@@ -71,9 +71,6 @@ const maxSeen = 8
 // Seen are the ids of an aggregate's last commands, the oldest first.
 type Seen []CommandID
 
-// Has reports whether the command is among them.
-func (s Seen) Has(c CommandID) bool { return slices.Contains(s, c) }
-
 // With returns the ids with c added, without the oldest ones if there are too many. It does not change s.
 func (s Seen) With(c CommandID) Seen {
 	if len(s) >= maxSeen {

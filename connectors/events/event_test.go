@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -222,3 +223,6 @@ func FuzzParse(f *testing.F) {
 		m.Test()
 	})
 }
+
+// Has reports whether the command is among them.
+func (s Seen) Has(c CommandID) bool { return slices.Contains(s, c) }

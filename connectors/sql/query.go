@@ -32,8 +32,6 @@ type Options struct {
 	Memory int64
 	// Shared limits the memory of this query and others together, unless it is nil.
 	Shared *Budget
-	// Spill is the folder for the data of a Standing beyond its memory. Without it that is ErrMemory.
-	Spill string
 	// Parallel limits how many files or row groups are decoded at the same time. The default is the number of
 	// processors.
 	Parallel int

@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -32,9 +31,6 @@ type Client struct {
 		closed bool
 	}
 }
-
-// NewClient returns a client. A nil dial means TCP, and a nil conf no TLS.
-func NewClient(dial DialFunc, conf *tls.Config) *Client { return Security{TLS: conf}.NewClient(dial) }
 
 // NewClient returns a client with this protection. A nil dial means TCP.
 func (s Security) NewClient(dial DialFunc) *Client {

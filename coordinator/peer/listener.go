@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -40,18 +39,7 @@ type Listener struct {
 	}
 }
 
-// Listen opens the port. Raft's streams wait until Raft accepts them, and requests are refused until Serve is called.
-func Listen(address string, conf *tls.Config, log *slog.Logger) (*Listener, error) {
-	return ListenWith(net.Listen, address, conf, log)
-}
-
-// ListenWith is like Listen, but opens the port with listen.
-func ListenWith(listen func(network, address string) (net.Listener, error), address string, conf *tls.Config,
-	log *slog.Logger) (*Listener, error) {
-	return Security{TLS: conf}.Listen(listen, address, log)
-}
-
-// Listen is like ListenWith, for a port with this protection.
+// Listen opens a port with this protection. Raft's streams wait until Raft accepts them, and requests are refused until Serve is called.
 func (s Security) Listen(listen func(network, address string) (net.Listener, error), address string, log *slog.Logger) (*Listener, error) {
 	ln, err := listen("tcp", address)
 	if err != nil {

@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func listen(t *testing.T) *Listener {
 	t.Helper()
-	l, err := Listen("127.0.0.1:0", nil, slog.New(slog.DiscardHandler))
+	l, err := Security{}.Listen(net.Listen, "127.0.0.1:0", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func echo(_ context.Context, req *peerv1.Request) *peerv1.Response {
 func TestCallsAndStreamsShareAPort(t *testing.T) {
 	t.Parallel()
 	l := listen(t)
-	c := NewClient(nil, nil)
+	c := Security{}.NewClient(nil)
 	defer c.Close()
 	addr := l.Addr().String()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -101,7 +101,7 @@ func TestACallEndsWithItsContext(t *testing.T) {
 		return &peerv1.Response{}
 	})
 
-	c := NewClient(nil, nil)
+	c := Security{}.NewClient(nil)
 	defer c.Close()
 
 	ctx, cancel := context.WithCancel(t.Context())
@@ -122,10 +122,10 @@ func TestADeadConnectionIsReplaced(t *testing.T) {
 	at.Store(first.Addr().String())
 	first.Serve(echo)
 	second.Serve(echo)
-	c := NewClient(func(ctx context.Context, network, _ string) (net.Conn, error) {
+	c := Security{}.NewClient(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		var d net.Dialer
 		return d.DialContext(ctx, network, at.Load().(string))
-	}, nil)
+	})
 	defer c.Close()
 
 	if _, err := c.Call(t.Context(), addr, &peerv1.Request{}); err != nil {
@@ -172,7 +172,7 @@ func TestStrangers(t *testing.T) {
 		_ = conn.Close()
 	}
 
-	c := NewClient(nil, nil)
+	c := Security{}.NewClient(nil)
 	defer c.Close()
 	if resp, err := c.Call(t.Context(), l.Addr().String(), &peerv1.Request{ClusterId: "x"}); err != nil || resp.GetMessage() != "x" {
 		t.Fatal(resp, err)

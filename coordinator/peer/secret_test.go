@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -38,13 +39,13 @@ func TestPeerWithoutSecretIsRefused(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			var log strings.Builder
-			l, err := Listen("127.0.0.1:0", secretTLS(t, c.server), slog.New(slog.NewTextHandler(&log, nil)))
+			l, err := Security{TLS: secretTLS(t, c.server)}.Listen(net.Listen, "127.0.0.1:0", slog.New(slog.NewTextHandler(&log, nil)))
 			if err != nil {
 				t.Fatal(err)
 			}
 
 			l.Serve(echo)
-			client := NewClient(nil, secretTLS(t, c.client))
+			client := Security{TLS: secretTLS(t, c.client)}.NewClient(nil)
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			defer cancel()
 

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"net"
 	"testing"
 	"time"
 
@@ -15,14 +16,14 @@ import (
 // ping sends a request over a new connection.
 func ping(t *testing.T, from, to *tls.Config) error {
 	t.Helper()
-	l, err := Listen("127.0.0.1:0", to, slog.New(slog.DiscardHandler))
+	l, err := Security{TLS: to}.Listen(net.Listen, "127.0.0.1:0", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
 
 	l.Serve(echo)
-	client := NewClient(nil, from)
+	client := Security{TLS: from}.NewClient(nil)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -110,15 +110,6 @@ type planner struct {
 	serving    map[int]int // the number of units that serve, by family
 }
 
-// Plan returns the moves, tasks without a home first.
-func Plan(in Input) []Move {
-	p := newPlanner(in)
-	if in.Rebalance {
-		p.balance(true)
-	}
-	return p.moves()
-}
-
 // newPlanner returns a draft in which every task has a home, provided that some node takes tasks.
 func newPlanner(in Input) *planner {
 	p := &planner{in: in, left: in.MaxMoves, serving: map[int]int{}}

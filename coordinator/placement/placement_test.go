@@ -457,3 +457,12 @@ func TestDrainedTablesStay(t *testing.T) {
 		t.Errorf("%d of %d tables that were drained move again at once", again, drained)
 	}
 }
+
+// Plan returns the moves, tasks without a home first.
+func Plan(in Input) []Move {
+	p := newPlanner(in)
+	if in.Rebalance {
+		p.balance(true)
+	}
+	return p.moves()
+}

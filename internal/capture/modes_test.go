@@ -64,7 +64,7 @@ func TestModes(t *testing.T) {
 		{convert(ZonedOf(0)), "string" + debezium + "ZonedTimestamp", []string{"2026-01-02 15:04:05+00", `"2026-01-02T15:04:05Z"`,
 			"infinity", `"infinity"`, "-infinity", `"-infinity"`}},
 		{convert(ZonedOf(1)), "string" + debezium + "ZonedTimestamp", []string{"2026-01-02 15:04:05+00", `"2026-01-02T15:04:05.0Z"`}},
-		{convert(ZonedTimestamp, AppendZoned), "string" + debezium + "ZonedTimestamp", []string{"infinity", `"infinity"`,
+		{convert(ZonedTimestamp, appendZoned), "string" + debezium + "ZonedTimestamp", []string{"infinity", `"infinity"`,
 			"-infinity", `"-infinity"`}},
 
 		{convert(decimals("").DecimalOf(5, 2)), "bytes" + connect + "Decimal scale 2 connect.decimal.precision 5", []string{

@@ -223,6 +223,3 @@ func ZonedOf(digits int) (Type, Append) {
 }
 
 var appendZoned = ofMoments(`"infinity"`, `"-infinity"`, asText(isoSeconds+".999999999"))
-
-// AppendZoned appends a ZonedTimestamp from text in UTC, with as few digits after the second as it needs.
-func AppendZoned(dst, text []byte) ([]byte, error) { return appendZoned(dst, text) }

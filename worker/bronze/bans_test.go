@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 )
 
 // unlistedBans is a bucket whose permissions cover the tables, but not the bans.
@@ -56,7 +57,7 @@ func TestDamagedBansAreAnError(t *testing.T) {
 		if err := lake.Put(t.Context(), "_sluice/erased/db/1.json", []byte(stored)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := LoadBans(t.Context(), lake, "db"); err == nil || !strings.Contains(err.Error(), "_sluice/erased/db/1.json") {
+		if _, err := bans.Load(t.Context(), lake, "db"); err == nil || !strings.Contains(err.Error(), "_sluice/erased/db/1.json") {
 			t.Errorf("%s: %v", stored, err)
 		}
 	}
@@ -64,7 +65,7 @@ func TestDamagedBansAreAnError(t *testing.T) {
 
 func TestAnErasedRecordLeavesOnlyItsPlace(t *testing.T) {
 	simulate(t, func(t *testing.T, lake store.Bucket) {
-		erased := NewBans()
+		erased := bans.New()
 		erased.BanKey([]byte("k3"), "", time.Now())
 		must(t, erased.Save(t.Context(), lake, testTopic, "e"))
 

@@ -16,7 +16,7 @@ import (
 	"sluice.io/sluice/worker/commit"
 )
 
-// keep is a Hot that takes changes and drops them.
+// keep is a follower that takes changes and drops them.
 type keep bool
 
 func (k keep) Wanted() bool                                                     { return bool(k) }
@@ -72,7 +72,7 @@ func BenchmarkAppend(b *testing.B) {
 					Path:       "b",
 					Tables:     commit.NewTables(nil),
 					Memory:     kafka.NewBudget(1 << 30),
-					Hot:        keep(hot),
+					Feed:       unpackingFeed{keep(hot)},
 					NewDecoder: func() (connectors.Decoder, error) { return formats.Default().New("debezium", cdc.Options{}) },
 				})
 

@@ -106,7 +106,7 @@ func (p *Partition) newBuffer() *buffer {
 	if opts.Output != nil {
 		buf.output = opts.Output.NewBuffer(p.id, p.progress.beingReset)
 	} else if opts.Feed != nil && opts.Feed.Wanted() {
-		buf.packer = &packed.Packer{Strip: opts.Hot == nil, Unpacked: opts.Unpacked}
+		buf.packer = &packed.Packer{Strip: true, Unpacked: opts.Unpacked}
 	}
 	return buf
 }

@@ -15,7 +15,9 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 )
 
 // Bans that were stored must go on matching: neither their format nor their hashes may change.
@@ -33,9 +35,9 @@ func TestStoredBans(t *testing.T) {
 	}
 
 	loose := &connectors.Record{Value: []byte("sent once")}
-	made, lake := NewBans(), mem.New(t.Name())
+	made, lake := bans.New(), mem.New(t.Name())
 	made.BanKey(keyed.Key, "t", time.UnixMilli(1000))
-	made.BanEvent(Fingerprint(loose, change(0, "t", `{"id":8}`)))
+	made.BanEvent(bans.Fingerprint(loose, change(0, "t", `{"id":8}`)))
 	if err := made.Save(t.Context(), lake, "db", "1"); err != nil {
 		t.Fatal(err)
 	}
@@ -43,10 +45,10 @@ func TestStoredBans(t *testing.T) {
 		t.Fatalf("%s, %v", text, err)
 	}
 
-	if none, err := LoadBans(t.Context(), lake, "d"); none != nil || err != nil {
-		t.Fatalf("another topic has bans: %v, %v", none, err)
+	if none := expect.Must(bans.Load(t.Context(), lake, "d")); none != nil {
+		t.Fatalf("another topic has bans: %v", none)
 	}
-	bans, err := LoadBans(t.Context(), lake, "db")
+	banned, err := bans.Load(t.Context(), lake, "db")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +66,7 @@ func TestStoredBans(t *testing.T) {
 		{resent, change(0, "t", `{"id":8}`), true},
 		{resent, change(0, "t", `{"id":9}`), false},
 	} {
-		if got := bans.Has(c.r, c.c); got != c.want {
+		if got := banned.Has(c.r, c.c); got != c.want {
 			t.Errorf("case %d: %v", i, got)
 		}
 	}

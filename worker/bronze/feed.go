@@ -22,41 +22,6 @@ type Feed interface {
 	Skip(table string, version int64)
 }
 
-// Hot is like Feed, for a follower that wants unpacked changes with their whole records.
-type Hot interface {
-	Wanted() bool
-	Offer(table string, version int64, changes [][]connectors.Change, bytes int64, wait time.Duration)
-	Skip(table string, version int64)
-}
-
-// unpackingFeed is the Feed for a Hot.
-type unpackingFeed struct {
-	Hot
-	slabs *Slabs
-}
-
-func (unpackingFeed) Expect(string, int64, time.Duration) func() { return func() {} }
-
-func (f unpackingFeed) Offer(table string, version int64, packs []*packed.Pack, _ int64, wait time.Duration) {
-	var slabs [][]connectors.Change
-	var bytes int64
-	last := f.slabs.get(0)
-	for _, p := range packs {
-		for ref := range p.Refs() {
-			if len(last) == cap(last) {
-				slabs = append(slabs, last)
-				last = f.slabs.get(cap(last))
-			}
-			c := *ref.Unpack(new(packed.Slot))
-			c.Raw = connectors.Raw{}
-			last = append(last, c)
-			bytes += HotBytes(&c)
-		}
-	}
-
-	f.Hot.Offer(table, version, append(slabs, last), bytes, wait)
-}
-
 // HotBytes returns approximately how much memory it takes to keep an unpacked change, including its record.
 func HotBytes(c *connectors.Change) int64 {
 	n := changeBytes + valueBytes*int64(len(c.Key.Values)+len(c.Before.Values)+len(c.After.Values))

@@ -68,7 +68,7 @@ func wantPacked(t *testing.T, packs []*packed.Pack, want, stored []connectors.Ch
 func TestAVersionIsExpectedBeforeItIsInTheLog(t *testing.T) {
 	simulate(t, func(t *testing.T, lake store.Bucket) {
 		feed := &packFeed{}
-		n := startNode(t, lake, func(o *Options) { o.Hot, o.Feed = nil, feed })
+		n := startNode(t, lake, func(o *Options) { o.Feed = feed })
 		n.commit(record(0, 0, "v"))
 		var during int64
 		n.lake.intercept(func(verb, _ string, do func() error) error {

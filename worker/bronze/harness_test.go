@@ -97,7 +97,7 @@ func startNode(t *testing.T, lake store.Bucket, changes ...func(*Options)) *node
 		Tables:      commit.NewTables(nil),
 		NewDecoder:  newText,
 		DeadLetters: n,
-		Hot:         n,
+		Feed:        unpackingFeed{n},
 		Memory:      kafka.NewBudget(1 << 30),
 		Mirror:      func(topic string, next map[int32]int64) { n.announce("mirror %s %v", topic, next) },
 		Refused:     func() { n.announce("refused") },

@@ -96,7 +96,7 @@ func startWithOutput(t *testing.T, lake store.Bucket, receipt Receipt, changes .
 	out := &announcingOutput{offsets: map[int32]int64{}, receipt: receipt}
 	out.node = startNode(t, lake, append(changes, func(o *Options) {
 		o.Output = out
-		o.Hot = nil
+		o.Feed = nil
 	})...)
 	return out
 }

@@ -23,7 +23,13 @@ type PackOptions struct {
 // laneRows is the number of rows that is worth another goroutine and its decoder.
 const laneRows = 4096
 
-// PackVersion is like ReadVersion, but adds the changes to a Packer. It recycles all changes of dec.
+// PackVersion adds to a Packer the changes that a version of a bronze table has added, as they were when their records were decoded. They
+// are ordered by partition and offset within each file. It recycles all changes of dec. The error is store.ErrNotFound or
+// delta.ErrVersionNotFound if the version cannot be read by itself any more; then use a Backlog.
+//
+// Rows that could not be decoded originally are tried again, since the format or a setting may have been corrected. Those that still cannot
+// be decoded are omitted, as they are dead letters. Records that could be decoded originally and cannot any more, and those that the
+// transforms refuse, are returned as letters, without the connector's name: format and transforms may have changed since the append.
 func PackVersion(ctx context.Context, t *delta.Table, version int64, dec connectors.Decoder, to *packed.Packer,
 	o PackOptions) (letters []connectors.DeadLetter, err error) {
 	err = readVersion(ctx, t, version, o.ReadOptions, func(f *columnar.File) error {

@@ -371,16 +371,3 @@ func TestRecordsIsASet(t *testing.T) {
 		t.Errorf("%v", set)
 	}
 }
-
-func TestSlabsAreReusedEmptyAndUpToTheLimit(t *testing.T) {
-	t.Parallel()
-	slabs := NewSlabs(slab * changeBytes)
-	first, second := append(slabs.get(slab), connectors.Change{OpText: "c"}), append(slabs.get(slab), connectors.Change{})
-	slabs.Give([][]connectors.Change{slabs.get(0), first, second})
-	if again := slabs.get(slab); len(again) != 0 || &again[:1][0] != &first[0] || first[0].OpText != "" {
-		t.Error("the slab that was given back is not reused, or is not empty")
-	}
-	if next := slabs.get(slab)[:1]; &next[0] == &first[0] || &next[0] == &second[0] {
-		t.Error("a slab is used twice, or more slabs were kept than the limit allows")
-	}
-}

@@ -227,7 +227,7 @@ func TestWaitsWithoutMemory(t *testing.T) {
 		Tables:      commit.NewTables(nil),
 		NewDecoder:  withRegistry(smallRegistry(t, new(atomic.Bool))),
 		DeadLetters: &lettersSink{m: map[string]int{}},
-		Hot:         keep(true),
+		Feed:        unpackingFeed{keep(true)},
 		Memory:      others,
 	})
 

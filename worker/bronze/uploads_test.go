@@ -32,7 +32,7 @@ func remote(lake store.Bucket) store.Bucket { return storetest.Wrap(lake).WithUR
 
 func withSmallChunks(o *Options) {
 	o.MaxBytes = fullChunk
-	o.Hot = nil
+	o.Feed = nil
 }
 
 // heldUploads lets a test decide when each upload of a node ends, and how.

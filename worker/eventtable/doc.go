@@ -1,5 +1,5 @@
 // Package eventtable maintains the event table of an event store. It has every event exactly once, as a row that never changes,
-// and is partitioned by the type of the aggregate. It is the audit log of all aggregates, and Events returns those of one of them.
+// and is partitioned by the type of the aggregate. It is the audit log of all aggregates.
 //
 // The table follows the bronze table of the store's topic. Keeper.Step reads what bronze has received since the last step, and
 // commits files and progress together (D1). The progress is the offset of each partition below which the table has all events,

@@ -26,6 +26,7 @@ import (
 	"sluice.io/sluice/connectors/store/faultstore"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 )
@@ -334,7 +335,7 @@ func TestEachEventOnce(t *testing.T) {
 
 	for key, n := range w.l.versions {
 		aggregateType, id, _ := eventstore.ParseKey(key)
-		got, err := Events(ctx, s, aggregateType, id, 1, math.MaxInt64)
+		got, err := eventsOf(ctx, s, aggregateType, id, 1, math.MaxInt64)
 		if err != nil || int64(len(got)) != n || (n > 0 && got[n-1].Version != n) {
 			t.Fatalf("%s has %d events, and %d came (%v)", key, n, len(got), err)
 		}
@@ -488,9 +489,9 @@ func TestAnAggregateIsInFewFiles(t *testing.T) {
 		}
 	}
 
-	if got, err := Events(ctx, s, "customer", "0-0007", 2, 2); err != nil || len(got) != 2 || got[0].Version != 2 ||
+	if got := expect.Must(eventsOf(ctx, s, "customer", "0-0007", 2, 2)); len(got) != 2 || got[0].Version != 2 ||
 		string(got[0].Data) != `{"n":2,"text":"2"}` {
-		t.Errorf("events 2 and 3: %+v, %v", got, err)
+		t.Errorf("events 2 and 3: %+v", got)
 	}
 }
 

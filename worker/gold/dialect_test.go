@@ -83,7 +83,7 @@ func TestExplainHintsAtTheDialect(t *testing.T) {
 
 	const hint = "PostgreSQL uses the time zone Europe/Berlin, and not UTC. For its answer, set gold.dialect=postgres."
 	for dialect, want := range map[sql.Dialect]bool{sql.Sluice: true, sql.Postgres: false} {
-		said, err := ExplainIn(t.Context(), b, "SELECT paid::date AS paid_on FROM silver.orders", dialect, nil)
+		said, err := Explain(t.Context(), b, "SELECT paid::date AS paid_on FROM silver.orders", dialect, nil)
 		if err != nil || slices.Contains(said, hint) != want {
 			t.Errorf("in %s: %q, %v", dialect, said, err)
 		}
@@ -99,7 +99,7 @@ func TestExplainNamesNumbersThatAreStoredAsText(t *testing.T) {
 		"SELECT avg(id) AS mean, count(*) AS n FROM silver.orders":                        true,
 		"SELECT CAST(avg(id) AS decimal(38,2)) AS mean, count(*) AS n FROM silver.orders": false,
 	} {
-		said, err := ExplainIn(t.Context(), b, query, sql.Postgres, nil)
+		said, err := Explain(t.Context(), b, query, sql.Postgres, nil)
 		warns := slices.ContainsFunc(said, func(s string) bool { return strings.Contains(s, "as text, and sort 9.5 after 100: mean. ") })
 		if err != nil || warns != want {
 			t.Errorf("%s: %q, %v", query, said, err)

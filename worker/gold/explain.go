@@ -16,12 +16,7 @@ import (
 
 // Explain returns sentences about the table of a query: its columns, and what a step costs. table is the table at the connector's
 // path, or nil. It reads no rows. The error wraps ErrQuery if the query is at fault.
-func Explain(ctx context.Context, lake store.Bucket, query string, table *delta.Snapshot) ([]string, error) {
-	return ExplainIn(ctx, lake, query, DialectFor(table, "", ""), table)
-}
-
-// ExplainIn is Explain for a query in a dialect.
-func ExplainIn(ctx context.Context, lake store.Bucket, query string, dialect sql.Dialect, table *delta.Snapshot) ([]string, error) {
+func Explain(ctx context.Context, lake store.Bucket, query string, dialect sql.Dialect, table *delta.Snapshot) ([]string, error) {
 	if dialect != sql.Postgres {
 		if err := checkCasts(query, table); err != nil {
 			return nil, queryError{err}

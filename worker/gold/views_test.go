@@ -225,7 +225,7 @@ func TestViews(t *testing.T) {
 		s.follow(k)
 		s.expect(k, v.before)
 		keepers = append(keepers, k)
-		said, err := Explain(t.Context(), s.lake, k.Query, nil)
+		said, err := Explain(t.Context(), s.lake, k.Query, DialectFor(nil, "", ""), nil)
 		if err != nil || strings.Contains(said[1], "can take more work") != (v.name == "running") || len(said) == 3 != (v.name == "ratio") {
 			t.Errorf("%s: %q, %v", v.name, said, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/progress"
 )
 
@@ -58,7 +59,7 @@ func TestSignalsCreateNoTableButARowInTheirTopicDoes(t *testing.T) {
 	expect.Must(x.m.Merge(t.Context(), append(batches, withRow)))
 	x.want(`{"id":2}`)
 
-	x.openAt("silver/t/" + expect.Must(silver.RequestRebuild(t.Context(), x.b, "silver/t")))
+	x.openAt("silver/t/" + expect.Must(admin.BeginRebuild(t.Context(), x.b, "silver/t", nil)))
 	expect.Equal(t, x.merge(signal).Committed, true, "a rebuild needs its table")
 }
 

@@ -179,7 +179,7 @@ func TestDecisions(t *testing.T) {
 			x.want(`{"b":true,"f":0.5,"i":1,"id":1,"l":"[1,\"x\"]","o":"{\"a\":[1,null]}","s":"t"}`)
 			x.merge(w.pg("c", 60, 60, 2, `{"id":2,"i":1.5,"f":2,"o":7,"l":{},"b":"yes","s":12}`)...)
 
-			for _, f := range x.m.Schema().Fields {
+			for _, f := range x.m.Columns.Schema.Fields {
 				want := map[string]string{
 					"i":  "double",
 					"f":  "double",

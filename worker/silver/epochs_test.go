@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // The law of epochs: a source that does not name its log fails over, repeats events, and has partitions that lag arbitrarily.
@@ -141,7 +142,7 @@ func TestEpochsByCommand(t *testing.T) {
 			if d := diff(got, s.lines()); d != "" && !(mode.gaps && sameButUnknown(t, got, s.lines())) {
 				t.Fatalf("epoch %d of %+v:\n%s%s", round, mode, d, history(in, d))
 			}
-			if _, err := silver.RaiseEpoch(context.Background(), r.b, "silver/t", conf.Name, ""); err != nil {
+			if _, err := admin.RaiseEpoch(context.Background(), r.b, "silver/t", conf.Name, ""); err != nil {
 				t.Fatalf("%v", err)
 			}
 			s.fail()

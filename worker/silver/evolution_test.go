@@ -112,7 +112,7 @@ func TestEvolutionCells(t *testing.T) {
 
 					for again := range 2 {
 						var columns []string
-						for _, f := range x.m.Schema().Fields {
+						for _, f := range x.m.Columns.Schema.Fields {
 							if !strings.HasPrefix(f.Name, "_") {
 								columns = append(columns, f.Name+" "+f.Type.String())
 							}

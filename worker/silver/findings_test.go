@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // A collision is in the commit that loses the rows, so the next owner tells of it, unless it gets the delete that explains it.
@@ -165,7 +166,7 @@ func TestOldVersionsAreReportedAlthoughTheStoreFails(t *testing.T) {
 			x.must(x.m.Close(t.Context()))
 			x.m = nil
 			x.set("silver.columns.exclude=ssn")
-			folder, err := silver.RequestRebuild(t.Context(), x.b, "silver/t")
+			folder, err := admin.BeginRebuild(t.Context(), x.b, "silver/t", nil)
 			x.must(err)
 			var failed atomic.Bool
 			lake := storetest.Wrap(x.b).Before(storetest.Read, func(_ context.Context, r storetest.Request) error {
@@ -188,7 +189,7 @@ func TestOldVersionsAreReportedAlthoughTheStoreFails(t *testing.T) {
 				t.Fatal("no request has failed")
 			}
 
-			_, err = silver.TakePlace(t.Context(), x.b, "silver/t", folder, "c", x.m.Log)
+			_, err = admin.TakePlace(t.Context(), x.b, "silver/t", folder, "c", x.m.Log)
 			x.must(err)
 			x.open("silver/t")
 			x.expect("rebuilt", 1, "has hidden ssn in")

@@ -157,7 +157,8 @@ func (m *migrated) merge() *silver.Conflict {
 			return conflict
 		}
 
-		m.must(admin.RequestMigration(m.t.Context(), m.lake, migratedPath, cause.Migration))
+		_, err = admin.BeginRebuild(m.t.Context(), m.lake, migratedPath, &cause.Migration)
+		m.must(err)
 	}
 }
 
@@ -170,7 +171,7 @@ func (m *migrated) run() error {
 	inner, err := debezium.New(cdc.OptionsOf(cfg))
 	m.must(err)
 	decoder := smt.Wrap(inner, chain)
-	folder, err := silver.Anew(ctx, m.lake, migratedPath)
+	folder, err := admin.Anew(ctx, m.lake, migratedPath)
 	m.must(err)
 	merger, err := silver.Open(ctx, silver.Options{
 		Bucket:      m.lake,
@@ -203,7 +204,7 @@ func (m *migrated) run() error {
 	}
 
 	if folder != "" && copied == state.CopyMerged {
-		_, err = silver.TakePlace(ctx, m.lake, migratedPath, folder, "lake", slog.New(slog.DiscardHandler))
+		_, err = admin.TakePlace(ctx, m.lake, migratedPath, folder, "lake", slog.New(slog.DiscardHandler))
 	}
 	return err
 }
@@ -254,7 +255,7 @@ func (m *migrated) rebuild(settings ...string) {
 		key, value, _ := strings.Cut(s, "=")
 		m.settings[key] = value
 	}
-	_, err := silver.RequestRebuild(m.t.Context(), m.lake, migratedPath)
+	_, err := admin.BeginRebuild(m.t.Context(), m.lake, migratedPath, nil)
 	m.must(err)
 }
 

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/testkit/migrations"
 	"sluice.io/sluice/internal/testkit/streams"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // conflictOf merges changes, and returns the conflict at which the table waits instead, or nil.
@@ -159,7 +160,7 @@ func TestOnlyAColumnThatWasHiddenOnceCanBeShown(t *testing.T) {
 	x = newWatched(t)
 	x.play(events...)
 	x.set("silver.columns.exclude=secret")
-	folder, err := silver.RequestRebuild(t.Context(), x.b, "silver/t")
+	folder, err := admin.BeginRebuild(t.Context(), x.b, "silver/t", nil)
 	x.must(err)
 	x.open("silver/t/" + folder)
 	if x.heldAfter(x.decode(events...)) != "color" {

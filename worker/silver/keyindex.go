@@ -75,7 +75,7 @@ func (m *Merger) buildIndex(ctx context.Context) error {
 
 	m.Log.Log(ctx, level, "key index built", "version", m.Index.Version, "rows", k.Rows(), "tombstones", m.Index.Tombstones(),
 		"files", m.Current().NumFiles(), "keys read", found.Read, "keys twice", len(m.Twice),
-		"bytes", m.Runs.MemoryBytes(), "in runs", m.Index.Spilled(),
+		"bytes", m.Runs.MemoryBytes(), "in runs", m.Index.LakeBytes(),
 		"took", time.Since(start).Round(time.Millisecond), "reading the log took", m.LogTook.Round(time.Millisecond))
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // rec makes a change at a position that is its offset.
@@ -502,15 +503,15 @@ func TestEpochByCommand(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	x := newBench(t, nil)
-	if _, err := silver.RaiseEpoch(ctx, x.b, "silver/t", "c", ""); err == nil {
+	if _, err := admin.RaiseEpoch(ctx, x.b, "silver/t", "c", ""); err == nil {
 		t.Fatal("there is no table")
 	}
 
 	x.merge(rec(cOp, 1000, 1, "a", text("old")), rec(cOp, 1001, 2, "a", text("old")))
-	if _, err := silver.RaiseEpoch(ctx, x.b, "silver/t", "c", "other"); !errors.Is(err, silver.ErrNoSource) {
+	if _, err := admin.RaiseEpoch(ctx, x.b, "silver/t", "c", "other"); !errors.Is(err, admin.ErrNoSource) {
 		t.Fatalf("%v", err)
 	}
-	got, err := silver.RaiseEpoch(ctx, x.b, "silver/t", "c", "shop")
+	got, err := admin.RaiseEpoch(ctx, x.b, "silver/t", "c", "shop")
 	if err != nil || got["shop"] != 2 {
 		t.Fatalf("%v %v", got, err)
 	}

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/worker/internal/sink/upstreamcheck"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // twoTopics is a connector whose topics s.p.users and s.p.people feed a table each.
@@ -142,7 +142,7 @@ func TestANewTableKeepsItsHoldThroughARebuildAndARename(t *testing.T) {
 	x.switchTo("people", settings)
 	x.play(rowOf(2, "email phone *ssn"))
 
-	folder, err := silver.RequestRebuild(t.Context(), x.b, "silver/people")
+	folder, err := admin.BeginRebuild(t.Context(), x.b, "silver/people", nil)
 	x.must(err)
 	x.open("silver/people/" + folder)
 	held := x.heldAfter(x.decode(rowOf(2, "email phone *ssn"), rowOf(3, "email phone *tax")))

@@ -179,7 +179,7 @@ func TestPitfalls(t *testing.T) {
 			}
 
 			seen := map[string]bool{}
-			for _, f := range x.m.Schema().Fields {
+			for _, f := range x.m.Columns.Schema.Fields {
 				if n := strings.ToLower(f.Name); seen[n] || strings.ContainsAny(f.Name, " ,;{}()\n\t=") {
 					t.Errorf("column %q", f.Name)
 				} else {

@@ -12,7 +12,9 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // pendingLoad merges events that leave pending keys in the state.
@@ -122,7 +124,7 @@ func TestPendingKeysOutliveTheirOwner(t *testing.T) {
 	const keys = 2000
 	ctx, l := t.Context(), newPendingLoad(t, 1)
 	l.each(1, l.insert)
-	folder, err := silver.RequestRebuild(ctx, l.b, "silver/t")
+	folder, err := admin.BeginRebuild(ctx, l.b, "silver/t", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,9 +138,7 @@ func TestPendingKeysOutliveTheirOwner(t *testing.T) {
 		return halves[:1]
 	})
 
-	if done, err := silver.TakePlace(ctx, l.b, "silver/t", folder, l.conf.Name, slog.New(slog.DiscardHandler)); !done || err != nil {
-		t.Fatal(done, err)
-	}
+	expect.Equal(t, expect.Must(admin.TakePlace(ctx, l.b, "silver/t", folder, l.conf.Name, slog.New(slog.DiscardHandler))), true)
 	l.open("silver/t")
 	for range 40 {
 		l.each(1, func(int64) []connectors.Change { return l.delete(int64(l.n) + 1<<50) })

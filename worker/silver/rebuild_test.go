@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // openAt opens a Merger of another table of a bench's lake.
@@ -48,7 +50,7 @@ func TestRebuildKeepsTheMarkOfAnErasure(t *testing.T) {
 		c.SetMetadata(m)
 	})
 
-	folder, err := silver.RequestRebuild(t.Context(), x.b, "silver/t")
+	folder, err := admin.BeginRebuild(t.Context(), x.b, "silver/t", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,9 +60,7 @@ func TestRebuildKeepsTheMarkOfAnErasure(t *testing.T) {
 	x.version = 0
 	x.merge(changes...)
 	x.close()
-	if done, err := silver.TakePlace(t.Context(), x.b, "silver/t", folder, "c", slog.New(slog.DiscardHandler)); !done || err != nil {
-		t.Fatal(done, err)
-	}
+	expect.Equal(t, expect.Must(admin.TakePlace(t.Context(), x.b, "silver/t", folder, "c", slog.New(slog.DiscardHandler))), true)
 	if mark, _ := x.snapshot().Property(delta.PropHistoryDropped); mark != "after version 1" {
 		t.Errorf("the mark is %q", mark)
 	}
@@ -79,7 +79,7 @@ func TestTakePlace(t *testing.T) {
 	x.merge(first...)
 	x.close()
 
-	folder, err := silver.RequestRebuild(ctx, x.b, "silver/t")
+	folder, err := admin.BeginRebuild(ctx, x.b, "silver/t", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,9 +91,7 @@ func TestTakePlace(t *testing.T) {
 	x.merge(second...)
 	x.close()
 	x.want(`{"id":1,"v":"a"}`, `{"id":2,"v":"a"}`, `{"id":3,"v":"a"}`)
-	if done, err := silver.TakePlace(ctx, x.b, "silver/t", folder, "c", log); !done || err != nil {
-		t.Fatal(done, err)
-	}
+	expect.Equal(t, expect.Must(admin.TakePlace(ctx, x.b, "silver/t", folder, "c", log)), true)
 
 	x.want(`{"id":1,"v":"b"}`, `{"id":3,"v":"a"}`)
 	table, err := delta.Open(ctx, x.b, "silver/t")
@@ -111,9 +109,7 @@ func TestTakePlace(t *testing.T) {
 	if err := x.b.Put(ctx, "silver/t/"+folder+"/_delta_log/00000000000000000000.json", []byte("{}")); err != nil {
 		t.Fatal(err)
 	}
-	if at, err := silver.Anew(ctx, x.b, "silver/t"); at != "" || err != nil {
-		t.Fatal(at, err)
-	}
+	expect.Equal(t, expect.Must(admin.Anew(ctx, x.b, "silver/t")), "")
 
 	for info := range x.b.List(ctx, "silver/t/", "") {
 		if strings.Contains(info.Key, folder+"/_") || strings.HasSuffix(info.Key, "anew.json") {

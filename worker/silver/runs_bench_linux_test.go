@@ -103,7 +103,7 @@ func mergeBusyTable(b *testing.B, compactions *memshare.Pool) {
 	b.ReportMetric(perEvent(threadTime()-thread), "merging-µs/event")
 	b.ReportMetric(perEvent(cpuTime()-process), "all-µs/event")
 	b.ReportMetric(float64(m.Stats().Compactions), "compactions")
-	if m.KeyIndex().Spilled() == 0 {
+	if m.KeyIndex().LakeBytes() == 0 {
 		b.Error("the index is not in runs")
 	}
 }

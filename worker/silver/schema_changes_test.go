@@ -442,7 +442,7 @@ func TestDeclaredTypesAndPeriods(t *testing.T) {
 	x.open("silver/t")
 	x.merge(x.w.pg("c", 2, 2, 2, `{"id":2,"price":"7.5","born":20000,"ts":"2025-01-01 01:00:00+02"}`)...)
 	var got []string
-	for _, f := range x.m.Schema().Fields[:5] {
+	for _, f := range x.m.Columns.Schema.Fields[:5] {
 		got = append(got, f.Name+" "+f.Type.String())
 	}
 

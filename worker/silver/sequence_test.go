@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // seqRec returns a change that is ordered by column v alone, not by position or offset.
@@ -71,7 +72,7 @@ func TestSequenceBy(t *testing.T) {
 	if _, err := openErr(x.b, sinkConfig()); err == nil || !strings.Contains(err.Error(), "silver.sequence.by") {
 		t.Fatalf("%v", err)
 	}
-	if _, err := silver.RaiseEpoch(context.Background(), x.b, "silver/t", "c", ""); err == nil ||
+	if _, err := admin.RaiseEpoch(context.Background(), x.b, "silver/t", "c", ""); err == nil ||
 		!strings.Contains(err.Error(), "silver.sequence.by") {
 		t.Fatalf("an epoch that would change nothing: %v", err)
 	}

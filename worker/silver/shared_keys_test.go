@@ -4,14 +4,14 @@ import (
 	"slices"
 	"testing"
 
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // rebuildAfterACrash is rebuild for a task that is killed between creating the new table and its first merge into it.
 func (x *watched) rebuildAfterACrash(merge func()) {
 	x.t.Helper()
 	ctx := x.t.Context()
-	folder, err := silver.RequestRebuild(ctx, x.b, "silver/t")
+	folder, err := admin.BeginRebuild(ctx, x.b, "silver/t", nil)
 	x.must(err)
 	x.open("silver/t/" + folder)
 	merge()
@@ -20,7 +20,7 @@ func (x *watched) rebuildAfterACrash(merge func()) {
 	x.open("silver/t/" + folder)
 	merge()
 	x.must(x.m.Close(ctx))
-	if done, err := silver.TakePlace(ctx, x.b, "silver/t", folder, "c", x.m.Log); !done {
+	if done, err := admin.TakePlace(ctx, x.b, "silver/t", folder, "c", x.m.Log); !done {
 		x.t.Fatalf("not rebuilt: %v", err)
 	}
 	x.open("silver/t")

@@ -67,7 +67,7 @@ func TestWhatASortWaitsFor(t *testing.T) {
 		"a failure":    {func(m *Merger) { m.sorts.retryAt = m.now().Add(time.Minute) }, time.Minute},
 		"a rebuild":    {func(m *Merger) { m.Snap.Metadata.Configuration[admin.PropRebuilding] = "folder" }, 0},
 		"the replacement": {func(m *Merger) {
-			m.options.Path += "/" + expect.Must(RequestRebuild(t.Context(), m.options.Bucket, "s"))
+			m.options.Path += "/" + expect.Must(admin.BeginRebuild(t.Context(), m.options.Bucket, "s", nil))
 		}, 0},
 		"another order": {func(m *Merger) { m.Snap.Metadata.Configuration[sortorder.Property] = "other" }, 0},
 	} {

@@ -75,7 +75,7 @@ func TestValuesThatFitExactly(t *testing.T) {
 		got.merge(w.declared(1, c.column, "null")...)
 		got.merge(w.declared(1, c.sent, c.value)...)
 		want.merge(w.declared(1, c.column, c.same)...)
-		rescued := got.m.Schema().Index("_rescued_data") >= 0
+		rescued := got.m.Columns.Schema.Index("_rescued_data") >= 0
 		if got.rows() != want.rows() || rescued != (c.same == "null") {
 			t.Errorf("%s in a column of %s: got %s, want %s; rescued: %t", c.value, c.column, got.rows(), want.rows(), rescued)
 		}

@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -399,7 +400,7 @@ func rebuildKeepsItsRuns(t *testing.T, shape string) {
 	x.merge(inserts...)
 	oldRuns := x.listedRuns().Runs
 	x.close()
-	folder, err := silver.RequestRebuild(ctx, x.b, "silver/t")
+	folder, err := admin.BeginRebuild(ctx, x.b, "silver/t", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -421,9 +422,7 @@ func rebuildKeepsItsRuns(t *testing.T, shape string) {
 	x.merge(inserts...)
 	x.merge(deletes...)
 	x.close()
-	if done, err := silver.TakePlace(ctx, x.b, "silver/t", folder, "c", slog.New(slog.DiscardHandler)); !done || err != nil {
-		t.Fatal(done, err)
-	}
+	expect.Equal(t, expect.Must(admin.TakePlace(ctx, x.b, "silver/t", folder, "c", slog.New(slog.DiscardHandler))), true)
 	if _, stays := indexObjects(t, x.b)[indexFolder+oldRuns[0].ID+"-0"]; stays {
 		t.Errorf("%s: the run of the replaced rows stays", shape)
 	}

@@ -305,7 +305,7 @@ func TestSemanticTypes(t *testing.T) {
 			if len(x.letters) > 0 {
 				t.Fatalf("dead letters: %+v", x.letters)
 			}
-			if f := x.m.Schema().Fields[x.m.Schema().Index("v")]; f.Type.String() != c.column {
+			if f := x.m.Columns.Schema.Fields[x.m.Columns.Schema.Index("v")]; f.Type.String() != c.column {
 				t.Errorf("column of %s, want %s", f.Type, c.column)
 			}
 

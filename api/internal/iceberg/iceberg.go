@@ -288,7 +288,7 @@ func (c *catalog) load(ctx context.Context, path string) (export.Result, error) 
 	if c.at != nil {
 		result, err = c.loadAtState(ctx, t, root)
 	} else {
-		result, err = export.LoadWhole(ctx, t, root, c.interval, &tableStates{sinks: c.sinks, path: path})
+		result, err = export.Load(ctx, t, root, c.interval, &tableStates{sinks: c.sinks, path: path})
 	}
 
 	if errors.Is(err, export.ErrInexpressible) {

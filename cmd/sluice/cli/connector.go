@@ -38,19 +38,6 @@ func (a *app) connectorCommand() *cobra.Command {
 	return c
 }
 
-// shortcuts returns the subcommands of connector that also work without it. The help lists them only once.
-func (a *app) shortcuts() []*cobra.Command {
-	var out []*cobra.Command
-	for _, command := range []func(clientFunc) *cobra.Command{a.applyCommand, a.connectorDescribe, a.pluginsCommand, a.loggersCommand} {
-		var client clientFunc
-		c := command(func() (*restClient, error) { return client() })
-		client = a.restFlag(c)
-		c.Hidden = true
-		out = append(out, c)
-	}
-	return out
-}
-
 type clientFunc = func() (*restClient, error)
 
 func (a *app) connectorCreate(client clientFunc) *cobra.Command {

@@ -34,12 +34,13 @@ func TestApplyStrimziResources(t *testing.T) {
 	br.Topic("orders", 1)
 	apply := func(code int, spec string, want ...string) {
 		t.Helper()
-		o.run(code, "apply -f "+filepath.Dir(o.file("git/shop.yaml", strings.Replace(kubectlList, "SPEC", spec, 1))), want...)
+		o.run(code, "connector apply -f "+filepath.Dir(o.file("git/shop.yaml", strings.Replace(kubectlList, "SPEC", spec, 1))), want...)
 	}
 
 	apply(0, "state: running", "shop created")
 	apply(0, "state: running", "1 already up to date")
-	o.run(0, "apply --dry-run -f "+o.file("paused.yaml", strings.Replace(kubectlList, "SPEC", "state: paused", 1)), "would be changed")
+	o.run(0, "connector apply --dry-run -f "+o.file("paused.yaml", strings.Replace(kubectlList, "SPEC", "state: paused", 1)),
+		"would be changed")
 	apply(0, "state: paused", "shop changed", "running -> paused")
 	o.until("connector status shop", "PAUSED")
 	apply(0, "state: paused", "1 already up to date")
@@ -65,9 +66,9 @@ func TestCommandsWithConnectorsDir(t *testing.T) {
 
 	write("topics: orders\nsilver.columns.exclude: card\n")
 	o.until("status", `files +applied, version \w{12}`)
-	o.run(0, "apply -f "+dir, "1 already up to date")
-	o.run(1, "apply -f "+o.file("shop.yaml", "topics: items"), "defined by the file shop.yaml")
-	o.run(0, "apply --prune -f "+o.file("other.yaml", "topics: items"), "other created", "!deleted")
+	o.run(0, "connector apply -f "+dir, "1 already up to date")
+	o.run(1, "connector apply -f "+o.file("shop.yaml", "topics: items"), "defined by the file shop.yaml")
+	o.run(0, "connector apply --prune -f "+o.file("other.yaml", "topics: items"), "other created", "!deleted")
 
 	write("topics: orders\n")
 	o.until("status", `files +unconfirmed`)

@@ -28,7 +28,7 @@ func TestNewUser(t *testing.T) {
 
 	o.file("etc/compose.yaml", "services:\n  kafka: {image: kafka}\n")
 	o.file("etc/shop.yaml", "topics: [shop.public.orders, shop.old.orders, shop.public.users] # all\ncommit:\n  interval.ms: 50ms\n")
-	o.run(0, "apply "+filepath.Join(o.dir, "etc"), "shop created", "commit.interval.ms=50\n", "compose.yaml is skipped")
+	o.run(0, "connector apply "+filepath.Join(o.dir, "etc"), "shop created", "commit.interval.ms=50\n", "compose.yaml is skipped")
 	o.until("table list", `(?s)(silver/shop\.\w+\.\w+ +\d+ +1 .*){3}`)
 
 	o.run(0, "table cat users", "users is silver/shop.public.users", "7 +Faro")
@@ -43,7 +43,7 @@ func TestNewUser(t *testing.T) {
 	o.run(2, "table erase users --key id=7", "silver/shop.public.users", "Add --yes")
 	o.run(0, "sql @"+o.file("short.sql", "SELECT city FROM users"), "Faro")
 	o.run(0, "sql @"+o.file("show.sql", "SHOW TABLES")+" --url "+o.url, `silver\.shop\.public\.users`)
-	o.run(0, "apply --dry-run "+o.file("typo.yaml", "topics: [shop.public.usres]\nowner: {team: a}\n"),
+	o.run(0, "connector apply --dry-run "+o.file("typo.yaml", "topics: [shop.public.usres]\nowner: {team: a}\n"),
 		"warning: typo .*shop.public.users", "warning: typo .*owner.team")
 	o.run(0, "connector validate connector.class=LakehouseGold gold.query=@"+o.file("g.sql", "SELECT city FROM silver.shop.public.users"),
 		"gold.query: .*city", "valid")

@@ -189,7 +189,6 @@ func TestOperate(t *testing.T) {
 	o.run(0, "connector restart a c --tasks", "a: restart accepted", "c: restart accepted")
 
 	o.run(0, "connector plugins", `LakehouseSink +sink +1.0.0`, "!RegexRouter")
-	o.run(0, "plugins", `LakehouseSink +sink`)
 	o.run(0, "connector plugins --all", "RegexRouter +transformation")
 	o.run(0, "connector plugins LakehouseSink", `silver.scd.type +int +1`)
 	o.run(0, "connector loggers worker debug", "worker: DEBUG")

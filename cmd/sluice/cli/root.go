@@ -164,7 +164,6 @@ func (a *app) root() *cobra.Command {
 	group("Move data:", a.connectorCommand(), a.sourceCommand(), a.eventsCommand())
 	group("Operate:", a.clusterCommand(), a.backupCommand(), a.contextCommand(), a.doctorCommand(), a.authCommand(), a.benchCommand())
 	root.AddCommand(version)
-	root.AddCommand(a.shortcuts()...)
 	walk(root, checkArguments)
 	return root
 }

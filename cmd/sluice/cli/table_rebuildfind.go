@@ -13,7 +13,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/gold"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // tablePage is what a rebuild needs of GET /sluice/v1/tables/{table}.
@@ -108,7 +108,7 @@ func openToRebuild(ctx context.Context, target, connector string) (*delta.Snapsh
 	}
 
 	_, isGold := gold.Writer(t.Cached())
-	if _, err := silver.Writers(t.Cached()); err != nil && !isGold {
+	if _, err := admin.Writers(t.Cached()); err != nil && !isGold {
 		lake.Close()
 		return nil, fmt.Errorf("%s: %w", target, err)
 	}

@@ -192,8 +192,14 @@ func (w *oldWriter) wantRowsInBackup(n *testNode, want int64) {
 
 	silver, err := delta.Open(w.t.Context(), backup, "silver/db")
 	w.must(err)
-	if _, count, err := rows.Digest(w.t.Context(), silver.Cached(), nil); err != nil || count != want {
-		w.t.Errorf("the backup has %d rows, want %d (%v)", count, want, err)
+
+	var count int64
+	for batch, err := range rows.Scan(w.t.Context(), silver.Cached(), rows.Options{}) {
+		w.must(err)
+		count += batch.Record.NumRows()
+	}
+	if count != want {
+		w.t.Errorf("the backup has %d rows, want %d", count, want)
 	}
 }
 
@@ -301,7 +307,7 @@ func TestValidateSaysWhatContinuingWouldDo(t *testing.T) {
 
 // asIcebergSink makes the table the entry db.events, which a sink has filled up to offset 1 of its control topic.
 func (w *oldWriter) asIcebergSink(fake *icebergrest.Fake) {
-	exported, err := export.Load(w.t.Context(), w.table, "file://"+filepath.Dir(w.dir), 0)
+	exported, err := export.Load(w.t.Context(), w.table, "file://"+filepath.Dir(w.dir), 0, nil)
 	w.must(err)
 	fake.Put("db.events", strings.ReplaceAll(string(exported.Metadata), `"delta.version":`,
 		`"kafka.connect.offsets.control-iceberg.connect-old.one":"{\"0\":1}","was":`))

@@ -21,7 +21,7 @@ import (
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/proc"
 	"sluice.io/sluice/worker"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // people writes Debezium's events of a table to the topic db.
@@ -269,7 +269,7 @@ func TestEraseReachesWhatLiesBeside(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	rebuild, err := silver.RequestRebuild(t.Context(), lake, "silver/db")
+	rebuild, err := admin.BeginRebuild(t.Context(), lake, "silver/db", nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/api"
 	"sluice.io/sluice/cmd/sluice/internal/reveal"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/internal/claim"
@@ -19,9 +18,7 @@ import (
 // This file has the node's part in hiding data. Bronze stores the values that silver masks, so the setting catalog.bronze=false keeps
 // bronze tables out of the catalogs.
 
-var _ api.ColumnLister = lakePort{}
-
-// ListColumns implements api.ColumnLister.
+// ListColumns implements api.Lake.
 func (l lakePort) ListColumns(ctx context.Context, c ownership.Connector) ([]restapi.Column, error) {
 	return withOwnFormats(func(all *cdc.Registry) ([]restapi.Column, error) { return l.Columns(ctx, all, c) })
 }

@@ -18,16 +18,7 @@ type lakePort struct {
 	names *namedLake
 }
 
-var (
-	_ api.Lake        = lakePort{}
-	_ api.FileChecker = lakePort{}
-	_ api.Letters     = lakePort{}
-	_ api.Sweeper     = lakePort{}
-
-	_ api.Rebuilder = lakePort{}
-	_ api.Continuer = lakePort{}
-	_ api.Dropper   = lakePort{}
-)
+var _ api.Lake = lakePort{}
 
 // convert applies f to each element of a list.
 func convert[From, To any](list []From, f func(From) To) (out []To) {
@@ -52,13 +43,13 @@ func (l lakePort) Move(ctx context.Context, c ownership.Connector, to []api.Offs
 	return err
 }
 
-// DropTable implements api.Dropper.
+// DropTable implements api.Lake.
 func (l lakePort) DropTable(ctx context.Context, r api.DropRequest) (api.Dropped, error) {
 	dropped, err := l.Connectors.DropTable(ctx, worker.DropRequest(r))
 	return api.Dropped(dropped), err
 }
 
-// ContinueOffsets implements api.Continuer.
+// ContinueOffsets implements api.Lake.
 func (l lakePort) ContinueOffsets(ctx context.Context, c ownership.Connector) (continued, missing []string, err error) {
 	done, err := l.Continue(ctx, c, worker.ContinueOptions{})
 	return done.Topics, done.Missing, err
@@ -70,13 +61,7 @@ func (l lakePort) Partitions(ctx context.Context, c ownership.Connector) ([]api.
 	return convert(list, func(p worker.Partition) api.Partition { return api.Partition(p) }), err
 }
 
-// Tables implements api.Lake.
-func (l lakePort) Tables(ctx context.Context) ([]api.Table, error) {
-	list, err := l.Connectors.TablesWithSizes(ctx)
-	return convert(list, func(t worker.Table) api.Table { return api.Table(t) }), err
-}
-
-// SelectTables implements the optional method of api.Lake.
+// SelectTables implements api.Lake.
 func (l lakePort) SelectTables(ctx context.Context, filter restapi.TableFilter) ([]api.Table, error) {
 	list, err := l.Connectors.SelectTables(ctx, filter)
 	return convert(list, func(t worker.Table) api.Table { return api.Table(t) }), err

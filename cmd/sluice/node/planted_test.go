@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/testkit/parquetpages"
+	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // filesWith returns the files of the lake that have a text: in their paths, their bytes, or the pages or values of Parquet.
@@ -65,7 +66,7 @@ func (n *testNode) unpacked(data []byte) ([]byte, error) {
 			return nil, err
 		}
 		var fields schema.Schema
-		fields, err = columnar.FromArrowSchema(b.Record.Schema())
+		fields, err = schemas.FromArrowSchema(b.Record.Schema())
 		if err != nil {
 			return nil, err
 		}

@@ -70,7 +70,7 @@ func (l *listed) get(ctx context.Context) ([]string, error) {
 }
 
 // anonymousAccess decides who may read rows if callers are not identified.
-func anonymousAccess(s *settings.Settings) query.Door {
+func anonymousAccess(s *settings.Settings) query.Authorizer {
 	if s.Queries == "true" {
 		return query.Everybody(s.RESTListen, ownNames(s))
 	}

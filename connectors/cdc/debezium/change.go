@@ -313,46 +313,6 @@ func isFallback(v *connectors.Value) bool {
 	return v.Int == 0
 }
 
-// DecodeBefore fills in the before image of a change that this decoder returned with the image left undecoded.
-func (d *Decoder) DecodeBefore(c *connectors.Change) error {
-	if !c.Before.IsZero() || c.Raw.Before == "" || c.Source == nil {
-		return nil
-	}
-
-	d.reader.Err = nil
-	e := engines[strings.ToLower(c.Source.Connector)]
-	if e == engineMongo {
-		row, err := d.document(c.Raw.Before)
-		c.Before = row
-		return err
-	}
-
-	var embedded *compiledSchema
-	if c.Raw.Schema != "" {
-		embedded, _ = d.valueSchemas.find(c.Raw.Schema+" ", 0)
-		if embedded == nil {
-			var err error
-			embedded, err = d.valueSchemas.compile(c.Raw.Schema, compileEnvelope)
-			if err != nil {
-				return err
-			}
-		}
-	}
-
-	d.reader.Detect = e.placeholders()
-	row, err := d.row(c.Raw.Before, embedded, false)
-	if err != nil {
-		return err
-	}
-
-	row, _ = d.reader.Cells(row, e == engineScylla)
-	trueKey(c.Key, row)
-	c.Before = row
-	c.BeforeQuality = quality(c, e)
-	canonicalKeyColumns(c.Key, row)
-	return nil
-}
-
 // unchanged marks the columns that an update of Cloud Spanner does not carry. Unless the change stream was created with
 // NEW_ROW, the connector sends NULL for columns that did not change. A column that became NULL has its old value in
 // before; with NEW_VALUES the two cases look the same.

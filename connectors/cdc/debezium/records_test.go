@@ -277,20 +277,6 @@ func TestWhichRowsAChangeHas(t *testing.T) {
 	checkMeanings(t, always, []meaning{{"on request", recordWith(keyOne, updated), "update t key(id=1)" + rows}})
 }
 
-func TestAFormerRowCanBeDecodedLaterAndElsewhere(t *testing.T) {
-	t.Parallel()
-
-	for value, want := range map[string]string{
-		eventFrom("postgresql", "u", `{"a":`+unsent+`}`, keyOne):              " (a=<unavailable>)",
-		eventFrom("postgresql", "u", `{"id":{"value":1,"set":true}}`, keyOne): " (id=1)",
-		embed(bytesEnvelope, eventFrom("mysql", "u", `{"id":"AQI="}`, "{}")):  " (id=0102)",
-	} {
-		c := &expect.Must(newDecoder(t, cdc.Options{}).Decode(nil, recordWith(keyOne, value)))[0]
-		expect.NoError(t, newDecoder(t, cdc.Options{}).DecodeBefore(c))
-		expect.Equal(t, labeled("", c.Before), want)
-	}
-}
-
 func TestADescriptionWithoutColumnsHasNoRow(t *testing.T) {
 	t.Parallel()
 

@@ -341,10 +341,6 @@ func TestAuto(t *testing.T) {
 			t.Errorf("%s: %v", s.Name, err)
 		}
 	}
-
-	for _, f := range d.(*cdc.Auto).Found() {
-		t.Logf("%-22s %-14s %-12s %3d records, first %s: %s", f.Topic, f.Format, f.Encoding, f.Records, f.First, f.Why)
-	}
 }
 
 // The error must not name a format that nobody configured.

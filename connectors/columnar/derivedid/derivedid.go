@@ -58,10 +58,6 @@ func ForFile(properties map[string]string, s schema.Schema, o columnar.WriterOpt
 	return numbered, o
 }
 
-// Number returns s with the IDs in the metadata of column mapping, and without physical names. It fails if two IDs are equal, which happens
-// in one of 400,000 tables with 100 fields.
-func Number(s schema.Schema) (schema.Schema, error) { return NumberFor(nil, s) }
-
 type numbering struct {
 	paths map[int]string // by ID
 	kept  keptIDs

@@ -45,7 +45,7 @@ func TestStoredIDs(t *testing.T) {
 
 func TestFileWithEqualIDsGetsNone(t *testing.T) {
 	s := schema.Schema{Fields: []schema.Field{column("c11737", schema.Of(schema.Long)), column("c17173", schema.Of(schema.Long))}}
-	if _, err := Number(s); !strings.Contains(fmt.Sprint(err), `"c11737" and "c17173"`) {
+	if _, err := NumberFor(nil, s); !strings.Contains(fmt.Sprint(err), `"c11737" and "c17173"`) {
 		t.Errorf("the error is %v", err)
 	}
 	if _, options := ForFile(Enable(nil), s, columnar.WriterOptions{}); options.Mapping != columnar.MapNone {

@@ -27,7 +27,8 @@ func Keep(properties map[string]string, s schema.Schema) map[string]string {
 	return properties
 }
 
-// NumberFor returns s with an ID for each field: the one that the table's properties keep for it, or else the derived one.
+// NumberFor returns s with an ID for each field: the one that the table's properties keep for it, or else the derived one. The IDs are in
+// the metadata of column mapping, without physical names. It fails if two are equal, as in one of 400,000 tables with 100 fields.
 func NumberFor(properties map[string]string, s schema.Schema) (schema.Schema, error) {
 	n := numbering{paths: map[int]string{}}
 	if text, ok := properties[keptProperty]; ok {

@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 var made = flag.String("made", "", "leave the made tables in this folder, with their rows beside them, for other engines to read")
@@ -183,7 +184,7 @@ func TestMadeTables(t *testing.T) {
 		sc, conf := madeSchema, map[string]string{}
 		if c.mapping != "" {
 			var top int
-			sc, top = rows.MapColumns(madeSchema, 0, rows.NewName)
+			sc, top = rows.MapColumns(madeSchema, 0, schemas.RandomName)
 			conf[delta.PropColumnMappingMode], conf[delta.PropMaxColumnID] = c.mapping, strconv.Itoa(top)
 		}
 

@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	query "sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // kit creates one table. The first column of its rows is an increasing id, and the others have unusual values.
@@ -43,7 +44,7 @@ func newKit(tb testing.TB, b store.Bucket, name string, sc schema.Schema, parts 
 	sc.Fields = append([]schema.Field{must("id", of(schema.Long))}, sc.Fields...)
 	if m := conf[delta.PropColumnMappingMode]; m != "" {
 		var top int
-		sc, top = rows.MapColumns(sc, 0, rows.NewName)
+		sc, top = rows.MapColumns(sc, 0, schemas.RandomName)
 		conf[delta.PropMaxColumnID] = fmt.Sprint(top)
 	}
 

@@ -7,7 +7,7 @@
 // deletes, updates or appends of other writers. Only two optimizers of the same file conflict, and the second one drops
 // its work.
 //
-// Plan selects the files for each Bin, and Ranks maps old positions to new ones. The only goroutines are those of
+// Plan selects the files for each Bin. The only goroutines are those of
 // rows.Scan. A failed rewrite leaves files that no version refers to, which vacuum removes. Files of a commit whose
 // outcome is unknown are never deleted (D3).
 package optimize

@@ -334,7 +334,4 @@ func TestTwoOptimizers(t *testing.T) {
 	if !slices.Equal(ids(t, s), want) {
 		t.Error("rows changed")
 	}
-	if p, ok := ws[0].Ranks().New("f2", 0); !ok || p != 2 {
-		t.Errorf("row 0 of f2 is at %d", p)
-	}
 }

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // rowIDs returns id and version of each row, as a reader of row tracking works them out, by the column id.
@@ -72,7 +73,7 @@ func TestRowIDsMoveAlong(t *testing.T) {
 		if mapping != "none" {
 			conf[delta.PropColumnMappingMode] = mapping
 			var top int
-			sc, top = rows.MapColumns(sc, 0, rows.NewName)
+			sc, top = rows.MapColumns(sc, 0, schemas.RandomName)
 			conf[delta.PropMaxColumnID] = strconv.Itoa(top)
 		}
 

@@ -2,7 +2,6 @@ package rows
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"hash/maphash"
 	"slices"
@@ -290,32 +289,4 @@ func eachLine(ctx context.Context, s *delta.Snapshot, o DiffOptions, fn func([]b
 	}
 
 	return nil
-}
-
-// Digest returns a number that is equal for equal multisets of rows, and the number of rows. It is the sum of the rows'
-// hashes and the same on every machine, so tables can be compared where no process can read both. columns restricts it;
-// nil: all columns.
-func Digest(ctx context.Context, s *delta.Snapshot, columns []string) (sum uint64, n int64, err error) {
-	err = eachLine(ctx, s, DiffOptions{Columns: columns}, func(line []byte) {
-		n++
-		sum += fixedHash(line)
-	})
-	return sum, n, err
-}
-
-// fixedHash is FNV-1a with a final mix: the same on every machine.
-func fixedHash(b []byte) uint64 {
-	h := uint64(14695981039346656037)
-	for len(b) >= 8 {
-		h = (h ^ binary.LittleEndian.Uint64(b)) * 1099511628211
-		h ^= h >> 29
-		b = b[8:]
-	}
-
-	for _, c := range b {
-		h = (h ^ uint64(c)) * 1099511628211
-	}
-	h ^= h >> 32
-	h *= 0xd6e8feb86659fd93
-	return h ^ h>>32
 }

@@ -4,14 +4,9 @@ import (
 	"encoding/json"
 	"strconv"
 
-	"github.com/google/uuid"
-
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 )
-
-// NewName returns a physical name that no other column has.
-func NewName(*schema.Field, int) string { return "col-" + uuid.NewString() }
 
 // OwnName uses the logical name as the physical one, for tables that already have files.
 func OwnName(f *schema.Field, _ int) string { return f.Name }

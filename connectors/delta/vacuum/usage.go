@@ -36,13 +36,7 @@ type Usage struct {
 	VacuumedMs int64 `json:"vacuumed_ms"`
 }
 
-// Measure lists the files of a table and returns its Usage.
-func Measure(ctx context.Context, s *delta.Snapshot, now time.Time) (Usage, error) {
-	u, _, err := Survey(ctx, s, now)
-	return u, err
-}
-
-// Survey is like Measure, and also reports whether the table has objects of a key index.
+// Survey lists the files of a table and returns its Usage. It also reports whether the table has objects of a key index.
 func Survey(ctx context.Context, s *delta.Snapshot, now time.Time) (_ Usage, indexed bool, _ error) {
 	t := s.Table()
 	u := Usage{Format: lakejson.Usage.Version, TableID: s.Metadata.ID, Version: s.Version, LiveBytes: s.SizeBytes()}

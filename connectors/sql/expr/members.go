@@ -43,17 +43,6 @@ func (m *Members) Add(v *vec.Vec) {
 	m.groups.Of([]*vec.Vec{v}, v.Len())
 }
 
-// Clear removes all values.
-func (m *Members) Clear() { m.groups, m.null = nil, false }
-
-// Bytes returns about how much memory the values use.
-func (m *Members) Bytes() int64 {
-	if m.groups == nil {
-		return 0
-	}
-	return m.groups.Bytes()
-}
-
 // have reports which of n values are members. The result is NULL if that is not known. An empty list contains nothing,
 // not even NULL.
 func (m *Members) have(x *vec.Vec, n int) *vec.Vec {

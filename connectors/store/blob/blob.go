@@ -25,7 +25,6 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/smithy-go"
-	"gocloud.dev/gcerrors"
 	"google.golang.org/api/googleapi"
 
 	"sluice.io/sluice/connectors/store"
@@ -119,7 +118,7 @@ func plain(err error) error {
 		return throttledError{err}
 	case refused(err):
 		return fmt.Errorf("%w: %w", store.ErrPermission, err)
-	case gcerrors.Code(err) == gcerrors.NotFound, httpStatus(err) == http.StatusNotFound:
+	case httpStatus(err) == http.StatusNotFound:
 		return fmt.Errorf("%w: %w", store.ErrNotFound, err)
 	}
 
@@ -166,7 +165,7 @@ func refused(err error) bool {
 	}
 
 	status := httpStatus(err)
-	return status == http.StatusForbidden || status == http.StatusUnauthorized || gcerrors.Code(err) == gcerrors.PermissionDenied
+	return status == http.StatusForbidden || status == http.StatusUnauthorized
 }
 
 // plainPut is like plain, for conditional writes, where it matters whether the write may have taken effect. Only an
@@ -188,10 +187,6 @@ func plainPut(err error) error {
 		case "ConditionalRequestConflict": // two writes at once, neither of which was decided: try again
 			return err
 		}
-	}
-
-	if gcerrors.Code(err) == gcerrors.FailedPrecondition || gcerrors.Code(err) == gcerrors.AlreadyExists {
-		return store.ErrExists
 	}
 
 	switch code := httpStatus(err); {

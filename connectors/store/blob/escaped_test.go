@@ -129,7 +129,7 @@ func openWithEarlier(t *testing.T, kind string) (b, earlier *Bucket) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return b, New(g, "earlier", "")
+	return b, newPortable(g, "earlier", "")
 }
 
 func TestUnderWhichNamesAnObjectMayBeStored(t *testing.T) {

@@ -7,15 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"gocloud.dev/blob/memblob"
-
 	"github.com/google/uuid"
 
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/blob"
 	"sluice.io/sluice/connectors/store/file"
 	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/retry"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/connectors/store/storetest"
 )
@@ -45,13 +42,6 @@ func TestMemWithTinyPages(t *testing.T) {
 			return b
 		}, storetest.Options{Large: 1 << 20})
 	})
-}
-
-func TestCDK(t *testing.T) {
-	t.Parallel()
-	storetest.Run(t, func(*testing.T) store.Bucket {
-		return retry.Wrap(blob.New(memblob.OpenBucket(nil), "mem://x", "a/prefix"), retry.Options{})
-	}, storetest.Options{Large: 1 << 20})
 }
 
 // TestRemote runs the suite on the store that SLUICE_TEST_STORE names (s3://bucket/prefix?endpoint=…).

@@ -6,7 +6,7 @@
 // Everything is stored below the table's folder (lakenames.IcebergFolder). The metadata file comes last and is put only if it is absent, so
 // any number of nodes may export a table at once, and an export that fails leaves only files that vacuum deletes.
 //
-// A table whose newest version may contain parts of transactions is exported at another version (LoadWhole). The numbered metadata files
+// A table whose newest version may contain parts of transactions is exported at another version (Load). The numbered metadata files
 // never go back to an earlier version, so a version that they have passed gets a pinned export, which has names of its own (LoadPinned).
 //
 // Publish keeps a table current in the user's own catalog instead. Its snapshots have parents, and are added by ordinary commits. Such an

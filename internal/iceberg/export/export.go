@@ -28,13 +28,9 @@ type Result struct {
 
 // Load returns an export of a table that lacks no commit that is older than maxAge. It writes one if there is none, and otherwise writes
 // nothing. root is the URL of the table's bucket for readers. If it cannot export the table, it fails and returns no older export.
-func Load(ctx context.Context, t *delta.Table, root string, maxAge time.Duration) (Result, error) {
-	return LoadWhole(ctx, t, root, maxAge, nil)
-}
-
-// LoadWhole is like Load, but exports the version that the states name. It exports the newest version if they name none, if that version
-// is gone, or if states is nil.
-func LoadWhole(ctx context.Context, t *delta.Table, root string, maxAge time.Duration, states States) (Result, error) {
+//
+// It exports the version that the states name, or the newest version if they name none, if that version is gone, or if states is nil.
+func Load(ctx context.Context, t *delta.Table, root string, maxAge time.Duration, states States) (Result, error) {
 	asked := time.Now()
 	for {
 		ex := newExporter(t, root)

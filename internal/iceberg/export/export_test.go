@@ -125,7 +125,7 @@ func (f *fixture) setColumns(fields ...schema.Field) {
 
 func (f *fixture) load(root string, maxAge time.Duration) (m metadata) {
 	f.Helper()
-	r, err := Load(f.Context(), f.table, root, maxAge)
+	r, err := Load(f.Context(), f.table, root, maxAge, nil)
 	f.must(err)
 	f.must(json.Unmarshal(r.Metadata, &m))
 	return m
@@ -199,7 +199,7 @@ func TestFailureServesNoOldExport(t *testing.T) {
 	f.deleteRows(roaring64.BitmapOf(1))
 
 	for _, f.bucket.refused = range []string{"_iceberg/deletes/", ".metadata.json"} {
-		if r, err := Load(t.Context(), f.table, root, 0); !errors.Is(err, store.ErrPermission) || len(f.keys("_iceberg/metadata/v")) != 1 {
+		if r, err := Load(t.Context(), f.table, root, 0, nil); !errors.Is(err, store.ErrPermission) || len(f.keys("_iceberg/metadata/v")) != 1 {
 			t.Errorf("without %s: %s, %v", f.bucket.refused, r.Location, err)
 		}
 	}
@@ -265,7 +265,7 @@ func TestNodesAtOnce(t *testing.T) {
 		nodes.Go(func() {
 			own, err := delta.Open(t.Context(), f.bucket, "silver/t")
 			if err == nil {
-				got[i], err = Load(t.Context(), own, root, 0)
+				got[i], err = Load(t.Context(), own, root, 0, nil)
 			}
 			if err != nil {
 				t.Error(err)

@@ -31,7 +31,7 @@ func TestDerivedIDsThatCannotBeServed(t *testing.T) {
 		f.load(root, 0)
 		spoil(m)
 		f.commit(func(c *delta.Commit) { c.SetMetadata(m) })
-		if _, err := Load(t.Context(), f.table, root, 0); !errors.Is(err, ErrInexpressible) {
+		if _, err := Load(t.Context(), f.table, root, 0, nil); !errors.Is(err, ErrInexpressible) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -32,7 +32,7 @@ type readerView struct {
 // view loads the table, and checks the rules of Iceberg: the log is sorted and names snapshots, and each snapshot has its schema.
 func (f *fixture) view() (v readerView) {
 	f.Helper()
-	r, err := Load(f.Context(), f.table, root, 0)
+	r, err := Load(f.Context(), f.table, root, 0, nil)
 	f.must(err)
 	f.must(json.Unmarshal(r.Metadata, &v))
 	for i, e := range v.Log {
@@ -200,7 +200,7 @@ func TestAnExportDeletesAFewOldMetadataFilesAndForgetsOldSnapshots(t *testing.T)
 	publishing(t, delta.CreateOptions{}, func(p *published) {
 		load := func(name string) (files, snapshots int) {
 			var m remote
-			p.must(json.Unmarshal(expect.Must(Load(p.Context(), p.change("+"+name).table, "s3://lake", 0)).Metadata, &m))
+			p.must(json.Unmarshal(expect.Must(Load(p.Context(), p.change("+"+name).table, "s3://lake", 0, nil)).Metadata, &m))
 			return len(expect.Must(p.attempt().exporter.readNumbered(p.Context())).files), len(m.Snapshots)
 		}
 		for i := 1; i <= 6; i++ {
@@ -268,7 +268,7 @@ func TestAnExportKeepsTheLastHundredReplacedSnapshots(t *testing.T) {
 	t.Parallel()
 
 	publishing(t, delta.CreateOptions{}, func(p *published) {
-		text := expect.Must(Load(p.Context(), p.table, "s3://lake", 0)).Metadata
+		text := expect.Must(Load(p.Context(), p.table, "s3://lake", 0, nil)).Metadata
 		earlier, next := p.attempt().exporter.parse(text), p.attempt().exporter.parse(text)
 		earlier.Snapshots = snapshotChain(102, *earlier.current())
 		next.Snapshots = nil

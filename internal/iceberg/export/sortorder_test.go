@@ -28,7 +28,7 @@ func TestOnlyTheScalarColumnsOfAnOrderArePublished(t *testing.T) {
 			p.wantSettled()
 
 			var exported remote // for the nodes' own catalog
-			p.must(json.Unmarshal(expect.Must(Load(p.Context(), p.table, "s3://lake", 0)).Metadata, &exported))
+			p.must(json.Unmarshal(expect.Must(Load(p.Context(), p.table, "s3://lake", 0, nil)).Metadata, &exported))
 			expect.Equal(t, exported.SortOrders, entry.SortOrders[:step.id+1])
 			expect.Equal(t, exported.SortOrderID, step.id)
 		}

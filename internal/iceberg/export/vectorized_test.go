@@ -60,7 +60,7 @@ func TestOneFileWithOtherEncodingsTurnsVectorizedReadsOff(t *testing.T) {
 
 	publishing(t, delta.CreateOptions{Configuration: map[string]string{delta.PropParquetVersion: "1.0.0"}}, func(p *published) {
 		isOffInExport := func() bool {
-			return strings.Contains(string(expect.Must(Load(p.Context(), p.table, "s3://lake", 0)).Metadata), vectorizedKey)
+			return strings.Contains(string(expect.Must(Load(p.Context(), p.table, "s3://lake", 0, nil)).Metadata), vectorizedKey)
 		}
 
 		p.change("+a").publish()

@@ -48,7 +48,7 @@ func (f *fixture) parse(r Result, err error) (m metadata) {
 
 func (f *fixture) loadWhole(maxAge time.Duration, states ...lakestate.Table) *snapshot {
 	f.Helper()
-	m := f.parse(LoadWhole(f.Context(), f.table, root, maxAge, stateList(states)))
+	m := f.parse(Load(f.Context(), f.table, root, maxAge, stateList(states)))
 	return m.current()
 }
 
@@ -103,7 +103,7 @@ func TestNumberedFilesNeverGoBack(t *testing.T) {
 	f.setColumns(other, idColumn, column("last", idColumn.Type))
 	f.load(root, 0)
 	before := f.keys("_iceberg/metadata/")
-	m := f.parse(LoadWhole(t.Context(), f.table, root, time.Hour, stateList{state}))
+	m := f.parse(Load(t.Context(), f.table, root, time.Hour, stateList{state}))
 
 	const ids = `[{"field-id":2,"names":["other"]},{"field-id":1,"names":["id"]}]`
 	if m.current().version() != state.Version || m.Properties[nameMappingKey] != ids {
@@ -215,7 +215,7 @@ func TestTimeTravelShowsOnlyStates(t *testing.T) {
 			}
 		}
 
-		r, err := LoadWhole(t.Context(), f.table, root, 0, states)
+		r, err := Load(t.Context(), f.table, root, 0, states)
 		f.must(err)
 		var v readerView
 		f.must(json.Unmarshal(r.Metadata, &v))

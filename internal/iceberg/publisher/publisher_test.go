@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/testkit/icebergrest"
+	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 type object = map[string]any
@@ -151,7 +152,7 @@ func TestSchemaChanges(t *testing.T) {
 func TestSortOrderStaysOnlyWhileItFitsTheSchema(t *testing.T) {
 	id, rank := column("id", schema.Integer), column("rank", schema.Integer)
 	mapped := func(fields ...schema.Field) []schema.Field {
-		s, _ := rows.MapColumns(schema.Schema{Fields: fields}, 0, rows.NewName)
+		s, _ := rows.MapColumns(schema.Schema{Fields: fields}, 0, schemas.RandomName)
 		return s.Fields
 	}
 

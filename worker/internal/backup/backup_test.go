@@ -512,7 +512,7 @@ func TestDamageOfTheBackupIsCopiedAgain(t *testing.T) {
 
 func TestWhatIsLeftOut(t *testing.T) {
 	inWorld(t, func(t *testing.T, lake, destination *world) {
-		dir, err := admin.RequestRebuild(t.Context(), lake, silverPath)
+		dir, err := admin.BeginRebuild(t.Context(), lake, silverPath, nil)
 		lake.must(err)
 		_, err = delta.Create(t.Context(), lake, silverPath+"/"+dir, delta.CreateOptions{Schema: lake.open(silverPath).Schema()})
 		lake.must(err)

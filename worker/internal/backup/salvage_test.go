@@ -132,7 +132,7 @@ func TestRepairLeavesAlone(t *testing.T) {
 
 func TestRepairIgnoresPartlyDeletedRebuilds(t *testing.T) {
 	inWorld(t, func(t *testing.T, lake, _ *world) {
-		dir, err := admin.RequestRebuild(lake.ctx, lake, silverPath)
+		dir, err := admin.BeginRebuild(lake.ctx, lake, silverPath, nil)
 		lake.must(err)
 		for key, data := range lake.contents(silverPath + lakefiles.Log) {
 			lake.must(lake.Put(lake.ctx, strings.Replace(key, silverPath, silverPath+"/"+dir, 1), []byte(data)))

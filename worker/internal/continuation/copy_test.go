@@ -151,7 +151,7 @@ func (f *fixture) asDelta() *oldTable {
 
 // asIceberg describes the table in Iceberg, and gives it a past by replacing texts in its metadata.
 func (f *fixture) asIceberg(replacements ...string) *oldTable {
-	exported, err := export.Load(f.Context(), f.table, "file://"+f.dir, 0)
+	exported, err := export.Load(f.Context(), f.table, "file://"+f.dir, 0, nil)
 	f.must(err)
 	table, err := foreign.Parse([]byte(strings.NewReplacer(replacements...).Replace(string(exported.Metadata))), false)
 	f.must(err)

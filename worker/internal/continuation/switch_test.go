@@ -72,7 +72,7 @@ func newStoppedSink(t *testing.T) *stoppedSink {
 
 // register puts the fixture's table into the catalog, with the offsets in the control topic up to which it has the announced files.
 func (s *stoppedSink) register(name, offsets string) {
-	s.entries[name] = string(expect.Must(export.Load(s.Context(), s.table, "file://"+s.dir, 0)).Metadata)
+	s.entries[name] = string(expect.Must(export.Load(s.Context(), s.table, "file://"+s.dir, 0, nil)).Metadata)
 	s.edit(name, `"delta.version":`, `"kafka.connect.offsets.control-iceberg.old":"`+offsets+`","was":`)
 }
 

@@ -43,17 +43,8 @@ func (cs *Connectors) Tables(ctx context.Context) ([]Table, error) {
 	return cs.tables(ctx, listOptions{})
 }
 
-// TablesWithSizes is like Tables, and also sets StoredBytes, which takes another request for each table.
-func (cs *Connectors) TablesWithSizes(ctx context.Context) ([]Table, error) {
-	return cs.SelectTables(ctx, restapi.TableFilter{})
-}
-
-// TablesWithAbandoned is like TablesWithSizes, and also searches the lakes for the tables that existing connectors have left behind.
-func (cs *Connectors) TablesWithAbandoned(ctx context.Context) ([]Table, error) {
-	return cs.SelectTables(ctx, restapi.TableFilter{Abandoned: true})
-}
-
-// SelectTables is like TablesWithSizes, but reads only the tables that pass a filter, and those that record their names.
+// SelectTables is like Tables, but reads only the tables that pass a filter, and those that record their names. It also sets
+// StoredBytes, which takes another request for each table.
 func (cs *Connectors) SelectTables(ctx context.Context, filter restapi.TableFilter) ([]Table, error) {
 	return cs.tables(ctx, listOptions{filter: filter, withSizes: true})
 }

@@ -61,7 +61,7 @@ func TestOnlyASearchFindsTheTablesThatAConnectorHasLeftBehind(t *testing.T) {
 		CommittedMs: s.Timestamp.UnixMilli(),
 	})
 
-	tables = expect.Must(l.Answers.TablesWithAbandoned(t.Context()))
+	tables = expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{Abandoned: true}))
 	expect.Equal(t, pathsOf(tables), "(bronze/old) bronze/t silver/t.a silver/t.b")
 	expect.Contains(t, tables[0].HealthReason, "now has a different configuration")
 	expect.Contains(t, expect.Must(l.Answers.Page(t.Context(), "", "bronze/gone")).HealthReason, "which wrote bronze/gone, is deleted")
@@ -206,10 +206,11 @@ func TestTheStoredSizeOfATableIsListedOnRequest(t *testing.T) {
 	cfg := l.sink("s", "", "t")
 	l.append(cfg, "t", `{"n":1}`)
 	table := l.progress(cfg, "t")
-	usage := expect.Must(vacuum.Measure(t.Context(), table.Cached(), time.Now()))
+	usage, _, err := vacuum.Survey(t.Context(), table.Cached(), time.Now())
+	expect.NoError(t, err)
 	expect.NoError(t, vacuum.WriteUsage(t.Context(), table, usage))
 
 	expect.Equal(t, expect.Must(l.Answers.Tables(t.Context()))[0].StoredBytes, 0)
-	expect.Equal(t, expect.Must(l.Answers.TablesWithSizes(t.Context()))[0].StoredBytes, usage.Bytes)
-	expect.Equal(t, expect.Must(l.Answers.TablesWithAbandoned(t.Context()))[0].StoredBytes, usage.Bytes)
+	expect.Equal(t, expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))[0].StoredBytes, usage.Bytes)
+	expect.Equal(t, expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{Abandoned: true}))[0].StoredBytes, usage.Bytes)
 }

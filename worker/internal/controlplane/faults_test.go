@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/controlplane"
@@ -125,7 +126,7 @@ func TestAbandonedTablesAreFoundInEveryLake(t *testing.T) {
 	}
 
 	l.Answers.Lake = func(_ context.Context, url string) (store.Bucket, error) { return lakes[url], nil }
-	expect.Equal(t, pathsOf(expect.Must(l.Answers.TablesWithAbandoned(t.Context()))), "(bronze/a) (bronze/b)")
+	expect.Equal(t, pathsOf(expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{Abandoned: true}))), "(bronze/a) (bronze/b)")
 }
 
 func TestAStoppedSinkThatHasMovedToAnotherLakeIsNoNextWriter(t *testing.T) {

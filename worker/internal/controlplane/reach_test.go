@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/controlplane"
 )
@@ -42,7 +43,7 @@ func TestOnlyTheTablesOfAnUnreachableLakeFail(t *testing.T) {
 				return away, nil
 			}
 
-			tables := expect.Must(l.Answers.TablesWithAbandoned(t.Context()))
+			tables := expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{Abandoned: true}))
 			const ofAway = "bronze/_dead_letters bronze/audit bronze/both silver/audit silver/both silver/t.${table}"
 			expect.Equal(t, pathsOf(tables), ofAway+" silver/both silver/sales", fault)
 			for _, table := range tables {

@@ -17,7 +17,7 @@ import (
 	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // Rebuild makes a connector rebuild one of its tables, and returns a sentence about what will happen.
@@ -211,7 +211,7 @@ func pastWriters(table *delta.Snapshot) ([]string, error) {
 	if writer, ok := gold.Writer(table); ok {
 		return []string{writer}, nil
 	}
-	return silver.Writers(table)
+	return admin.Writers(table)
 }
 
 // rebuilderOf returns the connector that would rebuild the table at a path of a lake, or "", and the flow that writes it at present, or

@@ -19,7 +19,8 @@ import (
 	"sluice.io/sluice/connectors/store/faultstore"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 )
 
 // row returns the event for a change of a row with an id and some more members. Its statement quotes the row.
@@ -109,8 +110,8 @@ func TestColumnIsErasedFromEveryTable(t *testing.T) {
 			w.wantRows(path, "id,name,pin", "1,Anna,", "3,Eva,", "6,Joe,")
 		}
 
-		if erased, err := bronze.HasErasures(t.Context(), w.lake, "db"); erased || err != nil {
-			t.Errorf("the column counts as erased rows: %v", err)
+		if expect.Must(bans.HasErasures(t.Context(), w.lake, "db")) {
+			t.Error("the column counts as erased rows")
 		}
 		if r := w.eraseColumn("silver/db", "pin"); r.Records != 0 {
 			t.Errorf("the receipt of a repetition is %+v", r)
@@ -132,9 +133,9 @@ func (w *world) wantPinsErased(id string) {
 	w.send(w.row("c", 2, "", user("Bob")))
 	w.wantNoSecret()
 	w.wantRows("silver/db", "id,name,pin", "1,Ann,", "2,Bob,")
-	bans, err := bronze.LoadBans(w.t.Context(), w.lake, "db")
-	if all := bans.Columns(); err != nil || len(all) != 1 || !all[0].Finished {
-		w.t.Errorf("the bans are %+v, %v", all, err)
+	banned := expect.Must(bans.Load(w.t.Context(), w.lake, "db"))
+	if all := banned.Columns(); len(all) != 1 || !all[0].Finished {
+		w.t.Errorf("the bans are %+v", all)
 	}
 }
 

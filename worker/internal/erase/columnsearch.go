@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/silver/admin"
@@ -460,11 +461,11 @@ func columnCommand(t *delta.Table, column string) string {
 // erasedColumns returns the names of the columns that earlier erasures have removed from some topics.
 func (cs *columnSearch) erasedColumns(ctx context.Context, topics []string) (names []string, err error) {
 	for _, topic := range topics {
-		bans, err := bronze.LoadBans(ctx, cs.lake, topic)
+		banned, err := bans.Load(ctx, cs.lake, topic)
 		if err != nil {
 			return nil, err
 		}
-		for _, ban := range bans.Columns() {
+		for _, ban := range banned.Columns() {
 			names = append(names, ban.Names...)
 		}
 	}

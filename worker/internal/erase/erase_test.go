@@ -21,7 +21,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 const namesQuery = "SELECT name, count(*) AS n FROM silver.db GROUP BY name"
@@ -401,7 +401,7 @@ func TestErasureDiscardsAnUnfinishedRebuild(t *testing.T) {
 		w.send(w.insert(7, secret), w.insert(1, "Ann"))
 		w.setTarget("a", ownership.TargetPaused)
 		w.copyObjects("silver/db/", "copy/")
-		folder, err := silver.RequestRebuild(t.Context(), w.lake, "silver/db")
+		folder, err := admin.BeginRebuild(t.Context(), w.lake, "silver/db", nil)
 		w.must(err)
 		w.copyObjects("copy/", "silver/db/"+folder+"/")
 		w.deleteObjects("copy/")
@@ -423,7 +423,7 @@ func TestErasureKeepsARebuildThatBeganAfterBronzeWasCleaned(t *testing.T) {
 			task.ending = func(run) {
 				runs++
 				if runs == 2 {
-					folder, err := silver.RequestRebuild(t.Context(), w.lake, "silver/db")
+					folder, err := admin.BeginRebuild(t.Context(), w.lake, "silver/db", nil)
 					w.check(err)
 					w.write("silver/db/"+folder+"/rows", []byte("rebuilt"))
 				}
@@ -446,13 +446,13 @@ func TestErasureKeepsARebuildThatHasJustFinished(t *testing.T) {
 		w.sink("a", "silver.partition.by=name")
 		w.send(w.insert(7, secret), w.insert(1, "Ann"))
 		w.copyObjects("silver/db/", "copy/")
-		folder, err := silver.RequestRebuild(t.Context(), w.lake, "silver/db")
+		folder, err := admin.BeginRebuild(t.Context(), w.lake, "silver/db", nil)
 		w.must(err)
 		w.copyObjects("copy/", "silver/db/"+folder+"/")
 		w.deleteObjects("copy/")
 		w.withTask("a/t/silver/db", func(task *task) {
 			task.ending = once(func(run) {
-				if done, err := silver.TakePlace(t.Context(), w.lake, "silver/db", folder, "a", w.eraser.Log); !done {
+				if done, err := admin.TakePlace(t.Context(), w.lake, "silver/db", folder, "a", w.eraser.Log); !done {
 					t.Errorf("the rebuilt table has not replaced the old one: %v", err)
 				}
 			})

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -35,14 +35,14 @@ func (cs *columnSearch) addExisting(ctx context.Context) error {
 			cs.existing.Add(topic.Name, scrub.TableName(source))
 			isUnknown := hasSeveral || topic.Mixed || !hasDatabase(source)
 			if isUnknown && !slices.Contains(cs.sc.topics, topic.Name) { // the search has read the events of its own topics
-				cs.existing.Add(topic.Name, bronze.AnyTable)
+				cs.existing.Add(topic.Name, bans.AnyTable)
 			}
 		}
 	}
 
 	for _, topic := range slices.Sorted(maps.Keys(cs.sc.allTopics)) {
 		if cs.existing[topic] == nil && !slices.Contains(cs.sc.topics, topic) {
-			cs.existing.Add(topic, bronze.AnyTable)
+			cs.existing.Add(topic, bans.AnyTable)
 			cs.unmerged = append(cs.unmerged, topic)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/pgcolumn"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 )
 
 // extendAll is the setting that erases every column which is held.
@@ -49,11 +50,11 @@ func (w *world) wantHeld(columns ...string) {
 // wantBanned checks the columns of a topic that have a ban, in alphabetical order.
 func (w *world) wantBanned(topic string, columns ...string) {
 	w.t.Helper()
-	bans, err := bronze.LoadBans(w.t.Context(), w.lake, topic)
+	banned, err := bans.Load(w.t.Context(), w.lake, topic)
 	w.must(err)
 
 	var got []string
-	for _, ban := range bans.Columns() {
+	for _, ban := range banned.Columns() {
 		got = append(got, ban.Names...)
 	}
 	slices.Sort(got)

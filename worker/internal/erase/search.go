@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/layout"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/taskkit/keydecoder"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/fold"
@@ -124,8 +125,8 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 			break
 		}
 
-		for topic, bans := range x.bans {
-			if err := bans.Save(ctx, j.lake, topic, j.id); err != nil {
+		for topic, banned := range x.bans {
+			if err := banned.Save(ctx, j.lake, topic, j.id); err != nil {
 				return nil, err
 			}
 		}
@@ -203,15 +204,15 @@ func (sr *search) reset() {
 }
 
 func (sr *search) banned() (n int) {
-	for _, bans := range sr.bans {
-		n += bans.Len()
+	for _, banned := range sr.bans {
+		n += banned.Len()
 	}
 	return n
 }
 
 func (sr *search) bansOf(topic string) *bronze.Bans {
 	if sr.bans[topic] == nil {
-		sr.bans[strings.Clone(topic)] = bronze.NewBans()
+		sr.bans[strings.Clone(topic)] = bans.New()
 	}
 	return sr.bans[topic]
 }
@@ -418,7 +419,7 @@ func isKeyChange(changes []connectors.Change) bool {
 
 // ban keeps out the repeats of a record and, if its key identifies the row, all other changes from before the erasure.
 func (sr *search) ban(r *connectors.Record, changes []connectors.Change, key fold.Hash) {
-	bans, until, table := sr.bansOf(r.Topic), sr.receipt.Requested, ""
+	banned, until, table := sr.bansOf(r.Topic), sr.receipt.Requested, ""
 	var first *connectors.Change
 
 	if len(changes) > 0 {
@@ -433,10 +434,10 @@ func (sr *search) ban(r *connectors.Record, changes []connectors.Change, key fol
 
 	byKey := sr.recordKey(r) == key && (table != "" || !sr.sharesTopics())
 	if byKey {
-		bans.BanKey(r.Key, table, until)
+		banned.BanKey(r.Key, table, until)
 	}
 	if !byKey || first == nil || first.SourceTsNs == 0 { // without a time of its own a repeat looks new
-		bans.BanEvent(bronze.Fingerprint(r, first))
+		banned.BanEvent(bans.Fingerprint(r, first))
 	}
 }
 
@@ -449,12 +450,12 @@ func (sr *search) noteFormer(r *connectors.Record, changes []connectors.Change) 
 	}
 
 	if len(changes) == 0 {
-		e.fingerprint, e.us = bronze.Fingerprint(r, nil), r.TimestampMs*1000
+		e.fingerprint, e.us = bans.Fingerprint(r, nil), r.TimestampMs*1000
 		sr.moves.note(sr.recordKey(r), e)
 		return nil
 	}
 
-	e.fingerprint = bronze.Fingerprint(r, &changes[0])
+	e.fingerprint = bans.Fingerprint(r, &changes[0])
 	for i := range changes {
 		c := &changes[i]
 		if e.tombstone {

@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/layout"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 const (
@@ -43,7 +43,7 @@ func writes(tables ...*delta.Table) func(ownership.Task) bool {
 			if !layout.TaskHasManyTables(t.ID) {
 				return t.ID.Table == table.Path()
 			}
-			_, err := silver.Writers(table.Cached())
+			_, err := admin.Writers(table.Cached())
 			return err == nil && config.PathMatches(t.ID.Table, table.Path())
 		})
 	}

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/spelling"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/silver"
@@ -372,11 +373,11 @@ func (ws *whereSearch) checkPossible(ctx context.Context) error {
 
 	repeats := false
 	for _, topic := range ws.sc.topics {
-		bans, err := bronze.LoadBans(ctx, ws.lake, topic)
+		banned, err := bans.Load(ctx, ws.lake, topic)
 		if err != nil {
 			return err
 		}
-		repeats = repeats || slices.ContainsFunc(slices.Collect(maps.Keys(ws.given)), bans.HasValue)
+		repeats = repeats || slices.ContainsFunc(slices.Collect(maps.Keys(ws.given)), banned.HasValue)
 	}
 
 	if len(ws.seen) > 0 || repeats || (ws.mayHaveFormerRows() && admin.HasColumn(own, &ws.column)) {
@@ -450,7 +451,7 @@ func (ws *whereSearch) storeBan(ctx context.Context) error {
 	}
 
 	for _, topic := range ws.sc.topics {
-		if err := bronze.BanSelection(ctx, ws.lake, topic, ws.id, &ban); err != nil {
+		if err := bans.BanSelection(ctx, ws.lake, topic, ws.id, &ban); err != nil {
 			return err
 		}
 	}

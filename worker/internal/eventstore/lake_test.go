@@ -20,7 +20,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 func TestOnlyItsOwnReadModelsAreRebuilt(t *testing.T) {
@@ -61,7 +61,7 @@ func TestOnlyItsOwnReadModelsAreRebuilt(t *testing.T) {
 			if c.ours != (err == nil) || (err != nil && (commit.Transient(err) || !strings.Contains(err.Error(), "not a read model"))) {
 				t.Fatalf("error: %v", err)
 			}
-			folder, _ := silver.Anew(ctx, lake, path)
+			folder, _ := admin.Anew(ctx, lake, path)
 			if _, err := lake.Get(ctx, path+"/"+ModelObject); c.ours != (folder != "") || c.ours == errors.Is(err, store.ErrNotFound) {
 				t.Fatalf("rebuild in %q; the mark: %v", folder, err)
 			}

@@ -112,7 +112,7 @@ func (g connector) Check(ctx context.Context, n class.Node) []config.Problem {
 		return []config.Problem{{Key: "gold.path", Reason: err.Error()}}
 	}
 
-	sentences, err := gold.ExplainIn(ctx, b, g.Query, gold.DialectFor(s, g.Dialect, g.NodeDialect), s)
+	sentences, err := gold.Explain(ctx, b, g.Query, gold.DialectFor(s, g.Dialect, g.NodeDialect), s)
 	if errors.Is(err, gold.ErrQuery) {
 		return []config.Problem{{Key: "gold.query", Reason: err.Error()}}
 	}

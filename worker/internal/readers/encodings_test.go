@@ -153,12 +153,6 @@ func (p *pipeline) spoil(path, column string) {
 	p.wantClass(path, encodings.Misread)
 }
 
-func (p *pipeline) digest(path string) string {
-	sum, count, err := rows.Digest(p.t.Context(), p.snapshot(path), nil)
-	p.must(err)
-	return fmt.Sprint(sum, count)
-}
-
 func TestCompactionReplacesWhatSparkMisreads(t *testing.T) {
 	for name, compact := range map[string]func(p *pipeline){
 		"the owner": func(p *pipeline) {
@@ -175,13 +169,16 @@ func TestCompactionReplacesWhatSparkMisreads(t *testing.T) {
 			p := newPipeline(t, mem.New("lake"), "silver.partition.by=id") // There are more files than one step examines.
 			p.keepers = nil
 			p.sendRows(0)
-			want := p.digest(silverPath)
+			before := p.snapshot(silverPath)
 
 			p.spoil(silverPath, "_event_id")
 			compact(p)
 			p.wantClass(silverPath, encodings.Plain)
-			if got := p.digest(silverPath); got != want {
-				t.Errorf("the rows are %s, and were %s", got, want)
+
+			difference, err := rows.Diff(t.Context(), before, p.snapshot(silverPath), rows.DiffOptions{})
+			p.must(err)
+			if !difference.Equal() {
+				t.Errorf("the rows have changed: %+v", difference)
 			}
 		})
 	}

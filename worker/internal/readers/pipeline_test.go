@@ -176,7 +176,7 @@ func (p *pipeline) rebuild(settings ...string) {
 	ctx := p.t.Context()
 	p.must(p.merger.Close(ctx))
 	p.set(settings...)
-	folder, err := silver.RequestRebuild(ctx, p.lake, silverPath)
+	folder, err := admin.BeginRebuild(ctx, p.lake, silverPath, nil)
 	p.must(err)
 	p.open(silverPath + "/" + folder)
 	for version := range p.bronze {
@@ -184,7 +184,7 @@ func (p *pipeline) rebuild(settings ...string) {
 	}
 
 	p.must(p.merger.Close(ctx))
-	done, err := silver.TakePlace(ctx, p.lake, silverPath, folder, "c", slog.New(slog.DiscardHandler))
+	done, err := admin.TakePlace(ctx, p.lake, silverPath, folder, "c", slog.New(slog.DiscardHandler))
 	if !done || err != nil {
 		p.t.Fatalf("the rebuilt table has not replaced the old one: %v", err)
 	}

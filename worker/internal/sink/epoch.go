@@ -8,7 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // RaiseEpoch implements class.EpochRaiser.
@@ -37,9 +37,9 @@ func (s *connector) RaiseEpoch(ctx context.Context, n class.Node, table, source 
 
 	out := []class.RaisedEpoch{}
 	for _, p := range paths {
-		epochs, err := silver.RaiseEpoch(ctx, b, p, s.Name, source)
+		epochs, err := admin.RaiseEpoch(ctx, b, p, s.Name, source)
 		switch {
-		case errors.Is(err, silver.ErrNoSource), errors.Is(err, delta.ErrNotTable):
+		case errors.Is(err, admin.ErrNoSource), errors.Is(err, delta.ErrNotTable):
 			if table != "" {
 				return nil, class.Invalidf("%w", err)
 			}

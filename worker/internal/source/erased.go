@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 )
 
@@ -73,8 +74,8 @@ func (e *erasures) lostBy(t *table) (names []string) {
 }
 
 // bannedPaths returns the names of some erased columns. A flattened name also counts as the path of a nested member.
-func bannedPaths(bans []*bronze.ColumnBan) (paths []string) {
-	for _, ban := range bans {
+func bannedPaths(banned []*bronze.ColumnBan) (paths []string) {
+	for _, ban := range banned {
 		for _, name := range ban.Names {
 			paths = append(paths, name)
 			if ban.Separator != "" {
@@ -102,7 +103,7 @@ func (r *session) readErasures(ctx context.Context) {
 		lake, err := r.OpenLake(ctx, sink.LakeURL)
 		var topics map[string][]*bronze.ColumnBan
 		if err == nil {
-			topics, err = bronze.LoadColumnBans(ctx, lake)
+			topics, err = bans.LoadColumns(ctx, lake)
 		}
 		if err != nil {
 			r.Log.Warn("cannot look for erased columns in the lake; renamed and copied tables wait", "sink", sink.Name, "error", err)

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/source/extsort"
 	"sluice.io/sluice/worker/internal/source/rowdiff"
 	"sluice.io/sluice/worker/silver"
@@ -324,12 +325,12 @@ func (p *patch) flush(ctx context.Context) error {
 	if len(p.batch) == 0 {
 		return nil
 	}
-	bans, err := bronze.LoadBans(ctx, p.Lake, p.topic)
+	banned, err := bans.Load(ctx, p.Lake, p.topic)
 	if err != nil {
 		return err
 	}
 
-	events := p.allowed(bans)
+	events := p.allowed(banned)
 	p.batch = nil
 	p.batchBytes = 0
 	if len(events) == 0 {
@@ -354,12 +355,12 @@ func (p *patch) flush(ctx context.Context) error {
 }
 
 // allowed returns those of the waiting events that bring no erased values back. bans is nil if nothing was erased.
-func (p *patch) allowed(bans *bronze.Bans) (events []capture.Event) {
+func (p *patch) allowed(banned *bronze.Bans) (events []capture.Event) {
 	// An erasure remembers the record key of a row only if it finds a record of it, and if silver identifies rows by that key.
 	ownKey := len(p.Sink.ForTable(p.path, p.Sink.BronzeTable(p.topic)).SilverKeys) > 0
-	unsure := bans != nil && (!bans.HasKeys() || ownKey || len(bronze.Begins(p.feed, p.topic)) > 0)
+	unsure := banned != nil && (!banned.HasKeys() || ownKey || len(bronze.Begins(p.feed, p.topic)) > 0)
 	for _, e := range p.batch {
-		untilMs, banned := bans.Until(e.key)
+		untilMs, banned := banned.Until(e.key)
 		ev := capture.Event{Kind: e.kind, Table: p.scan.Table(), Origin: p.scan.Origin()}
 		switch {
 		case e.kind == capture.Insert && (banned || unsure):

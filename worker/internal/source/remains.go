@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/layout"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -150,7 +151,7 @@ func (r *session) inspectLake(ctx context.Context, sink *config.Sink, t *table, 
 	if err != nil {
 		return false, err
 	}
-	bans, err := bronze.LoadBans(ctx, lake, t.Topic)
+	banned, err := bans.Load(ctx, lake, t.Topic)
 	if err != nil {
 		return false, err
 	}
@@ -161,7 +162,7 @@ func (r *session) inspectLake(ctx context.Context, sink *config.Sink, t *table, 
 		key := remainsKey(sink, t, name)
 		erased := func(ban *bronze.ColumnBan) bool { return ban.Finished && ban.Covers(name) }
 		switch {
-		case slices.ContainsFunc(bans.Columns(), erased):
+		case slices.ContainsFunc(banned.Columns(), erased):
 			r.Notices.Clear(key)
 		case slices.Contains(raised, key): // A later sample may miss the values.
 			open = true

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 )
 
 const (
@@ -83,7 +83,7 @@ func (p *patch) apply(ctx context.Context, result *capture.Repair) error {
 	if p.counted && found.Missing == 0 {
 		return nil
 	}
-	result.Found.MayBeErased, err = bronze.HasErasures(ctx, p.Lake, p.topic)
+	result.Found.MayBeErased, err = bans.HasErasures(ctx, p.Lake, p.topic)
 	return err
 }
 

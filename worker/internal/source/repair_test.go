@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/source/rowdiff"
 )
 
@@ -175,14 +176,14 @@ func TestARepairDoesNotBringErasedValuesBack(t *testing.T) {
 	r := newRepairRig(t, true, nil)
 	r.db.delete("a", 5)
 	r.verify(r.to)
-	bans := bronze.NewBans()
+	banned := bans.New()
 	r.records(func(rec *connectors.Record, id int) {
 		if id == 1 || id == 5 {
-			bans.BanKey(rec.Key, "", time.Now())
+			banned.BanKey(rec.Key, "", time.Now())
 		}
 	})
 
-	r.must(bans.Save(r.ctx(), r.to.Lake, "s1.public.a", "erasure"))
+	r.must(banned.Save(r.ctx(), r.to.Lake, "s1.public.a", "erasure"))
 	r.db.cascade(func(t *simTable) {
 		scramble(t)
 		t.put(simRow{5, 0, "erased"})

@@ -16,9 +16,9 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/layout"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/source/rowdiff"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -114,7 +114,7 @@ func (v *verification) run(ctx context.Context) (capture.Verdict, error) {
 			verdict.GeneratedColumns = v.generated
 			verdict.Repair = v.repairCommand(verdict)
 			if err == nil && (verdict.Missing > 0 || verdict.Partial) {
-				verdict.MayBeErased, err = bronze.HasErasures(ctx, v.Lake, v.topic)
+				verdict.MayBeErased, err = bans.HasErasures(ctx, v.Lake, v.topic)
 			}
 			return verdict, err
 		}

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/internal/source/rowdiff"
 )
@@ -209,7 +210,7 @@ func TestVerifyWarnsThatMissingRowsMayBeErased(t *testing.T) {
 		r.db.tables["a"].put(simRow{1001, 0, "unlogged"})
 	})
 	r.expect("the warning without an erasure", r.verify(to).MayBeErased, false)
-	r.must(bronze.NewBans().Save(r.ctx(), to.Lake, r.options.Topic(simID("a")), "erasure"))
+	r.must(bans.New().Save(r.ctx(), to.Lake, r.options.Topic(simID("a")), "erasure"))
 	r.expect("the warning after an erasure", r.verify(to).MayBeErased, true)
 }
 

@@ -12,7 +12,7 @@ import (
 
 func TestNoRebuildResumesInAPartlyDeletedFolder(t *testing.T) {
 	ctx, lake := t.Context(), mem.New("lake")
-	first, err := RequestRebuild(ctx, lake, "t")
+	first, err := BeginRebuild(ctx, lake, "t", nil)
 	if err := errors.Join(err, lake.Put(ctx, "t/"+first+"/part-1.parquet", nil)); err != nil {
 		t.Fatal(err)
 	}
@@ -20,7 +20,7 @@ func TestNoRebuildResumesInAPartlyDeletedFolder(t *testing.T) {
 	losesAnswers := storetest.Wrap(lake).Around(storetest.Delete, func(_ context.Context, _ storetest.Request, do func() error) error {
 		return errors.Join(do(), store.ErrUnknownOutcome)
 	})
-	if _, err := RequestRebuild(ctx, losesAnswers, "t"); !errors.Is(err, store.ErrUnknownOutcome) {
+	if _, err := BeginRebuild(ctx, losesAnswers, "t", nil); !errors.Is(err, store.ErrUnknownOutcome) {
 		t.Fatalf("the second request has ended with %v", err)
 	}
 	if folder, _, err := ReadRebuild(ctx, lake, "t"); err != nil || folder == first || folder == "" {

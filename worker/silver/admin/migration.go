@@ -30,12 +30,6 @@ type Migration struct {
 	Snapshot *requested.Snapshot `json:"snapshot,omitempty"`
 }
 
-// RequestMigration is RequestRebuild for a table whose source has migrated.
-func RequestMigration(ctx context.Context, b store.Bucket, path string, cause Migration) error {
-	_, err := BeginRebuild(ctx, b, path, &cause)
-	return err
-}
-
 // MigrationOf returns the migration for which a table is being rebuilt, or nil. path is that of the table, or of the rebuild's subfolder.
 func MigrationOf(ctx context.Context, b store.Bucket, path string) (*Migration, error) {
 	home := Home(path)

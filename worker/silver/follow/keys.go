@@ -3,7 +3,6 @@ package follow
 import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
-	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/record"
 	"sluice.io/sluice/worker/silver/table"
@@ -16,8 +15,6 @@ type Keys struct {
 	Identity record.Identity
 	Index    *index.Index
 	Past     *index.Past // the ended versions of a history
-	// Twice lists the keys that occur more than once because another writer duplicated their rows.
-	Twice []fold.Hash
 }
 
 // Rows returns the number of indexed rows, including ended versions.

@@ -26,8 +26,8 @@ type Lake interface {
 	Err() error
 }
 
-// WithLake makes x look up entries in l too. l may be nil.
-func (x *Index) WithLake(l Lake) { x.lake = l }
+// WithLake makes idx look up entries in l too. l may be nil.
+func (idx *Index) WithLake(l Lake) { idx.lake = l }
 
 // WithLake makes p look up versions in l too. l may be nil.
 func (p *Past) WithLake(l Lake) { p.lake = l }
@@ -43,35 +43,38 @@ func (e Entry) WithFlags(unpositioned, carried bool) Entry {
 	return e
 }
 
+// flagInLake is set in the Row of a tombstone that a Lake has.
+const flagInLake = 1 << 31
+
 // LakeTombstone returns the entry of a tombstone that a Lake has. digest tells it from others with the same mark.
 func (e Entry) LakeTombstone(digest uint32) Entry {
-	e.Row = digest | onDisk
+	e.Row = digest | flagInLake
 	return e
 }
 
-// InLake reports whether a tombstone of an index with a Lake is from there.
-func (e Entry) InLake() bool { return e.Row&onDisk != 0 }
+// InLake reports whether a tombstone is from a Lake.
+func (e Entry) InLake() bool { return e.Row&flagInLake != 0 }
 
 // Expired returns the time, in ms, before which tombstones have expired.
-func (x *Index) Expired() int64 { return x.expired }
+func (idx *Index) Expired() int64 { return idx.expired }
 
 // Retain removes the entries in memory that keep rejects, with their tombstones, and frees their memory.
-func (x *Index) Retain(keep func(*Entry) bool) {
-	x.Table.retain(keep, func(e Entry) {
+func (idx *Index) Retain(keep func(*Entry) bool) {
+	idx.Table.retain(keep, func(e Entry) {
 		if e.Gone() {
-			x.Raise(e)
+			idx.Raise(e)
 		}
 	})
-	if x.dead == 0 {
-		x.graves = nil
+	if idx.dead == 0 {
+		idx.graves = nil
 	}
 }
 
 // SwapEntries exchanges the entries in memory, with their tombstones, for those of another index. Both keep their files.
-func (x *Index) SwapEntries(other *Index) {
-	x.Table, other.Table = other.Table, x.Table
-	x.graves, other.graves = other.graves, x.graves
-	x.dead, other.dead = other.dead, x.dead
+func (idx *Index) SwapEntries(other *Index) {
+	idx.Table, other.Table = other.Table, idx.Table
+	idx.graves, other.graves = other.graves, idx.graves
+	idx.dead, other.dead = other.dead, idx.dead
 }
 
 // Retain removes the versions in memory that keep rejects, and frees their memory.

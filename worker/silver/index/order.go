@@ -45,13 +45,6 @@ func Judge(e Entry, s fold.Stamp) Verdict {
 	}
 	prefix, hash := Mark(s)
 
-	if e.Bound() {
-		if s.Pos != "" && prefix > e.Prefix {
-			return Newer
-		}
-		return Unsure
-	}
-
 	if s.Pos == "" {
 		if hash != e.SeqHash || prefix>>44 != e.Prefix>>44 {
 			return Unsure
@@ -80,8 +73,5 @@ func Judge(e Entry, s fold.Stamp) Verdict {
 // Marks reports whether the entry's mark is consistent with s, ignoring s.Exact.
 func (e Entry) Marks(s fold.Stamp) bool {
 	prefix, hash := Mark(s)
-	if e.Bound() {
-		return e.Unpositioned() == (s.Pos == "") && prefix <= e.Prefix
-	}
 	return e.Unpositioned() == (s.Pos == "") && e.Prefix == prefix && e.SeqHash == hash
 }

@@ -8,7 +8,6 @@ import (
 
 	"sluice.io/sluice/worker/silver/follow"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/table"
 )
 
 // backlogFactor scales the compaction thresholds of a table that is behind: the required number of small files is multiplied by it,
@@ -71,15 +70,10 @@ func (p *Planner) PlanWithout(o *Options, keys *follow.Keys, behind bool, skip f
 	return plan
 }
 
-// Choose returns the files of the next compaction of a table whose key is not known, or nil if none is due.
-func (o *Options) Choose(files *table.Files, x *index.Index, behind bool) []uint32 {
-	return new(Planner).Plan(o, &follow.Keys{Files: files, Index: x}, behind).Files
-}
-
 // maxJoinedRows returns the most rows that one compaction of small files takes. They are fewer if the index does not fit in memory,
 // because a compaction holds an entry for each row.
 func (o *Options) maxJoinedRows(x *index.Index) int64 {
-	if x.Spilled() > 0 {
+	if x.LakeBytes() > 0 {
 		return o.TargetRows / 4
 	}
 	return o.TargetRows / 2

@@ -1,4 +1,5 @@
-// Package connectorfile reads the files in which people keep connectors, for `sluice apply` and for the setting connectors.dir.
+// Package connectorfile reads the files in which people keep connectors, for `sluice connector apply` and for the setting
+// connectors.dir.
 package connectorfile
 
 import (

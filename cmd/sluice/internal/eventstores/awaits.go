@@ -21,15 +21,6 @@ import (
 	"sluice.io/sluice/worker/silver/progress"
 )
 
-// Await implements apievents.Store: it waits until all tables of the store have an event.
-func (s *Stores) Await(ctx context.Context, at apievents.Place) error {
-	waits, err := s.Waits(ctx, at)
-	if err != nil {
-		return err
-	}
-	return ownwrites.All(ctx, waits)
-}
-
 // Waits returns a wait for each table that may be changed by the request whose last event is at a position.
 func (s *Stores) Waits(ctx context.Context, at apievents.Place) (waits []ownwrites.Wait, err error) {
 	cfg, err := s.find(ctx, at.Store)

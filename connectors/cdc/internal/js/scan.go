@@ -13,9 +13,6 @@ import "sluice.io/sluice/internal/jsontext"
 
 // These are the decoders' short names for the scanner in jsontext. The compiler inlines them.
 
-// MaxDepth is jsontext.MaxDepth.
-const MaxDepth = jsontext.MaxDepth
-
 func Space(s string, i int) int                                    { return jsontext.Space(s, i) }
 func Null(s string, i int) int                                     { return jsontext.Null(s, i) }
 func Skip(s string, i int) int                                     { return jsontext.Skip(s, i) }

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/source/rowdiff"
 )
 
@@ -53,7 +53,7 @@ func (c *comparison) run(ctx context.Context) (capture.Verdict, error) {
 		}
 
 		if err == nil && (verdict.Missing > 0 || verdict.Partial) {
-			verdict.MayBeErased, err = bronze.HasErasures(ctx, c.Lake, c.table.silver.Topic)
+			verdict.MayBeErased, err = bans.HasErasures(ctx, c.Lake, c.table.silver.Topic)
 		}
 		return verdict, err
 	}

@@ -22,7 +22,7 @@ import (
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/internal/sink/rebuild"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -135,7 +135,7 @@ func (c Change) examine(ctx context.Context, to *impact, path string) {
 	}
 
 	topics := rebuild.TopicsOf(c.Next, s, c.Topics)
-	writers, _ := silver.Writers(s) // A path with variables may also match a table that is not silver.
+	writers, _ := admin.Writers(s) // A path with variables may also match a table that is not silver.
 	if len(topics) == 0 || !slices.Contains(writers, c.Next.Name) {
 		return
 	}

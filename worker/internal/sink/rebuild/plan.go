@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 // plan says from what, and with which configuration, a table would be rebuilt.
@@ -74,7 +75,7 @@ func (p *plan) ownConfig(cfg *config.Sink) *config.Sink {
 func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuildapi.Request, known ...string,
 ) (*plan, error) {
 	p := &plan{connector: s, table: table, path: table.Table().Path(), tablesOf: map[string][]string{}}
-	if _, err := silver.Writers(table); err != nil {
+	if _, err := admin.Writers(table); err != nil {
 		return nil, class.Invalidf("%s: %w", p.path, err)
 	}
 

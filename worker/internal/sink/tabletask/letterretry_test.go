@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/layout"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/sink/readmit"
 	"sluice.io/sluice/worker/internal/sink/sinktest"
 	"sluice.io/sluice/worker/internal/taskkit/lease"
@@ -85,7 +86,7 @@ func TestARetryCommitsNothingThatANewErasureHasNotSeen(t *testing.T) {
 		defer gate.Close()
 		expect.NoError(t, gate.Confirm(t.Context()))
 
-		expect.NoError(t, bronze.NewBans().Save(t.Context(), r.run.lake, "t", "new"))
+		expect.NoError(t, bans.New().Save(t.Context(), r.run.lake, "t", "new"))
 		expect.Error(t, gate.Confirm(t.Context()), "starts again")
 	})
 }

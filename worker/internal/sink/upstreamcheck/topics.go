@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/sink"
 	"sluice.io/sluice/worker/internal/source/pipe"
 	"sluice.io/sluice/worker/internal/taskkit/upstream"
@@ -160,8 +161,12 @@ func (t *Topics) withheld(ctx context.Context, s *delta.Snapshot, m upstream.Mis
 		}
 	}
 
-	if erased, err := bronze.MayBeErased(ctx, t.Lake, m.Topic, key); err != nil || erased {
-		return erased, err
+	erased, err := bans.MayBeErased(ctx, t.Lake, m.Topic, key)
+	if err != nil {
+		return false, err
+	}
+	if erased {
+		return true, nil
 	}
 
 	letters, err := delta.Open(ctx, t.Lake, deadletter.Path)

@@ -213,17 +213,6 @@ func (s Store) Update(ctx context.Context, change func(*Checkpoint) error) (Chec
 	}
 }
 
-// TakeOver makes a process the owner, so that the next write of the former owner fails. The error is a *MovedError if the source has moved.
-func (s Store) TakeOver(ctx context.Context, owner string) (Checkpoint, error) {
-	return s.Update(ctx, func(c *Checkpoint) error {
-		if c.Moved != "" {
-			return &MovedError{Source: s.Source, To: c.Moved}
-		}
-		c.Owner = owner
-		return nil
-	})
-}
-
 // MarkMoved fences the owner and makes every later TakeOver fail. to completes the sentence "The source has moved to". It is repeatable.
 func (s Store) MarkMoved(ctx context.Context, to string) (Checkpoint, error) {
 	return s.Update(ctx, func(c *Checkpoint) error {

@@ -118,3 +118,14 @@ func TestAnUnknownOutcomeIsReadBack(t *testing.T) {
 		t.Errorf("the former owner's write: %v", err)
 	}
 }
+
+// TakeOver makes a process the owner, so that the next write of the former owner fails. The error is a *MovedError if the source has moved.
+func (s Store) TakeOver(ctx context.Context, owner string) (Checkpoint, error) {
+	return s.Update(ctx, func(c *Checkpoint) error {
+		if c.Moved != "" {
+			return &MovedError{Source: s.Source, To: c.Moved}
+		}
+		c.Owner = owner
+		return nil
+	})
+}

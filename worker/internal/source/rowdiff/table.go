@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/silver"
 )
@@ -127,11 +128,11 @@ func (t Table) ForJSON() *config.Sink {
 
 // WithoutErased returns a decoder of such records that leaves out the columns which were erased in the lake.
 func (t Table) WithoutErased(ctx context.Context, decoder connectors.Decoder) (connectors.Decoder, error) {
-	bans, err := bronze.LoadBans(ctx, t.Lake, t.Topic)
+	banned, err := bans.Load(ctx, t.Lake, t.Topic)
 	if err != nil {
 		return nil, err
 	}
-	if len(bans.Columns()) == 0 {
+	if len(banned.Columns()) == 0 {
 		return decoder, nil
 	}
 
@@ -139,7 +140,7 @@ func (t Table) WithoutErased(ctx context.Context, decoder connectors.Decoder) (c
 	if err != nil {
 		return nil, err
 	}
-	for _, ban := range bans.Columns() {
+	for _, ban := range banned.Columns() {
 		if !ban.IsHeld() { // the values of a held column are missing, and nobody has decided that they may be
 			decoder = s.Wrap(decoder, &ban.Column)
 		}

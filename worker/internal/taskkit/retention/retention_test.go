@@ -155,7 +155,7 @@ func TestLimitAndBudgetHold(t *testing.T) {
 		for range 8 {
 			s.churn(230, 3*time.Second)
 			n := s.versions()
-			now, err := vacuum.Measure(s.Context(), s.snapshot(), time.Now())
+			now, _, err := vacuum.Survey(s.Context(), s.snapshot(), time.Now())
 			s.must(err)
 			if n < 1000 || n > 1601 || now.Commits != n || now.Files > 2*n+25 {
 				s.Fatalf("%d versions: %+v", n, now)
@@ -175,7 +175,7 @@ func TestLimitAndBudgetHold(t *testing.T) {
 func TestVersionsStayWhileATableIsCopied(t *testing.T) {
 	t.Parallel()
 	simulate(t, map[string]string{silvertable.PropBronze: "false"}, func(s *scene) {
-		_, err := admin.RequestRebuild(s.Context(), s.lake, "t")
+		_, err := admin.BeginRebuild(s.Context(), s.lake, "t", nil)
 		s.must(err)
 		defer s.start(s.options(config.Versions{Max: 10, MaxGiven: true}))()
 

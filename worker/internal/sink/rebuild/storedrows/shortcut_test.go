@@ -134,7 +134,7 @@ type copied struct {
 }
 
 func (r *copyRig) copy(s *Source, budget int64, hasShortcut bool) (c copied) {
-	folder, err := silver.RequestRebuild(r.Context(), r.lake, "silver/t")
+	folder, err := admin.BeginRebuild(r.Context(), r.lake, "silver/t", nil)
 	r.must(err)
 
 	m := r.open("silver/t/"+folder, s.Config)

@@ -5,15 +5,22 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"net/http"
 	"strings"
+	"testing"
 
 	gblob "gocloud.dev/blob"
+	"gocloud.dev/blob/memblob"
+	"gocloud.dev/gcerrors"
+	"google.golang.org/api/googleapi"
 
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/connectors/store/retry"
+	"sluice.io/sluice/connectors/store/storetest"
 )
 
-// New returns a Bucket for an open bucket of gocloud.dev. url is what people see, and prefix selects a part of the bucket.
-func New(b *gblob.Bucket, url, prefix string) *Bucket {
+// newPortable returns a Bucket that goes through gocloud.dev, as earlier releases did.
+func newPortable(b *gblob.Bucket, url, prefix string) *Bucket {
 	return &Bucket{url: url, objects: portable{b}, prefix: folderOf(prefix)}
 }
 
@@ -21,13 +28,17 @@ func New(b *gblob.Bucket, url, prefix string) *Bucket {
 type portable struct{ b *gblob.Bucket }
 
 func (p portable) read(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
-	return p.b.NewRangeReader(ctx, name, offset, length, nil)
+	r, err := p.b.NewRangeReader(ctx, name, offset, length, nil)
+	if err != nil {
+		return nil, withStatus(err)
+	}
+	return r, nil
 }
 
 func (p portable) stat(ctx context.Context, name string) (store.Info, error) {
 	a, err := p.b.Attributes(ctx, name)
 	if err != nil {
-		return store.Info{}, err
+		return store.Info{}, withStatus(err)
 	}
 	return store.Info{Size: a.Size, ModTime: a.ModTime}, nil
 }
@@ -51,12 +62,12 @@ func (p portable) upload(ctx context.Context, name string, r io.Reader) error {
 
 func (p portable) putIfAbsent(ctx context.Context, name string, data []byte) error {
 	// A single part, so that one request decides.
-	return p.b.WriteAll(ctx, name, data, &gblob.WriterOptions{
+	return withStatus(p.b.WriteAll(ctx, name, data, &gblob.WriterOptions{
 		ContentType:    contentType,
 		IfNotExist:     true,
 		BufferSize:     max(len(data)+1, 1<<20),
 		MaxConcurrency: 1,
-	})
+	}))
 }
 
 func (p portable) list(ctx context.Context, prefix, _ string) iter.Seq2[store.Info, error] {
@@ -76,6 +87,27 @@ func (p portable) list(ctx context.Context, prefix, _ string) iter.Seq2[store.In
 	}
 }
 
-func (p portable) remove(ctx context.Context, name string) error { return p.b.Delete(ctx, name) }
+func (p portable) remove(ctx context.Context, name string) error {
+	return withStatus(p.b.Delete(ctx, name))
+}
 
 func (p portable) close() error { return p.b.Close() }
+
+// withStatus turns an error of gocloud.dev into the response of a service.
+func withStatus(err error) error {
+	switch gcerrors.Code(err) {
+	case gcerrors.NotFound:
+		return &googleapi.Error{Code: http.StatusNotFound}
+	case gcerrors.FailedPrecondition, gcerrors.AlreadyExists:
+		return &googleapi.Error{Code: http.StatusPreconditionFailed}
+	default:
+		return err
+	}
+}
+
+func TestBucketOverAServiceInMemory(t *testing.T) {
+	t.Parallel()
+	storetest.Run(t, func(*testing.T) store.Bucket {
+		return retry.Wrap(newPortable(memblob.OpenBucket(nil), "mem://x", "a/prefix"), retry.Options{})
+	}, storetest.Options{Large: 1 << 20})
+}

@@ -8,11 +8,7 @@ import (
 	"sluice.io/sluice/connectors/delta"
 )
 
-// Ranks maps positions of rows in the input files to positions in the new file. It is immutable.
-type Ranks struct {
-	inputs map[string]*input
-}
-
+// input is a file whose rows were rewritten.
 type input struct {
 	add   *delta.Add // as it was read
 	start int64      // position of its first live row in the output
@@ -26,22 +22,6 @@ func (in *input) live() int64 {
 		return in.rows
 	}
 	return in.rows - int64(in.gone.GetCardinality())
-}
-
-// New returns the position of an input row in the new file. ok is false if the row was already deleted when it was
-// read.
-func (r *Ranks) New(path string, position int64) (_ int64, ok bool) {
-	in := r.inputs[path]
-	if in == nil || position < 0 || position >= in.rows {
-		return 0, false
-	}
-	if in.gone == nil {
-		return in.start + position, true
-	}
-	if in.gone.Contains(uint64(position)) {
-		return 0, false
-	}
-	return in.start + position - int64(in.gone.Rank(uint64(position))), true
 }
 
 // carry adds to out the new positions of rows that are deleted in now but were not in the input. If present is false

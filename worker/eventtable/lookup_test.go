@@ -15,10 +15,10 @@ import (
 	"sluice.io/sluice/connectors/schema"
 )
 
-// Events returns up to limit events of an aggregate, in order, starting with a version. It reads the files that may
+// eventsOf returns up to limit events of an aggregate, in order, starting with a version. It reads the files that may
 // have some according to their statistics. A snapshot has the events below the offsets in bronze.Offsets; newer ones
 // are in bronze and in the topic.
-func Events(ctx context.Context, s *delta.Snapshot, aggregateType, aggregateID string, from, limit int64) ([]*eventstore.Event, error) {
+func eventsOf(ctx context.Context, s *delta.Snapshot, aggregateType, aggregateID string, from, limit int64) ([]*eventstore.Event, error) {
 	is := func(col int, op rows.Op, v connectors.Value) rows.Predicate {
 		return rows.Term{Column: tableSchema.Fields[col].Name, Op: op, Value: v}
 	}
