@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/classes"
@@ -98,8 +99,8 @@ func TestClassOfOnesOwn(t *testing.T) {
 		return s.State == ownership.Running && s.Trace == "one row is enough"
 	})
 
-	if list, err := cs.Tables(ctx); err != nil || len(list) != 1 || list[0].Kind != "tally" || list[0].Connector != "t" || list[0].Rows != 1 {
-		t.Errorf("tables: %+v, %v", list, err)
+	if list := must(cs.SelectTables(ctx, restapi.TableFilter{})); len(list) != 1 || list[0].Kind != "tally" || list[0].Connector != "t" || list[0].Rows != 1 {
+		t.Errorf("tables: %+v", list)
 	}
 	if page, err := cs.Page(ctx, "", "counts/a"); err != nil || page.Kind != "tally" || page.Connector != "t" {
 		t.Errorf("page: %+v, %v", page, err)

@@ -429,14 +429,6 @@ func (s *Sink) tableSettings(key, value string) (words []string) {
 	return words
 }
 
-// valueOf returns the text of a key, or its default.
-func (s *Sink) valueOf(d *Definition) string {
-	if v, ok := s.Raw[d.Name]; ok || d.Default == nil {
-		return v
-	}
-	return *d.Default
-}
-
 // SetCommand returns the command that applies Settings to future changes.
 func (s *Sink) SetCommand(key, value string) string {
 	return notice.Command(append([]string{"sluice", "connector", "put", s.Name, "--patch"}, s.Settings(key, value)...)...)

@@ -2,7 +2,7 @@
 // deletion vectors, vacuum), together with connectors/columnar.
 //
 // Table and Snapshot return the files of the table at a version, and Commit makes the next version. Checkpoint,
-// WriteChecksum, PlanCleanup and Upkeep maintain the log. No goroutine outlives a call. The package does not decide
+// PlanCleanup and Cleanup maintain the log. No goroutine outlives a call. The package does not decide
 // when to commit, compact or clean up, and it does not coordinate writers: any number of processes, including other
 // engines, may write a table, and the store's put-if-absent decides.
 //

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/testkit"
 )
@@ -611,4 +613,69 @@ func (t *Table) Upkeep(ctx context.Context, s *Snapshot, o UpkeepOptions) (check
 		_, err = t.Cleanup(ctx, plan)
 	}
 	return true, errors.Join(errs, err)
+}
+
+// WriteChecksum writes the checksum of a snapshot beside its commit, unless it exists. The cost does not depend on the
+// size of the table, since replaying the log keeps everything that it needs. A wrong checksum would be worse than none,
+// so it is written only for a version that the log has.
+func (t *Table) WriteChecksum(ctx context.Context, s *Snapshot, txnID string) error {
+	e := actionEncoder{b: make([]byte, 0, 2048)}
+	e.raw("{")
+	e.strOpt("txnId", txnID)
+	e.int("tableSizeBytes", s.sums.bytes)
+	e.int("numFiles", int64(s.NumFiles()))
+	if s.Protocol.Has(FeatureDeletionVectors) {
+		e.int("numDeletedRecordsOpt", s.sums.deleted)
+		e.int("numDeletionVectorsOpt", s.sums.dvs)
+	}
+
+	e.int("numMetadata", 1)
+	e.int("numProtocol", 1)
+	if s.ict != 0 {
+		e.int("inCommitTimestampOpt", s.ict)
+	}
+
+	const most = 1000 // the list is optional: omit it for tables with the progress of thousands of partitions
+	if s.txns.len() <= most {
+		e.key("setTransactions")
+		e.raw("[")
+
+		for i, x := range slices.SortedFunc(s.Txns(), func(a, b *Txn) int { return strings.Compare(a.AppID, b.AppID) }) {
+			if i > 0 {
+				e.raw(",")
+			}
+			e.raw("{")
+			e.txnFields(x)
+			e.raw("}")
+		}
+
+		e.raw("]")
+	}
+
+	e.key("domainMetadata")
+	e.raw("[")
+
+	for i, d := range slices.Sorted(maps.Keys(s.domains)) {
+		if i > 0 {
+			e.raw(",")
+		}
+		e.raw("{")
+		e.domainFields(&DomainMetadata{Domain: d, Configuration: s.domains[d]})
+		e.raw("}")
+	}
+
+	e.raw("]")
+	e.key("metadata")
+	e.raw("{")
+	e.metadataFields(s.Metadata)
+	e.raw("}")
+	e.key("protocol")
+	e.raw("{")
+	e.protocolFields(s.Protocol)
+	e.raw("}}\n")
+	err := t.bucket.PutIfAbsent(ctx, t.key(logDir+versionName(s.Version)+".crc"), e.b)
+	if err != nil && !errors.Is(err, store.ErrExists) {
+		return fmt.Errorf("checksum of version %d of %s: %w", s.Version, t.URL(), err)
+	}
+	return nil
 }

@@ -199,3 +199,6 @@ func TestSchemasAndAllocations(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+// appendZoned appends a ZonedTimestamp from text in UTC, with as few digits after the second as it needs.
+var appendZoned = ofMoments(`"infinity"`, `"-infinity"`, asText(isoSeconds+".999999999"))

@@ -221,5 +221,3 @@ func ZonedOf(digits int) (Type, Append) {
 	}
 	return ZonedTimestamp, ofMoments(`"infinity"`, `"-infinity"`, asText(layout))
 }
-
-var appendZoned = ofMoments(`"infinity"`, `"-infinity"`, asText(isoSeconds+".999999999"))

@@ -68,14 +68,13 @@ func (k *kit) must(err error) {
 	}
 }
 
-// do makes a commit and writes its checksum.
+// do makes a commit for an operation.
 func (k *kit) do(c *delta.Commit, op string) {
 	k.Helper()
 	c.Info(delta.CommitInfo{Operation: op})
 	out := c.Do(k.ctx)
 	k.must(out.Err)
 	k.s = out.Snapshot
-	k.must(k.tab.WriteChecksum(k.ctx, k.s, out.TxnID))
 }
 
 func one(r arrow.Record) iter.Seq2[arrow.Record, error] {

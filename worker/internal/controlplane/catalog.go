@@ -36,20 +36,16 @@ type Table struct {
 	*lineage.Report
 }
 
-// Tables returns the existing tables that connectors write, the abandoned ones that they still read, and their former bronze tables,
+// SelectTables returns the existing tables that connectors write, the abandoned ones that they still read, and their former bronze tables,
 // sorted. A table whose log cannot be read is included with the health failed, so that it hides no other table and keeps its short names.
 // So are the tables that connectors write in a lake that cannot be read.
-func (cs *Connectors) Tables(ctx context.Context) ([]Table, error) {
-	return cs.tables(ctx, listOptions{})
-}
-
-// SelectTables is like Tables, but reads only the tables that pass a filter, and those that record their names. It also sets
-// StoredBytes, which takes another request for each table.
+//
+// It reads only the tables that pass the filter, and those that record their names. StoredBytes takes another request for each table.
 func (cs *Connectors) SelectTables(ctx context.Context, filter restapi.TableFilter) ([]Table, error) {
-	return cs.tables(ctx, listOptions{filter: filter, withSizes: true})
+	return cs.tables(ctx, listOptions{filter: filter})
 }
 
-// TablePlaces is like Tables for a caller that needs only Path and Lake. On object storage, it opens few of the tables.
+// TablePlaces is like SelectTables for a caller that needs only Path and Lake. On object storage, it opens few of the tables.
 func (cs *Connectors) TablePlaces(ctx context.Context) ([]Table, error) {
 	return cs.tables(ctx, listOptions{onlyPlaces: true})
 }
@@ -108,7 +104,6 @@ func (cs *Connectors) tables(ctx context.Context, options listOptions) ([]Table,
 // listOptions say what the caller of a list needs.
 type listOptions struct {
 	filter     restapi.TableFilter
-	withSizes  bool
 	onlyPlaces bool
 }
 
@@ -290,7 +285,7 @@ func (l *tableList) read(ctx context.Context, b store.Bucket, place lineage.Plac
 	}
 
 	var usage vacuum.Usage
-	if l.withSizes {
+	if !l.onlyPlaces {
 		usage, _ = vacuum.ReadUsage(ctx, s) // The table is listed even if its size is not known.
 	}
 

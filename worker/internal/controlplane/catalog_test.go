@@ -46,7 +46,7 @@ func TestOnlyASearchFindsTheTablesThatAConnectorHasLeftBehind(t *testing.T) {
 	l.append(cfg, "t", events...)
 	l.merge(cfg, "t", events...)
 
-	tables, s := expect.Must(l.Answers.Tables(t.Context())), l.progress(cfg, "t").Cached()
+	tables, s := expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{})), l.progress(cfg, "t").Cached()
 	expect.Equal(t, pathsOf(tables), "bronze/t silver/t.a silver/t.b")
 	expect.Equal(t, tables[0], controlplane.Table{
 		Path:        "bronze/t",
@@ -95,7 +95,7 @@ func TestAListReadsOnlyWhatItsCallerNeeds(t *testing.T) {
 		expect.Equal(t, requestsFor("users"), 0)
 	}
 
-	all := expect.Must(l.Answers.Tables(t.Context()))
+	all := expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))
 	expect.Equal(t, requestsFor("silver/empty"), 2)
 
 	places := expect.Must(l.Answers.TablePlaces(t.Context()))
@@ -115,7 +115,7 @@ func TestAFormerBronzeTableIsListedAndCanBeDroppedOnceItsTopicHasSwitched(t *tes
 	cfg := l.sink("s", byKind+"bronze.enabled=false", "empty", "t", "u")
 	l.merge(cfg, "t", `{"kind":"a"}`, `{"kind":"b"}`)
 
-	tables := expect.Must(l.Answers.Tables(t.Context()))
+	tables := expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))
 	expect.Equal(t, pathsOf(tables), "(bronze/u) silver/t.a silver/t.b")
 	expect.Contains(t, tables[0].HealthReason, "keeps its raw records until you run `sluice table drop bronze/u`")
 
@@ -210,7 +210,6 @@ func TestTheStoredSizeOfATableIsListedOnRequest(t *testing.T) {
 	expect.NoError(t, err)
 	expect.NoError(t, vacuum.WriteUsage(t.Context(), table, usage))
 
-	expect.Equal(t, expect.Must(l.Answers.Tables(t.Context()))[0].StoredBytes, 0)
 	expect.Equal(t, expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))[0].StoredBytes, usage.Bytes)
 	expect.Equal(t, expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{Abandoned: true}))[0].StoredBytes, usage.Bytes)
 }

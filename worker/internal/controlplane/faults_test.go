@@ -36,7 +36,7 @@ func TestADamagedOffsetsTableHidesNoOtherTopicAndKeepsItsBronze(t *testing.T) {
 	l.merge(cfg, "u", `{"kind":"a"}`)
 	l.damage(l.progress(cfg, "t").Path())
 
-	expect.Equal(t, pathsOf(expect.Must(l.Answers.Tables(t.Context()))), "(bronze/t) silver/u.a")
+	expect.Equal(t, pathsOf(expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))), "(bronze/t) silver/u.a")
 	_, err := l.Answers.DropTable(t.Context(), controlplane.DropRequest{Table: "bronze/t"})
 	expect.Error(t, err, cfg.OffsetsTable("t"))
 }
@@ -49,7 +49,7 @@ func TestEveryFormerBronzeTableIsListed(t *testing.T) {
 		l.append(l.sink("s", "", topics...), topic, `{"n":1}`)
 	}
 	l.sink("s", "bronze.enabled=false", topics...)
-	expect.Equal(t, pathsOf(expect.Must(l.Answers.Tables(t.Context()))), "(bronze/t) (bronze/u)")
+	expect.Equal(t, pathsOf(expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))), "(bronze/t) (bronze/u)")
 }
 
 func TestADamagedTableIsNotMistakenForAMissingOne(t *testing.T) {
@@ -65,7 +65,7 @@ func TestADamagedTableIsNotMistakenForAMissingOne(t *testing.T) {
 		_, err := l.Answers.Columns(t.Context(), formats.Default(), c)
 		expect.Error(t, err, "silver/db.t", c.Name)
 	}
-	expect.Equal(t, expect.Must(l.Answers.Tables(t.Context()))[0].Connector, "s")
+	expect.Equal(t, expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))[0].Connector, "s")
 
 	erasures := controlplane.NewErasures(controlplane.ErasureOptions{
 		Connectors: l.Answers,

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/classes"
@@ -198,7 +199,7 @@ func TestATableThatItsSourceNoLongerReadsIsAbandoned(t *testing.T) {
 	p.AddGold("weekly", "gold.daily")
 	wantAbandoned := func(when string, want ...string) {
 		t.Helper()
-		tables, err := p.Answers.Tables(t.Context())
+		tables, err := p.Answers.SelectTables(t.Context(), restapi.TableFilter{})
 		if err != nil {
 			t.Fatal(err)
 		}

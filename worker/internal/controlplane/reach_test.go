@@ -53,7 +53,7 @@ func TestOnlyTheTablesOfAnUnreachableLakeFail(t *testing.T) {
 
 			fault = ""
 			away.Unhook()
-			expect.Equal(t, pathsOf(expect.Must(l.Answers.Tables(t.Context()))), "silver/both silver/sales")
+			expect.Equal(t, pathsOf(expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))), "silver/both silver/sales")
 			expect.Equal(t, controlplane.UnreachableReaders(l.Answers, t.Context(), []string{"both"}), nil)
 		})
 	}

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
 )
@@ -34,7 +35,7 @@ func TestTableWithAnUnreadableLogKeepsItsNameAndHidesNoOther(t *testing.T) {
 		}
 	}
 
-	tables, err := p.Answers.Tables(t.Context())
+	tables, err := p.Answers.SelectTables(t.Context(), restapi.TableFilter{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,12 +37,9 @@ type Planner struct {
 //
 // The thresholds come from DuckDB's time to read ten million rows (../FIGURES.md): a deleted row costs as much as a live one,
 // and 25 files cost no more than five.
-func (p *Planner) Plan(o *Options, keys *follow.Keys, behind bool) Plan {
-	return p.PlanWithout(o, keys, behind, func(string) bool { return false })
-}
-
-// PlanWithout is like Plan for a table without the files whose paths are skipped.
-func (p *Planner) PlanWithout(o *Options, keys *follow.Keys, behind bool, skip func(path string) bool) Plan {
+//
+// Files whose paths are skipped are left out.
+func (p *Planner) Plan(o *Options, keys *follow.Keys, behind bool, skip func(path string) bool) Plan {
 	if p.examined == nil {
 		p.examined = map[string]bool{}
 	}

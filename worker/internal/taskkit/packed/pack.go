@@ -255,14 +255,6 @@ type Ref struct {
 // Images without a schema may have other fields in the template, so use Shapes for their names.
 func (r Ref) Template() *connectors.Change { return r.template.change }
 
-// Sample is like Template, but the change has the same shapes as this one. For a variant, it is unpacked into new memory.
-func (r Ref) Sample() *connectors.Change {
-	if !r.template.isVariant {
-		return r.template.change
-	}
-	return Ref{r.template, r.template.at}.Unpack(new(Slot))
-}
-
 // Shapes returns the shapes of the change's images.
 func (r Ref) Shapes() (after, before *connectors.Shape) { return r.template.after, r.template.before }
 
