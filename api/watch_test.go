@@ -7,21 +7,28 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/ownership"
 )
+
+// lakeWithLetters has two open dead letters for each connector.
+type lakeWithLetters struct{ Lake }
+
+func (lakeWithLetters) CountLetters(context.Context, ownership.Connector) (letter.Count, map[ownership.TaskID]letter.Count) {
+	return letter.Count{Open: 2, Reason: "<b>no key</b>\nat"}, nil
+}
 
 // TestBoard checks the events that pages get about connectors, tasks and nodes.
 func TestBoard(t *testing.T) {
 	t.Parallel()
 	s, cluster, _ := newTestServer(t, func(o *Options) {
+		o.Lake = lakeWithLetters{o.Lake}
 		o.Figures = func(context.Context, string) []ownership.TaskFigures {
 			return []ownership.TaskFigures{
 				{
 					ID:           ownership.TaskID{Connector: "a/b", Kind: ownership.PartitionTask, Topic: "orders"},
 					Lag:          7,
 					LastCommitMs: 1000,
-					DeadLetters:  2,
-					Reason:       "<b>no key</b>\nat",
 				},
 			}
 		}

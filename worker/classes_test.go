@@ -99,7 +99,8 @@ func TestClassOfOnesOwn(t *testing.T) {
 		return s.State == ownership.Running && s.Trace == "one row is enough"
 	})
 
-	if list := must(cs.SelectTables(ctx, restapi.TableFilter{})); len(list) != 1 || list[0].Kind != "tally" || list[0].Connector != "t" || list[0].Rows != 1 {
+	list := must(cs.SelectTables(ctx, restapi.TableFilter{}))
+	if len(list) != 1 || list[0].Kind != "tally" || list[0].Connector != "t" || list[0].Rows != 1 {
 		t.Errorf("tables: %+v", list)
 	}
 	if page, err := cs.Page(ctx, "", "counts/a"); err != nil || page.Kind != "tally" || page.Connector != "t" {

@@ -107,7 +107,7 @@ type listOptions struct {
 	onlyPlaces bool
 }
 
-// tableList collects the result of Tables.
+// tableList collects the result of SelectTables.
 type tableList struct {
 	listOptions
 	cs     *Connectors
