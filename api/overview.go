@@ -178,7 +178,6 @@ func (s *Server) ownConnectors(r request) (answer, error) {
 // summary combines the tasks of a connector. A failure has priority over a task that is only waiting, and that over one without input.
 func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTask) overview {
 	out := overview{Name: c.Name, State: string(st.State), Trouble: st.Trace, Tasks: len(tasks)}
-	var most int64
 	var worst ownTask
 	for _, t := range tasks {
 		switch ownership.State(t.State) {
@@ -197,15 +196,6 @@ func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTas
 				out.Trouble = t.Trace
 				out.Harmless = isHarmless
 			}
-		}
-
-		f := t.Figures
-		if f == nil {
-			continue
-		}
-		out.DeadLetters += f.DeadLetters
-		if f.DeadLetters > most {
-			out.Reason, most = f.Reason, f.DeadLetters
 		}
 	}
 
