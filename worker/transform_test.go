@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store"
@@ -20,7 +21,6 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // texts returns some columns of a table as text, one string for each row, counted.
@@ -46,7 +46,7 @@ func texts(t *testing.T, lake store.Bucket, path string, names ...string) map[st
 		for i := range int(b.Record.NumRows()) {
 			row := ""
 			for col, f := range b.Record.Schema().Fields() {
-				typ, err := schemas.FromArrow(f.Type)
+				typ, err := schematest.FromArrow(f.Type)
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/columnar/parquet"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // rawFile writes columns under any schema, as other writers do.
@@ -266,7 +266,7 @@ func TestTypesOfArrow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		back, err := schemas.FromArrow(at)
+		back, err := schematest.FromArrow(at)
 		if err != nil || !back.Equal(ty) {
 			t.Errorf("%s is %s is %s: %v", ty, at, back, err)
 		}

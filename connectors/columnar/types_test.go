@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"testing"
 
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // nestedSchema returns a schema with a struct at the top, in an array, and on both sides of a map. The name of each
@@ -37,7 +37,7 @@ func TestArrowSchema(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	got, err := schemas.FromArrowSchema(a)
+	got, err := schematest.FromArrowSchema(a)
 	if err != nil || schema.StructOf(got.Fields...).String() != schema.StructOf(want.Fields...).String() {
 		t.Fatalf("%v, %v; want %v", got, err, want)
 	}

@@ -18,13 +18,13 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // TestSecondDay plays a day on 20 tables of one connector: a key changes, a column and a table are renamed, a dead letter is repaired
@@ -232,7 +232,7 @@ func (d *day) objectsBelow(prefix, text string) (found []string) {
 				if err != nil {
 					d.t.Fatal(err)
 				}
-				fields, err := schemas.FromArrowSchema(b.Record.Schema())
+				fields, err := schematest.FromArrowSchema(b.Record.Schema())
 				for i := 0; err == nil && i < len(fields.Fields)*int(b.Record.NumRows()); i++ {
 					col := i % len(fields.Fields)
 					in = in || has(columnar.ValueAt(b.Record.Column(col), fields.Fields[col].Type, i/len(fields.Fields)))

@@ -9,9 +9,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/testkit/parquetpages"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // filesWith returns the files of the lake that have a text: in their paths, their bytes, or the pages or values of Parquet.
@@ -66,7 +66,7 @@ func (n *testNode) unpacked(data []byte) ([]byte, error) {
 			return nil, err
 		}
 		var fields schema.Schema
-		fields, err = schemas.FromArrowSchema(b.Record.Schema())
+		fields, err = schematest.FromArrowSchema(b.Record.Schema())
 		if err != nil {
 			return nil, err
 		}

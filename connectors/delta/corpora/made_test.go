@@ -15,13 +15,13 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 var made = flag.String("made", "", "leave the made tables in this folder, with their rows beside them, for other engines to read")
@@ -184,7 +184,7 @@ func TestMadeTables(t *testing.T) {
 		sc, conf := madeSchema, map[string]string{}
 		if c.mapping != "" {
 			var top int
-			sc, top = rows.MapColumns(madeSchema, 0, schemas.RandomName)
+			sc, top = rows.MapColumns(madeSchema, 0, schematest.RandomName)
 			conf[delta.PropColumnMappingMode], conf[delta.PropMaxColumnID] = c.mapping, strconv.Itoa(top)
 		}
 

@@ -15,6 +15,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/cdf"
 	"sluice.io/sluice/connectors/delta/dv"
@@ -22,7 +23,6 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	query "sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // kit creates one table. The first column of its rows is an increasing id, and the others have unusual values.
@@ -44,7 +44,7 @@ func newKit(tb testing.TB, b store.Bucket, name string, sc schema.Schema, parts 
 	sc.Fields = append([]schema.Field{must("id", of(schema.Long))}, sc.Fields...)
 	if m := conf[delta.PropColumnMappingMode]; m != "" {
 		var top int
-		sc, top = rows.MapColumns(sc, 0, schemas.RandomName)
+		sc, top = rows.MapColumns(sc, 0, schematest.RandomName)
 		conf[delta.PropMaxColumnID] = fmt.Sprint(top)
 	}
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/columnar/derivedid"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/delta/rows"
@@ -21,7 +22,6 @@ import (
 	"sluice.io/sluice/internal/testkit/icebergrest"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // publishedLake is a lake with the tables plain and mapped, which two nodes publish in a REST catalog and in Glue.
@@ -57,7 +57,7 @@ func (k *kit) rebuild(partitions []string, fields ...schema.Field) {
 	m := k.s.Metadata.Clone()
 	if m.Configuration[delta.PropColumnMappingMode] != "" {
 		var top int
-		sc, top = rows.MapColumns(sc, 0, schemas.RandomName)
+		sc, top = rows.MapColumns(sc, 0, schematest.RandomName)
 		m.Configuration[delta.PropMaxColumnID] = strconv.Itoa(top)
 	}
 

@@ -11,10 +11,10 @@ import (
 
 	"github.com/apache/arrow/go/v17/arrow/array"
 
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // rowIDs returns id and version of each row, as a reader of row tracking works them out, by the column id.
@@ -73,7 +73,7 @@ func TestRowIDsMoveAlong(t *testing.T) {
 		if mapping != "none" {
 			conf[delta.PropColumnMappingMode] = mapping
 			var top int
-			sc, top = rows.MapColumns(sc, 0, schemas.RandomName)
+			sc, top = rows.MapColumns(sc, 0, schematest.RandomName)
 			conf[delta.PropMaxColumnID] = strconv.Itoa(top)
 		}
 

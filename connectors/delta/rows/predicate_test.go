@@ -14,9 +14,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 // lawColumn is a column of the tables in TestWhereIsSQL. Its values are drawn from literals, which are in SQL's order,
@@ -75,7 +75,7 @@ func lawTable(t *rapid.T) (s *delta.Snapshot, data []map[string]int) {
 	mode := rapid.SampledFrom([]string{"none", "name", "id"}).Draw(t, "mode")
 	if mode != "none" {
 		var top int
-		sc, top = MapColumns(sc, 0, schemas.RandomName)
+		sc, top = MapColumns(sc, 0, schematest.RandomName)
 		conf = map[string]string{delta.PropColumnMappingMode: mode, delta.PropMaxColumnID: strconv.Itoa(top)}
 	}
 

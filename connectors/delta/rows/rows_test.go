@@ -19,11 +19,11 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -196,7 +196,7 @@ func TestScanWithVectorsPartitionsAndPositions(t *testing.T) {
 	for _, mode := range []string{"none", "name", "id"} {
 		sc, conf := testSchema, map[string]string{}
 		if mode != "none" {
-			mapped, top := MapColumns(testSchema, 0, schemas.RandomName)
+			mapped, top := MapColumns(testSchema, 0, schematest.RandomName)
 			sc, conf = mapped, map[string]string{delta.PropColumnMappingMode: mode, delta.PropMaxColumnID: strconv.Itoa(top)}
 		}
 

@@ -12,13 +12,13 @@ import (
 	"testing"
 	"time"
 
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakenames"
 	"sluice.io/sluice/internal/testkit/icebergrest"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 type object = map[string]any
@@ -152,7 +152,7 @@ func TestSchemaChanges(t *testing.T) {
 func TestSortOrderStaysOnlyWhileItFitsTheSchema(t *testing.T) {
 	id, rank := column("id", schema.Integer), column("rank", schema.Integer)
 	mapped := func(fields ...schema.Field) []schema.Field {
-		s, _ := rows.MapColumns(schema.Schema{Fields: fields}, 0, schemas.RandomName)
+		s, _ := rows.MapColumns(schema.Schema{Fields: fields}, 0, schematest.RandomName)
 		return s.Fields
 	}
 

@@ -16,6 +16,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
@@ -23,7 +24,6 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/diskspace"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/internal/testkit/schemas"
 )
 
 const diskBytes = 100 << 20
@@ -167,7 +167,7 @@ func (tab *testTable) read(ctx context.Context, name string, o columnar.ReadOpti
 
 	want := expect.Must(file.ReadRowsAt(ctx, o, at))
 	expect.Equal(tab.t, got.Schema().String(), want.Schema().String())
-	columns := expect.Must(schemas.FromArrowSchema(want.Schema()))
+	columns := expect.Must(schematest.FromArrowSchema(want.Schema()))
 	expect.Equal(tab.t, linesOf(got, columns), linesOf(want, columns))
 
 	// A change data feed writes such records as they are.

@@ -1,5 +1,5 @@
-// Package schemas makes Delta schemas for tests.
-package schemas
+// Package schematest makes Delta schemas for tests.
+package schematest
 
 import (
 	"fmt"
