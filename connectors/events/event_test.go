@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -233,3 +234,5 @@ func TestCommandAndEventIDsNeverChange(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+// Has reports whether the command is among them.
+func (s Seen) Has(c CommandID) bool { return slices.Contains(s, c) }

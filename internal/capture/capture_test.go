@@ -38,8 +38,8 @@ func TestValues(t *testing.T) {
 		{second(nanos.TimestampOf(6)), "1970-01-01 00:00:00.25", "250000000"},
 		{second(nanos.TimestampOf(6)), "9999-01-01 00:00:00", "error"},
 		{second(ZonedOf(6)), "0044-03-15 01:02:03+00 BC", `"-0043-03-15T01:02:03.000000Z"`},
-		{AppendZoned, "12026-01-01 00:00:00.5+00", `"+12026-01-01T00:00:00.5Z"`},
-		{AppendZoned, "2026-01-01 00:00:00+02", "error"},
+		{appendZoned, "12026-01-01 00:00:00.5+00", `"+12026-01-01T00:00:00.5Z"`},
+		{appendZoned, "2026-01-01 00:00:00+02", "error"},
 		{second(usual.DecimalOf(5, 2)), "NaN", "error"},
 		{second(usual.DecimalOf(5, 2)), "1.234", "error"},
 		{second(usual.DecimalOf(5, -2)), "1200", `"DA=="`},
@@ -199,3 +199,6 @@ func TestSchemasAndAllocations(t *testing.T) {
 		t.Errorf("%v allocations", n)
 	}
 }
+
+// appendZoned appends a ZonedTimestamp from text in UTC, with as few digits after the second as it needs.
+var appendZoned = ofMoments(`"infinity"`, `"-infinity"`, asText(isoSeconds+".999999999"))

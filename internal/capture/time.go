@@ -221,8 +221,3 @@ func ZonedOf(digits int) (Type, Append) {
 	}
 	return ZonedTimestamp, ofMoments(`"infinity"`, `"-infinity"`, asText(layout))
 }
-
-var appendZoned = ofMoments(`"infinity"`, `"-infinity"`, asText(isoSeconds+".999999999"))
-
-// AppendZoned appends a ZonedTimestamp from text in UTC, with as few digits after the second as it needs.
-func AppendZoned(dst, text []byte) ([]byte, error) { return appendZoned(dst, text) }

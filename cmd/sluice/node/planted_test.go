@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/testkit/parquetpages"
 )
@@ -65,7 +66,7 @@ func (n *testNode) unpacked(data []byte) ([]byte, error) {
 			return nil, err
 		}
 		var fields schema.Schema
-		fields, err = columnar.FromArrowSchema(b.Record.Schema())
+		fields, err = schematest.FromArrowSchema(b.Record.Schema())
 		if err != nil {
 			return nil, err
 		}

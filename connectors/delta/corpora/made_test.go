@@ -15,6 +15,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/delta/optimize"
@@ -183,7 +184,7 @@ func TestMadeTables(t *testing.T) {
 		sc, conf := madeSchema, map[string]string{}
 		if c.mapping != "" {
 			var top int
-			sc, top = rows.MapColumns(madeSchema, 0, rows.NewName)
+			sc, top = rows.MapColumns(madeSchema, 0, schematest.RandomName)
 			conf[delta.PropColumnMappingMode], conf[delta.PropMaxColumnID] = c.mapping, strconv.Itoa(top)
 		}
 

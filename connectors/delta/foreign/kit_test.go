@@ -15,6 +15,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/cdf"
 	"sluice.io/sluice/connectors/delta/dv"
@@ -43,7 +44,7 @@ func newKit(tb testing.TB, b store.Bucket, name string, sc schema.Schema, parts 
 	sc.Fields = append([]schema.Field{must("id", of(schema.Long))}, sc.Fields...)
 	if m := conf[delta.PropColumnMappingMode]; m != "" {
 		var top int
-		sc, top = rows.MapColumns(sc, 0, rows.NewName)
+		sc, top = rows.MapColumns(sc, 0, schematest.RandomName)
 		conf[delta.PropMaxColumnID] = fmt.Sprint(top)
 	}
 
@@ -67,14 +68,13 @@ func (k *kit) must(err error) {
 	}
 }
 
-// do makes a commit and writes its checksum.
+// do makes a commit for an operation.
 func (k *kit) do(c *delta.Commit, op string) {
 	k.Helper()
 	c.Info(delta.CommitInfo{Operation: op})
 	out := c.Do(k.ctx)
 	k.must(out.Err)
 	k.s = out.Snapshot
-	k.must(k.tab.WriteChecksum(k.ctx, k.s, out.TxnID))
 }
 
 func one(r arrow.Record) iter.Seq2[arrow.Record, error] {

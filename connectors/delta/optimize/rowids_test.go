@@ -11,6 +11,7 @@ import (
 
 	"github.com/apache/arrow/go/v17/arrow/array"
 
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/store/mem"
@@ -72,7 +73,7 @@ func TestRowIDsMoveAlong(t *testing.T) {
 		if mapping != "none" {
 			conf[delta.PropColumnMappingMode] = mapping
 			var top int
-			sc, top = rows.MapColumns(sc, 0, rows.NewName)
+			sc, top = rows.MapColumns(sc, 0, schematest.RandomName)
 			conf[delta.PropMaxColumnID] = strconv.Itoa(top)
 		}
 

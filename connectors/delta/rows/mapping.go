@@ -3,14 +3,10 @@ package rows
 import (
 	"encoding/json"
 	"strconv"
-	"uuid"
 
 	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 )
-
-// NewName returns a physical name that no other column has.
-func NewName(*schema.Field, int) string { return "col-" + uuid.New().String() }
 
 // OwnName uses the logical name as the physical one, for tables that already have files.
 func OwnName(f *schema.Field, _ int) string { return f.Name }

@@ -14,6 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 )
@@ -74,7 +75,7 @@ func lawTable(t *rapid.T) (s *delta.Snapshot, data []map[string]int) {
 	mode := rapid.SampledFrom([]string{"none", "name", "id"}).Draw(t, "mode")
 	if mode != "none" {
 		var top int
-		sc, top = MapColumns(sc, 0, NewName)
+		sc, top = MapColumns(sc, 0, schematest.RandomName)
 		conf = map[string]string{delta.PropColumnMappingMode: mode, delta.PropMaxColumnID: strconv.Itoa(top)}
 	}
 

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/controlplane"
@@ -35,7 +36,7 @@ func TestADamagedOffsetsTableHidesNoOtherTopicAndKeepsItsBronze(t *testing.T) {
 	l.merge(cfg, "u", `{"kind":"a"}`)
 	l.damage(l.progress(cfg, "t").Path())
 
-	expect.Equal(t, pathsOf(expect.Must(l.Answers.Tables(t.Context()))), "(bronze/t) silver/u.a")
+	expect.Equal(t, pathsOf(expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))), "(bronze/t) silver/u.a")
 	_, err := l.Answers.DropTable(t.Context(), controlplane.DropRequest{Table: "bronze/t"})
 	expect.Error(t, err, cfg.OffsetsTable("t"))
 }
@@ -48,7 +49,7 @@ func TestEveryFormerBronzeTableIsListed(t *testing.T) {
 		l.append(l.sink("s", "", topics...), topic, `{"n":1}`)
 	}
 	l.sink("s", "bronze.enabled=false", topics...)
-	expect.Equal(t, pathsOf(expect.Must(l.Answers.Tables(t.Context()))), "(bronze/t) (bronze/u)")
+	expect.Equal(t, pathsOf(expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))), "(bronze/t) (bronze/u)")
 }
 
 func TestADamagedTableIsNotMistakenForAMissingOne(t *testing.T) {
@@ -64,7 +65,7 @@ func TestADamagedTableIsNotMistakenForAMissingOne(t *testing.T) {
 		_, err := l.Answers.Columns(t.Context(), formats.Default(), c)
 		expect.Error(t, err, "silver/db.t", c.Name)
 	}
-	expect.Equal(t, expect.Must(l.Answers.Tables(t.Context()))[0].Connector, "s")
+	expect.Equal(t, expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{}))[0].Connector, "s")
 
 	erasures := controlplane.NewErasures(controlplane.ErasureOptions{
 		Connectors: l.Answers,
@@ -125,7 +126,7 @@ func TestAbandonedTablesAreFoundInEveryLake(t *testing.T) {
 	}
 
 	l.Answers.Lake = func(_ context.Context, url string) (store.Bucket, error) { return lakes[url], nil }
-	expect.Equal(t, pathsOf(expect.Must(l.Answers.TablesWithAbandoned(t.Context()))), "(bronze/a) (bronze/b)")
+	expect.Equal(t, pathsOf(expect.Must(l.Answers.SelectTables(t.Context(), restapi.TableFilter{Abandoned: true}))), "(bronze/a) (bronze/b)")
 }
 
 func TestAStoppedSinkThatHasMovedToAnotherLakeIsNoNextWriter(t *testing.T) {

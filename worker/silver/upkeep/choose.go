@@ -8,7 +8,6 @@ import (
 
 	"sluice.io/sluice/worker/silver/follow"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/table"
 )
 
 // backlogFactor scales the compaction thresholds of a table that is behind: the required number of small files is multiplied by it,
@@ -38,12 +37,9 @@ type Planner struct {
 //
 // The thresholds come from DuckDB's time to read ten million rows (../FIGURES.md): a deleted row costs as much as a live one,
 // and 25 files cost no more than five.
-func (p *Planner) Plan(o *Options, keys *follow.Keys, behind bool) Plan {
-	return p.PlanWithout(o, keys, behind, func(string) bool { return false })
-}
-
-// PlanWithout is like Plan for a table without the files whose paths are skipped.
-func (p *Planner) PlanWithout(o *Options, keys *follow.Keys, behind bool, skip func(path string) bool) Plan {
+//
+// Files whose paths are skipped are left out.
+func (p *Planner) Plan(o *Options, keys *follow.Keys, behind bool, skip func(path string) bool) Plan {
 	if p.examined == nil {
 		p.examined = map[string]bool{}
 	}
@@ -71,15 +67,10 @@ func (p *Planner) PlanWithout(o *Options, keys *follow.Keys, behind bool, skip f
 	return plan
 }
 
-// Choose returns the files of the next compaction of a table whose key is not known, or nil if none is due.
-func (o *Options) Choose(files *table.Files, x *index.Index, behind bool) []uint32 {
-	return new(Planner).Plan(o, &follow.Keys{Files: files, Index: x}, behind).Files
-}
-
 // maxJoinedRows returns the most rows that one compaction of small files takes. They are fewer if the index does not fit in memory,
 // because a compaction holds an entry for each row.
 func (o *Options) maxJoinedRows(x *index.Index) int64 {
-	if x.Spilled() > 0 {
+	if x.LakeBytes() > 0 {
 		return o.TargetRows / 4
 	}
 	return o.TargetRows / 2

@@ -16,6 +16,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
@@ -166,7 +167,7 @@ func (tab *testTable) read(ctx context.Context, name string, o columnar.ReadOpti
 
 	want := expect.Must(file.ReadRowsAt(ctx, o, at))
 	expect.Equal(tab.t, got.Schema().String(), want.Schema().String())
-	columns := expect.Must(columnar.FromArrowSchema(want.Schema()))
+	columns := expect.Must(schematest.FromArrowSchema(want.Schema()))
 	expect.Equal(tab.t, linesOf(got, columns), linesOf(want, columns))
 
 	// A change data feed writes such records as they are.
