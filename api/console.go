@@ -86,7 +86,7 @@ func (s *Server) tablePage(r request) (answer, error) {
 	return ok(out)
 }
 
-// rebuild starts rebuilding a table: ?table=silver/orders. It must never get an option such as dry_run, which older nodes would ignore.
+// rebuild starts rebuilding a table: ?table=silver/orders.
 func (s *Server) rebuild(r request) (answer, error) {
 	c, err := s.found(r, notFound)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 // Continuer is a Lake whose bronze tables can continue on topics that were recreated.
 type Continuer interface {
 	// ContinueOffsets begins a generation in each bronze table of a stopped sink whose topic is another one now. It returns these topics,
-	// and those that the broker does not have. The error wraps ownership.ErrConflict if not all nodes are upgraded.
+	// and those that the broker does not have.
 	ContinueOffsets(ctx context.Context, c ownership.Connector) (continued, missing []string, err error)
 }
 

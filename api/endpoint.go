@@ -90,7 +90,11 @@ func (e endpoint) serve(r *http.Request) (answer, error) {
 		return answer{}, err
 	}
 	handle := m.handle
+
 	if right.Role >= access.Operator && name != http.MethodGet {
+		if err := e.server.admitChange(r); err != nil {
+			return answer{}, err
+		}
 		handle = e.server.recording(e.server.saving(handle))
 		r = withActivityCaller(r)
 	}
@@ -116,6 +120,17 @@ func (e endpoint) serve(r *http.Request) (answer, error) {
 	}
 
 	return a, err
+}
+
+// alwaysAdmitted has the prefixes of the paths that Options.AdmitChange does not concern, since an operator needs them to end its refusal.
+var alwaysAdmitted = []string{"/sluice/v1/cluster/members/", "/sluice/v1/cluster/leader", "/admin/loggers/"}
+
+func (s *Server) admitChange(r *http.Request) error {
+	isExempt := slices.ContainsFunc(alwaysAdmitted, func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) })
+	if s.AdmitChange == nil || isExempt {
+		return nil
+	}
+	return s.AdmitChange(r.Context())
 }
 
 // checkContentType checks the type of a body only if there is one, since some clients send the type of a form with

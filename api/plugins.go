@@ -180,7 +180,7 @@ func (s *Server) validate(r request) (answer, error) {
 	}
 
 	if r.flag("warnings", false) {
-		body.Effects = []restapi.Effect{} // Only earlier releases omit the member.
+		body.Effects = []restapi.Effect{} // Clients get a list, and not null.
 		for _, effect := range rep.Effects {
 			body.Effects = append(body.Effects, restapi.Effect{Kind: effect.Kind, Text: effect.Reason})
 		}

@@ -192,6 +192,8 @@ type Options struct {
 	KafkaClusterID func() string
 	// Health returns nil if the node's control loop answers, and ErrStarting before it is up; nil: always healthy.
 	Health func(context.Context) error
+	// AdmitChange returns an error while connectors and tables must not be changed. Members can be changed in any case. It may be nil.
+	AdmitChange func(context.Context) error
 	// Problems returns what is wrong with the cluster as a whole, each with its fix; nil: nothing.
 	Problems func(context.Context) []string
 	// Loggers are the levels for /admin/loggers; nil: a new registry.

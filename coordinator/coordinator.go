@@ -38,9 +38,10 @@ type Coordinator struct {
 	ln     *peer.Listener
 	client *peer.Client
 
-	ready     chan struct{}
-	readyOnce sync.Once
-	fatal     chan error // ends Run; buffered, the first error counts
+	ready        chan struct{}
+	readyOnce    sync.Once
+	floorReached chan struct{}
+	fatal        chan error // ends Run; buffered, the first error counts
 
 	configs standin.Mutex // held by the leader while it validates and writes a configuration
 
@@ -98,13 +99,14 @@ func New(o Options) (*Coordinator, error) {
 	}
 
 	c := &Coordinator{
-		opts:        o,
-		timing:      o.Timing,
-		log:         o.Logger.With("node", o.NodeID),
-		incarnation: randomID(),
-		m:           newMachine(o.NodeID, o.Observe),
-		ready:       make(chan struct{}),
-		fatal:       make(chan error, 1),
+		opts:         o,
+		timing:       o.Timing,
+		log:          o.Logger.With("node", o.NodeID),
+		incarnation:  randomID(),
+		m:            newMachine(o.NodeID, o.Observe),
+		ready:        make(chan struct{}),
+		floorReached: make(chan struct{}),
+		fatal:        make(chan error, 1),
 	}
 
 	c.reported.byTask = map[ownership.TaskID]ownership.TaskStatus{}
@@ -181,6 +183,7 @@ func (c *Coordinator) Run(ctx context.Context) error {
 
 	g.Go(func() error { return c.form(ctx) })
 	g.Go(func() error { c.beat(ctx); return nil })
+	g.Go(func() error { c.reachFloor(ctx); return nil })
 	g.Go(func() error { c.measure(ctx); return nil })
 	g.Go(func() error { c.watchLease(ctx); return nil })
 	g.Go(func() error { c.deliver(ctx); return nil })

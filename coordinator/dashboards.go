@@ -33,7 +33,7 @@ func (c *Coordinator) PutDashboard(ctx context.Context, name, spec string) (crea
 
 // DeleteDashboard removes a dashboard, or returns ErrNotFound.
 func (c *Coordinator) DeleteDashboard(ctx context.Context, name string) error {
-	if _, err := c.Dashboard(name); err != nil { // the command would lock out older nodes for nothing
+	if _, err := c.Dashboard(name); err != nil { // the command would be written for nothing
 		if err := c.Sync(ctx); err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/coordinator/peer"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/internal/testkit/ports"
 )
 
@@ -103,6 +104,8 @@ type testNode struct {
 	cancel context.CancelFunc
 	done   chan error
 	wg     sync.WaitGroup
+	// posesAs is the version of commands that the node reports after its next start, or 0 for its real one.
+	posesAs standin.CommandVersion
 
 	mu      sync.Mutex
 	running map[ownership.TaskID]uint64
@@ -124,7 +127,9 @@ func (n *testNode) start() {
 	if err != nil {
 		n.t.Fatalf("start node %s: %v", n.opts.NodeID, err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
+	ctx = standin.With(ctx, n.posesAs)
 	n.c, n.cancel, n.done = c, cancel, make(chan error, 1)
 	n.wg.Go(func() { n.done <- c.Run(ctx) })
 	n.wg.Go(func() { n.work(ctx, c) })

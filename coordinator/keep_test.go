@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/ownership"
 )
 
@@ -37,7 +38,7 @@ func TestUnaffectedTasksRunOn(t *testing.T) {
 		}
 	}
 
-	if f := view(n.c.m, (*state.State).FeatureVersion); f < state.KeepVersion {
+	if f := view(n.c.m, (*state.State).FeatureVersion); f < commandversion.Floor {
 		t.Errorf("the cluster is at version %d, so older nodes could join and restart the other tasks", f)
 	}
 }

@@ -198,9 +198,6 @@ func (l *leadership) step(ctx context.Context) error {
 		return err
 	}
 
-	if err := l.ratchet(ctx); err != nil {
-		return err
-	}
 	if err := l.discover(ctx); err != nil {
 		return err
 	}
@@ -220,15 +217,6 @@ func (l *leadership) propose(ctx context.Context, cmd *raftv1.Command) error {
 		return nil // overtaken by a change; the next round sees it
 	}
 	return res.Err
-}
-
-// ratchet writes the first version of commands, which every node knows. Later versions are written when a command needs
-// them (apply).
-func (l *leadership) ratchet(ctx context.Context) error {
-	if view(l.c.m, (*state.State).FeatureVersion) > 0 {
-		return nil
-	}
-	return l.propose(ctx, &raftv1.Command{Body: &raftv1.Command_RatchetVersion{RatchetVersion: &raftv1.RatchetVersion{Version: 1}}})
 }
 
 // knownToAll returns the newest version of commands that every member knows (D10), apart from those that have left.

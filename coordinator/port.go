@@ -17,6 +17,7 @@ import (
 // Owned returns all connectors, the assignments of this node, and a channel that is closed when any of these may have
 // changed. Revoked assignments are included, since the node must release them. Unless MayContinue is true, the node owns
 // nothing. A task that is no longer listed must be stopped at once, without a release. None may be started without a lease.
+// Until FloorReached is closed, only revoked assignments are listed.
 func (c *Coordinator) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	changed := c.m.changed.wait()
 	held := c.MayContinue()
@@ -28,6 +29,10 @@ func (c *Coordinator) Owned() ([]ownership.Connector, []ownership.Assignment, <-
 	if m, ok := c.m.st.Member(c.opts.NodeID); ok && held && m.Incarnation == c.incarnation {
 		mine = c.m.st.Owned(c.opts.NodeID)
 	}
+	if !c.hasReachedFloor() {
+		mine = slices.DeleteFunc(mine, func(a ownership.Assignment) bool { return !a.Revoked })
+	}
+
 	for i := range mine {
 		status, _ := c.m.st.TaskStatus(mine[i].Task.ID)
 		mine[i].Deaths = status.Deaths.AfterRun().Count

@@ -103,8 +103,7 @@ func (c *Coordinator) setFaults(faults map[string]string) {
 	c.mu.faults = faults
 }
 
-// judgedFitness returns what a node says about itself, together with the leader's verdict on it. Every node knows all verdicts, so they
-// are also shown for nodes of older releases.
+// judgedFitness returns what a node says about itself, together with the leader's verdict on it.
 func (c *Coordinator) judgedFitness(node string, vitals *peerv1.Vitals) ownership.Fitness {
 	c.mu.Lock()
 	fault := c.mu.faults[node]

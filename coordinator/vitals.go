@@ -31,6 +31,12 @@ func (c *Coordinator) vitals() *peerv1.Vitals {
 		}
 	}
 
+	// An unfit node loses its tasks to the others, and the status of every node shows the reason, whatever release it runs.
+	if problem := c.floorProblem(); problem != "" {
+		v.TasksFail = true
+		v.Reason = clip("it "+problem, maxNoticeText)
+	}
+
 	return v
 }
 

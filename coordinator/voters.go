@@ -15,8 +15,7 @@ const nearLog = 256
 // lostAfter is how long the last node to leave waits for a node that has gone silent (20 s).
 func (t Timing) lostAfter() time.Duration { return 2 * t.DeadVoter }
 
-// forgetAfter is how long a node that has left remains a member (10 min). A restart must not outlast it, since older releases do not
-// join again once they are removed.
+// forgetAfter is how long a node that has left remains a member (10 min).
 func (t Timing) forgetAfter() time.Duration { return 60 * t.DeadVoter }
 
 func (c *Coordinator) member(id string) (state.Member, bool) {

@@ -79,7 +79,7 @@ func (run *taskRun) forClass() *class.Task {
 		Connectors:  run.runtime.sinks.AllConnectors,
 		Cluster:     run.runtime.cluster,
 		Formats:     run.runtime.opts.Formats,
-		Port:        run.runtime.port,
+		Port:        run.runtime.opts.Ownership,
 		Published:   run.runtime.opts.Published,
 	}
 }

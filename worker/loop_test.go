@@ -258,7 +258,7 @@ func TestANodeReportsItsOwnSpendingEvenIfItCannotAskOthers(t *testing.T) {
 		pass(2 * time.Second)
 
 		report := n.rt.AnswerRound(t.Context(), RoundRequest{SpendingOf: []string{t.Name()}})
-		expect.Equal(t, report.Spending[t.Name()].IsDetailed(), true)
+		expect.Equal(t, report.Spending[t.Name()].Price > 0, true)
 	})
 }
 

@@ -28,8 +28,6 @@ type stoppedCluster struct {
 func (s stoppedCluster) Connectors() []ownership.Connector { return []ownership.Connector{s.c.sink} }
 func (s stoppedCluster) Board(string, uint64) notice.Board { return &s.c.nodes[0].notices }
 
-func (stoppedCluster) Require(context.Context, uint32) error { return nil }
-
 func (s stoppedCluster) Connector(string) (ownership.Connector, error) {
 	sink := s.c.sink
 	sink.Target = ownership.TargetStopped

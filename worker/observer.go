@@ -18,9 +18,6 @@ type Observer = observer.Observer
 // ProgressReport is what a node tells the Observers of all nodes. It is sent as JSON.
 type ProgressReport = observer.Report
 
-// ErrNoProgressReports means that a node has a release without Observers.
-var ErrNoProgressReports = observer.ErrUnsupported
-
 // NewObserver returns the Observer of the Runtime's node, which then also corrects the lags in Stats. It must be called at most once,
 // before the Runtime is used. node has the agreed state without corrections, and ask returns the result of Progress on any node.
 func (r *Runtime) NewObserver(node class.Node, ask func(ctx context.Context, node string) (ProgressReport, error)) *Observer {
@@ -28,7 +25,7 @@ func (r *Runtime) NewObserver(node class.Node, ask func(ctx context.Context, nod
 		Node:       node,
 		Defaults:   r.opts.Defaults,
 		Ask:        ask,
-		Members:    r.port.Members,
+		Members:    r.opts.Ownership.Members,
 		StallAfter: r.opts.StallAfter,
 		Logger:     r.log,
 	})

@@ -437,14 +437,6 @@ func TestWaitingOnPurposeIsNoStall(t *testing.T) {
 		n.answerWith(silence)
 		n.staysOK(2*stalledWithin, func() { n.insert(1) })
 	})
-
-	observe(t, "an owner of an earlier release", func(t *testing.T) {
-		n := startObservedNode(t, mem.New("lake"))
-		n.answerWith(func(ProgressReport) (ProgressReport, error) { return ProgressReport{}, ErrNoProgressReports })
-		n.run(n.tasks...)
-		n.insert(1)
-		n.staysOK(stalledWithin, nil)
-	})
 }
 
 func TestANodeThatCannotSeeATableDoesNotCallItOK(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/cache"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 
@@ -20,10 +21,7 @@ import (
 
 // Ownership is the part of the cluster that the Runtime needs.
 type Ownership interface {
-	// Owned returns the connectors, the tasks that this node owns, and a channel that is closed when either changes.
-	Owned() (connectors []ownership.Connector, mine []ownership.Assignment, changed <-chan struct{})
-	// Release releases a revoked task. It may wait for a leader.
-	Release(ctx context.Context, id ownership.TaskID, epoch uint64) error
+	clusterport.Cluster
 	// Report reports the statuses of tasks. It may wait for a leader.
 	Report(ctx context.Context, statuses []ownership.TaskStatus) error
 	// AddActiveTopics adds topics from which a connector has received records. It is called repeatedly; known topics
@@ -76,7 +74,7 @@ type Options struct {
 	AskSource func(ctx context.Context, source ownership.Connector, op string, tables []string) (json.RawMessage, error)
 	// AskNode sends a RoundRequest as JSON to another node, and returns what AnswerRound has returned there; nil: there are no other nodes.
 	AskNode func(ctx context.Context, node string, body []byte) ([]byte, error)
-	// Published reports whether a table of a lake is published in an Iceberg catalog, which no node of an earlier release may then serve.
+	// Published reports whether a table of a lake is published in an Iceberg catalog.
 	// ownCatalog means that the table's sink names a catalog. It is called often; nil: no table is published.
 	Published func(ctx context.Context, lake store.Bucket, ownCatalog bool) bool
 	// BaseContext returns the context whose values all tasks get. Its end does not stop them; nil: context.Background.

@@ -75,7 +75,7 @@ func (r *Runtime) otherNodes() map[string][]string {
 	}
 
 	nodes := map[string][]string{}
-	for _, a := range r.port.Assignments() {
+	for _, a := range r.opts.Ownership.Assignments() {
 		connector := a.Task.ID.Connector
 		if a.Node != "" && a.Node != r.opts.Node && !slices.Contains(nodes[connector], a.Node) {
 			nodes[connector] = append(nodes[connector], a.Node)

@@ -15,7 +15,6 @@ import (
 	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/controlround"
 	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/memshare"
@@ -55,7 +54,6 @@ type Runtime struct {
 	usage      usageMeter
 	tenure     *tenure       // whether the node may still run its tasks
 	cluster    class.Cluster // may be nil
-	port       clusterport.Cluster
 
 	starts *controlround.Gate
 
@@ -144,7 +142,6 @@ func New(opts Options) (*Runtime, error) {
 		tenure:     newTenure(opts.Ownership),
 	}
 
-	r.port = clusterport.Adapt(opts.Ownership)
 	r.cluster, _ = opts.Ownership.(class.Cluster)
 	r.hard, r.kill = context.WithCancel(r.tenure.guard(context.WithoutCancel(opts.BaseContext())))
 	if opts.MissingFile != nil {
@@ -156,8 +153,7 @@ func New(opts Options) (*Runtime, error) {
 	r.tables = commit.NewTables(opts.Logger)
 	r.rings = newRings()
 	r.sinks = sinktask.New(r.hard, sinkHost{r}, sinktask.Options{
-		Ownership:       r.port,
-		TopicsUnknown:   !clusterport.HasTopics(opts.Ownership),
+		Ownership:       opts.Ownership,
 		Tables:          r.tables,
 		Parse:           classes.Parse,
 		Node:            opts.Node,
@@ -181,7 +177,7 @@ func New(opts Options) (*Runtime, error) {
 	r.sinks.NewNameCheck = tabletask.NewNameCheck
 
 	r.lakes = &lakes{open: opts.OpenLake, layers: r.lakeLayers(), m: map[string]store.Bucket{}}
-	r.status = newReporter(opts, r.port)
+	r.status = newReporter(opts, opts.Ownership)
 	r.disks = &diskWatch{o: &r.opts, lakes: r.localLakes, usage: r.diskUsage}
 
 	if opts.Registerer != nil {

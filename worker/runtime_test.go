@@ -3,12 +3,12 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
@@ -33,7 +34,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // cluster is an Ownership that the test sets by hand.
 type cluster struct {
-	hasOldNode atomic.Bool
+	clusterport.Standalone
 
 	mu       sync.Mutex
 	conns    []ownership.Connector
@@ -59,7 +60,20 @@ func (c *cluster) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan
 	return c.conns, c.mine, c.changed
 }
 
-func (c *cluster) Release(_ context.Context, id ownership.TaskID, epoch uint64) error {
+func (c *cluster) Connectors() []ownership.Connector {
+	all, _, _ := c.Owned()
+	return all
+}
+
+func (c *cluster) ReleaseAll(_ context.Context, epochs map[ownership.TaskID]uint64) error {
+	var errs []error
+	for id, epoch := range epochs {
+		errs = append(errs, c.release(id, epoch))
+	}
+	return errors.Join(errs...)
+}
+
+func (c *cluster) release(id ownership.TaskID, epoch uint64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.down {

@@ -31,22 +31,10 @@ func (h *Handler) erase(w http.ResponseWriter, c *call) error {
 	if err != nil {
 		return err
 	}
-	if err := CheckErased(q, a); err != nil {
-		return err
-	}
 
 	head(w, q.Store, a)
 	write(w, http.StatusOK, erasure{a.Version, a.ErasedAt, a.Repeated || len(a.Events) == 0, a.Plain})
 	return nil
-}
-
-// CheckErased returns an error if the answer is that of a node of an earlier release, which takes an erasure for a question.
-func CheckErased(q *ask.Request, a *ask.Answer) error {
-	if !a.ErasedAt.IsZero() {
-		return nil
-	}
-	return ask.Faultf(ask.Unavailable, "the node that owns %s %s runs an earlier release, which cannot erase; nothing was erased: send the "+
-		"request again after you upgrade that node", q.Type, q.ID)
 }
 
 // Erases turns a request into an erasure of personal data in the name of its sender.

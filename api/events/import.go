@@ -124,8 +124,6 @@ func importSome(ctx context.Context, store Store, name string, run []events.Even
 
 	no, refused := errors.AsType[*ask.Fault](err)
 	switch {
-	case err == nil && len(a.Events) == 0:
-		return 0, false, ask.Faultf(ask.Unavailable, "the owner of its partition runs an earlier release: upgrade all nodes first")
 	case !refused || no.Reason != ask.Version:
 		return len(run), false, err
 	case no.Version < expected:

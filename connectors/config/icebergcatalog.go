@@ -39,7 +39,8 @@ func (t *translation) catalog() {
 	interval := t.take(commitIntervalKey)
 	key, kind := t.firstOf(catalogPrefix+"catalog-impl", catalogPrefix+"type")
 	if class := t.given[catalogNameKey]; kind == "" && catalogClasses[class] != "" { // Early versions of Tabular's sink had the class there.
-		key, kind, t.isNew = catalogNameKey, t.take(catalogNameKey), true
+		key = catalogNameKey
+		kind = t.take(catalogNameKey)
 	}
 
 	switch strings.ToLower(cmp.Or(catalogClasses[kind], kind)) {
@@ -112,7 +113,6 @@ func (t *translation) restCatalog(uri, warehouse string) {
 		parameters = append(parameters, name, t.take(catalogPrefix+name))
 	}
 
-	t.isNew = t.isNew || t.given[catalogPrefix+"prefix"]+t.given[catalogPrefix+"audience"]+t.given[catalogPrefix+"resource"] != ""
 	t.set(sinkcatalog.URLKey, "iceberg+"+strings.TrimRight(uri, "/")+query(parameters...), uriKey)
 	t.headers()
 	t.awsKeys(service != "")
@@ -159,7 +159,6 @@ func (t *translation) copyToS3Tables() {
 		}
 	}
 
-	t.usesS3Tables = true
 	t.set(sinkcatalog.StorageKey, string(sinkcatalog.InCatalog), "")
 	t.warn("Sluice writes the tables in the lake and copies their files to S3 Tables, so they are stored twice (docs/aws.md)")
 }
@@ -189,7 +188,6 @@ func (t *translation) headers() {
 		origin = headerPrefix + "*"
 	}
 	if len(lines) > 0 {
-		t.isNew = true
 		t.set(sinkcatalog.HeadersKey, strings.Join(lines, "\n"), origin)
 	}
 }
@@ -206,7 +204,6 @@ func (t *translation) awsKeys(signs bool) {
 			continue
 		}
 
-		t.isNew = true
 		t.take(provider) // The class only hands these keys over.
 
 		switch {
@@ -272,7 +269,6 @@ func (t *translation) glueCatalog(origin string) {
 	t.awsIdentity(true)
 
 	id, endpoint := t.take(catalogPrefix+"glue.id"), t.take(catalogPrefix+"glue.endpoint")
-	t.isNew = t.isNew || id != ""
 	t.set(sinkcatalog.URLKey, "iceberg+glue://"+query("region", t.take(regionKey), "endpoint", endpoint, "id", id), origin)
 }
 

@@ -246,7 +246,6 @@ func (t *translation) partitionEntries(key string, fields []string) (entries []s
 	for _, field := range fields {
 		switch {
 		case spreadingTransform.MatchString(field):
-			t.isNew = true
 			t.warn(field + " in " + key + " is left out: the rows are the same, but they are not partitioned by it. To get such partitions, " +
 				"list a column of silver.columns.computed instead, such as {'bucket': int(after.id) % 16}")
 		case strings.ContainsAny(field, "()") && !timeTransform.MatchString(field):

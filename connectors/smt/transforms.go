@@ -8,7 +8,6 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/stage"
-	"sluice.io/sluice/internal/commandversion"
 )
 
 // stepFunc applies a transform to a change, and reports whether the change is kept.
@@ -34,7 +33,7 @@ type transform struct {
 	naming []string
 }
 
-// transforms lists all classes of transforms. A new one declares commandversion.Next.
+// transforms lists all classes of transforms. A new one has commandversion.Next as the Since of its class.
 var transforms = sync.OnceValue(func() (all []transform) {
 	const (
 		text   = stage.String
@@ -53,50 +52,50 @@ var transforms = sync.OnceValue(func() (all []transform) {
 	}
 
 	// kafka adds a transform of Kafka Connect. A name that ends with $ stands for the two classes that end with $Key and $Value.
-	kafka := func(name string, since uint32, compile func(settings) (stepFunc, error), naming []string, keys ...stage.Key) {
+	kafka := func(name string, compile func(settings) (stepFunc, error), naming []string, keys ...stage.Key) {
 		names := []string{name}
 		if strings.HasSuffix(name, "$") {
 			names = []string{name + "Key", name + "Value"}
 		}
 		for _, n := range names {
-			all = append(all, transform{stage.Class{Name: classPrefix + n, Since: since, Keys: keys}, withoutEvents(compile), naming})
+			all = append(all, transform{stage.Class{Name: classPrefix + n, Keys: keys}, withoutEvents(compile), naming})
 		}
 	}
 
-	kafka("Cast$", commandversion.Erasures, editingSide(newCast), []string{"spec"},
+	kafka("Cast$", editingSide(newCast), []string{"spec"},
 		required("spec", texts, high, "Comma-separated list of field:type pairs; a bare type casts the whole value."), nulls)
 	kafka("DropHeaders", stage.NotRun, nil, nil, required("headers", texts, high, "The names of the headers to be removed."))
-	kafka("ExtractField$", commandversion.Erasures, newExtract, nil, required("field", text, medium, "Field name to extract."),
+	kafka("ExtractField$", newExtract, nil, required("field", text, medium, "Field name to extract."),
 		optional("field.syntax.version", text, high, "V1: plain names. V2: dotted paths.").Or("V1").Among("V1", "V2").InAnyCase(), nulls)
-	kafka("Filter", commandversion.First, newDrop, nil)
-	kafka("Flatten$", commandversion.Erasures, editing(func(s settings) (editor, error) { return newFlatten(s), nil }), nil,
+	kafka("Filter", newDrop, nil)
+	kafka("Flatten$", editing(func(s settings) (editor, error) { return newFlatten(s), nil }), nil,
 		optional("delimiter", text, medium, "Delimiter between the field names of different levels.").Or("."))
 	kafka("HeaderFrom$", stage.NotRun, nil, nil, required("fields", texts, high, "Fields whose values go to headers."),
 		required("headers", texts, high, "Names of these headers, in the same order."),
 		required("operation", text, high, "move or copy.").Among("move", "copy"), nulls)
-	kafka("HoistField$", commandversion.Hoist, editingSide(newHoist), nil,
+	kafka("HoistField$", editingSide(newHoist), nil,
 		required("field", text, medium, "Name of the field that will hold the value."))
-	kafka("InsertField$", commandversion.First, editing(newInsert), nil,
+	kafka("InsertField$", editing(newInsert), nil,
 		inserted("topic.field", "Kafka topic"), inserted("partition.field", "Kafka partition"), inserted("offset.field", "Kafka offset"),
 		inserted("timestamp.field", "record timestamp"), inserted("static.field", "static data field"),
 		optional("static.value", text, medium, "Static field value, if field name configured."), nulls)
 
 	kafka("InsertHeader", stage.NotRun, nil, nil, required("header", text, high, "The name of the header."),
 		required("value.literal", text, high, "The literal value of the header."))
-	kafka("MaskField$", commandversion.First, editing(newMask), []string{"fields"},
+	kafka("MaskField$", editing(newMask), []string{"fields"},
 		required("fields", texts, high, "Names of fields to mask."),
 		optional("replacement", text, low, "Replacement value; empty: the zero value of the field's type."), nulls)
-	kafka(regexRouter, commandversion.First, newRouteStep, nil,
+	kafka(regexRouter, newRouteStep, nil,
 		required("regex", text, high, "Regular expression to use for matching.").AsRegex(),
 		required("replacement", text, high, "Replacement string."))
-	kafka("ReplaceField$", commandversion.First, editing(newReplace), []string{"exclude", "include", "blacklist", "whitelist", "renames"},
+	kafka("ReplaceField$", editing(newReplace), []string{"exclude", "include", "blacklist", "whitelist", "renames"},
 		optional("exclude", texts, medium, "Fields to leave out.").Or(""),
 		optional("include", texts, medium, "Fields to keep; all others are dropped.").Or(""),
 		optional("renames", texts, medium, "Comma-separated list of old:new names.").Or(""), nulls)
 
 	kafka("SetSchemaMetadata$", stage.NotRun, nil, nil, optional("schema.name", text, high, "Schema name to set."),
 		optional("schema.version", stage.Int, high, "Schema version to set."), nulls)
-	kafka("TimestampConverter$", commandversion.Erasures, editingSide(newTimestampConverter), []string{"field"},
+	kafka("TimestampConverter$", editingSide(newTimestampConverter), []string{"field"},
 		optional("field", text, high, "The field; empty: the whole value.").Or(""),
 		required("target.type", text, high, "string, unix, Date, Time or Timestamp.").Among("string", "unix", "Date", "Time", "Timestamp"),
 		optional("format", text, medium, "A SimpleDateFormat pattern.").Or(""),
@@ -106,11 +105,11 @@ var transforms = sync.OnceValue(func() (all []transform) {
 	kafka("TimestampRouter", stage.NotRun, nil, nil,
 		optional("topic.format", text, high, "Format with ${topic} and ${timestamp}.").Or("${topic}-${timestamp}"),
 		optional("timestamp.format", text, high, "A SimpleDateFormat pattern.").Or("yyyyMMdd"))
-	kafka("ValueToKey", commandversion.Erasures, newValueToKey, nil,
+	kafka("ValueToKey", newValueToKey, nil,
 		required("fields", texts, high, "Fields of the value that form the key."), nulls)
 
 	iceberg := func(name string, compile compileFunc, keys ...stage.Key) {
-		class := stage.Class{Name: icebergPrefix + name, Aliases: []string{tabularPrefix + name}, Since: commandversion.Appends, Keys: keys}
+		class := stage.Class{Name: icebergPrefix + name, Aliases: []string{tabularPrefix + name}, Keys: keys}
 		all = append(all, transform{Class: class, compile: compile})
 	}
 
@@ -152,9 +151,9 @@ func debeziumTransforms(nulls stage.Key) []transform {
 	}
 
 	return []transform{
-		{Class: stage.Class{Name: prefix + "ExtractNewRecordState", Since: commandversion.WithoutBronze, Keys: unwrap}, compile: newUnwrap},
+		{Class: stage.Class{Name: prefix + "ExtractNewRecordState", Keys: unwrap}, compile: newUnwrap},
 		{
-			Class:   stage.Class{Name: prefix + "TimezoneConverter", Since: commandversion.WithoutBronze, Keys: timezone},
+			Class:   stage.Class{Name: prefix + "TimezoneConverter", Keys: timezone},
 			compile: newTimezoneConverter,
 		},
 	}

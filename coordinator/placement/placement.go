@@ -62,7 +62,7 @@ type Input struct {
 
 // Report is what a node says about key indexes.
 type Report struct {
-	// Follows reports whether the node follows tables when it is asked to. Older releases do not.
+	// Follows reports whether the node follows tables when it is asked to.
 	Follows bool
 	// Hurries reports whether the node is stopping or unfit, and cannot wait any longer for next owners.
 	Hurries bool

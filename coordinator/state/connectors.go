@@ -10,9 +10,6 @@ import (
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
-// KeepVersion is the version of commands from which a new configuration can leave tasks running.
-const KeepVersion = commandversion.Erasures
-
 // GenerationVersion is the version of commands from which the tables of a stopped connector may be moved on to recreated topics.
 const GenerationVersion = commandversion.Generations
 

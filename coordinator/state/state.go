@@ -103,7 +103,7 @@ func New() *State {
 // Index is the Raft index of the last command applied.
 func (s *State) Index() uint64 { return s.index }
 
-// FirstVersion is the version of commands that the cluster was founded with, or 0 if that was before KeepVersion.
+// FirstVersion is the version of commands that the cluster was founded with, or 0 if that was before release 0.3.
 func (s *State) FirstVersion() uint32 { return s.first }
 
 // FeatureVersion is the version of commands that may be in the log.

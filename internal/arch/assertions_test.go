@@ -14,10 +14,8 @@ import (
 // assertionExceptions are the files that may ask at run time what a bucket or a cluster is, with the reasons.
 var assertionExceptions = map[string]string{
 	"internal/lakelayer/wrapper.go": "it looks inside the layers of a lake",
-	"internal/clusterport/adapt.go": "it has the fallbacks of released APIs",
-	"internal/rollback/rollback.go": "it gets the cluster of the released worker.Connectors",
-	"worker/runtime.go":             "worker.New is released",
-	"worker/tenure.go":              "worker.Lease is released as an optional interface",
+	"worker/runtime.go":             "a worker without a coordinator has no class.Cluster",
+	"worker/tenure.go":              "a worker without a coordinator has no lease",
 }
 
 // The sources are only parsed, so a bucket or a cluster is recognized by its name, or by what is asked of it. The Lake of package api
@@ -25,7 +23,7 @@ var assertionExceptions = map[string]string{
 var (
 	assertedValue = regexp.MustCompile(`(^|\.)([bB]ucket|[lL]ake|[cC]luster|Ownership|Versions|port|coord)(\(\))?$`)
 	assertedType  = regexp.MustCompile(`\b(store|lakelayer|clusterport)\.|` +
-		`\b(Bucket|ReadInto|RemoveLeftovers|Cluster|Lease|VersionRequirer|CanRequire)\b|^interface.*\bownership\.`)
+		`\b(Bucket|ReadInto|RemoveLeftovers|Cluster|Lease|CanRequire)\b|^interface.*\bownership\.`)
 )
 
 func asksBucketOrCluster(pkg string, a *ast.TypeAssertExpr) bool {

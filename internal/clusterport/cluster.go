@@ -7,8 +7,7 @@ import (
 	"sluice.io/sluice/internal/ownership"
 )
 
-// Cluster is the coordinator as tasks see it, and package coordinator documents the methods. The released interfaces, such as
-// worker.Ownership, cannot gain methods, so a new one belongs here. The compiler checks that a node has them all.
+// Cluster is the coordinator as tasks see it, and package coordinator documents the methods.
 type Cluster interface {
 	Owned() (connectors []ownership.Connector, mine []ownership.Assignment, changed <-chan struct{})
 	Connectors() []ownership.Connector
@@ -21,6 +20,7 @@ type Cluster interface {
 
 	ClusterID() string
 	Members() []ownership.Member
+	UsedVersion() uint32
 	CanRequire(version uint32) bool
 	Require(ctx context.Context, version uint32) error
 }

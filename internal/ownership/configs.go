@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Configs says which connectors a node can load. It is nil for a node of an older release, about which nothing is known.
+// Configs says which connectors a node can load. It is nil if nothing is known, as for a node that does not answer.
 type Configs struct {
 	// CheckedVersion is the highest Connector.Version that the node has tried to load. It has also tried all lower ones.
 	CheckedVersion uint64

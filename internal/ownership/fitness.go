@@ -32,7 +32,7 @@ type Fitness struct {
 	// the leader is told.
 	Blocked []TaskID `json:"-"`
 	Configs *Configs `json:"-"`
-	// KafkaOutage and LakeOutage say for how long a service has been Unreachable. They are 0 for a node of an older release.
+	// KafkaOutage and LakeOutage say for how long a service has been Unreachable.
 	KafkaOutage, LakeOutage time.Duration `json:"-"`
 }
 

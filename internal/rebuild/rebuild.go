@@ -99,8 +99,6 @@ type Answer struct {
 	Config map[string]string `json:"config,omitempty"`
 	// FoundNone reports whether a cancellation has found no rebuild that it could stop.
 	FoundNone bool `json:"-"`
-	// Needs is the version of commands that the rebuild makes the cluster use, apart from what its settings need, or 0.
-	Needs uint32 `json:"-"`
 }
 
 // Waiting begins the trace of a task whose table waits for an operator. The table's path follows it.

@@ -8,7 +8,7 @@ import (
 
 // Number is the version of this source tree. The Makefile reads this line. Helm cannot, so Chart.yaml repeats the number, and
 // TestEverythingHasTheSameNumber compares the two.
-const Number = "0.12.0"
+const Number = "0.13.0"
 
 // commitDigits is the length of the commit in a version. The Makefile uses the same length.
 const commitDigits = 8

@@ -55,7 +55,7 @@ type Notice struct {
 	FirstMs   int64  `json:"first_ms"`
 	LastMs    int64  `json:"last_ms"`
 	Dismissed bool   `json:"dismissed"`
-	// Title is the heading for all notices of the kind. Release 0.10 does not send it.
+	// Title is the heading for all notices of the kind.
 	Title string `json:"title,omitempty"`
 	// Information reports that nobody needs to act.
 	Information bool `json:"information,omitempty"`

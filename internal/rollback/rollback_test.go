@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/internal/commandversion"
 	source "sluice.io/sluice/internal/release"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -18,16 +19,11 @@ func TestAWarningNamesTheNewestReleaseThatIsLost(t *testing.T) {
 		used, needs uint32
 		want        string
 	}{
-		{1, 11, ""},
-		{1, 12, "0.7"},
-		{11, 12, "0.7"},
-		{11, 13, "0.8"},
-		{12, 12, ""},
-		{12, 13, "0.8"},
-		{13, 13, ""},
-		{13, 14, "0.9"},
-		{14, 15, "0.10"},
-		{15, 16, "0.11"},
+		{1, commandversion.Floor, ""},
+		{1, 17, "0.12"},
+		{16, 16, ""},
+		{16, 17, "0.12"},
+		{17, 17, ""},
 	} {
 		warning := WindowOf(clusterUsing(c.used)).Warning("it", c.needs)
 		lost, _, _ := strings.Cut(strings.TrimPrefix(warning, WarningPrefix), ",")

@@ -26,7 +26,7 @@ type Entries struct {
 // Copies reports whether the files are copied to the catalog's storage.
 func (e Entries) Copies() bool { return e.Storage == InCatalog }
 
-// IsDefault reports whether the entries are in the lake and have version 2, which is all that release 0.9 knows.
+// IsDefault reports whether the entries are in the lake and have version 2.
 func (e Entries) IsDefault() bool { return !e.Copies() && e.FormatVersion <= 2 }
 
 // Or returns e with the fields of defaults in place of those that are not set.

@@ -43,7 +43,7 @@ type Gap struct {
 const (
 	gapFrom      = "gap1-from"
 	gapEnd       = "gap1-end"
-	gapCopies    = "gap1-copies" // the End of the last gap with OfCopies. Later gaps leave it, and release 0.8 ignores it.
+	gapCopies    = "gap1-copies" // the End of the last gap with OfCopies. Later gaps leave it.
 	gapFound     = "gap1-found"
 	gapRequested = "gap1-snapshot-requested"
 	gapClosed    = "gap1-closed"

@@ -135,7 +135,7 @@ func (c Continuation) Needed(s *delta.Snapshot) bool {
 // was needed. The commit moves every partition under every connector's name, so former writers are refused (D2). A repeated call does
 // nothing. Afterwards t.Cached has the generation.
 //
-// The caller must make sure that all nodes know generations. The topic of an event store cannot have any, because its records contain
+// The topic of an event store cannot have generations, because its records contain
 // their own offsets.
 func BeginGeneration(ctx context.Context, t *delta.Table, c Continuation) (began bool, err error) {
 	err = commitSteps(ctx, t, opBeginGeneration, "a new generation", func(s *delta.Snapshot) []commit.Step {

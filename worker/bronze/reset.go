@@ -143,7 +143,7 @@ func Cursors(s *delta.Snapshot, connector, topic string) map[int32]int64 {
 // ResetSteps returns the steps that reset some partitions of a topic, in the place of their pending resets. to has Kafka's offsets, which
 // must not exceed the progress. A negative one removes the partition's offset.
 //
-// The caller must make sure that all nodes know resets, and must have the silver tables rebuilt, since the records arrive out of order.
+// The caller must have the silver tables rebuilt, since the records arrive out of order.
 func ResetSteps(s *delta.Snapshot, topic string, to map[int32]int64) (steps []commit.Step) {
 	last, base := lastResets(s, topic), CurrentBase(s, topic)
 	for _, partition := range slices.Sorted(maps.Keys(to)) {

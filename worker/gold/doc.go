@@ -11,7 +11,7 @@
 //
 // An aggregate over one table also has a *checkpoint*: one file with its groups at some version of the source, unrelated to the checkpoints
 // of Delta logs. The first step then reads only later changes. The groups depend only on the query and on that version, so writing the file
-// needs no commit, and losing it costs only time. It lies beside the data files, where the erasures of earlier releases find it.
+// needs no commit, and losing it costs only time. It lies beside the data files.
 //
 // The package does not watch the sources and does not retry; package worker calls Step. A Keeper is owned by one
 // goroutine.

@@ -70,15 +70,14 @@ func TestColumnsOfADatabaseAreNotLimited(t *testing.T) {
 	x.expect("without a schema", 1)
 }
 
-func TestColumnLimitWaitsForTheUpgradeAndKeepsExistingColumns(t *testing.T) {
+func TestColumnLimitKeepsExistingColumns(t *testing.T) {
 	t.Parallel()
 	x := newWatched(t)
-	x.reads("cdc.format=append", "silver.columns.max=1")
-	x.upgrading = true
+	x.reads("cdc.format=append")
 	x.merge(x.events(`{"a":1,"b":1,"c":1}`)...)
-	x.expect("during the upgrade", 1)
+	x.expect("without a limit", 1)
 
-	x.upgrading = false
+	x.reads("cdc.format=append", "silver.columns.max=1")
 	x.merge(x.events(`{"a":2,"b":2,"c":2}`)...)
 	x.expect("with known fields", 2)
 

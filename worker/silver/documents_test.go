@@ -129,11 +129,8 @@ func TestAUUIDIsTheSameAsIDAndAsField(t *testing.T) {
 func TestTheFormOfAUUIDChangesOnlyWithTheProperty(t *testing.T) {
 	t.Parallel()
 	x := newWatched(t, nativeTypes)
-	x.mayRollBack = true
-	x.merge(x.document("c", uuidID, `,"n":1`)...)
-	x.wantFields("n", map[string]string{uuidAsText: "1"})
+	x.merge(x.document("c", "1", `,"n":0`)...) // This gives the column the form in which release 0.11 has stored UUIDs.
 
-	x.mayRollBack = false
 	const textIDs = "silver.mongo.types=native-text-ids"
 	for _, step := range [][2]string{
 		{nativeTypes, uuidAsText}, {textIDs, uuidAsText}, {textIDs, uuidAsText}, {nativeTypes, uuidBytes}, {nativeTypes, uuidBytes},

@@ -110,11 +110,11 @@ func TestWhichHistoriesKeepTheTimesOfCommits(t *testing.T) {
 	const ofCommits, ofColumn, keeps = "100:100-101 101:101-0", "100:1-2 101:2-0", "silver.history.commit.times=true"
 	in := []connectors.Change{timedRec(uOp, 100, timestampAt(1)), timedRec(uOp, 101, timestampAt(2))}
 
-	t.Run("one that was created while a rollback was possible, also after an automatic rebuild", func(t *testing.T) {
-		x := newWatched(t, historyByTime...)
-		x.mayRollBack = true
+	t.Run("one that is not marked, like those of release 0.11, also after an automatic rebuild", func(t *testing.T) {
+		x := newWatched(t, append(slices.Clone(historyByTime), keeps)...)
 		x.merge(in[0])
-		x.mayRollBack = false
+		x.set(historyByTime...)
+		x.open("silver/t")
 		x.merge(in[1])
 		expect.Equal(t, x.periods(), ofCommits)
 

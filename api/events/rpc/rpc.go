@@ -287,9 +287,6 @@ func (h *Handler) erase(ctx context.Context, m *eventsv1.EraseRequest) (*eventsv
 	if err != nil {
 		return nil, err
 	}
-	if err := events.CheckErased(q, a); err != nil {
-		return nil, err
-	}
 
 	return &eventsv1.Erased{
 		Version:     uint64(a.Version),

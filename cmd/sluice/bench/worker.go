@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/ordertable"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
@@ -38,6 +39,7 @@ type measured struct {
 
 // static is an Ownership that never changes.
 type static struct {
+	clusterport.Standalone
 	conns []ownership.Connector
 	mine  []ownership.Assignment
 	never chan struct{}
@@ -46,7 +48,7 @@ type static struct {
 func (s *static) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	return s.conns, s.mine, s.never
 }
-func (s *static) Release(context.Context, ownership.TaskID, uint64) error  { return nil }
+func (s *static) Connectors() []ownership.Connector                        { return s.conns }
 func (s *static) Report(context.Context, []ownership.TaskStatus) error     { return nil }
 func (s *static) AddActiveTopics(context.Context, string, ...string) error { return nil }
 

@@ -63,8 +63,7 @@ func (o overview) command(verb string) string {
 	return notice.Command("sluice", "connector", verb, o.Name)
 }
 
-// unknownPath reports whether the server does not know the routes under /sluice/v1: it is an older node, or Kafka
-// Connect itself.
+// unknownPath reports whether the server does not know the routes under /sluice/v1: it is Kafka Connect itself.
 func unknownPath(err error) bool {
 	e, ok := errors.AsType[*restError](err)
 	return ok && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed) && strings.HasPrefix(e.Message, "HTTP 40")

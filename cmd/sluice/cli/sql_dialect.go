@@ -21,7 +21,7 @@ func (a *app) dialect(ctx context.Context, flag string) (sql.Dialect, error) {
 	defer cancel()
 
 	var node query.Dialects
-	_ = a.get(ctx, "/sluice/v1/sql/dialects", &node) // queries also run without a node, and older nodes have no dialects
+	_ = a.get(ctx, "/sluice/v1/sql/dialects", &node) // queries also run without a node
 	if node.Default == sql.Sluice {
 		return "", nil
 	}

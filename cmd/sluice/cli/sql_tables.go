@@ -166,7 +166,7 @@ func (a *app) queryNode(ctx context.Context, text string, params []string, o sql
 		return err
 	}
 	body := map[string]any{"sql": text, "params": params}
-	if o.Dialect != "" { // older nodes refuse the member
+	if o.Dialect != "" {
 		body["dialect"] = o.Dialect
 	}
 

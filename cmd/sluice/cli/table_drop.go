@@ -2,9 +2,7 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -68,9 +66,6 @@ func (a *app) checkDrops(ctx context.Context, r *restClient, args []string) ([]t
 		}
 		t := tableToDrop{page: page}
 		_, err = r.do(ctx, "DELETE", page.route("")+"&dry_run=true&table_id="+url.QueryEscape(page.ID), nil, &t.Dropped)
-		if no, ok := errors.AsType[*restError](err); ok && no.Status == http.StatusMethodNotAllowed {
-			return nil, fmt.Errorf("%s runs an earlier release that cannot drop tables: upgrade it", r.base)
-		}
 
 		switch {
 		case err != nil:

@@ -183,14 +183,9 @@ func TestRebuildRoute(t *testing.T) {
 
 // remote returns the address of a proxy for the node, whose lake it shows at a place that does not exist. If old is set, the node seems to
 // lack the route that rebuilds a table by its path.
-func (s *shop) remote(old bool) string {
+func (s *shop) remote() string {
 	here, there := s.table(""), "/of/another/machine"
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if old && strings.HasPrefix(r.URL.Path, "/sluice/v1/tables/") && strings.HasSuffix(r.URL.Path, "/rebuild") {
-			http.Error(w, `{"error_code":404,"message":"HTTP 404 Not Found"}`, http.StatusNotFound)
-			return
-		}
-
 		target := s.url + strings.ReplaceAll(r.URL.RequestURI(), url.QueryEscape(there), url.QueryEscape(here))
 		req, err := http.NewRequestWithContext(r.Context(), r.Method, target, r.Body)
 		if err != nil {
@@ -221,18 +216,11 @@ func TestRebuildFromAnotherMachine(t *testing.T) {
 	s := newShop(t, "shop.a")
 	s.run(0, "connector create shop topics=shop.a commit.interval.ms=50")
 	s.awaitRows("silver/shop.a", 3)
-	node, oldNode := s.remote(false), s.remote(true)
+	node := s.remote()
 	s.run(1, "table info shop.a"+node, "cannot be read from this machine")
 	s.run(0, "table rebuild shop.a --yes silver.filter=after.id>1"+node, "2 rows. It had 3")
 	s.run(0, "table why "+s.table("silver/shop.a")+" --key id=1", "filtered out by silver.filter")
 	s.run(0, "table rebuild file:///of/another/machine/silver/shop.a --connector shop --yes silver.filter="+node, "3 rows. It had 2")
-
-	s.run(1, "table rebuild shop.a --yes silver.keys=code"+oldNode, "earlier release")
-	s.run(1, "table rebuild shop.a --cancel"+oldNode, "earlier release")
-	s.run(0, "connector put shop --patch silver.filter=after.id>2")
-	s.run(2, "table rebuild shop.a"+oldNode, "add --yes", "!passed")
-	s.run(1, "table rebuild shop.a --dry-run"+oldNode, "earlier release")
-	s.run(0, "table rebuild "+s.table("silver/shop.a")+" --connector shop --yes"+oldNode, "1 rows. It had 3")
 }
 
 func TestRebuildOfJoinedTopics(t *testing.T) {

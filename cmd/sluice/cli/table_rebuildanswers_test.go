@@ -218,19 +218,18 @@ func TestWhatShowsThatATableWasReplaced(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		bronze, history string
-		oldNode, want   bool
+		want            bool
 	}{
-		"a rebuild among other commits":           {"false", "MERGE REBUILD MERGE", false, true},
-		"only other commits":                      {"true", "MERGE MERGE MERGE", false, false},
-		"a short history":                         {"true", "MERGE MERGE", false, true},
-		"a short history without bronze":          {"false", "MERGE MERGE", false, false},
-		"a short history from an earlier release": {"false", "MERGE MERGE", true, true},
+		"a rebuild among other commits":  {"false", "MERGE REBUILD MERGE", true},
+		"only other commits":             {"true", "MERGE MERGE MERGE", false},
+		"a short history":                {"true", "MERGE MERGE", true},
+		"a short history without bronze": {"false", "MERGE MERGE", false},
 	} {
 		page := clicksPage(6, "sluice.bronze", c.bronze)
 		for i, operation := range strings.Fields(c.history) {
 			page.History = append(page.History, delta.CommitLine{Version: page.Version - int64(i), Operation: operation})
 		}
-		expect.Equal(t, rebuildWatch{before: clicksPage(3), oldNode: c.oldNode}.replaced(page), c.want, name)
+		expect.Equal(t, rebuildWatch{before: clicksPage(3)}.replaced(page), c.want, name)
 	}
 }
 

@@ -67,8 +67,7 @@ func (a *app) undoRebuild(ctx context.Context, r *restClient, page *tablePage, r
 	return err
 }
 
-// isAlreadyUndone reports whether the undo of a sibling has left nothing to do. Release 0.8 never sets Undoes, but it returns the topics,
-// unless the table's undo is under way.
+// isAlreadyUndone reports whether the undo of a sibling has left nothing to do.
 func isAlreadyUndone(page *tablePage, answer rebuild.Answer) bool {
 	return !answer.Undoes && len(answer.Topics) == 0 && page.Configuration[rebuild.UndoProperty] == ""
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/rebuild"
@@ -33,7 +32,6 @@ type rebuildWatch struct {
 	r         *restClient
 	before    *tablePage
 	connector string
-	oldNode   bool // its pages do not say what blocks a rebuild
 	// covered has all tables of the request.
 	covered []*coveredTable
 }
@@ -79,7 +77,7 @@ func (a *app) awaitRebuild(ctx context.Context, w rebuildWatch) (*tablePage, err
 
 		ended = 0
 		bar.set(*page.Made, max(w.before.Rows, *page.Made))
-		blocker := w.blocker(ctx, page)
+		blocker := page.Blocker
 		if blocker == "" || *page.Made != made {
 			unblocked = time.Now()
 		}
@@ -89,8 +87,8 @@ func (a *app) awaitRebuild(ctx context.Context, w rebuildWatch) (*tablePage, err
 			return nil, fmt.Errorf("the table was not rebuilt, and readers see the old one; %s", blocker)
 		}
 		if page.Pending && time.Since(began) > mostStart {
-			return nil, fmt.Errorf("no task of %s has started to rebuild the table within %s. It may still be checking a large table, or run on "+
-				"a node of an earlier release; the request remains, and `sluice connector status %[1]s` shows it", w.connector, mostStart)
+			return nil, fmt.Errorf("no task of %s has started to rebuild the table within %s. It may still be checking a large table; the "+
+				"request remains, and `sluice connector status %[1]s` shows it", w.connector, mostStart)
 		}
 	}
 }
@@ -105,7 +103,7 @@ func (w rebuildWatch) replaced(page *tablePage) bool {
 	}
 
 	// A table without bronze gets commits during its rebuild too, so only a new receipt shows that it was replaced.
-	if page.Configuration[silvertable.PropBronze] == "false" && !w.oldNode {
+	if page.Configuration[silvertable.PropBronze] == "false" {
 		return page.Configuration[rebuild.ReceiptProperty] != w.before.Configuration[rebuild.ReceiptProperty]
 	}
 	return int64(len(since)) < page.Version-w.before.Version
@@ -114,7 +112,7 @@ func (w rebuildWatch) replaced(page *tablePage) bool {
 // outcome returns why a rebuild has ended without replacing the table. It waits briefly for the notices, so that a script which checks the
 // health next does not find those of a rebuild that is over.
 func (w rebuildWatch) outcome(ctx context.Context, replaced bool) error {
-	for deadline := time.Now().Add(noticeDelay); !w.oldNode && ctx.Err() == nil && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(noticeDelay); ctx.Err() == nil && time.Now().Before(deadline); {
 		var notices []restapi.Notice
 		if askOwn(ctx, w.r, w.connector, "/notices", &notices) != nil {
 			break
@@ -138,19 +136,4 @@ func (w rebuildWatch) outcome(ctx context.Context, replaced bool) error {
 	}
 	return fmt.Errorf("%w: the rebuild was cancelled, or it produced no rows with these settings; sluice connector "+
 		"status %s shows whether the records became dead letters", errNotReplaced, w.connector)
-}
-
-// blocker returns what keeps the rebuild from going on, or "". Of an old node it learns only that a task has failed.
-func (w rebuildWatch) blocker(ctx context.Context, page *tablePage) string {
-	if !w.oldNode {
-		return page.Blocker
-	}
-	_, tasks, _ := ask(ctx, w.r, w.connector) // the next poll asks again
-	for _, t := range tasks {
-		if t.Kind == "table" && t.State == "FAILED" && config.PathMatches(t.Table, page.Path) {
-			return fmt.Sprintf("a task of %s has FAILED: %s", w.connector, t.Trace)
-		}
-	}
-
-	return ""
 }

@@ -20,7 +20,7 @@ func TestGoldResumesAcrossReleases(t *testing.T) {
 	if os.Getenv("SLUICE_REAL") == "" && os.Getenv("SLUICE_EARLIER") == "" {
 		t.Skip("tests with the last release belong to the real-systems suite (SLUICE_REAL=1)")
 	}
-	binaries := map[string]string{"0.9": releasedBinary(t, ninthRelease), "new": proc.Sluice(t)}
+	binaries := map[string]string{"0.9": releasedBinary(t, ninthRelease), "0.12": releasedBinary(t, lastRelease), "new": proc.Sluice(t)}
 	s := &releaseStory{t: t, broker: broker.Start(t), binaries: binaries}
 	s.node = newNode(t, s.broker.Servers())
 	s.broker.Topic("t", 2)
@@ -77,15 +77,12 @@ func TestGoldResumesAcrossReleases(t *testing.T) {
 	round(10)
 	expect.Equal(t, computations(), 0, "a kill")
 
-	restart("0.9")
-	restart("new")
-	expect.Equal(t, computations(), 1, "the second upgrade")
 	restart("new")
 	expect.Equal(t, computations(), 0, "a stop")
 	s.take("sluice table rebuild gold/g")
 	proc.Eventually(t, time.Minute, "the rebuild computes all rows", func() (bool, string) { return computations() == 1, "" })
 
-	restart("0.9")
+	restart("0.12")
 	expect.Equal(t, hasSecret(), true)
 	s.take("sluice table erase silver/t --key id=0 --yes")
 	expect.Equal(t, hasSecret(), false)

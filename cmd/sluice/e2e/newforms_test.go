@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
-// newForm is a kind of table or object that the last release cannot write. Its sink reads the topic t into silver/t.
+// newForm is a kind of table or object that release 0.11 cannot write. Its sink reads the topic t into silver/t.
 type newForm struct {
 	name       string
 	properties map[string]string
@@ -21,7 +21,7 @@ type newForm struct {
 	record func(id, n int) (key, value string)
 	// isNew reports whether a row of silver, as `table cat` prints it in JSON, or the output of `table info` has the new form.
 	isNew func(row, info string) bool
-	// rebuilds has the properties of the rebuilds that give an older table the new form. The first one ends the rollback.
+	// rebuilds has the properties of the rebuilds that give an older table the new form.
 	rebuilds []string
 }
 
@@ -69,7 +69,7 @@ var newForms = []newForm{
 	},
 }
 
-// partialUpdates notes in _cdc_carried which late events may still fill a row. The last release ignores that, so every table has it.
+// partialUpdates notes in _cdc_carried which late events may still fill a row. Every table gets that with its next update.
 var partialUpdates = newForm{
 	properties: map[string]string{"silver.keys": "id", "cdc.absent": "unchanged"},
 	record: func(id, n int) (string, string) {
@@ -80,33 +80,33 @@ var partialUpdates = newForm{
 	},
 }
 
-// TestTheLastReleaseContinuesNewFormsOrRefusesToJoin takes each form through both kinds of cluster. One that the last release has founded
-// keeps the old form, and so the way back, until a rebuild. One that this release has founded has the new form at once.
-func TestTheLastReleaseContinuesNewFormsOrRefusesToJoin(t *testing.T) {
+// TestTheLastReleaseContinuesNewForms takes each form through an upgrade and a rollback. A table of release 0.11 keeps the old form until
+// a rebuild. A new table has the new form at once.
+func TestTheLastReleaseContinuesNewForms(t *testing.T) {
 	if os.Getenv("SLUICE_REAL") == "" && os.Getenv("SLUICE_EARLIER") == "" {
 		t.Skip("tests with the last release belong to the real-systems suite (SLUICE_REAL=1)")
 	}
+	tooOld := releasedBinary(t, eleventhRelease)
 	released, current := releasedBinary(t, lastRelease), proc.Sluice(t)
 
 	for _, form := range newForms {
 		t.Run(form.name+", upgraded", func(t *testing.T) {
 			s := newFormStory(t, form)
-			s.restartAs(released)
-			s.restartAs(current)
+			s.restartAs(tooOld)
 			s.createSink()
 			s.update(false)
 
-			s.restartAs(released)
-			s.update(false)
 			s.restartAs(current)
 			s.update(false)
 
-			s.take("sluice table rebuild silver/t --dry-run " + form.rebuilds[0] + " -> this ends the rollback to 0.11")
 			for _, properties := range form.rebuilds {
 				s.take("sluice table rebuild silver/t --yes " + properties)
 			}
 			s.update(true)
-			s.wantRefusal(released)
+
+			s.restartAs(released)
+			s.update(true)
+			s.wantRefusal(tooOld)
 		})
 
 		t.Run(form.name+", founded", func(t *testing.T) {
@@ -114,7 +114,7 @@ func TestTheLastReleaseContinuesNewFormsOrRefusesToJoin(t *testing.T) {
 			s.restartAs(current)
 			s.createSink()
 			s.update(true)
-			s.wantRefusal(released)
+			s.wantRefusal(tooOld)
 
 			s.restartAs(current)
 			s.update(true)
@@ -130,7 +130,7 @@ func TestTheLastReleaseContinuesNewFormsOrRefusesToJoin(t *testing.T) {
 		s.update(true)
 
 		s.restartAs(released)
-		s.update(false)
+		s.update(true)
 		s.restartAs(current)
 		s.update(true)
 	})
@@ -202,10 +202,10 @@ func (s *formStory) wantRefusal(bin string) {
 	select {
 	case <-s.node.Done():
 	case <-time.After(time.Minute):
-		s.t.Fatalf("the last release runs:\n%s", s.node.Output())
+		s.t.Fatalf("the old release runs:\n%s", s.node.Output())
 	}
 
 	if !strings.Contains(s.node.Output(), "version 16") {
-		s.t.Errorf("the last release has ended for another reason:\n%s", s.node.Output())
+		s.t.Errorf("the old release has ended for another reason:\n%s", s.node.Output())
 	}
 }

@@ -24,7 +24,7 @@ func TestRebuildsAndUndosAcrossReleases(t *testing.T) {
 	if os.Getenv("SLUICE_REAL") == "" && os.Getenv("SLUICE_EARLIER") == "" {
 		t.Skip("tests with the last release belong to the real-systems suite (SLUICE_REAL=1)")
 	}
-	binaries := map[string]string{"0.8": releasedBinary(t, eighthRelease), "new": proc.Sluice(t)}
+	binaries := map[string]string{"0.8": releasedBinary(t, eighthRelease), "0.12": releasedBinary(t, lastRelease), "new": proc.Sluice(t)}
 
 	stories := strings.Split(string(expect.Must(os.ReadFile("testdata/releases.txt"))), "\n== ")
 	for _, story := range stories[1:] {

@@ -39,6 +39,7 @@ func TestReleasesOpen(t *testing.T) {
 		{eighthRelease, recent},
 		{ninthRelease, recent},
 		{tenthRelease, recent},
+		{eleventhRelease, recent},
 		{lastRelease, recent},
 	} {
 		t.Run(c.release, func(t *testing.T) {

@@ -12,19 +12,20 @@ import (
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
-// The commits of the releases 0.1 to 0.11. A rolling upgrade must work from the last one.
+// The commits of the releases 0.1 to 0.12. A rolling upgrade must work from the last one.
 const (
-	firstRelease   = "421c4f5"
-	secondRelease  = "a65f80c4"
-	thirdRelease   = "43d0d747"
-	fourthRelease  = "dfa60885"
-	fifthRelease   = "62faff77"
-	sixthRelease   = "4f1660ad"
-	seventhRelease = "5808bb17"
-	eighthRelease  = "b8fd84ea"
-	ninthRelease   = "aeedddb9"
-	tenthRelease   = "0d234590"
-	lastRelease    = "3585d98e"
+	firstRelease    = "421c4f5"
+	secondRelease   = "a65f80c4"
+	thirdRelease    = "43d0d747"
+	fourthRelease   = "dfa60885"
+	fifthRelease    = "62faff77"
+	sixthRelease    = "4f1660ad"
+	seventhRelease  = "5808bb17"
+	eighthRelease   = "b8fd84ea"
+	ninthRelease    = "aeedddb9"
+	tenthRelease    = "0d234590"
+	eleventhRelease = "3585d98e"
+	lastRelease     = "9b2b4108"
 )
 
 // releasedBinary builds the binary of a release from the history of the repository, and fails if the clone does not

@@ -54,16 +54,14 @@ var releasedTables = []releasedTable{
 	{connector: "parted", folder: "parted/", table: shop.Orders},
 }
 
-// TestStepBack continues the Raft log and the lake of the first release with the current binary, then with that of the
+// TestStepBack continues the Raft log and the lake of the first release with the current binary, then with that of the last
 // release, and with the current one again. Each of them stops while some partitions are behind, so the next one needs
 // the state of merges that it has left: halves of key changes, omitted values, and deletes that precede late events.
 // No task may fail, and the rows must be those of the source. At the end all tables must equal those of a copy that
 // only the current binary has continued.
-//
-// It runs sluice serve, since sluice dev creates gold tables and a dashboard, after which there is no way back.
 func TestStepBack(t *testing.T) {
 	dir := unpackRelease(t, firstRelease)
-	old := releasedBinary(t, firstRelease)
+	old := releasedBinary(t, lastRelease)
 	br, err := devbroker.Open(devbroker.Options{Dir: filepath.Join(dir, "broker")})
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +95,7 @@ func TestStepBack(t *testing.T) {
 
 	n, lake := releasedNode(t, dir, br.Addr())
 	var held []shop.Record
-	for i, life := range []struct{ name, bin string }{{"the current binary", ""}, {"the first release", old}, {"the current one again", ""}} {
+	for i, life := range []struct{ name, bin string }{{"the current binary", ""}, {"the last release", old}, {"the current one again", ""}} {
 		t.Log("continues with", life.name)
 		n.bin = life.bin
 		n.start(t)

@@ -7,7 +7,7 @@ import (
 )
 
 // The node that publishes a connector's tables may run none of its tasks. So it reports the catalog's delay in figures that belong to no
-// task, and the node that has asked moves it to a real one. Earlier releases ignore such figures.
+// task, and the node that has asked moves it to a real one.
 
 // catalogFigures returns the figures for the delay of a connector, or of all if connector is empty.
 func catalogFigures(delays map[string]time.Duration, connector string) (figures []ownership.TaskFigures) {

@@ -50,10 +50,6 @@ func (n *Node) listErasures(ctx context.Context) (any, error) {
 }
 
 func (n *Node) runErasures(ctx context.Context) error {
-	select {
-	case <-n.coord.Ready():
-		n.erasures.Run(ctx)
-	case <-ctx.Done():
-	}
+	n.erasures.Run(ctx)
 	return nil
 }

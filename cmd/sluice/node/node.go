@@ -183,6 +183,18 @@ func (n *Node) Run(ctx context.Context) error {
 		return done
 	}
 
+	// writer is part for work that changes the lake, a catalog or connectors, which must wait until no member is too old for that.
+	writer := func(name string, in context.Context, f func(context.Context) error) <-chan struct{} {
+		return part(name, in, func(ctx context.Context) error {
+			select {
+			case <-n.coord.FloorReached():
+				return f(ctx)
+			case <-soft.Done():
+				return nil
+			}
+		})
+	}
+
 	coordHard, stopCoord := context.WithCancel(hard)
 	defer stopCoord()
 
@@ -211,19 +223,19 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 
 	part("start", soft, n.recordStart)
-	part("erasures", n.recording(soft), n.runErasures)
+	writer("erasures", n.recording(soft), n.runErasures)
 	part("sources", soft, n.idle.Run)
-	part("letters", soft, n.letters.Run)
+	writer("letters", soft, n.letters.Run)
 	part("feeds", soft, n.connectors.WatchFeeds)
 	part("dismissals", soft, n.keepDismissals)
-	part("missing files", soft, n.missing.Run)
+	writer("missing files", soft, n.missing.Run)
 	part("observer", soft, n.runObserver)
 	part("history", soft, n.api.Record)
-	part("catalog", soft, n.registrar.run)
-	publicationsDone := part("publications", hard, n.publishing.run)
-	part("restarts", soft, n.restartFailed)
+	writer("catalog", soft, n.registrar.run)
+	publicationsDone := writer("publications", hard, n.publishing.run)
+	writer("restarts", soft, n.restartFailed)
 	if n.files.Load() != nil {
-		part("connector files", soft, n.runFiles)
+		writer("connector files", soft, n.runFiles)
 	}
 
 	workerHard, stopWorker := context.WithCancel(hard)
@@ -332,6 +344,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 		Reveals:         n.reveals,
 		KafkaClusterID:  n.clients.clusterID,
 		Health:          n.health,
+		AdmitChange:     n.coord.RequireFloor,
 		ConfirmsReveals: n.o.Settings.ConfirmsReveals,
 		Problems:        n.problems,
 		Loggers:         n.loggers,
@@ -359,10 +372,18 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 func (n *Node) health(context.Context) error {
 	select {
 	case <-n.coord.Ready():
-		return cmp.Or(leaderContact(n.coord.Condition()), n.checkFitness())
+		return cmp.Or(leaderContact(n.coord.Condition()), n.checkFloor(), n.checkFitness())
 	default:
 		return fmt.Errorf("%w: %s", api.ErrStarting, n.coord.Stage())
 	}
+}
+
+// checkFloor keeps the node from being ready beside a member that is too old, so that a rolling upgrade stops at this node.
+func (n *Node) checkFloor() error {
+	if err := n.coord.FloorError(); err != nil {
+		return fmt.Errorf("%w: %w", api.ErrStarting, err)
+	}
+	return nil
 }
 
 // refused returns the number of commits that tables have refused since the start.

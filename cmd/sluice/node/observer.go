@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/clusterport"
@@ -67,16 +66,12 @@ func (n *Node) progress() (report worker.ProgressReport) {
 }
 
 // askProgress returns the report of any node.
-func (n *Node) askProgress(ctx context.Context, node string) (report worker.ProgressReport, err error) {
+func (n *Node) askProgress(ctx context.Context, node string) (worker.ProgressReport, error) {
 	if node == n.o.Settings.NodeID {
 		return n.progress(), nil
 	}
 
-	report, err = peercall.Ask[worker.ProgressReport](ctx, n.coord, node, progressRequest{})
-	if errors.Is(err, peercall.ErrUnknown) {
-		return report, worker.ErrNoProgressReports
-	}
-	return report, err
+	return peercall.Ask[worker.ProgressReport](ctx, n.coord, node, progressRequest{})
 }
 
 func (n *Node) answerObserver(context.Context, progressRequest) (worker.ProgressReport, error) {

@@ -3,7 +3,6 @@ package node
 import (
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/coordinator"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/worker"
 )
 
@@ -13,9 +12,8 @@ var (
 	_ coordinator.Discovery = discovery{}
 )
 
-// workerCluster is what a node gives its worker, so that the worker uses none of its fallbacks for smaller clusters.
+// workerCluster is what a node gives its worker.
 type workerCluster interface {
 	worker.Ownership
 	worker.Lease
-	clusterport.Cluster
 }

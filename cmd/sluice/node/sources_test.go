@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/ports"
@@ -52,15 +51,6 @@ func TestSourceWithoutItsDatabase(t *testing.T) {
 	has("ops", "PUT", "/connectors/shop/config", body("shop"), "cannot connect to PostgreSQL", "!hush")
 	has("ops", "PUT", "/connector-plugins/PostgresSource/config/validate?reach=false", body("shop"), `"error_count":0`)
 	has("ops", "PUT", "/connectors/x/config", object("connector.class", "io.debezium.connector.oracle.OracleConnector"), "keep this connector")
-	if v := n.connectors.MinVersion(props); v != 6 || v > state.CommandVersion {
-		t.Errorf("a source needs version %d of commands, which must be one that no release without sources has", v)
-	}
-
-	for key, value := range map[string]string{"table.properties": "owner=ann", "topic.override.t.silver.columns.types": "type(int):long"} {
-		if v := n.connectors.MinVersion(map[string]string{"connector.class": "LakehouseSink", key: value}); v != 9 {
-			t.Errorf("%s needs version %d of commands, which must be one that no release without it has", key, v)
-		}
-	}
 
 	if _, err := n.coord.Create(t.Context(), "shop", props, ownership.TargetRunning); err != nil {
 		t.Fatal(err)

@@ -5,7 +5,7 @@
 // and so none can be lost or contradicted by a rebuild, a restore, a failed commit or another engine. A reader with any other numbering
 // finds no column at all, rather than a wrong one. Only a table that continues another writer's stores IDs, which never change (Keep).
 //
-// A table has these IDs from the version that sets Property. Release 0.5 ignores that, so it is set only after all nodes are upgraded.
+// A table has these IDs from the version that sets Property.
 // Tables store the results of the hash, which therefore must never change.
 package derivedid
 

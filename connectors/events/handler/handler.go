@@ -137,7 +137,7 @@ func (h *Handlers) Do(ctx context.Context, m *events.Model, address string, q *a
 }
 
 // done returns the earlier answer to a repeated command, or nil if the command is new. It finds those among the last events that
-// the owner of the partition does not recognise: old ones, and all if it runs an earlier release.
+// the owner of the partition does not recognise, which are the old ones.
 func done(ctx context.Context, q *ask.Request, now *ask.Answer,
 	store func(context.Context, *ask.Request) (*ask.Answer, error)) (*ask.Answer, error) {
 	last, err := store(ctx, &ask.Request{Store: q.Store, Type: q.Type, ID: q.ID, From: max(1, now.Version-lookBack+1), Limit: lookBack})

@@ -41,7 +41,7 @@ func (r *round) node(id string) Node {
 	return Node{}
 }
 
-// committedSince reports whether the node has committed to any table after a time. That is assumed for older releases.
+// committedSince reports whether the node has committed to any table after a time. That is assumed until it has reported.
 func (n Node) committedSince(t time.Time) bool {
 	return !n.ReportsWrites || slices.ContainsFunc(n.Writes, func(w ownership.TableWrites) bool { return w.Problem == "" && w.Last.After(t) })
 }

@@ -49,7 +49,7 @@ type Node struct {
 	ID, Incarnation string
 	// Takes reports whether the node would get tasks, if it were not for this package.
 	Takes bool
-	// ReportsWrites is false for older releases.
+	// ReportsWrites is false until the leader has had a report of the node's writes.
 	ReportsWrites bool
 	Writes        []ownership.TableWrites
 }

@@ -96,7 +96,7 @@ func (c *cluster) writes(node int, table, problem string, ago time.Duration) {
 		ownership.TableWrites{Table: table, Problem: problem, First: c.now.Add(-ago), Last: c.now})
 }
 
-// The nodes report no writes, like those of older releases.
+// The nodes have not reported their writes.
 func TestTasksLeaveTheNodeOnWhichTheyFail(t *testing.T) {
 	c := newCluster("aabbcc")
 	c.status = stalledIf(func(_ int, node string) bool { return node == "a" })

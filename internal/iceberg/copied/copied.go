@@ -21,7 +21,7 @@ type Record struct {
 	Table    string `json:"table"`
 	Entry    string `json:"entry"`
 	Location string `json:"location"`
-	// Publication is a digest of the catalog, the entry's name and the table's ID. Release 0.10 neither writes nor needs it.
+	// Publication is a digest of the catalog, the entry's name and the table's ID. Release 0.10 did not write it.
 	Publication string `json:"publication,omitempty"`
 }
 

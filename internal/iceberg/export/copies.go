@@ -138,7 +138,7 @@ func (a *attempt) target() target {
 	return target{Bucket: a.to.Lake, root: a.to.Root}
 }
 
-// admit asks the caller before anything is written that release 0.9 does not know.
+// admit asks the caller before anything is written for an entry with copies or of format version 3.
 func (a *attempt) admit(ctx context.Context, formatVersion int) error {
 	if a.to.Admit == nil || (!a.hasCopies() && formatVersion < 3) {
 		return nil

@@ -61,10 +61,10 @@ func (a *attempt) dataPathUpdates(ctx context.Context) ([]object, error) {
 		return nil, err
 	}
 
-	switch path := a.base.Properties[catalog.DataPathProperty]; {
-	case !isNeeded && (path == "" || a.to.omitsProperties()):
+	switch {
+	case !isNeeded:
 		return a.base.removalOf(catalog.DataPathProperty), nil
-	case path != directory:
+	case a.base.Properties[catalog.DataPathProperty] != directory:
 		return []object{settingOf(object{catalog.DataPathProperty: directory})}, nil
 	}
 	return nil, nil

@@ -337,7 +337,7 @@ func (a *attempt) identify(ctx context.Context) (map[string]string, error) {
 	}
 
 	if a.exporter.sharesDeletes && a.InLake && vectors > 1 {
-		content++ // After a rollback, release 0.9 must replace this snapshot, since it would sweep shared delete files that are in use.
+		content++ // Stored snapshots with shared delete files have this value.
 	}
 
 	summary := map[string]string{

@@ -112,7 +112,7 @@ func (a *attempt) writeSteps(ctx context.Context, w *stepWriter, steps []step, p
 	if parent != nil {
 		parentID, parentVersion = parent.ID, parent.oldestVersion()
 		timestamp = max(timestamp, parent.TimestampMs+1)
-		w.reuses = a.to.reusesManifests() && ex.hasLayoutOf(parent)
+		w.reuses = ex.hasLayoutOf(parent)
 	}
 
 	ex.nextRowID = a.base.NextRowID
@@ -144,7 +144,7 @@ func (a *attempt) writeSteps(ctx context.Context, w *stepWriter, steps []step, p
 		a.update("set-snapshot-ref", object{"ref-name": "main", "type": "branch", "snapshot-id": s.ID})
 		written = append(written, s)
 		parentID = s.ID
-		w.reuses = a.to.reusesManifests()
+		w.reuses = true
 	}
 
 	return written, nil

@@ -72,14 +72,13 @@ func (r *remote) hasOwnVectorization() bool {
 	return r.Properties[turnedOffKey] == "" && !isOfEarlierRelease
 }
 
-// vectorizationUpdates returns the updates that an entry with some snapshots needs, which are usually none. Vectorized reads stay off
-// during an upgrade, since a leader of release 0.7 would turn them off as a user does.
+// vectorizationUpdates returns the updates that an entry with some snapshots needs, which are usually none.
 func (a *attempt) vectorizationUpdates(history []snapshot) []object {
 	properties := a.base.Properties
 	switch {
 	case a.base.hasOwnVectorization():
 		return a.base.removalOf(turnedOffKey)
-	case arePlain(history) && a.to.omitsProperties():
+	case arePlain(history):
 		return a.base.removalOf(vectorizedKey, turnedOffKey)
 	case properties[vectorizedKey] == "" || properties[turnedOffKey] == "":
 		return []object{settingOf(object{vectorizedKey: "false", turnedOffKey: "true"})}

@@ -70,7 +70,7 @@ func NewPeers(o Options, journal *Journal, cluster func() Cluster) *Peers {
 	return p
 }
 
-// request is what nodes ask each other about publications. Release 0.6 ignores Grant and Probe, and gives an empty answer to the latter.
+// request is what nodes ask each other about publications.
 type request struct {
 	// After asks for the changes that follow in the node's journal. The leader sends a Grant with it.
 	After *Cursor `json:"after,omitempty"`
@@ -190,7 +190,7 @@ func (p *Peers) ownCatalogs() Catalogs {
 	return own
 }
 
-// collectChanges passes on what the members have committed. Nothing is known of a member that does not answer, such as an older release.
+// collectChanges passes on what the members have committed. Nothing is known of a member that does not answer.
 // With the same request, the leader renews its grants.
 func (p *Peers) collectChanges(ctx context.Context, leads bool) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

@@ -60,7 +60,7 @@ func (h *taskHost) Waiting(reason string) {
 
 func (s *stoppedSink) task(kind ownership.Kind) *class.Task {
 	host := &taskHost{sink: s, onRest: func() { s.Fatal("the task waits for a table") }}
-	task := &class.Task{Status: host, Host: host, Port: clusterport.Adapt(nil), Log: slog.New(slog.DiscardHandler)}
+	task := &class.Task{Status: host, Host: host, Port: clusterport.Standalone{}, Log: slog.New(slog.DiscardHandler)}
 	task.ID.Kind = kind
 	if kind == ownership.PartitionTask {
 		task.ID.Topic = "t"

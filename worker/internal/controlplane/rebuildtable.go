@@ -58,7 +58,7 @@ func (cs *Connectors) rebuildIn(ctx context.Context, lake store.Bucket, r rebuil
 		return rebuild.Answer{}, err
 	}
 
-	window := rollback.WindowOf(cs.Cluster)
+	window := rollback.WindowOf(cs.Cluster) // The request may narrow it.
 
 	var answer rebuild.Answer
 	switch {
@@ -81,7 +81,7 @@ func (cs *Connectors) rebuildIn(ctx context.Context, lake store.Bucket, r rebuil
 		answer.Config = c.Config
 	}
 	if !r.Preview {
-		cs.warnOfRollback(&answer, window, c.Config)
+		answer.Warning = strings.TrimSpace(rollbackWarning(window, answer.Config, cs.MinVersion) + " " + answer.Warning)
 	}
 	if r.DryRun {
 		answer.Message = "Nothing was changed, since this is a dry run."

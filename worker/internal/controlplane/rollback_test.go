@@ -1,50 +1,37 @@
-package controlplane_test
+package controlplane
 
 import (
-	"context"
-	"errors"
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
 )
 
-// versionedCluster is a cluster that has used a version of commands.
-type versionedCluster struct {
-	class.Cluster
-	used uint32
-}
+type clusterUsing uint32
 
-func (c versionedCluster) UsedVersion() uint32 { return c.used }
+func (c clusterUsing) UsedVersion() uint32 { return uint32(c) }
 
 func TestValidationNamesThePropertiesThatEndARollback(t *testing.T) {
 	t.Parallel()
+	minVersion := func(props map[string]string) uint32 {
+		if props["new"] != "" {
+			return commandversion.Next
+		}
+		return commandversion.First
+	}
 
 	for _, c := range []struct {
-		used             uint32
-		properties, want string
+		used           clusterUsing
+		property, want string
 	}{
-		{11, "silver.sort.by=a", "0.7, which does not support silver.sort.by"},
-		{1, "topic.override.u.silver.sort.by=a", "0.7, which does not support topic.override.u.silver.sort.by"},
-		{1, "bronze.enabled=false", ""},
-		{12, "silver.sort.by=a", ""},
+		{commandversion.Floor, "new", rollback.WarningPrefix + "0.12, which does not support new"},
+		{commandversion.Floor, "old", ""},
+		{commandversion.Next, "new", ""},
 	} {
-		cs, cluster := controlplanetest.ConnectorsOf(mem.New("lake"))
-		cs.Cluster = versionedCluster{cluster, c.used}
-		cs.Kafka = func(context.Context, map[string]string) (*kafka.Client, error) { return nil, errors.New("no broker") }
-		sink := controlplanetest.Configured("s", "LakehouseSink topics=t,u cdc.format=append "+c.properties)
-
-		got := ""
-		for _, problem := range cs.Check(t.Context(), sink.Config) {
-			if text, ok := strings.CutPrefix(problem.Reason, rollback.WarningPrefix); ok && problem.Note {
-				got, _, _ = strings.Cut(text, ". ")
-			}
-		}
-		expect.Equal(t, got, c.want, c)
+		warning := rollbackWarning(rollback.WindowOf(c.used), map[string]string{"topics": "t", c.property: "1"}, minVersion)
+		first, _, _ := strings.Cut(warning, ". ")
+		expect.Equal(t, first, c.want, c)
 	}
 }

@@ -113,7 +113,7 @@ type order struct {
 	Derived bool `json:"derived,omitempty"`
 	// Found is the result of the search. It is stored before anything is changed, since it cannot be found again.
 	Found *found `json:"found,omitempty"`
-	// Tallies has the rows that were erased so far, by the path of their table. Release 0.7 ignores them.
+	// Tallies has the rows that were erased so far, by the path of their table.
 	Tallies map[string]tally `json:"tallies,omitempty"`
 }
 

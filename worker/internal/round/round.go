@@ -62,7 +62,7 @@ type Request struct {
 	Published []string `json:"published,omitempty"`
 	// Load is set once after each round that a cost limit spaces, so that each node can report the sink's pace.
 	Load pacing.Load `json:"load,omitzero"`
-	// SpendingOf asks only for Report.Spending, and Sink is then empty. Release 0.7 answers that with an empty Report.
+	// SpendingOf asks only for Report.Spending, and Sink is then empty.
 	SpendingOf []string `json:"spending_of,omitempty"`
 }
 

@@ -44,14 +44,10 @@ type Spending struct {
 	Price   float64 `json:"price,omitempty"`
 	Balance float64 `json:"balance,omitempty"`
 	SinceMs int64   `json:"since_ms,omitempty"`
-	// Tables is the number of tables that a commit feeds, and VectorPrice the part of Price that is for deletion vectors. Releases before
-	// 0.10 report neither.
+	// Tables is the number of tables that a commit feeds, and VectorPrice the part of Price that is for deletion vectors.
 	Tables      float64 `json:"tables,omitempty"`
 	VectorPrice float64 `json:"vector_price,omitempty"`
 }
-
-// IsDetailed reports whether all fields are valid. Release 0.8 reports only Commits and Writes.
-func (s Spending) IsDetailed() bool { return s.Price > 0 }
 
 // Continues reports whether the node has not restarted since an earlier report.
 func (s Spending) Continues(earlier Spending) bool {

@@ -17,7 +17,6 @@ func TestBytesOfSpending(t *testing.T) {
 	var report Report
 	expect.NoError(t, json.Unmarshal([]byte(`{"spending":{"a":{"commits":2,"writes":9}}}`), &report))
 	expect.Equal(t, report.Spending, map[string]Spending{"a": {Counters: Counters{Commits: 2, Writes: 9}}})
-	expect.Equal(t, report.Spending["a"].IsDetailed(), false)
 
 	const detailed = `{"commits":2,"catch_ups":1,"writes":9,"commit_writes":5,"compaction_writes":3,"vector_writes":0.5,` +
 		`"busy":1.5,"price":4,"balance":-7,"since_ms":8}`

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/continuation"
 )
@@ -35,7 +34,6 @@ func (r *review) checkContinuations(ctx context.Context) (problems []config.Prob
 		if err != nil {
 			break
 		}
-		checker.Rollback = rollback.WindowOf(r.node.Cluster)
 		problems = append(problems, checker.Check(ctx, r.lake, client, topics)...)
 	}
 

@@ -82,7 +82,6 @@ func newScene(t *testing.T, settings string) *scene {
 	return s
 }
 
-func (s *scene) Require(context.Context, uint32) error  { return nil }
 func (s *scene) Board(string, uint64) notice.Board      { return &s.board }
 func (s *scene) Tasks(string) ([]ownership.Task, error) { return nil, nil }
 func (s *scene) Topics(string) []ownership.Topic        { return nil }
@@ -191,7 +190,6 @@ func (s *scene) storeInBronze(topic string, places ...letter.Place) int64 {
 	return records.Cached().Version
 }
 
-func (s *scene) CanRequire(uint32) bool      { return true }
 func (s *scene) Members() []ownership.Member { return make([]ownership.Member, 1) }
 
 func (s *scene) Connector(name string) (ownership.Connector, error) {

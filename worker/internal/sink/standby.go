@@ -45,7 +45,7 @@ const kindStandbyMissing = "standby-missing"
 // noteStandbys raises a notice while the cluster has too few members for the standbys of a table. Members that are down count, so that
 // a restart raises none.
 func (s *connector) noteStandbys(n class.Node, tasks []ownership.Task) {
-	nodes := len(class.PortOf(n).Members())
+	nodes := len(n.Cluster.Members())
 	if nodes == 0 {
 		return
 	}

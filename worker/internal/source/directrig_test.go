@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/source/pipe"
@@ -47,6 +48,7 @@ var directTables = []string{"a", "bag"}
 
 // DirectNode is a process with a direct source, its sinks, and an empty data directory. It implements worker.Ownership.
 type DirectNode struct {
+	clusterport.Standalone
 	Hub  *pipe.Hub
 	Lake store.Bucket
 	Dir  string
@@ -165,7 +167,11 @@ func (r *directRig) sinkConnectors() (connectors []ownership.Connector) {
 	return connectors
 }
 
-func (*DirectNode) Release(context.Context, ownership.TaskID, uint64) error  { return nil }
+func (n *DirectNode) Connectors() []ownership.Connector {
+	all, _, _ := n.Owned()
+	return all
+}
+
 func (*DirectNode) Report(context.Context, []ownership.TaskStatus) error     { return nil }
 func (*DirectNode) AddActiveTopics(context.Context, string, ...string) error { return nil }
 

@@ -89,7 +89,6 @@ func TestAChildShowsNoMaskedColumnInSilence(t *testing.T) {
 		{name: "listed without holds", setting: "columns.new=allow", list: "public.child", want: kindRemains},
 	} {
 		simulateCase(t, c.name, func(r *rig) {
-			r.mayHold = true
 			r.lake = mem.New("lake")
 			r.incomplete = true
 			if c.list != "" {
@@ -183,7 +182,6 @@ func TestANewChildGetsTheMasksOfItsParent(t *testing.T) {
 		{name: "without holds", settings: "columns.new=allow" + mask},
 	} {
 		simulateCase(t, c.name, func(r *rig) {
-			r.mayHold = true
 			r.mayPatch = true
 			r.lake = mem.New("lake")
 			r.incomplete = true
@@ -214,7 +212,6 @@ func TestANewChildGetsTheMasksOfItsParent(t *testing.T) {
 	}
 
 	simulateCase(t, "before the first start", func(r *rig) {
-		r.mayHold = true
 		r.mayPatch = true
 		r.lake = mem.New("lake")
 		r.incomplete = true
@@ -254,7 +251,6 @@ func TestOnlyMasksThatWerePassedOnReturnAndNotWithoutLimit(t *testing.T) {
 			return r.onlySink().Overridden()
 		}
 
-		r.mayHold = true
 		r.mayPatch = true
 		r.lake = mem.New("lake")
 		r.incomplete = true

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker"
 	"sluice.io/sluice/worker/internal/source"
@@ -24,6 +25,7 @@ func init() { source.StartSink = startSink }
 
 // owned is a cluster in which one node owns all tasks.
 type owned struct {
+	clusterport.Standalone
 	connector ownership.Connector
 	tasks     []ownership.Assignment
 }
@@ -31,7 +33,7 @@ type owned struct {
 func (o owned) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
 	return []ownership.Connector{o.connector}, o.tasks, nil
 }
-func (owned) Release(context.Context, ownership.TaskID, uint64) error  { return nil }
+func (o owned) Connectors() []ownership.Connector                      { return []ownership.Connector{o.connector} }
 func (owned) Report(context.Context, []ownership.TaskStatus) error     { return nil }
 func (owned) AddActiveTopics(context.Context, string, ...string) error { return nil }
 

@@ -41,8 +41,6 @@ type Config struct {
 	Sinks func() []*config.Sink
 	// UnreadableSinks returns the names of the other sinks, which may hide columns but cannot be parsed. It may be nil.
 	UnreadableSinks func() []string
-	// MayHold reports whether all nodes know held columns, and if so keeps older ones out. If it is nil, a table waits instead.
-	MayHold func(context.Context) bool
 	// PatchSink sets properties of a sink. It is nil in a dry run.
 	PatchSink func(ctx context.Context, sink string, patch map[string]*string) error
 	// SinksRun means that these are connectors of a cluster, which commands can change. Otherwise they are only planned.

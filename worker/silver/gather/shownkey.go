@@ -19,7 +19,7 @@ import (
 // fit the column's type, and no longer fills the column for a row that lacks it, because the rows' values may be masks.
 //
 // So has a column that the sink's transforms hide in the first rows of a table. A table that already has rows goes on showing its key until
-// it is rebuilt, since its readers may depend on that, and so does a node of release 0.10.
+// it is rebuilt, since its readers may depend on that.
 
 // hasOwnValues reports whether a key column has own values.
 func (g *Gatherer) hasOwnValues(column string) bool {

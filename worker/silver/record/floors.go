@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/worker/silver/fold"
 )
 
-// The member late of _cdc_carried has what only late events need. Release 0.11 ignores it, and drops it when it updates the row. It is
+// The member late of _cdc_carried has what only late events need. It is
 // binary, because busy tables need it for every new row:
 //
 //	width | count | that many stamps | the stamp of Floors.Rest | a name and a stamp for each of Floors.Named

@@ -84,8 +84,7 @@ func (rec *Recorder) ask(ctx context.Context, node string, a action) (r report, 
 	return r, nil
 }
 
-// askPeers returns the reports of the other live members. Nodes of earlier releases and nodes without a lake refuse the request, and are
-// left out.
+// askPeers returns the reports of the other live members. Nodes without a lake refuse the request, and are left out.
 func (rec *Recorder) askPeers(ctx context.Context) map[string]report {
 	a := onlyReport
 	if own := rec.report(); !own.Compared && own.Read == ownership.Reachable {

@@ -4,8 +4,6 @@
 //
 // Each cluster has two objects. ID.json is its Record, which changes with its connectors. ID.heartbeat is small and is rewritten every few
 // seconds, which tells a running cluster from a lost one, and the lake from a copy of it.
-//
-// Nothing here is stored in the Raft log, so nodes of earlier releases can be members of the same cluster.
 package clusterstate
 
 import (

@@ -2,7 +2,6 @@ package connectordir
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -72,14 +71,10 @@ func (s *Syncer) ask(ctx context.Context, node string, q request) report {
 	defer cancel()
 
 	r, err := peercall.Ask[report](ctx, s.Cluster, node, q)
-	switch {
-	case err == nil:
-		return r
-	case errors.Is(err, peercall.ErrUnknown):
-		return report{Problem: "runs an older release"}
+	if err != nil {
+		return report{Problem: "does not answer"}
 	}
-
-	return report{Problem: "does not answer"}
+	return r
 }
 
 // dissent returns how the other live nodes differ from this one, or "" if all of them have the same contents.

@@ -36,7 +36,6 @@ func TestALongWaitNeedsAttention(t *testing.T) {
 	}
 
 	for want, answer := range map[string]func([]byte) ([]byte, error){
-		"node n2 runs an older release":               func([]byte) ([]byte, error) { return nil, peercall.ErrUnknown },
 		"node n2 does not answer":                     func([]byte) ([]byte, error) { return nil, context.DeadlineExceeded },
 		"node n2 does not have the setting":           answerOf(nil),
 		"node n2 has not read the directory recently": answerOf(New(Options{})),

@@ -258,10 +258,6 @@ func (s *Stores) askOwner(ctx context.Context, cfg *config.EventStore, partition
 	if done.Fault != nil {
 		return nil, retryable(done.Fault), done.Fault
 	}
-	if done.Answer == nil || len(done.Answer.Together) != len(q.Together) {
-		return nil, false, ask.Faultf(ask.Unavailable, "node %s runs an earlier release, which accepts one command at a time; nothing was "+
-			"written", st.Tasks[i].Node)
-	}
 	return done.Answer, false, nil
 }
 

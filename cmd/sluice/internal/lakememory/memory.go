@@ -3,7 +3,7 @@
 //
 // A lake is *remembered* once the cluster's record was seen in it beside tables. From then on, the node uses only a lake with the record of
 // that cluster or of a predecessor, whatever its age and address. The memory is a file beside the Raft log, which nodes also pass to each
-// other. It is not in that log, so that earlier releases can still be members.
+// other.
 package lakememory
 
 import (

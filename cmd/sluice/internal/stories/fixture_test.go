@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/standin"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -34,7 +35,7 @@ const (
 var isVerbose = os.Getenv("SLUICE_TEST_LOG") != ""
 
 // commandVersions has the versions that the nodes of earlier releases report.
-var commandVersions = map[string]standin.CommandVersion{"0.7": 11, "0.8": 12, "0.9": 13, "0.10": 14, "0.11": 15}
+var commandVersions = map[string]standin.CommandVersion{"0.12": commandversion.SaltedKeys}
 
 // fixture is a node with a broker, a lake and a sink, all in memory.
 type fixture struct {

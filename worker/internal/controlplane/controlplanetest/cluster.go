@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/class"
@@ -69,3 +70,9 @@ func Configured(name, words string) ownership.Connector {
 	}
 	return ownership.Connector{Name: name, Config: props, Target: ownership.TargetRunning, Version: 1}.Named()
 }
+
+// Members implements class.Cluster.
+func (*Agreed) Members() []ownership.Member { return nil }
+
+// UsedVersion implements class.Cluster. This release has founded the cluster.
+func (*Agreed) UsedVersion() uint32 { return commandversion.Next }

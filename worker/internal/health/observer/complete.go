@@ -37,9 +37,7 @@ type completeness struct {
 	mayLackInputs bool
 	// isExempt reports that the table is judged by the age of its waiting records, if at all. A new one is until it has a time.
 	isExempt, isNew bool
-	// isOnEarlierRelease reports that only the lake can show the progress of the task, or that of one of its readers.
-	isOnEarlierRelease bool
-	turn, limit        time.Duration
+	turn, limit     time.Duration
 
 	goals []goal // the oldest first
 
@@ -163,9 +161,8 @@ func (w *watch) noteCompleteness(s *survey, isYoung bool) {
 
 	cause := run.Wait.Cause
 	c.isNew = c.isNew && c.asOf.IsZero()
-	c.isOnEarlierRelease = s.isOnEarlierRelease(w)
 	isExcused := cause == watchdog.Rebuild || cause == watchdog.Reset || coverageOf(run).SetBack || coverageOf(run).Excused
-	c.isExempt = c.isNew || c.isOnEarlierRelease || isExcused
+	c.isExempt = c.isNew || isExcused
 	from := w.inherit(s)
 	next := goal{set: s.ended}
 	if isKnown && !c.mayLackInputs {
@@ -210,7 +207,7 @@ func (w *watch) inherit(s *survey) inheritance {
 			topic, source := w.stage.Topics[0].Name, coverageOf(s.runOf(input))
 			out.asOf = minTime(out.asOf, input.sent.asOf(topic, source))
 			out.turn = max(out.turn, source.Turns[""], source.Turns[w.status.ID.Connector])
-			c.isExempt = c.isExempt || s.isOnEarlierRelease(input) || source.Excused || slices.Contains(source.Omitted, topic)
+			c.isExempt = c.isExempt || source.Excused || slices.Contains(source.Omitted, topic)
 			continue
 		}
 
@@ -223,7 +220,6 @@ func (w *watch) inherit(s *survey) inheritance {
 			out.limit = max(out.limit, from.limit)
 		} else {
 			out.turn = max(out.turn, from.turn)
-			c.isOnEarlierRelease = c.isOnEarlierRelease || from.isOnEarlierRelease
 		}
 	}
 
@@ -364,7 +360,7 @@ func (s sent) asOf(topic string, now watchdog.Coverage) time.Time {
 	return s.Current.Before(s.asked)
 }
 
-// coverageOf returns the zero value if there is no run, or if it has an earlier release.
+// coverageOf returns the zero value if there is no run.
 func coverageOf(run watchdog.Progress) watchdog.Coverage {
 	return *cmp.Or(run.Coverage, &watchdog.Coverage{})
 }

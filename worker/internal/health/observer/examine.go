@@ -63,10 +63,8 @@ func (w *watch) needsExamination(now time.Time, suspectAfter time.Duration) bool
 // examineDue examines the tasks that need it, as far as the limits of a round allow.
 func (ob *Observer) examineDue(ctx context.Context, now time.Time) error {
 	var due []*watch
-	isAwaited := ob.isAwaited()
 	for _, w := range ob.watches {
-		onlyLakeKnows := isAwaited && w.complete.isOnEarlierRelease && w.stage != nil && !w.readsPartitions()
-		if onlyLakeKnows || w.needsExamination(now, ob.o.StallAfter/suspectFraction) {
+		if w.needsExamination(now, ob.o.StallAfter/suspectFraction) {
 			due = append(due, w)
 		}
 	}

@@ -25,7 +25,7 @@ type Options struct {
 	// Node has the agreed state, which must not include the corrections of the Observer.
 	class.Node
 	Defaults config.Defaults
-	// Ask returns the Report of a node. The error is ErrUnsupported if the node has an earlier release.
+	// Ask returns the Report of a node.
 	Ask func(ctx context.Context, node string) (Report, error)
 	// Members returns the nodes of the cluster. It may be nil.
 	Members func() []ownership.Member

@@ -2,16 +2,12 @@ package observer
 
 import (
 	"context"
-	"errors"
 	"sync"
 
 	"sluice.io/sluice/internal/guard"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/internal/taskkit/watchdog"
 )
-
-// ErrUnsupported means that a node has a release without observers.
-var ErrUnsupported = errors.New("the node does not report the progress of its tasks")
 
 // Report is what a node tells the observers. Nodes exchange it as JSON, so fields are only added.
 type Report struct {
@@ -23,8 +19,6 @@ type Report struct {
 	Verdicts map[string]Verdict `json:"verdicts,omitempty"`
 	// Times are those of its Observer, too.
 	Times map[string]Handover `json:"times,omitempty"`
-
-	unsupported bool
 }
 
 // reports has the Report of each node that has answered.
@@ -53,8 +47,7 @@ func (ob *Observer) askNodes(ctx context.Context) (reports, error) {
 	for node := range owners {
 		g.Go(func() error {
 			report, err := ob.o.Ask(ctx, node)
-			report.unsupported = errors.Is(err, ErrUnsupported)
-			if err != nil && !report.unsupported {
+			if err != nil {
 				ob.o.Logger.Debug("a node has not reported the progress of its tasks", "node", node, "error", err)
 				return nil
 			}

@@ -74,16 +74,6 @@ func (s *survey) runOf(w *watch) watchdog.Progress {
 	return watchdog.Progress{}
 }
 
-// isOnEarlierRelease reports whether a task runs on a node that reports no watchdog.Coverage.
-func (s *survey) isOnEarlierRelease(w *watch) bool {
-	r := s.reports[w.status.Node]
-	if r == nil {
-		return false
-	}
-	run, found := r.Runs[w.status.ID.String()]
-	return r.unsupported || (found && run.Coverage == nil)
-}
-
 // newTopics are the topics that a sink reads, but for which the leader has planned no tasks yet.
 type newTopics struct {
 	names     []string

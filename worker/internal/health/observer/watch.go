@@ -194,10 +194,6 @@ func (w *watch) noteReport(now time.Time, rs reports, newest versions, limit tim
 	case w.resting:
 		w.since = now
 	case report == nil:
-	case report.unsupported: // its own watchdog is all that there is
-		w.running = true
-		w.since = now
-		w.stored = stored{}
 	default:
 		run, found := report.Runs[w.status.ID.String()]
 		w.run = run

@@ -143,7 +143,6 @@ func TestWithoutTheEndsOnlyStepsCountAsProgress(t *testing.T) {
 		isStalled bool
 	}{
 		"only this node lacks Kafka":            {sinceStep: time.Second},
-		"the owner has an earlier release":      {sinceStep: 0},
 		"each round finds a run that has begun": {sinceStep: watchdog.Never, isStalled: true},
 		"a direct source needs no Kafka":        {sinceStep: watchdog.Never, topicID: pipe.TopicID},
 	} {

@@ -41,7 +41,7 @@ func watchHeartbeats(env *sinktask.TaskRun, cfg *config.Sink, lake store.Bucket,
 
 // watchSchemaChanges reports the migrations that Debezium announces in the run's topic. Only the run with the first partition does that.
 func watchSchemaChanges(env *sinktask.TaskRun, cfg *config.Sink, lake store.Bucket) {
-	if env.Runner.Options.TopicsUnknown || cfg.Appends() || !slices.Contains(env.Task.Partitions, 0) {
+	if cfg.Appends() || !slices.Contains(env.Task.Partitions, 0) {
 		return
 	}
 

@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/internal/ownership"
 	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/spelling"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/layout"
 	"sluice.io/sluice/worker/internal/privacy/hiding"
 	"sluice.io/sluice/worker/silver/admin"
@@ -32,7 +31,6 @@ func (u *retreat) describe() rebuildapi.Answer {
 		Undoes:       true,
 		KeepsRebuild: u.keepsRebuild,
 		Reveals:      u.reveals(),
-		Needs:        class.RebuildOrderVersion,
 	}
 
 	var warnings []string

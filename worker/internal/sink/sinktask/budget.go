@@ -66,10 +66,6 @@ func (r *Runner) takeSurvey(started []ownership.Task) {
 		}
 	}
 
-	if r.Options.TopicsUnknown {
-		return
-	}
-
 	whole := map[topicKey]bool{}
 	for c := range connectors {
 		for _, t := range r.Options.Ownership.Topics(c) {

@@ -90,11 +90,7 @@ func (l *ledger) takeAnswers(others []string, answers map[string]round.Spending)
 			continue
 		}
 
-		added := answer.Minus(previous.Counters)
-		if !answer.IsDetailed() { // Commits without their writes would lower the price.
-			added.Commits = 0
-		}
-		done = done.Plus(added)
+		done = done.Plus(answer.Minus(previous.Counters))
 	}
 
 	return done
@@ -105,7 +101,7 @@ func (l *ledger) countBusy(others []string) {
 	own := l.reports[thisNode].Busy
 	l.busy = own
 	for _, node := range others {
-		if report := l.reports[node]; report.IsDetailed() {
+		if report := l.reports[node]; report.Price > 0 { // A node has no price until it has begun the sink.
 			l.busy += report.Busy
 		} else {
 			l.busy += own

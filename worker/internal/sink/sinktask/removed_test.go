@@ -1,7 +1,6 @@
 package sinktask
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -78,17 +77,18 @@ func TestATaskLooksAtItsOwnSinkWhenItEnds(t *testing.T) {
 }
 
 // loneNode is a node that knows only its own tasks.
-type loneNode []ownership.Assignment
-
-func (loneNode) Release(context.Context, ownership.TaskID, uint64) error { return nil }
+type loneNode struct {
+	clusterport.Standalone
+	mine []ownership.Assignment
+}
 
 func (n loneNode) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
-	return nil, n, nil
+	return nil, n.mine, nil
 }
 
 func TestANodeWithoutAClusterWaitsForItsOwnPartitionTasks(t *testing.T) {
 	id := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t"}
-	r := &Runner{Options: Options{Ownership: clusterport.Adapt(loneNode{{Task: ownership.Task{ID: id}}})}}
+	r := &Runner{Options: Options{Ownership: loneNode{mine: []ownership.Assignment{{Task: ownership.Task{ID: id}}}}}}
 	expect.Equal(t, r.IsAppending("c", []string{"t"}), true)
 	expect.Equal(t, r.HasRunningPartitions("c", []string{"t"}), false)
 }

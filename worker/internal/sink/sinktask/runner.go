@@ -45,8 +45,6 @@ type Host interface {
 // Options configure a Runner.
 type Options struct {
 	Ownership clusterport.Cluster
-	// TopicsUnknown is set if another program has given worker.New a cluster that cannot list topics.
-	TopicsUnknown bool
 	// Tables are the tables that the node appends to.
 	Tables *commit.Tables
 	// Parse is classes.Parse.

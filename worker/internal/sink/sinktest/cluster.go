@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
@@ -53,8 +53,6 @@ type Cluster struct {
 	Config  *config.Sink
 	// Broker is nil until StartBroker is called.
 	Broker *broker.Simulated
-	// IsUpgrading makes the cluster refuse all that needs a version of commands.
-	IsUpgrading atomic.Bool
 
 	settings string
 	position int // of the last change event
@@ -176,16 +174,14 @@ func (*Cluster) Topics(string) []ownership.Topic {
 // ClusterID returns the id that fences contain.
 func (*Cluster) ClusterID() string { return "cluster" }
 
-// CanRequire reports whether Require would succeed.
-func (c *Cluster) CanRequire(uint32) bool { return !c.IsUpgrading.Load() }
+// UsedVersion implements clusterport.Cluster. This release has founded the cluster.
+func (*Cluster) UsedVersion() uint32 { return commandversion.Next }
 
-// Require implements class.VersionRequirer.
-func (c *Cluster) Require(_ context.Context, version uint32) error {
-	if !c.CanRequire(version) {
-		return errors.New("a node has an earlier release")
-	}
-	return nil
-}
+// CanRequire implements clusterport.Cluster.
+func (*Cluster) CanRequire(uint32) bool { return true }
+
+// Require implements clusterport.Cluster.
+func (*Cluster) Require(context.Context, uint32) error { return nil }
 
 // assign gives a node a task until release is called.
 func (c *Cluster) assign(node string, task ownership.Task) (epoch uint64, release func()) {

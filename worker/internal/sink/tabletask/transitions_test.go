@@ -52,11 +52,9 @@ func TestReadersSeeTheOldTableUntilARebuildHasCaughtUp(t *testing.T) {
 
 func TestACancelledRebuildLeavesTheOldTableWithAllChanges(t *testing.T) {
 	withBothRouters(t, "", func(t *testing.T, r *rig) {
-		r.IsUpgrading.Store(true)
 		r.beginRebuild("")
-		expect.Contains(t, r.state("s/a").Dir, "anew-")
+		expect.Contains(t, r.state("s/a").Dir, "_rebuild-")
 
-		r.IsUpgrading.Store(false)
 		r.send("t", 0, "a4")
 		r.step()
 		r.submit("s/a", lifecycle.Cancel)

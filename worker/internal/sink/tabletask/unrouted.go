@@ -65,7 +65,7 @@ func (u *unroutedRecords) reportIfDue() {
 		u.board.Raise(notice.Notice{
 			Key:            notice.Key{Kind: kindUnrouted, Table: topic},
 			Count:          records.count,
-			Information:    true, // for nodes of older releases, which do not know the kind
+			Information:    true,
 			EndsWithConfig: true,
 			Text: fmt.Sprintf("Records of the topic %s are skipped, because their value in %s is missing or matches no route-regex (last seen "+
 				"in the event %s). If a table should have them, correct its route and rebuild it.", topic, routeFieldKey, records.last.EventID()),

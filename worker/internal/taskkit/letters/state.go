@@ -22,9 +22,9 @@ type State struct {
 	Rebuilds map[string]Rebuild `json:"rebuilds,omitempty"`
 	// Retries has the last retry of each table task.
 	Retries map[string]Retry `json:"retries,omitempty"`
-	// Inherited is by topic. A node of an earlier release drops it, and it is then found again.
+	// Inherited is by topic.
 	Inherited map[string]Inheritance `json:"inherited,omitempty"`
-	// Reasons has the letters that their last retry has refused for a new reason, by that reason. A node of release 0.8 drops it.
+	// Reasons has the letters that their last retry has refused for a new reason, by that reason.
 	Reasons map[string]Set `json:"reasons,omitempty"`
 }
 

@@ -102,7 +102,7 @@ func Store(ctx context.Context, lake store.Bucket, path string, s *State, a Acti
 	return nil
 }
 
-// BeginHidden performs BeginRebuild in a directory that is hidden from other programs. All nodes must know such directories.
+// BeginHidden performs BeginRebuild in a directory that is hidden from other programs.
 func BeginHidden(ctx context.Context, lake store.Bucket, path string, s *State) (err error) {
 	s.Dir, err = admin.BeginHiddenRebuild(ctx, lake, path, s.Migration)
 	if err != nil {

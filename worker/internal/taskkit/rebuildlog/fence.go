@@ -27,7 +27,7 @@ func Fence(ctx context.Context, t *delta.Table, dir string) (hasReplaced bool, e
 		takesCommits := s.CheckWritable() == nil
 
 		c.Progress(fencedApp+dir, -1, 1)
-		c.SetMetadata(s.Metadata) // No commit is rebased past this, not even one of an earlier release.
+		c.SetMetadata(s.Metadata) // No commit is rebased past this.
 		c.Rearrange()
 		c.Info(delta.CommitInfo{Operation: "DISCARD REPLACEMENT"})
 		return takesCommits && !IsPlaceholder(s) && !hasReplaced && !IsFenced(s, dir), nil

@@ -22,13 +22,13 @@ type Progress struct {
 	// Slack is how much longer than the usual limit the run may take for a step, because its steps are slow.
 	Slack time.Duration `json:"slack,omitempty"`
 	// SinceStep is the time since the task has completed a step or ended its rest. It is Never if the task has not done so since it was
-	// moved or restarted. Earlier releases leave it out.
+	// moved or restarted.
 	SinceStep time.Duration `json:"since_step,omitempty"`
 	// Stuck reports that the run has shown no sign of progress within its limit.
 	Stuck bool `json:"stuck,omitempty"`
 	// Wait says why input waits, if any does.
 	Wait Wait `json:"wait,omitzero"`
-	// Coverage is nil for a run of release 0.11.
+	// Coverage is nil in the zero Progress, which stands for a task without a run.
 	Coverage *Coverage `json:"coverage,omitempty"`
 }
 
