@@ -64,13 +64,13 @@ var transforms = sync.OnceValue(func() (all []transform) {
 
 	kafka("Cast$", editingSide(newCast), []string{"spec"},
 		required("spec", texts, high, "Comma-separated list of field:type pairs; a bare type casts the whole value."), nulls)
-	kafka("DropHeaders", stage.NotRun, nil, nil, required("headers", texts, high, "The names of the headers to be removed."))
+	kafka("DropHeaders", nil, nil, required("headers", texts, high, "The names of the headers to be removed."))
 	kafka("ExtractField$", newExtract, nil, required("field", text, medium, "Field name to extract."),
 		optional("field.syntax.version", text, high, "V1: plain names. V2: dotted paths.").Or("V1").Among("V1", "V2").InAnyCase(), nulls)
 	kafka("Filter", newDrop, nil)
 	kafka("Flatten$", editing(func(s settings) (editor, error) { return newFlatten(s), nil }), nil,
 		optional("delimiter", text, medium, "Delimiter between the field names of different levels.").Or("."))
-	kafka("HeaderFrom$", stage.NotRun, nil, nil, required("fields", texts, high, "Fields whose values go to headers."),
+	kafka("HeaderFrom$", nil, nil, required("fields", texts, high, "Fields whose values go to headers."),
 		required("headers", texts, high, "Names of these headers, in the same order."),
 		required("operation", text, high, "move or copy.").Among("move", "copy"), nulls)
 	kafka("HoistField$", editingSide(newHoist), nil,
@@ -80,7 +80,7 @@ var transforms = sync.OnceValue(func() (all []transform) {
 		inserted("timestamp.field", "record timestamp"), inserted("static.field", "static data field"),
 		optional("static.value", text, medium, "Static field value, if field name configured."), nulls)
 
-	kafka("InsertHeader", stage.NotRun, nil, nil, required("header", text, high, "The name of the header."),
+	kafka("InsertHeader", nil, nil, required("header", text, high, "The name of the header."),
 		required("value.literal", text, high, "The literal value of the header."))
 	kafka("MaskField$", editing(newMask), []string{"fields"},
 		required("fields", texts, high, "Names of fields to mask."),
@@ -93,7 +93,7 @@ var transforms = sync.OnceValue(func() (all []transform) {
 		optional("include", texts, medium, "Fields to keep; all others are dropped.").Or(""),
 		optional("renames", texts, medium, "Comma-separated list of old:new names.").Or(""), nulls)
 
-	kafka("SetSchemaMetadata$", stage.NotRun, nil, nil, optional("schema.name", text, high, "Schema name to set."),
+	kafka("SetSchemaMetadata$", nil, nil, optional("schema.name", text, high, "Schema name to set."),
 		optional("schema.version", stage.Int, high, "Schema version to set."), nulls)
 	kafka("TimestampConverter$", editingSide(newTimestampConverter), []string{"field"},
 		optional("field", text, high, "The field; empty: the whole value.").Or(""),
@@ -102,7 +102,7 @@ var transforms = sync.OnceValue(func() (all []transform) {
 		optional("unix.precision", text, low, "Unit of unix times.").Or("milliseconds").Among("nanoseconds", "microseconds", "milliseconds",
 			"seconds"), nulls)
 
-	kafka("TimestampRouter", stage.NotRun, nil, nil,
+	kafka("TimestampRouter", nil, nil,
 		optional("topic.format", text, high, "Format with ${topic} and ${timestamp}.").Or("${topic}-${timestamp}"),
 		optional("timestamp.format", text, high, "A SimpleDateFormat pattern.").Or("yyyyMMdd"))
 	kafka("ValueToKey", newValueToKey, nil,

@@ -69,8 +69,10 @@ func TestAStoppedClusterUpgradesOnceItsDeadMemberIsRemoved(t *testing.T) {
 		expect.Equal(t, strings.Contains(n.Output(), "task starts"), false, n.id+" has started a task")
 	}
 
-	out, err := run(strings.Fields(removal)[1:]...)
-	expect.NoError(t, err, out)
+	if out, err := run(strings.Fields(removal)[1:]...); err != nil {
+		t.Fatalf("%s: %v\n%s", removal, err, out)
+	}
+
 	for _, n := range survivors {
 		n.ready(t)
 	}

@@ -1,16 +1,14 @@
 // Package stage describes the transforms that connectors/smt runs, so that connectors/config can list and validate them.
 package stage
 
-// NotRun stands in for the version of commands of a transform that Sluice lists, as Kafka Connect does, but refuses to run.
-const NotRun = 0
-
 // Class is a class of transforms.
 type Class struct {
 	// Name is the Java class. Aliases are other classes with the same meaning.
 	Name    string
 	Aliases []string
-	Since   uint32
-	Keys    []Key
+	// Since is the version of commands that the class needs, or 0 if the last release has it.
+	Since uint32
+	Keys  []Key
 }
 
 // Key is a property of a transform. Type and Importance have the values of Kafka Connect.
