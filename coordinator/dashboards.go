@@ -33,15 +33,6 @@ func (c *Coordinator) PutDashboard(ctx context.Context, name, spec string) (crea
 
 // DeleteDashboard removes a dashboard, or returns ErrNotFound.
 func (c *Coordinator) DeleteDashboard(ctx context.Context, name string) error {
-	if _, err := c.Dashboard(name); err != nil { // the command would be written for nothing
-		if err := c.Sync(ctx); err != nil {
-			return err
-		}
-		if _, err := c.Dashboard(name); err != nil {
-			return err
-		}
-	}
-
 	_, err := c.command(ctx, &raftv1.Command{
 		MinVersion: state.DashboardVersion,
 		RequestId:  randomID(),

@@ -322,8 +322,6 @@ func (c *Coordinator) join(ctx context.Context, addr string, empty bool) (joined
 					ownership.LostMajorityRunbook, nil
 			}
 			addr = resp.GetLeaderAddress()
-		case codeRemoved:
-			empty = true // a leader of an older release admits a removed node only as a new one
 		case codeWrongCluster, codeClock, codeDuplicate, "too_new":
 			kind := "conflict"
 			if resp.GetCode() == "too_new" {

@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -16,13 +17,10 @@ import (
 // Seed replaces all connectors and dashboards in one step, so that no task starts before every connector exists. Like Restore, it does
 // not validate the configurations, which were accepted before.
 func (c *Coordinator) Seed(ctx context.Context, connectors []ownership.Connector, dashboards []ownership.Dashboard) error {
-	version := uint32(1)
+	version := uint32(commandversion.Floor)
 	var commands []*raftv1.Command
 	for _, k := range connectors {
 		version = max(version, c.needs(k))
-		if k.Origin.File != "" {
-			version = max(version, state.OriginVersion)
-		}
 
 		commands = append(commands, &raftv1.Command{Body: &raftv1.Command_PutConnector{PutConnector: &raftv1.PutConnector{
 			Name:    k.Name,
@@ -34,7 +32,6 @@ func (c *Coordinator) Seed(ctx context.Context, connectors []ownership.Connector
 	}
 
 	for _, d := range dashboards {
-		version = max(version, state.DashboardVersion)
 		commands = append(commands, &raftv1.Command{Body: &raftv1.Command_PutDashboard{
 			PutDashboard: &raftv1.PutDashboard{Name: d.Name, Spec: d.Spec},
 		}})

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"bytes"
 	"errors"
 	"strings"
 	"sync/atomic"
@@ -10,7 +11,9 @@ import (
 
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/testkit/expect"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -103,4 +106,20 @@ func TestOnlyTheLeaderAccepts(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestABackupOfANewerVersionWaitsForOldMembers(t *testing.T) {
+	t.Parallel()
+	newer := single(t, nil)
+	newer.ready()
+	expect.NoError(t, newer.c.Require(t.Context(), commandversion.Next))
+
+	var backup bytes.Buffer
+	expect.NoError(t, newer.c.Snapshot(t.Context(), &backup))
+
+	k := newCluster(t, 1, nil, nil)
+	old := k.nodes[0]
+	old.posesAs = commandversion.Floor
+	k.startAll()
+	expect.Error(t, old.c.Restore(t.Context(), &backup), "upgrade all nodes before you restore it")
 }

@@ -16,7 +16,7 @@ func (rec *Recorder) beginsNewLake() bool {
 	if known := rec.Memory.Facts().Defaults; known != nil {
 		return known.IsNew()
 	}
-	return rec.Cluster.FirstVersion() >= lakedefaults.NewSince && rec.Cluster.CanRequire(lakedefaults.NewSince)
+	return rec.Cluster.FirstVersion() >= lakedefaults.NewSince
 }
 
 // settleDefaults reads the defaults of the lake, and records them first if the cluster is beginning a new one.

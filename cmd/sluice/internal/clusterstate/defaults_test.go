@@ -52,8 +52,7 @@ func TestANewVolumeIsANewLake(t *testing.T) {
 
 func TestAnExistingClusterNeverBeginsANewLake(t *testing.T) {
 	for name, prepare := range map[string]func(*testCluster){
-		"founded by 0.9":     func(c *testCluster) { c.isUpgraded = true },
-		"with a node of 0.9": func(c *testCluster) { c.isMixed = true },
+		"founded by 0.9": func(c *testCluster) { c.isUpgraded = true },
 		"founded on an older lake": func(c *testCluster) {
 			c.acceptsAnyLake = true
 			c.restartOn(addTables(c.t, mem.New("older")), "n1")

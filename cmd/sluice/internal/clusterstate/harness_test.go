@@ -33,10 +33,10 @@ type testCluster struct {
 	index, membersChangedAt atomic.Uint64
 	// cutOff has the index that each node without a lease had applied when it lost contact.
 	cutOff sync.Map
-	// isUpgraded reports that release 0.9 has founded the cluster, and isMixed that a member still runs it.
-	isUpgraded, isMixed bool
-	acceptsAnyLake      bool
-	hasCommitted        atomic.Bool
+	// isUpgraded reports that release 0.9 has founded the cluster.
+	isUpgraded     bool
+	acceptsAnyLake bool
+	hasCommitted   atomic.Bool
 
 	mu         sync.Mutex
 	leader     string
@@ -180,8 +180,6 @@ func (c *testCluster) ClusterID() string                 { return c.id }
 func (c *testCluster) Dashboards() []ownership.Dashboard { return nil }
 func (c *testCluster) Board(string, uint64) notice.Board { return &c.notices }
 func (c *testCluster) Sync(context.Context) error        { return nil }
-
-func (c *testCluster) CanRequire(uint32) bool { return !c.isMixed }
 
 func (c *testCluster) FirstVersion() uint32 {
 	if c.isUpgraded {

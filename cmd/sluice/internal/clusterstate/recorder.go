@@ -35,7 +35,6 @@ type Cluster interface {
 	StateIndex() uint64
 	Term() uint64
 	FirstVersion() uint32
-	CanRequire(version uint32) bool
 	MembersChangedAt() uint64
 	Members() []ownership.Member
 	Connectors() []ownership.Connector
