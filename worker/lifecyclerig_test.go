@@ -424,7 +424,7 @@ func (r *lifeRig) awaitLive(rows, replaced int) {
 	if got := admin.Rebuilds(r.snapshot(itemsPath)); got != replaced {
 		r.t.Fatalf("items was replaced %d times, want %d", got, replaced)
 	}
-	if replaced == 0 && r.exists("anew-") {
+	if replaced == 0 && r.exists("_rebuild-") {
 		r.t.Fatal("a replacement is left behind")
 	}
 }

@@ -83,7 +83,7 @@ func TestCancelledRebuildLosesNoChange(t *testing.T) {
 
 		run(9, table)
 		until(t, "the old table catches up", func() bool { return w.tableRows(path) == 25 })
-		for _, prefix := range []string{"/anew-", "/_sluice/a"} {
+		for _, prefix := range []string{"/_rebuild-", "/_sluice/a"} {
 			until(t, "nothing is left behind", func() bool {
 				left, err := anyObject(ctx, w.lake, path+prefix)
 				return err == nil && !left

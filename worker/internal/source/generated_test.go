@@ -25,7 +25,7 @@ func TestAColumnThatIsGeneratedFromAHiddenOneAwaitsReview(t *testing.T) {
 	const topic, mask = "db.public.gen", "topic.override.db.public.gen.silver.columns.mask="
 	for _, way := range []string{"masked", "masked, and approved later", "masked, and in the lake"} {
 		simulateCase(t, way, func(r *rig) {
-			r.incomplete = true
+			r.mayHold, r.incomplete = true, true
 			r.lake = mem.New("lake")
 			r.setSink(mask+"n", "columns.new=review")
 			if way == "masked, and in the lake" {

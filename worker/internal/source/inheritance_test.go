@@ -89,6 +89,7 @@ func TestAChildShowsNoMaskedColumnInSilence(t *testing.T) {
 		{name: "listed without holds", setting: "columns.new=allow", list: "public.child", want: kindRemains},
 	} {
 		simulateCase(t, c.name, func(r *rig) {
+			r.mayHold = true
 			r.lake = mem.New("lake")
 			r.incomplete = true
 			if c.list != "" {
@@ -182,6 +183,7 @@ func TestANewChildGetsTheMasksOfItsParent(t *testing.T) {
 		{name: "without holds", settings: "columns.new=allow" + mask},
 	} {
 		simulateCase(t, c.name, func(r *rig) {
+			r.mayHold = true
 			r.mayPatch = true
 			r.lake = mem.New("lake")
 			r.incomplete = true
@@ -212,6 +214,7 @@ func TestANewChildGetsTheMasksOfItsParent(t *testing.T) {
 	}
 
 	simulateCase(t, "before the first start", func(r *rig) {
+		r.mayHold = true
 		r.mayPatch = true
 		r.lake = mem.New("lake")
 		r.incomplete = true
@@ -251,6 +254,7 @@ func TestOnlyMasksThatWerePassedOnReturnAndNotWithoutLimit(t *testing.T) {
 			return r.onlySink().Overridden()
 		}
 
+		r.mayHold = true
 		r.mayPatch = true
 		r.lake = mem.New("lake")
 		r.incomplete = true

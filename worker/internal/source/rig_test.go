@@ -47,6 +47,7 @@ type rig struct {
 	sinks   []*config.Sink
 	// unreadable is the result of Config.UnreadableSinks, and lakeReads counts the calls of Config.OpenLake.
 	unreadable []string
+	mayHold    bool
 	mayPatch   bool
 	lakeReads  atomic.Int64
 	// lakeDown makes those calls fail.
@@ -157,6 +158,7 @@ func (r *rig) configOf(p *process) Config {
 	}
 
 	c.PatchSink = r.patchSink
+	c.alwaysWaits = func() bool { return !r.mayHold }
 	c.UnreadableSinks = func() []string { return locked(r.world, func() []string { return r.unreadable }) }
 
 	if r.lake != nil {

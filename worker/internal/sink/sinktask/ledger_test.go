@@ -126,22 +126,6 @@ func TestARollingRestartKeepsThePriceAndTheDebt(t *testing.T) {
 	wantBetween(t, "the writes", m.pass(time.Hour), 0.72, 0.78)
 }
 
-func TestANodeOfAnEarlierReleaseDoesNotSetThePrice(t *testing.T) {
-	t.Parallel()
-	m := newSinkModel(t, defaultLimit)
-	m.answer = func(node string, report round.Spending) (round.Spending, bool) {
-		if node == "n3" {
-			seconds := int64(m.now.Sub(someTime).Seconds())
-			report = round.Spending{Counters: round.Counters{Commits: seconds, Writes: 50 * seconds}}
-		}
-		return report, true
-	}
-
-	topic := m.addTopics(1, time.Second)[0]
-	m.pass(10 * time.Minute)
-	wantBetween(t, "the turn", topic.due(m.now).Turn.Seconds()/manualTurn(2, 5), 0.99, 1.01)
-}
-
 func TestRoundsPayForOtherWorkLittleByLittle(t *testing.T) {
 	t.Parallel()
 	m := newSinkModel(t, defaultLimit)

@@ -102,15 +102,6 @@ func Store(ctx context.Context, lake store.Bucket, path string, s *State, a Acti
 	return nil
 }
 
-// BeginHidden performs BeginRebuild in a directory that is hidden from other programs.
-func BeginHidden(ctx context.Context, lake store.Bucket, path string, s *State) (err error) {
-	s.Dir, err = admin.BeginHiddenRebuild(ctx, lake, path, s.Migration)
-	if err != nil {
-		return fmt.Errorf("%s: %s: %w", path, BeginRebuild, err)
-	}
-	return nil
-}
-
 func write(ctx context.Context, lake store.Bucket, path string, s *State, a Action) (err error) {
 	put := func(name, content string) error { return lake.Put(ctx, objectKey(path, name), []byte(content)) }
 	remove := func(name string) error { return lake.Delete(ctx, objectKey(path, name)) }
@@ -134,7 +125,7 @@ func write(ctx context.Context, lake store.Bucket, path string, s *State, a Acti
 	case DropRequest:
 		return remove(lakenames.RebuildRequest)
 	case BeginRebuild:
-		s.Dir, err = admin.BeginRebuild(ctx, lake, path, s.Migration)
+		s.Dir, err = admin.BeginHiddenRebuild(ctx, lake, path, s.Migration)
 		return err
 	case RecordDropped:
 		return admin.AbandonMigration(ctx, lake, path)
