@@ -101,7 +101,7 @@ type Lake interface {
 	// CatalogName returns the name of a table in catalogs, or "".
 	CatalogName(ctx context.Context, path string) string
 	// ContinueOffsets begins a generation in each bronze table of a stopped sink whose topic is another one now. It returns these topics,
-	// and those that the broker does not have. The error wraps ownership.ErrConflict if not all nodes are upgraded.
+	// and those that the broker does not have.
 	ContinueOffsets(ctx context.Context, c ownership.Connector) (continued, missing []string, err error)
 	// DropTable deletes a table with all its versions. The error wraps ownership.ErrConflict if a connector writes or reads it.
 	DropTable(ctx context.Context, r DropRequest) (Dropped, error)
@@ -237,6 +237,8 @@ type Options struct {
 	KafkaClusterID func() string
 	// Health returns nil if the node's control loop answers, and ErrStarting before it is up; nil: always healthy.
 	Health func(context.Context) error
+	// AdmitChange returns an error while connectors and tables must not be changed. Members can be changed in any case. It may be nil.
+	AdmitChange func(context.Context) error
 	// Problems returns what is wrong with the cluster as a whole, each with its fix; nil: nothing.
 	Problems func(context.Context) []string
 	// Loggers are the levels for /admin/loggers; nil: a new registry.

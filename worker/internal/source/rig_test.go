@@ -158,7 +158,7 @@ func (r *rig) configOf(p *process) Config {
 	}
 
 	c.PatchSink = r.patchSink
-	c.MayHold = func(context.Context) bool { return r.mayHold }
+	c.alwaysWaits = func() bool { return !r.mayHold }
 	c.UnreadableSinks = func() []string { return locked(r.world, func() []string { return r.unreadable }) }
 
 	if r.lake != nil {
