@@ -8,8 +8,6 @@ import (
 	"testing"
 	"uuid"
 
-	"gocloud.dev/blob/memblob"
-
 	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/connectors/store/blob"
 	"sluice.io/sluice/connectors/store/file"

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/privacy/bans"
 	"sluice.io/sluice/worker/internal/privacy/scrub"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
