@@ -64,6 +64,7 @@ func (r *session) followExclusions() {
 
 // dryRun returns a session that has the stored progress, if that can be read. It must store and report nothing.
 func dryRun(ctx context.Context, c Config) *session {
+	c.alwaysWaits = func() bool { return true } // So a check suggests no grant for a table that may reveal hidden values.
 	r := &session{Source: New(c), tables: map[capture.TableID]*table{}, dirty: map[capture.TableID]bool{}}
 	if c.Kafka == nil && c.Direct == nil {
 		return r

@@ -41,7 +41,7 @@ type Config struct {
 	Sinks func() []*config.Sink
 	// UnreadableSinks returns the names of the other sinks, which may hide columns but cannot be parsed. It may be nil.
 	UnreadableSinks func() []string
-	// alwaysWaits lets a test stop a table for a doubt about any column, as a doubt about its key does. It is nil otherwise.
+	// alwaysWaits reports whether a doubt about any column stops a table, as a doubt about its key does. Only dry runs and tests set it.
 	alwaysWaits func() bool
 	// PatchSink sets properties of a sink. It is nil in a dry run.
 	PatchSink func(ctx context.Context, sink string, patch map[string]*string) error
