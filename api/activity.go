@@ -7,16 +7,16 @@ import (
 	"net/http"
 	"strconv"
 
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
 )
 
 // activityLog keeps what has happened to connectors. The Cluster records its own changes, which may also come from files.
 type activityLog interface {
 	activity.Recorder
-	// List returns the newest events first. The error wraps ownership.ErrInvalid if the node keeps none.
-	List(ctx context.Context, connector string) ([]restapi.ActivityEvent, error)
+	// List returns the newest events first. The error wraps cluster.ErrInvalid if the node keeps none.
+	List(ctx context.Context, connector string) ([]apitypes.ActivityEvent, error)
 }
 
 // withActivityCaller returns an admitted request whose events are attributed to its caller, or else to its address.
@@ -67,7 +67,7 @@ func (s *Server) listActivity(r request) (answer, error) {
 
 	doing(r.Context(), "reading the activity of connector %s", r.connector())
 	events, err := s.Activity.List(r.Context(), r.connector())
-	if errors.Is(err, ownership.ErrInvalid) {
+	if errors.Is(err, cluster.ErrInvalid) {
 		return answer{}, err
 	}
 	if err != nil {
@@ -80,5 +80,5 @@ func (s *Server) listActivity(r request) (answer, error) {
 			return answer{}, err
 		}
 	}
-	return ok(restapi.Activity{Events: events[:min(limit, len(events))], More: len(events) > limit})
+	return ok(apitypes.Activity{Events: events[:min(limit, len(events))], More: len(events) > limit})
 }

@@ -16,8 +16,8 @@ import (
 	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/api/pages"
 	"sluice.io/sluice/api/query"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 // guarded returns a server that knows three callers by their tokens, which are their names.

@@ -6,14 +6,14 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestOnlyMembersCanBeChangedWhileChangesAreRefused(t *testing.T) {
 	t.Parallel()
 	s := expect.Must(New(Options{
-		AdmitChange: func(context.Context) error { return ownership.Errorf(ownership.ErrConflict, "n3 is too old") },
+		AdmitChange: func(context.Context) error { return cluster.Errorf(cluster.ErrConflict, "n3 is too old") },
 	}))
 
 	for _, request := range [][2]string{

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -29,13 +29,13 @@ func TestAMemberIsShownWithAllItsFields(t *testing.T) {
 	t.Parallel()
 
 	w := newWorld(t, nil)
-	w.cluster.members = []ownership.Member{
+	w.cluster.members = []cluster.Member{
 		{ID: "a", PeerAddress: "peer", RESTAddress: "rest", Version: "1", Voter: true, Alive: true, Leader: true},
 		{ID: "b", Alive: true, Draining: true},
 		{ID: "c", Voter: true},
 	}
 
-	expect.Equal(t, w.server.members(), []restapi.Member{
+	expect.Equal(t, w.server.members(), []apitypes.Member{
 		{ID: "a", PeerAddress: "peer", RESTAddress: "rest", Version: "1", Voter: true, Alive: true, Leader: true},
 		{ID: "b", Alive: true, Draining: true},
 		{ID: "c", Voter: true},
@@ -54,7 +54,7 @@ func TestAWarehouseInASecretIsALakeOnlyIfItIsAURL(t *testing.T) {
 
 	const class, warehouse = "org.apache.iceberg.connect.IcebergSinkConnector", "iceberg.catalog.warehouse"
 	for name, key := range map[string]string{"DIR": "lake.url", "EMPTY": "lake.url", "URL": warehouse, "NAME": warehouse} {
-		w.cluster.enter(name, map[string]string{"connector.class": class, key: "${env:" + name + "}"}, ownership.TargetStopped)
+		w.cluster.enter(name, map[string]string{"connector.class": class, key: "${env:" + name + "}"}, cluster.TargetStopped)
 	}
 
 	expect.Equal(t, w.server.secretLakes(t.Context()), map[string]string{"${env:DIR}": "/lake", "${env:URL}": "s3://bucket/lake"})
@@ -68,7 +68,7 @@ func TestTheTroubleOfAConnectorIsItsFirstFailureOrElseItsFirstWait(t *testing.T)
 		for i, state := range strings.Fields(states) {
 			tasks = append(tasks, ownTask{State: state, Trace: fmt.Sprint("task ", i)})
 		}
-		expect.Equal(t, summary(ownership.Connector{}, ownership.ConnectorStatus{}, tasks).Trouble, want, states)
+		expect.Equal(t, summary(cluster.Connector{}, cluster.ConnectorStatus{}, tasks).Trouble, want, states)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestATroubleNamesItsTopicsUnlessAllHaveIt(t *testing.T) {
 			tasks = append(tasks, task)
 		}
 
-		expect.Equal(t, summary(ownership.Connector{}, ownership.ConnectorStatus{}, tasks).Trouble, want)
+		expect.Equal(t, summary(cluster.Connector{}, cluster.ConnectorStatus{}, tasks).Trouble, want)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestALocationEscapesNoLettersOrDigits(t *testing.T) {
 // continuingLake has one topic that was recreated, and one that is missing.
 type continuingLake struct{ Lake }
 
-func (continuingLake) ContinueOffsets(context.Context, ownership.Connector) (continued, missing []string, err error) {
+func (continuingLake) ContinueOffsets(context.Context, cluster.Connector) (continued, missing []string, err error) {
 	return []string{"new"}, []string{"gone"}, nil
 }
 
@@ -106,7 +106,7 @@ func TestContinuingNamesTheRecreatedAndTheMissingTopics(t *testing.T) {
 	t.Parallel()
 
 	w := newWorld(t, func(o *Options) { o.Lake = continuingLake{o.Lake} })
-	w.cluster.enter("shop", map[string]string{"connector.class": "LakehouseSink", "topics": "new,gone"}, ownership.TargetStopped)
+	w.cluster.enter("shop", map[string]string{"connector.class": "LakehouseSink", "topics": "new,gone"}, cluster.TargetStopped)
 
 	answer := w.send("POST", "/sluice/v1/connectors/shop/offsets/continue", "", "").Body.String()
 	expect.Contains(t, answer, "at the start of new. The broker does not have gone")

@@ -6,13 +6,13 @@ import (
 	"net/http"
 
 	"sluice.io/sluice/api/access"
-	apievents "sluice.io/sluice/api/events"
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/api/events"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/connectors/eventmodel/ask"
 )
 
 // backupRoutes serves restores and imports. They delete topics and write an audit log's past, so they are for admins.
-func (s *Server) backupRoutes(store apievents.Store) {
+func (s *Server) backupRoutes(store events.Store) {
 	const path = "/sluice/v1/connectors/{connector}/events"
 	s.resources.Handle(path+"/restore", endpoint{
 		server: s,
@@ -48,7 +48,7 @@ func (s *Server) restoreEvents(r request) (answer, error) {
 }
 
 // importEvents takes a list of whole events.
-func importEvents(r request, store apievents.Store) (answer, error) {
+func importEvents(r request, store events.Store) (answer, error) {
 	body, err := readBody(r.Request)
 	if err != nil {
 		return answer{}, err
@@ -58,9 +58,9 @@ func importEvents(r request, store apievents.Store) (answer, error) {
 		return answer{}, err
 	}
 
-	list := make([]events.Event, len(texts))
+	list := make([]eventmodel.Event, len(texts))
 	for i, text := range texts {
-		e, err := apievents.DecodeImported(text)
+		e, err := events.DecodeImported(text)
 		if err != nil {
 			return answer{}, fail(http.StatusBadRequest, "Entry %d is %v", i+1, err)
 		}
@@ -68,9 +68,9 @@ func importEvents(r request, store apievents.Store) (answer, error) {
 	}
 
 	doing(r.Context(), "importing events into store %s", r.connector())
-	var out apievents.Imported
+	var out events.Imported
 	if _, err = store.Model(r.Context(), r.connector()); err == nil {
-		out, err = apievents.Import(r.Context(), store, r.connector(), list)
+		out, err = events.Import(r.Context(), store, r.connector(), list)
 	}
 
 	no, refused := errors.AsType[*ask.Fault](err)

@@ -13,8 +13,8 @@ import (
 
 	"sluice.io/sluice/api/internal/upload"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // maxBody limits the body of a request. In Kafka Connect the limit is the broker's largest record.
@@ -153,7 +153,7 @@ func configMap(in map[string]json.RawMessage) (map[string]*string, error) {
 type createRequest struct {
 	name    string
 	config  map[string]*string
-	initial ownership.TargetState
+	initial cluster.TargetState
 }
 
 func readCreate(r *http.Request) (createRequest, error) {
@@ -194,16 +194,16 @@ func readCreate(r *http.Request) (createRequest, error) {
 		return c, err
 	}
 
-	c.initial = ownership.TargetRunning
+	c.initial = cluster.TargetRunning
 	if raw, ok := in["initial_state"]; ok {
 		s, err := scalar("initial_state", raw)
 		if err != nil {
 			return c, err
 		}
 		if s != nil {
-			c.initial = ownership.TargetState(strings.ToUpper(*s))
+			c.initial = cluster.TargetState(strings.ToUpper(*s))
 		}
-		if c.initial != ownership.TargetRunning && c.initial != ownership.TargetPaused && c.initial != ownership.TargetStopped {
+		if c.initial != cluster.TargetRunning && c.initial != cluster.TargetPaused && c.initial != cluster.TargetStopped {
 			return c, fail(http.StatusBadRequest, "initial_state must be RUNNING, PAUSED or STOPPED, not %q", *s)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/api/events/rpc"
-	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/connectors/eventmodel/ask"
 )
 
 // TestCallsHaveTheRightsOfREST checks that gRPC refuses what REST refuses, with the reason in a form that gRPC clients

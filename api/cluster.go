@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/access"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // Admin are the verbs of operators on the cluster as a whole.
@@ -89,9 +89,9 @@ func (s *Server) restoreSnapshot(r request) (answer, error) {
 const maxClockSkew = 30 * time.Second
 
 // oddClocks returns a problem for each node whose clock is too far from the median.
-func oddClocks(conditions []ownership.Condition) (problems []string) {
-	nodes := slices.DeleteFunc(slices.Clone(conditions), func(c ownership.Condition) bool { return c.Problem != "" })
-	slices.SortFunc(nodes, func(a, b ownership.Condition) int { return cmp.Compare(a.ClockAheadMs, b.ClockAheadMs) })
+func oddClocks(conditions []cluster.Condition) (problems []string) {
+	nodes := slices.DeleteFunc(slices.Clone(conditions), func(c cluster.Condition) bool { return c.Problem != "" })
+	slices.SortFunc(nodes, func(a, b cluster.Condition) int { return cmp.Compare(a.ClockAheadMs, b.ClockAheadMs) })
 
 	for _, c := range nodes {
 		median := nodes[len(nodes)/2]

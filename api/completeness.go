@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/access"
-	"sluice.io/sluice/internal/restapi"
-	"sluice.io/sluice/internal/usertime"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/text/usertime"
 )
 
 // ServeCompleteness adds the route that says whether a table is complete as of some time. It must be called before the first request, after
 // Protect.
-func (s *Server) ServeCompleteness(check func(context.Context, restapi.CompletenessQuery) (restapi.Completeness, error)) {
+func (s *Server) ServeCompleteness(check func(context.Context, apitypes.CompletenessQuery) (apitypes.Completeness, error)) {
 	serve := get(access.Read, func(r request) (answer, error) {
 		q, err := completenessQuery(r)
 		if err != nil {
@@ -37,9 +37,9 @@ func (s *Server) ServeCompleteness(check func(context.Context, restapi.Completen
 }
 
 // completenessQuery reads a request. A client that asks several nodes gives the time as age_ms, since their clocks may differ.
-func completenessQuery(r request) (q restapi.CompletenessQuery, err error) {
+func completenessQuery(r request) (q apitypes.CompletenessQuery, err error) {
 	given := r.URL.Query()
-	q = restapi.CompletenessQuery{Lake: given.Get("lake"), Table: r.vars["table"], Version: -1}
+	q = apitypes.CompletenessQuery{Lake: given.Get("lake"), Table: r.vars["table"], Version: -1}
 
 	var ageMs int64
 	for name, into := range map[string]*int64{"age_ms": &ageMs, "version": &q.Version} {

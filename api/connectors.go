@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // info is Connect's ConnectorInfo.
@@ -25,7 +25,7 @@ type taskID struct {
 	Task      int    `json:"task"`
 }
 
-func (s *Server) info(c ownership.Connector) info {
+func (s *Server) info(c cluster.Connector) info {
 	out := info{Name: c.Name, Config: c.Config, Tasks: []taskID{}, Type: s.kind(c)}
 	for i := range s.tasksOf(c) {
 		out.Tasks = append(out.Tasks, taskID{c.Name, i})
@@ -34,8 +34,8 @@ func (s *Server) info(c ownership.Connector) info {
 }
 
 // tasksOf returns a connector's tasks in the order of their numbers. A stopped connector has none.
-func (s *Server) tasksOf(c ownership.Connector) []ownership.Task {
-	if c.Target == ownership.TargetStopped {
+func (s *Server) tasksOf(c cluster.Connector) []cluster.Task {
+	if c.Target == cluster.TargetStopped {
 		return nil
 	}
 	tasks, err := s.Cluster.Tasks(c.Name)
@@ -45,11 +45,11 @@ func (s *Server) tasksOf(c ownership.Connector) []ownership.Task {
 	return tasks
 }
 
-func (s *Server) plugin(c ownership.Connector) *config.Plugin {
+func (s *Server) plugin(c cluster.Connector) *config.Plugin {
 	return s.Registry.Connector(c.Config["connector.class"])
 }
 
-func (s *Server) kind(c ownership.Connector) string {
+func (s *Server) kind(c cluster.Connector) string {
 	if p := s.plugin(c); p != nil {
 		return string(p.Kind)
 	}
@@ -68,13 +68,13 @@ func (s *Server) current(ctx context.Context) error {
 }
 
 // found returns the connector named in the path, or a 404 with the endpoint's text.
-func (s *Server) found(r request, text string) (ownership.Connector, error) {
+func (s *Server) found(r request, text string) (cluster.Connector, error) {
 	if err := s.current(r.Context()); err != nil {
-		return ownership.Connector{}, err
+		return cluster.Connector{}, err
 	}
 
 	c, err := s.Cluster.Connector(r.connector())
-	if errors.Is(err, ownership.ErrNotFound) {
+	if errors.Is(err, cluster.ErrNotFound) {
 		// This node may lag behind, so it catches up with the leader before it answers 404, which clients take for
 		// "deleted".
 		if err := s.Cluster.Sync(r.Context()); err != nil {
@@ -83,7 +83,7 @@ func (s *Server) found(r request, text string) (ownership.Connector, error) {
 		c, err = s.Cluster.Connector(r.connector())
 	}
 
-	if errors.Is(err, ownership.ErrNotFound) {
+	if errors.Is(err, cluster.ErrNotFound) {
 		return c, fail(http.StatusNotFound, text, r.connector())
 	}
 	return c, err
@@ -159,7 +159,7 @@ func (s *Server) createConnector(r request) (answer, error) {
 
 	doing(r.Context(), "waiting for the cluster to agree on connector %s", req.name)
 	c, err := s.Cluster.Create(r.Context(), req.name, accepted, req.initial)
-	if errors.Is(err, ownership.ErrExists) {
+	if errors.Is(err, cluster.ErrExists) {
 		return answer{}, fail(http.StatusConflict, "Connector %s already exists", req.name)
 	}
 	if err != nil {
@@ -320,7 +320,7 @@ func (s *Server) patchConfig(r request) (answer, error) {
 
 	doing(r.Context(), "waiting for the cluster to agree on connector %s", old.Name)
 	c, err := s.Cluster.Patch(r.Context(), old.Name, patch)
-	if errors.Is(err, ownership.ErrNotFound) {
+	if errors.Is(err, cluster.ErrNotFound) {
 		return answer{}, fail(http.StatusNotFound, notFound, old.Name)
 	}
 	if err != nil {
@@ -330,7 +330,7 @@ func (s *Server) patchConfig(r request) (answer, error) {
 }
 
 // checkPatch validates a configuration with a patch, and prepares the patch for the cluster.
-func (s *Server) checkPatch(ctx context.Context, old ownership.Connector, patch map[string]*string, c consent) error {
+func (s *Server) checkPatch(ctx context.Context, old cluster.Connector, patch map[string]*string, c consent) error {
 	if err := s.restoreURLs(patch, old.Name); err != nil {
 		return err
 	}
@@ -378,7 +378,7 @@ func (s *Server) deleteConnector(r request) (answer, error) {
 
 	doing(r.Context(), "waiting for the cluster to agree that connector %s is deleted", r.connector())
 	err = s.Cluster.Delete(r.Context(), r.connector())
-	if errors.Is(err, ownership.ErrNotFound) {
+	if errors.Is(err, cluster.ErrNotFound) {
 		return answer{}, fail(http.StatusNotFound, notFound, r.connector())
 	}
 	if err != nil {

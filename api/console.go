@@ -6,9 +6,9 @@ import (
 	"net/http"
 
 	"sluice.io/sluice/api/access"
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
 )
 
 // consoleRoutes adds the routes that only the operators' console needs.
@@ -63,7 +63,7 @@ func (s *Server) tablePage(r request) (answer, error) {
 	doing(r.Context(), "reading the log of the table %s", r.vars["table"])
 	lake := r.URL.Query().Get("lake")
 	out, err := s.Lake.Page(r.Context(), cmp.Or(s.secretLakes(r.Context())[lake], lake), r.vars["table"])
-	if errors.Is(err, ownership.ErrNotFound) && r.flag("optional", false) {
+	if errors.Is(err, cluster.ErrNotFound) && r.flag("optional", false) {
 		return empty(http.StatusOK) // a client that waits for it must not get an error while it does not exist yet
 	}
 	if err != nil {
@@ -101,5 +101,5 @@ func (s *Server) rebuild(r request) (answer, error) {
 		return answer{}, err
 	}
 	s.note(r, c.Name, activity.Rebuild, "A rebuild of {tables} was requested", table)
-	return answer{status: http.StatusAccepted, body: restapi.Result{Message: text}}, nil
+	return answer{status: http.StatusAccepted, body: apitypes.Result{Message: text}}, nil
 }

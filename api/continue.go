@@ -3,8 +3,8 @@ package api
 import (
 	"strings"
 
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster/activity"
 )
 
 func (s *Server) continueOffsets(r request) (answer, error) {
@@ -30,5 +30,5 @@ func (s *Server) continueOffsets(r request) (answer, error) {
 	if len(missing) > 0 {
 		message += " The broker does not have " + strings.Join(missing, ", ") + ": create the missing topics, and repeat this command."
 	}
-	return ok(restapi.Continued{Message: message, Continued: append([]string{}, continued...), Missing: append([]string{}, missing...)})
+	return ok(apitypes.Continued{Message: message, Continued: append([]string{}, continued...), Missing: append([]string{}, missing...)})
 }

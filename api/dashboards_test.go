@@ -9,16 +9,16 @@ import (
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/api/dashboards"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 // oneDashboard is a cluster with a dashboard over two tables.
 type oneDashboard struct{}
 
-func (oneDashboard) Dashboards() []ownership.Dashboard {
-	return []ownership.Dashboard{{
+func (oneDashboard) Dashboards() []cluster.Dashboard {
+	return []cluster.Dashboard{{
 		Name:    "d",
 		Version: 1,
 		Spec: `{"title":"D","tiles":[` +
@@ -26,7 +26,7 @@ func (oneDashboard) Dashboards() []ownership.Dashboard {
 	}}
 }
 
-func (c oneDashboard) Dashboard(string) (ownership.Dashboard, error) { return c.Dashboards()[0], nil }
+func (c oneDashboard) Dashboard(string) (cluster.Dashboard, error) { return c.Dashboards()[0], nil }
 
 func (oneDashboard) PutDashboard(context.Context, string, string) (bool, error) { return true, nil }
 
@@ -65,7 +65,7 @@ func TestStartingNodeDeniesNoDashboard(t *testing.T) {
 	w := newWorld(t, func(o *Options) { o.Health = func(context.Context) error { return ErrStarting } })
 	w.server.Dashboards(dashboards.Options{Cluster: emptyDashboards{}})
 	w.run([]step{{do: "GET " + dashboards.Path + "/d", status: http.StatusNotFound}})
-	w.cluster.err = ownership.ErrNoLeader
+	w.cluster.err = cluster.ErrNoLeader
 	w.run([]step{
 		{do: "GET " + dashboards.Path, status: http.StatusServiceUnavailable},
 		{do: "GET " + dashboards.Path + "/d", status: http.StatusServiceUnavailable},

@@ -15,8 +15,8 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/api/console"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // deadLetters is the table that has the records of which traces speak.
@@ -34,7 +34,7 @@ func (s *Server) operates(ctx context.Context) bool {
 }
 
 // seesRows reports whether the caller may see the texts in which the tasks of a connector quote their input.
-func (s *Server) seesRows(ctx context.Context, c ownership.Connector) bool {
+func (s *Server) seesRows(ctx context.Context, c cluster.Connector) bool {
 	if ctx.Value(anybodyKey{}) != nil {
 		return false
 	}
@@ -54,12 +54,12 @@ func (s *Server) seesRows(ctx context.Context, c ownership.Connector) bool {
 
 func (s *Server) seesAllRows(ctx context.Context) bool {
 	return s.operates(ctx) ||
-		!slices.ContainsFunc(s.Cluster.Connectors(), func(c ownership.Connector) bool { return !s.seesRows(ctx, c) })
+		!slices.ContainsFunc(s.Cluster.Connectors(), func(c cluster.Connector) bool { return !s.seesRows(ctx, c) })
 }
 
 // harmless matches the beginnings of traces that have no values. Any error may have one, so all other text is withheld.
-var harmless = regexp.MustCompile(`^(?:` + ownership.TraceNoInput + `.*|` + phrase.WaitingForTable + `.*|` + ownership.TraceBehind + `.*|` +
-	ownership.TraceStalled + `(?:` + phrase.NoProgressSince + ` \S+ )?|` + phrase.WaitingToRetry + `: |` +
+var harmless = regexp.MustCompile(`^(?:` + cluster.TraceNoInput + `.*|` + phrase.WaitingForTable + `.*|` + cluster.TraceBehind + `.*|` +
+	cluster.TraceStalled + `(?:` + phrase.NoProgressSince + ` \S+ )?|` + phrase.WaitingToRetry + `: |` +
 	phrase.OnlyLetters + `: |` + phrase.MostlyLetters + `: )?(?:record [\w.-]+ ` + phrase.StopsAtLetter + `: )?`)
 
 // withoutRows returns what everybody may see of a task's trace.
@@ -72,7 +72,7 @@ func withoutRows(trace string) string {
 }
 
 // statusFor returns the status of a connector as the caller may see it.
-func (s *Server) statusFor(ctx context.Context, c ownership.Connector) (ownership.ConnectorStatus, error) {
+func (s *Server) statusFor(ctx context.Context, c cluster.Connector) (cluster.ConnectorStatus, error) {
 	st, err := s.Cluster.Status(c.Name)
 	if err != nil || s.seesRows(ctx, c) {
 		return st, err
@@ -85,7 +85,7 @@ func (s *Server) statusFor(ctx context.Context, c ownership.Connector) (ownershi
 }
 
 // tasksFor describes the tasks of a connector as the caller may see them.
-func (s *Server) tasksFor(ctx context.Context, c ownership.Connector, figures map[ownership.TaskID]*taskFigures) []ownTask {
+func (s *Server) tasksFor(ctx context.Context, c cluster.Connector, figures map[cluster.TaskID]*taskFigures) []ownTask {
 	tasks := s.describe(c, figures)
 	if s.seesRows(ctx, c) {
 		return tasks

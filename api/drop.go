@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strconv"
 
-	"sluice.io/sluice/internal/activity"
+	"sluice.io/sluice/internal/cluster/activity"
 )
 
 // DropRequest names a table to drop.

@@ -25,7 +25,7 @@ type Erasure struct {
 	By string
 }
 
-// Eraser erases rows from a lake. Receipts are values that become JSON. Errors that wrap ownership.ErrInvalid or ownership.ErrNotFound
+// Eraser erases rows from a lake. Receipts are values that become JSON. Errors that wrap cluster.ErrInvalid or cluster.ErrNotFound
 // are the caller's.
 type Eraser struct {
 	// Erase stores an erasure, which goes on after the request, and returns its first receipt.

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // restError is an error with its HTTP status. The client gets its text unchanged.
@@ -45,18 +45,18 @@ func asREST(ctx context.Context, err error) *restError {
 		return r
 	case errors.As(err, &back):
 		return &restError{status: http.StatusBadRequest, message: back.Error()}
-	case errors.Is(err, ownership.ErrNoLeader):
+	case errors.Is(err, cluster.ErrNoLeader):
 		// Not 409, since there is no conflict. The client should try again.
 		return &restError{status: http.StatusServiceUnavailable, message: noLeader, retryAfter: time.Second}
-	case errors.Is(err, ownership.ErrTimeout), errors.Is(err, context.DeadlineExceeded), ctx.Err() != nil:
+	case errors.Is(err, cluster.ErrTimeout), errors.Is(err, context.DeadlineExceeded), ctx.Err() != nil:
 		return &restError{status: http.StatusInternalServerError, message: stageOf(ctx).timedOut()}
-	case errors.Is(err, ownership.ErrStopped):
+	case errors.Is(err, cluster.ErrStopped):
 		return &restError{status: http.StatusInternalServerError, message: "Worker is shutting down", retryAfter: time.Second}
-	case errors.Is(err, ownership.ErrNotFound):
+	case errors.Is(err, cluster.ErrNotFound):
 		return &restError{status: http.StatusNotFound, message: err.Error()}
-	case errors.Is(err, ownership.ErrExists), errors.Is(err, ownership.ErrConflict):
+	case errors.Is(err, cluster.ErrExists), errors.Is(err, cluster.ErrConflict):
 		return &restError{status: http.StatusConflict, message: err.Error()}
-	case errors.Is(err, ownership.ErrInvalid):
+	case errors.Is(err, cluster.ErrInvalid):
 		return &restError{status: http.StatusBadRequest, message: err.Error()}
 	}
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/api/events"
-	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/connectors/eventmodel/ask"
 )
 
 // takes is an event store that accepts every command.

@@ -12,15 +12,15 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/access"
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/forecast"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/sourcesink"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
-// Explorer looks at what a connector could read, before it exists. Errors that wrap ownership.ErrInvalid or ownership.ErrNotFound
+// Explorer looks at what a connector could read, before it exists. Errors that wrap cluster.ErrInvalid or cluster.ErrNotFound
 // are the caller's.
 type Explorer struct {
 	// May returns why the sender of a request may not read a table. It is used if there is no guard.
@@ -34,7 +34,7 @@ type Explorer struct {
 	// Forecast returns what a sink would do with the newest records of its topics. It may be nil.
 	Forecast func(ctx context.Context, sink *config.Sink) (*forecast.Forecast, error)
 	// Tables lists the tables that a source would read.
-	Tables func(ctx context.Context, c ownership.Connector) ([]capture.Entry, error)
+	Tables func(ctx context.Context, c cluster.Connector) ([]capture.Entry, error)
 	// FromURL returns the configuration of a source for the URL of a database, and remarks on the parts of the URL that are ignored.
 	FromURL func(url string) (props map[string]string, remarks []string, err error)
 	// LakeURL returns the URL of the node's lake as its bucket reports it, or "" if the node has none.
@@ -178,15 +178,15 @@ type databaseTable struct {
 }
 
 // draftSource reads the configuration of a source that does not have to exist.
-func (s *Server) draftSource(r request) (ownership.Connector, error) {
+func (s *Server) draftSource(r request) (cluster.Connector, error) {
 	props, err := draft(r)
 	if err != nil {
-		return ownership.Connector{}, err
+		return cluster.Connector{}, err
 	}
 	if _, err := config.ParseSource(props, s.Defaults); err != nil {
-		return ownership.Connector{}, fail(http.StatusBadRequest, "%v", err)
+		return cluster.Connector{}, fail(http.StatusBadRequest, "%v", err)
 	}
-	return ownership.Connector{Name: props["name"], Config: props}, nil
+	return cluster.Connector{Name: props["name"], Config: props}, nil
 }
 
 func (s *Server) checkDraft(r request) (answer, error) {
@@ -271,7 +271,7 @@ func (s *Server) databaseSink(r request) (answer, error) {
 }
 
 // listTables returns the tables that a source would read, sorted.
-func (s *Server) listTables(ctx context.Context, c ownership.Connector) ([]databaseTable, error) {
+func (s *Server) listTables(ctx context.Context, c cluster.Connector) ([]databaseTable, error) {
 	doing(ctx, "listing the tables of the database")
 	ctx, cancel := context.WithTimeout(ctx, exploreTimeout)
 	defer cancel()

@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/api/loggers"
 	"sluice.io/sluice/connectors/config"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 func TestHealth(t *testing.T) {
@@ -127,16 +127,16 @@ func TestOwnEndpoints(t *testing.T) {
 		o.Leave = func(_ context.Context, m string) error { left = m; return nil }
 		o.Drain = func(_ context.Context, m string, on bool) error {
 			if m == "nobody" {
-				return fmt.Errorf("member nobody: %w", ownership.ErrNotFound)
+				return fmt.Errorf("member nobody: %w", cluster.ErrNotFound)
 			}
 			drained = fmt.Sprint(m, on)
 			return nil
 		}
 
 		o.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "sluice_up 1\n") })
-		o.RaiseEpoch = func(_ context.Context, c ownership.Connector, table, source string) ([]RaisedEpoch, error) {
+		o.RaiseEpoch = func(_ context.Context, c cluster.Connector, table, source string) ([]RaisedEpoch, error) {
 			if source == "none" {
-				return nil, fmt.Errorf("%w: nothing of this source", ownership.ErrInvalid)
+				return nil, fmt.Errorf("%w: nothing of this source", cluster.ErrInvalid)
 			}
 			return []RaisedEpoch{{Table: table, Epochs: map[string]uint32{c.Name + source: 2}}}, nil
 		}

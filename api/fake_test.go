@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/letter"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
 )
 
 // fakeCluster is a Cluster in memory that behaves as the real one does: writes are in force when they return, tasks
@@ -25,7 +25,7 @@ type fakeCluster struct {
 	registry   *config.Registry
 	partitions map[string]int32 // of the existing topics
 	connectors map[string]*fakeConnector
-	members    []ownership.Member
+	members    []cluster.Member
 	version    uint64
 	err        error                     // of all writes
 	elsewhere  map[string]*fakeConnector // agreed on, and not seen on this node before Sync
@@ -33,9 +33,9 @@ type fakeCluster struct {
 }
 
 type fakeConnector struct {
-	ownership.Connector
-	state  ownership.ConnectorStatus
-	tasks  []ownership.Task
+	cluster.Connector
+	state  cluster.ConnectorStatus
+	tasks  []cluster.Task
 	topics []string
 	dirty  bool
 }
@@ -45,7 +45,7 @@ func newFakeCluster(r *config.Registry) *fakeCluster {
 		registry:   r,
 		connectors: map[string]*fakeConnector{},
 		partitions: map[string]int32{"orders": 2, "payments": 1, "poisoned": 1},
-		members: []ownership.Member{
+		members: []cluster.Member{
 			{ID: "n1", PeerAddress: "10.0.0.1:8093", RESTAddress: "10.0.0.1:8083", Voter: true, Alive: true, Leader: true, Version: "1.0.0"},
 			{ID: "n2", PeerAddress: "10.0.0.2:8093", RESTAddress: "10.0.0.2:8083", Voter: true, Alive: true, Version: "1.0.0"},
 		},
@@ -63,18 +63,18 @@ func (f *fakeCluster) settle() {
 
 func (f *fakeCluster) settleOne(c *fakeConnector) {
 	for i, t := range c.state.Tasks {
-		if t.State == ownership.Restarting {
-			c.state.Tasks[i].State = ownership.Running
+		if t.State == cluster.Restarting {
+			c.state.Tasks[i].State = cluster.Running
 			if t.Trace != "" {
-				c.state.Tasks[i].State = ownership.Failed
+				c.state.Tasks[i].State = cluster.Failed
 			}
 		}
 	}
 
-	if c.state.State == ownership.Restarting {
-		c.state.State = ownership.Running
-		if c.Target != ownership.TargetRunning {
-			c.state.State = ownership.State(c.Target)
+	if c.state.State == cluster.Restarting {
+		c.state.State = cluster.Running
+		if c.Target != cluster.TargetRunning {
+			c.state.State = cluster.State(c.Target)
 		}
 	}
 
@@ -84,12 +84,12 @@ func (f *fakeCluster) settleOne(c *fakeConnector) {
 
 	c.dirty = false
 	c.state.Node = "n1"
-	c.state.State = ownership.State(c.Target)
+	c.state.State = cluster.State(c.Target)
 	c.tasks, c.state.Tasks = nil, nil
 	if strings.Contains(c.Config["mock_mode"], "connector-failure") {
-		c.state.State, c.state.Trace = ownership.Failed, "java.lang.RuntimeException\n\tat here"
+		c.state.State, c.state.Trace = cluster.Failed, "java.lang.RuntimeException\n\tat here"
 	}
-	if c.Target == ownership.TargetStopped || (c.Target == ownership.TargetPaused && len(c.state.Tasks) == 0 && c.Generation == c.Version) {
+	if c.Target == cluster.TargetStopped || (c.Target == cluster.TargetPaused && len(c.state.Tasks) == 0 && c.Generation == c.Version) {
 		return
 	}
 
@@ -100,14 +100,14 @@ func (f *fakeCluster) settleOne(c *fakeConnector) {
 
 	for _, topic := range strings.Split(c.Config["topics"], ",") {
 		for g := range min(int32(groups), f.partitions[topic]) {
-			t := ownership.Task{ID: ownership.TaskID{Connector: c.Name, Kind: ownership.PartitionTask, Topic: topic, Group: g}}
+			t := cluster.Task{ID: cluster.TaskID{Connector: c.Name, Kind: cluster.PartitionTask, Topic: topic, Group: g}}
 			for p := g; p < f.partitions[topic]; p += int32(groups) {
 				t.Partitions = append(t.Partitions, p)
 			}
 
-			st := ownership.TaskStatus{ID: t.ID, Node: f.members[int(g)%2].ID, Epoch: c.Version, State: ownership.State(c.Target)}
+			st := cluster.TaskStatus{ID: t.ID, Node: f.members[int(g)%2].ID, Epoch: c.Version, State: cluster.State(c.Target)}
 			if topic == "poisoned" {
-				st.State, st.Trace = ownership.Failed,
+				st.State, st.Trace = cluster.Failed,
 					"org.apache.kafka.connect.errors.ConnectException: Tolerance exceeded in error handler\n\tat here"
 			}
 			c.tasks = append(c.tasks, t)
@@ -131,17 +131,17 @@ func (f *fakeCluster) find(name string) (*fakeConnector, error) {
 func (f *fakeCluster) read(name string) (*fakeConnector, error) {
 	c, ok := f.connectors[name]
 	if !ok {
-		return nil, fmt.Errorf("connector %s: %w", name, ownership.ErrNotFound)
+		return nil, fmt.Errorf("connector %s: %w", name, cluster.ErrNotFound)
 	}
 	return c, nil
 }
 
 func (f *fakeCluster) ClusterID() string { return "the-cluster-of-these-nodes" }
 
-func (f *fakeCluster) Connectors() []ownership.Connector {
+func (f *fakeCluster) Connectors() []cluster.Connector {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var out []ownership.Connector
+	var out []cluster.Connector
 	for _, n := range slices.Sorted(maps.Keys(f.connectors)) {
 		out = append(out, f.connectors[n].Connector)
 	}
@@ -167,29 +167,29 @@ func (f *fakeCluster) Sync(context.Context) error {
 	return nil
 }
 
-func (f *fakeCluster) Connector(name string) (ownership.Connector, error) {
+func (f *fakeCluster) Connector(name string) (cluster.Connector, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c, err := f.read(name)
 	if err != nil {
-		return ownership.Connector{}, err
+		return cluster.Connector{}, err
 	}
 	return c.Connector, nil
 }
 
-func (f *fakeCluster) Status(name string) (ownership.ConnectorStatus, error) {
+func (f *fakeCluster) Status(name string) (cluster.ConnectorStatus, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c, err := f.read(name)
 	if err != nil {
-		return ownership.ConnectorStatus{}, err
+		return cluster.ConnectorStatus{}, err
 	}
 	st := c.state
 	st.Tasks = slices.Clone(st.Tasks)
 	return st, nil
 }
 
-func (f *fakeCluster) Tasks(name string) ([]ownership.Task, error) {
+func (f *fakeCluster) Tasks(name string) ([]cluster.Task, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	c, err := f.read(name)
@@ -220,46 +220,46 @@ func (f *fakeCluster) ActiveTopics(name string) []string {
 	return nil
 }
 
-func (f *fakeCluster) Members() []ownership.Member { return f.members }
+func (f *fakeCluster) Members() []cluster.Member { return f.members }
 
 func (f *fakeCluster) Create(_ context.Context, name string, cfg map[string]string,
-	initial ownership.TargetState) (ownership.Connector, error) {
+	initial cluster.TargetState) (cluster.Connector, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.err != nil {
-		return ownership.Connector{}, f.err
+		return cluster.Connector{}, f.err
 	}
 	if _, ok := f.connectors[name]; ok {
-		return ownership.Connector{}, fmt.Errorf("connector %s: %w", name, ownership.ErrExists)
+		return cluster.Connector{}, fmt.Errorf("connector %s: %w", name, cluster.ErrExists)
 	}
 	return f.enter(name, cfg, initial).Connector, nil
 }
 
-func (f *fakeCluster) enter(name string, cfg map[string]string, initial ownership.TargetState) *fakeConnector {
+func (f *fakeCluster) enter(name string, cfg map[string]string, initial cluster.TargetState) *fakeConnector {
 	f.version++
 	c := &fakeConnector{
-		Connector: ownership.Connector{Name: name, Config: cfg, Target: initial, Version: f.version, Generation: f.version},
-		state:     ownership.ConnectorStatus{Name: name, State: ownership.Unassigned},
+		Connector: cluster.Connector{Name: name, Config: cfg, Target: initial, Version: f.version, Generation: f.version},
+		state:     cluster.ConnectorStatus{Name: name, State: cluster.Unassigned},
 		dirty:     true,
 	}
-	if initial != ownership.TargetRunning {
-		c.state.State = ownership.State(initial)
+	if initial != cluster.TargetRunning {
+		c.state.State = cluster.State(initial)
 	}
 
 	f.connectors[name] = c
 	return c
 }
 
-func (f *fakeCluster) Put(_ context.Context, name string, cfg map[string]string) (ownership.Connector, bool, error) {
+func (f *fakeCluster) Put(_ context.Context, name string, cfg map[string]string) (cluster.Connector, bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	if f.err != nil {
-		return ownership.Connector{}, false, f.err
+		return cluster.Connector{}, false, f.err
 	}
 	c, ok := f.connectors[name]
 	if !ok {
-		return f.enter(name, cfg, ownership.TargetRunning).Connector, true, nil
+		return f.enter(name, cfg, cluster.TargetRunning).Connector, true, nil
 	}
 	f.change(c, cfg)
 	return c.Connector, false, nil
@@ -273,13 +273,13 @@ func (f *fakeCluster) change(c *fakeConnector, cfg map[string]string) {
 	c.Config, c.Version, c.dirty = cfg, f.version, true
 }
 
-func (f *fakeCluster) Patch(_ context.Context, name string, patch map[string]*string) (ownership.Connector, error) {
+func (f *fakeCluster) Patch(_ context.Context, name string, patch map[string]*string) (cluster.Connector, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	c, err := f.find(name)
 	if err != nil {
-		return ownership.Connector{}, err
+		return cluster.Connector{}, err
 	}
 
 	cfg := maps.Clone(c.Config)
@@ -305,7 +305,7 @@ func (f *fakeCluster) Delete(_ context.Context, name string) error {
 	return nil
 }
 
-func (f *fakeCluster) SetTarget(_ context.Context, name string, target ownership.TargetState) error {
+func (f *fakeCluster) SetTarget(_ context.Context, name string, target cluster.TargetState) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -317,29 +317,29 @@ func (f *fakeCluster) SetTarget(_ context.Context, name string, target ownership
 
 	if c.Target != target {
 		c.Target, c.Generation, c.dirty = target, f.version, true
-		if target == ownership.TargetStopped {
-			c.tasks, c.state.Tasks, c.state.State = nil, nil, ownership.Stopped
+		if target == cluster.TargetStopped {
+			c.tasks, c.state.Tasks, c.state.State = nil, nil, cluster.Stopped
 		}
 	}
 
 	return nil
 }
 
-func (f *fakeCluster) Restart(_ context.Context, name string, o ownership.RestartOptions) (ownership.ConnectorStatus, error) {
+func (f *fakeCluster) Restart(_ context.Context, name string, o cluster.RestartOptions) (cluster.ConnectorStatus, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	c, err := f.find(name)
 	if err != nil {
-		return ownership.ConnectorStatus{}, err
+		return cluster.ConnectorStatus{}, err
 	}
-	if !o.OnlyFailed || c.state.State == ownership.Failed {
-		c.state.State = ownership.Restarting
+	if !o.OnlyFailed || c.state.State == cluster.Failed {
+		c.state.State = cluster.Restarting
 	}
 
 	for i, t := range c.state.Tasks {
-		if o.IncludeTasks && (!o.OnlyFailed || t.State == ownership.Failed) {
-			c.state.Tasks[i].State = ownership.Restarting
+		if o.IncludeTasks && (!o.OnlyFailed || t.State == cluster.Failed) {
+			c.state.Tasks[i].State = cluster.Restarting
 		}
 	}
 
@@ -357,9 +357,9 @@ func (f *fakeCluster) RestartTask(_ context.Context, name string, number int) er
 		return err
 	}
 	if number >= len(c.state.Tasks) {
-		return fmt.Errorf("task %d: %w", number, ownership.ErrNotFound)
+		return fmt.Errorf("task %d: %w", number, cluster.ErrNotFound)
 	}
-	c.state.Tasks[number].State = ownership.Restarting
+	c.state.Tasks[number].State = cluster.Restarting
 	return nil
 }
 
@@ -397,7 +397,7 @@ func (l *fakeLake) fill(connector, topic string, partition int32, next int64) {
 	l.held[connector+"/"+k] = next
 }
 
-func (l *fakeLake) Offsets(ctx context.Context, c ownership.Connector) ([]Offset, error) {
+func (l *fakeLake) Offsets(ctx context.Context, c cluster.Connector) ([]Offset, error) {
 	if l.block {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -412,13 +412,13 @@ func (l *fakeLake) Offsets(ctx context.Context, c ownership.Connector) ([]Offset
 	return out, nil
 }
 
-func (l *fakeLake) Move(_ context.Context, c ownership.Connector, to []Offset) error {
+func (l *fakeLake) Move(_ context.Context, c cluster.Connector, to []Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	for _, o := range to {
 		if o.Partition >= l.cluster.partitions[o.Topic] {
-			return fmt.Errorf("topic %s has no partition %d: %w", o.Topic, o.Partition, ownership.ErrInvalid)
+			return fmt.Errorf("topic %s has no partition %d: %w", o.Topic, o.Partition, cluster.ErrInvalid)
 		}
 		if held := l.held[fmt.Sprintf("%s/%s/%d", c.Name, o.Topic, o.Partition)]; max(o.Next, 0) < held {
 			return &BackwardError{Connector: c.Name, Topic: o.Topic, Partition: o.Partition, From: held, To: o.Next}
@@ -442,19 +442,19 @@ func (l *fakeLake) Move(_ context.Context, c ownership.Connector, to []Offset) e
 
 func (l *fakeLake) CatalogName(context.Context, string) string { return "" }
 
-func (l *fakeLake) CountLetters(context.Context, ownership.Connector) (letter.Count, map[ownership.TaskID]letter.Count) {
+func (l *fakeLake) CountLetters(context.Context, cluster.Connector) (letter.Count, map[cluster.TaskID]letter.Count) {
 	return letter.Count{}, nil
 }
 
-func (l *fakeLake) AdviseOnLetters(context.Context, ownership.Connector) map[string]letter.Advice {
+func (l *fakeLake) AdviseOnLetters(context.Context, cluster.Connector) map[string]letter.Advice {
 	return nil
 }
 
-func (l *fakeLake) SelectTables(context.Context, restapi.TableFilter) ([]Table, error) {
+func (l *fakeLake) SelectTables(context.Context, apitypes.TableFilter) ([]Table, error) {
 	return []Table{{Path: "bronze/orders", Kind: "bronze", Connector: "a", Version: 3}}, nil
 }
 
-func (l *fakeLake) Partitions(_ context.Context, c ownership.Connector) ([]Partition, error) {
+func (l *fakeLake) Partitions(_ context.Context, c cluster.Connector) ([]Partition, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []Partition
@@ -467,14 +467,14 @@ func (l *fakeLake) Partitions(_ context.Context, c ownership.Connector) ([]Parti
 
 func (l *fakeLake) Page(_ context.Context, lake, path string) (TablePage, error) {
 	if lake != "" || path != "silver/<b>" {
-		return TablePage{}, fmt.Errorf("table %s of %q: %w", path, lake, ownership.ErrNotFound)
+		return TablePage{}, fmt.Errorf("table %s of %q: %w", path, lake, cluster.ErrNotFound)
 	}
 	return TablePage{Path: path, Kind: "silver", Description: delta.Description{Rows: 3}}, nil
 }
 
-func (l *fakeLake) Rebuild(_ context.Context, c ownership.Connector, path string) (string, error) {
+func (l *fakeLake) Rebuild(_ context.Context, c cluster.Connector, path string) (string, error) {
 	if path != "silver/orders" {
-		return "", fmt.Errorf("%w: connector %s writes no table %s", ownership.ErrInvalid, c.Name, path)
+		return "", fmt.Errorf("%w: connector %s writes no table %s", cluster.ErrInvalid, c.Name, path)
 	}
 	return "The table is being rebuilt.", nil
 }

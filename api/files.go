@@ -12,16 +12,16 @@ import (
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sql"
 )
 
 // Files is the directory from which a cluster takes connectors, the setting connectors.dir.
 type Files interface {
 	// Status returns what the leader has last done with the directory.
-	Status() ownership.FilesStatus
-	// Confirm lets the leader apply a version that removes masks or exclusions. The error wraps ownership.ErrInvalid if that version does
+	Status() cluster.FilesStatus
+	// Confirm lets the leader apply a version that removes masks or exclusions. The error wraps cluster.ErrInvalid if that version does
 	// not wait for a confirmation.
 	Confirm(ctx context.Context, version string) error
 }
@@ -49,7 +49,7 @@ func (s *Server) getFiles(request) (answer, error) {
 		}
 	}
 
-	return ok(restapi.Files{FilesStatus: s.Files.Status(), Connectors: files})
+	return ok(apitypes.Files{FilesStatus: s.Files.Status(), Connectors: files})
 }
 
 func (s *Server) confirmFiles(r request) (answer, error) {
@@ -65,7 +65,7 @@ func (s *Server) confirmFiles(r request) (answer, error) {
 
 // refuseIfFromFile returns an error if a connector comes from a file, and next differs from its configuration. next is nil for a deletion.
 // The status is not 409, which Kafka Connect's clients take for a rebalance and retry.
-func (s *Server) refuseIfFromFile(c ownership.Connector, next map[string]*string) error {
+func (s *Server) refuseIfFromFile(c cluster.Connector, next map[string]*string) error {
 	same := maps.EqualFunc(c.Config, next, func(have string, want *string) bool { return want != nil && *want == have })
 	if s.Files == nil || c.Origin.File == "" || same {
 		return nil
@@ -109,7 +109,7 @@ func (s *Server) CompleteFile(ctx context.Context, props, current map[string]str
 
 // CheckFile validates a connector from a file as PUT /connectors/NAME/config does. look compares it with the connectors that will exist
 // once all files are applied.
-func (s *Server) CheckFile(ctx context.Context, c ownership.Connector, look Look) error {
+func (s *Server) CheckFile(ctx context.Context, c cluster.Connector, look Look) error {
 	props := make(map[string]*string, len(c.Config))
 	for k, v := range c.Config {
 		props[k] = &v

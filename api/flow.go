@@ -10,8 +10,8 @@ import (
 
 	"sluice.io/sluice/api/console"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 )
 
 // shownTable is a table on the board, with what feeds it. A topic that only goes to bronze has no Path.
@@ -50,7 +50,7 @@ type shownTable struct {
 	DelayMs      int64 `json:"delay_ms,omitempty"`
 	LastCommitMs int64 `json:"last_commit_ms,omitempty"`
 	// Wait is set while records are waiting.
-	Wait *ownership.Wait `json:"wait,omitempty"`
+	Wait *cluster.Wait `json:"wait,omitempty"`
 }
 
 // totals are the figures of all connectors at a time.
@@ -119,7 +119,7 @@ func (s *Server) history(request) (answer, error) {
 }
 
 // tablesOf returns the tables of a connector, and adds its figures to sum.
-func (s *Server) tablesOf(c ownership.Connector, tasks []ownTask, now time.Time, sum *totals) []shownTable {
+func (s *Server) tablesOf(c cluster.Connector, tasks []ownTask, now time.Time, sum *totals) []shownTable {
 	topics, names := s.topicsOf(c, tasks, now)
 	var out []shownTable
 	merged := map[string]bool{}
@@ -179,7 +179,7 @@ func (s *Server) tablesOf(c ownership.Connector, tasks []ownTask, now time.Time,
 		sum.DelayMs = max(sum.DelayMs, x.DelayMs)
 	}
 
-	isStalled := func(x shownTable) bool { return ownership.ParseHealth(x.Health) == ownership.HealthStalled }
+	isStalled := func(x shownTable) bool { return cluster.ParseHealth(x.Health) == cluster.HealthStalled }
 	if lag := lags.lag(); lag != nil {
 		sum.Lag += *lag
 	} else if len(names) > 0 && slices.ContainsFunc(out, isStalled) {
@@ -190,7 +190,7 @@ func (s *Server) tablesOf(c ownership.Connector, tasks []ownTask, now time.Time,
 }
 
 // topicsOf combines the tasks that read each topic of a connector. names has the topics in the order of their tasks.
-func (s *Server) topicsOf(c ownership.Connector, tasks []ownTask, now time.Time) (topics map[string]*shownTable, names []string) {
+func (s *Server) topicsOf(c cluster.Connector, tasks []ownTask, now time.Time) (topics map[string]*shownTable, names []string) {
 	topics = map[string]*shownTable{}
 	counted := map[string]bool{}
 	for _, t := range tasks {
@@ -228,7 +228,7 @@ func (s *Server) topicsOf(c ownership.Connector, tasks []ownTask, now time.Time)
 
 // worsen sets the table's condition to that of a task, unless its own is at least as bad.
 func (x *shownTable) worsen(state, health, trace string) {
-	if x.Health == "" || ownership.ParseHealth(health) > ownership.ParseHealth(x.Health) {
+	if x.Health == "" || cluster.ParseHealth(health) > cluster.ParseHealth(x.Health) {
 		x.State, x.Health, x.Trouble = state, health, sentence(trace)
 	}
 }
@@ -244,7 +244,7 @@ func plus(a, b *int64) *int64 {
 func rounded(rate float64) float64 { return math.Round(rate*10) / 10 }
 
 // tableEntries returns the board's entries for the tables of a connector. sources has the connectors that read databases.
-func (s *Server) tableEntries(g *lineage.Graph, c ownership.Connector, st ownership.ConnectorStatus, tables []shownTable,
+func (s *Server) tableEntries(g *lineage.Graph, c cluster.Connector, st cluster.ConnectorStatus, tables []shownTable,
 	sources map[string]bool) (out []console.Entry) {
 	byPath, byTopic := outputsOf(g, c.Name)
 	open := map[string]int{}
@@ -254,7 +254,7 @@ func (s *Server) tableEntries(g *lineage.Graph, c ownership.Connector, st owners
 		}
 	}
 
-	waits := map[string]*ownership.Wait{}
+	waits := map[string]*cluster.Wait{}
 	for _, w := range st.Waits() {
 		waits[w.Table] = &w
 	}

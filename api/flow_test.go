@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -38,7 +38,7 @@ func TestRootIsAPageOnlyForBrowsers(t *testing.T) {
 func TestFiguresOfTables(t *testing.T) {
 	t.Parallel()
 	s, _, _ := newTestServer(t, nil)
-	c := ownership.Connector{Name: "a", Config: map[string]string{"connector.class": "LakehouseSink"}}
+	c := cluster.Connector{Name: "a", Config: map[string]string{"connector.class": "LakehouseSink"}}
 	start := time.UnixMilli(1_000_000)
 	poll := func(after time.Duration, read, merged int64, health string) (shownTable, totals) {
 		partition := func(name, node, health string) ownTask {
@@ -88,7 +88,7 @@ func TestAStalledSinkWithoutFiguresHasAnUnknownLag(t *testing.T) {
 
 	for health, want := range map[string]bool{"ok": false, "stalled": true} {
 		var sum totals
-		s.tablesOf(ownership.Connector{Name: "a"}, []ownTask{
+		s.tablesOf(cluster.Connector{Name: "a"}, []ownTask{
 			{Kind: "partitions", Topic: "users", State: "RUNNING", Health: "ok"},
 			{Kind: "partitions", Topic: "orders", State: "RUNNING", Health: health},
 		}, time.Now(), &sum)
@@ -99,18 +99,18 @@ func TestAStalledSinkWithoutFiguresHasAnUnknownLag(t *testing.T) {
 func TestHistoryKeepsAnHour(t *testing.T) {
 	t.Parallel()
 	lag := int64(0)
-	s, cluster, _ := newTestServer(t, func(o *Options) {
-		o.Figures = func(context.Context, string) []ownership.TaskFigures {
+	s, fake, _ := newTestServer(t, func(o *Options) {
+		o.Figures = func(context.Context, string) []cluster.TaskFigures {
 			lag++
-			return []ownership.TaskFigures{{ID: ownership.TaskID{Connector: "a", Kind: ownership.PartitionTask, Topic: "orders"}, Lag: lag}}
+			return []cluster.TaskFigures{{ID: cluster.TaskID{Connector: "a", Kind: cluster.PartitionTask, Topic: "orders"}, Lag: lag}}
 		}
 	})
 
 	conf := map[string]string{"connector.class": "LakehouseSink", "topics": "orders"}
-	if _, err := cluster.Create(t.Context(), "a", conf, ownership.TargetRunning); err != nil {
+	if _, err := fake.Create(t.Context(), "a", conf, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
-	cluster.settle()
+	fake.settle()
 
 	for _, minute := range []int64{1, 30, 62} {
 		s.record(t.Context(), time.Unix(minute*60, 0))
@@ -157,7 +157,7 @@ func TestATableHasNoBronzeIfAllItsInputsAreTopics(t *testing.T) {
 
 	table := func(path string) lineage.Place { return lineage.Place{Lake: "mem://lake", Path: path} }
 	g := lineage.New([]lineage.Connector{{
-		Status: ownership.ConnectorStatus{Name: "shop"},
+		Status: cluster.ConnectorStatus{Name: "shop"},
 		Flows: []lineage.Flow{
 			{Output: table("mixed"), Inputs: []lineage.Place{lineage.Topic("a"), table("bronze/b")}},
 			{Output: table("direct"), Inputs: []lineage.Place{lineage.Topic("a"), lineage.Topic("c")}},
@@ -168,7 +168,7 @@ func TestATableHasNoBronzeIfAllItsInputsAreTopics(t *testing.T) {
 	s := newWorld(t, nil).server
 	for path, want := range map[string]bool{"mixed": false, "direct": true, "unfed": false, "": false} {
 		tables := []shownTable{{Path: path, Topics: []string{"c"}}}
-		entries := s.tableEntries(g, ownership.Connector{Name: "shop"}, ownership.ConnectorStatus{}, tables, nil)
+		entries := s.tableEntries(g, cluster.Connector{Name: "shop"}, cluster.ConnectorStatus{}, tables, nil)
 		expect.Equal(t, entries[0].Value.(*shownTable).NoBronze, want, path)
 	}
 }

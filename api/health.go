@@ -5,11 +5,11 @@ import (
 	"net/http"
 	"strings"
 
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
 )
 
 // health is the answer to GET /sluice/v1/connectors/{connector}/health, and a part of an overview.
@@ -25,10 +25,10 @@ type health struct {
 	// Tables is set on request. It has the worst health of the tables of each topic that the connector writes.
 	Tables map[string]string `json:"tables,omitempty"`
 	// Waits has the tables for which records are waiting. An overview leaves it out.
-	Waits []ownership.Wait `json:"waits,omitempty"`
+	Waits []cluster.Wait `json:"waits,omitempty"`
 }
 
-func (s *Server) healthOf(g *lineage.Graph, st ownership.ConnectorStatus) health {
+func (s *Server) healthOf(g *lineage.Graph, st cluster.ConnectorStatus) health {
 	h, why := g.Health(st)
 	why, _, _ = strings.Cut(why, "\n") // The line stays whole, since a part of a notice's advice may be harmful.
 	out := health{Health: h.String(), Why: why, MirrorSink: s.mirrorSink(st.Name)}
@@ -75,7 +75,7 @@ func (s *Server) tableHealths(g *lineage.Graph, source string) map[string]string
 				if w := g.Writer(lineage.Topic(topic)); w == nil || w.Connector != source {
 					continue
 				}
-				if worst[topic] == "" || h > ownership.ParseHealth(worst[topic]) {
+				if worst[topic] == "" || h > cluster.ParseHealth(worst[topic]) {
 					worst[topic] = h.String()
 				}
 			}
@@ -85,8 +85,8 @@ func (s *Server) tableHealths(g *lineage.Graph, source string) map[string]string
 	return worst
 }
 
-func showNotice(n notice.Notice) restapi.Notice {
-	return restapi.Notice{
+func showNotice(n notice.Notice) apitypes.Notice {
+	return apitypes.Notice{
 		Kind:        n.Kind,
 		Title:       notice.Title(n.Kind),
 		Table:       n.Table,
@@ -101,10 +101,10 @@ func showNotice(n notice.Notice) restapi.Notice {
 	}
 }
 
-func (s *Server) agreedStatus(r request) (ownership.ConnectorStatus, error) {
+func (s *Server) agreedStatus(r request) (cluster.ConnectorStatus, error) {
 	c, err := s.found(r, notFound)
 	if err != nil {
-		return ownership.ConnectorStatus{}, err
+		return cluster.ConnectorStatus{}, err
 	}
 	return s.statusFor(r.Context(), c)
 }
@@ -131,7 +131,7 @@ func (s *Server) notices(r request) (answer, error) {
 		return answer{}, err
 	}
 
-	out := []restapi.Notice{}
+	out := []apitypes.Notice{}
 	for _, n := range st.Notices {
 		if !n.Dismissed || r.flag("all", false) {
 			out = append(out, showNotice(n))
@@ -159,7 +159,7 @@ func (s *Server) dismiss(r request) (answer, error) {
 
 	q, kind := r.URL.Query(), r.vars["kind"]
 	var keys []notice.Key
-	var out []restapi.Notice
+	var out []apitypes.Notice
 	for _, n := range st.Notices {
 		if n.Kind == kind && (!q.Has("table") || n.Table == strings.Trim(q.Get("table"), "/")) &&
 			(!q.Has("subject") || n.Subject == q.Get("subject")) {

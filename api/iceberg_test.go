@@ -7,25 +7,25 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sql"
 )
 
 type icebergLake struct {
-	bucket store.Bucket
+	bucket objstore.Bucket
 	tables *sql.Tables
 }
 
-func (l icebergLake) Names(ctx context.Context, _ time.Duration) (map[lakenames.Name]string, error) {
+func (l icebergLake) Names(ctx context.Context, _ time.Duration) (map[lakeformat.Name]string, error) {
 	paths, err := delta.FindOutermost(ctx, l.bucket)
 	if err != nil {
 		return nil, err
 	}
-	return lakenames.Assign(paths, nil)
+	return lakeformat.Assign(paths, nil)
 }
 
 func (l icebergLake) Open(ctx context.Context, path string) (*delta.Table, error) {
@@ -52,7 +52,7 @@ func TestIcebergCatalog(t *testing.T) {
 	w := newWorld(t, nil)
 	g, _ := guardOf(t, "ana", "roles: {reader: ['*']}\ndata: {silver/shop.*: [ana]}")
 	w.server.Protect(g, slog.New(slog.DiscardHandler))
-	w.server.Iceberg(icebergLake{b, sql.NewTables(func(context.Context) (store.Bucket, error) { return b, nil })}, nil, time.Hour)
+	w.server.Iceberg(icebergLake{b, sql.NewTables(func(context.Context) (objstore.Bucket, error) { return b, nil })}, nil, time.Hour)
 	check := func(request, token string, status int, want string) {
 		t.Helper()
 		method, path, _ := strings.Cut(request, " ")

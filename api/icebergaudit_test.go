@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 // The catalog tells a caller that a forbidden table does not exist, but the audit log records the refusal.
@@ -30,7 +30,7 @@ func TestIcebergRefusalsAreAudited(t *testing.T) {
 	w := newWorld(t, nil)
 	g, _ := guardOf(t, "ana", "roles: {reader: ['*']}\ndata: {silver/orders: [ana]}")
 	w.server.Protect(g, slog.New(slog.NewTextHandler(&audit, nil)))
-	w.server.Iceberg(icebergLake{b, sql.NewTables(func(context.Context) (store.Bucket, error) { return b, nil })}, nil, time.Hour)
+	w.server.Iceberg(icebergLake{b, sql.NewTables(func(context.Context) (objstore.Bucket, error) { return b, nil })}, nil, time.Hour)
 
 	for _, c := range []struct {
 		method, path     string

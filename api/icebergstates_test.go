@@ -12,23 +12,23 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/lakestate"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 // stateCatalog is an Iceberg catalog over the tables of the sink shop. ana may read all but silver/salaries, and bob only gold/report.
 type stateCatalog struct {
 	*testing.T
 	world  *world
-	states lakestate.Store
-	newest *lakestate.Object
+	states consistent.Store
+	newest *consistent.Object
 	tables map[string]*delta.Table
 	// sinks are the sinks that currently set transactions.source.
-	sinks []lakestate.Store
+	sinks []consistent.Store
 	audit bytes.Buffer
 }
 
@@ -37,12 +37,12 @@ func newStateCatalog(t *testing.T) *stateCatalog {
 	c := &stateCatalog{
 		T:      t,
 		world:  newWorld(t, nil),
-		states: lakestate.Store{Lake: b, Connector: "shop"},
-		newest: &lakestate.Object{Connector: "shop"},
+		states: consistent.Store{Lake: b, Connector: "shop"},
+		newest: &consistent.Object{Connector: "shop"},
 		tables: map[string]*delta.Table{},
 	}
 
-	c.sinks = []lakestate.Store{{Lake: b, Connector: "without-states"}, c.states}
+	c.sinks = []consistent.Store{{Lake: b, Connector: "without-states"}, c.states}
 	sc := schema.Schema{Fields: []schema.Field{{Name: "id", Type: schema.Of(schema.Long), Nullable: true}}}
 	for _, path := range []string{"silver/orders", "silver/lines", "silver/salaries", "gold/report"} {
 		table, err := delta.Create(t.Context(), b, path, delta.CreateOptions{Schema: sc})
@@ -52,8 +52,8 @@ func newStateCatalog(t *testing.T) *stateCatalog {
 
 	g, _ := guardOf(t, "ana bob", "roles: {reader: ['*']}\ndata: {silver/orders: [ana], silver/lines: [ana], gold/report: [ana, bob]}")
 	c.world.server.Protect(g, slog.New(slog.NewTextHandler(&c.audit, nil)))
-	lake := icebergLake{b, sql.NewTables(func(context.Context) (store.Bucket, error) { return b, nil })}
-	c.world.server.IcebergWithStates(lake, func(context.Context) ([]lakestate.Store, error) { return c.sinks, nil }, nil, 0)
+	lake := icebergLake{b, sql.NewTables(func(context.Context) (objstore.Bucket, error) { return b, nil })}
+	c.world.server.IcebergWithStates(lake, func(context.Context) ([]consistent.Store, error) { return c.sinks, nil }, nil, 0)
 	return c
 }
 
@@ -75,13 +75,13 @@ func (c *stateCatalog) commit() {
 
 // publish writes a state with the newest versions of the silver tables, except for those that are being copied.
 func (c *stateCatalog) publish(copied ...string) {
-	state := lakestate.State{Time: time.Now(), Tables: map[string]lakestate.Table{}}
+	state := consistent.State{Time: time.Now(), Tables: map[string]consistent.Table{}}
 	missing := map[string]string{}
 	for path, t := range c.tables {
 		if slices.Contains(copied, path) {
 			missing[path] = "it is being copied"
 		} else if strings.HasPrefix(path, "silver/") {
-			state.Tables[path] = lakestate.Table{ID: t.Cached().Metadata.ID, Version: t.Cached().Version}
+			state.Tables[path] = consistent.Table{ID: t.Cached().Metadata.ID, Version: t.Cached().Version}
 		}
 	}
 

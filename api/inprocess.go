@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"sluice.io/sluice/api/access"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // InProcess returns a transport that calls the server directly, as access.Self. It needs neither credentials nor a certificate, and

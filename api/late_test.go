@@ -11,8 +11,8 @@ import (
 
 	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/api/query"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 func TestABodyThatTimesOutIs408(t *testing.T) {

@@ -7,14 +7,14 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 func TestWithoutLeader(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, nil)
 	w.run([]step{{do: "POST /connectors", body: create("a"), status: 201}})
-	w.cluster.err = fmt.Errorf("forward: %w", ownership.ErrNoLeader)
+	w.cluster.err = fmt.Errorf("forward: %w", cluster.ErrNoLeader)
 
 	for _, s := range []struct{ method, path, body string }{
 		{"POST", "/connectors", create("b", "topics", "payments")}, {"PUT", "/connectors/a/config", sinkConfig("tasks.max", "1")},
@@ -33,7 +33,7 @@ func TestWithoutLeader(t *testing.T) {
 	w.run([]step{{do: "GET /connectors", status: 200}, {do: "GET /connectors/a/status", status: 200},
 		{do: "GET /connectors/none", status: 503}, {do: "GET /connectors/none/status", status: 503},
 		{do: "GET /connectors/a/tasks/0/status", status: 200}, {do: "GET /connectors/a/tasks/9/status", status: 503}})
-	w.cluster.err = fmt.Errorf("apply: %w", ownership.ErrTimeout)
+	w.cluster.err = fmt.Errorf("apply: %w", cluster.ErrTimeout)
 	w.run([]step{{
 		do:     "PUT /connectors/a/pause",
 		status: 500,
@@ -74,7 +74,7 @@ func TestWhileStarting(t *testing.T) {
 		w.cluster.hide()
 		w.run([]step{{do: "GET " + path, status: 200, want: want}})
 	}
-	w.cluster.err = fmt.Errorf("forward: %w", ownership.ErrNoLeader)
+	w.cluster.err = fmt.Errorf("forward: %w", cluster.ErrNoLeader)
 
 	for path := range reads {
 		w.run([]step{{do: "GET " + path, status: 503}})

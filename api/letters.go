@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/access"
-	"sluice.io/sluice/internal/activity"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/letter"
-	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
 )
 
 func (s *Server) letterRoutes(on func(path string, methods ...method)) {
@@ -26,7 +26,7 @@ func (s *Server) letterRoutes(on func(path string, methods ...method)) {
 }
 
 // withLetters returns a handler for the letters that ?state=, ?topic= and ?record= select.
-func (s *Server) withLetters(h func(request, ownership.Connector, letter.Selection) (answer, error)) handler {
+func (s *Server) withLetters(h func(request, cluster.Connector, letter.Selection) (answer, error)) handler {
 	return func(r request) (answer, error) {
 		c, err := s.found(r, notFound)
 		if err != nil {
@@ -61,7 +61,7 @@ func (s *Server) withLetters(h func(request, ownership.Connector, letter.Selecti
 // maxListedLetters limits the records that are named for each reason.
 const maxListedLetters = 10_000
 
-func (s *Server) listLetters(r request, c ownership.Connector, selected letter.Selection) (answer, error) {
+func (s *Server) listLetters(r request, c cluster.Connector, selected letter.Selection) (answer, error) {
 	limit, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("limit"), "5"))
 	if err != nil || limit < 0 || limit > maxListedLetters {
 		return answer{}, fail(http.StatusBadRequest, "The limit must be a number from 0 to %d", maxListedLetters)
@@ -82,7 +82,7 @@ func (s *Server) listLetters(r request, c ownership.Connector, selected letter.S
 	return ok(report)
 }
 
-func (s *Server) dismissLetters(r request, c ownership.Connector, selected letter.Selection) (answer, error) {
+func (s *Server) dismissLetters(r request, c cluster.Connector, selected letter.Selection) (answer, error) {
 	n, err := s.Lake.DismissLetters(r.Context(), c, selected)
 	if err != nil {
 		return answer{}, err
@@ -94,7 +94,7 @@ func (s *Server) dismissLetters(r request, c ownership.Connector, selected lette
 }
 
 // retryLetters starts a retry and waits for it. If the answer is 202, the same request with ?id= waits again.
-func (s *Server) retryLetters(r request, c ownership.Connector, selected letter.Selection) (_ answer, err error) {
+func (s *Server) retryLetters(r request, c cluster.Connector, selected letter.Selection) (_ answer, err error) {
 	r.needsNoLine() // Waiting again changes nothing.
 	id := r.URL.Query().Get("id")
 	if id == "" {
@@ -119,8 +119,8 @@ func (s *Server) retryLetters(r request, c ownership.Connector, selected letter.
 const adviceWait = 2 * time.Second
 
 // adviseOnLetters gives the notices about dead letters the next step for the present configuration, which a stored notice cannot know.
-func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices []restapi.Notice) {
-	isAboutLetters := func(n restapi.Notice) bool { return n.Kind == "dead-letters" }
+func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices []apitypes.Notice) {
+	isAboutLetters := func(n apitypes.Notice) bool { return n.Kind == "dead-letters" }
 	if !slices.ContainsFunc(notices, isAboutLetters) {
 		return
 	}
@@ -145,8 +145,8 @@ func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices 
 }
 
 // countLetters replaces the letters that tasks have counted since their start by the open ones.
-func (s *Server) countLetters(ctx context.Context, figures map[ownership.TaskID]*taskFigures) {
-	counts := map[string]map[ownership.TaskID]letter.Count{}
+func (s *Server) countLetters(ctx context.Context, figures map[cluster.TaskID]*taskFigures) {
+	counts := map[string]map[cluster.TaskID]letter.Count{}
 	for id, f := range figures {
 		byTask, known := counts[id.Connector]
 		if c, err := s.Cluster.Connector(id.Connector); !known && err == nil {
@@ -158,7 +158,7 @@ func (s *Server) countLetters(ctx context.Context, figures map[ownership.TaskID]
 }
 
 // summaryFor is summary with the health of the connector and its open letters, which it also has while no task runs.
-func (s *Server) summaryFor(ctx context.Context, g *lineage.Graph, c ownership.Connector, st ownership.ConnectorStatus,
+func (s *Server) summaryFor(ctx context.Context, g *lineage.Graph, c cluster.Connector, st cluster.ConnectorStatus,
 	tasks []ownTask, lags lagSum) overview {
 	out := summary(c, st, tasks)
 	out.Lag = lags.lag()

@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"time"
 
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // statusBody is Connect's ConnectorStateInfo. connector holds strings only: clients decode it as a map of them.
@@ -38,15 +38,15 @@ type taskState struct {
 }
 
 // status returns the status of a connector, which exists as soon as the connector does; at first it is UNASSIGNED.
-func (s *Server) status(ctx context.Context, c ownership.Connector) statusBody {
+func (s *Server) status(ctx context.Context, c cluster.Connector) statusBody {
 	st, err := s.statusFor(ctx, c)
 	if err != nil {
-		st = ownership.ConnectorStatus{Name: c.Name, State: ownership.Unassigned}
+		st = cluster.ConnectorStatus{Name: c.Name, State: cluster.Unassigned}
 	}
 	return s.statusOf(c, st)
 }
 
-func (s *Server) statusOf(c ownership.Connector, st ownership.ConnectorStatus) statusBody {
+func (s *Server) statusOf(c cluster.Connector, st cluster.ConnectorStatus) statusBody {
 	workers := s.workers()
 	version := ""
 	if p := s.plugin(c); p != nil {
@@ -120,18 +120,18 @@ func (s *Server) getTaskStatus(r request) (answer, error) {
 }
 
 func (s *Server) pause(r request) (answer, error) {
-	return s.target(r, ownership.TargetPaused, http.StatusAccepted)
+	return s.target(r, cluster.TargetPaused, http.StatusAccepted)
 }
 
 func (s *Server) resume(r request) (answer, error) {
-	return s.target(r, ownership.TargetRunning, http.StatusAccepted)
+	return s.target(r, cluster.TargetRunning, http.StatusAccepted)
 }
 
 // stopWait is how long a stop waits for the tasks to finish their batches, so that the status right after it has none.
 const stopWait = 5 * time.Second
 
 func (s *Server) stop(r request) (answer, error) {
-	out, err := s.target(r, ownership.TargetStopped, http.StatusNoContent)
+	out, err := s.target(r, cluster.TargetStopped, http.StatusNoContent)
 	if err == nil {
 		ctx, cancel := context.WithTimeout(r.Context(), stopWait)
 		defer cancel()
@@ -151,14 +151,14 @@ func (s *Server) idle(ctx context.Context, name string) bool {
 	return true
 }
 
-func (s *Server) target(r request, to ownership.TargetState, status int) (answer, error) {
+func (s *Server) target(r request, to cluster.TargetState, status int) (answer, error) {
 	if _, err := s.found(r, "Unknown connector %s"); err != nil {
 		return answer{}, err
 	}
 
 	doing(r.Context(), "waiting for the cluster to agree that connector %s is to be %s", r.connector(), to)
 	err := s.Cluster.SetTarget(r.Context(), r.connector(), to)
-	if errors.Is(err, ownership.ErrNotFound) {
+	if errors.Is(err, cluster.ErrNotFound) {
 		return answer{}, fail(http.StatusNotFound, "Unknown connector %s", r.connector())
 	}
 	if err != nil {
@@ -169,7 +169,7 @@ func (s *Server) target(r request, to ownership.TargetState, status int) (answer
 
 // restart answers 204 without flags, and 202 with the plan if there is a flag.
 func (s *Server) restart(r request) (answer, error) {
-	o := ownership.RestartOptions{IncludeTasks: r.flag("includeTasks", false), OnlyFailed: r.flag("onlyFailed", false)}
+	o := cluster.RestartOptions{IncludeTasks: r.flag("includeTasks", false), OnlyFailed: r.flag("onlyFailed", false)}
 	c, err := s.found(r, "Unknown connector: %s")
 	if err != nil {
 		return answer{}, err
@@ -177,7 +177,7 @@ func (s *Server) restart(r request) (answer, error) {
 
 	doing(r.Context(), "waiting for the cluster to agree on the restart of connector %s", c.Name)
 	st, err := s.Cluster.Restart(r.Context(), c.Name, o)
-	if errors.Is(err, ownership.ErrNotFound) {
+	if errors.Is(err, cluster.ErrNotFound) {
 		return answer{}, fail(http.StatusNotFound, "Unknown connector: %s", c.Name)
 	}
 	if err != nil {
@@ -190,7 +190,7 @@ func (s *Server) restart(r request) (answer, error) {
 	}
 	s.note(r, c.Name, activity.Restarted, text)
 
-	if o == (ownership.RestartOptions{}) {
+	if o == (cluster.RestartOptions{}) {
 		return empty(http.StatusNoContent)
 	}
 	return answer{status: http.StatusAccepted, body: s.statusOf(c, st)}, nil
@@ -214,7 +214,7 @@ func (s *Server) restartTask(r request) (answer, error) {
 
 	doing(r.Context(), "waiting for the cluster to agree on the restart of task %s-%d", c.Name, n)
 	err = s.Cluster.RestartTask(r.Context(), c.Name, n)
-	if errors.Is(err, ownership.ErrNotFound) {
+	if errors.Is(err, cluster.ErrNotFound) {
 		return answer{}, unknown
 	}
 	if err != nil {
@@ -223,7 +223,7 @@ func (s *Server) restartTask(r request) (answer, error) {
 
 	if s.Activity != nil {
 		e := activity.Event{Kind: activity.Restarted, Text: "A restart of a task was requested for {tables}"}
-		e.Tasks = []ownership.TaskID{tasks[n].ID}
+		e.Tasks = []cluster.TaskID{tasks[n].ID}
 		s.Activity.Record(r.Context(), c.Name, e)
 	}
 	return empty(http.StatusNoContent)
@@ -253,7 +253,7 @@ func (s *Server) resetTopics(r request) (answer, error) {
 	}
 
 	doing(r.Context(), "waiting for the cluster to reset the active topics of connector %s", r.connector())
-	if err := s.Cluster.ResetActiveTopics(r.Context(), r.connector()); err != nil && !errors.Is(err, ownership.ErrNotFound) {
+	if err := s.Cluster.ResetActiveTopics(r.Context(), r.connector()); err != nil && !errors.Is(err, cluster.ErrNotFound) {
 		return answer{}, err
 	}
 	return empty(http.StatusAccepted)
@@ -285,16 +285,16 @@ func (s *Server) getHealth(r request) (answer, error) {
 
 	switch {
 	case err == nil:
-		return ok(restapi.NodeHealth{Status: "healthy", Message: "Worker has completed startup and is ready to handle requests."})
+		return ok(apitypes.NodeHealth{Status: "healthy", Message: "Worker has completed startup and is ready to handle requests."})
 	case errors.Is(err, ErrStarting):
 		return answer{
 			status: http.StatusServiceUnavailable,
-			body:   restapi.NodeHealth{Status: "starting", Message: "Worker is still starting up." + detail},
+			body:   apitypes.NodeHealth{Status: "starting", Message: "Worker is still starting up." + detail},
 		}, nil
 	default:
 		return answer{
 			status: http.StatusInternalServerError,
-			body: restapi.NodeHealth{
+			body: apitypes.NodeHealth{
 				Status:  "unhealthy",
 				Message: "Worker was unable to handle this request and may be unable to handle other requests." + detail,
 			},

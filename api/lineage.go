@@ -3,8 +3,8 @@ package api
 import (
 	"strings"
 
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 )
 
 // graph returns the current lineage. It is empty if the node provides none.
@@ -37,7 +37,7 @@ func outputsOf(g *lineage.Graph, connector string) (byPath, byTopic map[string]l
 func (x *shownTable) setCondition(c lineage.Condition) {
 	x.Health = c.Health.String()
 	x.HealthReason, _, _ = strings.Cut(c.Reason(), "\n")
-	if c.Health != ownership.HealthOK && c.Connector != x.Connector {
+	if c.Health != cluster.HealthOK && c.Connector != x.Connector {
 		x.Behind = "The " + c.Cause + ", so this table may be missing changes."
 		x.Upstream = c.Connector
 	}
@@ -47,7 +47,7 @@ func (x *shownTable) setCondition(c lineage.Condition) {
 }
 
 // databaseReaders returns the names of the connectors that read databases.
-func (s *Server) databaseReaders(all []ownership.Connector) map[string]bool {
+func (s *Server) databaseReaders(all []cluster.Connector) map[string]bool {
 	out := map[string]bool{}
 	for _, c := range all {
 		out[c.Name] = s.plugin(c).ReadsDatabase()

@@ -4,13 +4,13 @@ import (
 	"context"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // shownNode is a node on the board.
 type shownNode struct {
-	restapi.Member
+	apitypes.Member
 	Zone string `json:"zone,omitempty"`
 	// Unfit says what the node cannot reach.
 	Unfit string     `json:"unfit,omitempty"`
@@ -30,7 +30,7 @@ const loadTimeout = 500 * time.Millisecond
 
 // shownNodes returns the members, with what they report about themselves.
 func (s *Server) shownNodes(ctx context.Context) (out []shownNode) {
-	conditions := map[string]ownership.Condition{}
+	conditions := map[string]cluster.Condition{}
 	if s.Conditions != nil {
 		ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 		defer cancel()
@@ -46,7 +46,7 @@ func (s *Server) shownNodes(ctx context.Context) (out []shownNode) {
 	return out
 }
 
-func loadOf(u ownership.Usage) *shownLoad {
+func loadOf(u cluster.Usage) *shownLoad {
 	if u.CPULimit == 0 {
 		return nil
 	}
@@ -54,13 +54,13 @@ func loadOf(u ownership.Usage) *shownLoad {
 	load := &shownLoad{CPUPercent: u.CPUPercent(), MemoryPercent: u.Memory * 100 / max(u.MemoryLimit, 1)}
 	load.Millicores = map[string]map[string]int64{}
 	for _, t := range u.Tables {
-		if t.CPU < ownership.Core/1000 {
+		if t.CPU < cluster.Core/1000 {
 			continue
 		}
 		if load.Millicores[t.Connector] == nil {
 			load.Millicores[t.Connector] = map[string]int64{}
 		}
-		load.Millicores[t.Connector][t.Table] = t.CPU * 1000 / ownership.Core
+		load.Millicores[t.Connector][t.Table] = t.CPU * 1000 / cluster.Core
 	}
 
 	return load

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"strconv"
 
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
-	"sluice.io/sluice/internal/usertime"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
+	"sluice.io/sluice/internal/text/usertime"
 )
 
 type offsetsBody struct {
@@ -145,7 +145,7 @@ func (s *Server) deleteOffsets(r request) (answer, error) {
 	return s.move(r, c, now, "reset")
 }
 
-func (s *Server) move(r request, c ownership.Connector, to []Offset, done string) (answer, error) {
+func (s *Server) move(r request, c cluster.Connector, to []Offset, done string) (answer, error) {
 	if err := s.lake(); err != nil {
 		return answer{}, err
 	}
@@ -163,18 +163,18 @@ func (s *Server) move(r request, c ownership.Connector, to []Offset, done string
 		s.note(r, c.Name, activity.Offsets, "The offsets of {tables} were "+done, topics...)
 	}
 
-	return ok(restapi.Result{Message: "The offsets for this connector have been " + done + " successfully"})
+	return ok(apitypes.Result{Message: "The offsets for this connector have been " + done + " successfully"})
 }
 
 // stopped returns the connector named in the path once its tasks have ended. After a recent stop it waits for them to
 // finish their batches.
-func (s *Server) stopped(r request) (ownership.Connector, error) {
+func (s *Server) stopped(r request) (cluster.Connector, error) {
 	c, err := s.found(r, notFound)
 	if err != nil {
 		return c, err
 	}
 
-	if c.Target != ownership.TargetStopped { // this node may not have received the stop yet
+	if c.Target != cluster.TargetStopped { // this node may not have received the stop yet
 		if err := s.Cluster.Sync(r.Context()); err != nil {
 			return c, err
 		}
@@ -184,7 +184,7 @@ func (s *Server) stopped(r request) (ownership.Connector, error) {
 		}
 	}
 
-	if c.Target != ownership.TargetStopped {
+	if c.Target != cluster.TargetStopped {
 		return c, fail(http.StatusBadRequest, "Connectors must be in the STOPPED state before their offsets can be modified. This can be done "+
 			"for the specified connector "+
 			"by issuing a 'PUT' request to the '/connectors/%s/stop' endpoint", c.Name)

@@ -20,7 +20,7 @@ import (
 	"sluice.io/sluice/api/dashboards"
 	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/api/query"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 const openAPIPrefix = "/sluice/v1"
@@ -74,13 +74,13 @@ func describedOperations(t *testing.T) map[string]string {
 // emptyDashboards is a cluster without dashboards.
 type emptyDashboards struct{ dashboards.Cluster }
 
-func (emptyDashboards) Dashboards() []ownership.Dashboard { return nil }
+func (emptyDashboards) Dashboards() []cluster.Dashboard { return nil }
 
-func (emptyDashboards) Dashboard(string) (ownership.Dashboard, error) {
-	return ownership.Dashboard{}, ownership.ErrNotFound
+func (emptyDashboards) Dashboard(string) (cluster.Dashboard, error) {
+	return cluster.Dashboard{}, cluster.ErrNotFound
 }
 
-func (emptyDashboards) DeleteDashboard(context.Context, string) error { return ownership.ErrNotFound }
+func (emptyDashboards) DeleteDashboard(context.Context, string) error { return cluster.ErrNotFound }
 
 // addOptionalRoutes registers every group of routes that a node adds after New.
 func addOptionalRoutes(s *Server) {

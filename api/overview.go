@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // ownTask is one task of GET /sluice/v1/connectors/{connector}/tasks.
@@ -27,7 +27,7 @@ type ownTask struct {
 	Figures *taskFigures `json:"figures,omitempty"`
 }
 
-// taskFigures has the fields of ownership.TaskFigures; unknown values are null.
+// taskFigures has the fields of cluster.TaskFigures; unknown values are null.
 type taskFigures struct {
 	Records      int64  `json:"records"`
 	Lag          *int64 `json:"lag"`
@@ -48,7 +48,7 @@ type taskFigures struct {
 	Pace           string `json:"pace,omitempty"`
 	CatalogDelayMs int64  `json:"catalog_delay_ms,omitempty"`
 
-	unmeasured bool // its lag is ownership.LagUnmeasured
+	unmeasured bool // its lag is cluster.LagUnmeasured
 }
 
 func known(n int64) *int64 {
@@ -59,15 +59,15 @@ func known(n int64) *int64 {
 }
 
 // figures is measured with the open dead letters, which the lake has.
-func (s *Server) figures(ctx context.Context, connector string) map[ownership.TaskID]*taskFigures {
+func (s *Server) figures(ctx context.Context, connector string) map[cluster.TaskID]*taskFigures {
 	out := s.measured(ctx, connector)
 	s.countLetters(ctx, out)
 	return out
 }
 
 // measured asks the nodes about the tasks of a connector, or of all.
-func (s *Server) measured(ctx context.Context, connector string) map[ownership.TaskID]*taskFigures {
-	out := map[ownership.TaskID]*taskFigures{}
+func (s *Server) measured(ctx context.Context, connector string) map[cluster.TaskID]*taskFigures {
+	out := map[cluster.TaskID]*taskFigures{}
 	if s.Figures == nil {
 		return out
 	}
@@ -76,7 +76,7 @@ func (s *Server) measured(ctx context.Context, connector string) map[ownership.T
 	for _, f := range s.Figures(ctx, connector) {
 		out[f.ID] = &taskFigures{f.Records, known(f.Lag), known(f.Rows), f.DeadLetters, f.Reason, f.P50Ms, f.P99Ms, f.LastCommitMs,
 			f.Expired, f.Filtered, f.WritesADay, f.DollarsADay, f.BurstADay, f.CostLimit, f.Pace, f.CatalogDelayMs,
-			f.Lag == ownership.LagUnmeasured}
+			f.Lag == cluster.LagUnmeasured}
 	}
 	return out
 }
@@ -89,15 +89,15 @@ func (s *Server) ownTasks(r request) (answer, error) {
 	return ok(s.tasksFor(r.Context(), c, s.figures(r.Context(), c.Name)))
 }
 
-func (s *Server) describe(c ownership.Connector, figures map[ownership.TaskID]*taskFigures) []ownTask {
-	statuses := map[ownership.TaskID]ownership.TaskStatus{}
+func (s *Server) describe(c cluster.Connector, figures map[cluster.TaskID]*taskFigures) []ownTask {
+	statuses := map[cluster.TaskID]cluster.TaskStatus{}
 	agreed, _ := s.Cluster.Status(c.Name) // it is empty if the connector was deleted in the meantime
 	for _, t := range agreed.Tasks {
 		statuses[t.ID] = t
 	}
-	least := ownership.HealthOK
+	least := cluster.HealthOK
 	if agreed.CutOff {
-		least = ownership.HealthStalled
+		least = cluster.HealthStalled
 	}
 
 	out := []ownTask{}
@@ -113,13 +113,13 @@ func (s *Server) describe(c ownership.Connector, figures map[ownership.TaskID]*t
 			Topics:     t.Topics,
 			Node:       st.Node,
 			Epoch:      st.Epoch,
-			State:      cmp.Or(string(st.State), string(ownership.Unassigned)),
+			State:      cmp.Or(string(st.State), string(cluster.Unassigned)),
 			Trace:      st.Trace,
 			Figures:    figures[t.ID],
 			Health:     max(st.Health(), least).String(),
 		}
 
-		if t.ID.Kind == ownership.TableTask {
+		if t.ID.Kind == cluster.TableTask {
 			o.Kind = "table"
 		} else if s.isSource(c) {
 			o.Kind, o.Topic, o.Partitions = "source", "", nil
@@ -176,21 +176,21 @@ func (s *Server) ownConnectors(r request) (answer, error) {
 }
 
 // summary combines the tasks of a connector. A failure has priority over a task that is only waiting, and that over one without input.
-func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTask) overview {
+func summary(c cluster.Connector, st cluster.ConnectorStatus, tasks []ownTask) overview {
 	out := overview{Name: c.Name, State: string(st.State), Trouble: st.Trace, Tasks: len(tasks)}
 	var worst ownTask
 	for _, t := range tasks {
-		switch ownership.State(t.State) {
-		case ownership.Running:
+		switch cluster.State(t.State) {
+		case cluster.Running:
 			out.Running++
-		case ownership.Failed:
+		case cluster.Failed:
 			out.Failed++
 		}
 
 		if t.Trace != "" {
 			out.Troubled++
-			isFailed := t.State == string(ownership.Failed)
-			isHarmless := t.Health == ownership.HealthOK.String()
+			isFailed := t.State == string(cluster.Failed)
+			isHarmless := t.Health == cluster.HealthOK.String()
 			if out.Trouble == "" || (isFailed && worst.State != t.State) || (out.Harmless && !isHarmless) {
 				worst = t
 				out.Trouble = t.Trace
@@ -199,7 +199,7 @@ func summary(c ownership.Connector, st ownership.ConnectorStatus, tasks []ownTas
 		}
 	}
 
-	if worst.Health == ownership.HealthAttention.String() { // Clients match the beginning of a failure or a stall.
+	if worst.Health == cluster.HealthAttention.String() { // Clients match the beginning of a failure or a stall.
 		out.Trouble = scopeOf(worst, tasks) + out.Trouble
 	}
 	return out
@@ -259,10 +259,10 @@ func (s lagSum) lag() *int64 {
 }
 
 // connectorLags returns the sums by connector. It uses the figures and not the tasks, since a stopped connector has only the former.
-func connectorLags(figures map[ownership.TaskID]*taskFigures) map[string]lagSum {
+func connectorLags(figures map[cluster.TaskID]*taskFigures) map[string]lagSum {
 	out := map[string]lagSum{}
 	for id, f := range figures {
-		out[id.Connector] = out[id.Connector].with(f, id.Kind == ownership.TableTask)
+		out[id.Connector] = out[id.Connector].with(f, id.Kind == cluster.TableTask)
 	}
 	return out
 }

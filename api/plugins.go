@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/forecast"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
 	"sluice.io/sluice/internal/rebuild"
-	"sluice.io/sluice/internal/restapi"
 )
 
 // definitionBody is Connect's ConfigKeyInfo. Newer clients read order_in_group, older ones order: both are given.
@@ -62,7 +62,7 @@ type reportBody struct {
 	Configs    []configBody `json:"configs"`
 	// Warnings, Effects, Suggestions and Sample are set only on request, since Kafka Connect's clients do not know them.
 	Warnings    []string           `json:"warnings,omitempty"`
-	Effects     []restapi.Effect   `json:"effects,omitzero"`
+	Effects     []apitypes.Effect  `json:"effects,omitzero"`
 	Suggestions []string           `json:"suggestions,omitempty"`
 	Sample      *forecast.Forecast `json:"sample,omitempty"`
 	// DefaultVersionsMax is sent with the warnings, for the forms of the console.
@@ -102,9 +102,9 @@ func list(s []string) []string {
 }
 
 func (s *Server) listPlugins(r request) (answer, error) {
-	out := []restapi.Plugin{}
+	out := []apitypes.Plugin{}
 	for _, p := range s.Registry.Plugins(r.flag("connectorsOnly", true)) {
-		out = append(out, restapi.Plugin{Class: p.Class, Type: string(p.Kind), Version: p.Version})
+		out = append(out, apitypes.Plugin{Class: p.Class, Type: string(p.Kind), Version: p.Version})
 	}
 	return ok(out)
 }
@@ -154,7 +154,7 @@ func (s *Server) validate(r request) (answer, error) {
 	}
 
 	doing(r.Context(), "validating a configuration")
-	var old ownership.Connector
+	var old cluster.Connector
 	if name := props["name"]; name != nil {
 		old, _ = s.Cluster.Connector(*name) // it may be a new one
 	}
@@ -180,9 +180,9 @@ func (s *Server) validate(r request) (answer, error) {
 	}
 
 	if r.flag("warnings", false) {
-		body.Effects = []restapi.Effect{} // Clients get a list, and not null.
+		body.Effects = []apitypes.Effect{} // Clients get a list, and not null.
 		for _, effect := range rep.Effects {
-			body.Effects = append(body.Effects, restapi.Effect{Kind: effect.Kind, Text: effect.Reason})
+			body.Effects = append(body.Effects, apitypes.Effect{Kind: effect.Kind, Text: effect.Reason})
 		}
 
 		body.DefaultVersionsMax = s.defaultVersionsMax(props)

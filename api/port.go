@@ -10,13 +10,13 @@ import (
 
 	"sluice.io/sluice/api/loggers"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/letter"
-	"sluice.io/sluice/internal/lineage"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
-	"sluice.io/sluice/internal/restapi"
 )
 
 // Cluster is what the cluster has agreed on. Reads answer at once from this node's copy. Writes return when they are in
@@ -26,33 +26,33 @@ type Cluster interface {
 	// ClusterID names the cluster of these nodes.
 	ClusterID() string
 	// Connectors returns all connectors, sorted by name.
-	Connectors() []ownership.Connector
-	Connector(name string) (ownership.Connector, error)
+	Connectors() []cluster.Connector
+	Connector(name string) (cluster.Connector, error)
 	// Sync ensures that later reads show everything that was agreed on before, anywhere in the cluster. Without a
 	// leader it returns ErrNoLeader after a limited time.
 	Sync(ctx context.Context) error
 	// Status returns the states of a connector and its tasks. The task ids of REST are indexes in Status.Tasks.
-	Status(name string) (ownership.ConnectorStatus, error)
+	Status(name string) (cluster.ConnectorStatus, error)
 	// Tasks returns the tasks in the same order.
-	Tasks(name string) ([]ownership.Task, error)
+	Tasks(name string) ([]cluster.Task, error)
 	// Idle reports whether no node holds a task of the connector any more.
 	Idle(name string) bool
 	// ActiveTopics returns the topics from which records were received since the last reset, sorted.
 	ActiveTopics(name string) []string
-	Members() []ownership.Member
+	Members() []cluster.Member
 
 	// Create enters a connector under a free name, or fails with ErrExists.
-	Create(ctx context.Context, name string, config map[string]string, initial ownership.TargetState) (ownership.Connector, error)
+	Create(ctx context.Context, name string, config map[string]string, initial cluster.TargetState) (cluster.Connector, error)
 	// Put creates a connector or replaces its configuration. An unchanged configuration restarts nothing.
-	Put(ctx context.Context, name string, config map[string]string) (c ownership.Connector, created bool, err error)
+	Put(ctx context.Context, name string, config map[string]string) (c cluster.Connector, created bool, err error)
 	// Patch merges changes into the newest configuration, so that concurrent patches are not lost. A nil value removes
 	// its key.
-	Patch(ctx context.Context, name string, patch map[string]*string) (ownership.Connector, error)
+	Patch(ctx context.Context, name string, patch map[string]*string) (cluster.Connector, error)
 	Delete(ctx context.Context, name string) error
-	SetTarget(ctx context.Context, name string, target ownership.TargetState) error
+	SetTarget(ctx context.Context, name string, target cluster.TargetState) error
 	// Restart restarts the connector, its tasks, or those that have failed. The answer shows everything selected as
 	// RESTARTING.
-	Restart(ctx context.Context, name string, o ownership.RestartOptions) (ownership.ConnectorStatus, error)
+	Restart(ctx context.Context, name string, o cluster.RestartOptions) (cluster.ConnectorStatus, error)
 	// RestartTask restarts the task with this index in Tasks.
 	RestartTask(ctx context.Context, name string, number int) error
 	ResetActiveTopics(ctx context.Context, name string) error
@@ -70,25 +70,25 @@ type Offset struct {
 	Time time.Time
 }
 
-// Lake answers questions about tables, which have the progress (D1). Its methods honour ctx. Errors that wrap ownership.ErrInvalid or
-// ownership.ErrNotFound are the caller's.
+// Lake answers questions about tables, which have the progress (D1). Its methods honour ctx. Errors that wrap cluster.ErrInvalid or
+// cluster.ErrNotFound are the caller's.
 type Lake interface {
 	// Offsets returns the progress of a connector, sorted by topic and partition, or none if nothing is committed.
-	Offsets(ctx context.Context, c ownership.Connector) ([]Offset, error)
+	Offsets(ctx context.Context, c cluster.Connector) ([]Offset, error)
 	// Move sets the progress of all given partitions, or of none. A negative Next removes the offset. The error is a
-	// *BackwardError if the records cannot be read again, and wraps ownership.ErrInvalid for offsets that Kafka does not have.
-	Move(ctx context.Context, c ownership.Connector, to []Offset) error
+	// *BackwardError if the records cannot be read again, and wraps cluster.ErrInvalid for offsets that Kafka does not have.
+	Move(ctx context.Context, c cluster.Connector, to []Offset) error
 	// SelectTables lists those tables of the connectors' lakes that pass a filter.
-	SelectTables(ctx context.Context, filter restapi.TableFilter) ([]Table, error)
+	SelectTables(ctx context.Context, filter apitypes.TableFilter) ([]Table, error)
 	// Partitions reports how far a connector is with each partition that it reads, and how far Kafka is, sorted.
-	Partitions(ctx context.Context, c ownership.Connector) ([]Partition, error)
+	Partitions(ctx context.Context, c cluster.Connector) ([]Partition, error)
 	// Page describes the table with this path. lake is one of those in SelectTables, or empty for the lake of the node. The
-	// error wraps ownership.ErrNotFound if there is no such table.
+	// error wraps cluster.ErrNotFound if there is no such table.
 	Page(ctx context.Context, lake, path string) (TablePage, error)
 	// Rebuild makes a connector rebuild one of its tables from its sources, with the current configuration. It returns
-	// once that is ordered, with a sentence about what will happen. The error wraps ownership.ErrInvalid if the table
+	// once that is ordered, with a sentence about what will happen. The error wraps cluster.ErrInvalid if the table
 	// cannot be rebuilt.
-	Rebuild(ctx context.Context, c ownership.Connector, path string) (string, error)
+	Rebuild(ctx context.Context, c cluster.Connector, path string) (string, error)
 	// RebuildTable finds the writer of a table, makes all checks, stores the settings, and returns once the rebuild is requested. It
 	// refuses what Rebuild refuses.
 	RebuildTable(ctx context.Context, r rebuild.Request) (rebuild.Answer, error)
@@ -96,40 +96,40 @@ type Lake interface {
 	CancelRebuild(ctx context.Context, r rebuild.Request) (rebuild.Answer, error)
 
 	// ListColumns returns the columns of a sink, or those of a source in each of its sinks. For other connectors, the error wraps
-	// ownership.ErrInvalid.
-	ListColumns(ctx context.Context, c ownership.Connector) ([]restapi.Column, error)
+	// cluster.ErrInvalid.
+	ListColumns(ctx context.Context, c cluster.Connector) ([]apitypes.Column, error)
 	// CatalogName returns the name of a table in catalogs, or "".
 	CatalogName(ctx context.Context, path string) string
 	// ContinueOffsets begins a generation in each bronze table of a stopped sink whose topic is another one now. It returns these topics,
 	// and those that the broker does not have.
-	ContinueOffsets(ctx context.Context, c ownership.Connector) (continued, missing []string, err error)
-	// DropTable deletes a table with all its versions. The error wraps ownership.ErrConflict if a connector writes or reads it.
+	ContinueOffsets(ctx context.Context, c cluster.Connector) (continued, missing []string, err error)
+	// DropTable deletes a table with all its versions. The error wraps cluster.ErrConflict if a connector writes or reads it.
 	DropTable(ctx context.Context, r DropRequest) (Dropped, error)
 	// Sweep confirms or rejects the waiting sweep of a table, and returns a sentence about the outcome. snapshot identifies the sweep; it may
-	// be empty if only one waits. The error wraps ownership.ErrInvalid if there is no such sweep.
-	Sweep(ctx context.Context, c ownership.Connector, table, snapshot string, confirm bool) (string, error)
+	// be empty if only one waits. The error wraps cluster.ErrInvalid if there is no such sweep.
+	Sweep(ctx context.Context, c cluster.Connector, table, snapshot string, confirm bool) (string, error)
 	// ReportMissing raises a notice if a data file of a silver table's newest version, or its deletion vector, really is missing.
 	// Readers in other processes report such files.
 	ReportMissing(ctx context.Context, lake, table, file string) error
 
 	// PlanRestore returns what Restore would do. The results of both become JSON.
-	PlanRestore(ctx context.Context, c ownership.Connector) (any, error)
+	PlanRestore(ctx context.Context, c cluster.Connector) (any, error)
 	// Restore fills the topic of an event store for some seconds, and returns the progress. It deletes a topic that has events only if
 	// replace is set.
-	Restore(ctx context.Context, c ownership.Connector, replace bool) (any, error)
+	Restore(ctx context.Context, c cluster.Connector, replace bool) (any, error)
 
 	// ListLetters describes the selected letters, with the places of up to limit records for each reason.
-	ListLetters(ctx context.Context, c ownership.Connector, s letter.Selection, limit int) (letter.Report, error)
+	ListLetters(ctx context.Context, c cluster.Connector, s letter.Selection, limit int) (letter.Report, error)
 	// CountLetters returns the open letters of a connector, and those of each of its tasks. It waits only briefly.
-	CountLetters(ctx context.Context, c ownership.Connector) (letter.Count, map[ownership.TaskID]letter.Count)
+	CountLetters(ctx context.Context, c cluster.Connector) (letter.Count, map[cluster.TaskID]letter.Count)
 	// DismissLetters dismisses the selected letters, and returns how many of them were open.
-	DismissLetters(ctx context.Context, c ownership.Connector, s letter.Selection) (int64, error)
+	DismissLetters(ctx context.Context, c cluster.Connector, s letter.Selection) (int64, error)
 	// RetryLetters starts a retry of the selected letters, and returns its id.
-	RetryLetters(ctx context.Context, c ownership.Connector, s letter.Selection) (string, error)
+	RetryLetters(ctx context.Context, c cluster.Connector, s letter.Selection) (string, error)
 	// AwaitRetry waits until a retry has ended, or for some seconds.
-	AwaitRetry(ctx context.Context, c ownership.Connector, id string) (letter.Retry, error)
+	AwaitRetry(ctx context.Context, c cluster.Connector, id string) (letter.Retry, error)
 	// AdviseOnLetters returns the next step for the open letters, by topic.
-	AdviseOnLetters(ctx context.Context, c ownership.Connector) map[string]letter.Advice
+	AdviseOnLetters(ctx context.Context, c cluster.Connector) map[string]letter.Advice
 }
 
 // Partition is one partition of a topic that a connector reads.
@@ -253,10 +253,10 @@ type Options struct {
 	// Metrics serves /metrics; nil: 404.
 	Metrics http.Handler
 	// Conditions asks all nodes for their condition; nil: there are none.
-	Conditions func(ctx context.Context) []ownership.Condition
+	Conditions func(ctx context.Context) []cluster.Condition
 	// Figures asks the nodes for the measurements of a connector's tasks, or of all tasks if connector is empty; nil:
 	// there are none.
-	Figures func(ctx context.Context, connector string) []ownership.TaskFigures
+	Figures func(ctx context.Context, connector string) []cluster.TaskFigures
 	// Stats returns the value of GET /sluice/v1/stats; nil: 404.
 	Stats func() any
 	// Drain moves the tasks of a member to others, or allows it to have tasks again; nil: 404.
@@ -264,8 +264,8 @@ type Options struct {
 	// Leave is like Drain, until the member starts again; nil: use Drain.
 	Leave func(ctx context.Context, member string) error
 	// RaiseEpoch begins a new epoch for the sources (or one) of the silver tables (or one) of a connector; nil: 404. Errors that wrap
-	// ownership.ErrInvalid or ownership.ErrNotFound are the caller's.
-	RaiseEpoch func(ctx context.Context, c ownership.Connector, table, source string) ([]RaisedEpoch, error)
+	// cluster.ErrInvalid or cluster.ErrNotFound are the caller's.
+	RaiseEpoch func(ctx context.Context, c cluster.Connector, table, source string) ([]RaisedEpoch, error)
 	// Dismiss dismisses notices of a connector; nil: 404.
 	Dismiss func(ctx context.Context, connector string, keys []notice.Key) error
 	// MirrorSinks has the name of the sink for each source of a mirror. Pages and commands show the two as one.

@@ -19,10 +19,10 @@ import (
 	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/api/events/rpc"
 	"sluice.io/sluice/api/query"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 // guardOf returns a guard for callers whose tokens are their names, and a function that replaces its files.
@@ -137,13 +137,13 @@ func TestRefusalsAreAudited(t *testing.T) {
 // secretLake has its tables in a lake that connectors name by a reference.
 type secretLake struct{ Lake }
 
-func (secretLake) SelectTables(context.Context, restapi.TableFilter) ([]Table, error) {
+func (secretLake) SelectTables(context.Context, apitypes.TableFilter) ([]Table, error) {
 	return []Table{{Path: "silver/t", Lake: "s3://hush/lake"}}, nil
 }
 
 func (secretLake) Page(_ context.Context, lake, path string) (TablePage, error) {
 	if lake != "s3://hush/lake" || path != "t" {
-		return TablePage{}, ownership.Errorf(ownership.ErrNotFound, "there is no table %s in %s", path, lake)
+		return TablePage{}, cluster.Errorf(cluster.ErrNotFound, "there is no table %s in %s", path, lake)
 	}
 	return TablePage{Lake: lake}, nil
 }
@@ -151,13 +151,13 @@ func (secretLake) Page(_ context.Context, lake, path string) (TablePage, error) 
 func TestReadersSeeNoRowsAndNoLakes(t *testing.T) {
 	t.Parallel()
 	const trace = "record orders-0-7 is a dead letter, and errors.tolerance is none: hush is no number"
-	var id ownership.TaskID
+	var id cluster.TaskID
 	w := newWorld(t, func(o *Options) {
 		o.Lake = secretLake{o.Lake}
 		o.Defaults.Secrets.Lookup = func(string) (string, bool) { return "hush", true }
 		o.Stats = func() any { return map[string]any{"Tasks": []any{map[string]string{"Trace": trace}}} }
-		o.Figures = func(context.Context, string) []ownership.TaskFigures {
-			return []ownership.TaskFigures{{ID: id, DeadLetters: 1, Reason: "hush"}}
+		o.Figures = func(context.Context, string) []cluster.TaskFigures {
+			return []cluster.TaskFigures{{ID: id, DeadLetters: 1, Reason: "hush"}}
 		}
 	})
 
@@ -170,13 +170,13 @@ func TestReadersSeeNoRowsAndNoLakes(t *testing.T) {
 		"topics":          "orders",
 		"lake.url":        lake,
 		registry:          "http://u:hush@r.test",
-	}, ownership.TargetRunning); err != nil {
+	}, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
 	w.cluster.settle()
 	task := &w.cluster.connectors["c"].state.Tasks[0]
-	id, task.State, task.Trace = task.ID, ownership.Failed, trace
+	id, task.State, task.Trace = task.ID, cluster.Failed, trace
 	w.server.Timeout = 300 * time.Millisecond // it ends the board's stream
 	page := "?lake=" + url.QueryEscape(lake)
 

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/api/graphql"
 	"sluice.io/sluice/api/query"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 // Queries serves SQL, GraphQL and PostgREST requests over the tables of a catalog. The guard decides who may read what,

@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/activity"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
 )
 
@@ -191,22 +191,22 @@ func (s *Server) rebuildBlocker(ctx context.Context, page TablePage) string {
 	if err != nil {
 		return ""
 	}
-	if st.State == ownership.Stopped || st.State == ownership.Paused {
+	if st.State == cluster.Stopped || st.State == cluster.Paused {
 		return fmt.Sprintf("%s is %s, and continues the rebuild when it is resumed", c.Name, st.State)
 	}
 
 	why := fmt.Sprintf("%s has no task for the table: %s", c.Name, cmp.Or(st.Trace, "it does not read its topic"))
 	for _, t := range st.Tasks {
 		switch {
-		case t.ID.Kind != ownership.TableTask || !config.PathMatches(t.ID.Table, page.Path):
-		case t.State == ownership.Failed:
+		case t.ID.Kind != cluster.TableTask || !config.PathMatches(t.ID.Table, page.Path):
+		case t.State == cluster.Failed:
 			return fmt.Sprintf("a task of %s has FAILED: %s", c.Name, t.Trace)
-		case t.Health() == ownership.HealthStalled:
+		case t.Health() == cluster.HealthStalled:
 			return fmt.Sprintf("a task of %s is %s", c.Name, t.Trace)
 		case strings.Contains(t.Trace, rebuild.Waiting+page.Path+" "):
 			_, cause, _ := strings.Cut(t.Trace, rebuild.Waiting)
 			return fmt.Sprintf("%s. `%s` has the reason and a fix", cause, notice.Command("sluice", "connector", "notices", c.Name))
-		case t.Trace != "" && t.Health() == ownership.HealthOK: // it has never had any input
+		case t.Trace != "" && t.Health() == cluster.HealthOK: // it has never had any input
 			why = fmt.Sprintf("%s has nothing to build it from: %s", c.Name, t.Trace)
 		default:
 			why = ""

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // For each point of the history, the sources are asked sourcesAtOnce at a time, for up to sourcesTimeout in all.
@@ -22,7 +22,7 @@ type retainedLog struct {
 }
 
 // retainedLogs asks the running sources how much log their databases keep. Those that do not answer are left out.
-func (s *Server) retainedLogs(ctx context.Context, connectors []ownership.Connector) map[string]*retainedLog {
+func (s *Server) retainedLogs(ctx context.Context, connectors []cluster.Connector) map[string]*retainedLog {
 	ctx, cancel := context.WithTimeout(ctx, sourcesTimeout)
 	defer cancel()
 
@@ -32,7 +32,7 @@ func (s *Server) retainedLogs(ctx context.Context, connectors []ownership.Connec
 	g.SetLimit(sourcesAtOnce)
 
 	for _, c := range connectors {
-		if !s.isSource(c) || c.Target != ownership.TargetRunning {
+		if !s.isSource(c) || c.Target != cluster.TargetRunning {
 			continue
 		}
 

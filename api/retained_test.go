@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // statusSources answers with the status of each source that has one.
@@ -18,7 +18,7 @@ type statusSources struct {
 	status map[string]string
 }
 
-func (s statusSources) AskSource(_ context.Context, c ownership.Connector, _ string, _ []string, _ string) (json.RawMessage, error) {
+func (s statusSources) AskSource(_ context.Context, c cluster.Connector, _ string, _ []string, _ string) (json.RawMessage, error) {
 	if s.status[c.Name] == "" {
 		return nil, errors.New("its task does not run")
 	}
@@ -27,7 +27,7 @@ func (s statusSources) AskSource(_ context.Context, c ownership.Connector, _ str
 
 func TestRetainedLogIsInTheHistoryAndOnTheBoard(t *testing.T) {
 	t.Parallel()
-	s, cluster, _ := newTestServer(t, nil)
+	s, fake, _ := newTestServer(t, nil)
 	const held = `{"retained_bytes":4096,"held_by":{"sink":"shop-lake","topic":"shop.public.orders"}}`
 	s.ServeSources(statusSources{status: map[string]string{"shop": `{"waiting":"a text with rows",` + held[1:]}})
 
@@ -39,12 +39,12 @@ func TestRetainedLogIsInTheHistoryAndOnTheBoard(t *testing.T) {
 			"database.user":     "app",
 			"database.dbname":   name,
 		}
-		if _, err := cluster.Create(t.Context(), name, conf, ownership.TargetRunning); err != nil {
+		if _, err := fake.Create(t.Context(), name, conf, cluster.TargetRunning); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	cluster.settle()
+	fake.settle()
 	s.record(t.Context(), time.Now())
 	if got := sent(s, http.MethodGet, "/sluice/v1/history", "").Body.String(); !strings.Contains(got, `"logs":{"shop":`+held+`}`) {
 		t.Errorf("the history: %s", got)

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // consent is what a request says about a change that would reveal hidden data.
@@ -15,7 +15,7 @@ type consent struct {
 }
 
 func consentOf(r request) consent {
-	return consent{isGiven: r.flag("reveal", false), isWanted: r.Header.Get(restapi.RevealHeader) == restapi.RevealAsk}
+	return consent{isGiven: r.flag("reveal", false), isWanted: r.Header.Get(apitypes.RevealHeader) == apitypes.RevealAsk}
 }
 
 // refuseToReveal returns an error if a configuration would reveal hidden data, and lacks a confirmation that the node or the caller

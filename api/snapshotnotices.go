@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 )
 
 const kindSnapshotDue = "snapshot-due"
@@ -15,7 +15,7 @@ var migrationSymptoms = []string{"column-emptied", "column-renamed", "dead-lette
 	"source-table-differs", "source-table-incomplete", "source-table-stale", "table-renamed", "value-rescued"}
 
 // markAwaitedSnapshots sets AwaitsSnapshot, so that clients can show the many notices of a migrated table as one line.
-func markAwaitedSnapshots(notices []restapi.Notice, tasks []ownership.Task) {
+func markAwaitedSnapshots(notices []apitypes.Notice, tasks []cluster.Task) {
 	due := map[string]string{} // the names of the tables, by their paths and topics
 	for i, n := range notices {
 		if n.Kind == kindSnapshotDue && n.Subject != "" && !n.Dismissed {

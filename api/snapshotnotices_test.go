@@ -3,13 +3,13 @@ package api
 import (
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestOnlyTheSymptomsOfADueTableAwaitItsSnapshot(t *testing.T) {
-	want := []restapi.Notice{
+	want := []apitypes.Notice{
 		{Kind: "schema-changed", Table: "silver/a", AwaitsSnapshot: "p.a"},
 		{Kind: "snapshot-due", Table: "silver/a", Subject: "p.a command", AwaitsSnapshot: "p.a"},
 		{Kind: "source-table-differs", Table: "routed", AwaitsSnapshot: "p.a"},
@@ -22,11 +22,11 @@ func TestOnlyTheSymptomsOfADueTableAwaitItsSnapshot(t *testing.T) {
 		{Kind: "snapshot-due", Table: "signals"},
 	}
 
-	var got []restapi.Notice
+	var got []apitypes.Notice
 	for _, n := range want {
 		n.AwaitsSnapshot = ""
 		got = append(got, n)
 	}
-	markAwaitedSnapshots(got, []ownership.Task{{ID: ownership.TaskID{Table: "silver/a"}, Topics: []string{"routed"}}})
+	markAwaitedSnapshots(got, []cluster.Task{{ID: cluster.TaskID{Table: "silver/a"}, Topics: []string{"routed"}}})
 	expect.Equal(t, got, want)
 }

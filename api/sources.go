@@ -8,25 +8,25 @@ import (
 	"net/http"
 
 	"sluice.io/sluice/api/access"
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/debeziumprops"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/connectors/config/debeziumprops"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
 )
 
 // Sources answers for connectors that read databases. Errors that wrap those of package ownership are the caller's.
 type Sources interface {
 	// CheckSource returns what is missing in the database and in Kafka.
-	CheckSource(ctx context.Context, c ownership.Connector) ([]capture.Finding, error)
+	CheckSource(ctx context.Context, c cluster.Connector) ([]capture.Finding, error)
 	// SourceOffset returns the progress; offset is nil if there is none. SetSourceOffset replaces it; a nil offset clears it.
-	SourceOffset(ctx context.Context, c ownership.Connector) (partition, offset map[string]any, err error)
-	SetSourceOffset(ctx context.Context, c ownership.Connector, partition, offset map[string]any) error
+	SourceOffset(ctx context.Context, c cluster.Connector) (partition, offset map[string]any, err error)
+	SetSourceOffset(ctx context.Context, c cluster.Connector, partition, offset map[string]any) error
 	// AskSource returns the answer of the running task to "status", "snapshot", "verify" or "verified".
-	AskSource(ctx context.Context, c ownership.Connector, op string, tables []string, id string) (json.RawMessage, error)
+	AskSource(ctx context.Context, c cluster.Connector, op string, tables []string, id string) (json.RawMessage, error)
 	// SourceViews returns the plan of a gold table for each view of the database, in the order in which the tables can be created.
 	// prefix comes before their names.
-	SourceViews(ctx context.Context, c ownership.Connector, prefix string) ([]capture.ViewPlan, error)
+	SourceViews(ctx context.Context, c cluster.Connector, prefix string) ([]capture.ViewPlan, error)
 }
 
 // ServeSources adds the routes of connectors that read databases. It must be called before the first request.
@@ -46,12 +46,12 @@ func (s *Server) ServeSources(sources Sources) {
 	on("/views", get(access.Operate, s.sourceViews))
 }
 
-func (s *Server) isSource(c ownership.Connector) bool {
+func (s *Server) isSource(c cluster.Connector) bool {
 	return s.sources != nil && s.plugin(c).ReadsDatabase()
 }
 
 // source returns the connector named in the path, which must read a database.
-func (s *Server) source(r request) (ownership.Connector, error) {
+func (s *Server) source(r request) (cluster.Connector, error) {
 	c, err := s.found(r, notFound)
 	if err == nil && !s.isSource(c) {
 		err = fail(http.StatusBadRequest, "Connector %s does not read a database; specify a connector whose class is PostgresSource, "+
@@ -61,7 +61,7 @@ func (s *Server) source(r request) (ownership.Connector, error) {
 }
 
 // sourceOrSink is like source, but also accepts a sink that knows the Debezium connector in front of it.
-func (s *Server) sourceOrSink(r request) (ownership.Connector, error) {
+func (s *Server) sourceOrSink(r request) (cluster.Connector, error) {
 	c, err := s.found(r, notFound)
 	if err == nil && !s.isSource(c) && c.Config[debeziumprops.Prefix+"connector.class"] == "" {
 		err = fail(http.StatusBadRequest, "Connector %s does not read a database; specify a source, or give a sink behind Debezium the "+
@@ -124,7 +124,7 @@ func (s *Server) checkSource(r request) (answer, error) {
 }
 
 // findings answers with what a source lacks in its database and in Kafka.
-func (s *Server) findings(r request, c ownership.Connector) (answer, error) {
+func (s *Server) findings(r request, c cluster.Connector) (answer, error) {
 	doing(r.Context(), "checking the database of connector %s", c.Name)
 	found, err := s.sources.CheckSource(r.Context(), c)
 	if err != nil {
@@ -138,7 +138,7 @@ func (s *Server) findings(r request, c ownership.Connector) (answer, error) {
 	return ok(out)
 }
 
-func (s *Server) getSourceOffsets(r request, c ownership.Connector) (answer, error) {
+func (s *Server) getSourceOffsets(r request, c cluster.Connector) (answer, error) {
 	doing(r.Context(), "reading the progress of connector %s from Kafka", c.Name)
 	partition, offset, err := s.sources.SourceOffset(r.Context(), c)
 	if err != nil {
@@ -183,11 +183,11 @@ func (s *Server) patchSourceOffsets(r request) (answer, error) {
 	return s.moveSource(r, c, body.Offsets[0].Partition, body.Offsets[0].Offset, "altered")
 }
 
-func (s *Server) moveSource(r request, c ownership.Connector, partition, offset map[string]any, done string) (answer, error) {
+func (s *Server) moveSource(r request, c cluster.Connector, partition, offset map[string]any, done string) (answer, error) {
 	doing(r.Context(), "changing the offsets of connector %s", c.Name)
 	if err := s.sources.SetSourceOffset(r.Context(), c, partition, offset); err != nil {
 		return answer{}, err
 	}
 	s.note(r, c.Name, activity.Offsets, "The offsets were "+done)
-	return ok(restapi.Result{Message: "The offsets for this connector have been " + done + " successfully"})
+	return ok(apitypes.Result{Message: "The offsets for this connector have been " + done + " successfully"})
 }

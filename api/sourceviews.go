@@ -1,7 +1,7 @@
 package api
 
 import (
-	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/connectors/capture"
 )
 
 // sourceViews answers with the configurations of gold tables. The caller creates them like other connectors, with the same checks.

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/api/query"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 func TestCSVForSpreadsheets(t *testing.T) {

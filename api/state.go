@@ -9,10 +9,10 @@ import (
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sql"
 )
 
 // States gives access to the states of sinks that set transactions.source.
@@ -20,13 +20,13 @@ type States struct {
 	// May returns why the sender of a request may not read a table. It is used if there is no guard.
 	May func(r *http.Request, table string) error
 	// Lake returns a lake, which must not be closed.
-	Lake func(ctx context.Context, url string) (store.Bucket, error)
+	Lake func(ctx context.Context, url string) (objstore.Bucket, error)
 }
 
 // stateBody is the answer of GET /sluice/v1/connectors/NAME/state.
 type stateBody struct {
 	Connector string `json:"connector"`
-	lakestate.State
+	consistent.State
 	// Missing gives the reason for each table that is not in the sink's newest state.
 	Missing map[string]string `json:"missing"`
 }
@@ -71,7 +71,7 @@ func (s *Server) state(x States, r request) (answer, error) {
 }
 
 // newestState returns the newest Object of the sink that a request names.
-func (s *Server) newestState(x States, r request) (*lakestate.Object, error) {
+func (s *Server) newestState(x States, r request) (*consistent.Object, error) {
 	c, err := s.found(r, notFound)
 	if err != nil {
 		return nil, err
@@ -90,8 +90,8 @@ func (s *Server) newestState(x States, r request) (*lakestate.Object, error) {
 		return nil, err
 	}
 
-	o, err := lakestate.Store{Lake: lake, Connector: c.Name}.Newest(r.Context())
-	if errors.Is(err, lakestate.ErrNone) {
+	o, err := consistent.Store{Lake: lake, Connector: c.Name}.Newest(r.Context())
+	if errors.Is(err, consistent.ErrNone) {
 		return nil, fail(http.StatusNotFound, "Connector %s has no state. It gets one when its source has caught up with the database, "+
 			"unless the source has finished. To check the source, run: %s", c.Name,
 			notice.Command("sluice", "connector", "status", sink.TransactionsSource))

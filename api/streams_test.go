@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/events"
-	eventstore "sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 )
 
 // onDemandStore is an event store in which something happens on demand, as long as somebody listens.
@@ -28,7 +28,7 @@ func (p onDemandStore) Follow(ctx context.Context, _ string, _ events.Span, begu
 	for {
 		select {
 		case kind := <-p.notify:
-			if err := each([]events.Placed{{Event: &eventstore.Event{Type: kind}}}); err != nil {
+			if err := each([]events.Placed{{Event: &eventmodel.Event{Type: kind}}}); err != nil {
 				return err
 			}
 		case <-ctx.Done():

@@ -3,8 +3,8 @@ package api
 import (
 	"net/http"
 
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster/activity"
 )
 
 // sweep answers a snapshot that would delete most rows: ?table=silver/orders&answer=confirm.
@@ -31,5 +31,5 @@ func (s *Server) sweep(r request) (answer, error) {
 	}
 
 	s.note(r, c.Name, activity.Snapshot, "The deletion of the rows of {tables} that a snapshot lacks was "+given+"ed", q.Get("table"))
-	return answer{status: http.StatusAccepted, body: restapi.Result{Message: text}}, nil
+	return answer{status: http.StatusAccepted, body: apitypes.Result{Message: text}}, nil
 }

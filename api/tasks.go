@@ -11,9 +11,9 @@ import (
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
 )
 
 type taskInfo struct {
@@ -23,7 +23,7 @@ type taskInfo struct {
 
 // taskConfig returns the configuration of a task: that of the connector as submitted, what Connect's framework adds,
 // and the part of the connector that the task handles.
-func taskConfig(c ownership.Connector, p *config.Plugin, t ownership.Task) map[string]string {
+func taskConfig(c cluster.Connector, p *config.Plugin, t cluster.Task) map[string]string {
 	out := maps.Clone(c.Config)
 	if p != nil && p.TaskClass != "" {
 		out["task.class"] = p.TaskClass
@@ -34,7 +34,7 @@ func taskConfig(c ownership.Connector, p *config.Plugin, t ownership.Task) map[s
 		out["sluice.task.kind"] = "source"
 	case t.ID.IsDebeziumTask():
 		out["sluice.task.kind"] = "debezium"
-	case t.ID.Kind == ownership.PartitionTask:
+	case t.ID.Kind == cluster.PartitionTask:
 		parts := make([]string, 0, len(t.Partitions))
 		for _, n := range t.Partitions {
 			parts = append(parts, strconv.Itoa(int(n)))
@@ -42,7 +42,7 @@ func taskConfig(c ownership.Connector, p *config.Plugin, t ownership.Task) map[s
 		out["sluice.task.kind"] = "partitions"
 		out["sluice.task.topic"] = t.ID.Topic
 		out["sluice.task.partitions"] = strings.Join(parts, ",")
-	case t.ID.Kind == ownership.TableTask:
+	case t.ID.Kind == cluster.TableTask:
 		out["sluice.task.kind"] = "table"
 		out["sluice.task.table"] = t.ID.Table
 		out["sluice.task.topics"] = strings.Join(t.Topics, ",")
@@ -149,7 +149,7 @@ func (s *Server) ownVersion(request) (answer, error) {
 	})
 }
 
-func (s *Server) members() []restapi.Member {
+func (s *Server) members() []apitypes.Member {
 	tasks := map[string]int{}
 	for _, c := range s.Cluster.Connectors() {
 		st, err := s.Cluster.Status(c.Name)
@@ -161,9 +161,9 @@ func (s *Server) members() []restapi.Member {
 		}
 	}
 
-	out := []restapi.Member{}
+	out := []apitypes.Member{}
 	for _, m := range s.Cluster.Members() {
-		out = append(out, restapi.Member{
+		out = append(out, apitypes.Member{
 			ID:          m.ID,
 			PeerAddress: m.PeerAddress,
 			RESTAddress: m.RESTAddress,
@@ -192,7 +192,7 @@ func (s *Server) ownCluster(r request) (answer, error) {
 		}
 	}
 
-	conditions := []ownership.Condition{}
+	conditions := []cluster.Condition{}
 	if s.Conditions != nil {
 		doing(r.Context(), "collecting the status of all nodes")
 		conditions = append(conditions, s.Conditions(r.Context())...)
@@ -273,7 +273,7 @@ func (s *Server) ownTables(r request) (answer, error) {
 	}
 
 	query := r.URL.Query()
-	filter := restapi.TableFilter{Connector: query.Get("connector"), Suffix: query.Get("suffix"), Abandoned: r.flag("abandoned", false)}
+	filter := apitypes.TableFilter{Connector: query.Get("connector"), Suffix: query.Get("suffix"), Abandoned: r.flag("abandoned", false)}
 
 	doing(r.Context(), "listing the tables of the lake")
 	tables, err := s.Lake.SelectTables(r.Context(), filter)

@@ -10,8 +10,8 @@ import (
 
 	"sluice.io/sluice/api/console"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/debeziumprops"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/connectors/config/debeziumprops"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // shownConnector is a connector on the board.
@@ -79,8 +79,8 @@ func (s *Server) entries(ctx context.Context) []console.Entry {
 		if p := s.plugin(c); p != nil {
 			all.Class, all.Source = p.Class, p.ReadsDatabase()
 		}
-		if c.Target == ownership.TargetStopped {
-			all.State = string(ownership.Stopped)
+		if c.Target == cluster.TargetStopped {
+			all.State = string(cluster.Stopped)
 		}
 
 		all.setPace(tasks)

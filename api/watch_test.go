@@ -7,26 +7,26 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/letter"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // lakeWithLetters has two open dead letters for each connector.
 type lakeWithLetters struct{ Lake }
 
-func (lakeWithLetters) CountLetters(context.Context, ownership.Connector) (letter.Count, map[ownership.TaskID]letter.Count) {
+func (lakeWithLetters) CountLetters(context.Context, cluster.Connector) (letter.Count, map[cluster.TaskID]letter.Count) {
 	return letter.Count{Open: 2, Reason: "<b>no key</b>\nat"}, nil
 }
 
 // TestBoard checks the events that pages get about connectors, tasks and nodes.
 func TestBoard(t *testing.T) {
 	t.Parallel()
-	s, cluster, _ := newTestServer(t, func(o *Options) {
+	s, fake, _ := newTestServer(t, func(o *Options) {
 		o.Lake = lakeWithLetters{o.Lake}
-		o.Figures = func(context.Context, string) []ownership.TaskFigures {
-			return []ownership.TaskFigures{
+		o.Figures = func(context.Context, string) []cluster.TaskFigures {
+			return []cluster.TaskFigures{
 				{
-					ID:           ownership.TaskID{Connector: "a/b", Kind: ownership.PartitionTask, Topic: "orders"},
+					ID:           cluster.TaskID{Connector: "a/b", Kind: cluster.PartitionTask, Topic: "orders"},
 					Lag:          7,
 					LastCommitMs: 1000,
 				},
@@ -36,12 +36,12 @@ func TestBoard(t *testing.T) {
 
 	for name, topics := range map[string]string{"a/b": "orders", "stuck": "poisoned"} {
 		conf := map[string]string{"connector.class": "LakehouseSink", "topics": topics, "tasks.max": "2"}
-		if _, err := cluster.Create(t.Context(), name, conf, ownership.TargetRunning); err != nil {
+		if _, err := fake.Create(t.Context(), name, conf, cluster.TargetRunning); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	cluster.settle()
+	fake.settle()
 	got := map[string]string{}
 	for _, e := range s.entries(t.Context()) {
 		text, err := json.Marshal(e.Value)

@@ -14,7 +14,7 @@ type Explainer struct {
 	// May returns why the sender of a request may not read a table. It is used if there is no guard.
 	May func(r *http.Request, table string) error
 	// Why returns the story of the row with a key, as a value that becomes JSON. at is empty, a time or an event. Errors that wrap
-	// ownership.ErrInvalid or ownership.ErrNotFound are the caller's.
+	// cluster.ErrInvalid or cluster.ErrNotFound are the caller's.
 	Why func(ctx context.Context, table string, key map[string]string, at string) (any, error)
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // TestWhyAuthenticates checks that the history of a row, which contains its values, needs the right to read the rows of
@@ -47,7 +47,7 @@ func TestWhyAsksTheNode(t *testing.T) {
 		},
 		Why: func(_ context.Context, table string, key map[string]string, at string) (any, error) {
 			if key["id"] == "" {
-				return nil, ownership.Errorf(ownership.ErrInvalid, "the value of id is missing")
+				return nil, cluster.Errorf(cluster.ErrInvalid, "the value of id is missing")
 			}
 			return map[string]any{"table": table, "key": key, "at": at}, nil
 		},

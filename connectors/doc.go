@@ -6,7 +6,7 @@
 //     (consistent versions of several tables), and sql (the query engine).
 //   - The properties of all connectors, in config.
 //
-// The connector classes are not here, but in worker/internal, and the readers of databases are in internal/capture.
+// The connector classes are not here, but in worker/internal, and the readers of databases are in connectors/capture.
 //
 // These packages do not know the cluster and serve no HTTP, so they can be used and tested without a node.
 //

@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // migrationKinds has the kinds of notices that end when a table's rows are sent again.
@@ -14,7 +14,7 @@ var migrationKinds = []string{"schema-changed", "column-renamed", "table-renamed
 
 // statusOf returns the status of a connector, in which the migrations of abandoned tables are only information. An application's upgrade
 // often alters a table and drops it later. The table's task never learns of that, and would ask for a snapshot for ever.
-func statusOf(s *state.State, name string) (ownership.ConnectorStatus, bool) {
+func statusOf(s *state.State, name string) (cluster.ConnectorStatus, bool) {
 	status, exists := s.Status(name)
 	abandoned := abandonedTables(s, status)
 	for i := range status.Notices {
@@ -33,7 +33,7 @@ func statusOf(s *state.State, name string) (ownership.ConnectorStatus, bool) {
 }
 
 // abandonedTables returns the topics and the paths of a connector whose source tables are all gone.
-func abandonedTables(s *state.State, status ownership.ConnectorStatus) map[string]bool {
+func abandonedTables(s *state.State, status cluster.ConnectorStatus) map[string]bool {
 	gone := map[string]bool{}
 	for _, n := range status.Notices {
 		if n.Kind == lineage.KindSourceTableGone {

@@ -5,8 +5,8 @@ import (
 
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
 )
 
 // departure is why tasks of a connector leave their node.
@@ -16,9 +16,9 @@ type departure struct {
 }
 
 // departures groups tasks for the activity of their connectors.
-type departures map[departure][]ownership.TaskID
+type departures map[departure][]cluster.TaskID
 
-func (all departures) add(task ownership.TaskID, level activity.Level, reason string) {
+func (all departures) add(task cluster.TaskID, level activity.Level, reason string) {
 	d := departure{task.Connector, "{tables} moved " + reason, level}
 	all[d] = append(all[d], task)
 }

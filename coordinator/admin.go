@@ -12,9 +12,9 @@ import (
 
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/nodeid"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/sys/delay"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -29,8 +29,8 @@ func (c *Coordinator) Drain(ctx context.Context, node string, wait bool) error {
 	}
 	err := c.m.until(ctx, func(s *state.State) bool { return len(s.Owned(node)) == 0 })
 	if err != nil {
-		left := view(c.m, func(s *state.State) []ownership.Assignment { return s.Owned(node) })
-		return fmt.Errorf("drain node %s: %d tasks are still assigned to it: %w", node, len(left), errors.Join(ownership.ErrTimeout, err))
+		left := view(c.m, func(s *state.State) []cluster.Assignment { return s.Owned(node) })
+		return fmt.Errorf("drain node %s: %d tasks are still assigned to it: %w", node, len(left), errors.Join(cluster.ErrTimeout, err))
 	}
 	return nil
 }
@@ -94,10 +94,10 @@ func (c *Coordinator) Restore(ctx context.Context, r io.Reader) error {
 		return fmt.Errorf("read snapshot to restore: %w", err)
 	}
 	if len(data) > maxRestore {
-		return ownership.Errorf(ownership.ErrInvalid, "the snapshot is larger than %d bytes", maxRestore)
+		return cluster.Errorf(cluster.ErrInvalid, "the snapshot is larger than %d bytes", maxRestore)
 	}
 	if _, err := state.Load(bytes.NewReader(data)); err != nil {
-		return ownership.Errorf(ownership.ErrInvalid, "read the snapshot: %w", err)
+		return cluster.Errorf(cluster.ErrInvalid, "read the snapshot: %w", err)
 	}
 	return c.admin(ctx, &peerv1.AdminRequest{Op: &peerv1.AdminRequest_Restore{Restore: data}})
 }
@@ -117,7 +117,7 @@ func (c *Coordinator) admin(ctx context.Context, req *peerv1.AdminRequest) error
 	defer cancel()
 
 	if err := c.m.waitIndex(wctx, resp.GetAdmin().GetIndex()); err != nil {
-		return fmt.Errorf("the change is committed, but this node has not applied it in time: %w", errors.Join(ownership.ErrTimeout, err))
+		return fmt.Errorf("the change is committed, but this node has not applied it in time: %w", errors.Join(cluster.ErrTimeout, err))
 	}
 	return nil
 }
@@ -151,13 +151,13 @@ func (c *Coordinator) serveAdmin(ctx context.Context, req *peerv1.AdminRequest) 
 func (l *leadership) remove(ctx context.Context, node string) error {
 	c := l.c
 	if _, ok := view2(c.m, func(s *state.State) (state.Member, bool) { return s.Member(node) }); !ok {
-		return fmt.Errorf("node %s: %w", node, ownership.ErrNotFound)
+		return fmt.Errorf("node %s: %w", node, cluster.ErrNotFound)
 	}
 
 	if node == c.opts.NodeID {
 		// The next leader removes it: the caller asks again.
 		if len(c.node.Servers()) == 1 {
-			return ownership.Errorf(ownership.ErrConflict, "node %s is the only node in its cluster, so it cannot be removed", node)
+			return cluster.Errorf(cluster.ErrConflict, "node %s is the only node in its cluster, so it cannot be removed", node)
 		}
 		if err := c.abdicate(ctx, "", ""); err != nil {
 			return err
@@ -203,7 +203,7 @@ func (l *leadership) transfer(ctx context.Context, node string) error {
 
 	if node == "" {
 		if !slices.ContainsFunc(c.node.Servers(), func(s raftServer) bool { return s.Voter && s.ID != c.opts.NodeID }) {
-			return ownership.Errorf(ownership.ErrConflict, "node %s is the only voting member, so no other node can become the leader",
+			return cluster.Errorf(cluster.ErrConflict, "node %s is the only voting member, so no other node can become the leader",
 				c.opts.NodeID)
 		}
 		return c.abdicate(ctx, "", "")
@@ -212,7 +212,7 @@ func (l *leadership) transfer(ctx context.Context, node string) error {
 	for _, s := range c.node.Servers() {
 		if s.ID == node {
 			if !s.Voter {
-				return ownership.Errorf(ownership.ErrConflict, "node %s is not a voting member, so it cannot become the leader", node)
+				return cluster.Errorf(cluster.ErrConflict, "node %s is not a voting member, so it cannot become the leader", node)
 			}
 			if err := c.abdicate(ctx, s.ID, s.Address); err != nil {
 				return err
@@ -222,17 +222,17 @@ func (l *leadership) transfer(ctx context.Context, node string) error {
 		}
 	}
 
-	return fmt.Errorf("node %s: %w", node, ownership.ErrNotFound)
+	return fmt.Errorf("node %s: %w", node, cluster.ErrNotFound)
 }
 
 func (l *leadership) restore(ctx context.Context, data []byte) error {
 	c := l.c
 	from, err := state.Load(bytes.NewReader(data))
 	if err != nil {
-		return ownership.Errorf(ownership.ErrInvalid, "read the snapshot: %w", err)
+		return cluster.Errorf(cluster.ErrInvalid, "read the snapshot: %w", err)
 	}
 	if needs, known := from.FeatureVersion(), c.knownToAll(); needs > known {
-		return ownership.Errorf(ownership.ErrConflict,
+		return cluster.Errorf(cluster.ErrConflict,
 			"the snapshot needs command version %d, but some nodes support only versions up to %d: upgrade all nodes before you restore it",
 			needs, known)
 	}
@@ -255,7 +255,7 @@ func Recover(o Options) error {
 		return err
 	}
 	if o.PeerAdvertised == "" {
-		return ownership.Errorf(ownership.ErrInvalid, "recovery needs peer.advertised, the address under which this node will be reached")
+		return cluster.Errorf(cluster.ErrInvalid, "recovery needs peer.advertised, the address under which this node will be reached")
 	}
 
 	dir := filepath.Join(o.DataDir, "raft")

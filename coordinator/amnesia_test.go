@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // TestNodeWithoutItsVotesDoesNotVote: of three nodes two have a write, one of these loses its folder, and the other one is away for a
@@ -32,7 +32,7 @@ func TestNodeWithoutItsVotesDoesNotVote(t *testing.T) {
 	}
 
 	lags.kill()
-	if _, err := lead.c.Create(t.Context(), "c", map[string]string{"a": "b"}, ownership.TargetRunning); err != nil {
+	if _, err := lead.c.Create(t.Context(), "c", map[string]string{"a": "b"}, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // barLingers is how long a task stays away from a node that has recovered, as a multiple of Timing.Unfit. A route that comes and goes
@@ -24,14 +24,14 @@ type blockage struct {
 // node can. It reports whether an owner has listed one of its own tasks as blocked. The caller holds p.mu, and has marked the nodes that
 // are closed or draining.
 func (p *pulses) addBars(in *placement.Input, now time.Time) (stuck bool) {
-	blocked := map[string]map[ownership.TaskID]bool{}
+	blocked := map[string]map[cluster.TaskID]bool{}
 	var takers []string
 	for _, n := range in.Nodes {
 		b := p.byID[n.ID]
 		if b == nil || b.request == nil {
 			continue
 		}
-		blocked[n.ID] = map[ownership.TaskID]bool{}
+		blocked[n.ID] = map[cluster.TaskID]bool{}
 
 		for _, id := range b.request.GetVitals().GetBlocked() {
 			blocked[n.ID][state.TaskIDFromProto(id)] = true
@@ -42,7 +42,7 @@ func (p *pulses) addBars(in *placement.Input, now time.Time) (stuck bool) {
 	}
 
 	// This comes first, since a connector that no node can load must not keep the others from being balanced.
-	stuck = slices.ContainsFunc(in.Current, func(a ownership.Assignment) bool { return blocked[a.Node][a.Task.ID] })
+	stuck = slices.ContainsFunc(in.Current, func(a cluster.Assignment) bool { return blocked[a.Node][a.Task.ID] })
 	for node, tasks := range blocked {
 		configs := configsOf(p.byID[node].request.GetVitals())
 		for _, t := range in.Tasks {
@@ -54,7 +54,7 @@ func (p *pulses) addBars(in *placement.Input, now time.Time) (stuck bool) {
 
 	for node, tasks := range blocked {
 		outdone := maps.Clone(tasks)
-		maps.DeleteFunc(outdone, func(id ownership.TaskID, _ bool) bool {
+		maps.DeleteFunc(outdone, func(id cluster.TaskID, _ bool) bool {
 			return !slices.ContainsFunc(takers, func(other string) bool { return !blocked[other][id] })
 		})
 		p.byID[node].noteBlocked(outdone, now, p.c.timing.Unfit)
@@ -78,9 +78,9 @@ func (p *pulses) addBars(in *placement.Input, now time.Time) (stuck bool) {
 }
 
 // noteBlocked records the tasks that the node cannot run now, while another node can.
-func (b *pulse) noteBlocked(tasks map[ownership.TaskID]bool, now time.Time, evictAfter time.Duration) {
+func (b *pulse) noteBlocked(tasks map[cluster.TaskID]bool, now time.Time, evictAfter time.Duration) {
 	before := b.blockages
-	b.blockages = map[ownership.TaskID]blockage{}
+	b.blockages = map[cluster.TaskID]blockage{}
 	for id, was := range before {
 		if !was.evictedAt.IsZero() && now.Sub(was.evictedAt) < barLingers*evictAfter {
 			b.blockages[id] = blockage{evictedAt: was.evictedAt}

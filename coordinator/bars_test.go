@@ -6,13 +6,13 @@ import (
 
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 func TestWhereATaskThatMissesABrokerIsBarred(t *testing.T) {
-	task := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t"}
+	task := cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: "t"}
 	vitals := map[rune]*peerv1.Vitals{
 		'+': {},
 		's': {ChecksConfigs: true, Unloadable: []string{"c"}},
@@ -42,8 +42,8 @@ func TestWhereATaskThatMissesABrokerIsBarred(t *testing.T) {
 			in := placement.Input{
 				Nodes:   []placement.Node{{ID: "a"}, {ID: "b"}, {ID: "c"}},
 				Reports: map[string]placement.Report{},
-				Tasks:   []ownership.Task{{ID: task}},
-				Current: []ownership.Assignment{{Task: ownership.Task{ID: task}, Node: "a"}},
+				Tasks:   []cluster.Task{{ID: task}},
+				Current: []cluster.Assignment{{Task: cluster.Task{ID: task}, Node: "a"}},
 			}
 			for n, letter := range step[0] {
 				p.byID[in.Nodes[n].ID].request = &peerv1.HeartbeatRequest{Vitals: vitals[letter]}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -106,7 +106,7 @@ func (c *Coordinator) beatOnce(ctx context.Context, usage *usageSent) (refused b
 		c.setFaults(resp.GetHeartbeat().GetFaults())
 		if c.opts.OthersReach != nil {
 			answer := resp.GetHeartbeat()
-			c.opts.OthersReach(ownership.Reached{Kafka: !answer.GetOthersLackKafka(), Lake: !answer.GetOthersLackLake()})
+			c.opts.OthersReach(cluster.Reached{Kafka: !answer.GetOthersLackKafka(), Lake: !answer.GetOthersLackLake()})
 		}
 		c.checkReady()
 	case codeRemoved:

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -25,11 +25,11 @@ func BenchmarkKill(b *testing.B) {
 	for _, who := range []string{"follower", "leader"} {
 		b.Run(who, func(b *testing.B) {
 			br := &broker{}
-			br.set(ownership.Topic{Name: "a", Partitions: 12})
+			br.set(cluster.Topic{Name: "a", Partitions: 12})
 			k := newCluster(b, 3, br, func(_ int, o *Options) { o.Timing = Timing{} })
 			k.startAll()
 			k.voters(3)
-			if _, err := k.nodes[0].c.Create(context.Background(), "c", nil, ownership.TargetRunning); err != nil {
+			if _, err := k.nodes[0].c.Create(context.Background(), "c", nil, cluster.TargetRunning); err != nil {
 				b.Fatal(err)
 			}
 
@@ -66,11 +66,11 @@ func BenchmarkKill(b *testing.B) {
 // its appearance at the next one.
 func BenchmarkHandOver(b *testing.B) {
 	br := &broker{}
-	br.set(ownership.Topic{Name: "a", Partitions: 12})
+	br.set(cluster.Topic{Name: "a", Partitions: 12})
 	k := newCluster(b, 3, br, func(_ int, o *Options) { o.Timing = Timing{} })
 	k.startAll()
 	k.voters(3)
-	if _, err := k.nodes[0].c.Create(context.Background(), "c", nil, ownership.TargetRunning); err != nil {
+	if _, err := k.nodes[0].c.Create(context.Background(), "c", nil, cluster.TargetRunning); err != nil {
 		b.Fatal(err)
 	}
 

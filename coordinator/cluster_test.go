@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 func TestFormingInAnyOrder(t *testing.T) {
@@ -76,7 +76,7 @@ func TestAnyNodeWritesAndReadsItsOwnWrites(t *testing.T) {
 	for i := range 30 {
 		n := k.nodes[i%3]
 		name := fmt.Sprintf("c%d", i)
-		if _, err := n.c.Create(t.Context(), name, map[string]string{"i": name}, ownership.TargetRunning); err != nil {
+		if _, err := n.c.Create(t.Context(), name, map[string]string{"i": name}, cluster.TargetRunning); err != nil {
 			t.Fatal(err)
 		}
 		if c, err := n.c.Connector(name); err != nil || c.Config["i"] != name {
@@ -84,7 +84,7 @@ func TestAnyNodeWritesAndReadsItsOwnWrites(t *testing.T) {
 		}
 
 		other := k.nodes[(i+1)%3]
-		if _, err := other.c.Create(t.Context(), name, nil, ownership.TargetRunning); !errors.Is(err, ownership.ErrExists) {
+		if _, err := other.c.Create(t.Context(), name, nil, cluster.TargetRunning); !errors.Is(err, cluster.ErrExists) {
 			t.Fatalf("create of a taken name: %v", err)
 		}
 		if err := other.c.Sync(t.Context()); err != nil {
@@ -99,12 +99,12 @@ func TestAnyNodeWritesAndReadsItsOwnWrites(t *testing.T) {
 func TestLeaveDrainRemoveAndTransfer(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 9})
+	b.set(cluster.Topic{Name: "a", Partitions: 9})
 	k := newCluster(t, 3, b, nil)
 	k.startAll()
 	k.voters(3)
 	ctx := t.Context()
-	if _, err := k.nodes[0].c.Create(ctx, "c", nil, ownership.TargetRunning); err != nil {
+	if _, err := k.nodes[0].c.Create(ctx, "c", nil, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -115,7 +115,7 @@ func TestLeaveDrainRemoveAndTransfer(t *testing.T) {
 
 	eventually(t, "n1 to run nothing", func() bool { return len(k.nodes[0].tasks()) == 0 })
 	k.settled(10)
-	if err := k.nodes[1].c.Drain(ctx, "nobody", true); !errors.Is(err, ownership.ErrNotFound) {
+	if err := k.nodes[1].c.Drain(ctx, "nobody", true); !errors.Is(err, cluster.ErrNotFound) {
 		t.Fatal(err)
 	}
 	if err := k.nodes[2].c.Undrain(ctx, "n1"); err != nil {
@@ -159,7 +159,7 @@ func TestLeaveDrainRemoveAndTransfer(t *testing.T) {
 	if to.c.leading() == nil {
 		t.Fatal("the transfer has succeeded, but the other node does not lead")
 	}
-	if err := k.nodes[0].c.TransferLeader(ctx, "nobody"); !errors.Is(err, ownership.ErrNotFound) {
+	if err := k.nodes[0].c.TransferLeader(ctx, "nobody"); !errors.Is(err, cluster.ErrNotFound) {
 		t.Fatal(err)
 	}
 
@@ -217,7 +217,7 @@ func TestALeaderThatHandsOverDuringItsFarewellHasLeft(t *testing.T) {
 func TestScaleOutToNonvoters(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 14})
+	b.set(cluster.Topic{Name: "a", Partitions: 14})
 	k := newCluster(t, 7, b, nil)
 	for i := range k.nodes {
 		k.nodes[i].opts.Join = k.addrs[:3]
@@ -229,7 +229,7 @@ func TestScaleOutToNonvoters(t *testing.T) {
 	for _, n := range k.nodes[:3] {
 		n.ready()
 	}
-	if _, err := k.nodes[2].c.Create(t.Context(), "c", nil, ownership.TargetRunning); err != nil {
+	if _, err := k.nodes[2].c.Create(t.Context(), "c", nil, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -289,7 +289,7 @@ func TestRefusals(t *testing.T) {
 		o.PeerListen = addresses(t, 1)[0]
 		o.NodeID = "n9"
 		change(&o)
-		n := &testNode{t: t, opts: o, running: map[ownership.TaskID]uint64{}}
+		n := &testNode{t: t, opts: o, running: map[cluster.TaskID]uint64{}}
 		n.start()
 		defer n.kill()
 
@@ -335,11 +335,11 @@ func TestRefusals(t *testing.T) {
 func TestSnapshotAndRestore(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 3})
+	b.set(cluster.Topic{Name: "a", Partitions: 3})
 	k := newCluster(t, 3, b, nil)
 	k.startAll()
 	ctx := t.Context()
-	if _, err := k.nodes[0].c.Create(ctx, "c", map[string]string{"v": "1"}, ownership.TargetRunning); err != nil {
+	if _, err := k.nodes[0].c.Create(ctx, "c", map[string]string{"v": "1"}, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -367,7 +367,7 @@ func TestSnapshotAndRestore(t *testing.T) {
 		n.restart()
 		n.ready()
 	}
-	if err := k.nodes[2].c.Restore(ctx, strings.NewReader("nonsense")); !errors.Is(err, ownership.ErrInvalid) {
+	if err := k.nodes[2].c.Restore(ctx, strings.NewReader("nonsense")); !errors.Is(err, cluster.ErrInvalid) {
 		t.Fatal(err)
 	}
 }

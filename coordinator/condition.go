@@ -11,7 +11,7 @@ import (
 
 	"sluice.io/sluice/coordinator/peer"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -19,8 +19,8 @@ import (
 const conditionTimeout = 2 * time.Second
 
 // Condition returns the condition of this node, without asking others.
-func (c *Coordinator) Condition() ownership.Condition {
-	out := ownership.Condition{
+func (c *Coordinator) Condition() cluster.Condition {
+	out := cluster.Condition{
 		Node:           c.opts.NodeID,
 		AppliedIndex:   c.node.AppliedIndex(),
 		Term:           c.node.Term(),
@@ -52,10 +52,10 @@ func (c *Coordinator) Condition() ownership.Condition {
 
 // Conditions asks every member that has not left for its condition. For one that does not answer, Problem says so. The
 // result is sorted by node.
-func (c *Coordinator) Conditions(ctx context.Context) []ownership.Condition {
+func (c *Coordinator) Conditions(ctx context.Context) []cluster.Condition {
 	members := view(c.m, (*state.State).Members)
 	members = slices.DeleteFunc(members, func(m state.Member) bool { return m.Left() && m.ID != c.opts.NodeID })
-	out := make([]ownership.Condition, len(members))
+	out := make([]cluster.Condition, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
 		if m.ID == c.opts.NodeID {
@@ -70,7 +70,7 @@ func (c *Coordinator) Conditions(ctx context.Context) []ownership.Condition {
 	return out
 }
 
-func (c *Coordinator) conditionOf(ctx context.Context, m state.Member) ownership.Condition {
+func (c *Coordinator) conditionOf(ctx context.Context, m state.Member) cluster.Condition {
 	ctx, cancel := context.WithTimeout(ctx, conditionTimeout)
 	defer cancel()
 
@@ -79,15 +79,15 @@ func (c *Coordinator) conditionOf(ctx context.Context, m state.Member) ownership
 	st := resp.GetStatus()
 	switch {
 	case err != nil:
-		return ownership.Condition{Node: m.ID, Problem: rootCause(err).Error()}
+		return cluster.Condition{Node: m.ID, Problem: rootCause(err).Error()}
 	case st == nil:
-		return ownership.Condition{Node: m.ID, Problem: resp.GetMessage()}
+		return cluster.Condition{Node: m.ID, Problem: resp.GetMessage()}
 	case st.GetNodeId() != m.ID:
-		return ownership.Condition{Node: m.ID, Problem: fmt.Sprintf("node %s answers at %s", st.GetNodeId(), m.PeerAddress)}
+		return cluster.Condition{Node: m.ID, Problem: fmt.Sprintf("node %s answers at %s", st.GetNodeId(), m.PeerAddress)}
 	}
 
 	half := sent.Add(c.opts.Now().Sub(sent) / 2) // when it looked at its clock, about
-	return ownership.Condition{
+	return cluster.Condition{
 		Node:           m.ID,
 		AppliedIndex:   st.GetAppliedIndex(),
 		Term:           st.GetTerm(),

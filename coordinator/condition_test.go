@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // TestNodesReportTheirCondition: any node returns the conditions of all others, and forwards log levels.
@@ -76,8 +76,8 @@ func TestNodesReportTheirCondition(t *testing.T) {
 }
 
 func TestAnotherNodeLearnsTheWholeConditionOfANode(t *testing.T) {
-	table := ownership.TaskID{Connector: "other", Kind: ownership.TableTask, Table: "t"}
-	want := ownership.Condition{
+	table := cluster.TaskID{Connector: "other", Kind: cluster.TableTask, Table: "t"}
+	want := cluster.Condition{
 		Node:           "n2",
 		HoldsLease:     true,
 		RefusedCommits: 7,
@@ -85,17 +85,17 @@ func TestAnotherNodeLearnsTheWholeConditionOfANode(t *testing.T) {
 		CommandVersion: state.CommandVersion,
 		PeerVersion:    1,
 		SnapshotFormat: state.SnapshotFormat,
-		Indexes:        []ownership.KeyIndex{{Task: table, Following: true, Percent: 40, Problem: "slow"}, {Task: table, Ready: true}},
+		Indexes:        []cluster.KeyIndex{{Task: table, Following: true, Percent: 40, Problem: "slow"}, {Task: table, Ready: true}},
 		Zone:           "east",
-		Usage:          ownership.Usage{CPU: 1, CPULimit: 2, Memory: 3, MemoryLimit: 4},
+		Usage:          cluster.Usage{CPU: 1, CPULimit: 2, Memory: 3, MemoryLimit: 4},
 	}
 
 	describe := func(_ int, o *Options) {
 		o.Version = want.Binary
 		o.Zone = want.Zone
 		o.Refused = func() int64 { return 7 }
-		o.Indexes = func() []ownership.KeyIndex { return want.Indexes }
-		o.Usage = func() ownership.Usage { return want.Usage }
+		o.Indexes = func() []cluster.KeyIndex { return want.Indexes }
+		o.Usage = func() cluster.Usage { return want.Usage }
 	}
 
 	simulate(t, 3, describe, func(t *testing.T, k simulated) {

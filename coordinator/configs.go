@@ -6,13 +6,13 @@ import (
 
 	"sluice.io/sluice/coordinator/internal/trials"
 	"sluice.io/sluice/coordinator/placement"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // This file has the leader's rules for nodes that cannot load a connector's configuration, beyond the bars that addBars gives them.
 
 // configs returns what a node has last reported, or nil.
-func (p *pulses) configs(node string) *ownership.Configs {
+func (p *pulses) configs(node string) *cluster.Configs {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -27,7 +27,7 @@ func (p *pulses) configs(node string) *ownership.Configs {
 func (p *pulses) evictUnloaded(in *placement.Input, tasks []trials.Task) {
 	for _, t := range tasks {
 		seat := placement.Seat{Task: t.Task.ID, Node: t.Node}
-		if t.Status.State == ownership.Failed && in.Bars[seat] >= placement.Blocked && p.configs(t.Node).Fails(t.Task.ID.Connector) {
+		if t.Status.State == cluster.Failed && in.Bars[seat] >= placement.Blocked && p.configs(t.Node).Fails(t.Task.ID.Connector) {
 			in.Bars[seat] = placement.Failing
 		}
 	}
@@ -35,7 +35,7 @@ func (p *pulses) evictUnloaded(in *placement.Input, tasks []trials.Task) {
 
 // onlyOthersMayLoad reports whether the leader cannot load a connector, while some live node is not known to share that problem.
 func (l *leadership) onlyOthersMayLoad(connector string) bool {
-	mayLoad := func(m ownership.Member) bool {
+	mayLoad := func(m cluster.Member) bool {
 		return m.Alive && m.ID != l.c.opts.NodeID && !l.pulses.configs(m.ID).Fails(connector)
 	}
 	return configsOf(l.c.vitals()).Fails(connector) && slices.ContainsFunc(l.c.Members(), mayLoad)
@@ -44,7 +44,7 @@ func (l *leadership) onlyOthersMayLoad(connector string) bool {
 // yieldIfOthersLoadMore hands leadership to a voter that fails to load fewer running connectors, since the leader must load a connector to
 // find its topics. It reports whether it has.
 func (l *leadership) yieldIfOthersLoadMore(ctx context.Context, in placement.Input) bool {
-	running := ownership.RunningOf(l.c.Connectors())
+	running := cluster.RunningOf(l.c.Connectors())
 	own := l.pulses.configs(l.c.opts.NodeID).CountFailures(running)
 
 	return own > 0 && l.yield(ctx, in, "can load more of the connectors", func(node string) bool {

@@ -7,30 +7,30 @@ import (
 	"slices"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // Connectors returns all connectors, sorted by name, as this node knows them.
-func (c *Coordinator) Connectors() []ownership.Connector {
+func (c *Coordinator) Connectors() []cluster.Connector {
 	return slices.Clone(cachedView(c.m, viewKey{what: "connectors"}, (*state.State).Connectors))
 }
 
 // Connector returns one connector, or ErrNotFound.
-func (c *Coordinator) Connector(name string) (ownership.Connector, error) {
-	out, ok := view2(c.m, func(s *state.State) (ownership.Connector, bool) { return s.Connector(name) })
+func (c *Coordinator) Connector(name string) (cluster.Connector, error) {
+	out, ok := view2(c.m, func(s *state.State) (cluster.Connector, bool) { return s.Connector(name) })
 	if !ok {
-		return out, fmt.Errorf("connector %s: %w", name, ownership.ErrNotFound)
+		return out, fmt.Errorf("connector %s: %w", name, cluster.ErrNotFound)
 	}
 	return out, nil
 }
 
 // Status returns the state of a connector and of its tasks in REST's order, or ErrNotFound.
-func (c *Coordinator) Status(name string) (ownership.ConnectorStatus, error) {
-	out, ok := view2(c.m, func(s *state.State) (ownership.ConnectorStatus, bool) { return statusOf(s, name) })
+func (c *Coordinator) Status(name string) (cluster.ConnectorStatus, error) {
+	out, ok := view2(c.m, func(s *state.State) (cluster.ConnectorStatus, bool) { return statusOf(s, name) })
 	if !ok {
-		return out, fmt.Errorf("connector %s: %w", name, ownership.ErrNotFound)
+		return out, fmt.Errorf("connector %s: %w", name, cluster.ErrNotFound)
 	}
 
 	if out.Node == anyLeader {
@@ -41,18 +41,18 @@ func (c *Coordinator) Status(name string) (ownership.ConnectorStatus, error) {
 }
 
 // Tasks lists a connector's tasks: a task's id in REST is its place in this list. ErrNotFound without the connector.
-func (c *Coordinator) Tasks(name string) ([]ownership.Task, error) {
-	out, ok := view2(c.m, func(s *state.State) ([]ownership.Task, bool) { return s.Tasks(name) })
+func (c *Coordinator) Tasks(name string) ([]cluster.Task, error) {
+	out, ok := view2(c.m, func(s *state.State) ([]cluster.Task, bool) { return s.Tasks(name) })
 	if !ok {
-		return nil, fmt.Errorf("connector %s: %w", name, ownership.ErrNotFound)
+		return nil, fmt.Errorf("connector %s: %w", name, cluster.ErrNotFound)
 	}
 	return out, nil
 }
 
 // Topics returns the topics that a connector reads, as described by the broker. It returns none for an unknown
 // connector.
-func (c *Coordinator) Topics(name string) []ownership.Topic {
-	return slices.Clone(cachedView(c.m, viewKey{"topics", name}, func(s *state.State) []ownership.Topic { return s.Topics(name) }))
+func (c *Coordinator) Topics(name string) []cluster.Topic {
+	return slices.Clone(cachedView(c.m, viewKey{"topics", name}, func(s *state.State) []cluster.Topic { return s.Topics(name) }))
 }
 
 // ActiveTopics returns the topics from which a connector has received records since the last reset. It returns none for
@@ -62,18 +62,18 @@ func (c *Coordinator) ActiveTopics(name string) []string {
 }
 
 // Assignments lists all assignments by task.
-func (c *Coordinator) Assignments() []ownership.Assignment {
+func (c *Coordinator) Assignments() []cluster.Assignment {
 	return slices.Clone(c.sharedAssignments())
 }
 
 // sharedAssignments is Assignments for callers that do not change the result.
-func (c *Coordinator) sharedAssignments() []ownership.Assignment {
+func (c *Coordinator) sharedAssignments() []cluster.Assignment {
 	return cachedView(c.m, viewKey{what: "assignments"}, (*state.State).Assignments)
 }
 
 // Idle reports whether no node holds a task of the connector any more, so that it really has stopped.
 func (c *Coordinator) Idle(name string) bool {
-	return !slices.ContainsFunc(c.sharedAssignments(), func(a ownership.Assignment) bool { return a.Task.ID.Connector == name })
+	return !slices.ContainsFunc(c.sharedAssignments(), func(a cluster.Assignment) bool { return a.Task.ID.Connector == name })
 }
 
 // Sync waits until this node has applied everything that the cluster had agreed on when Sync was called.
@@ -84,7 +84,7 @@ func (c *Coordinator) Sync(ctx context.Context) error {
 
 // Create creates a connector. The error is ErrExists if the name is taken, which the log decides.
 func (c *Coordinator) Create(ctx context.Context, name string, config map[string]string,
-	initial ownership.TargetState) (ownership.Connector, error) {
+	initial cluster.TargetState) (cluster.Connector, error) {
 	resp, err := c.command(ctx, &raftv1.Command{
 		RequestId: randomID(),
 		Body: &raftv1.Command_PutConnector{PutConnector: &raftv1.PutConnector{
@@ -95,7 +95,7 @@ func (c *Coordinator) Create(ctx context.Context, name string, config map[string
 		}},
 	})
 	if err != nil {
-		return ownership.Connector{}, err
+		return cluster.Connector{}, err
 	}
 	return c.written(name, resp, config), nil
 }
@@ -103,9 +103,9 @@ func (c *Coordinator) Create(ctx context.Context, name string, config map[string
 // written returns the connector as a write has left it, whatever happened to it since then. If the leader was lost and
 // the answer is that to a repeated request, it returns the current connector, or what was requested if that is gone
 // already. It never returns "not found", since the write did take effect.
-func (c *Coordinator) written(name string, resp *peerv1.ForwardResponse, asked map[string]string) ownership.Connector {
+func (c *Coordinator) written(name string, resp *peerv1.ForwardResponse, asked map[string]string) cluster.Connector {
 	if k := resp.GetConnector(); k != nil {
-		return ownership.Connector{
+		return cluster.Connector{
 			Name:       k.GetName(),
 			Config:     state.ConfigFromProto(k.GetConfig()),
 			Target:     state.TargetFromProto(k.GetTarget()),
@@ -118,10 +118,10 @@ func (c *Coordinator) written(name string, resp *peerv1.ForwardResponse, asked m
 		return k
 	}
 
-	return ownership.Connector{
+	return cluster.Connector{
 		Name:       name,
 		Config:     maps.Clone(asked),
-		Target:     ownership.TargetRunning,
+		Target:     cluster.TargetRunning,
 		Version:    resp.GetIndex(),
 		Generation: resp.GetIndex(),
 	}
@@ -129,7 +129,7 @@ func (c *Coordinator) written(name string, resp *peerv1.ForwardResponse, asked m
 
 // Put creates a connector or replaces its configuration, and reports which. An unchanged configuration restarts
 // nothing.
-func (c *Coordinator) Put(ctx context.Context, name string, config map[string]string) (conn ownership.Connector, created bool, err error) {
+func (c *Coordinator) Put(ctx context.Context, name string, config map[string]string) (conn cluster.Connector, created bool, err error) {
 	resp, err := c.command(ctx, &raftv1.Command{
 		RequestId: randomID(),
 		Body: &raftv1.Command_PutConnector{PutConnector: &raftv1.PutConnector{
@@ -139,14 +139,14 @@ func (c *Coordinator) Put(ctx context.Context, name string, config map[string]st
 		}},
 	})
 	if err != nil {
-		return ownership.Connector{}, false, err
+		return cluster.Connector{}, false, err
 	}
 	return c.written(name, resp, config), resp.GetCreated(), nil
 }
 
 // PutFromFile writes a connector together with its origin. It creates the connector if k.Version is 0, and otherwise replaces that
 // version. An empty k.Target leaves the target as it is. The error is ErrExists, ErrNotFound or ErrConflict if the connector has changed.
-func (c *Coordinator) PutFromFile(ctx context.Context, k ownership.Connector) error {
+func (c *Coordinator) PutFromFile(ctx context.Context, k cluster.Connector) error {
 	put := &raftv1.PutConnector{
 		Name:      k.Name,
 		Config:    state.ConfigToProto(k.Config),
@@ -169,7 +169,7 @@ func (c *Coordinator) PutFromFile(ctx context.Context, k ownership.Connector) er
 
 // Patch merges patch into a configuration, on the leader. A nil value removes the key. The error is ErrNotFound if
 // there is no such connector.
-func (c *Coordinator) Patch(ctx context.Context, name string, patch map[string]*string) (ownership.Connector, error) {
+func (c *Coordinator) Patch(ctx context.Context, name string, patch map[string]*string) (cluster.Connector, error) {
 	p := &peerv1.PatchConnector{Name: name, RequestId: randomID()}
 	for _, k := range slices.Sorted(maps.Keys(patch)) {
 		if v := patch[k]; v != nil {
@@ -181,7 +181,7 @@ func (c *Coordinator) Patch(ctx context.Context, name string, patch map[string]*
 
 	resp, err := c.write(ctx, &peerv1.ForwardRequest{Op: &peerv1.ForwardRequest_Patch{Patch: p}})
 	if err != nil {
-		return ownership.Connector{}, err
+		return cluster.Connector{}, err
 	}
 	asked := map[string]string{"name": name}
 	for _, kv := range p.GetSet() {
@@ -213,12 +213,12 @@ func (c *Coordinator) DeleteFromFile(ctx context.Context, name string, remember 
 }
 
 // DeletedConnectors returns what DeleteFromFile has most recently asked to remember, except for names that were used again.
-func (c *Coordinator) DeletedConnectors() []ownership.Connector {
+func (c *Coordinator) DeletedConnectors() []cluster.Connector {
 	return view(c.m, (*state.State).DeletedConnectors)
 }
 
 // SetTarget pauses, resumes (TargetRunning) or stops a connector. Repeating it has no effect.
-func (c *Coordinator) SetTarget(ctx context.Context, name string, target ownership.TargetState) error {
+func (c *Coordinator) SetTarget(ctx context.Context, name string, target cluster.TargetState) error {
 	_, err := c.command(ctx, &raftv1.Command{
 		RequestId: randomID(),
 		Body: &raftv1.Command_SetTarget{
@@ -230,7 +230,7 @@ func (c *Coordinator) SetTarget(ctx context.Context, name string, target ownersh
 
 // Restart restarts a connector, and with IncludeTasks its tasks. The returned status shows everything selected as
 // RESTARTING, whatever its state is by now.
-func (c *Coordinator) Restart(ctx context.Context, name string, o ownership.RestartOptions) (ownership.ConnectorStatus, error) {
+func (c *Coordinator) Restart(ctx context.Context, name string, o cluster.RestartOptions) (cluster.ConnectorStatus, error) {
 	resp, err := c.command(ctx, &raftv1.Command{
 		RequestId: randomID(),
 		Body: &raftv1.Command_Restart{
@@ -238,7 +238,7 @@ func (c *Coordinator) Restart(ctx context.Context, name string, o ownership.Rest
 		},
 	})
 	if err != nil {
-		return ownership.ConnectorStatus{}, err
+		return cluster.ConnectorStatus{}, err
 	}
 
 	st, err := c.Status(name)
@@ -246,16 +246,16 @@ func (c *Coordinator) Restart(ctx context.Context, name string, o ownership.Rest
 		return st, err
 	}
 	if resp.GetRestartedConnector() {
-		st.State, st.Trace = ownership.Restarting, ""
+		st.State, st.Trace = cluster.Restarting, ""
 	}
 
-	selected := map[ownership.TaskID]bool{}
+	selected := map[cluster.TaskID]bool{}
 	for _, id := range resp.GetRestartedTasks() {
 		selected[state.TaskIDFromProto(id)] = true
 	}
 	for i := range st.Tasks {
 		if selected[st.Tasks[i].ID] {
-			st.Tasks[i].State, st.Tasks[i].Trace = ownership.Restarting, ""
+			st.Tasks[i].State, st.Tasks[i].Trace = cluster.Restarting, ""
 		}
 	}
 
@@ -269,7 +269,7 @@ func (c *Coordinator) RestartTask(ctx context.Context, name string, number int) 
 		return err
 	}
 	if number < 0 || number >= len(tasks) {
-		return fmt.Errorf("task %d of connector %s: %w", number, name, ownership.ErrNotFound)
+		return fmt.Errorf("task %d of connector %s: %w", number, name, cluster.ErrNotFound)
 	}
 
 	_, err = c.command(ctx, &raftv1.Command{
@@ -305,9 +305,9 @@ func (c *Coordinator) ResetActiveTopics(ctx context.Context, name string) error 
 }
 
 // LeaderInfo returns the leader as far as this node knows it.
-func (c *Coordinator) LeaderInfo() ownership.LeaderInfo {
+func (c *Coordinator) LeaderInfo() cluster.LeaderInfo {
 	id, addr := c.node.Leader()
-	info := ownership.LeaderInfo{ID: id, PeerAddress: addr, Term: c.node.Term(), Self: c.leading() != nil}
+	info := cluster.LeaderInfo{ID: id, PeerAddress: addr, Term: c.node.Term(), Self: c.leading() != nil}
 	if m, ok := view2(c.m, func(s *state.State) (state.Member, bool) { return s.Member(id) }); ok {
 		info.RESTAddress = m.RESTAddress
 	}

@@ -18,8 +18,8 @@ import (
 	"sluice.io/sluice/coordinator/peer"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/testhook"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -31,7 +31,7 @@ type Coordinator struct {
 	log         *slog.Logger
 	incarnation string
 
-	posedVersion atomic.Uint32 // 0, unless a test has set standin.CommandVersion
+	posedVersion atomic.Uint32 // 0, unless a test has set testhook.CommandVersion
 
 	m      *machine
 	node   *raftnode.Node
@@ -43,7 +43,7 @@ type Coordinator struct {
 	floorReached chan struct{}
 	fatal        chan error // ends Run; buffered, the first error counts
 
-	configs standin.Mutex // held by the leader while it validates and writes a configuration
+	configs testhook.Mutex // held by the leader while it validates and writes a configuration
 
 	// Used only by the goroutine that sends heartbeats: consecutive heartbeats that the leader's port refused.
 	refusals  int
@@ -71,7 +71,7 @@ type Coordinator struct {
 		lostAt   time.Time
 		leaving  bool
 		hurries  bool // its tasks must not wait for their next owners
-		standbys []ownership.Standby
+		standbys []cluster.Standby
 		faults   map[string]string // the leader's verdicts, by node
 		lead     *leadership       // nil while this node does not lead
 		stage    string            // what forming the cluster waits for, for people
@@ -109,7 +109,7 @@ func New(o Options) (*Coordinator, error) {
 		fatal:        make(chan error, 1),
 	}
 
-	c.reported.byTask = map[ownership.TaskID]ownership.TaskStatus{}
+	c.reported.byTask = map[cluster.TaskID]cluster.TaskStatus{}
 	c.mu.stage = "starting"
 
 	var err error
@@ -167,7 +167,7 @@ func New(o Options) (*Coordinator, error) {
 // Run takes part in the cluster until ctx ends or an error makes that impossible. First it forms or joins the cluster,
 // however long that takes. For an orderly departure call Leave before ctx ends, and Close afterwards.
 func (c *Coordinator) Run(ctx context.Context) error {
-	c.posedVersion.Store(uint32(standin.Or[standin.CommandVersion](ctx, 0)))
+	c.posedVersion.Store(uint32(testhook.Or[testhook.CommandVersion](ctx, 0)))
 
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {

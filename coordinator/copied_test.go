@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -17,7 +17,7 @@ func TestACopyOfARunningNodeIsRefused(t *testing.T) {
 	address := original.c.PeerAddress()
 	original.kill()
 
-	copied := &testNode{t: t, opts: original.opts, running: map[ownership.TaskID]uint64{}}
+	copied := &testNode{t: t, opts: original.opts, running: map[cluster.TaskID]uint64{}}
 	copied.opts.DataDir = t.TempDir()
 	copied.opts.PeerListen = addresses(t, 1)[0]
 	expect.NoError(t, os.CopyFS(copied.opts.DataDir, os.DirFS(original.opts.DataDir)))

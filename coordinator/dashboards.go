@@ -5,18 +5,18 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // Dashboards returns all dashboards, sorted by name, as this node knows them.
-func (c *Coordinator) Dashboards() []ownership.Dashboard { return view(c.m, (*state.State).Dashboards) }
+func (c *Coordinator) Dashboards() []cluster.Dashboard { return view(c.m, (*state.State).Dashboards) }
 
 // Dashboard returns one dashboard, or ErrNotFound.
-func (c *Coordinator) Dashboard(name string) (ownership.Dashboard, error) {
-	out, ok := view2(c.m, func(s *state.State) (ownership.Dashboard, bool) { return s.Dashboard(name) })
+func (c *Coordinator) Dashboard(name string) (cluster.Dashboard, error) {
+	out, ok := view2(c.m, func(s *state.State) (cluster.Dashboard, bool) { return s.Dashboard(name) })
 	if !ok {
-		return out, fmt.Errorf("dashboard %s: %w", name, ownership.ErrNotFound)
+		return out, fmt.Errorf("dashboard %s: %w", name, cluster.ErrNotFound)
 	}
 	return out, nil
 }

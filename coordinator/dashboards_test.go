@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // TestDashboards: any node can create and remove dashboards, every node shows them, and a backup restores them.
@@ -41,10 +41,10 @@ func TestDashboards(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if err := a.DeleteDashboard(ctx, "shop"); !errors.Is(err, ownership.ErrNotFound) {
+	if err := a.DeleteDashboard(ctx, "shop"); !errors.Is(err, cluster.ErrNotFound) {
 		t.Error(err)
 	}
-	if _, err := a.Dashboard("shop"); !errors.Is(err, ownership.ErrNotFound) || len(a.Dashboards()) != 0 {
+	if _, err := a.Dashboard("shop"); !errors.Is(err, cluster.ErrNotFound) || len(a.Dashboards()) != 0 {
 		t.Error(err)
 	}
 	if err := a.Restore(ctx, &backup); err != nil {

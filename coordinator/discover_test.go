@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/internal/controlround"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/controlround"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -28,7 +28,7 @@ func (b *slowBroker) hold() (release func()) {
 	return sync.OnceFunc(func() { close(open) })
 }
 
-func (b *slowBroker) Discover(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+func (b *slowBroker) Discover(ctx context.Context, c cluster.Connector) ([]cluster.Topic, []cluster.Task, error) {
 	b.mu.Lock()
 	open := b.open
 	b.mu.Unlock()
@@ -44,10 +44,10 @@ func (b *slowBroker) Discover(ctx context.Context, c ownership.Connector) ([]own
 // 0, which reads it, has failed, but the leader does not get the new id until release is called.
 func failedBeforeTheLeaderKnows(t *testing.T, write time.Duration) (n *testNode, release func()) {
 	t.Helper()
-	other := ownership.Topic{Name: "b", ID: "other", Partitions: 1}
+	other := cluster.Topic{Name: "b", ID: "other", Partitions: 1}
 	b := &slowBroker{}
 	b.hold()()
-	b.set(ownership.Topic{Name: "a", ID: "one", Partitions: 1}, other)
+	b.set(cluster.Topic{Name: "a", ID: "one", Partitions: 1}, other)
 	timing := quick()
 	timing.Write = write
 	n = start(t, Options{
@@ -62,14 +62,14 @@ func failedBeforeTheLeaderKnows(t *testing.T, write time.Duration) (n *testNode,
 	})
 
 	n.ready()
-	if _, err := n.c.Create(t.Context(), "c", nil, ownership.TargetRunning); err != nil {
+	if _, err := n.c.Create(t.Context(), "c", nil, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
 	eventually(t, "tasks", func() bool { return len(n.tasks()) == 4 })
 	release = b.hold()
-	b.set(ownership.Topic{Name: "a", ID: "two", Partitions: 1}, other)
-	id := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "a"}
+	b.set(cluster.Topic{Name: "a", ID: "two", Partitions: 1}, other)
+	id := cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: "a"}
 	n.mu.Lock()
 	n.fails[id] = "the topic is another one"
 	n.mu.Unlock()
@@ -79,7 +79,7 @@ func failedBeforeTheLeaderKnows(t *testing.T, write time.Duration) (n *testNode,
 
 	eventually(t, "FAILED", func() bool {
 		st, _ := n.c.Status("c")
-		return st.Tasks[0].State == ownership.Failed
+		return st.Tasks[0].State == cluster.Failed
 	})
 	n.mu.Lock()
 	delete(n.fails, id)
@@ -97,7 +97,7 @@ func TestRestartOfRecreatedTopicHolds(t *testing.T) {
 		all     bool // it restarts the tasks of other topics, too
 	}{
 		"failed tasks": {restart: func(ctx context.Context, c *Coordinator) error {
-			_, err := c.Restart(ctx, "c", ownership.RestartOptions{OnlyFailed: true, IncludeTasks: true})
+			_, err := c.Restart(ctx, "c", cluster.RestartOptions{OnlyFailed: true, IncludeTasks: true})
 			return err
 		}},
 		"one task": {restart: func(ctx context.Context, c *Coordinator) error { return c.RestartTask(ctx, "c", 0) }},
@@ -119,7 +119,7 @@ func TestRestartOfRecreatedTopicHolds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n, release := failedBeforeTheLeaderKnows(t, time.Minute)
-			other := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "b"}
+			other := cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: "b"}
 			epoch := n.tasks()[other]
 			// The broker answers after the restart, unless the restart waits for it.
 			defer time.AfterFunc(500*time.Millisecond, release).Stop()
@@ -129,13 +129,13 @@ func TestRestartOfRecreatedTopicHolds(t *testing.T) {
 			}
 			release()
 			eventually(t, "the new id", func() bool { return n.c.Topics("c")[0].ID == "two" })
-			if st, _ := n.c.Status("c"); st.Tasks[0].State == ownership.Failed {
+			if st, _ := n.c.Status("c"); st.Tasks[0].State == cluster.Failed {
 				t.Fatalf("the restart is undone: %s", st.Tasks[0].Trace)
 			}
 
 			eventually(t, "RUNNING", func() bool {
 				st, _ := n.c.Status("c")
-				return st.Tasks[0].State == ownership.Running
+				return st.Tasks[0].State == cluster.Running
 			})
 			if now := n.tasks()[other]; !x.all && now != epoch {
 				t.Errorf("the task of the other topic has epoch %d, want %d", now, epoch)
@@ -153,22 +153,22 @@ func TestRestartWithoutBroker(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	state := func(want ownership.State) func() bool {
+	state := func(want cluster.State) func() bool {
 		return func() bool {
 			st, _ := n.c.Status("c")
 			return st.Tasks[0].State == want
 		}
 	}
-	eventually(t, "RUNNING", state(ownership.Running))
+	eventually(t, "RUNNING", state(cluster.Running))
 	release()
-	eventually(t, "FAILED", state(ownership.Failed))
+	eventually(t, "FAILED", state(cluster.Failed))
 
 	// A restart is all that happens in the cluster now, and that must be enough for the task to get an owner again.
 	eventually(t, "the release", func() bool { return len(n.c.Assignments()) == 3 })
 	if err := n.c.RestartTask(t.Context(), "c", 0); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "RUNNING after the restart", state(ownership.Running))
+	eventually(t, "RUNNING after the restart", state(cluster.Running))
 }
 
 func TestWhenTheTopicsOfAConnectorAreRequestedAgain(t *testing.T) {
@@ -201,7 +201,7 @@ func TestWhenTheTopicsOfAConnectorAreRequestedAgain(t *testing.T) {
 
 			var connectors []*connectorRun
 			for _, name := range []string{"b", "a"} {
-				connectors = append(connectors, &connectorRun{Connector: ownership.Connector{Name: name}, run: step.run, failedTasks: step.failed})
+				connectors = append(connectors, &connectorRun{Connector: cluster.Connector{Name: name}, run: step.run, failedTasks: step.failed})
 			}
 			d.startDue(t.Context(), connectors, func() {})
 			d.wait()
@@ -221,7 +221,7 @@ func TestWhenTheTopicsOfAConnectorAreRequestedAgain(t *testing.T) {
 
 func TestANewLeaderOfManyConnectorsAsksEagerlyOnlyAboutNewOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		none := discoveryFunc(func(context.Context, ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+		none := discoveryFunc(func(context.Context, cluster.Connector) ([]cluster.Topic, []cluster.Task, error) {
 			return nil, nil, nil
 		})
 		d := newDiscoverer(&Coordinator{timing: Timing{Discover: 4 * time.Second}, opts: Options{Discovery: none}})
@@ -230,7 +230,7 @@ func TestANewLeaderOfManyConnectorsAsksEagerlyOnlyAboutNewOnes(t *testing.T) {
 		var asked []int
 		for _, added := range []int{60, 1, 0, 0, 0} {
 			for range added {
-				connectors = append(connectors, &connectorRun{Connector: ownership.Connector{Name: strings.Repeat("c", len(connectors)+1)}, run: 1})
+				connectors = append(connectors, &connectorRun{Connector: cluster.Connector{Name: strings.Repeat("c", len(connectors)+1)}, run: 1})
 			}
 
 			d.startDue(t.Context(), connectors, func() {})
@@ -246,7 +246,7 @@ func TestConnectorsOfAnyAgeShareTheirRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		rounds := map[*controlround.Round]bool{}
-		slow := discoveryFunc(func(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+		slow := discoveryFunc(func(ctx context.Context, c cluster.Connector) ([]cluster.Topic, []cluster.Task, error) {
 			time.Sleep(time.Duration(len(c.Name)) * 130 * time.Millisecond) // Most take longer than a round.
 			mu.Lock()
 			defer mu.Unlock()
@@ -259,7 +259,7 @@ func TestConnectorsOfAnyAgeShareTheirRounds(t *testing.T) {
 		d := newDiscoverer(&Coordinator{timing: Timing{Discover: 4 * time.Second}, opts: Options{Discovery: slow}})
 		var connectors []*connectorRun
 		for step := range 101 {
-			connectors = append(connectors, &connectorRun{Connector: ownership.Connector{Name: strings.Repeat("c", step+1)}, run: 1})
+			connectors = append(connectors, &connectorRun{Connector: cluster.Connector{Name: strings.Repeat("c", step+1)}, run: 1})
 			d.takeResults()
 			d.startDue(t.Context(), connectors, func() {})
 			time.Sleep(100 * time.Millisecond)
@@ -271,9 +271,9 @@ func TestConnectorsOfAnyAgeShareTheirRounds(t *testing.T) {
 }
 
 // discoveryFunc is a Discovery.
-type discoveryFunc func(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error)
+type discoveryFunc func(ctx context.Context, c cluster.Connector) ([]cluster.Topic, []cluster.Task, error)
 
 // Discover implements Discovery.
-func (f discoveryFunc) Discover(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+func (f discoveryFunc) Discover(ctx context.Context, c cluster.Connector) ([]cluster.Topic, []cluster.Task, error) {
 	return f(ctx, c)
 }

@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 func TestKillAnyNode(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 8}, ownership.Topic{Name: "b", Partitions: 4})
+	b.set(cluster.Topic{Name: "a", Partitions: 8}, cluster.Topic{Name: "b", Partitions: 4})
 
 	// The leases are long, so that only the refused port reveals the death, and a busy machine does not make live nodes
 	// look dead. Balancing, which may move tasks of live nodes, starts two heartbeats after the death.
@@ -30,7 +30,7 @@ func TestKillAnyNode(t *testing.T) {
 
 	k.startAll()
 	k.voters(3)
-	if _, err := k.nodes[0].c.Create(t.Context(), "c", nil, ownership.TargetRunning); err != nil {
+	if _, err := k.nodes[0].c.Create(t.Context(), "c", nil, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -57,7 +57,7 @@ func TestKillAnyNode(t *testing.T) {
 		}
 
 		k.still(3 * time.Second) // a leader does not balance during its first two heartbeats
-		before := map[ownership.TaskID]uint64{}
+		before := map[cluster.TaskID]uint64{}
 		for _, n := range k.nodes {
 			if n != victim {
 				for id, e := range n.tasks() {
@@ -94,22 +94,22 @@ func TestKillAnyNode(t *testing.T) {
 	eventually(t, "all to be RUNNING", func() bool {
 		st, _ := k.nodes[1].c.Status("c")
 		for _, ts := range st.Tasks {
-			if ts.State != ownership.Running {
+			if ts.State != cluster.Running {
 				return false
 			}
 		}
-		return st.State == ownership.Running
+		return st.State == cluster.Running
 	})
 }
 
 func TestPartitionedNodeStopsWithinItsLease(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 9})
+	b.set(cluster.Topic{Name: "a", Partitions: 9})
 	k := newCluster(t, 3, b, nil)
 	k.startAll()
 	k.voters(3)
-	if _, err := k.nodes[0].c.Create(t.Context(), "c", nil, ownership.TargetRunning); err != nil {
+	if _, err := k.nodes[0].c.Create(t.Context(), "c", nil, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -136,7 +136,7 @@ func TestPartitionedNodeStopsWithinItsLease(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		_, _, err := victim.c.Put(ctx, "c", map[string]string{"x": "y"})
 		cancel()
-		if !errors.Is(err, ownership.ErrNoLeader) {
+		if !errors.Is(err, cluster.ErrNoLeader) {
 			t.Fatalf("write on the minority's side: %v", err)
 		}
 
@@ -156,7 +156,7 @@ func TestEmptyNodeRejoins(t *testing.T) {
 	k := newCluster(t, 3, nil, nil)
 	k.startAll()
 	k.voters(3)
-	if _, err := k.nodes[0].c.Create(t.Context(), "c", map[string]string{"a": "b"}, ownership.TargetRunning); err != nil {
+	if _, err := k.nodes[0].c.Create(t.Context(), "c", map[string]string{"a": "b"}, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -174,11 +174,11 @@ func TestEmptyNodeRejoins(t *testing.T) {
 func TestAllNodesRestart(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 5})
+	b.set(cluster.Topic{Name: "a", Partitions: 5})
 	k := newCluster(t, 3, b, nil)
 	k.startAll()
 	k.voters(3)
-	if _, err := k.nodes[2].c.Create(t.Context(), "c", nil, ownership.TargetRunning); err != nil {
+	if _, err := k.nodes[2].c.Create(t.Context(), "c", nil, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -198,11 +198,11 @@ func TestAllNodesRestart(t *testing.T) {
 func TestRecoverAfterLossOfTheMajority(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 3})
+	b.set(cluster.Topic{Name: "a", Partitions: 3})
 	k := newCluster(t, 3, b, nil)
 	k.startAll()
 	k.voters(3)
-	if _, err := k.nodes[0].c.Create(t.Context(), "c", map[string]string{"v": "1"}, ownership.TargetRunning); err != nil {
+	if _, err := k.nodes[0].c.Create(t.Context(), "c", map[string]string{"v": "1"}, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 	k.settled(4)
@@ -259,7 +259,7 @@ func TestHeartbeatsDoNotEnterARemovedNode(t *testing.T) {
 			return false
 		}
 		err := l.propose(t.Context(), &raftv1.Command{Body: &raftv1.Command_RemoveMember{RemoveMember: &raftv1.RemoveMember{Id: id}}})
-		return err == nil || errors.Is(err, ownership.ErrNotFound)
+		return err == nil || errors.Is(err, cluster.ErrNotFound)
 	})
 
 	if err := gone.end(); err == nil || !strings.Contains(err.Error(), "was removed from its cluster") {

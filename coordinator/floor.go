@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/commandversion"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // This file keeps a node from working beside releases that are too old for it. The floor is the version of commands that locks them out.
@@ -33,7 +33,7 @@ func (c *Coordinator) hasReachedFloor() bool {
 // none. It sends no request.
 func (c *Coordinator) FloorError() error {
 	if problem := c.floorProblem(); problem != "" {
-		return ownership.Errorf(ownership.ErrConflict, "node %s %s", c.opts.NodeID, problem)
+		return cluster.Errorf(cluster.ErrConflict, "node %s %s", c.opts.NodeID, problem)
 	}
 	return nil
 }

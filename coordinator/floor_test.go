@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/commandversion"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/internal/testkit/expect"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -24,7 +24,7 @@ func (n *testNode) awaitFloorError(want string) {
 func TestNoTaskRunsUntilOldMembersAreUpgradedOrRemoved(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 3})
+	b.set(cluster.Topic{Name: "a", Partitions: 3})
 	k := newCluster(t, 3, b, nil)
 	for _, n := range k.nodes {
 		n.posesAs = commandversion.Floor - 1
@@ -52,17 +52,17 @@ func TestNoTaskRunsUntilOldMembersAreUpgradedOrRemoved(t *testing.T) {
 	old.ready()
 	upgraded.awaitFloorError("older than 0.12: " + removal)
 	eventually(t, "the tasks to be assigned", func() bool {
-		return len(view(upgraded.c.m, func(s *state.State) []ownership.Assignment { return append(s.Owned("n1"), s.Owned("n2")...) })) > 0
+		return len(view(upgraded.c.m, func(s *state.State) []cluster.Assignment { return append(s.Owned("n1"), s.Owned("n2")...) })) > 0
 	})
 
 	for _, n := range []*testNode{upgraded, old} {
 		expect.Equal(t, len(n.tasks()), 0, "tasks below the floor")
 		expect.Equal(t, n.c.hasReachedFloor(), false)
-		expect.Equal(t, errors.Is(n.c.RequireFloor(t.Context()), ownership.ErrConflict), true)
+		expect.Equal(t, errors.Is(n.c.RequireFloor(t.Context()), cluster.ErrConflict), true)
 	}
 
 	_, _, err := upgraded.c.Put(t.Context(), "d", map[string]string{"a": "b"})
-	expect.Equal(t, errors.Is(err, ownership.ErrConflict), true, err)
+	expect.Equal(t, errors.Is(err, cluster.ErrConflict), true, err)
 
 	expect.NoError(t, upgraded.c.Remove(t.Context(), "n3"))
 	eventually(t, "all tasks to run", func() bool { return len(upgraded.tasks())+len(old.tasks()) == 4 })

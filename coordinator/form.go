@@ -10,8 +10,8 @@ import (
 
 	"sluice.io/sluice/coordinator/internal/votes"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -85,22 +85,22 @@ type seed struct {
 func (c *Coordinator) formStep(ctx context.Context) (done bool, wait string, err error) {
 	seeds := c.askSeeds(ctx, c.opts.Join)
 	var silent, empty []string
-	var cluster string
+	var clusterID string
 	for _, s := range seeds {
 		switch {
 		case s.err != nil:
 			silent = append(silent, fmt.Sprintf("%s (%v)", s.address, rootCause(s.err)))
 			continue
 		case !s.self && s.status.GetNodeId() == c.opts.NodeID:
-			return false, "", ownership.Errorf(ownership.ErrConflict, "the node at %s has the same node.id, %s, as this one: give each node its own",
+			return false, "", cluster.Errorf(cluster.ErrConflict, "the node at %s has the same node.id, %s, as this one: give each node its own",
 				s.address, c.opts.NodeID)
 		case s.status.GetFormed():
 			if id := s.status.GetClusterId(); id != "" {
-				if cluster != "" && cluster != id {
-					return false, "", ownership.Errorf(ownership.ErrConflict,
-						"the seeds in cluster.join belong to different clusters, %s and %s: list the nodes of only one cluster", cluster, id)
+				if clusterID != "" && clusterID != id {
+					return false, "", cluster.Errorf(cluster.ErrConflict,
+						"the seeds in cluster.join belong to different clusters, %s and %s: list the nodes of only one cluster", clusterID, id)
 				}
-				cluster = id
+				clusterID = id
 			}
 		default:
 			empty = append(empty, s.address)
@@ -113,7 +113,7 @@ func (c *Coordinator) formStep(ctx context.Context) (done bool, wait string, err
 		if agreeing+len(silent) > len(others) {
 			return false, "more seeds to answer, since " + apart, nil
 		}
-		return false, "", ownership.Errorf(ownership.ErrConflict, "%s", apart)
+		return false, "", cluster.Errorf(cluster.ErrConflict, "%s", apart)
 	}
 
 	// An existing cluster always comes first, even one that has no leader now. Founding another beside it would give tables two owners.
@@ -319,7 +319,7 @@ func (c *Coordinator) join(ctx context.Context, addr string, empty bool) (joined
 		case codeNotLeader:
 			if resp.GetLeaderAddress() == "" {
 				return false, "a leader in the cluster of " + addr + ". If most of its nodes have permanently lost their data.dir, follow " +
-					ownership.LostMajorityRunbook, nil
+					cluster.LostMajorityRunbook, nil
 			}
 			addr = resp.GetLeaderAddress()
 		case codeWrongCluster, codeClock, codeDuplicate, "too_new":

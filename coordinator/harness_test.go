@@ -16,8 +16,8 @@ import (
 
 	"sluice.io/sluice/coordinator/peer"
 	"sluice.io/sluice/coordinator/raftnode"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/internal/testkit/ports"
 )
 
@@ -52,12 +52,12 @@ func quick() Timing {
 // broker is a Discovery that tests script.
 type broker struct {
 	mu     sync.Mutex
-	topics []ownership.Topic
+	topics []cluster.Topic
 	err    error
 	asked  int
 }
 
-func (b *broker) set(topics ...ownership.Topic) {
+func (b *broker) set(topics ...cluster.Topic) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.topics, b.err = topics, nil
@@ -69,7 +69,7 @@ func (b *broker) fail(err error) {
 	b.err = err
 }
 
-func (b *broker) Discover(_ context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+func (b *broker) Discover(_ context.Context, c cluster.Connector) ([]cluster.Topic, []cluster.Task, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
@@ -78,17 +78,17 @@ func (b *broker) Discover(_ context.Context, c ownership.Connector) ([]ownership
 		return nil, nil, b.err
 	}
 
-	tasks := []ownership.Task{}
+	tasks := []cluster.Task{}
 	for _, t := range b.topics {
 		for p := range t.Partitions {
-			tasks = append(tasks, ownership.Task{
-				ID:         ownership.TaskID{Connector: c.Name, Kind: ownership.PartitionTask, Topic: t.Name, Group: p},
+			tasks = append(tasks, cluster.Task{
+				ID:         cluster.TaskID{Connector: c.Name, Kind: cluster.PartitionTask, Topic: t.Name, Group: p},
 				Partitions: []int32{p},
 			})
 		}
 
-		tasks = append(tasks, ownership.Task{
-			ID:     ownership.TaskID{Connector: c.Name, Kind: ownership.TableTask, Table: "silver/" + t.Name},
+		tasks = append(tasks, cluster.Task{
+			ID:     cluster.TaskID{Connector: c.Name, Kind: cluster.TableTask, Table: "silver/" + t.Name},
 			Topics: []string{t.Name},
 		})
 	}
@@ -105,17 +105,17 @@ type testNode struct {
 	done   chan error
 	wg     sync.WaitGroup
 	// posesAs is the version of commands that the node reports after its next start, or 0 for its real one.
-	posesAs standin.CommandVersion
+	posesAs testhook.CommandVersion
 
 	mu      sync.Mutex
-	running map[ownership.TaskID]uint64
+	running map[cluster.TaskID]uint64
 	hold    bool // does not release
-	fails   map[ownership.TaskID]string
+	fails   map[cluster.TaskID]string
 }
 
 func start(t testing.TB, o Options) *testNode {
 	t.Helper()
-	n := &testNode{t: t, opts: o, running: map[ownership.TaskID]uint64{}, fails: map[ownership.TaskID]string{}}
+	n := &testNode{t: t, opts: o, running: map[cluster.TaskID]uint64{}, fails: map[cluster.TaskID]string{}}
 	n.start()
 	t.Cleanup(func() { n.kill() })
 	return n
@@ -129,7 +129,7 @@ func (n *testNode) start() {
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	ctx = standin.With(ctx, n.posesAs)
+	ctx = testhook.With(ctx, n.posesAs)
 	n.c, n.cancel, n.done = c, cancel, make(chan error, 1)
 	n.wg.Go(func() { n.done <- c.Run(ctx) })
 	n.wg.Go(func() { n.work(ctx, c) })
@@ -175,13 +175,13 @@ func (n *testNode) restart() {
 func (n *testNode) work(ctx context.Context, c *Coordinator) {
 	for {
 		conns, mine, changed := c.Owned()
-		target := map[string]ownership.TargetState{}
+		target := map[string]cluster.TargetState{}
 		for _, k := range conns {
 			target[k.Name] = k.Target
 		}
 
-		have := map[ownership.TaskID]bool{}
-		var statuses []ownership.TaskStatus
+		have := map[cluster.TaskID]bool{}
+		var statuses []cluster.TaskStatus
 		n.mu.Lock()
 		for _, a := range mine {
 			id := a.Task.ID
@@ -195,12 +195,12 @@ func (n *testNode) work(ctx context.Context, c *Coordinator) {
 			}
 
 			n.running[id] = a.Epoch
-			st := ownership.TaskStatus{ID: id, Epoch: a.Epoch, State: ownership.Running}
-			if target[id.Connector] == ownership.TargetPaused {
-				st.State = ownership.Paused
+			st := cluster.TaskStatus{ID: id, Epoch: a.Epoch, State: cluster.Running}
+			if target[id.Connector] == cluster.TargetPaused {
+				st.State = cluster.Paused
 			}
 			if why, ok := n.fails[id]; ok {
-				st.State, st.Trace = ownership.Failed, why
+				st.State, st.Trace = cluster.Failed, why
 			}
 			statuses = append(statuses, st)
 		}
@@ -221,10 +221,10 @@ func (n *testNode) work(ctx context.Context, c *Coordinator) {
 	}
 }
 
-func (n *testNode) tasks() map[ownership.TaskID]uint64 {
+func (n *testNode) tasks() map[cluster.TaskID]uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	out := map[ownership.TaskID]uint64{}
+	out := map[cluster.TaskID]uint64{}
 	for k, v := range n.running {
 		out[k] = v
 	}
@@ -364,7 +364,7 @@ func (w *network) setOneWay(from, to string, cut bool) {
 	}
 }
 
-type cluster struct {
+type testCluster struct {
 	t     testing.TB
 	addrs []string
 	nodes []*testNode
@@ -372,9 +372,9 @@ type cluster struct {
 }
 
 // newCluster prepares n nodes with the same seeds, and starts none.
-func newCluster(t testing.TB, n int, b *broker, adapt func(int, *Options)) *cluster {
+func newCluster(t testing.TB, n int, b *broker, adapt func(int, *Options)) *testCluster {
 	t.Helper()
-	k := &cluster{t: t, addrs: addresses(t, n), net: newNetwork()}
+	k := &testCluster{t: t, addrs: addresses(t, n), net: newNetwork()}
 	for i := range n {
 		o := Options{
 			NodeID:         fmt.Sprintf("n%d", i+1),
@@ -395,7 +395,7 @@ func newCluster(t testing.TB, n int, b *broker, adapt func(int, *Options)) *clus
 		if adapt != nil {
 			adapt(i, &o)
 		}
-		k.nodes = append(k.nodes, &testNode{t: t, opts: o, running: map[ownership.TaskID]uint64{}, fails: map[ownership.TaskID]string{}})
+		k.nodes = append(k.nodes, &testNode{t: t, opts: o, running: map[cluster.TaskID]uint64{}, fails: map[cluster.TaskID]string{}})
 	}
 
 	t.Cleanup(func() {
@@ -406,7 +406,7 @@ func newCluster(t testing.TB, n int, b *broker, adapt func(int, *Options)) *clus
 	return k
 }
 
-func (k *cluster) startAll() {
+func (k *testCluster) startAll() {
 	k.t.Helper()
 	for _, n := range k.nodes {
 		n.start()
@@ -416,7 +416,7 @@ func (k *cluster) startAll() {
 	}
 }
 
-func (k *cluster) leader() *testNode {
+func (k *testCluster) leader() *testNode {
 	k.t.Helper()
 	var out *testNode
 	eventually(k.t, "a leader", func() bool {
@@ -431,7 +431,7 @@ func (k *cluster) leader() *testNode {
 	return out
 }
 
-func (k *cluster) voters(want int) {
+func (k *testCluster) voters(want int) {
 	k.t.Helper()
 	eventually(k.t, fmt.Sprintf("%d voters", want), func() bool {
 		n := 0
@@ -445,8 +445,8 @@ func (k *cluster) voters(want int) {
 }
 
 // running returns the number of nodes on which each task runs.
-func (k *cluster) running() map[ownership.TaskID]int {
-	out := map[ownership.TaskID]int{}
+func (k *testCluster) running() map[cluster.TaskID]int {
+	out := map[cluster.TaskID]int{}
 	for _, n := range k.nodes {
 		for id := range n.tasks() {
 			out[id]++
@@ -456,12 +456,12 @@ func (k *cluster) running() map[ownership.TaskID]int {
 }
 
 // still waits until no task has moved for so long.
-func (k *cluster) still(long time.Duration) {
+func (k *testCluster) still(long time.Duration) {
 	k.t.Helper()
-	var was []map[ownership.TaskID]uint64
+	var was []map[cluster.TaskID]uint64
 	since := time.Now()
 	eventually(k.t, "tasks to stay where they are", func() bool {
-		is := make([]map[ownership.TaskID]uint64, len(k.nodes))
+		is := make([]map[cluster.TaskID]uint64, len(k.nodes))
 		for i, n := range k.nodes {
 			is[i] = n.tasks()
 		}
@@ -473,7 +473,7 @@ func (k *cluster) still(long time.Duration) {
 }
 
 // settled waits until want tasks run, each once.
-func (k *cluster) settled(want int) {
+func (k *testCluster) settled(want int) {
 	k.t.Helper()
 	eventually(k.t, fmt.Sprintf("%d tasks to run once each", want), func() bool {
 		r := k.running()

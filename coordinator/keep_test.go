@@ -5,18 +5,18 @@ import (
 	"testing"
 
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/commandversion"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // A new configuration restarts only the tasks that it concerns.
 func TestUnaffectedTasksRunOn(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 1}, ownership.Topic{Name: "b", Partitions: 1})
+	b.set(cluster.Topic{Name: "a", Partitions: 1}, cluster.Topic{Name: "b", Partitions: 1})
 	k := newCluster(t, 1, b, func(_ int, o *Options) {
-		o.Unaffected = func(_, next ownership.Connector, tasks []ownership.Task) []ownership.Task {
-			return slices.DeleteFunc(tasks, func(t ownership.Task) bool { return t.ID.Topic == next.Config["changed"] })
+		o.Unaffected = func(_, next cluster.Connector, tasks []cluster.Task) []cluster.Task {
+			return slices.DeleteFunc(tasks, func(t cluster.Task) bool { return t.ID.Topic == next.Config["changed"] })
 		}
 	})
 

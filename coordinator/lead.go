@@ -10,10 +10,10 @@ import (
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/controlround"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/controlround"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/sys/testhook"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -25,11 +25,11 @@ type leadership struct {
 	poke  chan struct{} // holds at most one wake-up
 
 	pulses     *pulses
-	entering   standin.Mutex         // held while members or votes change
+	entering   testhook.Mutex        // held while members or votes change
 	departed   sync.Map              // the incarnations that have said farewell, by node
 	absent     map[string]departures // the tasks that dead nodes have lost in this term
 	discoverer *discoverer
-	revoked    map[ownership.TaskID]revocation
+	revoked    map[cluster.TaskID]revocation
 	balanced   time.Time
 	planned    uint64    // number of changes after which there was nothing to place, plus one
 	nextPlanAt time.Time // the changes until then share one plan
@@ -41,7 +41,7 @@ type leadership struct {
 
 	scheduler placement.Scheduler
 	needs     map[string]connectorNeeds
-	standbys  atomic.Pointer[map[string][]ownership.Standby] // by node, as of the last plan
+	standbys  atomic.Pointer[map[string][]cluster.Standby] // by node, as of the last plan
 }
 
 type revocation struct {
@@ -101,7 +101,7 @@ func (c *Coordinator) leadOnce(ctx context.Context) {
 		since:   time.Now(),
 		poke:    make(chan struct{}, 1),
 		absent:  map[string]departures{},
-		revoked: map[ownership.TaskID]revocation{},
+		revoked: map[cluster.TaskID]revocation{},
 	}
 
 	l.pulses = newPulses(c, l.wake)
@@ -213,7 +213,7 @@ func (l *leadership) propose(ctx context.Context, cmd *raftv1.Command) error {
 	if err != nil {
 		return err
 	}
-	if errors.Is(res.Err, ownership.ErrConflict) || errors.Is(res.Err, ownership.ErrNotFound) {
+	if errors.Is(res.Err, cluster.ErrConflict) || errors.Is(res.Err, cluster.ErrNotFound) {
 		return nil // overtaken by a change; the next round sees it
 	}
 	return res.Err

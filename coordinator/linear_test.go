@@ -16,7 +16,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"sluice.io/sluice/coordinator/raftnode"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // request and answer of one client's operation on one connector.
@@ -200,7 +200,7 @@ func ask(n *testNode, req request) answer {
 	ans := answer{}
 	switch req.op {
 	case "create":
-		_, err = n.c.Create(ctx, req.name, config, ownership.TargetRunning)
+		_, err = n.c.Create(ctx, req.name, config, cluster.TargetRunning)
 	case "put":
 		_, _, err = n.c.Put(ctx, req.name, config)
 	case "patch":
@@ -209,7 +209,7 @@ func ask(n *testNode, req request) answer {
 		err = n.c.Delete(ctx, req.name)
 	default:
 		if err = n.c.Sync(ctx); err == nil {
-			var c ownership.Connector
+			var c cluster.Connector
 			c, err = n.c.Connector(req.name)
 			ans.value = c.Config["v"]
 		}
@@ -217,9 +217,9 @@ func ask(n *testNode, req request) answer {
 
 	switch {
 	case err == nil:
-	case errors.Is(err, ownership.ErrExists):
+	case errors.Is(err, cluster.ErrExists):
 		ans.taken = true
-	case errors.Is(err, ownership.ErrNotFound):
+	case errors.Is(err, cluster.ErrNotFound):
 		ans.absent = true
 	default:
 		ans.unknown = true
@@ -263,7 +263,7 @@ func TestTheLeaderShowsNoOlderStateThanAFollowerHasShown(t *testing.T) {
 
 			_ = follower.c.Delete(brief, name) // The leader commits it, but cannot answer.
 			_, err := follower.c.Connector(name)
-			return errors.Is(err, ownership.ErrNotFound)
+			return errors.Is(err, cluster.ErrNotFound)
 		})
 	}
 

@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -117,14 +117,14 @@ func (l *leadership) register(ctx context.Context, r *peerv1.HeartbeatRequest) e
 }
 
 // Members lists the nodes by id, without those that have left.
-func (c *Coordinator) Members() []ownership.Member {
+func (c *Coordinator) Members() []cluster.Member {
 	voters := map[string]bool{}
 	for _, s := range c.node.Servers() {
 		voters[s.ID] = s.Voter
 	}
 
 	leader, _ := c.node.Leader()
-	var out []ownership.Member
+	var out []cluster.Member
 	for _, m := range view(c.m, (*state.State).Members) {
 		if m.Left() && m.ID != c.opts.NodeID {
 			continue

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/sys/delay"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -53,7 +53,7 @@ type noticeChange struct {
 
 // taskRun is a task under one assignment.
 type taskRun struct {
-	task  ownership.TaskID
+	task  cluster.TaskID
 	epoch uint64
 }
 
@@ -74,7 +74,7 @@ type board struct {
 // OfTask returns the board for a task under one assignment. A node that was cut off delivers its notices late, when the task's next owner
 // may have ended their cause already, and nothing would clear them. So the cluster ignores standing notices of earlier assignments. It
 // also ignores their clears, which would end a notice that the next owner has found to be true.
-func (b board) OfTask(id ownership.TaskID, epoch uint64) notice.Board {
+func (b board) OfTask(id cluster.TaskID, epoch uint64) notice.Board {
 	b.run = taskRun{id, epoch}
 	return b
 }
@@ -87,7 +87,7 @@ func (b board) heir() taskRun {
 		if a, ok := s.Assignment(id); ok && a.Node == self {
 			return taskRun{id, a.Epoch}
 		}
-		if id.Kind != ownership.PartitionTask {
+		if id.Kind != cluster.PartitionTask {
 			return b.run
 		}
 
@@ -134,7 +134,7 @@ func (b board) Raise(n notice.Notice) {
 	change.raised = change.raised.Add(n)
 	if n.Standing { // its text has changed, which is rare
 		change.by = b.run
-		if b.run.task.Kind == ownership.PartitionTask {
+		if b.run.task.Kind == cluster.PartitionTask {
 			change.by = b.heir()
 		}
 		if worsens { // If the cluster ignores the new notice, it must keep the old one.
@@ -274,7 +274,7 @@ func (c *Coordinator) takeNotices() (out []*raftv1.NoticeChange) {
 }
 
 // awaitNoticesOf waits briefly until the cluster has the changes that some tasks have made, since it ignores them after a move.
-func (c *Coordinator) awaitNoticesOf(ctx context.Context, epochs map[ownership.TaskID]uint64) {
+func (c *Coordinator) awaitNoticesOf(ctx context.Context, epochs map[cluster.TaskID]uint64) {
 	ctx, cancel := context.WithTimeout(ctx, c.timing.Lease)
 	defer cancel()
 
@@ -285,7 +285,7 @@ func (c *Coordinator) awaitNoticesOf(ctx context.Context, epochs map[ownership.T
 	}
 }
 
-func (o *outgoingNotices) hasChangesOf(epochs map[ownership.TaskID]uint64) bool {
+func (o *outgoingNotices) hasChangesOf(epochs map[cluster.TaskID]uint64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 

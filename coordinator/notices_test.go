@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -85,7 +85,7 @@ func TestLifeOfNotices(t *testing.T) {
 	has("lasting 1 false")
 
 	st, _ := k.nodes[2].c.Status("shop")
-	if h, _ := st.Health(); h < ownership.HealthAttention || st.Notices[0].FirstMs == 0 || len(st.Notices[0].Text) > 2*maxNoticeText {
+	if h, _ := st.Health(); h < cluster.HealthAttention || st.Notices[0].FirstMs == 0 || len(st.Notices[0].Text) > 2*maxNoticeText {
 		t.Errorf("health %s, first at %d, %d bytes of text", h, st.Notices[0].FirstMs, len(st.Notices[0].Text))
 	}
 }
@@ -147,7 +147,7 @@ func TestClearEndsTheUnsentNoticeOfAnEarlierConfiguration(t *testing.T) {
 func TestLateNoticeOfAnEarlierOwnerIsIgnored(t *testing.T) {
 	t.Parallel()
 	kafka := &broker{}
-	kafka.set(ownership.Topic{Name: "orders", Partitions: 1})
+	kafka.set(cluster.Topic{Name: "orders", Partitions: 1})
 	c := single(t, kafka).c
 	shop, _, err := c.Put(t.Context(), "shop", map[string]string{"k": "v"})
 	if err != nil {
@@ -183,7 +183,7 @@ func TestLateNoticeOfAnEarlierOwnerIsIgnored(t *testing.T) {
 func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 	t.Parallel()
 	kafka := &broker{}
-	kafka.set(ownership.Topic{Name: "orders", Partitions: 1})
+	kafka.set(cluster.Topic{Name: "orders", Partitions: 1})
 	k := newCluster(t, 2, kafka, nil)
 	k.startAll()
 	shop, _, err := k.nodes[0].c.Put(t.Context(), "shop", map[string]string{"k": "v"})
@@ -192,14 +192,14 @@ func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 	}
 	k.settled(2)
 
-	var now ownership.Assignment
+	var now cluster.Assignment
 	eventually(t, "both nodes know the owner of the partition", func() bool {
 		first, second := k.nodes[0].c.Assignments(), k.nodes[1].c.Assignments()
 		if len(first) == 0 || len(second) == 0 {
 			return false
 		}
 		now = first[0]
-		return now.Task.ID.Kind == ownership.PartitionTask && second[0].Epoch == now.Epoch
+		return now.Task.ID.Kind == cluster.PartitionTask && second[0].Epoch == now.Epoch
 	})
 
 	owner, former := k.nodes[0].c, k.nodes[1].c
@@ -239,19 +239,19 @@ func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 func TestOnlyAPartitionTaskOfTheSameTopicInheritsABoard(t *testing.T) {
 	simulate(t, 1, nil, func(t *testing.T, k simulated) {
 		c := k.nodes[0].c
-		partition := ownership.TaskID{Connector: "first", Kind: ownership.PartitionTask, Topic: "b"}
-		table := ownership.TaskID{Connector: "first", Kind: ownership.TableTask, Table: "silver/b"}
+		partition := cluster.TaskID{Connector: "first", Kind: cluster.PartitionTask, Topic: "b"}
+		table := cluster.TaskID{Connector: "first", Kind: cluster.TableTask, Table: "silver/b"}
 		sibling := partition
 		sibling.Group = 9
 
-		for id, heir := range map[ownership.TaskID]ownership.TaskID{partition: partition, table: table, sibling: partition} {
+		for id, heir := range map[cluster.TaskID]cluster.TaskID{partition: partition, table: table, sibling: partition} {
 			expect.Equal(t, board{c: c, run: taskRun{id, 1}}.heir(), taskRun{heir, k.nodes[0].tasks()[heir]})
 		}
 
-		for _, id := range []ownership.TaskID{
-			{Connector: "first", Kind: ownership.PartitionTask, Topic: "other"},
-			{Connector: "other", Kind: ownership.PartitionTask, Topic: "b"},
-			{Connector: "first", Kind: ownership.TableTask, Table: "silver/other"},
+		for _, id := range []cluster.TaskID{
+			{Connector: "first", Kind: cluster.PartitionTask, Topic: "other"},
+			{Connector: "other", Kind: cluster.PartitionTask, Topic: "b"},
+			{Connector: "first", Kind: cluster.TableTask, Table: "silver/other"},
 		} {
 			expect.Equal(t, board{c: c, run: taskRun{id, 1}}.heir(), taskRun{id, 1})
 		}
@@ -259,7 +259,7 @@ func TestOnlyAPartitionTaskOfTheSameTopicInheritsABoard(t *testing.T) {
 }
 
 func TestATaskWaitsBrieflyForItsOwnNotices(t *testing.T) {
-	own, other := taskRun{task: ownership.TaskID{Table: "own"}}, taskRun{task: ownership.TaskID{Table: "other"}}
+	own, other := taskRun{task: cluster.TaskID{Table: "own"}}, taskRun{task: cluster.TaskID{Table: "other"}}
 	for name, test := range map[string]struct {
 		sending, waiting noticeChange
 		want             time.Duration
@@ -274,7 +274,7 @@ func TestATaskWaitsBrieflyForItsOwnNotices(t *testing.T) {
 			c.outgoing.changes = map[noticeID]noticeChange{{version: 1}: {}, {version: 2}: test.waiting}
 
 			began := time.Now()
-			c.awaitNoticesOf(t.Context(), map[ownership.TaskID]uint64{own.task: own.epoch})
+			c.awaitNoticesOf(t.Context(), map[cluster.TaskID]uint64{own.task: own.epoch})
 			expect.Equal(t, time.Since(began), test.want, name)
 		})
 	}
@@ -292,7 +292,7 @@ func TestAReleaseWaitsForTheNoticesOfItsTask(t *testing.T) {
 
 		began := time.Now()
 		expect.NoError(t, c.Release(t.Context(), a.Task.ID, a.Epoch))
-		if c.outgoing.hasChangesOf(map[ownership.TaskID]uint64{a.Task.ID: a.Epoch}) && time.Since(began) < c.timing.Lease {
+		if c.outgoing.hasChangesOf(map[cluster.TaskID]uint64{a.Task.ID: a.Epoch}) && time.Since(began) < c.timing.Lease {
 			t.Error("the task was released before its change was sent")
 		}
 	})

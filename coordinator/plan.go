@@ -8,9 +8,9 @@ import (
 	"sluice.io/sluice/coordinator/internal/trials"
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/controlround"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/controlround"
+	"sluice.io/sluice/internal/sys/testhook"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -35,7 +35,7 @@ func (l *leadership) plan(ctx context.Context) error {
 		return nil // nothing has changed since the last plan was executed
 	}
 
-	in := placement.Input{MaxMoves: int(standin.Or[standin.MovesAtOnce](ctx, movesAtOnce))}
+	in := placement.Input{MaxMoves: int(testhook.Or[testhook.MovesAtOnce](ctx, movesAtOnce))}
 	busy := false
 	takers := []string{}
 	var running []trials.Task
@@ -132,7 +132,7 @@ func (l *leadership) overdue(ctx context.Context) error {
 
 	l.checked = now
 	cmd := &raftv1.Release{}
-	seen := map[ownership.TaskID]bool{}
+	seen := map[cluster.TaskID]bool{}
 	for _, a := range l.c.sharedAssignments() {
 		if !a.Revoked {
 			continue

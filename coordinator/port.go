@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/controlround"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/controlround"
+	"sluice.io/sluice/internal/sys/delay"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -18,19 +18,19 @@ import (
 // changed. Revoked assignments are included, since the node must release them. Unless MayContinue is true, the node owns
 // nothing. A task that is no longer listed must be stopped at once, without a release. None may be started without a lease.
 // Until FloorReached is closed, only revoked assignments are listed.
-func (c *Coordinator) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+func (c *Coordinator) Owned() ([]cluster.Connector, []cluster.Assignment, <-chan struct{}) {
 	changed := c.m.changed.wait()
 	held := c.MayContinue()
 	c.m.mu.RLock()
 	defer c.m.mu.RUnlock()
 
-	var mine []ownership.Assignment
+	var mine []cluster.Assignment
 	// What a former life of this node owned is not owned by this one.
 	if m, ok := c.m.st.Member(c.opts.NodeID); ok && held && m.Incarnation == c.incarnation {
 		mine = c.m.st.Owned(c.opts.NodeID)
 	}
 	if !c.hasReachedFloor() {
-		mine = slices.DeleteFunc(mine, func(a ownership.Assignment) bool { return !a.Revoked })
+		mine = slices.DeleteFunc(mine, func(a cluster.Assignment) bool { return !a.Revoked })
 	}
 
 	for i := range mine {
@@ -42,16 +42,16 @@ func (c *Coordinator) Owned() ([]ownership.Connector, []ownership.Assignment, <-
 
 // Release releases a task. It returns when the cluster has agreed, so that the next owner may start. It is not an error
 // if this node does not own the task under that epoch.
-func (c *Coordinator) Release(ctx context.Context, id ownership.TaskID, epoch uint64) error {
-	return c.ReleaseAll(ctx, map[ownership.TaskID]uint64{id: epoch})
+func (c *Coordinator) Release(ctx context.Context, id cluster.TaskID, epoch uint64) error {
+	return c.ReleaseAll(ctx, map[cluster.TaskID]uint64{id: epoch})
 }
 
 // ReleaseAll is like Release for several tasks, which share one entry in the log.
-func (c *Coordinator) ReleaseAll(ctx context.Context, epochs map[ownership.TaskID]uint64) error {
+func (c *Coordinator) ReleaseAll(ctx context.Context, epochs map[cluster.TaskID]uint64) error {
 	c.awaitNoticesOf(ctx, epochs)
 
 	release := &raftv1.Release{Node: c.opts.NodeID}
-	for _, id := range slices.SortedFunc(maps.Keys(epochs), ownership.TaskID.Compare) {
+	for _, id := range slices.SortedFunc(maps.Keys(epochs), cluster.TaskID.Compare) {
 		release.Items = append(release.Items, &raftv1.Release_Item{Task: state.TaskIDToProto(id), Epoch: epochs[id]})
 	}
 	_, err := c.command(ctx, &raftv1.Command{Body: &raftv1.Command_Release{Release: release}})
@@ -61,7 +61,7 @@ func (c *Coordinator) ReleaseAll(ctx context.Context, epochs map[ownership.TaskI
 // reportedStatuses has the newest status of each task of this node. It has its own lock, since heartbeats need Coordinator.mu.
 type reportedStatuses struct {
 	mu     sync.Mutex
-	byTask map[ownership.TaskID]ownership.TaskStatus
+	byTask map[cluster.TaskID]cluster.TaskStatus
 }
 
 func (r *reportedStatuses) count() int {
@@ -76,7 +76,7 @@ const unsteadyFor = time.Minute
 
 // Report stores the statuses of this node's tasks. They are delivered in the background, the newest of each task, until
 // the cluster has them.
-func (c *Coordinator) Report(_ context.Context, statuses []ownership.TaskStatus) error {
+func (c *Coordinator) Report(_ context.Context, statuses []cluster.TaskStatus) error {
 	c.mu.Lock()
 	unsteady := time.Since(c.mu.lostAt) < unsteadyFor
 	c.mu.Unlock()
@@ -85,11 +85,11 @@ func (c *Coordinator) Report(_ context.Context, statuses []ownership.TaskStatus)
 	for _, s := range statuses {
 		s.Node = c.opts.NodeID
 		s.State = state.StateFromProto(state.StateToProto(s.State)) // the closed list
-		if s.State == ownership.Stopped {
-			s.State = ownership.Unassigned // tasks are never STOPPED
+		if s.State == cluster.Stopped {
+			s.State = cluster.Unassigned // tasks are never STOPPED
 		}
-		if s.Deaths.Suspicion == ownership.Suspected && unsteady {
-			s.Deaths.Suspicion = ownership.Undecided
+		if s.Deaths.Suspicion == cluster.Suspected && unsteady {
+			s.Deaths.Suspicion = cluster.Undecided
 		}
 		c.reported.byTask[s.ID] = s
 	}
@@ -133,7 +133,7 @@ func (c *Coordinator) deliver(ctx context.Context) {
 }
 
 // undelivered returns the statuses that the replicated state still lacks, and forgets those of runs that have ended.
-func (c *Coordinator) undelivered() []ownership.TaskStatus {
+func (c *Coordinator) undelivered() []cluster.TaskStatus {
 	c.reported.mu.Lock()
 	defer c.reported.mu.Unlock()
 	if len(c.reported.byTask) == 0 {
@@ -142,7 +142,7 @@ func (c *Coordinator) undelivered() []ownership.TaskStatus {
 	c.m.mu.RLock()
 	defer c.m.mu.RUnlock()
 
-	var due []ownership.TaskStatus
+	var due []cluster.TaskStatus
 	for id, s := range c.reported.byTask {
 		a, ok := c.m.st.Assignment(id)
 		have, known := c.m.st.TaskStatus(id)
@@ -152,7 +152,7 @@ func (c *Coordinator) undelivered() []ownership.TaskStatus {
 		}
 
 		if a.Epoch == s.Epoch && known && have.Epoch == s.Epoch && have != s {
-			if have.State == ownership.Failed && s.State == ownership.Paused {
+			if have.State == cluster.Failed && s.State == cluster.Paused {
 				continue
 			}
 			due = append(due, s)

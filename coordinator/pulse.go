@@ -15,8 +15,8 @@ import (
 	"sluice.io/sluice/coordinator/internal/trials"
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -27,7 +27,7 @@ type pulse struct {
 	life     string
 	retired  map[string]bool
 	request  *peerv1.HeartbeatRequest // nil before the first heartbeat of this term
-	usage    ownership.Usage
+	usage    cluster.Usage
 	report   placement.Report // replaced, never changed
 	outdone  time.Time        // since when another node reaches more of Kafka and the lake; zero if none does
 	progress progress
@@ -37,10 +37,10 @@ type pulse struct {
 	// condemned while the entry that declares the node dead is on its way: no heartbeat is answered with a lease
 	// meanwhile, so no lease outlives the decision.
 	condemned bool
-	blockages map[ownership.TaskID]blockage
+	blockages map[cluster.TaskID]blockage
 	lapse     lapse
 
-	writes        []ownership.TableWrites
+	writes        []cluster.TableWrites
 	reportsWrites bool
 }
 
@@ -53,7 +53,7 @@ type pulses struct {
 	mu    sync.Mutex
 	ended bool // The term has ended, so a request that is still being served starts no probe.
 	byID  map[string]*pulse
-	loads map[ownership.TaskID]ownership.TaskUsage
+	loads map[cluster.TaskID]cluster.TaskUsage
 	news  atomic.Bool // a report has changed since the last plan
 
 	trials  trials.Judge
@@ -61,7 +61,7 @@ type pulses struct {
 }
 
 func newPulses(c *Coordinator, wake func()) *pulses {
-	p := &pulses{c: c, wake: wake, byID: map[string]*pulse{}, loads: map[ownership.TaskID]ownership.TaskUsage{}}
+	p := &pulses{c: c, wake: wake, byID: map[string]*pulse{}, loads: map[cluster.TaskID]cluster.TaskUsage{}}
 	now := time.Now()
 	for _, m := range view(c.m, (*state.State).Members) {
 		// Nobody is dead for not having spoken to a leader that was not there.

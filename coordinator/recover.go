@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/coordinator/peer"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // checkLeaderless returns an error if a seed has a leader, or may have one. Recovering a node beside a working cluster would create a
@@ -22,11 +22,11 @@ func checkLeaderless(o Options) error {
 	for _, address := range slices.DeleteFunc(slices.Clone(o.Join), func(a string) bool { return a == o.PeerAdvertised }) {
 		status, err := c.askStatus(context.Background(), address)
 		if peer.IsMismatch(err) {
-			return ownership.Errorf(ownership.ErrConflict, "the node at %s is running, and may have a leader (%v): correct the settings and "+
+			return cluster.Errorf(cluster.ErrConflict, "the node at %s is running, and may have a leader (%v): correct the settings and "+
 				"start this node, or stop all nodes before you recover it", address, rootCause(err))
 		}
 		if leader := status.GetLeaderId(); leader != "" && leader != o.NodeID {
-			return ownership.Errorf(ownership.ErrConflict, "the node at %s has a leader, %s, so recovering this node would create a second "+
+			return cluster.Errorf(cluster.ErrConflict, "the node at %s has a leader, %s, so recovering this node would create a second "+
 				"cluster: start this node, or stop all nodes before you recover it", address, leader)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 func TestRecoverRefusesBesideAWorkingCluster(t *testing.T) {
@@ -15,7 +15,7 @@ func TestRecoverRefusesBesideAWorkingCluster(t *testing.T) {
 	k.expect(k.nodes[0])
 	o := k.nodes[1].opts
 	for _, o.Secret = range []string{secret, "a secret with a mistake"} {
-		if err := Recover(o); !errors.Is(err, ownership.ErrConflict) {
+		if err := Recover(o); !errors.Is(err, cluster.ErrConflict) {
 			t.Fatalf("with %s: %v", o.Secret, err)
 		}
 	}

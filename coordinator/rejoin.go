@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // rejoin looks for the cluster whenever this member has no leader, until ctx ends. Usually the leader finds it first, but not if the node
@@ -69,14 +69,14 @@ func (c *Coordinator) peersAmong(answers []seed) (peers []seed, err error) {
 		case s.err != nil:
 		case s.status.GetNodeId() == c.opts.NodeID:
 			if !s.self && !c.isReady() && s.status.GetClusterId() == c.ClusterID() {
-				return nil, ownership.Errorf(ownership.ErrConflict, "node.id %s is in use by the node at %s, so this data.dir is probably a copy "+
+				return nil, cluster.Errorf(cluster.ErrConflict, "node.id %s is in use by the node at %s, so this data.dir is probably a copy "+
 					"of that node's: stop that node first, or give this one an empty data.dir", c.opts.NodeID, s.address)
 			}
 		case !c.isForeign(s.status.GetClusterId()):
 			c.addresses.note(s.status.GetNodeId(), s.address)
 			peers = append(peers, s)
 		case !c.isReady() && slices.Contains(c.opts.Join, s.address):
-			return nil, ownership.Errorf(ownership.ErrConflict,
+			return nil, cluster.Errorf(cluster.ErrConflict,
 				"data.dir of this node belongs to cluster %s, but the seed %s belongs to cluster %s: correct cluster.join. If that cluster has "+
 					"replaced this one, keep this data.dir, which may be the only copy: run `sluice cluster restore --from-lake` there, and "+
 					"give this node a second directory as data.dir", c.ClusterID(), s.address, s.status.GetClusterId())

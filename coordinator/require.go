@@ -8,7 +8,7 @@ import (
 )
 
 // Require raises the cluster's version of commands, for work that stores what older nodes would misread. The error wraps
-// ownership.ErrConflict if a member does not know that version.
+// cluster.ErrConflict if a member does not know that version.
 func (c *Coordinator) Require(ctx context.Context, version uint32) error {
 	if view(c.m, (*state.State).FeatureVersion) >= version {
 		return nil

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/placement"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // resignAgainAfter is how long a node goes on leading if it was elected again after it had resigned, since no other node was (30 s).

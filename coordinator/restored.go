@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 

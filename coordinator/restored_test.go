@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // stopAll stops the nodes in order, so that the first one keeps the only vote.

@@ -11,18 +11,18 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // scaled is a cluster that counts its acknowledged writes.
 type scaled struct {
-	*cluster
+	*testCluster
 	writes int
 }
 
 func newScaled(t *testing.T, n int, adapt func(int, *Options)) *scaled {
 	t.Helper()
-	k := &scaled{cluster: newCluster(t, n, nil, adapt)}
+	k := &scaled{testCluster: newCluster(t, n, nil, adapt)}
 	k.startAll()
 	k.voters(n)
 	k.expect(k.nodes...)
@@ -57,7 +57,7 @@ func (k *scaled) expect(nodes ...*testNode) {
 		n.ready()
 	}
 	k.writes++
-	if _, err := nodes[0].c.Create(k.t.Context(), fmt.Sprint("c", k.writes), nil, ownership.TargetStopped); err != nil {
+	if _, err := nodes[0].c.Create(k.t.Context(), fmt.Sprint("c", k.writes), nil, cluster.TargetStopped); err != nil {
 		k.t.Fatal(err)
 	}
 
@@ -65,7 +65,7 @@ func (k *scaled) expect(nodes ...*testNode) {
 		eventually(k.t, fmt.Sprintf("%d live members and %d writes on %s", len(nodes), k.writes, n.opts.NodeID), func() bool {
 			connectors, _, _ := n.c.Owned()
 			members := n.c.Members()
-			dead := slices.ContainsFunc(members, func(m ownership.Member) bool { return !m.Alive })
+			dead := slices.ContainsFunc(members, func(m cluster.Member) bool { return !m.Alive })
 			return len(connectors) == k.writes && len(members) == len(nodes) && !dead
 		})
 	}
@@ -148,7 +148,7 @@ func TestScaleInWhileANodeIsFrozen(t *testing.T) {
 // A node that was down while another one got its vote must be willing to elect it.
 func TestVoteForANodeThatJoinedMeanwhile(t *testing.T) {
 	t.Parallel()
-	k := &scaled{cluster: newCluster(t, 4, nil, func(_ int, o *Options) {
+	k := &scaled{testCluster: newCluster(t, 4, nil, func(_ int, o *Options) {
 		o.Join = o.Join[:3]
 		o.Timing.DeadVoter = time.Hour
 	})}
@@ -222,7 +222,7 @@ func TestNodesUseAdvertisedAddresses(t *testing.T) {
 
 func TestVotersSpreadOverZones(t *testing.T) {
 	t.Parallel()
-	k := &scaled{cluster: newCluster(t, 4, nil, func(i int, o *Options) { o.Zone = "aabc"[i : i+1] })}
+	k := &scaled{testCluster: newCluster(t, 4, nil, func(i int, o *Options) { o.Zone = "aabc"[i : i+1] })}
 	k.expect(k.nodes[:3]...)
 	k.voters(3)
 	k.expect(k.nodes...)

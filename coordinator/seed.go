@@ -9,14 +9,14 @@ import (
 
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/commandversion"
-	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // Seed replaces all connectors and dashboards in one step, so that no task starts before every connector exists. Like Restore, it does
 // not validate the configurations, which were accepted before.
-func (c *Coordinator) Seed(ctx context.Context, connectors []ownership.Connector, dashboards []ownership.Dashboard) error {
+func (c *Coordinator) Seed(ctx context.Context, connectors []cluster.Connector, dashboards []cluster.Dashboard) error {
 	version := uint32(commandversion.Floor)
 	var commands []*raftv1.Command
 	for _, k := range connectors {
@@ -59,7 +59,7 @@ func (c *Coordinator) Seed(ctx context.Context, connectors []ownership.Connector
 }
 
 // StoredConnectors returns the connectors in the Raft log of a stopped node, which must be the only one of its cluster.
-func StoredConnectors(dataDir string) ([]ownership.Connector, error) {
+func StoredConnectors(dataDir string) ([]cluster.Connector, error) {
 	m := newMachine("", nil)
 	if err := raftnode.Replay(filepath.Join(dataDir, "raft"), m); err != nil {
 		return nil, err

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -133,7 +133,7 @@ func (c *Coordinator) serveJoin(ctx context.Context, req *peerv1.JoinRequest) *p
 	if feature := view(c.m, (*state.State).FeatureVersion); req.GetVersions().GetCommand() < feature {
 		return refuse("too_new", fmt.Errorf("the cluster uses command version %d and node %s (%s) supports up to %d: start it with a newer "+
 			"binary: %w",
-			feature, req.GetNodeId(), req.GetVersions().GetBinary(), req.GetVersions().GetCommand(), ownership.ErrTooNew))
+			feature, req.GetNodeId(), req.GetVersions().GetBinary(), req.GetVersions().GetCommand(), cluster.ErrTooNew))
 	}
 	if err := l.pulses.collides(ctx, req); err != nil {
 		return refuse(codeDuplicate, err)
@@ -145,7 +145,7 @@ func (c *Coordinator) serveJoin(ctx context.Context, req *peerv1.JoinRequest) *p
 }
 
 func removedError(id string) error {
-	return ownership.Errorf(ownership.ErrConflict, "node %s was removed from its cluster; it joins again if you start it again", id)
+	return cluster.Errorf(cluster.ErrConflict, "node %s was removed from its cluster; it joins again if you start it again", id)
 }
 
 func (l *leadership) enter(ctx context.Context, req *peerv1.JoinRequest) error {

@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // testDisk is "full", "hangs" or is "slow" for the writes whose path contains a text.
@@ -52,7 +52,7 @@ func (d *testDisk) write(ctx context.Context, path string) error {
 
 // simulated is a cluster in simulated time, with the default time-outs and a connector of six tasks.
 type simulated struct {
-	*cluster
+	*testCluster
 	disks map[*testNode]*testDisk
 }
 
@@ -60,8 +60,8 @@ func simulate(t *testing.T, nodes int, adapt func(int, *Options), test func(*tes
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		b := &broker{}
-		b.set(ownership.Topic{Name: "a", Partitions: 1}, ownership.Topic{Name: "b", Partitions: 1}, ownership.Topic{Name: "c", Partitions: 1})
-		k := simulated{&cluster{t: t, net: newNetwork()}, map[*testNode]*testDisk{}}
+		b.set(cluster.Topic{Name: "a", Partitions: 1}, cluster.Topic{Name: "b", Partitions: 1}, cluster.Topic{Name: "c", Partitions: 1})
+		k := simulated{&testCluster{t: t, net: newNetwork()}, map[*testNode]*testDisk{}}
 		virtual := new(kfake.VirtualNetwork)
 		k.net.connect = virtual.DialContext
 		for i := range nodes {
@@ -85,7 +85,7 @@ func simulate(t *testing.T, nodes int, adapt func(int, *Options), test func(*tes
 				adapt(i, &o)
 			}
 
-			n := &testNode{t: t, opts: o, running: map[ownership.TaskID]uint64{}}
+			n := &testNode{t: t, opts: o, running: map[cluster.TaskID]uint64{}}
 			k.nodes = append(k.nodes, n)
 			k.disks[n] = disk
 		}
@@ -106,7 +106,7 @@ func simulate(t *testing.T, nodes int, adapt func(int, *Options), test func(*tes
 
 func (k simulated) create(through *testNode, name string) {
 	k.t.Helper()
-	if _, err := through.c.Create(k.t.Context(), name, map[string]string{"a": "b"}, ownership.TargetRunning); err != nil {
+	if _, err := through.c.Create(k.t.Context(), name, map[string]string{"a": "b"}, cluster.TargetRunning); err != nil {
 		k.t.Fatalf("create %s through %s: %v", name, through.opts.NodeID, err)
 	}
 }
@@ -118,7 +118,7 @@ func (k simulated) except(n *testNode) []*testNode {
 // runWithout waits until the other nodes run all tasks.
 func (k simulated) runWithout(sick *testNode, tasks int) {
 	k.t.Helper()
-	(&cluster{t: k.t, nodes: k.except(sick)}).settled(tasks)
+	(&testCluster{t: k.t, nodes: k.except(sick)}).settled(tasks)
 }
 
 // recovered waits until a node has tasks again, and all run once.

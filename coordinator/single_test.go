@@ -13,7 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"sluice.io/sluice/coordinator/raftnode"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -21,30 +21,30 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestClusterOfOne(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "shop.orders", ID: "a", Partitions: 4})
+	b.set(cluster.Topic{Name: "shop.orders", ID: "a", Partitions: 4})
 	n := single(t, b)
 	n.ready()
 	ctx := t.Context()
 	c := n.c
 
-	conn, err := c.Create(ctx, "orders", map[string]string{"topics": "shop.orders"}, ownership.TargetRunning)
+	conn, err := c.Create(ctx, "orders", map[string]string{"topics": "shop.orders"}, cluster.TargetRunning)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if conn.Target != ownership.TargetRunning || conn.Version == 0 {
+	if conn.Target != cluster.TargetRunning || conn.Version == 0 {
 		t.Fatalf("created %+v", conn)
 	}
-	if _, err := c.Create(ctx, "orders", nil, ownership.TargetRunning); !errors.Is(err, ownership.ErrExists) {
+	if _, err := c.Create(ctx, "orders", nil, cluster.TargetRunning); !errors.Is(err, cluster.ErrExists) {
 		t.Fatalf("second create: %v", err)
 	}
 
 	runs := func() bool {
 		st, err := c.Status("orders")
-		if err != nil || st.State != ownership.Running || len(st.Tasks) != 5 {
+		if err != nil || st.State != cluster.Running || len(st.Tasks) != 5 {
 			return false
 		}
 		for _, ts := range st.Tasks {
-			if ts.State != ownership.Running || ts.Node != "n1" {
+			if ts.State != cluster.Running || ts.Node != "n1" {
 				return false
 			}
 		}
@@ -53,7 +53,7 @@ func TestClusterOfOne(t *testing.T) {
 	}
 	eventually(t, "all tasks to be RUNNING", runs)
 
-	if err := c.TransferLeader(ctx, ""); !errors.Is(err, ownership.ErrConflict) {
+	if err := c.TransferLeader(ctx, ""); !errors.Is(err, cluster.ErrConflict) {
 		t.Errorf("there is nobody to hand leadership to: %v", err)
 	}
 
@@ -83,23 +83,23 @@ func TestClusterOfOne(t *testing.T) {
 	eventually(t, "all tasks to be RUNNING", runs)
 
 	// Restarts.
-	st, err := c.Restart(ctx, "orders", ownership.RestartOptions{IncludeTasks: true})
-	if err != nil || st.State != ownership.Restarting {
+	st, err := c.Restart(ctx, "orders", cluster.RestartOptions{IncludeTasks: true})
+	if err != nil || st.State != cluster.Restarting {
 		t.Fatalf("restart: %+v, %v", st, err)
 	}
 	for _, ts := range st.Tasks {
-		if ts.State != ownership.Restarting {
+		if ts.State != cluster.Restarting {
 			t.Fatalf("restart: %+v", ts)
 		}
 	}
 
 	eventually(t, "all tasks to be RUNNING", runs)
-	st, err = c.Restart(ctx, "orders", ownership.RestartOptions{OnlyFailed: true, IncludeTasks: true})
+	st, err = c.Restart(ctx, "orders", cluster.RestartOptions{OnlyFailed: true, IncludeTasks: true})
 	if err != nil ||
-		st.State != ownership.Running {
+		st.State != cluster.Running {
 		t.Fatalf("restart of what has failed: %+v, %v", st, err)
 	}
-	if err := c.RestartTask(ctx, "orders", 9); !errors.Is(err, ownership.ErrNotFound) {
+	if err := c.RestartTask(ctx, "orders", 9); !errors.Is(err, cluster.ErrNotFound) {
 		t.Fatalf("restart of a task that does not exist: %v", err)
 	}
 	if err := c.RestartTask(ctx, "orders", 4); err != nil {
@@ -107,29 +107,29 @@ func TestClusterOfOne(t *testing.T) {
 	}
 
 	// Pause, stop, resume, delete.
-	if err := c.SetTarget(ctx, "orders", ownership.TargetPaused); err != nil {
+	if err := c.SetTarget(ctx, "orders", cluster.TargetPaused); err != nil {
 		t.Fatal(err)
 	}
 
 	eventually(t, "all to be PAUSED", func() bool {
 		st, _ := c.Status("orders")
 		for _, ts := range st.Tasks {
-			if ts.State != ownership.Paused {
+			if ts.State != cluster.Paused {
 				return false
 			}
 		}
-		return st.State == ownership.Paused && len(st.Tasks) == 5
+		return st.State == cluster.Paused && len(st.Tasks) == 5
 	})
 
-	if err := c.SetTarget(ctx, "orders", ownership.TargetStopped); err != nil {
+	if err := c.SetTarget(ctx, "orders", cluster.TargetStopped); err != nil {
 		t.Fatal(err)
 	}
 
 	eventually(t, "nobody to hold a task", func() bool { return c.Idle("orders") })
-	if st, _ := c.Status("orders"); st.State != ownership.Stopped || len(st.Tasks) != 0 {
+	if st, _ := c.Status("orders"); st.State != cluster.Stopped || len(st.Tasks) != 0 {
 		t.Fatalf("stopped: %+v", st)
 	}
-	if err := c.SetTarget(ctx, "orders", ownership.TargetRunning); err != nil {
+	if err := c.SetTarget(ctx, "orders", cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -137,7 +137,7 @@ func TestClusterOfOne(t *testing.T) {
 	if err := c.Delete(ctx, "orders"); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Delete(ctx, "orders"); !errors.Is(err, ownership.ErrNotFound) {
+	if err := c.Delete(ctx, "orders"); !errors.Is(err, cluster.ErrNotFound) {
 		t.Fatalf("second delete: %v", err)
 	}
 	eventually(t, "nobody to hold a task", func() bool { return len(n.tasks()) == 0 })
@@ -146,79 +146,79 @@ func TestClusterOfOne(t *testing.T) {
 func TestFailedTaskAndConnector(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "t", Partitions: 1})
+	b.set(cluster.Topic{Name: "t", Partitions: 1})
 	n := single(t, b)
-	id := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t"}
+	id := cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: "t"}
 	n.mu.Lock()
 	n.fails[id] = "disk full"
 	n.mu.Unlock()
 	n.ready()
 	ctx := t.Context()
-	if _, err := n.c.Create(ctx, "c", map[string]string{"a": "b"}, ownership.TargetRunning); err != nil {
+	if _, err := n.c.Create(ctx, "c", map[string]string{"a": "b"}, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
 	eventually(t, "the task to be FAILED", func() bool {
 		st, _ := n.c.Status("c")
-		return len(st.Tasks) == 2 && st.Tasks[0].State == ownership.Failed && st.Tasks[0].Trace == "disk full" && st.State == ownership.Running
+		return len(st.Tasks) == 2 && st.Tasks[0].State == cluster.Failed && st.Tasks[0].Trace == "disk full" && st.State == cluster.Running
 	})
 
 	n.mu.Lock()
 	delete(n.fails, id)
 	n.mu.Unlock()
-	st, err := n.c.Restart(ctx, "c", ownership.RestartOptions{OnlyFailed: true, IncludeTasks: true})
-	if err != nil || st.State == ownership.Restarting || st.Tasks[0].State != ownership.Restarting ||
-		st.Tasks[1].State == ownership.Restarting {
+	st, err := n.c.Restart(ctx, "c", cluster.RestartOptions{OnlyFailed: true, IncludeTasks: true})
+	if err != nil || st.State == cluster.Restarting || st.Tasks[0].State != cluster.Restarting ||
+		st.Tasks[1].State == cluster.Restarting {
 		t.Fatalf("restart: %+v, %v", st, err)
 	}
 
 	eventually(t, "the task to be RUNNING", func() bool {
 		st, _ := n.c.Status("c")
-		return st.Tasks[0].State == ownership.Running
+		return st.Tasks[0].State == cluster.Running
 	})
 
-	b.fail(fmt.Errorf("topics.regex: %w", ownership.ErrInvalid))
+	b.fail(fmt.Errorf("topics.regex: %w", cluster.ErrInvalid))
 	eventually(t, "the connector to be FAILED", func() bool {
 		st, _ := n.c.Status("c")
-		return st.State == ownership.Failed && strings.Contains(st.Trace, "topics.regex")
+		return st.State == cluster.Failed && strings.Contains(st.Trace, "topics.regex")
 	})
 
-	b.set(ownership.Topic{Name: "t", Partitions: 1})
-	if _, err := n.c.Restart(ctx, "c", ownership.RestartOptions{}); err != nil {
+	b.set(cluster.Topic{Name: "t", Partitions: 1})
+	if _, err := n.c.Restart(ctx, "c", cluster.RestartOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the connector to be RUNNING", func() bool {
 		st, _ := n.c.Status("c")
-		return st.State == ownership.Running && st.Trace == ""
+		return st.State == cluster.Running && st.Trace == ""
 	})
 
 	// A broker that does not answer is reported, but the connector does not fail.
 	b.fail(errors.New("no broker"))
 	eventually(t, "the reason to be shown", func() bool {
 		st, _ := n.c.Status("c")
-		return st.State == ownership.Running && st.Trace == "no broker" && len(st.Tasks) == 2
+		return st.State == cluster.Running && st.Trace == "no broker" && len(st.Tasks) == 2
 	})
 }
 
 func TestRecreatedTopicStopsItsTasks(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "t", ID: "one", Partitions: 2})
+	b.set(cluster.Topic{Name: "t", ID: "one", Partitions: 2})
 	n := single(t, b)
 	n.ready()
 	ctx := t.Context()
-	if _, err := n.c.Create(ctx, "c", nil, ownership.TargetRunning); err != nil {
+	if _, err := n.c.Create(ctx, "c", nil, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
 	eventually(t, "tasks", func() bool { return len(n.tasks()) == 3 })
-	b.set(ownership.Topic{Name: "t", ID: "two", Partitions: 2})
+	b.set(cluster.Topic{Name: "t", ID: "two", Partitions: 2})
 	eventually(t, "FAILED", func() bool {
 		st, _ := n.c.Status("c")
-		return st.Tasks[0].State == ownership.Failed && strings.Contains(st.Tasks[0].Trace, "created again") && len(n.tasks()) == 1
+		return st.Tasks[0].State == cluster.Failed && strings.Contains(st.Tasks[0].Trace, "created again") && len(n.tasks()) == 1
 	})
 
-	if _, err := n.c.Restart(ctx, "c", ownership.RestartOptions{OnlyFailed: true, IncludeTasks: true}); err != nil {
+	if _, err := n.c.Restart(ctx, "c", cluster.RestartOptions{OnlyFailed: true, IncludeTasks: true}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "tasks", func() bool { return len(n.tasks()) == 3 })
@@ -227,10 +227,10 @@ func TestRecreatedTopicStopsItsTasks(t *testing.T) {
 func TestRecreatedTopicIsNoticedAfterAGap(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "t", ID: "one", Partitions: 2})
+	b.set(cluster.Topic{Name: "t", ID: "one", Partitions: 2})
 	n := single(t, b)
 	n.ready()
-	if _, err := n.c.Create(t.Context(), "c", nil, ownership.TargetRunning); err != nil {
+	if _, err := n.c.Create(t.Context(), "c", nil, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -243,20 +243,20 @@ func TestRecreatedTopicIsNoticedAfterAGap(t *testing.T) {
 
 	n.restart()
 	n.ready()
-	b.set(ownership.Topic{Name: "t", ID: "two", Partitions: 2})
+	b.set(cluster.Topic{Name: "t", ID: "two", Partitions: 2})
 	eventually(t, "FAILED", func() bool {
 		st, _ := n.c.Status("c")
-		return len(st.Tasks) == 3 && st.Tasks[0].State == ownership.Failed && strings.Contains(st.Tasks[0].Trace, "its id was one")
+		return len(st.Tasks) == 3 && st.Tasks[0].State == cluster.Failed && strings.Contains(st.Tasks[0].Trace, "its id was one")
 	})
 }
 
 func TestRestartKeepsEverythingUnderNewEpochs(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "t", Partitions: 3})
+	b.set(cluster.Topic{Name: "t", Partitions: 3})
 	n := single(t, b)
 	n.ready()
-	if _, err := n.c.Create(t.Context(), "c", map[string]string{"k": "v"}, ownership.TargetRunning); err != nil {
+	if _, err := n.c.Create(t.Context(), "c", map[string]string{"k": "v"}, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -348,10 +348,10 @@ func TestPortInUseIsNamed(t *testing.T) {
 func TestValidateDecidesOnTheLeader(t *testing.T) {
 	t.Parallel()
 	o := Options{NodeID: "n1", DataDir: t.TempDir(), PeerListen: addresses(t, 1)[0], Timing: quick(), Logger: testLogger(t)}
-	o.Validate = func(_ context.Context, c ownership.Connector, others []ownership.Connector) error {
+	o.Validate = func(_ context.Context, c cluster.Connector, others []cluster.Connector) error {
 		for _, other := range others {
 			if other.Config["table"] == c.Config["table"] {
-				return fmt.Errorf("table %s is written by connector %s: %w", c.Config["table"], other.Name, ownership.ErrInvalid)
+				return fmt.Errorf("table %s is written by connector %s: %w", c.Config["table"], other.Name, cluster.ErrInvalid)
 			}
 		}
 		return nil
@@ -359,15 +359,15 @@ func TestValidateDecidesOnTheLeader(t *testing.T) {
 
 	n := start(t, o)
 	n.ready()
-	if _, err := n.c.Create(t.Context(), "a", map[string]string{"table": "x"}, ownership.TargetRunning); err != nil {
+	if _, err := n.c.Create(t.Context(), "a", map[string]string{"table": "x"}, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
 	_, _, err := n.c.Put(t.Context(), "b", map[string]string{"table": "x"})
-	if !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "connector a") {
+	if !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), "connector a") {
 		t.Fatal(err)
 	}
-	if _, err := n.c.Connector("b"); !errors.Is(err, ownership.ErrNotFound) {
+	if _, err := n.c.Connector("b"); !errors.Is(err, cluster.ErrNotFound) {
 		t.Fatal(err)
 	}
 }

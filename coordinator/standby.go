@@ -5,12 +5,12 @@ import (
 
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
 // Standbys returns the tasks of other nodes whose tables this node shall follow. The channel of Owned is closed when they change.
-func (c *Coordinator) Standbys() []ownership.Standby {
+func (c *Coordinator) Standbys() []cluster.Standby {
 	c.mu.Lock()
 	list := c.mu.standbys
 	c.mu.Unlock()
@@ -18,10 +18,10 @@ func (c *Coordinator) Standbys() []ownership.Standby {
 		return nil
 	}
 
-	return view(c.m, func(s *state.State) (out []ownership.Standby) {
+	return view(c.m, func(s *state.State) (out []cluster.Standby) {
 		for _, standby := range list {
 			if a, ok := s.Assignment(standby.Task.ID); ok {
-				out = append(out, ownership.Standby{Task: a.Task, Next: standby.Next})
+				out = append(out, cluster.Standby{Task: a.Task, Next: standby.Next})
 			}
 		}
 		return out
@@ -30,13 +30,13 @@ func (c *Coordinator) Standbys() []ownership.Standby {
 
 // setStandbys takes what the leader has answered to a heartbeat.
 func (c *Coordinator) setStandbys(answer []*peerv1.Standby) {
-	var list []ownership.Standby
+	var list []cluster.Standby
 	for _, s := range answer {
-		list = append(list, ownership.Standby{Task: ownership.Task{ID: state.TaskIDFromProto(s.GetTask())}, Next: s.GetNext()})
+		list = append(list, cluster.Standby{Task: cluster.Task{ID: state.TaskIDFromProto(s.GetTask())}, Next: s.GetNext()})
 	}
 
 	c.mu.Lock()
-	same := slices.EqualFunc(list, c.mu.standbys, func(a, b ownership.Standby) bool { return a.Task.ID == b.Task.ID && a.Next == b.Next })
+	same := slices.EqualFunc(list, c.mu.standbys, func(a, b cluster.Standby) bool { return a.Task.ID == b.Task.ID && a.Next == b.Next })
 	c.mu.standbys = list
 	c.mu.Unlock()
 	if !same {
@@ -59,14 +59,14 @@ func (c *Coordinator) hurries() bool {
 	return c.mu.hurries
 }
 
-func (c *Coordinator) indexes() []ownership.KeyIndex {
+func (c *Coordinator) indexes() []cluster.KeyIndex {
 	if c.opts.Indexes == nil {
 		return nil
 	}
 	return c.opts.Indexes()
 }
 
-func indexesToProto(list []ownership.KeyIndex) (out []*peerv1.KeyIndex) {
+func indexesToProto(list []cluster.KeyIndex) (out []*peerv1.KeyIndex) {
 	for _, x := range list {
 		out = append(out, &peerv1.KeyIndex{
 			Task:      state.TaskIDToProto(x.Task),
@@ -80,9 +80,9 @@ func indexesToProto(list []ownership.KeyIndex) (out []*peerv1.KeyIndex) {
 	return out
 }
 
-func indexesFromProto(list []*peerv1.KeyIndex) (out []ownership.KeyIndex) {
+func indexesFromProto(list []*peerv1.KeyIndex) (out []cluster.KeyIndex) {
 	for _, x := range list {
-		out = append(out, ownership.KeyIndex{
+		out = append(out, cluster.KeyIndex{
 			Task:      state.TaskIDFromProto(x.GetTask()),
 			Following: x.GetFollowing(),
 			Ready:     x.GetReady(),
@@ -96,7 +96,7 @@ func indexesFromProto(list []*peerv1.KeyIndex) (out []ownership.KeyIndex) {
 
 // reportOf returns what a heartbeat means for placement.
 func reportOf(req *peerv1.HeartbeatRequest) placement.Report {
-	r := placement.Report{Follows: req.GetFollows(), Hurries: req.GetHurries(), Indexes: map[ownership.TaskID]ownership.KeyIndex{}}
+	r := placement.Report{Follows: req.GetFollows(), Hurries: req.GetHurries(), Indexes: map[cluster.TaskID]cluster.KeyIndex{}}
 	for _, x := range indexesFromProto(req.GetIndexes()) {
 		x.Percent = 0 // no reason to plan again
 		r.Indexes[x.Task] = x
@@ -131,16 +131,16 @@ func (l *leadership) standbysOf(node string) (out []*peerv1.Standby) {
 type connectorNeeds struct {
 	version    uint64
 	unloadable bool // the leader could not load it, so the needs are only a guess
-	ownership.Needs
+	cluster.Needs
 }
 
 // connectorNeeds returns the needs of all connectors.
-func (l *leadership) connectorNeeds() map[string]ownership.Needs {
+func (l *leadership) connectorNeeds() map[string]cluster.Needs {
 	if l.c.opts.Placement == nil {
 		return nil
 	}
 
-	known, out := l.needs, map[string]ownership.Needs{}
+	known, out := l.needs, map[string]cluster.Needs{}
 	l.needs = map[string]connectorNeeds{}
 	own := l.pulses.configs(l.c.opts.NodeID)
 	for _, c := range l.c.Connectors() {

@@ -8,33 +8,33 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
-var followedTable = ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "silver/t"}
+var followedTable = cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: "silver/t"}
 
 // followers is a cluster of three nodes with one table. The test sets what each node reports about its index.
 type followers struct {
-	*cluster
+	*testCluster
 	mu      sync.Mutex
-	indexes map[string][]ownership.KeyIndex
+	indexes map[string][]cluster.KeyIndex
 }
 
 func startFollowers(t *testing.T, standbys int) *followers {
 	b := &broker{}
-	b.set(ownership.Topic{Name: "t", Partitions: 1})
-	f := &followers{indexes: map[string][]ownership.KeyIndex{}}
-	f.cluster = newCluster(t, 3, b, func(_ int, o *Options) {
+	b.set(cluster.Topic{Name: "t", Partitions: 1})
+	f := &followers{indexes: map[string][]cluster.KeyIndex{}}
+	f.testCluster = newCluster(t, 3, b, func(_ int, o *Options) {
 		id := o.NodeID
 		// A busy machine must not make a node count as dead, or start an election, since the table could then move without waiting.
 		o.Timing.Raft.Heartbeat = time.Second
 		o.Timing.Lease, o.Timing.Dead = 2*time.Minute, 3*time.Minute
-		o.Placement = func(c ownership.Connector) ownership.Needs {
+		o.Placement = func(c cluster.Connector) cluster.Needs {
 			n, _ := strconv.Atoi(c.Config["standbys"]) // the test sets it
-			return ownership.Needs{Together: true, Standbys: func(ownership.Task) int { return n }}
+			return cluster.Needs{Together: true, Standbys: func(cluster.Task) int { return n }}
 		}
 
-		o.Indexes = func() []ownership.KeyIndex {
+		o.Indexes = func() []cluster.KeyIndex {
 			f.mu.Lock()
 			defer f.mu.Unlock()
 			return f.indexes[id]
@@ -56,11 +56,11 @@ func (f *followers) setStandbys(n int) {
 	})
 }
 
-func (f *followers) report(n *testNode, x ownership.KeyIndex) {
+func (f *followers) report(n *testNode, x cluster.KeyIndex) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	x.Task = followedTable
-	f.indexes[n.opts.NodeID] = []ownership.KeyIndex{x}
+	f.indexes[n.opts.NodeID] = []cluster.KeyIndex{x}
 }
 
 func ownsTable(n *testNode) bool { return n.tasks()[followedTable] > 0 }
@@ -90,13 +90,13 @@ func (f *followers) awaitFollowers(want int, next bool) (nodes []*testNode) {
 }
 
 // awaitReport waits until every node shows what one of them reports.
-func (f *followers) awaitReport(of *testNode, want ownership.KeyIndex) {
+func (f *followers) awaitReport(of *testNode, want cluster.KeyIndex) {
 	f.t.Helper()
 	want.Task = followedTable
 	for _, n := range f.nodes {
 		eventually(f.t, "the report to be shown", func() bool {
-			return slices.ContainsFunc(n.c.Conditions(f.t.Context()), func(c ownership.Condition) bool {
-				return c.Node == of.opts.NodeID && slices.Equal(c.Indexes, []ownership.KeyIndex{want})
+			return slices.ContainsFunc(n.c.Conditions(f.t.Context()), func(c cluster.Condition) bool {
+				return c.Node == of.opts.NodeID && slices.Equal(c.Indexes, []cluster.KeyIndex{want})
 			})
 		})
 	}
@@ -110,7 +110,7 @@ func TestStandbysFollowTheConfiguration(t *testing.T) {
 		t.Error("the owner is its own standby")
 	}
 
-	for _, x := range []ownership.KeyIndex{{Following: true, Percent: 40}, {Following: true, Problem: "503"}, {Ready: true}} {
+	for _, x := range []cluster.KeyIndex{{Following: true, Percent: 40}, {Following: true, Problem: "503"}, {Ready: true}} {
 		f.report(standbys[0], x)
 		f.awaitReport(standbys[0], x)
 	}
@@ -122,7 +122,7 @@ func TestStandbysFollowTheConfiguration(t *testing.T) {
 
 func TestDrainWaitsForTheNextOwner(t *testing.T) {
 	t.Parallel()
-	for name, outcome := range map[string]ownership.KeyIndex{
+	for name, outcome := range map[string]cluster.KeyIndex{
 		"until it is ready": {Following: true, Ready: true, Percent: 100},
 		"until it fails":    {Following: true, Problem: "503"},
 	} {
@@ -132,7 +132,7 @@ func TestDrainWaitsForTheNextOwner(t *testing.T) {
 			owner := f.owner()
 			eventually(t, "the drain to be agreed", func() bool { return owner.c.Drain(t.Context(), owner.opts.NodeID, false) == nil })
 			next := f.awaitFollowers(1, true)[0]
-			building := ownership.KeyIndex{Following: true, Percent: 99}
+			building := cluster.KeyIndex{Following: true, Percent: 99}
 			f.report(next, building)
 			f.awaitReport(next, building)
 			f.still(10 * quick().Heartbeat)
@@ -186,22 +186,22 @@ func TestStoppingOwnerDoesNotWaitForever(t *testing.T) {
 func TestWorkerIsToldWhenItsStandbysChange(t *testing.T) {
 	t.Parallel()
 	c := &Coordinator{m: &machine{}}
-	answer := func(standbys ...ownership.Standby) *leadership {
+	answer := func(standbys ...cluster.Standby) *leadership {
 		l := &leadership{}
-		l.standbys.Store(&map[string][]ownership.Standby{"n1": standbys})
+		l.standbys.Store(&map[string][]cluster.Standby{"n1": standbys})
 		return l
 	}
 
-	task, other := ownership.Task{ID: followedTable}, ownership.Task{ID: ownership.TaskID{Connector: "d", Kind: ownership.TableTask}}
+	task, other := cluster.Task{ID: followedTable}, cluster.Task{ID: cluster.TaskID{Connector: "d", Kind: cluster.TableTask}}
 	for i, step := range []struct {
 		leader *leadership
 		wakes  bool
 	}{
 		{&leadership{}, false},
-		{answer(ownership.Standby{Task: task}), true},
-		{answer(ownership.Standby{Task: task}), false},
-		{answer(ownership.Standby{Task: task, Next: true}), true},
-		{answer(ownership.Standby{Task: other, Next: true}), true},
+		{answer(cluster.Standby{Task: task}), true},
+		{answer(cluster.Standby{Task: task}), false},
+		{answer(cluster.Standby{Task: task, Next: true}), true},
+		{answer(cluster.Standby{Task: other, Next: true}), true},
 		{answer(), true},
 	} {
 		changed := c.m.changed.wait()

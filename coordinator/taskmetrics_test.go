@@ -7,16 +7,16 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // TestNodesReportTaskActivity: any node returns the measurements of all running tasks, except those of nodes that are
 // gone or do not know the question.
 func TestNodesReportTaskActivity(t *testing.T) {
 	t.Parallel()
-	figures := func(i int, connector string) ownership.TaskFigures {
-		return ownership.TaskFigures{
-			ID:             ownership.TaskID{Connector: connector, Kind: ownership.PartitionTask, Topic: "t", Group: int32(i)},
+	figures := func(i int, connector string) cluster.TaskFigures {
+		return cluster.TaskFigures{
+			ID:             cluster.TaskID{Connector: connector, Kind: cluster.PartitionTask, Topic: "t", Group: int32(i)},
 			Records:        1,
 			Expired:        3,
 			Filtered:       12,
@@ -38,18 +38,18 @@ func TestNodesReportTaskActivity(t *testing.T) {
 
 	k := newCluster(t, 4, nil, func(i int, o *Options) {
 		if i < 3 {
-			o.Figures = func(connector string) []ownership.TaskFigures { return []ownership.TaskFigures{figures(i, connector)} }
+			o.Figures = func(connector string) []cluster.TaskFigures { return []cluster.TaskFigures{figures(i, connector)} }
 		}
 	})
 	k.startAll()
 	k.voters(3)
 
 	for n, node := range k.nodes {
-		want := []ownership.TaskFigures{figures(0, "c"), figures(1, "c"), figures(2, "c")}
+		want := []cluster.TaskFigures{figures(0, "c"), figures(1, "c"), figures(2, "c")}
 		eventually(t, fmt.Sprintf("node %d to hear of all", n), func() bool { return cmp.Equal(want, node.c.Metrics(context.Background(), "c")) })
 	}
 	k.nodes[2].kill()
-	if got := k.nodes[0].c.Metrics(context.Background(), ""); !cmp.Equal(got, []ownership.TaskFigures{figures(0, ""), figures(1, "")}) {
+	if got := k.nodes[0].c.Metrics(context.Background(), ""); !cmp.Equal(got, []cluster.TaskFigures{figures(0, ""), figures(1, "")}) {
 		t.Errorf("without one node: %+v", got)
 	}
 }

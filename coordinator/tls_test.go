@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/peer"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -23,7 +23,7 @@ func TestPeersInMutualTLS(t *testing.T) {
 	k := newCluster(t, 3, nil, func(i int, o *Options) { o.TLS = issue(t, ca, o.NodeID, nil) })
 	k.startAll()
 	k.voters(3)
-	if _, err := k.nodes[2].c.Create(t.Context(), "c", nil, ownership.TargetRunning); err != nil {
+	if _, err := k.nodes[2].c.Create(t.Context(), "c", nil, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 
@@ -56,7 +56,7 @@ func TestPeersInMutualTLS(t *testing.T) {
 			Logger:     testLogger(t),
 		}
 
-		n := &testNode{t: t, opts: o, running: map[ownership.TaskID]uint64{}}
+		n := &testNode{t: t, opts: o, running: map[cluster.TaskID]uint64{}}
 		n.start()
 		eventually(t, x.name+" to be refused with a reason", func() bool {
 			return strings.Contains(n.c.Stage(), "no answer from") && strings.Contains(n.c.Stage(), x.says)

@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/coordinator/internal/trials"
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -16,10 +16,10 @@ import (
 // which the type pulses collects, and passes its verdict on to the placement of tasks and to the nodes.
 
 // runningTasks returns the tasks that should be running, with their statuses.
-func runningTasks(s *state.State, assignments []ownership.Assignment) []trials.Task {
+func runningTasks(s *state.State, assignments []cluster.Assignment) []trials.Task {
 	running := map[string]bool{}
 	for _, c := range s.Connectors() {
-		running[c.Name] = c.Target == ownership.TargetRunning
+		running[c.Name] = c.Target == cluster.TargetRunning
 	}
 
 	var tasks []trials.Task
@@ -104,7 +104,7 @@ func (c *Coordinator) setFaults(faults map[string]string) {
 }
 
 // judgedFitness returns what a node says about itself, together with the leader's verdict on it.
-func (c *Coordinator) judgedFitness(node string, vitals *peerv1.Vitals) ownership.Fitness {
+func (c *Coordinator) judgedFitness(node string, vitals *peerv1.Vitals) cluster.Fitness {
 	c.mu.Lock()
 	fault := c.mu.faults[node]
 	c.mu.Unlock()
@@ -137,10 +137,10 @@ func (c *Coordinator) writes() *peerv1.Writes {
 	return out
 }
 
-func writesFromProto(writes *peerv1.Writes, now time.Time) []ownership.TableWrites {
-	var out []ownership.TableWrites
+func writesFromProto(writes *peerv1.Writes, now time.Time) []cluster.TableWrites {
+	var out []cluster.TableWrites
 	for _, w := range writes.GetTables() {
-		out = append(out, ownership.TableWrites{
+		out = append(out, cluster.TableWrites{
 			Table:   w.GetTable(),
 			Problem: w.GetProblem(),
 			First:   now.Add(-time.Duration(w.GetFirstMsAgo()) * time.Millisecond),

@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/coordinator/internal/trials"
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
@@ -31,7 +31,7 @@ func newPlacementRules() *placementRules {
 	r := &placementRules{pulses: &pulses{c: c, byID: map[string]*pulse{}}, now: time.Unix(1e9, 0)}
 	r.in = placement.Input{Bars: map[placement.Seat]placement.Bar{}, Reports: map[string]placement.Report{}}
 	for _, id := range []string{"a", "b", "c"} {
-		commits := []ownership.TableWrites{{Table: "t", First: r.now.Add(-time.Hour), Last: r.now}}
+		commits := []cluster.TableWrites{{Table: "t", First: r.now.Add(-time.Hour), Last: r.now}}
 		r.byID[id] = &pulse{life: "first", reportsWrites: true, writes: commits}
 		r.in.Nodes = append(r.in.Nodes, placement.Node{ID: id})
 	}
@@ -39,7 +39,7 @@ func newPlacementRules() *placementRules {
 }
 
 func (r *placementRules) stall(n *placement.Node) {
-	task := trials.Task{Status: ownership.TaskStatus{Node: n.ID, State: ownership.Running, Trace: ownership.TraceStalled}}
+	task := trials.Task{Status: cluster.TaskStatus{Node: n.ID, State: cluster.Running, Trace: cluster.TraceStalled}}
 	task.Task.ID.Table = "of " + n.ID
 	task.Node = n.ID
 	r.tasks = append(r.tasks, task)
@@ -118,12 +118,12 @@ func TestATrialWeakensNoBar(t *testing.T) {
 func TestAHeartbeatCarriesTheWritesOfAllTables(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
-		want := []ownership.TableWrites{
+		want := []cluster.TableWrites{
 			{Table: "a", First: now.Add(-time.Hour), Last: now.Add(-time.Second)},
 			{Table: "b", Problem: "denied", First: now.Add(-time.Minute), Last: now},
 		}
 
-		c := &Coordinator{opts: Options{Writes: func() []ownership.TableWrites { return want }}}
+		c := &Coordinator{opts: Options{Writes: func() []cluster.TableWrites { return want }}}
 		if got := writesFromProto(c.writes(), now); !slices.Equal(got, want) {
 			t.Errorf("the leader gets %+v, want %+v", got, want)
 		}
@@ -133,13 +133,13 @@ func TestAHeartbeatCarriesTheWritesOfAllTables(t *testing.T) {
 func TestALeaderThatCannotWriteGivesUpItsTasksAndTheLeadership(t *testing.T) {
 	var isDenied [3]atomic.Bool
 	reportWrites := func(i int, o *Options) {
-		o.Usage = func() ownership.Usage { return ownership.Usage{} }
-		o.Writes = func() []ownership.TableWrites {
-			w := ownership.TableWrites{Table: "t", First: time.Now().Add(-time.Minute), Last: time.Now()}
+		o.Usage = func() cluster.Usage { return cluster.Usage{} }
+		o.Writes = func() []cluster.TableWrites {
+			w := cluster.TableWrites{Table: "t", First: time.Now().Add(-time.Minute), Last: time.Now()}
 			if isDenied[i].Load() {
 				w.Problem = "denied"
 			}
-			return []ownership.TableWrites{w}
+			return []cluster.TableWrites{w}
 		}
 	}
 
@@ -168,9 +168,9 @@ func TestATaskThatKeepsFailingIsTriedOnAnotherNode(t *testing.T) {
 		k.still(6 * time.Second)
 
 		sick := k.nodes[1]
-		id := slices.MaxFunc(slices.Collect(maps.Keys(sick.tasks())), ownership.TaskID.Compare)
+		id := slices.MaxFunc(slices.Collect(maps.Keys(sick.tasks())), cluster.TaskID.Compare)
 		sick.mu.Lock()
-		sick.fails = map[ownership.TaskID]string{id: ownership.TraceRetried}
+		sick.fails = map[cluster.TaskID]string{id: cluster.TraceRetried}
 		sick.mu.Unlock()
 		sick.c.m.changed.broadcast()
 
@@ -183,8 +183,8 @@ func TestWhatANodeReportsPrecedesTheVerdictOfTheLeader(t *testing.T) {
 	c := &Coordinator{}
 	c.setFaults(map[string]string{"a": "verdict"})
 
-	got := c.judgedFitness("a", &peerv1.Vitals{Lake: string(ownership.DifferentLake), Reason: "own"})
-	expect.Equal(t, got, ownership.Fitness{Lake: ownership.DifferentLake, Reason: "own"})
+	got := c.judgedFitness("a", &peerv1.Vitals{Lake: string(cluster.DifferentLake), Reason: "own"})
+	expect.Equal(t, got, cluster.Fitness{Lake: cluster.DifferentLake, Reason: "own"})
 }
 
 func TestATrialKnowsOfOutagesCommitsAndRestarts(t *testing.T) {
@@ -231,7 +231,7 @@ func TestOnlyTheTasksOfRunningConnectorsCanBeOnTrial(t *testing.T) {
 		c := k.nodes[0].c
 		k.create(k.nodes[0], "second")
 		k.settled(12)
-		expect.NoError(t, c.SetTarget(t.Context(), "first", ownership.TargetPaused))
+		expect.NoError(t, c.SetTarget(t.Context(), "first", cluster.TargetPaused))
 
 		tasks := view(c.m, func(s *state.State) []trials.Task { return runningTasks(s, s.Assignments()) })
 		expect.Equal(t, len(tasks), 6)
@@ -268,18 +268,18 @@ func TestOnlyAHeartbeatWithUsageSaysWhetherANodeReportsItsWrites(t *testing.T) {
 
 func TestAnOutageEndsWhenTheOnlyNodeThatHasItIsEvicted(t *testing.T) {
 	for name, c := range map[string]struct {
-		lake              ownership.Reach
+		lake              cluster.Reach
 		after             time.Duration
 		outage, isEvicted bool
 	}{
-		"no fault":         {ownership.Reachable, time.Hour, false, false},
-		"a recent fault":   {ownership.Unreachable, 15*time.Second - 1, true, false},
-		"a lasting fault":  {ownership.Unreachable, 15 * time.Second, false, true},
-		"a different lake": {ownership.DifferentLake, 0, false, true},
+		"no fault":         {cluster.Reachable, time.Hour, false, false},
+		"a recent fault":   {cluster.Unreachable, 15*time.Second - 1, true, false},
+		"a lasting fault":  {cluster.Unreachable, 15 * time.Second, false, true},
+		"a different lake": {cluster.DifferentLake, 0, false, true},
 	} {
 		r := newPlacementRules()
-		for id, lake := range map[string]ownership.Reach{"a": ownership.Reachable, "b": c.lake, "c": ownership.Reachable} {
-			r.byID[id].request = &peerv1.HeartbeatRequest{Vitals: &peerv1.Vitals{Kafka: string(ownership.Reachable), Lake: string(lake)}}
+		for id, lake := range map[string]cluster.Reach{"a": cluster.Reachable, "b": c.lake, "c": cluster.Reachable} {
+			r.byID[id].request = &peerv1.HeartbeatRequest{Vitals: &peerv1.Vitals{Kafka: string(cluster.Reachable), Lake: string(lake)}}
 		}
 
 		r.addVitals(&r.in, r.now)

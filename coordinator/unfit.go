@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/placement"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // addVitals gives a plan the zones and limits of its nodes, and keeps tasks away from nodes that reach less than another one does. It
@@ -14,7 +14,7 @@ import (
 func (p *pulses) addVitals(in *placement.Input, now time.Time) (outage bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var offers []ownership.Reached
+	var offers []cluster.Reached
 	for _, n := range in.Nodes {
 		if b := p.byID[n.ID]; b != nil && b.request != nil && !n.Draining && !b.seesDifferentLake() {
 			offers = append(offers, reachOf(b.request))
@@ -41,7 +41,7 @@ func (p *pulses) addVitals(in *placement.Input, now time.Time) (outage bool) {
 		if p.evicted(b, now) {
 			evict(in, n)
 		}
-		outage = outage || (!n.Draining && reachOf(b.request) != ownership.Reached{Kafka: true, Lake: true})
+		outage = outage || (!n.Draining && reachOf(b.request) != cluster.Reached{Kafka: true, Lake: true})
 	}
 
 	stuck := p.addBars(in, now)
@@ -57,7 +57,7 @@ func evict(in *placement.Input, n *placement.Node) {
 }
 
 func (b *pulse) seesDifferentLake() bool {
-	return fitnessOf(b.request.GetVitals()).Lake == ownership.DifferentLake
+	return fitnessOf(b.request.GetVitals()).Lake == cluster.DifferentLake
 }
 
 // evicted reports whether a node must give its tasks away. The caller holds p.mu.
@@ -73,7 +73,7 @@ func (l *leadership) yieldIfUnfit(ctx context.Context, in placement.Input, now t
 	own := l.pulses.byID[self]
 	evicted := own != nil && (l.pulses.evicted(own, now) || l.pulses.verdict.Evicted[self])
 	l.pulses.mu.Unlock()
-	if !evicted || slices.ContainsFunc(in.Current, func(a ownership.Assignment) bool { return a.Node == self }) {
+	if !evicted || slices.ContainsFunc(in.Current, func(a cluster.Assignment) bool { return a.Node == self }) {
 		return
 	}
 

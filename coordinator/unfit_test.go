@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/placement"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -62,15 +62,15 @@ func TestWhichUnfitNodesLoseTheirTasks(t *testing.T) {
 func TestUnfitLeaderGivesTasksAndLeadershipAway(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 5})
+	b.set(cluster.Topic{Name: "a", Partitions: 5})
 	var cutOff sync.Map
 	k := newCluster(t, 3, b, func(_ int, o *Options) {
 		o.Timing.Unfit = 100 * time.Millisecond
-		o.Fitness = func() ownership.Fitness {
+		o.Fitness = func() cluster.Fitness {
 			if _, cut := cutOff.Load(o.NodeID); cut {
-				return ownership.Fitness{Kafka: ownership.Unreachable, Reason: "no route\xff"}
+				return cluster.Fitness{Kafka: cluster.Unreachable, Reason: "no route\xff"}
 			}
-			return ownership.Fitness{}
+			return cluster.Fitness{}
 		}
 	})
 
@@ -95,14 +95,14 @@ func TestUnfitLeaderGivesTasksAndLeadershipAway(t *testing.T) {
 func TestMeasuredLoadMovesTasks(t *testing.T) {
 	t.Parallel()
 	b := &broker{}
-	b.set(ownership.Topic{Name: "a", Partitions: 5})
+	b.set(cluster.Topic{Name: "a", Partitions: 5})
 	var loads sync.Map
-	var k *cluster
+	var k *testCluster
 	k = newCluster(t, 2, b, func(i int, o *Options) {
-		o.Usage = func() (u ownership.Usage) {
+		o.Usage = func() (u cluster.Usage) {
 			for id := range k.nodes[i].tasks() {
 				load, _ := loads.LoadOrStore(id, int64(0))
-				u.Tasks = append(u.Tasks, ownership.TaskUsage{Task: id, CPU: load.(int64)})
+				u.Tasks = append(u.Tasks, cluster.TaskUsage{Task: id, CPU: load.(int64)})
 			}
 			return u
 		}
@@ -112,14 +112,14 @@ func TestMeasuredLoadMovesTasks(t *testing.T) {
 	if _, _, err := k.nodes[0].c.Put(t.Context(), "c", map[string]string{}); err != nil {
 		t.Fatal(err)
 	}
-	var mine []ownership.TaskID
+	var mine []cluster.TaskID
 	eventually(t, "an even spread", func() bool {
-		mine = slices.SortedFunc(maps.Keys(k.nodes[1].tasks()), ownership.TaskID.Compare)
+		mine = slices.SortedFunc(maps.Keys(k.nodes[1].tasks()), cluster.TaskID.Compare)
 		return len(mine) == 3
 	})
 
-	loads.Store(mine[0], int64(ownership.Core/10))
-	loads.Store(mine[1], int64(ownership.Core/10))
+	loads.Store(mine[0], int64(cluster.Core/10))
+	loads.Store(mine[1], int64(cluster.Core/10))
 	eventually(t, "the two busy tasks to be on different nodes", func() bool {
 		first, second := k.nodes[0].tasks(), k.nodes[1].tasks()
 		return (first[mine[0]] > 0 && second[mine[1]] > 0) || (first[mine[1]] > 0 && second[mine[0]] > 0)

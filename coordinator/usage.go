@@ -8,8 +8,8 @@ import (
 
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -26,11 +26,11 @@ func (c *Coordinator) usage() *peerv1.Usage {
 	return out
 }
 
-func usageFromProto(u *peerv1.Usage) ownership.Usage {
-	out := ownership.Usage{CPU: u.GetCpu(), CPULimit: u.GetCpuLimit(), Memory: u.GetMemory(), MemoryLimit: u.GetMemoryLimit()}
+func usageFromProto(u *peerv1.Usage) cluster.Usage {
+	out := cluster.Usage{CPU: u.GetCpu(), CPULimit: u.GetCpuLimit(), Memory: u.GetMemory(), MemoryLimit: u.GetMemoryLimit()}
 	for _, t := range u.GetTasks() {
 		id := state.TaskIDFromProto(t.GetTask())
-		out.Tasks = append(out.Tasks, ownership.TaskUsage{Task: id, CPU: t.GetCpu(), IndexBytes: t.GetIndexBytes()})
+		out.Tasks = append(out.Tasks, cluster.TaskUsage{Task: id, CPU: t.GetCpu(), IndexBytes: t.GetIndexBytes()})
 	}
 	return out
 }
@@ -56,8 +56,8 @@ func (p *pulses) addLoads(in *placement.Input) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	in.Loads = map[ownership.TaskID]int64{}
-	in.Memory = map[ownership.TaskID]int64{}
+	in.Loads = map[cluster.TaskID]int64{}
+	in.Memory = map[cluster.TaskID]int64{}
 	for _, t := range in.Tasks {
 		if u, ok := p.loads[t.ID]; ok {
 			in.Loads[t.ID] = u.CPU
@@ -65,14 +65,14 @@ func (p *pulses) addLoads(in *placement.Input) {
 		}
 	}
 
-	maps.DeleteFunc(p.loads, func(id ownership.TaskID, _ ownership.TaskUsage) bool {
+	maps.DeleteFunc(p.loads, func(id cluster.TaskID, _ cluster.TaskUsage) bool {
 		_, exists := in.Loads[id]
 		return !exists
 	})
 }
 
 // sumTables adds up the usage in the conditions by table, so that people see the work of a partition under the table that it feeds.
-func (c *Coordinator) sumTables(conditions []ownership.Condition) {
+func (c *Coordinator) sumTables(conditions []cluster.Condition) {
 	type name struct{ connector, name string }
 	feeds := map[name]string{}
 	for _, a := range slices.Backward(c.sharedAssignments()) {
@@ -89,7 +89,7 @@ func (c *Coordinator) sumTables(conditions []ownership.Condition) {
 			table := name{id.Connector, cmp.Or(id.Table, feeds[name{id.Connector, id.Topic}], id.Topic)}
 			if _, ok := at[table]; !ok {
 				at[table] = len(u.Tables)
-				u.Tables = append(u.Tables, ownership.TableUsage{Connector: table.connector, Table: table.name})
+				u.Tables = append(u.Tables, cluster.TableUsage{Connector: table.connector, Table: table.name})
 			}
 			u.Tables[at[table]].CPU += t.CPU
 			u.Tables[at[table]].IndexBytes += t.IndexBytes

@@ -11,8 +11,8 @@ import (
 
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/commandversion"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -28,10 +28,10 @@ func TestNodeStopsAtANewerCommand(t *testing.T) {
 	future = protowire.AppendTag(future, 999, protowire.BytesType)
 
 	future = protowire.AppendString(future, "news")
-	if _, _, err := n.c.node.Apply(t.Context(), future); !errors.Is(err, ownership.ErrTooNew) {
+	if _, _, err := n.c.node.Apply(t.Context(), future); !errors.Is(err, cluster.ErrTooNew) {
 		t.Fatal(err)
 	}
-	if err := n.end(); !errors.Is(err, ownership.ErrTooNew) || !strings.Contains(err.Error(), "command version") {
+	if err := n.end(); !errors.Is(err, cluster.ErrTooNew) || !strings.Contains(err.Error(), "command version") {
 		t.Fatalf("the node ended with: %v", err)
 	}
 	if err := n.c.Compact(t.Context()); err == nil {
@@ -39,7 +39,7 @@ func TestNodeStopsAtANewerCommand(t *testing.T) {
 	}
 
 	n.restart()
-	if err := n.end(); !errors.Is(err, ownership.ErrTooNew) {
+	if err := n.end(); !errors.Is(err, cluster.ErrTooNew) {
 		t.Fatalf("the node ended again with: %v", err)
 	}
 }
@@ -55,7 +55,7 @@ func TestNewCommandsWaitForOldNodes(t *testing.T) {
 			ResetActiveTopics: &raftv1.ResetActiveTopics{Connector: "c"},
 		},
 	})
-	if !errors.Is(err, ownership.ErrConflict) || !strings.Contains(err.Error(), "nodes run an older release") {
+	if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "nodes run an older release") {
 		t.Fatal(err)
 	}
 }
@@ -72,12 +72,12 @@ func TestConnectorsOfNewKindsWait(t *testing.T) {
 	ctx := t.Context()
 	refused := func(err error) {
 		t.Helper()
-		if !errors.Is(err, ownership.ErrConflict) || !strings.Contains(err.Error(), "nodes run an older release") {
+		if !errors.Is(err, cluster.ErrConflict) || !strings.Contains(err.Error(), "nodes run an older release") {
 			t.Error(err)
 		}
 	}
 
-	_, err := n.c.Create(ctx, "gold", map[string]string{"a": "b"}, ownership.TargetRunning)
+	_, err := n.c.Create(ctx, "gold", map[string]string{"a": "b"}, cluster.TargetRunning)
 	refused(err)
 	_, _, err = n.c.Put(ctx, "gold", map[string]string{"a": "b"})
 	refused(err)

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -40,10 +40,10 @@ func (c *Coordinator) vitals() *peerv1.Vitals {
 	return v
 }
 
-func fitnessOf(v *peerv1.Vitals) ownership.Fitness {
-	return ownership.Fitness{
-		Kafka:     ownership.Reach(v.GetKafka()),
-		Lake:      ownership.Reach(v.GetLake()),
+func fitnessOf(v *peerv1.Vitals) cluster.Fitness {
+	return cluster.Fitness{
+		Kafka:     cluster.Reach(v.GetKafka()),
+		Lake:      cluster.Reach(v.GetLake()),
 		TasksFail: v.GetTasksFail(),
 		Reason:    v.GetReason(),
 		Configs:   configsOf(v),
@@ -53,24 +53,24 @@ func fitnessOf(v *peerv1.Vitals) ownership.Fitness {
 	}
 }
 
-func configsOf(v *peerv1.Vitals) *ownership.Configs {
+func configsOf(v *peerv1.Vitals) *cluster.Configs {
 	if !v.GetChecksConfigs() {
 		return nil
 	}
-	return &ownership.Configs{CheckedVersion: v.GetCheckedVersion(), Unloadable: v.GetUnloadable(), Salts: v.GetSalts()}
+	return &cluster.Configs{CheckedVersion: v.GetCheckedVersion(), Unloadable: v.GetUnloadable(), Salts: v.GetSalts()}
 }
 
 // reachOf returns what the sender of a heartbeat reaches. Single brokers that it misses are a matter for addBars.
-func reachOf(req *peerv1.HeartbeatRequest) ownership.Reached {
+func reachOf(req *peerv1.HeartbeatRequest) cluster.Reached {
 	f := fitnessOf(req.GetVitals())
-	return ownership.Reached{Kafka: f.Kafka == ownership.Reachable || f.Kafka == ownership.Partial, Lake: f.Lake == ownership.Reachable}
+	return cluster.Reached{Kafka: f.Kafka == cluster.Reachable || f.Kafka == cluster.Partial, Lake: f.Lake == cluster.Reachable}
 }
 
 // zone returns the zone of a member, or "" if it has none or has not sent a heartbeat in this term.
 func (v verdict) zone() string { return v.request.GetVitals().GetZone() }
 
 // othersReach returns what the live nodes other than this one reach.
-func (p *pulses) othersReach(node string) (reached ownership.Reached) {
+func (p *pulses) othersReach(node string) (reached cluster.Reached) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 

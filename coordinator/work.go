@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 
@@ -18,7 +18,7 @@ func (c *Coordinator) Ask(ctx context.Context, node string, body []byte) ([]byte
 	}
 	m, ok := view2(c.m, func(s *state.State) (state.Member, bool) { return s.Member(node) })
 	if !ok {
-		return nil, fmt.Errorf("node %s: %w", node, ownership.ErrNotFound)
+		return nil, fmt.Errorf("node %s: %w", node, cluster.ErrNotFound)
 	}
 
 	resp, err := c.call(ctx, m.PeerAddress, &peerv1.Request{Body: &peerv1.Request_Work{Work: &peerv1.WorkRequest{Body: body}}})

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // deleteFolder deletes everything below a folder of the lake, in random order.
@@ -31,7 +31,7 @@ func (w *world) deleteFolder(prefix string) {
 }
 
 // of returns tasks of another connector.
-func of(connector string, tasks ...ownership.Task) []ownership.Task {
+func of(connector string, tasks ...cluster.Task) []cluster.Task {
 	for i := range tasks {
 		tasks[i].ID.Connector = connector
 	}
@@ -51,7 +51,7 @@ func TestStartOver(t *testing.T) {
 
 				t.Run(strings.Join(append([]string{what, when}, extra...), " "), func(t *testing.T) {
 					t.Parallel()
-					var lake store.Bucket = mem.New("lake")
+					var lake objstore.Bucket = mem.New("lake")
 					if when == "running" {
 						b, err := file.Open(t.TempDir())
 						if err != nil {
@@ -62,9 +62,9 @@ func TestStartOver(t *testing.T) {
 
 					w := newWorld(t, lake)
 					w.b.Topic(topic, 2)
-					tasks := []ownership.Task{partitionTask(0, 0), partitionTask(1, 1), tableTask()}
+					tasks := []cluster.Task{partitionTask(0, 0), partitionTask(1, 1), tableTask()}
 					w.start()
-					conns := []ownership.Connector{connector("c", extra...)}
+					conns := []cluster.Connector{connector("c", extra...)}
 					w.c.set(func() { w.c.conns, w.c.mine = conns, own(5, tasks...) })
 					total := int64(0)
 					more := func() {
@@ -86,11 +86,11 @@ func TestStartOver(t *testing.T) {
 							until(t, "no task", func() bool { return len(w.rt.Stats().Tasks) == 0 })
 						case "paused":
 							w.c.set(func() {
-								w.c.conns = []ownership.Connector{connector("c", extra...)}
-								w.c.conns[0].Target = ownership.TargetPaused
+								w.c.conns = []cluster.Connector{connector("c", extra...)}
+								w.c.conns[0].Target = cluster.TargetPaused
 							})
 							until(t, "PAUSED", func() bool {
-								return w.c.status(tasks[0].ID).State == ownership.Paused && w.c.status(tasks[2].ID).State == ownership.Paused
+								return w.c.status(tasks[0].ID).State == cluster.Paused && w.c.status(tasks[2].ID).State == cluster.Paused
 							})
 						}
 
@@ -122,7 +122,7 @@ func TestAnotherName(t *testing.T) {
 	total := int64(0)
 	for i, name := range []string{"c", "c/bronze", "c", "other"} {
 		w.c.set(func() {
-			w.c.conns, w.c.mine = []ownership.Connector{connector(name)},
+			w.c.conns, w.c.mine = []cluster.Connector{connector(name)},
 				own(uint64(5+i), of(name, partitionTask(0, 0), partitionTask(1, 1), tableTask())...)
 		})
 
@@ -145,7 +145,7 @@ func TestQuietTopicStartsOver(t *testing.T) {
 	w.b.Topic(topic, 2)
 	w.start()
 	w.c.set(func() {
-		w.c.conns, w.c.mine = []ownership.Connector{connector("c")}, own(5, partitionTask(0, 0), partitionTask(1, 1), tableTask())
+		w.c.conns, w.c.mine = []cluster.Connector{connector("c")}, own(5, partitionTask(0, 0), partitionTask(1, 1), tableTask())
 	})
 	w.produce(0, 0, 5)
 	w.produce(1, 0, 5)

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"sync"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // currentBoard is the board of a run. The cluster ignores standing notices from earlier configurations, so a run that outlasts a change of
@@ -24,11 +24,11 @@ type versionedBoard interface{ Outdated() bool }
 
 // fencedBoard is a board that ignores the standing notices and the clears of a task's earlier owners.
 type fencedBoard interface {
-	OfTask(id ownership.TaskID, epoch uint64) notice.Board
+	OfTask(id cluster.TaskID, epoch uint64) notice.Board
 }
 
 // boardOf returns the board on which the run reports under a configuration of its connector.
-func (run *taskRun) boardOf(c ownership.Connector) notice.Board {
+func (run *taskRun) boardOf(c cluster.Connector) notice.Board {
 	board := run.runtime.opts.Notices(c.Name, c.Version)
 	if fenced, ok := board.(fencedBoard); ok {
 		return fenced.OfTask(run.task.ID, run.epoch)

@@ -3,8 +3,8 @@ package worker
 import (
 	"testing"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // outdatedBoard ignores notices, as the cluster does with the standing ones of an earlier configuration.
@@ -32,14 +32,14 @@ func TestANoticeThatIsRaisedDuringAReconfigurationIsNotLost(t *testing.T) {
 // fencingBoard returns the same board for every task.
 type fencingBoard struct{ notice.Board }
 
-func (fencingBoard) OfTask(ownership.TaskID, uint64) notice.Board { return notice.Discard }
+func (fencingBoard) OfTask(cluster.TaskID, uint64) notice.Board { return notice.Discard }
 
 func TestTheBoardsOfAllTasksAreFenced(t *testing.T) {
 	t.Parallel()
 	rt := &Runtime{opts: Options{Notices: func(string, uint64) notice.Board { return fencingBoard{} }}}
-	for _, kind := range []ownership.Kind{ownership.TableTask, ownership.PartitionTask} {
-		run := &taskRun{runtime: rt, task: ownership.Task{ID: ownership.TaskID{Kind: kind}}}
-		if _, unfenced := run.boardOf(ownership.Connector{}).(fencingBoard); unfenced {
+	for _, kind := range []cluster.Kind{cluster.TableTask, cluster.PartitionTask} {
+		run := &taskRun{runtime: rt, task: cluster.Task{ID: cluster.TaskID{Kind: kind}}}
+		if _, unfenced := run.boardOf(cluster.Connector{}).(fencingBoard); unfenced {
 			t.Errorf("the board of a task of the kind %v is not fenced", kind)
 		}
 	}

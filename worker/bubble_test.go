@@ -17,11 +17,11 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // The helpers in this file run nodes without a broker, so that they work in the simulated time of testing/synctest.
@@ -35,30 +35,30 @@ func anyRequest(storetest.Request) bool { return true }
 
 // standbyCluster is a cluster that also names standbys, and knows the tasks of other nodes.
 type standbyCluster struct {
-	*cluster
+	*testCluster
 	testLease
-	standbys []ownership.Standby
-	others   []ownership.Assignment
+	standbys []cluster.Standby
+	others   []cluster.Assignment
 	// suspension is how long the next call of Owned takes.
 	suspension time.Duration
 }
 
-func (c *standbyCluster) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+func (c *standbyCluster) Owned() ([]cluster.Connector, []cluster.Assignment, <-chan struct{}) {
 	c.mu.Lock()
 	suspension := c.suspension
 	c.suspension = 0
 	c.mu.Unlock()
 	time.Sleep(suspension)
-	return c.cluster.Owned()
+	return c.testCluster.Owned()
 }
 
-func (c *standbyCluster) Standbys() []ownership.Standby {
+func (c *standbyCluster) Standbys() []cluster.Standby {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.standbys
 }
 
-func (c *standbyCluster) Assignments() []ownership.Assignment {
+func (c *standbyCluster) Assignments() []cluster.Assignment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Concat(c.mine, c.others)
@@ -78,8 +78,8 @@ type simNode struct {
 
 const simMemory = 1 << 30
 
-func startSimNode(t *testing.T, lake store.Bucket, conns ...ownership.Connector) *simNode {
-	n := &simNode{t: t, c: &standbyCluster{cluster: newCluster()}, lake: storetest.Wrap(lake), dataDir: t.TempDir()}
+func startSimNode(t *testing.T, lake objstore.Bucket, conns ...cluster.Connector) *simNode {
+	n := &simNode{t: t, c: &standbyCluster{testCluster: newCluster()}, lake: storetest.Wrap(lake), dataDir: t.TempDir()}
 	n.c.conns = conns
 	n.memory = simMemory
 	n.start()
@@ -95,7 +95,7 @@ func (n *simNode) start(changes ...func(*Options)) {
 		Formats:     formats.Default(),
 		DataDir:     n.dataDir,
 		MemoryLimit: n.memory,
-		OpenLake:    func(context.Context, string) (store.Bucket, error) { return n.lake, nil },
+		OpenLake:    func(context.Context, string) (objstore.Bucket, error) { return n.lake, nil },
 		Logger:      slog.New(slog.NewTextHandler(n.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}
 
@@ -129,13 +129,13 @@ func (n *simNode) change(f func()) {
 	synctest.Wait()
 }
 
-func (n *simNode) configure(conns ...ownership.Connector) { n.change(func() { n.c.conns = conns }) }
+func (n *simNode) configure(conns ...cluster.Connector) { n.change(func() { n.c.conns = conns }) }
 
-func (n *simNode) own(epoch uint64, tasks ...ownership.Task) {
+func (n *simNode) own(epoch uint64, tasks ...cluster.Task) {
 	n.change(func() { n.c.mine = own(epoch, tasks...) })
 }
 
-func (n *simNode) follow(standbys ...ownership.Standby) { n.change(func() { n.c.standbys = standbys }) }
+func (n *simNode) follow(standbys ...cluster.Standby) { n.change(func() { n.c.standbys = standbys }) }
 
 // pass lets simulated time pass.
 func pass(d time.Duration) {
@@ -162,15 +162,15 @@ func (l *lines) count(text string) int {
 }
 
 // appendToBronze commits records to the bronze table of the topic, as the owner of its only partition would.
-func appendToBronze(t *testing.T, lake store.Bucket, records ...*kgo.Record) {
+func appendToBronze(t *testing.T, lake objstore.Bucket, records ...*kgo.Record) {
 	t.Helper()
 	appendInFormat(t, lake, "debezium", records...)
 }
 
 // appendInFormat is appendToBronze for any format. The timestamp of a record is its offset.
-func appendInFormat(t *testing.T, lake store.Bucket, format string, records ...*kgo.Record) {
+func appendInFormat(t *testing.T, lake objstore.Bucket, format string, records ...*kgo.Record) {
 	t.Helper()
-	tables := commit.NewTables(nil)
+	tables := tableio.NewTables(nil)
 	appender := bronze.New(bronze.Options{
 		Connector:  "c",
 		Topic:      topic,
@@ -215,7 +215,7 @@ func inserts(table string, first, last int) (records []*kgo.Record) {
 }
 
 // awaitRows lets time pass until a table has a number of rows.
-func awaitRows(t *testing.T, lake store.Bucket, path string, rows int64) {
+func awaitRows(t *testing.T, lake objstore.Bucket, path string, rows int64) {
 	t.Helper()
 	w := world{t: t, lake: lake}
 	passUntil(t, "the rows of "+path, func() bool { return w.tableRows(path) == rows })

@@ -10,21 +10,21 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/classes"
-	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/classes"
+	"sluice.io/sluice/worker/controlplane/controlplanetest"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // tally is a class with one task, which appends a row to a table.
@@ -33,7 +33,7 @@ type tally struct{ name, path string }
 func init() {
 	classes.All = append(classes.All, class.Class{
 		Name: "Tally",
-		Parse: func(c ownership.Connector, _ config.Defaults) (class.Connector, error) {
+		Parse: func(c cluster.Connector, _ config.Defaults) (class.Connector, error) {
 			return tally{c.Name, c.Config["path"]}, nil
 		},
 	})
@@ -43,12 +43,12 @@ func (c tally) Claims([]string) []claim.Claim {
 	return []claim.Claim{{Lake: "mem://lake", Path: c.path, Kind: "tally", Key: "path", WayOut: "give path another value"}}
 }
 
-func (c tally) Flows(_ []string, tasks []ownership.TaskID) []lineage.Flow {
+func (c tally) Flows(_ []string, tasks []cluster.TaskID) []lineage.Flow {
 	return []lineage.Flow{{Output: lineage.Place{Lake: "mem://lake", Path: c.path}, Kind: "tally", Tasks: tasks}}
 }
 
-func (c tally) Plan(context.Context, class.Node) ([]ownership.Topic, []ownership.Task, error) {
-	return nil, []ownership.Task{{ID: ownership.TaskID{Connector: c.name, Kind: ownership.TableTask, Table: c.path}}}, nil
+func (c tally) Plan(context.Context, class.Node) ([]cluster.Topic, []cluster.Task, error) {
+	return nil, []cluster.Task{{ID: cluster.TaskID{Connector: c.name, Kind: cluster.TableTask, Table: c.path}}}, nil
 }
 
 func (c tally) Run(ctx context.Context, t *class.Task) error {
@@ -70,7 +70,7 @@ func (c tally) Run(ctx context.Context, t *class.Task) error {
 		return err
 	}
 
-	row := commit.Append{Files: []delta.Add{file}, Steps: []commit.Step{{App: "sluice/" + c.name + "/rows", From: -1, To: 1}}}
+	row := tableio.Append{Files: []delta.Add{file}, Steps: []tableio.Step{{App: "sluice/" + c.name + "/rows", From: -1, To: 1}}}
 	if _, err := t.Host.Tables().Append(ctx, table, row); err != nil {
 		return err
 	}
@@ -93,13 +93,13 @@ func TestClassOfOnesOwn(t *testing.T) {
 	}
 
 	w.start()
-	w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{c}, own(1, tasks...) })
+	w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{c}, own(1, tasks...) })
 	until(t, "the status says what the task waits for", func() bool {
 		s := w.c.status(tasks[0].ID)
-		return s.State == ownership.Running && s.Trace == "one row is enough"
+		return s.State == cluster.Running && s.Trace == "one row is enough"
 	})
 
-	list := must(cs.SelectTables(ctx, restapi.TableFilter{}))
+	list := must(cs.SelectTables(ctx, apitypes.TableFilter{}))
 	if len(list) != 1 || list[0].Kind != "tally" || list[0].Connector != "t" || list[0].Rows != 1 {
 		t.Errorf("tables: %+v", list)
 	}
@@ -109,7 +109,7 @@ func TestClassOfOnesOwn(t *testing.T) {
 	if list, err := cs.Offsets(ctx, c); err != nil || list != nil {
 		t.Errorf("offsets: %v, %v", list, err)
 	}
-	if err := cs.Move(ctx, c, nil); !errors.Is(err, ownership.ErrInvalid) || !strings.Contains(err.Error(), "class Tally") {
+	if err := cs.Move(ctx, c, nil); !errors.Is(err, cluster.ErrInvalid) || !strings.Contains(err.Error(), "class Tally") {
 		t.Errorf("move: %v", err)
 	}
 }
@@ -119,7 +119,7 @@ func refusal(t *testing.T, first, second string) string {
 	t.Helper()
 	a, b := configured("a", first), configured("b", second)
 	cs, _ := connectorsOf(mem.New("lake"), a)
-	err := cs.Validate(t.Context(), b, []ownership.Connector{a})
+	err := cs.Validate(t.Context(), b, []cluster.Connector{a})
 	if err == nil {
 		return ""
 	}
@@ -194,14 +194,14 @@ func TestEveryCommitIsSignalled(t *testing.T) {
 		watched[path] = watch(path)
 	}
 
-	table := func(connector, path string) ownership.Task {
-		return ownership.Task{ID: ownership.TaskID{Connector: connector, Kind: ownership.TableTask, Table: path}, Topics: []string{"events.crm"}}
+	table := func(connector, path string) cluster.Task {
+		return cluster.Task{ID: cluster.TaskID{Connector: connector, Kind: cluster.TableTask, Table: path}, Topics: []string{"events.crm"}}
 	}
 	other := watch("silver/other")
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{connector("c"), configured("g", "LakehouseGold"), configured("crm", "EventStore events.partitions=1")}
+		w.c.conns = []cluster.Connector{connector("c"), configured("g", "LakehouseGold"), configured("crm", "EventStore events.partitions=1")}
 		w.c.mine = own(1, partitionTask(0, 0), tableTask(), table("g", "gold/g"), table("crm", "events/crm"),
-			ownership.Task{ID: ownership.TaskID{Connector: "crm", Kind: ownership.PartitionTask, Topic: "events.crm", Group: 1}})
+			cluster.Task{ID: cluster.TaskID{Connector: "crm", Kind: cluster.PartitionTask, Topic: "events.crm", Group: 1}})
 	})
 
 	for i := range 2 {
@@ -231,28 +231,28 @@ func TestTasksLeaveOtherTables(t *testing.T) {
 	w.produce(0, 0, 3)
 	w.start()
 	w.c.set(func() {
-		w.c.conns, w.c.mine = []ownership.Connector{connector("c")}, own(1, partitionTask(0, 0), tableTask())
+		w.c.conns, w.c.mine = []cluster.Connector{connector("c")}, own(1, partitionTask(0, 0), tableTask())
 	})
 	until(t, "silver has the rows", func() bool { return w.tableRows("silver/"+topic) == 3 })
 	const taken = "bronze/" + topic
 	w.b.Topic("events.e", 1)
 	w.b.Put(&kgo.Record{Topic: "events.e"})
-	tasks := map[string]ownership.Task{
-		"gold.path":   {ID: ownership.TaskID{Connector: "g", Kind: ownership.TableTask, Table: taken}},
-		"events.path": {ID: ownership.TaskID{Connector: "e", Kind: ownership.TableTask, Table: taken}, Topics: []string{"events.e"}},
+	tasks := map[string]cluster.Task{
+		"gold.path":   {ID: cluster.TaskID{Connector: "g", Kind: cluster.TableTask, Table: taken}},
+		"events.path": {ID: cluster.TaskID{Connector: "e", Kind: cluster.TableTask, Table: taken}, Topics: []string{"events.e"}},
 	}
 
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{configured("g", "LakehouseGold gold.path="+taken),
+		w.c.conns = []cluster.Connector{configured("g", "LakehouseGold gold.path="+taken),
 			configured("e", "EventStore events.partitions=1 events.path="+taken)}
 		w.c.mine = own(1, tasks["gold.path"], tasks["events.path"],
-			ownership.Task{ID: ownership.TaskID{Connector: "e", Kind: ownership.PartitionTask, Topic: "events.e", Group: 1}})
+			cluster.Task{ID: cluster.TaskID{Connector: "e", Kind: cluster.PartitionTask, Topic: "events.e", Group: 1}})
 	})
 
 	for key, task := range tasks {
 		until(t, "the task with "+key+" fails", func() bool {
 			s := w.c.status(task.ID)
-			return s.State == ownership.Failed && strings.Contains(s.Trace, "give "+key+" another value")
+			return s.State == cluster.Failed && strings.Contains(s.Trace, "give "+key+" another value")
 		})
 	}
 

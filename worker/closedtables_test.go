@@ -9,9 +9,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/internal/sink/sinktask"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 func TestALookupDoesNotWaitForASlowOpening(t *testing.T) {
@@ -50,7 +50,7 @@ func TestAClosedTableIsVacuumed(t *testing.T) {
 		lake.SetClock(time.Now)
 		passUntil(t, "the unused file is deleted", func() bool {
 			_, err := lake.Stat(t.Context(), unused)
-			return errors.Is(err, store.ErrNotFound)
+			return errors.Is(err, objstore.ErrNotFound)
 		})
 
 		if closed, _ := closedTables(n.rt); len(closed) != 1 {

@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/health/observer"
+	"sluice.io/sluice/worker/health"
 )
 
 // The layers are indexes of observedNode.tasks.
@@ -30,7 +30,7 @@ const (
 func (n *observedNode) asOf(layer int) time.Time {
 	id := n.tasks[layer].ID
 	tasks := n.observer.CorrectStatus(expect.Must(n.Status(id.Connector))).Tasks
-	return tasks[slices.IndexFunc(tasks, func(t ownership.TaskStatus) bool { return t.ID == id })].Complete.AsOf
+	return tasks[slices.IndexFunc(tasks, func(t cluster.TaskStatus) bool { return t.ID == id })].Complete.AsOf
 }
 
 // wantCompleteUpTo fails unless the first layers are complete as of a time, and the others have an earlier one.
@@ -61,7 +61,7 @@ func (n *observedNode) restartObserver(withPeer bool) {
 		return report, err
 	}
 
-	newer := observer.New(observer.Options{Node: n.access, Defaults: n.rt.opts.Defaults, Ask: ask, StallAfter: n.rt.opts.StallAfter})
+	newer := health.New(health.Options{Node: n.access, Defaults: n.rt.opts.Defaults, Ask: ask, StallAfter: n.rt.opts.StallAfter})
 	go func() { _ = newer.Run(n.ctx) }() // it returns nil, and synctest waits for it
 	n.observer = newer
 	synctest.Wait()
@@ -181,7 +181,7 @@ func TestAFailedSinkHoldsUpOnlyTheGoldTablesWhoseInputsItMayWrite(t *testing.T) 
 			failed := connector(name, "silver.columns.mask.salt", "${env:SLUICE_TEST_UNSET_SALT}")
 			n.failed.Store(&failed.Name)
 			n.run(n.tasks[goldLayer])
-			n.set(func() { n.conns = []ownership.Connector{failed, n.conns[1]} })
+			n.set(func() { n.conns = []cluster.Connector{failed, n.conns[1]} })
 			pass(10 * time.Second)
 
 			began := time.Now()
@@ -191,7 +191,7 @@ func TestAFailedSinkHoldsUpOnlyTheGoldTablesWhoseInputsItMayWrite(t *testing.T) 
 	}
 }
 
-func withProperty(c ownership.Connector, key, value string) ownership.Connector {
+func withProperty(c cluster.Connector, key, value string) cluster.Connector {
 	c.Config = maps.Clone(c.Config)
 	c.Config[key] = value
 	c.Version++
@@ -258,7 +258,7 @@ func TestATableThatMovesBackLosesItsTime(t *testing.T) {
 		n.staysOK(20*time.Second, nil)
 		expect.Equal(t, []time.Time{n.asOf(silverLayer), n.asOf(goldLayer)}, []time.Time{{}, {}})
 		pass(time.Minute)
-		expect.Equal(t, strings.HasPrefix(n.traces()[n.tasks[silverLayer].ID], ownership.TraceBehind), true, n.traces())
+		expect.Equal(t, strings.HasPrefix(n.traces()[n.tasks[silverLayer].ID], cluster.TraceBehind), true, n.traces())
 	})
 }
 

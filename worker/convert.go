@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/source"
-	"sluice.io/sluice/worker/internal/source/convert"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/worker/source"
+	"sluice.io/sluice/worker/source/convert"
 )
 
 // Conversion makes the sources of a mirror direct, after an earlier release has run them with the embedded broker.
@@ -19,10 +19,10 @@ type ConversionOptions = convert.Options
 func NewConversion(o ConversionOptions) *Conversion { return convert.New(o) }
 
 // IsSourceTask reports whether a task is that of a source connector.
-func IsSourceTask(id ownership.TaskID) bool { return id.Topic == source.ProgressTopic(id.Connector) }
+func IsSourceTask(id cluster.TaskID) bool { return id.Topic == source.ProgressTopic(id.Connector) }
 
 // Withhold keeps some tasks from starting, although the node owns them. It must be called before Run.
-func (r *Runtime) Withhold(held func(ownership.TaskID) bool) {
+func (r *Runtime) Withhold(held func(cluster.TaskID) bool) {
 	r.opts.Ownership = withholding{r.opts.Ownership, held}
 }
 
@@ -31,13 +31,13 @@ const withheldPoll = 100 * time.Millisecond
 
 type withholding struct {
 	Ownership
-	held func(ownership.TaskID) bool
+	held func(cluster.TaskID) bool
 }
 
 // Owned implements Ownership.
-func (w withholding) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+func (w withholding) Owned() ([]cluster.Connector, []cluster.Assignment, <-chan struct{}) {
 	connectors, mine, changed := w.Ownership.Owned()
-	free := slices.DeleteFunc(slices.Clone(mine), func(a ownership.Assignment) bool { return w.held(a.Task.ID) })
+	free := slices.DeleteFunc(slices.Clone(mine), func(a cluster.Assignment) bool { return w.held(a.Task.ID) })
 	if len(free) == len(mine) {
 		return connectors, free, changed
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // firstCommitTime is how long a run may take for its first commit, once that is due.
@@ -14,8 +14,8 @@ const firstCommitTime = 5 * time.Second
 
 // isDenied reports whether a run has failed because the storage or Kafka refuses access.
 func isDenied(err error) bool {
-	refused := errors.Is(err, store.ErrPermission) || errors.Is(err, kafka.ErrAuthorization)
-	return refused && !commit.Transient(err)
+	refused := errors.Is(err, objstore.ErrPermission) || errors.Is(err, kafka.ErrAuthorization)
+	return refused && !tableio.Transient(err)
 }
 
 // hasRecovered reports whether a run that follows a refusal of access is working. A run that may read but not write also completes steps

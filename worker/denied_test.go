@@ -8,17 +8,17 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 func TestTaskThatWasDeniedAccessRecoversByItself(t *testing.T) {
 	t.Parallel()
 	for name, refusal := range map[string]error{
-		"storage": fmt.Errorf("put a file: %w", store.ErrPermission),
+		"storage": fmt.Errorf("put a file: %w", objstore.ErrPermission),
 		"Kafka":   class.BrokerError(kafka.ErrAuthorization),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -32,7 +32,7 @@ func TestTaskThatWasDeniedAccessRecoversByItself(t *testing.T) {
 				pass(2 * time.Second)
 
 				for range 1200 {
-					s.want("while access is denied", ownership.HealthFailed, "retried")
+					s.want("while access is denied", cluster.HealthFailed, "retried")
 					pass(250 * time.Millisecond)
 				}
 
@@ -41,7 +41,7 @@ func TestTaskThatWasDeniedAccessRecoversByItself(t *testing.T) {
 				}
 				s.cured.Store(true)
 				pass(40 * time.Second)
-				s.want("after access was granted", ownership.HealthOK, "")
+				s.want("after access was granted", cluster.HealthOK, "")
 			})
 		})
 	}
@@ -56,12 +56,12 @@ func TestDeniedTaskStaysFailedUntilItsPacedCommit(t *testing.T) {
 				class.Sleep(ctx, time.Second)
 				task.Status.Done(0)
 			}
-			return fmt.Errorf("put a file: %w", store.ErrPermission)
+			return fmt.Errorf("put a file: %w", objstore.ErrPermission)
 		})
 
 		pass(21 * time.Second)
 		for range 120 {
-			s.want("while access is denied", ownership.HealthFailed, "retried")
+			s.want("while access is denied", cluster.HealthFailed, "retried")
 			pass(time.Second)
 		}
 	})

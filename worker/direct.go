@@ -3,9 +3,9 @@ package worker
 import (
 	"context"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/internal/source/checkpoint"
-	"sluice.io/sluice/worker/internal/source/pipe"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/worker/source/checkpoint"
+	"sluice.io/sluice/worker/source/pipe"
 )
 
 // DirectSources connects the sources and sinks of a single node without a broker. It is a kafka.Direct, and is safe for concurrent use.
@@ -21,7 +21,7 @@ var ErrTakenOver = pipe.ErrTakenOver
 func NewDirectSources(o DirectOptions) *DirectSources { return pipe.New(o) }
 
 // HasDirectProgress reports whether a direct source has stored progress in a lake.
-func HasDirectProgress(ctx context.Context, lake store.Bucket, source string) (bool, error) {
+func HasDirectProgress(ctx context.Context, lake objstore.Bucket, source string) (bool, error) {
 	c, err := checkpoint.Store{Lake: lake, Source: source}.Read(ctx)
 	return c.Number > 0, err
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/diskspace"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/classes"
+	"sluice.io/sluice/internal/sys/resource"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/classes"
 )
 
 const kindDiskFull = "disk-nearly-full"
@@ -41,11 +41,11 @@ func (d directory) label() label { return label{d.setting, cmp.Or(d.reference, d
 // node has a notice.
 type diskWatch struct {
 	o     *Options
-	lakes func(context.Context, ownership.Connector) []directory
-	usage func(dir string) (diskspace.Usage, bool)
+	lakes func(context.Context, cluster.Connector) []directory
+	usage func(dir string) (resource.Usage, bool)
 
 	known    map[string]connectorLakes // by connector; only check uses it
-	measured atomic.Pointer[map[label]diskspace.Usage]
+	measured atomic.Pointer[map[label]resource.Usage]
 }
 
 // connectorLakes are the local lakes of a version of a connector's configuration.
@@ -55,9 +55,9 @@ type connectorLakes struct {
 }
 
 // diskUsage measures the disk of a directory, after the row cache has freed the space that other files need.
-func (r *Runtime) diskUsage(dir string) (diskspace.Usage, bool) {
+func (r *Runtime) diskUsage(dir string) (resource.Usage, bool) {
 	r.sinks.RowCache.GiveWay()
-	return diskspace.Of(dir)
+	return resource.Of(dir)
 }
 
 func (w *diskWatch) run(ctx context.Context) {
@@ -76,14 +76,14 @@ func (w *diskWatch) run(ctx context.Context) {
 }
 
 // check measures the disks, and raises or clears this node's notices.
-func (w *diskWatch) check(ctx context.Context, connectors []ownership.Connector, mine []ownership.Assignment) {
+func (w *diskWatch) check(ctx context.Context, connectors []cluster.Connector, mine []cluster.Assignment) {
 	runsHere := map[string]bool{}
 	for _, a := range mine {
 		runsHere[a.Task.ID.Connector] = true
 	}
 
-	measured := map[label]diskspace.Usage{}
-	measure := func(d directory) diskspace.Usage {
+	measured := map[label]resource.Usage{}
+	measure := func(d directory) resource.Usage {
 		if _, done := measured[d.label()]; !done && d.path != "" {
 			if u, ok := w.usage(d.path); ok {
 				measured[d.label()] = u
@@ -113,7 +113,7 @@ func (w *diskWatch) check(ctx context.Context, connectors []ownership.Connector,
 	w.measured.Store(&measured)
 }
 
-func (w *diskWatch) lakesOf(ctx context.Context, c ownership.Connector) connectorLakes {
+func (w *diskWatch) lakesOf(ctx context.Context, c cluster.Connector) connectorLakes {
 	if known, ok := w.known[c.Name]; ok && known.version == c.Version {
 		return known
 	}
@@ -127,7 +127,7 @@ func (w *diskWatch) isOwn(k notice.Key) bool {
 }
 
 // notice returns the notice about a directory. It contains no amounts, since the whole cluster agrees on each change of its text.
-func (w *diskWatch) notice(d directory, u diskspace.Usage) notice.Notice {
+func (w *diskWatch) notice(d directory, u resource.Usage) notice.Notice {
 	resource, inspect := "space", "-h"
 	if !u.LowOnBytes() {
 		resource, inspect = "inodes", "-i"
@@ -152,7 +152,7 @@ func (w *diskWatch) notice(d directory, u diskspace.Usage) notice.Notice {
 }
 
 // localLakes returns the lakes of a connector that are local directories.
-func (r *Runtime) localLakes(ctx context.Context, c ownership.Connector) (lakes []directory) {
+func (r *Runtime) localLakes(ctx context.Context, c cluster.Connector) (lakes []directory) {
 	conn, _, err := classes.Parse(c, r.opts.Defaults)
 	if err != nil { // Its tasks report that.
 		return nil
@@ -191,13 +191,13 @@ func (r *Runtime) localLakes(ctx context.Context, c ownership.Connector) (lakes 
 // diskMetrics are the metrics of each directory.
 var diskMetrics = []struct {
 	desc  *prometheus.Desc
-	value func(diskspace.Usage) uint64
+	value func(resource.Usage) uint64
 }{
-	{diskDesc("sluice_directory_free_bytes", "Free space"), func(u diskspace.Usage) uint64 { return u.FreeBytes }},
-	{diskDesc("sluice_directory_size_bytes", "Total space"), func(u diskspace.Usage) uint64 { return u.Bytes }},
-	{diskDesc("sluice_directory_free_inodes", "Free inodes"), func(u diskspace.Usage) uint64 { return u.FreeInodes }},
-	{diskDesc("sluice_directory_inodes", "Total inodes (0: no limit)"), func(u diskspace.Usage) uint64 { return u.Inodes }},
-	{diskDesc("sluice_directory_nearly_full", "1 if space or inodes are running out"), func(u diskspace.Usage) uint64 {
+	{diskDesc("sluice_directory_free_bytes", "Free space"), func(u resource.Usage) uint64 { return u.FreeBytes }},
+	{diskDesc("sluice_directory_size_bytes", "Total space"), func(u resource.Usage) uint64 { return u.Bytes }},
+	{diskDesc("sluice_directory_free_inodes", "Free inodes"), func(u resource.Usage) uint64 { return u.FreeInodes }},
+	{diskDesc("sluice_directory_inodes", "Total inodes (0: no limit)"), func(u resource.Usage) uint64 { return u.Inodes }},
+	{diskDesc("sluice_directory_nearly_full", "1 if space or inodes are running out"), func(u resource.Usage) uint64 {
 		if u.NearlyFull() {
 			return 1
 		}

@@ -7,30 +7,30 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/internal/diskspace"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/sys/resource"
 )
 
 func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 	t.Parallel()
 	var board notice.List
 	board.Raise(notice.Notice{Key: notice.Key{Kind: kindDiskFull, Subject: "data.dir of other"}, Text: "of another node"})
-	disks := map[string]diskspace.Usage{}
+	disks := map[string]resource.Usage{}
 	w := &diskWatch{
 		o: &Options{Node: "a", DataDir: "/data", Notices: func(string, uint64) notice.Board { return &board }},
-		lakes: func(context.Context, ownership.Connector) []directory {
+		lakes: func(context.Context, cluster.Connector) []directory {
 			return []directory{{setting: "lake.url", path: "/lake"}}
 		},
-		usage: func(dir string) (diskspace.Usage, bool) { return disks[dir], true },
+		usage: func(dir string) (resource.Usage, bool) { return disks[dir], true },
 	}
 
-	mine := []ownership.Assignment{{Task: ownership.Task{ID: ownership.TaskID{Connector: "shop"}}}}
-	expect := func(mine []ownership.Assignment, want ...string) {
+	mine := []cluster.Assignment{{Task: cluster.Task{ID: cluster.TaskID{Connector: "shop"}}}}
+	expect := func(mine []cluster.Assignment, want ...string) {
 		t.Helper()
-		w.check(t.Context(), []ownership.Connector{{Name: "shop"}}, mine)
+		w.check(t.Context(), []cluster.Connector{{Name: "shop"}}, mine)
 		got := board.All()
 		if len(got) != len(want) {
 			t.Fatalf("notices %+v, want %q", got, want)
@@ -43,10 +43,10 @@ func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 		}
 	}
 
-	disks["/lake"] = diskspace.Usage{FreeBytes: 50 << 30, Bytes: 1000 << 30}
+	disks["/lake"] = resource.Usage{FreeBytes: 50 << 30, Bytes: 1000 << 30}
 	expect(mine, "another node")
-	disks["/lake"] = diskspace.Usage{FreeBytes: 1 << 20, Bytes: 1000 << 30}
-	disks["/data"] = diskspace.Usage{FreeInodes: 10, Inodes: 1000}
+	disks["/lake"] = resource.Usage{FreeBytes: 1 << 20, Bytes: 1000 << 30}
+	disks["/data"] = resource.Usage{FreeInodes: 10, Inodes: 1000}
 	expect(mine, "(/data) on node a is running out of inodes", "another node", "(/lake) on node a is running out of space")
 	delete(disks, "/data")
 	expect(mine, "another node", "/lake")
@@ -56,7 +56,7 @@ func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 func TestDiskOfALakeDoesNotShowAResolvedReference(t *testing.T) {
 	t.Setenv("LAKE_NAME", "hunter2")
 	var board notice.List
-	open := func(_ context.Context, url string) (store.Bucket, error) {
+	open := func(_ context.Context, url string) (objstore.Bucket, error) {
 		return file.Open(strings.TrimPrefix(url, "file://"))
 	}
 
@@ -71,9 +71,9 @@ func TestDiskOfALakeDoesNotShowAResolvedReference(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	full := func(string) (diskspace.Usage, bool) { return diskspace.Usage{FreeBytes: 1, Bytes: 1 << 40}, true }
+	full := func(string) (resource.Usage, bool) { return resource.Usage{FreeBytes: 1, Bytes: 1 << 40}, true }
 	w := &diskWatch{o: &rt.opts, lakes: rt.localLakes, usage: full}
-	sink := ownership.Connector{
+	sink := cluster.Connector{
 		Name: "shop",
 		Config: map[string]string{
 			"connector.class": "LakehouseSink",
@@ -82,7 +82,7 @@ func TestDiskOfALakeDoesNotShowAResolvedReference(t *testing.T) {
 		},
 	}
 
-	w.check(t.Context(), []ownership.Connector{sink}, own(1, ownership.Task{ID: ownership.TaskID{Connector: "shop"}}))
+	w.check(t.Context(), []cluster.Connector{sink}, own(1, cluster.Task{ID: cluster.TaskID{Connector: "shop"}}))
 	for _, shown := range []string{fmt.Sprint(*w.measured.Load()), fmt.Sprintf("%#v", board.All())} {
 		if strings.Contains(shown, "hunter2") || !strings.Contains(shown, "${env:LAKE_NAME}") {
 			t.Errorf("want the reference instead of its value in %s", shown)

@@ -7,17 +7,17 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/events"
-	"sluice.io/sluice/worker/events/keys"
-	"sluice.io/sluice/worker/internal/eventstore"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/worker/eventstore"
+	"sluice.io/sluice/worker/eventstore/aggregate"
+	"sluice.io/sluice/worker/privacy/eventkeys"
 )
 
 // EventStores are the partitions of event stores that this node owns.
-func (r *Runtime) EventStores() *events.Partitions { return &r.stores }
+func (r *Runtime) EventStores() *aggregate.Partitions { return &r.stores }
 
 // CommandTask returns the task whose owner decides the commands for a partition of an event store.
-func CommandTask(s *config.EventStore, partition int32) ownership.TaskID {
+func CommandTask(s *config.EventStore, partition int32) cluster.TaskID {
 	return eventstore.CommandTask(s, partition).ID
 }
 
@@ -29,7 +29,7 @@ type rings struct {
 
 type configuredRing struct {
 	config string
-	*keys.Ring
+	*eventkeys.Ring
 }
 
 func newRings() *rings { return &rings{m: map[string]configuredRing{}} }
@@ -43,7 +43,7 @@ func (rs *rings) close() {
 }
 
 // Keys returns the keys by which the personal data of an event store is encrypted. All who ask on this node share them.
-func (r *Runtime) Keys(k *config.EventKeys) *keys.Ring {
+func (r *Runtime) Keys(k *config.EventKeys) *eventkeys.Ring {
 	r.rings.mu.Lock()
 	defer r.rings.mu.Unlock()
 
@@ -53,7 +53,7 @@ func (r *Runtime) Keys(k *config.EventKeys) *keys.Ring {
 		return have.Ring
 	}
 
-	made := keys.New(keys.Options{
+	made := eventkeys.New(eventkeys.Options{
 		Topic:   k.Topic,
 		Masters: k.Masters,
 		Logger:  r.log,

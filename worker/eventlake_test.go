@@ -9,12 +9,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/eventstore"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/eventstore"
 )
 
 func init() {
@@ -24,7 +24,7 @@ func init() {
 // fact returns the record of an event for an offset.
 func fact(t *testing.T, p int32, at int, id string, version int64, kind, data string) *kgo.Record {
 	t.Helper()
-	e := events.Event{
+	e := eventmodel.Event{
 		ID:            fmt.Sprint(id, version),
 		Type:          kind,
 		AggregateType: "customer",
@@ -42,9 +42,9 @@ func fact(t *testing.T, p int32, at int, id string, version int64, kind, data st
 	return &kgo.Record{
 		Topic:     "events.crm",
 		Partition: p,
-		Key:       []byte(events.Key("customer", id)),
+		Key:       []byte(eventmodel.Key("customer", id)),
 		Value:     value,
-		Headers:   []kgo.RecordHeader{{Key: events.HeaderAt, Value: fmt.Append(nil, at)}},
+		Headers:   []kgo.RecordHeader{{Key: eventmodel.HeaderAt, Value: fmt.Append(nil, at)}},
 	}
 }
 
@@ -63,11 +63,11 @@ func TestEventsInTheLake(t *testing.T) {
 	)
 
 	w.start()
-	store := func(version uint64, column string) ownership.Connector {
-		return ownership.Connector{
+	store := func(version uint64, column string) cluster.Connector {
+		return cluster.Connector{
 			Name:    "crm",
 			Version: version,
-			Target:  ownership.TargetRunning,
+			Target:  cluster.TargetRunning,
 			Config: map[string]string{
 				"connector.class":   "EventStore",
 				"lake.url":          "mem://lake",
@@ -79,15 +79,15 @@ func TestEventsInTheLake(t *testing.T) {
 		}
 	}
 
-	tasks := []ownership.Task{{ID: ownership.TaskID{Connector: "crm", Kind: ownership.PartitionTask, Topic: "events.crm", Group: 2}}}
+	tasks := []cluster.Task{{ID: cluster.TaskID{Connector: "crm", Kind: cluster.PartitionTask, Topic: "events.crm", Group: 2}}}
 	for _, table := range []string{"events/crm", "silver/crm.${table}", "history/crm.${table}"} {
-		tasks = append(tasks, ownership.Task{
-			ID:     ownership.TaskID{Connector: "crm", Kind: ownership.TableTask, Table: table},
+		tasks = append(tasks, cluster.Task{
+			ID:     cluster.TaskID{Connector: "crm", Kind: cluster.TableTask, Table: table},
 			Topics: []string{"events.crm"},
 		})
 	}
 
-	w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{store(1, "city")}, own(1, tasks...) })
+	w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{store(1, "city")}, own(1, tasks...) })
 	have := func(path, columns string, want ...string) {
 		t.Helper()
 		until(t, fmt.Sprint(path, " has ", want), func() bool {
@@ -122,7 +122,7 @@ func TestEventsInTheLake(t *testing.T) {
 		return maps.Equal(lags, map[string]int64{"": 0, "events/crm": 0, "silver/crm.${table}": 0, "history/crm.${table}": 0})
 	})
 
-	w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{store(2, "town")}, own(2, tasks...) })
+	w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{store(2, "town")}, own(2, tasks...) })
 	columns := func() string {
 		table, err := delta.Open(t.Context(), w.lake, "silver/crm.customer")
 		if err != nil {

@@ -13,20 +13,20 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/vacuum"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/vacuum"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
 const ordersBronze = "bronze/" + topic
 
-func newestOf(t *testing.T, lake store.Bucket, path string) *delta.Snapshot {
+func newestOf(t *testing.T, lake objstore.Bucket, path string) *delta.Snapshot {
 	t.Helper()
 	table, err := delta.Open(t.Context(), lake, path)
 	if err != nil {
@@ -36,7 +36,7 @@ func newestOf(t *testing.T, lake store.Bucket, path string) *delta.Snapshot {
 }
 
 // compactFiles merges the files of a table from one position to another, in the order of their age.
-func compactFiles(t *testing.T, lake store.Bucket, path string, from, to int) {
+func compactFiles(t *testing.T, lake objstore.Bucket, path string, from, to int) {
 	t.Helper()
 	s := newestOf(t, lake, path)
 	files := slices.SortedFunc(s.Files(), optimize.Age)
@@ -50,7 +50,7 @@ func compactFiles(t *testing.T, lake store.Bucket, path string, from, to int) {
 }
 
 // expireVersions deletes the log and the files of all versions of a table but the newest.
-func expireVersions(t *testing.T, lake store.Bucket, path string) {
+func expireVersions(t *testing.T, lake objstore.Bucket, path string) {
 	t.Helper()
 	s := newestOf(t, lake, path)
 	table := s.Table()
@@ -80,7 +80,7 @@ func expireVersions(t *testing.T, lake store.Bucket, path string) {
 }
 
 // appendFiles appends a file of ten new orders for each number from first to last. File 0 has the orders 1 to 10.
-func appendFiles(t *testing.T, lake store.Bucket, first, last int) {
+func appendFiles(t *testing.T, lake objstore.Bucket, first, last int) {
 	t.Helper()
 	for i := first; i <= last; i++ {
 		appendToBronze(t, lake, inserts("orders", 10*i+1, 10*i+10)...)
@@ -89,7 +89,7 @@ func appendFiles(t *testing.T, lake store.Bucket, first, last int) {
 }
 
 // eventsMerged returns how many events the commits in a table's log have merged.
-func eventsMerged(t *testing.T, lake store.Bucket, path string) (events int) {
+func eventsMerged(t *testing.T, lake objstore.Bucket, path string) (events int) {
 	t.Helper()
 	history, err := newestOf(t, lake, path).Table().History(t.Context(), 0)
 	if err != nil {
@@ -156,7 +156,7 @@ func TestSilverCatchesUpWithoutTheOldLogOfBronze(t *testing.T) {
 }
 
 // skipAsOldRelease appends a record that changes nothing, and moves the table past it as a release does that stores no offsets.
-func skipAsOldRelease(t *testing.T, lake store.Bucket, record *kgo.Record) {
+func skipAsOldRelease(t *testing.T, lake objstore.Bucket, record *kgo.Record) {
 	t.Helper()
 	appendToBronze(t, lake, record)
 	s := newestOf(t, lake, ordersTable)
@@ -298,7 +298,7 @@ func TestStandbySleepsPastTheOldestVersion(t *testing.T) {
 		p.handOver()
 		appendToBronze(t, p.lake, routed("orders", 'd', 50, 6000), routed("orders", 'd', 105, 6001), routed("orders", 'c', 1, 1001))
 		awaitRows(t, p.lake, ordersTable, 101)
-		if p.follower.c.status(p.task.ID).State != ownership.Running || p.follower.log.count("file-missing") > 0 {
+		if p.follower.c.status(p.task.ID).State != cluster.Running || p.follower.log.count("file-missing") > 0 {
 			t.Errorf("the task is %+v", p.follower.c.status(p.task.ID))
 		}
 	})

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // Two clusters can give a task the same epoch. If their files had the same names, the one that loses the commit would overwrite a
@@ -19,7 +19,7 @@ func TestClustersWithEqualEpochsWriteDifferentFiles(t *testing.T) {
 		w.produce(0, 0, 1)
 		w.start()
 		w.c.set(func() {
-			w.c.conns = []ownership.Connector{connector("c")}
+			w.c.conns = []cluster.Connector{connector("c")}
 			w.c.mine = own(5, partitionTask(0, 0), tableTask())
 		})
 		until(t, "the row in silver", func() bool { return w.tableRows("silver/"+topic) == 1 })

@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/events/ask"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/sink/tabletask"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/connectors/eventmodel/ask"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/sink/tabletask"
 )
 
 // TestHistoryDoesNotRemember: changes that were decoded before an erasure are in memory still, since another read model lags. A history
@@ -25,10 +25,10 @@ func TestHistoryDoesNotRemember(t *testing.T) {
 	w.b.Topic("events.crm", 1)
 	w.b.Topic("events.crm.keys", 1)
 	w.start()
-	crm := ownership.Connector{
+	crm := cluster.Connector{
 		Name:    "crm",
 		Version: 1,
-		Target:  ownership.TargetRunning,
+		Target:  cluster.TargetRunning,
 		Config: map[string]string{
 			"connector.class":        "EventStore",
 			"lake.url":               "mem://lake",
@@ -39,18 +39,18 @@ func TestHistoryDoesNotRemember(t *testing.T) {
 		},
 	}
 
-	task := func(kind ownership.Kind, group int32, table string) ownership.Task {
-		id := ownership.TaskID{Connector: "crm", Kind: kind, Group: group, Table: table}
-		if kind == ownership.TableTask {
-			return ownership.Task{ID: id, Topics: []string{"events.crm"}}
+	task := func(kind cluster.Kind, group int32, table string) cluster.Task {
+		id := cluster.TaskID{Connector: "crm", Kind: kind, Group: group, Table: table}
+		if kind == cluster.TableTask {
+			return cluster.Task{ID: id, Topics: []string{"events.crm"}}
 		}
 		id.Topic = "events.crm"
-		return ownership.Task{ID: id, Partitions: []int32{0}}
+		return cluster.Task{ID: id, Partitions: []int32{0}}
 	}
 
-	tasks := []ownership.Task{task(ownership.PartitionTask, 0, ""), task(ownership.PartitionTask, 1, ""),
-		task(ownership.TableTask, 0, "silver/crm.${table}")}
-	w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{crm}, own(1, tasks...) })
+	tasks := []cluster.Task{task(cluster.PartitionTask, 0, ""), task(cluster.PartitionTask, 1, ""),
+		task(cluster.TableTask, 0, "silver/crm.${table}")}
+	w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{crm}, own(1, tasks...) })
 	do := func(q *ask.Request) {
 		t.Helper()
 		q.Type, q.ID = "customer", "C1"
@@ -77,7 +77,7 @@ func TestHistoryDoesNotRemember(t *testing.T) {
 			return true
 		}
 		if time.Since(sentAt) > 5*time.Second {
-			do(&ask.Request{Events: []events.Event{{Type: "Named", Data: []byte(`{"name":"Marietta","city":"Ghent"}`)}}})
+			do(&ask.Request{Events: []eventmodel.Event{{Type: "Named", Data: []byte(`{"name":"Marietta","city":"Ghent"}`)}}})
 			sent++
 			sentAt = time.Now()
 		}
@@ -86,7 +86,7 @@ func TestHistoryDoesNotRemember(t *testing.T) {
 	do(&ask.Request{Erase: true})
 
 	const path = "history/crm.customer"
-	w.c.set(func() { w.c.mine = own(1, append(tasks, task(ownership.TableTask, 0, "history/crm.${table}"))...) })
+	w.c.set(func() { w.c.mine = own(1, append(tasks, task(cluster.TableTask, 0, "history/crm.${table}"))...) })
 	until(t, "the history is there, and was rebuilt", func() bool {
 		if there, err := class.TableExists(t.Context(), w.lake, path); err != nil || !there {
 			return false

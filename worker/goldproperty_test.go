@@ -7,9 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
 // The settings versions.* are stored beside the task, so their commit can overtake one of the task. That must not end the task.
@@ -23,7 +23,7 @@ func TestGoldContinuesWhenAPropertyIsSetDuringItsCommit(t *testing.T) {
 		view := configured("g", "LakehouseGold")
 		view.Config["gold.query"] = `SELECT id FROM silver."` + topic + `"`
 		node := startSimNode(t, lake, view)
-		node.own(1, ownership.Task{ID: ownership.TaskID{Connector: "g", Kind: ownership.TableTask, Table: path}})
+		node.own(1, cluster.Task{ID: cluster.TaskID{Connector: "g", Kind: cluster.TableTask, Table: path}})
 		appendFiles(t, lake, 0, 0)
 		awaitRows(t, lake, path, 10)
 

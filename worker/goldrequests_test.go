@@ -11,20 +11,20 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/gold"
 )
 
 // goldNode runs a gold table on object storage, while another node merges its source.
 type goldNode struct {
 	*simNode
-	shared store.Bucket
-	id     ownership.TaskID
+	shared objstore.Bucket
+	id     cluster.TaskID
 }
 
 func startGoldNode(t *testing.T, isNewLake bool, props map[string]string) *goldNode {
@@ -37,7 +37,7 @@ func startGoldNode(t *testing.T, isNewLake bool, props map[string]string) *goldN
 	view := configured("g", "LakehouseGold lake.url="+url)
 	view.Config["gold.query"] = `SELECT id FROM silver."` + topic + `" UNION ALL SELECT -count(*) FROM silver."` + topic + `"`
 	maps.Copy(view.Config, props)
-	n := &goldNode{startSimNode(t, lake, view), lake, ownership.TaskID{Connector: "g", Kind: ownership.TableTask, Table: "gold/g"}}
+	n := &goldNode{startSimNode(t, lake, view), lake, cluster.TaskID{Connector: "g", Kind: cluster.TableTask, Table: "gold/g"}}
 	n.stop()
 	n.lake.WithURL(url)
 	n.start(func(o *Options) {
@@ -45,7 +45,7 @@ func startGoldNode(t *testing.T, isNewLake bool, props map[string]string) *goldN
 		o.Defaults.NewLake = func() bool { return isNewLake }
 	})
 
-	n.own(1, ownership.Task{ID: n.id})
+	n.own(1, cluster.Task{ID: n.id})
 	awaitRows(t, lake, n.id.Table, 11)
 	return n
 }
@@ -71,7 +71,7 @@ func TestGoldKeepsItsStateThroughAnOutage(t *testing.T) {
 					n.breakStore(start, 100*time.Second, timeout)
 					appendFiles(t, n.shared, 1, 1)
 					pass(90 * time.Second)
-					if status := n.c.status(n.id); status.Health() != ownership.HealthStalled {
+					if status := n.c.status(n.id); status.Health() != cluster.HealthStalled {
 						t.Errorf("the status during the outage is %+v", status)
 					}
 
@@ -130,7 +130,7 @@ func (n *goldNode) breakStore(matches func(storetest.Request) bool, length, time
 			return do()
 		case r.Is(storetest.PutIfAbsent):
 			_ = do() // The answer is lost.
-			return store.ErrUnknownOutcome
+			return objstore.ErrUnknownOutcome
 		}
 
 		return errors.New("no answer")
@@ -252,7 +252,7 @@ func TestErasureDoesNotWaitForTheCostLimitOfGold(t *testing.T) {
 		appendFiles(t, n.shared, 2, 2)
 		pass(10 * time.Second)
 
-		n.own(2, ownership.Task{ID: n.id}) // An erasure restarts the task.
+		n.own(2, cluster.Task{ID: n.id}) // An erasure restarts the task.
 		awaitRows(t, n.shared, n.id.Table, 31)
 
 		// The new run sees the erasure only in its second step, and after a write of maintenance.

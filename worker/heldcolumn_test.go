@@ -7,12 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/worker/privacy/scrub"
 )
 
 // A partition may wait for days until an operator decides about a column, and all readers of a node share the memory for fetched records.
@@ -43,7 +43,7 @@ func TestAPartitionWithAHeldColumnLeavesTheFetchMemoryToOthers(t *testing.T) {
 
 	w.start()
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{connector("c")}
+		w.c.conns = []cluster.Connector{connector("c")}
 		w.c.mine = own(5, partitionTask(0, 0))
 	})
 

@@ -10,21 +10,21 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/spill"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/events"
-	"sluice.io/sluice/worker/events/keys"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/classes"
-	"sluice.io/sluice/worker/internal/eventstore"
-	"sluice.io/sluice/worker/internal/sink/partitiontask"
-	"sluice.io/sluice/worker/internal/sink/tabletask"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
-	"sluice.io/sluice/worker/internal/taskkit/retention"
-	"sluice.io/sluice/worker/internal/taskkit/timeshare"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/sys/spill"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/classes"
+	"sluice.io/sluice/worker/eventstore"
+	"sluice.io/sluice/worker/eventstore/aggregate"
+	"sluice.io/sluice/worker/privacy/eventkeys"
+	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/sink/partitiontask"
+	"sluice.io/sluice/worker/sink/retention"
+	"sluice.io/sluice/worker/sink/tabletask"
+	"sluice.io/sluice/worker/tableio"
+	"sluice.io/sluice/worker/task/timeshare"
 )
 
 // A class is a kind of connector, such as LakehouseSink. It decides what a task does, but it cannot reach the Runtime. It gets two
@@ -42,7 +42,7 @@ func (run *taskRun) work() error {
 
 	conn, _, err := classes.Parse(run.connector, run.runtime.opts.Defaults)
 	if err != nil {
-		return commit.Permanent(err)
+		return tableio.Permanent(err)
 	}
 	return conn.Run(run.ctx, run.forClass())
 }
@@ -95,7 +95,7 @@ func (s status) Moved()                   { s.run.watchdog.Moved() }
 func (s status) Fail(reason string)       { s.run.fail(reason) }
 func (s status) Waiting(reason string)    { s.run.setWaitReason(reason) }
 func (s status) Worked(bytes int64)       { s.run.worked(bytes) }
-func (s status) Measure(f func(*ownership.TaskFigures)) {
+func (s status) Measure(f func(*cluster.TaskFigures)) {
 	s.run.runtime.sinks.MeasureWith(s.run.task.ID, f)
 }
 
@@ -104,17 +104,17 @@ type host struct{ run *taskRun }
 
 var _ eventstore.Host = host{}
 
-func (h host) Lake(ctx context.Context, url string) (store.Bucket, error) {
+func (h host) Lake(ctx context.Context, url string) (objstore.Bucket, error) {
 	return h.run.runtime.lakes.get(ctx, url)
 }
 func (h host) Decoder(s *config.Sink) (connectors.Decoder, error) {
 	return h.run.runtime.sinks.Decoder(s, h.run.notices)
 }
-func (h host) Tables() *commit.Tables              { return h.run.runtime.tables }
-func (h host) GoldMemory() *spill.Budget           { return h.run.runtime.goldMemory }
-func (h host) GoldProcessors() *timeshare.Pool     { return h.run.runtime.goldCores }
-func (h host) EventStores() *events.Partitions     { return h.run.runtime.EventStores() }
-func (h host) Keys(k *config.EventKeys) *keys.Ring { return h.run.runtime.Keys(k) }
+func (h host) Tables() *tableio.Tables                  { return h.run.runtime.tables }
+func (h host) GoldMemory() *spill.Budget                { return h.run.runtime.goldMemory }
+func (h host) GoldProcessors() *timeshare.Pool          { return h.run.runtime.goldCores }
+func (h host) EventStores() *aggregate.Partitions       { return h.run.runtime.EventStores() }
+func (h host) Keys(k *config.EventKeys) *eventkeys.Ring { return h.run.runtime.Keys(k) }
 
 func (h host) Kafka(ctx context.Context, overrides map[string]string) (*kafka.Client, func(), error) {
 	return h.run.runtime.clients.get(ctx, h.run.runtime.properties(overrides))
@@ -146,18 +146,18 @@ func (h host) Merge(cfg *config.Sink, policy lifecycle.Policy) error {
 	return tabletask.Run(h.run.forSink(), cfg, policy)
 }
 
-func (h host) Watch(lake store.Bucket, paths []string) (<-chan struct{}, func()) {
+func (h host) Watch(lake objstore.Bucket, paths []string) (<-chan struct{}, func()) {
 	return h.run.runtime.sinks.Watch(lake.URL(), paths)
 }
 
-func (h host) Vacuum(ctx context.Context, lake store.Bucket, path string, every time.Duration) error {
+func (h host) Vacuum(ctx context.Context, lake objstore.Bucket, path string, every time.Duration) error {
 	conn, _, err := classes.Parse(h.run.connector, h.run.runtime.opts.Defaults)
 	if err != nil {
-		return commit.Permanent(err)
+		return tableio.Permanent(err)
 	}
 	owner, ok := conn.(class.Tidier)
 	if !ok {
-		return commit.Permanent(fmt.Errorf("vacuum %s: the class of connector %s does not maintain tables", path, h.run.connector.Name))
+		return tableio.Permanent(fmt.Errorf("vacuum %s: the class of connector %s does not maintain tables", path, h.run.connector.Name))
 	}
 
 	return h.run.runtime.sinks.Tidy(ctx, retention.Options{
@@ -190,7 +190,7 @@ func (run *taskRun) awaitTopic(client *kafka.Client, name string, partitions []i
 			return kafka.Topic{}, run.ctx.Err()
 		case errors.Is(err, kafka.ErrAuthorization):
 			return kafka.Topic{}, err
-		case err != nil && !commit.Transient(err):
+		case err != nil && !tableio.Transient(err):
 			return kafka.Topic{}, err
 		case err != nil:
 			run.setWaitReason(fmt.Sprintf("looking for topic %s: %v", name, err))

@@ -13,22 +13,22 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/source/pipe"
-	"sluice.io/sluice/worker/internal/taskkit/filecheck"
-	"sluice.io/sluice/worker/internal/taskkit/idle"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/silver/checks/filecheck"
+	"sluice.io/sluice/worker/source/pipe"
+	"sluice.io/sluice/worker/task/idle"
 )
 
 // idleNode is a node in simulated time with the partition tasks and table tasks of many topics, which a direct source writes.
 type idleNode struct {
-	*cluster
+	*testCluster
 	t       *testing.T
-	topics  []ownership.Topic
+	topics  []cluster.Topic
 	lake    *storetest.Bucket
 	notices notice.List
 	source  *pipe.Writer
@@ -36,30 +36,30 @@ type idleNode struct {
 	rt      *Runtime
 }
 
-func (n *idleNode) Topics(string) []ownership.Topic { return n.topics }
+func (n *idleNode) Topics(string) []cluster.Topic { return n.topics }
 
 // startIdleNode returns a node whose tasks are idle. Only the table of topic has a row, and its tasks are the first two.
 func startIdleNode(t *testing.T, tables int) *idleNode {
-	n := &idleNode{cluster: newCluster(), t: t, lake: storetest.Wrap(mem.New("lake"))}
+	n := &idleNode{testCluster: newCluster(), t: t, lake: storetest.Wrap(mem.New("lake"))}
 	names := []string{topic}
 	for i := 1; i < tables; i++ {
 		names = append(names, fmt.Sprint("t", i))
 	}
 
-	conns := []ownership.Connector{sinkEverySecond("topics", strings.Join(names, ","))}
+	conns := []cluster.Connector{sinkEverySecond("topics", strings.Join(names, ","))}
 	n.conns = conns
 	hub := pipe.New(pipe.Options{
-		Connectors: func() []ownership.Connector { return conns },
+		Connectors: func() []cluster.Connector { return conns },
 		Broker:     func(bool) (string, error) { return "", nil },
 	})
 
 	n.source = hub.Writer(func(pipe.Target, time.Time) error { return nil })
 	for _, name := range names {
 		n.must(n.source.Open(name))
-		n.topics = append(n.topics, ownership.Topic{Name: name, Partitions: 1})
+		n.topics = append(n.topics, cluster.Topic{Name: name, Partitions: 1})
 		n.mine = append(n.mine, own(1,
-			ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: name}, Partitions: []int32{0}},
-			ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "silver/" + name}, Topics: []string{name}})...)
+			cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: name}, Partitions: []int32{0}},
+			cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: "silver/" + name}, Topics: []string{name}})...)
 	}
 
 	rt, err := New(Options{
@@ -69,7 +69,7 @@ func startIdleNode(t *testing.T, tables int) *idleNode {
 		Direct:          hub,
 		CheckFilesEvery: 10 * time.Second,
 		StallAfter:      3 * time.Second,
-		OpenLake:        func(context.Context, string) (store.Bucket, error) { return n.lake, nil },
+		OpenLake:        func(context.Context, string) (objstore.Bucket, error) { return n.lake, nil },
 		Notices:         func(string, uint64) notice.Board { return &n.notices },
 	})
 
@@ -138,7 +138,7 @@ func TestMoreIdleTablesSendNoMoreRequests(t *testing.T) {
 			n := startIdleNode(t, tables)
 			pass(20 * time.Second)
 			requests[tables] = len(n.lake.TakeRequests())
-			if stalled := n.traces(ownership.TraceStalled); stalled > 0 {
+			if stalled := n.traces(cluster.TraceStalled); stalled > 0 {
 				t.Errorf("%d idle tasks are stalled", stalled)
 			}
 		})
@@ -164,7 +164,7 @@ func TestIdleTablesMissNothing(t *testing.T) {
 		n.settle()
 		release := n.lake.Block(func(r storetest.Request) bool { return r.Changes() && strings.HasPrefix(r.Key, ordersTable) })
 		n.insert(3)
-		n.within(5*time.Second, "a merge that hangs is stalled", func() bool { return n.traces(ownership.TraceStalled) == 1 })
+		n.within(5*time.Second, "a merge that hangs is stalled", func() bool { return n.traces(cluster.TraceStalled) == 1 })
 		release()
 
 		n.settle()

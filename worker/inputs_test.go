@@ -7,14 +7,14 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/broker"
-	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
-	"sluice.io/sluice/worker/internal/source/pipe"
+	"sluice.io/sluice/worker/controlplane/controlplanetest"
+	"sluice.io/sluice/worker/source/pipe"
 )
 
 // A task whose path has variables writes tables whose names come from the rows, so no configuration names their writer. Any of the
@@ -41,7 +41,7 @@ func TestGoldOverATableOfAPathWithVariables(t *testing.T) {
 			p.AddSource("shop")
 			p.AddSink("c", template, "crm.people", topic)
 			p.AddGold("daily", "silver.orders")
-			p.Statuses[paused].State = ownership.Paused
+			p.Statuses[paused].State = cluster.Paused
 			p.Plan()
 			p.Want("daily", texts...)
 		}
@@ -104,7 +104,7 @@ func TestTopicThatAPatternNoLongerFinds(t *testing.T) {
 
 	sink := configured("sink", "LakehouseSink topics.regex=r[0-9]")
 	p.Add(sink)
-	p.Read["sink"] = []ownership.Topic{{Name: "r1"}, {Name: "r2"}, {Name: "r3"}, {Name: "r4", ID: pipe.TopicID}, {Name: "unselected"}}
+	p.Read["sink"] = []cluster.Topic{{Name: "r1"}, {Name: "r2"}, {Name: "r3"}, {Name: "r4", ID: pipe.TopicID}, {Name: "unselected"}}
 	goneAfterPlan := func() (topics []string) {
 		if _, _, err := p.Answers.Discover(t.Context(), sink); err != nil {
 			t.Fatal(err)
@@ -115,12 +115,12 @@ func TestTopicThatAPatternNoLongerFinds(t *testing.T) {
 		return topics
 	}
 
-	p.Statuses["sink"].State = ownership.Paused
+	p.Statuses["sink"].State = cluster.Paused
 	if gone := goneAfterPlan(); gone != nil {
 		t.Errorf("a paused connector misses %v", gone)
 	}
 
-	p.Statuses["sink"].State = ownership.Running
+	p.Statuses["sink"].State = cluster.Running
 	sink.Version++
 	if gone := goneAfterPlan(); gone != nil {
 		t.Errorf("a new configuration misses %v, which are topics of the old one", gone)

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
 func TestATaskHasTimeToRecoverBeforeARestartIsAdvised(t *testing.T) {

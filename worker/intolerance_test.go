@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // With errors.tolerance=none the record is stored, too, but then its task fails. With errors.log.enable it is also
@@ -25,14 +25,14 @@ func TestIntolerance(t *testing.T) {
 	task := partitionTask(0, 0)
 	for epoch := range uint64(2) { // after a restart it fails again, but there is still one dead letter
 		w.c.set(func() {
-			w.c.conns = []ownership.Connector{connector("c", "errors.tolerance", "none", "errors.log.enable", "true",
+			w.c.conns = []cluster.Connector{connector("c", "errors.tolerance", "none", "errors.log.enable", "true",
 				"errors.log.include.messages", "true")}
 			w.c.mine = own(5+epoch, task)
 		})
 
 		until(t, "FAILED", func() bool {
 			s := w.c.status(task.ID)
-			return s.Epoch == 5+epoch && s.State == ownership.Failed && strings.Contains(s.Trace, topic+"-0-3") &&
+			return s.Epoch == 5+epoch && s.State == cluster.Failed && strings.Contains(s.Trace, topic+"-0-3") &&
 				strings.Contains(s.Trace, "errors.tolerance is none")
 		})
 		if n := w.tableRows("bronze/_dead_letters"); n != 1 || w.rows() != 3 {
@@ -52,7 +52,7 @@ func TestIntoleranceOfTables(t *testing.T) {
 	w.produce(0, 0, 3)
 	w.start()
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{connector("c", "errors.tolerance", "none")}
+		w.c.conns = []cluster.Connector{connector("c", "errors.tolerance", "none")}
 		w.c.mine = own(5, partitionTask(0, 0), tableTask())
 	})
 
@@ -62,7 +62,7 @@ func TestIntoleranceOfTables(t *testing.T) {
 	w.b.Put(bad)
 	until(t, "FAILED", func() bool {
 		s := w.c.status(tableTask().ID)
-		return s.State == ownership.Failed && strings.Contains(s.Trace, topic+"-0-3") && strings.Contains(s.Trace, "errors.tolerance is none")
+		return s.State == cluster.Failed && strings.Contains(s.Trace, topic+"-0-3") && strings.Contains(s.Trace, "errors.tolerance is none")
 	})
 
 	if n := w.tableRows("bronze/_dead_letters"); n != 1 || w.rows() != 4 {

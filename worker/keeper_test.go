@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/bronze"
 )
 
@@ -45,10 +45,10 @@ func lookedAfter(t *testing.T, silverPath, silver string) {
 
 	// Without retention, vacuum would delete files that are uploaded but not committed yet. So nothing is vacuumed
 	// while there are commits.
-	run := func(vacuum string, tasks ...ownership.Task) {
+	run := func(vacuum string, tasks ...cluster.Task) {
 		epoch++
 		w.c.set(func() {
-			w.c.conns = []ownership.Connector{connector("c", "commit.interval.ms", "2", "bronze.vacuum.interval.ms", vacuum, "silver.path",
+			w.c.conns = []cluster.Connector{connector("c", "commit.interval.ms", "2", "bronze.vacuum.interval.ms", vacuum, "silver.path",
 				silverPath)}
 			w.c.conns[0].Version = epoch
 			w.c.mine = own(epoch, tasks...)

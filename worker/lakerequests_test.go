@@ -11,15 +11,15 @@ import (
 	"testing/synctest"
 
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/cache"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/cache"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/s3"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/taskkit/lease"
-	"sluice.io/sluice/worker/internal/taskkit/patient"
+	"sluice.io/sluice/worker/tableio"
+	"sluice.io/sluice/worker/tableio/outage"
+	"sluice.io/sluice/worker/task/lease"
 )
 
 // These tests record what the layers of a task's lake do together: what reaches the store, and what is counted and signalled.
@@ -43,17 +43,17 @@ type lakeRecorder struct {
 	rt      *Runtime
 	cluster *standbyCluster
 	store   *storetest.Bucket
-	lake    store.Bucket
+	lake    objstore.Bucket
 }
 
 func newLakeRecorder(t *testing.T, url string) *lakeRecorder {
-	r := &lakeRecorder{t: t, cluster: &standbyCluster{cluster: newCluster()}}
+	r := &lakeRecorder{t: t, cluster: &standbyCluster{testCluster: newCluster()}}
 	r.store = storetest.Wrap(expect.Must(stores.Open(t.Context(), url)))
 	r.rt = expect.Must(New(Options{
 		Ownership: r.cluster,
 		Formats:   formats.Default(),
 		Cache:     cache.New(1 << 20),
-		OpenLake:  func(context.Context, string) (store.Bucket, error) { return r.store, nil },
+		OpenLake:  func(context.Context, string) (objstore.Bucket, error) { return r.store, nil },
 	}))
 
 	r.lake = expect.Must(sinkHost{r.rt}.Lake(t.Context(), url))
@@ -69,7 +69,7 @@ func (r *lakeRecorder) want(name string, step func(context.Context) error, wantE
 	defer stop()
 
 	ctx, cancel := context.WithCancel(r.rt.sinks.Pays(r.rt.hard, name))
-	ctx, fence := commit.Watch(ctx)
+	ctx, fence := tableio.Watch(ctx)
 	err := step(ctx)
 	cancel()
 	expect.ErrorIs(r.t, err, wantErr, name)
@@ -94,7 +94,7 @@ func (r *lakeRecorder) want(name string, step func(context.Context) error, wantE
 func (r *lakeRecorder) failOnce(err error) {
 	r.store.Around(storetest.Any, func(_ context.Context, _ storetest.Request, send func() error) error {
 		r.store.Unhook()
-		if errors.Is(err, store.ErrUnknownOutcome) {
+		if errors.Is(err, objstore.ErrUnknownOutcome) {
 			return errors.Join(err, send())
 		}
 		return err
@@ -150,7 +150,7 @@ func (silentCaller) Failed(error)   {}
 func (silentCaller) Recovered()     {}
 
 func patiently(step func(context.Context) error) func(context.Context) error {
-	return func(ctx context.Context) error { return step(patient.With(ctx, silentCaller{})) }
+	return func(ctx context.Context) error { return step(outage.With(ctx, silentCaller{})) }
 }
 
 func (r *lakeRecorder) wantRecords() {
@@ -160,12 +160,12 @@ func (r *lakeRecorder) wantRecords() {
 	r.want("reads", r.read, nil, "[Get ReadRange List Stat] writes=1 reads=3")
 	r.want("a commit", r.commit("silver/t", 1), nil, "[PutIfAbsent] writes=1 reads=0 signalled=1")
 	r.want("another table", r.commit("silver/u", 7), nil, "[PutIfAbsent] writes=1 reads=0")
-	r.want("a refused commit", r.commit("silver/t", 1), store.ErrExists, "[PutIfAbsent] writes=1 reads=0 refused")
+	r.want("a refused commit", r.commit("silver/t", 1), objstore.ErrExists, "[PutIfAbsent] writes=1 reads=0 refused")
 
-	r.failOnce(store.ErrUnknownOutcome)
-	r.want("an unknown outcome", r.commit("silver/t", 2), store.ErrUnknownOutcome, "[PutIfAbsent] writes=1 reads=0 signalled=2")
-	r.failOnce(store.ErrUnknownOutcome)
-	r.want("a commit that meets itself", patiently(r.commit("silver/t", 3)), store.ErrUnknownOutcome,
+	r.failOnce(objstore.ErrUnknownOutcome)
+	r.want("an unknown outcome", r.commit("silver/t", 2), objstore.ErrUnknownOutcome, "[PutIfAbsent] writes=1 reads=0 signalled=2")
+	r.failOnce(objstore.ErrUnknownOutcome)
+	r.want("a commit that meets itself", patiently(r.commit("silver/t", 3)), objstore.ErrUnknownOutcome,
 		"[PutIfAbsent PutIfAbsent] writes=2 reads=0 signalled=3")
 
 	r.failOnce(errOutage)

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
 // Partitions give up their large batches while the lake does not answer, and read them again afterwards.
@@ -30,7 +30,7 @@ func TestLargeRowsAreAppendedOnceAfterAnOutage(t *testing.T) {
 	release := lake.Block(isUpload)
 	w.start()
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{connector("c")}
+		w.c.conns = []cluster.Connector{connector("c")}
 		w.c.mine = own(1, task)
 	})
 
@@ -38,7 +38,7 @@ func TestLargeRowsAreAppendedOnceAfterAnOutage(t *testing.T) {
 	time.Sleep(kafka.MaxReservation + 2*time.Second)
 	release()
 	until(t, "all partitions are appended", func() bool {
-		if s := w.c.status(task.ID); s.State == ownership.Failed {
+		if s := w.c.status(task.ID); s.State == cluster.Failed {
 			t.Fatal(s.Trace)
 		}
 		return w.progress(0) == each && w.progress(1) == each && w.progress(2) == each

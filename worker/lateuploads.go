@@ -9,10 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/lakelayer"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/middleware"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // A process can be frozen in the middle of an upload, and finish it when an erasure has long cleaned the table. The erasure's fence keeps
@@ -26,17 +26,17 @@ const (
 
 // withdrawingLake is a lake that deletes a data file again if its table was fenced against this node during the upload.
 type withdrawingLake struct {
-	lakelayer.Wrapper
+	middleware.Wrapper
 	tenure *tenure
 }
 
-// Put implements store.Bucket.
+// Put implements objstore.Bucket.
 func (b withdrawingLake) Put(ctx context.Context, key string, data []byte) error {
 	finish := b.begin(ctx, key)
 	return finish(b.Bucket.Put(ctx, key, data))
 }
 
-// Create implements store.Bucket.
+// Create implements objstore.Bucket.
 func (b withdrawingLake) Create(ctx context.Context, key string) (io.WriteCloser, error) {
 	finish := b.begin(ctx, key)
 	w, err := b.Bucket.Create(ctx, key)
@@ -60,7 +60,7 @@ func (b withdrawingLake) begin(ctx context.Context, key string) (finish func(err
 	settled := b.tenure.settled.Load()
 
 	return func(outcome error) error {
-		hasValues := lakelayer.Request{Key: key}.IsDataFile() || path.Base(key) == lakenames.GoldCheckpoint
+		hasValues := middleware.Request{Key: key}.IsDataFile() || path.Base(key) == lakeformat.GoldCheckpoint
 		if !hasValues || time.Since(began) < slowUpload {
 			return outcome
 		}
@@ -89,7 +89,7 @@ func (b withdrawingLake) withdrawIfFenced(ctx context.Context, key string, settl
 		if hasFile(t.Cached(), key) { // A retry uses the name of an earlier attempt, whose commit may have succeeded (D3, D4).
 			return nil
 		}
-		fence := ownership.ParseFence(t.Cached().Metadata.Configuration[ownership.FenceProperty])
+		fence := cluster.ParseFence(t.Cached().Metadata.Configuration[cluster.FenceProperty])
 		if fence.Index > settled && fence.Cluster == b.tenure.ClusterID() {
 			return errors.Join(errFenced, b.Delete(ctx, key))
 		}

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 )
@@ -20,10 +20,10 @@ import (
 func TestAFrozenNodeDeletesAnUploadThatAnErasureHasOvertaken(t *testing.T) {
 	t.Parallel()
 
-	newer := ownership.Fence{Cluster: "ours", Index: 8}
+	newer := cluster.Fence{Cluster: "ours", Index: 8}
 	for name, c := range map[string]struct {
 		key       string
-		fence     ownership.Fence
+		fence     cluster.Fence
 		isDeleted bool
 	}{
 		"a data file":             {"silver/t/late.parquet", newer, true},
@@ -32,13 +32,13 @@ func TestAFrozenNodeDeletesAnUploadThatAnErasureHasOvertaken(t *testing.T) {
 		"a committed file":        {"silver/t/committed.parquet", newer, false},
 		"a part of a checkpoint":  {"silver/t/_delta_log/_sidecars/a.parquet", newer, false},
 		"another table":           {"silver/u/late.parquet", newer, false},
-		"a known fence":           {"silver/t/late.parquet", ownership.Fence{Cluster: "ours", Index: 7}, false},
-		"another cluster's fence": {"silver/t/late.parquet", ownership.Fence{Cluster: "theirs", Index: 8}, false},
+		"a known fence":           {"silver/t/late.parquet", cluster.Fence{Cluster: "ours", Index: 7}, false},
+		"another cluster's fence": {"silver/t/late.parquet", cluster.Fence{Cluster: "theirs", Index: 8}, false},
 	} {
 		for _, streams := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
-				bucket, node := storetest.Wrap(lakeWithFence(t, c.fence)), &standbyCluster{cluster: newCluster()}
-				open := func(context.Context, string) (store.Bucket, error) { return bucket, nil }
+				bucket, node := storetest.Wrap(lakeWithFence(t, c.fence)), &standbyCluster{testCluster: newCluster()}
+				open := func(context.Context, string) (objstore.Bucket, error) { return bucket, nil }
 				rt := expect.Must(New(Options{Ownership: node, OpenLake: open, Formats: formats.Default()}))
 				rt.tenure.settled.Store(7)
 				lake := expect.Must(rt.lakes.get(t.Context(), bucket.URL()))
@@ -58,16 +58,16 @@ func TestAFrozenNodeDeletesAnUploadThatAnErasureHasOvertaken(t *testing.T) {
 				expect.Equal(t, err != nil, c.isDeleted, name, err)
 
 				_, err = bucket.Stat(t.Context(), c.key)
-				expect.Equal(t, errors.Is(err, store.ErrNotFound), c.isDeleted, name)
+				expect.Equal(t, errors.Is(err, objstore.ErrNotFound), c.isDeleted, name)
 			})
 		}
 	}
 }
 
 // lakeWithFence returns a lake whose table silver/t has a fence and the file committed.parquet.
-func lakeWithFence(t *testing.T, fence ownership.Fence) store.Bucket {
+func lakeWithFence(t *testing.T, fence cluster.Fence) objstore.Bucket {
 	lake, options := mem.New("lake"), bronze.TableOptions("t")
-	options.Configuration[ownership.FenceProperty] = fence.String()
+	options.Configuration[cluster.FenceProperty] = fence.String()
 	table := expect.Must(delta.Create(t.Context(), lake, "silver/t", options))
 
 	c := table.NewCommit(table.Cached())

@@ -8,12 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/deadletter"
 )
 
@@ -24,7 +24,7 @@ func TestLettersOfAMergeHaveTheirRecords(t *testing.T) {
 	w.produce(0, 0, 1)
 	w.start()
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{connector("c")}
+		w.c.conns = []cluster.Connector{connector("c")}
 		w.c.mine = own(5, partitionTask(0, 0), tableTask())
 	})
 	until(t, "a table with the key id", func() bool { return w.tableRows("silver/"+topic) == 1 })

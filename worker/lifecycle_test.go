@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/vacuum"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/vacuum"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle"
 )
 
 // lifeCases begin with a live table of three rows. Each makes the rig crash from the point on at which it calls arm.

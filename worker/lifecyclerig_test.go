@@ -13,24 +13,24 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/round"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // itemsPath is the table whose life the tests follow. Under a path with variables its topic also feeds busyPath.
@@ -79,7 +79,7 @@ func (tb *scriptedTable) row(id int) *capture.Row {
 	return row
 }
 
-func startScriptedSource(t *testing.T, lake store.Bucket) *scriptedSource {
+func startScriptedSource(t *testing.T, lake objstore.Bucket) *scriptedSource {
 	dialect := capture.Dialect{
 		Connector: "postgresql",
 		Fields:    []capture.Field{{Name: "schema", Type: capture.String}, {Name: "table", Type: capture.String}},
@@ -97,7 +97,7 @@ func startScriptedSource(t *testing.T, lake store.Bucket) *scriptedSource {
 			MaxBytes:   1 << 30,
 			Bucket:     lake,
 			Path:       "bronze/" + topic,
-			Tables:     commit.NewTables(nil),
+			Tables:     tableio.NewTables(nil),
 			NewDecoder: func() (connectors.Decoder, error) { return formats.Default().New("debezium", cdc.Options{}) },
 		}),
 	}
@@ -203,7 +203,7 @@ func (s *scriptedSource) migrate() (rowsBefore int, finish func()) {
 type lifeRig struct {
 	t        *testing.T
 	template string // silver.path
-	lake     store.Bucket
+	lake     objstore.Bucket
 	source   *scriptedSource
 	notices  notice.List
 	log      lines
@@ -273,14 +273,14 @@ func (r *lifeRig) restart(settings ...string) {
 	task := tableTask()
 	task.ID.Table = r.template
 	c := newCluster()
-	c.conns = []ownership.Connector{connector("c", all...)}
+	c.conns = []cluster.Connector{connector("c", all...)}
 	c.mine = own(r.epoch, task)
 	rt, err := New(Options{
 		Node:      "n1",
 		Ownership: c,
 		Formats:   formats.Default(),
 		Logger:    slog.New(slog.NewTextHandler(&r.log, nil)),
-		OpenLake: func(context.Context, string) (store.Bucket, error) {
+		OpenLake: func(context.Context, string) (objstore.Bucket, error) {
 			return storetest.Wrap(r.lake).Before(storetest.Any, r.request), nil
 		},
 		Notices: func(string, uint64) notice.Board { return &r.notices },
@@ -401,11 +401,11 @@ func (r *lifeRig) checkReaders() {
 
 // published returns the id of the table with which the task would answer a conductor that asks for all records, or "".
 func (r *lifeRig) published() string {
-	limits := round.Ends{}
+	limits := barrier.Ends{}
 	r.source.mu.Lock()
 	limits.Set(topic, 0, kafka.Offsets{End: r.source.unsent.Next})
 	r.source.mu.Unlock()
-	return r.rt.sinks.Round(r.t.Context(), round.Request{Sink: "c", Limits: limits}).Tables[itemsPath].Table.ID
+	return r.rt.sinks.Round(r.t.Context(), barrier.Request{Sink: "c", Limits: limits}).Tables[itemsPath].Table.ID
 }
 
 // hasNotices reports whether exactly some kinds of notices about rebuilds are open.

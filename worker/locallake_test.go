@@ -10,13 +10,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/internal/lakelayer"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/lake/objstore/middleware"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/patient"
+	"sluice.io/sluice/worker/tableio/outage"
 )
 
 // flakyDisk counts the calls of ReadInto, and makes the first one fail.
@@ -32,11 +32,11 @@ func (d *flakyDisk) ReadInto(ctx context.Context, key string, p []byte, offset i
 	return d.Bucket.ReadInto(ctx, key, p, offset)
 }
 
-func startOnDisk(t *testing.T, disk store.Bucket) *simNode {
+func startOnDisk(t *testing.T, disk objstore.Bucket) *simNode {
 	n := startSimNode(t, disk, connector("c"))
 	n.stop()
 	n.start(func(o *Options) {
-		o.OpenLake = func(context.Context, string) (store.Bucket, error) { return disk, nil }
+		o.OpenLake = func(context.Context, string) (objstore.Bucket, error) { return disk, nil }
 	})
 	return n
 }
@@ -55,7 +55,7 @@ func TestATaskScansLargeLocalFilesIntoItsOwnMemory(t *testing.T) {
 		appendToBronze(t, disk.Bucket, records...)
 
 		rt := startOnDisk(t, disk).rt
-		ctx := patient.With(t.Context(), silentCaller{})
+		ctx := outage.With(t.Context(), silentCaller{})
 		lake := expect.Must(sinkHost{rt}.Lake(ctx, disk.URL()))
 		table := expect.Must(delta.Open(ctx, lake, "bronze/"+topic))
 
@@ -76,13 +76,13 @@ func TestALocalReadIsCountedAndRepeatedButNotAtTheEndOfItsFile(t *testing.T) {
 		disk := &flakyDisk{Bucket: expect.Must(file.Open(t.TempDir()))}
 		expect.NoError(t, disk.Put(t.Context(), "file", []byte("rows")))
 		rt := startOnDisk(t, disk).rt
-		lake := lakelayer.Wrapper{Bucket: expect.Must(sinkHost{rt}.Lake(t.Context(), disk.URL()))}
+		lake := middleware.Wrapper{Bucket: expect.Must(sinkHost{rt}.Lake(t.Context(), disk.URL()))}
 
 		ctx, cancel := context.WithTimeout(rt.sinks.Pays(t.Context(), "c"), time.Minute)
 		defer cancel()
 
 		buffer := make([]byte, 10)
-		n, err := lake.ReadLocal(patient.With(ctx, silentCaller{}), "file", buffer, 1)
+		n, err := lake.ReadLocal(outage.With(ctx, silentCaller{}), "file", buffer, 1)
 		expect.NoError(t, err)
 		expect.Equal(t, string(buffer[:n]), "ows")
 		expect.Equal(t, rt.Stats().Requests["c"].Reads, 2)

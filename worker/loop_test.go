@@ -15,30 +15,37 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/round"
-	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/worker/barrier"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/tableio"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 // scriptedNode starts a node, and returns a partition task and two table tasks that run a script once it owns them.
-func scriptedNode(t *testing.T, script scripted, changes ...func(*Options)) (*simNode, []ownership.Task) {
+func scriptedNode(t *testing.T, script scripted, changes ...func(*Options)) (*simNode, []cluster.Task) {
 	scripts.Store(t.Name(), script)
-	n := &simNode{t: t, c: &standbyCluster{cluster: newCluster()}, lake: storetest.Wrap(mem.New("lake")), dataDir: t.TempDir(), memory: plenty}
-	n.c.conns = []ownership.Connector{configured(t.Name(), "Scripted")}
+	n := &simNode{
+		t:       t,
+		c:       &standbyCluster{testCluster: newCluster()},
+		lake:    storetest.Wrap(mem.New("lake")),
+		dataDir: t.TempDir(),
+		memory:  plenty,
+	}
+
+	n.c.conns = []cluster.Connector{configured(t.Name(), "Scripted")}
 	n.start(changes...)
 
-	return n, []ownership.Task{
-		{ID: ownership.TaskID{Connector: t.Name(), Kind: ownership.PartitionTask, Topic: "t"}},
-		{ID: ownership.TaskID{Connector: t.Name(), Kind: ownership.TableTask, Table: "a"}},
-		{ID: ownership.TaskID{Connector: t.Name(), Kind: ownership.TableTask, Table: "b"}},
+	return n, []cluster.Task{
+		{ID: cluster.TaskID{Connector: t.Name(), Kind: cluster.PartitionTask, Topic: "t"}},
+		{ID: cluster.TaskID{Connector: t.Name(), Kind: cluster.TableTask, Table: "a"}},
+		{ID: cluster.TaskID{Connector: t.Name(), Kind: cluster.TableTask, Table: "b"}},
 	}
 }
 
@@ -115,13 +122,13 @@ func TestHowLongAStoppedRunMayGoOnCommitting(t *testing.T) {
 	const stalled, grace = 35 * time.Second, 16 * time.Second
 	for name, c := range map[string]struct {
 		after time.Duration
-		next  []ownership.Assignment
+		next  []cluster.Assignment
 		want  time.Duration
 	}{
 		"it has another owner":       {0, nil, 0},
-		"it moves":                   {0, []ownership.Assignment{{Epoch: 1, Revoked: true}}, grace},
-		"it is stalled and moves":    {stalled, []ownership.Assignment{{Epoch: 1, Revoked: true}}, 0},
-		"it is stalled and restarts": {stalled, []ownership.Assignment{{Epoch: 2}}, grace},
+		"it moves":                   {0, []cluster.Assignment{{Epoch: 1, Revoked: true}}, grace},
+		"it is stalled and moves":    {stalled, []cluster.Assignment{{Epoch: 1, Revoked: true}}, 0},
+		"it is stalled and restarts": {stalled, []cluster.Assignment{{Epoch: 2}}, grace},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			killed := make(chan time.Time, 2)
@@ -173,7 +180,7 @@ func TestATopicIsActiveOnceItsPartitionTaskHasPassedRecords(t *testing.T) {
 				class.Sleep(ctx, 5500*time.Millisecond)
 				run.Status.Worked(100)
 				if fails {
-					return commit.Permanent(errors.New("broken"))
+					return tableio.Permanent(errors.New("broken"))
 				}
 				return hangWhileCounting(ctx, run)
 			})
@@ -200,18 +207,18 @@ func TestTheWritesOfASinkAreCountedOnAllItsNodes(t *testing.T) {
 				return nil, errors.New("no answer")
 			}
 
-			var request round.Request
+			var request barrier.Request
 			if err := json.Unmarshal(body, &request); err != nil {
 				return nil, err
 			}
 
 			mu.Lock()
 			defer mu.Unlock()
-			report := round.Report{Spending: map[string]round.Spending{}}
+			report := barrier.Report{Spending: map[string]barrier.Spending{}}
 			for _, sink := range request.SpendingOf {
 				asked = append(asked, node+" "+sink)
 				writes := seconds * perSecond[node+" "+sink]
-				report.Spending[sink] = round.Spending{Counters: round.Counters{Commits: seconds, Writes: writes, CommitWrites: writes}}
+				report.Spending[sink] = barrier.Spending{Counters: barrier.Counters{Commits: seconds, Writes: writes, CommitWrites: writes}}
 			}
 			return json.Marshal(report)
 		}
@@ -221,7 +228,7 @@ func TestTheWritesOfASinkAreCountedOnAllItsNodes(t *testing.T) {
 		n.change(func() {
 			for _, owner := range []string{"n1 a", "n2 a", "n2 a", " a", "n3 a", "n4 a", "n3 b", "n5 unlimited"} {
 				node, sink, _ := strings.Cut(owner, " ")
-				n.c.others = append(n.c.others, ownership.Assignment{Node: node, Task: ownership.Task{ID: ownership.TaskID{Connector: sink}}})
+				n.c.others = append(n.c.others, cluster.Assignment{Node: node, Task: cluster.Task{ID: cluster.TaskID{Connector: sink}}})
 			}
 		})
 
@@ -244,7 +251,7 @@ func TestTheAdviceAfterADenialBeginsANewSentence(t *testing.T) {
 	t.Parallel()
 
 	for _, text := range []string{"denied", "denied."} {
-		expect.Error(t, withRetryAdvice(errors.New(text), "c"), "denied. "+ownership.TraceRetried)
+		expect.Error(t, withRetryAdvice(errors.New(text), "c"), "denied. "+cluster.TraceRetried)
 	}
 }
 
@@ -253,7 +260,7 @@ func TestANodeReportsItsOwnSpendingEvenIfItCannotAskOthers(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		n, tasks := scriptedNode(t, nil)
-		n.change(func() { n.c.others = []ownership.Assignment{{Node: "n2", Task: tasks[0]}} })
+		n.change(func() { n.c.others = []cluster.Assignment{{Node: "n2", Task: tasks[0]}} })
 		host{&taskRun{runtime: n.rt}}.Written(&config.Sink{Name: t.Name(), CommitCostLimit: 1000})
 		pass(2 * time.Second)
 
@@ -265,7 +272,7 @@ func TestANodeReportsItsOwnSpendingEvenIfItCannotAskOthers(t *testing.T) {
 func TestANodeNeedsOwnershipLakesAndFormats(t *testing.T) {
 	t.Parallel()
 
-	open, all := func(context.Context, string) (store.Bucket, error) { return nil, nil }, formats.Default()
+	open, all := func(context.Context, string) (objstore.Bucket, error) { return nil, nil }, formats.Default()
 	for _, o := range []Options{
 		{OpenLake: open, Formats: all}, {Ownership: newCluster(), Formats: all}, {Ownership: newCluster(), OpenLake: open},
 	} {
@@ -305,8 +312,8 @@ func TestOnlyTheConnectorsWithTasksOnANodeAreToldThatItLacksMemory(t *testing.T)
 	t.Parallel()
 
 	c, boards := newCluster(), map[string]*notice.List{"elsewhere": {}, "here": {}}
-	c.conns = []ownership.Connector{{Name: "elsewhere"}, {Name: "here"}}
-	c.mine = own(1, ownership.Task{ID: ownership.TaskID{Connector: "here"}})
+	c.conns = []cluster.Connector{{Name: "elsewhere"}, {Name: "here"}}
+	c.mine = own(1, cluster.Task{ID: cluster.TaskID{Connector: "here"}})
 	for node, isExceeded := range map[string]bool{"n1": true, "n2": false} {
 		o := &Options{Node: node, Ownership: c, Notices: func(name string, _ uint64) notice.Board { return boards[name] }}
 		(&memoryWatch{o: o, open: isExceeded}).report()

@@ -12,12 +12,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/sink/sinktask"
+	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 // closedTables returns the paths of the tables that have no key index in memory, and the memory of the others.
@@ -143,7 +143,7 @@ func TestANodeReportsThatItExceedsItsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var board notice.List
 		c := newCluster()
-		c.conns = []ownership.Connector{sinkEverySecond()}
+		c.conns = []cluster.Connector{sinkEverySecond()}
 		c.mine = own(1, tableTask())
 		began := time.Now()
 		notices := func(string, uint64) notice.Board { return &board }

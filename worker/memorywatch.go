@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/taskkit/usage"
+	"sluice.io/sluice/worker/task/usage"
 )
 
 const kindMemoryExceeded = "memory-exceeded"
@@ -92,7 +92,7 @@ func (w *memoryWatch) report() {
 	connectors, mine, _ := w.o.Ownership.Owned()
 	for _, c := range connectors {
 		var open []notice.Notice
-		runsHere := func(a ownership.Assignment) bool { return a.Task.ID.Connector == c.Name }
+		runsHere := func(a cluster.Assignment) bool { return a.Task.ID.Connector == c.Name }
 		if w.open && slices.ContainsFunc(mine, runsHere) {
 			open = append(open, exceeded)
 		}

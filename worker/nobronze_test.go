@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver"
@@ -277,7 +277,7 @@ func TestWithoutBronzeFailingWritesLoseAndDoubleNothing(t *testing.T) {
 				case 5:
 					return errors.New("the store is busy")
 				case 11:
-					return errors.Join(do(), store.ErrUnknownOutcome)
+					return errors.Join(do(), objstore.ErrUnknownOutcome)
 				}
 				return do()
 			})
@@ -353,7 +353,7 @@ func TestWithoutBronzeTheOwnerFollowsTheTablesOfEachTopic(t *testing.T) {
 	c.b.Topic("first", 1)
 	c.b.Topic("third", 1)
 
-	tasks := []ownership.Task{c.tableTask()}
+	tasks := []cluster.Task{c.tableTask()}
 	tasks[0].Topics = topics
 	for _, name := range topics {
 		task := partitionTask(0, 0)

@@ -13,12 +13,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
-	"sluice.io/sluice/worker/internal/taskkit/usage"
+	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/task/usage"
 )
 
 // benchVisits is the number of events in a benchmark.
@@ -142,7 +142,7 @@ func BenchmarkRebuildFromOwnRows(b *testing.B) {
 
 			before := usage.ProcessTime()
 			w.c.set(func() {
-				w.c.conns = []ownership.Connector{connector("c", append(settings, test[1:]...)...)}
+				w.c.conns = []cluster.Connector{connector("c", append(settings, test[1:]...)...)}
 				w.c.conns[0].Version++
 				w.c.mine = own(2, tableTask())
 			})

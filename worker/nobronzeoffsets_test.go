@@ -11,12 +11,12 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/worker/class"
 )
 
 // stoppedCluster is what the control plane sees of an eventCluster whose sink is stopped.
@@ -25,19 +25,19 @@ type stoppedCluster struct {
 	c *eventCluster
 }
 
-func (s stoppedCluster) Connectors() []ownership.Connector { return []ownership.Connector{s.c.sink} }
+func (s stoppedCluster) Connectors() []cluster.Connector   { return []cluster.Connector{s.c.sink} }
 func (s stoppedCluster) Board(string, uint64) notice.Board { return &s.c.nodes[0].notices }
 
-func (s stoppedCluster) Connector(string) (ownership.Connector, error) {
+func (s stoppedCluster) Connector(string) (cluster.Connector, error) {
 	sink := s.c.sink
-	sink.Target = ownership.TargetStopped
+	sink.Target = cluster.TargetStopped
 	return sink, nil
 }
 
 func (c *eventCluster) controlPlane() *Connectors {
 	return &Connectors{Node: class.Node{
 		Cluster: stoppedCluster{c: c},
-		Lake:    func(context.Context, string) (store.Bucket, error) { return c.lake, nil },
+		Lake:    func(context.Context, string) (objstore.Bucket, error) { return c.lake, nil },
 		Kafka: func(ctx context.Context, overrides map[string]string) (*kafka.Client, error) {
 			client, release, err := sinkHost{c.nodes[0].rt}.Kafka(ctx, overrides)
 			if err == nil {

@@ -13,15 +13,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/worker/internal/layout"
+	"sluice.io/sluice/worker/layout"
 )
 
 const visitsTable = "silver/" + topic
@@ -29,10 +29,10 @@ const visitsTable = "silver/" + topic
 // eventCluster is some nodes that share a broker and a lake, and append the events of a topic.
 type eventCluster struct {
 	*testing.T
-	lake  store.Bucket
+	lake  objstore.Bucket
 	b     *broker.Broker
 	nodes []*world
-	sink  ownership.Connector
+	sink  cluster.Connector
 	epoch uint64
 	// sent counts the events, which have their number as their id.
 	sent int
@@ -44,18 +44,18 @@ type eventCluster struct {
 const perRound = 6
 
 // startUnevenCluster starts nodes without tasks. The topic has three partitions of different sizes, and the sink has no bronze.
-func startUnevenCluster(t *testing.T, lake store.Bucket, nodes int, settings ...string) *eventCluster {
+func startUnevenCluster(t *testing.T, lake objstore.Bucket, nodes int, settings ...string) *eventCluster {
 	t.Helper()
 	return startClusterWithShares(t, lake, nodes, []int64{2, 3, 1}, settings)
 }
 
 // startEventCluster is like startUnevenCluster, for tests that need exactly one partition on each node.
-func startEventCluster(t *testing.T, lake store.Bucket, nodes int, settings ...string) *eventCluster {
+func startEventCluster(t *testing.T, lake objstore.Bucket, nodes int, settings ...string) *eventCluster {
 	t.Helper()
 	return startClusterWithShares(t, lake, nodes, slices.Repeat([]int64{1}, nodes), settings)
 }
 
-func startClusterWithShares(t *testing.T, lake store.Bucket, nodes int, shares []int64, settings []string) *eventCluster {
+func startClusterWithShares(t *testing.T, lake objstore.Bucket, nodes int, shares []int64, settings []string) *eventCluster {
 	t.Helper()
 	c := &eventCluster{T: t, lake: lake, b: broker.Start(t), shares: shares}
 	c.b.Topic(topic, int32(len(shares)))
@@ -91,7 +91,7 @@ func layouts(t *testing.T) map[string]tableLayout {
 }
 
 // tableTask returns the task of the sink's tables.
-func (c *eventCluster) tableTask() ownership.Task {
+func (c *eventCluster) tableTask() cluster.Task {
 	task := tableTask()
 	if c.sink.Config["iceberg.tables.route-field"] != "" {
 		task.ID.Table = "silver/c/${table}"
@@ -100,14 +100,14 @@ func (c *eventCluster) tableTask() ownership.Task {
 }
 
 // assign gives a node other tasks, or restarts those that it has.
-func (c *eventCluster) assign(node int, tasks ...ownership.Task) {
+func (c *eventCluster) assign(node int, tasks ...cluster.Task) {
 	c.epoch++
 	view := c.nodes[node].c
-	view.set(func() { view.conns, view.mine = []ownership.Connector{c.sink}, own(c.epoch, tasks...) })
+	view.set(func() { view.conns, view.mine = []cluster.Connector{c.sink}, own(c.epoch, tasks...) })
 }
 
 // partitionsOf returns the task with the partitions that a node usually reads.
-func (c *eventCluster) partitionsOf(node int) ownership.Task {
+func (c *eventCluster) partitionsOf(node int) cluster.Task {
 	var partitions []int32
 	for p := node; p < len(c.shares); p += len(c.nodes) {
 		partitions = append(partitions, int32(p))

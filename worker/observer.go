@@ -6,22 +6,22 @@ import (
 	"strconv"
 	"sync"
 
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/health/observer"
-	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/health"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 // Observer examines the progress of all tables of the cluster from outside their tasks, and corrects the statuses and lags that a node
 // shows. It is safe for concurrent use.
-type Observer = observer.Observer
+type Observer = health.Observer
 
 // ProgressReport is what a node tells the Observers of all nodes. It is sent as JSON.
-type ProgressReport = observer.Report
+type ProgressReport = health.Report
 
 // NewObserver returns the Observer of the Runtime's node, which then also corrects the lags in Stats. It must be called at most once,
 // before the Runtime is used. node has the agreed state without corrections, and ask returns the result of Progress on any node.
 func (r *Runtime) NewObserver(node class.Node, ask func(ctx context.Context, node string) (ProgressReport, error)) *Observer {
-	ob := observer.New(observer.Options{
+	ob := health.New(health.Options{
 		Node:       node,
 		Defaults:   r.opts.Defaults,
 		Ask:        ask,

@@ -20,17 +20,17 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/internal/testkit/broker"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/controlplane/controlplanetest"
-	"sluice.io/sluice/worker/internal/health/observer"
-	"sluice.io/sluice/worker/internal/source/pipe"
-	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/controlplane/controlplanetest"
+	"sluice.io/sluice/worker/health"
+	"sluice.io/sluice/worker/source/pipe"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 // stalledWithin is the time that the manual promises for tables with short intervals.
@@ -39,7 +39,7 @@ const stalledWithin = time.Minute
 // observedNode is a node in simulated time with a sink and a gold table, and the Observer of another node. The agreed statuses say that all
 // tasks are running on n1, whatever they do.
 type observedNode struct {
-	*cluster
+	*testCluster
 	class.Cluster
 	t        *testing.T
 	ctx      context.Context
@@ -51,7 +51,7 @@ type observedNode struct {
 	rt       *Runtime
 	access   class.Node // of the Observer
 	observer *Observer
-	tasks    []ownership.Task // for bronze, silver and gold
+	tasks    []cluster.Task // for bronze, silver and gold
 	rows     int
 	warnings lines
 
@@ -60,9 +60,9 @@ type observedNode struct {
 	answer atomic.Pointer[func(ProgressReport) (ProgressReport, error)] // changes the report of n1
 }
 
-func startObservedNode(t *testing.T, lake store.Bucket, settings ...string) *observedNode {
-	n := &observedNode{cluster: newCluster(), t: t, lake: storetest.Wrap(lake), seen: storetest.Wrap(lake)}
-	n.ctx = standin.With[standin.Dial](t.Context(), n.network.DialContext)
+func startObservedNode(t *testing.T, lake objstore.Bucket, settings ...string) *observedNode {
+	n := &observedNode{testCluster: newCluster(), t: t, lake: storetest.Wrap(lake), seen: storetest.Wrap(lake)}
+	n.ctx = testhook.With[testhook.Dial](t.Context(), n.network.DialContext)
 	var err error
 	noCompaction := kfake.BrokerConfigs(map[string]string{"log.cleaner.backoff.ms": "1000000000"})
 	n.broker, err = kfake.NewCluster(kfake.Ports(9092), kfake.ListenFn(n.network.Listen), kfake.SeedTopics(2, topic), noCompaction)
@@ -74,20 +74,20 @@ func startObservedNode(t *testing.T, lake store.Bucket, settings ...string) *obs
 	n.producer = n.newProducer()
 
 	daily, dailyTask := controlplanetest.GoldOver("daily", `silver."`+topic+`"`)
-	n.conns = []ownership.Connector{connector("c", append([]string{"commit.interval.ms", "1000", "tasks.max", "1"}, settings...)...), daily}
-	n.tasks = []ownership.Task{partitionTask(0, 0, 1), tableTask(), dailyTask}
+	n.conns = []cluster.Connector{connector("c", append([]string{"commit.interval.ms", "1000", "tasks.max", "1"}, settings...)...), daily}
+	n.tasks = []cluster.Task{partitionTask(0, 0, 1), tableTask(), dailyTask}
 	n.mine = own(1, n.tasks...)
 	n.owner.Store(new("n1"))
 	properties := kafka.Properties{"bootstrap.servers": n.broker.ListenAddrs()[0]}
 	n.rt, err = New(Options{
 		Node:        "n1",
-		Ownership:   n.cluster,
+		Ownership:   n.testCluster,
 		Formats:     formats.Default(),
 		Kafka:       properties,
 		Logger:      slog.New(slog.NewTextHandler(&n.warnings, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		BaseContext: func() context.Context { return n.ctx },
 		Defaults:    config.Defaults{Registry: config.NewRegistry("")},
-		OpenLake:    func(context.Context, string) (store.Bucket, error) { return n.lake, nil },
+		OpenLake:    func(context.Context, string) (objstore.Bucket, error) { return n.lake, nil },
 	})
 
 	n.must(err)
@@ -96,7 +96,7 @@ func startObservedNode(t *testing.T, lake store.Bucket, settings ...string) *obs
 	t.Cleanup(client.Close)
 	n.access = class.Node{
 		Cluster: n,
-		Lake:    func(context.Context, string) (store.Bucket, error) { return n.seen, nil },
+		Lake:    func(context.Context, string) (objstore.Bucket, error) { return n.seen, nil },
 		Kafka:   func(context.Context, map[string]string) (*kafka.Client, error) { return client, nil },
 	}
 
@@ -145,34 +145,34 @@ func silence(ProgressReport) (ProgressReport, error) {
 	return ProgressReport{}, errors.New("no answer")
 }
 
-func (n *observedNode) Connectors() []ownership.Connector {
+func (n *observedNode) Connectors() []cluster.Connector {
 	conns, _, _ := n.Owned()
 	return conns
 }
 
-func (n *observedNode) Topics(name string) []ownership.Topic {
+func (n *observedNode) Topics(name string) []cluster.Topic {
 	if name != "c" {
 		return nil
 	}
-	return []ownership.Topic{{Name: topic, Partitions: 2}}
+	return []cluster.Topic{{Name: topic, Partitions: 2}}
 }
 
-func (n *observedNode) Status(name string) (ownership.ConnectorStatus, error) {
-	st := ownership.ConnectorStatus{Name: name, State: ownership.Running}
-	if name == "c" && n.Connectors()[0].Target != ownership.TargetRunning {
-		st.State = ownership.Paused
+func (n *observedNode) Status(name string) (cluster.ConnectorStatus, error) {
+	st := cluster.ConnectorStatus{Name: name, State: cluster.Running}
+	if name == "c" && n.Connectors()[0].Target != cluster.TargetRunning {
+		st.State = cluster.Paused
 	}
 
 	if failed := n.failed.Load(); failed != nil && name == *failed {
-		st.State = ownership.Failed
+		st.State = cluster.Failed
 		if name == "forgotten" {
-			st.Tasks = []ownership.TaskStatus{{ID: ownership.TaskID{Connector: name, Kind: ownership.TableTask, Table: "silver/" + name}}}
+			st.Tasks = []cluster.TaskStatus{{ID: cluster.TaskID{Connector: name, Kind: cluster.TableTask, Table: "silver/" + name}}}
 		}
 	}
 
 	for _, task := range n.tasks {
 		if task.ID.Connector == name {
-			st.Tasks = append(st.Tasks, ownership.TaskStatus{ID: task.ID, Node: *n.owner.Load(), State: ownership.Running})
+			st.Tasks = append(st.Tasks, cluster.TaskStatus{ID: task.ID, Node: *n.owner.Load(), State: cluster.Running})
 		}
 	}
 
@@ -180,9 +180,9 @@ func (n *observedNode) Status(name string) (ownership.ConnectorStatus, error) {
 }
 
 // run makes the node run all tasks except some.
-func (n *observedNode) run(except ...ownership.Task) {
-	tasks := slices.DeleteFunc(slices.Clone(n.tasks), func(task ownership.Task) bool {
-		return slices.ContainsFunc(except, func(other ownership.Task) bool { return other.ID == task.ID })
+func (n *observedNode) run(except ...cluster.Task) {
+	tasks := slices.DeleteFunc(slices.Clone(n.tasks), func(task cluster.Task) bool {
+		return slices.ContainsFunc(except, func(other cluster.Task) bool { return other.ID == task.ID })
 	})
 	n.set(func() { n.mine = own(1, tasks...) })
 	synctest.Wait()
@@ -204,8 +204,8 @@ func (n *observedNode) catchUp() {
 }
 
 // traces returns the corrected traces of the tasks that have one.
-func (n *observedNode) traces() map[ownership.TaskID]string {
-	out := map[ownership.TaskID]string{}
+func (n *observedNode) traces() map[cluster.TaskID]string {
+	out := map[cluster.TaskID]string{}
 	for _, c := range n.Connectors() {
 		st, _ := n.Status(c.Name)
 		for _, task := range n.observer.CorrectStatus(st).Tasks {
@@ -232,10 +232,10 @@ func (n *observedNode) staysOK(d time.Duration, each func()) {
 }
 
 // wantStalled fails unless one task is stalled for a reason, and the others are ok.
-func (n *observedNode) wantStalled(task ownership.Task, reason string) {
+func (n *observedNode) wantStalled(task cluster.Task, reason string) {
 	n.t.Helper()
 	traces := n.traces()
-	if trace := traces[task.ID]; len(traces) != 1 || !strings.HasPrefix(trace, ownership.TraceStalled) || !strings.Contains(trace, reason) {
+	if trace := traces[task.ID]; len(traces) != 1 || !strings.HasPrefix(trace, cluster.TraceStalled) || !strings.Contains(trace, reason) {
 		n.t.Fatalf("only %s should be stalled, because %q, but the traces are %v", task.ID, reason, traces)
 	}
 }
@@ -342,7 +342,7 @@ func TestATaskThatOnlyStartsAgainStaysStalled(t *testing.T) {
 
 		n.run()
 		pass(2 * stalledWithin)
-		if trace := n.traces()[n.tasks[0].ID]; !strings.HasPrefix(trace, ownership.TraceStalled) {
+		if trace := n.traces()[n.tasks[0].ID]; !strings.HasPrefix(trace, cluster.TraceStalled) {
 			t.Errorf("a run that commits nothing has the trace %q", trace)
 		}
 	})
@@ -449,7 +449,7 @@ func TestANodeThatCannotSeeATableDoesNotCallItOK(t *testing.T) {
 		pass(stalledWithin)
 		st, _ := n.Status("c")
 		for _, task := range n.observer.CorrectStatus(st).Tasks {
-			if !task.Overdue || task.Health() != ownership.HealthAttention {
+			if !task.Overdue || task.Health() != cluster.HealthAttention {
 				t.Errorf("%+v should be overdue and need attention", task)
 			}
 		}
@@ -470,7 +470,7 @@ func TestANewNodeTakesOverVerdicts(t *testing.T) {
 			return r, nil
 		})
 
-		newer := observer.New(observer.Options{Node: n.access, Defaults: n.rt.opts.Defaults, Ask: n.ask, StallAfter: n.rt.opts.StallAfter})
+		newer := health.New(health.Options{Node: n.access, Defaults: n.rt.opts.Defaults, Ask: n.ask, StallAfter: n.rt.opts.StallAfter})
 		go func() { _ = newer.Run(n.ctx) }() // it returns nil, and synctest waits for it
 		n.observer = newer
 		synctest.Wait()
@@ -482,7 +482,7 @@ func TestANewNodeTakesOverVerdicts(t *testing.T) {
 
 func TestLagIsMeasuredWithoutARun(t *testing.T) {
 	t.Parallel()
-	for _, target := range []ownership.TargetState{ownership.TargetPaused, ownership.TargetStopped, ownership.TargetRunning} {
+	for _, target := range []cluster.TargetState{cluster.TargetPaused, cluster.TargetStopped, cluster.TargetRunning} {
 		observe(t, fmt.Sprint(target), func(t *testing.T) {
 			n := startObservedNode(t, mem.New("lake"))
 			n.catchUp()
@@ -490,13 +490,13 @@ func TestLagIsMeasuredWithoutARun(t *testing.T) {
 				n.conns = slices.Clone(n.conns)
 				n.conns[0].Target = target
 			})
-			if target != ownership.TargetPaused {
+			if target != cluster.TargetPaused {
 				n.run(n.tasks[0], n.tasks[1])
 			}
 
 			pass(20 * time.Second)
 			n.wantLags("without records", 0, 0)
-			if target != ownership.TargetRunning {
+			if target != cluster.TargetRunning {
 				n.seen.TakeRequests()
 				n.staysOK(stalledWithin, nil)
 				if requests := n.seen.TakeRequests(); len(requests) > 0 {
@@ -507,7 +507,7 @@ func TestLagIsMeasuredWithoutARun(t *testing.T) {
 			n.insert(50)
 			pass(10 * time.Second)
 			n.wantLags("with records", 50, 50)
-			if target == ownership.TargetPaused {
+			if target == cluster.TargetPaused {
 				n.staysOK(stalledWithin, nil)
 				if stats := n.rt.Stats(); stats.Topics[0].Lag != 50 || stats.Tables[0].Lag != 50 {
 					t.Errorf("the statistics should have a lag of 50: %+v", stats)
@@ -520,7 +520,7 @@ func TestLagIsMeasuredWithoutARun(t *testing.T) {
 
 			n.broker.Close()
 			pass(20 * time.Second)
-			n.wantLags("without the broker", ownership.LagUnmeasured, ownership.LagUnmeasured)
+			n.wantLags("without the broker", cluster.LagUnmeasured, cluster.LagUnmeasured)
 		})
 	}
 }
@@ -537,7 +537,7 @@ func TestLagOfAPausedSinkIsMeasuredOnSlowStorage(t *testing.T) {
 
 		n.set(func() {
 			n.conns = slices.Clone(n.conns)
-			n.conns[0].Target = ownership.TargetPaused
+			n.conns[0].Target = cluster.TargetPaused
 		})
 		n.insert(50)
 		pass(time.Minute)
@@ -560,39 +560,39 @@ func TestARunningTableHasTheLagOfAReaderThatDoesNotRun(t *testing.T) {
 // mirrorState is the agreed state of an idleNode, which does not change when the node drops tasks.
 type mirrorState struct {
 	class.Cluster
-	connectors []ownership.Connector
-	topics     []ownership.Topic
-	status     ownership.ConnectorStatus
+	connectors []cluster.Connector
+	topics     []cluster.Topic
+	status     cluster.ConnectorStatus
 }
 
-func (s mirrorState) Connectors() []ownership.Connector                { return s.connectors }
-func (s mirrorState) Topics(string) []ownership.Topic                  { return s.topics }
-func (s mirrorState) Status(string) (ownership.ConnectorStatus, error) { return s.status, nil }
+func (s mirrorState) Connectors() []cluster.Connector                { return s.connectors }
+func (s mirrorState) Topics(string) []cluster.Topic                  { return s.topics }
+func (s mirrorState) Status(string) (cluster.ConnectorStatus, error) { return s.status, nil }
 
 func TestTheIdleTablesOfAMirrorAreObservedWithoutRequests(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n := startIdleNode(t, 50)
-		state := mirrorState{connectors: n.conns, status: ownership.ConnectorStatus{State: ownership.Running}}
+		state := mirrorState{connectors: n.conns, status: cluster.ConnectorStatus{State: cluster.Running}}
 		for _, t := range n.topics {
-			state.topics = append(state.topics, ownership.Topic{Name: t.Name, ID: pipe.TopicID, Partitions: 1})
+			state.topics = append(state.topics, cluster.Topic{Name: t.Name, ID: pipe.TopicID, Partitions: 1})
 		}
 
 		for _, a := range n.mine {
-			state.status.Tasks = append(state.status.Tasks, ownership.TaskStatus{ID: a.Task.ID, Node: "n1", State: ownership.Running})
+			state.status.Tasks = append(state.status.Tasks, cluster.TaskStatus{ID: a.Task.ID, Node: "n1", State: cluster.Running})
 		}
 		client, err := kafka.Dial(t.Context(), nil, kafka.Options{Direct: n.hub})
 		n.must(err)
 		defer client.Close()
 
 		seen := storetest.Wrap(n.lake.Bucket)
-		ob := observer.New(observer.Options{
+		ob := health.New(health.Options{
 			StallAfter: n.rt.opts.StallAfter,
 			Defaults:   n.rt.opts.Defaults,
 			Ask:        func(context.Context, string) (ProgressReport, error) { return n.rt.Progress(), nil },
 			Node: class.Node{
 				Cluster: state,
-				Lake:    func(context.Context, string) (store.Bucket, error) { return seen, nil },
+				Lake:    func(context.Context, string) (objstore.Bucket, error) { return seen, nil },
 				Kafka:   func(context.Context, map[string]string) (*kafka.Client, error) { return client, nil },
 			},
 		})

@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/health/observer"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/health"
 )
 
 // failedElsewhere is an agreed state in which the first task of the sink has failed on the node n0, until it is moved.
@@ -20,10 +20,10 @@ type failedElsewhere struct {
 	moved atomic.Bool
 }
 
-func (c *failedElsewhere) Status(name string) (ownership.ConnectorStatus, error) {
+func (c *failedElsewhere) Status(name string) (cluster.ConnectorStatus, error) {
 	st, err := c.Cluster.Status(name)
 	if name == "c" && !c.moved.Load() {
-		st.Tasks[0] = ownership.TaskStatus{ID: st.Tasks[0].ID, Node: "n0", State: ownership.Failed, Trace: "access denied"}
+		st.Tasks[0] = cluster.TaskStatus{ID: st.Tasks[0].ID, Node: "n0", State: cluster.Failed, Trace: "access denied"}
 	}
 	return st, err
 }
@@ -40,9 +40,9 @@ func TestAFailedTaskThatMovesIsNotOKUntilItAdvances(t *testing.T) {
 		access := n.access
 		access.Cluster = agreed
 		access.Recent = &RecentTables{}
-		ob := observer.New(observer.Options{Node: access, Defaults: n.rt.opts.Defaults, Ask: n.ask, StallAfter: n.rt.opts.StallAfter})
+		ob := health.New(health.Options{Node: access, Defaults: n.rt.opts.Defaults, Ask: n.ask, StallAfter: n.rt.opts.StallAfter})
 		go func() { _ = ob.Run(n.ctx) }() // it returns nil, and synctest waits for it
-		shown := func() ownership.TaskStatus {
+		shown := func() cluster.TaskStatus {
 			st, err := agreed.Status("c")
 			n.must(err)
 			return ob.CorrectStatus(st).Tasks[0]
@@ -51,14 +51,14 @@ func TestAFailedTaskThatMovesIsNotOKUntilItAdvances(t *testing.T) {
 		pass(10 * time.Second)
 		agreed.moved.Store(true)
 		pass(10 * time.Second)
-		if task := shown(); task.Health() != ownership.HealthAttention || !strings.Contains(task.Trace, "access denied") {
+		if task := shown(); task.Health() != cluster.HealthAttention || !strings.Contains(task.Trace, "access denied") {
 			t.Errorf("the task should need attention because of its failure: %+v", task)
 		}
 
 		n.run()
 		n.catchUp()
 		pass(10 * time.Second)
-		if task := shown(); task.Health() != ownership.HealthOK {
+		if task := shown(); task.Health() != cluster.HealthOK {
 			t.Errorf("the task has advanced, and should be ok: %+v", task)
 		}
 	})
@@ -67,7 +67,7 @@ func TestAFailedTaskThatMovesIsNotOKUntilItAdvances(t *testing.T) {
 func TestTheAdviceAfterADenialIsASentenceOfItsOwn(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"Access Denied", "Access Denied."} {
-		if got := withRetryAdvice(errors.New(text), "c").Error(); !strings.HasPrefix(got, "Access Denied. "+ownership.TraceRetried) {
+		if got := withRetryAdvice(errors.New(text), "c").Error(); !strings.HasPrefix(got, "Access Denied. "+cluster.TraceRetried) {
 			t.Errorf("%q has become %q", text, got)
 		}
 	}

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
 // On a plain folder, Spark checks whether a version is free and then writes it, so it can overwrite a commit that was
@@ -23,7 +23,7 @@ func TestCommitThatAnotherWriterOverwrites(t *testing.T) {
 	w.b.Topic(topic, 1)
 	w.start()
 	w.c.set(func() {
-		w.c.conns, w.c.mine = []ownership.Connector{connector("c")}, own(5, partitionTask(0, 0), tableTask())
+		w.c.conns, w.c.mine = []cluster.Connector{connector("c")}, own(5, partitionTask(0, 0), tableTask())
 	})
 	w.produce(0, 0, 5)
 	until(t, "five rows", func() bool { return w.rows() == 5 })
@@ -51,7 +51,7 @@ func TestCommitThatAnotherWriterOverwrites(t *testing.T) {
 	if !logged.has("Apache-Spark/4.0.0") {
 		t.Errorf("the log does not say who it was:\n%s", logged.b.String())
 	}
-	if s := w.c.status(tableTask().ID); s.State == ownership.Failed {
+	if s := w.c.status(tableTask().ID); s.State == cluster.Failed {
 		t.Errorf("silver: %+v", s)
 	}
 }
@@ -60,15 +60,15 @@ func TestCommitThatAnotherWriterOverwrites(t *testing.T) {
 // not retry forever.
 func TestStoreWithoutConditionalWritesIsRefused(t *testing.T) {
 	w := newWorld(t, storetest.Wrap(mem.New("lake")).Before(storetest.PutIfAbsent, func(_ context.Context, r storetest.Request) error {
-		return fmt.Errorf("write %s: %w", r.Key, store.ErrOverwrites) // as object storage without conditional writes does
+		return fmt.Errorf("write %s: %w", r.Key, objstore.ErrOverwrites) // as object storage without conditional writes does
 	}))
 	w.b.Topic(topic, 1)
 	w.produce(0, 0, 5)
 	w.start()
 	task := partitionTask(0, 0)
-	w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{connector("c")}, own(5, task) })
+	w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{connector("c")}, own(5, task) })
 	until(t, "FAILED with the reason", func() bool {
 		s := w.c.status(task.ID)
-		return s.State == ownership.Failed && strings.Contains(s.Trace, "object storage that supports conditional writes")
+		return s.State == cluster.Failed && strings.Contains(s.Trace, "object storage that supports conditional writes")
 	})
 }

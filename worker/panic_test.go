@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
 // A panic in any goroutine of a task fails that task with the location of the panic. Other tasks continue.
@@ -20,7 +20,7 @@ func TestPanicFailsOnlyItsTask(t *testing.T) {
 		name string
 		op   storetest.Op
 		key  string // what it contains
-		task ownership.Task
+		task cluster.Task
 	}{
 		{"vacuum", storetest.Delete, silver + "part-old", silverTask},
 		{"writing silver's rows", storetest.Write, silver + "part-", silverTask},
@@ -44,7 +44,7 @@ func TestPanicFailsOnlyItsTask(t *testing.T) {
 			lake.SetClock(time.Now)
 			begin := func(epoch uint64) {
 				w.c.set(func() {
-					w.c.conns, w.c.mine = []ownership.Connector{connector("c", "silver.vacuum.interval.ms", "50")}, own(epoch, bronzeTask, silverTask)
+					w.c.conns, w.c.mine = []cluster.Connector{connector("c", "silver.vacuum.interval.ms", "50")}, own(epoch, bronzeTask, silverTask)
 					w.c.conns[0].Version = epoch
 				})
 			}
@@ -80,7 +80,7 @@ func TestPanicFailsOnlyItsTask(t *testing.T) {
 			w.produce(0, 10, 10)
 			until(t, "FAILED", func() bool {
 				s := w.c.status(c.task.ID)
-				return s.State == ownership.Failed && strings.Contains(s.Trace, "panic: brittle ") && strings.Contains(s.Trace, "panic_test.go")
+				return s.State == cluster.Failed && strings.Contains(s.Trace, "panic: brittle ") && strings.Contains(s.Trace, "panic_test.go")
 			})
 			if c.task.ID == silverTask.ID {
 				w.produce(0, 20, 10)

@@ -12,10 +12,10 @@ import (
 
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/silver"
@@ -41,7 +41,7 @@ func pg(to string, p int32, op string, lsn, id int, after string, header ...stri
 }
 
 // why asks about a row, by the configuration of a connector.
-func (w *world) why(c ownership.Connector, table string, q silver.Question) (*silver.Story, error) {
+func (w *world) why(c cluster.Connector, table string, q silver.Question) (*silver.Story, error) {
 	w.t.Helper()
 	props := maps.Clone(c.Config)
 	props["name"] = c.Name
@@ -95,7 +95,7 @@ func TestWhy(t *testing.T) {
 
 	w.start()
 	c := connector("c")
-	w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{c}, own(5, partitionTask(0, 0, 1), tableTask()) })
+	w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{c}, own(5, partitionTask(0, 0, 1), tableTask()) })
 	until(t, "silver has all", func() bool {
 		st := w.rt.Stats()
 		return len(st.Tables) == 1 && st.Tables[0].Events == 10 && st.Tables[0].Lag == 0
@@ -170,7 +170,7 @@ func TestRecall(t *testing.T) {
 	w.b.Put(pg(topic, 0, "c", 10, 1, `{"id":1,"note":"first"}`), pg(topic, 0, "u", 35, 1, `{"id":1,"note":"second"}`))
 	w.start()
 	w.c.set(func() {
-		w.c.conns, w.c.mine = []ownership.Connector{connector("c")}, own(5, partitionTask(0, 0), tableTask())
+		w.c.conns, w.c.mine = []cluster.Connector{connector("c")}, own(5, partitionTask(0, 0), tableTask())
 	})
 	until(t, "two events in silver", func() bool { st := w.rt.Stats(); return len(st.Tables) == 1 && st.Tables[0].Events == 2 })
 	w.b.Put(pg(topic, 0, "c", 20, 2, `{"id":2,"note":`+left+`}`, "__debezium.oldkey", `{"id":1}`))
@@ -189,14 +189,14 @@ func TestWhyByColumns(t *testing.T) {
 	w.b.Put(pg(topic, 0, "c", 10, 1, `{"id":1,"code":"a","n":1}`), pg(topic, 0, "c", 20, 2, `{"id":2,"code":"b","n":2}`))
 	c := connector("c", "topics", topic+","+second, "silver.path", "silver/all", "silver.keys", "code", "transforms", "r",
 		"transforms.r.type", "org.apache.kafka.connect.transforms.ReplaceField$Value", "transforms.r.renames", "n:number")
-	table := ownership.Task{
-		ID:     ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "silver/all"},
+	table := cluster.Task{
+		ID:     cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: "silver/all"},
 		Topics: []string{topic, second},
 	}
 
-	other := ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: second}, Partitions: []int32{0}}
+	other := cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: second}, Partitions: []int32{0}}
 	w.start()
-	w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{c}, own(5, partitionTask(0, 0), other, table) })
+	w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{c}, own(5, partitionTask(0, 0), other, table) })
 	merged := func(n int64) {
 		until(t, fmt.Sprint(n, " events in silver"), func() bool { st := w.rt.Stats(); return len(st.Tables) == 1 && st.Tables[0].Events == n })
 	}

@@ -8,13 +8,13 @@ import (
 
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/cache"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/clusterport"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/cache"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -23,7 +23,7 @@ import (
 type Ownership interface {
 	clusterport.Cluster
 	// Report reports the statuses of tasks. It may wait for a leader.
-	Report(ctx context.Context, statuses []ownership.TaskStatus) error
+	Report(ctx context.Context, statuses []cluster.TaskStatus) error
 	// AddActiveTopics adds topics from which a connector has received records. It is called repeatedly; known topics
 	// cost nothing.
 	AddActiveTopics(ctx context.Context, connector string, topics ...string) error
@@ -39,7 +39,7 @@ type Options struct {
 	// Direct is set on a node whose sources need no broker. Kafka then names none.
 	Direct kafka.Direct
 	// OpenLake opens a lake by URL. The Runtime opens each URL once and closes it at the end.
-	OpenLake func(ctx context.Context, url string) (store.Bucket, error)
+	OpenLake func(ctx context.Context, url string) (objstore.Bucket, error)
 	// Formats are the change formats that this node can decode.
 	Formats *cdc.Registry
 	// Defaults are settings of the node that connectors inherit.
@@ -71,12 +71,12 @@ type Options struct {
 	// ActiveTopics returns the topics from which a connector has received records since it was created; may be nil.
 	ActiveTopics func(connector string) []string
 	// AskSource sends a SourceRequest to the task of a source, on whichever node it runs; nil: gaps do not cause snapshots.
-	AskSource func(ctx context.Context, source ownership.Connector, op string, tables []string) (json.RawMessage, error)
+	AskSource func(ctx context.Context, source cluster.Connector, op string, tables []string) (json.RawMessage, error)
 	// AskNode sends a RoundRequest as JSON to another node, and returns what AnswerRound has returned there; nil: there are no other nodes.
 	AskNode func(ctx context.Context, node string, body []byte) ([]byte, error)
 	// Published reports whether a table of a lake is published in an Iceberg catalog.
 	// ownCatalog means that the table's sink names a catalog. It is called often; nil: no table is published.
-	Published func(ctx context.Context, lake store.Bucket, ownCatalog bool) bool
+	Published func(ctx context.Context, lake objstore.Bucket, ownCatalog bool) bool
 	// BaseContext returns the context whose values all tasks get. Its end does not stop them; nil: context.Background.
 	BaseContext func() context.Context
 	// Registerer receives the Runtime's metrics; nil: there are none.

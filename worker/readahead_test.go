@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
 func isFileOf(layer, key string) bool {
@@ -34,7 +34,7 @@ func TestNextVersionsAreReadDuringAMerge(t *testing.T) {
 	w.b.Topic(topic, 1)
 	w.start()
 	bronzeOnly := own(5, partitionTask(0, 0))
-	w.c.set(func() { w.c.conns = []ownership.Connector{connector("c")}; w.c.mine = bronzeOnly })
+	w.c.set(func() { w.c.conns = []cluster.Connector{connector("c")}; w.c.mine = bronzeOnly })
 
 	const versions, rows = 10, 10 // about 4 MB, and a merge takes 2.7 MB from files
 	for v := range versions {

@@ -7,13 +7,13 @@ import (
 	"sync"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/controlplane"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/worker/controlplane"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle"
 )
 
 // columnsOf returns the names of a table's columns, or nil if there is no table.
@@ -36,7 +36,7 @@ func TestRebuildBeside(t *testing.T) {
 	ctx := context.Background()
 	w := newWorld(t, mem.New("lake"))
 	w.b.Topic(topic, 2)
-	tasks := []ownership.Task{partitionTask(0, 0), partitionTask(1, 1), tableTask()}
+	tasks := []cluster.Task{partitionTask(0, 0), partitionTask(1, 1), tableTask()}
 	w.start()
 	path := "silver/" + topic
 	total, epoch := int64(0), uint64(5)
@@ -48,7 +48,7 @@ func TestRebuildBeside(t *testing.T) {
 
 	run := func(extra ...string) {
 		epoch++
-		w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{connector("c", extra...)}, own(epoch, tasks...) })
+		w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{connector("c", extra...)}, own(epoch, tasks...) })
 	}
 
 	stop := func() {
@@ -111,7 +111,7 @@ func TestChangesDuringRebuild(t *testing.T) {
 	lake := storetest.Wrap(mem.New("lake"))
 	w := newWorld(t, lake)
 	w.b.Topic(topic, 1)
-	path, tasks := "silver/"+topic, []ownership.Task{partitionTask(0, 0), tableTask()}
+	path, tasks := "silver/"+topic, []cluster.Task{partitionTask(0, 0), tableTask()}
 	moreArrives := sync.OnceFunc(func() {
 		w.produce(0, 5, 5)
 		until(t, "more in bronze", func() bool { return w.rows() == 10 })
@@ -125,7 +125,7 @@ func TestChangesDuringRebuild(t *testing.T) {
 	})
 
 	w.start()
-	conns := []ownership.Connector{connector("c")}
+	conns := []cluster.Connector{connector("c")}
 	w.c.set(func() { w.c.conns, w.c.mine = conns, own(5, tasks...) })
 	w.produce(0, 0, 5)
 	until(t, "rows", func() bool { return w.tableRows(path) == 5 })
@@ -162,7 +162,7 @@ func TestRebuildByTheNextRun(t *testing.T) {
 		table.ID.Table = silverPath
 		run := func(epoch uint64) {
 			w.c.set(func() {
-				w.c.conns, w.c.mine = []ownership.Connector{connector("c", "silver.path", silverPath)}, own(epoch, partitionTask(0, 0), table)
+				w.c.conns, w.c.mine = []cluster.Connector{connector("c", "silver.path", silverPath)}, own(epoch, partitionTask(0, 0), table)
 			})
 		}
 

@@ -7,12 +7,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/worker/silver/lifecycle"
 )
 
 // TestCancelledRebuildLosesNoChange cancels a rebuild that has merged changes which the old table lacks.
@@ -32,9 +32,9 @@ func TestCancelledRebuildLosesNoChange(t *testing.T) {
 		w.b.Topic(topic, 1)
 		table := tableTask()
 		table.ID.Table = silverPath
-		run := func(epoch uint64, tasks ...ownership.Task) {
+		run := func(epoch uint64, tasks ...cluster.Task) {
 			w.c.set(func() {
-				w.c.conns = []ownership.Connector{connector("c", "silver.path", silverPath)}
+				w.c.conns = []cluster.Connector{connector("c", "silver.path", silverPath)}
 				w.c.mine = own(epoch, tasks...)
 			})
 		}
@@ -92,7 +92,7 @@ func TestCancelledRebuildLosesNoChange(t *testing.T) {
 	}
 }
 
-func anyObject(ctx context.Context, b store.Bucket, prefix string) (bool, error) {
+func anyObject(ctx context.Context, b objstore.Bucket, prefix string) (bool, error) {
 	for _, err := range b.List(ctx, prefix, "") {
 		return err == nil, err
 	}

@@ -7,12 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/controlplane"
-	"sluice.io/sluice/worker/internal/sink/tabletask"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/controlplane"
+	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/sink/tabletask"
 )
 
 // A rebuild says how many records it has left out, although they are stored as dead letters already. The next one ends that notice.
@@ -24,7 +24,7 @@ func TestRebuildTellsOfDeadLetters(t *testing.T) {
 	run := func(extra ...string) {
 		epoch++
 		w.c.set(func() {
-			w.c.conns, w.c.mine = []ownership.Connector{connector("c", extra...)}, own(epoch, partitionTask(0, 0), tableTask())
+			w.c.conns, w.c.mine = []cluster.Connector{connector("c", extra...)}, own(epoch, partitionTask(0, 0), tableTask())
 		})
 	}
 

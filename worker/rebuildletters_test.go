@@ -8,13 +8,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/silver/lifecycle"
 )
 
 // A rebuild with new properties restarts its task twice, so the first run may be told to end at any moment.
@@ -72,7 +72,7 @@ func restartRebuildAtEachWrite(t *testing.T, isKilled bool) {
 	}
 }
 
-func hasOpenLetters(t *testing.T, lake store.Bucket) bool {
+func hasOpenLetters(t *testing.T, lake objstore.Bucket) bool {
 	t.Helper()
 	stored, err := new(letters.Books).Of(lake).Read(t.Context(), "c", time.Now())
 	if err != nil {

@@ -10,28 +10,28 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/broker"
-	sinkrebuild "sluice.io/sluice/worker/internal/sink/rebuild"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+	sinkrebuild "sluice.io/sluice/worker/sink/rebuild"
 )
 
 // gatedCopy is a lake in which each commit of copied rows waits for a permit.
 type gatedCopy struct {
-	store.Bucket
+	objstore.Bucket
 	permits  chan struct{}
 	arrivals atomic.Int64
 }
 
 func (g *gatedCopy) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	if strings.Contains(key, lakenames.VisibleRebuild) && strings.Contains(string(data), rebuildlog.CopiedFeed) {
+	if strings.Contains(key, lakeformat.VisibleRebuild) && strings.Contains(string(data), rebuildlog.CopiedFeed) {
 		g.arrivals.Add(1)
 		select {
 		case <-g.permits:
@@ -78,7 +78,7 @@ func requestDeferring(t testing.TB, table *delta.Table, props map[string]string,
 
 	offsets := must(delta.Open(t.Context(), table.Bucket(), must(config.Parse(props, config.Defaults{})).OffsetsTable(topic)))
 	listing := offsets.NewCommit(offsets.Cached())
-	listing.Progress(lakenames.TxnDeferred+table.Path(), -1, 0)
+	listing.Progress(lakeformat.TxnDeferred+table.Path(), -1, 0)
 
 	for _, err := range []error{
 		listing.Do(t.Context()).Err,

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
 	"sluice.io/sluice/worker/silver"
@@ -87,11 +87,11 @@ func BenchmarkRebuildPause(b *testing.B) {
 	w.b.Topic(topic, pausePartitions)
 	w.start()
 
-	run := func(version uint64, settings ...string) ownership.Connector {
+	run := func(version uint64, settings ...string) cluster.Connector {
 		sink := connector("c", append(settings, "cdc.format", "append", "commit.interval.ms", "1000", "bronze.enabled", "false")...)
 		sink.Version = version
 		w.c.set(func() {
-			w.c.conns = []ownership.Connector{sink}
+			w.c.conns = []cluster.Connector{sink}
 			w.c.mine = own(version, partitionTask(0, 0, 1, 2, 3), tableTask())
 		})
 		return sink

@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
 // The partition task of a removed topic commits its batch when it ends. The table task is told to end at the same moment.
@@ -28,7 +28,7 @@ func TestTheLastRecordsOfARemovedTopicReachSilver(t *testing.T) {
 			changed.Version++
 			changed.Config = maps.Clone(changed.Config)
 			changed.Config["topics"] = "another"
-			n.conns = []ownership.Connector{changed}
+			n.conns = []cluster.Connector{changed}
 			n.mine = own(2, bronze, silver)
 		})
 
@@ -72,12 +72,12 @@ func pauseDuringUpload(t *testing.T, upload time.Duration) *observedNode {
 
 	n.set(func() {
 		paused := n.conns[0]
-		paused.Target = ownership.TargetPaused
-		n.conns = []ownership.Connector{paused, n.conns[1]}
+		paused.Target = cluster.TargetPaused
+		n.conns = []cluster.Connector{paused, n.conns[1]}
 	})
 	pass(upload)
 	finishUpload()
-	passUntil(t, "the table task is paused", func() bool { return n.status(n.tasks[1].ID).State == ownership.Paused })
+	passUntil(t, "the table task is paused", func() bool { return n.status(n.tasks[1].ID).State == cluster.Paused })
 	return n
 }
 
@@ -106,7 +106,7 @@ func TestAPausedSinkWarnsIfItCannotWaitForItsLastUpload(t *testing.T) {
 }
 
 // Status returns what the node has reported about the tasks of a connector that it still owns.
-func (c *cluster) Status(name string) (status ownership.ConnectorStatus, err error) {
+func (c *testCluster) Status(name string) (status cluster.ConnectorStatus, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, a := range c.mine {
@@ -117,7 +117,7 @@ func (c *cluster) Status(name string) (status ownership.ConnectorStatus, err err
 	return status, nil
 }
 
-func (c *cluster) releasedEpoch(id ownership.TaskID) uint64 {
+func (c *testCluster) releasedEpoch(id cluster.TaskID) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.released[id]

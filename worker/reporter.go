@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/controlround"
 	"sluice.io/sluice/internal/clusterport"
-	"sluice.io/sluice/internal/controlround"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // reporter sends statuses and releases to the cluster, only the newest of each task, and repeats them while there is no
@@ -23,21 +23,21 @@ type reporter struct {
 	log     *slog.Logger
 
 	mu       sync.Mutex
-	newest   map[ownership.TaskID]ownership.TaskStatus
-	dirty    map[ownership.TaskID]bool
-	releases map[ownership.TaskID]uint64
+	newest   map[cluster.TaskID]cluster.TaskStatus
+	dirty    map[cluster.TaskID]bool
+	releases map[cluster.TaskID]uint64
 	topics   map[string]map[string]bool // topics with records that have not been reported yet, by connector
 	poke     chan struct{}
 }
 
-func newReporter(o Options, cluster clusterport.Cluster) *reporter {
+func newReporter(o Options, coord clusterport.Cluster) *reporter {
 	return &reporter{
 		port:     o.Ownership,
-		cluster:  cluster,
+		cluster:  coord,
 		log:      o.Logger,
-		newest:   map[ownership.TaskID]ownership.TaskStatus{},
-		dirty:    map[ownership.TaskID]bool{},
-		releases: map[ownership.TaskID]uint64{},
+		newest:   map[cluster.TaskID]cluster.TaskStatus{},
+		dirty:    map[cluster.TaskID]bool{},
+		releases: map[cluster.TaskID]uint64{},
 		topics:   map[string]map[string]bool{},
 		poke:     make(chan struct{}, 1),
 	}
@@ -50,7 +50,7 @@ func (p *reporter) kick() {
 	}
 }
 
-func (p *reporter) report(s ownership.TaskStatus) {
+func (p *reporter) report(s cluster.TaskStatus) {
 	p.mu.Lock()
 	p.newest[s.ID] = s
 	p.dirty[s.ID] = true
@@ -73,7 +73,7 @@ func (p *reporter) note(connector, topic string) {
 	p.topics[connector][topic] = true
 }
 
-func (p *reporter) release(id ownership.TaskID, epoch uint64) {
+func (p *reporter) release(id cluster.TaskID, epoch uint64) {
 	p.mu.Lock()
 	p.releases[id] = epoch
 	delete(p.newest, id)
@@ -82,7 +82,7 @@ func (p *reporter) release(id ownership.TaskID, epoch uint64) {
 	p.kick()
 }
 
-func (p *reporter) forget(id ownership.TaskID) {
+func (p *reporter) forget(id cluster.TaskID) {
 	p.mu.Lock()
 	delete(p.newest, id)
 	delete(p.dirty, id)
@@ -116,7 +116,7 @@ func (p *reporter) run(ctx context.Context) {
 func (p *reporter) send(ctx context.Context, last bool) bool {
 	p.mu.Lock()
 	releases := maps.Clone(p.releases)
-	var statuses []ownership.TaskStatus
+	var statuses []cluster.TaskStatus
 	for id := range p.dirty {
 		statuses = append(statuses, p.newest[id])
 	}
@@ -128,7 +128,7 @@ func (p *reporter) send(ctx context.Context, last bool) bool {
 	ok := true
 
 	if len(statuses) > 0 {
-		slices.SortFunc(statuses, func(a, b ownership.TaskStatus) int { return a.ID.Compare(b.ID) })
+		slices.SortFunc(statuses, func(a, b cluster.TaskStatus) int { return a.ID.Compare(b.ID) })
 		if err := p.port.Report(ctx, statuses); err != nil {
 			ok = false
 			p.log.Debug("cannot report statuses; trying again later", "error", err)
@@ -149,7 +149,7 @@ func (p *reporter) send(ctx context.Context, last bool) bool {
 
 	for connector, names := range topics {
 		err := p.port.AddActiveTopics(ctx, connector, slices.Sorted(maps.Keys(names))...)
-		if err == nil || errors.Is(err, ownership.ErrNotFound) { // it was deleted meanwhile
+		if err == nil || errors.Is(err, cluster.ErrNotFound) { // it was deleted meanwhile
 			continue
 		}
 		ok = false
@@ -163,7 +163,7 @@ func (p *reporter) send(ctx context.Context, last bool) bool {
 }
 
 // sendReleases releases tasks, and forgets them once the cluster has agreed.
-func (p *reporter) sendReleases(ctx context.Context, epochs map[ownership.TaskID]uint64) error {
+func (p *reporter) sendReleases(ctx context.Context, epochs map[cluster.TaskID]uint64) error {
 	if len(epochs) == 0 {
 		return nil
 	}
@@ -172,7 +172,7 @@ func (p *reporter) sendReleases(ctx context.Context, epochs map[ownership.TaskID
 	}
 
 	p.mu.Lock()
-	maps.DeleteFunc(p.releases, func(id ownership.TaskID, epoch uint64) bool { return epochs[id] == epoch })
+	maps.DeleteFunc(p.releases, func(id cluster.TaskID, epoch uint64) bool { return epochs[id] == epoch })
 	remaining := len(p.newest)
 	p.mu.Unlock()
 

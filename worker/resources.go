@@ -8,36 +8,38 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakelayer"
-	"sluice.io/sluice/internal/standin"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/taskkit/patient"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/middleware"
+	"sluice.io/sluice/internal/sys/testhook"
+	"sluice.io/sluice/worker/tableio"
+	"sluice.io/sluice/worker/tableio/outage"
 )
 
 // lakes opens each lake only once.
 type lakes struct {
-	open     func(context.Context, string) (store.Bucket, error)
-	layers   lakelayer.Stack
+	open     func(context.Context, string) (objstore.Bucket, error)
+	layers   middleware.Stack
 	versions lastVersions
 	mu       sync.Mutex
-	m        map[string]store.Bucket
+	m        map[string]objstore.Bucket
 }
 
-// lakeLayers returns the worker's layers of each lake. lakelayer.Stack.Around has their order.
-func (r *Runtime) lakeLayers() lakelayer.Stack {
-	return lakelayer.Stack{
+// lakeLayers returns the worker's layers of each lake. middleware.Stack.Around has their order.
+func (r *Runtime) lakeLayers() middleware.Stack {
+	return middleware.Stack{
 		Cache:     r.opts.Cache.Wrap,
 		Signal:    r.signalCommits,
-		Conflicts: func(b store.Bucket) store.Bucket { return commit.Fenced(b, r.sinks.NoteConflict) },
+		Conflicts: func(b objstore.Bucket) objstore.Bucket { return tableio.Fenced(b, r.sinks.NoteConflict) },
 		Lease:     r.tenure.requireLease,
-		Withdraw:  func(b store.Bucket) store.Bucket { return withdrawingLake{lakelayer.Wrapper{Bucket: b}, r.tenure} },
-		Repeat:    patient.Wrap,
-		Count:     r.sinks.Bills.Count,
+		Withdraw: func(b objstore.Bucket) objstore.Bucket {
+			return withdrawingLake{middleware.Wrapper{Bucket: b}, r.tenure}
+		},
+		Repeat: outage.Wrap,
+		Count:  r.sinks.Bills.Count,
 	}
 }
 
-func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
+func (l *lakes) get(ctx context.Context, url string) (objstore.Bucket, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -66,11 +68,11 @@ func (l *lakes) close() error {
 }
 
 // signalCommits returns a lake that reports commits. All tasks write through it, so none has to remember that.
-func (r *Runtime) signalCommits(b store.Bucket) store.Bucket {
-	return lakelayer.Wrap(b, lakelayer.PutIfAbsent, func(_ context.Context, request lakelayer.Request, next func() error) error {
+func (r *Runtime) signalCommits(b objstore.Bucket) objstore.Bucket {
+	return middleware.Wrap(b, middleware.PutIfAbsent, func(_ context.Context, request middleware.Request, next func() error) error {
 		err := next()
 		table, version, isCommit := request.Commit()
-		if isCommit && (err == nil || errors.Is(err, store.ErrUnknownOutcome)) {
+		if isCommit && (err == nil || errors.Is(err, objstore.ErrUnknownOutcome)) {
 			r.sinks.NoteCommit(b.URL(), table)
 			r.lakes.versions.note(b.URL(), table, version)
 		}
@@ -88,7 +90,7 @@ type clients struct {
 }
 
 type sharedClient struct {
-	mu   standin.Mutex // held while dialing
+	mu   testhook.Mutex // held while dialing
 	c    *kafka.Client
 	refs int // under clients.mu
 }

@@ -14,11 +14,11 @@ import (
 	"sluice.io/sluice/connectors/cdc/events"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/eventstore"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/eventstore"
 )
 
 func init() { eventstore.RestoreSpan, eventstore.WindowRecords = 0, 3 } // each call writes three records
@@ -26,8 +26,8 @@ func init() { eventstore.RestoreSpan, eventstore.WindowRecords = 0, 3 } // each 
 // idleCluster has no tasks.
 type idleCluster struct{ class.Cluster }
 
-func (idleCluster) Status(string) (ownership.ConnectorStatus, error) {
-	return ownership.ConnectorStatus{}, nil
+func (idleCluster) Status(string) (cluster.ConnectorStatus, error) {
+	return cluster.ConnectorStatus{}, nil
 }
 
 // A restore gives each event its former offset, also those that only the old topic has, however often it is interrupted or disturbed.
@@ -40,18 +40,18 @@ func TestRestoreInSteps(t *testing.T) {
 			w.b.Put(&kgo.Record{Topic: topic}, fact(t, 0, 1, "C1", 1, "Made", `{"n":"5"}`), fact(t, 0, 9, "C1", 2, "Void", `{}`),
 				&kgo.Record{Topic: topic, Key: []byte("a"), Value: []byte("stranger")}, fact(t, 0, 4, "C1", 2, "Moved", `{"to":{"x":[1]}}`),
 				fact(t, 0, 5, "C2", 1, "Made", `{}`))
-			c := ownership.Connector{
+			c := cluster.Connector{
 				Name:    "crm",
 				Version: 1,
-				Target:  ownership.TargetRunning,
+				Target:  cluster.TargetRunning,
 				Config:  map[string]string{"connector.class": "EventStore", "lake.url": "mem://lake", "events.partitions": "1"},
 			}
 
 			run := func(epoch uint64, events int64) {
 				w.c.set(func() {
-					w.c.conns, w.c.mine = []ownership.Connector{c}, own(epoch,
-						ownership.Task{ID: ownership.TaskID{Connector: "crm", Kind: ownership.PartitionTask, Topic: topic, Group: 1}},
-						ownership.Task{ID: ownership.TaskID{Connector: "crm", Kind: ownership.TableTask, Table: "events/crm"}, Topics: []string{topic}})
+					w.c.conns, w.c.mine = []cluster.Connector{c}, own(epoch,
+						cluster.Task{ID: cluster.TaskID{Connector: "crm", Kind: cluster.PartitionTask, Topic: topic, Group: 1}},
+						cluster.Task{ID: cluster.TaskID{Connector: "crm", Kind: cluster.TableTask, Table: "events/crm"}, Topics: []string{topic}})
 				})
 				until(t, "the event table has the events", func() bool { return w.tableRows("events/crm") == events })
 				w.c.set(func() { w.c.conns, w.c.mine = nil, nil })
@@ -103,13 +103,13 @@ func TestRestoreInSteps(t *testing.T) {
 				Defaults: config.Defaults{},
 				Node: class.Node{
 					Cluster: idleCluster{},
-					Lake:    func(context.Context, string) (store.Bucket, error) { return w.lake, nil },
+					Lake:    func(context.Context, string) (objstore.Bucket, error) { return w.lake, nil },
 					Kafka:   func(context.Context, map[string]string) (*kafka.Client, error) { return client, nil },
 				},
 			}
 
 			stopped := c
-			stopped.Target = ownership.TargetStopped
+			stopped.Target = cluster.TargetStopped
 			if _, err := cs.Restore(ctx, c, true); err == nil || !strings.Contains(err.Error(), "sluice connector stop crm") {
 				t.Fatalf("a running store is restored: %v", err)
 			}

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/bronze"
 )
 
@@ -19,7 +19,7 @@ func TestNewOwnersResumeFromProgress(t *testing.T) {
 	task := partitionTask(0, 0)
 	owner := func(epoch uint64, extra ...string) {
 		w.start()
-		w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{connector("c", extra...)}, own(epoch, task) })
+		w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{connector("c", extra...)}, own(epoch, task) })
 	}
 
 	fails := func(want ...string) {
@@ -31,7 +31,7 @@ func TestNewOwnersResumeFromProgress(t *testing.T) {
 					return false
 				}
 			}
-			return s.State == ownership.Failed
+			return s.State == cluster.Failed
 		})
 		w.end()
 	}
@@ -85,7 +85,7 @@ func TestQuietPartitionsKeepTheirLateStart(t *testing.T) {
 			owner := func(epoch uint64) {
 				w.start()
 				w.c.set(func() {
-					w.c.conns = []ownership.Connector{connector("c", "consumer.override.auto.offset.reset", reset)}
+					w.c.conns = []cluster.Connector{connector("c", "consumer.override.auto.offset.reset", reset)}
 					w.c.mine = own(epoch, task)
 				})
 			}

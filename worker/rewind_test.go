@@ -13,16 +13,16 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // appendVisits appends a version with a record of each type to a partition. Their ids are unique.
-func appendVisits(t *testing.T, lake store.Bucket, partition int32) {
+func appendVisits(t *testing.T, lake objstore.Bucket, partition int32) {
 	t.Helper()
 	appender := bronze.New(bronze.Options{
 		Connector:  "c",
@@ -31,7 +31,7 @@ func appendVisits(t *testing.T, lake store.Bucket, partition int32) {
 		MaxBytes:   1 << 30,
 		Bucket:     lake,
 		Path:       ordersBronze,
-		Tables:     commit.NewTables(nil),
+		Tables:     tableio.NewTables(nil),
 		NewDecoder: func() (connectors.Decoder, error) { return formats.Default().New("append", cdc.Options{}) },
 	})
 
@@ -64,10 +64,10 @@ func appendVisits(t *testing.T, lake store.Bucket, partition int32) {
 func TestTablesThatAreAheadGetNoEarlierRecords(t *testing.T) {
 	t.Parallel()
 	const clicks, views, buys = "silver/c/db.clicks", "silver/c/db.views", "silver/c/db.buys"
-	sink := func(version uint64, tables, clickTypes string) ownership.Connector {
-		return ownership.Connector{
+	sink := func(version uint64, tables, clickTypes string) cluster.Connector {
+		return cluster.Connector{
 			Name:    "c",
-			Target:  ownership.TargetRunning,
+			Target:  cluster.TargetRunning,
 			Version: version,
 			Config: map[string]string{
 				"connector.class":                     "org.apache.iceberg.connect.IcebergSinkConnector",
@@ -88,9 +88,9 @@ func TestTablesThatAreAheadGetNoEarlierRecords(t *testing.T) {
 		}
 	}
 
-	for name, prepare := range map[string]func(*testing.T, store.Bucket){
-		"by version": func(*testing.T, store.Bucket) {},
-		"as a backlog": func(t *testing.T, lake store.Bucket) {
+	for name, prepare := range map[string]func(*testing.T, objstore.Bucket){
+		"by version": func(*testing.T, objstore.Bucket) {},
+		"as a backlog": func(t *testing.T, lake objstore.Bucket) {
 			compactFiles(t, lake, ordersBronze, 0, 100)
 			expireVersions(t, lake, ordersBronze)
 		},

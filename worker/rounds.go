@@ -7,16 +7,16 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/round"
+	"sluice.io/sluice/worker/barrier"
 )
 
 // RoundRequest is what the node of a source sends to those with the tasks of a sink that names it in transactions.source.
-type RoundRequest = round.Request
+type RoundRequest = barrier.Request
 
 // RoundReport is the answer to a RoundRequest.
-type RoundReport = round.Report
+type RoundReport = barrier.Report
 
 // AnswerRound answers a request that another node has sent through Options.AskNode.
 func (r *Runtime) AnswerRound(ctx context.Context, q RoundRequest) RoundReport {
@@ -26,7 +26,7 @@ func (r *Runtime) AnswerRound(ctx context.Context, q RoundRequest) RoundReport {
 	return r.sinks.Round(ctx, q)
 }
 
-func (h host) Board(c ownership.Connector) notice.Board {
+func (h host) Board(c cluster.Connector) notice.Board {
 	return h.run.runtime.opts.Notices(c.Name, c.Version)
 }
 
@@ -34,10 +34,10 @@ func (h host) VectorWrites(sink string, since time.Time) int {
 	return h.run.runtime.sinks.Bills.Of(sink).VectorWrites(since)
 }
 
-func (h host) AskRound(ctx context.Context, q round.Request) []round.Report {
+func (h host) AskRound(ctx context.Context, q barrier.Request) []barrier.Report {
 	r := h.run.runtime
 	others := r.otherNodes()[q.Sink]
-	reports := make([]round.Report, 1+len(others))
+	reports := make([]barrier.Report, 1+len(others))
 	var asking sync.WaitGroup
 	defer asking.Wait()
 
@@ -56,7 +56,7 @@ func (h host) AskRound(ctx context.Context, q round.Request) []round.Report {
 	return reports
 }
 
-func (r *Runtime) askNode(ctx context.Context, node string, q round.Request) (report round.Report, err error) {
+func (r *Runtime) askNode(ctx context.Context, node string, q barrier.Request) (report barrier.Report, err error) {
 	body, err := json.Marshal(q)
 	if err != nil {
 		return report, err

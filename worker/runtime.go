@@ -12,25 +12,25 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/controlround"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/controlround"
 	"sluice.io/sluice/internal/cores"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/redact"
-	"sluice.io/sluice/internal/spill"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/events"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/classes"
-	"sluice.io/sluice/worker/internal/sink/sinktask"
-	"sluice.io/sluice/worker/internal/sink/tabletask"
-	"sluice.io/sluice/worker/internal/taskkit/timeshare"
-	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/internal/sys/spill"
+	"sluice.io/sluice/internal/text/redact"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/classes"
+	"sluice.io/sluice/worker/eventstore/aggregate"
+	"sluice.io/sluice/worker/sink/sinktask"
+	"sluice.io/sluice/worker/sink/tabletask"
+	"sluice.io/sluice/worker/tableio"
 	"sluice.io/sluice/worker/task"
+	"sluice.io/sluice/worker/task/timeshare"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 // Runtime runs the tasks that this node owns.
@@ -42,10 +42,10 @@ type Runtime struct {
 	log        *slog.Logger
 	lakes      *lakes
 	clients    *clients
-	tables     *commit.Tables
+	tables     *tableio.Tables
 	rings      *rings // the keys that encrypt personal data
 	sinks      *sinktask.Runner
-	stores     events.Partitions
+	stores     aggregate.Partitions
 	services   services
 	goldMemory *spill.Budget
 	goldCores  *timeshare.Pool
@@ -63,7 +63,7 @@ type Runtime struct {
 	kill   context.CancelFunc
 
 	// Only the loop uses these.
-	tasks            map[ownership.TaskID]*taskState
+	tasks            map[cluster.TaskID]*taskState
 	lastTickAt       time.Time
 	suspicionsDue    <-chan time.Time // fires between two ticks while a task has just started; see suspects.go
 	memoryShortUntil time.Time        // until when memory counts as short
@@ -71,9 +71,9 @@ type Runtime struct {
 
 // taskState is a task that this node owns, and its current run. Only the loop uses it.
 type taskState struct {
-	id         ownership.TaskID
-	assignment ownership.Assignment
-	connector  ownership.Connector
+	id         cluster.TaskID
+	assignment cluster.Assignment
+	connector  cluster.Connector
 
 	machine  task.Task       // decides when the task starts, stops and is tried again
 	run      *taskRun        // the latest one, which may have ended; nil before the first
@@ -83,7 +83,7 @@ type taskState struct {
 	lastErr  error           // why the last run has ended
 
 	// These help the cluster to find a task that kills its nodes; see suspects.go.
-	deaths    ownership.Deaths
+	deaths    cluster.Deaths
 	clearedAt time.Time
 	effort    time.Duration // estimated CPU time of the last few seconds
 }
@@ -92,8 +92,8 @@ type taskState struct {
 type taskRun struct {
 	runtime   *Runtime
 	epoch     uint64 // of the assignment under which it was started
-	task      ownership.Task
-	connector ownership.Connector
+	task      cluster.Task
+	connector cluster.Connector
 	log       *slog.Logger
 	watchdog  *watchdog.Watch
 	notices   notice.Board
@@ -120,7 +120,7 @@ type taskRun struct {
 
 // taskEvent reports a change of a task to the loop.
 type taskEvent struct {
-	id    ownership.TaskID
+	id    cluster.TaskID
 	event task.Event
 }
 
@@ -136,7 +136,7 @@ func New(opts Options) (*Runtime, error) {
 		log:        opts.Logger,
 		events:     make(chan taskEvent, 256),
 		starts:     controlround.NewGate(controlround.ProcessorsAreBusy),
-		tasks:      map[ownership.TaskID]*taskState{},
+		tasks:      map[cluster.TaskID]*taskState{},
 		goldMemory: spill.NewBudget(memshare.Gold.Of(opts.MemoryLimit)),
 		goldCores:  timeshare.NewPool(cores.Count() / 2),
 		tenure:     newTenure(opts.Ownership),
@@ -150,7 +150,7 @@ func New(opts Options) (*Runtime, error) {
 
 	r.clients = newClients(opts.Logger, kafka.NewFetchBudget(opts.MemoryLimit))
 	r.clients.direct = opts.Direct
-	r.tables = commit.NewTables(opts.Logger)
+	r.tables = tableio.NewTables(opts.Logger)
 	r.rings = newRings()
 	r.sinks = sinktask.New(r.hard, sinkHost{r}, sinktask.Options{
 		Ownership:       opts.Ownership,
@@ -176,7 +176,7 @@ func New(opts Options) (*Runtime, error) {
 	})
 	r.sinks.NewNameCheck = tabletask.NewNameCheck
 
-	r.lakes = &lakes{open: opts.OpenLake, layers: r.lakeLayers(), m: map[string]store.Bucket{}}
+	r.lakes = &lakes{open: opts.OpenLake, layers: r.lakeLayers(), m: map[string]objstore.Bucket{}}
 	r.status = newReporter(opts, opts.Ownership)
 	r.disks = &diskWatch{o: &r.opts, lakes: r.localLakes, usage: r.diskUsage}
 
@@ -271,20 +271,20 @@ func (r *Runtime) Run(ctx context.Context) error {
 
 // reconcile starts and stops runs so that they match the tasks that this node owns. It does not compare the two itself. It tells each
 // task's state machine what the cluster says, and that ignores what it knows already.
-func (r *Runtime) reconcile(conns []ownership.Connector, assignments []ownership.Assignment) {
-	byName := make(map[string]ownership.Connector, len(conns))
+func (r *Runtime) reconcile(conns []cluster.Connector, assignments []cluster.Assignment) {
+	byName := make(map[string]cluster.Connector, len(conns))
 	for _, conn := range conns {
 		byName[conn.Name] = conn
 	}
 
-	owned := make(map[ownership.TaskID]bool, len(assignments))
+	owned := make(map[cluster.TaskID]bool, len(assignments))
 	for _, assignment := range assignments {
 		id := assignment.Task.ID
 		owned[id] = true
 
 		state := r.tasks[id]
 		if state == nil {
-			state = &taskState{id: id, deaths: ownership.Deaths{Count: assignment.Deaths}}
+			state = &taskState{id: id, deaths: cluster.Deaths{Count: assignment.Deaths}}
 			r.tasks[id] = state
 		}
 		state.assignment = assignment
@@ -307,7 +307,7 @@ func (r *Runtime) reconcile(conns []ownership.Connector, assignments []ownership
 		}
 
 		state.connector = conn
-		r.step(id, task.Assigned{Epoch: assignment.Epoch, Paused: conn.Target != ownership.TargetRunning})
+		r.step(id, task.Assigned{Epoch: assignment.Epoch, Paused: conn.Target != cluster.TargetRunning})
 	}
 
 	for id := range r.tasks {
@@ -324,7 +324,7 @@ func (r *Runtime) reconcile(conns []ownership.Connector, assignments []ownership
 //	Revoked  Stop: the run commits what it has, and returns
 //	Ended    Release: the leader learns that the next owner may start
 //	Gone     Forget: the node drops the task's state
-func (r *Runtime) step(id ownership.TaskID, event task.Event) {
+func (r *Runtime) step(id cluster.TaskID, event task.Event) {
 	state := r.tasks[id]
 	if state == nil {
 		return
@@ -383,7 +383,7 @@ func (state *taskState) stopRun(now bool) {
 }
 
 // post hands an event to the loop. After the end of the Runtime, it drops the event.
-func (r *Runtime) post(id ownership.TaskID, event task.Event) {
+func (r *Runtime) post(id cluster.TaskID, event task.Event) {
 	select {
 	case r.events <- taskEvent{id, event}:
 	case <-r.hard.Done():
@@ -394,7 +394,7 @@ func (r *Runtime) post(id ownership.TaskID, event task.Event) {
 func (r *Runtime) start(state *taskState, epoch uint64) {
 	// A task that is still reported as running keeps its watchdog when it is tried again, and a stalled one even under a new epoch. Otherwise
 	// a task that restarts every minute without progress would never count as stalled.
-	wasRunning := state.run != nil && state.status.State == ownership.Running
+	wasRunning := state.run != nil && state.status.State == cluster.Running
 	keepsWatchdog := wasRunning && (state.run.epoch == epoch || state.stalled != "")
 	if !keepsWatchdog {
 		state.watchdog = watchdog.New(r.opts.StallAfter)
@@ -441,7 +441,7 @@ func (r *Runtime) newRun(state *taskState, epoch uint64) *taskRun {
 }
 
 // execute does the work of the run, and returns the event that says how it has ended.
-func (run *taskRun) execute(id ownership.TaskID) task.Ended {
+func (run *taskRun) execute(id cluster.TaskID) task.Ended {
 	run.log.Info("task starts")
 	err := run.supervise()
 
@@ -469,13 +469,13 @@ func (run *taskRun) execute(id ownership.TaskID) task.Ended {
 	if err == nil {
 		run.log.Info("task ended")
 	} else {
-		run.log.Error("task ended", "error", err, "transient", commit.Transient(err))
+		run.log.Error("task ended", "error", err, "transient", tableio.Transient(err))
 	}
 
 	return task.Ended{
 		Epoch:     run.epoch,
 		Err:       err,
-		Transient: commit.Transient(err),
+		Transient: tableio.Transient(err),
 		Denied:    denied,
 		Lasted:    time.Since(run.began) > time.Minute,
 	}
@@ -489,7 +489,7 @@ func withRetryAdvice(err error, connector string) error {
 	}
 
 	restart := notice.Command("sluice", "connector", "restart", connector, "--tasks", "--failed")
-	return fmt.Errorf("%w%s %s. To try at once, run: %s", err, period, ownership.TraceRetried, restart)
+	return fmt.Errorf("%w%s %s. To try at once, run: %s", err, period, cluster.TraceRetried, restart)
 }
 
 // errEnded is the failure of a run that has ended without a reason.
@@ -504,8 +504,8 @@ func (run *taskRun) setWaitReason(text string) {
 		return
 	}
 
-	showsProgress := strings.HasPrefix(text, ownership.TraceBehind)
-	if text == "" || showsProgress || commit.Shape(text) != commit.Shape(run.waitReason) {
+	showsProgress := strings.HasPrefix(text, cluster.TraceBehind)
+	if text == "" || showsProgress || tableio.Shape(text) != tableio.Shape(run.waitReason) {
 		run.waitReason = text
 	}
 }
@@ -551,7 +551,7 @@ func (r *Runtime) tick() {
 }
 
 // startedTasks returns the tasks that have a run.
-func (r *Runtime) startedTasks() (tasks []ownership.Task) {
+func (r *Runtime) startedTasks() (tasks []cluster.Task) {
 	for _, state := range r.tasks {
 		if state.run != nil {
 			tasks = append(tasks, state.assignment.Task)
@@ -561,12 +561,12 @@ func (r *Runtime) startedTasks() (tasks []ownership.Task) {
 }
 
 // noteIfActive notes that the topic of a run is active if records have passed since the previous call.
-func (r *Runtime) noteIfActive(id ownership.TaskID, run *taskRun) {
+func (r *Runtime) noteIfActive(id cluster.TaskID, run *taskRun) {
 	total := run.bytes.Load()
 	hasWorked := total > run.bytesAtLastCheck
 	run.bytesAtLastCheck = total
 
-	if hasWorked && id.Kind == ownership.PartitionTask {
+	if hasWorked && id.Kind == cluster.PartitionTask {
 		r.noteActive(id)
 	}
 }

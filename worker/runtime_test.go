@@ -18,13 +18,13 @@ import (
 	"go.uber.org/goleak"
 
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/clusterport"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/bronze"
@@ -32,40 +32,40 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// cluster is an Ownership that the test sets by hand.
-type cluster struct {
+// testCluster is an Ownership that the test sets by hand.
+type testCluster struct {
 	clusterport.Standalone
 
 	mu       sync.Mutex
-	conns    []ownership.Connector
-	mine     []ownership.Assignment
+	conns    []cluster.Connector
+	mine     []cluster.Assignment
 	changed  chan struct{}
-	statuses map[ownership.TaskID]ownership.TaskStatus
-	released map[ownership.TaskID]uint64
+	statuses map[cluster.TaskID]cluster.TaskStatus
+	released map[cluster.TaskID]uint64
 	active   map[string]bool // connector/topic
 	down     bool
 }
 
-func newCluster() *cluster {
-	return &cluster{
+func newCluster() *testCluster {
+	return &testCluster{
 		changed:  make(chan struct{}),
-		statuses: map[ownership.TaskID]ownership.TaskStatus{},
-		released: map[ownership.TaskID]uint64{},
+		statuses: map[cluster.TaskID]cluster.TaskStatus{},
+		released: map[cluster.TaskID]uint64{},
 	}
 }
 
-func (c *cluster) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+func (c *testCluster) Owned() ([]cluster.Connector, []cluster.Assignment, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.conns, c.mine, c.changed
 }
 
-func (c *cluster) Connectors() []ownership.Connector {
+func (c *testCluster) Connectors() []cluster.Connector {
 	all, _, _ := c.Owned()
 	return all
 }
 
-func (c *cluster) ReleaseAll(_ context.Context, epochs map[ownership.TaskID]uint64) error {
+func (c *testCluster) ReleaseAll(_ context.Context, epochs map[cluster.TaskID]uint64) error {
 	var errs []error
 	for id, epoch := range epochs {
 		errs = append(errs, c.release(id, epoch))
@@ -73,21 +73,21 @@ func (c *cluster) ReleaseAll(_ context.Context, epochs map[ownership.TaskID]uint
 	return errors.Join(errs...)
 }
 
-func (c *cluster) release(id ownership.TaskID, epoch uint64) error {
+func (c *testCluster) release(id cluster.TaskID, epoch uint64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.down {
-		return ownership.ErrNoLeader
+		return cluster.ErrNoLeader
 	}
 	c.released[id] = epoch
 	return nil
 }
 
-func (c *cluster) Report(_ context.Context, ss []ownership.TaskStatus) error {
+func (c *testCluster) Report(_ context.Context, ss []cluster.TaskStatus) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.down {
-		return ownership.ErrNoLeader
+		return cluster.ErrNoLeader
 	}
 	for _, s := range ss {
 		c.statuses[s.ID] = s
@@ -95,12 +95,12 @@ func (c *cluster) Report(_ context.Context, ss []ownership.TaskStatus) error {
 	return nil
 }
 
-func (c *cluster) AddActiveTopics(_ context.Context, connector string, topics ...string) error {
+func (c *testCluster) AddActiveTopics(_ context.Context, connector string, topics ...string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	if c.down {
-		return ownership.ErrNoLeader
+		return cluster.ErrNoLeader
 	}
 	for _, t := range topics {
 		if c.active == nil {
@@ -112,7 +112,7 @@ func (c *cluster) AddActiveTopics(_ context.Context, connector string, topics ..
 	return nil
 }
 
-func (c *cluster) set(f func()) {
+func (c *testCluster) set(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
@@ -120,7 +120,7 @@ func (c *cluster) set(f func()) {
 	c.changed = make(chan struct{})
 }
 
-func (c *cluster) status(id ownership.TaskID) ownership.TaskStatus {
+func (c *testCluster) status(id cluster.TaskID) cluster.TaskStatus {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.statuses[id]
@@ -131,8 +131,8 @@ type world struct {
 	notices notice.List
 	t       testing.TB
 	b       *broker.Broker
-	c       *cluster
-	lake    store.Bucket
+	c       *testCluster
+	lake    objstore.Bucket
 	rt      *Runtime
 	stop    context.CancelFunc
 	done    chan error
@@ -143,13 +143,13 @@ type world struct {
 	metrics     *prometheus.Registry
 }
 
-func newWorld(t *testing.T, lake store.Bucket, opts ...kfake.Opt) *world {
+func newWorld(t *testing.T, lake objstore.Bucket, opts ...kfake.Opt) *world {
 	t.Helper()
 	w := &world{t: t, b: broker.Start(t, opts...), c: newCluster(), lake: lake}
 	return w
 }
 
-type unclosed struct{ store.Bucket }
+type unclosed struct{ objstore.Bucket }
 
 func (unclosed) Close() error { return nil }
 
@@ -170,7 +170,7 @@ func (w *world) start() {
 		Ownership:   w.c,
 		Kafka:       kafka.Properties{"bootstrap.servers": w.b.Servers()},
 		Formats:     formats.Default(),
-		OpenLake:    func(context.Context, string) (store.Bucket, error) { return unclosed{w.lake}, nil },
+		OpenLake:    func(context.Context, string) (objstore.Bucket, error) { return unclosed{w.lake}, nil },
 		DataDir:     w.t.TempDir(),
 		MemoryLimit: cmp.Or(w.memoryLimit, 64<<20),
 		Grace:       5 * time.Second,
@@ -211,7 +211,7 @@ func wantNothingReserved(t testing.TB, rt *Runtime) {
 	}
 }
 
-func connector(name string, extra ...string) ownership.Connector {
+func connector(name string, extra ...string) cluster.Connector {
 	conf := map[string]string{
 		"connector.class":                "LakehouseSink",
 		"topics":                         "shop.public.orders",
@@ -224,26 +224,26 @@ func connector(name string, extra ...string) ownership.Connector {
 	for i := 0; i+1 < len(extra); i += 2 {
 		conf[extra[i]] = extra[i+1]
 	}
-	return ownership.Connector{Name: name, Config: conf, Target: ownership.TargetRunning, Version: 1}
+	return cluster.Connector{Name: name, Config: conf, Target: cluster.TargetRunning, Version: 1}
 }
 
 const topic = "shop.public.orders"
 
-func partitionTask(group int32, partitions ...int32) ownership.Task {
-	return ownership.Task{
-		ID:         ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: topic, Group: group},
+func partitionTask(group int32, partitions ...int32) cluster.Task {
+	return cluster.Task{
+		ID:         cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: topic, Group: group},
 		Partitions: partitions,
 	}
 }
 
-func tableTask() ownership.Task {
-	return ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "silver/" + topic}, Topics: []string{topic}}
+func tableTask() cluster.Task {
+	return cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: "silver/" + topic}, Topics: []string{topic}}
 }
 
-func own(epoch uint64, tasks ...ownership.Task) []ownership.Assignment {
-	var out []ownership.Assignment
+func own(epoch uint64, tasks ...cluster.Task) []cluster.Assignment {
+	var out []cluster.Assignment
 	for _, t := range tasks {
-		out = append(out, ownership.Assignment{Task: t, Node: "n1", Epoch: epoch})
+		out = append(out, cluster.Assignment{Task: t, Node: "n1", Epoch: epoch})
 	}
 	return out
 }
@@ -327,8 +327,8 @@ func TestBronzeFromBrokerToTable(t *testing.T) {
 	}
 
 	w.start()
-	tasks := []ownership.Task{partitionTask(0, 0, 2), partitionTask(1, 1), tableTask()}
-	w.c.set(func() { w.c.conns = []ownership.Connector{connector("c")}; w.c.mine = own(5, tasks...) })
+	tasks := []cluster.Task{partitionTask(0, 0, 2), partitionTask(1, 1), tableTask()}
+	w.c.set(func() { w.c.conns = []cluster.Connector{connector("c")}; w.c.mine = own(5, tasks...) })
 	until(t, "all rows in bronze", func() bool { return w.progress(0) == 100 && w.progress(1) == 100 && w.progress(2) == 100 })
 	if n := w.rows(); n != 300 {
 		t.Errorf("%d rows", n)
@@ -336,7 +336,7 @@ func TestBronzeFromBrokerToTable(t *testing.T) {
 
 	until(t, "all tasks RUNNING", func() bool {
 		for _, k := range tasks {
-			if w.c.status(k.ID).State != ownership.Running {
+			if w.c.status(k.ID).State != cluster.Running {
 				return false
 			}
 		}
@@ -398,10 +398,10 @@ func TestPauseResumeRestartStop(t *testing.T) {
 	w.produce(0, 0, 10)
 	w.start()
 	task := partitionTask(0, 0)
-	w.c.set(func() { w.c.conns = []ownership.Connector{connector("c")}; w.c.mine = own(5, task) })
+	w.c.set(func() { w.c.conns = []cluster.Connector{connector("c")}; w.c.mine = own(5, task) })
 	until(t, "ten rows", func() bool { return w.rows() == 10 })
-	w.c.set(func() { w.c.conns[0].Target = ownership.TargetPaused })
-	until(t, "PAUSED", func() bool { return w.c.status(task.ID).State == ownership.Paused })
+	w.c.set(func() { w.c.conns[0].Target = cluster.TargetPaused })
+	until(t, "PAUSED", func() bool { return w.c.status(task.ID).State == cluster.Paused })
 	until(t, "the topic is reported as active, however short it was", func() bool {
 		w.c.mu.Lock()
 		defer w.c.mu.Unlock()
@@ -409,7 +409,7 @@ func TestPauseResumeRestartStop(t *testing.T) {
 	})
 
 	w.produce(0, 10, 10)
-	w.c.set(func() { w.c.conns[0].Target = ownership.TargetRunning })
+	w.c.set(func() { w.c.conns[0].Target = cluster.TargetRunning })
 	until(t, "twenty rows", func() bool { return w.rows() == 20 })
 	w.c.set(func() { w.c.mine = own(6, task) })
 	w.produce(0, 20, 10)
@@ -430,10 +430,10 @@ func TestTopicThatDoesNotExistYet(t *testing.T) {
 	w := newWorld(t, mem.New("lake"))
 	w.start()
 	task := partitionTask(0, 0)
-	w.c.set(func() { w.c.conns = []ownership.Connector{connector("c")}; w.c.mine = own(5, task, tableTask()) })
+	w.c.set(func() { w.c.conns = []cluster.Connector{connector("c")}; w.c.mine = own(5, task, tableTask()) })
 	until(t, "a status that says so", func() bool {
 		s := w.c.status(task.ID)
-		return s.State == ownership.Running && strings.Contains(s.Trace, "does not exist yet")
+		return s.State == cluster.Running && strings.Contains(s.Trace, "does not exist yet")
 	})
 
 	w.b.Topic(topic, 1)
@@ -448,7 +448,7 @@ func TestEndBelowTheTablesProgressFails(t *testing.T) {
 	w.produce(0, 0, 10)
 	w.start()
 	task := partitionTask(0, 0)
-	w.c.set(func() { w.c.conns = []ownership.Connector{connector("c")}; w.c.mine = own(5, task) })
+	w.c.set(func() { w.c.conns = []cluster.Connector{connector("c")}; w.c.mine = own(5, task) })
 	until(t, "ten rows", func() bool { return w.rows() == 10 })
 	w.end()
 
@@ -456,10 +456,10 @@ func TestEndBelowTheTablesProgressFails(t *testing.T) {
 	other.b.Topic(topic, 1)
 	other.produce(0, 0, 3)
 	other.start()
-	other.c.set(func() { other.c.conns = []ownership.Connector{connector("c")}; other.c.mine = own(7, task) })
+	other.c.set(func() { other.c.conns = []cluster.Connector{connector("c")}; other.c.mine = own(7, task) })
 	until(t, "FAILED", func() bool {
 		s := other.c.status(task.ID)
-		return s.State == ownership.Failed && strings.Contains(s.Trace, "deleted and created again")
+		return s.State == cluster.Failed && strings.Contains(s.Trace, "deleted and created again")
 	})
 
 	if n := other.rows(); n != 10 {
@@ -483,7 +483,7 @@ func TestDeadLettersOnceAndStreamGoesOn(t *testing.T) {
 	w.start()
 	task := partitionTask(0, 0)
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{connector("c", "errors.deadletterqueue.topic.name", "dlq",
+		w.c.conns = []cluster.Connector{connector("c", "errors.deadletterqueue.topic.name", "dlq",
 			"errors.deadletterqueue.context.headers.enable", "true")}
 		w.c.mine = own(5, task)
 	})
@@ -517,7 +517,7 @@ func TestDeadLettersGoWhereTheOverridesSay(t *testing.T) {
 	w.b.Put(&kgo.Record{Topic: topic, Key: []byte("k"), Value: []byte("{nonsense")})
 	w.start()
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{connector("c", "errors.deadletterqueue.topic.name", "dlq", "admin.override.bootstrap.servers",
+		w.c.conns = []cluster.Connector{connector("c", "errors.deadletterqueue.topic.name", "dlq", "admin.override.bootstrap.servers",
 			other.Servers(),
 			"producer.override.bootstrap.servers", other.Servers(), "producer.override.compression.type", "gzip",
 			"consumer.override.client.id", "me")}
@@ -535,13 +535,13 @@ func TestWrongConfigurationFailsWithTheReason(t *testing.T) {
 	w.start()
 	task := partitionTask(0, 0)
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{connector("c", "commit.interval.ms", "soon")}
+		w.c.conns = []cluster.Connector{connector("c", "commit.interval.ms", "soon")}
 		w.c.mine = own(5, task)
 	})
 
 	until(t, "FAILED", func() bool {
 		s := w.c.status(task.ID)
-		return s.State == ownership.Failed && strings.Contains(s.Trace, "commit.interval.ms")
+		return s.State == cluster.Failed && strings.Contains(s.Trace, "commit.interval.ms")
 	})
 }
 
@@ -552,13 +552,13 @@ func TestPartitionColumnThatIsNotThereFails(t *testing.T) {
 	w.produce(0, 0, 3)
 	w.start()
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{connector("c", "silver.partition.by", "nope")}
+		w.c.conns = []cluster.Connector{connector("c", "silver.partition.by", "nope")}
 		w.c.mine = own(5, partitionTask(0, 0), tableTask())
 	})
 
 	until(t, "FAILED", func() bool {
 		s := w.c.status(tableTask().ID)
-		return s.State == ownership.Failed && strings.Contains(s.Trace, `there is no column "nope"`) &&
+		return s.State == cluster.Failed && strings.Contains(s.Trace, `there is no column "nope"`) &&
 			strings.Contains(s.Trace, "change silver.partition.by")
 	})
 }
@@ -569,9 +569,9 @@ func TestBrokerDownIsRiddenOut(t *testing.T) {
 	w.start()
 	task := partitionTask(0, 0)
 	c := connector("c", "consumer.override.bootstrap.servers", "127.0.0.1:1", "consumer.override.request.timeout.ms", "500")
-	w.c.set(func() { w.c.conns = []ownership.Connector{c}; w.c.mine = own(5, task) })
+	w.c.set(func() { w.c.conns = []cluster.Connector{c}; w.c.mine = own(5, task) })
 	until(t, "a status that names the broker", func() bool {
 		s := w.c.status(task.ID)
-		return s.State == ownership.Running && strings.Contains(s.Trace, "127.0.0.1:1")
+		return s.State == cluster.Running && strings.Contains(s.Trace, "127.0.0.1:1")
 	})
 }

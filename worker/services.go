@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/worker/class"
 )
 
 // SourceRequest is a request to the running task of a connector that reads a database.
@@ -42,7 +42,7 @@ func (h host) Serve(s class.Service) (stop func()) {
 }
 
 // noteActive reports the topics of a task that has done some work.
-func (r *Runtime) noteActive(id ownership.TaskID) {
+func (r *Runtime) noteActive(id cluster.TaskID) {
 	// The task that offers a service is named after one of Sluice's own topics. The other tasks of a sink report theirs.
 	topics := []string{id.Topic}
 	if s := r.services.get(id.Connector); s != nil && strings.HasPrefix(id.Topic, "_sluice.") {
@@ -53,12 +53,12 @@ func (r *Runtime) noteActive(id ownership.TaskID) {
 	}
 }
 
-// AskSource returns the answer of a source's task, as a value that becomes JSON. The error wraps ownership.ErrConflict if the task
+// AskSource returns the answer of a source's task, as a value that becomes JSON. The error wraps cluster.ErrConflict if the task
 // does not run on this node.
 func (r *Runtime) AskSource(ctx context.Context, q SourceRequest) (any, error) {
 	s := r.services.get(q.Connector)
 	if s == nil {
-		return nil, ownership.Errorf(ownership.ErrConflict, "the task of %s is starting or moving; try again in a moment", q.Connector)
+		return nil, cluster.Errorf(cluster.ErrConflict, "the task of %s is starting or moving; try again in a moment", q.Connector)
 	}
 	connectors, _, _ := r.opts.Ownership.Owned()
 	return s.Answer(ctx, q, connectors)

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/sink/tabletask"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/worker/sink/tabletask"
 )
 
 // slowDown makes the reads and uploads below a prefix take longer than a slow batch.
@@ -69,7 +69,7 @@ func TestSlowStoreIsNamedByTheStepThatWaits(t *testing.T) {
 			w.log = slog.New(slog.NewTextHandler(log, nil))
 			w.start()
 			w.b.Topic(topic, 1)
-			w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{connector("c")}, own(1, partitionTask(0, 0)) })
+			w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{connector("c")}, own(1, partitionTask(0, 0)) })
 			w.produce(0, 0, 10)
 			until(t, "the first rows are in bronze", func() bool { return w.rows() == 10 })
 			if x.name == "read" { // by a table task that starts later

@@ -8,12 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/sortorder"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/worker/internal/taskkit/usage"
+	"sluice.io/sluice/worker/task/usage"
 )
 
 // BenchmarkSortedIngest measures the CPU time for an event of a backlog of finished days until the table is at rest, with and without

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/worker/barrier"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/internal/pacing"
-	"sluice.io/sluice/worker/internal/round"
 )
 
 // commit.cost.limit applies to a whole sink, whose tasks may run on several nodes. So each of them regularly asks the others how many
@@ -41,14 +41,14 @@ func (r *Runtime) observeSpending(ctx context.Context, sinks []string) {
 		}
 	}
 
-	reports := map[string]*round.Report{}
+	reports := map[string]*barrier.Report{}
 	var asking sync.WaitGroup
 	for node, names := range sinksOn {
-		report := &round.Report{}
+		report := &barrier.Report{}
 		reports[node] = report
 		asking.Go(func() {
 			var err error
-			*report, err = r.askNode(ctx, node, round.Request{SpendingOf: names})
+			*report, err = r.askNode(ctx, node, barrier.Request{SpendingOf: names})
 			if err != nil {
 				r.log.Debug("a node has not reported its writes", "node", node, "error", err)
 			}
@@ -58,7 +58,7 @@ func (r *Runtime) observeSpending(ctx context.Context, sinks []string) {
 	asking.Wait()
 
 	for _, sink := range sinks {
-		counters := map[string]round.Spending{}
+		counters := map[string]barrier.Spending{}
 		for _, node := range nodesOf[sink] {
 			if spending, ok := reports[node].Spending[sink]; ok {
 				counters[node] = spending
@@ -87,12 +87,12 @@ func (h host) Meter(lakeURL string) func() class.Bill {
 	return account.Bill
 }
 
-// Spent implements round.Accounts.
-func (h host) Spent(sink string) round.Counters {
+// Spent implements barrier.Accounts.
+func (h host) Spent(sink string) barrier.Counters {
 	return h.run.runtime.sinks.Bills.Of(sink).Spent()
 }
 
-// NoteRound implements round.Accounts.
+// NoteRound implements barrier.Accounts.
 func (h host) NoteRound(sink string, load pacing.Load) {
 	h.run.runtime.sinks.Bills.Of(sink).NoteRound(load, time.Now())
 }

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"time"
 
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/phrase"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/sink/sinktask"
-	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/notice/phrase"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/worker/sink/sinktask"
+	"sluice.io/sluice/worker/tableio"
 	"sluice.io/sluice/worker/task"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 // tickPerTask keeps the share of a core that ticks take from growing with the number of tasks.
@@ -96,8 +96,8 @@ func (r *Runtime) checkProgress(state *taskState, stacks func() watchdog.Stacks)
 
 	if v.Stalled {
 		where := cmp.Or(v.Unanswered, run.waitingFor(), state.watchdog.Failure(), "the task is stuck while "+v.Doing)
-		state.stalled = fmt.Sprintf("%s"+phrase.NoProgressSince+" %s: %s", ownership.TraceStalled, v.Since.UTC().Format(time.RFC3339), where)
-		if was != "" && (v.Doing == "starting" || commit.Shape(was) == commit.Shape(state.stalled)) {
+		state.stalled = fmt.Sprintf("%s"+phrase.NoProgressSince+" %s: %s", cluster.TraceStalled, v.Since.UTC().Format(time.RFC3339), where)
+		if was != "" && (v.Doing == "starting" || tableio.Shape(was) == tableio.Shape(state.stalled)) {
 			state.stalled = was // the whole cluster agrees on each change
 		}
 	}
@@ -120,15 +120,15 @@ func (r *Runtime) checkProgress(state *taskState, stacks func() watchdog.Stacks)
 
 // report reports the status of a task.
 func (r *Runtime) report(state *taskState) {
-	s := ownership.TaskStatus{ID: state.id, Node: r.opts.Node, Epoch: state.status.Epoch, State: state.status.State, Trace: state.status.Trace}
+	s := cluster.TaskStatus{ID: state.id, Node: r.opts.Node, Epoch: state.status.Epoch, State: state.status.State, Trace: state.status.Trace}
 	s.Deaths = state.deaths
-	if s.State == ownership.Running {
+	if s.State == cluster.Running {
 		s.Trace = cmp.Or(state.deathsTrace(), state.stalled, s.Trace)
 	}
 
 	r.status.report(s)
 	var failure error
-	if s.State == ownership.Failed {
+	if s.State == cluster.Failed {
 		failure = state.lastErr
 	}
 	r.sinks.NoteState(state.id, s.State, s.Trace, failure)

@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/classes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/classes"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // scripted is a class whose task runs a function of the test.
@@ -31,7 +31,7 @@ var scripts sync.Map
 func init() {
 	classes.All = append(classes.All, class.Class{
 		Name: "Scripted",
-		Parse: func(c ownership.Connector, _ config.Defaults) (class.Connector, error) {
+		Parse: func(c cluster.Connector, _ config.Defaults) (class.Connector, error) {
 			script, _ := scripts.Load(c.Name)
 			return script.(scripted), nil
 		},
@@ -40,9 +40,9 @@ func init() {
 
 func (scripted) Claims([]string) []claim.Claim { return nil }
 
-func (scripted) Flows([]string, []ownership.TaskID) []lineage.Flow { return nil }
+func (scripted) Flows([]string, []cluster.TaskID) []lineage.Flow { return nil }
 
-func (scripted) Plan(context.Context, class.Node) ([]ownership.Topic, []ownership.Task, error) {
+func (scripted) Plan(context.Context, class.Node) ([]cluster.Topic, []cluster.Task, error) {
 	return nil, nil, nil
 }
 
@@ -51,8 +51,8 @@ func (s scripted) Run(ctx context.Context, t *class.Task) error { return s(ctx, 
 // scriptedTask is a task of the class Scripted on a node of its own.
 type scriptedTask struct {
 	*simNode
-	connector ownership.Connector
-	task      ownership.Task
+	connector cluster.Connector
+	task      cluster.Task
 	runs      atomic.Int32
 	// cured makes the runs that start from now on work, instead of running the script.
 	cured atomic.Bool
@@ -60,7 +60,7 @@ type scriptedTask struct {
 
 func startScript(t *testing.T, script scripted) *scriptedTask {
 	s := &scriptedTask{connector: configured(t.Name(), "Scripted")}
-	s.task.ID = ownership.TaskID{Connector: t.Name(), Kind: ownership.TableTask, Table: "t"}
+	s.task.ID = cluster.TaskID{Connector: t.Name(), Kind: cluster.TableTask, Table: "t"}
 	scripts.Store(t.Name(), scripted(func(ctx context.Context, task *class.Task) error {
 		s.runs.Add(1)
 		if s.cured.Load() {
@@ -90,14 +90,14 @@ func hangWhileCounting(ctx context.Context, t *class.Task) error {
 }
 
 // wantHealth checks the health of a task, and that its trace contains a text.
-func (n *simNode) wantHealth(id ownership.TaskID, when string, health ownership.Health, trace string) {
+func (n *simNode) wantHealth(id cluster.TaskID, when string, health cluster.Health, trace string) {
 	n.t.Helper()
 	if s := n.c.status(id); s.Health() != health || !strings.Contains(s.Trace, trace) {
 		n.t.Fatalf("%s the task is %s with the trace %q, want %s with %q", when, s.Health(), s.Trace, health, trace)
 	}
 }
 
-func (s *scriptedTask) want(when string, health ownership.Health, trace string) {
+func (s *scriptedTask) want(when string, health cluster.Health, trace string) {
 	s.t.Helper()
 	s.wantHealth(s.task.ID, when, health, trace)
 }
@@ -137,10 +137,10 @@ func TestTaskStartsAlthoughItsAssignmentWasNotSignalled(t *testing.T) {
 // after ten times if it keeps retrying.
 func TestHealthOfATask(t *testing.T) {
 	t.Parallel()
-	const ok, attention, stalled = ownership.HealthOK, ownership.HealthAttention, ownership.HealthStalled
+	const ok, attention, stalled = cluster.HealthOK, cluster.HealthAttention, cluster.HealthStalled
 	for name, tc := range map[string]struct {
 		script      scripted
-		early, late ownership.Health // after 25 and after 35 seconds
+		early, late cluster.Health // after 25 and after 35 seconds
 		trace       string
 		runs        int32 // after 100 seconds; 0: any number
 	}{
@@ -162,8 +162,8 @@ func TestHealthOfATask(t *testing.T) {
 		"waits and no more": {everySecond(func(s class.Status) { s.Waiting("a lock") }), attention, stalled, "a lock", 2},
 		"keeps retrying":    {everySecond(func(s class.Status) { s.Fail("503") }), attention, stalled, "503", 1},
 		"keeps ending":      {func(context.Context, *class.Task) error { return errors.New("503") }, attention, stalled, "503", 0},
-		"fails for good": {func(context.Context, *class.Task) error { return commit.Permanent(errors.New("denied")) },
-			ownership.HealthFailed, ownership.HealthFailed, "denied", 1},
+		"fails for good": {func(context.Context, *class.Task) error { return tableio.Permanent(errors.New("denied")) },
+			cluster.HealthFailed, cluster.HealthFailed, "denied", 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -181,7 +181,7 @@ func TestHealthOfATask(t *testing.T) {
 				if tc.late != stalled {
 					return
 				}
-				if state := s.c.status(s.task.ID).State; state != ownership.Running {
+				if state := s.c.status(s.task.ID).State; state != cluster.Running {
 					t.Errorf("a stalled task is %s", state)
 				}
 
@@ -205,7 +205,7 @@ func TestStallIsLoggedWithItsStackAndItsBeginning(t *testing.T) {
 		})
 
 		pass(45 * time.Second)
-		s.want("after 45 seconds", ownership.HealthStalled, "no progress since "+began)
+		s.want("after 45 seconds", cluster.HealthStalled, "no progress since "+began)
 		if !s.log.has("stalled: ", "hangWhileCounting") {
 			t.Error("the log does not have the stack of the task")
 		}
@@ -219,9 +219,9 @@ func TestTraceDoesNotChangeWithEachAttempt(t *testing.T) {
 		var attempts atomic.Int32
 		s := startScript(t, everySecond(func(s class.Status) { s.Fail(fmt.Sprint("attempt ", attempts.Add(1), " has failed")) }))
 		pass(10 * time.Second)
-		s.want("after ten attempts", ownership.HealthAttention, "attempt 1 has failed")
+		s.want("after ten attempts", cluster.HealthAttention, "attempt 1 has failed")
 		pass(time.Minute)
-		s.want("when it is stalled", ownership.HealthStalled, "attempt 1 has failed")
+		s.want("when it is stalled", cluster.HealthStalled, "attempt 1 has failed")
 	})
 }
 
@@ -232,19 +232,19 @@ func TestOnlyProgressOrAPauseEndsAStall(t *testing.T) {
 		pass(70 * time.Second)
 		s.own(2, s.task)
 		pass(5 * time.Second)
-		s.want("after a restart by an operator", ownership.HealthStalled, "counting")
+		s.want("after a restart by an operator", cluster.HealthStalled, "counting")
 
 		paused := s.connector
-		paused.Target = ownership.TargetPaused
+		paused.Target = cluster.TargetPaused
 		s.configure(paused)
 		pass(10 * time.Minute)
-		if status := s.c.status(s.task.ID); status.State != ownership.Paused || status.Trace != "" {
+		if status := s.c.status(s.task.ID); status.State != cluster.Paused || status.Trace != "" {
 			t.Errorf("a paused task reports %+v", status)
 		}
 
 		s.configure(s.connector)
 		pass(25 * time.Second)
-		s.want("after it was resumed", ownership.HealthOK, "")
+		s.want("after it was resumed", cluster.HealthOK, "")
 	})
 }
 
@@ -293,17 +293,17 @@ func TestSuspendedProcessIsNotAStall(t *testing.T) {
 		s := startScript(t, hangWhileCounting)
 		s.change(func() { s.c.suspension = 10 * time.Minute })
 		pass(10*time.Minute + 25*time.Second)
-		s.want("25 seconds after the process has continued", ownership.HealthOK, "")
+		s.want("25 seconds after the process has continued", cluster.HealthOK, "")
 		pass(10 * time.Second)
-		s.want("35 seconds after the process has continued", ownership.HealthStalled, "counting")
+		s.want("35 seconds after the process has continued", cluster.HealthStalled, "counting")
 	})
 }
 
 // Silver and gold are healthy without input, say which request they wait for, and recover by a restart if it is never answered.
 func TestTablesStallAndRecover(t *testing.T) {
 	t.Parallel()
-	goldTask := ownership.Task{ID: ownership.TaskID{Connector: "g", Kind: ownership.TableTask, Table: "gold/g"}}
-	for _, task := range []ownership.Task{tableTask(), goldTask} {
+	goldTask := cluster.Task{ID: cluster.TaskID{Connector: "g", Kind: cluster.TableTask, Table: "gold/g"}}
+	for _, task := range []cluster.Task{tableTask(), goldTask} {
 		t.Run(task.ID.Table, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				lake := mem.New("lake")
@@ -312,11 +312,11 @@ func TestTablesStallAndRecover(t *testing.T) {
 				n := startSimNode(t, lake, sinkEverySecond(), gold)
 				n.own(1, tableTask(), goldTask)
 				pass(2 * time.Minute)
-				n.wantHealth(tableTask().ID, "before there is any input", ownership.HealthOK, ownership.TraceNoInput)
+				n.wantHealth(tableTask().ID, "before there is any input", cluster.HealthOK, cluster.TraceNoInput)
 				appendToBronze(t, lake, inserts("orders", 1, 3)...)
 				awaitRows(t, lake, "gold/g", 3)
 				pass(2 * time.Minute)
-				n.wantHealth(task.ID, "without new input", ownership.HealthOK, "")
+				n.wantHealth(task.ID, "without new input", cluster.HealthOK, "")
 				if n.log.has("stalled") {
 					t.Fatal("a task without input was stalled")
 				}
@@ -325,13 +325,13 @@ func TestTablesStallAndRecover(t *testing.T) {
 				appendToBronze(t, lake, inserts("orders", 4, 5)...)
 				const unanswered = "the lake does not answer the request to "
 				pass(20 * time.Second)
-				n.wantHealth(task.ID, "after 20 seconds without an answer", ownership.HealthAttention, unanswered)
+				n.wantHealth(task.ID, "after 20 seconds without an answer", cluster.HealthAttention, unanswered)
 				pass(20 * time.Second)
-				n.wantHealth(task.ID, "after 40 seconds without an answer", ownership.HealthStalled, unanswered)
+				n.wantHealth(task.ID, "after 40 seconds without an answer", cluster.HealthStalled, unanswered)
 				n.lake.Unhook()
 				awaitRows(t, lake, "gold/g", 5)
 				pass(5 * time.Second)
-				n.wantHealth(task.ID, "after its restart", ownership.HealthOK, "")
+				n.wantHealth(task.ID, "after its restart", cluster.HealthOK, "")
 			})
 		})
 	}
@@ -346,7 +346,7 @@ func TestReportsOutlastTheAbsenceOfALeader(t *testing.T) {
 		pass(40 * time.Second)
 		s.change(func() { s.c.down = false })
 		pass(2 * time.Second)
-		s.want("when there is a leader again", ownership.HealthStalled, "counting")
+		s.want("when there is a leader again", cluster.HealthStalled, "counting")
 
 		s.change(func() {
 			s.c.down = true
@@ -375,13 +375,13 @@ func TestPartitionsStallAndRecover(t *testing.T) {
 	w.b.Topic(topic, 2)
 	w.start()
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{connector("c")}
+		w.c.conns = []cluster.Connector{connector("c")}
 		w.c.mine = own(1, task)
 	})
 
 	var healthySince time.Time
 	staysHealthy := func() bool {
-		if w.c.status(task.ID).Health() != ownership.HealthOK {
+		if w.c.status(task.ID).Health() != cluster.HealthOK {
 			healthySince = time.Now()
 		}
 		return time.Since(healthySince) > 2*w.stallAfter
@@ -393,9 +393,9 @@ func TestPartitionsStallAndRecover(t *testing.T) {
 	w.produce(0, 0, 3)
 	until(t, "the task is stalled, and names the request", func() bool {
 		s := w.c.status(task.ID)
-		return s.Health() == ownership.HealthStalled && strings.Contains(s.Trace, "the lake does not answer")
+		return s.Health() == cluster.HealthStalled && strings.Contains(s.Trace, "the lake does not answer")
 	})
 	lake.Unhook() // the request that hangs ends only with its Appender
 	until(t, "a restart has committed the records", func() bool { return w.rows() == 3 })
-	until(t, "the task is healthy", func() bool { return w.c.status(task.ID).Health() == ownership.HealthOK })
+	until(t, "the task is healthy", func() bool { return w.c.status(task.ID).Health() == cluster.HealthOK })
 }

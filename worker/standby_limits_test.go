@@ -10,21 +10,21 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/sink/sinktask"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 // standbysOf returns a connector with a table for each of n topics, and standbys for these tables in the order of their tasks.
-func standbysOf(n int) (ownership.Connector, []ownership.Standby) {
-	var standbys []ownership.Standby
+func standbysOf(n int) (cluster.Connector, []cluster.Standby) {
+	var standbys []cluster.Standby
 	var topics []string
 	for i := range n {
 		name := fmt.Sprintf("t%02d", i)
-		id := ownership.TaskID{Connector: "many", Kind: ownership.TableTask, Table: "silver/" + name}
-		standbys = append(standbys, ownership.Standby{Task: ownership.Task{ID: id, Topics: []string{name}}})
+		id := cluster.TaskID{Connector: "many", Kind: cluster.TableTask, Table: "silver/" + name}
+		standbys = append(standbys, cluster.Standby{Task: cluster.Task{ID: id, Topics: []string{name}}})
 		topics = append(topics, name)
 	}
 	return connector("many", "topics", strings.Join(topics, ",")), standbys
@@ -33,7 +33,7 @@ func standbysOf(n int) (ownership.Connector, []ownership.Standby) {
 func TestOnlySomeFollowersBuildAtOnce(t *testing.T) {
 	withPair(t, func(t *testing.T, p *pair) {
 		many, standbys := standbysOf(sinktask.WarmAtOnce + 3)
-		standbys = slices.Insert(standbys, 0, ownership.Standby{Task: p.task})
+		standbys = slices.Insert(standbys, 0, cluster.Standby{Task: p.task})
 		p.follower.configure(sinkEverySecond(), many)
 		p.standBy()
 		isNew := func(r storetest.Request) bool { return !strings.HasPrefix(r.Key, ordersTable) }
@@ -58,9 +58,9 @@ func TestOnlySomeFollowersBuildAtOnce(t *testing.T) {
 
 		release()
 		pass(time.Minute)
-		var want []ownership.KeyIndex
+		var want []cluster.KeyIndex
 		for _, s := range standbys {
-			want = append(want, ownership.KeyIndex{Task: s.Task.ID, Following: true, Ready: true, Percent: 100})
+			want = append(want, cluster.KeyIndex{Task: s.Task.ID, Following: true, Ready: true, Percent: 100})
 		}
 		if got := p.follower.rt.KeyIndexes(); !slices.Equal(got, want) {
 			t.Errorf("the node reports %+v, want %+v", got, want)
@@ -151,7 +151,7 @@ func TestLargeIndexOutlivesItsFollower(t *testing.T) {
 		p.owner.own(2, task) // at its end a run writes to bronze which tables it has
 
 		var mu sync.Mutex
-		var reports []ownership.KeyIndex
+		var reports []cluster.KeyIndex
 		p.follower.lake.Before(storetest.Any, func(context.Context, storetest.Request) error {
 			mu.Lock()
 			defer mu.Unlock()
@@ -170,7 +170,7 @@ func TestLargeIndexOutlivesItsFollower(t *testing.T) {
 
 		p.follower.follow()
 		pass(2 * sinktask.UnwantedFor)
-		p.wantReport("with the index in memory", ownership.KeyIndex{})
+		p.wantReport("with the index in memory", cluster.KeyIndex{})
 		pass(2 * sinktask.Linger)
 		p.wantNoReport("after it has freed the index")
 

@@ -9,13 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/sink/sinktask"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 const ordersTable = "silver/" + topic
@@ -23,12 +23,12 @@ const ordersTable = "silver/" + topic
 // pair is a node that owns a table task, and one that may follow it.
 type pair struct {
 	t               *testing.T
-	lake            store.Bucket
-	task            ownership.Task
+	lake            objstore.Bucket
+	task            cluster.Task
 	owner, follower *simNode
 }
 
-func newPair(t *testing.T, c ownership.Connector, task ownership.Task) *pair {
+func newPair(t *testing.T, c cluster.Connector, task cluster.Task) *pair {
 	p := &pair{t: t, lake: mem.New("lake"), task: task}
 	p.owner = startSimNode(t, p.lake, c)
 	p.follower = startSimNode(t, p.lake, c)
@@ -47,26 +47,26 @@ func withPair(t *testing.T, test func(*testing.T, *pair)) {
 	})
 }
 
-func sinkEverySecond(extra ...string) ownership.Connector {
+func sinkEverySecond(extra ...string) cluster.Connector {
 	return connector("c", append(extra, "commit.interval.ms", "1000")...)
 }
 
-func (p *pair) standBy() { p.follower.follow(ownership.Standby{Task: p.task}) }
+func (p *pair) standBy() { p.follower.follow(cluster.Standby{Task: p.task}) }
 
 // report returns what the follower reports about the task, or the zero value.
-func (p *pair) report() ownership.KeyIndex {
+func (p *pair) report() cluster.KeyIndex {
 	for _, x := range p.follower.rt.KeyIndexes() {
 		if x.Task == p.task.ID {
 			return x
 		}
 	}
-	return ownership.KeyIndex{}
+	return cluster.KeyIndex{}
 }
 
-func (p *pair) wantReport(when string, want ownership.KeyIndex) {
+func (p *pair) wantReport(when string, want cluster.KeyIndex) {
 	p.t.Helper()
 	want.Task = p.task.ID
-	if got := p.follower.rt.KeyIndexes(); !slices.Equal(got, []ownership.KeyIndex{want}) {
+	if got := p.follower.rt.KeyIndexes(); !slices.Equal(got, []cluster.KeyIndex{want}) {
 		p.t.Fatalf("%s the node reports %+v, want %+v", when, got, want)
 	}
 }
@@ -108,8 +108,8 @@ func (p *pair) wantWarmTakeOver() {
 }
 
 var (
-	reportsBuilding = ownership.KeyIndex{Following: true}
-	reportsReady    = ownership.KeyIndex{Following: true, Ready: true, Percent: 100}
+	reportsBuilding = cluster.KeyIndex{Following: true}
+	reportsReady    = cluster.KeyIndex{Following: true, Ready: true, Percent: 100}
 )
 
 func failWith(text string) func(context.Context, storetest.Request) error {
@@ -181,7 +181,7 @@ func TestFollowerThatFailsIsNotReady(t *testing.T) {
 func TestFollowerIsReadyOnlyAfterAShortStep(t *testing.T) {
 	withPair(t, func(t *testing.T, p *pair) {
 		const latency = sinktask.ShortStep + time.Second
-		caughtUpOnce := ownership.KeyIndex{Following: true, Percent: 100}
+		caughtUpOnce := cluster.KeyIndex{Following: true, Percent: 100}
 		p.follower.lake.Before(storetest.Any, delayBy(latency, nil))
 		p.standBy()
 		passUntil(t, "the end of the first step", func() bool { return p.report().Percent == 100 })
@@ -219,7 +219,7 @@ func TestNextOwnerPollsMoreOftenThanAStandby(t *testing.T) {
 
 		p.standBy()
 		asStandby := requestsInAMinute()
-		p.follower.follow(ownership.Standby{Task: p.task, Next: true})
+		p.follower.follow(cluster.Standby{Task: p.task, Next: true})
 		requests := p.follower.lake.TakeRequests()
 		if !slices.ContainsFunc(requests, func(r storetest.Request) bool { return strings.HasPrefix(r.Key, "bronze/") }) {
 			t.Errorf("a standby that becomes the next owner does not read the log of bronze at once: %v", requests)
@@ -228,7 +228,7 @@ func TestNextOwnerPollsMoreOftenThanAStandby(t *testing.T) {
 			t.Errorf("a standby makes %d requests a minute, and a next owner %d", asStandby, asNext)
 		}
 
-		p.follower.follow(ownership.Standby{Task: p.task})
+		p.follower.follow(cluster.Standby{Task: p.task})
 		pass(time.Minute)
 		if again := requestsInAMinute(); again != asStandby {
 			t.Errorf("a standby makes %d requests a minute, but %d after a move was called off", asStandby, again)
@@ -277,7 +277,7 @@ func TestNewOwnerWaitsForTheStepOfItsFollower(t *testing.T) {
 
 func TestFollowerEndsWhenTheLeaderStopsNamingIt(t *testing.T) {
 	withPair(t, func(t *testing.T, p *pair) {
-		p.follower.follow(ownership.Standby{Task: p.task, Next: true})
+		p.follower.follow(cluster.Standby{Task: p.task, Next: true})
 		pass(time.Minute)
 		p.follower.follow()
 		p.follower.lake.TakeRequests()
@@ -324,18 +324,18 @@ func TestNodeStopsWhileAFollowerWaitsForTheLake(t *testing.T) {
 func TestFollowersThatHaveNothingToRead(t *testing.T) {
 	t.Parallel()
 	paused := sinkEverySecond()
-	paused.Target = ownership.TargetPaused
+	paused.Target = cluster.TargetPaused
 
-	goldTask := ownership.Task{ID: ownership.TaskID{Connector: "g", Kind: ownership.TableTask, Table: "gold/g"}}
+	goldTask := cluster.Task{ID: cluster.TaskID{Connector: "g", Kind: cluster.TableTask, Table: "gold/g"}}
 	for name, tc := range map[string]struct {
-		connector ownership.Connector
-		standby   ownership.Standby
+		connector cluster.Connector
+		standby   cluster.Standby
 		reads     bool
 	}{
-		"the next owner of a gold table":   {configured("g", "LakehouseGold"), ownership.Standby{Task: goldTask, Next: true}, false},
-		"the next owner of a paused table": {paused, ownership.Standby{Task: tableTask(), Next: true}, false},
-		"the standby of a paused table":    {paused, ownership.Standby{Task: tableTask()}, true},
-		"a table that does not exist yet":  {sinkEverySecond(), ownership.Standby{Task: tableTask(), Next: true}, true},
+		"the next owner of a gold table":   {configured("g", "LakehouseGold"), cluster.Standby{Task: goldTask, Next: true}, false},
+		"the next owner of a paused table": {paused, cluster.Standby{Task: tableTask(), Next: true}, false},
+		"the standby of a paused table":    {paused, cluster.Standby{Task: tableTask()}, true},
+		"a table that does not exist yet":  {sinkEverySecond(), cluster.Standby{Task: tableTask(), Next: true}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

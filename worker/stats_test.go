@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // A table is not behind if its topic is silent, even after a restart or if the last record did not change a row, such
@@ -20,7 +20,7 @@ func TestIdleTablesAreNotBehind(t *testing.T) {
 	for _, round := range []uint64{5, 7} {
 		w.start()
 		w.c.set(func() {
-			w.c.conns, w.c.mine = []ownership.Connector{connector("c")}, own(round, partitionTask(0, 0), tableTask())
+			w.c.conns, w.c.mine = []cluster.Connector{connector("c")}, own(round, partitionTask(0, 0), tableTask())
 		})
 		until(t, "a table that is not behind", func() bool {
 			st := w.rt.Stats()

@@ -5,16 +5,16 @@ import (
 	"hash/crc32"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/taskkit/usage"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/worker/task"
+	"sluice.io/sluice/worker/task/usage"
 )
 
 // This file finds and delays tasks that kill their nodes. coordinator/placement/DESIGN.md describes the rules.
 
 const (
 	// From deathsBeforeDelay deaths on, a task starts with a delay that doubles from firstDelay to lastDelay.
-	deathsBeforeDelay     = ownership.DeathsBeforeDelay
+	deathsBeforeDelay     = cluster.DeathsBeforeDelay
 	firstDelay, lastDelay = 5 * time.Second, 10 * time.Minute
 	// forgetDeathsAfter is how long a task must work normally before its deaths are forgotten.
 	forgetDeathsAfter = 10 * time.Minute
@@ -26,7 +26,7 @@ const (
 
 // startDelay returns how long a task waits before it starts. Tasks that died together wait for different times, so that the innocent
 // ones among them get to run without the culprit.
-func startDelay(id ownership.TaskID, deaths uint32) time.Duration {
+func startDelay(id cluster.TaskID, deaths uint32) time.Duration {
 	if deaths < deathsBeforeDelay {
 		return 0
 	}
@@ -40,7 +40,7 @@ func (state *taskState) delayed() bool { return state.run != nil && time.Now().B
 
 // deathsTrace returns what the status says about a task that is delayed, or has not shown since then that it works; otherwise "".
 func (state *taskState) deathsTrace() string {
-	if state.deaths.Count < deathsBeforeDelay || (!state.delayed() && state.deaths.Suspicion != ownership.Suspected) {
+	if state.deaths.Count < deathsBeforeDelay || (!state.delayed() && state.deaths.Suspicion != cluster.Suspected) {
 		return ""
 	}
 
@@ -50,7 +50,7 @@ func (state *taskState) deathsTrace() string {
 	}
 	return fmt.Sprintf("%sthe node running this task died %d times in a row, and the task may be the cause; %s. "+
 		"If the nodes ran out of memory, give them more and raise memory.limit. Restart the task to skip the delay",
-		ownership.TraceStalled, state.deaths.Count, next)
+		cluster.TraceStalled, state.deaths.Count, next)
 }
 
 // updateSuspicions tells the cluster which tasks would be suspected if this node died now.
@@ -69,7 +69,7 @@ func (r *Runtime) updateSuspicions() {
 	for _, state := range r.tasks {
 		was := state.deaths
 		state.deaths.Suspicion = state.suspicion(now.Before(r.memoryShortUntil), heaviest)
-		if state.deaths.Suspicion != ownership.Cleared || was.Suspicion != ownership.Cleared {
+		if state.deaths.Suspicion != cluster.Cleared || was.Suspicion != cluster.Cleared {
 			state.clearedAt = now
 		} else if now.Sub(state.clearedAt) >= forgetDeathsAfter {
 			state.deaths.Count = 0
@@ -94,25 +94,25 @@ func (state *taskState) recentEffort() time.Duration {
 }
 
 // suspicion judges a task. heaviest is the largest recent effort among the tasks of the node.
-func (state *taskState) suspicion(shortOfMemory bool, heaviest time.Duration) ownership.Suspicion {
-	if state.machine.Phase == task.Stopping && state.deaths.Suspicion == ownership.Cleared {
-		return ownership.Cleared
+func (state *taskState) suspicion(shortOfMemory bool, heaviest time.Duration) cluster.Suspicion {
+	if state.machine.Phase == task.Stopping && state.deaths.Suspicion == cluster.Cleared {
+		return cluster.Cleared
 	}
 
 	// The cluster must know of a suspicion before a delayed run begins.
 	if state.machine.Phase != task.Running || time.Until(state.run.began) > 3*judgeInterval {
-		return ownership.Undecided
+		return cluster.Undecided
 	}
 
 	completed, overdue := state.watchdog.Steps()
 	switch {
 	case shortOfMemory && (overdue > 2*time.Second || state.recentEffort() > heaviest/4):
-		return ownership.Suspected
+		return cluster.Suspected
 	case completed:
-		return ownership.Cleared
-	case state.watchdog.Failure() != "", state.id.Kind == ownership.PartitionTask && state.run.waitingFor() != "":
-		return ownership.Undecided // it waits for the end of an outage
+		return cluster.Cleared
+	case state.watchdog.Failure() != "", state.id.Kind == cluster.PartitionTask && state.run.waitingFor() != "":
+		return cluster.Undecided // it waits for the end of an outage
 	}
 
-	return ownership.Suspected
+	return cluster.Suspected
 }

@@ -8,12 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/task"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 // ownAfterDeaths starts a node, and gives it the task of a table whose owners have died.
@@ -35,7 +35,7 @@ func ownAfterDeaths(t *testing.T, deaths uint32, memory int64) (n *simNode, unbl
 // plenty is a memory limit that the process of the tests does not come near.
 const plenty = 1 << 40
 
-func (n *simNode) wantAfterDeath(count uint32, health ownership.Health) {
+func (n *simNode) wantAfterDeath(count uint32, health cluster.Health) {
 	n.t.Helper()
 	if s := n.c.status(tableTask().ID); s.Deaths.AfterDeath().Count != count || s.Health() != health {
 		n.t.Fatalf("the status is %+v; want %s, and a count of %d after a death", s, health, count)
@@ -46,10 +46,10 @@ func TestDeathCountsOnlyUntilATaskHasCompletedAStep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, unblock := ownAfterDeaths(t, deathsBeforeDelay-1, plenty)
 		pass(time.Second)
-		n.wantAfterDeath(deathsBeforeDelay, ownership.HealthOK)
+		n.wantAfterDeath(deathsBeforeDelay, cluster.HealthOK)
 		unblock()
 		pass(time.Second)
-		n.wantAfterDeath(0, ownership.HealthOK)
+		n.wantAfterDeath(0, cluster.HealthOK)
 	})
 }
 
@@ -59,14 +59,14 @@ func TestStartIsDelayedAfterRepeatedDeaths(t *testing.T) {
 			n, unblock := ownAfterDeaths(t, deaths, plenty)
 			unblock()
 			pass(least - time.Second)
-			n.wantAfterDeath(deaths, ownership.HealthStalled)
+			n.wantAfterDeath(deaths, cluster.HealthStalled)
 			trace := n.c.status(tableTask().ID).Trace
 			if requests := n.lake.TakeRequests(); len(requests) > 0 || !strings.Contains(trace, "delayed until") {
 				t.Fatalf("after %d deaths the task made the requests %v, and its trace is %q", deaths, requests, trace)
 			}
 
 			pass(least/2 + 2*time.Second)
-			n.wantAfterDeath(0, ownership.HealthOK)
+			n.wantAfterDeath(0, cluster.HealthOK)
 		})
 	}
 }
@@ -77,7 +77,7 @@ func TestRestartSkipsTheDelay(t *testing.T) {
 		unblock()
 		n.own(2, tableTask())
 		pass(time.Second)
-		n.wantAfterDeath(0, ownership.HealthOK)
+		n.wantAfterDeath(0, cluster.HealthOK)
 	})
 }
 
@@ -88,9 +88,9 @@ func TestBusyTaskIsSuspectedWhileMemoryIsShort(t *testing.T) {
 		n, unblock := ownAfterDeaths(t, 0, 1<<20)
 		unblock()
 		pass(time.Second)
-		n.wantAfterDeath(1, ownership.HealthOK)
+		n.wantAfterDeath(1, cluster.HealthOK)
 		pass(2 * time.Minute) // without input
-		n.wantAfterDeath(0, ownership.HealthOK)
+		n.wantAfterDeath(0, cluster.HealthOK)
 	})
 }
 
@@ -110,7 +110,7 @@ func TestBusyTableReportsItsUsage(t *testing.T) {
 func TestWhichTasksAreSuspectedIfTheirNodeDies(t *testing.T) {
 	t.Parallel()
 
-	const cleared, undecided, suspected = ownership.Cleared, ownership.Undecided, ownership.Suspected
+	const cleared, undecided, suspected = cluster.Cleared, cluster.Undecided, cluster.Suspected
 	completes := func(s *taskState) { s.run.done(0) }
 	waits := func(s *taskState) { s.run.setWaitReason("the broker") }
 	stops := func(s *taskState) { s.machine.Phase = task.Stopping }
@@ -120,7 +120,7 @@ func TestWhichTasksAreSuspectedIfTheirNodeDies(t *testing.T) {
 	type steps []func(*taskState)
 	for name, c := range map[string]struct {
 		steps              steps
-		usually, whenShort ownership.Suspicion
+		usually, whenShort cluster.Suspicion
 	}{
 		"it has started again":  {steps{wasCleared}, suspected, suspected},
 		"it does little":        {steps{completes, works(25)}, cleared, cleared},
@@ -128,8 +128,8 @@ func TestWhichTasksAreSuspectedIfTheirNodeDies(t *testing.T) {
 		"its step takes long":   {steps{completes, func(*taskState) { time.Sleep(3 * time.Second) }}, cleared, suspected},
 		"a request has failed":  {steps{func(s *taskState) { s.run.fail("503") }}, undecided, undecided},
 		"a table waits":         {steps{waits}, suspected, suspected},
-		"a partition waits":     {steps{waits, func(s *taskState) { s.id.Kind = ownership.PartitionTask }}, undecided, undecided},
-		"a partition starts":    {steps{func(s *taskState) { s.id.Kind = ownership.PartitionTask }}, suspected, suspected},
+		"a partition waits":     {steps{waits, func(s *taskState) { s.id.Kind = cluster.PartitionTask }}, undecided, undecided},
+		"a partition starts":    {steps{func(s *taskState) { s.id.Kind = cluster.PartitionTask }}, suspected, suspected},
 		"it stops":              {steps{stops}, undecided, undecided},
 		"it stops after a step": {steps{wasCleared, stops}, cleared, cleared},
 	} {
@@ -196,7 +196,7 @@ func TestOnlyTheBusiestTasksAreSuspectedWhileMemoryIsShort(t *testing.T) {
 		n.own(1, tasks...)
 
 		pass(3 * time.Second)
-		for i, want := range []ownership.Suspicion{ownership.Cleared, ownership.Suspected, ownership.Cleared} {
+		for i, want := range []cluster.Suspicion{cluster.Cleared, cluster.Suspected, cluster.Cleared} {
 			expect.Equal(t, n.c.status(tasks[i].ID).Deaths.Suspicion, want, tasks[i].ID)
 		}
 	})

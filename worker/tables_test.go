@@ -8,9 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 )
@@ -51,7 +51,7 @@ func TestOneTopicManyTables(t *testing.T) {
 	w := newWorld(t, mem.New("lake"))
 	w.b.Topic(topic, 1)
 	const template = "silver/${schema}/${table}"
-	many := ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: template}, Topics: []string{topic}}
+	many := cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: template}, Topics: []string{topic}}
 	put := func(from, n int) {
 		var recs []*kgo.Record
 		for i := from; i < from+n; i++ {
@@ -63,7 +63,7 @@ func TestOneTopicManyTables(t *testing.T) {
 	put(0, 60)
 	conn := connector("c", "silver.path", template)
 	w.start()
-	w.c.set(func() { w.c.conns = []ownership.Connector{conn}; w.c.mine = own(5, partitionTask(0, 0), many) })
+	w.c.set(func() { w.c.conns = []cluster.Connector{conn}; w.c.mine = own(5, partitionTask(0, 0), many) })
 	rows := func(a, b, c int64) func() bool {
 		return func() bool {
 			return w.tableRows("silver/public/a") == a && w.tableRows("silver/public/b") == b && w.tableRows("silver/public/c") == c
@@ -106,8 +106,8 @@ func TestColdThenHot(t *testing.T) {
 	w.produce(0, 0, 500)
 	w.produce(1, 0, 500)
 	w.start()
-	bronzeOnly := []ownership.Task{partitionTask(0, 0), partitionTask(1, 1)}
-	w.c.set(func() { w.c.conns = []ownership.Connector{connector("c")}; w.c.mine = own(5, bronzeOnly...) })
+	bronzeOnly := []cluster.Task{partitionTask(0, 0), partitionTask(1, 1)}
+	w.c.set(func() { w.c.conns = []cluster.Connector{connector("c")}; w.c.mine = own(5, bronzeOnly...) })
 	until(t, "bronze", func() bool { return w.rows() == 1000 })
 	w.c.set(func() { w.c.mine = append(own(5, bronzeOnly...), own(6, tableTask())...) })
 	until(t, "silver from files", func() bool { return w.tableRows("silver/"+topic) == 1000 })

@@ -6,13 +6,13 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakelayer"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/taskkit/lease"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/middleware"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/task"
+	"sluice.io/sluice/worker/task/lease"
 )
 
 // This file has the rules for a node that may have lost its tasks without knowing it. DESIGN.md explains them.
@@ -66,7 +66,7 @@ func (t *tenure) guard(ctx context.Context) context.Context {
 
 // checkFence needs no clock, so it also stops a process that was suspended and believes that it still has a lease.
 func (t *tenure) checkFence(base *delta.Snapshot) error {
-	fence := ownership.ParseFence(base.Metadata.Configuration[ownership.FenceProperty])
+	fence := cluster.ParseFence(base.Metadata.Configuration[cluster.FenceProperty])
 	if fence.Index <= t.settled.Load() || fence.Cluster != t.ClusterID() {
 		return nil
 	}
@@ -112,9 +112,9 @@ func (r *Runtime) acknowledgeFences() {
 
 // requireLease returns a lake that refuses deletions without a lease, and all writes once the node's tasks must stop. A process that has
 // just been resumed would otherwise write before it gets around to stopping them.
-func (t *tenure) requireLease(b store.Bucket) store.Bucket {
-	const ops = lakelayer.Put | lakelayer.PutIfAbsent | lakelayer.Create | lakelayer.Delete
-	return lakelayer.Wrap(b, ops, func(_ context.Context, r lakelayer.Request, next func() error) error {
+func (t *tenure) requireLease(b objstore.Bucket) objstore.Bucket {
+	const ops = middleware.Put | middleware.PutIfAbsent | middleware.Create | middleware.Delete
+	return middleware.Wrap(b, ops, func(_ context.Context, r middleware.Request, next func() error) error {
 		if !t.permits(r) {
 			return lease.ErrMissing
 		}
@@ -122,12 +122,12 @@ func (t *tenure) requireLease(b store.Bucket) store.Bucket {
 	})
 }
 
-func (t *tenure) permits(r lakelayer.Request) bool {
-	if r.Op != lakelayer.Delete {
+func (t *tenure) permits(r middleware.Request) bool {
+	if r.Op != middleware.Delete {
 		return t.MayContinue()
 	}
 
-	checksum := strings.HasSuffix(r.Key, ".crc")                     // a Delta checkpoint deletes Hadoop's checksum of the former hint
-	groups := strings.HasSuffix(r.Key, "/"+lakenames.GoldCheckpoint) // it may contain erased values, and losing it costs only time
+	checksum := strings.HasSuffix(r.Key, ".crc")                      // a Delta checkpoint deletes Hadoop's checksum of the former hint
+	groups := strings.HasSuffix(r.Key, "/"+lakeformat.GoldCheckpoint) // it may contain erased values, and losing it costs only time
 	return checksum || groups || t.HoldsLease()
 }

@@ -8,15 +8,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/taskkit/lease"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/task"
+	"sluice.io/sluice/worker/task/lease"
 )
 
 // testLease is the Lease of a simNode. The node continues without a lease unless it is disputed.
@@ -36,7 +36,7 @@ func (n *simNode) regainLease() { n.change(func() { n.c.lost.Store(false) }) }
 const silverPath = "silver/" + topic
 
 // startMerging returns a node that has merged ten rows.
-func startMerging(t *testing.T, lake store.Bucket) *simNode {
+func startMerging(t *testing.T, lake objstore.Bucket) *simNode {
 	appendToBronze(t, lake, inserts("orders", 1, 10)...)
 	n := startSimNode(t, lake, connector("c"))
 	n.own(1, tableTask())
@@ -69,7 +69,7 @@ func TestNodeWithoutALeaseKeepsMergingAndDeletesNothing(t *testing.T) {
 			}
 		}
 
-		n.wantHealth(tableTask().ID, "without a lease", ownership.HealthOK, "")
+		n.wantHealth(tableTask().ID, "without a lease", cluster.HealthOK, "")
 		if starts := n.log.count("task starts"); starts != 1 {
 			t.Errorf("the task has started %d times, want once", starts)
 		}
@@ -100,7 +100,7 @@ func TestWithheldTaskStartsWhenItIsReleased(t *testing.T) {
 		c := newCluster()
 		c.mine = own(1, tableTask())
 		var released atomic.Bool
-		w := withholding{c, func(ownership.TaskID) bool { return !released.Load() }}
+		w := withholding{c, func(cluster.TaskID) bool { return !released.Load() }}
 		_, mine, changed := w.Owned()
 		released.Store(true)
 		<-changed
@@ -157,7 +157,7 @@ func TestNodeWithoutALeaseYieldsToAnotherWriter(t *testing.T) {
 	})
 }
 
-func setFence(t *testing.T, lake store.Bucket, fence ownership.Fence) {
+func setFence(t *testing.T, lake objstore.Bucket, fence cluster.Fence) {
 	t.Helper()
 	table, err := delta.Open(t.Context(), lake, silverPath)
 	if err != nil {
@@ -165,7 +165,7 @@ func setFence(t *testing.T, lake store.Bucket, fence ownership.Fence) {
 	}
 
 	m := table.Cached().Metadata.Clone()
-	m.Configuration[ownership.FenceProperty] = fence.String()
+	m.Configuration[cluster.FenceProperty] = fence.String()
 	c := table.NewCommit(table.Cached())
 	c.SetMetadata(m)
 	if out := c.Do(t.Context()); out.Err != nil {
@@ -176,15 +176,15 @@ func setFence(t *testing.T, lake store.Bucket, fence ownership.Fence) {
 func TestFenceEndsTheRunsThatBeganBeforeIt(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		fence     ownership.Fence
+		fence     cluster.Fence
 		loseLease bool
 		rows      int64
 		starts    int
 	}{
-		"the node has applied that entry":    {fence: ownership.Fence{Cluster: "ours", Index: 7}, rows: 20, starts: 1},
-		"it is the fence of another cluster": {fence: ownership.Fence{Cluster: "theirs", Index: 8}, rows: 20, starts: 1},
-		"the node is cut off":                {fence: ownership.Fence{Cluster: "ours", Index: 8}, loseLease: true, rows: 10, starts: 1},
-		"the log has become shorter":         {fence: ownership.Fence{Cluster: "ours", Index: 8}, rows: 20, starts: 2},
+		"the node has applied that entry":    {fence: cluster.Fence{Cluster: "ours", Index: 7}, rows: 20, starts: 1},
+		"it is the fence of another cluster": {fence: cluster.Fence{Cluster: "theirs", Index: 8}, rows: 20, starts: 1},
+		"the node is cut off":                {fence: cluster.Fence{Cluster: "ours", Index: 8}, loseLease: true, rows: 10, starts: 1},
+		"the log has become shorter":         {fence: cluster.Fence{Cluster: "ours", Index: 8}, rows: 20, starts: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -217,9 +217,9 @@ func TestFenceEndsTheRunsThatBeganBeforeIt(t *testing.T) {
 func TestAFenceIsNotPassedWhileAnyRunIsStillStopping(t *testing.T) {
 	t.Parallel()
 
-	r := &Runtime{tenure: &tenure{reconciled: 7}, tasks: map[ownership.TaskID]*taskState{}}
+	r := &Runtime{tenure: &tenure{reconciled: 7}, tasks: map[cluster.TaskID]*taskState{}}
 	for _, table := range []string{"a", "b", "c"} {
-		r.tasks[ownership.TaskID{Table: table}] = &taskState{machine: task.Task{Phase: task.Running}}
+		r.tasks[cluster.TaskID{Table: table}] = &taskState{machine: task.Task{Phase: task.Running}}
 	}
 
 	for _, state := range r.tasks {

@@ -12,19 +12,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/columnar/schematest"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/columnar/schematest"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 )
 
 // texts returns some columns of a table as text, one string for each row, counted.
-func texts(t *testing.T, lake store.Bucket, path string, names ...string) map[string]int {
+func texts(t *testing.T, lake objstore.Bucket, path string, names ...string) map[string]int {
 	t.Helper()
 	ctx := context.Background()
 	table, err := delta.Open(ctx, lake, path)
@@ -75,7 +75,7 @@ func sale(op byte, id int, total string, lsn int) *kgo.Record {
 const apache = "org.apache.kafka.connect.transforms."
 
 // transforming returns a connector with transforms, a filter and masks, whose table is silver/orders.
-func transforming(extra ...string) ownership.Connector {
+func transforming(extra ...string) cluster.Connector {
 	return connector("c", append([]string{
 		"transforms", "route,drop,stamp,skip", "predicates", "marked",
 		"transforms.route.type", apache + "RegexRouter", "transforms.route.regex", `shop\.public\.(.*)`, "transforms.route.replacement", "$1",
@@ -149,20 +149,20 @@ func TestTransformsAndFilterBothWays(t *testing.T) {
 		{name: "soft", task: "silver/orders", path: "silver/orders", set: []string{"silver.delete.mode", "soft"}, ids: "1 10 2- 3 5- 6 7-"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			task := ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: c.task}, Topics: []string{topic}}
+			task := cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: c.task}, Topics: []string{topic}}
 			columns := []string{"id", "amount", "card", "via", "size", "twice"}
 			if c.name == "soft" {
 				columns = append(columns, "_cdc_deleted")
 			}
 
-			run := func(cold bool) (store.Bucket, map[string]int) {
+			run := func(cold bool) (objstore.Bucket, map[string]int) {
 				w := newWorld(t, mem.New("lake"))
 				w.b.Topic(topic, 1)
 				w.start()
 				records, all := sales(), int64(len(sales()))
 				w.b.Put(records[0])
 				w.c.set(func() {
-					w.c.conns = []ownership.Connector{transforming(c.set...)}
+					w.c.conns = []cluster.Connector{transforming(c.set...)}
 					w.c.mine = own(5, partitionTask(0, 0))
 				})
 
@@ -240,13 +240,13 @@ func TestNewTransformsOverOldBronze(t *testing.T) {
 	w.b.Topic(topic, 1)
 	w.b.Put(sales()...)
 	w.start()
-	w.c.set(func() { w.c.conns = []ownership.Connector{connector("c")}; w.c.mine = own(5, partitionTask(0, 0)) })
+	w.c.set(func() { w.c.conns = []cluster.Connector{connector("c")}; w.c.mine = own(5, partitionTask(0, 0)) })
 	until(t, "bronze", func() bool { return w.rows() == int64(len(sales())) })
 	conn := transforming()
 	conn.Version = 2
-	task := ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "silver/orders"}, Topics: []string{topic}}
+	task := cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: "silver/orders"}, Topics: []string{topic}}
 	w.c.set(func() {
-		w.c.conns = []ownership.Connector{conn}
+		w.c.conns = []cluster.Connector{conn}
 		w.c.mine = append(own(6, partitionTask(0, 0)), own(6, task)...)
 	})
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // If the log has lost records that the table has, and has grown again since, reading does not simply continue, not even
@@ -18,7 +18,7 @@ func TestLogThatLostRecordsAndGrew(t *testing.T) {
 	w.produce(0, 0, 10)
 	task := partitionTask(0, 0)
 	owner := func(epoch uint64) {
-		w.c.set(func() { w.c.conns, w.c.mine = []ownership.Connector{connector("c")}, own(epoch, task) })
+		w.c.set(func() { w.c.conns, w.c.mine = []cluster.Connector{connector("c")}, own(epoch, task) })
 	}
 	w.start()
 	owner(5)
@@ -51,7 +51,7 @@ func TestLogThatLostRecordsAndGrew(t *testing.T) {
 	owner(6)
 	until(t, "FAILED with the loss", func() bool {
 		s := w.c.status(task.ID)
-		return s.State == ownership.Failed && strings.Contains(s.Trace, "at offset 10") && strings.Contains(s.Trace, "from offset 7 on")
+		return s.State == cluster.Failed && strings.Contains(s.Trace, "at offset 10") && strings.Contains(s.Trace, "from offset 7 on")
 	})
 
 	if n := w.rows(); n != 10 {
@@ -69,11 +69,11 @@ func TestNoOffsetToBeginFrom(t *testing.T) {
 	task := partitionTask(0, 0)
 	w.start()
 	w.c.set(func() {
-		w.c.conns, w.c.mine = []ownership.Connector{connector("c", "consumer.override.auto.offset.reset", "none")}, own(5, task)
+		w.c.conns, w.c.mine = []cluster.Connector{connector("c", "consumer.override.auto.offset.reset", "none")}, own(5, task)
 	})
 	until(t, "FAILED with the way out", func() bool {
 		s := w.c.status(task.ID)
-		return s.State == ownership.Failed && strings.Contains(s.Trace, "auto.offset.reset=none") && strings.Contains(s.Trace, topic+"-0")
+		return s.State == cluster.Failed && strings.Contains(s.Trace, "auto.offset.reset=none") && strings.Contains(s.Trace, topic+"-0")
 	})
 
 	if n := w.rows(); n > 0 {

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
 // costTurn is about how long a table waits for its turn with the limit of startLimitedNode.

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/worker/internal/taskkit/usage"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/worker/task/usage"
 )
 
 // usageMeter is written by the loop, and read for heartbeats and metrics.
@@ -24,7 +24,7 @@ func (run *taskRun) worked(bytes int64) {
 
 // sampleUsage records the work since the previous call.
 func (r *Runtime) sampleUsage() {
-	estimates := make(map[ownership.TaskID]time.Duration, len(r.tasks))
+	estimates := make(map[cluster.TaskID]time.Duration, len(r.tasks))
 	for id, state := range r.tasks {
 		var effort time.Duration
 		if state.run != nil {
@@ -46,7 +46,7 @@ func (r *Runtime) sampleUsage() {
 }
 
 // Usage returns how busy this node and its tasks have recently been.
-func (r *Runtime) Usage() ownership.Usage {
+func (r *Runtime) Usage() cluster.Usage {
 	r.usage.mu.Lock()
 	u := r.usage.meter.Read()
 	r.usage.mu.Unlock()

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // While it merges, the owner of a table deletes files that no version within the retention needs. Recent files, used
@@ -34,7 +34,7 @@ func TestOwnerVacuums(t *testing.T) {
 
 	// The table's own files are old, too.
 	w.c.set(func() {
-		w.c.conns, w.c.mine = []ownership.Connector{connector("c", "silver.vacuum.interval.ms", "0")}, own(1, partitionTask(0, 0), table)
+		w.c.conns, w.c.mine = []cluster.Connector{connector("c", "silver.vacuum.interval.ms", "0")}, own(1, partitionTask(0, 0), table)
 	})
 	w.produce(0, 0, 10)
 	until(t, "the first rows are in silver", func() bool { return w.tableRows(path) == 10 })
@@ -45,7 +45,7 @@ func TestOwnerVacuums(t *testing.T) {
 
 	there := func(key string) bool {
 		_, err := lake.Stat(ctx, key)
-		if err != nil && !errors.Is(err, store.ErrNotFound) {
+		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			t.Fatal(err)
 		}
 		return err == nil
@@ -55,7 +55,7 @@ func TestOwnerVacuums(t *testing.T) {
 	}
 
 	w.c.set(func() {
-		w.c.conns, w.c.mine = []ownership.Connector{connector("c", "silver.vacuum.interval.ms", "50")}, own(2, partitionTask(0, 0), table)
+		w.c.conns, w.c.mine = []cluster.Connector{connector("c", "silver.vacuum.interval.ms", "50")}, own(2, partitionTask(0, 0), table)
 		w.c.conns[0].Version = 2
 	})
 	until(t, "old files without use are gone", func() bool {
@@ -85,7 +85,7 @@ func TestOwnerCleansTheLogUp(t *testing.T) {
 	table := tableTask()
 	path := table.ID.Table
 	w.c.set(func() {
-		w.c.conns, w.c.mine = []ownership.Connector{connector("c", "silver.vacuum.interval.ms", "0")}, own(1, partitionTask(0, 0), table)
+		w.c.conns, w.c.mine = []cluster.Connector{connector("c", "silver.vacuum.interval.ms", "0")}, own(1, partitionTask(0, 0), table)
 	})
 
 	for n := range 3 {
@@ -126,7 +126,7 @@ func TestOwnerCleansTheLogUp(t *testing.T) {
 	}
 
 	w.c.set(func() {
-		w.c.conns, w.c.mine = []ownership.Connector{connector("c", "silver.vacuum.interval.ms", "50")}, own(2, partitionTask(0, 0), table)
+		w.c.conns, w.c.mine = []cluster.Connector{connector("c", "silver.vacuum.interval.ms", "50")}, own(2, partitionTask(0, 0), table)
 		w.c.conns[0].Version = 2
 	})
 

@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // The tables of all classes get the settings as properties, lose their old versions, and continue to be written.
@@ -23,11 +23,11 @@ func TestVersionsExpireInEveryClass(t *testing.T) {
 	w.b.Topic("events.crm", 1)
 	w.b.Put(&kgo.Record{Topic: "events.crm"}, fact(t, 0, 1, "C1", 1, "Created", `{}`))
 	w.start()
-	table := func(connector, path string) ownership.Task {
-		return ownership.Task{ID: ownership.TaskID{Connector: connector, Kind: ownership.TableTask, Table: path}, Topics: []string{"events.crm"}}
+	table := func(connector, path string) cluster.Task {
+		return cluster.Task{ID: cluster.TaskID{Connector: connector, Kind: cluster.TableTask, Table: path}, Topics: []string{"events.crm"}}
 	}
 	run := func(epoch uint64, settings map[string]string) {
-		conns := []ownership.Connector{connector("c"), configured("g", "LakehouseGold"), configured("crm", "EventStore events.partitions=1")}
+		conns := []cluster.Connector{connector("c"), configured("g", "LakehouseGold"), configured("crm", "EventStore events.partitions=1")}
 		conns[1].Config["gold.query"] = `SELECT id FROM silver."` + topic + `"`
 		for i := range conns {
 			conns[i].Version = epoch
@@ -39,7 +39,7 @@ func TestVersionsExpireInEveryClass(t *testing.T) {
 		w.c.set(func() {
 			w.c.conns = conns
 			w.c.mine = own(epoch, partitionTask(0, 0), tableTask(), table("g", "gold/g"), table("crm", "events/crm"),
-				ownership.Task{ID: ownership.TaskID{Connector: "crm", Kind: ownership.PartitionTask, Topic: "events.crm", Group: 1}})
+				cluster.Task{ID: cluster.TaskID{Connector: "crm", Kind: cluster.PartitionTask, Topic: "events.crm", Group: 1}})
 		})
 	}
 

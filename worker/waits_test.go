@@ -7,19 +7,19 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 // wait returns the wait of the sink's table, or the zero value.
-func (n *observedNode) wait() ownership.Wait {
+func (n *observedNode) wait() cluster.Wait {
 	waits := n.observer.CorrectStatus(expect.Must(n.Status("c"))).Waits()
 	if len(waits) == 0 {
-		return ownership.Wait{}
+		return cluster.Wait{}
 	}
 	return waits[0]
 }
@@ -31,7 +31,7 @@ func TestAWaitingTableSaysWhy(t *testing.T) {
 		for range 40 {
 			n.insert(1)
 			pass(700 * time.Millisecond)
-			expect.Equal(t, n.wait(), ownership.Wait{})
+			expect.Equal(t, n.wait(), cluster.Wait{})
 		}
 	})
 
@@ -45,7 +45,7 @@ func TestAWaitingTableSaysWhy(t *testing.T) {
 		pass(time.Until(time.UnixMilli(w.UntilMs)) - time.Second)
 		expect.Equal(t, n.wait(), w)
 		pass(10 * time.Second)
-		expect.Equal(t, n.wait(), ownership.Wait{})
+		expect.Equal(t, n.wait(), cluster.Wait{})
 	})
 
 	observe(t, "the cost limit", func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestAWaitingTableSaysWhy(t *testing.T) {
 		n := startObservedNode(t, storetest.Wrap(mem.New("lake")).WithURL("s3://lake"), "commit.cost.limit", "1000")
 		n.staysOK(4*time.Minute, func() { n.insert(1) })
 		n.set(func() {
-			n.conns = []ownership.Connector{withProperty(n.conns[0], "commit.cost.limit", "0"), n.conns[1]}
+			n.conns = []cluster.Connector{withProperty(n.conns[0], "commit.cost.limit", "0"), n.conns[1]}
 			n.mine = own(2, n.tasks...)
 		})
 		n.staysOK(time.Minute, nil)
@@ -91,7 +91,7 @@ func TestAWaitingTableSaysWhy(t *testing.T) {
 
 			n.lake.Unhook()
 			n.catchUp()
-			expect.Equal(t, n.wait(), ownership.Wait{})
+			expect.Equal(t, n.wait(), cluster.Wait{})
 		})
 	}
 
@@ -147,12 +147,12 @@ func TestATableThatAdvancesTooSlowlyIsBehind(t *testing.T) {
 				pass(5 * time.Second)
 			}
 			expect.Equal(t, []any{n.wait().Cause, n.wait().Behind}, []any{string(cause), isBehind})
-			expect.Equal(t, strings.HasPrefix(n.traces()[reader], ownership.TraceBehind), isBehind, n.traces())
+			expect.Equal(t, strings.HasPrefix(n.traces()[reader], cluster.TraceBehind), isBehind, n.traces())
 
 			n.answer.Store(nil)
 			n.catchUp()
 			n.staysOK(5*time.Second, nil)
-			expect.Equal(t, n.wait(), ownership.Wait{})
+			expect.Equal(t, n.wait(), cluster.Wait{})
 		})
 	}
 }
@@ -168,6 +168,6 @@ func TestTheVersionOfAReplacedTableMakesNoTableBehind(t *testing.T) {
 		})
 		n.staysOK(2*time.Minute, func() { n.insert(1) })
 		n.staysOK(2*time.Minute, nil)
-		expect.Equal(t, n.wait(), ownership.Wait{})
+		expect.Equal(t, n.wait(), cluster.Wait{})
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // fresh is how long the content of a file is used before the file is checked again.

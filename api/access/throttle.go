@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // throttle delays answers to wrong passwords more and more, by name and address. Nobody is locked out: after the delay

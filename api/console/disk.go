@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/internal/diskspace"
+	"sluice.io/sluice/internal/sys/resource"
 )
 
 // Measuring a lake visits each of its files. That may take up to longestWalk, and the result is reused for walkRest times as long as it
@@ -50,7 +50,7 @@ func (m *DiskMeter) Read(ctx context.Context, dir string, now time.Time) Disk {
 		m.next = now.Add(max(shortestRest, walkRest*time.Since(began)))
 	}
 
-	usage, _ := diskspace.Of(dir) // It is zero if the system does not report it.
+	usage, _ := resource.Of(dir) // It is zero if the system does not report it.
 	m.last.Bytes = usage.Bytes
 	m.last.FreeBytes = usage.FreeBytes
 	m.last.NearlyFull = usage.NearlyFull()

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors/cdc/serde"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 // column is a column in the rows of a tile. Kind is number, time, or text for everything else.
@@ -140,7 +140,7 @@ func (t Tile) bind(ctx context.Context, c sql.Catalog) (warning string, err erro
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
-	q, err := sql.Prepare(ctx, t.query(anyStart), c, sql.Options{Now: time.Now(), NewViewer: registry.NewViewer})
+	q, err := sql.Prepare(ctx, t.query(anyStart), c, sql.Options{Now: time.Now(), NewViewer: serde.NewViewer})
 	var away *sql.SourceError
 	switch {
 	case errors.As(err, &away), err != nil && !sql.AtFault(err):

@@ -17,15 +17,15 @@ import (
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/api/internal/upload"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sql"
 )
 
 // Cluster stores dashboards. Its errors are those of package ownership.
 type Cluster interface {
-	Dashboards() []ownership.Dashboard
-	Dashboard(name string) (ownership.Dashboard, error)
+	Dashboards() []cluster.Dashboard
+	Dashboard(name string) (cluster.Dashboard, error)
 	PutDashboard(ctx context.Context, name, spec string) (created bool, err error)
 	DeleteDashboard(ctx context.Context, name string) error
 }
@@ -106,7 +106,7 @@ func events(r *http.Request) bool {
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, err := h.serve(w, r)
 	status := http.StatusOK
-	if errors.Is(err, ownership.ErrNotFound) {
+	if errors.Is(err, cluster.ErrNotFound) {
 		err = refuse(http.StatusNotFound, "there is no dashboard %s", strings.TrimPrefix(r.URL.Path, Path+"/"))
 	}
 	if err != nil {
@@ -129,9 +129,9 @@ func statusOf(err error) int {
 	switch {
 	case errors.As(err, &no):
 		return no.status
-	case errors.Is(err, ownership.ErrConflict):
+	case errors.Is(err, cluster.ErrConflict):
 		return http.StatusConflict
-	case errors.Is(err, ownership.ErrNoLeader), errors.Is(err, ownership.ErrTimeout), errors.Is(err, ownership.ErrStopped):
+	case errors.Is(err, cluster.ErrNoLeader), errors.Is(err, cluster.ErrTimeout), errors.Is(err, cluster.ErrStopped):
 		return http.StatusServiceUnavailable
 	}
 
@@ -211,7 +211,7 @@ func (h *Handler) list(r *http.Request) []listed {
 	return out
 }
 
-func stored(d ownership.Dashboard) (*Dashboard, error) {
+func stored(d cluster.Dashboard) (*Dashboard, error) {
 	var out Dashboard
 	if err := json.Unmarshal([]byte(d.Spec), &out); err != nil {
 		return nil, fmt.Errorf("dashboard %s can't be read: %w", d.Name, err)

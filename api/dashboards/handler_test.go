@@ -19,54 +19,54 @@ import (
 
 	"github.com/apache/arrow/go/v17/arrow"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
-// cluster stores dashboards in memory.
-type cluster struct {
+// fakeCluster stores dashboards in memory.
+type fakeCluster struct {
 	mu   sync.Mutex
-	all  map[string]ownership.Dashboard
+	all  map[string]cluster.Dashboard
 	next uint64
 }
 
-func (c *cluster) Dashboards() []ownership.Dashboard {
+func (c *fakeCluster) Dashboards() []cluster.Dashboard {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var out []ownership.Dashboard
+	var out []cluster.Dashboard
 	for _, d := range c.all {
 		out = append(out, d)
 	}
-	slices.SortFunc(out, func(a, b ownership.Dashboard) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(out, func(a, b cluster.Dashboard) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
-func (c *cluster) Dashboard(name string) (ownership.Dashboard, error) {
+func (c *fakeCluster) Dashboard(name string) (cluster.Dashboard, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	d, ok := c.all[name]
 	if !ok {
-		return d, fmt.Errorf("dashboard %s: %w", name, ownership.ErrNotFound)
+		return d, fmt.Errorf("dashboard %s: %w", name, cluster.ErrNotFound)
 	}
 	return d, nil
 }
 
-func (c *cluster) PutDashboard(_ context.Context, name, spec string) (bool, error) {
+func (c *fakeCluster) PutDashboard(_ context.Context, name, spec string) (bool, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_, ok := c.all[name]
 	c.next++
-	c.all[name] = ownership.Dashboard{Name: name, Spec: spec, Version: c.next}
+	c.all[name] = cluster.Dashboard{Name: name, Spec: spec, Version: c.next}
 	return !ok, nil
 }
 
-func (c *cluster) DeleteDashboard(_ context.Context, name string) error {
+func (c *fakeCluster) DeleteDashboard(_ context.Context, name string) error {
 	if _, err := c.Dashboard(name); err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func newSite(t *testing.T, may func(r *http.Request, table string) error) *site 
 	t.Helper()
 	b := mem.New("lake")
 	sc := schema.Schema{Fields: []schema.Field{{Name: "id", Type: schema.Of(schema.Long), Nullable: true}}}
-	s := &site{catalog: &counted{Catalog: sql.NewTables(func(context.Context) (store.Bucket, error) { return b, nil })}}
+	s := &site{catalog: &counted{Catalog: sql.NewTables(func(context.Context) (objstore.Bucket, error) { return b, nil })}}
 	for _, path := range []string{"silver/n", "silver/secret"} {
 		tab, err := delta.Create(t.Context(), b, path, delta.CreateOptions{Schema: sc})
 		if err != nil {
@@ -111,7 +111,7 @@ func newSite(t *testing.T, may func(r *http.Request, table string) error) *site 
 	}
 
 	s.h = New(Options{
-		Cluster: &cluster{all: map[string]ownership.Dashboard{}},
+		Cluster: &fakeCluster{all: map[string]cluster.Dashboard{}},
 		Catalog: s.catalog,
 		May:     may,
 		Reader:  func(r *http.Request) bool { return r.Header.Get("Reader") != "" },

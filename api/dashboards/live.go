@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 const (

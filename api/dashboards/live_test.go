@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/sql"
 )
 
 // counter is a dashboard with one tile.
@@ -42,7 +42,7 @@ func TestTilesAreMarkedWhileTheLakeDoesNotAnswer(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, open)
 	lake := storetest.Wrap(s.table.Bucket())
-	s.catalog.Catalog = sql.NewTables(func(context.Context) (store.Bucket, error) { return lake, nil })
+	s.catalog.Catalog = sql.NewTables(func(context.Context) (objstore.Bucket, error) { return lake, nil })
 	if status, text := s.ask(t, "PUT", "/n", counter); status != 200 {
 		t.Fatal(text)
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sql"
 )
 
 // qualify replaces the short table names of a tile by whole ones, so that a table that appears later cannot change what it shows.
@@ -21,7 +21,7 @@ func (t *Tile) qualify(ctx context.Context, names sql.Names) error {
 }
 
 // readBy returns the paths of the tables that a dashboard reads.
-func readBy(d ownership.Dashboard) (paths []string) {
+func readBy(d cluster.Dashboard) (paths []string) {
 	spec, err := stored(d)
 	if err != nil {
 		return nil

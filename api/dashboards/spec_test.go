@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 func TestParse(t *testing.T) {
@@ -79,7 +79,7 @@ func TestKeptTilesDrawAsBefore(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	d, err := stored(ownership.Dashboard{Spec: string(b)})
+	d, err := stored(cluster.Dashboard{Spec: string(b)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"slices"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // staleEvent tells a viewer which tiles are made of a table that may be stale or wrong.

@@ -12,13 +12,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice.io/sluice/connectors/cdc/registry"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/format"
-	"sluice.io/sluice/connectors/sql/syntax"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/connectors/cdc/serde"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/format"
+	"sluice.io/sluice/internal/sql/syntax"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 const (
@@ -262,7 +262,7 @@ func (h *hub) ask(ctx context.Context, text string) (*answer, error) {
 
 	o := h.options
 	o.Now = time.Now()
-	o.NewViewer = registry.NewViewer
+	o.NewViewer = serde.NewViewer
 	q, err := sql.Bind(ctx, text, sel, h.catalog, o)
 	if err != nil {
 		return nil, err

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/lakestate/statetest"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/lake/consistent/statetest"
+	"sluice.io/sluice/internal/sql"
 )
 
 // A tile runs its query again for a new state, and not for a commit that no state lists.

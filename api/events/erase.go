@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/connectors/eventmodel/ask"
 )
 
 // erasure is the answer to who has personal data erased.

@@ -18,10 +18,10 @@ import (
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/api/internal/upload"
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/connectors/eventmodel/ask"
 	"sluice.io/sluice/internal/ownwrites"
-	"sluice.io/sluice/internal/usertime"
+	"sluice.io/sluice/internal/text/usertime"
 )
 
 // Store is the interface to all event stores. Errors of the type *ask.Fault are meant for the caller.
@@ -35,7 +35,7 @@ type Store interface {
 	// Waits returns a wait for each table that may be changed by the request whose last event is at a place.
 	Waits(ctx context.Context, at Place) ([]ownwrites.Wait, error)
 	// Model returns the model of a store, or nil if it has none.
-	Model(ctx context.Context, store string) (*events.Model, error)
+	Model(ctx context.Context, store string) (*eventmodel.Model, error)
 }
 
 // Span selects events of a store.
@@ -52,7 +52,7 @@ type Span struct {
 type Placed struct {
 	Partition int32
 	Offset    int64
-	*events.Event
+	*eventmodel.Event
 }
 
 // Options configure a Handler.
@@ -346,7 +346,7 @@ func describeJSONError(err error) string {
 }
 
 // eventsOf reads the events of a body: a list, or one alone.
-func eventsOf(body []byte) ([]events.Event, error) {
+func eventsOf(body []byte) ([]eventmodel.Event, error) {
 	if bytes.HasPrefix(body, []byte("{")) {
 		body = append(append([]byte("["), body...), ']')
 	}
@@ -365,12 +365,12 @@ func eventsOf(body []byte) ([]events.Event, error) {
 		return nil, wrong("the body contains no events")
 	}
 
-	out := make([]events.Event, len(list))
+	out := make([]eventmodel.Event, len(list))
 	for i, e := range list {
 		if strings.TrimSpace(e.Type) == "" {
 			return nil, wrong("event %d has no event_type", i+1)
 		}
-		out[i] = events.Event{Type: e.Type, Data: e.Data, Metadata: e.Metadata}
+		out[i] = eventmodel.Event{Type: e.Type, Data: e.Data, Metadata: e.Metadata}
 	}
 
 	return out, nil
@@ -568,7 +568,7 @@ func (h *Handler) events(w http.ResponseWriter, c *call) error {
 
 	head(w, q.Store, a)
 	if a.Events == nil {
-		a.Events = []events.Event{}
+		a.Events = []eventmodel.Event{}
 	}
 	write(w, http.StatusOK, a.Events)
 	return nil

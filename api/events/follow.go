@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/events/ask"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/connectors/eventmodel/ask"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // following is the path of the stream.
@@ -23,7 +23,7 @@ func follows(r *http.Request) bool { return strings.EqualFold(r.URL.Query().Get(
 // line is an event of the stream. To continue later, clients send the last position of each partition.
 type line struct {
 	Position string `json:"position"`
-	*events.Event
+	*eventmodel.Event
 }
 
 // LookAgain is the interval in which the rights of a stream's client are checked again.
@@ -109,7 +109,7 @@ func (s *stream) begin(after map[int32]int64) {
 func (s *stream) explain(err error) {
 	if fault, ok := errors.AsType[*ask.Fault](err); ok && fault.Lasting {
 		s.pace.Renew()
-		_, _ = io.WriteString(s.w, restapi.StreamErrorPrefix+fault.Text) // The connection is closed in any case.
+		_, _ = io.WriteString(s.w, apitypes.StreamErrorPrefix+fault.Text) // The connection is closed in any case.
 		_ = s.c.out.Flush()
 	}
 }

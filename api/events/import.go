@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/events/ask"
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/internal/usertime"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/connectors/eventmodel/ask"
+	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/internal/text/usertime"
 )
 
 // Imported is the result of Import.
@@ -29,8 +29,8 @@ const (
 )
 
 // DecodeImported parses an event of another store. Unlike in a stored event, created_at may have any form that commands accept.
-func DecodeImported(text []byte) (*events.Event, error) {
-	for name, value := range events.Members(text) {
+func DecodeImported(text []byte) (*eventmodel.Event, error) {
+	for name, value := range eventmodel.Members(text) {
 		if string(name) != `"created_at"` {
 			continue
 		}
@@ -40,17 +40,17 @@ func DecodeImported(text []byte) (*events.Event, error) {
 		}
 
 		start := cap(text) - cap(value) // value is a part of text.
-		return events.Decode(fmt.Appendf(nil, "%s%q%s", text[:start], at.Format(time.RFC3339Nano), text[start+len(value):]))
+		return eventmodel.Decode(fmt.Appendf(nil, "%s%q%s", text[:start], at.Format(time.RFC3339Nano), text[start+len(value):]))
 	}
 
-	return events.Decode(text)
+	return eventmodel.Decode(text)
 }
 
 // Import appends the events of another store with their ids, versions and times. Those of an aggregate must be in order. Events that the
 // store has already are skipped, so an import that has failed can be repeated. The error is an *ask.Fault, or one of the store.
-func Import(ctx context.Context, store Store, name string, list []events.Event) (Imported, error) {
+func Import(ctx context.Context, store Store, name string, list []eventmodel.Event) (Imported, error) {
 	var order []string
-	byAggregate := map[string][]events.Event{}
+	byAggregate := map[string][]eventmodel.Event{}
 	for _, e := range list {
 		if err := CheckName(&ask.Request{Store: name, Type: e.AggregateType, ID: e.AggregateID}); err != nil {
 			return Imported{}, ask.Faultf(ask.Invalid, "event %s: %v", e.ID, err)
@@ -60,7 +60,7 @@ func Import(ctx context.Context, store Store, name string, list []events.Event) 
 				"STORE --until-now -o json` prints", e.ID)
 		}
 
-		key := events.Key(e.AggregateType, e.AggregateID)
+		key := eventmodel.Key(e.AggregateType, e.AggregateID)
 		if byAggregate[key] == nil {
 			order = append(order, key)
 		}
@@ -99,9 +99,9 @@ func Import(ctx context.Context, store Store, name string, list []events.Event) 
 }
 
 // firstRun returns the events for one request. An erasure is alone in its request, since the key that it deletes encrypts the others.
-func firstRun(list []events.Event) []events.Event {
+func firstRun(list []eventmodel.Event) []eventmodel.Event {
 	n, size := 1, len(list[0].Data)+len(list[0].Metadata)
-	for ; n < min(len(list), maxImportEvents) && list[n].Type != events.ErasedType && list[0].Type != events.ErasedType; n++ {
+	for ; n < min(len(list), maxImportEvents) && list[n].Type != eventmodel.ErasedType && list[0].Type != eventmodel.ErasedType; n++ {
 		size += len(list[n].Data) + len(list[n].Metadata)
 		if size > maxImportBytes {
 			break
@@ -111,7 +111,7 @@ func firstRun(list []events.Event) []events.Event {
 }
 
 // importSome writes some events of an aggregate, or finds that the store had the first n of them.
-func importSome(ctx context.Context, store Store, name string, run []events.Event) (n int, had bool, err error) {
+func importSome(ctx context.Context, store Store, name string, run []eventmodel.Event) (n int, had bool, err error) {
 	first := run[0]
 	expected := first.Version - 1
 	a, err := store.Do(ctx, &ask.Request{

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 	"sluice.io/sluice/connectors/schema"
 )
 
@@ -47,7 +47,7 @@ const (
 // unsafe are the signs that the names of components do not have.
 var unsafe = regexp.MustCompile(`[^A-Za-z0-9._-]`)
 
-func openAPI(store string, m *events.Model) (object, error) {
+func openAPI(store string, m *eventmodel.Model) (object, error) {
 	var doc object
 	if err := json.Unmarshal(plain, &doc); err != nil {
 		return nil, fmt.Errorf("read the description of event stores: %w", err)

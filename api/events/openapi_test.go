@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 )
 
 // TestDescriptionMatchesRoutes checks that every reference has a target, and that operations have unique names,
 // which client generators need.
 func TestDescriptionMatchesRoutes(t *testing.T) {
 	t.Parallel()
-	m, err := events.Parse([]byte(`
+	m, err := eventmodel.Parse([]byte(`
 customer:
   personal: [city]
   commands:
@@ -26,7 +26,7 @@ customer:
 		t.Fatal(err)
 	}
 
-	for _, m := range []*events.Model{nil, m} {
+	for _, m := range []*eventmodel.Model{nil, m} {
 		made, err := openAPI("crm", m)
 		if err != nil {
 			t.Fatal(err)

@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"strings"
 
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/connectors/eventmodel/ask"
 )
 
 // order is one of several commands, or of several appends.
@@ -85,7 +85,7 @@ func (h *Handler) several(w http.ResponseWriter, c *call) error {
 			q.Metadata = all.Metadata
 		}
 		for _, e := range o.Events {
-			q.Events = append(q.Events, events.Event{Type: e.Type, Data: e.Data, Metadata: e.Metadata})
+			q.Events = append(q.Events, eventmodel.Event{Type: e.Type, Data: e.Data, Metadata: e.Metadata})
 		}
 		requests[i] = q
 	}

@@ -12,10 +12,10 @@ import (
 
 	"github.com/vektah/gqlparser/v2/ast"
 
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/format"
-	"sluice.io/sluice/connectors/sql/syntax"
-	"sluice.io/sluice/internal/jsontext"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/format"
+	"sluice.io/sluice/internal/sql/syntax"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // request is one operation that was found valid.

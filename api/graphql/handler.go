@@ -21,9 +21,9 @@ import (
 
 	"sluice.io/sluice/api/internal/consistency"
 	"sluice.io/sluice/api/internal/upload"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/syntax"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/syntax"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // Options configure a Handler.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sql"
 )
 
 // table is a table of the lake as it appears in the schema.

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/api/internal/consistency"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/ownwrites"
+	"sluice.io/sluice/internal/sql"
 )
 
 // tables opens the tables of a request with some fields of the root. The versions of the tables that these fields read are chosen together,

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/lakestate/statetest"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/lake/consistent/statetest"
+	"sluice.io/sluice/internal/sql"
 )
 
 func TestRequestReadsOneState(t *testing.T) {

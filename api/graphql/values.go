@@ -8,7 +8,7 @@ import (
 
 	"github.com/vektah/gqlparser/v2/ast"
 
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/sql/syntax"
 )
 
 // member is a member of an input object. Objects preserve the order, which matters in order_by.

@@ -20,19 +20,19 @@ import (
 	"go.uber.org/goleak"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // makeTable creates a table with "name type" columns.
-func makeTable(t *testing.T, b store.Bucket, path, columns string, values ...[]connectors.Value) {
+func makeTable(t *testing.T, b objstore.Bucket, path, columns string, values ...[]connectors.Value) {
 	t.Helper()
 	writeTable(t, b, path, fieldsIn(t, columns), values...)
 }
@@ -54,7 +54,7 @@ func fieldsIn(t *testing.T, columns string) (sc schema.Schema) {
 	return sc
 }
 
-func writeTable(t *testing.T, b store.Bucket, path string, sc schema.Schema, values ...[]connectors.Value) {
+func writeTable(t *testing.T, b objstore.Bucket, path string, sc schema.Schema, values ...[]connectors.Value) {
 	t.Helper()
 	ctx := context.Background()
 	tab, err := delta.Create(ctx, b, path, delta.CreateOptions{Schema: sc, Configuration: map[string]string{"sluice.keys": `["id"]`}})

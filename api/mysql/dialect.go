@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql/agg"
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/sql/agg"
+	"sluice.io/sluice/internal/sql/syntax"
 )
 
 // translate converts expressions that are specific to MySQL to those of package sql.

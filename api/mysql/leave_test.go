@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sql"
 )
 
 // stuck is a catalog in which the table gold.stuck opens only when its query ends.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/internal/slowclient"
-	"sluice.io/sluice/internal/unsent"
+	"sluice.io/sluice/internal/sys/sendbuf"
 )
 
 // maxChunk is the maximum payload of one packet. A longer payload continues in the next one.
@@ -51,7 +51,7 @@ func (b buffered) Read(p []byte) (int, error) { return b.in.Read(p) }
 func (w *wire) use(c net.Conn) {
 	w.conn = c
 	w.in = bufio.NewReaderSize(c, 4<<10)
-	unsent.Limit(c)
+	sendbuf.Limit(c)
 	w.out = bufio.NewWriterSize(&deadlineConn{Conn: c}, 16<<10)
 }
 

@@ -7,11 +7,11 @@ import (
 	"strconv"
 	"time"
 
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/expr"
-	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/expr"
+	"sluice.io/sluice/internal/sql/vec"
 )
 
 // rows sends the answer of a query. binary: as prepared statements have it.

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // Login has the credentials of a client.

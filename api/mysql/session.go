@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/syntax"
 )
 
 // session is one connection. It is owned by its goroutine, except for stopQuery.

@@ -7,8 +7,8 @@ import (
 
 	"sluice.io/sluice/api/internal/slowclient"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/syntax"
 )
 
 // quote writes a name.

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/connectors/lakestate/statetest"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/consistent/statetest"
+	"sluice.io/sluice/internal/sql"
 )
 
 func TestStatementsReadAState(t *testing.T) {
@@ -14,7 +14,7 @@ func TestStatementsReadAState(t *testing.T) {
 	o := shop(t)
 	sink := statetest.New(t, o.Catalog.(sql.Lake).Bucket, "shop")
 	state := sink.Capture("silver/types")
-	state.Tables["silver/types"] = lakestate.Table{ID: state.Tables["silver/types"].ID, Version: 0} // before its row was added
+	state.Tables["silver/types"] = consistent.Table{ID: state.Tables["silver/types"].ID, Version: 0} // before its row was added
 	sink.Publish(state)
 	o.States = sql.NewStates(sink.Stores)
 	if got, err := open(t, o).query("SELECT count(*) FROM types"); err != nil || got[len(got)-1] != "0" {

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/cdc/registry"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/connectors/cdc/serde"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/syntax"
 )
 
 // plan prepares a statement. It returns a query, or a function for a statement without rows.
@@ -83,7 +83,7 @@ func (c *session) selected(ctx context.Context, text string, words []word, param
 		Find:      c.server.Find,
 		States:    c.server.States,
 		MySQL:     true,
-		NewViewer: registry.NewViewer,
+		NewViewer: serde.NewViewer,
 	})
 }
 

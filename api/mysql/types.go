@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/syntax"
 )
 
 // The types of columns and parameters.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/sql/syntax"
 )
 
 // wanted is the part of the catalog that a query needs, so that no other tables of the lake are opened. An empty name

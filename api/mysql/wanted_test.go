@@ -3,7 +3,7 @@ package mysql
 import (
 	"testing"
 
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/sql/syntax"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"testing"
 
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 // exchange is a request of a client with its answer.

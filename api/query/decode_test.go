@@ -6,8 +6,8 @@ import (
 	"net/url"
 	"testing"
 
-	"sluice.io/sluice/connectors/cdc/registry"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/connectors/cdc/serde"
+	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -20,13 +20,13 @@ func TestRecordsAreDecodedWithTheSchemaThatBronzeStores(t *testing.T) {
 		envelope = `{"type":"struct","fields":[` + row + `]}`
 	)
 
-	avro := registry.Document{
-		Type: registry.Avro,
+	avro := serde.Document{
+		Type: serde.Avro,
 		Skip: 1,
 		Schema: `{"type":"record","name":"R","fields":[{"name":"n","type":"long"},` +
 			`{"name":"day","type":{"type":"int","logicalType":"date"}}]}`,
 	}
-	protobuf := registry.Document{Type: registry.Protobuf, Message: "M", Schema: `syntax = "proto3"; message M { int64 n = 1; string s = 2; }`}
+	protobuf := serde.Document{Type: serde.Protobuf, Message: "M", Schema: `syntax = "proto3"; message M { int64 n = 1; string s = 2; }`}
 
 	h := New(Options{Catalog: sql.Lake{Bucket: lake(t, 1)}, May: open})
 	answer := func(query string) string {

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 // The headers of an answer to SQL that concern its dialect.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 func TestDialectOfRequest(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql/agg"
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/sql/agg"
+	"sluice.io/sluice/internal/sql/syntax"
 )
 
 // request is a request of PostgREST as a query.

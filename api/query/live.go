@@ -13,9 +13,9 @@ import (
 
 	"sluice.io/sluice/api/internal/slowclient"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/format"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/format"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 const (

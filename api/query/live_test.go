@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sql"
 )
 
 // events opens a live answer. Each call of the result returns the next event.

@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/internal/consistency"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/format"
-	"sluice.io/sluice/connectors/sql/syntax"
-	"sluice.io/sluice/internal/usertime"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/format"
+	"sluice.io/sluice/internal/sql/syntax"
+	"sluice.io/sluice/internal/text/usertime"
 )
 
 // REST answers /rest/v1/TABLE with the syntax of PostgREST, so that its clients can read the lake. Handler.REST creates

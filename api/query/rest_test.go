@@ -11,17 +11,17 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 // shop has silver/orders, silver/shop.public.orders, silver/visits and gold/revenue.
-func shop(t *testing.T) store.Bucket {
+func shop(t *testing.T) objstore.Bucket {
 	t.Helper()
 	b := mem.New("lake")
 	field := func(name string, t schema.Type) schema.Field {
@@ -42,7 +42,7 @@ func shop(t *testing.T) store.Bucket {
 }
 
 // fill creates a table. Cells are separated by |, and the elements of arrays by semicolons. An empty cell is NULL.
-func fill(t *testing.T, b store.Bucket, path string, fields []schema.Field, lines ...string) {
+func fill(t *testing.T, b objstore.Bucket, path string, fields []schema.Field, lines ...string) {
 	t.Helper()
 	ctx, sc := context.Background(), schema.Schema{Fields: fields}
 	tab, err := delta.Create(ctx, b, path, delta.CreateOptions{Schema: sc})

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 // TestSlowReaders checks that a client that reads a long answer slowly blocks others only for a limited time, and with

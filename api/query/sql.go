@@ -20,13 +20,13 @@ import (
 	"sluice.io/sluice/api/internal/consistency"
 	"sluice.io/sluice/api/internal/slowclient"
 	"sluice.io/sluice/api/internal/upload"
-	"sluice.io/sluice/connectors/cdc/registry"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/connectors/cdc/serde"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/format"
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/ownwrites"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/format"
+	"sluice.io/sluice/internal/sql/syntax"
 )
 
 // Options configure a Handler.
@@ -267,7 +267,7 @@ func (h *Handler) prepare(r *http.Request, asked question, params []syntax.Liter
 	q, err := sql.Prepare(r.Context(), asked.SQL, h.Names(r), sql.Options{
 		Params:    params,
 		Now:       time.Now(),
-		NewViewer: registry.NewViewer,
+		NewViewer: serde.NewViewer,
 		Memory:    h.Memory,
 		Shared:    h.Shared,
 		Find:      h.Find,

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/api/internal/consistency"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 // StateWarningHeader is the header of an answer that explains why a newer state of the source database could not be used.

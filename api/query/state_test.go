@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/internal/consistency"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/lakestate/statetest"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/lake/consistent/statetest"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sql"
 )
 
 func TestAnswersShowAState(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/format"
-	"sluice.io/sluice/connectors/sql/syntax"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/format"
+	"sluice.io/sluice/internal/sql/syntax"
 )
 
 func literal(text string) syntax.Node { return &syntax.Literal{Kind: syntax.String, Text: text} }

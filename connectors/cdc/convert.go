@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors/cdc/serde"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/internal/hoist"
 	"sluice.io/sluice/internal/notice"
@@ -122,7 +122,7 @@ func (r *Registry) converted(d connectors.Decoder, format string, o Options) (co
 	c.writtenKey, _ = key.(Written)
 	c.writtenValue, _ = value.(Written)
 	if o.MayExtend != nil {
-		c.file, _ = value.(*registry.Converter)
+		c.file, _ = value.(*serde.Converter)
 		c.mayExtend = o.MayExtend
 	}
 
@@ -145,7 +145,7 @@ type converting struct {
 	writtenKey, writtenValue Written             // key and value, if they are Written
 	schemas                  *connectors.Schemas // those of the last record that had any
 
-	file      *registry.Converter // value, if its schema may replace those of stored records
+	file      *serde.Converter // value, if its schema may replace those of stored records
 	mayExtend func(*connectors.Record) (bool, error)
 }
 

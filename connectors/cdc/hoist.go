@@ -8,7 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/internal/hoist"
-	"sluice.io/sluice/internal/jsontext"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // hoistable returns a value that is not an object as an object whose only member is hoist.Column. isText reports whether the converter

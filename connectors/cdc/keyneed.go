@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/internal/recordkey"
 	"sluice.io/sluice/internal/recordmeta"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // unreadKey stands for a key that its converter cannot read. It is neither JSON nor text, so no decoder takes it for the key of a row.

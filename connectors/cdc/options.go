@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/internal/notice"
 )
@@ -53,7 +53,7 @@ type Options struct {
 	// OnlyTopic is the topic whose own settings Config has, or empty.
 	OnlyTopic string
 	// Keys are those of the personal data in the events of a store of Sluice's own; nil: it is read as if it were erased.
-	Keys events.Keys
+	Keys eventmodel.Keys
 	// Notices takes what the operator must know about records that decode without an error. It may be nil.
 	Notices notice.Board
 	// MayExtend reports whether a stored record may be read with the present schema.file, which only adds Protobuf fields to the schema

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/jsontext"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // stock returns the converters that ship with Kafka Connect and need no other service.

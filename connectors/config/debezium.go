@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // debeziumKey is the verdict on keys of Debezium or Kafka Connect that a source does not define.

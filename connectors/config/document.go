@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // Document is a connector in a file or request.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // Documents may have members that only other tools read. Those are ignored, unless they look like a typo.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // A configuration maps flat keys to strings. This file turns the arrays, objects and units of people's files into that form, so that

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 )
 
 // EventKeys locates the keys that encrypt the personal data of an event store.
@@ -44,7 +44,7 @@ func (e *evaluation) personal() {
 	if text == "" || e.get("events.personal.secret").text != "" || e.wrong("events.personal.secret") {
 		return
 	}
-	if m, err := events.Parse([]byte(text)); err == nil && len(m.Personal()) > 0 {
+	if m, err := eventmodel.Parse([]byte(text)); err == nil && len(m.Personal()) > 0 {
 		e.fail("events.personal.secret", "The model declares personal data, which is encrypted: set a master key, such as ${env:CRM_KEY}; "+
 			"openssl rand -base64 32 generates one")
 	}

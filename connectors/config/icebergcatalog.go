@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/sinkcatalog"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 )
 
 const (

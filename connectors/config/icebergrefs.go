@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/sinkcatalog"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 )
 
 // Any property of the Iceberg sink may contain *references*, such as ${env:CATALOG_URI}. The *translation* into Sluice's own properties

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/internal/destination"
-	"sluice.io/sluice/internal/period"
-	"sluice.io/sluice/internal/sinkcatalog"
+	"sluice.io/sluice/internal/lakeformat/period"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 )
 
 const (

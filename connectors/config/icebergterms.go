@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/internal/destination"
-	"sluice.io/sluice/internal/sinkcatalog"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 )
 
 // Advice to a user of the Iceberg sink names that sink's properties, because those of LakehouseSink would override them.

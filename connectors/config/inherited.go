@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/internal/continued"
-	"sluice.io/sluice/internal/period"
+	"sluice.io/sluice/internal/lakeformat/period"
 )
 
 // A table that continues another writer's table inherits its partitions and generated columns, although the connector's properties do not

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/phrase"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/notice/phrase"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // ownNamespaces are prefixes under which every key is defined, so that an unknown key is a mistake. Other unknown keys

@@ -10,8 +10,8 @@ import (
 	"sync"
 
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/phrase"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/notice/phrase"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // overridePrefix begins the keys topic.override.<topic>.<key>, which set a key for one topic.

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/oauth"
+	"sluice.io/sluice/internal/auth/oauth"
 )
 
 // Own describes the credentials of a node. Connectors inherit them, but may send them only to the addresses in the node's settings.

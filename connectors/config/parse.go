@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/cdc/generic/mapping"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/period"
-	"sluice.io/sluice/internal/tableprop"
+	"sluice.io/sluice/internal/lakeformat/period"
 )
 
 // ParseError lists everything that is wrong with a configuration. Each message names the key and the value, and the way
@@ -170,8 +170,8 @@ func (e *evaluation) parsed() *Sink {
 
 	s.SilverRetention = ms(RetentionKey)
 	s.SilverRetentionColumn = e.retentionColumn()
-	s.TableProperties, _ = tableprop.Parse(get(TablePropertiesKey).text) // it has been checked
-	s.columnTypes, _ = smt.ParseTypes(get(ColumnTypesKey).text)          // likewise
+	s.TableProperties, _ = props.Parse(get(TablePropertiesKey).text) // it has been checked
+	s.columnTypes, _ = smt.ParseTypes(get(ColumnTypesKey).text)      // likewise
 	s.typeMap = smt.TypeMapOf(get(ColumnTypesKey).text)
 	if s.Format == "generic" {
 		s.mapping, _ = mapping.Parse(get(mapping.Key).text) // likewise

@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/continued"
-	"sluice.io/sluice/internal/sinkcatalog"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

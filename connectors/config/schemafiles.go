@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/cdc/registry/protobuf"
+	"sluice.io/sluice/connectors/cdc/serde/protobuf"
 	"sluice.io/sluice/connectors/internal/schemafile"
 )
 

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"sluice.io/sluice/internal/secretref"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // reference matches a reference to a secret.

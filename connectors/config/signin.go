@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/oauth"
+	"sluice.io/sluice/internal/auth/oauth"
 )
 
 // GlueAvro is the converter for the schema registry of AWS Glue.

@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/cdc/generic/mapping"
+	"sluice.io/sluice/connectors/config/approval"
+	"sluice.io/sluice/connectors/config/debeziumprops"
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/approval"
-	"sluice.io/sluice/internal/debeziumprops"
-	"sluice.io/sluice/internal/sinkcatalog"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // Sink is the configuration of one LakehouseSink connector, parsed and checked. It is immutable. Topics can have their own

@@ -1,6 +1,6 @@
 package config
 
-import "sluice.io/sluice/internal/tableprop"
+import "sluice.io/sluice/connectors/config/props"
 
 // TablePropertiesKey sets properties of the silver tables of a sink, or of the table of a gold connector.
 const TablePropertiesKey = "table.properties"
@@ -14,7 +14,7 @@ func tablePropertiesDoc(tables string) string {
 }
 
 func tableProperties(v value) string {
-	if _, err := tableprop.Parse(v.text); err != nil {
+	if _, err := props.Parse(v.text); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -22,6 +22,6 @@ func tableProperties(v value) string {
 
 // TableProperties returns the entries of table.properties.
 func (g *Gold) TableProperties() map[string]string {
-	props, _ := tableprop.Parse(g.tableProperties) // it has been checked
+	props, _ := props.Parse(g.tableProperties) // it has been checked
 	return props
 }

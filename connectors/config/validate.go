@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors/config/debeziumprops"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/debeziumprops"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // Defaults are the defaults for connectors from the settings of a node.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // Writers finds the connector that already writes a table of a sink. It caches what the configurations of all connectors mean. It is
@@ -22,15 +22,15 @@ func NewWriters(d Defaults) *Writers {
 }
 
 // Taken returns a table that s would write and that one of the connectors already writes. s itself may be among them.
-func (w *Writers) Taken(s *Sink, connectors []ownership.Connector) (connector, table string, found bool) {
-	stamp := func(c ownership.Connector) string {
+func (w *Writers) Taken(s *Sink, connectors []cluster.Connector) (connector, table string, found bool) {
+	stamp := func(c cluster.Connector) string {
 		if Refers(c.Config) {
 			return ""
 		}
 		return strconv.FormatUint(c.Version, 10)
 	}
 
-	others := w.index.Writers(connectors, stamp, func(c ownership.Connector) []claim.Claim { return claimsOf(c.Named().Config, w.defaults) })
+	others := w.index.Writers(connectors, stamp, func(c cluster.Connector) []claim.Claim { return claimsOf(c.Named().Config, w.defaults) })
 	for _, o := range claim.Overlaps(claim.Writer{Name: s.Name, Claims: s.Claims(nil)}, others) {
 		if o.Connector != s.Name {
 			return o.Connector, o.Table, true

@@ -7,20 +7,20 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 var registered = sync.OnceValue(func() Defaults { return Defaults{Registry: NewRegistry("")} })
 
-func writing(name string, version uint64, kv ...string) ownership.Connector {
+func writing(name string, version uint64, kv ...string) cluster.Connector {
 	m := map[string]string{"connector.class": "LakehouseSink", "lake.url": "file:///lake"}
 	for i := 0; i < len(kv); i += 2 {
 		m[kv[i]] = kv[i+1]
 	}
-	return ownership.Connector{Name: name, Version: version, Config: m}
+	return cluster.Connector{Name: name, Version: version, Config: m}
 }
 
-func sinkOf(tb testing.TB, c ownership.Connector) *Sink {
+func sinkOf(tb testing.TB, c cluster.Connector) *Sink {
 	tb.Helper()
 	c.Config["name"] = c.Name
 	s, err := Parse(c.Config, registered())
@@ -38,12 +38,12 @@ func TestWritersAgreeWithConflict(t *testing.T) {
 		{"silver.enabled", "false"},
 		{"silver.path", "bronze/c"}}
 	w := NewWriters(registered())
-	all := map[string]ownership.Connector{}
+	all := map[string]cluster.Connector{}
 
 	found := 0
 	for version := range uint64(600) {
 		c := writing(fmt.Sprint("c", r.IntN(6)), version, append(topics[r.IntN(len(topics))], extra[r.IntN(len(extra))]...)...)
-		var others []ownership.Connector
+		var others []cluster.Connector
 		want := false
 		s := sinkOf(t, c)
 		for _, o := range all {
@@ -79,7 +79,7 @@ func TestWritersAgreeWithConflict(t *testing.T) {
 func BenchmarkTaken(b *testing.B) {
 	for _, n := range []int{10, 100, 1000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			var all []ownership.Connector
+			var all []cluster.Connector
 			for i := range n {
 				all = append(all, writing(fmt.Sprint("c", i), uint64(i), "topics", fmt.Sprint("t", i)))
 			}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/sys/memshare"
 )
 
 // Budget limits the bytes in flight (D9). It is a counting semaphore that may be overdrawn: the size of a response is

@@ -17,10 +17,10 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/rcrowley/go-metrics"
 
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/internal/oauth"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/auth/oauth"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/internal/sys/testhook"
 )
 
 // Options configure a Client in addition to its properties.
@@ -290,7 +290,7 @@ func newDialer(ctx context.Context, timeout time.Duration) *dialer {
 // Dial implements proxy.Dialer.
 func (d *dialer) Dial(network, addr string) (net.Conn, error) {
 	nd := net.Dialer{Timeout: d.timeout, KeepAlive: 30 * time.Second}
-	conn, err := standin.Or(d.ctx, nd.DialContext)(d.ctx, network, addr)
+	conn, err := testhook.Or(d.ctx, nd.DialContext)(d.ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"sluice.io/sluice/internal/controlround"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/cluster/controlround"
+	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -95,7 +95,7 @@ func (c *distantConn) forward(ctx context.Context) {
 }
 
 func (b *distantBroker) dial(t *testing.T) *Client {
-	ctx := standin.With[standin.Dial](t.Context(), b.connect)
+	ctx := testhook.With[testhook.Dial](t.Context(), b.connect)
 	c, err := Dial(ctx, Properties{"bootstrap.servers": b.Servers()}, Options{})
 	if err != nil {
 		t.Fatal(err)

@@ -11,8 +11,8 @@ import (
 	"github.com/IBM/sarama"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 const (

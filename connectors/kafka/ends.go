@@ -7,7 +7,7 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // Readable returns the offsets that a Reader could read now, by topic and partition. Unlike in Offsets, End excludes open transactions

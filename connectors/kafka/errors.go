@@ -8,7 +8,7 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 var (

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"sluice.io/sluice/connectors/recordbuf"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // Versions of Fetch: the newest one that identifies topics by name, which all brokers since 2.7 support, including

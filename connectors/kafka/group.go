@@ -9,7 +9,7 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // mirrored is the start of the metadata of offsets that are written with their epoch; their purpose may follow. Older

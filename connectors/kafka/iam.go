@@ -11,7 +11,7 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/awsid"
+	"sluice.io/sluice/internal/auth/awsid"
 )
 
 // mskPackage has the classes of AWS's library for Java.

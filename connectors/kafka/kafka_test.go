@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/internal/testkit/broker"
 
 	"github.com/IBM/sarama"

@@ -14,7 +14,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/krberror"
 
 	"sluice.io/sluice/connectors/kafka/internal/krb5conf"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // krb5Key is a system property in Java, and a property of the client here.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // Past reads existing records of a partition. It sends its own requests to the leader, whereas a Reader shares the long

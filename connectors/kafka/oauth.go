@@ -11,7 +11,7 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/oauth"
+	"sluice.io/sluice/internal/auth/oauth"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"github.com/IBM/sarama"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // These requests do not use Sarama's producer. That has its own metadata, which it takes from any one broker, even one that hangs.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/reload"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/auth/reload"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // Properties are client properties with the names of the Java client (bootstrap.servers, security.protocol,

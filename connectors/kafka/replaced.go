@@ -9,7 +9,7 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // leaderCheck is the interval in which the other brokers are asked whether a broker that is in use has been replaced. A broker that hangs,

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -26,7 +26,7 @@ func withCluster(t *testing.T, name string, test func(*testing.T, *broker.Broker
 			b := broker.Start(t, broker.Listen(network.Listen), kfake.Ports(9092))
 			b.Topic("a", 3)
 
-			ctx := standin.With[standin.Dial](t.Context(), network.DialContext)
+			ctx := testhook.With[testhook.Dial](t.Context(), network.DialContext)
 			c := expect.Must(Dial(ctx, Properties{"bootstrap.servers": b.Servers()}, Options{}))
 			defer c.Close()
 

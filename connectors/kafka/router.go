@@ -10,7 +10,7 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/controlround"
+	"sluice.io/sluice/internal/cluster/controlround"
 )
 
 // The callers of one Client share its Metadata requests. Other credentials have another Client, so no answer passes between them.

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/faultproxy"
 )
@@ -50,7 +50,7 @@ func TestFirstBootstrapAddressIsSilent(t *testing.T) {
 			t.Parallel()
 			b, proxies := threeBrokers(t)
 			proxies[0].Set(faultproxy.BlackHole)
-			ctx := standin.With(context10(t), func(ctx context.Context, network, addr string) (net.Conn, error) {
+			ctx := testhook.With(context10(t), func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if fault == "is off" && addr == b.ListenAddrs()[0] {
 					<-ctx.Done()
 				}

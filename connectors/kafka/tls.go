@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka/internal/keystore"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 const keyPasswordKey = "ssl.key.password"

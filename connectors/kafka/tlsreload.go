@@ -8,7 +8,7 @@ import (
 	"net"
 	"time"
 
-	"sluice.io/sluice/internal/reload"
+	"sluice.io/sluice/internal/auth/reload"
 )
 
 // TLS returns the TLS configuration for the ssl.* properties of a client, for other services that are configured like

@@ -10,7 +10,7 @@ import (
 
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // brokerTLS returns the configuration of a server that requires a client certificate of the authority in the file ca.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/IBM/sarama"
 
-	"sluice.io/sluice/internal/controlround"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/cluster/controlround"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // Topic describes a topic.

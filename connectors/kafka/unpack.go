@@ -11,7 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/recordbuf"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/sys/memshare"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/sys/memshare"
 )
 
 func lz4With(options ...lz4.Option) func([]byte) []byte {

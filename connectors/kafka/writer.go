@@ -11,7 +11,7 @@ import (
 	"github.com/IBM/sarama"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 const (

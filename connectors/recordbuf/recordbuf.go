@@ -5,8 +5,8 @@ import (
 	"math/bits"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/internal/reuse"
-	"sluice.io/sluice/internal/scribble"
+	"sluice.io/sluice/internal/sys/poison"
+	"sluice.io/sluice/internal/sys/reuse"
 )
 
 // Buffer holds records, and the bytes and headers that they refer to. It is owned by one goroutine at a time.
@@ -70,8 +70,8 @@ func (b *Buffer) Release() {
 	}
 	clear(b.Records)
 	clear(b.Headers)
-	scribble.Bytes(b.Bytes)
-	scribble.Fill(b.Records, connectors.Record{Topic: "released", Partition: -1, Offset: -1})
+	poison.Bytes(b.Bytes)
+	poison.Fill(b.Records, connectors.Record{Topic: "released", Partition: -1, Offset: -1})
 	*b = Buffer{Records: b.Records[:0], Headers: b.Headers[:0], Bytes: b.Bytes[:0]}
 	pools[shiftOf(cap(b.Bytes))].Put(b)
 }

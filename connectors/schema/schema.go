@@ -1,6 +1,6 @@
 // Package schema defines column types: exactly those of the Delta protocol (PROTOCOL.md, "Schema Serialization
-// Format"). Decoders return values of these types, silver evolves tables over them, connectors/delta writes them to the
-// log, and connectors/columnar maps them to Arrow.
+// Format"). Decoders return values of these types, silver evolves tables over them, internal/lake/delta writes them to the
+// log, and internal/lake/columnar maps them to Arrow.
 //
 // A Type is immutable and may be shared between goroutines.
 package schema

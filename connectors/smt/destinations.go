@@ -11,8 +11,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/destination"
-	"sluice.io/sluice/internal/redact"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/text/redact"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // maxTableName limits the length of a table's name that comes from a row, since it becomes the name of a directory.

@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/timetext"
+	"sluice.io/sluice/internal/text/timetext"
 )
 
 // plainNumeral matches a number as databases print it. A text with leading zeros or a plus sign is a code, such as a postal code.

@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/continued"
-	"sluice.io/sluice/internal/timetext"
+	"sluice.io/sluice/internal/text/timetext"
 )
 
 // Delta lets a table compute a column from another, as in day GENERATED ALWAYS AS (CAST(at AS DATE)). When Sluice continues such a table,

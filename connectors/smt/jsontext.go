@@ -5,7 +5,7 @@ import (
 	"iter"
 	"strings"
 
-	"sluice.io/sluice/internal/jsontext"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 const jsonSpace = " \t\r\n"

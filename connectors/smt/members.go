@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/fieldid"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // This file masks, excludes, selects and converts nested members in place. A path passes through arrays, and matches names in any case.

@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/jsontext"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // Without a schema, an object within a row is a text with its JSON. So Flatten and ExtractField take any such text for an object.

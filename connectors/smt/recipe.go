@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/period"
+	"sluice.io/sluice/internal/lakeformat/period"
 )
 
 // A table without bronze can only be rebuilt from its own rows, which have already been filtered, masked and converted. This file compares

@@ -6,8 +6,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/pgcolumn"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/lakeformat/pgcolumn"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // copyShape returns a copy of s, to be changed.

@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/continued"
-	"sluice.io/sluice/internal/period"
+	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/recordmeta"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/redact"
+	"sluice.io/sluice/internal/text/redact"
 )
 
 // TableFieldKey is the property that names the field whose value is the table of an appended event.

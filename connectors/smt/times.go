@@ -9,8 +9,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/period"
-	"sluice.io/sluice/internal/timetext"
+	"sluice.io/sluice/internal/lakeformat/period"
+	"sluice.io/sluice/internal/text/timetext"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 )
 

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/internal/reload"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/auth/reload"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // TLSFiles names PEM files: the authority of the cluster, and this node's certificate and key.

@@ -3,12 +3,12 @@ package placement
 import (
 	"slices"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // Seat is a task on a node.
 type Seat struct {
-	Task ownership.TaskID
+	Task cluster.TaskID
 	Node string
 }
 

@@ -3,7 +3,7 @@ package placement
 import (
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 func TestBarsMoveOnlyTheTasksThatHaveThem(t *testing.T) {
@@ -20,7 +20,7 @@ func TestBarsMoveOnlyTheTasksThatHaveThem(t *testing.T) {
 		"no node can run it":               {bars{"0a": Evicted, "0b": Blocked, "0c": Blocked}, "aaabbbccc"},
 		"no node can run the whole family": {bars{"0a": Evicted, "1a": Evicted, "0b": Blocked, "1c": Blocked}, "cbabbbccc"},
 	} {
-		c := newCluster(ownership.Needs{Together: true}, "t", "u", "v")
+		c := newCluster(cluster.Needs{Together: true}, "t", "u", "v")
 		c.in.Bars = map[Seat]Bar{}
 		for at, bar := range x.bars {
 			c.in.Bars[Seat{c.in.Tasks[at[0]-'0'].ID, at[1:]}] = bar
@@ -43,8 +43,8 @@ func TestBarsMoveOnlyTheTasksThatHaveThem(t *testing.T) {
 }
 
 func TestFamilyOfADeadNodeAvoidsABarredNode(t *testing.T) {
-	c := newCluster(ownership.Needs{Together: true}, "t")
-	c.has("b", ownership.KeyIndex{Following: true, Ready: true})
+	c := newCluster(cluster.Needs{Together: true}, "t")
+	c.has("b", cluster.KeyIndex{Following: true, Ready: true})
 	c.in.Bars = map[Seat]Bar{{c.in.Tasks[1].ID, "b"}: Blocked}
 	c.kill(0)
 	c.want(t, "ccc", "")

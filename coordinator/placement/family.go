@@ -3,11 +3,11 @@ package placement
 import (
 	"slices"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // idleLoad is added to the load of every task, so that idle and unmeasured tasks are spread by their number.
-const idleLoad = ownership.Core / 5000
+const idleLoad = cluster.Core / 5000
 
 // smallIndex is subtracted from the memory of every task, so that many small tables do not add up to a large one.
 const smallIndex = 512 << 10
@@ -21,7 +21,7 @@ const spreadAbove, gatherBelow = 0.2, 0.1
 
 // item is a task and its present place.
 type item struct {
-	task    ownership.Task
+	task    cluster.Task
 	load    int64
 	epoch   uint64
 	node    int // for a revoked task, its next owner
@@ -30,7 +30,7 @@ type item struct {
 	derived bool // it is a table that is made of another table
 }
 
-func (it *item) isSilver() bool { return it.task.ID.Kind == ownership.TableTask && !it.derived }
+func (it *item) isSilver() bool { return it.task.ID.Kind == cluster.TableTask && !it.derived }
 
 // unit is what moves as a whole: a family, or one task of a divided family.
 type unit struct {
@@ -51,12 +51,12 @@ func (p *planner) items() []*item {
 	for i := range p.nodes {
 		at[p.nodes[i].ID] = i
 	}
-	current := make(map[ownership.TaskID]*ownership.Assignment, len(p.in.Current))
+	current := make(map[cluster.TaskID]*cluster.Assignment, len(p.in.Current))
 	for i := range p.in.Current {
 		current[p.in.Current[i].Task.ID] = &p.in.Current[i]
 	}
 
-	sum, count := map[ownership.Kind]int64{}, map[ownership.Kind]int64{}
+	sum, count := map[cluster.Kind]int64{}, map[cluster.Kind]int64{}
 	for id, load := range p.in.Loads {
 		sum[id.Kind] += load
 		count[id.Kind]++
@@ -99,7 +99,7 @@ func families(items []*item) (out [][]*item) {
 	tables := map[string]int{}
 	for i, it := range items {
 		parent[i] = i
-		if it.task.ID.Kind == ownership.TableTask {
+		if it.task.ID.Kind == cluster.TableTask {
 			tables[it.task.ID.Table] = i
 		}
 	}
@@ -123,7 +123,7 @@ func families(items []*item) (out [][]*item) {
 	}
 
 	for i, it := range items {
-		if it.task.ID.Kind == ownership.PartitionTask {
+		if it.task.ID.Kind == cluster.PartitionTask {
 			reads(i, it.task.ID.Topic)
 		}
 
@@ -214,7 +214,7 @@ func (p *planner) isLight(family []*item) bool {
 	nodes := map[int]bool{}
 	isMeasured := true
 	for _, it := range family {
-		if it.task.ID.Kind == ownership.PartitionTask && it.node != nowhere {
+		if it.task.ID.Kind == cluster.PartitionTask && it.node != nowhere {
 			own, ok := p.in.Loads[it.task.ID]
 			load += own
 			nodes[it.node] = true
@@ -223,9 +223,9 @@ func (p *planner) isLight(family []*item) bool {
 	}
 
 	if len(nodes) > 1 {
-		return isMeasured && float64(load) < gatherBelow*ownership.Core
+		return isMeasured && float64(load) < gatherBelow*cluster.Core
 	}
-	return float64(load) <= spreadAbove*ownership.Core
+	return float64(load) <= spreadAbove*cluster.Core
 }
 
 // fitOneNode reports whether the node of these tasks has the CPU for all of them. Only measured loads count.
@@ -245,7 +245,7 @@ func (p *planner) fitOneNode(items []*item) bool {
 	}
 	cpu := p.nodes[node].CPU
 	if cpu == 0 {
-		cpu = ownership.Core
+		cpu = cluster.Core
 	}
 	return float64(load) <= limit*float64(cpu)
 }

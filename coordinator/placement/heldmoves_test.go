@@ -4,14 +4,14 @@ import (
 	"slices"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestAHeldMoveEndsIfItsTargetOrItsOwnerIsBarred(t *testing.T) {
 	t.Parallel()
 
-	id := ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "t"}
+	id := cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: "t"}
 	held := Move{Task: id, From: "a", To: "b", Why: "held"}
 
 	for name, c := range map[string]struct {
@@ -27,8 +27,8 @@ func TestAHeldMoveEndsIfItsTargetOrItsOwnerIsBarred(t *testing.T) {
 		s := Scheduler{held: [][]Move{{held}}}
 		now, _ := s.Plan(Input{
 			Nodes:   []Node{{ID: "a"}, {ID: "b", Closed: c.isClosed}},
-			Tasks:   []ownership.Task{{ID: id}},
-			Current: []ownership.Assignment{{Task: ownership.Task{ID: id}, Node: "a"}},
+			Tasks:   []cluster.Task{{ID: id}},
+			Current: []cluster.Assignment{{Task: cluster.Task{ID: id}, Node: "a"}},
 			Bars:    c.bars,
 		})
 		expect.Equal(t, slices.Contains(append(now, slices.Concat(s.held...)...), held), c.stays, name)

@@ -3,16 +3,16 @@ package placement
 import (
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 func TestOnlyAHeavyTopicPaysForSeveralNodes(t *testing.T) {
 	const partitions, unmeasured = 6, -1
-	w := &world{nodes: map[string]bool{"n1": false, "n2": false, "n3": false}, current: map[ownership.TaskID]ownership.Assignment{}}
+	w := &world{nodes: map[string]bool{"n1": false, "n2": false, "n3": false}, current: map[cluster.TaskID]cluster.Assignment{}}
 	w.loose = true
-	w.tasks = []ownership.Task{{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "silver/t"}, Topics: []string{"t"}}}
+	w.tasks = []cluster.Task{{ID: cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: "silver/t"}, Topics: []string{"t"}}}
 	for group := range int32(partitions) {
-		w.tasks = append(w.tasks, ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t", Group: group}})
+		w.tasks = append(w.tasks, cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: "t", Group: group}})
 	}
 
 	var scheduler Scheduler
@@ -20,10 +20,10 @@ func TestOnlyAHeavyTopicPaysForSeveralNodes(t *testing.T) {
 		cores float64
 		nodes int
 	}{{unmeasured, 1}, {0.15, 1}, {0.4, 3}, {unmeasured, 3}, {0.15, 3}, {0.02, 1}} {
-		w.loads = map[ownership.TaskID]int64{}
+		w.loads = map[cluster.TaskID]int64{}
 		for _, task := range w.tasks[1:] {
 			if step.cores != unmeasured {
-				w.loads[task.ID] = int64(step.cores * ownership.Core / partitions)
+				w.loads[task.ID] = int64(step.cores * cluster.Core / partitions)
 			}
 		}
 

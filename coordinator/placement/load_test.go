@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // roundsPerMinute is the number of balancing rounds with the default timing.
@@ -16,7 +16,7 @@ const roundsPerMinute = 12
 
 // traffic is a cluster whose nodes measure their tables as real ones do: late, with noise, and with a wrong idea of some tables.
 type traffic struct {
-	*cluster
+	*testCluster
 	rnd     *rand.Rand
 	cpu     []float64   // what each table really uses
 	bias    []float64   // by what factor the nodes misjudge it
@@ -32,7 +32,7 @@ func newTraffic(seed uint64, cpu ...float64) *traffic {
 		w.bias = append(w.bias, 0.8+0.4*w.rnd.Float64())
 	}
 
-	w.cluster = newCluster(ownership.Needs{Together: true}, topics...)
+	w.testCluster = newCluster(cluster.Needs{Together: true}, topics...)
 	clear(w.in.Reports)
 	w.in.Rebalance = true
 	w.resize(1)
@@ -102,15 +102,15 @@ func TestBalancingMovesASourceOnlyAwayFromAnother(t *testing.T) {
 		in := Input{
 			Nodes:     []Node{{ID: "a"}, {ID: "b"}},
 			Rebalance: true,
-			Loads:     map[ownership.TaskID]int64{},
-			Needs:     map[string]ownership.Needs{"db": {Stays: true}, "db2": {Stays: true}, "db3": {Stays: true}},
+			Loads:     map[cluster.TaskID]int64{},
+			Needs:     map[string]cluster.Needs{"db": {Stays: true}, "db2": {Stays: true}, "db3": {Stays: true}},
 		}
 
 		for i, name := range test.connectors {
-			task := ownership.Task{ID: ownership.TaskID{Connector: name, Kind: ownership.PartitionTask, Topic: fmt.Sprint(i)}}
+			task := cluster.Task{ID: cluster.TaskID{Connector: name, Kind: cluster.PartitionTask, Topic: fmt.Sprint(i)}}
 			in.Tasks = append(in.Tasks, task)
-			in.Current = append(in.Current, ownership.Assignment{Task: task, Node: "a", Epoch: uint64(1 + i)})
-			in.Loads[task.ID] = ownership.Core / 5
+			in.Current = append(in.Current, cluster.Assignment{Task: task, Node: "a", Epoch: uint64(1 + i)})
+			in.Loads[task.ID] = cluster.Core / 5
 		}
 
 		if moves := Plan(in); len(moves) != 1 || moves[0].Task.Connector != test.moved {
@@ -173,7 +173,7 @@ func TestUnderestimatedTableComesToRest(t *testing.T) {
 }
 
 // settle returns the owners after a minute.
-func (c *cluster) settle() (owners string) {
+func (c *testCluster) settle() (owners string) {
 	clear(c.in.Reports)
 	c.in.Rebalance = true
 	for range roundsPerMinute {
@@ -183,9 +183,9 @@ func (c *cluster) settle() (owners string) {
 }
 
 func TestFamilyIsDividedOnlyIfItsNodeIsShortOfCPU(t *testing.T) {
-	c := newCluster(ownership.Needs{Together: true}, "t")
+	c := newCluster(cluster.Needs{Together: true}, "t")
 	for i := range c.in.Nodes {
-		c.in.Nodes[i].CPU = 4 * ownership.Core
+		c.in.Nodes[i].CPU = 4 * cluster.Core
 	}
 
 	for _, step := range []struct {
@@ -193,7 +193,7 @@ func TestFamilyIsDividedOnlyIfItsNodeIsShortOfCPU(t *testing.T) {
 		together bool
 	}{{0.01, true}, {2.5, true}, {3.5, false}, {2.5, false}, {1, true}} {
 		for _, task := range c.in.Tasks {
-			c.in.Loads[task.ID] = int64(step.cores * ownership.Core / 3)
+			c.in.Loads[task.ID] = int64(step.cores * cluster.Core / 3)
 		}
 		if owners := c.settle(); (owners == "aaa") != step.together || owners[2] != 'a' {
 			t.Fatalf("with %g of 4 cores, the owners are %s", step.cores, owners)
@@ -202,18 +202,18 @@ func TestFamilyIsDividedOnlyIfItsNodeIsShortOfCPU(t *testing.T) {
 }
 
 func TestLargeTablesAreSpread(t *testing.T) {
-	c := newCluster(ownership.Needs{Together: true}, strings.Split("r s t u v w x y z", " ")...)
+	c := newCluster(cluster.Needs{Together: true}, strings.Split("r s t u v w x y z", " ")...)
 	if owners := c.settle(); owners != strings.Repeat("aaabbbccc", 3) {
 		t.Fatalf("the owners are %s", owners)
 	}
-	c.in.Memory = map[ownership.TaskID]int64{tableTask("r"): 30 << 20, tableTask("u"): 20 << 20, tableTask("x"): 15 << 20}
+	c.in.Memory = map[cluster.TaskID]int64{tableTask("r"): 30 << 20, tableTask("u"): 20 << 20, tableTask("x"): 15 << 20}
 	if o := c.settle(); o[2] == o[11] || o[2] == o[20] || o[11] == o[20] {
 		t.Errorf("large tables share a node: %s", o)
 	}
 }
 
 func TestTwoHeavyTablesAreTradedForLightOnes(t *testing.T) {
-	c := newCluster(ownership.Needs{Together: true}, "t", "u", "v", "w", "x")
+	c := newCluster(cluster.Needs{Together: true}, "t", "u", "v", "w", "x")
 	c.in.Nodes = c.in.Nodes[:2]
 	for i, a := range c.in.Current {
 		c.in.Current[i].Node, c.in.Loads[a.Task.ID] = "b", 20_000
@@ -228,9 +228,9 @@ func TestTwoHeavyTablesAreTradedForLightOnes(t *testing.T) {
 }
 
 func TestLargerNodeGetsMore(t *testing.T) {
-	c := newCluster(ownership.Needs{Together: true}, strings.Split("s t u v w x y z", " ")...)
+	c := newCluster(cluster.Needs{Together: true}, strings.Split("s t u v w x y z", " ")...)
 	for i, cores := range []int64{2, 2, 4} {
-		c.in.Nodes[i].CPU = cores * ownership.Core
+		c.in.Nodes[i].CPU = cores * cluster.Core
 	}
 	if owners := c.settle(); strings.Count(owners, "c") != len(owners)/2 {
 		t.Errorf("the node with half of the cores has not half of the tasks: %s", owners)
@@ -283,7 +283,7 @@ func TestOnlyBusyTableKeepsItsNodeAndPartitions(t *testing.T) {
 
 // One table after the other has all the traffic. Moving the others would relieve its node of next to nothing.
 func TestIdleTablesStayWhenTrafficShifts(t *testing.T) {
-	const idle, busy = 1, ownership.Core / 20
+	const idle, busy = 1, cluster.Core / 20
 	w := newTraffic(1, slices.Repeat([]float64{idle}, 30)...)
 	w.resize(3)
 	w.run(3 * roundsPerMinute)

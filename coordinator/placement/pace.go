@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // settleRounds is a number of balancing rounds that lasts longer than the window over which nodes measure. After it, neither a single
@@ -23,10 +23,10 @@ type pace struct {
 	// trade permits exchanges. They need a cause from outside, or else a misjudged table would be traded forever.
 	trade bool
 
-	usual      map[ownership.TaskID]float64 // the load of each unit after the last review, by its head
-	unsettled  int                          // rounds in which loads still change because of the moves of that review
-	shifted    int                          // consecutive rounds with other traffic than that
-	overloaded map[string]int               // consecutive rounds with an overload that moves would relieve, by node
+	usual      map[cluster.TaskID]float64 // the load of each unit after the last review, by its head
+	unsettled  int                        // rounds in which loads still change because of the moves of that review
+	shifted    int                        // consecutive rounds with other traffic than that
+	overloaded map[string]int             // consecutive rounds with an overload that moves would relieve, by node
 }
 
 // balance balances the draft if that is due.
@@ -70,7 +70,7 @@ func (s *pace) finish(p *planner) {
 }
 
 func (s *pace) remember(p *planner) {
-	s.usual = map[ownership.TaskID]float64{}
+	s.usual = map[cluster.TaskID]float64{}
 	for _, u := range p.units {
 		s.usual[u.head.task.ID] = u.cpu
 	}

@@ -19,7 +19,7 @@ import (
 	"cmp"
 	"slices"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // Node is a live member.
@@ -40,14 +40,14 @@ func (n Node) takes() bool { return !n.Draining && !n.Closed }
 type Input struct {
 	Nodes []Node
 	// Tasks that may have an owner.
-	Tasks []ownership.Task
+	Tasks []cluster.Task
 	// Current has the existing assignments. Revoked ones are included; nothing can be done with them before they are
 	// released.
-	Current []ownership.Assignment
+	Current []cluster.Assignment
 	// Loads are the microseconds of CPU time that tasks use per second. For a missing task the mean of its kind is assumed.
-	Loads map[ownership.TaskID]int64
+	Loads map[cluster.TaskID]int64
 	// Memory is the number of bytes that each task needs.
-	Memory map[ownership.TaskID]int64
+	Memory map[cluster.TaskID]int64
 	// Rebalance permits moves of tasks that run well. Without it only tasks without a home are placed.
 	Rebalance bool
 	// MaxMoves limits how many running tasks a plan moves; 0: no limit.
@@ -55,7 +55,7 @@ type Input struct {
 	// Reports are what nodes have said about key indexes, by node.
 	Reports map[string]Report
 	// Needs are those of the connectors, by name.
-	Needs map[string]ownership.Needs
+	Needs map[string]cluster.Needs
 	// Bars keep single tasks away from nodes that cannot run them.
 	Bars map[Seat]Bar
 }
@@ -66,11 +66,11 @@ type Report struct {
 	Follows bool
 	// Hurries reports whether the node is stopping or unfit, and cannot wait any longer for next owners.
 	Hurries bool
-	Indexes map[ownership.TaskID]ownership.KeyIndex
+	Indexes map[cluster.TaskID]cluster.KeyIndex
 }
 
 // warmth ranks what a node has of the key index of a task. 0 is nothing.
-func (r Report) warmth(id ownership.TaskID) int {
+func (r Report) warmth(id cluster.TaskID) int {
 	switch x, ok := r.Indexes[id]; {
 	case !ok || x.Problem != "":
 		return 0
@@ -84,7 +84,7 @@ func (r Report) warmth(id ownership.TaskID) int {
 
 // Move assigns a task to a node.
 type Move struct {
-	Task ownership.TaskID
+	Task cluster.TaskID
 	// Epoch is that of the current assignment, or 0.
 	Epoch uint64
 	// From is the current owner, or empty.
@@ -183,7 +183,7 @@ func (p *planner) placeHomeless() {
 }
 
 // warmest returns the one of some nodes that has most of the key index of a task, or nowhere.
-func (p *planner) warmest(id ownership.TaskID, nodes []int) int {
+func (p *planner) warmest(id cluster.TaskID, nodes []int) int {
 	best, most := nowhere, 0
 	for _, n := range nodes {
 		w := p.warmth(n, id)
@@ -194,7 +194,7 @@ func (p *planner) warmest(id ownership.TaskID, nodes []int) int {
 	return best
 }
 
-func (p *planner) warmth(node int, id ownership.TaskID) int {
+func (p *planner) warmth(node int, id cluster.TaskID) int {
 	return p.in.Reports[p.nodes[node].ID].warmth(id)
 }
 

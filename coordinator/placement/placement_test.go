@@ -14,23 +14,23 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"pgregory.net/rapid"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // world is the input that the data files describe.
 type world struct {
 	nodes   map[string]bool // draining
-	tasks   []ownership.Task
-	loads   map[ownership.TaskID]int64
-	current map[ownership.TaskID]ownership.Assignment
+	tasks   []cluster.Task
+	loads   map[cluster.TaskID]int64
+	current map[cluster.TaskID]cluster.Assignment
 	epoch   uint64
 	loose   bool // families need not stay together
 }
 
 func (w *world) input(rebalance bool) Input {
-	in := Input{Tasks: w.tasks, Loads: w.loads, Rebalance: rebalance, Needs: map[string]ownership.Needs{}}
+	in := Input{Tasks: w.tasks, Loads: w.loads, Rebalance: rebalance, Needs: map[string]cluster.Needs{}}
 	for _, t := range w.tasks {
-		in.Needs[t.ID.Connector] = ownership.Needs{Together: !w.loose, Billed: true, Recomputes: strings.HasPrefix(t.ID.Table, "gold/")}
+		in.Needs[t.ID.Connector] = cluster.Needs{Together: !w.loose, Billed: true, Recomputes: strings.HasPrefix(t.ID.Table, "gold/")}
 	}
 	for id, draining := range w.nodes {
 		in.Nodes = append(in.Nodes, Node{ID: id, Draining: draining})
@@ -42,12 +42,12 @@ func (w *world) input(rebalance bool) Input {
 // carry executes moves as hand-over would.
 func (w *world) carry(moves []Move) {
 	w.epoch++
-	byID := make(map[ownership.TaskID]ownership.Task, len(w.tasks))
+	byID := make(map[cluster.TaskID]cluster.Task, len(w.tasks))
 	for _, t := range w.tasks {
 		byID[t.ID] = t
 	}
 	for _, mv := range moves {
-		w.current[mv.Task] = ownership.Assignment{Task: byID[mv.Task], Node: mv.To, Epoch: w.epoch}
+		w.current[mv.Task] = cluster.Assignment{Task: byID[mv.Task], Node: mv.To, Epoch: w.epoch}
 	}
 }
 
@@ -57,7 +57,7 @@ func (w *world) picture() string {
 		byNode[n] = nil
 	}
 	sorted := slices.Collect(maps.Values(w.current))
-	ownership.SortAssignments(sorted)
+	cluster.SortAssignments(sorted)
 
 	for _, a := range sorted {
 		s := a.Task.ID.String()
@@ -94,7 +94,7 @@ func (w *world) picture() string {
 
 func TestPlans(t *testing.T) {
 	datadriven.Walk(t, "testdata/plans", func(t *testing.T, path string) {
-		w := &world{nodes: map[string]bool{}, loads: map[ownership.TaskID]int64{}, current: map[ownership.TaskID]ownership.Assignment{}}
+		w := &world{nodes: map[string]bool{}, loads: map[cluster.TaskID]int64{}, current: map[cluster.TaskID]cluster.Assignment{}}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
 			case "nodes": // nodes n1 n2 n3
@@ -127,27 +127,27 @@ func TestPlans(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				w.tasks = slices.DeleteFunc(w.tasks, func(t ownership.Task) bool {
+				w.tasks = slices.DeleteFunc(w.tasks, func(t cluster.Task) bool {
 					return t.ID.Connector == c && (t.ID.Topic == name || t.ID.Table == "silver/"+name)
 				})
 
 				for p := range int32(n) {
-					w.tasks = append(w.tasks, ownership.Task{
-						ID:         ownership.TaskID{Connector: c, Kind: ownership.PartitionTask, Topic: name, Group: p},
+					w.tasks = append(w.tasks, cluster.Task{
+						ID:         cluster.TaskID{Connector: c, Kind: cluster.PartitionTask, Topic: name, Group: p},
 						Partitions: []int32{p},
 					})
 				}
 
-				w.tasks = append(w.tasks, ownership.Task{
-					ID:     ownership.TaskID{Connector: c, Kind: ownership.TableTask, Table: "silver/" + name},
+				w.tasks = append(w.tasks, cluster.Task{
+					ID:     cluster.TaskID{Connector: c, Kind: cluster.TableTask, Table: "silver/" + name},
 					Topics: []string{name},
 				})
 				return ""
 			case "gold": // gold connector name of: a table that is made of another
-				w.tasks = append(w.tasks, ownership.Task{
-					ID: ownership.TaskID{
+				w.tasks = append(w.tasks, cluster.Task{
+					ID: cluster.TaskID{
 						Connector: d.CmdArgs[0].Key,
-						Kind:      ownership.TableTask,
+						Kind:      cluster.TableTask,
 						Table:     "gold/" + d.CmdArgs[1].Key,
 					},
 					Topics: []string{d.CmdArgs[2].Key},
@@ -177,7 +177,7 @@ func TestPlans(t *testing.T) {
 					f := strings.Fields(line)
 					for _, t := range w.tasks {
 						if slices.Contains(f[1:], t.ID.String()) {
-							w.current[t.ID] = ownership.Assignment{Task: t, Node: f[0], Epoch: w.epoch}
+							w.current[t.ID] = cluster.Assignment{Task: t, Node: f[0], Epoch: w.epoch}
 						}
 					}
 				}
@@ -213,7 +213,7 @@ func TestPlans(t *testing.T) {
 func TestPlanProperties(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		w := &world{nodes: map[string]bool{}, loads: map[ownership.TaskID]int64{}, current: map[ownership.TaskID]ownership.Assignment{}}
+		w := &world{nodes: map[string]bool{}, loads: map[cluster.TaskID]int64{}, current: map[cluster.TaskID]cluster.Assignment{}}
 		for i := range rapid.IntRange(1, 6).Draw(t, "nodes") {
 			w.nodes[fmt.Sprint("n", i)] = i > 0 && rapid.IntRange(0, 3).Draw(t, "draining") == 0
 		}
@@ -221,29 +221,29 @@ func TestPlanProperties(t *testing.T) {
 		for topic := range rapid.IntRange(1, 5).Draw(t, "topics") {
 			name := fmt.Sprint("t", topic)
 			for p := range int32(rapid.IntRange(1, 12).Draw(t, "partitions")) {
-				w.tasks = append(w.tasks, ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: name, Group: p}})
+				w.tasks = append(w.tasks, cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: name, Group: p}})
 			}
-			w.tasks = append(w.tasks, ownership.Task{
-				ID:     ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: name},
+			w.tasks = append(w.tasks, cluster.Task{
+				ID:     cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: name},
 				Topics: []string{name},
 			})
 
 			if rapid.IntRange(0, 2).Draw(t, "gold") == 0 {
-				w.tasks = append(w.tasks, ownership.Task{
-					ID:     ownership.TaskID{Connector: "g" + name, Kind: ownership.TableTask, Table: "gold/" + name},
+				w.tasks = append(w.tasks, cluster.Task{
+					ID:     cluster.TaskID{Connector: "g" + name, Kind: cluster.TableTask, Table: "gold/" + name},
 					Topics: []string{name},
 				})
 			}
 		}
 
-		fixed := map[ownership.TaskID]bool{}
+		fixed := map[cluster.TaskID]bool{}
 		for _, task := range w.tasks {
 			if rapid.Bool().Draw(t, "measured") {
-				w.loads[task.ID] = rapid.Int64Range(0, ownership.Core).Draw(t, "load")
+				w.loads[task.ID] = rapid.Int64Range(0, cluster.Core).Draw(t, "load")
 			}
 
 			if rapid.Bool().Draw(t, "owned") {
-				a := ownership.Assignment{Task: task, Node: fmt.Sprint("n", rapid.IntRange(0, 7).Draw(t, "owner")), Epoch: 1}
+				a := cluster.Assignment{Task: task, Node: fmt.Sprint("n", rapid.IntRange(0, 7).Draw(t, "owner")), Epoch: 1}
 				if _, ok := w.nodes[a.Node]; !ok {
 					continue
 				}
@@ -269,7 +269,7 @@ func TestPlanProperties(t *testing.T) {
 			}
 		}
 
-		seen := map[ownership.TaskID]bool{}
+		seen := map[cluster.TaskID]bool{}
 		for _, mv := range moves {
 			if fixed[mv.Task] || seen[mv.Task] || w.nodes[mv.To] || w.current[mv.Task].Node != mv.From || w.current[mv.Task].Epoch != mv.Epoch {
 				t.Fatalf("bad move %+v", mv)
@@ -308,7 +308,7 @@ func TestPlanProperties(t *testing.T) {
 
 // large is the scale of the goal: 10 000 partitions, 1 000 tables, 50 nodes.
 func large() *world {
-	w := &world{nodes: map[string]bool{}, loads: map[ownership.TaskID]int64{}, current: map[ownership.TaskID]ownership.Assignment{}}
+	w := &world{nodes: map[string]bool{}, loads: map[cluster.TaskID]int64{}, current: map[cluster.TaskID]cluster.Assignment{}}
 	rnd := rand.New(rand.NewPCG(1, 1))
 	for i := range 50 {
 		w.nodes[fmt.Sprintf("node-%02d", i)] = false
@@ -317,14 +317,14 @@ func large() *world {
 	for topic := range 1000 {
 		name := fmt.Sprintf("shop.table%04d", topic)
 		for p := range int32(10) {
-			w.tasks = append(w.tasks, ownership.Task{
-				ID:         ownership.TaskID{Connector: fmt.Sprint("c", topic%7), Kind: ownership.PartitionTask, Topic: name, Group: p},
+			w.tasks = append(w.tasks, cluster.Task{
+				ID:         cluster.TaskID{Connector: fmt.Sprint("c", topic%7), Kind: cluster.PartitionTask, Topic: name, Group: p},
 				Partitions: []int32{p},
 			})
 		}
 
-		w.tasks = append(w.tasks, ownership.Task{
-			ID:     ownership.TaskID{Connector: fmt.Sprint("c", topic%7), Kind: ownership.TableTask, Table: "silver/" + name},
+		w.tasks = append(w.tasks, cluster.Task{
+			ID:     cluster.TaskID{Connector: fmt.Sprint("c", topic%7), Kind: cluster.TableTask, Table: "silver/" + name},
 			Topics: []string{name},
 		})
 	}
@@ -413,17 +413,17 @@ func TestDrainedTablesStay(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		w := &world{
 			nodes:   map[string]bool{"n1": false, "n2": false, "n3": false},
-			loads:   map[ownership.TaskID]int64{},
-			current: map[ownership.TaskID]ownership.Assignment{},
+			loads:   map[cluster.TaskID]int64{},
+			current: map[cluster.TaskID]cluster.Assignment{},
 		}
 
 		for topic := range 4 {
 			name := fmt.Sprint("t", topic)
 			for p := range int32(3) {
-				w.tasks = append(w.tasks, ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: name, Group: p}})
+				w.tasks = append(w.tasks, cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: name, Group: p}})
 			}
-			w.tasks = append(w.tasks, ownership.Task{
-				ID:     ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: name},
+			w.tasks = append(w.tasks, cluster.Task{
+				ID:     cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: name},
 				Topics: []string{name},
 			})
 		}
@@ -438,9 +438,9 @@ func TestDrainedTablesStay(t *testing.T) {
 		w.nodes[fmt.Sprint("n", 1+seed%3)] = true
 		moves := Plan(w.input(false))
 		w.carry(moves)
-		tables := map[ownership.TaskID]bool{}
+		tables := map[cluster.TaskID]bool{}
 		for _, mv := range moves {
-			if mv.Task.Kind == ownership.TableTask {
+			if mv.Task.Kind == cluster.TableTask {
 				tables[mv.Task] = true
 			}
 		}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // A task that recomputes, such as a gold table, loses its state when it moves. Its measured load is that of cheap steps, and says little
@@ -36,7 +36,7 @@ func (p *planner) usage(h *host, units ...*unit) float64 {
 			load += p.in.Loads[it.task.ID]
 		}
 	}
-	return float64(load) / float64(cmp.Or(h.CPU, ownership.Core))
+	return float64(load) / float64(cmp.Or(h.CPU, cluster.Core))
 }
 
 // leastRecomputing returns the node with the fewest tasks that recompute, in proportion to its size. Among equals, it prefers the node of

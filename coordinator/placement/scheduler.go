@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // A node warms up a few tables at a time, so hundreds of small ones would use up the time in which their owner must stop. If more than
@@ -20,7 +20,7 @@ const (
 // nodes because they report their indexes.
 type Scheduler struct {
 	held     [][]Move
-	standbys map[ownership.TaskID][]string
+	standbys map[cluster.TaskID][]string
 	pace     pace
 	// movesMany is set from a plan with more than manyFamilies until all of them have moved.
 	movesMany bool
@@ -32,7 +32,7 @@ type Scheduler struct {
 //
 // Suppose that the planner moves a large table and its partitions from n1 to n2. If n1 stopped at once, the table would pause while n2
 // loads its key index. So Plan holds these moves back, and lets n2 follow the table. It returns them when n2 reports the index as ready.
-func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.Standby) {
+func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]cluster.Standby) {
 	accepts := map[string]bool{}
 	closed := map[string]bool{}
 	for _, node := range in.Nodes {
@@ -41,7 +41,7 @@ func (s *Scheduler) Plan(in Input) (now []Move, standbys map[string][]ownership.
 	}
 
 	in.Current = slices.Clone(in.Current)
-	current := make(map[ownership.TaskID]*ownership.Assignment, len(in.Current))
+	current := make(map[cluster.TaskID]*cluster.Assignment, len(in.Current))
 	for i := range in.Current {
 		current[in.Current[i].Task.ID] = &in.Current[i]
 	}
@@ -108,21 +108,21 @@ func (s *Scheduler) planMoves(in Input) (unowned []Move, groups [][]Move) {
 }
 
 // standbysByNode returns the tables that each node shall follow: those that it is about to own, and those whose standby it is.
-func (s *Scheduler) standbysByNode(assignments []ownership.Assignment,
-	byTask map[ownership.TaskID]*ownership.Assignment) map[string][]ownership.Standby {
-	standbys := map[string][]ownership.Standby{}
-	nextOwner := map[ownership.TaskID]string{}
+func (s *Scheduler) standbysByNode(assignments []cluster.Assignment,
+	byTask map[cluster.TaskID]*cluster.Assignment) map[string][]cluster.Standby {
+	standbys := map[string][]cluster.Standby{}
+	nextOwner := map[cluster.TaskID]string{}
 	for _, move := range slices.Concat(s.held...) {
-		if move.Task.Kind == ownership.TableTask {
+		if move.Task.Kind == cluster.TableTask {
 			nextOwner[move.Task] = move.To
-			standbys[move.To] = append(standbys[move.To], ownership.Standby{Task: byTask[move.Task].Task, Next: true})
+			standbys[move.To] = append(standbys[move.To], cluster.Standby{Task: byTask[move.Task].Task, Next: true})
 		}
 	}
 
 	for _, assignment := range assignments {
 		for _, node := range s.standbys[assignment.Task.ID] {
 			if nextOwner[assignment.Task.ID] != node {
-				standbys[node] = append(standbys[node], ownership.Standby{Task: assignment.Task})
+				standbys[node] = append(standbys[node], cluster.Standby{Task: assignment.Task})
 			}
 		}
 	}
@@ -134,13 +134,13 @@ func (in *Input) waits(move Move) bool {
 	to := in.Reports[move.To]
 	index := to.Indexes[move.Task]
 	hurries := in.Reports[move.From].Hurries || in.Bars[Seat{move.Task, move.From}] == Failing
-	return move.Task.Kind == ownership.TableTask && to.Follows && !hurries && !index.Ready && index.Problem == ""
+	return move.Task.Kind == cluster.TableTask && to.Follows && !hurries && !index.Ready && index.Problem == ""
 }
 
 // mayHaveLargeIndex reports whether a move is that of a table whose key index is large, or has not been measured.
 func (in *Input) mayHaveLargeIndex(move Move) bool {
 	size, measured := in.Memory[move.Task]
-	return move.Task.Kind == ownership.TableTask && (!measured || size >= smallIndex)
+	return move.Task.Kind == cluster.TableTask && (!measured || size >= smallIndex)
 }
 
 // chooseStandbys gives each table its standbys. It prefers zones that have no copy of the index yet, then the standbys that the table has,
@@ -159,11 +159,11 @@ func (s *Scheduler) chooseStandbys(in *Input, accepts map[string]bool) {
 		zones[n.ID] = n.Zone
 	}
 
-	s.standbys = map[ownership.TaskID][]string{}
+	s.standbys = map[cluster.TaskID][]string{}
 	for _, a := range in.Current {
 		id := a.Task.ID
 		want := in.Needs[id.Connector].Standbys
-		if want == nil || id.Kind != ownership.TableTask {
+		if want == nil || id.Kind != cluster.TableTask {
 			continue
 		}
 

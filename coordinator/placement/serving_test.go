@@ -4,23 +4,23 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // By CPU alone, two busy tables would get a node each, and leave all partitions to the third.
 func TestThePartitionsOfAnEventStoreStaySpread(t *testing.T) {
 	const partitions = 16
-	c := newCluster(ownership.Needs{Serves: true})
+	c := newCluster(cluster.Needs{Serves: true})
 	c.in.Rebalance = true
 	for p := range int32(partitions) {
-		id := ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t", Group: p}
-		c.in.Tasks = append(c.in.Tasks, ownership.Task{ID: id, Partitions: []int32{p}})
-		c.in.Loads[id] = ownership.Core / 100
+		id := cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: "t", Group: p}
+		c.in.Tasks = append(c.in.Tasks, cluster.Task{ID: id, Partitions: []int32{p}})
+		c.in.Loads[id] = cluster.Core / 100
 	}
 
 	for _, table := range []string{"events", "models"} {
-		c.in.Tasks = append(c.in.Tasks, ownership.Task{ID: tableTask(table), Topics: []string{"t"}})
-		c.in.Loads[tableTask(table)] = ownership.Core / 2
+		c.in.Tasks = append(c.in.Tasks, cluster.Task{ID: tableTask(table), Topics: []string{"t"}})
+		c.in.Loads[tableTask(table)] = cluster.Core / 2
 	}
 
 	wantAtMost := func(most int) {

@@ -5,36 +5,36 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
-func withStandbys(n int) ownership.Needs {
-	return ownership.Needs{Together: true, Standbys: func(ownership.Task) int { return n }}
+func withStandbys(n int) cluster.Needs {
+	return cluster.Needs{Together: true, Standbys: func(cluster.Task) int { return n }}
 }
 
 // What nodes report about an index, from the least to the most.
 var (
-	indexFails = ownership.KeyIndex{Following: true, Problem: "no"}
-	indexLeft  = ownership.KeyIndex{}
-	indexGrows = ownership.KeyIndex{Following: true}
-	indexReady = ownership.KeyIndex{Following: true, Ready: true}
+	indexFails = cluster.KeyIndex{Following: true, Problem: "no"}
+	indexLeft  = cluster.KeyIndex{}
+	indexGrows = cluster.KeyIndex{Following: true}
+	indexReady = cluster.KeyIndex{Following: true, Ready: true}
 )
 
 func TestChoiceOfStandbys(t *testing.T) {
 	for name, tc := range map[string]struct {
 		standbys  int
-		prepare   func(*cluster)
+		prepare   func(*testCluster)
 		followers string
 	}{
-		"none":                   {0, func(*cluster) {}, ""},
-		"one":                    {1, func(*cluster) {}, "b:t:false"},
-		"two":                    {2, func(*cluster) {}, "b:t:false c:t:false"},
-		"more than there can be": {5, func(*cluster) {}, "b:t:false c:t:false"},
-		"not a draining node":    {2, func(c *cluster) { c.in.Nodes[1].Draining = true }, "c:t:false"},
-		"not an older release":   {2, func(c *cluster) { c.in.Reports["b"] = Report{} }, "c:t:false"},
-		"not a barred node":      {2, func(c *cluster) { c.in.Bars = map[Seat]Bar{{tableTask("t"), "b"}: Blocked} }, "c:t:false"},
-		"not the warm owner":     {1, func(c *cluster) { c.has("a", indexReady) }, "b:t:false"},
+		"none":                   {0, func(*testCluster) {}, ""},
+		"one":                    {1, func(*testCluster) {}, "b:t:false"},
+		"two":                    {2, func(*testCluster) {}, "b:t:false c:t:false"},
+		"more than there can be": {5, func(*testCluster) {}, "b:t:false c:t:false"},
+		"not a draining node":    {2, func(c *testCluster) { c.in.Nodes[1].Draining = true }, "c:t:false"},
+		"not an older release":   {2, func(c *testCluster) { c.in.Reports["b"] = Report{} }, "c:t:false"},
+		"not a barred node":      {2, func(c *testCluster) { c.in.Bars = map[Seat]Bar{{tableTask("t"), "b"}: Blocked} }, "c:t:false"},
+		"not the warm owner":     {1, func(c *testCluster) { c.has("a", indexReady) }, "b:t:false"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(withStandbys(tc.standbys), "t")
@@ -45,7 +45,7 @@ func TestChoiceOfStandbys(t *testing.T) {
 }
 
 func TestWarmerNodeIsPreferred(t *testing.T) {
-	ranks := []ownership.KeyIndex{indexFails, indexLeft, indexGrows, indexReady}
+	ranks := []cluster.KeyIndex{indexFails, indexLeft, indexGrows, indexReady}
 	for i, less := range ranks {
 		for _, more := range ranks[i+1:] {
 			for _, nodes := range [][2]string{{"b", "c"}, {"c", "b"}} {
@@ -83,7 +83,7 @@ func TestStandbysAreSpread(t *testing.T) {
 	}
 
 	for i, topic := range []string{"t", "u", "v", "w"} { // one more table asks for a standby in each round
-		c.in.Needs["c"] = ownership.Needs{Standbys: func(task ownership.Task) int {
+		c.in.Needs["c"] = cluster.Needs{Standbys: func(task cluster.Task) int {
 			if task.ID.Table <= topic {
 				return 1
 			}
@@ -123,7 +123,7 @@ func TestStandbyBecomesTheNextOwnerOfADrain(t *testing.T) {
 }
 
 func TestOnlyTheFamilyOfAColdTableWaits(t *testing.T) {
-	c := newCluster(ownership.Needs{Together: true}, "t", "u")
+	c := newCluster(cluster.Needs{Together: true}, "t", "u")
 	for i := range c.in.Current {
 		c.in.Current[i].Node = "a"
 	}
@@ -140,13 +140,13 @@ func TestOnlyTheFamilyOfAColdTableWaits(t *testing.T) {
 // A move names the epoch that it ends. One that was held back must not be proposed for an assignment that has changed since.
 func TestHeldMoveFollowsItsAssignment(t *testing.T) {
 	for name, tc := range map[string]struct {
-		change func(*ownership.Assignment)
+		change func(*cluster.Assignment)
 		moves  int
 	}{
-		"restarted": {func(a *ownership.Assignment) { a.Epoch = 7 }, 3},
-		"revoked":   {func(a *ownership.Assignment) { a.Revoked, a.Next = true, "c" }, 0},
+		"restarted": {func(a *cluster.Assignment) { a.Epoch = 7 }, 3},
+		"revoked":   {func(a *cluster.Assignment) { a.Revoked, a.Next = true, "c" }, 0},
 	} {
-		c := newCluster(ownership.Needs{Together: true}, "t")
+		c := newCluster(cluster.Needs{Together: true}, "t")
 		c.in.Nodes[0].Draining = true
 		c.want(t, "aaa", "b:t:true")
 		for i := range c.in.Current {
@@ -162,21 +162,21 @@ func TestHeldMoveFollowsItsAssignment(t *testing.T) {
 }
 
 func TestBalancingGivesNoTableToANodeThatFailsToWarmItUp(t *testing.T) {
-	for name, then := range map[string]func(*cluster){
-		"drain":    func(c *cluster) { c.in.Nodes[0].Draining = true },
-		"failover": func(c *cluster) { c.kill(0) },
+	for name, then := range map[string]func(*testCluster){
+		"drain":    func(c *testCluster) { c.in.Nodes[0].Draining = true },
+		"failover": func(c *testCluster) { c.kill(0) },
 		"recovery": nil,
 	} {
-		c := newCluster(ownership.Needs{Together: true}, "t", "u", "v", "w")
+		c := newCluster(cluster.Needs{Together: true}, "t", "u", "v", "w")
 		for i := range c.in.Current {
 			c.in.Current[i].Node = "a"
-			c.in.Loads[c.in.Current[i].Task.ID] = ownership.Core / 20
+			c.in.Loads[c.in.Current[i].Task.ID] = cluster.Core / 20
 		}
 		c.kill(2)
 		c.in.Rebalance = true
 
 		// Like a real node, b reports only on the tables that it is asked to follow.
-		run := func(rounds int, outcome ownership.KeyIndex) (tasksOnB, warmUps int) {
+		run := func(rounds int, outcome cluster.KeyIndex) (tasksOnB, warmUps int) {
 			for range rounds {
 				tasksOnB = strings.Count(c.plan(), "b")
 				clear(c.in.Reports["b"].Indexes)
@@ -205,8 +205,8 @@ func TestBalancingGivesNoTableToANodeThatFailsToWarmItUp(t *testing.T) {
 }
 
 func TestDrainTriesEachNodeOnce(t *testing.T) {
-	for owners, outcome := range map[string]ownership.KeyIndex{"ccc": indexReady, "bbb": indexFails} {
-		c := newCluster(ownership.Needs{Together: true}, "t")
+	for owners, outcome := range map[string]cluster.KeyIndex{"ccc": indexReady, "bbb": indexFails} {
+		c := newCluster(cluster.Needs{Together: true}, "t")
 		c.in.Nodes[0].Draining = true
 		c.in.Rebalance = true
 		c.want(t, "aaa", "b:t:true")

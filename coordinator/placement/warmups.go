@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // warmUpRetryRounds is the number of balancing rounds after which a table is offered again to a node that has failed to warm it up.
@@ -45,7 +45,7 @@ func (in *Input) dropFailedWarmUp(group []Move) []Move {
 }
 
 // barFailedWarmUps gives each remembered failure the weakest bar, so that the node gets the table only if no other one can.
-func (s *Scheduler) barFailedWarmUps(in *Input, current map[ownership.TaskID]*ownership.Assignment) {
+func (s *Scheduler) barFailedWarmUps(in *Input, current map[cluster.TaskID]*cluster.Assignment) {
 	bars := map[Seat]Bar{}
 	for seat, rounds := range s.failedWarmUps {
 		owner := current[seat.Task]

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // faultLasts is how long a failed write counts if its file is not written again. It is longer than the longest pause after which a leader

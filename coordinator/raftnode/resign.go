@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 var (

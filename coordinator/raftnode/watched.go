@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // termKey is the key under which raft stores its term.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -114,14 +114,14 @@ func (w *World) discover() {
 	group := int32(1 + w.rnd.IntN(3))
 	cmd := &raftv1.SetTasks{Connector: "c", Version: c.Version, Topics: []*raftv1.Topic{{Name: "t", Partitions: w.partitions}}}
 	for p := int32(0); p < w.partitions; p += group {
-		t := ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.PartitionTask, Topic: "t", Group: p}}
+		t := cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.PartitionTask, Topic: "t", Group: p}}
 		for q := p; q < min(p+group, w.partitions); q++ {
 			t.Partitions = append(t.Partitions, q)
 		}
 		cmd.Tasks = append(cmd.Tasks, state.TaskToProto(t))
 	}
 
-	table := ownership.Task{ID: ownership.TaskID{Connector: "c", Kind: ownership.TableTask, Table: "silver/t"}, Topics: []string{"t"}}
+	table := cluster.Task{ID: cluster.TaskID{Connector: "c", Kind: cluster.TableTask, Table: "silver/t"}, Topics: []string{"t"}}
 	cmd.Tasks = append(cmd.Tasks, state.TaskToProto(table))
 	w.propose(&raftv1.Command{Body: &raftv1.Command_SetTasks{SetTasks: cmd}})
 }
@@ -180,7 +180,7 @@ func (w *World) Settled() bool {
 
 // check verifies what must be true at every moment.
 func (w *World) check() error {
-	running := map[ownership.TaskID]*node{}
+	running := map[cluster.TaskID]*node{}
 	held := map[int32]*node{}
 	for _, n := range w.nodes {
 		if !w.holds(n) {
@@ -207,7 +207,7 @@ func (w *World) check() error {
 	}
 
 	if w.leader >= 0 {
-		seen := map[int32]ownership.TaskID{}
+		seen := map[int32]cluster.TaskID{}
 		for _, a := range w.nodes[w.leader].state.Assignments() {
 			for _, p := range a.Task.Partitions {
 				if by, ok := seen[p]; ok {

@@ -22,7 +22,7 @@ import (
 
 	"sluice.io/sluice/coordinator/placement"
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -49,7 +49,7 @@ type World struct {
 	majorityLost int64
 	electAt      int64
 	pulses       map[string]*pulse
-	revoked      map[ownership.TaskID]mark
+	revoked      map[cluster.TaskID]mark
 	table        map[string]*progress // by topic/partition
 	partitions   int32
 	faults       map[string]int
@@ -58,9 +58,9 @@ type World struct {
 	orphans      []orphan
 	forced       bool // an owner was relieved by force: two nodes may run one task, and D2 decides
 
-	needs     ownership.Needs
-	scheduler placement.Scheduler            // the leader's
-	standbys  map[string][]ownership.Standby // of its last plan
+	needs     cluster.Needs
+	scheduler placement.Scheduler          // the leader's
+	standbys  map[string][]cluster.Standby // of its last plan
 	violated  error
 }
 
@@ -88,18 +88,18 @@ type node struct {
 	lease   int64
 	gap     int // counts interruptions of the lease
 	beatAt  int64
-	running map[ownership.TaskID]*run
-	release map[ownership.TaskID]uint64
+	running map[cluster.TaskID]*run
+	release map[cluster.TaskID]uint64
 
 	follows   bool
-	followers map[ownership.TaskID]*follower
+	followers map[cluster.TaskID]*follower
 }
 
 // run is a task at work.
 type run struct {
 	epoch   uint64
 	gap     int // of the lease under which the worker last looked at it
-	task    ownership.Task
+	task    cluster.Task
 	next    map[int32]int64 // by partition: start of the next batch
 	flight  *flight
 	stopped bool // revoked: no new batch
@@ -130,14 +130,14 @@ func New(seed uint64) *World {
 		leader:       -1,
 		majorityLost: -1,
 		pulses:       map[string]*pulse{},
-		revoked:      map[ownership.TaskID]mark{},
+		revoked:      map[cluster.TaskID]mark{},
 		table:        map[string]*progress{},
 		partitions:   4,
 		faults:       map[string]int{},
 	}
 
 	standbys := w.rnd.IntN(2)
-	w.needs = ownership.Needs{Together: w.rnd.IntN(2) == 0, Standbys: func(ownership.Task) int { return standbys }}
+	w.needs = cluster.Needs{Together: w.rnd.IntN(2) == 0, Standbys: func(cluster.Task) int { return standbys }}
 	for i := range 3 + w.rnd.IntN(3) {
 		w.nodes = append(w.nodes, &node{id: fmt.Sprintf("n%d", i+1)})
 		w.boot(w.nodes[i])
@@ -162,7 +162,7 @@ func (w *World) boot(n *node) {
 	n.lag = 0
 	n.lease = 0
 	n.beatAt = w.now
-	n.running, n.release = map[ownership.TaskID]*run{}, map[ownership.TaskID]uint64{}
+	n.running, n.release = map[cluster.TaskID]*run{}, map[cluster.TaskID]uint64{}
 	n.follows, n.followers = w.rnd.IntN(4) > 0, nil
 	w.say("%s starts as %s", n.id, n.life)
 }
@@ -265,7 +265,7 @@ func (w *World) elect() {
 			w.apply(n, len(w.log)) // the barrier
 			w.interrupted("election")
 			w.scheduler, w.standbys = placement.Scheduler{}, nil
-			w.pulses, w.revoked = map[string]*pulse{}, map[ownership.TaskID]mark{}
+			w.pulses, w.revoked = map[string]*pulse{}, map[cluster.TaskID]mark{}
 			for _, m := range n.state.Members() {
 				w.pulses[m.ID] = &pulse{last: w.now, life: m.Incarnation}
 			}

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/coordinator/placement"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // follower is a node's index of a table that another node merges.
@@ -18,13 +18,13 @@ type follower struct {
 // exchange is the part of a heartbeat that is about indexes: the node reports what it has, and learns what it shall follow. Some
 // nodes are of a release that does neither.
 func (w *World) exchange(n *node, p *pulse) {
-	p.report = placement.Report{Follows: n.follows, Indexes: map[ownership.TaskID]ownership.KeyIndex{}}
+	p.report = placement.Report{Follows: n.follows, Indexes: map[cluster.TaskID]cluster.KeyIndex{}}
 	if !n.follows {
 		return
 	}
 
 	for id, f := range n.followers {
-		x := ownership.KeyIndex{Task: id, Following: true, Ready: w.now >= f.readyAt && !f.fails}
+		x := cluster.KeyIndex{Task: id, Following: true, Ready: w.now >= f.readyAt && !f.fails}
 		if w.now >= f.readyAt && f.fails {
 			x.Problem = "it fails"
 		}
@@ -32,7 +32,7 @@ func (w *World) exchange(n *node, p *pulse) {
 	}
 
 	had := n.followers
-	n.followers = map[ownership.TaskID]*follower{}
+	n.followers = map[cluster.TaskID]*follower{}
 	for _, s := range w.standbys[n.id] {
 		f := had[s.Task.ID]
 		if f == nil {
@@ -45,7 +45,7 @@ func (w *World) exchange(n *node, p *pulse) {
 
 // schedule plans like the leader, and checks that no running table is taken from its owner for a node that is still warming up.
 func (w *World) schedule(in placement.Input) (moves []placement.Move) {
-	in.Reports, in.Needs = map[string]placement.Report{}, map[string]ownership.Needs{"c": w.needs}
+	in.Reports, in.Needs = map[string]placement.Report{}, map[string]cluster.Needs{"c": w.needs}
 	for id, p := range w.pulses {
 		in.Reports[id] = p.report
 	}
@@ -53,7 +53,7 @@ func (w *World) schedule(in placement.Input) (moves []placement.Move) {
 	moves, w.standbys = w.scheduler.Plan(in)
 	for _, mv := range moves {
 		to := in.Reports[mv.To]
-		if x := to.Indexes[mv.Task]; mv.Task.Kind == ownership.TableTask && mv.From != "" && to.Follows && !x.Ready && x.Problem == "" {
+		if x := to.Indexes[mv.Task]; mv.Task.Kind == cluster.TableTask && mv.From != "" && to.Follows && !x.Ready && x.Problem == "" {
 			w.violated = fmt.Errorf("%s moves from %s to %s, which is not warm", mv.Task, mv.From, mv.To)
 		}
 	}
@@ -80,5 +80,5 @@ func (w *World) interrupted(fault string) {
 
 // waiting reports whether a move waits for its next owner.
 func (w *World) waiting() bool {
-	return slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(w.standbys))...), func(s ownership.Standby) bool { return s.Next })
+	return slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(w.standbys))...), func(s cluster.Standby) bool { return s.Next })
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/coordinator/state"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -21,7 +21,7 @@ func (w *World) progress(topic string, p int32) *progress {
 }
 
 // owned returns what Owned would return to the worker.
-func (w *World) owned(n *node) []ownership.Assignment {
+func (w *World) owned(n *node) []cluster.Assignment {
 	m, ok := n.state.Member(n.id)
 	if !ok || m.Incarnation != n.life || !w.holds(n) {
 		return nil
@@ -32,7 +32,7 @@ func (w *World) owned(n *node) []ownership.Assignment {
 // work is the worker: it starts, continues, finishes and releases tasks.
 func (w *World) work(n *node) {
 	if w.rnd.IntN(2) == 0 {
-		mine := map[ownership.TaskID]ownership.Assignment{}
+		mine := map[cluster.TaskID]cluster.Assignment{}
 		for _, a := range w.owned(n) {
 			mine[a.Task.ID] = a
 		}
@@ -80,7 +80,7 @@ func (w *World) work(n *node) {
 		}
 	}
 
-	for _, id := range slices.SortedFunc(maps.Keys(n.release), ownership.TaskID.Compare) {
+	for _, id := range slices.SortedFunc(maps.Keys(n.release), cluster.TaskID.Compare) {
 		if w.leader < 0 || !w.reaches(n, w.nodes[w.leader]) || w.rnd.IntN(3) == 0 {
 			continue
 		}
@@ -102,7 +102,7 @@ func (w *World) launch(r *run) {
 	r.flight = f
 }
 
-func (w *World) abandon(n *node, id ownership.TaskID) {
+func (w *World) abandon(n *node, id cluster.TaskID) {
 	if f := n.running[id].flight; f != nil && w.rnd.IntN(2) == 0 {
 		w.orphans = append(w.orphans, orphan{id.Topic, f})
 	}
@@ -166,6 +166,6 @@ func (w *World) commit(topic string, f *flight) bool {
 	return true
 }
 
-func ids(m map[ownership.TaskID]*run) []ownership.TaskID {
-	return slices.SortedFunc(maps.Keys(m), ownership.TaskID.Compare)
+func ids(m map[cluster.TaskID]*run) []cluster.TaskID {
+	return slices.SortedFunc(maps.Keys(m), cluster.TaskID.Compare)
 }

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -18,10 +18,10 @@ type Result struct {
 	// Created is true of a PutConnector that made a new connector.
 	Created bool
 	// Connector is the connector after a PutConnector, or nil for a repeated request.
-	Connector *ownership.Connector
+	Connector *cluster.Connector
 	// What a restart has selected.
 	RestartedConnector bool
-	RestartedTasks     []ownership.TaskID
+	RestartedTasks     []cluster.TaskID
 }
 
 // Kind of an event.
@@ -51,7 +51,7 @@ const (
 type Event struct {
 	Kind      Kind
 	Connector string
-	Task      ownership.TaskID
+	Task      cluster.TaskID
 	Node      string
 	Epoch     uint64
 	Text      string
@@ -80,15 +80,15 @@ func (s *State) ApplyBytes(index uint64, data []byte) (Result, []Event, error) {
 func (s *State) Apply(index uint64, cmd *raftv1.Command) (Result, []Event, error) {
 	if cmd.GetMinVersion() > CommandVersion {
 		return Result{}, nil, fmt.Errorf("command at raft index %d needs command version %d, this binary supports up to %d: %w",
-			index, cmd.GetMinVersion(), CommandVersion, ownership.ErrTooNew)
+			index, cmd.GetMinVersion(), CommandVersion, cluster.ErrTooNew)
 	}
 	if cmd.GetBody() == nil || len(cmd.ProtoReflect().GetUnknown()) > 0 {
 		return Result{}, nil, fmt.Errorf("command at raft index %d is of a kind that this binary does not know: %w",
-			index, ownership.ErrTooNew)
+			index, cluster.ErrTooNew)
 	}
 	if v := cmd.GetRatchetVersion().GetVersion(); v > CommandVersion {
 		return Result{}, nil, fmt.Errorf("the cluster moves to command version %d at raft index %d, this binary supports up to %d: %w",
-			v, index, CommandVersion, ownership.ErrTooNew)
+			v, index, CommandVersion, cluster.ErrTooNew)
 	}
 
 	s.index = index
@@ -158,7 +158,7 @@ func (a *applier) dispatch(cmd *raftv1.Command) Result {
 	default:
 		// Apply has refused commands without a body, so a missing case is a bug in this switch.
 		// TestEveryCommandIsHandled finds it.
-		return Result{Err: fmt.Errorf("command %T: %w", b, ownership.ErrTooNew)}
+		return Result{Err: fmt.Errorf("command %T: %w", b, cluster.ErrTooNew)}
 	}
 }
 

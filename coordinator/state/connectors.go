@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/commandversion"
-	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -26,7 +26,7 @@ func (c *connector) forgetTopicIDs() {
 }
 
 func notFound(name string) error {
-	return fmt.Errorf("connector %s: %w", name, ownership.ErrNotFound)
+	return fmt.Errorf("connector %s: %w", name, cluster.ErrNotFound)
 }
 
 func (a *applier) putConnector(p *raftv1.PutConnector) Result {
@@ -35,21 +35,21 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 	switch p.GetMode() {
 	case raftv1.PutConnector_MODE_CREATE:
 		if exists {
-			return Result{Err: fmt.Errorf("connector %s: %w", name, ownership.ErrExists)}
+			return Result{Err: fmt.Errorf("connector %s: %w", name, cluster.ErrExists)}
 		}
 	case raftv1.PutConnector_MODE_REPLACE:
 		if !exists {
 			return Result{Err: notFound(name)}
 		}
 		if old.Version != p.GetIfVersion() {
-			return Result{Err: fmt.Errorf("connector %s was changed concurrently: %w", name, ownership.ErrConflict)}
+			return Result{Err: fmt.Errorf("connector %s was changed concurrently: %w", name, cluster.ErrConflict)}
 		}
 	}
 
 	config := ConfigFromProto(p.GetConfig())
 	if !exists {
 		c := &connector{
-			Connector: ownership.Connector{
+			Connector: cluster.Connector{
 				Name:       name,
 				Config:     config,
 				Target:     TargetFromProto(p.GetInitial()),
@@ -58,9 +58,9 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 				Origin:     originFromProto(p.GetOrigin()),
 			},
 			run:    a.index,
-			topics: map[string]ownership.Topic{},
+			topics: map[string]cluster.Topic{},
 			gone:   map[string]string{},
-			tasks:  map[ownership.TaskID]*task{},
+			tasks:  map[cluster.TaskID]*task{},
 			active: map[string]struct{}{},
 		}
 
@@ -94,15 +94,15 @@ func (a *applier) configure(old *connector, config map[string]string, unaffected
 	old.Version = a.index
 	old.endNoticesOfConfig()
 	old.start(a.index)
-	keep := map[ownership.TaskID][]string{}
+	keep := map[cluster.TaskID][]string{}
 	for _, k := range unaffected {
 		t := TaskFromProto(k)
 		keep[t.ID] = t.Topics
 	}
 
 	for _, t := range old.sortedTasks() {
-		if topics, kept := keep[t.ID]; !kept || !slices.Equal(topics, t.Topics) || t.status.State == ownership.Failed {
-			a.renew(t, ownership.Unassigned)
+		if topics, kept := keep[t.ID]; !kept || !slices.Equal(topics, t.Topics) || t.status.State == cluster.Failed {
+			a.renew(t, cluster.Unassigned)
 		}
 	}
 
@@ -114,7 +114,7 @@ func (s *State) FailedTasks(name string) int {
 	n := 0
 	if c := s.connectors[name]; c != nil {
 		for _, t := range c.tasks {
-			if t.status.State == ownership.Failed {
+			if t.status.State == cluster.Failed {
 				n++
 			}
 		}
@@ -123,14 +123,14 @@ func (s *State) FailedTasks(name string) int {
 }
 
 // idle returns the initial state of a connector.
-func idle(t ownership.TargetState) ownership.State {
+func idle(t cluster.TargetState) cluster.State {
 	switch t {
-	case ownership.TargetPaused:
-		return ownership.Paused
-	case ownership.TargetStopped:
-		return ownership.Stopped
+	case cluster.TargetPaused:
+		return cluster.Paused
+	case cluster.TargetStopped:
+		return cluster.Stopped
 	default:
-		return ownership.Unassigned
+		return cluster.Unassigned
 	}
 }
 
@@ -169,12 +169,12 @@ func (a *applier) setTarget(st *raftv1.SetTarget) Result {
 
 	was := c.Target
 	c.Target = target
-	if was == ownership.TargetStopped && a.feature >= GenerationVersion {
+	if was == cluster.TargetStopped && a.feature >= GenerationVersion {
 		c.forgetTopicIDs()
 	}
 
 	switch {
-	case target == ownership.TargetStopped:
+	case target == cluster.TargetStopped:
 		for _, t := range c.sortedTasks() {
 			a.revoke(t.ID, "")
 		}
@@ -182,14 +182,14 @@ func (a *applier) setTarget(st *raftv1.SetTarget) Result {
 		c.markFinishing()
 		// Stopped, even from FAILED.
 		c.start(a.index)
-	case c.state == ownership.Failed:
+	case c.state == cluster.Failed:
 		// A restart or a new configuration ends FAILED, but pausing and resuming does not.
-	case was == ownership.TargetStopped, target == ownership.TargetPaused:
+	case was == cluster.TargetStopped, target == cluster.TargetPaused:
 		c.start(a.index)
 	default:
 		c.start(a.index)
 		if c.node != "" {
-			c.state = ownership.Running
+			c.state = cluster.Running
 		}
 	}
 
@@ -204,10 +204,10 @@ func (a *applier) restart(r *raftv1.Restart) Result {
 	}
 	var res Result
 
-	if !r.GetOnlyFailed() || c.state == ownership.Failed {
+	if !r.GetOnlyFailed() || c.state == cluster.Failed {
 		c.start(a.index)
-		if c.Target == ownership.TargetRunning {
-			c.state = ownership.Restarting
+		if c.Target == cluster.TargetRunning {
+			c.state = cluster.Restarting
 		}
 		res.RestartedConnector = true
 	}
@@ -218,10 +218,10 @@ func (a *applier) restart(r *raftv1.Restart) Result {
 		}
 
 		for _, t := range c.sortedTasks() {
-			if r.GetOnlyFailed() && t.status.State != ownership.Failed {
+			if r.GetOnlyFailed() && t.status.State != cluster.Failed {
 				continue
 			}
-			a.renew(t, ownership.Restarting)
+			a.renew(t, cluster.Restarting)
 			res.RestartedTasks = append(res.RestartedTasks, t.ID)
 		}
 	}
@@ -241,22 +241,22 @@ func (a *applier) restartTask(r *raftv1.RestartTask) Result {
 
 	t, ok := c.tasks[id]
 	if !ok {
-		return Result{Err: fmt.Errorf("task %s: %w", id, ownership.ErrNotFound)}
+		return Result{Err: fmt.Errorf("task %s: %w", id, cluster.ErrNotFound)}
 	}
-	a.renew(t, ownership.Restarting)
-	return Result{RestartedTasks: []ownership.TaskID{id}}
+	a.renew(t, cluster.Restarting)
+	return Result{RestartedTasks: []cluster.TaskID{id}}
 }
 
 // setConnectorStatus sets the status of the connector itself, if it concerns the current run.
 func (a *applier) setConnectorStatus(r *raftv1.SetConnectorStatus) Result {
 	c, ok := a.connectors[r.GetConnector()]
-	if !ok || c.Version != r.GetVersion() || (r.GetRun() != 0 && c.run != r.GetRun()) || c.Target == ownership.TargetStopped {
+	if !ok || c.Version != r.GetVersion() || (r.GetRun() != 0 && c.run != r.GetRun()) || c.Target == cluster.TargetStopped {
 		return Result{}
 	}
 
 	state := StateFromProto(r.GetState())
-	if c.Target == ownership.TargetPaused && state != ownership.Failed {
-		state = ownership.Paused
+	if c.Target == cluster.TargetPaused && state != cluster.Failed {
+		state = cluster.Paused
 	}
 	if c.state == state && c.node == r.GetNode() && c.trace == r.GetTrace() {
 		return Result{}

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -27,7 +27,7 @@ func ConfigFromProto(kvs []*raftv1.KeyValue) map[string]string {
 }
 
 // TaskIDToProto converts a task's name.
-func TaskIDToProto(id ownership.TaskID) *raftv1.TaskID {
+func TaskIDToProto(id cluster.TaskID) *raftv1.TaskID {
 	return &raftv1.TaskID{
 		Connector: id.Connector,
 		Kind:      raftv1.TaskKind(id.Kind),
@@ -38,10 +38,10 @@ func TaskIDToProto(id ownership.TaskID) *raftv1.TaskID {
 }
 
 // TaskIDFromProto is the inverse of TaskIDToProto.
-func TaskIDFromProto(id *raftv1.TaskID) ownership.TaskID {
-	return ownership.TaskID{
+func TaskIDFromProto(id *raftv1.TaskID) cluster.TaskID {
+	return cluster.TaskID{
 		Connector: id.GetConnector(),
-		Kind:      ownership.Kind(id.GetKind()),
+		Kind:      cluster.Kind(id.GetKind()),
 		Topic:     id.GetTopic(),
 		Group:     id.GetGroup(),
 		Table:     id.GetTable(),
@@ -49,27 +49,27 @@ func TaskIDFromProto(id *raftv1.TaskID) ownership.TaskID {
 }
 
 // TaskToProto converts a task.
-func TaskToProto(t ownership.Task) *raftv1.Task {
+func TaskToProto(t cluster.Task) *raftv1.Task {
 	return &raftv1.Task{Id: TaskIDToProto(t.ID), Partitions: t.Partitions, Topics: t.Topics}
 }
 
 // TaskFromProto is the inverse of TaskToProto.
-func TaskFromProto(t *raftv1.Task) ownership.Task {
-	return ownership.Task{ID: TaskIDFromProto(t.GetId()), Partitions: t.GetPartitions(), Topics: t.GetTopics()}
+func TaskFromProto(t *raftv1.Task) cluster.Task {
+	return cluster.Task{ID: TaskIDFromProto(t.GetId()), Partitions: t.GetPartitions(), Topics: t.GetTopics()}
 }
 
 // TopicToProto converts a topic.
-func TopicToProto(t ownership.Topic) *raftv1.Topic {
+func TopicToProto(t cluster.Topic) *raftv1.Topic {
 	return &raftv1.Topic{Name: t.Name, Id: t.ID, Partitions: t.Partitions}
 }
 
 // TopicFromProto is the inverse of TopicToProto.
-func TopicFromProto(t *raftv1.Topic) ownership.Topic {
-	return ownership.Topic{Name: t.GetName(), ID: t.GetId(), Partitions: t.GetPartitions()}
+func TopicFromProto(t *raftv1.Topic) cluster.Topic {
+	return cluster.Topic{Name: t.GetName(), ID: t.GetId(), Partitions: t.GetPartitions()}
 }
 
 // StatusToProto converts the status of a task, without its load.
-func StatusToProto(s ownership.TaskStatus) *raftv1.TaskStatus {
+func StatusToProto(s cluster.TaskStatus) *raftv1.TaskStatus {
 	return &raftv1.TaskStatus{
 		Id:        TaskIDToProto(s.ID),
 		Node:      s.Node,
@@ -82,55 +82,55 @@ func StatusToProto(s ownership.TaskStatus) *raftv1.TaskStatus {
 }
 
 // StatusFromProto is the inverse of StatusToProto.
-func StatusFromProto(s *raftv1.TaskStatus) ownership.TaskStatus {
-	return ownership.TaskStatus{
+func StatusFromProto(s *raftv1.TaskStatus) cluster.TaskStatus {
+	return cluster.TaskStatus{
 		ID:     TaskIDFromProto(s.GetId()),
 		Node:   s.GetNode(),
 		Epoch:  s.GetEpoch(),
 		State:  StateFromProto(s.GetState()),
 		Trace:  s.GetTrace(),
-		Deaths: ownership.Deaths{Count: s.GetDeaths(), Suspicion: ownership.Suspicion(s.GetSuspicion())},
+		Deaths: cluster.Deaths{Count: s.GetDeaths(), Suspicion: cluster.Suspicion(s.GetSuspicion())},
 	}
 }
 
-var states = map[ownership.State]raftv1.State{
-	ownership.Unassigned: raftv1.State_STATE_UNASSIGNED,
-	ownership.Running:    raftv1.State_STATE_RUNNING,
-	ownership.Paused:     raftv1.State_STATE_PAUSED,
-	ownership.Stopped:    raftv1.State_STATE_STOPPED,
-	ownership.Failed:     raftv1.State_STATE_FAILED,
-	ownership.Restarting: raftv1.State_STATE_RESTARTING,
+var states = map[cluster.State]raftv1.State{
+	cluster.Unassigned: raftv1.State_STATE_UNASSIGNED,
+	cluster.Running:    raftv1.State_STATE_RUNNING,
+	cluster.Paused:     raftv1.State_STATE_PAUSED,
+	cluster.Stopped:    raftv1.State_STATE_STOPPED,
+	cluster.Failed:     raftv1.State_STATE_FAILED,
+	cluster.Restarting: raftv1.State_STATE_RESTARTING,
 }
 
 // StateToProto converts a state. Unknown states become unspecified.
-func StateToProto(s ownership.State) raftv1.State { return states[s] }
+func StateToProto(s cluster.State) raftv1.State { return states[s] }
 
 // StateFromProto is the inverse of StateToProto. Unknown states become UNASSIGNED.
-func StateFromProto(s raftv1.State) ownership.State {
+func StateFromProto(s raftv1.State) cluster.State {
 	switch s {
 	case raftv1.State_STATE_RUNNING:
-		return ownership.Running
+		return cluster.Running
 	case raftv1.State_STATE_PAUSED:
-		return ownership.Paused
+		return cluster.Paused
 	case raftv1.State_STATE_STOPPED:
-		return ownership.Stopped
+		return cluster.Stopped
 	case raftv1.State_STATE_FAILED:
-		return ownership.Failed
+		return cluster.Failed
 	case raftv1.State_STATE_RESTARTING:
-		return ownership.Restarting
+		return cluster.Restarting
 	default:
-		return ownership.Unassigned
+		return cluster.Unassigned
 	}
 }
 
 // TargetToProto converts a target state.
-func TargetToProto(t ownership.TargetState) raftv1.TargetState {
+func TargetToProto(t cluster.TargetState) raftv1.TargetState {
 	switch t {
-	case ownership.TargetRunning:
+	case cluster.TargetRunning:
 		return raftv1.TargetState_TARGET_STATE_RUNNING
-	case ownership.TargetPaused:
+	case cluster.TargetPaused:
 		return raftv1.TargetState_TARGET_STATE_PAUSED
-	case ownership.TargetStopped:
+	case cluster.TargetStopped:
 		return raftv1.TargetState_TARGET_STATE_STOPPED
 	default:
 		return raftv1.TargetState_TARGET_STATE_UNSPECIFIED
@@ -138,27 +138,27 @@ func TargetToProto(t ownership.TargetState) raftv1.TargetState {
 }
 
 // TargetFromProto is the inverse of TargetToProto. Unspecified becomes RUNNING.
-func TargetFromProto(t raftv1.TargetState) ownership.TargetState {
+func TargetFromProto(t raftv1.TargetState) cluster.TargetState {
 	switch t {
 	case raftv1.TargetState_TARGET_STATE_PAUSED:
-		return ownership.TargetPaused
+		return cluster.TargetPaused
 	case raftv1.TargetState_TARGET_STATE_STOPPED:
-		return ownership.TargetStopped
+		return cluster.TargetStopped
 	default:
-		return ownership.TargetRunning
+		return cluster.TargetRunning
 	}
 }
 
 // OriginToProto converts an origin. It returns nil for a connector that does not come from a file.
-func OriginToProto(o ownership.Origin) *raftv1.Origin {
+func OriginToProto(o cluster.Origin) *raftv1.Origin {
 	if o.File == "" {
 		return nil
 	}
 	return &raftv1.Origin{File: o.File, State: TargetToProto(o.State)}
 }
 
-func originFromProto(o *raftv1.Origin) ownership.Origin {
-	out := ownership.Origin{File: o.GetFile()}
+func originFromProto(o *raftv1.Origin) cluster.Origin {
+	out := cluster.Origin{File: o.GetFile()}
 	if o.GetState() != raftv1.TargetState_TARGET_STATE_UNSPECIFIED {
 		out.State = TargetFromProto(o.GetState())
 	}

@@ -3,8 +3,8 @@ package state
 import (
 	"fmt"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/commandversion"
-	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -12,10 +12,10 @@ import (
 const DashboardVersion = commandversion.Outbox
 
 // Dashboards lists all dashboards by name.
-func (s *State) Dashboards() []ownership.Dashboard { return sorted(s.dashboards) }
+func (s *State) Dashboards() []cluster.Dashboard { return sorted(s.dashboards) }
 
 // Dashboard returns one dashboard.
-func (s *State) Dashboard(name string) (ownership.Dashboard, bool) {
+func (s *State) Dashboard(name string) (cluster.Dashboard, bool) {
 	d, ok := s.dashboards[name]
 	return d, ok
 }
@@ -24,14 +24,14 @@ func (s *State) Dashboard(name string) (ownership.Dashboard, bool) {
 func (a *applier) putDashboard(p *raftv1.PutDashboard) Result {
 	old, exists := a.dashboards[p.GetName()]
 	if !exists || old.Spec != p.GetSpec() {
-		a.dashboards[p.GetName()] = ownership.Dashboard{Name: p.GetName(), Spec: p.GetSpec(), Version: a.index}
+		a.dashboards[p.GetName()] = cluster.Dashboard{Name: p.GetName(), Spec: p.GetSpec(), Version: a.index}
 	}
 	return Result{Created: !exists}
 }
 
 func (a *applier) deleteDashboard(p *raftv1.DeleteDashboard) Result {
 	if _, ok := a.dashboards[p.GetName()]; !ok {
-		return Result{Err: fmt.Errorf("dashboard %s: %w", p.GetName(), ownership.ErrNotFound)}
+		return Result{Err: fmt.Errorf("dashboard %s: %w", p.GetName(), cluster.ErrNotFound)}
 	}
 	delete(a.dashboards, p.GetName())
 	return Result{}

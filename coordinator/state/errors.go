@@ -3,7 +3,7 @@ package state
 import (
 	"errors"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // codes names the errors that cross the wire and are remembered in snapshots. Names are never changed.
@@ -11,14 +11,14 @@ var codes = []struct {
 	code string
 	err  error
 }{
-	{"not_found", ownership.ErrNotFound},
-	{"exists", ownership.ErrExists},
-	{"no_leader", ownership.ErrNoLeader},
-	{"stopped", ownership.ErrStopped},
-	{"conflict", ownership.ErrConflict},
-	{"invalid", ownership.ErrInvalid},
-	{"timeout", ownership.ErrTimeout},
-	{"too_new", ownership.ErrTooNew},
+	{"not_found", cluster.ErrNotFound},
+	{"exists", cluster.ErrExists},
+	{"no_leader", cluster.ErrNoLeader},
+	{"stopped", cluster.ErrStopped},
+	{"conflict", cluster.ErrConflict},
+	{"invalid", cluster.ErrInvalid},
+	{"timeout", cluster.ErrTimeout},
+	{"too_new", cluster.ErrTooNew},
 }
 
 // Code returns the name of err's kind for the wire: "" for nil, and "internal" for kinds that callers do not

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -14,7 +14,7 @@ import (
 func (a *applier) registerMember(r *raftv1.RegisterMember) Result {
 	m, known := a.members[r.GetId()]
 	if !known {
-		m = &Member{Member: ownership.Member{ID: r.GetId()}}
+		m = &Member{Member: cluster.Member{ID: r.GetId()}}
 		a.members[m.ID] = m
 	}
 
@@ -46,7 +46,7 @@ func (a *applier) reincarnate(node string) {
 		case !ok || as.Revoked:
 			a.handOn(as)
 		default:
-			a.renew(t, ownership.Unassigned)
+			a.renew(t, cluster.Unassigned)
 		}
 	}
 }
@@ -90,8 +90,8 @@ func (a *applier) bereave(node string) {
 	for _, c := range sorted(a.connectors) {
 		if c.node == node {
 			c.node = ""
-			if c.state == ownership.Running {
-				c.state = ownership.Unassigned
+			if c.state == cluster.Running {
+				c.state = cluster.Unassigned
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func (a *applier) bereave(node string) {
 func (a *applier) drainMember(r *raftv1.DrainMember) Result {
 	m, ok := a.members[r.GetId()]
 	if !ok {
-		return Result{Err: fmt.Errorf("member %s: %w", r.GetId(), ownership.ErrNotFound)}
+		return Result{Err: fmt.Errorf("member %s: %w", r.GetId(), cluster.ErrNotFound)}
 	}
 
 	if r.GetLeaving() {
@@ -119,7 +119,7 @@ func (a *applier) drainMember(r *raftv1.DrainMember) Result {
 func (a *applier) removeMember(r *raftv1.RemoveMember) Result {
 	m, ok := a.members[r.GetId()]
 	if !ok {
-		return Result{Err: fmt.Errorf("member %s: %w", r.GetId(), ownership.ErrNotFound)}
+		return Result{Err: fmt.Errorf("member %s: %w", r.GetId(), cluster.ErrNotFound)}
 	}
 	m.Alive = false
 	a.bereave(m.ID)

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -73,7 +73,7 @@ func (c *connector) endNoticesOfConfig() {
 
 // endNoticesOfFormerTables ends the notices of the tables that the connector does not have once its tasks are want. Notices about
 // single records stay: nothing would raise them again if the table came back.
-func (c *connector) endNoticesOfFormerTables(want map[ownership.TaskID]ownership.Task) {
+func (c *connector) endNoticesOfFormerTables(want map[cluster.TaskID]cluster.Task) {
 	maps.DeleteFunc(c.notices, func(k notice.Key, n notice.Notice) bool {
 		if n.Reopens || n.EndsWithConfig || k.Table == "" || hasTable(want, k.Table) {
 			return false
@@ -83,10 +83,10 @@ func (c *connector) endNoticesOfFormerTables(want map[ownership.TaskID]ownership
 }
 
 // hasTable reports whether one of the tasks may write the table at a path.
-func hasTable[T any](tasks map[ownership.TaskID]T, path string) bool {
+func hasTable[T any](tasks map[cluster.TaskID]T, path string) bool {
 	for id := range tasks {
 		fixed, _, varies := strings.Cut(strings.Trim(id.Table, "/"), "${")
-		if id.Kind == ownership.TableTask && (path == fixed || (varies && strings.HasPrefix(path, fixed))) {
+		if id.Kind == cluster.TableTask && (path == fixed || (varies && strings.HasPrefix(path, fixed))) {
 			return true
 		}
 	}

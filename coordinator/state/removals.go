@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // A *removal* keeps the configuration under which a sink last read some topics, until silver has all their records from bronze.
@@ -16,12 +16,12 @@ func (c *connector) addRemoval(topics []string) {
 		return
 	}
 	c.endRemovals(func(topic string) bool { return slices.Contains(topics, topic) })
-	c.Removals = append(c.Removals, ownership.Removal{Config: c.Config, Topics: topics})
+	c.Removals = append(c.Removals, cluster.Removal{Config: c.Config, Topics: topics})
 }
 
 // endRemovals forgets some removed topics, and the configurations that have no topic left.
 func (c *connector) endRemovals(ended func(topic string) bool) {
-	var kept []ownership.Removal
+	var kept []cluster.Removal
 	for _, r := range c.Removals {
 		r.Topics = slices.DeleteFunc(slices.Clone(r.Topics), ended)
 		r.Finishing = slices.DeleteFunc(slices.Clone(r.Finishing), ended)

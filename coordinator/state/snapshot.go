@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 	snapshotv1 "sluice.io/sluice/proto/snapshot/v1"
 )
@@ -222,11 +222,11 @@ func (s *State) load(rec *snapshotv1.Record) error {
 	case *snapshotv1.Record_Header:
 		h := b.Header
 		if h.GetFormat() > SnapshotFormat {
-			return fmt.Errorf("snapshot has format %d, this binary reads up to %d: %w", h.GetFormat(), SnapshotFormat, ownership.ErrTooNew)
+			return fmt.Errorf("snapshot has format %d, this binary reads up to %d: %w", h.GetFormat(), SnapshotFormat, cluster.ErrTooNew)
 		}
 		if h.GetFeatureVersion() > CommandVersion {
 			return fmt.Errorf("the cluster is at command version %d, this binary supports up to %d: %w",
-				h.GetFeatureVersion(), CommandVersion, ownership.ErrTooNew)
+				h.GetFeatureVersion(), CommandVersion, cluster.ErrTooNew)
 		}
 
 		s.feature = h.GetFeatureVersion()
@@ -241,7 +241,7 @@ func (s *State) load(rec *snapshotv1.Record) error {
 		}
 
 		s.members[m.GetId()] = &Member{
-			Member: ownership.Member{
+			Member: cluster.Member{
 				ID:          m.GetId(),
 				PeerAddress: m.GetPeerAddress(),
 				RESTAddress: m.GetRestAddress(),
@@ -259,7 +259,7 @@ func (s *State) load(rec *snapshotv1.Record) error {
 		s.rememberDeleted(b.DeletedConnector.GetName(), ConfigFromProto(b.DeletedConnector.GetConfig()))
 	case *snapshotv1.Record_Assignment:
 		a := b.Assignment
-		s.enter(&ownership.Assignment{
+		s.enter(&cluster.Assignment{
 			Task:    TaskFromProto(a.GetTask()),
 			Node:    a.GetNode(),
 			Epoch:   a.GetEpoch(),
@@ -272,9 +272,9 @@ func (s *State) load(rec *snapshotv1.Record) error {
 		s.order = append(s.order, q.GetId())
 	case *snapshotv1.Record_Dashboard:
 		d := b.Dashboard
-		s.dashboards[d.GetName()] = ownership.Dashboard{Name: d.GetName(), Spec: d.GetSpec(), Version: d.GetVersion()}
+		s.dashboards[d.GetName()] = cluster.Dashboard{Name: d.GetName(), Spec: d.GetSpec(), Version: d.GetVersion()}
 	default:
-		return fmt.Errorf("snapshot has a record of a kind that this binary does not know: %w", ownership.ErrTooNew)
+		return fmt.Errorf("snapshot has a record of a kind that this binary does not know: %w", cluster.ErrTooNew)
 	}
 
 	return nil
@@ -282,7 +282,7 @@ func (s *State) load(rec *snapshotv1.Record) error {
 
 func (s *State) loadConnector(r *snapshotv1.Connector) {
 	c := &connector{
-		Connector: ownership.Connector{
+		Connector: cluster.Connector{
 			Name:       r.GetName(),
 			Config:     ConfigFromProto(r.GetConfig()),
 			Target:     TargetFromProto(r.GetTarget()),
@@ -294,15 +294,15 @@ func (s *State) loadConnector(r *snapshotv1.Connector) {
 		state:  StateFromProto(r.GetState()),
 		node:   r.GetNode(),
 		trace:  r.GetTrace(),
-		topics: map[string]ownership.Topic{},
+		topics: map[string]cluster.Topic{},
 		gone:   map[string]string{},
-		tasks:  map[ownership.TaskID]*task{},
+		tasks:  map[cluster.TaskID]*task{},
 		active: map[string]struct{}{},
 	}
 
 	for _, removal := range r.GetRemovals() {
 		config := ConfigFromProto(removal.GetConfig())
-		c.Removals = append(c.Removals, ownership.Removal{Config: config, Topics: removal.GetTopics(), Finishing: removal.GetFinishing()})
+		c.Removals = append(c.Removals, cluster.Removal{Config: config, Topics: removal.GetTopics(), Finishing: removal.GetFinishing()})
 	}
 
 	for _, t := range r.GetTopics() {
@@ -342,9 +342,9 @@ func (s *State) Adopt(live *State) {
 		s.requests[id] = o
 	}
 	s.order = append(s.order, live.order...)
-	s.assigned = map[ownership.TaskID]*ownership.Assignment{}
-	s.byNode = map[string]map[ownership.TaskID]*ownership.Assignment{}
-	s.held = map[partition]ownership.TaskID{}
+	s.assigned = map[cluster.TaskID]*cluster.Assignment{}
+	s.byNode = map[string]map[cluster.TaskID]*cluster.Assignment{}
+	s.held = map[partition]cluster.TaskID{}
 
 	for name, d := range s.dashboards {
 		d.Version = s.index
@@ -357,7 +357,7 @@ func (s *State) Adopt(live *State) {
 		c.start(s.index)
 		for _, t := range c.tasks {
 			if !t.parked {
-				t.status = ownership.TaskStatus{ID: t.ID, State: ownership.Unassigned}
+				t.status = cluster.TaskStatus{ID: t.ID, State: cluster.Unassigned}
 			}
 		}
 	}

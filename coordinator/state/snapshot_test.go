@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/proto"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/expect"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -19,29 +19,29 @@ func filledState() *State {
 	s.index, s.feature, s.first = 90, 3, 2
 	s.clusterID = "cluster"
 	s.members["n1"] = &Member{
-		Member:      ownership.Member{ID: "n1", PeerAddress: "peer", RESTAddress: "rest", Alive: true, Version: "0.1"},
+		Member:      cluster.Member{ID: "n1", PeerAddress: "peer", RESTAddress: "rest", Alive: true, Version: "0.1"},
 		Incarnation: "life",
 		Leaving:     true,
 		Versions:    &raftv1.Versions{Binary: "0.1", Command: 4},
 	}
-	s.members["n2"] = &Member{Member: ownership.Member{ID: "n2", Draining: true, Alive: true}, Versions: &raftv1.Versions{}}
+	s.members["n2"] = &Member{Member: cluster.Member{ID: "n2", Draining: true, Alive: true}, Versions: &raftv1.Versions{}}
 
 	s.requests["request"] = Outcome{Index: 5, Code: "conflict", Message: "taken", Created: true}
 	s.order = []string{"request"}
-	s.dashboards["sales"] = ownership.Dashboard{Name: "sales", Spec: "tiles", Version: 6}
-	s.deleted = []ownership.Connector{{Name: "old", Config: map[string]string{"v": "0"}}}
+	s.dashboards["sales"] = cluster.Dashboard{Name: "sales", Spec: "tiles", Version: 6}
+	s.deleted = []cluster.Connector{{Name: "old", Config: map[string]string{"v": "0"}}}
 
 	c := filledConnector()
 	s.connectors[c.Name] = c
 
-	for _, t := range []ownership.Task{
-		{ID: ownership.TaskID{Connector: c.Name, Kind: ownership.PartitionTask, Topic: "t", Group: 1}, Partitions: []int32{1, 3}},
-		{ID: ownership.TaskID{Connector: c.Name, Kind: ownership.TableTask, Table: "silver/t"}, Topics: []string{"t", "b"}},
+	for _, t := range []cluster.Task{
+		{ID: cluster.TaskID{Connector: c.Name, Kind: cluster.PartitionTask, Topic: "t", Group: 1}, Partitions: []int32{1, 3}},
+		{ID: cluster.TaskID{Connector: c.Name, Kind: cluster.TableTask, Table: "silver/t"}, Topics: []string{"t", "b"}},
 	} {
-		status := ownership.TaskStatus{ID: t.ID, Node: "n1", Epoch: 7, State: ownership.Failed, Trace: "denied"}
-		status.Deaths = ownership.Deaths{Count: 2, Suspicion: 1}
+		status := cluster.TaskStatus{ID: t.ID, Node: "n1", Epoch: 7, State: cluster.Failed, Trace: "denied"}
+		status.Deaths = cluster.Deaths{Count: 2, Suspicion: 1}
 		c.tasks[t.ID] = &task{Task: t, status: status, parked: true}
-		s.enter(&ownership.Assignment{Task: t, Node: "n1", Epoch: 7, Revoked: true, Next: "n2"})
+		s.enter(&cluster.Assignment{Task: t, Node: "n1", Epoch: 7, Revoked: true, Next: "n2"})
 	}
 
 	return s
@@ -49,25 +49,25 @@ func filledState() *State {
 
 func filledConnector() *connector {
 	c := &connector{
-		Connector: ownership.Connector{
+		Connector: cluster.Connector{
 			Name:       "shop",
 			Config:     map[string]string{"v": "3"},
-			Target:     ownership.TargetPaused,
+			Target:     cluster.TargetPaused,
 			Version:    11,
 			Generation: 12,
-			Origin:     ownership.Origin{File: "shop.yaml", State: ownership.TargetStopped},
-			Removals: []ownership.Removal{
+			Origin:     cluster.Origin{File: "shop.yaml", State: cluster.TargetStopped},
+			Removals: []cluster.Removal{
 				{Config: map[string]string{"v": "1"}, Topics: []string{"a", "b"}, Finishing: []string{"b"}},
 				{Config: map[string]string{"v": "2"}, Topics: []string{"c"}},
 			},
 		},
 		run:    13,
-		state:  ownership.Failed,
+		state:  cluster.Failed,
 		node:   "n2",
 		trace:  "invalid",
-		topics: map[string]ownership.Topic{"t": {Name: "t", ID: "id of t", Partitions: 4}},
+		topics: map[string]cluster.Topic{"t": {Name: "t", ID: "id of t", Partitions: 4}},
 		gone:   map[string]string{"u": "id of u"},
-		tasks:  map[ownership.TaskID]*task{},
+		tasks:  map[cluster.TaskID]*task{},
 		active: map[string]struct{}{"t": {}},
 	}
 

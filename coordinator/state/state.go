@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -30,19 +30,19 @@ type State struct {
 	clusterID  string
 	members    map[string]*Member
 	connectors map[string]*connector
-	assigned   map[ownership.TaskID]*ownership.Assignment
-	byNode     map[string]map[ownership.TaskID]*ownership.Assignment
-	held       map[partition]ownership.TaskID
+	assigned   map[cluster.TaskID]*cluster.Assignment
+	byNode     map[string]map[cluster.TaskID]*cluster.Assignment
+	held       map[partition]cluster.TaskID
 	requests   map[string]Outcome
 	order      []string // request ids, oldest first
-	dashboards map[string]ownership.Dashboard
+	dashboards map[string]cluster.Dashboard
 	// deleted has the deleted connectors that are remembered, the oldest first.
-	deleted []ownership.Connector
+	deleted []cluster.Connector
 }
 
 // Member is a node with everything that the coordinator needs to know of it.
 type Member struct {
-	ownership.Member
+	cluster.Member
 	// Incarnation is the life of the process, random at each start.
 	Incarnation string
 	// Leaving is a drain that ends with this life.
@@ -62,22 +62,22 @@ type Outcome struct {
 }
 
 type connector struct {
-	ownership.Connector
+	cluster.Connector
 	run    uint64 // index of the last start of the connector itself
-	state  ownership.State
+	state  cluster.State
 	node   string
 	trace  string
-	topics map[string]ownership.Topic
+	topics map[string]cluster.Topic
 	gone   map[string]string // ids of topics that the broker had once, by name
-	tasks  map[ownership.TaskID]*task
+	tasks  map[cluster.TaskID]*task
 	active map[string]struct{}
 
 	notices map[notice.Key]notice.Notice
 }
 
 type task struct {
-	ownership.Task
-	status ownership.TaskStatus
+	cluster.Task
+	status cluster.TaskStatus
 	parked bool
 }
 
@@ -92,11 +92,11 @@ func New() *State {
 	return &State{
 		members:    map[string]*Member{},
 		connectors: map[string]*connector{},
-		assigned:   map[ownership.TaskID]*ownership.Assignment{},
-		byNode:     map[string]map[ownership.TaskID]*ownership.Assignment{},
-		held:       map[partition]ownership.TaskID{},
+		assigned:   map[cluster.TaskID]*cluster.Assignment{},
+		byNode:     map[string]map[cluster.TaskID]*cluster.Assignment{},
+		held:       map[partition]cluster.TaskID{},
 		requests:   map[string]Outcome{},
-		dashboards: map[string]ownership.Dashboard{},
+		dashboards: map[string]cluster.Dashboard{},
 	}
 }
 
@@ -113,8 +113,8 @@ func (s *State) FeatureVersion() uint32 { return s.feature }
 func (s *State) ClusterID() string { return s.clusterID }
 
 // Connectors lists all connectors by name.
-func (s *State) Connectors() []ownership.Connector {
-	out := make([]ownership.Connector, 0, len(s.connectors))
+func (s *State) Connectors() []cluster.Connector {
+	out := make([]cluster.Connector, 0, len(s.connectors))
 	for _, c := range sorted(s.connectors) {
 		out = append(out, c.Connector)
 	}
@@ -122,16 +122,16 @@ func (s *State) Connectors() []ownership.Connector {
 }
 
 // Connector returns one connector.
-func (s *State) Connector(name string) (ownership.Connector, bool) {
+func (s *State) Connector(name string) (cluster.Connector, bool) {
 	c, ok := s.connectors[name]
 	if !ok {
-		return ownership.Connector{}, false
+		return cluster.Connector{}, false
 	}
 	return c.Connector, true
 }
 
 // Run returns the index of the last start of the connector itself and its state.
-func (s *State) Run(name string) (run uint64, state ownership.State, node, trace string, ok bool) {
+func (s *State) Run(name string) (run uint64, state cluster.State, node, trace string, ok bool) {
 	c, ok := s.connectors[name]
 	if !ok {
 		return 0, "", "", "", false
@@ -140,12 +140,12 @@ func (s *State) Run(name string) (run uint64, state ownership.State, node, trace
 }
 
 // Tasks returns a connector's tasks in the order of their REST numbers.
-func (s *State) Tasks(name string) ([]ownership.Task, bool) {
+func (s *State) Tasks(name string) ([]cluster.Task, bool) {
 	c, ok := s.connectors[name]
 	if !ok {
 		return nil, false
 	}
-	out := make([]ownership.Task, 0, len(c.tasks))
+	out := make([]cluster.Task, 0, len(c.tasks))
 	for _, t := range c.sortedTasks() {
 		out = append(out, t.Task)
 	}
@@ -153,49 +153,49 @@ func (s *State) Tasks(name string) ([]ownership.Task, bool) {
 }
 
 // Status returns the state of a connector and of its tasks, in the order of their REST numbers.
-func (s *State) Status(name string) (ownership.ConnectorStatus, bool) {
+func (s *State) Status(name string) (cluster.ConnectorStatus, bool) {
 	c, ok := s.connectors[name]
 	if !ok {
-		return ownership.ConnectorStatus{}, false
+		return cluster.ConnectorStatus{}, false
 	}
 
-	out := ownership.ConnectorStatus{
+	out := cluster.ConnectorStatus{
 		Name:    name,
 		State:   c.state,
 		Node:    c.node,
 		Trace:   c.trace,
 		Notices: c.sortedNotices(),
-		Tasks:   make([]ownership.TaskStatus, 0, len(c.tasks)),
+		Tasks:   make([]cluster.TaskStatus, 0, len(c.tasks)),
 	}
 
 	for _, t := range c.sortedTasks() {
 		out.Tasks = append(out.Tasks, t.status)
 	}
-	if c.Target == ownership.TargetStopped {
+	if c.Target == cluster.TargetStopped {
 		out.Tasks = s.ending(name)
 	}
 	return out, true
 }
 
 // ending returns the tasks of a stopped connector that nodes have not released yet: they may still write tables.
-func (s *State) ending(name string) []ownership.TaskStatus {
-	var held []ownership.Assignment
+func (s *State) ending(name string) []cluster.TaskStatus {
+	var held []cluster.Assignment
 	for _, a := range s.assigned {
 		if a.Task.ID.Connector == name {
 			held = append(held, *a)
 		}
 	}
 
-	ownership.SortAssignments(held)
-	out := make([]ownership.TaskStatus, 0, len(held))
+	cluster.SortAssignments(held)
+	out := make([]cluster.TaskStatus, 0, len(held))
 	for _, a := range held {
-		out = append(out, ownership.TaskStatus{ID: a.Task.ID, Node: a.Node, Epoch: a.Epoch, State: ownership.Running})
+		out = append(out, cluster.TaskStatus{ID: a.Task.ID, Node: a.Node, Epoch: a.Epoch, State: cluster.Running})
 	}
 	return out
 }
 
 // Topics lists the topics that the connector reads, by name.
-func (s *State) Topics(name string) []ownership.Topic {
+func (s *State) Topics(name string) []cluster.Topic {
 	c, ok := s.connectors[name]
 	if !ok {
 		return nil
@@ -231,34 +231,34 @@ func (s *State) Member(id string) (Member, bool) {
 }
 
 // Owned lists the assignments of a node by task, revoked ones included.
-func (s *State) Owned(node string) []ownership.Assignment {
+func (s *State) Owned(node string) []cluster.Assignment {
 	return sortedAssignments(s.byNode[node])
 }
 
 // Assignment returns a task's assignment.
-func (s *State) Assignment(id ownership.TaskID) (ownership.Assignment, bool) {
+func (s *State) Assignment(id cluster.TaskID) (cluster.Assignment, bool) {
 	a, ok := s.assigned[id]
 	if !ok {
-		return ownership.Assignment{}, false
+		return cluster.Assignment{}, false
 	}
 	return *a, true
 }
 
 // Assignments lists all assignments by task.
-func (s *State) Assignments() []ownership.Assignment {
+func (s *State) Assignments() []cluster.Assignment {
 	return sortedAssignments(s.assigned)
 }
 
 // sortedAssignments sorts the tasks of each connector separately. That takes far fewer comparisons, during which no entry can be applied.
-func sortedAssignments(all map[ownership.TaskID]*ownership.Assignment) []ownership.Assignment {
-	byConnector := map[string][]*ownership.Assignment{}
+func sortedAssignments(all map[cluster.TaskID]*cluster.Assignment) []cluster.Assignment {
+	byConnector := map[string][]*cluster.Assignment{}
 	for id, a := range all {
 		byConnector[id.Connector] = append(byConnector[id.Connector], a)
 	}
 
-	out := make([]ownership.Assignment, 0, len(all))
+	out := make([]cluster.Assignment, 0, len(all))
 	for _, group := range sorted(byConnector) {
-		slices.SortFunc(group, func(a, b *ownership.Assignment) int { return a.Task.ID.Compare(b.Task.ID) })
+		slices.SortFunc(group, func(a, b *cluster.Assignment) int { return a.Task.ID.Compare(b.Task.ID) })
 		for _, a := range group {
 			out = append(out, *a)
 		}
@@ -268,8 +268,8 @@ func sortedAssignments(all map[ownership.TaskID]*ownership.Assignment) []ownersh
 
 // Placeable returns the tasks that may have an owner, sorted. That excludes parked tasks, and tasks whose partitions
 // another task still holds.
-func (s *State) Placeable() []ownership.Task {
-	var out []ownership.Task
+func (s *State) Placeable() []cluster.Task {
+	var out []cluster.Task
 	for _, c := range sorted(s.connectors) {
 		for _, t := range c.sortedTasks() {
 			if !t.parked && (s.assigned[t.ID] != nil || s.free(t.Task)) {
@@ -302,14 +302,14 @@ func sorted[K cmp.Ordered, V any](m map[K]V) []V {
 }
 
 // TaskStatus returns the status of a task that its connector has.
-func (s *State) TaskStatus(id ownership.TaskID) (ownership.TaskStatus, bool) {
+func (s *State) TaskStatus(id cluster.TaskID) (cluster.TaskStatus, bool) {
 	c, ok := s.connectors[id.Connector]
 	if !ok {
-		return ownership.TaskStatus{}, false
+		return cluster.TaskStatus{}, false
 	}
 	t, ok := c.tasks[id]
 	if !ok {
-		return ownership.TaskStatus{}, false
+		return cluster.TaskStatus{}, false
 	}
 	return t.status, true
 }

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"pgregory.net/rapid"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
@@ -32,7 +32,7 @@ func randomCommand(t *rapid.T, s *State, n int) *raftv1.Command {
 		cmd.RequestId = fmt.Sprint("r", rapid.IntRange(0, 20).Draw(t, "request"))
 	}
 
-	assigned := func() *ownership.Assignment {
+	assigned := func() *cluster.Assignment {
 		as := s.Assignments()
 		if len(as) == 0 {
 			return nil
@@ -163,8 +163,8 @@ func randomCommand(t *rapid.T, s *State, n int) *raftv1.Command {
 }
 
 // check fails if an invariant in doc.go is violated.
-func check(t *rapid.T, s *State, epochs map[ownership.TaskID]uint64) {
-	held := map[partition]ownership.TaskID{}
+func check(t *rapid.T, s *State, epochs map[cluster.TaskID]uint64) {
+	held := map[partition]cluster.TaskID{}
 	tasks := map[string]int{} // held ones, by connector
 	for _, a := range s.Assignments() {
 		id := a.Task.ID
@@ -195,17 +195,17 @@ func check(t *rapid.T, s *State, epochs map[ownership.TaskID]uint64) {
 	}
 
 	for _, c := range s.Connectors() {
-		if c.Target == ownership.TargetStopped && len(c.FinishingTopics()) > 0 {
+		if c.Target == cluster.TargetStopped && len(c.FinishingTopics()) > 0 {
 			t.Fatalf("stopped connector %s is merging %v", c.Name, c.FinishingTopics())
 		}
 
 		st, _ := s.Status(c.Name)
-		if c.Target == ownership.TargetStopped && (st.State != ownership.Stopped || len(st.Tasks) != tasks[c.Name]) {
+		if c.Target == cluster.TargetStopped && (st.State != cluster.Stopped || len(st.Tasks) != tasks[c.Name]) {
 			t.Fatalf("stopped connector %s is %+v", c.Name, st)
 		}
 
 		for _, ts := range st.Tasks {
-			if ts.State == ownership.Stopped || ts.State == "" {
+			if ts.State == cluster.Stopped || ts.State == "" {
 				t.Fatalf("task %s is %q", ts.ID, ts.State)
 			}
 			if ts.Epoch != 0 {
@@ -232,7 +232,7 @@ func TestLogAndSnapshotAgree(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		s, twin := New(), New()
-		epochs := map[ownership.TaskID]uint64{}
+		epochs := map[cluster.TaskID]uint64{}
 		n := rapid.IntRange(1, 120).Draw(t, "commands")
 		cut := rapid.IntRange(0, n).Draw(t, "snapshot after")
 
@@ -282,7 +282,7 @@ func TestUnknownCommandsStopTheNode(t *testing.T) {
 		"a newer version":                  {0x08, CommandVersion + 1, 0x92, 0x01, 0x00},
 		"no body":                          {0x08, 1},
 	} {
-		if _, _, err := s.ApplyBytes(7, data); !errors.Is(err, ownership.ErrTooNew) {
+		if _, _, err := s.ApplyBytes(7, data); !errors.Is(err, cluster.ErrTooNew) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -293,7 +293,7 @@ func TestUnknownCommandsStopTheNode(t *testing.T) {
 
 	data, _ := proto.Marshal(&raftv1.Command{
 		Body: &raftv1.Command_RatchetVersion{RatchetVersion: &raftv1.RatchetVersion{Version: CommandVersion + 1}}})
-	if _, _, err := s.ApplyBytes(7, data); !errors.Is(err, ownership.ErrTooNew) {
+	if _, _, err := s.ApplyBytes(7, data); !errors.Is(err, cluster.ErrTooNew) {
 		t.Errorf("ratchet beyond what is known: %v", err)
 	}
 	if s.Index() != 0 {
@@ -309,7 +309,7 @@ func TestEveryCommandIsHandled(t *testing.T) {
 		cmd := &raftv1.Command{}
 		m := cmd.ProtoReflect()
 		m.Set(f, protoreflect.ValueOfMessage(m.NewField(f).Message()))
-		if res, _, err := New().Apply(1, cmd); err != nil || errors.Is(res.Err, ownership.ErrTooNew) {
+		if res, _, err := New().Apply(1, cmd); err != nil || errors.Is(res.Err, cluster.ErrTooNew) {
 			t.Errorf("%s: %v, %v", f.Name(), res.Err, err)
 		}
 	}
@@ -339,7 +339,7 @@ func TestRequestsActOnce(t *testing.T) {
 	}
 
 	for i := range 3 {
-		if res := put(uint64(3+i), "y"); !errors.Is(res.Err, ownership.ErrExists) || res.Index != 3 {
+		if res := put(uint64(3+i), "y"); !errors.Is(res.Err, cluster.ErrExists) || res.Index != 3 {
 			t.Fatalf("%+v", res)
 		}
 	}

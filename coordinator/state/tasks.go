@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"slices"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // free reports whether no other task holds a partition of t. Tables are held by name alone.
-func (s *State) free(t ownership.Task) bool {
+func (s *State) free(t cluster.Task) bool {
 	for _, p := range t.Partitions {
 		if by, ok := s.held[partition{t.ID.Connector, t.ID.Topic, p}]; ok && by != t.ID {
 			return false
@@ -20,7 +20,7 @@ func (s *State) free(t ownership.Task) bool {
 	return true
 }
 
-func (a *applier) wanted(id ownership.TaskID) (*task, bool) {
+func (a *applier) wanted(id cluster.TaskID) (*task, bool) {
 	c, ok := a.connectors[id.Connector]
 	if !ok {
 		return nil, false
@@ -31,17 +31,17 @@ func (a *applier) wanted(id ownership.TaskID) (*task, bool) {
 
 // assign assigns a task without owner to a node.
 func (a *applier) assign(t *task, node string) {
-	as := &ownership.Assignment{Task: t.Task, Node: node, Epoch: a.index}
+	as := &cluster.Assignment{Task: t.Task, Node: node, Epoch: a.index}
 	a.enter(as)
-	t.status = ownership.TaskStatus{ID: t.ID, Node: node, Epoch: a.index, State: ownership.Unassigned, Deaths: t.status.Deaths.AfterRun()}
+	t.status = cluster.TaskStatus{ID: t.ID, Node: node, Epoch: a.index, State: cluster.Unassigned, Deaths: t.status.Deaths.AfterRun()}
 	a.emit(Event{Kind: Assigned, Task: t.ID, Node: node, Epoch: a.index})
 }
 
-func (s *State) enter(as *ownership.Assignment) {
+func (s *State) enter(as *cluster.Assignment) {
 	id := as.Task.ID
 	s.assigned[id] = as
 	if s.byNode[as.Node] == nil {
-		s.byNode[as.Node] = map[ownership.TaskID]*ownership.Assignment{}
+		s.byNode[as.Node] = map[cluster.TaskID]*cluster.Assignment{}
 	}
 	s.byNode[as.Node][id] = as
 	for _, p := range as.Task.Partitions {
@@ -50,7 +50,7 @@ func (s *State) enter(as *ownership.Assignment) {
 }
 
 // drop ends an assignment: released, or its owner is gone.
-func (a *applier) drop(as *ownership.Assignment) {
+func (a *applier) drop(as *cluster.Assignment) {
 	id := as.Task.ID
 	delete(a.assigned, id)
 	delete(a.byNode[as.Node], id)
@@ -66,13 +66,13 @@ func (a *applier) drop(as *ownership.Assignment) {
 	}
 
 	if t, ok := a.wanted(id); ok && t.status.Epoch == as.Epoch && !t.parked {
-		t.status = ownership.TaskStatus{ID: id, State: ownership.Unassigned, Deaths: t.status.Deaths.AfterRun()}
+		t.status = cluster.TaskStatus{ID: id, State: cluster.Unassigned, Deaths: t.status.Deaths.AfterRun()}
 	}
 	a.emit(Event{Kind: Released, Task: id, Node: as.Node, Epoch: as.Epoch})
 }
 
 // revoke asks the owner to release the task, which then goes to next.
-func (a *applier) revoke(id ownership.TaskID, next string) {
+func (a *applier) revoke(id cluster.TaskID, next string) {
 	as, ok := a.assigned[id]
 	if !ok || (as.Revoked && as.Next == next) {
 		return
@@ -82,7 +82,7 @@ func (a *applier) revoke(id ownership.TaskID, next string) {
 }
 
 // renew restarts a task on the same node, with a new epoch. A task that is moving to another node starts there.
-func (a *applier) renew(t *task, state ownership.State) {
+func (a *applier) renew(t *task, state cluster.State) {
 	if t.parked {
 		t.parked = false
 		a.emit(Event{Kind: TasksChanged, Connector: t.ID.Connector}) // so that the planner gives it an owner
@@ -109,12 +109,12 @@ func (a *applier) setTasks(st *raftv1.SetTasks) Result {
 	if !ok {
 		return Result{Err: notFound(st.GetConnector())}
 	}
-	if c.Version != st.GetVersion() || c.Target == ownership.TargetStopped {
-		return Result{Err: fmt.Errorf("tasks of an older configuration of connector %s: %w", c.Name, ownership.ErrConflict)}
+	if c.Version != st.GetVersion() || c.Target == cluster.TargetStopped {
+		return Result{Err: fmt.Errorf("tasks of an older configuration of connector %s: %w", c.Name, cluster.ErrConflict)}
 	}
 
 	recreated := a.setTopics(c, st.GetTopics())
-	want := make(map[ownership.TaskID]ownership.Task, len(st.GetTasks()))
+	want := make(map[cluster.TaskID]cluster.Task, len(st.GetTasks()))
 	for _, p := range st.GetTasks() {
 		t := TaskFromProto(p)
 		t.ID.Connector = c.Name
@@ -131,17 +131,17 @@ func (a *applier) setTasks(st *raftv1.SetTasks) Result {
 		}
 	}
 
-	ids := make([]ownership.TaskID, 0, len(want))
+	ids := make([]cluster.TaskID, 0, len(want))
 	for id := range want {
 		ids = append(ids, id)
 	}
-	slices.SortFunc(ids, ownership.TaskID.Compare)
+	slices.SortFunc(ids, cluster.TaskID.Compare)
 
 	for _, id := range ids {
 		if a.setTask(c, want[id]) {
 			changed = true
 		}
-		if topic, ok := recreated[id.Topic]; ok && id.Kind == ownership.PartitionTask {
+		if topic, ok := recreated[id.Topic]; ok && id.Kind == cluster.PartitionTask {
 			a.park(c.tasks[id], topic)
 		}
 	}
@@ -159,7 +159,7 @@ func (a *applier) setTasks(st *raftv1.SetTasks) Result {
 // was seen without them in between.
 func (a *applier) setTopics(c *connector, topics []*raftv1.Topic) map[string]string {
 	recreated := map[string]string{}
-	next := make(map[string]ownership.Topic, len(topics))
+	next := make(map[string]cluster.Topic, len(topics))
 	for _, p := range topics {
 		t := TopicFromProto(p)
 		was := c.topics[t.Name].ID
@@ -192,10 +192,10 @@ func (a *applier) setTopics(c *connector, topics []*raftv1.Topic) map[string]str
 }
 
 // setTask sets one task and reports whether that changed anything.
-func (a *applier) setTask(c *connector, def ownership.Task) bool {
+func (a *applier) setTask(c *connector, def cluster.Task) bool {
 	t, ok := c.tasks[def.ID]
 	if !ok {
-		c.tasks[def.ID] = &task{Task: def, status: ownership.TaskStatus{ID: def.ID, State: ownership.Unassigned}}
+		c.tasks[def.ID] = &task{Task: def, status: cluster.TaskStatus{ID: def.ID, State: cluster.Unassigned}}
 		// If its former owner has not released it yet, the task waits for that like any other.
 		return true
 	}
@@ -216,7 +216,7 @@ func (a *applier) setTask(c *connector, def ownership.Task) bool {
 	default:
 		as.Task = def
 		a.enter(as)
-		a.renew(t, ownership.Unassigned)
+		a.renew(t, cluster.Unassigned)
 	}
 
 	return true
@@ -226,8 +226,8 @@ func (a *applier) setTask(c *connector, def ownership.Task) bool {
 func (a *applier) park(t *task, why string) {
 	a.revoke(t.ID, "")
 	t.parked = true
-	t.status = ownership.TaskStatus{ID: t.ID, State: ownership.Failed, Trace: why}
-	a.emit(Event{Kind: StatusChanged, Connector: t.ID.Connector, Task: t.ID, Text: string(ownership.Failed)})
+	t.status = cluster.TaskStatus{ID: t.ID, State: cluster.Failed, Trace: why}
+	a.emit(Event{Kind: StatusChanged, Connector: t.ID.Connector, Task: t.ID, Text: string(cluster.Failed)})
 }
 
 // place executes moves. It skips moves that are no longer valid, and the planner will plan again.
@@ -274,7 +274,7 @@ func (a *applier) release(r *raftv1.Release) Result {
 }
 
 // handOn drops an assignment and returns the task to Next, if it still may have it.
-func (a *applier) handOn(as *ownership.Assignment) {
+func (a *applier) handOn(as *cluster.Assignment) {
 	next := as.Next
 	a.drop(as)
 	t, ok := a.wanted(as.Task.ID)
@@ -300,10 +300,10 @@ func (a *applier) reportTasks(r *raftv1.ReportTasks) Result {
 		if !ok || t.parked || t.status.Epoch != st.Epoch {
 			continue
 		}
-		if st.State == ownership.Stopped {
-			st.State = ownership.Unassigned // tasks are never STOPPED
+		if st.State == cluster.Stopped {
+			st.State = cluster.Unassigned // tasks are never STOPPED
 		}
-		if t.status.State == ownership.Failed && st.State == ownership.Paused {
+		if t.status.State == cluster.Failed && st.State == cluster.Paused {
 			continue // FAILED stays, with its trace
 		}
 		if t.status == st {

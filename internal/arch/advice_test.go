@@ -24,7 +24,7 @@ var assumptions = []struct {
 // fitsAnyway has the packages, files and functions that need not ask, by the reason.
 var fitsAnyway = map[string][]string{
 	"only the changes of a database get there, and those need bronze and are not appended": {
-		"internal/capture/", "connectors/config/debezium.go", "worker/internal/source/", "worker/internal/backup/salvage/", "worker/relay/",
+		"connectors/capture/", "connectors/config/debezium.go", "worker/source/", "worker/backup/salvage/", "worker/eventstore/relay/",
 		"privacy/bans/notices.go reportHeld", "tabletask/transitions.go logRestart", "lifecycle/notices.go Report", "gather/conflicts.go",
 		"audit/notices.go", "watch/copies.go", "watch/renamed.go", "watch/schema.go Changed", "watch/watch.go sweepNotices",
 		"database/debezium", "watch/overlaps.go", "watch/migration.go", "announced/notices.go", "coordinator/abandoned.go",
@@ -36,7 +36,7 @@ var fitsAnyway = map[string][]string{
 		"sink/removalplan.go", "sink/change.go refusal", "sink/gaps.go gapNotice", "tabletask/transitions.go start",
 		"rebuild/losses.go checkMissingFiles", "keycopy/keycopy.go raiseInBronze",
 	},
-	"it means the snapshots of Iceberg":      {"internal/iceberg/", "node/publish.go"},
+	"it means the snapshots of Iceberg":      {"internal/lake/iceberg/", "node/publish.go"},
 	"the users of these constants must ask":  {"watch/changed.go constants", "lifecycle/events.go constants"},
 	"a sink checks no appended table":        {"sink/dbcheck/"},
 	"it reports a request, and is no advice": {"api/sources.go askSource"},

@@ -13,9 +13,9 @@ import (
 
 // assertionExceptions are the files that may ask at run time what a bucket or a cluster is, with the reasons.
 var assertionExceptions = map[string]string{
-	"internal/lakelayer/wrapper.go": "it looks inside the layers of a lake",
-	"worker/runtime.go":             "a worker without a coordinator has no class.Cluster",
-	"worker/tenure.go":              "a worker without a coordinator has no lease",
+	"internal/lake/objstore/middleware/wrapper.go": "it looks inside the layers of a lake",
+	"worker/runtime.go":                            "a worker without a coordinator has no class.Cluster",
+	"worker/tenure.go":                             "a worker without a coordinator has no lease",
 }
 
 // The sources are only parsed, so a bucket or a cluster is recognized by its name, or by what is asked of it. The Lake of package api

@@ -10,14 +10,14 @@ import (
 
 // classPackages implement the connector classes.
 var classPackages = []string{
-	"worker/internal/sink", "worker/internal/source/sourceclass", "worker/internal/gold", "worker/internal/eventstore",
+	"worker/sink", "worker/source/sourceclass", "worker/internal/gold", "worker/eventstore",
 }
 
 // classFiles are the files outside the packages of classes that may ask for the class of a connector.
 var classFiles = []string{
 	"connectors/config/lakehouse.go", "connectors/config/parse.go", "connectors/config/gold.go", "connectors/config/eventstore.go",
-	"cmd/sluice/internal/eventstores/events.go",                // finds the store of a request
-	"worker/internal/controlplane/controlplanetest/cluster.go", // makes up configurations for tests
+	"cmd/sluice/node/eventstores/events.go",           // finds the store of a request
+	"worker/controlplane/controlplanetest/cluster.go", // makes up configurations for tests
 }
 
 var className = regexp.MustCompile(`^((Lakehouse|Gold|EventStore)Class|"(LakehouseSink|LakehouseGold|EventStore)")$`)
@@ -57,7 +57,7 @@ func TestOnlyClassesAskForTheClass(t *testing.T) {
 			if asksForClass(n) {
 				found++
 				if !may {
-					t.Errorf("%s asks for the class of a connector: let the class answer, by an interface of worker/internal/class.", s.path)
+					t.Errorf("%s asks for the class of a connector: let the class answer, by an interface of worker/class.", s.path)
 				}
 			}
 			return true

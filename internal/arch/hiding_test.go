@@ -16,7 +16,7 @@ func TestOnlyPackageHidingReadsTheListsOfHiddenColumns(t *testing.T) {
 			if field, ok := n.(*ast.SelectorExpr); ok && slices.Contains(lists, field.Sel.Name) {
 				found++
 				if !mayRead {
-					t.Errorf("%s reads %s: ask worker/internal/privacy/hiding instead.", s.path, field.Sel.Name)
+					t.Errorf("%s reads %s: ask worker/privacy/hiding instead.", s.path, field.Sel.Name)
 				}
 			}
 			return true

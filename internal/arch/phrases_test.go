@@ -75,7 +75,8 @@ func TestNoCodeLooksForTheWordsOfOurMessages(t *testing.T) {
 		for _, phrase := range words.FindAllString(strings.Join(texts, "\n"), -1) {
 			isForeign := slices.ContainsFunc(foreignPhrases, func(foreign string) bool { return strings.HasPrefix(phrase, foreign) })
 			if !isForeign && strings.Contains(written.String(), phrase) {
-				t.Errorf("%s looks for %q, so rewording that message would change behaviour: pass a cause, or use internal/phrase.", path, phrase)
+				t.Errorf("%s looks for %q, so rewording that message would change behaviour: pass a cause, or use internal/notice/phrase.", path,
+					phrase)
 			}
 		}
 	}

@@ -12,32 +12,32 @@ import (
 
 // racedBy names, for a package that `make race` omits, one of its packages whose tests run the goroutines of the first.
 var racedBy = map[string]string{
-	"cmd/sluice/internal/mirror":         "cmd/sluice/internal/simulation",
-	"worker/internal/sink/rebuild":       "cmd/sluice/internal/simulation",
-	"worker/internal/layout":             "cmd/sluice/internal/simulation",
-	"worker/internal/sink":               "cmd/sluice/internal/simulation",
-	"worker/internal/source/sourceclass": "cmd/sluice/internal/simulation",
-	"worker/internal/erase":              "cmd/sluice/internal/simulation",
-	"worker/internal/source":             "cmd/sluice/internal/simulation",
-	"worker/internal/sink/tabletask":     "worker",
-	"worker/internal/class":              "worker",
-	"api/events":                         "api",
-	"internal/iceberg/export":            "api",
-	"cmd/sluice/node":                    "cmd/sluice/internal/simulation",
-	"connectors/columnar":                "worker",
-	"connectors/delta/dv":                "worker",
-	"connectors/delta/rows":              "worker",
-	"connectors/delta/vacuum":            "worker",
-	"worker/internal/controlplane":       "cmd/sluice/internal/simulation",
-	"worker/internal/taskkit/filecheck":  "worker",
-	"worker/internal/backup/lakefiles":   "worker/internal/backup",
-	"worker/internal/health/observer":    "cmd/sluice/internal/simulation",
-	"worker/internal/sink/partitiontask": "worker",
+	"cmd/sluice/mirror":              "cmd/sluice/tests/simulation",
+	"worker/sink/rebuild":            "cmd/sluice/tests/simulation",
+	"worker/layout":                  "cmd/sluice/tests/simulation",
+	"worker/sink":                    "cmd/sluice/tests/simulation",
+	"worker/source/sourceclass":      "cmd/sluice/tests/simulation",
+	"worker/erase":                   "cmd/sluice/tests/simulation",
+	"worker/source":                  "cmd/sluice/tests/simulation",
+	"worker/sink/tabletask":          "worker",
+	"worker/class":                   "worker",
+	"api/events":                     "api",
+	"internal/lake/iceberg/export":   "api",
+	"cmd/sluice/node":                "cmd/sluice/tests/simulation",
+	"internal/lake/columnar":         "worker",
+	"internal/lake/delta/dv":         "worker",
+	"internal/lake/delta/rows":       "worker",
+	"internal/lake/delta/vacuum":     "worker",
+	"worker/controlplane":            "cmd/sluice/tests/simulation",
+	"worker/silver/checks/filecheck": "worker",
+	"worker/backup/lakefiles":        "worker/backup",
+	"worker/health":                  "cmd/sluice/tests/simulation",
+	"worker/sink/partitiontask":      "worker",
 }
 
 // withoutRace are the folders of commands and tools whose goroutines only `.ci/run full` checks.
-var withoutRace = []string{"cmd/sluice/bench", "cmd/sluice/cli", "cmd/sluice/dev", "connectors/store/faultstore",
-	"connectors/store/storetest", "internal/testkit", "worker/internal/sink/sinktest"}
+var withoutRace = []string{"cmd/sluice/bench", "cmd/sluice/cli", "cmd/sluice/dev", "internal/lake/objstore/faultstore",
+	"internal/lake/objstore/storetest", "internal/testkit", "worker/sink/sinktest"}
 
 func startsGoroutine(n ast.Node) bool {
 	switch n := n.(type) {

@@ -10,29 +10,29 @@ import (
 	"testing"
 )
 
-const lakeNames = "internal/lakenames"
+const lakeNames = "internal/lakeformat"
 
 // storedName matches the Go literals that look like the name of a property, a tag, a txn or a feed.
 var storedName = regexp.MustCompile("^[\"`](sluice[./-]|#[a-z]{2})")
 
 // otherNames lists the places whose literals look like stored names, but are not in the metadata of tables.
 var otherNames = []string{
-	"/trace.go",                              // attributes of spans
-	"/bench/",                                // temporary files and tables
-	"/testkit/",                              // credentials of fake servers
-	"internal/tools/",                        // files of a release
-	"api/tasks.go",                           // answers of the REST API
-	"cmd/sluice/cli/",                        // local files
-	"connectors/cdc/",                        // members of Connect schemas
-	"connectors/config/own.go",               // properties of connectors
-	"connectors/internal/celcost/",           // a variable
-	"connectors/kafka/internal/krb5conf/",    // a temporary file
-	"connectors/sql/format/format.go",        // columns of a query's result
-	"coordinator/peer/secret.go",             // a host name
-	"internal/devbroker/",                    // a cluster ID
-	"internal/logpos/logpos.go",              // positions in records
-	"worker/internal/eventstore/commands.go", // a Kafka producer
-	"worker/internal/source/pipe/hub.go",     // a topic ID
+	"/trace.go",                            // attributes of spans
+	"/bench/",                              // temporary files and tables
+	"/testkit/",                            // credentials of fake servers
+	"internal/tools/",                      // files of a release
+	"api/tasks.go",                         // answers of the REST API
+	"cmd/sluice/cli/",                      // local files
+	"connectors/cdc/",                      // members of Connect schemas
+	"connectors/config/own.go",             // properties of connectors
+	"connectors/internal/celcost/",         // a variable
+	"connectors/kafka/internal/krb5conf/",  // a temporary file
+	"internal/sql/format/format.go",        // columns of a query's result
+	"coordinator/peer/secret.go",           // a host name
+	"internal/demo/devbroker/",             // a cluster ID
+	"internal/lakeformat/logpos/logpos.go", // positions in records
+	"worker/eventstore/commands.go",        // a Kafka producer
+	"worker/source/pipe/hub.go",            // a topic ID
 }
 
 func isStoredName(n ast.Node) bool {

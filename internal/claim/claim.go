@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // Kinds of claims.
@@ -170,8 +170,8 @@ type entry struct {
 }
 
 // Writers returns the claims of all connectors. It calls claims for those whose stamp has changed or is empty.
-func (x *Index) Writers(all []ownership.Connector, stamp func(ownership.Connector) string,
-	claims func(ownership.Connector) []Claim) []Writer {
+func (x *Index) Writers(all []cluster.Connector, stamp func(cluster.Connector) string,
+	claims func(cluster.Connector) []Claim) []Writer {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 

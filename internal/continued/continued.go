@@ -9,18 +9,18 @@ import (
 	"fmt"
 	"time"
 
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // Property is the property of the silver table that holds its Origin. It is set by the commit that creates the table, and never changes.
 // A rebuild keeps all properties that begin with this name.
-const Property = lakenames.PropContinued
+const Property = lakeformat.PropContinued
 
 // An Origin has the second version only if it needs that. Release 0.7 would ignore what is inherited, and refuses that version.
 const firstVersion, inheritingVersion = 1, 2
 
 // TimeOfDay is the key of field metadata that marks a text column which had Iceberg's type time.
-const TimeOfDay = lakenames.ColumnTimeOfDay
+const TimeOfDay = lakeformat.ColumnTimeOfDay
 
 // FormatTimeOfDay returns the text in such a column for some microseconds since midnight.
 func FormatTimeOfDay(us int64) string { return time.UnixMicro(us).UTC().Format("15:04:05.999999") }

@@ -4,7 +4,7 @@
 // of releases up to 0.7, have no tag.
 package encodings
 
-import "sluice.io/sluice/internal/lakenames"
+import "sluice.io/sluice/internal/lakeformat"
 
 // Class says what a file demands of its readers. A higher one demands more.
 type Class int
@@ -20,7 +20,7 @@ const (
 
 // Tables store these texts. A class with another meaning needs a new value, which earlier releases treat like a missing tag.
 const (
-	tag          = lakenames.TagEncodings
+	tag          = lakeformat.TagEncodings
 	plainValue   = "plain"
 	compactValue = "compact"
 )

@@ -1,11 +1,11 @@
 package encodings
 
-import "sluice.io/sluice/internal/lakenames"
+import "sluice.io/sluice/internal/lakeformat"
 
 // Release 0.8 also wrote Bloom filters for integers and decimals, with which some engines miss rows. This tag says that a file has no such
 // filter. It is a tag of its own, so that 0.8 still finds the class. A stricter rule needs a new value.
 const (
-	filtersTag   = lakenames.TagFilters
+	filtersTag   = lakeformat.TagFilters
 	filtersValue = "1"
 )
 

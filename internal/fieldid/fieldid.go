@@ -9,14 +9,14 @@ import (
 	"fmt"
 	"strings"
 
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 const (
 	prefix  = "protobuf("
-	metaKey = lakenames.ColumnField
+	metaKey = lakeformat.ColumnField
 	// formerKey has the aliases of a member without an identifier, such as one of Avro.
-	formerKey = lakenames.ColumnAliases
+	formerKey = lakeformat.ColumnAliases
 )
 
 // New returns the identifier of a field of a message. A number that is used again with another encoding is another field. No identifier

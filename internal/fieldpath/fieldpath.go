@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // Step is a transform.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // Stop is the error with which a task ends at a dead letter if errors.tolerance is none.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // An appended table may be the only copy of its events, so a rebuild must explain each row before it replaces the table. If 100 rows become
@@ -79,13 +79,13 @@ func (a Account) String() string {
 }
 
 // ReceiptProperty is the property in which an appended table stores the Receipt of its last rebuild. 1 is the version of its format.
-const ReceiptProperty = lakenames.PropRebuildReceipt
+const ReceiptProperty = lakeformat.PropRebuildReceipt
 
 // UndoProperty is the property that a table has from the request to undo its last rebuild until it has all records again.
-const UndoProperty = lakenames.PropUndo
+const UndoProperty = lakeformat.PropUndo
 
 // UndoFailureProperty takes the place of UndoProperty if the undo fails. It has the reason.
-const UndoFailureProperty = lakenames.PropUndoFailure
+const UndoFailureProperty = lakeformat.PropUndoFailure
 
 // Receipt is the result of the rebuild of an appended table.
 type Receipt struct {

@@ -6,7 +6,7 @@ import (
 	"maps"
 
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // Kinds of notices about rebuilds. Their table is the path of a silver table.

@@ -10,13 +10,13 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/privacy/bans"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // The row of a record that could not be decoded lacks its schema, and perhaps its value. When a retry has found those, it *amends* the row,
@@ -28,7 +28,7 @@ const opRetry = "RETRY"
 const amendTimeout = 10 * time.Second
 
 // amendedApp is the txn that has the result of AmendedUpto. This is the first version of the format; another one needs another name.
-const amendedApp = lakenames.TxnAmended
+const amendedApp = lakeformat.TxnAmended
 
 // AmendedUpto returns the last version that may have appended a row which was amended since, or -1. The files of such versions have the
 // former rows, so whoever has not read them yet must use a Backlog.
@@ -41,12 +41,12 @@ func AmendedUpto(s *delta.Snapshot) int64 {
 
 // Amend passes those of some records to a gate that could not be decoded when they were stored, and replaces the rows that it changes. The
 // records must be in the snapshot s. o.Want and the gate may see a record several times.
-func Amend(ctx context.Context, tables *commit.Tables, s *delta.Snapshot, o PickOptions, gate bans.Readmitter) error {
+func Amend(ctx context.Context, tables *tableio.Tables, s *delta.Snapshot, o PickOptions, gate bans.Readmitter) error {
 	a := &amendment{PickOptions: o, tables: tables, upto: s.Version, gate: gate}
 	for _, f := range slices.SortedFunc(s.Files(), optimize.Age) {
 		err := a.amendFile(ctx, s, f)
-		if errors.Is(err, delta.ErrConflict) || errors.Is(err, store.ErrNotFound) { // A compaction has moved the rows.
-			err = commit.Retry(err)
+		if errors.Is(err, delta.ErrConflict) || errors.Is(err, objstore.ErrNotFound) { // A compaction has moved the rows.
+			err = tableio.Retry(err)
 		}
 		if err != nil {
 			return fmt.Errorf("store retried records in %s: %w", s.Table().URL(), err)
@@ -58,7 +58,7 @@ func Amend(ctx context.Context, tables *commit.Tables, s *delta.Snapshot, o Pick
 
 type amendment struct {
 	PickOptions
-	tables *commit.Tables
+	tables *tableio.Tables
 	upto   int64
 	gate   bans.Readmitter
 }
@@ -112,9 +112,9 @@ func (a *amendment) amendFile(ctx context.Context, s *delta.Snapshot, f *delta.A
 }
 
 func (a *amendment) prepareCommit(ctx context.Context, t *delta.Table) error {
-	err := commitSteps(ctx, t, opRetry, "the start of a retry", func(s *delta.Snapshot) []commit.Step {
+	err := commitSteps(ctx, t, opRetry, "the start of a retry", func(s *delta.Snapshot) []tableio.Step {
 		if before := AmendedUpto(s); before < a.upto {
-			return []commit.Step{{App: amendedApp, From: before, To: a.upto}}
+			return []tableio.Step{{App: amendedApp, From: before, To: a.upto}}
 		}
 		return nil
 	})

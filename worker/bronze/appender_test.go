@@ -11,16 +11,16 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func TestOffsetsWithGapsAndRepeats(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		p, err := n.Join(t.Context(), 0, 1)
 		if err != nil {
@@ -61,7 +61,7 @@ func TestOffsetsWithGapsAndRepeats(t *testing.T) {
 }
 
 func TestPartitionsShareACommitInEachInterval(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		uploads := 0
 		n := startNode(t, lake, func(o *Options) { o.Uploaded = func() { uploads++ } })
 		if stats := n.Stats(); stats != (Stats{LastVersion: -1}) || n.TableRows() != 0 {
@@ -95,7 +95,7 @@ func TestPartitionsShareACommitInEachInterval(t *testing.T) {
 
 // A version is offered only with all of its changes. Otherwise silver would take a part for the whole.
 func TestVersionWithDroppedChangesIsSkipped(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		parts := []*Partition{n.join(0), n.join(1)}
 		for round, dropped := range []int32{0, 1} {
@@ -113,7 +113,7 @@ func TestVersionWithDroppedChangesIsSkipped(t *testing.T) {
 }
 
 func TestLeavingAndDropping(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		leaves, dropped := n.join(0), n.join(1)
 		if _, err := n.Join(t.Context(), 0, 2); err == nil {
@@ -160,7 +160,7 @@ func TestLeavingAndDropping(t *testing.T) {
 }
 
 func TestDroppedRecordsDoNotFillTheChunk(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, func(o *Options) { o.MaxBytes = 100_000 })
 		for range 20 {
 			p := n.join(0)
@@ -173,8 +173,8 @@ func TestDroppedRecordsDoNotFillTheChunk(t *testing.T) {
 
 // The progress of a partition that was never read fits any table, but its file went with the table that it was uploaded to.
 func TestFileOfADeletedTableIsNotCommittedToTheNextOne(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
-		tables := commit.NewTables(nil)
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
+		tables := tableio.NewTables(nil)
 		n := startNode(t, lake, func(o *Options) { o.Tables = tables })
 		n.commit(record(1, 0, "v"))
 		p := n.join(0)
@@ -204,7 +204,7 @@ func TestFileOfADeletedTableIsNotCommittedToTheNextOne(t *testing.T) {
 }
 
 func TestFormerOwnerContinuesFromTheTable(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		former := startNode(t, lake)
 		former.commit(record(0, 0, "v"))
 		former.takeAnnounced()
@@ -244,7 +244,7 @@ func TestFormerOwnerContinuesFromTheTable(t *testing.T) {
 
 // Both nodes find a table without the id of its topic, and only one of them can write it.
 func TestNodesWithDifferentPartitionsDoNotRefuseEachOther(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		if _, err := delta.Create(t.Context(), lake, testPath, TableOptions(testTopic)); err != nil {
 			t.Fatal(err)
 		}
@@ -260,7 +260,7 @@ func TestNodesWithDifferentPartitionsDoNotRefuseEachOther(t *testing.T) {
 }
 
 func TestWriterWithAnOldNameIsRefused(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		old := startNode(t, lake, func(o *Options) { o.Connector = "old" })
 		old.commit(record(0, 0, "v"))
 		p := old.join(0)
@@ -276,8 +276,8 @@ func TestWriterWithAnOldNameIsRefused(t *testing.T) {
 func TestTableThatIsDeletedIsFilledFromTheBeginning(t *testing.T) {
 	for _, foundBy := range []string{"the commit", "another task", "another task, before the commit"} {
 		t.Run(foundBy, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
-				tables := commit.NewTables(nil)
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
+				tables := tableio.NewTables(nil)
 				n := startNode(t, lake, func(o *Options) { o.Tables = tables })
 				p := n.join(0)
 				n.add(p, records(0, 0, 2)...)
@@ -320,7 +320,7 @@ func TestTableThatIsDeletedIsFilledFromTheBeginning(t *testing.T) {
 
 // A replay writes to the same name (D4), and nothing else does, since it would overwrite a file of the table.
 func TestFileNamesFollowFromTheInput(t *testing.T) {
-	simulate(t, func(t *testing.T, _ store.Bucket) {
+	simulate(t, func(t *testing.T, _ objstore.Bucket) {
 		nameOf := func(connector string, epoch uint64, input []connectors.Record) string {
 			lake := mem.New("lake")
 			n := startNode(t, lake, func(o *Options) { o.Connector = connector })
@@ -348,7 +348,7 @@ func TestFileNamesFollowFromTheInput(t *testing.T) {
 }
 
 func TestRestoredTopicContinuesTheProgress(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake).commit(record(0, 0, "v"))
 		restored := startNode(t, lake, func(o *Options) { o.TopicID = topicB })
 		if _, err := restored.Join(t.Context(), 0, 1); !errors.Is(err, ErrTopicChanged) {
@@ -357,7 +357,7 @@ func TestRestoredTopicContinuesTheProgress(t *testing.T) {
 
 		s := snapshotOf(t, lake)
 		steps := RestoredSteps(s, "c", testTopic, topicB)
-		if _, err := commit.NewTables(nil).Append(t.Context(), s.Table(), commit.Append{Steps: steps}); err != nil {
+		if _, err := tableio.NewTables(nil).Append(t.Context(), s.Table(), tableio.Append{Steps: steps}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -377,7 +377,7 @@ func TestRestoredTopicContinuesTheProgress(t *testing.T) {
 }
 
 func TestWhatTheLogSaysAboutACommit(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake).commit(slices.Concat(records(0, 4, 6), records(1, 9, 10))...)
 		s := snapshotOf(t, lake)
 		expect.Equal(t, s.Metadata.Name+": "+s.Metadata.Description, "shop.t: Raw change events of the Kafka topic shop.t, one row per record")
@@ -393,7 +393,7 @@ func TestWhatTheLogSaysAboutACommit(t *testing.T) {
 }
 
 func TestADirectSourceStoresItsDeadLettersAfterTheCommit(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		var n *node
 		n = startNode(t, lake, func(o *Options) {
 			o.Process = "direct"
@@ -411,7 +411,7 @@ func TestADirectSourceStoresItsDeadLettersAfterTheCommit(t *testing.T) {
 }
 
 func TestAChunkIsRefusedIfAnyOfItsPartitionsHasMoved(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.commit(record(0, 0, "v"), record(1, 3, "v"))
 		n.takeAnnounced()
@@ -443,7 +443,7 @@ func TestTopicIDsOfAnyFormTellTopicsApart(t *testing.T) {
 }
 
 func TestOnlyAnIdlePartitionGivesUpItsDecoder(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		decoders := 0
 		n := startNode(t, lake, func(o *Options) {
 			o.NewDecoder = func() (connectors.Decoder, error) {

@@ -12,11 +12,11 @@ import (
 	"pgregory.net/rapid"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/vacuum"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/vacuum"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -214,7 +214,7 @@ func TestACursorHasTheFilesThatItHasReadOrPassedInEveryPartition(t *testing.T) {
 }
 
 func TestABacklogResumesAfterWhatItsCursorIsSureOf(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n, p := startNode(t, lake), TopicPartition{testTopic, 0}
 		for offset := range int64(3) {
 			n.commit(record(0, offset, "v"))

@@ -1,7 +1,7 @@
 package bronze
 
 import (
-	"sluice.io/sluice/worker/internal/privacy/bans"
+	"sluice.io/sluice/worker/privacy/bans"
 )
 
 type (

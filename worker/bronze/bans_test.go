@@ -11,19 +11,19 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/privacy/bans"
+	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // unlistedBans is a bucket whose permissions cover the tables, but not the bans.
-type unlistedBans struct{ store.Bucket }
+type unlistedBans struct{ objstore.Bucket }
 
-func (b unlistedBans) List(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
+func (b unlistedBans) List(ctx context.Context, prefix, after string) iter.Seq2[objstore.Info, error] {
 	if strings.HasPrefix(prefix, "_sluice/") {
-		return func(yield func(store.Info, error) bool) { yield(store.Info{}, store.ErrPermission) }
+		return func(yield func(objstore.Info, error) bool) { yield(objstore.Info{}, objstore.ErrPermission) }
 	}
 	return b.Bucket.List(ctx, prefix, after)
 }
@@ -36,12 +36,12 @@ func TestPartitionDoesNotStartUnlessItCanListTheBans(t *testing.T) {
 		MaxBytes:   1 << 20,
 		Bucket:     unlistedBans{mem.New("lake")},
 		Path:       "b",
-		Tables:     commit.NewTables(nil),
+		Tables:     tableio.NewTables(nil),
 		NewDecoder: func() (connectors.Decoder, error) { return formats.Default().New("debezium", cdc.Options{}) },
 	})
 
 	_, err := a.Join(t.Context(), 0, 1)
-	if !errors.Is(err, store.ErrPermission) {
+	if !errors.Is(err, objstore.ErrPermission) {
 		t.Fatalf("got %v, want a permission error", err)
 	}
 	for _, want := range []string{"mem://lake/_sluice/erased/db/", "s3:ListBucket"} {
@@ -64,7 +64,7 @@ func TestDamagedBansAreAnError(t *testing.T) {
 }
 
 func TestAnErasedRecordLeavesOnlyItsPlace(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		erased := bans.New()
 		erased.BanKey([]byte("k3"), "", time.Now())
 		must(t, erased.Save(t.Context(), lake, testTopic, "e"))

@@ -12,8 +12,8 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // keep is a follower that takes changes and drops them.
@@ -70,7 +70,7 @@ func BenchmarkAppend(b *testing.B) {
 					MaxBytes:   32 << 20,
 					Bucket:     mem.New("l"),
 					Path:       "b",
-					Tables:     commit.NewTables(nil),
+					Tables:     tableio.NewTables(nil),
 					Memory:     kafka.NewBudget(1 << 30),
 					Feed:       unpackingFeed{keep(hot)},
 					NewDecoder: func() (connectors.Decoder, error) { return formats.Default().New("debezium", cdc.Options{}) },

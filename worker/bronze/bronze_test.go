@@ -18,12 +18,12 @@ import (
 	"pgregory.net/rapid"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func TestMain(m *testing.M) {
@@ -142,7 +142,7 @@ func (s *lettersSink) Write(_ context.Context, letters []connectors.DeadLetter, 
 	return nil
 }
 
-func options(b store.Bucket, l *log) Options {
+func options(b objstore.Bucket, l *log) Options {
 	return Options{
 		Connector:   "c",
 		Topic:       l.topic,
@@ -151,14 +151,14 @@ func options(b store.Bucket, l *log) Options {
 		MaxBytes:    8 << 10,
 		Bucket:      b,
 		Path:        "bronze/" + l.topic,
-		Tables:      commit.NewTables(nil),
+		Tables:      tableio.NewTables(nil),
 		NewDecoder:  newText,
 		DeadLetters: &lettersSink{m: map[string]int{}},
 	}
 }
 
 // content reads all rows of a bronze table: how often each event is there, and the changes.
-func content(t interface{ Fatal(...any) }, b store.Bucket, l *log) (map[string]int, []connectors.Change) {
+func content(t interface{ Fatal(...any) }, b objstore.Bucket, l *log) (map[string]int, []connectors.Change) {
 	ctx := context.Background()
 	table, err := delta.Open(ctx, b, "bronze/"+l.topic)
 	if err != nil {
@@ -181,7 +181,7 @@ func content(t interface{ Fatal(...any) }, b store.Bucket, l *log) (map[string]i
 			changes = append(changes, piece...)
 		}
 
-		files, err := commit.Appended(ctx, table, v)
+		files, err := tableio.Appended(ctx, table, v)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -392,7 +392,7 @@ func pumpAll(ctx context.Context, a *Appender, l *log, p int32, size, limit int,
 
 // flaky fails some writes, and leaves some outcomes unknown.
 type flaky struct {
-	store.Bucket
+	objstore.Bucket
 	mu   sync.Mutex
 	n    int
 	left int
@@ -419,8 +419,8 @@ func (f *flaky) Put(ctx context.Context, key string, data []byte) error {
 func (f *flaky) PutIfAbsent(ctx context.Context, key string, data []byte) error {
 	if f.fails() {
 		err := f.Bucket.PutIfAbsent(ctx, key, data)
-		if err == nil || errors.Is(err, store.ErrExists) {
-			return fmt.Errorf("the answer was lost: %w", store.ErrUnknownOutcome)
+		if err == nil || errors.Is(err, objstore.ErrExists) {
+			return fmt.Errorf("the answer was lost: %w", objstore.ErrUnknownOutcome)
 		}
 		return err
 	}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/worker/packed"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // This file adds a partition's records to its buffer. The Appender's cutter later takes the buffers of all partitions as a chunk. The
@@ -205,7 +205,7 @@ func (p *Partition) addOne(buf *buffer, original *connectors.Record) error {
 	// A Refetch reads old records, which must not bring an erased row back.
 	erased, alsoOfOtherRows := p.ofErasedRow(changes)
 	if alsoOfOtherRows {
-		return commit.Permanent(fmt.Errorf("%s has the changes of an erased row and of others, so it cannot be stored: stop the connector, "+
+		return tableio.Permanent(fmt.Errorf("%s has the changes of an erased row and of others, so it cannot be stored: stop the connector, "+
 			"and set the partition's offset to the next record", rec.EventID()))
 	}
 	if erased {
@@ -261,7 +261,7 @@ func (p *Partition) decode(rec *connectors.Record) ([]connectors.Change, error) 
 	changes, err := p.decoder.Decode(p.scratch[:0], rec)
 	p.scratch = changes
 	if _, isPoison := connectors.IsPoison(err); err != nil && !isPoison {
-		return nil, commit.Retry(fmt.Errorf("decode %s: %w", rec.EventID(), err))
+		return nil, tableio.Retry(fmt.Errorf("decode %s: %w", rec.EventID(), err))
 	}
 	return changes, err
 }
@@ -288,7 +288,7 @@ func (p *Partition) addRow(buf *buffer, newRow row) error {
 	buf.rows.add(p.builder, newRow)
 	if buf.rows.n >= encodeRows || buf.rows.bytes >= encodeBytes {
 		if err := p.encode(buf); err != nil {
-			return commit.Permanent(fmt.Errorf("encode bronze rows of %s: %w", p.appender.opts.Topic, err))
+			return tableio.Permanent(fmt.Errorf("encode bronze rows of %s: %w", p.appender.opts.Topic, err))
 		}
 	}
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 // describing decodes a value that names a source table. Each part of the change has a text of its own.
@@ -31,7 +31,7 @@ var describing = decoderFunc(func(dst []connectors.Change, r *connectors.Record)
 func TestColumnsOfARow(t *testing.T) {
 	for _, hot := range []bool{false, true} {
 		t.Run(fmt.Sprint("changes kept: ", hot), func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				n := startNode(t, lake, decodingWith(describing), func(o *Options) { o.Feed = unpackingFeed{keep(hot)} })
 				timeless := record(3, 11, "b")
 				timeless.TimestampMs = -1
@@ -74,7 +74,7 @@ func TestColumnsOfARow(t *testing.T) {
 }
 
 func TestOlderTableGetsTheKeySchemaColumnWhenARecordNeedsIt(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		o := TableOptions(testTopic)
 		o.Schema = unkeyedSchema
 		if _, err := delta.Create(t.Context(), lake, testPath, o); err != nil {

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	deltarows "sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/encodings"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	deltarows "sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 func TestTheFilesOfABacklogAreAllCompacted(t *testing.T) {
@@ -42,7 +42,7 @@ func TestTheFilesOfABacklogAreAllCompacted(t *testing.T) {
 
 // The keys recur only after more bytes than a page of the pump has, so those pages must be joined to become as small.
 func TestRecompressedFilesEqualDecodedOnes(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, func(o *Options) { o.MaxBytes = 64 << 20 })
 		for partition, count := range []int64{8000, 11_000} {
 			batch := records(int32(partition), 0, count)

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"math"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	deltarows "sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	deltarows "sluice.io/sluice/internal/lake/delta/rows"
 )
 
 // Cut is a position in a Backlog that separates offsets: in every partition all rows after it have larger offsets than

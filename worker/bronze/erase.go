@@ -13,11 +13,11 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/memory"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	deltarows "sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	deltarows "sluice.io/sluice/internal/lake/delta/rows"
 )
 
 // Eraser erases the content of records in a table that has a row for each, with the columns topic, partition and offset.

@@ -9,11 +9,11 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/array"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	deltarows "sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	deltarows "sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/worker/privacy/scrub"
 )
 
 // Edits are new values for some rows of a batch, by row and then by the name of the column.

@@ -14,10 +14,10 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/privacy/bans"
+	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // Bans that were stored must go on matching: neither their format nor their hashes may change.
@@ -75,7 +75,7 @@ func TestStoredBans(t *testing.T) {
 // Retention stops at the first file that is too young, or has a record that is not merged.
 func TestExpireKeepsWhatIsNeeded(t *testing.T) {
 	lake := mem.New(t.Name())
-	tables := commit.NewTables(nil)
+	tables := tableio.NewTables(nil)
 	a := New(Options{
 		Connector:  "c",
 		Topic:      "db",

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -24,7 +24,7 @@ func prepareErasure(n *node) *Eraser {
 }
 
 // wantErasure checks the table of prepareErasure after the erasure. more are the rows that were appended to partition 1 meanwhile.
-func wantErasure(t *testing.T, lake store.Bucket, more ...string) {
+func wantErasure(t *testing.T, lake objstore.Bucket, more ...string) {
 	t.Helper()
 	want := append([]string{"0 0 erased NULL NULL", "0 1 c k1 Ann", "0 2 c k2 Eve", "1 0 c k0 Bob", "1 1 erased NULL NULL"}, more...)
 	if got := selectRows(t, lake, " ", "partition", "offset", "operation", "kafka_key", "after"); !slices.Equal(got, want) {
@@ -33,7 +33,7 @@ func wantErasure(t *testing.T, lake store.Bucket, more ...string) {
 }
 
 // eraseWhile runs an Eraser, and calls happen just before its nth commit. The commit fails if happen returns an error.
-func eraseWhile(t *testing.T, lake store.Bucket, e *Eraser, nth int, happen func() error) (int64, error) {
+func eraseWhile(t *testing.T, lake objstore.Bucket, e *Eraser, nth int, happen func() error) (int64, error) {
 	hooked := hookedLake{storetest.Wrap(lake)}
 	commits := 0
 	hooked.intercept(func(verb, _ string, do func() error) error {
@@ -60,7 +60,7 @@ func eraseWhile(t *testing.T, lake store.Bucket, e *Eraser, nth int, happen func
 func TestEraserFollowsRecordsThatACompactionMoves(t *testing.T) {
 	for name, nth := range map[string]int{"before the first file": 1, "before the second file": 2} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				e := prepareErasure(startNode(t, lake))
 				erased, err := eraseWhile(t, lake, e, nth, func() error {
 					_, err := optimize.Run(t.Context(), snapshotOf(t, lake).Table(), optimize.Options{})
@@ -76,7 +76,7 @@ func TestEraserFollowsRecordsThatACompactionMoves(t *testing.T) {
 }
 
 func TestEraserKeepsWhatIsAppendedMeanwhile(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		erased, err := eraseWhile(t, lake, prepareErasure(n), 1, func() error {
 			n.commit(record(1, 2, "Joe"))
@@ -92,10 +92,10 @@ func TestEraserKeepsWhatIsAppendedMeanwhile(t *testing.T) {
 }
 
 func TestInterruptedEraserKeepsWhatItHasDone(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		e := prepareErasure(startNode(t, lake))
-		erased, err := eraseWhile(t, lake, e, 2, func() error { return store.ErrPermission })
-		if erased != 1 || !errors.Is(err, store.ErrPermission) {
+		erased, err := eraseWhile(t, lake, e, 2, func() error { return objstore.ErrPermission })
+		if erased != 1 || !errors.Is(err, objstore.ErrPermission) {
 			t.Fatalf("%d rows were erased with the error %v, want 1 row and the refusal", erased, err)
 		}
 
@@ -110,7 +110,7 @@ func TestInterruptedEraserKeepsWhatItHasDone(t *testing.T) {
 }
 
 func TestAnErasureCommitsItsCountsAndLeavesOtherFilesAlone(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		e := prepareErasure(n)
 		n.commit(record(2, 0, "Joe"), record(2, 1, "Kim"))

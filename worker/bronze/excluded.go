@@ -4,13 +4,13 @@ import (
 	"context"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // While bronze.columns.exclude lists a column, the records lose its values. If the operator later removes it from that list, the old rows
 // still lack them. This file then records a *gap*, a stretch of a partition whose data is incomplete, so that a notice reports it. All of
-// that is stored in txn actions of the bronze table, whose numbers a commit.Step can only raise. So a counter stands for yes and no.
+// that is stored in txn actions of the bronze table, whose numbers a tableio.Step can only raise. So a counter stands for yes and no.
 
 // gapExcluded is a field of the gap of an emptied column. It becomes odd when a partition stores a record from which Options.Excluded has
 // removed a value, and even when the column is stored again, which opens the gap.
@@ -22,16 +22,16 @@ func (a *Appender) emptiedGap(partition int32, column string, end int64) Gap {
 }
 
 // exclusionSteps returns the steps that record which columns a buffer's records have lost. Usually the table has that already.
-func (a *Appender) exclusionSteps(buf *buffer, s *delta.Snapshot) []commit.Step {
+func (a *Appender) exclusionSteps(buf *buffer, s *delta.Snapshot) []tableio.Step {
 	return exclusionSteps(s, TopicPartition{a.opts.Topic, buf.partition.id}, buf.excluded)
 }
 
 // RecordExclusions records which columns some retried records of a partition have lost.
 func RecordExclusions(ctx context.Context, t *delta.Table, of TopicPartition, columns []string) error {
-	return commitGaps(ctx, t, opRetry, func(s *delta.Snapshot) []commit.Step { return exclusionSteps(s, of, columns) })
+	return commitGaps(ctx, t, opRetry, func(s *delta.Snapshot) []tableio.Step { return exclusionSteps(s, of, columns) })
 }
 
-func exclusionSteps(s *delta.Snapshot, of TopicPartition, columns []string) (steps []commit.Step) {
+func exclusionSteps(s *delta.Snapshot, of TopicPartition, columns []string) (steps []tableio.Step) {
 	for _, column := range columns {
 		gap := Gap{Topic: of.Topic, Partition: of.Partition, Table: emptiedPrefix + column}
 		if count := max(gap.stored(s, gapExcluded), 0); count%2 == 0 {
@@ -56,7 +56,7 @@ func (p *Partition) recordEndedExclusions(ctx context.Context) error {
 	return commitGaps(ctx, table, opRecordGap, p.endedExclusionSteps)
 }
 
-func (p *Partition) endedExclusionSteps(s *delta.Snapshot) (steps []commit.Step) {
+func (p *Partition) endedExclusionSteps(s *delta.Snapshot) (steps []tableio.Step) {
 	a := p.appender
 	prefix := a.emptiedGap(p.id, "", 0).appID(gapExcluded)
 

@@ -11,12 +11,12 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/privacy/bans"
+	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func TestEachEndOfAnExclusionOpensOneGap(t *testing.T) {
@@ -35,7 +35,7 @@ func TestEachEndOfAnExclusionOpensOneGap(t *testing.T) {
 		Interval:   time.Hour,
 		Bucket:     mem.New("lake"),
 		Path:       "b",
-		Tables:     commit.NewTables(nil),
+		Tables:     tableio.NewTables(nil),
 		NewDecoder: func() (connectors.Decoder, error) { return formats.Default().New("debezium", cdc.Options{}) },
 	})
 
@@ -49,12 +49,12 @@ func TestEachEndOfAnExclusionOpensOneGap(t *testing.T) {
 		return OpenGaps(table.Cached(), "db")
 	}
 
-	for _, want := range []commit.Step{{App: storedName, From: -1, To: 1}, {App: storedName, From: 2, To: 3}} {
+	for _, want := range []tableio.Step{{App: storedName, From: -1, To: 1}, {App: storedName, From: 2, To: 3}} {
 		steps := a.exclusionSteps(&buffer{partition: &Partition{}, excluded: []string{"phone"}}, table.Cached())
-		if !slices.Equal(steps, []commit.Step{want}) {
+		if !slices.Equal(steps, []tableio.Step{want}) {
 			t.Fatalf("the exclusion is stored as %v, want %v", steps, want)
 		}
-		check(commitGaps(ctx, table, opRecordGap, func(*delta.Snapshot) []commit.Step { return steps }))
+		check(commitGaps(ctx, table, opRecordGap, func(*delta.Snapshot) []tableio.Step { return steps }))
 
 		gaps := gapsAfterRestart()
 		if len(gaps) != 1 || gaps[0].EmptiedColumn() != "phone" {
@@ -69,7 +69,7 @@ func TestEachEndOfAnExclusionOpensOneGap(t *testing.T) {
 }
 
 func TestEachPartitionGetsAGapForEachColumnThatItHasLost(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.commit(slices.Concat(records(0, 0, 2), records(1, 0, 5), records(2, 0, 1))...)
 		table, err := n.opts.Tables.Open(t.Context(), n.opts.Bucket, testPath)
@@ -105,7 +105,7 @@ func TestEachPartitionGetsAGapForEachColumnThatItHasLost(t *testing.T) {
 }
 
 func TestAGapOpensWhenAColumnThatHasLostValuesIsStoredAgain(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		excludes := readingDebezium(nil, map[string]string{config.BronzeExcludeKey: "pin"})
 		startNode(t, lake, excludes).commit(insertOf(0, `{"id":1,"pin":2}`))
 		expect.Prints(t, selectRows(t, lake, "", "after"), `[{"id":1,"pin":null}]`)

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func TestCommitOfUnknownOutcomeCountsOnce(t *testing.T) {
@@ -25,7 +25,7 @@ func TestCommitOfUnknownOutcomeCountsOnce(t *testing.T) {
 		"the answer is lost, then a read fails": {true, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				n := startNode(t, lake)
 				n.commit(record(0, 0, "v"))
 				n.takeAnnounced()
@@ -38,9 +38,9 @@ func TestCommitOfUnknownOutcomeCountsOnce(t *testing.T) {
 						t.Errorf("%s is deleted, although the table may need it", key)
 					case verb == "commit" && !lost.Swap(true):
 						if tc.arrives {
-							return errors.Join(do(), store.ErrUnknownOutcome)
+							return errors.Join(do(), objstore.ErrUnknownOutcome)
 						}
-						return store.ErrUnknownOutcome
+						return objstore.ErrUnknownOutcome
 					case verb == "read" && lost.Load() && reads.Add(1) <= tc.failedReads:
 						return errors.New("503")
 					}
@@ -63,7 +63,7 @@ func TestCommitOfUnknownOutcomeCountsOnce(t *testing.T) {
 func TestStoreThatFailsIsTriedAgainWithGrowingPauses(t *testing.T) {
 	for _, failing := range []string{"upload", "commit"} {
 		t.Run(failing, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				n := startNode(t, lake)
 				n.commit(record(0, 0, "v"))
 				n.takeAnnounced()
@@ -108,20 +108,20 @@ func TestStoreThatFailsIsTriedAgainWithGrowingPauses(t *testing.T) {
 func TestPermanentErrorEndsTheAppender(t *testing.T) {
 	for _, failing := range []string{"upload", "commit", "dead letters"} {
 		t.Run(failing, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				n := startNode(t, lake)
 				n.commit(record(0, 0, "v"))
 				p, idle := n.join(0), n.join(1)
-				n.lake.refuse(failing, store.ErrPermission)
+				n.lake.refuse(failing, objstore.ErrPermission)
 				if failing == "dead letters" {
-					n.set(func() { n.letterErr = store.ErrPermission })
+					n.set(func() { n.letterErr = objstore.ErrPermission })
 				}
 
 				n.add(p, record(0, 1, "bad"))
 				pass(testInterval)
 				_, joinErr := n.Join(t.Context(), 2, 1)
 				for i, err := range []error{context.Cause(idle.Context()), p.Leave(t.Context()), joinErr, n.stop()} {
-					if !errors.Is(err, store.ErrPermission) {
+					if !errors.Is(err, objstore.ErrPermission) {
 						t.Errorf("call %d has returned %v", i, err)
 					}
 				}
@@ -134,7 +134,7 @@ func TestPermanentErrorEndsTheAppender(t *testing.T) {
 }
 
 func TestDeadLettersAreStoredBeforeTheCommitThatSkipsThem(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, decodingWith(&strictDecoder{errs: map[string]error{"masked": errTransform, "odd": errMalformed}}))
 		n.set(func() { n.letterErr = errors.New("503") })
 		n.add(n.join(0), record(0, 3, "v"), record(0, 4, "odd"), record(0, 5, "v"))
@@ -163,11 +163,11 @@ func TestDeadLettersAreStoredBeforeTheCommitThatSkipsThem(t *testing.T) {
 }
 
 func TestIntolerantPartitionEndsBeforeItsFirstDeadLetter(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, func(o *Options) { o.FailOnPoison = true })
 		p := n.join(0)
 		batch := batchOf(record(0, 0, "v"), record(0, 1, "bad"), record(0, 2, "v"))
-		if err := p.Add(t.Context(), batch); err == nil || commit.Transient(err) || !strings.Contains(err.Error(), "shop.t-0-1") {
+		if err := p.Add(t.Context(), batch); err == nil || tableio.Transient(err) || !strings.Contains(err.Error(), "shop.t-0-1") {
 			t.Fatalf("adding a record that cannot be decoded: %v", err)
 		}
 
@@ -184,10 +184,10 @@ func TestIntolerantPartitionEndsBeforeItsFirstDeadLetter(t *testing.T) {
 }
 
 func TestErrorThatIsNotTheRecordsFaultMakesNoDeadLetter(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
-		n := startNode(t, lake, decodingWith(&strictDecoder{errs: map[string]error{"later": store.ErrPermission}}))
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
+		n := startNode(t, lake, decodingWith(&strictDecoder{errs: map[string]error{"later": objstore.ErrPermission}}))
 		p := n.join(0)
-		if err := p.Add(t.Context(), batchOf(record(0, 0, "v"), record(0, 1, "later"))); !commit.Transient(err) || p.Next() != 1 {
+		if err := p.Add(t.Context(), batchOf(record(0, 0, "v"), record(0, 1, "later"))); !tableio.Transient(err) || p.Next() != 1 {
 			t.Fatalf("the partition continues at %d: %v", p.Next(), err)
 		}
 		pass(testInterval)

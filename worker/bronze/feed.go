@@ -5,7 +5,7 @@ import (
 	"unsafe"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/worker/packed"
 )
 
 // Feed passes the packed changes of committed versions to those who merge on this node.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/worker/packed"
 )
 
 // packFeed collects the packs that it is offered.
@@ -66,7 +66,7 @@ func wantPacked(t *testing.T, packs []*packed.Pack, want, stored []connectors.Ch
 }
 
 func TestAVersionIsExpectedBeforeItIsInTheLog(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		feed := &packFeed{}
 		n := startNode(t, lake, func(o *Options) { o.Feed = feed })
 		n.commit(record(0, 0, "v"))
@@ -86,7 +86,7 @@ func TestAVersionIsExpectedBeforeItIsInTheLog(t *testing.T) {
 }
 
 func TestALetterOutlivesTheMemoryOfItsRecord(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, func(o *Options) { o.NewDecoder = ofFormat("debezium") })
 		p := n.join(0)
 		sent := record(0, 0, "not JSON")

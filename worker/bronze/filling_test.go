@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -30,7 +30,7 @@ func TestABacklogFillsItsChunks(t *testing.T) {
 		"a broker is down": {interval: time.Second, catchesUp: never, stalls: 20 * step, want: 25 * step},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				n := startNode(t, lake, func(o *Options) { o.Interval = c.interval })
 				behind, current := n.join(0), n.join(1)
 				if !c.isFirstCommit {

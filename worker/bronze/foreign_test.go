@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func TestATableOfAnotherProgramIsNotAppendedTo(t *testing.T) {
@@ -16,7 +16,7 @@ func TestATableOfAnotherProgramIsNotAppendedTo(t *testing.T) {
 	if _, err := o.Tables.OpenOrCreate(t.Context(), o.Bucket, o.Path, other); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := New(o).Join(t.Context(), 0, 1); err == nil || commit.Transient(err) || !strings.Contains(err.Error(), "bronze.path") {
+	if _, err := New(o).Join(t.Context(), 0, 1); err == nil || tableio.Transient(err) || !strings.Contains(err.Error(), "bronze.path") {
 		t.Fatalf("Join: %v", err)
 	}
 }

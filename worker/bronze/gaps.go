@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/internal/taskkit/update"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // Gap is a range of records that a partition's tables lack. It is open until a snapshot has covered it, a reset has fetched its records, or
@@ -74,17 +74,17 @@ func (g Gap) stored(s *delta.Snapshot, field string) int64 {
 }
 
 // raise returns the step that raises a field to a value, or none if it is that high already.
-func (g Gap) raise(s *delta.Snapshot, field string, to int64) []commit.Step {
+func (g Gap) raise(s *delta.Snapshot, field string, to int64) []tableio.Step {
 	from := g.stored(s, field)
 	if from >= to {
 		return nil
 	}
-	return []commit.Step{{App: g.appID(field), From: from, To: to}}
+	return []tableio.Step{{App: g.appID(field), From: from, To: to}}
 }
 
 // Steps returns the steps that record the gap as found now. They belong in the commit that moves the progress past it. There are none if
 // the gap is open already.
-func (g Gap) Steps(s *delta.Snapshot, now time.Time) []commit.Step {
+func (g Gap) Steps(s *delta.Snapshot, now time.Time) []tableio.Step {
 	found := g.stored(s, gapFound)
 	open := found > g.stored(s, gapClosed)
 	if open && g.stored(s, gapEnd) >= g.End {
@@ -162,7 +162,7 @@ func (p *Partition) BeginAfterGap(ctx context.Context, offset int64) error {
 		return err
 	}
 
-	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) []commit.Step {
+	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) []tableio.Step {
 		progress, err := ProgressOf(s, a.opts.Connector, a.opts.Topic, a.opts.TopicID, p.id)
 		if err != nil || progress.Next >= 0 {
 			return nil // another writer was faster, and Reseek finds out what it has done
@@ -182,7 +182,7 @@ func (p *Partition) ExtendGap(ctx context.Context, from, to int64) (extended boo
 		return false, nil
 	}
 
-	err = commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) []commit.Step {
+	err = commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) []tableio.Step {
 		progress, err := ProgressOf(s, a.opts.Connector, a.opts.Topic, a.opts.TopicID, p.id)
 		endsThere := func(g Gap) bool { return g.Table == "" && g.Partition == p.id && g.End == from }
 		extended = err == nil && progress.Next == from && slices.ContainsFunc(OpenGaps(s, a.opts.Topic), endsThere)
@@ -196,7 +196,7 @@ func (p *Partition) ExtendGap(ctx context.Context, from, to int64) (extended boo
 
 // RecordExpired records that the silver table at a path begins without the records of a topic that retention has deleted.
 func RecordExpired(ctx context.Context, t *delta.Table, topic, path string) error {
-	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) (steps []commit.Step) {
+	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) (steps []tableio.Step) {
 		for partition, begin := range Begins(s, topic) {
 			steps = append(steps, Gap{Topic: topic, Partition: partition, Table: path, End: begin}.Steps(s, time.Now())...)
 		}
@@ -220,7 +220,7 @@ func MarkRequested(ctx context.Context, t *delta.Table, gaps []Gap) error {
 }
 
 func markGaps(ctx context.Context, t *delta.Table, operation, field string, gaps []Gap) error {
-	return commitGaps(ctx, t, operation, func(s *delta.Snapshot) (steps []commit.Step) {
+	return commitGaps(ctx, t, operation, func(s *delta.Snapshot) (steps []tableio.Step) {
 		for _, g := range gaps {
 			steps = append(steps, g.raise(s, field, g.FoundMs)...)
 		}
@@ -229,12 +229,12 @@ func markGaps(ctx context.Context, t *delta.Table, operation, field string, gaps
 }
 
 // commitGaps commits the steps that stepsOf returns for the newest version, if there are any. Repeating it after an error is harmless.
-func commitGaps(ctx context.Context, t *delta.Table, operation string, stepsOf func(*delta.Snapshot) []commit.Step) error {
+func commitGaps(ctx context.Context, t *delta.Table, operation string, stepsOf func(*delta.Snapshot) []tableio.Step) error {
 	return commitSteps(ctx, t, operation, "the gaps", stepsOf)
 }
 
 // commitSteps is commitGaps for any txns. what names them in errors.
-func commitSteps(ctx context.Context, t *delta.Table, operation, what string, stepsOf func(*delta.Snapshot) []commit.Step) error {
+func commitSteps(ctx context.Context, t *delta.Table, operation, what string, stepsOf func(*delta.Snapshot) []tableio.Step) error {
 	_, err := update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		steps := stepsOf(s)
 		for _, step := range steps {
@@ -249,7 +249,7 @@ func commitSteps(ctx context.Context, t *delta.Table, operation, what string, st
 
 	err = fmt.Errorf("store %s of %s: %w", what, t.URL(), err)
 	if errors.Is(err, delta.ErrProgress) {
-		return commit.Retry(err)
+		return tableio.Retry(err)
 	}
 	return err
 }

@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func tableForGaps(t *testing.T) *delta.Table {
@@ -30,7 +30,7 @@ func tableForGaps(t *testing.T) *delta.Table {
 
 func recordGapAt(t *testing.T, table *delta.Table, g Gap, ms int64) {
 	t.Helper()
-	stepsOf := func(s *delta.Snapshot) []commit.Step { return g.Steps(s, time.UnixMilli(ms)) }
+	stepsOf := func(s *delta.Snapshot) []tableio.Step { return g.Steps(s, time.UnixMilli(ms)) }
 	if err := commitGaps(t.Context(), table, opRecordGap, stepsOf); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func TestClosingAGapLeavesALaterOneOpen(t *testing.T) {
 }
 
 func TestOnlyAGapAtTheEndOfItsPartitionIsExtended(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.commit(record(0, 4, "v"))
 		complete, late := n.join(0), n.join(1)

@@ -11,16 +11,16 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/generation"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // generationPrefix begins the name of the txn that stores a generation: sluice-generation/TOPIC/BASE. Its version is the number of the
 // topic's id, or noTopicID. This is the first version of the format; another one needs another prefix.
-const generationPrefix = lakenames.TxnGeneration
+const generationPrefix = lakeformat.TxnGeneration
 
 // noTopicID stands for the id of a topic whose broker has no ids.
 const noTopicID = 0
@@ -138,7 +138,7 @@ func (c Continuation) Needed(s *delta.Snapshot) bool {
 // The topic of an event store cannot have generations, because its records contain
 // their own offsets.
 func BeginGeneration(ctx context.Context, t *delta.Table, c Continuation) (began bool, err error) {
-	err = commitSteps(ctx, t, opBeginGeneration, "a new generation", func(s *delta.Snapshot) []commit.Step {
+	err = commitSteps(ctx, t, opBeginGeneration, "a new generation", func(s *delta.Snapshot) []tableio.Step {
 		if !c.Needed(s) || (c.Restarted && c.unread(s)) {
 			return nil
 		}
@@ -154,7 +154,7 @@ func (c Continuation) unread(s *delta.Snapshot) bool {
 	return err == nil && p.Base > 0 && len(KafkaOffsets(s, c.Connector, c.Topic.Name)) == 0
 }
 
-func (c Continuation) steps(snapshot *delta.Snapshot, now time.Time) []commit.Step {
+func (c Continuation) steps(snapshot *delta.Snapshot, now time.Time) []tableio.Step {
 	topic := c.Topic.Name
 	from := map[string]int64{} // the progress, by the name of its txn
 	for partition := range c.Topic.Partitions {
@@ -175,9 +175,9 @@ func (c Continuation) steps(snapshot *delta.Snapshot, now time.Time) []commit.St
 		number = topicNumber(c.Topic.ID)
 	}
 
-	steps := []commit.Step{{App: generationPrefix + topic + "/" + strconv.FormatInt(base, 10), From: -1, To: number}}
+	steps := []tableio.Step{{App: generationPrefix + topic + "/" + strconv.FormatInt(base, 10), From: -1, To: number}}
 	for _, app := range slices.Sorted(maps.Keys(from)) {
-		steps = append(steps, commit.Step{App: app, From: from[app], To: base})
+		steps = append(steps, tableio.Step{App: app, From: from[app], To: base})
 	}
 	resets := pendingResets(snapshot, topic)
 	for _, partition := range slices.Sorted(maps.Keys(resets)) { // their records went with the former topic

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -28,7 +28,7 @@ func continuation(id string, partitions int32) Continuation {
 	return Continuation{Connector: "c", Topic: kafka.Topic{Name: testTopic, ID: id, Partitions: partitions}, Lossless: true}
 }
 
-func beginGeneration(t *testing.T, lake store.Bucket, c Continuation) bool {
+func beginGeneration(t *testing.T, lake objstore.Bucket, c Continuation) bool {
 	t.Helper()
 	began, err := BeginGeneration(t.Context(), snapshotOf(t, lake).Table(), c)
 	if err != nil {
@@ -39,7 +39,7 @@ func beginGeneration(t *testing.T, lake store.Bucket, c Continuation) bool {
 
 // Tables store these names, so every later release must read them.
 func TestGoldenGenerations(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake, onTopic(firstTopic)).commit(record(0, 0, "v"), record(1, 7, "v"))
 		beginGeneration(t, lake, continuation(secondTopic, 3))
 		beginGeneration(t, lake, continuation(thirdTopic, 1))
@@ -63,7 +63,7 @@ func TestGoldenGenerations(t *testing.T) {
 }
 
 func TestGenerationRefusesFormerWriters(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		former := startNode(t, lake, onTopic(firstTopic), func(o *Options) { o.Connector = "former-name" })
 		former.commit(record(1, 0, "v"))
 		p := former.join(1) // the new topic does not have this partition
@@ -78,7 +78,7 @@ func TestGenerationRefusesFormerWriters(t *testing.T) {
 }
 
 func TestGenerationUnderAnotherName(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake, onTopic(firstTopic)).commit(record(0, 0, "v"), record(1, 0, "v"))
 		beginGeneration(t, lake, continuation(secondTopic, 1))
 		n := startNode(t, lake, onTopic(secondTopic), func(o *Options) { o.Connector = "renamed" })
@@ -96,7 +96,7 @@ func TestGenerationUnderAnotherName(t *testing.T) {
 }
 
 func TestGenerationBeginsOnlyWhenNeeded(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake, onTopic(firstTopic)).commit(record(0, 0, "v"))
 		if beginGeneration(t, lake, continuation(firstTopic, 2)) {
 			t.Error("a topic that has only gained a partition begins a generation")
@@ -139,7 +139,7 @@ func TestSameGenerations(t *testing.T) {
 }
 
 func TestEveryCommitOfAGenerationMirrorsKafkasOffsets(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		options := TableOptions(testTopic)
 		options.Progress = []delta.Txn{{AppID: generationPrefix + testTopic + "/100", Version: TopicNumber(topicA)}}
 		expect.Must(delta.Create(t.Context(), lake, testPath, options))

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // A file of the table that somebody has deleted does not come back by trying again: the reader says what is wrong.
@@ -19,7 +19,7 @@ func TestDeletedFileIsPermanentError(t *testing.T) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 
-	lake, tables := mem.New("lake"), commit.NewTables(nil)
+	lake, tables := mem.New("lake"), tableio.NewTables(nil)
 	a := New(Options{
 		Connector:  "c",
 		Topic:      "shop.t",
@@ -57,14 +57,14 @@ func TestDeletedFileIsPermanentError(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	files, err := commit.Appended(ctx, table, 1)
+	files, err := tableio.Appended(ctx, table, 1)
 	if err != nil || len(files) != 1 {
 		t.Fatal(files, err)
 	}
 	if err := lake.Delete(ctx, "bronze/t/"+files[0].Path); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err = ReadVersion(ctx, table, 1, dec, ReadOptions{}); !errors.Is(err, store.ErrNotFound) {
+	if _, _, err = ReadVersion(ctx, table, 1, dec, ReadOptions{}); !errors.Is(err, objstore.ErrNotFound) {
 		t.Errorf("%v", err)
 	}
 
@@ -74,7 +74,7 @@ func TestDeletedFileIsPermanentError(t *testing.T) {
 	}
 	defer b.Close()
 
-	if _, _, _, err = b.Next(); commit.Transient(err) || !errors.Is(err, store.ErrNotFound) ||
+	if _, _, _, err = b.Next(); tableio.Transient(err) || !errors.Is(err, objstore.ErrNotFound) ||
 		!strings.Contains(err.Error(), "restore the file") {
 		t.Errorf("%v", err)
 	}

@@ -3,7 +3,7 @@ package bronze
 import (
 	"bytes"
 
-	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/internal/lake/columnar"
 )
 
 // A pump encodes its rows as soon as it has this many rows or bytes, while they are still in the processor's cache.

@@ -8,12 +8,12 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/worker/packed"
 )
 
 func TestBusyAndQuietPartitionsShareAFile(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, func(o *Options) { o.MaxBytes = 1 << 28 })
 		var want []connectors.Record
 		for id, count := range []int64{3, 3*laneRows + 1, 2, encodeRows} {
@@ -66,7 +66,7 @@ func TestBusyAndQuietPartitionsShareAFile(t *testing.T) {
 }
 
 func TestADroppedPartitionReturnsItsBuffers(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, func(o *Options) { o.MaxBytes = 1 << 28 })
 		p := n.join(0)
 		n.add(p, records(0, 0, encodeRows+1)...)
@@ -77,7 +77,7 @@ func TestADroppedPartitionReturnsItsBuffers(t *testing.T) {
 
 // Whoever merges a version needs room for all its rows, however well they compress.
 func TestRepetitiveRowsFillAChunk(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, func(o *Options) { o.MaxBytes, o.Feed = 4<<20, nil })
 		var rs []connectors.Record
 		for offset := range int64(24) {

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func must(t *testing.T, err error) {
@@ -23,11 +23,11 @@ func tableWithTxns(t *testing.T, txns map[string]int64) *delta.Table {
 	table, err := delta.Create(t.Context(), mem.New("lake"), testPath, TableOptions("t"))
 	must(t, err)
 
-	var steps []commit.Step
+	var steps []tableio.Step
 	for app, version := range txns {
-		steps = append(steps, commit.Step{App: app, From: -1, To: version})
+		steps = append(steps, tableio.Step{App: app, From: -1, To: version})
 	}
-	must(t, commitGaps(t.Context(), table, opRecordGap, func(*delta.Snapshot) []commit.Step { return steps }))
+	must(t, commitGaps(t.Context(), table, opRecordGap, func(*delta.Snapshot) []tableio.Step { return steps }))
 	return table
 }
 

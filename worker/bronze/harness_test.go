@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	deltarows "sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	deltarows "sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/worker/tableio"
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 )
 
 // simulate runs a test in simulated time, with an empty lake.
-func simulate(t *testing.T, test func(t *testing.T, lake store.Bucket)) {
+func simulate(t *testing.T, test func(t *testing.T, lake objstore.Bucket)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) { test(t, mem.New("lake")) })
 }
@@ -84,7 +84,7 @@ type node struct {
 	unfollowed bool  // nobody wants the changes
 }
 
-func startNode(t *testing.T, lake store.Bucket, changes ...func(*Options)) *node {
+func startNode(t *testing.T, lake objstore.Bucket, changes ...func(*Options)) *node {
 	n := &node{t: t, lake: hookedLake{storetest.Wrap(lake)}}
 	o := Options{
 		Connector:   "c",
@@ -94,7 +94,7 @@ func startNode(t *testing.T, lake store.Bucket, changes ...func(*Options)) *node
 		MaxBytes:    1 << 20,
 		Bucket:      n.lake,
 		Path:        testPath,
-		Tables:      commit.NewTables(nil),
+		Tables:      tableio.NewTables(nil),
 		NewDecoder:  newText,
 		DeadLetters: n,
 		Feed:        unpackingFeed{n},
@@ -247,7 +247,7 @@ func placesOf(changes []connectors.Change) string {
 }
 
 // snapshotOf returns the newest version of the table as a new reader sees it, or nil if there is no table.
-func snapshotOf(t *testing.T, lake store.Bucket) *delta.Snapshot {
+func snapshotOf(t *testing.T, lake objstore.Bucket) *delta.Snapshot {
 	t.Helper()
 	table, err := delta.Open(t.Context(), lake, testPath)
 	if errors.Is(err, delta.ErrNotTable) {
@@ -260,7 +260,7 @@ func snapshotOf(t *testing.T, lake store.Bucket) *delta.Snapshot {
 }
 
 // selectRows returns some columns of all rows, sorted, with the values of a row joined by sep.
-func selectRows(t *testing.T, lake store.Bucket, sep string, columns ...string) (rows []string) {
+func selectRows(t *testing.T, lake objstore.Bucket, sep string, columns ...string) (rows []string) {
 	t.Helper()
 	s := snapshotOf(t, lake)
 	if s == nil {
@@ -297,7 +297,7 @@ func textOf(v connectors.Value) string {
 }
 
 // wantTable checks which records the table holds, and its progress as fmt prints a map.
-func wantTable(t *testing.T, lake store.Bucket, places, progress string) {
+func wantTable(t *testing.T, lake objstore.Bucket, places, progress string) {
 	t.Helper()
 	synctest.Wait()
 	var next map[int32]int64
@@ -310,7 +310,7 @@ func wantTable(t *testing.T, lake store.Bucket, places, progress string) {
 }
 
 // keysOf returns the objects of the table.
-func keysOf(t *testing.T, lake store.Bucket) (keys []string) {
+func keysOf(t *testing.T, lake objstore.Bucket) (keys []string) {
 	t.Helper()
 	for info, err := range lake.List(t.Context(), testPath+"/", "") {
 		if err != nil {
@@ -321,7 +321,7 @@ func keysOf(t *testing.T, lake store.Bucket) (keys []string) {
 	return keys
 }
 
-func deleteTable(t *testing.T, lake store.Bucket) {
+func deleteTable(t *testing.T, lake objstore.Bucket) {
 	t.Helper()
 	for _, key := range keysOf(t, lake) {
 		if err := lake.Delete(t.Context(), key); err != nil {

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/privacy/bans"
+	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // A ban keeps an erased column out of new records. If email was erased and a column mail appears in its place, Sluice cannot know whether
@@ -107,7 +107,7 @@ func (a *Appender) recordEmptied(ctx context.Context, column bans.Lifted) error 
 
 	// A gap stores the times at which it was found and closed, and is open while the first is the later one.
 	foundAt := time.UnixMilli(max(a.opts.Now().UnixMilli(), column.AtMs))
-	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) (steps []commit.Step) {
+	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) (steps []tableio.Step) {
 		for _, gap := range a.unrecordedGaps(s, column) {
 			if hadColumn {
 				steps = append(steps, gap.Steps(s, foundAt)...)

@@ -12,17 +12,17 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/privacy/bans"
-	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/privacy/scrub"
 )
 
 // A change of the bans in the lake ends a hold without restarting the task.
 func TestAPartitionThatPassesAHeldRecordNoLongerReportsAWait(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		p := n.join(0)
 		held := notice.Notice{Key: notice.Key{Kind: "column-held", Table: "db", Subject: "pin"}}
@@ -99,7 +99,7 @@ func TestOnlyRecordsFromKafkaWaitForADecision(t *testing.T) {
 }
 
 func TestALiftedBanLeavesAGapOnlyIfTheTopicHadItsColumn(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, readingDebezium(nil, nil))
 		lift := func(column string, at time.Time) {
 			must(t, n.recordEmptied(t.Context(), bans.Lifted{Name: column, AtMs: at.UnixMilli(), Needs: []string{column}}))
@@ -124,7 +124,7 @@ func TestALiftedBanLeavesAGapOnlyIfTheTopicHadItsColumn(t *testing.T) {
 }
 
 func TestTheWaitOfAnyPartitionIsReported(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.join(0).setWaitReason("")
 		n.join(1).setWaitReason("a schema")

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/privacy/bans"
+	"sluice.io/sluice/worker/privacy/bans"
 )
 
 func TestAHoldAtAnotherOffsetClearsAllEarlierNotices(t *testing.T) {

@@ -3,7 +3,7 @@ package bronze
 import (
 	"time"
 
-	"sluice.io/sluice/connectors/columnar"
+	"sluice.io/sluice/internal/lake/columnar"
 )
 
 // openDecoder gives the partition a decoder and a builder, unless it has them. The caller holds p.mu, or has not shared p yet.

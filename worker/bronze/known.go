@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // Known returns a function that reports whether a reader has a record of s. The reader has merged a version, or -1, and has stored the

@@ -11,8 +11,8 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func TestHugeRecordsAreDecodedInTurn(t *testing.T) {
@@ -25,7 +25,7 @@ func TestHugeRecordsAreDecodedInTurn(t *testing.T) {
 			MaxBytes:     1 << 30,
 			Bucket:       mem.New("lake"),
 			Path:         "bronze/t",
-			Tables:       commit.NewTables(nil),
+			Tables:       tableio.NewTables(nil),
 			LargeDecodes: turn,
 			NewDecoder:   func() (connectors.Decoder, error) { return formats.Default().New("debezium", cdc.Options{}) },
 		})

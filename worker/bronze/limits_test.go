@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -24,7 +24,7 @@ func TestMemoryIsBoundedWhileTheStoreIsDown(t *testing.T) {
 	} {
 		for _, hot := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", changes kept: ", hot), func(t *testing.T) {
-				simulate(t, func(t *testing.T, lake store.Bucket) {
+				simulate(t, func(t *testing.T, lake objstore.Bucket) {
 					n := startNode(t, lake, change, func(o *Options) { o.Feed = unpackingFeed{keep(hot)} })
 					n.lake.refuse("upload", errors.New("503"))
 					p := n.join(0)
@@ -57,7 +57,7 @@ func TestMemoryIsBoundedWhileTheStoreIsDown(t *testing.T) {
 
 // Other appenders of the node may have used up the budget. This one then commits what it has at once, and does not starve.
 func TestAppenderGoesOnWhenOthersHoldTheMemory(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.memory.Add(n.memory.Limit())
 		n.add(n.join(0), records(0, 0, 200)...)
@@ -120,7 +120,7 @@ func TestALargeRecordFillsAChunkUnlessItsRequestContinues(t *testing.T) {
 }
 
 func TestDeadLettersCountAsMemoryUntilTheyAreStored(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		const size = 30_000
 		n := startNode(t, lake, decodingWith(&strictDecoder{errs: map[string]error{strings.Repeat("v", size): errMalformed}}))
 		n.set(func() { n.letterErr = errors.New("503") })

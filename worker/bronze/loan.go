@@ -2,7 +2,7 @@ package bronze
 
 import (
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/scribble"
+	"sluice.io/sluice/internal/sys/poison"
 )
 
 // lender gives a decoder records whose memory is going to be reused.
@@ -26,14 +26,14 @@ func (l *lender) lend(r *connectors.Record) *connectors.Record {
 func (l *lender) reclaim(r *connectors.Record) {
 	l.forgets = connectors.Recycle(l.dec)
 	if l.forgets && overwrites(r) {
-		scribble.Bytes(r.Key)
-		scribble.Bytes(r.Value)
+		poison.Bytes(r.Key)
+		poison.Bytes(r.Value)
 		for _, h := range r.Headers {
-			scribble.Bytes(h.Value)
+			poison.Bytes(h.Value)
 		}
 		*r = connectors.Record{}
 	}
 }
 
 // overwrites reports whether a test lends a copy of a record and overwrites it afterwards. Every other record takes the usual path.
-func overwrites(r *connectors.Record) bool { return scribble.On && r.Offset%2 == 0 }
+func overwrites(r *connectors.Record) bool { return poison.On && r.Offset%2 == 0 }

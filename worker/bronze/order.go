@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // span is a range of rows in a file.

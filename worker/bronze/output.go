@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // With bronze.enabled=false, an Appender gives its records to an Output, which adds their rows to silver. The table at Options.Path then
@@ -75,7 +75,7 @@ func (a *Appender) withOutput(ctx context.Context, p Progress, partition int32) 
 func (p *Partition) addToOutput(buf *buffer, rec *connectors.Record, changes []connectors.Change) error {
 	reason, err := buf.output.Add(changes)
 	if err != nil {
-		return commit.Permanent(fmt.Errorf("encode the rows of %s: %w", rec.EventID(), err))
+		return tableio.Permanent(fmt.Errorf("encode the rows of %s: %w", rec.EventID(), err))
 	}
 
 	if reason != "" {
@@ -125,7 +125,7 @@ func (a *Appender) uploadOutput(ctx context.Context, c *chunk) error {
 	start := a.opts.Now()
 	delivery, err := a.opts.Output.Encode(ctx, buffers, ends)
 	if err != nil {
-		return fmt.Errorf("encode the rows of %s: %w", a.opts.Topic, commit.Permanent(err))
+		return fmt.Errorf("encode the rows of %s: %w", a.opts.Topic, tableio.Permanent(err))
 	}
 	c.took.encode = a.opts.Now().Sub(start)
 
@@ -190,7 +190,7 @@ func (a *Appender) openOffsets(ctx context.Context) (*delta.Table, error) {
 		return nil, err
 	}
 
-	topicID := func(s *delta.Snapshot) []commit.Step { return a.progressSteps(&chunk{}, s) }
+	topicID := func(s *delta.Snapshot) []tableio.Step { return a.progressSteps(&chunk{}, s) }
 	if s := table.Cached(); s != nil && len(topicID(s)) == 0 {
 		return table, nil
 	}
@@ -226,7 +226,7 @@ func (a *Appender) continues(c *chunk, s *delta.Snapshot, offsets map[int32]int6
 // commitOffsets stores in the offsets table what the silver tables of a chunk do not show. Usually that is nothing.
 func (a *Appender) commitOffsets(ctx context.Context, table *delta.Table, c *chunk, receipt Receipt) error {
 	s := table.Cached()
-	var steps []commit.Step
+	var steps []tableio.Step
 	for _, buf := range c.buffers {
 		steps = append(steps, a.exclusionSteps(buf, s)...)
 
@@ -241,7 +241,7 @@ func (a *Appender) commitOffsets(ctx context.Context, table *delta.Table, c *chu
 	// A mark lists one of the topic's silver tables. It is a txn, a named number in the Delta log, and From: -1 requires that it is new.
 	for _, mark := range receipt.Marks {
 		if _, ok := s.Txn(mark); !ok {
-			steps = append(steps, commit.Step{App: mark, From: -1, To: 0})
+			steps = append(steps, tableio.Step{App: mark, From: -1, To: 0})
 		}
 	}
 	if len(steps) == 0 {
@@ -249,15 +249,15 @@ func (a *Appender) commitOffsets(ctx context.Context, table *delta.Table, c *chu
 	}
 
 	info := delta.CommitInfo{Operation: "STREAMING UPDATE", OperationParameters: map[string]string{"queryId": a.opts.Connector}}
-	_, err := a.opts.Tables.Append(ctx, table, commit.Append{Steps: steps, Info: info})
-	if errors.Is(err, commit.ErrLost) || errors.Is(err, delta.ErrReplaced) { // the next attempt finds out what has happened
-		return commit.Retry(err)
+	_, err := a.opts.Tables.Append(ctx, table, tableio.Append{Steps: steps, Info: info})
+	if errors.Is(err, tableio.ErrLost) || errors.Is(err, delta.ErrReplaced) { // the next attempt finds out what has happened
+		return tableio.Retry(err)
 	}
 	return err
 }
 
 // raiseSteps returns the steps that move those partitions of a topic forward that are below some offsets.
-func raiseSteps(s *delta.Snapshot, connector, topic string, offsets map[int32]int64) (steps []commit.Step) {
+func raiseSteps(s *delta.Snapshot, connector, topic string, offsets map[int32]int64) (steps []tableio.Step) {
 	for _, partition := range slices.Sorted(maps.Keys(offsets)) {
 		p, err := ProgressOf(s, connector, topic, "", partition)
 		if err == nil && p.Next < offsets[partition] { // whoever reads the partition reports the error

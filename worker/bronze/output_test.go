@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -92,7 +92,7 @@ type announcingOutput struct {
 	failure error
 }
 
-func startWithOutput(t *testing.T, lake store.Bucket, receipt Receipt, changes ...func(*Options)) *announcingOutput {
+func startWithOutput(t *testing.T, lake objstore.Bucket, receipt Receipt, changes ...func(*Options)) *announcingOutput {
 	out := &announcingOutput{offsets: map[int32]int64{}, receipt: receipt}
 	out.node = startNode(t, lake, append(changes, func(o *Options) {
 		o.Output = out
@@ -199,7 +199,7 @@ func TestWhenRecordsForAnOutputAreReadAgain(t *testing.T) {
 		"another writer has added them": {2, nil, ErrReseek, []string{"refused"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				n := startWithOutput(t, lake, Receipt{HasOffsets: true})
 				n.commit(record(0, 0, "v"))
 				n.takeAnnounced()
@@ -219,7 +219,7 @@ func TestWhenRecordsForAnOutputAreReadAgain(t *testing.T) {
 }
 
 func TestAChunkForAnOutputIsRefusedIfItsOffsetsTableHasChanged(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startWithOutput(t, lake, Receipt{})
 		n.commit(record(0, 0, "v"))
 		n.set(func() { n.offsets[0] = 1 })
@@ -241,7 +241,7 @@ func TestAChunkForAnOutputIsRefusedIfItsOffsetsTableHasChanged(t *testing.T) {
 }
 
 func TestAResetWithoutBronzeMovesOnlyItsCursor(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startWithOutput(t, lake, Receipt{HasOffsets: true})
 		n.commit(record(0, 9, "v"), record(1, 3, "v"))
 		must(t, RaiseOffsets(t.Context(), snapshotOf(t, lake).Table(), "c", testTopic, map[int32]int64{0: 10}))
@@ -278,7 +278,7 @@ func TestASkipCoversOnlyItsOwnRecord(t *testing.T) {
 }
 
 func TestTheRowsOfAllPartitionsCountAsMemoryUntilTheOutputHasThem(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		var n *announcingOutput
 		n = startWithOutput(t, lake, Receipt{}, func(o *Options) { o.Crash = func(phase string) { n.announce("%s", phase) } })
 		n.lake.refuse("commit", errors.New("503"))

@@ -7,25 +7,25 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/dv"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/privacy/bans"
+	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func TestAChunkIsReadAgainIfAnotherNodeHasRecreatedItsTable(t *testing.T) {
 	t.Parallel()
 
-	for name, start := range map[string]func(*testing.T, store.Bucket) *node{
-		"bronze":           func(t *testing.T, lake store.Bucket) *node { return startNode(t, lake) },
-		"an offsets table": func(t *testing.T, lake store.Bucket) *node { return startWithOutput(t, lake, Receipt{}).node },
+	for name, start := range map[string]func(*testing.T, objstore.Bucket) *node{
+		"bronze":           func(t *testing.T, lake objstore.Bucket) *node { return startNode(t, lake) },
+		"an offsets table": func(t *testing.T, lake objstore.Bucket) *node { return startWithOutput(t, lake, Receipt{}).node },
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				n := start(t, lake)
 				for offset := range int64(3) {
 					n.commit(record(0, offset, "v"))
@@ -48,11 +48,11 @@ func TestAChunkIsReadAgainIfAnotherNodeHasRecreatedItsTable(t *testing.T) {
 }
 
 func TestAChunkWithAResetMustContinueTheResetAndAllOtherPartitions(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.commit(record(1, 4, "v"))
-		commitTo(t, lake, func(*delta.Snapshot) []commit.Step {
-			return []commit.Step{{App: "cursor", From: -1, To: 2}, {App: "range", From: -1, To: 3}}
+		commitTo(t, lake, func(*delta.Snapshot) []tableio.Step {
+			return []tableio.Step{{App: "cursor", From: -1, To: 2}, {App: "range", From: -1, To: 3}}
 		})
 
 		for name, c := range map[string]struct {
@@ -64,7 +64,7 @@ func TestAChunkWithAResetMustContinueTheResetAndAllOtherPartitions(t *testing.T)
 			"the range has been stored":   {2, -1, 5, false},
 			"another partition has moved": {2, 3, 4, false},
 		} {
-			late := Progress{beingReset: true, txns: []commit.Step{{App: "cursor", From: c.cursor}, {App: "range", From: c.stored}}}
+			late := Progress{beingReset: true, txns: []tableio.Step{{App: "cursor", From: c.cursor}, {App: "range", From: c.stored}}}
 			buffers := []*buffer{{progress: late}, {partition: &Partition{id: 1}, progress: Progress{Next: c.next}}}
 			expect.Equal(t, n.continues(&chunk{buffers: buffers}, snapshotOf(t, lake), nil), c.want, name)
 		}
@@ -86,7 +86,7 @@ func TestABufferFromBeforeAReseekIsNeitherCutNorCountedAsCommitted(t *testing.T)
 }
 
 func TestRaisingOffsetsThatWereReachedCommitsNothing(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake).commit(record(0, 4, "v"), record(1, 2, "v"))
 		before := snapshotOf(t, lake)
 		must(t, RaiseOffsets(t.Context(), before.Table(), "c", testTopic, map[int32]int64{0: 5, 1: 1}))
@@ -95,19 +95,19 @@ func TestRaisingOffsetsThatWereReachedCommitsNothing(t *testing.T) {
 }
 
 func TestStepsThatAnotherWriterHasOvertakenMayBeTriedAgain(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake).commit(record(0, 4, "v"))
-		err := commitGaps(t.Context(), snapshotOf(t, lake).Table(), opRecordGap, func(*delta.Snapshot) []commit.Step {
-			return []commit.Step{{App: AppID("c", testTopic, 0), From: 3, To: 9}}
+		err := commitGaps(t.Context(), snapshotOf(t, lake).Table(), opRecordGap, func(*delta.Snapshot) []tableio.Step {
+			return []tableio.Step{{App: AppID("c", testTopic, 0), From: 3, To: 9}}
 		})
 
 		expect.Error(t, err, "store the gaps of mem://lake/bronze/t")
-		expect.Equal(t, commit.Transient(err), true, err)
+		expect.Equal(t, tableio.Transient(err), true, err)
 	})
 }
 
 func TestAnErasureDoesNotRemoveAFileWhoseDeletionVectorHasChanged(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake).commit(record(0, 0, "v"))
 		s := snapshotOf(t, lake)
 		file := slices.Collect(s.Files())[0]
@@ -143,7 +143,7 @@ func TestWhoContinuesATableThatHasAnotherTopicOfTheSameName(t *testing.T) {
 }
 
 func TestAResetPassesOffsetsThatKafkaHasCompactedAway(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.commit(record(0, 9, "v"))
 		resetTo(t, lake, map[int32]int64{0: 2})
@@ -159,7 +159,7 @@ func TestAResetPassesOffsetsThatKafkaHasCompactedAway(t *testing.T) {
 }
 
 func TestASecondLiftedBanNeitherRenewsNorClosesAnOpenGap(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, readingDebezium(nil, nil))
 		n.commit(insertOf(0, `{"id":1,"pin":null}`))
 		first := bans.Lifted{Name: "pin", AtMs: time.Now().UnixMilli()}
@@ -176,7 +176,7 @@ func TestASecondLiftedBanNeitherRenewsNorClosesAnOpenGap(t *testing.T) {
 }
 
 func TestAnOutputPassesTheRepeatOfAnErasedRecord(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		erased := bans.New()
 		erased.BanKey([]byte("k1"), "", time.Now())
 		must(t, erased.Save(t.Context(), lake, testTopic, "e"))
@@ -189,7 +189,7 @@ func TestAnOutputPassesTheRepeatOfAnErasedRecord(t *testing.T) {
 }
 
 func TestTheRepeatOfAnErasedRecordKeepsItsPlace(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		erased := bans.New()
 		erased.BanKey([]byte("k5"), "", time.Now())
 		must(t, erased.Save(t.Context(), lake, testTopic, "e"))

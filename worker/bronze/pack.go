@@ -4,11 +4,11 @@ import (
 	"context"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/columnar/parquet"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/parquet"
+	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/worker/packed"
 )
 
 // PackOptions configure PackVersion.
@@ -24,7 +24,7 @@ type PackOptions struct {
 const laneRows = 4096
 
 // PackVersion adds to a Packer the changes that a version of a bronze table has added, as they were when their records were decoded. They
-// are ordered by partition and offset within each file. It recycles all changes of dec. The error is store.ErrNotFound or
+// are ordered by partition and offset within each file. It recycles all changes of dec. The error is objstore.ErrNotFound or
 // delta.ErrVersionNotFound if the version cannot be read by itself any more; then use a Backlog.
 //
 // Rows that could not be decoded originally are tried again, since the format or a setting may have been corrected. Those that still cannot

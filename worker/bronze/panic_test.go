@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // A panic while rows are taken from a partition ends the Appender: the partition's lock does not stay held, so nothing waits forever.
@@ -22,7 +22,7 @@ func TestPanicOfTheCutEndsTheAppender(t *testing.T) {
 		MaxBytes:   1 << 20,
 		Bucket:     mem.New("lake"),
 		Path:       "bronze/t",
-		Tables:     commit.NewTables(nil),
+		Tables:     tableio.NewTables(nil),
 		NewDecoder: newText,
 	})
 

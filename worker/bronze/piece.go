@@ -4,7 +4,7 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/worker/packed"
 )
 
 // Piece is some rows of a Backlog that are not decoded yet. It does not depend on the Backlog's state, so any goroutine may decode it.

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // Progress is how far a partition is in a bronze table (D1).
@@ -22,7 +22,7 @@ type Progress struct {
 	Base int64
 	// txns are the entries of the table, one for each name, that of the connector first. From is -1 if there is no
 	// entry.
-	txns []commit.Step
+	txns []tableio.Step
 	// beingReset is set by an Appender for a partition with a pending reset. During a Refetch, Next and txns are those of the reset.
 	beingReset bool
 }
@@ -30,7 +30,7 @@ type Progress struct {
 // ProgressOf returns a partition's progress for a connector. topicID is Kafka's id of the topic, or "" if it is not
 // known. The error is ErrTopicChanged if the progress belongs to another topic with the same name.
 func ProgressOf(s *delta.Snapshot, connector, topic, topicID string, partition int32) (Progress, error) {
-	p := Progress{Next: -1, txns: []commit.Step{{App: AppID(connector, topic, partition), From: -1}}}
+	p := Progress{Next: -1, txns: []tableio.Step{{App: AppID(connector, topic, partition), From: -1}}}
 	ids, at := map[string]int64{}, map[string]int64{}
 	var current Generation
 	for x := range s.Txns() {
@@ -84,12 +84,12 @@ func ProgressOf(s *delta.Snapshot, connector, topic, topicID string, partition i
 		case name == connector:
 			p.txns[0].From = next
 		default:
-			p.txns = append(p.txns, commit.Step{App: AppID(name, topic, partition), From: next})
+			p.txns = append(p.txns, tableio.Step{App: AppID(name, topic, partition), From: next})
 		}
 		p.Next = max(p.Next, next, p.Base) // a former writer may have begun a partition that the generation did not know
 	}
 
-	slices.SortFunc(p.txns[1:], func(a, b commit.Step) int { return cmp.Compare(a.App, b.App) })
+	slices.SortFunc(p.txns[1:], func(a, b tableio.Step) int { return cmp.Compare(a.App, b.App) })
 	return p, nil
 }
 
@@ -122,7 +122,7 @@ func Writers(s *delta.Snapshot, topic string) (names []string) {
 }
 
 // Steps returns the steps that move the progress to an offset, under all names.
-func (p Progress) Steps(to int64) []commit.Step {
+func (p Progress) Steps(to int64) []tableio.Step {
 	steps := slices.Clone(p.txns)
 	for i := range steps {
 		steps[i].To = to

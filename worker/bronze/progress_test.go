@@ -6,8 +6,8 @@ import (
 	"maps"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 const topicA, topicB = "AAAAAAAAAAAAAAAAAAAAAQ", "AQAAAAAAAAAAAAAAAAAAAQ"

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // TestFewRowsTakeFewBytes: a file of one row does not cost columns of thousands.

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 // column reads one text column of a file.
-func column(t interface{ Fatal(...any) }, b store.Bucket, key, name string) []string {
+func column(t interface{ Fatal(...any) }, b objstore.Bucket, key, name string) []string {
 	ctx := context.Background()
 	data, err := b.Get(ctx, key)
 	if err != nil {

@@ -10,14 +10,14 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // openBacklog opens a backlog that ends with the newest version.
-func openBacklog(t *testing.T, lake store.Bucket, o BacklogOptions) *Backlog {
+func openBacklog(t *testing.T, lake objstore.Bucket, o BacklogOptions) *Backlog {
 	t.Helper()
 	s := snapshotOf(t, lake)
 	o.Upto = s.Version
@@ -87,7 +87,7 @@ func TestRowsAreDecodedAgainWithTheCurrentSettings(t *testing.T) {
 		"a transform that refuses a letter": {map[string]error{"odd": errTransform}, "0@0 0@1 0@2 [0@1]", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				n := startNode(t, lake, decodingWith(&strictDecoder{errs: map[string]error{"odd": errMalformed}}))
 				n.commit(record(0, 0, "a"), record(0, 1, "odd"), record(0, 2, "b"))
 				table, dec := snapshotOf(t, lake).Table(), &strictDecoder{errs: tc.errs}
@@ -114,7 +114,7 @@ func TestRowsAreDecodedAgainWithTheCurrentSettings(t *testing.T) {
 }
 
 func TestRowsThatCannotBeReadBackAreAnError(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake).commit(record(0, 0, "v"))
 		for want, dec := range map[string]connectors.Decoder{
 			"has cdc.format changed": describing,
@@ -129,7 +129,7 @@ func TestRowsThatCannotBeReadBackAreAnError(t *testing.T) {
 }
 
 func TestVersionIsAdmittedBeforeItIsRead(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake).commit(record(0, 0, "v"))
 		s := snapshotOf(t, lake)
 		var asked []int64
@@ -152,7 +152,7 @@ func TestVersionIsAdmittedBeforeItIsRead(t *testing.T) {
 }
 
 func TestVersionThatCompressesWellIsAdmittedByItsRows(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake).commit(largeRecords(1).Records...)
 		s := snapshotOf(t, lake)
 		var asked int64
@@ -167,7 +167,7 @@ func TestVersionThatCompressesWellIsAdmittedByItsRows(t *testing.T) {
 }
 
 func TestReadersSelectTopicsOfASharedTable(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake, func(o *Options) { o.Topic = "shop.other" }).commit(record(0, 1, "v"))
 		startNode(t, lake).commit(record(0, 0, "v"))
 		s, dec := snapshotOf(t, lake), &textDecoder{}
@@ -195,7 +195,7 @@ func TestReadersSelectTopicsOfASharedTable(t *testing.T) {
 }
 
 func TestBacklogOmitsWhatWasKnownBeforeACompaction(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.commit(record(0, 0, "v"), record(0, 1, "v"))
 		before := snapshotOf(t, lake)
@@ -219,7 +219,7 @@ func TestBacklogOmitsWhatWasKnownBeforeACompaction(t *testing.T) {
 }
 
 func TestBacklogTellsTheSizeOfWhatIsAhead(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n, piece := startNode(t, lake), int64(backlogRows)
 		n.commit(record(1, 0, "known"))
 		n.commit(records(0, 0, 2*piece)...)
@@ -242,7 +242,7 @@ func TestBacklogTellsTheSizeOfWhatIsAhead(t *testing.T) {
 }
 
 func TestCutsSeparateOffsets(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		threeFiles(t, lake)
 		n := startNode(t, lake)
 		startNode(t, lake, func(o *Options) { o.Topic = "shop.other" }).commit(record(0, 99, "v"))
@@ -271,7 +271,7 @@ func TestCutsSeparateOffsets(t *testing.T) {
 		}
 
 		repeat.Written = &delta.Written{Size: repeat.Size, Rows: 1}
-		if _, err := commit.NewTables(nil).Append(t.Context(), s.Table(), commit.Append{Files: []delta.Add{repeat}}); err != nil {
+		if _, err := tableio.NewTables(nil).Append(t.Context(), s.Table(), tableio.Append{Files: []delta.Add{repeat}}); err != nil {
 			t.Fatal(err)
 		}
 		want(1, "[{3 map[0:2 1:1]}]")
@@ -279,7 +279,7 @@ func TestCutsSeparateOffsets(t *testing.T) {
 }
 
 func TestPickReturnsTheWantedRecordsOfARange(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.commit(record(1, 0, "v"))
 		n.commit(append(records(0, 0, 2), record(0, 2, "bad"), record(1, 1, "v"))...)
@@ -298,7 +298,7 @@ func TestPickReturnsTheWantedRecordsOfARange(t *testing.T) {
 }
 
 func TestSearchReturnsTheRecordsOfSomeKeys(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		keyed := func(offset int64, key, value string) connectors.Record {
 			r := record(0, offset, value)
 			r.Key = []byte(key)
@@ -336,7 +336,7 @@ func TestSearchReturnsTheRecordsOfSomeKeys(t *testing.T) {
 }
 
 func TestSearchAndPickReportAMissingFile(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		threeFiles(t, lake)
 		s := snapshotOf(t, lake)
 		deleteTable(t, lake)
@@ -349,7 +349,7 @@ func TestSearchAndPickReportAMissingFile(t *testing.T) {
 			for _, err := range found {
 				errs = append(errs, err)
 			}
-			if len(errs) != 1 || !errors.Is(errs[0], store.ErrNotFound) {
+			if len(errs) != 1 || !errors.Is(errs[0], objstore.ErrNotFound) {
 				t.Errorf("%s returns %v", name, errs)
 			}
 		}

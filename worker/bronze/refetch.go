@@ -7,9 +7,9 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // Operations of the commits that begin and end the work for a reset.
@@ -80,7 +80,7 @@ func (p *Partition) OpenRefetch(ctx context.Context, moved func()) (*Refetch, er
 	r.held, err = heldOffsets(ctx, s, TopicPartition{o.Topic, p.id}, moved)
 	if err != nil {
 		// A compaction or an erasure may have replaced a file since.
-		return nil, commit.Retry(fmt.Errorf("read the offsets in %s: %w", t.URL(), err))
+		return nil, tableio.Retry(fmt.Errorf("read the offsets in %s: %w", t.URL(), err))
 	}
 	r.missing = roaring64.New()
 	r.missing.AddRange(uint64(r.base), uint64(r.end))
@@ -153,14 +153,14 @@ func (r *Refetch) Begin(ctx context.Context, first int64) error {
 
 	r.reset.cursor = r.next
 	ours := false
-	err := commitSteps(ctx, r.table, opBeginRefetch, "the start of a reset", func(s *delta.Snapshot) []commit.Step {
+	err := commitSteps(ctx, r.table, opBeginRefetch, "the start of a reset", func(s *delta.Snapshot) []tableio.Step {
 		ours = isPendingAt(s, &before)
 		if !ours {
 			return nil
 		}
-		steps := []commit.Step{{App: before.appID(resetFrom), From: before.from, To: r.next}}
+		steps := []tableio.Step{{App: before.appID(resetFrom), From: before.from, To: r.next}}
 		if r.next > before.cursor {
-			steps = append(steps, commit.Step{App: before.appID(resetCursor), From: before.cursor, To: r.next})
+			steps = append(steps, tableio.Step{App: before.appID(resetCursor), From: before.cursor, To: r.next})
 		}
 		return steps
 	})
@@ -229,7 +229,7 @@ func (r *Refetch) enterHole(ctx context.Context, first int64) error {
 		r.holeEnd = min(next, r.end)
 	}
 
-	txns := []commit.Step{{App: r.reset.appID(resetCursor), From: r.reset.cursor}, {App: r.reset.storedAppID(first), From: -1}}
+	txns := []tableio.Step{{App: r.reset.appID(resetCursor), From: r.reset.cursor}, {App: r.reset.storedAppID(first), From: -1}}
 	p := r.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -260,7 +260,7 @@ func (r *Refetch) End(ctx context.Context) error {
 		return err
 	}
 
-	return commitSteps(ctx, r.table, opEndRefetch, "the end of a reset", func(s *delta.Snapshot) []commit.Step {
+	return commitSteps(ctx, r.table, opEndRefetch, "the end of a reset", func(s *delta.Snapshot) []tableio.Step {
 		if !isPendingAt(s, &r.reset) {
 			return nil // another writer was faster, and Reseek finds out what it has done
 		}

@@ -16,18 +16,18 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/registry"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/connectors/schemaregistry"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // withRegistry makes decoders of Debezium's events in Avro, which ask the registry at url.
 func withRegistry(url string) makeDecoder {
-	all, schemas := formats.Default(), registry.New()
+	all, schemas := formats.Default(), schemaregistry.New()
 	err := schemas.Register(all)
 	avro := config.Converter{Class: config.AvroConverter, Options: map[string]string{"schema.registry.url": url}}
 	return func() (connectors.Decoder, error) {
@@ -91,7 +91,7 @@ func plain(partition int32, offset int64) connectors.Record {
 func TestRegistryIsAway(t *testing.T) {
 	t.Parallel()
 	ctx, stop := context.WithCancel(t.Context())
-	lake, tables := mem.New("lake"), commit.NewTables(nil)
+	lake, tables := mem.New("lake"), tableio.NewTables(nil)
 	old := TableOptions("t")
 	old.Schema = schema.Schema{Fields: old.Schema.Fields[:colKeySchema]}
 	if _, err := delta.Create(ctx, lake, "bronze/t", old); err != nil {
@@ -224,7 +224,7 @@ func TestWaitsWithoutMemory(t *testing.T) {
 		MaxBytes:    1 << 20,
 		Bucket:      mem.New("lake"),
 		Path:        "bronze/t",
-		Tables:      commit.NewTables(nil),
+		Tables:      tableio.NewTables(nil),
 		NewDecoder:  withRegistry(smallRegistry(t, new(atomic.Bool))),
 		DeadLetters: &lettersSink{m: map[string]int{}},
 		Feed:        unpackingFeed{keep(true)},

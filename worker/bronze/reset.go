@@ -9,14 +9,14 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // resetPrefix begins the names of the txns that store resets: sluice-reset1/TOPIC/PARTITION/NUMBER/FIELD. 1 is the version of this format.
 // A txn never falls, so each reset of a partition has its own number.
-const resetPrefix = lakenames.TxnReset
+const resetPrefix = lakeformat.TxnReset
 
 // The fields of a reset.
 const (
@@ -54,8 +54,8 @@ func (r *reset) pending() bool { return r.done < 0 }
 func (r *reset) awaitsStart() bool { return r.unset && r.from < 0 }
 
 // endSteps returns the steps that end the reset in the version after s.
-func (r *reset) endSteps(s *delta.Snapshot) []commit.Step {
-	return []commit.Step{{App: r.appID(resetCursor), From: r.cursor, To: r.cursor + 1}, {App: r.appID(resetDone), From: -1, To: s.Version}}
+func (r *reset) endSteps(s *delta.Snapshot) []tableio.Step {
+	return []tableio.Step{{App: r.appID(resetCursor), From: r.cursor, To: r.cursor + 1}, {App: r.appID(resetDone), From: -1, To: s.Version}}
 }
 
 // resetsOf returns all resets that a table has had, in no particular order.
@@ -144,7 +144,7 @@ func Cursors(s *delta.Snapshot, connector, topic string) map[int32]int64 {
 // must not exceed the progress. A negative one removes the partition's offset.
 //
 // The caller must have the silver tables rebuilt, since the records arrive out of order.
-func ResetSteps(s *delta.Snapshot, topic string, to map[int32]int64) (steps []commit.Step) {
+func ResetSteps(s *delta.Snapshot, topic string, to map[int32]int64) (steps []tableio.Step) {
 	last, base := lastResets(s, topic), CurrentBase(s, topic)
 	for _, partition := range slices.Sorted(maps.Keys(to)) {
 		r := &reset{topic: topic, partition: partition, number: 1, cursor: base + max(to[partition], 0), unset: to[partition] < 0}
@@ -161,9 +161,9 @@ func ResetSteps(s *delta.Snapshot, topic string, to map[int32]int64) (steps []co
 			steps = append(steps, previous.endSteps(s)...)
 		}
 
-		steps = append(steps, commit.Step{App: r.appID(resetCursor), From: -1, To: r.cursor})
+		steps = append(steps, tableio.Step{App: r.appID(resetCursor), From: -1, To: r.cursor})
 		if r.unset {
-			steps = append(steps, commit.Step{App: r.appID(resetUnset), From: -1, To: 0})
+			steps = append(steps, tableio.Step{App: r.appID(resetUnset), From: -1, To: 0})
 		}
 	}
 
@@ -171,7 +171,7 @@ func ResetSteps(s *delta.Snapshot, topic string, to map[int32]int64) (steps []co
 }
 
 // WithdrawResetSteps returns the steps that end the pending reset of a partition without carrying it out. There are none if it has none.
-func WithdrawResetSteps(s *delta.Snapshot, topic string, partition int32) []commit.Step {
+func WithdrawResetSteps(s *delta.Snapshot, topic string, partition int32) []tableio.Step {
 	r := pendingResets(s, topic)[partition]
 	if r == nil {
 		return nil

@@ -12,30 +12,30 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/tableio"
 )
 
-func commitTo(t *testing.T, lake store.Bucket, stepsOf func(*delta.Snapshot) []commit.Step) {
+func commitTo(t *testing.T, lake objstore.Bucket, stepsOf func(*delta.Snapshot) []tableio.Step) {
 	t.Helper()
 	if err := commitSteps(t.Context(), snapshotOf(t, lake).Table(), "TEST", "steps", stepsOf); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func resetTo(t *testing.T, lake store.Bucket, to map[int32]int64) {
+func resetTo(t *testing.T, lake objstore.Bucket, to map[int32]int64) {
 	t.Helper()
-	commitTo(t, lake, func(s *delta.Snapshot) []commit.Step { return ResetSteps(s, testTopic, to) })
+	commitTo(t, lake, func(s *delta.Snapshot) []tableio.Step { return ResetSteps(s, testTopic, to) })
 }
 
 // skipTo moves a partition forward, and records the gap.
-func skipTo(t *testing.T, lake store.Bucket, partition int32, to int64) {
+func skipTo(t *testing.T, lake objstore.Bucket, partition int32, to int64) {
 	t.Helper()
-	commitTo(t, lake, func(s *delta.Snapshot) []commit.Step {
+	commitTo(t, lake, func(s *delta.Snapshot) []tableio.Step {
 		p, _ := ProgressOf(s, "c", testTopic, "", partition)
 		return append(p.Steps(to), Gap{Topic: testTopic, Partition: partition, From: p.Next, End: to}.Steps(s, time.Now())...)
 	})
@@ -83,7 +83,7 @@ func (n *node) mustRefetch(partition int32, log []connectors.Record) {
 }
 
 // withHoles makes a table whose partition 0 began at 2 and has skipped [4, 8), and whose partition 1 is complete.
-func withHoles(t *testing.T, lake store.Bucket) *node {
+func withHoles(t *testing.T, lake objstore.Bucket) *node {
 	n := startNode(t, lake)
 	n.commit(slices.Concat(records(0, 2, 4), records(1, 0, 1))...)
 	skipTo(t, lake, 0, 8)
@@ -97,14 +97,14 @@ const (
 	allProgress = "map[0:10 1:2]"
 )
 
-func wantCursors(t *testing.T, lake store.Bucket, want string) {
+func wantCursors(t *testing.T, lake objstore.Bucket, want string) {
 	t.Helper()
 	if got := fmt.Sprint(Cursors(snapshotOf(t, lake), "c", testTopic)); got != want {
 		t.Fatalf("the cursors are %s, want %s", got, want)
 	}
 }
 
-func wantGaps(t *testing.T, lake store.Bucket, want int) {
+func wantGaps(t *testing.T, lake objstore.Bucket, want int) {
 	t.Helper()
 	if got := OpenGaps(snapshotOf(t, lake), testTopic); len(got) != want {
 		t.Fatalf("the open gaps are %v, want %d", got, want)
@@ -112,7 +112,7 @@ func wantGaps(t *testing.T, lake store.Bucket, want int) {
 }
 
 func TestResetStoresOnlyWhatIsMissing(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := withHoles(t, lake)
 		resetTo(t, lake, map[int32]int64{0: 6, 1: -1})
 		wantCursors(t, lake, "map[0:6]")
@@ -140,7 +140,7 @@ func TestResetStoresOnlyWhatIsMissing(t *testing.T) {
 
 // The names are a stored format.
 func TestGoldenReset(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := withHoles(t, lake)
 		resetTo(t, lake, map[int32]int64{0: -1})
 		n.mustRefetch(0, records(0, 1, 10))
@@ -161,7 +161,7 @@ func TestGoldenReset(t *testing.T) {
 }
 
 func TestGapStaysUnlessKafkaHasAllOfIt(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := withHoles(t, lake)
 		skipTo(t, lake, 0, 12) // this gap takes the place of the first
 		resetTo(t, lake, map[int32]int64{0: 0})
@@ -180,7 +180,7 @@ func TestResetSurvivesACrashAfterEachWrite(t *testing.T) {
 			left := writes
 			first.lake.intercept(func(verb, _ string, do func() error) error {
 				if left < 0 {
-					return store.ErrPermission
+					return objstore.ErrPermission
 				}
 
 				err := do()
@@ -188,7 +188,7 @@ func TestResetSurvivesACrashAfterEachWrite(t *testing.T) {
 					left--
 				}
 				if left < 0 { // the write has happened, and the node does not learn that
-					return store.ErrPermission
+					return objstore.ErrPermission
 				}
 				return err
 			})
@@ -213,12 +213,12 @@ func TestResetSurvivesACrashAfterEachWrite(t *testing.T) {
 }
 
 func TestFormerOwnerOfAResetIsRefused(t *testing.T) {
-	for name, displace := range map[string]func(*testing.T, store.Bucket){
-		"successor":   func(*testing.T, store.Bucket) {},
-		"later reset": func(t *testing.T, lake store.Bucket) { resetTo(t, lake, map[int32]int64{0: 0}) },
+	for name, displace := range map[string]func(*testing.T, objstore.Bucket){
+		"successor":   func(*testing.T, objstore.Bucket) {},
+		"later reset": func(t *testing.T, lake objstore.Bucket) { resetTo(t, lake, map[int32]int64{0: 0}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				ctx, log := t.Context(), records(0, 0, 10)
 				former := withHoles(t, lake)
 				resetTo(t, lake, map[int32]int64{0: 0})
@@ -242,7 +242,7 @@ func TestFormerOwnerOfAResetIsRefused(t *testing.T) {
 }
 
 func TestResetLeavesOutExpiredRecords(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := withHoles(t, lake)
 		expire := func(merged int64) int64 {
 			pass(time.Second)
@@ -272,7 +272,7 @@ func TestResetLeavesOutExpiredRecords(t *testing.T) {
 }
 
 func TestResetAndGenerations(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		withHoles(t, lake)
 		resetTo(t, lake, map[int32]int64{0: 0})
 		c := Continuation{Connector: "c", Topic: kafka.Topic{Name: testTopic, ID: topicB, Partitions: 2}}
@@ -293,7 +293,7 @@ func TestResetAndGenerations(t *testing.T) {
 
 // An erasure deletes the files of appends that cannot be committed any more.
 func TestUploadOfAResetIsNotOvertaken(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		withHoles(t, lake)
 		resetTo(t, lake, map[int32]int64{0: 4})
 		s := snapshotOf(t, lake)
@@ -304,7 +304,7 @@ func TestUploadOfAResetIsNotOvertaken(t *testing.T) {
 }
 
 // readBacklog returns the records of a backlog in their order, and the row after each piece with the number of records up to it.
-func readBacklog(t *testing.T, lake store.Bucket, o BacklogOptions) (places []string, upTo map[int64]int) {
+func readBacklog(t *testing.T, lake objstore.Bucket, o BacklogOptions) (places []string, upTo map[int64]int) {
 	t.Helper()
 	s := snapshotOf(t, lake)
 	dec, _ := newText()
@@ -334,7 +334,7 @@ func readBacklog(t *testing.T, lake store.Bucket, o BacklogOptions) (places []st
 func TestBacklogAfterAReset(t *testing.T) {
 	for _, compacted := range []bool{false, true} {
 		t.Run(fmt.Sprint("compacted=", compacted), func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				n := withHoles(t, lake)
 				before := snapshotOf(t, lake)
 				for _, from := range []int64{6, 0} {
@@ -391,7 +391,7 @@ func TestBacklogAfterAReset(t *testing.T) {
 
 // The record that has expired may have deleted the row that a refetched one creates.
 func TestRebuildLeavesOutRefetchedRecordsBelowExpiredOnes(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := withHoles(t, lake)
 		pass(time.Second)
 		beforeReset := time.Now()

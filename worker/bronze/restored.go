@@ -4,14 +4,14 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // A topic that was filled from the lake has the same records at the same offsets as the one that it replaces, but another id. A txn says
 // so: its name has the number of the new id, and its version is the number by which the table knows the topic.
-const restoredPrefix = lakenames.TxnRestored
+const restoredPrefix = lakeformat.TxnRestored
 
 func restoredAppID(number int64) string { return restoredPrefix + strconv.FormatInt(number, 10) }
 
@@ -24,7 +24,7 @@ func OriginalTopic(s *delta.Snapshot, number int64) int64 {
 }
 
 // RestoredSteps returns the steps after which a table continues its progress in the topic with an id. There are none if it does already.
-func RestoredSteps(s *delta.Snapshot, connector, topic, topicID string) []commit.Step {
+func RestoredSteps(s *delta.Snapshot, connector, topic, topicID string) []tableio.Step {
 	if _, err := ProgressOf(s, connector, topic, topicID, 0); err == nil {
 		return nil
 	}
@@ -35,14 +35,14 @@ func RestoredSteps(s *delta.Snapshot, connector, topic, topicID string) []commit
 		}
 	}
 
-	return []commit.Step{{App: restoredAppID(topicNumber(topicID)), From: -1, To: original}}
+	return []tableio.Step{{App: restoredAppID(topicNumber(topicID)), From: -1, To: original}}
 }
 
 // InheritedSteps returns the steps that tell a new table, which is made from s, of the restores that s knows.
-func InheritedSteps(s *delta.Snapshot) (steps []commit.Step) {
+func InheritedSteps(s *delta.Snapshot) (steps []tableio.Step) {
 	for x := range s.Txns() {
 		if strings.HasPrefix(x.AppID, restoredPrefix) {
-			steps = append(steps, commit.Step{App: x.AppID, From: -1, To: x.Version})
+			steps = append(steps, tableio.Step{App: x.AppID, From: -1, To: x.Version})
 		}
 	}
 	return steps

@@ -10,17 +10,17 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	deltarows "sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	deltarows "sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // beginPrefix begins the names of the txns that hold, for each partition, the offset below which retention has deleted records.
 // The other records that a table lacks are stored under it, too (Gap).
-const beginPrefix = lakenames.TxnBegin
+const beginPrefix = lakeformat.TxnBegin
 
 // Begins returns, for the partitions of a topic that have lost records to retention, the offset from which the table has all.
 func Begins(s *delta.Snapshot, topic string) map[int32]int64 {

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 // threeFiles commits three files, one, two and three seconds after the time that it returns.
-func threeFiles(t *testing.T, lake store.Bucket) time.Time {
+func threeFiles(t *testing.T, lake objstore.Bucket) time.Time {
 	began := time.Now()
 	n := startNode(t, lake)
 	n.commit(record(0, 0, "v"), record(0, 1, "v"), record(1, 0, "v"))
@@ -41,7 +41,7 @@ func TestExpireRemovesTheOldestFilesThatAreMerged(t *testing.T) {
 		"the second file is needed":   {time.Hour, map[int32]int64{0: 3, 1: 1}, 3, "0@2 1@1", "shop.t-0 at offset 2, shop.t-1 at offset 1"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				began := threeFiles(t, lake)
 				removed, err := Expire(t.Context(), snapshotOf(t, lake), testTopic, began.Add(tc.before), tc.merged)
 				if err != nil || removed != tc.removed {
@@ -62,7 +62,7 @@ func TestExpireRemovesTheOldestFilesThatAreMerged(t *testing.T) {
 }
 
 func TestExpireLeavesFilesOfAnotherTopic(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		startNode(t, lake, func(o *Options) { o.Topic = "shop.other" }).commit(record(0, 0, "v"))
 		threeFiles(t, lake)
 		removed, err := Expire(t.Context(), snapshotOf(t, lake), testTopic, time.Now().Add(time.Hour), map[int32]int64{0: 9, 1: 9})
@@ -73,7 +73,7 @@ func TestExpireLeavesFilesOfAnotherTopic(t *testing.T) {
 }
 
 func TestExpireDoesNotClaimRowsThatWereCompactedMeanwhile(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		began := threeFiles(t, lake)
 		stale := snapshotOf(t, lake)
 		if _, err := optimize.Run(t.Context(), snapshotOf(t, lake).Table(), optimize.Options{}); err != nil {
@@ -89,7 +89,7 @@ func TestExpireDoesNotClaimRowsThatWereCompactedMeanwhile(t *testing.T) {
 }
 
 func TestCompactMergesSmallFilesOnceTheyAreEnough(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		random := rand.NewChaCha8([32]byte{})
 		commitBytes := func(offset int64, size int) {

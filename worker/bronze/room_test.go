@@ -15,8 +15,8 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -79,7 +79,7 @@ func TestOneLargeRecordAtATimeExceedsTheMemory(t *testing.T) {
 }
 
 func TestALargeBatchIsReturnedWhileTheStoreIsDown(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.lake.refuse("upload", errors.New("503"))
 		p, batch := n.join(0), largeRecords(10)
@@ -114,7 +114,7 @@ func TestAwaitRoomKeepsNoOverdraft(t *testing.T) {
 }
 
 func TestABacklogKnowsThatItsNextRowIsLarge(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.commit(record(1, 0, "v"))
 		n.commit(largeRecords(1).Records...)
@@ -136,7 +136,7 @@ func TestABacklogKnowsThatItsNextRowIsLarge(t *testing.T) {
 
 // No budget counts a batch after it is added, and a node has many partitions.
 func TestAPartitionDoesNotKeepItsLastBatchInMemory(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, func(o *Options) {
 			o.NewDecoder = func() (connectors.Decoder, error) { return debezium.New(cdc.Options{}) }
 		})
@@ -189,7 +189,7 @@ func TestAPartitionContinuesIfMemoryIsFreedWithoutACut(t *testing.T) {
 }
 
 func TestTheOverdraftIsReturnedWhenAWaitToDecodeIsCancelled(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		p := n.join(0)
 		n.opts.LargeDecodes <- struct{}{}

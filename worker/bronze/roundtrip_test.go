@@ -14,13 +14,13 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit"
 	"sluice.io/sluice/internal/testkit/streams"
-	"sluice.io/sluice/worker/commit"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/worker/packed"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // makeDecoder returns a new decoder.
@@ -48,7 +48,7 @@ func bronzeOf(t *testing.T, write makeDecoder, feed Feed, records []connectors.R
 		MaxBytes:    1 << 30,
 		Bucket:      b,
 		Path:        "bronze/t",
-		Tables:      commit.NewTables(nil),
+		Tables:      tableio.NewTables(nil),
 		NewDecoder:  write,
 		Feed:        feed,
 		DeadLetters: &lettersSink{m: map[string]int{}},

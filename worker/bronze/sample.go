@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"slices"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	deltarows "sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	deltarows "sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/worker/privacy/scrub"
 )
 
 // sampleFiles is the number of files whose first rows SampleColumns reads.

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"strconv"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // Columns of a bronze table, in order. Their numbers are positions in Schema.
@@ -44,7 +44,7 @@ const (
 // not contain completely. A tombstone has neither. capture_ts_ns is the connector's clock in nanoseconds. value_schema
 // is the schema that was sent with the value; it rarely changes, so a dictionary makes it almost free. For records
 // written with a schema registry, value_schema and key_schema hold the schemas from the registry
-// (connectors/cdc/registry.Document), so that the table can be read without it. Tables that are older than key_schema
+// (connectors/cdc/serde.Document), so that the table can be read without it. Tables that are older than key_schema
 // get this column with the first record that needs it, and files have it only if a row does.
 func Schema() schema.Schema {
 	str, lng := schema.Of(schema.String), schema.Of(schema.Long)
@@ -78,14 +78,14 @@ func Schema() schema.Schema {
 func checkIsBronze(s *delta.Snapshot) error {
 	for _, col := range []int{colBefore, colAfter, colOperation, colTopic, colPartition, colOffset} {
 		if name := bronzeSchema.Fields[col].Name; s.Schema().Index(name) < 0 {
-			return commit.Permanent(fmt.Errorf("the lake has a table %s already, and it is not a bronze table, since it has no column %q: "+
+			return tableio.Permanent(fmt.Errorf("the lake has a table %s already, and it is not a bronze table, since it has no column %q: "+
 				"give bronze.path another value; for an event store, move that folder elsewhere and restart the store", s.Table().Path(), name))
 		}
 	}
 	return nil
 }
 
-const appPrefix = lakenames.TxnProgress
+const appPrefix = lakeformat.TxnProgress
 
 // AppID names the txn that holds a partition's next offset (D1).
 func AppID(connector, topic string, partition int32) string {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"strconv"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // On a broker without topic IDs, the only sign of a recreated topic is that a partition is shorter than what was read of it. That sign
@@ -14,7 +14,7 @@ import (
 
 // shortenedPrefix begins the name of the txn that does so: sluice-shortened1/TOPIC/BASE. 1 is the version of this format. A txn never
 // falls, so it counts the changes, and is odd while the sign stands. A new generation has another base, and so begins without it.
-const shortenedPrefix = lakenames.TxnShortened
+const shortenedPrefix = lakeformat.TxnShortened
 
 const opMarkShortened = "MARK SHORTENED TOPIC"
 
@@ -30,7 +30,7 @@ func WasShortened(s *delta.Snapshot, topic string) bool {
 
 // SetShortened sets the result of WasShortened for the generation with a base.
 func SetShortened(ctx context.Context, t *delta.Table, topic string, base int64, isShortened bool) error {
-	return commitSteps(ctx, t, opMarkShortened, "the state of the topic", func(s *delta.Snapshot) []commit.Step {
+	return commitSteps(ctx, t, opMarkShortened, "the state of the topic", func(s *delta.Snapshot) []tableio.Step {
 		return switchSteps(s, shortenedApp(topic, base), isShortened)
 	})
 }

@@ -3,8 +3,8 @@ package bronze
 import (
 	"context"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // opStoreStarts is the operation of a commit that only gives partitions their first progress.
@@ -51,7 +51,7 @@ func (a *Appender) StoreStarts(ctx context.Context, partitions []int32, choose f
 		return nil
 	}
 
-	return commitSteps(ctx, t, opStoreStarts, "the start offsets", func(s *delta.Snapshot) (steps []commit.Step) {
+	return commitSteps(ctx, t, opStoreStarts, "the start offsets", func(s *delta.Snapshot) (steps []tableio.Step) {
 		for _, id := range partitions {
 			offset, chosen := starts[id]
 			progress, err := ProgressOf(s, a.opts.Connector, a.opts.Topic, a.opts.TopicID, id)

@@ -6,11 +6,11 @@ import (
 	"iter"
 	"slices"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	deltarows "sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	deltarows "sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // This file reads the rows of a Backlog from its files. With memory for it, later row groups are downloaded and decompressed while the
@@ -52,7 +52,7 @@ func (b *Backlog) batches(ctx context.Context) iter.Seq2[deltarows.Batch, error]
 			for b.row < end && !b.skips(s) {
 				next := b.planStretch(ctx, b.spans[i:min(i+maxFiles, len(b.spans))], first)
 				more, err := b.readStretch(ctx, next, yield)
-				if errors.Is(err, store.ErrNotFound) && len(next.spans) > 1 {
+				if errors.Is(err, objstore.ErrNotFound) && len(next.spans) > 1 {
 					maxFiles = 1 // File must name the one that is missing.
 					continue
 				}

@@ -10,17 +10,17 @@ import (
 	"testing/synctest"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/worker/packed"
 )
 
 const plentyAhead = 1 << 30
 
 // commitFiles appends four files that have some rows of the partitions 0, 1, 0 and 1, and returns their paths.
-func commitFiles(t *testing.T, lake store.Bucket, rows int64) (paths []string) {
+func commitFiles(t *testing.T, lake objstore.Bucket, rows int64) (paths []string) {
 	n := startNode(t, lake)
 	for file := range int64(4) {
 		var records []connectors.Record
@@ -44,7 +44,7 @@ func nextPlaces(t *testing.T, b *Backlog) string {
 }
 
 func TestABacklogReadsAheadOnlyWithEnoughMemory(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		commitFiles(t, lake, 1)
 		for name, c := range map[string]struct {
 			first, later int64
@@ -71,9 +71,9 @@ func TestABacklogReadsAheadOnlyWithEnoughMemory(t *testing.T) {
 }
 
 func TestABacklogReturnsTheRowsBeforeAFileThatFails(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		files := commitFiles(t, lake, 1)
-		for _, cause := range []error{store.ErrNotFound, errors.New("the lake is away")} {
+		for _, cause := range []error{objstore.ErrNotFound, errors.New("the lake is away")} {
 			for successes := range 2 { // The first request is for the footer.
 				failing := storetest.Wrap(lake).Before(storetest.Read, func(_ context.Context, r storetest.Request) error {
 					if !strings.HasSuffix(r.Key, files[2]) {
@@ -93,7 +93,7 @@ func TestABacklogReturnsTheRowsBeforeAFileThatFails(t *testing.T) {
 
 				_, _, _, err := b.Next()
 				expect.ErrorIs(t, err, cause)
-				if errors.Is(cause, store.ErrNotFound) {
+				if errors.Is(cause, objstore.ErrNotFound) {
 					expect.Equal(t, b.File(), files[2])
 				}
 				expect.Equal(t, remainingPieces(t, openBacklog(t, lake, o)), "[0@1][1@1]")
@@ -103,7 +103,7 @@ func TestABacklogReturnsTheRowsBeforeAFileThatFails(t *testing.T) {
 }
 
 func TestACancelledBacklogSkipsNoRows(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		commitFiles(t, lake, 20*int64(backlogRows))
 		s := snapshotOf(t, lake)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -129,7 +129,7 @@ func TestACancelledBacklogSkipsNoRows(t *testing.T) {
 }
 
 func TestReadingAheadKeepsToTheSpansAndSkipsFinishedFiles(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		files := commitFiles(t, lake, 2)
 		b := openBacklog(t, lake, BacklogOptions{After: -1})
 		divided := b.spans[0].file // as by a reset, which has fetched the second file
@@ -144,7 +144,7 @@ func TestReadingAheadKeepsToTheSpansAndSkipsFinishedFiles(t *testing.T) {
 }
 
 func TestABacklogDoesNotReadALargeRowAhead(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		n.commit(record(0, 0, "v"))
 		n.commit(record(0, 1, strings.Repeat("v", 200<<10)))
@@ -168,7 +168,7 @@ func (*stoppedDecoder) Decode([]connectors.Change, *connectors.Record) ([]connec
 }
 
 func TestAPieceOfABacklogHasOnlyNewRowsAndOutlastsIt(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		commitFiles(t, lake, 1)
 		expect.Must(optimize.Run(t.Context(), snapshotOf(t, lake).Table(), optimize.Options{}))
 		b := openBacklog(t, lake, BacklogOptions{After: 1, Cursor: NewCursor("c", []string{testTopic})})

@@ -6,16 +6,16 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // A silver table that survives the loss of its bronze table keeps rows of which the new bronze table has no records. An operator who
 // accepts that gap counts on silver, so the gap must open again if silver is lost as well.
 //
 // The txn survivorPrefix+TABLE is odd while such a table exists, and even once its loss is recorded. 1 is the version of this format.
-const survivorPrefix = lakenames.TxnSurvivor
+const survivorPrefix = lakeformat.TxnSurvivor
 
 const opRecordSurvivor = "RECORD SURVIVING TABLE"
 
@@ -27,13 +27,13 @@ func Outlived(s *delta.Snapshot, path string) bool {
 
 // RecordSurvivor records that the silver table at a path has rows from an earlier bronze table than t.
 func RecordSurvivor(ctx context.Context, t *delta.Table, path string) error {
-	return commitGaps(ctx, t, opRecordSurvivor, func(s *delta.Snapshot) []commit.Step {
+	return commitGaps(ctx, t, opRecordSurvivor, func(s *delta.Snapshot) []tableio.Step {
 		n, ok := s.Txn(survivorPrefix + path)
 		switch {
 		case !ok:
-			return []commit.Step{{App: survivorPrefix + path, From: -1, To: 1}}
+			return []tableio.Step{{App: survivorPrefix + path, From: -1, To: 1}}
 		case n%2 == 0:
-			return []commit.Step{{App: survivorPrefix + path, From: n, To: n + 1}}
+			return []tableio.Step{{App: survivorPrefix + path, From: n, To: n + 1}}
 		}
 		return nil
 	})
@@ -42,13 +42,13 @@ func RecordSurvivor(ctx context.Context, t *delta.Table, path string) error {
 // RecordSurvivorLost records that such a table is gone. The closed gaps of some topics open again for the table that takes its place. They
 // keep their time, so a snapshot that has covered them before covers them again.
 func RecordSurvivorLost(ctx context.Context, t *delta.Table, topics []string, path string) error {
-	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) []commit.Step {
+	return commitGaps(ctx, t, opRecordGap, func(s *delta.Snapshot) []tableio.Step {
 		if !Outlived(s, path) {
 			return nil
 		}
 
 		n, _ := s.Txn(survivorPrefix + path)
-		steps := []commit.Step{{App: survivorPrefix + path, From: n, To: n + 1}}
+		steps := []tableio.Step{{App: survivorPrefix + path, From: n, To: n + 1}}
 		for _, topic := range topics {
 			for _, g := range closedGaps(s, topic) {
 				g.Table = path

@@ -4,10 +4,10 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/tableprop"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/connectors/config/props"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func (a *Appender) createOptions() delta.CreateOptions {
@@ -19,7 +19,7 @@ func (a *Appender) createOptions() delta.CreateOptions {
 
 // PropPace marks tables created since the time when commits to object stores are spaced by their price. A connector
 // whose tables lack it keeps its old pace.
-const PropPace = lakenames.PropPace
+const PropPace = lakeformat.PropPace
 
 // TableOptions returns the options for creating the bronze table of a topic.
 func TableOptions(topic string) delta.CreateOptions {
@@ -28,8 +28,8 @@ func TableOptions(topic string) delta.CreateOptions {
 		Name:   topic,
 		Configuration: map[string]string{
 			delta.PropAppendOnly:         "true",
-			delta.PropCheckpointInterval: strconv.Itoa(commit.CheckpointEvery),
-			delta.PropCompressionCodec:   tableprop.DefaultCodec,
+			delta.PropCheckpointInterval: strconv.Itoa(tableio.CheckpointEvery),
+			delta.PropCompressionCodec:   props.DefaultCodec,
 			delta.PropStatsColumnNames:   strings.Join(statsColumns, ","),
 			PropPace:                     "cost",
 		},

@@ -3,7 +3,7 @@ package bronze
 import (
 	"time"
 
-	"sluice.io/sluice/internal/trace"
+	"sluice.io/sluice/internal/sys/trace"
 )
 
 // trace records how a chunk got into the table: from the first record that was read, through its commit, to silver.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -36,7 +36,7 @@ func TestTroubleIsLoggedOnce(t *testing.T) {
 }
 
 func TestACommitThatTakesAWholeIntervalIsExplained(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		var logged strings.Builder
 		n := startNode(t, lake, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
 		n.commit(record(0, 0, "v"))

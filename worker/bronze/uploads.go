@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // maxRemoteUploads is the number of chunks that an Appender uploads to object storage at once. More would only wait for their commits.
@@ -15,7 +15,7 @@ const maxRemoteUploads = 3
 // for its commits anyway, and an Output expects one chunk after the other.
 func (a *Appender) setUploadLimits() {
 	a.maxUploads = 1
-	if a.opts.Bucket != nil && store.Remote(a.opts.Bucket) && !a.isDirect() && a.opts.Output == nil {
+	if a.opts.Bucket != nil && objstore.Remote(a.opts.Bucket) && !a.isDirect() && a.opts.Output == nil {
 		a.maxUploads = maxRemoteUploads
 	}
 

@@ -15,8 +15,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -28,7 +28,7 @@ func fullRecord(partition int32, offset int64) connectors.Record {
 	return record(partition, offset, strings.Repeat("v", fullChunk))
 }
 
-func remote(lake store.Bucket) store.Bucket { return storetest.Wrap(lake).WithURL("s3://bucket") }
+func remote(lake objstore.Bucket) objstore.Bucket { return storetest.Wrap(lake).WithURL("s3://bucket") }
 
 func withSmallChunks(o *Options) {
 	o.MaxBytes = fullChunk
@@ -76,7 +76,7 @@ func (h *heldUploads) end(i int, err error) {
 }
 
 func TestChunksAreCommittedInTheirOrderWhicheverUploadEndsFirst(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, remote(lake), withSmallChunks)
 		p, q, uploads := n.join(0), n.join(1), holdUploads(n)
 		n.add(p, fullRecord(0, 0))
@@ -110,7 +110,7 @@ func TestALakeThatHangsStopsTheReading(t *testing.T) {
 		"a disk":          {false, func(*Options) {}, 1, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				if c.isRemote {
 					lake = remote(lake)
 				}
@@ -130,7 +130,7 @@ func TestALakeThatHangsStopsTheReading(t *testing.T) {
 }
 
 func TestAChunkThatIsNotFullWaitsForTheUploadBeforeIt(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, remote(lake), withSmallChunks)
 		p, uploads := n.join(0), holdUploads(n)
 		for offset := range int64(3) {
@@ -147,7 +147,7 @@ func TestAChunkThatIsNotFullWaitsForTheUploadBeforeIt(t *testing.T) {
 
 // An erasure restarts the tasks, and then cleans the table's directory. No file of the old run may arrive after that.
 func TestAnAppenderEndsAfterAllItsUploadsAndCommitsNoneBehindAFailedOne(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, remote(lake), withSmallChunks)
 		p, uploads := n.join(0), holdUploads(n)
 		n.add(p, fullRecord(0, 0))
@@ -155,12 +155,12 @@ func TestAnAppenderEndsAfterAllItsUploadsAndCommitsNoneBehindAFailedOne(t *testi
 		n.add(p, fullRecord(0, 1))
 
 		uploads.end(1, nil)
-		uploads.end(0, store.ErrPermission)
+		uploads.end(0, objstore.ErrPermission)
 		pass(time.Minute)
 		expect.NoError(t, p.Context().Err())
 
 		uploads.end(2, nil)
-		expect.ErrorIs(t, context.Cause(p.Context()), store.ErrPermission)
+		expect.ErrorIs(t, context.Cause(p.Context()), objstore.ErrPermission)
 		wantTable(t, lake, "", "map[]")
 		n.wantNoMemoryHeld()
 	})
@@ -168,7 +168,7 @@ func TestAnAppenderEndsAfterAllItsUploadsAndCommitsNoneBehindAFailedOne(t *testi
 
 // Records that are read again may be stored with less, for example after a column was erased, but their file has the same name (D4).
 func TestTheUploadOfADroppedChunkDoesNotOverwriteItsReplay(t *testing.T) {
-	simulate(t, func(t *testing.T, lake store.Bucket) {
+	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, remote(lake), withSmallChunks)
 		p, uploads := n.join(0), holdUploads(n)
 		n.add(p, fullRecord(0, 0))
@@ -204,7 +204,7 @@ func TestOverlappingUploadsStoreEachRecordOnceDespiteFaults(t *testing.T) {
 
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			simulate(t, func(t *testing.T, lake store.Bucket) {
+			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				var nodes []*node
 				var pumps sync.WaitGroup
 				var overlapped atomic.Bool
@@ -250,7 +250,7 @@ func disturb(n *node, random *rand.Rand, overlapped *atomic.Bool) {
 		case 0:
 			return errors.New("503")
 		case 1:
-			return errors.Join(do(), store.ErrUnknownOutcome)
+			return errors.Join(do(), objstore.ErrUnknownOutcome)
 		}
 		return do()
 	})

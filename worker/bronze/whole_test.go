@@ -9,10 +9,10 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/events"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // TestEventsOfOneRequestComeTogether: however small commits are, none ends between records of one time.
@@ -27,7 +27,7 @@ func TestEventsOfOneRequestComeTogether(t *testing.T) {
 		Whole:      true,
 		Bucket:     lake,
 		Path:       "bronze",
-		Tables:     commit.NewTables(nil),
+		Tables:     tableio.NewTables(nil),
 		NewDecoder: func() (connectors.Decoder, error) { return events.New(cdc.Options{}) },
 	})
 

@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // stopsLate ends a task with the nth question to the store after the table's log refused a commit.
 type stopsLate struct {
-	store.Bucket
+	objstore.Bucket
 	stop    context.CancelFunc
 	refused atomic.Bool
 	left    atomic.Int32
@@ -30,7 +30,7 @@ func (b *stopsLate) asked(ctx context.Context) error {
 
 func (b *stopsLate) PutIfAbsent(ctx context.Context, key string, data []byte) error {
 	err := b.Bucket.PutIfAbsent(ctx, key, data)
-	if errors.Is(err, store.ErrExists) {
+	if errors.Is(err, objstore.ErrExists) {
 		b.refused.Store(true)
 	}
 	return err
@@ -43,15 +43,15 @@ func (b *stopsLate) Get(ctx context.Context, key string) ([]byte, error) {
 	return b.Bucket.Get(ctx, key)
 }
 
-func (b *stopsLate) List(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
+func (b *stopsLate) List(ctx context.Context, prefix, after string) iter.Seq2[objstore.Info, error] {
 	if err := b.asked(ctx); err != nil {
-		return func(yield func(store.Info, error) bool) { yield(store.Info{}, err) }
+		return func(yield func(objstore.Info, error) bool) { yield(objstore.Info{}, err) }
 	}
 	return b.Bucket.List(ctx, prefix, after)
 }
 
 // appendOnce is a node that appends five records and leaves.
-func appendOnce(t *testing.T, lake store.Bucket, l *log, epoch uint64) {
+func appendOnce(t *testing.T, lake objstore.Bucket, l *log, epoch uint64) {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	a := New(options(lake, l))
@@ -82,7 +82,7 @@ func TestRefusalCountsWheneverTheTaskIsStopped(t *testing.T) {
 		late.left.Store(nth)
 		refused := atomic.Int32{}
 		count := func() { refused.Add(1) }
-		o := options(commit.Fenced(late, func() {}), l)
+		o := options(tableio.Fenced(late, func() {}), l)
 		o.Refused, o.Interval = count, time.Millisecond
 		o.Tables.OnRefused(count)
 		a := New(o)

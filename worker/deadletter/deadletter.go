@@ -23,16 +23,16 @@ import (
 	"uuid"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/encodings"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/tableprop"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // Path is the path of the table in a lake.
@@ -49,8 +49,8 @@ type Options struct {
 	// Scope distinguishes writers of the same stage that process the same offsets, such as the table tasks of a topic.
 	// It may be empty.
 	Scope  string
-	Bucket store.Bucket
-	Tables *commit.Tables
+	Bucket objstore.Bucket
+	Tables *tableio.Tables
 	// Topic is errors.deadletterqueue.topic.name, or "". Headers adds the reason to the record's headers.
 	Topic    string
 	Headers  bool
@@ -135,7 +135,7 @@ func nameOf(l *connectors.DeadLetter) name {
 
 // appID names the progress of a partition's letters of one stage.
 func (b *Box) appID(topic string, partition int32, stage connectors.Stage) string {
-	id := lakenames.TxnDeadLetters + b.o.Connector + "/" + topic + "/" + strconv.Itoa(int(partition)) + "/" + string(stage)
+	id := lakeformat.TxnDeadLetters + b.o.Connector + "/" + topic + "/" + strconv.Itoa(int(partition)) + "/" + string(stage)
 	if b.o.Scope != "" {
 		id += "/" + b.o.Scope
 	}
@@ -165,7 +165,7 @@ func (b *Box) Write(ctx context.Context, letters []connectors.DeadLetter, ranges
 
 	for {
 		err := b.append(ctx, t, letters)
-		if errors.Is(err, commit.ErrLost) {
+		if errors.Is(err, tableio.ErrLost) {
 			continue // another writer has stored letters of these partitions: check again which ones exist
 		}
 		if err != nil {
@@ -202,7 +202,7 @@ func (b *Box) append(ctx context.Context, t *delta.Table, letters []connectors.D
 		return err
 	}
 
-	steps := map[string]*commit.Step{}
+	steps := map[string]*tableio.Step{}
 	var doubtful bool
 	for i := range letters {
 		l := &letters[i]
@@ -213,7 +213,7 @@ func (b *Box) append(ctx context.Context, t *delta.Table, letters []connectors.D
 			if !ok {
 				v = -1
 			}
-			st = &commit.Step{App: id, From: v, To: v + 1} // it always moves, so that one of two writers loses (D2)
+			st = &tableio.Step{App: id, From: v, To: v + 1} // it always moves, so that one of two writers loses (D2)
 			steps[id] = st
 		}
 
@@ -238,7 +238,7 @@ func (b *Box) append(ctx context.Context, t *delta.Table, letters []connectors.D
 		return err
 	}
 
-	a := commit.Append{
+	a := tableio.Append{
 		Files: []delta.Add{file},
 		Info: delta.CommitInfo{
 			Operation:           "STREAMING UPDATE",
@@ -253,7 +253,7 @@ func (b *Box) append(ctx context.Context, t *delta.Table, letters []connectors.D
 		}
 	}
 
-	slices.SortFunc(a.Steps, func(x, y commit.Step) int { return cmp.Compare(x.App, y.App) })
+	slices.SortFunc(a.Steps, func(x, y tableio.Step) int { return cmp.Compare(x.App, y.App) })
 	if _, err = b.o.Tables.Append(ctx, t, a); err == nil && b.o.Kept != nil {
 		b.o.Kept(fresh)
 	}
@@ -270,8 +270,8 @@ func createOptions() delta.CreateOptions {
 		Description: "Records that could not be decoded, transformed or applied, with the reason",
 		Configuration: map[string]string{
 			delta.PropAppendOnly:         "true",
-			delta.PropCheckpointInterval: strconv.Itoa(commit.CheckpointEvery),
-			delta.PropCompressionCodec:   tableprop.DefaultCodec,
+			delta.PropCheckpointInterval: strconv.Itoa(tableio.CheckpointEvery),
+			delta.PropCompressionCodec:   props.DefaultCodec,
 			delta.PropStatsColumnNames:   strings.Join(statsColumns, ","),
 		},
 	}
@@ -285,7 +285,7 @@ func (b *Box) upload(ctx context.Context, t *delta.Table, letters []connectors.D
 	now := b.o.Now()
 	for i := range letters {
 		if err := appendRow(rows, &letters[i], now); err != nil {
-			return delta.Add{}, commit.Permanent(err)
+			return delta.Add{}, tableio.Permanent(err)
 		}
 	}
 	rec := rows.NewRecord()
@@ -294,15 +294,15 @@ func (b *Box) upload(ctx context.Context, t *delta.Table, letters []connectors.D
 	var buf bytes.Buffer
 	w, err := columnar.NewWriter(&buf, tableSchema, columnar.WriterOptions{StatsNames: statsColumns})
 	if err != nil {
-		return delta.Add{}, commit.Permanent(err)
+		return delta.Add{}, tableio.Permanent(err)
 	}
 	if err := w.Write(rec); err != nil {
-		return delta.Add{}, commit.Permanent(err)
+		return delta.Add{}, tableio.Permanent(err)
 	}
 
 	stats, err := w.Close()
 	if err != nil {
-		return delta.Add{}, commit.Permanent(err)
+		return delta.Add{}, tableio.Permanent(err)
 	}
 
 	path := "dead-" + uuid.New().String() + ".parquet"

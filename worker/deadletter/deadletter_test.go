@@ -10,12 +10,12 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/tableio"
 
 	"go.uber.org/goleak"
 	"pgregory.net/rapid"
@@ -42,7 +42,7 @@ func letter(topic string, p int32, offset int64, stage connectors.Stage) connect
 }
 
 // content prints the rows of the table.
-func content(t interface{ Fatal(...any) }, b store.Bucket) []string {
+func content(t interface{ Fatal(...any) }, b objstore.Bucket) []string {
 	ctx := context.Background()
 	table, err := delta.Open(ctx, b, Path)
 	if errors.Is(err, delta.ErrNotTable) {
@@ -87,11 +87,11 @@ func TestRepeatedWritesAreDeduplicated(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		b := mem.New("lake")
-		tables := commit.NewTables(nil)
+		tables := tableio.NewTables(nil)
 		defer tables.Wait()
 
 		boxes := []*Box{New(Options{Connector: "c", Bucket: b, Tables: tables}),
-			New(Options{Connector: "c", Bucket: b, Tables: commit.NewTables(nil)})}
+			New(Options{Connector: "c", Bucket: b, Tables: tableio.NewTables(nil)})}
 		want := map[name]bool{}
 		for range rapid.IntRange(1, 8).Draw(t, "writes") {
 			var ls []connectors.DeadLetter
@@ -138,7 +138,7 @@ func (p *topic) Produce(_ context.Context, rs []connectors.Record) error {
 func TestKafkaTopicGetsConnectsHeaders(t *testing.T) {
 	t.Parallel()
 	p := &topic{}
-	box := New(Options{Connector: "c", Bucket: mem.New("lake"), Tables: commit.NewTables(nil), Topic: "dlq", Headers: true, Producer: p})
+	box := New(Options{Connector: "c", Bucket: mem.New("lake"), Tables: tableio.NewTables(nil), Topic: "dlq", Headers: true, Producer: p})
 	if err := box.Write(context.Background(), []connectors.DeadLetter{letter("t", 3, 7, connectors.StageDecode)}, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +174,7 @@ func TestKafkaTopicGetsConnectsHeaders(t *testing.T) {
 func TestBytesAreKept(t *testing.T) {
 	t.Parallel()
 	b := mem.New("lake")
-	box := New(Options{Connector: "c", Bucket: b, Tables: commit.NewTables(nil)})
+	box := New(Options{Connector: "c", Bucket: b, Tables: tableio.NewTables(nil)})
 	l := letter("t", 0, 1, connectors.StageDecode)
 	l.Record.Value = []byte("\xff\x00not text")
 	if err := box.Write(context.Background(), []connectors.DeadLetter{l}, nil); err != nil {
@@ -190,7 +190,7 @@ func TestBytesAreKept(t *testing.T) {
 func TestThePrefixOfAValueIsKept(t *testing.T) {
 	t.Parallel()
 	b, p := mem.New("lake"), &topic{}
-	box := New(Options{Connector: "c", Bucket: b, Tables: commit.NewTables(nil), Topic: "dlq", Producer: p})
+	box := New(Options{Connector: "c", Bucket: b, Tables: tableio.NewTables(nil), Topic: "dlq", Producer: p})
 	l := letter("t", 0, 1, connectors.StageApply)
 	l.Record.ValuePrefix = "schema and "
 	l.Record.Value = []byte("payload")

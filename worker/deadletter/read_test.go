@@ -6,19 +6,19 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func TestTheLettersOfARangeAreReadBackAsTheyWereWritten(t *testing.T) {
 	t.Parallel()
 
 	lake := storetest.Wrap(mem.New("lake"))
-	box := New(Options{Connector: "c", Bucket: lake, Tables: commit.NewTables(nil)})
+	box := New(Options{Connector: "c", Bucket: lake, Tables: tableio.NewTables(nil)})
 	all := []connectors.DeadLetter{letter("other", 0, 2, connectors.StageApply)}
 	for offset := range int64(5) {
 		all = append(all, letter("t", 7, offset+1, connectors.StageTransform))
@@ -46,6 +46,6 @@ func TestTheLettersOfARangeAreReadBackAsTheyWereWritten(t *testing.T) {
 		_, err, _ := next()
 		stop()
 		expect.Error(t, err, want)
-		lake.Fail(storetest.Any, "", store.ErrPermission)
+		lake.Fail(storetest.Any, "", objstore.ErrPermission)
 	}
 }

@@ -6,15 +6,15 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 // EachRecord calls do for the letters of a lake whose offsets are in [from, to). The records have neither values nor timestamps.
-func EachRecord(ctx context.Context, lake store.Bucket, from, to int64, do func(connector string, r *connectors.Record)) error {
+func EachRecord(ctx context.Context, lake objstore.Bucket, from, to int64, do func(connector string, r *connectors.Record)) error {
 	t, err := delta.Open(ctx, lake, Path)
 	if err != nil {
 		return fmt.Errorf("read the dead letters: %w", err)

@@ -1,6 +1,6 @@
 package gold
 
-import "sluice.io/sluice/connectors/delta"
+import "sluice.io/sluice/internal/lake/delta"
 
 // WithoutSources returns the metadata of a gold table that does not know which versions it reflects. A Keeper then accepts earlier
 // versions of the sources than before, as it does for sources that were created again.

@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/internal/testkit/engines"
 	"sluice.io/sluice/internal/testkit/randsql"
 	"sluice.io/sluice/worker/gold"
@@ -98,7 +98,7 @@ func (t *busyTable) update(ctx context.Context, r *rand.Rand) {
 }
 
 // busyShop creates the orders of 30 days, a tenth as many customers and half as many payments.
-func busyShop(ctx context.Context, lake store.Bucket, r *rand.Rand, orders int) []*busyTable {
+func busyShop(ctx context.Context, lake objstore.Bucket, r *rand.Rand, orders int) []*busyTable {
 	one := func(of ...string) string { return of[r.IntN(len(of))] }
 	money := func() string { return strconv.Itoa(r.IntN(100_000)) + "e-2" }
 	customer := func(order int) string { return strconv.Itoa(order * 7919 % (orders / 10)) }

@@ -6,12 +6,12 @@ import (
 
 	"github.com/apache/arrow/go/v17/arrow"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/cdf"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql/expr"
-	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/cdf"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/sql/expr"
+	"sluice.io/sluice/internal/sql/vec"
 )
 
 // maxFeedBytes limits the changes that a step holds for its change file.

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/cdf"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/cdf"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // TestChangeDataFeed: readers of the feed see which rows became which, also after a table has got it later.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/internal/taskkit/update"
 )
 
@@ -40,11 +40,11 @@ type generation struct {
 
 func generationOf(table *delta.Snapshot) generation {
 	erasure, _ := table.Property(delta.PropHistoryDropped)
-	discards, _ := table.Txn(lakenames.TxnGoldDiscards)
+	discards, _ := table.Txn(lakeformat.TxnGoldDiscards)
 	return generation{Table: table.Metadata.ID, Erasure: erasure, Discards: discards}
 }
 
-func checkpointKey(t *delta.Table) string { return t.Path() + "/" + lakenames.GoldCheckpoint }
+func checkpointKey(t *delta.Table) string { return t.Path() + "/" + lakeformat.GoldCheckpoint }
 
 func headOf(body []byte) []byte {
 	return fmt.Appendf(nil, "%s%x\n", checkpointFormat, xxh3.Hash128(body).Bytes())
@@ -78,7 +78,7 @@ func decodeCheckpoint(data []byte, table *delta.Snapshot) (c checkpoint, err err
 // DiscardCheckpoint makes sure that the next Keeper of a table computes all rows, whatever the present one still writes.
 func DiscardCheckpoint(ctx context.Context, t *delta.Table) error {
 	_, err := update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
-		moveTxn(c, s, lakenames.TxnGoldDiscards, generationOf(s).Discards+1)
+		moveTxn(c, s, lakeformat.TxnGoldDiscards, generationOf(s).Discards+1)
 		c.Info(delta.CommitInfo{Operation: "DISCARD CHECKPOINT"})
 		return true, nil
 	})
@@ -96,7 +96,7 @@ func DeleteStaleCheckpoint(ctx context.Context, t *delta.Table) error {
 	}
 
 	data, err := t.Bucket().Get(ctx, checkpointKey(t))
-	if errors.Is(err, store.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	}
 	if err != nil {

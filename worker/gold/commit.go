@@ -8,11 +8,11 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/cdf"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/internal/pgcolumn"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/cdf"
+	"sluice.io/sluice/internal/lakeformat/pgcolumn"
+	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/worker/internal/taskkit/comments"
 )
 

@@ -3,13 +3,13 @@ package gold
 import (
 	"cmp"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sql"
 )
 
 // propDialect is the property with the dialect that the rows were computed in. Tables of the default dialect do not have it.
-const propDialect = lakenames.PropGoldDialect
+const propDialect = lakeformat.PropGoldDialect
 
 // DialectFor returns the dialect of a gold table: the one that its connector has chosen, else the one in which the table was
 // computed, else the default for new tables. table may be nil, and the dialects may be empty.

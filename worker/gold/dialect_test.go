@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/pgcolumn"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat/pgcolumn"
+	"sluice.io/sluice/internal/sql"
 )
 
 func TestTableKeepsItsDialect(t *testing.T) {

@@ -12,12 +12,12 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/apache/arrow/go/v17/arrow"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/dv"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/sql/expr"
-	"sluice.io/sluice/connectors/sql/vec"
 	"sluice.io/sluice/internal/encodings"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/dv"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/sql/expr"
+	"sluice.io/sluice/internal/sql/vec"
 )
 
 // difference turns the rows that leave and enter the result in one step into the actions of a commit: deletion vectors, and one

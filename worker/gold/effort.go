@@ -3,8 +3,8 @@ package gold
 import (
 	"context"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/effort"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sys/effort"
 )
 
 // announceComputation tells the task that all rows of some sources are about to be read. It may wait for the turns of smaller tables.

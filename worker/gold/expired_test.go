@@ -6,15 +6,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/vacuum"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/vacuum"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // compactAndExpire compacts a table, and deletes the log and the files of all versions but the newest.
-func compactAndExpire(t *testing.T, b store.Bucket, path string) {
+func compactAndExpire(t *testing.T, b objstore.Bucket, path string) {
 	t.Helper()
 	ctx := t.Context()
 	must := func(_ any, err error) {

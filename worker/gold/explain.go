@@ -6,17 +6,17 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/syntax"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/spill"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/syntax"
+	"sluice.io/sluice/internal/sys/spill"
 )
 
 // Explain returns sentences about the table of a query: its columns, and what a step costs. table is the table at the connector's
 // path, or nil. It reads no rows. The error wraps ErrQuery if the query is at fault.
-func Explain(ctx context.Context, lake store.Bucket, query string, dialect sql.Dialect, table *delta.Snapshot) ([]string, error) {
+func Explain(ctx context.Context, lake objstore.Bucket, query string, dialect sql.Dialect, table *delta.Snapshot) ([]string, error) {
 	if dialect != sql.Postgres {
 		if err := checkCasts(query, table); err != nil {
 			return nil, queryError{err}

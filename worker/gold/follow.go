@@ -11,12 +11,12 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/zeebo/xxh3"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/vec"
-	"sluice.io/sluice/internal/effort"
-	"sluice.io/sluice/internal/spill"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/vec"
+	"sluice.io/sluice/internal/sys/effort"
+	"sluice.io/sluice/internal/sys/spill"
 )
 
 // errStale means that the table differs from what the follower knows, so it starts again.

@@ -15,15 +15,15 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 	"go.uber.org/goleak"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/dv"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/dv"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -42,7 +42,7 @@ type source struct {
 	next int
 }
 
-func newSource(t testing.TB, b store.Bucket, path string, sc schema.Schema) *source {
+func newSource(t testing.TB, b objstore.Bucket, path string, sc schema.Schema) *source {
 	t.Helper()
 	tab, err := delta.Create(context.Background(), b, path, delta.CreateOptions{
 		Schema:        sc,
@@ -142,7 +142,7 @@ func (s *source) commit(gone []int64, add arrow.Record) {
 
 const byStatus = "SELECT status, count(*) AS n, sum(total) AS total, max(customer) AS last FROM silver.orders GROUP BY status"
 
-func keeper(t testing.TB, b store.Bucket, query string) *Keeper {
+func keeper(t testing.TB, b objstore.Bucket, query string) *Keeper {
 	t.Helper()
 	k, err := New(Options{Connector: "g", Lake: b, Path: "gold/g", Query: query})
 	if err != nil {
@@ -161,7 +161,7 @@ func step(t testing.TB, k *Keeper) Result {
 }
 
 // table returns the rows of the gold table, sorted, as JSON.
-func table(t testing.TB, b store.Bucket) []string {
+func table(t testing.TB, b objstore.Bucket) []string {
 	t.Helper()
 	ctx := context.Background()
 	tab, err := delta.Open(ctx, b, "gold/g")
@@ -189,7 +189,7 @@ func table(t testing.TB, b store.Bucket) []string {
 }
 
 // faithful checks that the table is its query over the versions that it names.
-func faithful(t testing.TB, b store.Bucket) Verified {
+func faithful(t testing.TB, b objstore.Bucket) Verified {
 	t.Helper()
 	tab, err := delta.Open(context.Background(), b, "gold/g")
 	if err != nil {

@@ -15,16 +15,16 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/dv"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql/syntax"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/spill"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/dv"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql/syntax"
+	"sluice.io/sluice/internal/sys/spill"
 	"sluice.io/sluice/internal/testkit/randsql"
 	"sluice.io/sluice/worker/gold"
 )
@@ -80,7 +80,7 @@ func valueOf(cell string, t schema.Type) connectors.Value {
 // silver is a table that is changed as silver does it: with new files and deletion vectors. Its first column is the key.
 type silver struct{ *delta.Table }
 
-func newSilver(ctx context.Context, lake store.Bucket, name string, sc schema.Schema) silver {
+func newSilver(ctx context.Context, lake objstore.Bucket, name string, sc schema.Schema) silver {
 	return silver{must(delta.Create(ctx, lake, "silver/"+name, delta.CreateOptions{
 		Schema:        sc,
 		Configuration: map[string]string{delta.PropEnableDVs: "true"},
@@ -158,7 +158,7 @@ type trial struct {
 	*rand.Rand
 	ctx     context.Context
 	duck    *randsql.DuckDB // may be nil
-	lake    store.Bucket
+	lake    objstore.Bucket
 	sources []*modelled
 	options gold.Options
 	now     time.Time

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // A rebuild may hide values, so it must reach all tables that are made of the rebuilt one without delay. Each rebuild of a silver table
@@ -14,15 +14,15 @@ import (
 
 const (
 	// redefinedID names the txn that counts the changes of a gold table's query, columns and source tables.
-	redefinedID = lakenames.TxnReplaced + "query"
+	redefinedID = lakeformat.TxnReplaced + "query"
 	// recomputedID names the txn that counts the table's own rebuilds, once its rows reflect them.
-	recomputedID = lakenames.TxnReplaced + "rows"
+	recomputedID = lakeformat.TxnReplaced + "rows"
 )
 
 // rebuilds returns a number that grows whenever a table is rebuilt, or follows a rebuild of its sources.
 func rebuilds(s *delta.Snapshot) (n int64) {
 	for txn := range s.Txns() {
-		if strings.HasPrefix(txn.AppID, lakenames.TxnReplaced) {
+		if strings.HasPrefix(txn.AppID, lakeformat.TxnReplaced) {
 			n += txn.Version
 		}
 	}
@@ -33,7 +33,7 @@ func rebuilds(s *delta.Snapshot) (n int64) {
 func addRebuilds(c *delta.Commit, sources []*delta.Snapshot, isRedefined, isFirst bool) (hasAdded bool) {
 	counts := map[string]int64{} // A query may read a table twice.
 	for _, s := range sources {
-		counts[lakenames.TxnReplaced+s.Metadata.ID] = rebuilds(s)
+		counts[lakeformat.TxnReplaced+s.Metadata.ID] = rebuilds(s)
 	}
 
 	if isFirst {

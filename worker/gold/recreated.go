@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/worker/internal/taskkit/lifecycle"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/worker/silver/lifecycle"
 )
 
 // prepare binds the query to its sources. It returns ErrWaiting while one of them replaces a table that base reflects, and is not complete.

@@ -15,16 +15,16 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/array"
 	"github.com/apache/arrow/go/v17/arrow/memory"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/effort"
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/delta/vacuum"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sys/effort"
+	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -91,7 +91,7 @@ func (s *shop) disturb(r *rand.Rand, k *Keeper) (mayRecompute bool) {
 	case 6:
 		s.o.addColumn(s.o.nextName())
 	case 7:
-		setProperty(s.o.tab, lakenames.PropVersionsMax, fmt.Sprint(1000+r.IntN(1000)))
+		setProperty(s.o.tab, lakeformat.PropVersionsMax, fmt.Sprint(1000+r.IntN(1000)))
 	case 8, 9, 10, 11:
 		s.o.rewrite([]delta.CommitInfo{
 			{Operation: "MERGE"}, {Operation: "ERASE"}, {Operation: "OPTIMIZE", UserMetadata: "erasure"}, {Operation: "OPTIMIZE", EngineInfo: "x"},
@@ -149,7 +149,7 @@ func TestRandomEventsLeaveGoldEqualToAFullComputation(t *testing.T) {
 
 func randomEvents(t *testing.T, seed uint64) {
 	s, r := newShop(t), rand.New(rand.NewPCG(seed, 1))
-	setProperty(s.o.tab, lakenames.PropAppend, fmt.Sprint(seed%3 == 0))
+	setProperty(s.o.tab, lakeformat.PropAppend, fmt.Sprint(seed%3 == 0))
 	var keepers []*Keeper
 	for _, query := range []string{
 		"SELECT status, date_trunc('hour', ts) AS h, count(*) AS n, avg(total) AS a FROM o WHERE id > 9 AND id % 5 > 0 GROUP BY 1, 2",
@@ -226,7 +226,7 @@ func TestStepsAndRestartsReadOnlyWhatHasChanged(t *testing.T) {
 		isAppended bool
 	}{{sums, true}, {sums, false}, {joined, false}} {
 		s := newSource(t, mem.New("lake"), "silver/orders", orders)
-		setProperty(s.tab, lakenames.PropAppend, fmt.Sprint(c.isAppended))
+		setProperty(s.tab, lakeformat.PropAppend, fmt.Sprint(c.isAppended))
 		all := make([]order, size)
 		for i := range all {
 			all[i] = order{int64(i), int64(i % 3), "NEW", float64(i % 1000)}
@@ -341,7 +341,7 @@ func TestARowThatComesAndGoesAroundACompactionLeavesNoTrace(t *testing.T) {
 	} {
 		for _, isAppended := range []string{"false", "true"} {
 			s := newShop(t)
-			setProperty(s.o.tab, lakenames.PropAppend, isAppended)
+			setProperty(s.o.tab, lakeformat.PropAppend, isAppended)
 			k := restarted(t, s.keep(query))
 			step(t, k)
 

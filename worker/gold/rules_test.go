@@ -12,10 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/columnar/derivedid"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/columnar/derivedid"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

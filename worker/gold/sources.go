@@ -7,15 +7,15 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 )
 
 // sources is the Catalog of a gold query: the tables of the lake, opened once.
 type sources struct {
-	lake    store.Bucket
+	lake    objstore.Bucket
 	states  *sql.States
 	tables  map[string]*delta.Table
 	missing map[string]*missingSource

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // starExpansion has the columns that * stands for, by the path of their table. They are fixed by the first commit of a query, so that

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"os"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/internal/redact"
-	"sluice.io/sluice/internal/spill"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sys/spill"
+	"sluice.io/sluice/internal/text/redact"
 )
 
 // start resumes or computes the query, and commits the difference to the table. From then on the follower knows the rows.

@@ -8,10 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/connectors/lakestate/statetest"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/consistent/statetest"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 )
 
 // wholeShop has a gold table that counts the rows of two tables of a sink.
@@ -37,7 +37,7 @@ func (s *wholeShop) restart() {
 	if s.k != nil {
 		s.k.Close()
 	}
-	states := sql.NewStates(func(ctx context.Context) ([]lakestate.Store, error) {
+	states := sql.NewStates(func(ctx context.Context) ([]consistent.Store, error) {
 		s.choices++
 		return s.Stores(ctx)
 	})
@@ -55,7 +55,7 @@ func (s *wholeShop) restart() {
 	}
 }
 
-func (s *wholeShop) both() lakestate.State { return s.Capture("silver/a", "silver/b") }
+func (s *wholeShop) both() consistent.State { return s.Capture("silver/a", "silver/b") }
 
 func (s *wholeShop) expect(want string) Result {
 	s.t.Helper()

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/internal/trace"
+	"sluice.io/sluice/internal/sys/trace"
 )
 
 // trace records a Step that created a version as a consequence of a new commit in a source. If another node made that

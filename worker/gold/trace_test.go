@@ -4,8 +4,8 @@ import (
 	"log/slog"
 	"testing"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/trace"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sys/trace"
 )
 
 // TestTrace checks that a commit of gold belongs to the trace of the merge that caused it.

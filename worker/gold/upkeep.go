@@ -5,9 +5,9 @@ import (
 	"context"
 	"slices"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/worker/internal/taskkit/patient"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/worker/tableio/outage"
 )
 
 const (
@@ -21,7 +21,7 @@ const (
 
 // maintain compacts the table and writes a checkpoint, now and then. What fails is done the next time.
 func (k *Keeper) maintain(ctx context.Context) error {
-	ctx = patient.With(ctx, nil) // A failure here costs no state, so it must not hold up the next step.
+	ctx = outage.With(ctx, nil) // A failure here costs no state, so it must not hold up the next step.
 	if s := k.table.Cached(); s.NumFiles() > compactAfter {
 		due := dueFiles(s)
 		_, err := optimize.Run(ctx, k.table, optimize.Options{Keep: func(f *delta.Add) bool { return due[f.Path] }})

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // A small aggregate replaces its whole file in every commit.

@@ -9,12 +9,12 @@ import (
 
 	"github.com/apache/arrow/go/v17/arrow"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/syntax"
-	"sluice.io/sluice/connectors/sql/vec"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/syntax"
+	"sluice.io/sluice/internal/sql/vec"
 )
 
 // ErrNoGold means that a table was not created by a Keeper.

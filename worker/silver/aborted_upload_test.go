@@ -13,10 +13,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -24,7 +24,7 @@ var errStream = errors.New("the connection was closed")
 
 // streamStore counts the operations on streamed objects and fails operation number at.
 type streamStore struct {
-	store.Bucket
+	objstore.Bucket
 	mu         sync.Mutex
 	steps, at  int
 	cancel     context.CancelFunc // instead of an error
@@ -234,7 +234,7 @@ func TestAbortedUploads(t *testing.T) {
 }
 
 // wholeFiles checks that no file of a table is partial, and that the sizes match the log.
-func wholeFiles(t *testing.T, b store.Bucket, where string) {
+func wholeFiles(t *testing.T, b objstore.Bucket, where string) {
 	t.Helper()
 	ctx := context.Background()
 	tab, err := delta.Open(ctx, b, "silver/t")

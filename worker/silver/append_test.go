@@ -14,12 +14,12 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/activity"
+	"sluice.io/sluice/internal/cluster/activity"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 func newAppended(t *testing.T, settings ...string) *watched {

@@ -3,10 +3,10 @@ package silver
 import (
 	"maps"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/internal/taskkit/advice"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/silver/checks/advice"
 	"sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // WithoutBronze reports whether a table has been written with bronze.enabled=false, so that bronze may lack some of its rows.

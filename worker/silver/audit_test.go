@@ -13,12 +13,12 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/debezium"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/demo/shop"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/shop"
 	"sluice.io/sluice/internal/testkit/streams"
-	"sluice.io/sluice/worker/internal/taskkit/upstream"
+	"sluice.io/sluice/worker/silver/checks/upstream"
 )
 
 // audited is a watched table with an audit. It is its own upstream.Topics.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // background is work that runs beside the merges. It must not use the Merger, which takes up its results once it has ended.

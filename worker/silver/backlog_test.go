@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/worker/packed"
 )
 
 func TestABacklogLastsWhileAnotherMergeIsWaiting(t *testing.T) {

@@ -1,10 +1,10 @@
 package silver
 
 import (
-	"sluice.io/sluice/worker/internal/taskkit/bulk"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
-	"sluice.io/sluice/worker/silver/draft"
-	"sluice.io/sluice/worker/silver/record"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+	"sluice.io/sluice/worker/silver/merge/bulk"
+	"sluice.io/sluice/worker/silver/merge/draft"
+	"sluice.io/sluice/worker/silver/table/record"
 )
 
 // A rebuild writes most rows of the old table into files without a merge (package bulk). A merge then commits these files together with the

@@ -10,10 +10,10 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/array"
 	"pgregory.net/rapid"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/cdf"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/cdf"
 )
 
 // checkFeed replays the table's change data feed from the first version, which must produce the table's rows. An insert or

@@ -7,13 +7,13 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/spelling"
-	"sluice.io/sluice/worker/internal/taskkit/historytime"
-	"sluice.io/sluice/worker/silver/draft"
-	"sluice.io/sluice/worker/silver/internal/keyhash"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/worker/silver/index/keyhash"
+	"sluice.io/sluice/worker/silver/merge/draft"
+	"sluice.io/sluice/worker/silver/merge/historytime"
 	"sluice.io/sluice/worker/silver/table"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

@@ -3,9 +3,9 @@ package silver
 import (
 	"strconv"
 
-	"sluice.io/sluice/connectors/columnar/derivedid"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar/derivedid"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 )

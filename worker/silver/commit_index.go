@@ -3,10 +3,10 @@ package silver
 import (
 	"slices"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/silver/decide"
-	"sluice.io/sluice/worker/silver/draft"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/merge/decide"
+	"sluice.io/sluice/worker/silver/merge/draft"
 )
 
 // The key index says in which file and row each key is stored, and knows a file by a number, its *ordinal*. After a commit, this file

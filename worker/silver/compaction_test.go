@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/parquetpages"
 	"sluice.io/sluice/worker/silver"
@@ -45,7 +45,7 @@ func TestMergesFindTheirRowsHoweverTheCommitOfACompactionEnds(t *testing.T) {
 		"another writer replaces the files": {func(b *bench) { b.copies(func(c *delta.Commit, old, _ *delta.Add) { c.Remove(old) }) }, nil, 2},
 		"another writer adds the same rows": {func(b *bench) { b.copies(func(*delta.Commit, *delta.Add, *delta.Add) {}) }, nil, 3},
 		"the store refuses":                 {nil, errors.New("access denied"), 2},
-		"the store does not answer":         {nil, store.ErrUnknownOutcome, 2},
+		"the store does not answer":         {nil, objstore.ErrUnknownOutcome, 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			x := newBench(t, nil)

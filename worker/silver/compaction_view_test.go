@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/vec"
-	"sluice.io/sluice/internal/spill"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/vec"
+	"sluice.io/sluice/internal/sys/spill"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

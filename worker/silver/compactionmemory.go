@@ -3,8 +3,8 @@ package silver
 import (
 	"context"
 
-	"sluice.io/sluice/internal/memshare"
-	"sluice.io/sluice/worker/silver/upkeep"
+	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // The buffers of a compaction take about bufferFactor times the size of its files, and rowBufferBytes for each row, however well that
@@ -21,11 +21,11 @@ func (c *compactionMemory) Release() {
 }
 
 // admitCompaction is planCompaction with the memory for the buffers too, so that tables take turns when many are due at once (D9).
-func (m *Merger) admitCompaction(ctx context.Context, behind bool) (upkeep.Plan, compactionMemory, error) {
+func (m *Merger) admitCompaction(ctx context.Context, behind bool) (compact.Plan, compactionMemory, error) {
 	probe, free := m.options.Rewrites.TryReserve(m.awaitedBuffers)
 	probe.Release()
 	if !free {
-		return upkeep.Plan{}, compactionMemory{}, nil
+		return compact.Plan{}, compactionMemory{}, nil
 	}
 
 	m.awaitedBuffers = 0
@@ -55,8 +55,8 @@ func (m *Merger) admitCompaction(ctx context.Context, behind bool) (upkeep.Plan,
 	if !leaves || !free {
 		memory.Release()
 		m.awaitedBuffers = need + spare
-		m.planner = upkeep.Planner{} // it would not propose the same files again
-		return upkeep.Plan{}, compactionMemory{}, nil
+		m.planner = compact.Planner{} // it would not propose the same files again
+		return compact.Plan{}, compactionMemory{}, nil
 	}
 
 	return plan, memory, nil

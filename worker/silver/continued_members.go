@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 

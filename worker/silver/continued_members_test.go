@@ -6,12 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/connectors/store/mem"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/evolve"
 )

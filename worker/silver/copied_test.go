@@ -10,12 +10,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/bulk"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/upkeep"
+	"sluice.io/sluice/worker/silver/compact"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+	"sluice.io/sluice/worker/silver/merge/bulk"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // copiedRow returns a stored row as a rebuild passes it to the merge. An imported row has the offset -1.
@@ -66,7 +66,7 @@ func (w *watched) bulkOf(position int64, names ...string) silver.Batch {
 	for _, name := range names {
 		first.Path = name
 		n, _ := first.NumRecords()
-		files.Parts = append(files.Parts, upkeep.File{Add: first, Rows: n})
+		files.Parts = append(files.Parts, compact.File{Add: first, Rows: n})
 		files.Uploads = append(files.Uploads, func(ctx context.Context) error { return w.b.Put(ctx, "silver/t/"+name, data) })
 	}
 

@@ -6,12 +6,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // A task may find bronze between its creation and its first commit, or so far ahead that it begins by noting which files it reads.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/worker/silver"
 )
 

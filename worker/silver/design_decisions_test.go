@@ -12,8 +12,8 @@ import (
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // decoded makes changes of a record of any format.

@@ -13,8 +13,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/mongodb"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 

@@ -7,14 +7,14 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/worker/silver/decide"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/upkeep"
+	"sluice.io/sluice/worker/silver/merge/decide"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // Without bronze, the reader of each Kafka partition encodes the rows that need no merge into a *sheet*, which has a *section* for each
@@ -32,7 +32,7 @@ const uploadsAtOnce = 8
 type Encoded struct {
 	topic   string
 	layouts []*Layout
-	files   []upkeep.File
+	files   []compact.File
 	// uploads store the files. They are nil once that is done.
 	uploads []func(context.Context) error
 	// firsts has the lowest offset of each Kafka partition.
@@ -125,7 +125,7 @@ func (e *Encoded) addFile(ctx context.Context, f *fileSections) error {
 	}
 
 	e.layouts = append(e.layouts, f.layout)
-	e.files = append(e.files, upkeep.File{Add: add, Rows: f.rows})
+	e.files = append(e.files, compact.File{Add: add, Rows: f.rows})
 	e.uploads = append(e.uploads, upload)
 	return nil
 }
@@ -227,7 +227,7 @@ func continuesColumn(old, now *schema.Field, mapping columnar.Mapping) bool {
 }
 
 // encodedFiles returns the files that the attempt commits besides those of its winners.
-func (a *mergeAttempt) encodedFiles() []upkeep.File {
+func (a *mergeAttempt) encodedFiles() []compact.File {
 	if a.merger.encoded == nil {
 		return nil
 	}

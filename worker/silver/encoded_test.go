@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // encodeTogether is like encode for the next records of several partitions on the node c. It also returns their sheets.

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver/admin"
 )
 

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/registry"
+	"sluice.io/sluice/connectors/schemaregistry"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/worker/silver"
 )
@@ -38,7 +38,7 @@ func (x *sink) configure(settings ...string) {
 	x.t.Helper()
 	x.set(settings...)
 	all := formats.Default()
-	x.must(registry.New().Register(all))
+	x.must(schemaregistry.New().Register(all))
 	d, err := all.New(x.conf.Format, cdc.OptionsOf(x.conf))
 	x.must(err)
 	chain, err := x.conf.Chain()

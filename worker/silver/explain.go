@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/spelling"
-	"sluice.io/sluice/internal/usertime"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/gather"
-	"sluice.io/sluice/worker/silver/internal/keyhash"
-	"sluice.io/sluice/worker/silver/replay"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/internal/text/usertime"
+	"sluice.io/sluice/worker/silver/index/keyhash"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/merge/gather"
+	"sluice.io/sluice/worker/silver/merge/replay"
 )
 
 // Question asks about a row of a table.

@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/merge/gather"
 )
 
 // This file decides which dead letters belong in the story of a row. Their values may be unreadable, so their record keys decide.

@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/internal/keyhash"
+	"sluice.io/sluice/worker/silver/index/keyhash"
+	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 // showing returns the condition for the rows that have some values in their key columns, or nil if the table lacks one of those.

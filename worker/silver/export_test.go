@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/internal/indexcache"
-	"sluice.io/sluice/worker/silver/internal/keyindex"
-	"sluice.io/sluice/worker/silver/record"
+	"sluice.io/sluice/worker/silver/index/indexcache"
+	"sluice.io/sluice/worker/silver/index/keyindex"
+	"sluice.io/sluice/worker/silver/table/record"
 )
 
 // KeyIndex lets tests damage the key index.

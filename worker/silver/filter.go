@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"maps"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/internal/audit"
+	"sluice.io/sluice/worker/silver/checks/audit"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 )
 
 // This file keeps a filter from costing an appended table events unnoticed, whether its rebuild fails or succeeds.

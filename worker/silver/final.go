@@ -1,6 +1,6 @@
 package silver
 
-import "sluice.io/sluice/connectors/delta"
+import "sluice.io/sluice/internal/lake/delta"
 
 // Final returns the version of the table that has all that was merged, or nil if there is no table yet. ok is false if rows of that version
 // may still change without further events: the end of a snapshot waits, a value must be looked up, or another writer has committed.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // A merge that changes no row usually makes no commit, and keeps its progress in memory. That is safe, since the same batches are merged

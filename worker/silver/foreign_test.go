@@ -14,13 +14,13 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/array"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/internal/testkit/engines"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
@@ -338,7 +338,7 @@ func TestRowTrackingBySpark(t *testing.T) {
 	spark, dir := engines.Start(t, "spark"), t.TempDir()
 	x := newBench(t, nil)
 	disk := expect.Must(file.Open(dir))
-	copyAll := func(from, to store.Bucket) {
+	copyAll := func(from, to objstore.Bucket) {
 		for info, err := range from.List(t.Context(), "silver/t/", "") {
 			expect.Error(t, err, "")
 			if _, err := to.Stat(t.Context(), info.Key); err != nil {

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/silver/internal/memo"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/silver/table/memo"
 )
 
 // Release 0.10 has known each row by the key that it shows, as if its record had that key.
@@ -20,7 +20,7 @@ func TestRowsThatAnEarlierReleaseKnewByOtherKeysAreReported(t *testing.T) {
 			return x.w.event("mysql", op, source, fmt.Sprintf(`{"id":%d}`, key), "", fmt.Sprintf(`{"id":%d,"n":%d}`, shown, n))
 		}
 		for id, table := range map[string]string{"own": "silver/t", "other": "silver/u"} {
-			x.must(x.b.Put(t.Context(), lakenames.ErasureReceipts+id+".json", fmt.Appendf(nil, `{"id":%q,"table":%q,"keys":1}`, id, table)))
+			x.must(x.b.Put(t.Context(), lakeformat.ErasureReceipts+id+".json", fmt.Appendf(nil, `{"id":%q,"table":%q,"keys":1}`, id, table)))
 		}
 
 		x.merge(slices.Concat(change("c", 101, 101, 1), change("c", 102, 102, 2))...)

@@ -13,23 +13,23 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/debezium"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 const migratedPath = "silver/items"
@@ -37,7 +37,7 @@ const migratedPath = "silver/items"
 // migrated is the topic of a source with schema.follow, and the silver table that is made of it.
 type migrated struct {
 	t          *testing.T
-	lake       store.Bucket
+	lake       objstore.Bucket
 	settings   map[string]string
 	encoder    *capture.Encoder
 	table      *capture.Table
@@ -198,13 +198,13 @@ func (m *migrated) run() error {
 
 	copied := merger.Copy()
 	m.must(merger.Close(ctx))
-	if copied == state.CopyAbandoned {
+	if copied == mergestate.CopyAbandoned {
 		m.must(admin.AbandonMigration(ctx, m.lake, migratedPath))
 		m.must(admin.DiscardRebuild(ctx, m.lake, migratedPath))
 		return m.run()
 	}
 
-	if folder != "" && copied == state.CopyMerged {
+	if folder != "" && copied == mergestate.CopyMerged {
 		_, err = admin.TakePlace(ctx, m.lake, migratedPath, folder, "lake", slog.New(slog.DiscardHandler))
 	}
 	return err
@@ -558,8 +558,8 @@ func TestMigrationsKeepTheirStoredForms(t *testing.T) {
 		t.Errorf("the abandoned migration is read as %+v, %v", abandoned, err)
 	}
 
-	findings := state.Findings{{Kind: "generation", Subject: "items", Text: "7-21-0", Values: []string{"awaited", "1"}}}
-	want := state.Generation{Topic: "items", Since: logpos.Place{Log: 7, Commit: 21}, Copy: state.CopyAwaited, Parts: []string{"1"}}
+	findings := mergestate.Findings{{Kind: "generation", Subject: "items", Text: "7-21-0", Values: []string{"awaited", "1"}}}
+	want := mergestate.Generation{Topic: "items", Since: logpos.Place{Log: 7, Commit: 21}, Copy: mergestate.CopyAwaited, Parts: []string{"1"}}
 	if diff := cmp.Diff(want, findings.Generation("items")); diff != "" {
 		t.Errorf("the generation differs (-want +got):\n%s", diff)
 	}

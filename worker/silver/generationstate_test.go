@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/silver/internal/watch"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/checks"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 func TestATableStartsOverAtAGenerationOnlyIfItLosesNothing(t *testing.T) {
@@ -45,7 +45,7 @@ func TestAMigrationNeedsTheOldStateOnlyIfATableHidesColumns(t *testing.T) {
 	expect.NoError(t, m.requireFormerColumns(t.Context(), oldTable{}))
 
 	m.Config = sinkWith(masked)
-	expect.NoError(t, m.requireFormerColumns(t.Context(), oldTable{state: state.New()}))
+	expect.NoError(t, m.requireFormerColumns(t.Context(), oldTable{state: mergestate.New()}))
 	expect.Error(t, m.requireFormerColumns(t.Context(), oldTable{}), "s cannot be read")
 }
 
@@ -94,18 +94,18 @@ func TestAReplacementIsNotCreatedWhileItsTableCannotBeRead(t *testing.T) {
 func TestARebuildStoresTheLossesThatItCannotRestore(t *testing.T) {
 	t.Parallel()
 
-	lost := []watch.Loss{{Version: 1, Cause: "FSCK", Rows: 3}}
+	lost := []checks.Loss{{Version: 1, Cause: "FSCK", Rows: 3}}
 	for name, c := range map[string]struct {
 		bronze           string
-		losses           []watch.Loss
+		losses           []checks.Loss
 		wasUnsaved, want bool
 	}{
 		"without bronze":    {"false", lost, false, true},
 		"with bronze":       {"true", lost, false, false},
 		"an earlier change": {"false", nil, true, true},
 	} {
-		old := oldTable{snap: dueToBeSorted(t, 100).Snap, state: state.New()}
-		watch.NoteLosses(&old.state.Findings, c.losses)
+		old := oldTable{snap: dueToBeSorted(t, 100).Snap, state: mergestate.New()}
+		checks.NoteLosses(&old.state.Findings, c.losses)
 
 		m := withoutTable(t, "bronze.enabled="+c.bronze)
 		m.Unsaved = c.wasUnsaved

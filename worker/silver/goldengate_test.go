@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/generic"
 	"sluice.io/sluice/connectors/cdc/goldengate"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )

@@ -13,9 +13,9 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/flat"
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors/cdc/serde"
 	"sluice.io/sluice/connectors/config"
-	registries "sluice.io/sluice/connectors/registry"
+	"sluice.io/sluice/connectors/schemaregistry"
 	"sluice.io/sluice/internal/testkit/migrations"
 	"sluice.io/sluice/internal/testkit/streams"
 	"sluice.io/sluice/worker/silver"
@@ -192,14 +192,14 @@ func TestEventsOfSeveralTypesAreNoRename(t *testing.T) {
 func TestOnlyAFieldOfTheSameRegisteredTypeIsARename(t *testing.T) {
 	t.Parallel()
 	// Each record has the id and one text, which is "x".
-	for language, encode := range map[string]func(name, field string, id byte) (registry.Document, []byte){
-		registry.Avro: func(name, field string, id byte) (registry.Document, []byte) {
+	for language, encode := range map[string]func(name, field string, id byte) (serde.Document, []byte){
+		serde.Avro: func(name, field string, id byte) (serde.Document, []byte) {
 			const schema = `{"type":"record","name":%q,"fields":[{"name":"id","type":"int"},{"name":%q,"type":"string"}]}`
-			return registry.Document{Type: registry.Avro, Schema: fmt.Sprintf(schema, name, field)}, []byte{2 * id, 2, 'x'}
+			return serde.Document{Type: serde.Avro, Schema: fmt.Sprintf(schema, name, field)}, []byte{2 * id, 2, 'x'}
 		},
-		registry.Protobuf: func(name, field string, id byte) (registry.Document, []byte) {
+		serde.Protobuf: func(name, field string, id byte) (serde.Document, []byte) {
 			schema := fmt.Sprintf(`syntax = "proto3"; message %s { int32 id = 1; string %s = 2; }`, name, field)
-			return registry.Document{Type: registry.Protobuf, Schema: schema, Message: name}, []byte{8, id, 18, 1, 'x'}
+			return serde.Document{Type: serde.Protobuf, Schema: schema, Message: name}, []byte{8, id, 18, 1, 'x'}
 		},
 	} {
 		for events, renamed := range map[string]bool{
@@ -210,7 +210,7 @@ func TestOnlyAFieldOfTheSameRegisteredTypeIsARename(t *testing.T) {
 			t.Run(language+" "+events, func(t *testing.T) {
 				x := newWatched(t, "silver.keys=id")
 				all := formats.Default()
-				x.must(registries.New().Register(all))
+				x.must(schemaregistry.New().Register(all))
 				options := cdc.OptionsOf(x.conf)
 				options.ValueConverter = config.Converter{
 					Class:   config.AvroConverter,
@@ -233,7 +233,7 @@ func TestOnlyAFieldOfTheSameRegisteredTypeIsARename(t *testing.T) {
 				}
 
 				x.rest()
-				needsAdvice := renamed && language == registry.Avro // a Protobuf field is followed by its number
+				needsAdvice := renamed && language == serde.Avro // a Protobuf field is followed by its number
 				if got := x.board.Keys("column-renamed") != nil; got != needsAdvice {
 					t.Error(x.board.All())
 				}

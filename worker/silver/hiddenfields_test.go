@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 func TestARespelledMaskRemembersItsField(t *testing.T) {
@@ -57,7 +57,7 @@ func TestOnlyATableWithTheSameColumnsIsRenamed(t *testing.T) {
 		x.open("silver/old")
 		x.merge(x.snapshot("postgresql", true, 10, 3)...)
 
-		for info, err := range x.b.List(t.Context(), lakenames.Tables, "") {
+		for info, err := range x.b.List(t.Context(), lakeformat.Tables, "") {
 			x.must(err)
 			listing := map[string]any{"version": 1, "path": "silver/old"}
 			text, err := x.b.Get(t.Context(), info.Key)

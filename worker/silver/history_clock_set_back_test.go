@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
 // If the source's clock is set back past many versions of a key, their rows are read a few times, not once per version.

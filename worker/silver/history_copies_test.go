@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/logpos"
-	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/internal/lakeformat/logpos"
+	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/silver"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // The laws of histories (silver.scd.type=2), in addition to those of TestLaws. The oracle is again the simulated database,
@@ -38,7 +38,7 @@ type version struct {
 
 func (v version) at(t time.Time) bool { return !v.start.After(t) && (v.open || v.end.After(t)) }
 
-func historyOf(t fataler, b store.Bucket) []version {
+func historyOf(t fataler, b objstore.Bucket) []version {
 	var out []version
 	for _, l := range canonicalRows(t, b, "silver/t") {
 		var m struct {
@@ -172,7 +172,7 @@ func TestHistoryLaws(t *testing.T) {
 	}
 }
 
-func tableThere(b store.Bucket) bool {
+func tableThere(b objstore.Bucket) bool {
 	_, err := b.Get(context.Background(), "silver/t/_delta_log/00000000000000000000.json")
 	return err == nil
 }

@@ -11,10 +11,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 // keeper is a node that keeps the index of one table.
@@ -27,7 +27,7 @@ type keeper struct {
 
 // readLog is a bucket that remembers which data files were read.
 type readLog struct {
-	store.Bucket
+	objstore.Bucket
 	first string // part of the name of the table's first file
 	seen  atomic.Bool
 }
@@ -135,7 +135,7 @@ func TestKeptIndexKeepsPositions(t *testing.T) {
 	last := rec(uOp, 5000, 1, "a", long(0))
 	k.merge(last)
 	k.close()
-	objects, at := state.NewStore(k.b, "silver/t"), k.m.StateNumber
+	objects, at := mergestate.NewStore(k.b, "silver/t"), k.m.StateNumber
 	st, err := objects.Load(t.Context(), at)
 	if err == nil {
 		_, err = objects.Save(t.Context(), at+1, st, nil, math.MinInt64)

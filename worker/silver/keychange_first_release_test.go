@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/replay"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/merge/replay"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 // If the second half of a key change arrives first, the first release keeps it pending under the old key, with its own stamp and no row.
@@ -21,8 +21,8 @@ func TestSecondHalfOfTheFirstRelease(t *testing.T) {
 
 	e := fold.Event{Stamp: fold.StampOf(&second[0], fold.FirstEpoch, 1)}
 	from, to := simHash(keyRow(1)), simHash(keyRow(2))
-	x.m.State.Pending.Set(from, []state.Event{
-		{Kind: state.Left, Op: connectors.Delete, Stamp: e.Stamp, To: to, Change: e.Origin(from), Born: replay.UnknownOrigin}})
+	x.m.State.Pending.Set(from, []mergestate.Event{
+		{Kind: mergestate.Left, Op: connectors.Delete, Stamp: e.Stamp, To: to, Change: e.Origin(from), Born: replay.UnknownOrigin}})
 	x.merge(first...)
 	x.want(`{"big":"large","id":2}`, `{"big":"other","id":9}`)
 }
@@ -34,7 +34,7 @@ func TestSharedKeyChangedByTheFirstRelease(t *testing.T) {
 	x.merge(w.pg("c", 10, 10, 1, `{"id":1,"big":"first"}`)...)
 	x.merge(w.pg("c", 20, 20, 1, `{"id":1,"big":"second"}`)...)
 	pending := x.m.State.Pending
-	x.m.State.Pending = state.Pending{}
+	x.m.State.Pending = mergestate.Pending{}
 	x.merge(w.pg("u", 30, 30, 1, `{"id":1,"big":"third"}`)...)
 	x.m.State.Pending = pending
 	x.merge(w.pg("u", 40, 40, 1, `{"id":1,"big":`+omittedValue+`}`)...)

@@ -8,9 +8,9 @@ import (
 	"log/slog"
 	"time"
 
-	"sluice.io/sluice/worker/silver/internal/indexcache"
-	"sluice.io/sluice/worker/silver/internal/keyindex"
-	"sluice.io/sluice/worker/silver/internal/runs"
+	"sluice.io/sluice/worker/silver/index/indexcache"
+	"sluice.io/sluice/worker/silver/index/keyindex"
+	"sluice.io/sluice/worker/silver/index/runs"
 )
 
 // ErrIndex reports that the key index disagrees with the table even after a rebuild. The Merger then stops merging (D8). Opening a new

@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // A keyless table has as many copies of a row as were inserted and not deleted, even if there are so many that the index sorts

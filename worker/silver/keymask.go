@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/spelling"
-	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -40,7 +40,7 @@ func (m *Merger) checkKeyMask(snap *delta.Snapshot) error {
 func (m *Merger) hasSameOwnMasks(snap *delta.Snapshot, hash string) bool {
 	var before []string
 	if hash != m.Config.KeyMask(nil) {
-		text, _ := snap.Property(lakenames.PropKeyMaskList)
+		text, _ := snap.Property(lakeformat.PropKeyMaskList)
 		names, isKnown := strings.CutPrefix(text, hash+",")
 		if !isKnown {
 			return false

@@ -3,9 +3,9 @@ package silver
 import (
 	"context"
 
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/gather"
-	"sluice.io/sluice/worker/silver/internal/keyhash"
+	"sluice.io/sluice/worker/silver/index/keyhash"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/merge/gather"
 )
 
 // Keys tells which row of a table a change or a user means. Its hashes have no salt, even if the table's have. It is not safe for

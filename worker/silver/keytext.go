@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/delta/rows"
 )
 
 // parseKeyValue returns the value of a key column from the text that queries print for it.

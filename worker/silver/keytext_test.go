@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 func TestKeysAreParsedAsTheyArePrinted(t *testing.T) {

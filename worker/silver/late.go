@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/merge/gather"
 )
 
 // WhyNotLate returns why a change cannot be merged after the records that follow it in its partition. It returns "" if the rows are then

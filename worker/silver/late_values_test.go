@@ -11,7 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // Hard cases from TestLaws that combine omitted large values, key changes, and events that are late within their partition. A

@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -36,7 +36,7 @@ func (m *Merger) nextLoadTime() int64 {
 // continueLoadTime makes further load times later than those of a table, which may be nil.
 func (m *Merger) continueLoadTime(s *delta.Snapshot) {
 	if s != nil {
-		m.lastLoadMs = max(m.lastLoadMs, txnOf(s, lakenames.TxnLoadTime))
+		m.lastLoadMs = max(m.lastLoadMs, txnOf(s, lakeformat.TxnLoadTime))
 	}
 }
 

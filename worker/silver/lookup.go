@@ -5,10 +5,10 @@ import (
 	"errors"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/internal/keyhash"
-	"sluice.io/sluice/worker/silver/known"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/worker/silver/index/keyhash"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/table/known"
 )
 
 // ErrNoPlace reports that the key index cannot locate a row. The caller must scan the table.

@@ -4,12 +4,12 @@ import (
 	"context"
 	"slices"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/silver/internal/drift"
-	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/silver/evolve/drift"
 	"sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table/mergestate"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // LostColumns returns the columns of a table that its source has dropped or renamed, so that newer rows have NULL in them. There are
@@ -18,7 +18,7 @@ func LostColumns(ctx context.Context, s *delta.Snapshot) (columns []string, err 
 	if _, ok := s.Property(table.PropKeys); !ok {
 		return nil, nil
 	}
-	st, err := state.NewStore(s.Table().Bucket(), s.Table().Path()).Peek(ctx, stateNumber(s, progress.Of(s, "")))
+	st, err := mergestate.NewStore(s.Table().Bucket(), s.Table().Path()).Peek(ctx, stateNumber(s, progress.Of(s, "")))
 	if err != nil {
 		return nil, err
 	}

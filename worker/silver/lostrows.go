@@ -8,12 +8,12 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/internal/audit"
-	"sluice.io/sluice/worker/silver/internal/watch"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/checks"
+	"sluice.io/sluice/worker/silver/checks/audit"
 	"sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // IsTable reports whether a table is a silver table.
@@ -153,7 +153,7 @@ func (m *Merger) examineLog(ctx context.Context, snap *delta.Snapshot) error {
 }
 
 // countLosses returns all losses that findLoss can find, oldest first, each with the number of rows by which it has shrunk the table.
-func countLosses(ctx context.Context, s *delta.Snapshot, known int64) ([]watch.Loss, error) {
+func countLosses(ctx context.Context, s *delta.Snapshot, known int64) ([]checks.Loss, error) {
 	found, err := findLoss(ctx, s, known, func() {})
 	if err != nil {
 		return nil, err
@@ -162,10 +162,10 @@ func countLosses(ctx context.Context, s *delta.Snapshot, known int64) ([]watch.L
 		return nil, nil
 	}
 
-	last := watch.Loss{Version: found.version, Cause: found.cause}
+	last := checks.Loss{Version: found.version, Cause: found.cause}
 	before, err := s.Table().SnapshotAt(ctx, found.version-1)
 	if errors.Is(err, delta.ErrVersionNotFound) {
-		return []watch.Loss{last}, nil
+		return []checks.Loss{last}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -194,7 +194,7 @@ func (m *Merger) inheritLosses(ctx context.Context, old oldTable) error {
 		return nil
 	}
 
-	watch.InheritAlterations(&m.Table, old.state.Findings)
+	checks.InheritAlterations(&m.Table, old.state.Findings)
 	if !m.countsLosses() {
 		return nil
 	}
@@ -203,8 +203,8 @@ func (m *Merger) inheritLosses(ctx context.Context, old oldTable) error {
 		return err
 	}
 
-	watch.NoteLosses(&old.state.Findings, losses)
-	m.Unsaved = watch.InheritLosses(&m.State.Findings, old.state.Findings) || m.Unsaved
+	checks.NoteLosses(&old.state.Findings, losses)
+	m.Unsaved = checks.InheritLosses(&m.State.Findings, old.state.Findings) || m.Unsaved
 	return m.inheritDrops(old)
 }
 
@@ -225,10 +225,10 @@ func (m *Merger) noteLoss() {
 		audit.NoteEdit(&m.Table, m.now())
 		m.edited = false
 	}
-	if watch.NoteLosses(&m.State.Findings, m.losses) {
+	if checks.NoteLosses(&m.State.Findings, m.losses) {
 		m.Unsaved = true
 	}
-	if m.Loss != "" && m.State.Findings.Put(watch.LostRows(m.Loss)) {
+	if m.Loss != "" && m.State.Findings.Put(checks.LostRows(m.Loss)) {
 		m.Unsaved = true
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )

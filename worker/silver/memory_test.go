@@ -14,8 +14,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/memshare"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/silver"
 )
 

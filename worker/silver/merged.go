@@ -1,8 +1,8 @@
 package silver
 
 import (
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // Merged returns the last version of a bronze table that is merged into s, or -1.

@@ -11,8 +11,8 @@ import (
 	"pgregory.net/rapid"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
 )
 
 // drawJSON returns a value with few different names, so that its members collide with those of others.

@@ -12,19 +12,19 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/worker/internal/privacy/hiding"
-	"sluice.io/sluice/worker/internal/privacy/succession"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
+	"sluice.io/sluice/worker/privacy/hiding"
+	"sluice.io/sluice/worker/privacy/succession"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/gather"
-	"sluice.io/sluice/worker/silver/internal/drift"
-	"sluice.io/sluice/worker/silver/record"
+	"sluice.io/sluice/worker/silver/evolve/drift"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/merge/gather"
+	"sluice.io/sluice/worker/silver/table/record"
 )
 
 // Tools such as Debezium send a renamed, copied or detached table to a new topic, to which the settings for the old one do not apply. So a

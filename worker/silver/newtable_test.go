@@ -11,8 +11,8 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/worker/internal/sink/upstreamcheck"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/sink/checks/upstreamcheck"
 )
 
 // twoTopics is a connector whose topics s.p.users and s.p.people feed a table each.

@@ -9,24 +9,24 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/activity"
+	"sluice.io/sluice/internal/cluster/activity"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
-	"sluice.io/sluice/worker/internal/taskkit/upstream"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/gather"
-	"sluice.io/sluice/worker/silver/internal/audit"
-	"sluice.io/sluice/worker/silver/internal/drift"
-	"sluice.io/sluice/worker/silver/internal/watch"
-	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/checks"
+	"sluice.io/sluice/worker/silver/checks/audit"
+	"sluice.io/sluice/worker/silver/checks/upstream"
+	"sluice.io/sluice/worker/silver/evolve/drift"
+	"sluice.io/sluice/worker/silver/merge/gather"
+	"sluice.io/sluice/worker/silver/table/mergestate"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // Notify makes the Merger raise its notices on board.
 func (m *Merger) Notify(board notice.Board) {
-	m.watcher = watch.New(&m.Table, board, m.options.Bucket, admin.Home(m.options.Path), m.now)
+	m.watcher = checks.New(&m.Table, board, m.options.Bucket, admin.Home(m.options.Path), m.now)
 	m.sorts.board = notice.Or(board)
 }
 
@@ -39,7 +39,7 @@ func (m *Merger) Audit(topics upstream.Topics) {
 
 // Hides reports whether a configuration masks or excludes columns. Existing tables must then be opened, even without changes, so that
 // readable values raise their notice.
-func Hides(c *config.Sink) bool { return watch.Hides(c) }
+func Hides(c *config.Sink) bool { return checks.Hides(c) }
 
 // rebuilding reports whether the table is being built beside the one that readers see.
 func (m *Merger) rebuilding() bool { return admin.Home(m.options.Path) != m.options.Path }
@@ -134,7 +134,7 @@ func (m *Merger) inherit(ctx context.Context) error {
 	}
 
 	m.inheritKeys(ctx, old)
-	return watch.InheritTypes(&m.Table, old.state.Findings)
+	return checks.InheritTypes(&m.Table, old.state.Findings)
 }
 
 // inheritAgain is inherit for a rebuild that an earlier run has begun. If that run has not merged anything, it has stored no findings.
@@ -161,7 +161,7 @@ func (m *Merger) inheritAgain(ctx context.Context, hasMerged bool) error {
 // if its log is.
 type oldTable struct {
 	snap  *delta.Snapshot
-	state *state.State
+	state *mergestate.State
 }
 
 func (t oldTable) columns() schema.Schema {
@@ -192,7 +192,7 @@ func (m *Merger) readTable(ctx context.Context, path string) (old oldTable, err 
 		return old, err
 	}
 	old.snap = t.Cached()
-	old.state, err = state.NewStore(m.options.Bucket, path).Peek(ctx, stateNumber(old.snap, progress.Of(old.snap, m.options.Connector)))
+	old.state, err = mergestate.NewStore(m.options.Bucket, path).Peek(ctx, stateNumber(old.snap, progress.Of(old.snap, m.options.Connector)))
 	return old, err
 }
 
@@ -201,7 +201,7 @@ func (m *Merger) inheritReadable(ctx context.Context, old oldTable) error {
 	if old.snap == nil {
 		return nil
 	}
-	if err := watch.InheritReadable(ctx, &m.Table, old.snap, cmp.Or(old.state, state.New())); err != nil {
+	if err := checks.InheritReadable(ctx, &m.Table, old.snap, cmp.Or(old.state, mergestate.New())); err != nil {
 		m.Log.Warn("cannot read the table that is rebuilt, so its hidden columns are reported as readable", "error", err)
 	}
 	return ctx.Err()
@@ -212,7 +212,7 @@ func (m *Merger) inheritKeys(ctx context.Context, old oldTable) {
 	if old.state == nil || m.Migrating {
 		return
 	}
-	if err := watch.InheritKeys(ctx, &m.Table, old.snap, old.state.Findings); err != nil {
+	if err := checks.InheritKeys(ctx, &m.Table, old.snap, old.state.Findings); err != nil {
 		m.Log.Warn("cannot check that silver.keys is unique in the table that is rebuilt", "error", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/debezium"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/silver/evolve"
 )

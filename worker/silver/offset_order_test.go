@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // A compacted bronze table yields its changes only roughly in order. Even if only Kafka offsets order them, current rows and

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/period"
+	"sluice.io/sluice/internal/lakeformat/period"
 )
 
 // A Delta table gets its partition columns when it is created, so they must exist by the first commit, even if no row has had a value for

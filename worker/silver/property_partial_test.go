@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // partialMode is one combination of the features that TestPartialUpdateLaws covers.

@@ -21,8 +21,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -67,7 +67,7 @@ func dataOnly(t interface{ Fatalf(string, ...any) }, line string) string {
 type simRun struct {
 	t    *rapid.T
 	rng  *rand.Rand
-	b    store.Bucket
+	b    objstore.Bucket
 	conf *config.Sink
 	// foreign lets another Merger rearrange the table now and then.
 	restarts, foreign bool
@@ -459,7 +459,7 @@ func again(in []connectors.Change) []connectors.Change {
 	return out
 }
 
-func tableLines(t *rapid.T, b store.Bucket) []string {
+func tableLines(t *rapid.T, b objstore.Bucket) []string {
 	if _, err := b.Get(context.Background(), "silver/t/_delta_log/00000000000000000000.json"); err != nil {
 		return nil
 	}
@@ -472,7 +472,7 @@ func tableLines(t *rapid.T, b store.Bucket) []string {
 }
 
 // liveRows returns the rows of the table, except soft-deleted ones.
-func liveRows(t *rapid.T, b store.Bucket) []string {
+func liveRows(t *rapid.T, b objstore.Bucket) []string {
 	return slices.DeleteFunc(canonicalRows(fataler{t}, b, "silver/t"),
 		func(l string) bool { return strings.Contains(l, `"_cdc_deleted":true`) })
 }

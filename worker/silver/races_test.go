@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -98,8 +98,8 @@ func TestARewriteOfUnknownOutcomeDiscardsTheIndex(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		m := withFinishedSort(t)
-		m.options.Bucket.(*storetest.Bucket).Fail(storetest.Write, "s/_delta_log/", store.ErrUnknownOutcome)
-		expect.Error(t, m.finishSort(t.Context()), store.ErrUnknownOutcome.Error())
+		m.options.Bucket.(*storetest.Bucket).Fail(storetest.Write, "s/_delta_log/", objstore.ErrUnknownOutcome)
+		expect.Error(t, m.finishSort(t.Context()), objstore.ErrUnknownOutcome.Error())
 		expect.Equal(t, m.ready || m.Loaded, false)
 	})
 }
@@ -201,7 +201,7 @@ func TestAKeeperFindsTheTableThatAnotherNodeHasCreated(t *testing.T) {
 func TestExpiredCommitsAreSkippedButUnreadableOnesAreNot(t *testing.T) {
 	t.Parallel()
 
-	for cause, want := range map[error]string{store.ErrNotFound: "", errors.New("access denied"): "access denied"} {
+	for cause, want := range map[error]string{objstore.ErrNotFound: "", errors.New("access denied"): "access denied"} {
 		synctest.Test(t, func(t *testing.T) {
 			m := keeperOfTwoFiles(t)
 			expect.Must(m.Delta.Checkpoint(t.Context(), m.Snap, delta.CheckpointOptions{}))

@@ -10,9 +10,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
-	cdcevents "sluice.io/sluice/connectors/cdc/events"
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/connectors/cdc/events"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -28,7 +28,7 @@ customer:
 
 // stateAt is an event, and its aggregate after it.
 type stateAt struct {
-	events.Aggregate
+	eventmodel.Aggregate
 	at time.Time
 }
 
@@ -36,11 +36,11 @@ type stateAt struct {
 // customer.
 func eventLog(t *testing.T, rng *rand.Rand, n int) (changes []connectors.Change, want map[string][]stateAt) {
 	t.Helper()
-	m, err := events.Parse([]byte(customers))
+	m, err := eventmodel.Parse([]byte(customers))
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, err := cdcevents.New(cdc.Options{Config: map[string]string{cdcevents.ModelKey: customers}})
+	d, err := events.New(cdc.Options{Config: map[string]string{events.ModelKey: customers}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,12 +50,12 @@ func eventLog(t *testing.T, rng *rand.Rand, n int) (changes []connectors.Change,
 	for i := range n {
 		customer := rng.IntN(8)
 		id := fmt.Sprintf("C%d", customer)
-		a := events.Aggregate{Type: "customer", ID: id}
+		a := eventmodel.Aggregate{Type: "customer", ID: id}
 		if k := len(want[id]); k > 0 {
 			a = want[id][k-1].Aggregate
 		}
 
-		e := events.Event{
+		e := eventmodel.Event{
 			ID:            strconv.Itoa(i),
 			AggregateType: a.Type,
 			AggregateID:   id,
@@ -98,14 +98,14 @@ func eventLog(t *testing.T, rng *rand.Rand, n int) (changes []connectors.Change,
 			Partition:   p,
 			Offset:      next[p],
 			TimestampMs: e.CreatedAt.UnixMilli(),
-			Key:         []byte(events.Key(a.Type, id)),
+			Key:         []byte(eventmodel.Key(a.Type, id)),
 			Value:       value,
-			Headers:     []connectors.Header{{Key: events.HeaderAt, Value: fmt.Append(nil, next[p])}},
+			Headers:     []connectors.Header{{Key: eventmodel.HeaderAt, Value: fmt.Append(nil, next[p])}},
 		}
 
 		next[p]++
 		if rng.IntN(10) == 0 { // another node, which does not know what was before
-			d, err = cdcevents.New(cdc.Options{Config: map[string]string{cdcevents.ModelKey: customers}})
+			d, err = events.New(cdc.Options{Config: map[string]string{events.ModelKey: customers}})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -201,7 +201,7 @@ func BenchmarkReadModel(b *testing.B) {
 	for _, knows := range []bool{true, false} {
 		b.Run(fmt.Sprint("knows=", knows), func(b *testing.B) {
 			decoder := func() connectors.Decoder {
-				d, err := cdcevents.New(cdc.Options{Config: map[string]string{cdcevents.ModelKey: model}})
+				d, err := events.New(cdc.Options{Config: map[string]string{events.ModelKey: model}})
 				if err != nil {
 					b.Fatal(err)
 				}
@@ -213,7 +213,7 @@ func BenchmarkReadModel(b *testing.B) {
 			at := int64(0)
 			round := func(version int64, kind string) (changes []connectors.Change) {
 				for id := range ids {
-					e := events.Event{
+					e := eventmodel.Event{
 						ID:            fmt.Sprint(at),
 						Type:          kind,
 						AggregateType: "customer",
@@ -232,9 +232,9 @@ func BenchmarkReadModel(b *testing.B) {
 						Topic:       "events.crm",
 						Offset:      at,
 						TimestampMs: 1_790_000_000_000,
-						Key:         []byte(events.Key("customer", e.AggregateID)),
+						Key:         []byte(eventmodel.Key("customer", e.AggregateID)),
 						Value:       value,
-						Headers:     []connectors.Header{{Key: events.HeaderAt, Value: fmt.Append(nil, at)}},
+						Headers:     []connectors.Header{{Key: eventmodel.HeaderAt, Value: fmt.Append(nil, at)}},
 					}
 
 					at++

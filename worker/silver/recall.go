@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/gather"
+	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/record"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/merge/gather"
+	"sluice.io/sluice/worker/silver/table/record"
 )
 
 // A merge sees only rows and pending events, so a carried value can be unknown or doubtful (fold.Image.Doubtful). Bronze has all

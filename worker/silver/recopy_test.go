@@ -3,7 +3,7 @@ package silver_test
 import (
 	"testing"
 
-	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/connectors/capture"
 )
 
 func TestKeylessTableReportsTheRowsOfTwoSnapshots(t *testing.T) {

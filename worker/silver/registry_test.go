@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/registry"
+	"sluice.io/sluice/connectors/schemaregistry"
 	"sluice.io/sluice/internal/testkit/streams"
 )
 
@@ -25,7 +25,7 @@ func streamDecoder(t testing.TB, name string) connectors.Decoder {
 	}
 
 	all := formats.Default()
-	if err := registry.New().Register(all); err != nil {
+	if err := schemaregistry.New().Register(all); err != nil {
 		t.Fatal(err)
 	}
 

@@ -12,9 +12,9 @@ import (
 	"pgregory.net/rapid"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/replay"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/merge/replay"
 )
 
 // player makes events of the simulated source's changes for package replay, in the order in which they arrive.

@@ -7,10 +7,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/worker/internal/taskkit/requested"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/gather"
-	"sluice.io/sluice/worker/silver/internal/keyhash"
+	"sluice.io/sluice/worker/silver/index/keyhash"
+	"sluice.io/sluice/worker/silver/lifecycle/requested"
+	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table"
 )
 

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
 )
 

@@ -10,15 +10,15 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/timetext"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
-	"sluice.io/sluice/worker/silver/known"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/text/timetext"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+	"sluice.io/sluice/worker/silver/table/known"
 )
 
 // Rows expire after silver.retention.ms. A pass reads the time column of the files whose statistics allow for an expired row, so nothing is

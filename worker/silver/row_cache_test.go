@@ -13,18 +13,18 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta/cdf"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/diskspace"
+	"sluice.io/sluice/internal/lake/delta/cdf"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/rowcache"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/table/rowcache"
 )
 
 // countingLake counts the bytes that are read of data files.
 type countingLake struct {
-	store.Bucket
+	objstore.Bucket
 	bytes atomic.Int64
 	// If stallsCopies is set, the download of a whole file never ends, and counts as stalled.
 	stallsCopies bool
@@ -97,7 +97,7 @@ func newCachedTable(t *testing.T, kind rowReader, size, limit int64) *cachedTabl
 		Limit:      limit,
 		Memory:     64 << 20,
 		IndexBytes: func() int64 { return 0 },
-		Disk:       func() diskspace.Usage { return diskspace.Usage{Bytes: 1 << 40, FreeBytes: 1 << 40} },
+		Disk:       func() resource.Usage { return resource.Usage{Bytes: 1 << 40, FreeBytes: 1 << 40} },
 	})
 
 	conf := sinkConfig()

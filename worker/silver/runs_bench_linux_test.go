@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/memshare"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/silver"
 )
 

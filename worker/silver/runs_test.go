@@ -15,18 +15,18 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/internal/runs"
+	"sluice.io/sluice/worker/silver/index/runs"
 )
 
-const indexFolder = "silver/t/" + lakenames.Index
+const indexFolder = "silver/t/" + lakeformat.Index
 
 // indexObjects returns the objects of the table's key index.
-func indexObjects(t interface{ Fatalf(string, ...any) }, b store.Bucket) map[string][]byte {
+func indexObjects(t interface{ Fatalf(string, ...any) }, b objstore.Bucket) map[string][]byte {
 	objects := map[string][]byte{}
 	for info, err := range b.List(context.Background(), indexFolder, "") {
 		if err != nil {
@@ -41,7 +41,7 @@ func indexObjects(t interface{ Fatalf(string, ...any) }, b store.Bucket) map[str
 }
 
 // damageIndex deletes, shortens, changes or mixes up some objects of the table's key index.
-func damageIndex(t interface{ Fatalf(string, ...any) }, b store.Bucket, rng *rand.Rand) {
+func damageIndex(t interface{ Fatalf(string, ...any) }, b objstore.Bucket, rng *rand.Rand) {
 	ctx, objects := context.Background(), indexObjects(t, b)
 	keys := slices.Sorted(maps.Keys(objects))
 	for _, key := range keys {
@@ -67,7 +67,7 @@ func damageIndex(t interface{ Fatalf(string, ...any) }, b store.Bucket, rng *ran
 
 // meteredLake counts the bytes that are read, and the requests for objects of the key index.
 type meteredLake struct {
-	store.Bucket
+	objstore.Bucket
 	mu            sync.Mutex
 	bytes         int
 	indexRequests int
@@ -77,7 +77,7 @@ func (b *meteredLake) count(key string, bytes int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.bytes += bytes
-	if strings.Contains(key, lakenames.Index) {
+	if strings.Contains(key, lakeformat.Index) {
 		b.indexRequests++
 	}
 }
@@ -145,7 +145,7 @@ func newRunTable(t *testing.T, shape string, memory int64) *runTable {
 }
 
 // takeOver kills the owner, and opens the table on a node that has nothing of it.
-func (x *runTable) takeOver(lake store.Bucket) {
+func (x *runTable) takeOver(lake objstore.Bucket) {
 	x.t.Helper()
 	if x.m != nil {
 		x.m.Abandon()

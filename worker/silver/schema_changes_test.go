@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -508,7 +508,7 @@ func TestHistoryColumns(t *testing.T) {
 
 // mortal is the lake of an owner that is killed after some commits.
 type mortal struct {
-	store.Bucket
+	objstore.Bucket
 	commits int
 	kill    func()
 }

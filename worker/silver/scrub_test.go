@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 // damages are ways to corrupt the index entry e of a row.

@@ -11,8 +11,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -80,7 +80,7 @@ func TestSequenceBy(t *testing.T) {
 
 func seqLine(id, v int64) string { return fmt.Sprintf(`{"a":%d,"id":%d,"v":%d}`, v*10, id, v) }
 
-func openErr(b store.Bucket, conf *config.Sink) (*silver.Merger, error) {
+func openErr(b objstore.Bucket, conf *config.Sink) (*silver.Merger, error) {
 	return silver.Open(context.Background(), silver.Options{Bucket: b, Path: "silver/t", Connector: conf.Name, Config: conf})
 }
 

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -99,8 +99,8 @@ func (m *Merger) admit(ctx context.Context, call *mergeCall) error {
 // longer than the gap between two appends, and would lose forever. So a Merger that has lost asks the others to pause: it stores the time
 // until which they wait, and releases them when it is done. Clocks decide only how long they wait, never whether a commit is valid.
 const (
-	pauseApp   = lakenames.TxnPause // in Unix ms; 1 is the version of this format
-	releaseApp = lakenames.TxnRelease
+	pauseApp   = lakeformat.TxnPause // in Unix ms; 1 is the version of this format
+	releaseApp = lakeformat.TxnRelease
 
 	pausePoll = 200 * time.Millisecond
 	// minPause is added to the time that a Merger expects to need when it asks for a pause.

@@ -4,15 +4,15 @@ import (
 	"encoding/json"
 	"testing"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/columnar/derivedid"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/columnar/derivedid"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 )
 
 // versionWith returns the first version of a table with the columns a and b, unless edit changes them. All such tables have one ID.

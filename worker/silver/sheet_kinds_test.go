@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // A sheet remembers which kinds of values fit each shape. Two bytes of choices select an event, in which one member may be unusual.

@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // contributor is a node that appends one partition of the topic t to a shared table.
@@ -38,7 +38,7 @@ type chunk struct {
 }
 
 // contribute opens a table in a lake with the settings and the decoder of x.
-func (x *sink) contribute(lake store.Bucket, partition int32) *contributor {
+func (x *sink) contribute(lake objstore.Bucket, partition int32) *contributor {
 	x.t.Helper()
 	merger, err := silver.Open(x.t.Context(), silver.Options{
 		Bucket:    lake,

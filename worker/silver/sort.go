@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/sortorder"
-	"sluice.io/sluice/worker/silver/internal/rowsort"
-	"sluice.io/sluice/worker/silver/internal/sorting"
-	"sluice.io/sluice/worker/silver/upkeep"
+	"sluice.io/sluice/worker/silver/compact"
+	"sluice.io/sluice/worker/silver/compact/rowsort"
+	"sluice.io/sluice/worker/silver/compact/sorting"
 )
 
 // A table with silver.sort.by is sorted by one job at a time, beside its merges and its ordinary compactions. Nothing about a job is
@@ -172,7 +172,7 @@ func (m *Merger) finishSort(ctx context.Context) error {
 	if err == nil {
 		// The sorted files are committed as the result of a compaction, which knows its inputs by their numbers (ordinals) in the index.
 		inputs := slices.DeleteFunc(m.IndexedFiles(), func(ordinal uint32) bool { return s.job.inputs[m.Index.File(ordinal).Path] == nil })
-		rewrite := upkeep.New(ctx, m.rewriteJob("sort", inputs, m.Snap.Schema()))
+		rewrite := compact.New(ctx, m.rewriteJob("sort", inputs, m.Snap.Schema()))
 		rewrite.Moved.Files = s.job.Written
 		commits := m.commits
 		err = m.commitRewrite(ctx, "sort", rewrite)

@@ -12,16 +12,16 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/sortorder"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/upkeep"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 const inDays, byCustomer = "silver.partition.by=day(at)", "silver.sort.by=customer"
@@ -35,7 +35,7 @@ type sortedTable struct {
 
 // sortLake lets a test hold up or fail the files of a sort, which are the only streamed ones with their prefix.
 type sortLake struct {
-	store.Bucket
+	objstore.Bucket
 	beforeSorted func(context.Context) error
 }
 
@@ -265,14 +265,14 @@ func TestSortLeavesNoCopyOfErasedRows(t *testing.T) {
 			s.step(time.Minute)
 			s.erase(sent[7])
 
-			copies, err := upkeep.CopiedBefore(context.Background(), s.newest())
+			copies, err := compact.CopiedBefore(context.Background(), s.newest())
 			s.must(err)
 			if len(copies) != 1 {
 				s.t.Fatalf("an erasure finds %v, want the uncommitted file", copies)
 			}
 
 			resume(s)
-			if _, err := s.b.Stat(context.Background(), copies[0].Key); !errors.Is(err, store.ErrNotFound) {
+			if _, err := s.b.Stat(context.Background(), copies[0].Key); !errors.Is(err, objstore.ErrNotFound) {
 				s.t.Fatalf("%s, and %s is not deleted: %v", name, copies[0].Key, err)
 			}
 		}, inDays, byCustomer)

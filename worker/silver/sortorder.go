@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/redact"
-	"sluice.io/sluice/internal/sortorder"
-	"sluice.io/sluice/worker/silver/internal/sorting"
+	"sluice.io/sluice/internal/text/redact"
+	"sluice.io/sluice/worker/silver/compact/sorting"
 )
 
 // A table's *order* is silver.sort.by, matched with its columns. A table property records it (Order.Stored). Background jobs sort the files

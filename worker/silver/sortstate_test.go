@@ -12,18 +12,18 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/dv"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/dv"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/sortorder"
+	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
-	"sluice.io/sluice/worker/silver/internal/rowsort"
-	"sluice.io/sluice/worker/silver/internal/sorting"
+	"sluice.io/sluice/worker/silver/compact/rowsort"
+	"sluice.io/sluice/worker/silver/compact/sorting"
 )
 
 // dueToBeSorted returns a table with two files that are due, on a node with some memory for compactions. No sort has begun.

@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/internal/privacy/hiding"
-	"sluice.io/sluice/worker/silver/internal/audit"
-	"sluice.io/sluice/worker/silver/internal/drift"
-	"sluice.io/sluice/worker/silver/internal/memo"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/privacy/hiding"
+	"sluice.io/sluice/worker/silver/checks/audit"
+	"sluice.io/sluice/worker/silver/evolve/drift"
+	"sluice.io/sluice/worker/silver/table/memo"
 )
 
 // ColumnReport has the source names of a table's columns.

@@ -6,11 +6,11 @@ import (
 	"math"
 	"slices"
 
-	"sluice.io/sluice/worker/silver/bag"
-	"sluice.io/sluice/worker/silver/decide"
-	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/merge/decide"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/merge/keyless"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 // watermarksAfter returns the watermarks as they are after a merge.
@@ -34,7 +34,7 @@ func (m *Merger) advance(attempt *mergeAttempt) {
 
 // tombstoneFilter returns a function that reports whether a tombstone is still needed: it has not expired, and the index has it or
 // work adds it. It reads no runs, so if there are any in use it keeps all tombstones but those that memory shows to have a row again.
-func (m *Merger) tombstoneFilter(work *decide.Work) func(*state.Tomb) bool {
+func (m *Merger) tombstoneFilter(work *decide.Work) func(*mergestate.Tomb) bool {
 	var added map[fold.Seq]bool
 	revived := map[fold.Hash]bool{}
 
@@ -51,7 +51,7 @@ func (m *Merger) tombstoneFilter(work *decide.Work) func(*state.Tomb) bool {
 	}
 
 	limit, cold := m.Expiry(), m.Runs.HasCold()
-	return func(t *state.Tomb) bool {
+	return func(t *mergestate.Tomb) bool {
 		if t.AtMs < limit {
 			return false
 		}
@@ -59,7 +59,7 @@ func (m *Merger) tombstoneFilter(work *decide.Work) func(*state.Tomb) bool {
 			return true
 		}
 		if !m.Keyed() {
-			return cold || bag.Knows(m.Index, t.Hash, t.Seq)
+			return cold || keyless.Knows(m.Index, t.Hash, t.Seq)
 		}
 
 		if revived[t.Hash] {
@@ -89,7 +89,7 @@ func (m *Merger) expire() int {
 
 	n := m.Index.Expire(limit)
 	st, truncates := m.State, len(m.State.Truncates)
-	st.Truncates = slices.DeleteFunc(slices.Clone(st.Truncates), func(x state.Truncate) bool { return x.AtMs < limit })
+	st.Truncates = slices.DeleteFunc(slices.Clone(st.Truncates), func(x mergestate.Truncate) bool { return x.AtMs < limit })
 	if st.Pending.Expire(limit) || len(st.Truncates) < truncates {
 		m.Unsaved = true
 	}
@@ -109,14 +109,14 @@ func (a *mergeAttempt) rememberDeletes() {
 		if slices.Equal(old, p.Deletes) {
 			continue
 		}
-		a.State.Deletes = slices.DeleteFunc(a.State.Deletes, func(d state.Delete) bool {
+		a.State.Deletes = slices.DeleteFunc(a.State.Deletes, func(d mergestate.Delete) bool {
 			return d.Topic == p.Key.Topic && d.Partition == p.Key.Partition
 		})
 		a.State.Deletes = append(a.State.Deletes, p.Deletes...)
 		a.StateChanged = true
 	}
 
-	slices.SortFunc(a.State.Deletes, func(a, b state.Delete) int {
+	slices.SortFunc(a.State.Deletes, func(a, b mergestate.Delete) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
 	})
 }

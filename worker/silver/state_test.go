@@ -6,13 +6,13 @@ import (
 	"slices"
 	"testing"
 
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/silver/decide"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/gather"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/merge/decide"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/merge/gather"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 // withoutTable returns a Merger whose table does not exist yet.
@@ -37,12 +37,12 @@ func TestTheWatermarkOfEachPartitionOnlyRises(t *testing.T) {
 func TestAMergeReplacesTheWaitingDeletesOfItsOwnPartitions(t *testing.T) {
 	t.Parallel()
 
-	want := []state.Delete{
+	want := []mergestate.Delete{
 		{Topic: "a", Offset: 7}, {Topic: "a", Offset: 8}, {Topic: "a", Partition: 1, Offset: 2}, {Topic: "b", Offset: 3}, {Topic: "c"},
 	}
 	a := withoutTable(t, "").newAttempt()
-	a.State.Deletes = []state.Delete{{Topic: "a", Offset: 1}, want[2], want[3]}
-	for topic, deletes := range map[string][]state.Delete{"a": want[:2], "c": want[4:], "d": nil} {
+	a.State.Deletes = []mergestate.Delete{{Topic: "a", Offset: 1}, want[2], want[3]}
+	for topic, deletes := range map[string][]mergestate.Delete{"a": want[:2], "c": want[4:], "d": nil} {
 		key := fold.PartKey{Topic: topic}
 		a.Partitions[key] = &gather.Partition{Key: key, Deletes: deletes}
 	}
@@ -70,19 +70,19 @@ func TestATombstoneIsStoredUntilItExpiresOrItsKeyChanges(t *testing.T) {
 	m.Index.Insert(index.At(live, stored, 0, 0, false))
 
 	var work decide.Work
-	work.NewTombs = []state.Tomb{{}, {Seq: newer.Seq()}}
+	work.NewTombs = []mergestate.Tomb{{}, {Seq: newer.Seq()}}
 	work.Winners = []decide.Winner{{}, {Hash: revived, Replaces: true, Old: index.Entry{File: index.Dead}}}
 
 	for name, c := range map[string]struct {
-		tomb state.Tomb
+		tomb mergestate.Tomb
 		want bool
 	}{
-		"at the limit":     {state.Tomb{Hash: deleted, Seq: stored.Seq(), AtMs: 100}, true},
-		"expired":          {state.Tomb{Hash: deleted, Seq: stored.Seq(), AtMs: 99}, false},
-		"deleted again":    {state.Tomb{Hash: deleted, Seq: older.Seq(), AtMs: 100}, false},
-		"inserted earlier": {state.Tomb{Hash: live, Seq: stored.Seq(), AtMs: 100}, false},
-		"inserted now":     {state.Tomb{Hash: revived, Seq: stored.Seq(), AtMs: 100}, false},
-		"deleted now":      {state.Tomb{Hash: live, Seq: newer.Seq(), AtMs: 100}, true},
+		"at the limit":     {mergestate.Tomb{Hash: deleted, Seq: stored.Seq(), AtMs: 100}, true},
+		"expired":          {mergestate.Tomb{Hash: deleted, Seq: stored.Seq(), AtMs: 99}, false},
+		"deleted again":    {mergestate.Tomb{Hash: deleted, Seq: older.Seq(), AtMs: 100}, false},
+		"inserted earlier": {mergestate.Tomb{Hash: live, Seq: stored.Seq(), AtMs: 100}, false},
+		"inserted now":     {mergestate.Tomb{Hash: revived, Seq: stored.Seq(), AtMs: 100}, false},
+		"deleted now":      {mergestate.Tomb{Hash: live, Seq: newer.Seq(), AtMs: 100}, true},
 	} {
 		expect.Equal(t, m.tombstoneFilter(&work)(&c.tomb), c.want, name)
 	}
@@ -93,7 +93,7 @@ func TestDeletesBeforeTheFirstRowWaitToBeStored(t *testing.T) {
 
 	m := withoutTable(t, "cdc.format=debezium")
 	a := m.newAttempt()
-	a.NewTombs = []state.Tomb{{Hash: fold.Hash{Lo: 1}}}
+	a.NewTombs = []mergestate.Tomb{{Hash: fold.Hash{Lo: 1}}}
 	a.settleDeletes()
 	expect.Equal(t, m.State.Tombs, a.NewTombs)
 	expect.Equal(t, m.Unsaved, true)

@@ -15,16 +15,16 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta/cdf"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta/cdf"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )
 
 // crowdedLake takes a second to return the first pages of a data file, and finds out how many files are read at a time.
 type crowdedLake struct {
-	store.Bucket
+	objstore.Bucket
 	mu            sync.Mutex
 	reading, most int
 }

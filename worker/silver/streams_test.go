@@ -13,12 +13,12 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/streams"
 	"sluice.io/sluice/worker/silver"
 )
@@ -106,7 +106,7 @@ func sinkConfig() *config.Sink {
 	}
 }
 
-func openSilver(t testing.TB, b store.Bucket, conf *config.Sink, path string) *silver.Merger {
+func openSilver(t testing.TB, b objstore.Bucket, conf *config.Sink, path string) *silver.Merger {
 	t.Helper()
 	m, err := silver.Open(context.Background(), silver.Options{
 		Bucket:    b,
@@ -133,7 +133,7 @@ type fatal interface {
 }
 
 // mergeEach merges batches into silver/t, one after the other. A dead letter fails the test.
-func mergeEach(t fatal, b store.Bucket, conf *config.Sink, batches []silver.Batch) {
+func mergeEach(t fatal, b objstore.Bucket, conf *config.Sink, batches []silver.Batch) {
 	t.Helper()
 	ctx := context.Background()
 	m, err := silver.Open(ctx, silver.Options{
@@ -161,7 +161,7 @@ func mergeEach(t fatal, b store.Bucket, conf *config.Sink, batches []silver.Batc
 }
 
 // canonicalRows scans a table.
-func canonicalRows(t fatal, b store.Bucket, path string) []string {
+func canonicalRows(t fatal, b objstore.Bucket, path string) []string {
 	t.Helper()
 	ctx := context.Background()
 	tab, err := delta.Open(ctx, b, path)
@@ -340,7 +340,7 @@ func versionsOf(changes []connectors.Change) int {
 }
 
 // mergeAll merges changes cut into random batches.
-func mergeAll(t testing.TB, rng *rand.Rand, b store.Bucket, conf *config.Sink, in []connectors.Change, restarts bool) {
+func mergeAll(t testing.TB, rng *rand.Rand, b objstore.Bucket, conf *config.Sink, in []connectors.Change, restarts bool) {
 	t.Helper()
 	ctx := context.Background()
 	m := openSilver(t, b, conf, "silver/t")

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"unsafe"
 
-	"sluice.io/sluice/worker/silver/record"
+	"sluice.io/sluice/worker/silver/table/record"
 )
 
 // A suspended Merger has no key index and no buffers. It keeps everything else: the version, the progress, the state, the tombstone

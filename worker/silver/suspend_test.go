@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/worker/silver"
 )
 

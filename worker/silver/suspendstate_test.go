@@ -6,9 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 func TestUnfinishedWorkPreventsASuspension(t *testing.T) {

@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -30,13 +30,13 @@ const roundTrip = 25 * time.Millisecond
 
 // distantLake is object storage in which each request takes one roundTrip of simulated time. It counts the reads of each object.
 type distantLake struct {
-	store.Bucket
+	objstore.Bucket
 	mu           sync.Mutex
 	requests     int
 	reads, bytes map[string]int
 }
 
-func newDistantLake(b store.Bucket) *distantLake {
+func newDistantLake(b objstore.Bucket) *distantLake {
 	return &distantLake{Bucket: b, reads: map[string]int{}, bytes: map[string]int{}}
 }
 
@@ -65,12 +65,12 @@ func (b *distantLake) ReadRange(ctx context.Context, key string, offset, length 
 	return data, err
 }
 
-func (b *distantLake) Stat(ctx context.Context, key string) (store.Info, error) {
+func (b *distantLake) Stat(ctx context.Context, key string) (objstore.Info, error) {
 	b.request(key, nil)
 	return b.Bucket.Stat(ctx, key)
 }
 
-func (b *distantLake) List(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
+func (b *distantLake) List(ctx context.Context, prefix, after string) iter.Seq2[objstore.Info, error] {
 	b.request(prefix, nil)
 	return b.Bucket.List(ctx, prefix, after)
 }
@@ -104,7 +104,7 @@ func (b *distantLake) readsOf(accept func(key string) bool) (requests, bytes int
 }
 
 func isRunPart(key string) bool {
-	return strings.Contains(key, lakenames.Index) && !strings.HasSuffix(key, "manifest")
+	return strings.Contains(key, lakeformat.Index) && !strings.HasSuffix(key, "manifest")
 }
 
 // coveredTable returns a table without maintenance, and the parts of the runs that cover all of its rows.
@@ -236,7 +236,7 @@ func tableChangesWhileLoading(t *testing.T, shape string, rng *rand.Rand) {
 }
 
 // takeOverWithin is like takeOver, with a limit of memory that the caller may change.
-func (x *runTable) takeOverWithin(lake store.Bucket, limit *int64) {
+func (x *runTable) takeOverWithin(lake objstore.Bucket, limit *int64) {
 	x.m.Abandon()
 	m, err := silver.Open(x.t.Context(), silver.Options{
 		Bucket:      lake,

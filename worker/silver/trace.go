@@ -1,7 +1,7 @@
 package silver
 
 import (
-	"sluice.io/sluice/internal/trace"
+	"sluice.io/sluice/internal/sys/trace"
 )
 
 // trace records a merge, as a step of the newest batch in it.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/sys/trace"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/internal/trace"
 	"sluice.io/sluice/worker/silver"
 )
 

@@ -10,9 +10,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 // of assigns a change to a source table and topic.
@@ -222,7 +222,7 @@ func TestTruncateOfOneOfSeveralTablesInATopic(t *testing.T) {
 
 // busy lets another writer win the race for a commit.
 type busy struct {
-	store.Bucket
+	objstore.Bucket
 	first func()
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/silver"
 )

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )
@@ -17,7 +17,7 @@ import (
 // cutLine drops the responses to the next commit attempts, and to as many reads that check their outcome. If landed is set, the
 // first attempt takes effect.
 type cutLine struct {
-	store.Bucket
+	objstore.Bucket
 	mu           sync.Mutex
 	tries, reads int
 	landed       bool
@@ -38,7 +38,7 @@ func (c *cutLine) PutIfAbsent(ctx context.Context, key string, data []byte) erro
 		_ = c.Bucket.PutIfAbsent(ctx, key, data) // the second try finds it there
 	}
 	c.key = key
-	return errors.Join(errCut, store.ErrUnknownOutcome)
+	return errors.Join(errCut, objstore.ErrUnknownOutcome)
 }
 
 func (c *cutLine) Get(ctx context.Context, key string) ([]byte, error) {
@@ -69,7 +69,7 @@ func TestUnknownOutcomes(t *testing.T) {
 		}}
 
 		result, err := x.m.Merge(context.Background(), second)
-		if landed != (err == nil) || (landed && !result.Committed) || (!landed && !errors.Is(err, store.ErrUnknownOutcome)) {
+		if landed != (err == nil) || (landed && !result.Committed) || (!landed && !errors.Is(err, objstore.ErrUnknownOutcome)) {
 			t.Fatalf("landed %t: %+v, %v", landed, result, err)
 		}
 		expect.Equal(t, result.Inferred && result.Version == 2, landed)
@@ -118,7 +118,7 @@ func TestLostProgressIsNotSkipped(t *testing.T) {
 	b.mu.Lock()
 	b.tries = 6
 	b.mu.Unlock()
-	if err := x.m.Flush(context.Background()); !errors.Is(err, store.ErrUnknownOutcome) {
+	if err := x.m.Flush(context.Background()); !errors.Is(err, objstore.ErrUnknownOutcome) {
 		t.Fatal(err)
 	}
 

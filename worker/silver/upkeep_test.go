@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -44,7 +44,7 @@ func (x *stepper) open(u silver.Upkeep) *silver.Merger {
 }
 
 // openAutomatic returns a Merger whose merges maintain the table.
-func (x *stepper) openAutomatic(b store.Bucket, compactions *memshare.Pool) *silver.Merger {
+func (x *stepper) openAutomatic(b objstore.Bucket, compactions *memshare.Pool) *silver.Merger {
 	x.t.Helper()
 	m, err := silver.Open(context.Background(), silver.Options{
 		Bucket:      b,

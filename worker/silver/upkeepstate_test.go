@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/sortorder"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/upkeep"
 )
 
 func TestAnIdleTableIsLoadedAgainOnlyForARewrite(t *testing.T) {
@@ -112,8 +112,8 @@ func TestAWideningThatIsNotCommittedKeepsItsCopies(t *testing.T) {
 			beforeNextCommit(m, func(c *delta.Commit) { c.Progress(m.progress.StateID(), m.StateNumber, m.StateNumber+9) })
 		}, ErrFenced},
 		"no answer": {func(m *Merger) {
-			m.options.Bucket.(*storetest.Bucket).Fail(storetest.Write, "s/_delta_log/", store.ErrUnknownOutcome)
-		}, store.ErrUnknownOutcome},
+			m.options.Bucket.(*storetest.Bucket).Fail(storetest.Write, "s/_delta_log/", objstore.ErrUnknownOutcome)
+		}, objstore.ErrUnknownOutcome},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m := dueToBeWidened(t)
@@ -174,7 +174,7 @@ func TestACompactionRunsInTheBackgroundBesideASort(t *testing.T) {
 		m := dueToBeSorted(t, 100)
 		m.options.Upkeep.Manual, m.options.Upkeep.PieceBytes = false, 1
 		m.options.Compactions.TryReserve(75)
-		m.job = &compaction{Rewrite: upkeep.New(t.Context(), m.rewriteJob("small", m.IndexedFiles(), m.Snap.Schema()))}
+		m.job = &compaction{Rewrite: compact.New(t.Context(), m.rewriteJob("small", m.IndexedFiles(), m.Snap.Schema()))}
 		m.job.cancel = func() {}
 
 		m.sorts.job = sort

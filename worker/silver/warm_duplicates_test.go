@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // Another writer has written all rows twice. A follower cannot heal them, so it must remember them until it takes over, and must not

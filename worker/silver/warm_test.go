@@ -14,17 +14,17 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/fold"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/internal/indexcache"
+	"sluice.io/sluice/worker/silver/index/indexcache"
+	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 // followerLake counts the requests for data files, and fails the test if a node writes while it only follows.
 type followerLake struct {
-	store.Bucket
+	objstore.Bucket
 	t         *testing.T
 	following bool
 

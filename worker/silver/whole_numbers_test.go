@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/cdf"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/cdf"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

@@ -11,18 +11,18 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/cdf"
-	"sluice.io/sluice/connectors/delta/vacuum"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/cdf"
+	"sluice.io/sluice/internal/lake/delta/vacuum"
+	"sluice.io/sluice/worker/silver/checks"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/internal/watch"
-	"sluice.io/sluice/worker/silver/upkeep"
 )
 
 // A table that is too large to be rewritten between two merges defers the widening of a column (evolve.MetaWiden). Merges continue with the
-// old type and rescue what does not fit, while a goroutine copies the files in passes (upkeep.Widening). When few are left, the Merger
+// old type and rescue what does not fit, while a goroutine copies the files in passes (compact.Widening). When few are left, the Merger
 // copies those itself and commits.
 
 const (
@@ -38,9 +38,9 @@ const (
 
 // widening is the progress of a deferred widening.
 type widening struct {
-	digest string                 // of the upkeep.Widening
-	copies map[string]upkeep.Copy // by the paths of their originals. While a pass runs, only it uses them.
-	pass   *background            // or nil
+	digest string                  // of the compact.Widening
+	copies map[string]compact.Copy // by the paths of their originals. While a pass runs, only it uses them.
+	pass   *background             // or nil
 	// leastLeft is the lowest number of bytes that were left to copy when a pass began, and idlePasses counts the passes since.
 	leastLeft  int64
 	idlePasses int
@@ -49,7 +49,7 @@ type widening struct {
 
 // plannedWidening is a deferred widening of the current version.
 type plannedWidening struct {
-	upkeep.Widening
+	compact.Widening
 	columns *evolve.Columns // with the wider types
 }
 
@@ -57,10 +57,10 @@ type plannedWidening struct {
 func (m *Merger) planWidening() *plannedWidening {
 	columns := evolve.New(m.Snap.Schema(), m.policy())
 	columns.WidenDeferred()
-	plan := &plannedWidening{upkeep.Widening{Files: m.Files(), To: columns.Schema, Grown: columns.Widened}, columns}
+	plan := &plannedWidening{compact.Widening{Files: m.Files(), To: columns.Schema, Grown: columns.Widened}, columns}
 	if m.widening == nil || m.widening.digest != plan.Digest() {
 		m.dropWidening()
-		m.widening = &widening{digest: plan.Digest(), copies: map[string]upkeep.Copy{}, leastLeft: math.MaxInt64}
+		m.widening = &widening{digest: plan.Digest(), copies: map[string]compact.Copy{}, leastLeft: math.MaxInt64}
 		m.Log.Info("column types are widened: rewriting the table's files in the background",
 			"columns", slices.Sorted(maps.Keys(plan.Grown)), "bytes", m.Snap.SizeBytes())
 	}
@@ -87,7 +87,7 @@ func (m *Merger) deferForRescued(ctx context.Context) error {
 	columns := evolve.New(m.Snap.Schema(), m.policy())
 	changed := false
 	for k, col := range columns.Source {
-		if !watch.HasRescued(m.State.Findings, col.Source) {
+		if !checks.HasRescued(m.State.Findings, col.Source) {
 			continue
 		}
 		if declared, err := schema.ParsePrimitive(m.drift.DeclaredType(m.State.Findings, col.Source)); err == nil {
@@ -160,7 +160,7 @@ func (m *Merger) reloadAfterWidening(ctx context.Context) error {
 // filesToCopy returns the files that have no copy, and their size. The largest come first, since compaction soon replaces the small ones.
 func (m *Merger) filesToCopy() (left []index.File, bytes int64) {
 	copies := m.widening.copies
-	maps.DeleteFunc(copies, func(original string, _ upkeep.Copy) bool {
+	maps.DeleteFunc(copies, func(original string, _ compact.Copy) bool {
 		_, exists := m.Snap.File(original)
 		return !exists
 	})
@@ -265,7 +265,7 @@ func (m *Merger) copyRemaining(ctx context.Context, plan *plannedWidening) error
 	}
 
 	copies := m.widening.copies
-	maps.DeleteFunc(copies, func(_ string, c upkeep.Copy) bool { return stored[c.Add.Path].Size != c.Add.Size })
+	maps.DeleteFunc(copies, func(_ string, c compact.Copy) bool { return stored[c.Add.Path].Size != c.Add.Size })
 	progress := m.options.Building
 	if progress == nil {
 		progress = func() {}
@@ -293,7 +293,7 @@ func (m *Merger) endRescued(ctx context.Context, plan *plannedWidening, c *delta
 	changed := false
 	for _, col := range plan.columns.Source {
 		if _, grown := plan.Grown[col.Name]; grown && !remaining[col.Name] {
-			changed = watch.EndRescued(&m.State.Findings, col.Source) || changed
+			changed = checks.EndRescued(&m.State.Findings, col.Source) || changed
 		}
 	}
 

@@ -14,17 +14,17 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/gather"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/merge/gather"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 var intType, longType = schema.Of(schema.Integer), schema.Of(schema.Long)
@@ -37,7 +37,7 @@ func (x *bench) openLarge(change func(*config.Sink)) {
 	x.openLargeIn(x.b, change)
 }
 
-func (x *bench) openLargeIn(lake store.Bucket, change func(*config.Sink)) {
+func (x *bench) openLargeIn(lake objstore.Bucket, change func(*config.Sink)) {
 	x.t.Helper()
 	x.m.Abandon()
 	conf := sinkConfig()
@@ -206,7 +206,7 @@ func TestWideningSurvivesItsOwner(t *testing.T) {
 }
 
 // mortalLake lets an owner make some writes. The last one is applied but not answered, and nothing is written after it.
-func mortalLake(b store.Bucket, writesLeft *atomic.Int64) store.Bucket {
+func mortalLake(b objstore.Bucket, writesLeft *atomic.Int64) objstore.Bucket {
 	const writes = storetest.Put | storetest.PutIfAbsent | storetest.Delete
 	return storetest.Wrap(b).Around(writes, func(_ context.Context, _ storetest.Request, do func() error) error {
 		left := writesLeft.Add(-1)
@@ -415,7 +415,7 @@ func TestKeylessTableIsWidenedInTheBackground(t *testing.T) {
 
 // beforeRewrite is a bucket that calls a function before it stores the first file of a rewrite.
 type beforeRewrite struct {
-	store.Bucket
+	objstore.Bucket
 	call func()
 }
 
@@ -452,7 +452,7 @@ func TestPendingEventsAreRestored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := beginWidening(t, nil)
 		restored := func(raw string) (connectors.Value, string) {
-			pending := &state.Row{Names: []string{"v"}, Values: []connectors.Value{connectors.NullValue()}, Rescue: []string{raw}}
+			pending := &mergestate.Row{Names: []string{"v"}, Values: []connectors.Value{connectors.NullValue()}, Rescue: []string{raw}}
 			w := gather.New(&x.m.Table, time.Now())
 			img, v := w.FromRow(pending), x.m.Columns.BySource("v")
 			return img.Vals[v], img.Rescue[v]

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"sluice.io/sluice/api/events"
-	eventstore "sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/connectors/eventmodel/ask"
 	eventsv1 "sluice.io/sluice/proto/events/v1"
 )
 
@@ -74,8 +74,8 @@ func command(m *eventsv1.ExecuteRequest) (*ask.Request, error) {
 	return q, err
 }
 
-func newEvent(m *eventsv1.NewEvent) (eventstore.Event, error) {
-	e := eventstore.Event{Type: m.GetEventType()}
+func newEvent(m *eventsv1.NewEvent) (eventmodel.Event, error) {
+	e := eventmodel.Event{Type: m.GetEventType()}
 	if e.Type == "" {
 		return e, errors.New("event_type is missing")
 	}
@@ -121,7 +121,7 @@ func stateOf(q *ask.Request, a *ask.Answer) *eventsv1.State {
 	return out
 }
 
-func eventOf(e *eventstore.Event, position string) *eventsv1.Event {
+func eventOf(e *eventmodel.Event, position string) *eventsv1.Event {
 	out := &eventsv1.Event{
 		EventId:       e.ID,
 		EventType:     e.Type,

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 )
 
 // TestNumbersKeepTheirDigits checks that numbers that a Struct cannot represent are also sent as text.
@@ -43,7 +43,7 @@ func TestDeepDataFitsProtobuf(t *testing.T) {
 	t.Parallel()
 	for depth, asText := range map[int]bool{maxDepth: false, maxDepth + 1: true, 300: true} {
 		data := strings.Repeat(`{"a":`, depth) + "1" + strings.Repeat("}", depth)
-		e := eventOf(&events.Event{Data: []byte(data), Metadata: []byte(data)}, "")
+		e := eventOf(&eventmodel.Event{Data: []byte(data), Metadata: []byte(data)}, "")
 		wire, err := proto.Marshal(e)
 		if err == nil {
 			err = proto.UnmarshalOptions{RecursionLimit: 100}.Unmarshal(wire, e)

@@ -12,7 +12,7 @@ import (
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/api/events"
-	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/connectors/eventmodel/ask"
 	eventsv1 "sluice.io/sluice/proto/events/v1"
 )
 

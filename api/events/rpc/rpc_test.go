@@ -13,23 +13,23 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"sluice.io/sluice/api/events"
-	eventstore "sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/connectors/eventmodel/ask"
 	eventsv1 "sluice.io/sluice/proto/events/v1"
 )
 
 // small is a store with one aggregate, which the test's model decides on.
 type small struct {
 	events.Store
-	m   *eventstore.Model
-	a   eventstore.Aggregate
-	log []eventstore.Event
+	m   *eventmodel.Model
+	a   eventmodel.Aggregate
+	log []eventmodel.Event
 }
 
 func (s *small) Table(context.Context, string) (string, error) { return "events/crm", nil }
 
 func (s *small) Do(_ context.Context, q *ask.Request) (*ask.Answer, error) {
-	c := &eventstore.Command{Name: q.Command, Data: q.Data, Now: time.Now(), ID: eventstore.NewCommandID(q.Type, q.ID, q.Key)}
+	c := &eventmodel.Command{Name: q.Command, Data: q.Data, Now: time.Now(), ID: eventmodel.NewCommandID(q.Type, q.ID, q.Key)}
 	if !q.Writes() {
 		a := &ask.Answer{Version: s.a.Version, FirstAt: s.a.FirstAt, LastAt: s.a.LastAt}
 		if q.Limit > 0 {
@@ -43,7 +43,7 @@ func (s *small) Do(_ context.Context, q *ask.Request) (*ask.Answer, error) {
 	if !q.Fits(s.a.Version) {
 		return nil, &ask.Fault{Reason: ask.Version, Version: s.a.Version, Text: "another version"}
 	}
-	var list []eventstore.Event
+	var list []eventmodel.Event
 	var err error
 	s.a.Type, s.a.ID = q.Type, q.ID
 
@@ -53,12 +53,12 @@ func (s *small) Do(_ context.Context, q *ask.Request) (*ask.Answer, error) {
 		list, s.a, err = s.m.Append(s.a, c, q.Events)
 	}
 
-	if no, ok := errors.AsType[*eventstore.Refused](err); ok {
+	if no, ok := errors.AsType[*eventmodel.Refused](err); ok {
 		return nil, &ask.Fault{
-			Reason: map[eventstore.Reason]ask.Reason{
-				eventstore.Rule:    ask.Rule,
-				eventstore.Invalid: ask.Invalid,
-				eventstore.Unknown: ask.Unknown,
+			Reason: map[eventmodel.Reason]ask.Reason{
+				eventmodel.Rule:    ask.Rule,
+				eventmodel.Invalid: ask.Invalid,
+				eventmodel.Unknown: ask.Unknown,
 			}[no.Reason],
 			Text: no.Text,
 		}
@@ -86,7 +86,7 @@ func (s *small) Follow(ctx context.Context, _ string, span events.Span, begun fu
 // TestGRPC: the service over HTTP/2 without TLS, as clients of gRPC speak it.
 func TestGRPC(t *testing.T) {
 	t.Parallel()
-	m, err := eventstore.Parse([]byte(`
+	m, err := eventmodel.Parse([]byte(`
 customer:
   commands:
     Create: {schema: {required: [name]}, rules: [{check: "!exists", message: "it is there"}], events: "[{'type': 'Created', 'data': data}]"}

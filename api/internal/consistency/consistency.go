@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strconv"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/internal/iceberg/export"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/iceberg/export"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -18,7 +18,7 @@ import (
 // expected, because engines replace the message of a 404 with their own "table not found", which hides the cause and the fix.
 
 // stateOf returns the state that a request addresses. A caller does not learn of a state in which it may read no table.
-func (h *Handler) stateOf(r *http.Request) (*lakestate.Object, error) {
+func (h *Handler) stateOf(r *http.Request) (*consistent.Object, error) {
 	connector := r.PathValue("connector")
 	number, err := strconv.ParseInt(r.PathValue("number"), 10, 64)
 	if err != nil || number < 1 {
@@ -40,7 +40,7 @@ func (h *Handler) stateOf(r *http.Request) (*lakestate.Object, error) {
 	}
 
 	state, err := sinks[i].state(r.Context(), number)
-	if errors.Is(err, lakestate.ErrNone) {
+	if errors.Is(err, consistent.ErrNone) {
 		return nil, none
 	}
 	if err != nil {

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"net/http"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/iceberg/export"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/iceberg/export"
 )
 
 // failure is an error as the catalog's protocol has it.

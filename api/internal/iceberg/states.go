@@ -6,23 +6,23 @@ import (
 	"sort"
 	"sync"
 
-	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/internal/iceberg/export"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/iceberg/export"
 )
 
 // Sinks returns the states of each sink that currently writes any.
-type Sinks func(ctx context.Context) ([]lakestate.Store, error)
+type Sinks func(ctx context.Context) ([]consistent.Store, error)
 
 // sink is a sink that writes states.
 type sink struct {
-	lakestate.Store
-	reader *lakestate.Reader
+	consistent.Store
+	reader *consistent.Reader
 }
 
 // state returns the state with a number. The last state of a table that has failed outlasts its own Object, as part of the newest one.
-func (s sink) state(ctx context.Context, number int64) (*lakestate.Object, error) {
+func (s sink) state(ctx context.Context, number int64) (*consistent.Object, error) {
 	object, err := s.Read(ctx, number)
-	if !errors.Is(err, lakestate.ErrNone) {
+	if !errors.Is(err, consistent.ErrNone) {
 		return object, err
 	}
 	newest, err := s.reader.Newest(ctx)
@@ -32,11 +32,11 @@ func (s sink) state(ctx context.Context, number int64) (*lakestate.Object, error
 
 	for _, earlier := range newest.Earlier {
 		if earlier.Number == number {
-			return &lakestate.Object{Connector: newest.Connector, State: earlier}, nil
+			return &consistent.Object{Connector: newest.Connector, State: earlier}, nil
 		}
 	}
 
-	return nil, lakestate.ErrNone
+	return nil, consistent.ErrNone
 }
 
 // sinkList keeps the Reader of each sink from one request to the next.
@@ -44,7 +44,7 @@ type sinkList struct {
 	find Sinks // nil: there are none
 
 	mu      sync.Mutex
-	readers map[string]*lakestate.Reader
+	readers map[string]*consistent.Reader
 }
 
 // current returns the sinks that write states, and forgets all others.
@@ -60,11 +60,11 @@ func (l *sinkList) current(ctx context.Context) ([]sink, error) {
 	defer l.mu.Unlock()
 
 	var sinks []sink
-	readers := map[string]*lakestate.Reader{}
+	readers := map[string]*consistent.Reader{}
 	for _, s := range stores {
 		reader := l.readers[s.Connector]
 		if reader == nil {
-			reader = lakestate.NewReader(s)
+			reader = consistent.NewReader(s)
 		}
 		readers[s.Connector] = reader
 		sinks = append(sinks, sink{s, reader})
@@ -80,28 +80,28 @@ type tableStates struct {
 	path  string
 
 	// Newest sets these if a state has the table.
-	store lakestate.Store
-	state *lakestate.State
+	store consistent.Store
+	state *consistent.State
 }
 
 var _ export.States = (*tableStates)(nil)
 
 // Newest implements export.States.
-func (t *tableStates) Newest(ctx context.Context) (lakestate.Table, bool, error) {
+func (t *tableStates) Newest(ctx context.Context) (consistent.Table, bool, error) {
 	sinks, err := t.sinks.current(ctx)
 	if err != nil {
-		return lakestate.Table{}, false, err
+		return consistent.Table{}, false, err
 	}
 
 	t.state = nil
 	for _, s := range sinks {
 		object, err := s.reader.Newest(ctx)
 		// A damaged state must not fail every table of the lake. Other errors pass, and must not be answered with parts of transactions.
-		if errors.Is(err, lakestate.ErrNone) || errors.Is(err, lakestate.ErrUnreadable) {
+		if errors.Is(err, consistent.ErrNone) || errors.Is(err, consistent.ErrUnreadable) {
 			continue
 		}
 		if err != nil {
-			return lakestate.Table{}, false, err
+			return consistent.Table{}, false, err
 		}
 
 		// Two sinks know a table if one has taken it over from the other.
@@ -113,7 +113,7 @@ func (t *tableStates) Newest(ctx context.Context) (lakestate.Table, bool, error)
 	}
 
 	if t.state == nil {
-		return lakestate.Table{}, false, nil
+		return consistent.Table{}, false, nil
 	}
 	return t.state.Tables[t.path], true, nil
 }

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/ordertable"
+	"sluice.io/sluice/internal/demo/ordertable"
 )
 
 // childEnv marks a process that a bench has started.

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"time"
 
-	"sluice.io/sluice/internal/devbroker"
-	"sluice.io/sluice/internal/ordertable"
+	"sluice.io/sluice/internal/demo/devbroker"
+	"sluice.io/sluice/internal/demo/ordertable"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"

@@ -10,7 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"sluice.io/sluice/internal/ordertable"
+	"sluice.io/sluice/internal/demo/ordertable"
 )
 
 //go:embed deltars.py

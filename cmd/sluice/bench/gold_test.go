@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/devbroker"
+	"sluice.io/sluice/internal/demo/devbroker"
 	"sluice.io/sluice/internal/testkit/engines"
 	"sluice.io/sluice/internal/testkit/s3"
 )

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
 	"sluice.io/sluice/worker/gold"
@@ -30,7 +30,7 @@ type goldNode struct {
 }
 
 // newGoldNode returns a node that has not started yet. The node reaches the lake by lakeURL, and the benchmark by lake.
-func newGoldNode(b *testing.B, id, binary, lakeURL string, lake store.Bucket, broker string) *goldNode {
+func newGoldNode(b *testing.B, id, binary, lakeURL string, lake objstore.Bucket, broker string) *goldNode {
 	rest := ports.Address(b)
 	n := &goldNode{id: id, binary: binary, peer: ports.Address(b)}
 	n.servedNode = servedNode{b: b, dir: b.TempDir(), url: "http://" + rest, lake: lake}

@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -137,7 +137,7 @@ func (g *goldBench) sendEvents(b *testing.B) (sent *atomic.Int64, end func()) {
 }
 
 // addBulk waits for a sink's table, and adds the files of the table that has the same path in a directory.
-func addBulk(b *testing.B, dir string, lake store.Bucket, path string) *delta.Snapshot {
+func addBulk(b *testing.B, dir string, lake objstore.Bucket, path string) *delta.Snapshot {
 	var table *delta.Table
 	proc.Eventually(b, loadTimeout, "the sink has written rows", func() (bool, string) {
 		var err error
@@ -159,7 +159,7 @@ func addBulk(b *testing.B, dir string, lake store.Bucket, path string) *delta.Sn
 }
 
 // awaitCount waits until the gold table counts at least so many events, and returns its count.
-func awaitCount(b *testing.B, lake store.Bucket, least int64) (count int64) {
+func awaitCount(b *testing.B, lake objstore.Bucket, least int64) (count int64) {
 	proc.Eventually(b, loadTimeout, "the gold table counts all events", func() (bool, string) {
 		time.Sleep(time.Second)
 		query, err := sql.Prepare(b.Context(), "SELECT sum(n) FROM gold.result", sql.Lake{Bucket: lake}, sql.Options{})

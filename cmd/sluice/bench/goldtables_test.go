@@ -16,15 +16,15 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 	"github.com/apache/arrow/go/v17/arrow/decimal128"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/dv"
-	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/tableprop"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/dv"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // sourceTable is a source of gold tables. It has silver's properties and encodings, but the benchmark writes it directly, which takes a
@@ -98,7 +98,7 @@ func eventsTable(size int) *sourceTable {
 
 func (t *sourceTable) path() string { return "silver/" + t.name }
 
-func openLake(b *testing.B, url string) store.Bucket {
+func openLake(b *testing.B, url string) objstore.Bucket {
 	lake, err := stores.Open(b.Context(), url)
 	check(b, err)
 	b.Cleanup(func() { check(b, lake.Close()) })
@@ -117,14 +117,14 @@ func (t *sourceTable) kept(b *testing.B) string {
 		Schema: schema.Schema{Fields: slices.Concat([]schema.Field{field("id", schema.Long)}, t.fields)},
 		Configuration: map[string]string{
 			delta.PropEnableDVs:        "true",
-			delta.PropCompressionCodec: tableprop.DefaultCodec,
-			delta.PropParquetVersion:   tableprop.DefaultFormat,
-			lakenames.PropKeys:         `["id"]`,
+			delta.PropCompressionCodec: props.DefaultCodec,
+			delta.PropParquetVersion:   props.DefaultFormat,
+			lakeformat.PropKeys:        `["id"]`,
 		},
 	}
 	if t.appended {
-		options.Configuration[lakenames.PropKeys] = "[]"
-		options.Configuration[lakenames.PropAppend] = "true"
+		options.Configuration[lakeformat.PropKeys] = "[]"
+		options.Configuration[lakeformat.PropAppend] = "true"
 	}
 
 	unfinished := dir + ".new"
@@ -147,7 +147,7 @@ func (t *sourceTable) kept(b *testing.B) string {
 func firstFile(number int) string { return fmt.Sprintf("first-%d.parquet", number) }
 
 // copyTo puts the table's first version into a lake. Later changes go to that copy.
-func (t *sourceTable) copyTo(b *testing.B, lake store.Bucket) {
+func (t *sourceTable) copyTo(b *testing.B, lake objstore.Bucket) {
 	dir := t.kept(b)
 	for object, err := range openLake(b, "file://"+dir).List(b.Context(), t.path()+"/", "") {
 		check(b, err)
@@ -160,7 +160,7 @@ func (t *sourceTable) copyTo(b *testing.B, lake store.Bucket) {
 	t.updated = map[int]bool{}
 }
 
-func upload(b *testing.B, path string, lake store.Bucket, key string) {
+func upload(b *testing.B, path string, lake objstore.Bucket, key string) {
 	from, err := os.Open(path)
 	check(b, err)
 	defer from.Close()

@@ -12,12 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/devbroker"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/demo/devbroker"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/internal/testkit/proc"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // BenchmarkHotTable sends one table events at an even rate, and prints for each minute whether the node keeps up. It needs Linux, and

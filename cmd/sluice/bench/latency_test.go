@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/devbroker"
+	"sluice.io/sluice/internal/demo/devbroker"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/internal/testkit/s3"
 	"sluice.io/sluice/worker/bronze"
 )

@@ -21,7 +21,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // nodeJob is the job of a node's process.
@@ -117,7 +117,7 @@ func (j nodeJob) measure(ctx context.Context, n *node.Node, out io.Writer) error
 		}
 
 		for _, t := range st.Tasks {
-			if t.State == ownership.Failed {
+			if t.State == cluster.Failed {
 				return fmt.Errorf("task %s: %s", t.Task, t.Trace)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"sluice.io/sluice/internal/devbroker"
+	"sluice.io/sluice/internal/demo/devbroker"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"

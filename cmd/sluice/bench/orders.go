@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/internal/ordertable"
+	"sluice.io/sluice/internal/demo/ordertable"
 )
 
 // ordersFigure measures a backlog of the ordinary table in one of its forms, or in all.

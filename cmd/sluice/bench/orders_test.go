@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/ordertable"
+	"sluice.io/sluice/internal/demo/ordertable"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

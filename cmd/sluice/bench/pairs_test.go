@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/devbroker"
+	"sluice.io/sluice/internal/demo/devbroker"
 )
 
 // BenchmarkPairs compares two builds, which load the same backlogs in turns. Each run is a new sluice serve with default settings and an

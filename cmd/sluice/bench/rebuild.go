@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/file"
 )
 
 // The store that is rebuilt has rebuildVersions events of each customer. A request appends rebuildBatch events.

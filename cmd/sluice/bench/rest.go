@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/bronze"
 )
 

@@ -22,11 +22,11 @@ import (
 
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/ordertable"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/demo/ordertable"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker"
@@ -121,37 +121,37 @@ func (b *roundTripBench) measure(nodes int, memory int64) string {
 }
 
 // newNode returns one of some nodes, which share the partitions equally. The first one owns the table.
-func (b *roundTripBench) newNode(node, nodes int, memory int64, lake store.Bucket) *worker.Runtime {
+func (b *roundTripBench) newNode(node, nodes int, memory int64, lake objstore.Bucket) *worker.Runtime {
 	config := b.form.Properties()
 	config["connector.class"] = "LakehouseSink"
 	config["topics"] = ordersTopic
 	config["lake.url"] = lake.URL()
 
-	table := ownership.TaskID{Connector: "bench", Kind: ownership.TableTask, Table: "silver/" + ordersTopic}
-	all := []ownership.Assignment{{Node: "0", Epoch: 1, Task: ownership.Task{ID: table, Topics: []string{ordersTopic}}}}
+	table := cluster.TaskID{Connector: "bench", Kind: cluster.TableTask, Table: "silver/" + ordersTopic}
+	all := []cluster.Assignment{{Node: "0", Epoch: 1, Task: cluster.Task{ID: table, Topics: []string{ordersTopic}}}}
 	for p := range int32(roundTripPartitions) {
-		id := ownership.TaskID{Connector: "bench", Kind: ownership.PartitionTask, Topic: ordersTopic, Group: p}
-		task := ownership.Task{ID: id, Partitions: []int32{p}}
-		all = append(all, ownership.Assignment{Node: strconv.Itoa(int(p) % nodes), Epoch: 1, Task: task})
+		id := cluster.TaskID{Connector: "bench", Kind: cluster.PartitionTask, Topic: ordersTopic, Group: p}
+		task := cluster.Task{ID: id, Partitions: []int32{p}}
+		all = append(all, cluster.Assignment{Node: strconv.Itoa(int(p) % nodes), Epoch: 1, Task: task})
 	}
 
 	name := strconv.Itoa(node)
 	own := &static{
-		conns: []ownership.Connector{{Name: "bench", Config: config, Target: ownership.TargetRunning, Version: 1}},
-		mine:  slices.DeleteFunc(slices.Clone(all), func(a ownership.Assignment) bool { return a.Node != name }),
+		conns: []cluster.Connector{{Name: "bench", Config: config, Target: cluster.TargetRunning, Version: 1}},
+		mine:  slices.DeleteFunc(slices.Clone(all), func(a cluster.Assignment) bool { return a.Node != name }),
 	}
 
 	return expect.Must(worker.New(worker.Options{
 		Node:        name,
 		Ownership:   staticCluster{own, all},
 		Kafka:       kafka.Properties{"bootstrap.servers": b.broker.Servers()},
-		OpenLake:    func(context.Context, string) (store.Bucket, error) { return lake, nil },
+		OpenLake:    func(context.Context, string) (objstore.Bucket, error) { return lake, nil },
 		Formats:     formats.Default(),
 		DataDir:     b.t.TempDir(),
 		MemoryLimit: memory,
 		Logger:      slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
 		BaseContext: func() context.Context {
-			return standin.With[standin.Dial](context.Background(), b.broker.Network.DialContext)
+			return testhook.With[testhook.Dial](context.Background(), b.broker.Network.DialContext)
 		},
 	}))
 }
@@ -159,14 +159,14 @@ func (b *roundTripBench) newNode(node, nodes int, memory int64, lake store.Bucke
 // staticCluster is a static Ownership that also knows the tasks of the other nodes.
 type staticCluster struct {
 	*static
-	all []ownership.Assignment
+	all []cluster.Assignment
 }
 
-func (c staticCluster) Assignments() []ownership.Assignment { return c.all }
+func (c staticCluster) Assignments() []cluster.Assignment { return c.all }
 
 // delayedLake answers as late as S3 does within a region, and counts the requests that Sluice would send to it.
 type delayedLake struct {
-	store.Bucket
+	objstore.Bucket
 	reads, writes atomic.Int64
 }
 
@@ -217,12 +217,12 @@ func (l *delayedLake) ReadRange(ctx context.Context, key string, offset, length 
 	return data, err
 }
 
-func (l *delayedLake) Stat(ctx context.Context, key string) (store.Info, error) {
+func (l *delayedLake) Stat(ctx context.Context, key string) (objstore.Info, error) {
 	l.read(0)
 	return l.Bucket.Stat(ctx, key)
 }
 
-func (l *delayedLake) List(ctx context.Context, prefix, after string) iter.Seq2[store.Info, error] {
+func (l *delayedLake) List(ctx context.Context, prefix, after string) iter.Seq2[objstore.Info, error] {
 	l.read(0)
 	return l.Bucket.List(ctx, prefix, after)
 }

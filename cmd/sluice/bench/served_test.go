@@ -20,12 +20,12 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/ordertable"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/demo/ordertable"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -36,7 +36,7 @@ type servedNode struct {
 	b        *testing.B
 	workload workload
 	dir, url string
-	lake     store.Bucket
+	lake     objstore.Bucket
 	tables   map[string]*delta.Table
 }
 
@@ -151,7 +151,7 @@ func (n *servedNode) measure(figures *samples, untilRest bool) (notices []string
 func (n *servedNode) notices() (names []string) {
 	text, err := n.get("/sluice/v1/connectors/bench/notices?all=true")
 	check(n.b, err)
-	var notices []restapi.Notice
+	var notices []apitypes.Notice
 	check(n.b, json.Unmarshal(text, &notices))
 
 	for _, notice := range notices {

@@ -18,18 +18,18 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/tableio"
 )
 
 const (
@@ -217,7 +217,7 @@ func (s *stages) validate(b *testing.B) {
 	})
 }
 
-func emptyLake(b *testing.B) store.Bucket {
+func emptyLake(b *testing.B) objstore.Bucket {
 	lake, err := stores.Open(b.Context(), "file://"+b.TempDir())
 	check(b, err)
 	return lake
@@ -240,7 +240,7 @@ func (s *stages) bronze(b *testing.B) {
 }
 
 // writeBronze writes the table "bronze" from the records and their changes.
-func (s *stages) writeBronze(b *testing.B, lake store.Bucket, changes []connectors.Change) {
+func (s *stages) writeBronze(b *testing.B, lake objstore.Bucket, changes []connectors.Change) {
 	decoder := &replay{changes}
 	appender := bronze.New(bronze.Options{
 		Connector:  "bench",
@@ -249,7 +249,7 @@ func (s *stages) writeBronze(b *testing.B, lake store.Bucket, changes []connecto
 		MaxBytes:   s.config.CommitMaxBytes,
 		Bucket:     lake,
 		Path:       "bronze",
-		Tables:     commit.NewTables(nil),
+		Tables:     tableio.NewTables(nil),
 		NewDecoder: func() (connectors.Decoder, error) { return decoder, nil },
 		Spares:     s.spares,
 		Memory:     kafka.NewBudget(memshare.Chunks.Of(s.memory)),

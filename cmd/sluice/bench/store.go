@@ -19,12 +19,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/connectors/events/ask"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/connectors/eventmodel/ask"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store/mem"
-	decisions "sluice.io/sluice/worker/events"
-	"sluice.io/sluice/worker/events/shelf"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/eventstore/aggregate"
+	"sluice.io/sluice/worker/eventstore/aggregate/snapshotstore"
 )
 
 // One topic for appends to an owner, and one for appends through a node.
@@ -116,8 +116,8 @@ func makeStoreTopic(ctx context.Context, addr, topic string) error {
 }
 
 // storeEvent returns the event that a client appends.
-func storeEvent(version int64) events.Event {
-	return events.Event{Type: "Changed", Data: fmt.Appendf(nil, `{"name":"Ana","email":"ana@example.org","n":%d}`, version)}
+func storeEvent(version int64) eventmodel.Event {
+	return eventmodel.Event{Type: "Changed", Data: fmt.Appendf(nil, `{"name":"Ana","email":"ana@example.org","n":%d}`, version)}
 }
 
 func ownerAppends(ctx context.Context, addr string, d time.Duration, out io.Writer) error {
@@ -127,12 +127,12 @@ func ownerAppends(ctx context.Context, addr string, d time.Duration, out io.Writ
 	}
 	defer c.Close()
 
-	p := decisions.New(decisions.Options{
+	p := aggregate.New(aggregate.Options{
 		Store:    "bench",
 		Client:   c,
 		Topic:    ownerTopic,
 		Producer: "sluice/" + ownerTopic + "/0",
-		Shelf:    shelf.New(mem.New("bench"), "shelf", "", slog.New(slog.DiscardHandler)),
+		Shelf:    snapshotstore.New(mem.New("bench"), "shelf", "", slog.New(slog.DiscardHandler)),
 	})
 
 	ctx, stop := context.WithCancel(ctx)
@@ -149,7 +149,7 @@ func ownerAppends(ctx context.Context, addr string, d time.Duration, out io.Writ
 				Type:     "customer",
 				ID:       id,
 				Expected: &version,
-				Events:   []events.Event{storeEvent(version)},
+				Events:   []eventmodel.Event{storeEvent(version)},
 			})
 			return err
 		}

@@ -17,10 +17,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/devbroker"
-	"sluice.io/sluice/internal/ordertable"
+	"sluice.io/sluice/internal/demo/devbroker"
+	"sluice.io/sluice/internal/demo/ordertable"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/internal/testkit/proc"
 	"sluice.io/sluice/internal/testkit/s3"
 )

@@ -18,10 +18,10 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/clusterport"
-	"sluice.io/sluice/internal/ordertable"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/demo/ordertable"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/worker"
 )
 
@@ -40,16 +40,16 @@ type measured struct {
 // static is an Ownership that never changes.
 type static struct {
 	clusterport.Standalone
-	conns []ownership.Connector
-	mine  []ownership.Assignment
+	conns []cluster.Connector
+	mine  []cluster.Assignment
 	never chan struct{}
 }
 
-func (s *static) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+func (s *static) Owned() ([]cluster.Connector, []cluster.Assignment, <-chan struct{}) {
 	return s.conns, s.mine, s.never
 }
-func (s *static) Connectors() []ownership.Connector                        { return s.conns }
-func (s *static) Report(context.Context, []ownership.TaskStatus) error     { return nil }
+func (s *static) Connectors() []cluster.Connector                          { return s.conns }
+func (s *static) Report(context.Context, []cluster.TaskStatus) error       { return nil }
 func (s *static) AddActiveTopics(context.Context, string, ...string) error { return nil }
 
 // job is the job of a worker's process.
@@ -138,14 +138,14 @@ func workerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 
 	own := &static{
 		never: make(chan struct{}),
-		conns: []ownership.Connector{{Name: "bench", Config: conf, Target: ownership.TargetRunning, Version: 1}},
+		conns: []cluster.Connector{{Name: "bench", Config: conf, Target: cluster.TargetRunning, Version: 1}},
 	}
 
 	for p := range j.Partitions {
-		own.mine = append(own.mine, ownership.Assignment{
+		own.mine = append(own.mine, cluster.Assignment{
 			Epoch: 1,
-			Task: ownership.Task{
-				ID:         ownership.TaskID{Connector: "bench", Kind: ownership.PartitionTask, Topic: j.topic(), Group: p},
+			Task: cluster.Task{
+				ID:         cluster.TaskID{Connector: "bench", Kind: cluster.PartitionTask, Topic: j.topic(), Group: p},
 				Partitions: []int32{p},
 			},
 		})
@@ -153,10 +153,10 @@ func workerMain(ctx context.Context, args []string, in io.Reader, out io.Writer)
 
 	table := "silver/" + j.topic()
 	if j.hasSilver() {
-		own.mine = append(own.mine, ownership.Assignment{
+		own.mine = append(own.mine, cluster.Assignment{
 			Epoch: 1,
-			Task: ownership.Task{
-				ID:     ownership.TaskID{Connector: "bench", Kind: ownership.TableTask, Table: table},
+			Task: cluster.Task{
+				ID:     cluster.TaskID{Connector: "bench", Kind: cluster.TableTask, Table: table},
 				Topics: []string{j.topic()},
 			},
 		})
@@ -270,7 +270,7 @@ func untilCaughtUp(ctx context.Context, rt *worker.Runtime, j job) error {
 	for {
 		st := rt.Stats()
 		for _, t := range st.Tasks {
-			if t.State == ownership.Failed {
+			if t.State == cluster.Failed {
 				return fmt.Errorf("task %s: %s", t.Task, t.Trace)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/internal/ordertable"
+	"sluice.io/sluice/internal/demo/ordertable"
 )
 
 const workloadPartitions = 4

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/cmd/sluice/internal/restorenote"
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/cmd/sluice/cli/restorenote"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/worker"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/cmd/sluice/bench"
-	"sluice.io/sluice/internal/ordertable"
+	"sluice.io/sluice/internal/demo/ordertable"
 )
 
 // otherOrderForms lists the values of --format that only the figure orders has.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // condition is what a node reports about itself.
@@ -35,9 +35,9 @@ type condition struct {
 	SnapshotFormat uint32     `json:"snapshot_format"`
 	Indexes        []keyIndex `json:"indexes,omitempty"`
 
-	Zone    string            `json:"zone,omitempty"`
-	Fitness ownership.Fitness `json:"fitness,omitzero"`
-	Usage   ownership.Usage   `json:"usage,omitzero"`
+	Zone    string          `json:"zone,omitempty"`
+	Fitness cluster.Fitness `json:"fitness,omitzero"`
+	Usage   cluster.Usage   `json:"usage,omitzero"`
 
 	DiskProblem string `json:"disk_problem,omitempty"`
 	Empty       bool   `json:"empty,omitempty"`
@@ -137,7 +137,7 @@ func (c condition) remarks(now time.Time) []string {
 // clockRemark is the difference between two clocks from which the status mentions it. Requests also take time.
 const clockRemark = 2 * time.Second
 
-func roleOf(m restapi.Member) string {
+func roleOf(m apitypes.Member) string {
 	switch {
 	case m.Leader:
 		return "leader"
@@ -147,7 +147,7 @@ func roleOf(m restapi.Member) string {
 	return "follower"
 }
 
-func memberState(m restapi.Member) string {
+func memberState(m apitypes.Member) string {
 	switch {
 	case !m.Alive:
 		return "dead"
@@ -194,15 +194,15 @@ func (a *app) clusterStatus(client clientFunc) *cobra.Command {
 			}
 
 			var st struct {
-				ClusterID  string           `json:"cluster_id"`
-				Node       string           `json:"node"`
-				Leader     string           `json:"leader"`
-				Members    []restapi.Member `json:"members"`
-				Connectors int              `json:"connectors"`
-				Conditions []condition      `json:"conditions"`
-				Remark     string           `json:"remark,omitempty"`
-				Problems   []string         `json:"problems,omitempty"`
-				MayFail    int              `json:"may_fail"`
+				ClusterID  string            `json:"cluster_id"`
+				Node       string            `json:"node"`
+				Leader     string            `json:"leader"`
+				Members    []apitypes.Member `json:"members"`
+				Connectors int               `json:"connectors"`
+				Conditions []condition       `json:"conditions"`
+				Remark     string            `json:"remark,omitempty"`
+				Problems   []string          `json:"problems,omitempty"`
+				MayFail    int               `json:"may_fail"`
 				outage
 			}
 			if _, err := r.do(cmd.Context(), "GET", "/sluice/v1/cluster", nil, &st); err != nil {
@@ -283,15 +283,15 @@ func stuckConnectors(ctx context.Context, r *restClient) (names []string) {
 
 	all, _ := overviews(ctx, r) // The nodes are worth showing even if the connectors are not known.
 	for _, c := range all {
-		if ownership.ParseHealth(c.Health) >= ownership.HealthStalled {
+		if cluster.ParseHealth(c.Health) >= cluster.HealthStalled {
 			names = append(names, c.Name)
 		}
 	}
 	return names
 }
 
-func (r *restClient) members(ctx context.Context) ([]restapi.Member, error) {
-	var ms []restapi.Member
+func (r *restClient) members(ctx context.Context) ([]apitypes.Member, error) {
+	var ms []apitypes.Member
 	_, err := r.do(ctx, "GET", "/sluice/v1/cluster/members", nil, &ms)
 	return ms, err
 }
@@ -441,7 +441,7 @@ func (r *restClient) canDrain(ctx context.Context, node string) error {
 	if err != nil {
 		return err
 	}
-	known := slices.ContainsFunc(ms, func(m restapi.Member) bool { return m.ID == node })
+	known := slices.ContainsFunc(ms, func(m apitypes.Member) bool { return m.ID == node })
 	if !known || hasHeir(ms, node) { // the request itself reports an unknown node
 		return nil
 	}
@@ -449,8 +449,8 @@ func (r *restClient) canDrain(ctx context.Context, node string) error {
 }
 
 // hasHeir reports whether another node could take the tasks of a node.
-func hasHeir(members []restapi.Member, node string) bool {
-	return slices.ContainsFunc(members, func(m restapi.Member) bool { return m.ID != node && m.Alive && !m.Draining })
+func hasHeir(members []apitypes.Member, node string) bool {
+	return slices.ContainsFunc(members, func(m apitypes.Member) bool { return m.ID != node && m.Alive && !m.Draining })
 }
 
 func noHeirError(node string) error {

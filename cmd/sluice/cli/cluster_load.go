@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // tablesShown limits the tables in the text of the cluster's status.
@@ -14,7 +14,7 @@ const tablesShown = 30
 // printLoad prints how busy the nodes and their tables are. It leaves out nodes that do not report it.
 func (a *app) printLoad(conditions []condition) error {
 	type placed struct {
-		ownership.TableUsage
+		cluster.TableUsage
 		node string
 	}
 
@@ -57,4 +57,4 @@ func (a *app) printLoad(conditions []condition) error {
 	return err
 }
 
-func inCores(cpu int64) float64 { return float64(cpu) / ownership.Core }
+func inCores(cpu int64) float64 { return float64(cpu) / cluster.Core }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // outage describes a cluster in which the queried node has no leader. Only a leader declares nodes dead, so the list of members is out of
@@ -18,7 +18,7 @@ type outage struct {
 	explainsAll bool
 }
 
-func outageOf(node, leader string, members []restapi.Member, conditions []condition) (o outage) {
+func outageOf(node, leader string, members []apitypes.Member, conditions []condition) (o outage) {
 	var silent, empty []string
 	voters, answeringVoters := 0, 0
 	for _, m := range members {
@@ -53,7 +53,7 @@ func outageOf(node, leader string, members []restapi.Member, conditions []condit
 
 	if lost && voters-len(empty) < majority {
 		o.Problem = fmt.Sprintf("the quorum is lost: the data.dir of %s is empty, so no leader can be elected", strings.Join(empty, ", "))
-		o.Fix = "start these nodes with their data, or follow " + ownership.LostMajorityRunbook + " if that is lost for good"
+		o.Fix = "start these nodes with their data, or follow " + cluster.LostMajorityRunbook + " if that is lost for good"
 		o.explainsAll = true
 		return o
 	}
@@ -72,31 +72,31 @@ func outageOf(node, leader string, members []restapi.Member, conditions []condit
 		o.Fix = "an election takes a few seconds; if this continues, " + o.Fix
 	}
 
-	o.Fix += "; if a majority has permanently lost its data.dir, follow " + ownership.LostMajorityRunbook
+	o.Fix += "; if a majority has permanently lost its data.dir, follow " + cluster.LostMajorityRunbook
 	return o
 }
 
-func isAnswering(m restapi.Member, conditions []condition) bool {
+func isAnswering(m apitypes.Member, conditions []condition) bool {
 	return slices.ContainsFunc(conditions, func(c condition) bool { return c.Node == m.ID && c.Problem == "" })
 }
 
 // countNodes says how many nodes are alive. It counts their answers instead if the list of members is out of date: without a leader, or
 // if a node has failed so recently that the leader has not noticed yet.
-func countNodes(members []restapi.Member, conditions []condition, o outage) string {
-	alive := filter(members, func(m restapi.Member) bool { return m.Alive })
-	hasFailed := func(m restapi.Member) bool {
+func countNodes(members []apitypes.Member, conditions []condition, o outage) string {
+	alive := filter(members, func(m apitypes.Member) bool { return m.Alive })
+	hasFailed := func(m apitypes.Member) bool {
 		return slices.ContainsFunc(conditions, func(c condition) bool { return c.Node == m.ID && c.Problem != "" })
 	}
 	if o.Problem == "" && !slices.ContainsFunc(alive, hasFailed) {
 		return fmt.Sprintf("%d of %d alive", len(alive), len(members))
 	}
 
-	answering := filter(members, func(m restapi.Member) bool { return isAnswering(m, conditions) })
+	answering := filter(members, func(m apitypes.Member) bool { return isAnswering(m, conditions) })
 	return fmt.Sprintf("%d of %d answer", len(answering), len(members))
 }
 
 // spareVoters returns how many more nodes may fail at once, whichever they are, before the cluster cannot elect a leader.
-func spareVoters(members []restapi.Member, conditions []condition) int {
+func spareVoters(members []apitypes.Member, conditions []condition) int {
 	voters, working := 0, 0
 	for _, m := range members {
 		if !m.Voter {
@@ -125,8 +125,8 @@ func describeSpare(spare, nodes int) string {
 }
 
 // stateAmong returns the state of a member, which is unknown while none of the members leads.
-func stateAmong(m restapi.Member, members []restapi.Member) string {
-	if !slices.ContainsFunc(members, func(other restapi.Member) bool { return other.Leader }) {
+func stateAmong(m apitypes.Member, members []apitypes.Member) string {
+	if !slices.ContainsFunc(members, func(other apitypes.Member) bool { return other.Leader }) {
 		return "unknown"
 	}
 	return memberState(m)

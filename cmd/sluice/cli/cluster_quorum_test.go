@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -93,11 +93,11 @@ func TestStatusGivesUpOnAFrozenNode(t *testing.T) {
 func TestStatusSaysHowManyNodesMayFail(t *testing.T) {
 	// A node is a voter (v), a follower without a vote (f), or a voter that is dead (d), does not answer (s) or has a full disk (x).
 	for nodes, want := range map[string]int{"v": 0, "vv": 0, "vvv": 1, "vvvf": 1, "vvvvv": 2, "vvd": 0, "vvs": 0, "vvvvx": 1, "vss": 0} {
-		var members []restapi.Member
+		var members []apitypes.Member
 		var conditions []condition
 		for i, kind := range nodes {
 			id := fmt.Sprintf("n%d", i+1)
-			members = append(members, restapi.Member{ID: id, Voter: kind != 'f', Alive: kind != 'd' && kind != 'x'})
+			members = append(members, apitypes.Member{ID: id, Voter: kind != 'f', Alive: kind != 'd' && kind != 'x'})
 			conditions = append(conditions, condition{
 				Node:        id,
 				HoldsLease:  true,
@@ -123,7 +123,7 @@ func TestStatusSaysHowManyNodesMayFail(t *testing.T) {
 func TestNodesAreCountedByTheirAnswersWhileTheMembersAreOutOfDate(t *testing.T) {
 	t.Parallel()
 
-	members := []restapi.Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c"}}
+	members := []apitypes.Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c"}}
 	conditions := []condition{{Node: "a"}, {Node: "b"}, {Node: "c", Problem: "refused"}}
 	expect.Equal(t, countNodes(members, conditions, outage{}), "2 of 3 alive")
 	expect.Equal(t, countNodes(members, conditions, outage{Problem: "there is no leader"}), "2 of 3 answer")
@@ -161,9 +161,9 @@ func TestEachFaultOfANodeNeedsAttention(t *testing.T) {
 		{HoldsLease: false},
 		{HoldsLease: true, Problem: "refused"},
 		{HoldsLease: true, DiskProblem: "full"},
-		{HoldsLease: true, Fitness: ownership.Fitness{Kafka: ownership.Partial}},
-		{HoldsLease: true, Fitness: ownership.Fitness{Lake: ownership.DifferentLake}},
-		{HoldsLease: true, Fitness: ownership.Fitness{TasksFail: true}},
+		{HoldsLease: true, Fitness: cluster.Fitness{Kafka: cluster.Partial}},
+		{HoldsLease: true, Fitness: cluster.Fitness{Lake: cluster.DifferentLake}},
+		{HoldsLease: true, Fitness: cluster.Fitness{TasksFail: true}},
 	} {
 		expect.Equal(t, c.needsAttention(), true, c)
 	}
@@ -172,7 +172,7 @@ func TestEachFaultOfANodeNeedsAttention(t *testing.T) {
 func TestOnlyAnotherLiveNodeThatIsNotDrainedCanTakeTasks(t *testing.T) {
 	t.Parallel()
 
-	members := []restapi.Member{{ID: "dead"}, {ID: "live", Alive: true}, {ID: "drained", Alive: true, Draining: true}}
+	members := []apitypes.Member{{ID: "dead"}, {ID: "live", Alive: true}, {ID: "drained", Alive: true, Draining: true}}
 	expect.Equal(t, hasHeir(members, "live"), false)
 	expect.Equal(t, hasHeir(members, "drained"), true)
 }
@@ -180,7 +180,7 @@ func TestOnlyAnotherLiveNodeThatIsNotDrainedCanTakeTasks(t *testing.T) {
 func TestTheStateOfAMemberIsUnknownWithoutALeader(t *testing.T) {
 	t.Parallel()
 
-	follower := restapi.Member{Alive: true}
-	expect.Equal(t, stateAmong(follower, []restapi.Member{follower, follower}), "unknown")
-	expect.Equal(t, stateAmong(follower, []restapi.Member{follower, {Leader: true}, follower}), "alive")
+	follower := apitypes.Member{Alive: true}
+	expect.Equal(t, stateAmong(follower, []apitypes.Member{follower, follower}), "unknown")
+	expect.Equal(t, stateAmong(follower, []apitypes.Member{follower, {Leader: true}, follower}), "alive")
 }

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/api/dashboards"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 // nameKind is a kind of thing that arguments name.

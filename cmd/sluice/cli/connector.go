@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/forecast"
-	"sluice.io/sluice/internal/restapi"
 )
 
 func (a *app) connectorCommand() *cobra.Command {
@@ -366,9 +366,9 @@ func (a *app) connectorValidate(client clientFunc) *cobra.Command {
 
 // configReport is the part of Kafka Connect's ConfigInfos that is printed.
 type configReport struct {
-	Errors   int              `json:"error_count"`
-	Warnings []string         `json:"warnings,omitempty"`
-	Effects  []restapi.Effect `json:"effects,omitempty"`
+	Errors   int               `json:"error_count"`
+	Warnings []string          `json:"warnings,omitempty"`
+	Effects  []apitypes.Effect `json:"effects,omitempty"`
 	// Suggestions are only printed by validate, since other commands would repeat them with each change.
 	Suggestions []string           `json:"suggestions,omitempty"`
 	Sample      *forecast.Forecast `json:"sample,omitempty"`

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 func (a *app) connectorActivity(client clientFunc) *cobra.Command {
@@ -25,7 +25,7 @@ func (a *app) connectorActivity(client clientFunc) *cobra.Command {
 				return err
 			}
 
-			var list restapi.Activity
+			var list apitypes.Activity
 			if err := askOwn(cmd.Context(), r, args[0], fmt.Sprint("/activity?limit=", limit), &list); err != nil {
 				return err
 			}
@@ -44,7 +44,7 @@ func (a *app) connectorActivity(client clientFunc) *cobra.Command {
 	return c
 }
 
-func activityRows(list restapi.Activity) [][]string {
+func activityRows(list apitypes.Activity) [][]string {
 	if len(list.Events) == 0 {
 		return [][]string{{"Nothing was recorded in the last 30 days."}}
 	}

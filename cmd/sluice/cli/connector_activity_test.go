@@ -4,18 +4,18 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestTheActivityHasOneLineForEachEventAndChange(t *testing.T) {
 	t.Parallel()
 	at := time.Date(2025, 1, 31, 3, 0, 0, 0, time.UTC)
-	n := newScriptedNode(script{"GET /sluice/v1/connectors/shop/activity": {restapi.Activity{
+	n := newScriptedNode(script{"GET /sluice/v1/connectors/shop/activity": {apitypes.Activity{
 		More: true,
-		Events: []restapi.ActivityEvent{
+		Events: []apitypes.ActivityEvent{
 			{Time: at, Text: "In t, column a\n\x1bb was added."},
-			{Time: at.Add(-time.Hour), By: "ann", Text: "Changed.", Changes: []restapi.ActivityChange{{Text: "p was set"}}},
+			{Time: at.Add(-time.Hour), By: "ann", Text: "Changed.", Changes: []apitypes.ActivityChange{{Text: "p was set"}}},
 		},
 	}}})
 

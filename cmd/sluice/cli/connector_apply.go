@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/cmd/sluice/internal/connectorfile"
+	"sluice.io/sluice/cmd/sluice/node/connectorfile"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // change is what apply does with a connector.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
 )
 
 // A status in a terminal lists at most briefTasks tasks, briefWaits tables for each reason, and briefNotices notices of each kind.
@@ -46,17 +46,17 @@ func briefStatusLines(ctx context.Context, r *restClient, name string, width int
 }
 
 // taskHealth returns the health of a task, for which open dead letters need attention.
-func taskHealth(t live.Task) ownership.Health {
-	health := ownership.TaskStatus{State: ownership.State(t.State), Trace: t.Trace}.Health()
+func taskHealth(t live.Task) cluster.Health {
+	health := cluster.TaskStatus{State: cluster.State(t.State), Trace: t.Trace}.Health()
 	if t.Figures != nil && t.Figures.DeadLetters > 0 {
-		return max(health, ownership.HealthAttention)
+		return max(health, cluster.HealthAttention)
 	}
 	return health
 }
 
 // troubledTaskLines prints the tasks that are not healthy, the worst first.
 func troubledTaskLines(tasks []live.Task, width int) []string {
-	troubled := filter(tasks, func(t live.Task) bool { return taskHealth(t) != ownership.HealthOK })
+	troubled := filter(tasks, func(t live.Task) bool { return taskHealth(t) != cluster.HealthOK })
 	if len(troubled) == 0 {
 		return nil
 	}
@@ -76,7 +76,7 @@ func taskSummary(connector string, tasks []live.Task) string {
 		return "no tasks"
 	}
 
-	healthy := filter(tasks, func(t live.Task) bool { return taskHealth(t) == ownership.HealthOK })
+	healthy := filter(tasks, func(t live.Task) bool { return taskHealth(t) == cluster.HealthOK })
 	text := fmt.Sprintf("healthy tasks: %d of %d", len(healthy), len(tasks))
 	if empty := filter(healthy, func(t live.Task) bool { return t.Trace != "" }); len(empty) > 0 {
 		text += fmt.Sprintf(", %d without input so far", len(empty))
@@ -124,7 +124,7 @@ func briefFigureLines(tasks []live.Task, width int) []string {
 
 // askBriefNotices prints the first notices of each kind: those that need attention, and the others.
 func askBriefNotices(ctx context.Context, r *restClient, name string, width int) (urgent, information []string, err error) {
-	var notices []restapi.Notice
+	var notices []apitypes.Notice
 	if err := askOwn(ctx, r, name, "/notices", &notices); err != nil {
 		return nil, nil, err
 	}

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/live"
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -21,16 +21,16 @@ func TestAStatusInATerminalBeginsWithWhatNeedsAttention(t *testing.T) {
 		figures := &live.Figures{Lag: new(int64(i)), Filtered: 2, Expired: 1}
 		tasks = append(tasks, live.Task{ID: i, Kind: "table", Table: fmt.Sprint("silver/t", i), State: "RUNNING", Figures: figures})
 	}
-	tasks[3].Trace = ownership.TraceNoInput + "bronze/t3"
+	tasks[3].Trace = cluster.TraceNoInput + "bronze/t3"
 	tasks[70].Figures.DeadLetters = 2
 	tasks[119].State = "FAILED"
 	tasks[119].Trace = "access is denied"
 
 	status := script{
 		"GET /connectors/shop/status":           {map[string]any{"name": "shop"}},
-		"GET /sluice/v1/connectors/shop/health": {map[string]any{"health": "failed", "waits": []ownership.Wait{{Reason: "memory"}}}},
+		"GET /sluice/v1/connectors/shop/health": {map[string]any{"health": "failed", "waits": []cluster.Wait{{Reason: "memory"}}}},
 		"GET /sluice/v1/connectors/shop/tasks":  {tasks},
-		"GET /sluice/v1/connectors/shop/notices": {[]restapi.Notice{
+		"GET /sluice/v1/connectors/shop/notices": {[]apitypes.Notice{
 			{Table: "a", Text: "good to know", Information: true},
 			{Kind: "rebuild-needed", Table: "a", Text: "a is stuck", Repair: "rebuild a"},
 			{Kind: "sweep-waits", Table: "a", Text: "rows are missing", Repair: "sweep a"},
@@ -79,7 +79,7 @@ func TestLikeNoticesShareATextAndKeepTheirDetails(t *testing.T) {
 	t.Parallel()
 
 	const kind = "rebuild-needed"
-	notices := []restapi.Notice{
+	notices := []apitypes.Notice{
 		{Kind: kind, Table: "e", Text: "It is harmless.", Information: true},
 		{Kind: kind, Table: "d", Text: "Updates have stopped in d."},
 		{Kind: kind, Table: "a", Subject: "id", Text: "Updates have stopped in a.", Repair: "stop a\nrebuild a"},
@@ -122,7 +122,7 @@ func TestLikeNoticesShareATextAlthoughTheyNameColumnsAndEvents(t *testing.T) {
 	t.Parallel()
 
 	const text = "The column %s has a value that does not fit (first seen in the event %s) since 2026-03-14."
-	urgent, _ := groupedNoticeLines("shop", []restapi.Notice{
+	urgent, _ := groupedNoticeLines("shop", []apitypes.Notice{
 		{Kind: "value-rescued", Table: "silver/t", Subject: "a", Text: fmt.Sprintf(text, "a", "t-0-7")},
 		{Kind: "value-rescued", Table: "silver/u", Subject: "value", Text: fmt.Sprintf(text, "value", "my-u-2-19")},
 	}, 140, 2)
@@ -136,7 +136,7 @@ func TestLikeNoticesShareATextAlthoughTheyNameColumnsAndEvents(t *testing.T) {
 func TestWaitsAreListedByReasonWithTheOldestFirst(t *testing.T) {
 	t.Parallel()
 
-	lines := waitLines([]ownership.Wait{
+	lines := waitLines([]cluster.Wait{
 		{Table: "new", Reason: "a turn", Property: "limit", SinceMs: 99_000},
 		{Table: "soon", Reason: "a turn", Property: "limit", SinceMs: 90_000, UntilMs: 170_000, TurnMs: 80_000},
 		{Table: "due", Cause: "cost-limit", Reason: "a turn", Property: "limit", SinceMs: 20_000, UntilMs: 99_000, TurnMs: 80_000},

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/approval"
+	"sluice.io/sluice/connectors/config/approval"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/restapi"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // This file implements sluice connector columns. Each decision about a held column, such as an approval or a mask, is an entry in a list
@@ -59,7 +59,7 @@ func (a *app) connectorColumns(client clientFunc) *cobra.Command {
 	return c
 }
 
-func listColumns(ctx context.Context, r *restClient, connector string) (columns []restapi.Column, err error) {
+func listColumns(ctx context.Context, r *restClient, connector string) (columns []apitypes.Column, err error) {
 	_, err = r.do(ctx, "GET", "/sluice/v1"+connectorPath(connector, "/columns"), nil, &columns)
 	return columns, err
 }
@@ -89,7 +89,7 @@ func (a *app) printSinkColumns(ctx context.Context, r *restClient, connector str
 }
 
 // sinksOf returns the names of the sinks that have some columns.
-func sinksOf(columns []restapi.Column) (sinks []string) {
+func sinksOf(columns []apitypes.Column) (sinks []string) {
 	for _, c := range columns {
 		sinks = append(sinks, c.Sink)
 	}
@@ -99,7 +99,7 @@ func sinksOf(columns []restapi.Column) (sinks []string) {
 // awaitsReview reports whether a column is held only because the configuration does not name it.
 //
 // A column has a Reason only if it is held because it may contain hidden values.
-func awaitsReview(c restapi.Column) bool {
+func awaitsReview(c apitypes.Column) bool {
 	return c.Silver == "held" && c.Bronze != "held" && c.Reason == ""
 }
 
@@ -124,7 +124,7 @@ func reviewWarnings(ctx context.Context, r *restClient, connector string, props 
 
 // presentColumns returns the patterns for the columns that are shown, or that only await a review. One that may have hidden values
 // needs an approval of its own.
-func presentColumns(columns []restapi.Column) (patterns []string) {
+func presentColumns(columns []apitypes.Column) (patterns []string) {
 	for _, c := range columns {
 		if (c.Silver == "shown" || awaitsReview(c)) && approval.IsLiteral(c.Name) {
 			patterns = append(patterns, approval.Pattern(c.Topic, c.Name))
@@ -153,13 +153,13 @@ func maskLists(props map[string]string) (keys []string) {
 var erasureID = regexp.MustCompile(`^\d{8}-\d{6}-`)
 
 // validate refuses the decisions that would never have an effect, given the present columns.
-func (d columnDecisions) validate(columns []restapi.Column) error {
+func (d columnDecisions) validate(columns []apitypes.Column) error {
 	for _, path := range d.mask {
 		// A mask touches a column if it names that column or a member within it, as address.zip does for address.
-		isPresent := slices.ContainsFunc(columns, func(c restapi.Column) bool { return spelling.Touches([]string{path}, c.Name) })
+		isPresent := slices.ContainsFunc(columns, func(c apitypes.Column) bool { return spelling.Touches([]string{path}, c.Name) })
 
 		// Unlike --approve, --mask takes no pattern. shop.users.phone would be read as a member of a column named shop.
-		hasTopic := slices.ContainsFunc(columns, func(c restapi.Column) bool { return strings.HasPrefix(path, c.Topic+".") })
+		hasTopic := slices.ContainsFunc(columns, func(c apitypes.Column) bool { return strings.HasPrefix(path, c.Topic+".") })
 		if !isPresent && (hasTopic || strings.Contains(path, "*")) {
 			return fmt.Errorf("--mask %s would mask nothing: give the name of the column, without a topic or *", path)
 		}
@@ -174,8 +174,8 @@ func (d columnDecisions) validate(columns []restapi.Column) error {
 }
 
 // warnings returns what the decisions do not achieve for some columns. A name that matches none may be meant for a later migration.
-func (d columnDecisions) warnings(columns []restapi.Column) (warnings []string) {
-	check := func(name string, matches func(restapi.Column) bool) {
+func (d columnDecisions) warnings(columns []apitypes.Column) (warnings []string) {
+	check := func(name string, matches func(apitypes.Column) bool) {
 		if !slices.ContainsFunc(columns, matches) {
 			warnings = append(warnings, name+" matches no present column, so it applies only to columns that appear later. Without flags, "+
 				"this command lists the present ones")
@@ -184,10 +184,10 @@ func (d columnDecisions) warnings(columns []restapi.Column) (warnings []string) 
 
 	for _, pattern := range slices.Concat(d.approve, d.extend) {
 		pattern = strings.TrimSuffix(pattern, approval.MovedSuffix)
-		check(pattern, func(c restapi.Column) bool { return approval.Matches(pattern, c.Topic, c.Name) })
+		check(pattern, func(c apitypes.Column) bool { return approval.Matches(pattern, c.Topic, c.Name) })
 	}
 	for _, path := range d.mask {
-		check(path, func(c restapi.Column) bool { return spelling.Touches([]string{path}, c.Name) })
+		check(path, func(c apitypes.Column) bool { return spelling.Touches([]string{path}, c.Name) })
 	}
 
 	for _, pattern := range d.approve {
@@ -211,7 +211,7 @@ func (d columnDecisions) warnings(columns []restapi.Column) (warnings []string) 
 // repeatedApprovals returns a warning for each column that is held although a sink's properties approve it, and is only approved again.
 //
 // Such a column may have received hidden values since its approval. Only a pattern with approval.MovedSuffix releases it.
-func (d columnDecisions) repeatedApprovals(columns []restapi.Column, props map[string]string) (warnings []string) {
+func (d columnDecisions) repeatedApprovals(columns []apitypes.Column, props map[string]string) (warnings []string) {
 	before := approval.Read(props)
 	for _, c := range columns {
 		matches := func(pattern string) bool { return approval.Matches(pattern, c.Topic, c.Name) }

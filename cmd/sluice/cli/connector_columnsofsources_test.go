@@ -9,12 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // columnsNode returns the client of a node with the source db. It lists some columns, or fails to if there are none.
-func columnsNode(t *testing.T, columns []restapi.Column, patches chan<- string) *restClient {
+func columnsNode(t *testing.T, columns []apitypes.Column, patches chan<- string) *restClient {
 	served := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.Method == http.MethodPatch:
@@ -41,12 +41,12 @@ func TestADecisionReachesEveryListOfTheOnlySink(t *testing.T) {
 
 	for _, c := range []struct {
 		connector      string
-		columns        []restapi.Column
+		columns        []apitypes.Column
 		problem, patch string
 	}{
-		{"db", []restapi.Column{{Sink: "a"}, {Sink: "a"}}, "", patched},
-		{"db", []restapi.Column{{Sink: "a"}, {Sink: "b"}}, "with one of a, b", ""},
-		{"db", []restapi.Column{}, "its columns are unknown", ""},
+		{"db", []apitypes.Column{{Sink: "a"}, {Sink: "a"}}, "", patched},
+		{"db", []apitypes.Column{{Sink: "a"}, {Sink: "b"}}, "with one of a, b", ""},
+		{"db", []apitypes.Column{}, "its columns are unknown", ""},
 		{"db", nil, "damaged", ""},
 		{"a", nil, "", patched},
 	} {
@@ -63,7 +63,7 @@ func TestTheListOfColumnsNamesSinksAndHiddenMembers(t *testing.T) {
 	t.Parallel()
 
 	var out strings.Builder
-	columns := []restapi.Column{{Sink: "a", Topic: "t", Silver: "shown", Members: []string{"u.m", "u.n"}}, {Sink: "b", Topic: "t"}}
+	columns := []apitypes.Column{{Sink: "a", Topic: "t", Silver: "shown", Members: []string{"u.m", "u.n"}}, {Sink: "b", Topic: "t"}}
 	expect.NoError(t, (&app{Streams: Streams{Out: &out}}).printSinkColumns(t.Context(), columnsNode(t, columns, nil), "db"))
 
 	for _, part := range []string{"t in a", "t in b", "shown, except u.m, u.n"} {

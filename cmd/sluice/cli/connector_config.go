@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"sluice.io/sluice/cmd/sluice/internal/connectorfile"
+	"sluice.io/sluice/cmd/sluice/node/connectorfile"
 	"sluice.io/sluice/connectors/config"
 )
 

@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // askFiles returns the status of connectors.dir, or nil if the node does not have that setting.
-func askFiles(ctx context.Context, r *restClient) (files *restapi.Files, err error) {
+func askFiles(ctx context.Context, r *restClient) (files *apitypes.Files, err error) {
 	status, err := r.do(ctx, "GET", "/sluice/v1/connector-files", nil, &files)
 	if status == http.StatusNotFound {
 		err = nil
@@ -21,7 +21,7 @@ func askFiles(ctx context.Context, r *restClient) (files *restapi.Files, err err
 }
 
 // definingFile returns the file in connectors.dir that defines a connector, or "". f may be nil.
-func definingFile(f *restapi.Files, connector string) string {
+func definingFile(f *apitypes.Files, connector string) string {
 	if f == nil {
 		return ""
 	}
@@ -29,7 +29,7 @@ func definingFile(f *restapi.Files, connector string) string {
 }
 
 // summarizeFiles returns one line. The detail is left out if it is among the cluster's problems.
-func summarizeFiles(f *restapi.Files) string {
+func summarizeFiles(f *apitypes.Files) string {
 	text := string(f.State)
 	if f.Version != "" {
 		text += ", version " + f.Version

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/approval"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/connectors/config/approval"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -29,7 +29,7 @@ func TestAMaskForAllTablesIsAddedToEveryListThatApplies(t *testing.T) {
 
 func TestApprovingThePresentColumnsLeavesOutAllThatMayBeHidden(t *testing.T) {
 	t.Parallel()
-	got := presentColumns([]restapi.Column{
+	got := presentColumns([]apitypes.Column{
 		{Topic: "a", Name: "id", Bronze: "stored", Silver: "shown"},
 		{Topic: "a", Name: "*", Bronze: "stored", Silver: "shown"},
 		{Topic: "a", Name: "mail", Bronze: "stored", Silver: "masked"},
@@ -49,7 +49,7 @@ const (
 )
 
 // userColumns has a column in each state. The sink of reviewingNode has approved id, copy and pin.
-var userColumns = []restapi.Column{
+var userColumns = []apitypes.Column{
 	{Topic: "users", Name: "id", Bronze: "stored", Silver: "shown", DecidedBy: approval.ApprovedKey},
 	{Topic: "users", Name: "phone", Bronze: "stored", Silver: "held"},
 	{Topic: "users", Name: "copy", Bronze: "stored", Silver: "held", Reason: "it may be mail"},

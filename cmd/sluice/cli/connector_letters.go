@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // lettersRequest is a request for some dead letters of a connector.

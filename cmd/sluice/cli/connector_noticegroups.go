@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/restapi"
 )
 
 // groupedNoticeLines prints open notices for a terminal, with up to limit of each kind under one title. It returns the lines about those
 // that need attention, and about the others.
-func groupedNoticeLines(connector string, notices []restapi.Notice, width, limit int) (urgent, information []string) {
-	due, notices := foldSnapshots(connector, noticeHeading(restapi.Notice{Kind: kindSnapshotDue}), notices, width)
+func groupedNoticeLines(connector string, notices []apitypes.Notice, width, limit int) (urgent, information []string) {
+	due, notices := foldSnapshots(connector, noticeHeading(apitypes.Notice{Kind: kindSnapshotDue}), notices, width)
 
 	for _, group := range groupBy(notices, noticeHeading) {
 		lines := []string{"", noticeHeading(group[0])}
@@ -38,7 +38,7 @@ func groupedNoticeLines(connector string, notices []restapi.Notice, width, limit
 }
 
 // noticeHeading returns the title of a notice with its kind, which --dismiss and the manual use.
-func noticeHeading(n restapi.Notice) string {
+func noticeHeading(n apitypes.Notice) string {
 	title := cmp.Or(n.Title, notice.Title(n.Kind))
 	if n.Information {
 		return fmt.Sprintf("%s (notice %s, for information)", title, n.Kind)
@@ -50,7 +50,7 @@ func noticeHeading(n restapi.Notice) string {
 var namedEvent = regexp.MustCompile(`\bevent \S+-\d+-\d+\b`)
 
 // textForAnyTable returns the text of a notice with placeholders for its table, its column and the events that it names.
-func textForAnyTable(n restapi.Notice) string {
+func textForAnyTable(n apitypes.Notice) string {
 	words := strings.Split(namedEvent.ReplaceAllString(n.Text, "event <event>"), " ")
 	for i, word := range words {
 		switch name := strings.Trim(word, "`\"(),.:;"); {
@@ -67,15 +67,15 @@ func textForAnyTable(n restapi.Notice) string {
 
 // alikeNoticeLines prints the text that some notices share, and a line for each of them. A repair follows the notices that it ends, and
 // is not wrapped, so that it can be pasted.
-func alikeNoticeLines(alike []restapi.Notice, width int) []string {
+func alikeNoticeLines(alike []apitypes.Notice, width int) []string {
 	text := alike[0].Text
-	if slices.ContainsFunc(alike, func(n restapi.Notice) bool { return n.Text != text }) {
+	if slices.ContainsFunc(alike, func(n apitypes.Notice) bool { return n.Text != text }) {
 		text = textForAnyTable(alike[0])
 	}
 	out := live.Wrap("  "+text, "  ", width)
 
 	var withoutRepair []string // They come last, so that they do not seem to share the repair of another notice.
-	for _, group := range groupBy(alike, func(n restapi.Notice) string { return n.Repair }) {
+	for _, group := range groupBy(alike, func(n apitypes.Notice) string { return n.Repair }) {
 		var lines []string
 		for _, n := range group {
 			about := cmp.Or(strings.TrimSpace(n.Table+" "+n.Subject), "the connector")

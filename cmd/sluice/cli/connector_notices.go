@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/restapi"
 )
 
 // health is the answer to GET /sluice/v1/connectors/NAME/health. It is empty if the node is too old to know.
@@ -53,7 +53,7 @@ func checkHealth(ctx context.Context, r *restClient, names []string) error {
 }
 
 // noticeLines prints notices. Repairs are not wrapped, so that they can be pasted.
-func noticeLines(all []restapi.Notice, width int) (out []string) {
+func noticeLines(all []apitypes.Notice, width int) (out []string) {
 	for _, n := range all {
 		head := strings.Join(strings.Fields(n.Kind+" "+n.Table+" "+n.Subject), " ")
 		times := noticeTimes(n)
@@ -75,7 +75,7 @@ func noticeLines(all []restapi.Notice, width int) (out []string) {
 }
 
 // noticeTimes says when and how often a notice was raised.
-func noticeTimes(n restapi.Notice) string {
+func noticeTimes(n apitypes.Notice) string {
 	first := timeText(time.UnixMilli(n.FirstMs))
 	if n.Count > 1 {
 		return fmt.Sprintf("%s times, first at %s, last at %s", countText(n.Count), first, timeText(time.UnixMilli(n.LastMs)))
@@ -88,15 +88,15 @@ const maxStatusNotices = 10
 
 // statusNotices prints the open notices of a connector for its status, with information last.
 func statusNotices(ctx context.Context, r *restClient, name string, width int) ([]string, error) {
-	var all []restapi.Notice
+	var all []apitypes.Notice
 	if err := askOwn(ctx, r, name, "/notices", &all); err != nil {
 		return nil, err
 	}
 
 	total := len(all)
 	out, all := foldSnapshots(name, "notice "+kindSnapshotDue, all, width)
-	all = slices.Concat(filter(all, func(n restapi.Notice) bool { return !n.Information }),
-		filter(all, func(n restapi.Notice) bool { return n.Information }))
+	all = slices.Concat(filter(all, func(n apitypes.Notice) bool { return !n.Information }),
+		filter(all, func(n apitypes.Notice) bool { return n.Information }))
 	out = append(out, noticeLines(all[:min(len(all), maxStatusNotices)], width)...)
 	if len(all) > maxStatusNotices {
 		out = append(out, "", fmt.Sprintf("`%s` lists all %d notices", notice.Command("sluice", "connector", "notices", name), total))
@@ -135,7 +135,7 @@ func (a *app) connectorNotices(client clientFunc) *cobra.Command {
 				q.Set("all", "true")
 			}
 
-			var list []restapi.Notice
+			var list []apitypes.Notice
 			if _, err := r.do(cmd.Context(), method, "/sluice/v1"+connectorPath(args[0], tail)+"?"+q.Encode(), nil, &list); err != nil {
 				return err
 			}

@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/restapi"
-	"sluice.io/sluice/internal/usertime"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/text/usertime"
 )
 
 type partitionOffset struct {
@@ -325,7 +325,7 @@ func (a *app) offsetsContinue(client clientFunc) *cobra.Command {
 				return err
 			}
 
-			var done restapi.Continued
+			var done apitypes.Continued
 			if _, err := r.do(cmd.Context(), "POST", "/sluice/v1"+connectorPath(args[0], "/offsets/continue"), nil, &done); err != nil {
 				return err
 			}
@@ -340,7 +340,7 @@ func (a *app) offsetsContinue(client clientFunc) *cobra.Command {
 }
 
 func (a *app) moveOffsets(cmd *cobra.Command, r *restClient, method, name string, body any) error {
-	var done restapi.Result
+	var done apitypes.Result
 	if _, err := r.do(cmd.Context(), method, connectorPath(name, "/offsets"), body, &done); err != nil {
 		return err
 	}

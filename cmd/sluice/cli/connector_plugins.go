@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 func (a *app) pluginsCommand(client clientFunc) *cobra.Command {
@@ -29,7 +29,7 @@ func (a *app) pluginsCommand(client clientFunc) *cobra.Command {
 				return a.pluginKeys(cmd, r, args[0])
 			}
 
-			var plugins []restapi.Plugin
+			var plugins []apitypes.Plugin
 			if _, err := r.do(cmd.Context(), "GET", fmt.Sprintf("/connector-plugins?connectorsOnly=%t", !all), nil, &plugins); err != nil {
 				return err
 			}

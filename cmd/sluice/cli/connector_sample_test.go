@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/forecast"
-	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -20,7 +20,7 @@ func TestASampleWithoutRowsIsTheFirstWarning(t *testing.T) {
 	sample.Add("t", forecast.Outcome{Fate: forecast.DeadLetter, Reason: "be dead letters"})
 	n := newScriptedNode(script{
 		"POST /connectors": {"{}"},
-		validationRoute:    {configReport{Sample: sample, Warnings: []string{restapi.RevealWarning + "mail"}}},
+		validationRoute:    {configReport{Sample: sample, Warnings: []string{apitypes.RevealWarning + "mail"}}},
 	})
 
 	first, rest, _ := strings.Cut(n.run(t, exitOK, "connector create shop topics.regex=t"), "\n")

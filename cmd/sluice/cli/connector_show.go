@@ -17,9 +17,9 @@ import (
 	"golang.org/x/term"
 
 	"sluice.io/sluice/cmd/sluice/live"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 type connectorStatus struct {
@@ -37,7 +37,7 @@ type connectorStatus struct {
 	} `json:"tasks"`
 	Type string `json:"type"`
 	health
-	Waits []ownership.Wait `json:"waits,omitempty"`
+	Waits []cluster.Wait `json:"waits,omitempty"`
 }
 
 // overview is one connector of GET /sluice/v1/connectors.
@@ -357,7 +357,7 @@ func tableLines(ctx context.Context, r *restClient, name string, rates *live.Rat
 		v.Notes = append(v.Notes, st.Health+": "+st.Why)
 	}
 
-	for _, group := range groupBy(st.Waits, func(w ownership.Wait) string { return w.Text() }) {
+	for _, group := range groupBy(st.Waits, func(w cluster.Wait) string { return w.Text() }) {
 		tables := group[0].Table
 		if len(group) > 1 {
 			tables = fmt.Sprintf("%d tables", len(group))
@@ -490,8 +490,8 @@ func traceLines(tasks []live.Task, width int) (out []string) {
 func healthText(st connectorStatus) string {
 	byTask := false
 	for _, t := range st.Tasks {
-		health := ownership.TaskStatus{State: ownership.State(t.State), Trace: t.Trace}.Health()
-		byTask = byTask || (st.Connector.State == string(ownership.Running) && health.String() == st.Health)
+		health := cluster.TaskStatus{State: cluster.State(t.State), Trace: t.Trace}.Health()
+		byTask = byTask || (st.Connector.State == string(cluster.Running) && health.String() == st.Health)
 	}
 	if st.Why == "" || strings.HasSuffix(st.Connector.Trace, st.Why) || byTask || (st.Notices > 0 && st.Health == "attention") {
 		return st.Health

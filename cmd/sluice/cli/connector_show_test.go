@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -50,7 +50,7 @@ func TestAStatusGivesTheReasonForItsHealthOnce(t *testing.T) {
 func TestInformationDoesNotCrowdAProblemOutOfAStatus(t *testing.T) {
 	t.Parallel()
 
-	notices := append(slices.Repeat([]restapi.Notice{{Information: true}}, maxStatusNotices), restapi.Notice{Text: "urgent"})
+	notices := append(slices.Repeat([]apitypes.Notice{{Information: true}}, maxStatusNotices), apitypes.Notice{Text: "urgent"})
 	n := newScriptedNode(script{"GET /sluice/v1/connectors/shop/notices": {notices}})
 	lines := expect.Must(statusNotices(t.Context(), n.client(), "shop", 100))
 	wantParts(t, strings.Join(lines, " "), "urgent", "lists all 11 notices")

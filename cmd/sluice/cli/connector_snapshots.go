@@ -5,16 +5,16 @@ import (
 	"strings"
 
 	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/restapi"
 )
 
 const kindSnapshotDue = "snapshot-due"
 
 // foldSnapshots prints one line for each table whose snapshot is due, and returns the notices that those lines do not cover. Tables that
 // wait for the same reason are followed by it once.
-func foldSnapshots(connector, heading string, notices []restapi.Notice, width int) (out []string, others []restapi.Notice) {
-	due := filter(notices, func(n restapi.Notice) bool { return n.Kind == kindSnapshotDue && n.AwaitsSnapshot != "" })
+func foldSnapshots(connector, heading string, notices []apitypes.Notice, width int) (out []string, others []apitypes.Notice) {
+	due := filter(notices, func(n apitypes.Notice) bool { return n.Kind == kindSnapshotDue && n.AwaitsSnapshot != "" })
 	for _, group := range groupBy(due, textForSeveral) {
 		out = append(out, "", heading)
 
@@ -39,11 +39,11 @@ func foldSnapshots(connector, heading string, notices []restapi.Notice, width in
 	if len(due) > 0 {
 		out = append(out, "", "`"+notice.Command("sluice", "connector", "notices", connector, "--all")+"` lists each notice of these tables")
 	}
-	return out, filter(notices, func(n restapi.Notice) bool { return n.AwaitsSnapshot == "" })
+	return out, filter(notices, func(n apitypes.Notice) bool { return n.AwaitsSnapshot == "" })
 }
 
 // textForSeveral returns the text of a notice without the name of its table.
-func textForSeveral(n restapi.Notice) string {
+func textForSeveral(n apitypes.Notice) string {
 	if rest, ok := strings.CutPrefix(n.Text, n.AwaitsSnapshot); ok {
 		return "Each of these tables" + rest
 	}
@@ -51,7 +51,7 @@ func textForSeveral(n restapi.Notice) string {
 }
 
 // dueTableLine returns the name of a table with the kinds of its other notices.
-func dueTableLine(table string, notices []restapi.Notice) string {
+func dueTableLine(table string, notices []apitypes.Notice) string {
 	var kinds []string
 	for _, n := range notices {
 		if n.AwaitsSnapshot == table && n.Kind != kindSnapshotDue && !slices.Contains(kinds, n.Kind) {

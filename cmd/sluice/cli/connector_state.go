@@ -10,13 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/lakestate"
+	"sluice.io/sluice/internal/lake/consistent"
 )
 
 // shownState is the answer of GET /sluice/v1/connectors/NAME/state.
 type shownState struct {
 	Connector string `json:"connector"`
-	lakestate.State
+	consistent.State
 	Missing map[string]string `json:"missing"`
 }
 

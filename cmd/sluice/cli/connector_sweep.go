@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 func (a *app) connectorSweep(client clientFunc) *cobra.Command {
@@ -34,7 +34,7 @@ func (a *app) connectorSweep(client clientFunc) *cobra.Command {
 				q.Set("answer", "confirm")
 			}
 
-			var out restapi.Result
+			var out apitypes.Result
 			if _, err := r.do(cmd.Context(), "POST", "/sluice/v1"+connectorPath(args[0], "/sweep?"+q.Encode()), nil, &out); err != nil {
 				return err
 			}

@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/live"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // shorteningChanges says for some causes how the property must change. For the cost limit, only the pace knows what helps.
 var shorteningChanges = map[string]string{"memory": "raise", "interval": "lower"}
 
 // waitLines prints the tables for which records are waiting, by reason and the oldest first. It lists up to limit tables for each reason.
-func waitLines(waits []ownership.Wait, now time.Time, width, limit int) (out []string) {
-	waits = slices.SortedStableFunc(slices.Values(waits), func(a, b ownership.Wait) int { return cmp.Compare(a.SinceMs, b.SinceMs) })
-	for _, group := range groupBy(waits, func(w ownership.Wait) string { return w.Text() }) {
+func waitLines(waits []cluster.Wait, now time.Time, width, limit int) (out []string) {
+	waits = slices.SortedStableFunc(slices.Values(waits), func(a, b cluster.Wait) int { return cmp.Compare(a.SinceMs, b.SinceMs) })
+	for _, group := range groupBy(waits, func(w cluster.Wait) string { return w.Text() }) {
 		out = append(out, "")
 		out = append(out, live.Wrap(group[0].Text()+":", "  ", width)...)
 
@@ -38,7 +38,7 @@ func waitLines(waits []ownership.Wait, now time.Time, width, limit int) (out []s
 }
 
 // waitTimes describes the times of a wait that are known.
-func waitTimes(w ownership.Wait, now time.Time) string {
+func waitTimes(w cluster.Wait, now time.Time) string {
 	text := "has waited " + max(now.Sub(time.UnixMilli(w.SinceMs)), 0).Round(time.Second).String()
 	if w.Behind {
 		text += " (behind)"

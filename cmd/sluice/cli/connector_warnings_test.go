@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/rollback"
-	"sluice.io/sluice/internal/sortorder"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -68,11 +68,11 @@ func validatingNode() *scriptedNode {
 		validationRoute: {map[string]any{
 			"name":     "LakehouseSink",
 			"configs":  entries,
-			"warnings": []string{"a has no effect", restapi.RevealWarning + "mail", "b has no effect", rollback.WarningPrefix + "0.8"},
-			"effects": []restapi.Effect{
-				{Kind: restapi.EffectReveal, Text: restapi.RevealWarning + "mail"},
-				{Kind: restapi.EffectRollback, Text: rollback.WarningPrefix + "0.8"},
-				{Kind: restapi.EffectRetention, Text: "about " + config.RetentionKey},
+			"warnings": []string{"a has no effect", apitypes.RevealWarning + "mail", "b has no effect", rollback.WarningPrefix + "0.8"},
+			"effects": []apitypes.Effect{
+				{Kind: apitypes.EffectReveal, Text: apitypes.RevealWarning + "mail"},
+				{Kind: apitypes.EffectRollback, Text: rollback.WarningPrefix + "0.8"},
+				{Kind: apitypes.EffectRetention, Text: "about " + config.RetentionKey},
 				{Kind: "of-a-later-release", Text: "about " + sortorder.Key},
 			},
 			"suggestions": []string{"one", "two"},
@@ -127,7 +127,7 @@ func TestAChangeIsNotSilentWithoutEffects(t *testing.T) {
 
 	wantParts(t, put(script{}), "warning: not checked", "changed")
 
-	ofEarlierRelease := configReport{Warnings: []string{restapi.RevealWarning + "mail"}}
+	ofEarlierRelease := configReport{Warnings: []string{apitypes.RevealWarning + "mail"}}
 	wantParts(t, put(script{validationRoute: {ofEarlierRelease}}), "readable: mail", "!not checked")
 }
 

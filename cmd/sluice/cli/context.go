@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // contexts are clusters that a person works with, by name, in a file of their own.

@@ -11,13 +11,13 @@ import (
 	"syscall"
 	"time"
 
-	"sluice.io/sluice/internal/memshare"
-	"sluice.io/sluice/internal/scribble"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/internal/sys/poison"
+	"sluice.io/sluice/internal/sys/testhook"
 )
 
 // Only this package has files with the tag crashhooks, so that all others are compiled once for both binaries.
-func init() { scribble.Enable() }
+func init() { poison.Enable() }
 
 // crashHook returns the hook that the kill tests ask for, or nil. SLUICE_CRASH_AT=phase:n kills the process with
 // SIGKILL, and SLUICE_STOP_AT=phase:n suspends it once with SIGSTOP.
@@ -38,8 +38,8 @@ func withTestLimits(ctx context.Context, environ []string) context.Context {
 	if err != nil {
 		return ctx
 	}
-	ctx = standin.With[memshare.CloseAtOnce](ctx, func() {})
-	return standin.With[memshare.IndexLimit](ctx, func() int64 { return bytes })
+	ctx = testhook.With[memshare.CloseAtOnce](ctx, func() {})
+	return testhook.With[memshare.IndexLimit](ctx, func() int64 { return bytes })
 }
 
 // crashAt returns a hook that sends a signal to this process when a commit reaches a phase for the n-th time.

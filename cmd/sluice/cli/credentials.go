@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"os"
 
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // credentials identify the user of a command to a node. They come from the environment, since other users of a machine

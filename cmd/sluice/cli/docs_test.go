@@ -14,7 +14,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "rewrite the generated parts of docs/")
 
 const (
 	docs        = "../../../docs"
-	storedNames = "../../../internal/lakenames/NAMES.md"
+	storedNames = "../../../internal/lakeformat/NAMES.md"
 )
 
 // TestGeneratedDocs checks that the tables in docs/ match the definitions in the binary.
@@ -38,8 +38,8 @@ func TestGeneratedDocs(t *testing.T) {
 	replaceBlock(t, filepath.Join(docs, "commands.md"), "reference", commandReference())
 	replaceBlock(t, filepath.Join(docs, "metrics.md"), "metrics", metricTable(t))
 	replaceBlock(t, filepath.Join(docs, "table-reference.md"), "gold", goldTable())
-	replaceBlock(t, storedNames, "lake", objectTable(lakenames.LakeObjects))
-	replaceBlock(t, storedNames, "table", objectTable(lakenames.TableObjects))
+	replaceBlock(t, storedNames, "lake", objectTable(lakeformat.LakeObjects))
+	replaceBlock(t, storedNames, "table", objectTable(lakeformat.TableObjects))
 	replaceBlock(t, storedNames, "names", storedNameTables())
 	replaceBlock(t, filepath.Join(docs, "notices.md"), "notices", noticeTable())
 }
@@ -68,8 +68,8 @@ func noticeTable() string {
 	return b.String()
 }
 
-func objectTable(objects []lakenames.Object) string {
-	deletable := map[lakenames.Need]string{lakenames.Required: "no", lakenames.Derived: "yes"}
+func objectTable(objects []lakeformat.Object) string {
+	deletable := map[lakeformat.Need]string{lakeformat.Required: "no", lakeformat.Derived: "yes"}
 	var b strings.Builder
 	b.WriteString("| name | written by | purpose | expires | may be deleted |\n| --- | --- | --- | --- | --- |\n")
 	for _, o := range objects {
@@ -80,7 +80,7 @@ func objectTable(objects []lakenames.Object) string {
 
 func storedNameTables() string {
 	var b strings.Builder
-	for _, kind := range lakenames.Kinds {
+	for _, kind := range lakeformat.Kinds {
 		fmt.Fprintf(&b, "\n| %s | since | written by | meaning | rebuild | undo |\n| --- | --- | --- | --- | --- | --- |\n", kind.Title)
 		for _, n := range kind.Names {
 			fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s | %s |\n", n.Name, n.Since, n.Writer, n.Meaning, n.Fate.Rebuild, n.Fate.Undo)

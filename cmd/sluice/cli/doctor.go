@@ -13,7 +13,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 func (a *app) doctorCommand() *cobra.Command {
@@ -156,7 +156,7 @@ func (a *app) askHealth(ctx context.Context, sources func() (settings.Sources, e
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 
-	var h restapi.NodeHealth
+	var h apitypes.NodeHealth
 	_, err = r.do(ctx, http.MethodGet, "/health", nil, &h)
 	var rest *restError
 	if errors.As(err, &rest) && rest.Status == http.StatusUnauthorized { // a health probe does not need a password

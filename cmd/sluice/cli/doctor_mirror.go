@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/cmd/sluice/database"
-	"sluice.io/sluice/cmd/sluice/internal/mirror"
+	"sluice.io/sluice/cmd/sluice/mirror"
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/internal/notice"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // Names come from databases, topics and other users, so they must not control the terminal of whoever lists them.
@@ -16,7 +16,7 @@ func TestControlCharactersAreShown(t *testing.T) {
 	const name = "a\x1b[2J\u009b\a\rb"
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/members") {
-			_ = json.NewEncoder(w).Encode([]restapi.Member{{ID: name}})
+			_ = json.NewEncoder(w).Encode([]apitypes.Member{{ID: name}})
 			return
 		}
 		w.WriteHeader(http.StatusConflict)

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/internal/text/textfile"
 	eventsv1 "sluice.io/sluice/proto/events/v1"
 )
 
@@ -55,7 +55,7 @@ func (a *app) eventsInit() *cobra.Command {
 				return err
 			}
 
-			_, err = f.Write(events.Sample)
+			_, err = f.Write(eventmodel.Sample)
 			if err = errors.Join(err, f.Close()); err != nil {
 				return err
 			}
@@ -80,11 +80,11 @@ func (a *app) eventsTest() *cobra.Command {
 				return err
 			}
 			report := struct {
-				Mistakes events.Mistakes `json:"mistakes"`
-				Tests    []events.Result `json:"tests"`
-			}{events.Mistakes{}, []events.Result{}}
+				Mistakes eventmodel.Mistakes `json:"mistakes"`
+				Tests    []eventmodel.Result `json:"tests"`
+			}{eventmodel.Mistakes{}, []eventmodel.Result{}}
 
-			m, err := events.Parse([]byte(text))
+			m, err := eventmodel.Parse([]byte(text))
 			if err != nil && !errors.As(err, &report.Mistakes) {
 				return err
 			}
@@ -111,7 +111,7 @@ func (a *app) eventsTest() *cobra.Command {
 	}
 }
 
-func (a *app) printModelTests(file string, mistakes events.Mistakes, tests []events.Result, failed int) error {
+func (a *app) printModelTests(file string, mistakes eventmodel.Mistakes, tests []eventmodel.Result, failed int) error {
 	for _, m := range mistakes {
 		fmt.Fprintf(a.Out, "%s:%d:%d: %s\n", file, m.Line, m.Column, m.Text)
 	}

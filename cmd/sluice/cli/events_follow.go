@@ -13,9 +13,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/events"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // follower reads the stream of a store, and continues at the same position when a connection ends.
@@ -137,7 +137,7 @@ func (f *follower) listen(ctx context.Context) (n int, err error) {
 		}
 
 		if err != nil {
-			if reason, found := strings.CutPrefix(string(text), restapi.StreamErrorPrefix); found {
+			if reason, found := strings.CutPrefix(string(text), apitypes.StreamErrorPrefix); found {
 				return n, fmt.Errorf("%w: %s", errBlocked, reason)
 			}
 			return n, err
@@ -145,7 +145,7 @@ func (f *follower) listen(ctx context.Context) (n int, err error) {
 
 		var e struct {
 			Position string `json:"position"`
-			events.Event
+			eventmodel.Event
 		}
 		if err := json.Unmarshal(text, &e); err != nil {
 			return n, fmt.Errorf("%s sends something that is not an event: %w", f.r.base, err)

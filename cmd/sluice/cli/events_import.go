@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/api/events"
-	"sluice.io/sluice/worker/eventtable"
+	"sluice.io/sluice/worker/eventstore/eventtable"
 )
 
 // Limits of one request of an import.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 )
 
 // conditions are what a command requires of the aggregate, and the metadata for its events.
@@ -229,10 +229,10 @@ func (a *app) eventsShow(client clientFunc) *cobra.Command {
 				return err
 			}
 
-			var list []events.Event
+			var list []eventmodel.Event
 			from := max(1, state.Version-limit+1)
 			for next := from; next <= state.Version; {
-				var some []events.Event
+				var some []eventmodel.Event
 				path := fmt.Sprintf("%s?from=%d&limit=%d", aggregatePath(args, "events"), next, min(state.Version-next+1, 1000))
 				if _, err := r.do(cmd.Context(), "GET", path, nil, &some); err != nil {
 					return err

@@ -18,7 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // lookupTimeout limits the requests that only improve a message or complete a word.

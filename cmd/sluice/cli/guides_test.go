@@ -12,12 +12,12 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/dev"
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/shop/feed"
+	"sluice.io/sluice/internal/demo/shop/feed"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/proc"
 
-	sampleshop "sluice.io/sluice/internal/shop"
+	sampleshop "sluice.io/sluice/internal/demo/shop"
 )
 
 // guides are the pages whose examples are run. One line adds another.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/proc"
@@ -73,7 +73,7 @@ func (l *laidOut) awaitMarks(topic string, tables ...string) {
 			for _, commit := range expect.Must(filepath.Glob(filepath.Join(l.table("bronze/"+topic), "_delta_log", "*.json"))) {
 				log.Write(expect.Must(os.ReadFile(commit)))
 			}
-			return strings.Contains(log.String(), lakenames.FeedTable+table), log.String()
+			return strings.Contains(log.String(), lakeformat.FeedTable+table), log.String()
 		})
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 func TestLocation(t *testing.T) {

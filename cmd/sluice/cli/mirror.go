@@ -17,13 +17,13 @@ import (
 	"golang.org/x/term"
 
 	"sluice.io/sluice/cmd/sluice/database"
-	"sluice.io/sluice/cmd/sluice/internal/mirror"
+	"sluice.io/sluice/cmd/sluice/mirror"
 	"sluice.io/sluice/cmd/sluice/node"
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // mirrorDefaults are the settings in which a mirror differs from a node.

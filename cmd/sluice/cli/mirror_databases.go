@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/cmd/sluice/database"
-	"sluice.io/sluice/cmd/sluice/internal/mirror"
+	"sluice.io/sluice/cmd/sluice/mirror"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 )

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -301,7 +301,7 @@ func TestATableWithoutBronzeIsFoundInItsLakeButItsRowsHaveNoHistory(t *testing.T
 
 	lake := t.TempDir()
 	s, target := tableWithProgress(t, lake, "silver/t", nil), filepath.Join(lake, "silver/t")
-	expect.NoError(t, bucketAt(t, lake).Put(t.Context(), lakenames.Clusters+"record", nil))
+	expect.NoError(t, bucketAt(t, lake).Put(t.Context(), lakeformat.Clusters+"record", nil))
 
 	path, id, err := inLake(t.Context(), target)
 	expect.Equal(t, []any{path, id, err}, []any{"silver/t", s.Metadata.ID, nil})

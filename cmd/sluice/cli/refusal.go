@@ -11,7 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // The REST API refuses in the words of Kafka Connect, which its clients match. This file says the same to a person at a terminal.

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // revealing decides about the changes that would reveal hidden data. A node refuses such a request with the status 428 if it requires
@@ -66,7 +66,7 @@ func (r *revealing) confirm(refusal *restError) error {
 func (r *restClient) openConfirmed(ctx context.Context, method, path string, body any) (*http.Response, error) {
 	headers := map[string]string{"Accept": "application/json"}
 	if r.revealing != nil && r.revealing.ask != nil {
-		headers[restapi.RevealHeader] = restapi.RevealAsk
+		headers[apitypes.RevealHeader] = apitypes.RevealAsk
 	}
 
 	resp, err := r.open(ctx, method, path, body, headers)

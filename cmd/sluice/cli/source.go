@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/cmd/sluice/database"
-	"sluice.io/sluice/cmd/sluice/internal/connectorfile"
+	"sluice.io/sluice/cmd/sluice/node/connectorfile"
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 func (a *app) sourceCommand() *cobra.Command {
@@ -206,7 +206,7 @@ func (a *app) sourceSnapshot(client clientFunc) *cobra.Command {
 				return err
 			}
 
-			var out restapi.Result
+			var out apitypes.Result
 			if _, err := r.do(cmd.Context(), "POST", sourcePath(args[0], "/snapshot", args[1:]), nil, &out); err != nil {
 				return err
 			}

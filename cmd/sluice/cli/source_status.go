@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/capture"
 )
 
 // askSource returns the status of a source, or nil if the connector is none or its task does not answer. Its trace then says why.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/cmd/sluice/database"
-	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/internal/testkit/ports"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 func (a *app) sourceVerify(client clientFunc) *cobra.Command {

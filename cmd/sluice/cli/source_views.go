@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/internal/sql"
 )
 
 func (a *app) sourceViews(client clientFunc) *cobra.Command {

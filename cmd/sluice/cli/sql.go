@@ -15,12 +15,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors/cdc/serde"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/format"
-	"sluice.io/sluice/connectors/sql/syntax"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/format"
+	"sluice.io/sluice/internal/sql/syntax"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 func (a *app) sqlCommand() *cobra.Command {
@@ -99,7 +99,7 @@ func (a *app) sqlCommand() *cobra.Command {
 			return err
 		}
 
-		o := sql.Options{Now: time.Now(), NewViewer: registry.NewViewer, Memory: limit}
+		o := sql.Options{Now: time.Now(), NewViewer: serde.NewViewer, Memory: limit}
 		o.Dialect, err = a.dialect(cmd.Context(), dialect)
 		if err != nil {
 			return err

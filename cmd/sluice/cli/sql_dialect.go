@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/api/query"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/sql"
 )
 
 // dialect returns the dialect of --dialect. Without the flag it is the node's, unless --lake is given or no node answers.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"sync"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
 )
 
 // watchFiles returns the context for a query on this machine, and a function to call after the query. That tells the node about a missing

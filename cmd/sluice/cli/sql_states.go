@@ -9,23 +9,23 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 )
 
 // stateStores returns the sinks whose states may list the tables that the query has opened. The node knows which of its connectors write
 // states. Only a lake that was named without a node is searched for them.
-func (q *queryTables) stateStores(ctx context.Context) ([]lakestate.Store, error) {
-	var found []lakestate.Store
+func (q *queryTables) stateStores(ctx context.Context) ([]consistent.Store, error) {
+	var found []consistent.Store
 	for _, url := range q.searched {
 		lake, err := q.bucket(ctx, url)
 		if err != nil {
 			return nil, err
 		}
 
-		inLake, err := lakestate.Find(ctx, lake)
-		if errors.Is(err, store.ErrPermission) { // Users may be allowed to read only some tables, also in a lake that has no states.
+		inLake, err := consistent.Find(ctx, lake)
+		if errors.Is(err, objstore.ErrPermission) { // Users may be allowed to read only some tables, also in a lake that has no states.
 			fmt.Fprintf(q.a.Err, "warning: you may not list _sluice/states/ in %s, so the query reads the newest versions, as with --latest\n",
 				lake.URL())
 			continue
@@ -49,7 +49,7 @@ func (q *queryTables) stateStores(ctx context.Context) ([]lakestate.Store, error
 			return nil, fmt.Errorf("find the states of connector %s: %w. With --latest the query does not need them", t.Connector, err)
 		}
 		if lake != nil {
-			found = append(found, lakestate.Store{Lake: lake, Connector: t.Connector})
+			found = append(found, consistent.Store{Lake: lake, Connector: t.Connector})
 		}
 	}
 
@@ -74,7 +74,7 @@ func lakeAround(target string) string {
 }
 
 // lakeOfStates returns the lake of a table that the node has listed, or nil if the table's connector writes no states.
-func (q *queryTables) lakeOfStates(ctx context.Context, t lakeTable) (store.Bucket, error) {
+func (q *queryTables) lakeOfStates(ctx context.Context, t lakeTable) (objstore.Bucket, error) {
 	var props map[string]string
 	err := q.a.get(ctx, connectorPath(t.Connector, "/config"), &props)
 	if refusal, ok := errors.AsType[*restError](err); ok && refusal.Status == http.StatusNotFound { // The connector was deleted.
@@ -92,7 +92,7 @@ func (q *queryTables) lakeOfStates(ctx context.Context, t lakeTable) (store.Buck
 }
 
 // bucket opens a lake until close is called.
-func (q *queryTables) bucket(ctx context.Context, url string) (store.Bucket, error) {
+func (q *queryTables) bucket(ctx context.Context, url string) (objstore.Bucket, error) {
 	b, err := stores.Open(ctx, url)
 	if err == nil {
 		q.buckets = append(q.buckets, b)

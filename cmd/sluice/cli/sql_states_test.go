@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/connectors/lakestate/statetest"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/consistent/statetest"
+	"sluice.io/sluice/internal/lake/objstore/file"
 )
 
 func TestSQLReadsTheStatesOfALake(t *testing.T) {
@@ -26,7 +26,7 @@ func TestSQLReadsTheStatesOfALake(t *testing.T) {
 
 	sink := statetest.New(t, lake, "shop")
 	state := sink.Capture(path)
-	state.Tables[path] = lakestate.Table{ID: state.Tables[path].ID, Version: 0} // before it had rows
+	state.Tables[path] = consistent.Table{ID: state.Tables[path].ID, Version: 0} // before it had rows
 	sink.Publish(state)
 	sink.Publish(sink.Capture(), path)
 

@@ -13,10 +13,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/api/query"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/sql/format"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/format"
 )
 
 // queryTables are the tables that a query names: by path or URL, or by name. Without a lake, names are looked up in the current folder
@@ -30,7 +30,7 @@ type queryTables struct {
 	// searched are the lakes in which tables were opened without a node.
 	searched []string
 	// buckets are the lakes that were opened to read states.
-	buckets []store.Bucket
+	buckets []objstore.Bucket
 }
 
 // Table implements sql.Catalog.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // noticeCause matches the reason for a table's health if that is a notice. Its groups are the connector and the kind.

@@ -11,29 +11,29 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // status is the state of a whole cluster.
 type status struct {
 	// Health is the worst of the connectors' and the nodes'.
-	Health     string           `json:"health"`
-	URL        string           `json:"url"`
-	Lake       string           `json:"lake,omitempty"`
-	Nodes      []restapi.Member `json:"nodes"`
-	Problems   []string         `json:"problems"` // of the nodes, and of the cluster as a whole
-	Connectors []overview       `json:"connectors"`
+	Health     string            `json:"health"`
+	URL        string            `json:"url"`
+	Lake       string            `json:"lake,omitempty"`
+	Nodes      []apitypes.Member `json:"nodes"`
+	Problems   []string          `json:"problems"` // of the nodes, and of the cluster as a whole
+	Connectors []overview        `json:"connectors"`
 	// Files is nil without connectors.dir.
-	Files *restapi.Files `json:"files,omitempty"`
+	Files *apitypes.Files `json:"files,omitempty"`
 
 	// outage is set without a leader, when nobody updates which nodes are alive.
 	outage     outage
 	conditions []condition
 }
 
-func (s *status) worsen(health ownership.Health) {
-	s.Health = max(ownership.ParseHealth(s.Health), health).String()
+func (s *status) worsen(health cluster.Health) {
+	s.Health = max(cluster.ParseHealth(s.Health), health).String()
 }
 
 func (a *app) statusCommand() *cobra.Command {
@@ -96,25 +96,25 @@ const firstAnswerTimeout = 15 * time.Second
 
 // askCluster collects the status.
 func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
-	var cluster struct {
-		Node       string           `json:"node"`
-		Leader     string           `json:"leader"`
-		Members    []restapi.Member `json:"members"`
-		Conditions []condition      `json:"conditions"`
-		Problems   []string         `json:"problems"`
+	var coord struct {
+		Node       string            `json:"node"`
+		Leader     string            `json:"leader"`
+		Members    []apitypes.Member `json:"members"`
+		Conditions []condition       `json:"conditions"`
+		Problems   []string          `json:"problems"`
 	}
 
 	first, cancel := context.WithTimeout(ctx, firstAnswerTimeout)
 	defer cancel()
-	if _, err := r.do(first, "GET", "/sluice/v1/cluster", nil, &cluster); err != nil {
+	if _, err := r.do(first, "GET", "/sluice/v1/cluster", nil, &coord); err != nil {
 		return nil, err
 	}
 
-	s := &status{Health: "ok", URL: r.base, Nodes: cluster.Members, Problems: []string{}, conditions: cluster.Conditions}
+	s := &status{Health: "ok", URL: r.base, Nodes: coord.Members, Problems: []string{}, conditions: coord.Conditions}
 	var err error
 	s.Connectors, err = overviews(ctx, r)
-	if err != nil && cluster.Leader == "" && len(cluster.Problems) > 0 {
-		return nil, fmt.Errorf("the cluster has no leader: %s", strings.Join(cluster.Problems, "; "))
+	if err != nil && coord.Leader == "" && len(coord.Problems) > 0 {
+		return nil, fmt.Errorf("the cluster has no leader: %s", strings.Join(coord.Problems, "; "))
 	}
 	if err != nil {
 		return nil, err
@@ -130,37 +130,37 @@ func (a *app) askCluster(ctx context.Context, r *restClient) (*status, error) {
 	}
 
 	s.Lake = config.Hide("lake.url", s.Lake)
-	s.outage = outageOf(cluster.Node, cluster.Leader, cluster.Members, cluster.Conditions)
+	s.outage = outageOf(coord.Node, coord.Leader, coord.Members, coord.Conditions)
 	if s.outage.Problem != "" {
 		s.Problems = append(s.Problems, s.outage.Problem+": "+s.outage.Fix)
-		s.worsen(ownership.HealthStalled)
+		s.worsen(cluster.HealthStalled)
 	}
 
 	for _, c := range s.Connectors {
-		s.worsen(ownership.ParseHealth(c.Health))
+		s.worsen(cluster.ParseHealth(c.Health))
 	}
 	if s.outage.explainsAll {
 		return s, nil
 	}
 
-	for _, problem := range cluster.Problems {
+	for _, problem := range coord.Problems {
 		s.Problems = append(s.Problems, problem)
-		s.worsen(ownership.HealthAttention)
+		s.worsen(cluster.HealthAttention)
 	}
 
 	for _, m := range s.Nodes {
-		at := slices.IndexFunc(cluster.Conditions, func(c condition) bool { return c.Node == m.ID && c.needsAttention() })
+		at := slices.IndexFunc(coord.Conditions, func(c condition) bool { return c.Node == m.ID && c.needsAttention() })
 		switch {
-		case !m.Alive && (at < 0 || cluster.Conditions[at].DiskProblem == ""):
+		case !m.Alive && (at < 0 || coord.Conditions[at].DiskProblem == ""):
 			s.Problems = append(s.Problems, describeDeadNode(m.ID, s.outage))
 		case at >= 0:
-			remark := cluster.Conditions[at].remarks(time.Now())[0]
+			remark := coord.Conditions[at].remarks(time.Now())[0]
 			s.Problems = append(s.Problems, "node "+m.ID+" "+strings.TrimPrefix(remark, "it "))
 		default:
 			continue
 		}
 
-		s.worsen(ownership.HealthAttention)
+		s.worsen(cluster.HealthAttention)
 	}
 
 	return s, nil
@@ -177,7 +177,7 @@ func describeDeadNode(id string, o outage) string {
 
 // needsAttention reports whether a live node cannot run tasks. Its first remark is then the reason.
 func (c condition) needsAttention() bool {
-	failed := func(r ownership.Reach) bool { return r != ownership.Reachable && r != ownership.NotProbed }
+	failed := func(r cluster.Reach) bool { return r != cluster.Reachable && r != cluster.NotProbed }
 	unfit := failed(c.Fitness.Kafka) || failed(c.Fitness.Lake) || c.Fitness.TasksFail
 	return c.Problem != "" || c.DiskProblem != "" || !c.HoldsLease || unfit
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // A mirror consists of a source and a sink. `sluice status` shows them as one, and `sluice connector` manages each of them.
@@ -31,14 +31,14 @@ func joinMirrors(all []overview) (joined []overview) {
 
 func joinMirror(source, sink overview) overview {
 	m := source
-	if ownership.ParseHealth(sink.Health) > ownership.ParseHealth(source.Health) {
+	if cluster.ParseHealth(sink.Health) > cluster.ParseHealth(source.Health) {
 		m.Health = sink.Health
 		m.Why = sink.Why
 		m.Trouble = sink.Trouble
 		m.Harmless = sink.Harmless
 	}
 
-	if source.State == string(ownership.Running) {
+	if source.State == string(cluster.Running) {
 		m.State = sink.State
 	}
 
@@ -136,14 +136,14 @@ func mirrorLines(ctx context.Context, r *restClient, name, sink string, width in
 
 // problemLines returns why a connector or its tasks do not run, with each reason once.
 func problemLines(st connectorStatus, width int) (lines []string) {
-	if state := ownership.State(st.Connector.State); state == ownership.Paused || state == ownership.Stopped {
+	if state := cluster.State(st.Connector.State); state == cluster.Paused || state == cluster.Stopped {
 		return []string{"  to continue, run: " + notice.Command("sluice", "connector", "resume", st.Name)}
 	}
 
 	seen := map[string]bool{"": true}
 	for _, t := range st.Tasks {
-		task := ownership.TaskStatus{State: ownership.State(t.State), Trace: t.Trace}
-		if seen[t.Trace] || task.Health() == ownership.HealthOK {
+		task := cluster.TaskStatus{State: cluster.State(t.State), Trace: t.Trace}
+		if seen[t.Trace] || task.Health() == cluster.HealthOK {
 			continue
 		}
 		seen[t.Trace] = true

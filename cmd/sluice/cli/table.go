@@ -15,10 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/usertime"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/text/usertime"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -78,7 +78,7 @@ func openTable(ctx context.Context, target string) (*delta.Table, error) {
 }
 
 // openLake opens the bucket of a table and returns the table's path in it.
-func openLake(ctx context.Context, target string) (lake, path string, b store.Bucket, err error) {
+func openLake(ctx context.Context, target string) (lake, path string, b objstore.Bucket, err error) {
 	if err := checkLocal(target); err != nil {
 		return "", "", nil, err
 	}
@@ -126,7 +126,7 @@ func tableError(target string, err error) error {
 	switch {
 	case errors.Is(err, delta.ErrNotTable):
 		return fmt.Errorf("there is no Delta table at %s (`sluice table list %s` looks for tables below it)", target, target)
-	case errors.Is(err, store.ErrPermission), errors.Is(err, fs.ErrPermission):
+	case errors.Is(err, objstore.ErrPermission), errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("no permission to read %s: %w", target, err)
 	}
 	return err
@@ -134,7 +134,7 @@ func tableError(target string, err error) error {
 
 // changeError is tableError for commands that write.
 func changeError(target string, err error) error {
-	if errors.Is(err, store.ErrPermission) || errors.Is(err, fs.ErrPermission) {
+	if errors.Is(err, objstore.ErrPermission) || errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("no permission to change %s: %w", target, err)
 	}
 	return tableError(target, err)
@@ -193,7 +193,7 @@ func (v *versionFlags) open(ctx context.Context, target string) (*delta.Snapshot
 	return s, nil
 }
 
-func (v *versionFlags) snapshotIn(ctx context.Context, b store.Bucket, path string) (*delta.Snapshot, error) {
+func (v *versionFlags) snapshotIn(ctx context.Context, b objstore.Bucket, path string) (*delta.Snapshot, error) {
 	if v.version >= 0 && v.asOf == "" {
 		return delta.OpenAt(ctx, b, path, v.version)
 	}

@@ -14,12 +14,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/cdf"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/cdf"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/sql"
 )
 
 // rowFlags select the rows of a table that a command reads.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/cmd/sluice/internal/diff"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/cmd/sluice/cli/diff"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
 )
 
 func (a *app) tableDiff() *cobra.Command {

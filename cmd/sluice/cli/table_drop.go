@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // tableToDrop is a table that the node has agreed to drop.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker"
 	"sluice.io/sluice/worker/silver"
 )

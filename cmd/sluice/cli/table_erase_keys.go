@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/spelling"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/internal/text/textfile"
 	"sluice.io/sluice/worker/silver/table"
 )
 

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/gold"
 )
 

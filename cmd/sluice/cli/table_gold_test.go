@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/worker/gold"
 )
 

@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/vacuum"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/phrase"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/vacuum"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/notice/phrase"
 )
 
 // tableRow is one line of table list.
@@ -73,7 +73,7 @@ func (a *app) tableList() *cobra.Command {
 			}
 
 			failed := len(closed)
-			for _, p := range lakenames.WithoutOffsets(paths) {
+			for _, p := range lakeformat.WithoutOffsets(paths) {
 				row, exists := readTableRow(ctx, b, p)
 				if !exists {
 					continue
@@ -98,7 +98,7 @@ func (a *app) tableList() *cobra.Command {
 
 // readTableRow describes a table that a listing has found. The table may no longer exist: a rebuild, for example, deletes its scratch
 // table when it ends.
-func readTableRow(ctx context.Context, b store.Bucket, tablePath string) (row tableRow, exists bool) {
+func readTableRow(ctx context.Context, b objstore.Bucket, tablePath string) (row tableRow, exists bool) {
 	row.Path = tablePath
 	t, err := delta.Open(ctx, b, tablePath)
 	var s *delta.Snapshot
@@ -121,7 +121,7 @@ func readTableRow(ctx context.Context, b store.Bucket, tablePath string) (row ta
 }
 
 // logIsGone reports whether a table's log is known to have no files.
-func logIsGone(ctx context.Context, b store.Bucket, tablePath string) bool {
+func logIsGone(ctx context.Context, b objstore.Bucket, tablePath string) bool {
 	for range b.List(ctx, path.Join(tablePath, "_delta_log")+"/", "") {
 		return false
 	}

@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -65,10 +65,10 @@ func TestTablesOfOffsetsAreNotListed(t *testing.T) {
 	t.Parallel()
 
 	lake := t.TempDir()
-	for _, path := range []string{"silver/t", "silver/u", lakenames.Offsets + "t"} {
+	for _, path := range []string{"silver/t", "silver/u", lakeformat.Offsets + "t"} {
 		tableWithProgress(t, lake, path, nil)
 	}
 
-	wantParts(t, newScriptedNode(nil).run(t, exitOK, "table list "+lake), "silver/t", "silver/u", "!"+lakenames.Offsets)
+	wantParts(t, newScriptedNode(nil).run(t, exitOK, "table list "+lake), "silver/t", "silver/u", "!"+lakeformat.Offsets)
 	expect.Equal(t, expect.Must(tablesBelow(t.Context(), lake)), []string{"silver/t", "silver/u"})
 }

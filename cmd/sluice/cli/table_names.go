@@ -16,12 +16,12 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/sql"
 )
 
 func (a *app) lakeFlag(c *cobra.Command) {
@@ -168,7 +168,7 @@ func (f *tableFinder) futureWriter(ctx context.Context, name string) (connector,
 		if f.a.get(ctx, "/sluice/v1"+connectorPath(c.Name, "/tasks"), &tasks) != nil {
 			continue
 		}
-		if len(tasks) == 0 && c.State != string(ownership.Stopped) && c.State != string(ownership.Failed) {
+		if len(tasks) == 0 && c.State != string(cluster.Stopped) && c.State != string(cluster.Failed) {
 			connector = c.Name
 		}
 
@@ -200,7 +200,7 @@ func tablesBelow(ctx context.Context, lake string) ([]string, error) {
 	defer b.Close()
 
 	found, _, err := delta.Find(ctx, b, "")
-	return lakenames.WithoutOffsets(found), err
+	return lakeformat.WithoutOffsets(found), err
 }
 
 // noTableError is the error for a name that no table has.

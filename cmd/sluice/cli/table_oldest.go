@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // oldestVersion is the version back to which time travel reaches, or the reason why it is unknown.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
 )
 
 func TestPreviewAndDiff(t *testing.T) {

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/rebuild"
-	"sluice.io/sluice/internal/restapi"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -237,7 +237,7 @@ func TestAnAbandonedRebuildIsExplainedByTheNoticeOfItsOwnTable(t *testing.T) {
 	t.Parallel()
 
 	synctest.Test(t, func(t *testing.T) {
-		n := newScriptedNode(script{"GET /sluice/v1/connectors/web/notices": {[]restapi.Notice{
+		n := newScriptedNode(script{"GET /sluice/v1/connectors/web/notices": {[]apitypes.Notice{
 			{Kind: rebuild.KindNeeded, Table: "silver/clicks"},
 			{Kind: rebuild.KindAbandoned, Table: "silver/clicks", Text: "cause", Repair: "fix"},
 			{Kind: rebuild.KindAbandoned, Table: "silver/views", Text: "other"},

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/silver/admin"
 )

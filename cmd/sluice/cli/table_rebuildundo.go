@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/delay"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // undoRebuild has a node undo the last rebuild of a table, and waits for the result. Without a confirmation, it only checks.

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/rebuild"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/silver/table"
 )
 
@@ -113,12 +113,12 @@ func (w rebuildWatch) replaced(page *tablePage) bool {
 // health next does not find those of a rebuild that is over.
 func (w rebuildWatch) outcome(ctx context.Context, replaced bool) error {
 	for deadline := time.Now().Add(noticeDelay); ctx.Err() == nil && time.Now().Before(deadline); {
-		var notices []restapi.Notice
+		var notices []apitypes.Notice
 		if askOwn(ctx, w.r, w.connector, "/notices", &notices) != nil {
 			break
 		}
 		open := map[string]string{}
-		for _, n := range filter(notices, func(n restapi.Notice) bool { return n.Table == w.before.Path }) {
+		for _, n := range filter(notices, func(n apitypes.Notice) bool { return n.Table == w.before.Path }) {
 			open[n.Kind] = n.Text + "\n" + n.Repair
 		}
 

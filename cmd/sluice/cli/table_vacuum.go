@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/vacuum"
-	"sluice.io/sluice/internal/encodings/survey"
-	"sluice.io/sluice/internal/sortorder"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/survey"
+	"sluice.io/sluice/internal/lake/delta/vacuum"
+	"sluice.io/sluice/internal/lakeformat/sortorder"
 )
 
 func (a *app) tableVacuum() *cobra.Command {

@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/cmd/sluice/internal/verify"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/cmd/sluice/cli/verify"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/worker/eventtable"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/eventstore/eventtable"
 	"sluice.io/sluice/worker/silver"
 )
 

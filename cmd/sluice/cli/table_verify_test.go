@@ -7,20 +7,20 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"sluice.io/sluice/cmd/sluice/internal/verify"
+	"sluice.io/sluice/cmd/sluice/cli/verify"
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/deadletter"
-	silverprogress "sluice.io/sluice/worker/silver/progress"
+	silverprogress "sluice.io/sluice/worker/silver/table/progress"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // tableWithProgress creates a silver table without bronze, which has some txns and no rows.
@@ -40,7 +40,7 @@ func tableWithProgress(t *testing.T, lake, path string, txns map[string]int64) *
 	return expect.Must(table.Snapshot(t.Context()))
 }
 
-func bucketAt(t *testing.T, dir string) store.Bucket {
+func bucketAt(t *testing.T, dir string) objstore.Bucket {
 	b := expect.Must(file.Open(dir))
 	t.Cleanup(func() { expect.NoError(t, b.Close()) })
 	return b
@@ -84,14 +84,14 @@ func TestEachTopicIsVerifiedWithItsOwnPropertiesGenerationsAndDeadLetters(t *tes
 	}
 
 	lake := t.TempDir()
-	tableWithProgress(t, lake, "silver/t/"+lakenames.Offsets+"a", map[string]int64{"sluice-generation/a/100": 1})
-	tableWithProgress(t, lake, "silver/t/"+lakenames.Offsets+"b", map[string]int64{"sluice-generation/b/200": 1})
+	tableWithProgress(t, lake, "silver/t/"+lakeformat.Offsets+"a", map[string]int64{"sluice-generation/a/100": 1})
+	tableWithProgress(t, lake, "silver/t/"+lakeformat.Offsets+"b", map[string]int64{"sluice-generation/b/200": 1})
 	tableWithProgress(t, lake, "silver/t", map[string]int64{
 		"sluice/shop/" + silverprogress.AppendedFeed("a", 0): 100,
 		"sluice/shop/" + silverprogress.AppendedFeed("b", 0): 201,
 	})
 
-	box := deadletter.New(deadletter.Options{Connector: "shop", Bucket: bucketAt(t, lake), Tables: commit.NewTables(nil)})
+	box := deadletter.New(deadletter.Options{Connector: "shop", Bucket: bucketAt(t, lake), Tables: tableio.NewTables(nil)})
 	expect.NoError(t, box.Write(t.Context(), []connectors.DeadLetter{{Record: &connectors.Record{Topic: "b", Offset: 200}}}, nil))
 
 	line := "table verify -o json " + filepath.Join(lake, "silver/t")
@@ -113,9 +113,9 @@ func TestOnlyItsOwnWritersTimeWithoutBronzeExplainsAGapInBronze(t *testing.T) {
 		"sluice/gone/never/0":   9,
 	})
 
-	tableWithProgress(t, lake, "silver/default/"+lakenames.Offsets+"default", map[string]int64{"sluice/gone/default/0": 5})
-	tableWithProgress(t, lake, "events/moved/"+lakenames.Offsets+"moved", map[string]int64{"sluice/shop/moved/0": 5})
-	tableWithProgress(t, lake, "silver/foreign/"+lakenames.Offsets+"foreign", map[string]int64{"sluice/other/foreign/0": 5})
+	tableWithProgress(t, lake, "silver/default/"+lakeformat.Offsets+"default", map[string]int64{"sluice/gone/default/0": 5})
+	tableWithProgress(t, lake, "events/moved/"+lakeformat.Offsets+"moved", map[string]int64{"sluice/shop/moved/0": 5})
+	tableWithProgress(t, lake, "silver/foreign/"+lakeformat.Offsets+"foreign", map[string]int64{"sluice/other/foreign/0": 5})
 
 	n := newScriptedNode(script{shopConfigRoute: {`{"connector.class":"LakehouseSink","topics":"moved","silver.path":"events/${topic}"}`}})
 	report := []*verify.Partition{
@@ -131,7 +131,7 @@ func TestOnlyItsOwnWritersTimeWithoutBronzeExplainsAGapInBronze(t *testing.T) {
 func TestTheSearchForATablePassesClosedDirectoriesButNoFailures(t *testing.T) {
 	t.Parallel()
 
-	for cause, want := range map[error]string{store.ErrPermission: "", io.ErrClosedPipe: "closed pipe"} {
+	for cause, want := range map[error]string{objstore.ErrPermission: "", io.ErrClosedPipe: "closed pipe"} {
 		synctest.Test(t, func(t *testing.T) {
 			_, err := openNearest(t.Context(), storetest.Wrap(mem.New("lake")).Fail(storetest.Any, "a/letters", cause), "a/b", "letters")
 			expect.Error(t, err, want, cause)
@@ -147,7 +147,7 @@ func TestTheLakeOfATableIsTheNearestDirectoryWithTheRecordOfACluster(t *testing.
 	expect.Error(t, err, "no directory above it")
 
 	for _, root := range []string{"", "team/lake/"} {
-		expect.NoError(t, bucket.Put(t.Context(), root+lakenames.Clusters+"record", nil))
+		expect.NoError(t, bucket.Put(t.Context(), root+lakeformat.Clusters+"record", nil))
 		expect.Equal(t, expect.Must(clusterRoot(t.Context(), bucket, "team/lake/silver/t")), strings.TrimSuffix(root, "/"))
 	}
 }

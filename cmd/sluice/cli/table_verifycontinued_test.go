@@ -3,9 +3,9 @@ package cli
 import (
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/file"
 )
 
 // tableOfIngest returns the directory of a table into which kafka-delta-ingest has read the offsets 0 and 1 of two partitions.

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/cmd/sluice/internal/verify"
+	"sluice.io/sluice/cmd/sluice/cli/verify"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/cmd/sluice/internal/verify"
+	"sluice.io/sluice/cmd/sluice/cli/verify"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver"
@@ -61,7 +61,7 @@ func addLettersAndGenerations(ctx context.Context, target string, cfg *config.Si
 
 	table.OffsetsTables = map[string]*delta.Snapshot{}
 	for topic := range silver.AppendedOffsets(table.Table) {
-		name := lakenames.Offsets + topic // it has its own offsets table, or one of the lake
+		name := lakeformat.Offsets + topic // it has its own offsets table, or one of the lake
 		if cfg != nil && config.PathNeedsRow(cfg.SilverTable(topic)) {
 			name = cfg.OffsetsTable(topic)
 		}
@@ -84,13 +84,13 @@ func addLettersAndGenerations(ctx context.Context, target string, cfg *config.Si
 //
 // The user gives only the URL of a table, so the root of its lake is unknown. For lake/silver/views, it tries that directory, then
 // lake/silver, then lake.
-func openNearest(ctx context.Context, lake store.Bucket, dir, name string) (*delta.Snapshot, error) {
+func openNearest(ctx context.Context, lake objstore.Bucket, dir, name string) (*delta.Snapshot, error) {
 	for ; ; dir = pathpkg.Dir(dir) {
 		t, err := delta.Open(ctx, lake, pathpkg.Join(dir, name))
 		switch {
 		case err == nil:
 			return t.Cached(), nil
-		case !errors.Is(err, delta.ErrNotTable) && !errors.Is(err, store.ErrPermission):
+		case !errors.Is(err, delta.ErrNotTable) && !errors.Is(err, objstore.ErrPermission):
 			return nil, err
 		case pathpkg.Dir(dir) == dir:
 			return nil, nil
@@ -99,10 +99,10 @@ func openNearest(ctx context.Context, lake store.Bucket, dir, name string) (*del
 }
 
 // clusterRoot returns the root directory of a table's lake, in which its cluster keeps a record.
-func clusterRoot(ctx context.Context, lake store.Bucket, table string) (string, error) {
+func clusterRoot(ctx context.Context, lake objstore.Bucket, table string) (string, error) {
 	for dir := table; pathpkg.Dir(dir) != dir; {
 		dir = pathpkg.Dir(dir)
-		for _, err := range lake.List(ctx, pathpkg.Join(dir, lakenames.Clusters)+"/", "") {
+		for _, err := range lake.List(ctx, pathpkg.Join(dir, lakeformat.Clusters)+"/", "") {
 			return strings.TrimPrefix(pathpkg.Join("/", dir), "/"), err
 		}
 	}
@@ -122,7 +122,7 @@ func (a *app) explainSwitches(ctx context.Context, target string, s *delta.Snaps
 			continue
 		}
 
-		name := "silver/" + p.Topic + "/" + lakenames.Offsets + p.Topic // the default, if no node has the configuration
+		name := "silver/" + p.Topic + "/" + lakeformat.Offsets + p.Topic // the default, if no node has the configuration
 		for _, writer := range bronze.Writers(s, p.Topic) {
 			if cfg, err := connectorConfig(ctx, a.client, writer, s.Table().Bucket().URL()); err == nil {
 				name = cmp.Or(cfg.OffsetsTable(p.Topic), name)

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/restapi"
-	"sluice.io/sluice/internal/usertime"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/text/usertime"
 )
 
 // completenessPoll is how often table wait asks the node.
@@ -70,7 +70,7 @@ func (a *app) tableWait() *cobra.Command {
 type awaitedTable struct {
 	name  string
 	table lakeTable // its Path is empty until the table exists
-	restapi.Completeness
+	apitypes.Completeness
 }
 
 // awaitAll asks about all tables in each round, so that a failed one ends the wait at once.
@@ -157,7 +157,7 @@ func (w *tableWaiter) askAbout(ctx context.Context, t *awaitedTable, path string
 		query.Set("version", strconv.FormatInt(*t.Version, 10))
 	}
 
-	var answer restapi.Completeness
+	var answer apitypes.Completeness
 	if err := w.a.get(ctx, "/sluice/v1/tables/"+url.PathEscape(path)+"/completeness?"+query.Encode(), &answer); err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (w *tableWaiter) askAbout(ctx context.Context, t *awaitedTable, path string
 }
 
 func (w *tableWaiter) printResults(tables []*awaitedTable) error {
-	var results []restapi.Completeness
+	var results []apitypes.Completeness
 	warned := map[string]bool{}
 	for _, t := range tables {
 		results = append(results, t.Completeness)

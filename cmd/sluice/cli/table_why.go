@@ -12,10 +12,10 @@ import (
 
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/registry"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/connectors/schemaregistry"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/worker"
 	"sluice.io/sluice/worker/silver"
 )
@@ -108,7 +108,7 @@ func (a *app) why(ctx context.Context, target string, client func() (*restClient
 	}
 	defer lake.Close()
 
-	allFormats, registries := formats.Default(), registry.New()
+	allFormats, registries := formats.Default(), schemaregistry.New()
 	defer registries.Close()
 	if err := registries.Register(allFormats); err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func (a *app) why(ctx context.Context, target string, client func() (*restClient
 var errNoBronze = errors.New("the events of its rows no longer exist")
 
 // lakeRoot returns the root folder of a table's lake, which the paths of its bronze tables are relative to.
-func lakeRoot(ctx context.Context, b store.Bucket, table string, feeds map[string]int64) (string, error) {
+func lakeRoot(ctx context.Context, b objstore.Bucket, table string, feeds map[string]int64) (string, error) {
 	for dir := pathpkg.Dir(table); ; dir = pathpkg.Dir(dir) {
 		if dir == "." {
 			dir = ""

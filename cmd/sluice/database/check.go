@@ -8,14 +8,14 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/worker"
 )
 
-func connector(props map[string]string) ownership.Connector {
-	return ownership.Connector{Name: props["name"], Config: props}
+func connector(props map[string]string) cluster.Connector {
+	return cluster.Connector{Name: props["name"], Config: props}
 }
 
 // Check returns what a source lacks in its database, and the settings with which silver would differ from that.

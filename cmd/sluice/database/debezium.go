@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/debeziumprops"
+	"sluice.io/sluice/connectors/config/debeziumprops"
 )
 
 // IsDebezium reports whether a configuration is for one of Debezium's source connectors.

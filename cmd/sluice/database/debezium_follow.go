@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/capture"
-	"sluice.io/sluice/internal/debeziumprops"
+	"sluice.io/sluice/connectors/config/debeziumprops"
 )
 
 // This file has the advice that lets a sink request snapshots, and compare its tables with the database.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/capture"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/capture"
 )
 
 // This file has the advice about the properties with which silver would differ from the database.

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/connectors/capture"
 )
 
 // readPasswordFile takes the password from a file in the format of .pgpass, by the rules of libpq. Without a path it reads the file in

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/connectors/capture"
 )
 
 // Report is the result of a check.

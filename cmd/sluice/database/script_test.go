@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/connectors/capture"
 )
 
 func TestOneScript(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/node"
+	"sluice.io/sluice/cmd/sluice/node/nodeclient"
 	"sluice.io/sluice/cmd/sluice/settings"
 )
 

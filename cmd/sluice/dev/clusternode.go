@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/node"
+	"sluice.io/sluice/cmd/sluice/node/nodeclient"
 	"sluice.io/sluice/cmd/sluice/settings"
 )
 

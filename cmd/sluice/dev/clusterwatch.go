@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/live"
+	"sluice.io/sluice/cmd/sluice/node/nodeclient"
 	"sluice.io/sluice/worker"
 )
 

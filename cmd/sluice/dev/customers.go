@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/node"
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 )
 
 // storeConnector is the event store of the sample shop.
@@ -23,7 +23,7 @@ func storeOfShop() map[string]string {
 	return map[string]string{
 		"connector.class":        "EventStore",
 		"events.partitions":      "4",
-		"events.model":           strings.Replace(string(events.Sample), "# personal:", "personal:", 1),
+		"events.model":           strings.Replace(string(eventmodel.Sample), "# personal:", "personal:", 1),
 		"events.personal.secret": "the customers of the sample shop have no secrets",
 	}
 }

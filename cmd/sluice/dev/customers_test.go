@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/sql"
 )
 
 // When the run ends, the first customer is in the read model and has events, and the commands that show this were

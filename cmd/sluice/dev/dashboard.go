@@ -7,7 +7,7 @@ import (
 	"net/http"
 
 	"sluice.io/sluice/api/dashboards"
-	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
+	"sluice.io/sluice/cmd/sluice/node/nodeclient"
 )
 
 // shopDashboard shows what the shop earns. It is also the example that people copy.

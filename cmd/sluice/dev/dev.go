@@ -15,16 +15,16 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"sluice.io/sluice/cmd/sluice/internal/lakedefaults"
-	"sluice.io/sluice/cmd/sluice/internal/nodeclient"
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/cmd/sluice/node"
+	"sluice.io/sluice/cmd/sluice/node/lakedefaults"
+	"sluice.io/sluice/cmd/sluice/node/nodeclient"
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/devbroker"
-	"sluice.io/sluice/internal/shop"
-	"sluice.io/sluice/internal/shop/feed"
+	"sluice.io/sluice/internal/demo/devbroker"
+	"sluice.io/sluice/internal/demo/shop"
+	"sluice.io/sluice/internal/demo/shop/feed"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 )
 
 // Options of a run.
@@ -72,7 +72,7 @@ type sample struct {
 	began  time.Time
 	broker *devbroker.Broker
 	source *feed.Feed
-	lake   store.Bucket
+	lake   objstore.Bucket
 	limits shopLimits
 }
 

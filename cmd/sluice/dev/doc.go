@@ -1,7 +1,7 @@
 // Package dev implements `sluice dev`.
 //
-// `sluice dev` is a broker (internal/devbroker), a sample shop that writes change events to it
-// (internal/shop), a complete node, connectors and a dashboard that are created through the REST API, and a view of
+// `sluice dev` is a broker (internal/demo/devbroker), a sample shop that writes change events to it
+// (internal/demo/shop), a complete node, connectors and a dashboard that are created through the REST API, and a view of
 // what happens. It shows the whole product on one screen, and is the first command that newcomers run.
 //
 // Everything is in one folder (--data): the records in broker/, the shop in shop.json, the Raft log and the key indexes

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/devbroker"
+	"sluice.io/sluice/internal/demo/devbroker"
 	"sluice.io/sluice/worker"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/internal/devbroker"
+	"sluice.io/sluice/internal/demo/devbroker"
 	"sluice.io/sluice/worker"
 )
 

@@ -6,17 +6,17 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/live"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker"
 	"sluice.io/sluice/worker/deadletter"
 )
 
 // watch converts the worker's measurements to what the view shows.
 type watch struct {
-	bucket  store.Bucket
+	bucket  objstore.Bucket
 	topics  []string
 	rates   live.Rates
 	letters map[string]int64 // by topic
@@ -24,7 +24,7 @@ type watch struct {
 	seen    int64 // version of the dead-letter table
 }
 
-func newWatch(b store.Bucket, topics []string) *watch {
+func newWatch(b objstore.Bucket, topics []string) *watch {
 	return &watch{bucket: b, topics: topics, letters: map[string]int64{}, seen: -1}
 }
 

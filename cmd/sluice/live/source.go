@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"sluice.io/sluice/internal/capture"
+	"sluice.io/sluice/connectors/capture"
 )
 
 // SourceSummary says in a few words how far a source is.

@@ -14,8 +14,8 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/coordinator/peer"
-	"sluice.io/sluice/internal/reload"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/auth/reload"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // Openness returns a warning about what unidentified callers may do with a node that has these settings, and how to

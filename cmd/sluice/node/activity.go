@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/cmd/sluice/internal/activitylog"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/cmd/sluice/node/activitylog"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // startConcerns is how long after its start a node may get tasks of a connector for the start to appear in that connector's activity.
@@ -39,9 +39,9 @@ func (n *Node) recording(ctx context.Context) context.Context {
 }
 
 // activityLake returns the node's lake, provided that tasks may write to it too.
-func (n *Node) activityLake(ctx context.Context) (store.Bucket, error) {
+func (n *Node) activityLake(ctx context.Context) (objstore.Bucket, error) {
 	if n.o.Settings.LakeURL == "" {
-		return nil, ownership.Errorf(ownership.ErrInvalid, "the activity of connectors is kept in the nodes' lake: set lake.url on all nodes")
+		return nil, cluster.Errorf(cluster.ErrInvalid, "the activity of connectors is kept in the nodes' lake: set lake.url on all nodes")
 	}
 	if err := n.restoring.await(ctx); err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (n *Node) recordStart(ctx context.Context) error {
 	defer marking.Wait()
 	marking.Go(func() { markRunning(ctx, path) })
 
-	remaining := convert(n.coord.Connectors(), func(c ownership.Connector) string { return c.Name })
+	remaining := convert(n.coord.Connectors(), func(c cluster.Connector) string { return c.Name })
 	for len(remaining) > 0 && time.Since(began) < startConcerns && delay.Sleep(ctx, time.Second) {
 		for _, name := range n.hostedConnectors() {
 			i := slices.Index(remaining, name)
@@ -149,8 +149,8 @@ func (n *Node) recordOutage(ctx context.Context, p *probe, since time.Time) {
 	}
 }
 
-func (n *Node) dependsOn(c ownership.Connector, p *probe) bool {
-	return c.Target == ownership.TargetRunning && (p == n.kafkaProbe || n.needsOwnLake(c))
+func (n *Node) dependsOn(c cluster.Connector, p *probe) bool {
+	return c.Target == cluster.TargetRunning && (p == n.kafkaProbe || n.needsOwnLake(c))
 }
 
 func outageOf(p *probe, since time.Time, nodes ...string) activity.Event {
@@ -173,7 +173,7 @@ func (n *Node) ongoingOutages(ctx context.Context, connector string) (ongoing []
 			if p == n.lakeProbe {
 				reach, lasted = node.Fitness.Lake, node.Fitness.LakeOutage
 			}
-			if reach == ownership.Unreachable {
+			if reach == cluster.Unreachable {
 				nodes = append(nodes, node.Node)
 				longest = max(longest, lasted)
 			}

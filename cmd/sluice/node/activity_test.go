@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -36,7 +36,7 @@ func TestTheActivityNamesWhoHasChangedAConnector(t *testing.T) {
 	n.call("GET", path+"?limit=all", "", http.StatusBadRequest)
 
 	v.set("lake.yaml", "name: shop\n"+shopFile)
-	var list restapi.Activity
+	var list apitypes.Activity
 	expect.NoError(t, json.Unmarshal([]byte(n.until(path, "file lake.yaml")), &list))
 
 	var got []string
@@ -67,7 +67,7 @@ func TestAQuietTableKeepsItsLastCommitAfterARestart(t *testing.T) {
 	n = h.start("n1")
 	proc.Eventually(t, time.Minute, "the last commits of bronze and silver", func() (bool, string) {
 		figures := n.figures("shop")
-		isUnknown := func(f ownership.TaskFigures) bool { return f.LastCommitMs == 0 }
+		isUnknown := func(f cluster.TaskFigures) bool { return f.LastCommitMs == 0 }
 		return len(figures) > 1 && !slices.ContainsFunc(figures, isUnknown), fmt.Sprint(figures)
 	})
 }

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 // adopter implements `sluice cluster adopt`. The lake records the stage of each adoption, so any node can continue it after a failure.
@@ -25,11 +25,11 @@ var _ api.Adopter = adopter{}
 // adoption is one attempt to adopt a mirror.
 type adoption struct {
 	n      *Node
-	lake   store.Bucket
+	lake   objstore.Bucket
 	mirror string
 	saved  *mirrorstate.State
 	// connectors are those that the cluster does not have yet.
-	connectors []ownership.Connector
+	connectors []cluster.Connector
 	remarks    []string
 }
 
@@ -73,11 +73,11 @@ func (ad adopter) Adopt(ctx context.Context, mirror string, set map[string]map[s
 func (n *Node) openAdoption(ctx context.Context, mirror string) (*adoption, error) {
 	s := n.o.Settings
 	if n.isMirror() {
-		return nil, ownership.Errorf(ownership.ErrInvalid, "this node is a mirror: use --url to specify a node that was started with `sluice "+
+		return nil, cluster.Errorf(cluster.ErrInvalid, "this node is a mirror: use --url to specify a node that was started with `sluice "+
 			"serve`")
 	}
 	if s.LakeURL == "" {
-		return nil, ownership.Errorf(ownership.ErrInvalid, "this node has no lake.url: start the nodes with the mirror's lake.url")
+		return nil, cluster.Errorf(cluster.ErrInvalid, "this node has no lake.url: start the nodes with the mirror's lake.url")
 	}
 	if err := n.coord.Sync(ctx); err != nil {
 		return nil, err
@@ -88,23 +88,23 @@ func (n *Node) openAdoption(ctx context.Context, mirror string) (*adoption, erro
 		return nil, err
 	}
 	saved, err := mirrorstate.Load(ctx, lake, mirror)
-	if errors.Is(err, store.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, unknownMirror(ctx, lake, mirror)
 	}
 	return &adoption{n: n, lake: lake, mirror: mirror, saved: saved}, err
 }
 
-func unknownMirror(ctx context.Context, lake store.Bucket, mirror string) error {
+func unknownMirror(ctx context.Context, lake objstore.Bucket, mirror string) error {
 	names, err := mirrorstate.Names(ctx, lake)
 	if err != nil {
 		return err
 	}
 	if len(names) > 0 {
-		return ownership.Errorf(ownership.ErrNotFound, "the lake %s has no mirror named %s: choose one of %s", lake.URL(), mirror,
+		return cluster.Errorf(cluster.ErrNotFound, "the lake %s has no mirror named %s: choose one of %s", lake.URL(), mirror,
 			strings.Join(names, ", "))
 	}
 
-	return ownership.Errorf(ownership.ErrNotFound, "the lake %s has no mirror: copy the mirror's whole lake there, including the directory "+
+	return cluster.Errorf(cluster.ErrNotFound, "the lake %s has no mirror: copy the mirror's whole lake there, including the directory "+
 		"_sluice. A mirror of an earlier release must first run once with this release", lake.URL())
 }
 
@@ -115,7 +115,7 @@ func (a *adoption) stage(ctx context.Context) (mirrorstate.Stage, error) {
 		return "", err
 	}
 	if record.Stage != mirrorstate.Begun && record.Cluster != a.n.coord.ClusterID() {
-		return "", ownership.Errorf(ownership.ErrConflict, "the cluster %s has adopted the mirror %s, so the progress in the lake is out of "+
+		return "", cluster.Errorf(cluster.ErrConflict, "the cluster %s has adopted the mirror %s, so the progress in the lake is out of "+
 			"date. If this cluster replaces that one, give it the same Kafka cluster, and create the connectors with `sluice cluster "+
 			"restore --from-lake`", record.Cluster, a.mirror)
 	}
@@ -144,7 +144,7 @@ func (a *adoption) moveProgress(ctx context.Context) error {
 
 	for _, name := range withoutProgress {
 		if len(a.saved.Connector(name).Declared) > 0 { // a source that was added through the node may never have run
-			return ownership.Errorf(ownership.ErrConflict, "neither the lake nor this Kafka cluster contains the progress of source %s, so its "+
+			return cluster.Errorf(cluster.ErrConflict, "neither the lake nor this Kafka cluster contains the progress of source %s, so its "+
 				"tables would be copied again. If the mirror used Kafka, start the nodes with the same kafka.bootstrap.servers. Otherwise run the "+
 				"mirror with this release until _sluice/sources in its lake contains the source", name)
 		}
@@ -174,14 +174,14 @@ func (a *adoption) checkUnchanged(ctx context.Context) error {
 	if err != nil || reflect.DeepEqual(now, a.saved) {
 		return err
 	}
-	return ownership.Errorf(ownership.ErrConflict, "the mirror is running, and its connectors were changed just now")
+	return cluster.Errorf(cluster.ErrConflict, "the mirror is running, and its connectors were changed just now")
 }
 
 // create gives the cluster the connectors and dashboards that it does not have yet.
 func (a *adoption) create(ctx context.Context) error {
 	a.n.restoring.begin()
 	for _, c := range a.n.sourcesLast(a.connectors) {
-		if _, err := a.n.coord.Create(ctx, c.Name, c.Config, c.Target); err != nil && !errors.Is(err, ownership.ErrExists) {
+		if _, err := a.n.coord.Create(ctx, c.Name, c.Config, c.Target); err != nil && !errors.Is(err, cluster.ErrExists) {
 			return fmt.Errorf("create the connector %s: %w", c.Name, err)
 		}
 	}

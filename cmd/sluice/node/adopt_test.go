@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/testkit/broker"
 )
 
@@ -28,14 +28,14 @@ type adoptScene struct {
 	t      *testing.T
 	ask    func(who, method, path, body string) string
 	broker *broker.Broker
-	bucket store.Bucket
+	bucket objstore.Bucket
 	saved  mirrorstate.State
 }
 
 func mirrorSource(name, password string) mirrorstate.Connector {
 	return mirrorstate.Connector{
 		Name:   name,
-		Target: ownership.TargetStopped,
+		Target: cluster.TargetStopped,
 		Config: map[string]string{
 			"connector.class":   "PostgresSource",
 			"topic.prefix":      name,
@@ -58,7 +58,7 @@ func newAdoptScene(t *testing.T) *adoptScene {
 	source.Declared = []string{"connector.class"}
 	sink := mirrorstate.Connector{
 		Name:   "shop-lake",
-		Target: ownership.TargetPaused,
+		Target: cluster.TargetPaused,
 		Config: map[string]string{
 			"connector.class":    "LakehouseSink",
 			"topics.regex":       `shop\..+`,
@@ -70,7 +70,7 @@ func newAdoptScene(t *testing.T) *adoptScene {
 
 	gold := mirrorstate.Connector{
 		Name:   "totals",
-		Target: ownership.TargetStopped,
+		Target: cluster.TargetStopped,
 		Config: map[string]string{
 			"connector.class": "LakehouseGold",
 			"gold.path":       "gold/totals",
@@ -121,7 +121,7 @@ func (s *adoptScene) refuses(body string, want ...string) {
 	s.t.Helper()
 	s.answers("POST", adoptPath, body, append(want, "error_code")...)
 	s.must(mirrorstate.CheckNotAdopted(s.t.Context(), s.bucket, "shop"))
-	if _, err := s.bucket.Stat(s.t.Context(), checkpointKey("2")); !errors.Is(err, store.ErrNotFound) {
+	if _, err := s.bucket.Stat(s.t.Context(), checkpointKey("2")); !errors.Is(err, objstore.ErrNotFound) {
 		s.t.Fatalf("the source was fenced: %v", err)
 	}
 }
@@ -143,7 +143,7 @@ func TestAdoptRefusesBeforeItFences(t *testing.T) {
 
 	masked := mirrorstate.Connector{
 		Name:   "masked",
-		Target: ownership.TargetRunning,
+		Target: cluster.TargetRunning,
 		Config: map[string]string{
 			"connector.class":        "LakehouseSink",
 			"topics":                 "people",
@@ -172,7 +172,7 @@ func TestAdoptContinuesAfterFailures(t *testing.T) {
 	t.Parallel()
 	s := newAdoptScene(t)
 	crm := mirrorSource("crm", "a literal password")
-	crm.Target = ownership.TargetRunning
+	crm.Target = cluster.TargetRunning
 	s.save(crm)
 
 	// A bronze table that cannot be read ends the first attempt after the mirror was fenced.
@@ -198,7 +198,7 @@ func TestAdoptContinuesAfterFailures(t *testing.T) {
 	s.answers("GET", "/connectors/totals/config", "", `"versions.max":"1000"`)
 	s.answers("GET", "/connectors/crm/config", "", "!database.password")
 
-	for name, want := range map[string]ownership.TargetState{"crm": ownership.TargetStopped, "shop-lake": ownership.TargetPaused} {
+	for name, want := range map[string]cluster.TargetState{"crm": cluster.TargetStopped, "shop-lake": cluster.TargetPaused} {
 		if c, err := s.coord.Connector(name); err != nil || c.Target != want {
 			t.Errorf("%s is %s instead of %s: %v", name, c.Target, want, err)
 		}

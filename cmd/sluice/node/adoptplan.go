@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // plan decides which connectors are created, and validates them. It changes nothing. If resumed is set, an earlier attempt may have
@@ -19,7 +19,7 @@ func (a *adoption) plan(ctx context.Context, set map[string]map[string]string, r
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		if a.saved.Connector(name) == nil {
 			names := convert(a.saved.Connectors, func(c mirrorstate.Connector) string { return c.Name })
-			return ownership.Errorf(ownership.ErrInvalid, "the mirror %s has no connector %s: choose one of %s", a.mirror, name,
+			return cluster.Errorf(cluster.ErrInvalid, "the mirror %s has no connector %s: choose one of %s", a.mirror, name,
 				strings.Join(names, ", "))
 		}
 	}
@@ -56,14 +56,14 @@ func (a *adoption) plugin(props map[string]string) *config.Plugin {
 func (a *adoption) checkNamesFree() error {
 	for _, c := range a.saved.Connectors {
 		if _, err := a.n.coord.Connector(c.Name); err == nil {
-			return ownership.Errorf(ownership.ErrConflict, "the cluster and the mirror both have a connector named %s: delete the cluster's "+
+			return cluster.Errorf(cluster.ErrConflict, "the cluster and the mirror both have a connector named %s: delete the cluster's "+
 				"connector with `%s`", c.Name, notice.Command("sluice", "connector", "delete", c.Name))
 		}
 	}
 
 	for _, d := range a.saved.Dashboards {
 		if existing, err := a.n.coord.Dashboard(d.Name); err == nil && existing.Spec != d.Spec {
-			return ownership.Errorf(ownership.ErrConflict, "the cluster and the mirror have different dashboards named %s: delete the cluster's "+
+			return cluster.Errorf(cluster.ErrConflict, "the cluster and the mirror have different dashboards named %s: delete the cluster's "+
 				"dashboard with `%s`", d.Name, notice.Command("sluice", "dashboard", "delete", d.Name))
 		}
 	}
@@ -71,7 +71,7 @@ func (a *adoption) checkNamesFree() error {
 }
 
 // forCluster returns a saved connector with the operator's changes. If a password was not saved, the connector is stopped without it.
-func (a *adoption) forCluster(saved mirrorstate.Connector, set map[string]string) (ownership.Connector, error) {
+func (a *adoption) forCluster(saved mirrorstate.Connector, set map[string]string) (cluster.Connector, error) {
 	c := saved.ForCluster().Named()
 	c.Target = saved.Target
 	a.keepVersionLimit(c.Config)
@@ -88,14 +88,14 @@ func (a *adoption) forCluster(saved mirrorstate.Connector, set map[string]string
 	for _, key := range missing {
 		// Without a password a connector fails. Without any other secret, such as a salt or a URL, it might run and do something else.
 		if !strings.HasSuffix(key, ".password") || c.Config[key] != mirrorstate.NotSaved {
-			return c, ownership.Errorf(ownership.ErrInvalid, "%s of connector %s had a literal secret, which the lake does not store. Set the "+
+			return c, cluster.Errorf(cluster.ErrInvalid, "%s of connector %s had a literal secret, which the lake does not store. Set the "+
 				"property again, preferably as a reference: %s", key, c.Name, a.command(c.Name, key+"=${env:VARIABLE}"))
 		}
 		delete(c.Config, key)
 	}
 
 	if len(missing) > 0 {
-		c.Target = ownership.TargetStopped
+		c.Target = cluster.TargetStopped
 		a.remarks = append(a.remarks, stoppedRemark(c.Name, "passwords", missing))
 	}
 	return c, nil
@@ -121,7 +121,7 @@ func (a *adoption) keepVersionLimit(props map[string]string) {
 }
 
 // validate checks a connector as if those before it had been created. A source that is going to run must reach its database.
-func (a *adoption) validate(ctx context.Context, c ownership.Connector) error {
+func (a *adoption) validate(ctx context.Context, c cluster.Connector) error {
 	others := slices.Concat(a.n.coord.Connectors(), a.connectors)
 	defaults := a.n.connectors.Defaults
 	defaults.Current = c.Config // It was stored, possibly by an earlier release.
@@ -133,7 +133,7 @@ func (a *adoption) validate(ctx context.Context, c ownership.Connector) error {
 		props[key] = &value
 	}
 
-	if c.Target == ownership.TargetRunning {
+	if c.Target == cluster.TargetRunning {
 		ctx = config.WithConnections(ctx)
 	}
 
@@ -148,6 +148,6 @@ func (a *adoption) validate(ctx context.Context, c ownership.Connector) error {
 		return nil
 	}
 
-	return ownership.Errorf(ownership.ErrInvalid, "connector %s cannot run in this cluster:\n%s\nStart the nodes with the settings that it "+
+	return cluster.Errorf(cluster.ErrInvalid, "connector %s cannot run in this cluster:\n%s\nStart the nodes with the settings that it "+
 		"requires, or change a property with: %s", c.Name, strings.Join(problems, "\n"), a.command(c.Name, "KEY=VALUE"))
 }

@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
-	"sluice.io/sluice/cmd/sluice/internal/restorenote"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/cmd/sluice/cli/restorenote"
+	"sluice.io/sluice/cmd/sluice/node/clusterstate"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker"
 )
 
@@ -47,7 +47,7 @@ func (n *Node) restoreIfBackup(ctx context.Context, admit func()) (done bool) {
 	}
 	if !isBackup {
 		admit() // The probes and tasks report a lake that cannot be reached.
-		return err == nil || errors.Is(err, store.ErrPermission)
+		return err == nil || errors.Is(err, objstore.ErrPermission)
 	}
 
 	err = n.restoreBackup(ctx, lake, admit)
@@ -58,7 +58,7 @@ func (n *Node) restoreIfBackup(ctx context.Context, admit func()) (done bool) {
 }
 
 // restoreBackup gives a new cluster the connectors and dashboards of the one whose lake was backed up. All nodes may do that at once.
-func (n *Node) restoreBackup(ctx context.Context, lake store.Bucket, admit func()) error {
+func (n *Node) restoreBackup(ctx context.Context, lake objstore.Bucket, admit func()) error {
 	taken, err := worker.BeginRestore(ctx, lake)
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func (n *Node) restoreBackup(ctx context.Context, lake store.Bucket, admit func(
 	if len(n.coord.Connectors()) == 0 {
 		restored, err := n.restoreRecord(ctx, "", mayBeDrill)
 		switch {
-		case errors.Is(err, ownership.ErrNotFound), errors.Is(err, ownership.ErrConflict), errors.Is(err, ownership.ErrInvalid):
+		case errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrConflict), errors.Is(err, cluster.ErrInvalid):
 			n.log.Warn("the backup's connectors were not all restored; `sluice cluster restore --from-lake` tries again, but it also "+
 				"resumes sources and connectors with their own lake.url, so do not run it in a drill", "reason", err)
 		case err != nil:

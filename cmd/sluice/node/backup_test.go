@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
@@ -70,7 +70,7 @@ func TestARestoreAtAnotherAddressStopsWhatWouldDisturbTheOriginal(t *testing.T) 
 		"database.port":     fmt.Sprint(ports.Free(t)),
 		"database.user":     "app",
 		"database.dbname":   "db",
-	}, ownership.TargetRunning)
+	}, cluster.TargetRunning)
 
 	h.must(err)
 	_, err = n.coord.Create(t.Context(), "signals", map[string]string{
@@ -80,7 +80,7 @@ func TestARestoreAtAnotherAddressStopsWhatWouldDisturbTheOriginal(t *testing.T) 
 		"debezium.connector.class":              "io.debezium.connector.postgresql.PostgresConnector",
 		"debezium.signal.kafka.topic":           "signals",
 		"debezium.notification.sink.topic.name": "notifications",
-	}, ownership.TargetRunning)
+	}, cluster.TargetRunning)
 
 	h.must(err)
 	n.createSink("apart", "items", "lake.url", ownLake)

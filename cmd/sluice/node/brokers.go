@@ -10,8 +10,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // brokerTimeout is how long each broker may take to answer a probe.
@@ -24,7 +24,7 @@ const contactPoll = 50 * time.Millisecond
 type missingBrokers struct {
 	addresses string
 	cause     error
-	blocked   []ownership.TaskID // the tasks that need one of them, whichever node owns them
+	blocked   []cluster.TaskID // the tasks that need one of them, whichever node owns them
 }
 
 func (m *missingBrokers) reason() string {
@@ -37,10 +37,10 @@ func (n *Node) watchBrokers(ctx context.Context) {
 	for pause := time.Duration(0); delay.Sleep(ctx, pause); {
 		reach, _ := n.kafkaProbe.result()
 		pause = probeInterval
-		if reach == ownership.NotProbed {
+		if reach == cluster.NotProbed {
 			pause = contactPoll
 		}
-		if reach != ownership.Reachable {
+		if reach != cluster.Reachable {
 			continue
 		}
 
@@ -65,13 +65,13 @@ func (n *Node) watchBrokers(ctx context.Context) {
 
 // othersMissBrokers reports whether other nodes reach some of the brokers, but none reaches all.
 func (n *Node) othersMissBrokers(ctx context.Context) bool {
-	reaches := map[ownership.Reach]bool{}
+	reaches := map[cluster.Reach]bool{}
 	for _, c := range n.coord.Conditions(ctx) {
 		if c.Node != n.coord.NodeID() && c.Problem == "" {
 			reaches[c.Fitness.Kafka] = true
 		}
 	}
-	return reaches[ownership.Partial] && !reaches[ownership.Reachable]
+	return reaches[cluster.Partial] && !reaches[cluster.Reachable]
 }
 
 // findMissingBrokers returns nil if all brokers answer.
@@ -140,7 +140,7 @@ func silentBrokers(ctx context.Context, client *kafka.Client, topics []kafka.Top
 
 // brokerNeed says which brokers a task needs, in addition to the leaders of its own partitions.
 type brokerNeed struct {
-	task ownership.Task
+	task cluster.Task
 	// all is set for the tasks of sources and event stores. They use several topics and a coordinator, which may be on any broker.
 	all bool
 	// deadLetters is the topic to which the task writes failed records, or "".
@@ -163,7 +163,7 @@ func (n *Node) brokerNeeds() []brokerNeed {
 			deadLetters = sink.DLQTopic
 		}
 		for _, t := range tasks {
-			needs = append(needs, brokerNeed{task: t, all: all && t.ID.Kind == ownership.PartitionTask, deadLetters: deadLetters})
+			needs = append(needs, brokerNeed{task: t, all: all && t.ID.Kind == cluster.PartitionTask, deadLetters: deadLetters})
 		}
 	}
 

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"sluice.io/sluice/coordinator"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -71,7 +71,7 @@ type behindFirewall struct {
 }
 
 func (f *behindFirewall) Context() context.Context {
-	return standin.With(f.TB.Context(), func(ctx context.Context, network, address string) (net.Conn, error) {
+	return testhook.With(f.TB.Context(), func(ctx context.Context, network, address string) (net.Conn, error) {
 		if !f.isOpen.Load() && slices.Contains(f.blocked, address) {
 			return nil, syscall.EHOSTUNREACH
 		}
@@ -102,7 +102,7 @@ func TestANodeThatAloneReachesOnlyTheBootstrapAddressIsNotReady(t *testing.T) {
 	late := join(firewall, "n4")
 	proc.Eventually(t, time.Minute, "n4 has checked its lake and the brokers", func() (bool, string) {
 		f := late.fitness()
-		return f.Lake == ownership.Reachable && f.Kafka == ownership.Partial, fmt.Sprint(f)
+		return f.Lake == cluster.Reachable && f.Kafka == cluster.Partial, fmt.Sprint(f)
 	})
 	expect.Contains(t, late.call("GET", "/readyz", "", http.StatusServiceUnavailable), "advertised.listeners")
 
@@ -112,8 +112,8 @@ func TestANodeThatAloneReachesOnlyTheBootstrapAddressIsNotReady(t *testing.T) {
 
 func TestWhichTasksNeedABroker(t *testing.T) {
 	leaders := map[string]map[int32]string{"t": {0: "a", 1: "b"}, "failed": {0: "b"}}
-	reads := func(partitions ...int32) ownership.Task {
-		return ownership.Task{ID: ownership.TaskID{Kind: ownership.PartitionTask, Topic: "t"}, Partitions: partitions}
+	reads := func(partitions ...int32) cluster.Task {
+		return cluster.Task{ID: cluster.TaskID{Kind: cluster.PartitionTask, Topic: "t"}, Partitions: partitions}
 	}
 
 	for _, x := range []struct {

@@ -5,11 +5,11 @@ import (
 	"maps"
 	"testing"
 
-	"sluice.io/sluice/connectors/columnar/parquet"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/parquet"
 	"sluice.io/sluice/internal/testkit/broker"
 )
 

@@ -3,8 +3,8 @@ package node
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice.io/sluice/connectors/store/cache"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/lake/objstore/cache"
+	"sluice.io/sluice/internal/sys/memshare"
 )
 
 // newCache returns the cache that all readers of a node share, and registers its metrics.

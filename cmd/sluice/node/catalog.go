@@ -12,9 +12,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/iceberg/catalog"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/iceberg/catalog"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -137,7 +137,7 @@ func (r *registrar) round(ctx context.Context) map[string]error {
 	return problems
 }
 
-func (r *registrar) register(ctx context.Context, name lakenames.Name, path string) error {
+func (r *registrar) register(ctx context.Context, name lakeformat.Name, path string) error {
 	root, err := r.n.names.Root(ctx)
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/proc"
@@ -77,7 +77,7 @@ func TestSinkKeepsACatalogURLThatWasIgnored(t *testing.T) {
 	stored := map[string]string{"name": "a", "connector.class": "LakehouseSink", "topics": "db", "catalog.url": "glue://?region=eu-central-1"}
 	body, _ := json.Marshal(stored) // strings marshal
 	n.call("PUT", "/connectors/a/config", string(body), http.StatusBadRequest)
-	if _, err := n.coord.Create(t.Context(), "a", stored, ownership.TargetRunning); err != nil { // as an earlier release has stored it
+	if _, err := n.coord.Create(t.Context(), "a", stored, cluster.TargetRunning); err != nil { // as an earlier release has stored it
 		t.Fatal(err)
 	}
 

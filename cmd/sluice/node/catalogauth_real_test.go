@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/icebergrest"
 	"sluice.io/sluice/internal/testkit/proc"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/iceberg/catalog"
-	"sluice.io/sluice/internal/sinkcatalog"
+	"sluice.io/sluice/internal/lake/iceberg/catalog"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -15,7 +15,7 @@ func TestACatalogsDelayIsShownWithTheFirstTaskOfItsConnector(t *testing.T) {
 
 	all := catalogFigures(delays, "")
 	for _, connector := range []string{"a", "a", "b", "unpublished"} {
-		all = append(all, ownership.TaskFigures{ID: ownership.TaskID{Connector: connector}})
+		all = append(all, cluster.TaskFigures{ID: cluster.TaskID{Connector: connector}})
 	}
 
 	var shown []int64

@@ -14,8 +14,8 @@ import (
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 var (
@@ -28,7 +28,7 @@ var (
 // certificateMetrics reports when the certificates of the node and of its connectors expire.
 type certificateMetrics struct {
 	s          *settings.Settings
-	connectors func() []ownership.Connector
+	connectors func() []cluster.Connector
 	secrets    config.Secrets
 
 	mu sync.Mutex
@@ -43,7 +43,7 @@ type expiries = map[string]time.Time
 // connectorClient identifies the Kafka properties of a connector that have a prefix such as "consumer.override.".
 type connectorClient struct{ connector, prefix string }
 
-func newCertificateMetrics(s *settings.Settings, connectors func() []ownership.Connector, secrets config.Secrets) *certificateMetrics {
+func newCertificateMetrics(s *settings.Settings, connectors func() []cluster.Connector, secrets config.Secrets) *certificateMetrics {
 	return &certificateMetrics{s: s, connectors: connectors, secrets: secrets, ofNode: nodeExpiries(s)}
 }
 

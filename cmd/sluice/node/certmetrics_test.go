@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/coordinator/peer"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -29,7 +29,7 @@ func TestExpiryMetricsFollowTheCertificatesInUse(t *testing.T) {
 		Kafka:   map[string]string{"ssl.truststore.location": ca, "ssl.certificate.location": cert, "ssl.key.location": key},
 	}
 
-	connectors := []ownership.Connector{{Name: "inherits"}, {
+	connectors := []cluster.Connector{{Name: "inherits"}, {
 		Name: "shop",
 		Config: map[string]string{
 			"consumer.override.ssl.certificate.location": "${env:CERT}",
@@ -39,7 +39,7 @@ func TestExpiryMetricsFollowTheCertificatesInUse(t *testing.T) {
 
 	secrets := config.Secrets{Lookup: func(string) (string, bool) { return cert, true }}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(newCertificateMetrics(s, func() []ownership.Connector { return connectors }, secrets))
+	registry.MustRegister(newCertificateMetrics(s, func() []cluster.Connector { return connectors }, secrets))
 	expect := func(hours float64) {
 		t.Helper()
 		families, err := registry.Gather()

@@ -15,17 +15,17 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/registry"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/blob"
-	"sluice.io/sluice/connectors/store/cache"
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/connectors/schemaregistry"
 	"sluice.io/sluice/coordinator/peer"
-	"sluice.io/sluice/internal/iceberg/publisher"
-	"sluice.io/sluice/internal/lakelayer"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/iceberg/publisher"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/blob"
+	"sluice.io/sluice/internal/lake/objstore/cache"
+	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/lake/objstore/middleware"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 )
 
 // checkProperties returns what is wrong with the settings under kafka., without connecting.
@@ -133,7 +133,7 @@ func (n *Node) reach(ctx context.Context, s *config.Sink) []config.Problem {
 	if p := n.lakes.probe(ctx, s.LakeURL); p != "" {
 		out = append(out, config.Problem{Key: "lake.url", Reason: p})
 	}
-	out = append(out, registry.Reach(ctx, s)...)
+	out = append(out, schemaregistry.Reach(ctx, s)...)
 	out = append(out, n.reachBroker(ctx, "consumer.override.", s.ConsumerOverride)...)
 	out = append(out, n.reachBroker(ctx, "producer.override.", s.ProducerOverride)...)
 	return append(out, n.reachBroker(ctx, "admin.override.", s.AdminOverride)...)
@@ -190,11 +190,11 @@ type lakes struct {
 	opening sync.Mutex
 
 	mu   sync.Mutex
-	open map[string]store.Bucket
+	open map[string]objstore.Bucket
 }
 
 // opened returns a lake if it is open, and otherwise nil.
-func (l *lakes) opened(url string) store.Bucket {
+func (l *lakes) opened(url string) objstore.Bucket {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.open[url]
@@ -207,14 +207,14 @@ func (l *lakes) check(ctx context.Context, url string) error {
 	return l.guard(ctx, url)
 }
 
-func (l *lakes) get(ctx context.Context, url string) (store.Bucket, error) {
+func (l *lakes) get(ctx context.Context, url string) (objstore.Bucket, error) {
 	if err := l.check(ctx, url); err != nil {
 		return nil, err
 	}
 	return l.getUnchecked(ctx, url)
 }
 
-func (l *lakes) getUnchecked(ctx context.Context, url string) (store.Bucket, error) {
+func (l *lakes) getUnchecked(ctx context.Context, url string) (objstore.Bucket, error) {
 	if b := l.opened(url); b != nil {
 		return b, nil
 	}
@@ -233,7 +233,7 @@ func (l *lakes) getUnchecked(ctx context.Context, url string) (store.Bucket, err
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.open == nil {
-		l.open = map[string]store.Bucket{}
+		l.open = map[string]objstore.Bucket{}
 	}
 
 	if l.journal != nil {
@@ -278,7 +278,7 @@ func (l *lakes) probeUnchecked(ctx context.Context, url string) string {
 		return problem
 	}
 
-	if lakelayer.IsLocal(b) {
+	if middleware.IsLocal(b) {
 		return ""
 	}
 	// D2 depends on the store's conditional writes. A store that accepts the condition and ignores it would silently
@@ -290,7 +290,7 @@ func (l *lakes) probeUnchecked(ctx context.Context, url string) string {
 }
 
 // probeReading is the part of probeUnchecked that writes nothing.
-func (l *lakes) probeReading(ctx context.Context, url string) (_ store.Bucket, problem string) {
+func (l *lakes) probeReading(ctx context.Context, url string) (_ objstore.Bucket, problem string) {
 	b, err := l.getUnchecked(ctx, url)
 	if err != nil {
 		return nil, err.Error()
@@ -298,8 +298,8 @@ func (l *lakes) probeReading(ctx context.Context, url string) (_ store.Bucket, p
 
 	for _, err := range b.List(delta.SkimLogs(ctx), "", "") {
 		switch {
-		case err == nil, errors.Is(err, store.ErrNotFound):
-		case errors.Is(err, store.ErrPermission):
+		case err == nil, errors.Is(err, objstore.ErrNotFound):
+		case errors.Is(err, objstore.ErrPermission):
 			return nil, fmt.Sprintf("object storage denied access: %v; check the credentials of this process", err)
 		default:
 			return nil, fmt.Sprintf("the lake cannot be listed: %v; check that the bucket exists and the address is correct", err)

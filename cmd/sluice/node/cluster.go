@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/cmd/sluice/internal/reveal"
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/cmd/sluice/node/reveal"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/worker"
 )
 
@@ -24,7 +24,7 @@ var _ api.Cluster = clusterPort{}
 const catchUpTimeout = 200 * time.Millisecond
 
 // recorded calls write, which turns a copy of a connector into what it has stored, and records the difference as activity.
-func (p clusterPort) recorded(ctx context.Context, name string, write func(*ownership.Connector) error) (ownership.Connector, error) {
+func (p clusterPort) recorded(ctx context.Context, name string, write func(*cluster.Connector) error) (cluster.Connector, error) {
 	if !p.LeaderInfo().Self {
 		brief, cancel := context.WithTimeout(ctx, catchUpTimeout)
 		_ = p.Sync(brief) // At worst, the difference includes a change that was just made through another node.
@@ -34,7 +34,7 @@ func (p clusterPort) recorded(ctx context.Context, name string, write func(*owne
 	before, _ := p.Connector(name) // It is the zero value for a new one.
 	after := before
 	if err := write(&after); err != nil {
-		return ownership.Connector{}, err
+		return cluster.Connector{}, err
 	}
 
 	p.n.activity.Load().RecordChange(ctx, before, after)
@@ -42,25 +42,25 @@ func (p clusterPort) recorded(ctx context.Context, name string, write func(*owne
 }
 
 // change is recorded for a write that can take the writer away from a topic.
-func (p clusterPort) change(ctx context.Context, name string, write func(*ownership.Connector) error) (ownership.Connector, error) {
-	return p.recorded(ctx, name, func(c *ownership.Connector) error {
+func (p clusterPort) change(ctx context.Context, name string, write func(*cluster.Connector) error) (cluster.Connector, error) {
+	return p.recorded(ctx, name, func(c *cluster.Connector) error {
 		return p.connectors.Change(name, func() error { return write(c) })
 	})
 }
 
 // Create implements api.Cluster.
 func (p clusterPort) Create(ctx context.Context, name string, config map[string]string,
-	initial ownership.TargetState) (ownership.Connector, error) {
+	initial cluster.TargetState) (cluster.Connector, error) {
 	c, err := p.Coordinator.Create(ctx, name, config, initial)
 	if err == nil {
-		p.n.activity.Load().RecordChange(ctx, ownership.Connector{}, c)
+		p.n.activity.Load().RecordChange(ctx, cluster.Connector{}, c)
 	}
 	return c, err
 }
 
 // SetTarget implements api.Cluster.
-func (p clusterPort) SetTarget(ctx context.Context, name string, target ownership.TargetState) error {
-	_, err := p.recorded(ctx, name, func(c *ownership.Connector) error {
+func (p clusterPort) SetTarget(ctx context.Context, name string, target cluster.TargetState) error {
+	_, err := p.recorded(ctx, name, func(c *cluster.Connector) error {
 		c.Target = target
 		return p.Coordinator.SetTarget(ctx, name, target)
 	})
@@ -69,9 +69,9 @@ func (p clusterPort) SetTarget(ctx context.Context, name string, target ownershi
 
 // Delete implements api.Cluster. The cluster remembers what the connector has hidden, to compare its successors with that.
 func (p clusterPort) Delete(ctx context.Context, name string) error {
-	_, err := p.change(ctx, name, func(c *ownership.Connector) error {
+	_, err := p.change(ctx, name, func(c *cluster.Connector) error {
 		hidden := reveal.ToRemember(c.Config)
-		*c = ownership.Connector{}
+		*c = cluster.Connector{}
 		if hidden != nil {
 			return p.Coordinator.DeleteFromFile(ctx, name, hidden)
 		}
@@ -81,8 +81,8 @@ func (p clusterPort) Delete(ctx context.Context, name string) error {
 }
 
 // Put implements api.Cluster.
-func (p clusterPort) Put(ctx context.Context, name string, config map[string]string) (c ownership.Connector, created bool, err error) {
-	c, err = p.change(ctx, name, func(c *ownership.Connector) (err error) {
+func (p clusterPort) Put(ctx context.Context, name string, config map[string]string) (c cluster.Connector, created bool, err error) {
+	c, err = p.change(ctx, name, func(c *cluster.Connector) (err error) {
 		*c, created, err = p.Coordinator.Put(ctx, name, config)
 		return err
 	})
@@ -90,8 +90,8 @@ func (p clusterPort) Put(ctx context.Context, name string, config map[string]str
 }
 
 // PutFromFile implements connectordir.Cluster.
-func (p clusterPort) PutFromFile(ctx context.Context, next ownership.Connector) error {
-	_, err := p.change(activity.WithCaller(ctx, "file "+next.Origin.File), next.Name, func(c *ownership.Connector) error {
+func (p clusterPort) PutFromFile(ctx context.Context, next cluster.Connector) error {
+	_, err := p.change(activity.WithCaller(ctx, "file "+next.Origin.File), next.Name, func(c *cluster.Connector) error {
 		*c = next
 		return p.Coordinator.PutFromFile(ctx, next)
 	})
@@ -101,16 +101,16 @@ func (p clusterPort) PutFromFile(ctx context.Context, next ownership.Connector) 
 // DeleteFromFile implements connectordir.Cluster.
 func (p clusterPort) DeleteFromFile(ctx context.Context, name string, remember map[string]string) error {
 	old, _ := p.Connector(name) // If it is missing, the deletion fails.
-	_, err := p.change(activity.WithCaller(ctx, "file "+old.Origin.File), name, func(c *ownership.Connector) error {
-		*c = ownership.Connector{}
+	_, err := p.change(activity.WithCaller(ctx, "file "+old.Origin.File), name, func(c *cluster.Connector) error {
+		*c = cluster.Connector{}
 		return p.Coordinator.DeleteFromFile(ctx, name, remember)
 	})
 	return err
 }
 
 // Patch implements api.Cluster.
-func (p clusterPort) Patch(ctx context.Context, name string, patch map[string]*string) (ownership.Connector, error) {
-	return p.change(ctx, name, func(c *ownership.Connector) (err error) {
+func (p clusterPort) Patch(ctx context.Context, name string, patch map[string]*string) (cluster.Connector, error) {
+	return p.change(ctx, name, func(c *cluster.Connector) (err error) {
 		*c, err = p.Coordinator.Patch(ctx, name, patch)
 		return err
 	})

@@ -5,20 +5,20 @@ import (
 	"fmt"
 	"time"
 
-	"sluice.io/sluice/connectors/lakestate"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/iceberg/publisher"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/iceberg/publisher"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // catalogTimeout limits the question whether a catalog has a version.
 const catalogTimeout = 10 * time.Second
 
 // completeness answers the requests of table wait.
-func (n *Node) completeness(ctx context.Context, q restapi.CompletenessQuery) (restapi.Completeness, error) {
-	out, err := n.connectors.Completeness(ctx, q, func(w *lineage.Writer, place lineage.Place, version lakestate.Table) string {
+func (n *Node) completeness(ctx context.Context, q apitypes.CompletenessQuery) (apitypes.Completeness, error) {
+	out, err := n.connectors.Completeness(ctx, q, func(w *lineage.Writer, place lineage.Place, version consistent.Table) string {
 		return n.awaitedPublication(ctx, w, place, version)
 	})
 	if err != nil {
@@ -35,12 +35,12 @@ func (n *Node) completeness(ctx context.Context, q restapi.CompletenessQuery) (r
 }
 
 // awaitedPublication returns why a table's catalog does not show a version, or "" if it does or the table is in no catalog.
-func (n *Node) awaitedPublication(ctx context.Context, w *lineage.Writer, place lineage.Place, version lakestate.Table) string {
+func (n *Node) awaitedPublication(ctx context.Context, w *lineage.Writer, place lineage.Place, version consistent.Table) string {
 	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
 	defer cancel()
 
 	route := n.publishing.router()
-	target := route(place.Lake, place.Path, lakenames.Of(place.Path))
+	target := route(place.Lake, place.Path, lakeformat.Of(place.Path))
 	if target.Destination == (publisher.Destination{}) || claim.Root(target.Destination.Lake) != claim.Root(place.Lake) {
 		return ""
 	}

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/icebergrest"
 	"sluice.io/sluice/internal/testkit/proc"

@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/worker"
 )
 
 // Withhold keeps some tasks from starting. It must be called before Run.
-func (n *Node) Withhold(held func(ownership.TaskID) bool) { n.worker.Withhold(held) }
+func (n *Node) Withhold(held func(cluster.TaskID) bool) { n.worker.Withhold(held) }
 
 // ForgetTopics makes the node forget the ids of topics, and all other state except for its connectors and dashboards. Nothing else may
 // change those meanwhile.

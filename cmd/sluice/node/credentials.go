@@ -9,8 +9,8 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // ownCredentials returns the limits for the node's credentials. There are none if callers are not identified.
@@ -27,7 +27,7 @@ const strayKind = "credentials-sent-elsewhere"
 type discovery struct{ n *Node }
 
 // Discover implements coordinator.Discovery.
-func (d discovery) Discover(ctx context.Context, c ownership.Connector) ([]ownership.Topic, []ownership.Task, error) {
+func (d discovery) Discover(ctx context.Context, c cluster.Connector) ([]cluster.Topic, []cluster.Task, error) {
 	d.n.noteStrays(c, d.n.connectors.Defaults.ForTasks())
 	d.n.noteUnknownReferences(c)
 	return d.n.connectors.Discover(ctx, c)
@@ -35,7 +35,7 @@ func (d discovery) Discover(ctx context.Context, c ownership.Connector) ([]owner
 
 // noteStrays keeps the notices of a connector that sends the node's credentials to other addresses. Only one that was accepted
 // under other rules can do so.
-func (n *Node) noteStrays(c ownership.Connector, d config.Defaults) {
+func (n *Node) noteStrays(c cluster.Connector, d config.Defaults) {
 	var open []notice.Notice
 	strays := n.strays.Get(c, func() ([]config.Stray, bool) { return config.Strays(c.Named().Config, d), true })
 	for _, s := range strays {

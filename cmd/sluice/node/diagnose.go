@@ -17,11 +17,11 @@ import (
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/registry"
+	"sluice.io/sluice/connectors/schemaregistry"
 	"sluice.io/sluice/coordinator/peer"
-	"sluice.io/sluice/internal/iceberg/catalog"
-	"sluice.io/sluice/internal/iceberg/publisher"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/lake/iceberg/catalog"
+	"sluice.io/sluice/internal/lake/iceberg/publisher"
+	"sluice.io/sluice/internal/sys/memshare"
 )
 
 // Finding is one line of a diagnosis. Problem is empty when all is well.
@@ -162,7 +162,7 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 	}
 
 	d := n.defaults()
-	for _, p := range registry.Reach(ctx, &config.Sink{KeyConverter: d.KeyConverter, ValueConverter: d.ValueConverter}) {
+	for _, p := range schemaregistry.Reach(ctx, &config.Sink{KeyConverter: d.KeyConverter, ValueConverter: d.ValueConverter}) {
 		add(p.Key, "", errors.New(p.Reason))
 	}
 

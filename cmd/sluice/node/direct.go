@@ -6,8 +6,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker"
 )
 
@@ -21,8 +21,8 @@ func (n *Node) useDirectSources(base kafka.Properties, defaults config.Defaults)
 	}
 
 	n.direct = worker.NewDirectSources(worker.DirectOptions{
-		Lake:       func(ctx context.Context) (store.Bucket, error) { return n.lakes.get(ctx, n.o.Settings.LakeURL) },
-		Connectors: func() []ownership.Connector { return n.coord.Connectors() },
+		Lake:       func(ctx context.Context) (objstore.Bucket, error) { return n.lakes.get(ctx, n.o.Settings.LakeURL) },
+		Connectors: func() []cluster.Connector { return n.coord.Connectors() },
 		Defaults:   defaults.ForTasks(),
 		Broker:     n.o.EmbeddedBroker,
 	})

@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // The methods in this file are for commands that run a node inside their own process, such as `sluice mirror`.
@@ -20,13 +20,13 @@ func (n *Node) SaveChanges(b api.Backup) {
 }
 
 // Connectors returns all connectors, sorted by name.
-func (n *Node) Connectors() []ownership.Connector { return n.coord.Connectors() }
+func (n *Node) Connectors() []cluster.Connector { return n.coord.Connectors() }
 
 // Dashboards returns all dashboards, sorted by name.
-func (n *Node) Dashboards() []ownership.Dashboard { return n.coord.Dashboards() }
+func (n *Node) Dashboards() []cluster.Dashboard { return n.coord.Dashboards() }
 
 // Seed replaces all connectors and dashboards in one step.
-func (n *Node) Seed(ctx context.Context, connectors []ownership.Connector, dashboards []ownership.Dashboard) error {
+func (n *Node) Seed(ctx context.Context, connectors []cluster.Connector, dashboards []cluster.Dashboard) error {
 	n.restoring.begin()
 	return n.coord.Seed(ctx, connectors, dashboards)
 }

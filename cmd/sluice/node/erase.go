@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/internal/activity"
+	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/worker"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"sluice.io/sluice/api/events"
-	"sluice.io/sluice/cmd/sluice/internal/eventstores"
+	"sluice.io/sluice/cmd/sluice/node/eventstores"
 	"sluice.io/sluice/connectors/config"
 )
 

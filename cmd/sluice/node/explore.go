@@ -10,9 +10,9 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/registry"
+	"sluice.io/sluice/connectors/schemaregistry"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/forecast"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // serveExplorer shows topics, records and the tables of databases to those who set up a connector. Records are rows, and follow
@@ -44,7 +44,7 @@ func (n *Node) serveExplorer() {
 		},
 		Sample: func(ctx context.Context, sink *config.Sink, topic string) (any, error) {
 			if n.o.Settings.Queries == "false" {
-				return nil, ownership.Errorf(ownership.ErrInvalid, "%w", errQueriesOff)
+				return nil, cluster.Errorf(cluster.ErrInvalid, "%w", errQueriesOff)
 			}
 			return withOwnFormats(func(all *cdc.Registry) (any, error) { return n.connectors.Sample(ctx, all, sink, topic) })
 		},
@@ -54,7 +54,7 @@ func (n *Node) serveExplorer() {
 // withOwnFormats calls sample with formats that have their own clients of schema registries. Those of the tasks would keep a client for
 // every draft of a configuration.
 func withOwnFormats[T any](sample func(*cdc.Registry) (T, error)) (result T, err error) {
-	registries := registry.New()
+	registries := schemaregistry.New()
 	defer registries.Close()
 
 	all := formats.Default()

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/columnar/derivedid"
-	"sluice.io/sluice/connectors/columnar/parquet"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/columnar/derivedid"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/parquet"
 	"sluice.io/sluice/internal/notice"
 )
 

@@ -10,10 +10,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/cmd/sluice/internal/autorestart"
-	"sluice.io/sluice/cmd/sluice/internal/connectordir"
+	"sluice.io/sluice/cmd/sluice/node/autorestart"
+	"sluice.io/sluice/cmd/sluice/node/connectordir"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/worker"
 )
 
@@ -89,9 +89,9 @@ func (r fileRules) Complete(ctx context.Context, props, current map[string]strin
 }
 
 // Checker implements connectordir.Rules.
-func (r fileRules) Checker(planned []ownership.Connector) func(context.Context, ownership.Connector) error {
+func (r fileRules) Checker(planned []cluster.Connector) func(context.Context, cluster.Connector) error {
 	connectors := r.among(planned)
-	return func(ctx context.Context, c ownership.Connector) error {
+	return func(ctx context.Context, c cluster.Connector) error {
 		for source, sink := range r.n.mirrorSinks() {
 			if c.Name == source || c.Name == sink {
 				return errors.New("the mirror configures this connector itself: choose another name, or use mirror.properties")
@@ -102,7 +102,7 @@ func (r fileRules) Checker(planned []ownership.Connector) func(context.Context, 
 }
 
 // ShareTables implements connectordir.Rules. Since next is valid, only an overlap makes its validation fail.
-func (r fileRules) ShareTables(ctx context.Context, stored, next ownership.Connector) bool {
+func (r fileRules) ShareTables(ctx context.Context, stored, next cluster.Connector) bool {
 	stored.Config = maps.Clone(stored.Config)
 	for key := range stored.Config {
 		if config.SecretName(key) && config.HasReference(stored.Config[key]) { // it may have been removed together with the connector
@@ -110,7 +110,7 @@ func (r fileRules) ShareTables(ctx context.Context, stored, next ownership.Conne
 		}
 	}
 
-	others := []ownership.Connector{stored}
+	others := []cluster.Connector{stored}
 	connectors := r.among(others)
 	if !connectors.CanRun(stored) { // Its tables are unknown, so they may be any.
 		return writesTables(stored) && writesTables(next)
@@ -119,13 +119,13 @@ func (r fileRules) ShareTables(ctx context.Context, stored, next ownership.Conne
 }
 
 // writesTables reports whether a connector is no source, without parsing its configuration.
-func writesTables(c ownership.Connector) bool {
+func writesTables(c cluster.Connector) bool {
 	plugin := config.NewRegistry("").Connector(c.Config["connector.class"])
 	return plugin == nil || !slices.Contains(config.SourceClasses(), plugin.Class)
 }
 
 // among returns the node's classes for a cluster with other connectors. They share no caches with those of the real cluster.
-func (r fileRules) among(connectors []ownership.Connector) *worker.Connectors {
+func (r fileRules) among(connectors []cluster.Connector) *worker.Connectors {
 	out := &worker.Connectors{Node: r.n.connectors.Node, Defaults: r.n.connectors.Defaults}
 	out.Cluster = plannedCluster{r.n.observed(), connectors}
 	return out
@@ -134,8 +134,8 @@ func (r fileRules) among(connectors []ownership.Connector) *worker.Connectors {
 // plannedCluster lists the connectors that a cluster will have.
 type plannedCluster struct {
 	observedCluster
-	planned []ownership.Connector
+	planned []cluster.Connector
 }
 
 // Connectors returns the planned connectors.
-func (c plannedCluster) Connectors() []ownership.Connector { return c.planned }
+func (c plannedCluster) Connectors() []cluster.Connector { return c.planned }

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -39,9 +39,9 @@ func (v volume) set(files ...string) {
 }
 
 // awaitFiles waits for a state of connectors.dir whose detail contains a text, and returns the version.
-func (n *testNode) awaitFiles(state ownership.FilesState, detail string) string {
+func (n *testNode) awaitFiles(state cluster.FilesState, detail string) string {
 	n.tb.Helper()
-	var got ownership.FilesStatus
+	var got cluster.FilesStatus
 	proc.Eventually(n.tb, time.Minute, fmt.Sprint("the files are ", state, ": ", detail), func() (bool, string) {
 		got = n.files.Load().Status()
 		return got.State == state && strings.Contains(got.Detail, detail), fmt.Sprint(got)
@@ -56,7 +56,7 @@ func (n *testNode) wantConfig(name, text string) {
 	}
 }
 
-func (n *testNode) wantTarget(name string, want ownership.TargetState) {
+func (n *testNode) wantTarget(name string, want cluster.TargetState) {
 	n.tb.Helper()
 	if c, err := n.coord.Connector(name); c.Target != want {
 		n.tb.Fatalf("%s is %s, want %s: %v", name, c.Target, want, err)
@@ -95,15 +95,15 @@ func TestFilesInAClusterOfThree(t *testing.T) {
 	lead("n3")
 	lead("n1")
 	setAll("shop.yaml", shopFile)
-	first := n2.awaitFiles(ownership.FilesApplied, "")
+	first := n2.awaitFiles(cluster.FilesApplied, "")
 	h.flows(n1)
 
 	// The nodes differ for a while, also across a change of the leader.
 	volumes["n1"].set("shop.yaml", maskedFile)
 	volumes["n2"].set("shop.yaml", maskedFile)
-	second := n2.awaitFiles(ownership.FilesWaiting, "node n3 has version "+first)
+	second := n2.awaitFiles(cluster.FilesWaiting, "node n3 has version "+first)
 	lead("n3")
-	n2.awaitFiles(ownership.FilesWaiting, "node n1 has version "+second)
+	n2.awaitFiles(cluster.FilesWaiting, "node n1 has version "+second)
 	if c, _ := n3.coord.Connector("shop"); c.Config["silver.columns.mask"] != "" {
 		t.Fatal("a version was applied that a node does not have")
 	}
@@ -114,19 +114,19 @@ func TestFilesInAClusterOfThree(t *testing.T) {
 	n3 = h.start("n3", "connectors.dir", volumes["n3"].dir)
 	nodes["n3"] = n3
 	lead("n3")
-	n3.awaitFiles(ownership.FilesWaiting, "node n1 has version "+second)
+	n3.awaitFiles(cluster.FilesWaiting, "node n1 has version "+second)
 	n3.wantConfig("shop", "email")
 
 	// A real rollback waits for a confirmation, and so does everything else in it.
 	rollback := []string{"shop.yaml", shopFile, "items.yaml", "topics: items"}
 	setAll(rollback...)
-	version := n1.awaitFiles(ownership.FilesUnconfirmed, "shop.yaml: connector shop removes email from silver.columns.mask")
+	version := n1.awaitFiles(cluster.FilesUnconfirmed, "shop.yaml: connector shop removes email from silver.columns.mask")
 	n1.until("/metrics", "sluice_connector_files_blocked 1")
 	n1.call("POST", filesPath+"/confirm?version="+first, "", http.StatusBadRequest)
 	n3.wantConfig("shop", "email")
 	n3.call("GET", "/connectors/items", "", http.StatusNotFound)
 	n1.call("POST", filesPath+"/confirm?version="+version, "", http.StatusAccepted)
-	n1.awaitFiles(ownership.FilesApplied, "")
+	n1.awaitFiles(cluster.FilesApplied, "")
 	n1.until("/connectors/shop/config", `"name":"shop","topics":"orders"}`)
 	n1.wantConfig("items", "items")
 
@@ -134,7 +134,7 @@ func TestFilesInAClusterOfThree(t *testing.T) {
 	setAll("shop.yaml", maskedFile)
 	n1.until("/connectors/shop/config", "email")
 	setAll(rollback...)
-	n1.awaitFiles(ownership.FilesUnconfirmed, "email")
+	n1.awaitFiles(cluster.FilesUnconfirmed, "email")
 }
 
 // startWithFiles starts a cluster of one with connectors.dir.
@@ -183,7 +183,7 @@ func TestFilesAndREST(t *testing.T) {
 	_, err := n.coord.Patch(t.Context(), "shop", map[string]*string{"commit.interval.ms": new("77")})
 	h.must(err)
 	n.until("/connectors/shop/config", `"commit.interval.ms":"50"`)
-	n.wantTarget("shop", ownership.TargetStopped)
+	n.wantTarget("shop", cluster.TargetStopped)
 
 	// Without the setting, the connector can be changed again.
 	n = h.start("n1")
@@ -196,7 +196,7 @@ func TestStatesOfFiles(t *testing.T) {
 	t.Parallel()
 	_, v, n := startWithFiles(t)
 	serial := 0
-	apply := func(state string, want ownership.TargetState) {
+	apply := func(state string, want cluster.TargetState) {
 		t.Helper()
 		serial++
 		v.set("shop.yaml", fmt.Sprintf("%sconfig: {topics: orders, note: change%d}", state, serial))
@@ -204,16 +204,16 @@ func TestStatesOfFiles(t *testing.T) {
 		n.wantTarget("shop", want)
 	}
 
-	apply("state: paused\n", ownership.TargetPaused)
+	apply("state: paused\n", cluster.TargetPaused)
 	n.call("PUT", "/connectors/shop/resume", "", http.StatusAccepted)
-	apply("state: paused\n", ownership.TargetRunning)
-	apply("state: stopped\n", ownership.TargetStopped)
-	apply("", ownership.TargetRunning)
+	apply("state: paused\n", cluster.TargetRunning)
+	apply("state: stopped\n", cluster.TargetStopped)
+	apply("", cluster.TargetRunning)
 	n.call("PUT", "/connectors/shop/pause", "", http.StatusAccepted)
-	apply("", ownership.TargetPaused)
-	apply("state: running\n", ownership.TargetRunning)
+	apply("", cluster.TargetPaused)
+	apply("state: running\n", cluster.TargetRunning)
 	n.call("PUT", "/connectors/shop/pause", "", http.StatusAccepted)
-	apply("", ownership.TargetPaused)
+	apply("", cluster.TargetPaused)
 }
 
 func TestFilesThatAreNotApplied(t *testing.T) {
@@ -221,19 +221,19 @@ func TestFilesThatAreNotApplied(t *testing.T) {
 	_, v, n := startWithFiles(t)
 	n.createSink("other", "items")
 	v.set("shop.yaml", maskedFile)
-	n.awaitFiles(ownership.FilesApplied, "")
+	n.awaitFiles(cluster.FilesApplied, "")
 
 	for _, c := range []struct {
 		files  []string
-		state  ownership.FilesState
+		state  cluster.FilesState
 		detail string
 	}{
-		{[]string{"a.yaml", "topics: a", "b.yaml", "topics: b\nsilver.scd.type: 7"}, ownership.FilesInvalid, "b.yaml: connector b"},
-		{[]string{"a.yaml", "topics: a", "b.yaml", "topics: a"}, ownership.FilesInvalid, "one writer"},
-		{[]string{"a.yaml", "topics: a", "shop.yaml", "topcs: orders"}, ownership.FilesInvalid, "shop.yaml has neither"},
-		{[]string{"renamed.yaml", shopFile}, ownership.FilesUnconfirmed, "connector renamed removes email"},
-		{[]string{"renamed.yaml", "topics.regex: orders"}, ownership.FilesUnconfirmed, "connector renamed removes email"},
-		{nil, ownership.FilesEmpty, "keep running"},
+		{[]string{"a.yaml", "topics: a", "b.yaml", "topics: b\nsilver.scd.type: 7"}, cluster.FilesInvalid, "b.yaml: connector b"},
+		{[]string{"a.yaml", "topics: a", "b.yaml", "topics: a"}, cluster.FilesInvalid, "one writer"},
+		{[]string{"a.yaml", "topics: a", "shop.yaml", "topcs: orders"}, cluster.FilesInvalid, "shop.yaml has neither"},
+		{[]string{"renamed.yaml", shopFile}, cluster.FilesUnconfirmed, "connector renamed removes email"},
+		{[]string{"renamed.yaml", "topics.regex: orders"}, cluster.FilesUnconfirmed, "connector renamed removes email"},
+		{nil, cluster.FilesEmpty, "keep running"},
 	} {
 		before := n.files.Load().Status()
 		v.set(c.files...)
@@ -265,9 +265,9 @@ func TestADeletedConnectorDoesNotReturnWithoutItsMask(t *testing.T) {
 	}
 
 	v.set("shop.yaml", shopFile)
-	n.awaitFiles(ownership.FilesUnconfirmed, "connector shop removes email")
+	n.awaitFiles(cluster.FilesUnconfirmed, "connector shop removes email")
 	v.set("renamed.yaml", "topics.regex: orders")
-	version := n.awaitFiles(ownership.FilesUnconfirmed, "connector renamed removes email")
+	version := n.awaitFiles(cluster.FilesUnconfirmed, "connector renamed removes email")
 	n.call("POST", filesPath+"/confirm?version="+version, "", http.StatusAccepted)
 	n.until("/connectors", `["renamed"]`)
 
@@ -282,7 +282,7 @@ func TestGoldTableFromAFile(t *testing.T) {
 	h, v, n := startWithFiles(t)
 	v.set("shop.yaml", shopFile, "total.sql", "SELECT count(*) AS n FROM orders",
 		"total.yaml", "connector.class: LakehouseGold\ngold.query: '@total.sql'")
-	n.awaitFiles(ownership.FilesApplied, "")
+	n.awaitFiles(cluster.FilesApplied, "")
 	h.flows(n)
 	n.until("/rest/v1/total", `"n":1`)
 }
@@ -291,7 +291,7 @@ func TestOriginsSurviveRestores(t *testing.T) {
 	t.Parallel()
 	h, v, n := startWithFiles(t)
 	v.set("lake.yaml", "name: shop\nstate: paused\nconfig: {topics: orders}")
-	n.awaitFiles(ownership.FilesApplied, "")
+	n.awaitFiles(cluster.FilesApplied, "")
 	want, _ := n.coord.Connector("shop")
 	snapshot := n.call("GET", "/sluice/v1/cluster/snapshot", "", http.StatusOK)
 	proc.Eventually(t, time.Minute, "the record has the origin", func() (bool, string) {
@@ -302,7 +302,7 @@ func TestOriginsSurviveRestores(t *testing.T) {
 	check := func() {
 		t.Helper()
 		got, _ := n.coord.Connector("shop")
-		if got.Origin != (ownership.Origin{File: "lake.yaml", State: ownership.TargetPaused}) || !maps.Equal(got.Config, want.Config) {
+		if got.Origin != (cluster.Origin{File: "lake.yaml", State: cluster.TargetPaused}) || !maps.Equal(got.Config, want.Config) {
 			t.Fatalf("%+v, want %+v", got, want)
 		}
 	}
@@ -317,7 +317,7 @@ func TestOriginsSurviveRestores(t *testing.T) {
 	v.set("none.yaml", "[]")
 	n.until("/connectors", "[]")
 	v.set()
-	n.awaitFiles(ownership.FilesEmpty, "")
+	n.awaitFiles(cluster.FilesEmpty, "")
 	n.call("PUT", "/sluice/v1/cluster/snapshot", snapshot, http.StatusNoContent)
 	check()
 }
@@ -333,7 +333,7 @@ func TestUnknownProviders(t *testing.T) {
 	h.must(err)
 	n.call("PUT", "/connectors/shop/config", string(body), http.StatusBadRequest)
 
-	_, err = n.coord.Create(t.Context(), "shop", props, ownership.TargetRunning) // as an earlier release has stored it
+	_, err = n.coord.Create(t.Context(), "shop", props, cluster.TargetRunning) // as an earlier release has stored it
 	h.must(err)
 	n.until("/sluice/v1/connectors/shop/health", "no such provider")
 	n.call("PATCH", "/connectors/shop/config", object("commit.interval.ms", "50"), http.StatusOK)

@@ -8,9 +8,9 @@ import (
 	"sync"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/cmd/sluice/internal/configcheck"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/cmd/sluice/node/configcheck"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // isMirror reports whether the node belongs to `sluice mirror`. It is then the only node, and the mirror saves its connectors.
@@ -89,40 +89,40 @@ func (n *Node) usesLake(url string) bool {
 	return url == n.o.Settings.LakeURL || slices.Contains(n.connectors.Graph().Lakes(), url)
 }
 
-func (n *Node) noteOthersReach(others ownership.Reached) {
+func (n *Node) noteOthersReach(others cluster.Reached) {
 	n.kafkaProbe.noteOthers(others.Kafka)
 	n.lakeProbe.noteOthers(others.Lake)
 }
 
 // fitness returns whether the node reaches what its tasks need, without waiting.
-func (n *Node) fitness() ownership.Fitness {
+func (n *Node) fitness() cluster.Fitness {
 	kafka, kafkaErr := n.kafkaProbe.result()
 	lake, lakeErr := n.lakeProbe.result()
-	f := ownership.Fitness{Kafka: kafka, Lake: lake, KafkaOutage: n.kafkaProbe.failingFor(), LakeOutage: n.lakeProbe.failingFor()}
+	f := cluster.Fitness{Kafka: kafka, Lake: lake, KafkaOutage: n.kafkaProbe.failingFor(), LakeOutage: n.lakeProbe.failingFor()}
 	missing := n.kafkaProbe.missing.Load()
-	if kafka == ownership.Reachable && missing != nil {
-		f.Kafka = ownership.Partial
+	if kafka == cluster.Reachable && missing != nil {
+		f.Kafka = cluster.Partial
 		f.Blocked = missing.blocked
 	}
 
 	if recorder := n.recorder.Load(); recorder != nil {
-		if verdict, reason := recorder.Verdict(); lake == ownership.Reachable || verdict == ownership.DifferentLake {
+		if verdict, reason := recorder.Verdict(); lake == cluster.Reachable || verdict == cluster.DifferentLake {
 			f.Lake = verdict
 			f.Reason = reason
 		}
 	}
 
 	switch {
-	case f.Lake == ownership.DifferentLake:
+	case f.Lake == cluster.DifferentLake:
 	case kafkaErr != nil:
 		f.Reason = fmt.Sprintf("it cannot reach Kafka, so check kafka.bootstrap.servers, the brokers and the network: %.500v", kafkaErr)
 	case lakeErr != nil:
 		f.Reason = fmt.Sprintf("it cannot reach the lake, so check lake.url, the credentials and the network: %.500v", lakeErr)
-	case f.Kafka == ownership.Partial:
+	case f.Kafka == cluster.Partial:
 		f.Reason = missing.reason()
-	case kafka == ownership.NotProbed:
+	case kafka == cluster.NotProbed:
 		f.Reason = "it is still connecting to Kafka"
-	case lake == ownership.NotProbed:
+	case lake == cluster.NotProbed:
 		f.Reason = "it is still connecting to the lake"
 	}
 
@@ -137,9 +137,9 @@ func (n *Node) fitness() ownership.Fitness {
 // node. An outage that affects all nodes is no reason to take the REST API out of a load balancer.
 func (n *Node) checkFitness() error {
 	f := n.fitness()
-	comparing := f.Lake == ownership.NotProbed && len(n.coord.Members()) > 1
+	comparing := f.Lake == cluster.NotProbed && len(n.coord.Members()) > 1
 	lacksLake := n.lakeProbe.owesContact() || n.lakeProbe.onlyOthersReach()
-	if f.Lake == ownership.DifferentLake || comparing || lacksLake || n.kafkaProbe.onlyOthersReach() {
+	if f.Lake == cluster.DifferentLake || comparing || lacksLake || n.kafkaProbe.onlyOthersReach() {
 		return fmt.Errorf("%w: %s", api.ErrStarting, f.Reason)
 	}
 

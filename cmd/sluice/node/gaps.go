@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/json"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // askSource passes the request of a sink to the node that runs a source.
-func (n *Node) askSource(ctx context.Context, source ownership.Connector, op string, tables []string) (json.RawMessage, error) {
+func (n *Node) askSource(ctx context.Context, source cluster.Connector, op string, tables []string) (json.RawMessage, error) {
 	return sourcesPort{n.connectors, n}.AskSource(ctx, source, op, tables, "")
 }

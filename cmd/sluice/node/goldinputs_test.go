@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/ports"
 )
@@ -77,7 +77,7 @@ func TestGoldBehindAPausedSource(t *testing.T) {
 		"database.user":     "app",
 		"database.dbname":   "shop",
 	}
-	if _, err := n.coord.Create(t.Context(), "shop", source, ownership.TargetPaused); err != nil {
+	if _, err := n.coord.Create(t.Context(), "shop", source, cluster.TargetPaused); err != nil {
 		t.Fatal(err)
 	}
 

@@ -14,16 +14,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 )
 
 // faultyLake makes the writes below some prefixes fail or hang, and also the listings of the saved aggregates of event stores. faults has a
 // func() error for each prefix.
-func faultyLake(b store.Bucket, faults *sync.Map) store.Bucket {
+func faultyLake(b objstore.Bucket, faults *sync.Map) objstore.Bucket {
 	return storetest.Wrap(b).Before(storetest.Write|storetest.List, func(_ context.Context, r storetest.Request) error {
 		if r.Is(storetest.List) && !strings.Contains(r.Key, "/aggregates") {
 			return nil
@@ -101,7 +101,7 @@ func TestEveryTaskSaysWhenItStands(t *testing.T) {
 	never := make(chan struct{})
 	o := Options{
 		Log: slog.NewTextHandler(&log, nil),
-		OpenLake: func(ctx context.Context, url string) (store.Bucket, error) {
+		OpenLake: func(ctx context.Context, url string) (objstore.Bucket, error) {
 			b, err := stores.Open(ctx, url)
 			return faultyLake(b, &faults), err
 		},
@@ -160,8 +160,8 @@ func (c faultCase) play(fault string, faults *sync.Map, never <-chan struct{}, l
 	case "passing":
 		faults.Store(prefix, func() error { return errors.New("slow down") })
 	case "lasting":
-		reason = store.ErrPermission.Error()
-		faults.Store(prefix, func() error { return store.ErrPermission })
+		reason = objstore.ErrPermission.Error()
+		faults.Store(prefix, func() error { return objstore.ErrPermission })
 	case "hanging":
 		reason = "the lake does not answer the request to "
 		faults.Store(prefix, func() error {

@@ -6,26 +6,26 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/cmd/sluice/internal/reveal"
+	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // This file has the node's part in hiding data. Bronze stores the values that silver masks, so the setting catalog.bronze=false keeps
 // bronze tables out of the catalogs.
 
 // ListColumns implements api.Lake.
-func (l lakePort) ListColumns(ctx context.Context, c ownership.Connector) ([]restapi.Column, error) {
-	return withOwnFormats(func(all *cdc.Registry) ([]restapi.Column, error) { return l.Columns(ctx, all, c) })
+func (l lakePort) ListColumns(ctx context.Context, c cluster.Connector) ([]apitypes.Column, error) {
+	return withOwnFormats(func(all *cdc.Registry) ([]apitypes.Column, error) { return l.Columns(ctx, all, c) })
 }
 
 // staysOutOfCatalogs reports whether catalog.bronze=false concerns a table of the node's lake. Dead letters and the tables of deleted
 // connectors have no writer in the graph, so their namespace decides.
-func (n *Node) staysOutOfCatalogs(graph *lineage.Graph, path string, name lakenames.Name) bool {
+func (n *Node) staysOutOfCatalogs(graph *lineage.Graph, path string, name lakeformat.Name) bool {
 	if !n.o.Settings.HidesBronze {
 		return false
 	}
@@ -40,7 +40,7 @@ type catalogLake struct {
 }
 
 // Names is like namedLake.Names.
-func (l catalogLake) Names(ctx context.Context, maxAge time.Duration) (map[lakenames.Name]string, error) {
+func (l catalogLake) Names(ctx context.Context, maxAge time.Duration) (map[lakeformat.Name]string, error) {
 	names, err := l.namedLake.Names(ctx, maxAge)
 	if err != nil {
 		return names, err
@@ -51,15 +51,15 @@ func (l catalogLake) Names(ctx context.Context, maxAge time.Duration) (map[laken
 
 	graph := l.n.connectors.Graph()
 	names = maps.Clone(names)
-	maps.DeleteFunc(names, func(name lakenames.Name, path string) bool { return l.n.staysOutOfCatalogs(graph, path, name) })
+	maps.DeleteFunc(names, func(name lakeformat.Name, path string) bool { return l.n.staysOutOfCatalogs(graph, path, name) })
 	return names, nil
 }
 
 // reveals implements api.Options.Reveals.
 func (n *Node) reveals(ctx context.Context, config map[string]string, deletes []string) []string {
 	plan := reveal.Plan{
-		Puts:        []ownership.Connector{{Name: config["name"], Config: config}},
-		Current:     map[string]ownership.Connector{},
+		Puts:        []cluster.Connector{{Name: config["name"], Config: config}},
+		Current:     map[string]cluster.Connector{},
 		Deleted:     n.coord.DeletedConnectors(),
 		ShareTables: fileRules{n}.ShareTables,
 	}

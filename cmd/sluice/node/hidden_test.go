@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
 )
 
@@ -71,8 +71,8 @@ func TestAnErasedColumnLeavesTheBoundsOfIcebergManifests(t *testing.T) {
 func TestAStoredConnectorThatCannotBeParsedMayShareTables(t *testing.T) {
 	t.Parallel()
 	_, _, n := startWithFiles(t)
-	connector := func(name, class, topics string, more ...string) ownership.Connector {
-		c := ownership.Connector{Name: name, Config: map[string]string{"connector.class": class, "topics": topics}}
+	connector := func(name, class, topics string, more ...string) cluster.Connector {
+		c := cluster.Connector{Name: name, Config: map[string]string{"connector.class": class, "topics": topics}}
 		for i := 0; i < len(more); i += 2 {
 			c.Config[more[i]] = more[i+1]
 		}
@@ -82,7 +82,7 @@ func TestAStoredConnectorThatCannotBeParsedMayShareTables(t *testing.T) {
 	const sink, salt, unset = "LakehouseSink", "silver.columns.mask.salt", "${env:SLUICE_TEST_UNSET}"
 	next := connector("next", sink, "orders")
 	for name, c := range map[string]struct {
-		stored ownership.Connector
+		stored cluster.Connector
 		want   bool
 	}{
 		"other tables":                  {connector("old", sink, "users"), false},

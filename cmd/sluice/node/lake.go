@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/restapi"
+	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/worker"
 )
 
@@ -29,13 +29,13 @@ func convert[From, To any](list []From, f func(From) To) (out []To) {
 }
 
 // Offsets implements api.Lake.
-func (l lakePort) Offsets(ctx context.Context, c ownership.Connector) ([]api.Offset, error) {
+func (l lakePort) Offsets(ctx context.Context, c cluster.Connector) ([]api.Offset, error) {
 	list, err := l.Connectors.Offsets(ctx, c)
 	return convert(list, func(o worker.Offset) api.Offset { return api.Offset(o) }), err
 }
 
 // Move implements api.Lake.
-func (l lakePort) Move(ctx context.Context, c ownership.Connector, to []api.Offset) error {
+func (l lakePort) Move(ctx context.Context, c cluster.Connector, to []api.Offset) error {
 	err := l.Connectors.Move(ctx, c, convert(to, func(o api.Offset) worker.Offset { return worker.Offset(o) }))
 	if back, ok := errors.AsType[*worker.BackwardError](err); ok {
 		return (*api.BackwardError)(back)
@@ -50,19 +50,19 @@ func (l lakePort) DropTable(ctx context.Context, r api.DropRequest) (api.Dropped
 }
 
 // ContinueOffsets implements api.Lake.
-func (l lakePort) ContinueOffsets(ctx context.Context, c ownership.Connector) (continued, missing []string, err error) {
+func (l lakePort) ContinueOffsets(ctx context.Context, c cluster.Connector) (continued, missing []string, err error) {
 	done, err := l.Continue(ctx, c, worker.ContinueOptions{})
 	return done.Topics, done.Missing, err
 }
 
 // Partitions implements api.Lake.
-func (l lakePort) Partitions(ctx context.Context, c ownership.Connector) ([]api.Partition, error) {
+func (l lakePort) Partitions(ctx context.Context, c cluster.Connector) ([]api.Partition, error) {
 	list, err := l.Connectors.Partitions(ctx, c)
 	return convert(list, func(p worker.Partition) api.Partition { return api.Partition(p) }), err
 }
 
 // SelectTables implements api.Lake.
-func (l lakePort) SelectTables(ctx context.Context, filter restapi.TableFilter) ([]api.Table, error) {
+func (l lakePort) SelectTables(ctx context.Context, filter apitypes.TableFilter) ([]api.Table, error) {
 	list, err := l.Connectors.SelectTables(ctx, filter)
 	return convert(list, func(t worker.Table) api.Table { return api.Table(t) }), err
 }
@@ -78,7 +78,7 @@ func (l lakePort) CatalogName(ctx context.Context, path string) string {
 	return l.names.nameOf(ctx, path)
 }
 
-func (l lakePort) raiseEpoch(ctx context.Context, c ownership.Connector, table, source string) ([]api.RaisedEpoch, error) {
+func (l lakePort) raiseEpoch(ctx context.Context, c cluster.Connector, table, source string) ([]api.RaisedEpoch, error) {
 	list, err := l.RaiseEpoch(ctx, c, table, source)
 	return convert(list, func(e worker.RaisedEpoch) api.RaisedEpoch { return api.RaisedEpoch(e) }), err
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // letterCase is a connector that reads the topic of its name.
@@ -163,7 +163,7 @@ func TestEarlierLettersAreOpen(t *testing.T) {
 	}
 	defer lake.Close()
 
-	box := deadletter.New(deadletter.Options{Connector: "t", Bucket: lake, Tables: commit.NewTables(nil)})
+	box := deadletter.New(deadletter.Options{Connector: "t", Bucket: lake, Tables: tableio.NewTables(nil)})
 	if err := box.Write(t.Context(), []connectors.DeadLetter{{
 		Record:    &connectors.Record{Topic: "t", Offset: 7},
 		Connector: "t",

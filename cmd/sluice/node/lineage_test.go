@@ -19,12 +19,12 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/cli"
 	"sluice.io/sluice/cmd/sluice/node"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/stores"
 	"sluice.io/sluice/coordinator"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/ports"
@@ -253,7 +253,7 @@ func (p *pipeline) expect(state, tables, reason string, meanwhile ...func()) {
 	want := map[string]string{}
 	for word := range strings.FieldsSeq(tables) {
 		path, health, _ := strings.Cut(word, "=")
-		want[path] = ownership.ParseHealth(health).String()
+		want[path] = cluster.ParseHealth(health).String()
 	}
 
 	pattern := regexp.MustCompile(reason)
@@ -290,8 +290,8 @@ func TestEverybodyReadsTheSameHealth(t *testing.T) {
 		"database.dbname":   "shop",
 	}
 
-	createSource := func() ownership.Connector {
-		c, err := coord.Create(t.Context(), "shop", source, ownership.TargetPaused)
+	createSource := func() cluster.Connector {
+		c, err := coord.Create(t.Context(), "shop", source, cluster.TargetPaused)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -324,8 +324,8 @@ func TestEverybodyReadsTheSameHealth(t *testing.T) {
 	stall := func() { // as the node of the task reports it
 		st, _ := coord.Status("plain")
 		task := st.Tasks[0]
-		task.Trace = ownership.TraceStalled + "no progress"
-		if err := coord.Report(t.Context(), []ownership.TaskStatus{task}); err != nil {
+		task.Trace = cluster.TraceStalled + "no progress"
+		if err := coord.Report(t.Context(), []cluster.TaskStatus{task}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/coordinator"
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/peercall"
 	"sluice.io/sluice/worker"
 )
@@ -26,7 +26,7 @@ type finder struct {
 	mu      sync.Mutex
 	checked time.Time
 	writers *lineage.Graph
-	owners  map[ownership.TaskID]string // the nodes of the table tasks
+	owners  map[cluster.TaskID]string // the nodes of the table tasks
 }
 
 func (n *Node) newFinder() *finder {
@@ -73,7 +73,7 @@ func (f *finder) find(ctx context.Context, s *delta.Snapshot, key []connectors.V
 	if owner == "" {
 		return p, worker.ErrNotHere
 	}
-	ask := lookup{Lake: t.Bucket().URL(), Path: t.Path(), Remote: store.Remote(t.Bucket())}
+	ask := lookup{Lake: t.Bucket().URL(), Path: t.Path(), Remote: objstore.Remote(t.Bucket())}
 	ctx, cancel := context.WithTimeout(ctx, ask.limit())
 	defer cancel()
 
@@ -96,9 +96,9 @@ func (f *finder) owner(path string) string {
 	if time.Since(f.checked) > ownersFor {
 		f.checked = time.Now()
 		f.writers = f.graph()
-		f.owners = map[ownership.TaskID]string{}
+		f.owners = map[cluster.TaskID]string{}
 		for _, a := range f.coord.Assignments() {
-			if a.Task.ID.Kind == ownership.TableTask && !a.Revoked {
+			if a.Task.ID.Kind == cluster.TableTask && !a.Revoked {
 				f.owners[a.Task.ID] = a.Node
 			}
 		}

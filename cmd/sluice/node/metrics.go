@@ -3,8 +3,8 @@ package node
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker"
 )
 
@@ -65,7 +65,7 @@ func (m clusterMetrics) Collect(out chan<- prometheus.Metric) {
 	one(descFit, prometheus.GaugeValue, flag(own.Fitness.Fit()))
 
 	for _, t := range own.Usage.Tasks {
-		one(descTaskCPU, prometheus.GaugeValue, float64(t.CPU)/ownership.Core, t.Task.Connector, t.Task.String())
+		one(descTaskCPU, prometheus.GaugeValue, float64(t.CPU)/cluster.Core, t.Task.Connector, t.Task.String())
 	}
 
 	states := map[string]int{"alive": 0, "draining": 0, "dead": 0}
@@ -97,7 +97,7 @@ func (m clusterMetrics) Collect(out chan<- prometheus.Metric) {
 		collectWaits(st, out)
 		collectCompleteness(g.Flows(c.Name), out)
 		health, _ := g.Health(st)
-		for h := ownership.HealthOK; h <= ownership.HealthFailed; h++ {
+		for h := cluster.HealthOK; h <= cluster.HealthFailed; h++ {
 			one(descHealth, prometheus.GaugeValue, flag(h == health), c.Name, h.String())
 		}
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // addressKeys are the properties that decide where a source sends its password.
@@ -22,7 +22,7 @@ func (n *Node) reserved(props map[string]string, key, variable string) error {
 //
 // A connector that reads the variable already may keep doing so. In a cluster, the first source that reads it becomes its owner, which is
 // how a mirror is adopted.
-func checkMirrorPassword(s *settings.Settings, stored []ownership.Connector, props map[string]string, key, variable string) error {
+func checkMirrorPassword(s *settings.Settings, stored []cluster.Connector, props map[string]string, key, variable string) error {
 	if !s.Mirror.Reserves(variable) {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 func TestOnlyItsSourceReadsAMirrorsPassword(t *testing.T) {
@@ -31,7 +31,7 @@ func TestOnlyItsSourceReadsAMirrorsPassword(t *testing.T) {
 	closed := &settings.Settings{Mirror: open.Mirror}
 	closed.Access.Users = "users"
 
-	cluster := &settings.Settings{}
+	ofCluster := &settings.Settings{}
 	for _, c := range []struct {
 		name          string
 		settings      *settings.Settings
@@ -42,18 +42,18 @@ func TestOnlyItsSourceReadsAMirrorsPassword(t *testing.T) {
 		{"another source", open, nil, source("crm", "db", variable), "reserved"},
 		{"another property", open, nil, inUser, "reserved"},
 		{"the variable of psql", open, nil, source("crm", "db", "PGPASSWORD"), "reserved"},
-		{"a URL", cluster, nil, source("crm", "db", "SLUICE_MIRROR_URL"), "reserved"},
+		{"a URL", ofCluster, nil, source("crm", "db", "SLUICE_MIRROR_URL"), "reserved"},
 		{"an unrelated variable", closed, nil, source("crm", "db", "CRM_PASSWORD"), ""},
 		{"another host, with access control", closed, shop, source("shop", "other", variable), "restart the mirror"},
 		{"another host, without access control", open, shop, source("shop", "other", variable), ""},
 		{"a source that an earlier release accepted", closed, source("crm", "db", variable), source("crm", "db", variable), ""},
-		{"adoption", cluster, nil, shop, ""},
-		{"a failover after adoption", cluster, shop, source("shop", "other", variable), ""},
-		{"another source after adoption", cluster, shop, source("crm", "db", variable), "reserved"},
+		{"adoption", ofCluster, nil, shop, ""},
+		{"a failover after adoption", ofCluster, shop, source("shop", "other", variable), ""},
+		{"another source after adoption", ofCluster, shop, source("crm", "db", variable), "reserved"},
 	} {
-		var stored []ownership.Connector
+		var stored []cluster.Connector
 		if c.stored != nil {
-			stored = append(stored, ownership.Connector{Name: c.stored["name"], Config: c.stored})
+			stored = append(stored, cluster.Connector{Name: c.stored["name"], Config: c.stored})
 		}
 
 		d := config.Defaults{Secrets: config.Secrets{

@@ -13,8 +13,8 @@ func TestMonitoringNamesMetrics(t *testing.T) {
 	t.Parallel()
 	var code strings.Builder
 	for _, file := range []string{"metrics.go", "hostmetrics.go", "certmetrics.go", "record.go", "files.go", "waitmetrics.go",
-		"../../../worker/internal/sink/sinktask/metrics.go", "../../../internal/iceberg/publisher/lag.go",
-		"../../../worker/internal/source/sourceclass/metrics.go", "../../../worker/disks.go"} {
+		"../../../worker/sink/sinktask/metrics.go", "../../../internal/lake/iceberg/publisher/lag.go",
+		"../../../worker/source/sourceclass/metrics.go", "../../../worker/disks.go"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

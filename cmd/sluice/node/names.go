@@ -10,27 +10,27 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/worker"
 )
 
 // namedLake is the node's lake as catalogs see it: every table in it has a name, whether or not a connector writes it.
 type namedLake struct {
 	url    string
-	bucket func(context.Context) (store.Bucket, error)
+	bucket func(context.Context) (objstore.Bucket, error)
 	tables *sql.Tables
 
 	turn  chan struct{} // guards what follows
-	names map[lakenames.Name]string
+	names map[lakeformat.Name]string
 	at    time.Time
 }
 
 func (n *Node) namedLake() *namedLake {
 	l := &namedLake{url: n.o.Settings.LakeURL, turn: make(chan struct{}, 1)}
-	l.bucket = func(ctx context.Context) (store.Bucket, error) {
+	l.bucket = func(ctx context.Context) (objstore.Bucket, error) {
 		if l.url == "" {
 			return nil, worker.ErrNoLake
 		}
@@ -46,7 +46,7 @@ func (l *namedLake) Open(ctx context.Context, path string) (*delta.Table, error)
 }
 
 // Names returns the paths of all tables by their names, as they were at most maxAge ago. The caller must not change the map.
-func (l *namedLake) Names(ctx context.Context, maxAge time.Duration) (map[lakenames.Name]string, error) {
+func (l *namedLake) Names(ctx context.Context, maxAge time.Duration) (map[lakeformat.Name]string, error) {
 	since := time.Now().Add(-maxAge)
 	select {
 	case l.turn <- struct{}{}:
@@ -68,7 +68,7 @@ func (l *namedLake) Names(ctx context.Context, maxAge time.Duration) (map[lakena
 		return nil, fmt.Errorf("find the tables of %s: %w", b.URL(), err)
 	}
 
-	names, err := lakenames.Assign(paths, func(path string) (int64, error) {
+	names, err := lakeformat.Assign(paths, func(path string) (int64, error) {
 		t, err := l.Open(ctx, path)
 		if err != nil {
 			return 0, err
@@ -104,7 +104,7 @@ func (l *namedLake) Root(ctx context.Context) (string, error) {
 }
 
 // rootOf returns the URL at which other engines find the bucket that was opened with a lake.url.
-func rootOf(lake string, b store.Bucket) (string, error) {
+func rootOf(lake string, b objstore.Bucket) (string, error) {
 	if !strings.HasPrefix(lake, "azblob://") {
 		return b.URL(), nil
 	}

@@ -20,23 +20,23 @@ import (
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/api/loggers"
-	"sluice.io/sluice/cmd/sluice/internal/activitylog"
-	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
-	"sluice.io/sluice/cmd/sluice/internal/configcheck"
-	"sluice.io/sluice/cmd/sluice/internal/connectordir"
-	"sluice.io/sluice/cmd/sluice/internal/lakememory"
-	"sluice.io/sluice/cmd/sluice/internal/writecheck"
+	"sluice.io/sluice/cmd/sluice/node/activitylog"
+	"sluice.io/sluice/cmd/sluice/node/clusterstate"
+	"sluice.io/sluice/cmd/sluice/node/configcheck"
+	"sluice.io/sluice/cmd/sluice/node/connectordir"
+	"sluice.io/sluice/cmd/sluice/node/lakememory"
+	"sluice.io/sluice/cmd/sluice/node/writecheck"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/coordinator"
-	"sluice.io/sluice/internal/controlround"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/controlround"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/release"
-	"sluice.io/sluice/internal/trace"
+	"sluice.io/sluice/internal/sys/trace"
 	"sluice.io/sluice/worker"
 )
 
@@ -61,7 +61,7 @@ type Options struct {
 	// Crash is called at the phases of commits, for the kill test.
 	Crash func(phase string)
 	// OpenLake opens the lakes of tasks; nil: stores.Open.
-	OpenLake func(ctx context.Context, url string) (store.Bucket, error)
+	OpenLake func(ctx context.Context, url string) (objstore.Bucket, error)
 	// EmbeddedBroker, if it is set, makes the sources direct. It returns the address of the broker for all other topics, which is empty
 	// if that is not running and start is false. Settings must then name a lake and no brokers, and the node must be the only one.
 	EmbeddedBroker func(start bool) (address string, err error)
@@ -395,7 +395,7 @@ func (n *Node) refused() int64 {
 }
 
 // keyIndexes returns the indexes that this node has for tasks of others.
-func (n *Node) keyIndexes() []ownership.KeyIndex {
+func (n *Node) keyIndexes() []cluster.KeyIndex {
 	if w := n.running.Load(); w != nil {
 		return w.KeyIndexes()
 	}

@@ -3,8 +3,8 @@ package node
 import (
 	"context"
 
-	"sluice.io/sluice/cmd/sluice/internal/dismissals"
-	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/cmd/sluice/node/dismissals"
+	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
 	"sluice.io/sluice/internal/notice"
 )
 

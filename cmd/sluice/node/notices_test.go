@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 func TestInformationAlarmsNobody(t *testing.T) {
@@ -74,7 +74,7 @@ func TestTablesOfASinkThatHasNotRunAreNotAbandoned(t *testing.T) {
 	s.run(0, "connector", "delete", "shop")
 	s.Until("/sluice/v1/connectors/total/notices", "input-abandoned")
 	config := map[string]string{"name": "shop", "connector.class": "LakehouseSink", "topics.regex": "ord.*"}
-	_, err := s.Coordinator().Create(t.Context(), "shop", config, ownership.TargetPaused)
+	_, err := s.Coordinator().Create(t.Context(), "shop", config, cluster.TargetPaused)
 	s.must(err)
 	s.Until("/sluice/v1/connectors/total/notices", "[]")
 	s.Until("/sluice/v1/connectors/total/health", "connector shop, which writes silver/orders, is paused")

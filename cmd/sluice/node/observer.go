@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"sluice.io/sluice/coordinator"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/clusterport"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/peercall"
 	"sluice.io/sluice/worker"
 )
@@ -26,7 +26,7 @@ var _ clusterport.Cluster = observedCluster{}
 func (n *Node) observed() observedCluster { return observedCluster{n.coord, n} }
 
 // Status returns the corrected status of a connector.
-func (c observedCluster) Status(name string) (ownership.ConnectorStatus, error) {
+func (c observedCluster) Status(name string) (cluster.ConnectorStatus, error) {
 	st, err := c.Coordinator.Status(name)
 	if ob := c.n.observer.Load(); ob != nil && err == nil {
 		st = ob.CorrectStatus(st)
@@ -35,7 +35,7 @@ func (c observedCluster) Status(name string) (ownership.ConnectorStatus, error) 
 }
 
 // observedFigures returns the figures of tasks from all nodes, with the lags that the observer has measured.
-func (n *Node) observedFigures(ctx context.Context, connector string) []ownership.TaskFigures {
+func (n *Node) observedFigures(ctx context.Context, connector string) []cluster.TaskFigures {
 	return n.observer.Load().CorrectLags(connector, attachCatalogDelays(n.coord.Metrics(ctx, connector)))
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
 )
 
@@ -101,7 +101,7 @@ func TestAStallThatTheTaskDoesNotSeeShowsEverywhere(t *testing.T) {
 		"/sluice/v1/connectors/orders/tasks":  `records are waiting, but the task on node n1 does not process its input`,
 		"/sluice/v1/connectors":               `"lag":2,`,
 		"/sluice/v1/tables/silver%2Forders":   `"health":"stalled"`,
-		"/connectors/orders/status":           ownership.TraceStalled,
+		"/connectors/orders/status":           cluster.TraceStalled,
 		"/metrics":                            `sluice_connector_health{connector="orders",health="stalled"} 1`,
 	} {
 		c.until(path, want)

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/cmd/sluice/internal/lakememory"
+	"sluice.io/sluice/cmd/sluice/node/lakememory"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/lakelayer"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/middleware"
 	"sluice.io/sluice/worker"
 )
 
@@ -27,7 +27,7 @@ func (n *Node) loadMemory() {
 		Dir:        filepath.Join(s.DataDir, "raft"),
 		Address:    config.Hide("lake.url", s.LakeURL),
 		AcceptsAny: s.AcceptsAnyLake || !n.keepsRecord(),
-		Prepare: func(ctx context.Context, lake store.Bucket) error { // What has appeared may be a backup that is still being copied.
+		Prepare: func(ctx context.Context, lake objstore.Bucket) error { // What has appeared may be a backup that is still being copied.
 			_, err := worker.BeginRestore(ctx, lake)
 			return err
 		},
@@ -41,7 +41,7 @@ func (n *Node) loadMemory() {
 }
 
 // uncheckedLake returns the node's lake, even if that is not the remembered one.
-func (n *Node) uncheckedLake(ctx context.Context) (store.Bucket, error) {
+func (n *Node) uncheckedLake(ctx context.Context) (objstore.Bucket, error) {
 	return n.lakes.getUnchecked(ctx, n.o.Settings.LakeURL)
 }
 
@@ -58,12 +58,12 @@ func (n *Node) guardLake(ctx context.Context, url string) error {
 	return n.memory.Check(ctx, lake)
 }
 
-// openTaskLake opens a lake for the worker, with the node's layers. lakelayer.Stack.Around has their order. The worker holds a lock
+// openTaskLake opens a lake for the worker, with the node's layers. middleware.Stack.Around has their order. The worker holds a lock
 // meanwhile, so unlike guardLake, this must not wait for a request.
-func (n *Node) openTaskLake(ctx context.Context, url string) (store.Bucket, error) {
-	layers := lakelayer.Stack{
+func (n *Node) openTaskLake(ctx context.Context, url string) (objstore.Bucket, error) {
+	layers := middleware.Stack{
 		Journal:    n.lakes.journal.Watch,
-		WriteCheck: func(b store.Bucket) store.Bucket { return n.writes.Watch(b, url) },
+		WriteCheck: func(b objstore.Bucket) objstore.Bucket { return n.writes.Watch(b, url) },
 	}
 	if n.o.Crash != nil {
 		layers.InFlight = n.inFlight
@@ -73,7 +73,9 @@ func (n *Node) openTaskLake(ctx context.Context, url string) (store.Bucket, erro
 		if err := recorder.CheckTasks(); err != nil {
 			return nil, err
 		}
-		layers.Mount = func(b store.Bucket) store.Bucket { return lakelayer.Wrap(b, lakelayer.PutIfAbsent, n.requireMount) }
+		layers.Mount = func(b objstore.Bucket) objstore.Bucket {
+			return middleware.Wrap(b, middleware.PutIfAbsent, n.requireMount)
+		}
 	}
 
 	lake, err := n.o.OpenLake(ctx, url)
@@ -84,7 +86,7 @@ func (n *Node) openTaskLake(ctx context.Context, url string) (store.Bucket, erro
 }
 
 // requireMount keeps running tasks from creating their tables again if the lake is unmounted. They would be faster than the next probe.
-func (n *Node) requireMount(ctx context.Context, r lakelayer.Request, next func() error) error {
+func (n *Node) requireMount(ctx context.Context, r middleware.Request, next func() error) error {
 	n.memory.NoteErasures() // An erasure can begin and end between two probes, but not without a commit.
 
 	if _, version, isCommit := r.Commit(); isCommit && version == "00000000000000000000" {
@@ -113,15 +115,15 @@ func (n *Node) isInOwnLake(url string) bool {
 }
 
 // needsOwnLake reports whether a connector has its tables in the node's lake.
-func (n *Node) needsOwnLake(c ownership.Connector) bool {
+func (n *Node) needsOwnLake(c cluster.Connector) bool {
 	url := config.OwnLake(c.Config)
 	return !config.IsSource(c.Config, n.connectors.Defaults) && (url == "" || n.isInOwnLake(url))
 }
 
 // hasCommitted reports whether this node has recently committed to a table in a lake.
-func (n *Node) hasCommitted(lake store.Bucket) bool {
+func (n *Node) hasCommitted(lake objstore.Bucket) bool {
 	root := strings.TrimSuffix(lake.URL(), "/") + "/"
-	return slices.ContainsFunc(n.writes.Writes(), func(w ownership.TableWrites) bool {
+	return slices.ContainsFunc(n.writes.Writes(), func(w cluster.TableWrites) bool {
 		return w.Problem == "" && strings.HasPrefix(w.Table, root)
 	})
 }
@@ -159,7 +161,7 @@ func (n *Node) acceptLake(ctx context.Context) (message string, err error) {
 		return "", err
 	}
 	if problem := n.lakes.probeUnchecked(ctx, n.o.Settings.LakeURL); problem != "" {
-		return "", ownership.Errorf(ownership.ErrConflict, "%s", problem)
+		return "", cluster.Errorf(cluster.ErrConflict, "%s", problem)
 	}
 
 	former := n.memory.Facts().Address

@@ -12,13 +12,13 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/standin"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -74,7 +74,7 @@ func (h *hosts) wantAbsent(path string) {
 }
 
 // awaitLog waits until a commit of a table contains a text.
-func awaitLog(t *testing.T, lake store.Bucket, table, text string) {
+func awaitLog(t *testing.T, lake objstore.Bucket, table, text string) {
 	t.Helper()
 	proc.Eventually(t, time.Minute, table+" has a commit with "+text, func() (bool, string) {
 		var log strings.Builder
@@ -247,11 +247,11 @@ func TestARestoredLakeNeedsNoConfirmation(t *testing.T) {
 // withLake is a test whose nodes get one bucket for every lake.url.
 type withLake struct {
 	testing.TB
-	lake store.Bucket
+	lake objstore.Bucket
 }
 
 func (w withLake) Context() context.Context {
-	return standin.With(w.TB.Context(), func(context.Context, string) (store.Bucket, error) { return w.lake, nil })
+	return testhook.With(w.TB.Context(), func(context.Context, string) (objstore.Bucket, error) { return w.lake, nil })
 }
 
 func TestTheFirstConnectorHasTheDefaultsOfANewLake(t *testing.T) {
@@ -267,7 +267,7 @@ func TestTheFirstConnectorHasTheDefaultsOfANewLake(t *testing.T) {
 	h.flows(n)
 	awaitLog(t, expect.Must(file.Open(h.lake)), "silver/orders", limited)
 
-	failing := storetest.Wrap(mem.New("lake")).WithURL("file:///lake").Fail(storetest.Get, lakenames.Defaults, os.ErrDeadlineExceeded)
+	failing := storetest.Wrap(mem.New("lake")).WithURL("file:///lake").Fail(storetest.Get, lakeformat.Defaults, os.ErrDeadlineExceeded)
 	n = startNode(withLake{t, failing}, h.broker.Servers(), nil)
 	n.createSink("shop", "orders")
 	n.until("/sluice/v1/connectors/shop/health", "the defaults of the lake")

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/columnar/schematest"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/columnar/schematest"
 	"sluice.io/sluice/internal/testkit/parquetpages"
 )
 

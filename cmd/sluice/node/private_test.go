@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
 	"sluice.io/sluice/worker/deadletter"
@@ -120,14 +120,14 @@ func TestCredentialsOfTheNodeStayAtHome(t *testing.T) {
 
 	// A connector that an earlier release has accepted has a notice until it is changed.
 	c, err := n.coord.Create(t.Context(), "c", map[string]string{"name": "c", "connector.class": "LakehouseSink", "topics": "t"},
-		ownership.TargetStopped)
+		cluster.TargetStopped)
 	if err != nil {
 		t.Fatal(err)
 	}
 	old := c
 	old.Config = elsewhere
 
-	for i, c := range []ownership.Connector{old, c} {
+	for i, c := range []cluster.Connector{old, c} {
 		proc.Eventually(t, time.Minute, "the notice follows its cause", func() (bool, string) {
 			n.noteStrays(c, n.defaults())
 			got := ask("analyst", "GET", "/sluice/v1/connectors/c/notices", "")

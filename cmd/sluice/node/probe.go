@@ -9,8 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/cmd/sluice/node/clusterstate"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // All nodes must notice an outage, and its end, within about ten seconds of each other. Otherwise the leader moves tasks in vain.
@@ -68,10 +68,10 @@ func (p *probe) run(ctx context.Context, log *slog.Logger) {
 		switch reach, err := p.result(); {
 		case ctx.Err() != nil:
 			return
-		case reach == ownership.Unreachable && !reported:
+		case reach == cluster.Unreachable && !reported:
 			log.Warn("this node cannot reach "+p.service+"; its tasks wait, or move to nodes that can", "error", err)
 			reported = true
-		case reach == ownership.Reachable && reported:
+		case reach == cluster.Reachable && reported:
 			log.Info("this node reaches " + p.service + " again")
 			endOutage()
 		}
@@ -118,19 +118,19 @@ func (p *probe) note(err error) {
 }
 
 // result returns whether the service is reachable, and if not, the cause. A single failure after a success does not count.
-func (p *probe) result() (ownership.Reach, error) {
+func (p *probe) result() (cluster.Reach, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	switch {
 	case p.failures > 1, p.failures == 1 && !p.contacted:
-		return ownership.Unreachable, p.err
+		return cluster.Unreachable, p.err
 	case !p.began.IsZero() && time.Since(p.began) > probeHangsAfter:
-		return ownership.Unreachable, errProbeHangs
+		return cluster.Unreachable, errProbeHangs
 	case !p.contacted:
-		return ownership.NotProbed, nil
+		return cluster.NotProbed, nil
 	}
-	return ownership.Reachable, nil
+	return cluster.Reachable, nil
 }
 
 // failingFor returns the time since the first of the last failures in a row began, or else the running attempt.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/cores"
-	"sluice.io/sluice/internal/memshare"
+	"sluice.io/sluice/internal/sys/memshare"
 )
 
 // Prepare configures Go's runtime for a node that may use this much memory, unless the environment does (GOMEMLIMIT,

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 )

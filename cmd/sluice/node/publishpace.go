@@ -5,9 +5,9 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/iceberg/publisher"
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/sinkcatalog"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/iceberg/publisher"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 )
 
 // publicationPaces decides which tables are published right after their commits.

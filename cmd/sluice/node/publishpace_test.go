@@ -8,9 +8,9 @@ import (
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/iceberg/publisher"
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/iceberg/publisher"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -20,7 +20,7 @@ func TestWhichTablesArePublishedAfterTheirCommits(t *testing.T) {
 	const lake = "s3://lake"
 	silver, gold := lineage.Place{Lake: lake, Path: "silver/t"}, lineage.Place{Lake: lake, Path: "gold/t"}
 	writing := func(name, kind string, output lineage.Place, inputs ...lineage.Place) lineage.Connector {
-		var status ownership.ConnectorStatus
+		var status cluster.ConnectorStatus
 		status.Name = name
 		return lineage.Connector{Status: status, Flows: []lineage.Flow{{Kind: kind, Output: output, Inputs: inputs}}}
 	}

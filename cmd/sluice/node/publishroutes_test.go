@@ -13,14 +13,14 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/iceberg/catalog"
-	"sluice.io/sluice/internal/iceberg/export"
-	"sluice.io/sluice/internal/iceberg/publisher"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/sinkcatalog"
+	"sluice.io/sluice/internal/lake/iceberg/catalog"
+	"sluice.io/sluice/internal/lake/iceberg/export"
+	"sluice.io/sluice/internal/lake/iceberg/publisher"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/proc"
@@ -30,7 +30,7 @@ import (
 func (n *testNode) targetOf(t *testing.T, path string, topics int) (target publisher.Target) {
 	namespace, table, _ := strings.Cut(path, "/")
 	proc.Eventually(t, time.Minute, "the writer of "+path+" is known", func() (bool, string) {
-		target = n.publishing.router()(n.o.Settings.LakeURL, path, lakenames.Name{Namespace: namespace, Table: table})
+		target = n.publishing.router()(n.o.Settings.LakeURL, path, lakeformat.Name{Namespace: namespace, Table: table})
 		return target.Connector != "" && len(cmp.Or(target.Inputs, &export.Inputs{}).Topics) == topics, fmt.Sprint(target)
 	})
 	return target
@@ -66,7 +66,7 @@ func TestEachTableIsPublishedWithItsOwnCatalogTopicsAndPeriods(t *testing.T) {
 
 	expect.Equal(t, n.publishing.written(n.o.Settings.LakeURL), []string{"silver/b", "silver/both", "silver/d"})
 	expect.Equal(t, n.targetOf(t, "raw/a", 0), publisher.Target{Connector: "web"})
-	expect.Equal(t, n.publishing.router()(n.o.Settings.LakeURL, "bronze/old", lakenames.Name{Namespace: "bronze"}), publisher.Target{})
+	expect.Equal(t, n.publishing.router()(n.o.Settings.LakeURL, "bronze/old", lakeformat.Name{Namespace: "bronze"}), publisher.Target{})
 
 	expect.Equal(t, n.publishing.catalogs(n.publishing.currentSinks()), publisher.Catalogs{"": both.Destination, "own": own.Destination})
 	n.call("PATCH", "/connectors/own/config", object("catalog.interval", "8m"), http.StatusOK)
@@ -133,7 +133,7 @@ func TestARemovedTopicIsPublishedWithItsFormerConfigurationUntilItIsMerged(t *te
 		return nil
 	}
 
-	open := func(ctx context.Context, url string) (store.Bucket, error) {
+	open := func(ctx context.Context, url string) (objstore.Bucket, error) {
 		lake, err := stores.Open(ctx, url)
 		if err != nil {
 			return nil, err
@@ -155,7 +155,7 @@ func TestARemovedTopicIsPublishedWithItsFormerConfigurationUntilItIsMerged(t *te
 		http.StatusOK)
 	proc.Eventually(t, time.Minute, "each table has its own configuration", func() (bool, string) {
 		route, lake := n.publishing.router(), n.o.Settings.LakeURL
-		old, kept := route(lake, "silver/old", lakenames.Name{}), route(lake, "silver/kept", lakenames.Name{})
+		old, kept := route(lake, "silver/old", lakeformat.Name{}), route(lake, "silver/kept", lakeformat.Name{})
 		got := fmt.Sprint(old.Interval, old.Periods, kept.Interval, kept.Periods)
 		return got == "9m0s [at_day] 8m0s [at_month]", got + n.call("GET", "/sluice/v1/connectors/web/notices", "", http.StatusOK)
 	})

@@ -9,12 +9,12 @@ import (
 	"sluice.io/sluice/api/query"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/memshare"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/worker"
 )
 
@@ -32,7 +32,7 @@ type ownLake struct {
 // ownLake returns the lake that every query interface reads from.
 func (n *Node) ownLake() ownLake {
 	s := n.o.Settings
-	open := func(ctx context.Context) (store.Bucket, error) { return n.lakes.get(ctx, s.LakeURL) }
+	open := func(ctx context.Context) (objstore.Bucket, error) { return n.lakes.get(ctx, s.LakeURL) }
 	return ownLake{sql.NewTables(open), s.LakeURL, s.Queries == "false", &n.restoring}
 }
 
@@ -93,13 +93,13 @@ func (l ownLake) Table(ctx context.Context, name []string) (*delta.Table, error)
 
 // mirrorsPostgres reports whether a connector reads a PostgreSQL database.
 func (n *Node) mirrorsPostgres() bool {
-	return slices.ContainsFunc(n.coord.Connectors(), func(c ownership.Connector) bool { return config.ReadsPostgres(c.Config) })
+	return slices.ContainsFunc(n.coord.Connectors(), func(c cluster.Connector) bool { return config.ReadsPostgres(c.Config) })
 }
 
 // stateStores returns the sinks that currently write states into the node's lake.
-func (n *Node) stateStores(ctx context.Context) ([]lakestate.Store, error) {
+func (n *Node) stateStores(ctx context.Context) ([]consistent.Store, error) {
 	url := n.o.Settings.LakeURL
-	var stores []lakestate.Store
+	var stores []consistent.Store
 	for _, c := range n.coord.Connectors() {
 		if url == "" || !config.WritesStates(c.Config, url, url) {
 			continue
@@ -108,7 +108,7 @@ func (n *Node) stateStores(ctx context.Context) ([]lakestate.Store, error) {
 		if err != nil {
 			return nil, err
 		}
-		stores = append(stores, lakestate.Store{Lake: lake, Connector: c.Name})
+		stores = append(stores, consistent.Store{Lake: lake, Connector: c.Name})
 	}
 
 	return stores, nil

@@ -4,14 +4,14 @@ import (
 	"fmt"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // electionGrace is how long a node stays ready without a lease, so that an election does not take all nodes out of a load balancer.
 const electionGrace = 5 * time.Second
 
 // leaderContact returns an error if a node has been without a leader for longer than an election takes.
-func leaderContact(c ownership.Condition) error {
+func leaderContact(c cluster.Condition) error {
 	if c.HoldsLease || c.LeaseLostMs == 0 {
 		return nil
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
+	"sluice.io/sluice/cmd/sluice/node/clusterstate"
 	"sluice.io/sluice/coordinator"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // admissionPoll is how often the worker asks for its tasks while the node may not run any.
@@ -88,8 +88,8 @@ func (n *Node) undisputed() bool {
 }
 
 // formerOwners implements worker.ErasureOptions.FormerOwners.
-func (n *Node) formerOwners(ctx context.Context) (fence ownership.Fence, err error) {
-	fence = ownership.Fence{Cluster: n.coord.ClusterID(), Index: n.coord.MembersChangedAt()}
+func (n *Node) formerOwners(ctx context.Context) (fence cluster.Fence, err error) {
+	fence = cluster.Fence{Cluster: n.coord.ClusterID(), Index: n.coord.MembersChangedAt()}
 	if recorder := n.recorder.Load(); recorder != nil { // without a record, no node continues after its lease
 		fence.Index, err = recorder.AwaitFormerOwners(ctx)
 	}
@@ -127,7 +127,7 @@ type admittedOwnership struct {
 }
 
 // Owned implements worker.Ownership.
-func (o admittedOwnership) Owned() ([]ownership.Connector, []ownership.Assignment, <-chan struct{}) {
+func (o admittedOwnership) Owned() ([]cluster.Connector, []cluster.Assignment, <-chan struct{}) {
 	connectors, assignments, changed := o.Coordinator.Owned()
 	admitted := o.recorder.Admitted()
 	if len(assignments) == 0 || (admitted && !o.recorder.Memory.IsMissing()) {
@@ -141,7 +141,7 @@ func (o admittedOwnership) Owned() ([]ownership.Connector, []ownership.Assignmen
 
 	again := make(chan struct{})
 	time.AfterFunc(admissionPoll, func() { close(again) })
-	isHidden := func(a ownership.Assignment) bool { return !a.Revoked && !mayRun[a.Task.ID.Connector] }
+	isHidden := func(a cluster.Assignment) bool { return !a.Revoked && !mayRun[a.Task.ID.Connector] }
 	return connectors, slices.DeleteFunc(assignments, isHidden), again
 }
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -121,7 +121,7 @@ func (n *testNode) awaitNoTasksOn(node string) {
 	n.tb.Helper()
 	proc.Eventually(n.tb, 2*time.Minute, node+" has no tasks", func() (bool, string) {
 		all := n.coord.Assignments()
-		return len(all) > 0 && !slices.ContainsFunc(all, func(a ownership.Assignment) bool { return a.Node == node }), fmt.Sprint(all)
+		return len(all) > 0 && !slices.ContainsFunc(all, func(a cluster.Assignment) bool { return a.Node == node }), fmt.Sprint(all)
 	})
 }
 
@@ -235,7 +235,7 @@ func TestOnlyANodeThatAloneMissesKafkaIsNotReady(t *testing.T) {
 
 	h.broker.Close()
 	for _, n := range nodes {
-		proc.Eventually(t, time.Minute, "the outage is noticed", func() (bool, string) { return n.fitness().Kafka == ownership.Unreachable, "" })
+		proc.Eventually(t, time.Minute, "the outage is noticed", func() (bool, string) { return n.fitness().Kafka == cluster.Unreachable, "" })
 		n.awaitReadiness(http.StatusOK, "ok")
 	}
 	nodes[1].until("/sluice/v1/connectors/shop/activity", "n1, n2 and n3 could not reach Kafka. It has not ended.")

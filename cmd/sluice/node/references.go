@@ -4,14 +4,14 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 )
 
 const kindUnknownProvider = "secret-provider-unknown"
 
 // noteUnknownReferences raises a notice for each reference to an unknown provider, which an earlier release has accepted as plain text.
-func (n *Node) noteUnknownReferences(c ownership.Connector) {
+func (n *Node) noteUnknownReferences(c cluster.Connector) {
 	var open []notice.Notice
 	for _, u := range config.UnknownReferences(c.Named().Config, n.connectors.Defaults) {
 		open = append(open, notice.Notice{

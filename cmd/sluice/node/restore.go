@@ -8,13 +8,13 @@ import (
 	"strings"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/cmd/sluice/internal/clusterstate"
-	"sluice.io/sluice/cmd/sluice/internal/mirrorstate"
+	"sluice.io/sluice/cmd/sluice/node/clusterstate"
+	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/activity"
-	"sluice.io/sluice/internal/debeziumprops"
+	"sluice.io/sluice/connectors/config/debeziumprops"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // restoreFromLake implements `sluice cluster restore --from-lake`. It only adds what the cluster does not have, so it can be repeated.
@@ -24,8 +24,8 @@ func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restore
 
 // restoreRecord creates the connectors and dashboards of a cluster. If that may still run on another lake, the connectors that would
 // disturb it are stopped.
-func (n *Node) restoreRecord(ctx context.Context, cluster string, mayStillRun func(clusterstate.Record) bool) (api.Restored, error) {
-	record, err := n.lostRecord(ctx, cluster)
+func (n *Node) restoreRecord(ctx context.Context, clusterID string, mayStillRun func(clusterstate.Record) bool) (api.Restored, error) {
+	record, err := n.lostRecord(ctx, clusterID)
 	if errors.Is(err, clusterstate.ErrRestored) {
 		return api.Restored{Message: "This cluster has already taken over the connectors in the lake, so nothing has changed."}, nil
 	}
@@ -41,7 +41,7 @@ func (n *Node) restoreRecord(ctx context.Context, cluster string, mayStillRun fu
 
 	n.restoring.begin()
 	var refusals []string
-	var connectors []ownership.Connector
+	var connectors []cluster.Connector
 	for _, saved := range record.Connectors {
 		connectors = append(connectors, saved.Restored(nil))
 	}
@@ -49,13 +49,13 @@ func (n *Node) restoreRecord(ctx context.Context, cluster string, mayStillRun fu
 	for _, c := range n.sourcesLast(connectors) {
 		interferes := mayStillRun(record) && n.actsOutsideLake(c)
 		if interferes {
-			c.Target = ownership.TargetStopped
+			c.Target = cluster.TargetStopped
 		}
 
 		switch err := n.recreate(ctx, c); {
-		case errors.Is(err, ownership.ErrExists):
+		case errors.Is(err, cluster.ErrExists):
 			done.Remarks = append(done.Remarks, c.Name+" already exists, and has not been changed.")
-		case errors.Is(err, ownership.ErrInvalid):
+		case errors.Is(err, cluster.ErrInvalid):
 			refusals = append(refusals, fmt.Sprintf("connector %s cannot run in this cluster: %v", c.Name, err))
 		case err != nil:
 			return api.Restored{}, fmt.Errorf("create the connector %s: %w", c.Name, err)
@@ -78,19 +78,19 @@ func (n *Node) restoreRecord(ctx context.Context, cluster string, mayStillRun fu
 
 	slices.Sort(done.Connectors)
 	if len(refusals) > 0 {
-		return api.Restored{}, ownership.Errorf(ownership.ErrInvalid, "%s\nEverything else is restored. Start the nodes with the settings and "+
+		return api.Restored{}, cluster.Errorf(cluster.ErrInvalid, "%s\nEverything else is restored. Start the nodes with the settings and "+
 			"environment variables of the earlier cluster, and run the command again", strings.Join(append(refusals, done.Remarks...), "\n"))
 	}
 	return done, nil
 }
 
 // actsOutsideLake reports whether a connector is a source, has a lake of its own, stores events in Kafka, or sends signals to Debezium.
-func (n *Node) actsOutsideLake(c ownership.Connector) bool {
+func (n *Node) actsOutsideLake(c cluster.Connector) bool {
 	return !n.needsOwnLake(c) || n.connectors.FencesWriters(c) || c.Config[debeziumprops.Prefix+"signal.kafka.topic"] != ""
 }
 
 // recreate creates a restored connector, with its origin if it has one.
-func (n *Node) recreate(ctx context.Context, c ownership.Connector) (err error) {
+func (n *Node) recreate(ctx context.Context, c cluster.Connector) (err error) {
 	if c.Origin.File != "" {
 		err = n.coord.PutFromFile(ctx, c)
 	} else {
@@ -105,8 +105,8 @@ func (n *Node) recreate(ctx context.Context, c ownership.Connector) (err error) 
 
 // sourcesLast returns connectors in the order in which they may be created. A source holds back a renamed table only for the sinks that
 // exist, so it must not start before them.
-func (n *Node) sourcesLast(connectors []ownership.Connector) []ownership.Connector {
-	var sources, others []ownership.Connector
+func (n *Node) sourcesLast(connectors []cluster.Connector) []cluster.Connector {
+	var sources, others []cluster.Connector
 	for _, c := range connectors {
 		if config.IsSource(c.Config, n.connectors.Defaults) {
 			sources = append(sources, c)
@@ -117,24 +117,24 @@ func (n *Node) sourcesLast(connectors []ownership.Connector) []ownership.Connect
 	return append(others, sources...)
 }
 
-func (n *Node) lostRecord(ctx context.Context, cluster string) (clusterstate.Record, error) {
+func (n *Node) lostRecord(ctx context.Context, clusterID string) (clusterstate.Record, error) {
 	recorder := n.recorder.Load()
 	switch {
 	case n.isMirror():
-		return clusterstate.Record{}, ownership.Errorf(ownership.ErrInvalid, "this node is a mirror, which restores its connectors by itself "+
+		return clusterstate.Record{}, cluster.Errorf(cluster.ErrInvalid, "this node is a mirror, which restores its connectors by itself "+
 			"when it starts")
 	case recorder == nil:
-		return clusterstate.Record{}, ownership.Errorf(ownership.ErrInvalid, "this node has no lake.url: start the nodes with the lake.url of "+
+		return clusterstate.Record{}, cluster.Errorf(cluster.ErrInvalid, "this node has no lake.url: start the nodes with the lake.url of "+
 			"the earlier cluster")
 	}
 
 	if err := n.coord.Sync(ctx); err != nil {
 		return clusterstate.Record{}, err
 	}
-	if verdict, reason := recorder.Verdict(); verdict == ownership.DifferentLake {
-		return clusterstate.Record{}, ownership.Errorf(ownership.ErrConflict, "node %s cannot restore: %s", n.coord.NodeID(), reason)
+	if verdict, reason := recorder.Verdict(); verdict == cluster.DifferentLake {
+		return clusterstate.Record{}, cluster.Errorf(cluster.ErrConflict, "node %s cannot restore: %s", n.coord.NodeID(), reason)
 	}
-	return recorder.Lost(ctx, cluster)
+	return recorder.Lost(ctx, clusterID)
 }
 
 // addDashboards creates the dashboards that the cluster does not have, and returns their names.
@@ -165,8 +165,8 @@ func stoppedRemark(connector, kind string, missing []string) string {
 
 // validate implements coordinator.ValidateFunc. It admits a stopped connector that is restored without its secrets. Such a connector
 // cannot run before its configuration is changed, and is validated then.
-func (n *Node) validate(ctx context.Context, c ownership.Connector, others []ownership.Connector) error {
-	if c.Target == ownership.TargetStopped && len(mirrorstate.Missing(c.Config)) > 0 && !n.connectors.CanRun(c) {
+func (n *Node) validate(ctx context.Context, c cluster.Connector, others []cluster.Connector) error {
+	if c.Target == cluster.TargetStopped && len(mirrorstate.Missing(c.Config)) > 0 && !n.connectors.CanRun(c) {
 		return nil
 	}
 

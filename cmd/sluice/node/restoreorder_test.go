@@ -3,13 +3,13 @@ package node
 import (
 	"testing"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/worker"
 )
 
 func TestASourceIsRestoredAfterTheSinksThatItProtects(t *testing.T) {
 	n := &Node{connectors: &worker.Connectors{}}
-	ordered := n.sourcesLast([]ownership.Connector{
+	ordered := n.sourcesLast([]cluster.Connector{
 		{Name: "shop", Config: map[string]string{"connector.class": "PostgresSource"}},
 		{Name: "shop-lake", Config: map[string]string{"connector.class": "LakehouseSink"}},
 	})

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // topicsAppearWithin is the time that a restored source gets to open all its topics, and its sinks to discover them.
@@ -53,9 +53,9 @@ func (n *Node) knowsItsTables() bool {
 	return true
 }
 
-func (n *Node) awaitsTasks(c ownership.Connector) bool {
+func (n *Node) awaitsTasks(c cluster.Connector) bool {
 	status, err := n.coord.Status(c.Name)
-	return err == nil && c.Target != ownership.TargetStopped && len(status.Tasks) == 0
+	return err == nil && c.Target != cluster.TargetStopped && len(status.Tasks) == 0
 }
 
 // tablePaths returns the paths of the tables that queries list, and find by their short names. These are the tables of the connectors,

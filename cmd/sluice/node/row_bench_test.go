@@ -13,8 +13,8 @@ import (
 
 	"sluice.io/sluice/api/query"
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/testkit/broker"
 )
 

@@ -18,9 +18,9 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/cli"
 	"sluice.io/sluice/cmd/sluice/node"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/proc"
@@ -228,7 +228,7 @@ func (s *scene) awaitLetters(open, resolved, dismissed int) {
 }
 
 // status returns what the cluster has agreed on about a connector.
-func (s *scene) status(connector string) ownership.ConnectorStatus {
+func (s *scene) status(connector string) cluster.ConnectorStatus {
 	s.t.Helper()
 	st, err := s.Coordinator().Status(connector)
 	s.must(err)
@@ -264,7 +264,7 @@ func (s *scene) awaitReportOf(connector, kind string, tables ...string) (advice 
 		}
 
 		for _, task := range st.Tasks {
-			if (kind == "" && task.State == ownership.Failed) || (kind == stalls && task.Health() == ownership.HealthStalled) {
+			if (kind == "" && task.State == cluster.Failed) || (kind == stalls && task.Health() == cluster.HealthStalled) {
 				advice = task.Trace
 				return true, ""
 			}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -25,9 +25,9 @@ func (n *testNode) awaitRunningWithout(connector, node string) {
 	n.tb.Helper()
 	proc.Eventually(n.tb, 2*time.Minute, connector+" runs without "+node, func() (bool, string) {
 		status, _ := n.coord.Status(connector)
-		isWrong := func(task ownership.TaskStatus) bool { return task.Node == node || task.State != ownership.Running }
+		isWrong := func(task cluster.TaskStatus) bool { return task.Node == node || task.State != cluster.Running }
 		health, _ := status.Health()
-		return health == ownership.HealthOK && status.Node != node && !slices.ContainsFunc(status.Tasks, isWrong), fmt.Sprint(status)
+		return health == cluster.HealthOK && status.Node != node && !slices.ContainsFunc(status.Tasks, isWrong), fmt.Sprint(status)
 	})
 }
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/internal/unsent"
+	"sluice.io/sluice/internal/sys/sendbuf"
 )
 
 // headerTime is the time that a client has for the headers of a request.
@@ -30,7 +30,7 @@ func newServer(h http.Handler, timeout time.Duration, errors *log.Logger) *http.
 		ErrorLog:          errors,
 		HTTP2:             &http.HTTP2Config{WriteByteTimeout: time.Minute},
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
-			unsent.Limit(c)
+			sendbuf.Limit(c)
 			silent := time.AfterFunc(2*timeout, func() { _ = c.Close() }) // TLS comes first; it may be closed already
 			return context.WithValue(ctx, silentKey{}, sync.OnceValue(silent.Stop))
 		},

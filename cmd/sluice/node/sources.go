@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/api"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/peercall"
 	"sluice.io/sluice/worker"
 )
@@ -31,26 +31,26 @@ type sourceAnswer struct {
 	Kind string `json:"kind,omitempty"`
 }
 
-var sourceErrors = map[string]error{"invalid": ownership.ErrInvalid, "not-found": ownership.ErrNotFound, "conflict": ownership.ErrConflict}
+var sourceErrors = map[string]error{"invalid": cluster.ErrInvalid, "not-found": cluster.ErrNotFound, "conflict": cluster.ErrConflict}
 
 // statusTimeout limits the wait for a status, which the task has at hand.
 const statusTimeout = 3 * time.Second
 
 // AskSource implements api.Sources.
-func (p sourcesPort) AskSource(ctx context.Context, c ownership.Connector, op string, tables []string, id string) (json.RawMessage, error) {
+func (p sourcesPort) AskSource(ctx context.Context, c cluster.Connector, op string, tables []string, id string) (json.RawMessage, error) {
 	st, err := p.n.coord.Status(c.Name)
 	if err != nil {
 		return nil, err
 	}
 
 	// A source has only one task.
-	serving := max(0, slices.IndexFunc(st.Tasks, func(t ownership.TaskStatus) bool { return t.ID.IsDebeziumTask() }))
+	serving := max(0, slices.IndexFunc(st.Tasks, func(t cluster.TaskStatus) bool { return t.ID.IsDebeziumTask() }))
 	switch {
-	case c.Target != ownership.TargetRunning:
-		return nil, ownership.Errorf(ownership.ErrConflict, "connector %s is %s: run `sluice connector resume %[1]s` first", c.Name,
+	case c.Target != cluster.TargetRunning:
+		return nil, cluster.Errorf(cluster.ErrConflict, "connector %s is %s: run `sluice connector resume %[1]s` first", c.Name,
 			strings.ToLower(string(c.Target)))
-	case len(st.Tasks) == 0 || st.Tasks[serving].Node == "" || st.Tasks[serving].State == ownership.Failed:
-		return nil, ownership.Errorf(ownership.ErrConflict, "the task of %s is not running: `sluice connector status %[1]s` shows why", c.Name)
+	case len(st.Tasks) == 0 || st.Tasks[serving].Node == "" || st.Tasks[serving].State == cluster.Failed:
+		return nil, cluster.Errorf(cluster.ErrConflict, "the task of %s is not running: `sluice connector status %[1]s` shows why", c.Name)
 	case op == "status":
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, statusTimeout)
@@ -63,7 +63,7 @@ func (p sourcesPort) AskSource(ctx context.Context, c ownership.Connector, op st
 	case err != nil:
 		return nil, err
 	case sourceErrors[a.Kind] != nil:
-		return nil, ownership.Errorf(sourceErrors[a.Kind], "%s", a.Error)
+		return nil, cluster.Errorf(sourceErrors[a.Kind], "%s", a.Error)
 	case a.Error != "":
 		return nil, errors.New(a.Error)
 	}
@@ -77,7 +77,7 @@ func (n *Node) answerSource(ctx context.Context, q worker.SourceRequest) (a sour
 	if w := n.running.Load(); w != nil {
 		value, err = w.AskSource(ctx, q)
 	} else {
-		err = ownership.Errorf(ownership.ErrConflict, "node %s is starting; try again in a moment", n.o.Settings.NodeID)
+		err = cluster.Errorf(cluster.ErrConflict, "node %s is starting; try again in a moment", n.o.Settings.NodeID)
 	}
 
 	if err == nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
@@ -52,7 +52,7 @@ func TestSourceWithoutItsDatabase(t *testing.T) {
 	has("ops", "PUT", "/connector-plugins/PostgresSource/config/validate?reach=false", body("shop"), `"error_count":0`)
 	has("ops", "PUT", "/connectors/x/config", object("connector.class", "io.debezium.connector.oracle.OracleConnector"), "keep this connector")
 
-	if _, err := n.coord.Create(t.Context(), "shop", props, ownership.TargetRunning); err != nil {
+	if _, err := n.coord.Create(t.Context(), "shop", props, cluster.TargetRunning); err != nil {
 		t.Fatal(err)
 	}
 

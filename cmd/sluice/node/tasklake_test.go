@@ -9,18 +9,18 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/cmd/sluice/internal/lakememory"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/connectors/store/storetest"
-	"sluice.io/sluice/internal/iceberg/publisher"
-	"sluice.io/sluice/internal/lakelayer"
+	"sluice.io/sluice/cmd/sluice/node/lakememory"
+	"sluice.io/sluice/internal/lake/iceberg/publisher"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/middleware"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // recordCommit commits to a new table, and returns what the node has noted of that.
-func (n *testNode) recordCommit(lake store.Bucket, table string) (record string, err error) {
+func (n *testNode) recordCommit(lake objstore.Bucket, table string) (record string, err error) {
 	err = lake.PutIfAbsent(n.tb.Context(), fmt.Sprintf("%s/_delta_log/%020d.json", table, 0), []byte("{}"))
 
 	changes := n.lakes.journal.After(publisher.Cursor{}).Changes
@@ -40,7 +40,7 @@ func TestWhatANodeNotesOfTheCommitsOfItsTasks(t *testing.T) {
 	t.Parallel()
 
 	disk := storetest.Wrap(expect.Must(stores.Open(t.Context(), t.TempDir())))
-	open := func(context.Context, string) (store.Bucket, error) { return disk, nil }
+	open := func(context.Context, string) (objstore.Bucket, error) { return disk, nil }
 	n := startNodeWith(t, Options{OpenLake: open}, broker.Start(t).Servers())
 	lake := expect.Must(n.openTaskLake(t.Context(), disk.URL()))
 
@@ -49,8 +49,8 @@ func TestWhatANodeNotesOfTheCommitsOfItsTasks(t *testing.T) {
 		want   string
 	}{
 		"committed": {nil, "changed works=true"},
-		"refused":   {store.ErrExists, "changed"},
-		"unknown":   {store.ErrUnknownOutcome, "changed works=false"},
+		"refused":   {objstore.ErrExists, "changed"},
+		"unknown":   {objstore.ErrUnknownOutcome, "changed works=false"},
 		"outage":    {errors.New("the store is down"), "changed works=false"},
 	} {
 		disk.Fail(storetest.Write, "", c.answer)
@@ -81,9 +81,12 @@ func TestTheLayersOfANodeDoNotHideItsDisk(t *testing.T) {
 	t.Parallel()
 
 	n := startNodeWith(t, Options{Crash: func(string) {}}, broker.Start(t).Servers())
-	for name, open := range map[string]func(context.Context, string) (store.Bucket, error){"tasks": n.openTaskLake, "erasures": n.lakes.get} {
+	for name, open := range map[string]func(context.Context, string) (objstore.Bucket, error){
+		"tasks":    n.openTaskLake,
+		"erasures": n.lakes.get,
+	} {
 		lake := expect.Must(open(t.Context(), t.TempDir()))
-		_, isDisk := lakelayer.Find[lakelayer.Disk](lake)
-		expect.Equal(t, []bool{isDisk, lakelayer.IsLocal(lake)}, []bool{true, true}, name)
+		_, isDisk := middleware.Find[middleware.Disk](lake)
+		expect.Equal(t, []bool{isDisk, middleware.IsLocal(lake)}, []bool{true, true}, name)
 	}
 }

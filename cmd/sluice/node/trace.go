@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/trace"
+	"sluice.io/sluice/internal/sys/trace"
 )
 
 // tracer returns the exporter of traces, or nil if tracing is off.

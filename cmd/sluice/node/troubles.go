@@ -3,8 +3,8 @@ package node
 import (
 	"fmt"
 
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 )
 
 // Troubles returns the connectors that wait for something, have failed or have notices, in addition to what their
@@ -38,7 +38,7 @@ func (n *Node) Troubles() (connectors int, troubles []string) {
 }
 
 // figures returns the measurements of a connector's tasks on this node.
-func (n *Node) figures(connector string) []ownership.TaskFigures {
+func (n *Node) figures(connector string) []cluster.TaskFigures {
 	if w := n.running.Load(); w != nil {
 		return append(w.Figures(connector), catalogFigures(n.publishing.delays(), connector)...)
 	}

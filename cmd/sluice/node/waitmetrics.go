@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice.io/sluice/internal/lineage"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker"
 )
 
@@ -25,7 +25,7 @@ var (
 )
 
 // collectWaits sends the metrics of a connector's tables for which records are waiting.
-func collectWaits(st ownership.ConnectorStatus, out chan<- prometheus.Metric) {
+func collectWaits(st cluster.ConnectorStatus, out chan<- prometheus.Metric) {
 	for _, w := range st.Waits() {
 		age := time.Since(time.UnixMilli(w.SinceMs))
 		out <- prometheus.MustNewConstMetric(descWait, prometheus.GaugeValue, age.Seconds(), st.Name, w.Table)
@@ -58,7 +58,7 @@ func collectCompleteness(flows []*lineage.Writer, out chan<- prometheus.Metric) 
 const openLakesTimeout = 2 * time.Second
 
 // collectOpenLetters sends the number of open dead letters of each connector.
-func collectOpenLetters(letters *worker.DeadLetters, connectors []ownership.Connector, out chan<- prometheus.Metric) {
+func collectOpenLetters(letters *worker.DeadLetters, connectors []cluster.Connector, out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), openLakesTimeout)
 	defer cancel()
 

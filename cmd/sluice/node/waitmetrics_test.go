@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/ports"
@@ -48,7 +48,7 @@ func TestAlertsFireInPrometheus(t *testing.T) {
 	// The lake is a directory, which only the tasks take for object storage. With an s3 URL, the node itself would contact AWS.
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	t.Setenv("AWS_ENDPOINT_URL", registry.URL)
-	open := func(ctx context.Context, dir string) (store.Bucket, error) {
+	open := func(ctx context.Context, dir string) (objstore.Bucket, error) {
 		lake, err := stores.Open(ctx, dir)
 		return storetest.Wrap(lake).WithURL("s3://lake"), err
 	}

@@ -7,8 +7,8 @@ import (
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker"
 	"sluice.io/sluice/worker/silver"
 )
@@ -20,7 +20,7 @@ func (n *Node) serveWhy() {
 		May: anonymousAccess(n.o.Settings),
 		Why: func(ctx context.Context, table string, key map[string]string, at string) (any, error) {
 			if n.o.Settings.Queries == "false" {
-				return nil, ownership.Errorf(ownership.ErrInvalid, "%w", errQueriesOff)
+				return nil, cluster.Errorf(cluster.ErrInvalid, "%w", errQueriesOff)
 			}
 			return n.why(ctx, n.o.Settings.LakeURL, table, silver.Question{Key: key, At: at})
 		},
@@ -36,7 +36,7 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 
 	t, err := delta.Open(ctx, b, table)
 	if errors.Is(err, delta.ErrNotTable) {
-		return nil, ownership.Errorf(ownership.ErrNotFound,
+		return nil, cluster.Errorf(cluster.ErrNotFound,
 			"there is no table %s in the lake of this node; GET /sluice/v1/tables lists them", table)
 	}
 	if err != nil {
@@ -45,10 +45,10 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 
 	name, feeds, err := silver.Feeds(t.Cached())
 	if err != nil {
-		return nil, ownership.Errorf(ownership.ErrInvalid, "%s: %w: only silver tables record which events produced a row", table, err)
+		return nil, cluster.Errorf(cluster.ErrInvalid, "%s: %w: only silver tables record which events produced a row", table, err)
 	}
 	if err := worker.NotReadModel(ctx, b, table, name); err != nil {
-		return nil, ownership.Errorf(ownership.ErrInvalid, "%s: %w", table, err)
+		return nil, cluster.Errorf(cluster.ErrInvalid, "%s: %w", table, err)
 	}
 
 	for bronze := range feeds {
@@ -65,10 +65,10 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 
 	c, err := n.coord.Connector(name)
 	switch {
-	case (writer == nil || errors.Is(err, ownership.ErrNotFound)) && q.SilverOnly:
-		return nil, ownership.Errorf(ownership.ErrInvalid, "%s is no longer written by the connector %s, so its masks and filters "+
+	case (writer == nil || errors.Is(err, cluster.ErrNotFound)) && q.SilverOnly:
+		return nil, cluster.Errorf(cluster.ErrInvalid, "%s is no longer written by the connector %s, so its masks and filters "+
 			"are not known: ask a user who has permission to read its bronze tables", table, name)
-	case errors.Is(err, ownership.ErrNotFound):
+	case errors.Is(err, cluster.ErrNotFound):
 		o.Config, err = worker.PlainConfig(name, lake, t.Cached())
 		if err != nil {
 			return nil, err
@@ -85,7 +85,7 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 
 	story, err := worker.Why(ctx, o, q)
 	if errors.Is(err, silver.ErrQuestion) {
-		return nil, ownership.Errorf(ownership.ErrInvalid, "%w", err)
+		return nil, cluster.Errorf(cluster.ErrInvalid, "%w", err)
 	}
 	return story, err
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/internal/sinkcatalog"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // Kind is how a setting's text is read.

@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/internal/memshare"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // minMemory is the least that a node needs, and assumedMemory what a percentage refers to if the available memory is not known.

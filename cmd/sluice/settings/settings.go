@@ -15,9 +15,9 @@ import (
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/coordinator/peer"
-	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/lake/iceberg/catalog"
+	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 	"sluice.io/sluice/internal/nodeid"
-	"sluice.io/sluice/internal/sinkcatalog"
 )
 
 // Settings of one node, checked.

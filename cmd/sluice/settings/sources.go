@@ -10,8 +10,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"sluice.io/sluice/internal/spelling"
-	"sluice.io/sluice/internal/textfile"
+	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/internal/text/textfile"
 )
 
 // assignment is a setting in one source.

@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/lakeformat/logpos"
 )
 
 // Headers that link the two halves of a key change.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/lakeformat/logpos"
 )
 
 // description turns a message into a connectors.Description if it has the header with which Sluice's sources describe a table.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
-	"sluice.io/sluice/internal/logpos"
+	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

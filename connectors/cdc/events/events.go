@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/internal/event"
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/notice"
 )
@@ -49,8 +49,8 @@ func Format() cdc.Format {
 // Decoder decodes events as changes of read models. It is owned by one goroutine.
 type Decoder struct {
 	*event.Reader
-	model *events.Model
-	keys  events.Keys
+	model *eventmodel.Model
+	keys  eventmodel.Keys
 	names []string // columns of the current row
 	rows  rows
 
@@ -68,7 +68,7 @@ func New(o cdc.Options) (*Decoder, error) {
 	d := &Decoder{Reader: r, keys: o.Keys, notices: notice.Or(o.Notices), unknown: map[string]bool{}, gaps: map[gapKey]bool{}}
 
 	if text := o.Config[ModelKey]; text != "" {
-		d.model, err = events.Parse([]byte(text))
+		d.model, err = eventmodel.Parse([]byte(text))
 		if err != nil {
 			return nil, err
 		}
@@ -117,7 +117,7 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 			Stage: connectors.StageTransform,
 			Class: connectors.ClassTransform,
 			Reason: "the model cannot compute what the event " + e.Type + " does to the row of " +
-				events.Key(e.AggregateType, e.AggregateID),
+				eventmodel.Key(e.AggregateType, e.AggregateID),
 			Err: err,
 		}
 	}
@@ -149,7 +149,7 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 }
 
 // viewChange returns the change of a row in a view. c is an update of the aggregate that sets nothing.
-func (d *Decoder) viewChange(c connectors.Change, e *events.Event, v events.ViewChange) connectors.Change {
+func (d *Decoder) viewChange(c connectors.Change, e *eventmodel.Event, v eventmodel.ViewChange) connectors.Change {
 	c.Source = d.Source(connectors.Source{Connector: Name, Table: v.View})
 	d.names = append(append(d.names[:0], ColumnID), v.Row.Shape.Names[:v.Keys]...)
 	key := append(d.R.Values(1 + v.Keys)[:0], connectors.Text(e.AggregateID))
@@ -173,7 +173,7 @@ func idle(rec *connectors.Record, standing Standing) connectors.Change {
 }
 
 // row returns the columns that an event sets, and those that are known from earlier events. known may be nil.
-func (d *Decoder) row(e *events.Event, partial connectors.Row, known *known) connectors.Row {
+func (d *Decoder) row(e *eventmodel.Event, partial connectors.Row, known *known) connectors.Row {
 	at := connectors.Int(schema.Timestamp, e.CreatedAt.UnixMicro())
 	vals := d.R.Values(4 + len(partial.Values))[:0]
 	d.names = append(d.names[:0], ColumnID, ColumnVersion, ColumnLast)

@@ -10,12 +10,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 	"sluice.io/sluice/connectors/schema"
 )
 
 // record returns an event as a store writes it to an offset.
-func record(t *testing.T, offset int64, e events.Event) connectors.Record {
+func record(t *testing.T, offset int64, e eventmodel.Event) connectors.Record {
 	t.Helper()
 	if e.CreatedAt.IsZero() {
 		e.CreatedAt = time.UnixMicro(1_790_000_000_000_000 + e.Version).UTC()
@@ -29,15 +29,15 @@ func record(t *testing.T, offset int64, e events.Event) connectors.Record {
 		Topic:     "events.crm",
 		Partition: 3,
 		Offset:    offset,
-		Key:       []byte(events.Key(e.AggregateType, e.AggregateID)),
+		Key:       []byte(eventmodel.Key(e.AggregateType, e.AggregateID)),
 		Value:     value,
-		Headers: []connectors.Header{{Key: events.HeaderAt, Value: fmt.Append(nil, offset)},
-			{Key: events.HeaderSeen, Value: make([]byte, 16)}},
+		Headers: []connectors.Header{{Key: eventmodel.HeaderAt, Value: fmt.Append(nil, offset)},
+			{Key: eventmodel.HeaderSeen, Value: make([]byte, 16)}},
 	}
 }
 
-func customer(version int64) events.Event {
-	return events.Event{
+func customer(version int64) eventmodel.Event {
+	return eventmodel.Event{
 		ID:            "e1",
 		Type:          "CustomerCreated",
 		AggregateType: "customer",

@@ -2,7 +2,7 @@ package events
 
 import (
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 	"sluice.io/sluice/connectors/schema"
 )
 
@@ -27,8 +27,8 @@ type known struct {
 const mostBytes = 2 << 20
 
 // after applies an event and returns the row that results. whole is false if the row is not known.
-func (r *rows) after(e *events.Event, partial connectors.Row, gone bool) (row *known, whole bool) {
-	key := events.Key(e.AggregateType, e.AggregateID)
+func (r *rows) after(e *eventmodel.Event, partial connectors.Row, gone bool) (row *known, whole bool) {
+	key := eventmodel.Key(e.AggregateType, e.AggregateID)
 	k := r.m[key]
 	switch {
 	case e.Version == 1:

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -40,8 +40,8 @@ func (d *Decoder) clearKnown() {
 }
 
 // noteUnknown raises a notice for the type of an event that the model does not have.
-func (d *Decoder) noteUnknown(topic string, e *events.Event) {
-	name := events.Key(e.AggregateType, e.Type)
+func (d *Decoder) noteUnknown(topic string, e *eventmodel.Event) {
+	name := eventmodel.Key(e.AggregateType, e.Type)
 	if d.unknown[name] || len(d.unknown) >= maxUnknown {
 		return
 	}
@@ -76,7 +76,7 @@ func (d *Decoder) clearGaps() {
 }
 
 // noteGap raises a notice for the first event of a type in which an expression fails.
-func (d *Decoder) noteGap(rec *connectors.Record, e *events.Event, gap events.Gap) {
+func (d *Decoder) noteGap(rec *connectors.Record, e *eventmodel.Event, gap eventmodel.Gap) {
 	if d.gaps[gapKey{gap.Table, e.Type, gap.Column}] || len(d.gaps) >= maxGaps {
 		return
 	}

@@ -4,7 +4,7 @@ import (
 	"strconv"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 )
 
 // Standing is the meaning of a record in a store's topic.
@@ -23,22 +23,22 @@ const (
 // Read returns the standing of a record, and the event of a valid one. It looks only at the record and its offset, so
 // everybody who reads the record, from Kafka or from bronze, comes to the same result. The error is a
 // *connectors.DecodeError. The event may refer to the bytes of the record.
-func Read(rec *connectors.Record) (*events.Event, Standing, error) {
+func Read(rec *connectors.Record) (*eventmodel.Event, Standing, error) {
 	if rec.Key == nil && rec.Value == nil {
 		return nil, Barrier, nil
 	}
-	at, ok := rec.Header(events.HeaderAt)
+	at, ok := rec.Header(eventmodel.HeaderAt)
 	if !ok {
 		return nil, Void, connectors.Poison(connectors.ClassUnknown,
 			"the record has no header %s: another program wrote it, and only Sluice may write to the topic of an event store; send its content to "+
-				"the event store as a command or an event", events.HeaderAt)
+				"the event store as a command or an event", eventmodel.HeaderAt)
 	}
 
 	if string(at) != strconv.FormatInt(rec.Offset, 10) {
 		if n, err := strconv.ParseUint(string(at), 10, 63); err != nil || strconv.FormatUint(n, 10) != string(at) {
 			return nil, Void, connectors.Poison(connectors.ClassUnknown,
 				"header %s is %.24q and not an offset: another program wrote the record, and only Sluice may write to the topic of an event store",
-				events.HeaderAt, at)
+				eventmodel.HeaderAt, at)
 		}
 		return nil, Void, nil
 	}
@@ -47,7 +47,7 @@ func Read(rec *connectors.Record) (*events.Event, Standing, error) {
 	if err != nil {
 		return nil, Void, &connectors.DecodeError{Class: connectors.ClassMalformed, Reason: "the value cannot be read", Err: err}
 	}
-	if key := events.Key(e.AggregateType, e.AggregateID); string(rec.Key) != key {
+	if key := eventmodel.Key(e.AggregateType, e.AggregateID); string(rec.Key) != key {
 		return nil, Void, connectors.Poison(connectors.ClassBadValue, "the record's key is %.80q, but its event belongs to %.80q", rec.Key, key)
 	}
 	return e, Valid, nil

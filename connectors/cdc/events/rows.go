@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/internal/event"
 	"sluice.io/sluice/connectors/cdc/internal/js"
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 	"sluice.io/sluice/connectors/schema"
 )
 
@@ -105,7 +105,7 @@ func (d *Rows) Decode(dst []connectors.Change, rec *connectors.Record) ([]connec
 func (d *Rows) members(column string, object []byte, texts []connectors.Value) (connectors.Value, []connectors.Value) {
 	var fields []event.Field
 	last := map[string]int{}
-	for name, value := range events.Members(object) { // Read has found it to be valid
+	for name, value := range eventmodel.Members(object) { // Read has found it to be valid
 		f := event.Field{Name: d.Str(js.Text(name)), Text: js.Text(value)}
 		last[f.Name], fields = len(fields), append(fields, f)
 	}
@@ -131,8 +131,8 @@ func (d *Rows) members(column string, object []byte, texts []connectors.Value) (
 
 // EventOf returns the event that a row of the table holds. Its JSON has the members and values that were sent, but not
 // their layout.
-func EventOf(row []connectors.Value) (*events.Event, error) {
-	e := &events.Event{
+func EventOf(row []connectors.Value) (*eventmodel.Event, error) {
+	e := &eventmodel.Event{
 		ID:            row[ColEventID].Str,
 		Type:          row[ColEventType].Str,
 		AggregateID:   row[ColAggregateID].Str,

@@ -6,14 +6,14 @@ import (
 	"unicode/utf8"
 
 	"sluice.io/sluice/connectors/cdc/internal/js"
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 )
 
 // decode is eventstore.Decode with a fast path for the bytes that Event.Encode writes for most events. The event may
 // refer to value.
-func decode(value []byte) (*events.Event, error) {
+func decode(value []byte) (*eventmodel.Event, error) {
 	s := scanner{rest: js.Text(value), ok: true}
-	e := &events.Event{
+	e := &eventmodel.Event{
 		ID:            s.text(`{"event_id":`),
 		Type:          s.text(`,"event_type":`),
 		AggregateID:   strings.Clone(s.text(`,"aggregate_id":`)), // a cached row may have it, and outlives the record
@@ -28,7 +28,7 @@ func decode(value []byte) (*events.Event, error) {
 		err = e.CreatedAt.UnmarshalText(js.View(s.text(`,"created_at":`)))
 	}
 	if err != nil || !s.ok || s.rest != "}" || e.Version < 1 || e.CreatedAt.IsZero() {
-		return events.Decode(value)
+		return eventmodel.Decode(value)
 	}
 	return e, nil
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/events"
+	"sluice.io/sluice/connectors/eventmodel"
 )
 
 // FuzzDecode checks that the fast path never changes the result.
@@ -20,7 +20,7 @@ func FuzzDecode(f *testing.F) {
 
 	f.Fuzz(func(t *testing.T, value []byte) {
 		got, err := decode(value)
-		want, wantErr := events.Decode(value)
+		want, wantErr := eventmodel.Decode(value)
 		if !reflect.DeepEqual(got, want) || fmt.Sprint(err) != fmt.Sprint(wantErr) {
 			t.Errorf("%q: %+v, %v; want %+v, %v", value, got, err, want, wantErr)
 		}

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 // addedColumn names the shape that has one column more than from.

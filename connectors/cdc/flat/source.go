@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/jsontext"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // sourceBlock returns the source block that some metadata describes, as json.Marshal would write a map of its members.

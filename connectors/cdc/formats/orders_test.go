@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
-	"sluice.io/sluice/internal/ordertable"
+	"sluice.io/sluice/internal/demo/ordertable"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/outbox"
-	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors/cdc/serde"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/notice"
@@ -105,19 +105,19 @@ func TestPayloadsOfEvents(t *testing.T) {
 	}
 }
 
-type oneSchema struct{ doc registry.Document }
+type oneSchema struct{ doc serde.Document }
 
-func (s oneSchema) Schema(registry.Ref) (registry.Document, error) { return s.doc, nil }
+func (s oneSchema) Schema(serde.Ref) (serde.Document, error) { return s.doc, nil }
 
 func TestStringsInProtobuf(t *testing.T) {
 	t.Parallel()
-	source := oneSchema{registry.Document{
-		Type:   registry.Protobuf,
+	source := oneSchema{serde.Document{
+		Type:   serde.Protobuf,
 		Schema: `syntax = "proto3"; package google.protobuf; message StringValue { string value = 1; }`,
 	}}
 
 	convert := func(text string) []byte {
-		out, err := registry.New(source, false).Convert(&connectors.Record{}, append([]byte{0, 0, 0, 0, 1, 0, 10, byte(len(text))}, text...))
+		out, err := serde.New(source, false).Convert(&connectors.Record{}, append([]byte{0, 0, 0, 0, 1, 0, 10, byte(len(text))}, text...))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"sluice.io/sluice/connectors/cdc/registry/protobuf"
+	"sluice.io/sluice/connectors/cdc/serde/protobuf"
 )
 
 // MessageOption is the option of a converter that names the Protobuf message in its file.

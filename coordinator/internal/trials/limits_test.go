@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/placement"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // until runs the cluster until a condition holds, for at most an hour, and returns how long that has taken.
-func (c *cluster) until(holds func() bool) time.Duration {
+func (c *testCluster) until(holds func() bool) time.Duration {
 	began := c.now
 	for !holds() && c.now.Sub(began) < time.Hour {
 		c.run(interval)
@@ -18,12 +18,12 @@ func (c *cluster) until(holds func() bool) time.Duration {
 	return c.now.Sub(began)
 }
 
-func (c *cluster) hasMoved() bool    { return c.moves > 0 }
-func (c *cluster) hasNoTrial() bool  { return len(c.verdict.Bars) == 0 }
-func (c *cluster) blamesANode() bool { return len(c.verdict.Faults) > 0 }
+func (c *testCluster) hasMoved() bool    { return c.moves > 0 }
+func (c *testCluster) hasNoTrial() bool  { return len(c.verdict.Bars) == 0 }
+func (c *testCluster) blamesANode() bool { return len(c.verdict.Faults) > 0 }
 
 // bars returns the bars of the first task, by node.
-func (c *cluster) bars() map[string]placement.Bar {
+func (c *testCluster) bars() map[string]placement.Bar {
 	bars := map[string]placement.Bar{}
 	for seat, bar := range c.verdict.Bars {
 		if seat.Task == c.tasks[0].Task.ID {
@@ -55,7 +55,7 @@ func TestATaskThatHasRecoveredInPlaceOrOnlyWaitsIsNotOnTrial(t *testing.T) {
 	c.run(interval)
 
 	for _, trace := range []string{"", "waiting for a turn"} {
-		c.status = func(int, string) (ownership.State, string) { return ownership.Running, trace }
+		c.status = func(int, string) (cluster.State, string) { return cluster.Running, trace }
 		c.run(interval)
 		expect.Equal(t, c.hasNoTrial(), true, trace)
 	}
@@ -72,7 +72,7 @@ func TestATaskGetsTimeToRecoverAfterAnOutage(t *testing.T) {
 
 func TestFailedWritesShortenTheWaitOnlyForAStalledTask(t *testing.T) {
 	c := newCluster("a")
-	c.status = func(int, string) (ownership.State, string) { return ownership.Failed, ownership.TraceRetried }
+	c.status = func(int, string) (cluster.State, string) { return cluster.Failed, cluster.TraceRetried }
 	c.writes(0, "t", "denied", 0)
 
 	c.run(interval)
@@ -150,7 +150,7 @@ func TestANodeThatCannotWriteKeepsItsTasksIfNoOtherTakesThem(t *testing.T) {
 
 func TestATableStaysIfItsPartitionTaskLeavesForAnotherCauseThanWrites(t *testing.T) {
 	c := firstStallsOnA("aa")
-	c.tasks[0].Task.ID = ownership.TaskID{Connector: "sink", Kind: ownership.PartitionTask, Topic: "orders"}
+	c.tasks[0].Task.ID = cluster.TaskID{Connector: "sink", Kind: cluster.PartitionTask, Topic: "orders"}
 	c.tasks[1].Task.Topics = []string{"orders"}
 
 	c.until(func() bool { return c.bars()["a"] == placement.Failing })

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // This file decides which nodes are at fault. A *round* is one review by the leader, and its Wait is the time that all nodes need to
@@ -43,11 +43,11 @@ func (r *round) node(id string) Node {
 
 // committedSince reports whether the node has committed to any table after a time. That is assumed until it has reported.
 func (n Node) committedSince(t time.Time) bool {
-	return !n.ReportsWrites || slices.ContainsFunc(n.Writes, func(w ownership.TableWrites) bool { return w.Problem == "" && w.Last.After(t) })
+	return !n.ReportsWrites || slices.ContainsFunc(n.Writes, func(w cluster.TableWrites) bool { return w.Problem == "" && w.Last.After(t) })
 }
 
 func (n Node) failsToWrite() bool {
-	return slices.ContainsFunc(n.Writes, func(w ownership.TableWrites) bool { return w.Problem != "" })
+	return slices.ContainsFunc(n.Writes, func(w cluster.TableWrites) bool { return w.Problem != "" })
 }
 
 // followNodes gives a new chance to each node that has restarted, or that can write a table again.
@@ -77,7 +77,7 @@ func (r *round) followNodes() {
 	}
 }
 
-func (r *round) keepsFailing(w ownership.TableWrites) bool {
+func (r *round) keepsFailing(w cluster.TableWrites) bool {
 	return w.Problem != "" && w.Last.Sub(w.First) >= r.Wait
 }
 
@@ -127,7 +127,7 @@ func (r *round) writeFault(n Node) string {
 		}
 
 		for _, other := range r.Nodes {
-			if slices.ContainsFunc(other.Writes, func(w ownership.TableWrites) bool { return r.refutes(w, failed) }) {
+			if slices.ContainsFunc(other.Writes, func(w cluster.TableWrites) bool { return r.refutes(w, failed) }) {
 				return fmt.Sprintf("it cannot write to %s although node %s can, so it gets no tasks until it can write again; check its "+
 					"credentials and its network: %.500s", failed.Table, other.ID, failed.Problem)
 			}
@@ -143,7 +143,7 @@ func (r *round) writeFault(n Node) string {
 //
 // With a Wait of 15 seconds, if node A has been failing from second 0 to 30, commits of B from second 5 to 25 refute an outage. Commits
 // that ended at second 5 do not, since the outage may have reached B a little later.
-func (r *round) refutes(commits, failed ownership.TableWrites) bool {
+func (r *round) refutes(commits, failed cluster.TableWrites) bool {
 	if commits.Table != failed.Table || commits.Problem != "" {
 		return false
 	}

@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
-func roundOf(trials map[ownership.TaskID]*trial) *round {
+func roundOf(trials map[cluster.TaskID]*trial) *round {
 	return &round{
 		Judge:   &Judge{trials: trials, nodes: map[string]*history{"a": {}, "b": {}}},
 		Input:   Input{Now: time.Unix(9000, 0), Wait: time.Second},
@@ -38,7 +38,7 @@ func TestEveryNodeThatATaskHasLeftIsAtFault(t *testing.T) {
 func TestARestartedNodeMayTryEveryTaskAgain(t *testing.T) {
 	t.Parallel()
 
-	r := roundOf(map[ownership.TaskID]*trial{
+	r := roundOf(map[cluster.TaskID]*trial{
 		{Topic: "t"}: {left: map[string]departure{"a": {}, "b": {}}},
 		{Topic: "u"}: {left: map[string]departure{"a": {}, "b": {}}},
 	})
@@ -55,7 +55,7 @@ func TestWritesCountOnceTheyHaveLastedForTheWait(t *testing.T) {
 
 	start := time.Unix(1, 0)
 	for lasted, want := range map[time.Duration]bool{time.Second - 1: false, time.Second: true} {
-		commits := ownership.TableWrites{First: start, Last: start.Add(lasted)}
+		commits := cluster.TableWrites{First: start, Last: start.Add(lasted)}
 		failed := commits
 		failed.Problem = "denied"
 

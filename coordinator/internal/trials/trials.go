@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/placement"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // maxOwners is the number of nodes that a failing task is tried on, including the first.
@@ -51,13 +51,13 @@ type Node struct {
 	Takes bool
 	// ReportsWrites is false until the leader has had a report of the node's writes.
 	ReportsWrites bool
-	Writes        []ownership.TableWrites
+	Writes        []cluster.TableWrites
 }
 
 // Task is a task on its owner.
 type Task struct {
-	ownership.Assignment
-	Status ownership.TaskStatus
+	cluster.Assignment
+	Status cluster.TaskStatus
 }
 
 // Verdict is what placement has to respect.
@@ -72,7 +72,7 @@ type Verdict struct {
 
 // Judge remembers the tasks that have failed, and the nodes that were at fault. A new leader starts with the zero value.
 type Judge struct {
-	trials map[ownership.TaskID]*trial
+	trials map[cluster.TaskID]*trial
 	nodes  map[string]*history
 }
 
@@ -136,7 +136,7 @@ func (j *Judge) Review(in Input) Verdict {
 // followTasks begins a trial for each task that is failing, and ends those of tasks that work again.
 func (r *round) followTasks() {
 	before := r.trials
-	r.trials = map[ownership.TaskID]*trial{}
+	r.trials = map[cluster.TaskID]*trial{}
 	for _, task := range r.Tasks {
 		t := before[task.Task.ID]
 		if t == nil && !task.Status.KeepsFailing() {
@@ -162,7 +162,7 @@ func (t *trial) observe(task Task, now time.Time) {
 	t.hasFailed = t.hasFailed || failing
 	t.metSameCause = t.metSameCause || t.hasLeftFor(task.Status.Trace)
 	t.failingSince = since(t.failingSince, failing, now)
-	t.healthySince = since(t.healthySince, task.Status.Health() == ownership.HealthOK, now)
+	t.healthySince = since(t.healthySince, task.Status.Health() == cluster.HealthOK, now)
 }
 
 // numbers matches what differs between two reports of one cause, such as ports and offsets.
@@ -275,7 +275,7 @@ func (r *round) judgeTask(task Task, t *trial, troubles map[string][]time.Time) 
 
 	// A stall takes longer than Wait to be reported. If writes are its cause, the other nodes have shown by then whether theirs fail, too.
 	writesFail := r.node(t.owner).failsToWrite()
-	waited := r.Now.Sub(t.failingSince) >= r.Wait || (writesFail && task.Status.Health() == ownership.HealthStalled)
+	waited := r.Now.Sub(t.failingSince) >= r.Wait || (writesFail && task.Status.Health() == cluster.HealthStalled)
 	if !waited || r.Now.Sub(t.sharedAt) < sharedWaits*r.Wait {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/coordinator/placement"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
 )
 
 const (
@@ -17,8 +17,8 @@ const (
 	interval = 5 * time.Second
 )
 
-// cluster is a model of nodes a, b and c, with one table task for each letter of its owners.
-type cluster struct {
+// testCluster is a model of nodes a, b and c, with one table task for each letter of its owners.
+type testCluster struct {
 	judge   Judge
 	now     time.Time
 	nodes   []Node
@@ -28,38 +28,38 @@ type cluster struct {
 	blamed  bool
 	outage  bool
 	// status returns the state and the trace that a task has on a node.
-	status func(task int, node string) (ownership.State, string)
+	status func(task int, node string) (cluster.State, string)
 }
 
-func newCluster(owners string) *cluster {
-	c := &cluster{now: time.Unix(1e9, 0), status: stalledIf(func(int, string) bool { return false })}
+func newCluster(owners string) *testCluster {
+	c := &testCluster{now: time.Unix(1e9, 0), status: stalledIf(func(int, string) bool { return false })}
 	for _, id := range []string{"a", "b", "c"} {
 		c.nodes = append(c.nodes, Node{ID: id, Takes: true})
 	}
 
 	for i, owner := range owners {
-		id := ownership.TaskID{Connector: "sink", Kind: ownership.TableTask, Table: string(rune('t' + i))}
-		c.tasks = append(c.tasks, Task{Assignment: ownership.Assignment{Task: ownership.Task{ID: id}, Node: string(owner), Epoch: 1}})
+		id := cluster.TaskID{Connector: "sink", Kind: cluster.TableTask, Table: string(rune('t' + i))}
+		c.tasks = append(c.tasks, Task{Assignment: cluster.Assignment{Task: cluster.Task{ID: id}, Node: string(owner), Epoch: 1}})
 	}
 	return c
 }
 
-func stalledIf(stalls func(task int, node string) bool) func(int, string) (ownership.State, string) {
-	return func(task int, node string) (ownership.State, string) {
+func stalledIf(stalls func(task int, node string) bool) func(int, string) (cluster.State, string) {
+	return func(task int, node string) (cluster.State, string) {
 		if stalls(task, node) {
-			return ownership.Running, ownership.TraceStalled + "the registry does not answer"
+			return cluster.Running, cluster.TraceStalled + "the registry does not answer"
 		}
-		return ownership.Running, ""
+		return cluster.Running, ""
 	}
 }
 
 // run lets the leader judge and plan for some time. It balances whenever it may, and no node ever has a key index.
-func (c *cluster) run(d time.Duration) {
+func (c *testCluster) run(d time.Duration) {
 	for end := c.now.Add(d); c.now.Before(end); c.now = c.now.Add(interval) {
 		in := placement.Input{Rebalance: true, Reports: map[string]placement.Report{}}
 		for i := range c.tasks {
 			t := &c.tasks[i]
-			t.Status = ownership.TaskStatus{Node: t.Node}
+			t.Status = cluster.TaskStatus{Node: t.Node}
 			t.Status.State, t.Status.Trace = c.status(i, t.Node)
 			in.Tasks = append(in.Tasks, t.Task)
 			in.Current = append(in.Current, t.Assignment)
@@ -81,7 +81,7 @@ func (c *cluster) run(d time.Duration) {
 	}
 }
 
-func (c *cluster) owners() string {
+func (c *testCluster) owners() string {
 	var owners strings.Builder
 	for _, t := range c.tasks {
 		owners.WriteString(t.Node)
@@ -90,10 +90,10 @@ func (c *cluster) owners() string {
 }
 
 // writes gives a node a series of commits or failures that has lasted from some time ago until now.
-func (c *cluster) writes(node int, table, problem string, ago time.Duration) {
+func (c *testCluster) writes(node int, table, problem string, ago time.Duration) {
 	c.nodes[node].ReportsWrites = true
 	c.nodes[node].Writes = append(c.nodes[node].Writes,
-		ownership.TableWrites{Table: table, Problem: problem, First: c.now.Add(-ago), Last: c.now})
+		cluster.TableWrites{Table: table, Problem: problem, First: c.now.Add(-ago), Last: c.now})
 }
 
 // The nodes have not reported their writes.
@@ -130,16 +130,16 @@ func TestTasksLeaveTheNodeOnWhichTheyFail(t *testing.T) {
 
 func TestFaultsThatAreNotTheNodesOwn(t *testing.T) {
 	for name, test := range map[string]struct {
-		status func(int, string) (ownership.State, string)
+		status func(int, string) (cluster.State, string)
 		moves  int
 	}{
 		"all tasks stall":            {stalledIf(func(int, string) bool { return true }), 0},
 		"one task stalls everywhere": {stalledIf(func(task int, _ string) bool { return task == 0 }), maxOwners - 1},
-		"a task has failed for good": {func(task int, _ string) (ownership.State, string) {
+		"a task has failed for good": {func(task int, _ string) (cluster.State, string) {
 			if task == 0 {
-				return ownership.Failed, "a record cannot be decoded"
+				return cluster.Failed, "a record cannot be decoded"
 			}
-			return ownership.Running, ""
+			return cluster.Running, ""
 		}, 0},
 	} {
 		c := newCluster("aabbcc")
@@ -160,14 +160,14 @@ func TestFaultsThatAreNotTheNodesOwn(t *testing.T) {
 // Only one task needs the registry. The outage ends after the task has moved, but before it counts as stalled on its new owner.
 func TestAnOutageThatEndsDuringATrialBlamesNoNode(t *testing.T) {
 	c := newCluster("aabbcc")
-	c.status = func(task int, node string) (ownership.State, string) {
+	c.status = func(task int, node string) (cluster.State, string) {
 		switch {
 		case task != 0:
-			return ownership.Running, ""
+			return cluster.Running, ""
 		case node == "a":
-			return ownership.Running, ownership.TraceStalled + "no progress since 09:00: offset 7: the registry does not answer"
+			return cluster.Running, cluster.TraceStalled + "no progress since 09:00: offset 7: the registry does not answer"
 		}
-		return ownership.Running, "offset 12: the registry does not answer"
+		return cluster.Running, "offset 12: the registry does not answer"
 	}
 
 	c.run(2 * wait)
@@ -211,18 +211,18 @@ func TestAnOldCommonFaultDoesNotHideANewOne(t *testing.T) {
 
 func TestWhenFailedWritesAreTheNodesFault(t *testing.T) {
 	for name, test := range map[string]struct {
-		other   func(*cluster)
+		other   func(*testCluster)
 		atFault bool
 	}{
-		"another node commits to the table": {func(c *cluster) { c.writes(1, "t", "", wait) }, true},
-		"it has only just begun to":         {func(c *cluster) { c.writes(1, "t", "", interval) }, false},
-		"it commits to another table":       {func(c *cluster) { c.writes(1, "u", "", time.Hour) }, false},
-		"it fails, too":                     {func(c *cluster) { c.writes(1, "t", "denied", time.Minute) }, false},
-		"it committed before the fault": {func(c *cluster) {
+		"another node commits to the table": {func(c *testCluster) { c.writes(1, "t", "", wait) }, true},
+		"it has only just begun to":         {func(c *testCluster) { c.writes(1, "t", "", interval) }, false},
+		"it commits to another table":       {func(c *testCluster) { c.writes(1, "u", "", time.Hour) }, false},
+		"it fails, too":                     {func(c *testCluster) { c.writes(1, "t", "denied", time.Minute) }, false},
+		"it committed before the fault": {func(c *testCluster) {
 			c.writes(1, "t", "", time.Hour)
 			c.nodes[1].Writes[0].Last = c.now.Add(-time.Minute)
 		}, false},
-		"it committed after the fault": {func(c *cluster) {
+		"it committed after the fault": {func(c *testCluster) {
 			c.writes(1, "t", "", wait)
 			c.nodes[0].Writes[0].Last = c.now.Add(-wait - interval)
 		}, false},
@@ -262,7 +262,7 @@ func TestATaskReturnsToANodeThatCanWriteAgain(t *testing.T) {
 }
 
 // firstStallsOnA returns a cluster whose first task stalls on the node a, and works on others.
-func firstStallsOnA(owners string) *cluster {
+func firstStallsOnA(owners string) *testCluster {
 	c := newCluster(owners)
 	c.status = stalledIf(func(task int, node string) bool { return task == 0 && node == "a" })
 	return c
@@ -270,16 +270,16 @@ func firstStallsOnA(owners string) *cluster {
 
 func TestWhereAStalledTaskIsTried(t *testing.T) {
 	for name, test := range map[string]struct {
-		beside func(*cluster)
+		beside func(*testCluster)
 		want   string
 	}{
-		"an outage":                  {func(c *cluster) { c.outage = true }, "a"},
-		"it is being moved already":  {func(c *cluster) { c.tasks[0].Revoked = true }, "a"},
-		"b takes no tasks":           {func(c *cluster) { c.nodes[1].Takes = false }, "c"},
-		"c takes no tasks":           {func(c *cluster) { c.nodes[2].Takes = false }, "b"},
-		"b has begun to fail, too":   {func(c *cluster) { c.writes(1, "u", "denied", 0) }, "c"},
-		"b has long written nothing": {func(c *cluster) { c.writes(1, "u", "denied", time.Hour) }, "c"},
-		"b and c each have an obstacle": {func(c *cluster) {
+		"an outage":                  {func(c *testCluster) { c.outage = true }, "a"},
+		"it is being moved already":  {func(c *testCluster) { c.tasks[0].Revoked = true }, "a"},
+		"b takes no tasks":           {func(c *testCluster) { c.nodes[1].Takes = false }, "c"},
+		"c takes no tasks":           {func(c *testCluster) { c.nodes[2].Takes = false }, "b"},
+		"b has begun to fail, too":   {func(c *testCluster) { c.writes(1, "u", "denied", 0) }, "c"},
+		"b has long written nothing": {func(c *testCluster) { c.writes(1, "u", "denied", time.Hour) }, "c"},
+		"b and c each have an obstacle": {func(c *testCluster) {
 			c.nodes[1].Takes = false
 			c.writes(2, "u", "", time.Hour)
 			c.writes(2, "v", "denied", 0)
@@ -296,20 +296,20 @@ func TestWhereAStalledTaskIsTried(t *testing.T) {
 
 func TestANodeIsBlamedOnlyIfItsSuccessorCommits(t *testing.T) {
 	for name, test := range map[string]struct {
-		afterMove func(*cluster)
+		afterMove func(*testCluster)
 		blamed    bool
 	}{
-		"it commits":                {func(c *cluster) { c.writes(1, "t", "", 0) }, true},
-		"it only committed earlier": {func(*cluster) {}, false},
-		"it commits after its first input": {func(c *cluster) {
-			c.status = func(int, string) (ownership.State, string) { return ownership.Running, ownership.TraceNoInput }
+		"it commits":                {func(c *testCluster) { c.writes(1, "t", "", 0) }, true},
+		"it only committed earlier": {func(*testCluster) {}, false},
+		"it commits after its first input": {func(c *testCluster) {
+			c.status = func(int, string) (cluster.State, string) { return cluster.Running, cluster.TraceNoInput }
 			c.writes(1, "t", "", 0)
 		}, true},
-		"its writes fail": {func(c *cluster) { c.writes(1, "t", "denied", 0) }, false},
-		"it stalls before it commits": {func(c *cluster) {
+		"its writes fail": {func(c *testCluster) { c.writes(1, "t", "denied", 0) }, false},
+		"it stalls before it commits": {func(c *testCluster) {
 			healthy := c.status
-			c.status = func(int, string) (ownership.State, string) {
-				return ownership.Running, ownership.TraceStalled + "no memory"
+			c.status = func(int, string) (cluster.State, string) {
+				return cluster.Running, cluster.TraceStalled + "no memory"
 			}
 			c.run(interval)
 			c.status = healthy
@@ -341,11 +341,11 @@ func TestATaskThatHasRecoveredDoesNotOpenTheNodeOfAFailingOne(t *testing.T) {
 		c.status = stalledIf(func(task int, _ string) bool { return task < 2 })
 		c.run(interval)
 
-		c.status = func(task int, _ string) (ownership.State, string) {
+		c.status = func(task int, _ string) (cluster.State, string) {
 			if task == failing {
-				return ownership.Running, ownership.TraceStalled
+				return cluster.Running, cluster.TraceStalled
 			}
-			return ownership.Running, "waiting for a turn"
+			return cluster.Running, "waiting for a turn"
 		}
 
 		c.run(interval)
@@ -357,7 +357,7 @@ func TestATaskThatHasRecoveredDoesNotOpenTheNodeOfAFailingOne(t *testing.T) {
 
 func TestTablesLeaveWithTheirPartitionTaskIfWritesFail(t *testing.T) {
 	c := firstStallsOnA("aaaaab")
-	c.tasks[0].Task.ID = ownership.TaskID{Connector: "sink", Kind: ownership.PartitionTask, Topic: "orders"}
+	c.tasks[0].Task.ID = cluster.TaskID{Connector: "sink", Kind: cluster.PartitionTask, Topic: "orders"}
 	for i, topics := range []string{"items orders", "items", "orders", "orders", "orders"} {
 		c.tasks[1+i].Task.Topics = strings.Fields(topics)
 	}

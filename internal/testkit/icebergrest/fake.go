@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/lake/iceberg/catalog"
 )
 
 type object = map[string]any

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"sluice.io/sluice/internal/iceberg/catalog"
+	"sluice.io/sluice/internal/lake/iceberg/catalog"
 )
 
 // Rules makes a Fake check locations as Polaris or Lakekeeper do. Neither can be installed for tests, so the rules follow their source:

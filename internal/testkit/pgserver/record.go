@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // Record returns a Wire that passes all sessions on to the server, also after a Restart, and records them for Save.

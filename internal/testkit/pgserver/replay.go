@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // Replay returns a Wire that answers from a recording, and needs no server. The clients must send exactly the recorded requests in
@@ -52,7 +52,7 @@ func mustReadTape(tb testing.TB, path string) []entry {
 }
 
 const recordAgain = "This may be a bug. If you have changed the statement on purpose, record again with two versions of PostgreSQL, " +
-	"as Tests in internal/capture/postgres/DESIGN.md describes."
+	"as Tests in connectors/capture/postgres/DESIGN.md describes."
 
 // player is the state of a replay. The mutex of its Wire protects it.
 type player struct {

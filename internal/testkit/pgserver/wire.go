@@ -16,7 +16,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // Wire is a port that speaks PostgreSQL's protocol without TLS. Record puts it in front of a real server, and Replay answers from

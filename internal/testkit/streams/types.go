@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/internal/jsontext"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // same compares a silver cell with the text that the database prints, by type: numbers as numbers, times as moments,

@@ -8,7 +8,7 @@ import (
 )
 
 // endToEnd is the package in which each test is a job. Many of them set environment variables, so they cannot share a process.
-const endToEnd = "cmd/sluice/e2e"
+const endToEnd = "cmd/sluice/tests/e2e"
 
 // selection is what runs of one test in some places, as patterns for the flags -run and -skip.
 type selection struct{ run, skip []string }

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/guard"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -25,14 +25,14 @@ const (
 
 // Table is the directory of a table, whose log may be damaged.
 type Table struct {
-	Lake store.Bucket
+	Lake objstore.Bucket
 	Path string
 	// Kept has the paths of other tables below that directory. Survey adds those that have a log.
 	Kept []string
 }
 
 // Exists reports whether a directory has any part of a log.
-func Exists(ctx context.Context, lake store.Bucket, dir string) (bool, error) {
+func Exists(ctx context.Context, lake objstore.Bucket, dir string) (bool, error) {
 	for _, err := range lake.List(ctx, dir+"/"+logDirectory, "") {
 		return err == nil, err
 	}
@@ -41,15 +41,15 @@ func Exists(ctx context.Context, lake store.Bucket, dir string) (bool, error) {
 
 // Owner returns the path of the table that keeps files in a directory which looks like a table of its own, or "". A rebuilt table does,
 // and one without bronze.
-func Owner(ctx context.Context, lake store.Bucket, dir string) (string, error) {
-	if owner, _ := lakenames.OwnerOfOffsets(dir); owner != "" {
+func Owner(ctx context.Context, lake objstore.Bucket, dir string) (string, error) {
+	if owner, _ := lakeformat.OwnerOfOffsets(dir); owner != "" {
 		if exists, err := Exists(ctx, lake, owner); exists || err != nil {
 			return owner, err
 		}
 	}
 
 	for ; strings.Contains(dir, "/"); dir = path.Dir(dir) {
-		if _, isRebuild := lakenames.RebuildID(path.Base(dir)); !isRebuild {
+		if _, isRebuild := lakeformat.RebuildID(path.Base(dir)); !isRebuild {
 			continue
 		}
 		if exists, err := Exists(ctx, lake, path.Dir(dir)); exists || err != nil {
@@ -89,8 +89,8 @@ func (t *Table) Survey(ctx context.Context) (objects int, bytes int64, err error
 
 // isBeside reports whether a subdirectory with a log is a rebuild, a preview or the offsets of the table, which go with it.
 func isBeside(dir string) bool {
-	_, isRebuild := lakenames.RebuildID(dir)
-	return isRebuild || admin.IsPreview(dir) || strings.HasPrefix(dir, lakenames.Offsets)
+	_, isRebuild := lakeformat.RebuildID(dir)
+	return isRebuild || admin.IsPreview(dir) || strings.HasPrefix(dir, lakeformat.Offsets)
 }
 
 func (t *Table) keeps(key string) bool {

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 var (
@@ -22,7 +22,7 @@ var (
 
 // failing is a lake that deletes only a number of objects.
 type failing struct {
-	store.Bucket
+	objstore.Bucket
 	left atomic.Int64
 }
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/delay"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
-	"sluice.io/sluice/worker/internal/class"
 	"sluice.io/sluice/worker/internal/pacing"
 )
 

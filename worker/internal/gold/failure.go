@@ -3,10 +3,10 @@ package gold
 import (
 	"errors"
 
-	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
-	"sluice.io/sluice/worker/internal/class"
 )
 
 const kindQueryFails = "query-fails"

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
-	"sluice.io/sluice/worker/internal/class"
 )
 
 // sluice sql has another memory limit than the task, so running the query there may show no error.

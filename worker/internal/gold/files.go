@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/taskkit/filecheck"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/silver/checks/filecheck"
 )
 
 // fileCheck looks for missing files of a gold table. The task keeps the result in memory, so it would never miss one itself.

@@ -9,15 +9,15 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
 	"sluice.io/sluice/internal/claim"
-	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
 	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
-	"sluice.io/sluice/worker/internal/class"
 )
 
 // Class is LakehouseGold.
@@ -38,7 +38,7 @@ var (
 	_ class.Stager       = connector{}
 )
 
-func parse(c ownership.Connector, d config.Defaults) (class.Connector, error) {
+func parse(c cluster.Connector, d config.Defaults) (class.Connector, error) {
 	g, err := config.ParseGold(c.Config, d)
 	return connector{g, d}, err
 }
@@ -47,7 +47,7 @@ func parse(c ownership.Connector, d config.Defaults) (class.Connector, error) {
 func (g connector) Claims([]string) []claim.Claim { return g.Gold.Claims() }
 
 // Flows implements class.Connector.
-func (g connector) Flows(_ []string, tasks []ownership.TaskID) []lineage.Flow {
+func (g connector) Flows(_ []string, tasks []cluster.TaskID) []lineage.Flow {
 	f := g.flow()
 	f.Tasks = tasks
 	return []lineage.Flow{f}
@@ -64,20 +64,20 @@ func (g connector) flow() lineage.Flow {
 }
 
 // Stages implements class.Stager.
-func (g connector) Stages([]ownership.Topic) []class.Stage {
+func (g connector) Stages([]cluster.Topic) []class.Stage {
 	paths, _ := sql.Reads(g.Query) // Plan reports the error
-	id := ownership.TaskID{Connector: g.Name, Kind: ownership.TableTask, Table: g.Path}
+	id := cluster.TaskID{Connector: g.Name, Kind: cluster.TableTask, Table: g.Path}
 	return []class.Stage{{Task: id, Kind: claim.Gold, Lake: g.LakeURL, Path: g.Path, Tables: paths, Interval: g.Interval}}
 }
 
 // Plan implements class.Connector.
-func (g connector) Plan(context.Context, class.Node) ([]ownership.Topic, []ownership.Task, error) {
+func (g connector) Plan(context.Context, class.Node) ([]cluster.Topic, []cluster.Task, error) {
 	reads, err := sql.Reads(g.Query)
 	if err != nil {
 		return nil, nil, class.Invalidf("%w", err)
 	}
 	// The task prefers the node where the first table is merged, which usually is the one that changes most.
-	return nil, []ownership.Task{{ID: ownership.TaskID{Connector: g.Name, Kind: ownership.TableTask, Table: g.Path}, Topics: reads[:1]}}, nil
+	return nil, []cluster.Task{{ID: cluster.TaskID{Connector: g.Name, Kind: cluster.TableTask, Table: g.Path}, Topics: reads[:1]}}, nil
 }
 
 // CheckGraph implements class.GraphChecker. It refuses a query that depends on its own result.
@@ -204,7 +204,7 @@ func (g connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snaps
 	if err := gold.DiscardCheckpoint(ctx, table.Table()); err != nil {
 		return rebuild.Answer{}, err
 	}
-	_, err := n.Cluster.Restart(ctx, g.Name, ownership.RestartOptions{IncludeTasks: true})
+	_, err := n.Cluster.Restart(ctx, g.Name, cluster.RestartOptions{IncludeTasks: true})
 	return rebuild.Answer{Message: "The task restarts. It runs the query over all rows, and corrects the table."}, err
 }
 
@@ -212,7 +212,7 @@ func (g connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snaps
 func (g connector) Lake() string { return g.LakeURL }
 
 // Standbys implements class.Placer. A gold table has no key index.
-func (connector) Standbys(ownership.Task) int { return 0 }
+func (connector) Standbys(cluster.Task) int { return 0 }
 
 // Recomputes implements class.Recomputer.
 func (connector) Recomputes() {}

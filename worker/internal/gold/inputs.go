@@ -10,16 +10,16 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lineage"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/spelling"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/layout"
+	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -79,7 +79,7 @@ func (g connector) waitReason(err error) string {
 }
 
 // missing returns a sentence for each table of the query that does not exist. planned has the paths of the tables that connectors write.
-func (g connector) missing(ctx context.Context, lake store.Bucket, planned []string) (sentences []string) {
+func (g connector) missing(ctx context.Context, lake objstore.Bucket, planned []string) (sentences []string) {
 	var absent []lineage.Place
 	var nested []string
 	for _, source := range g.flow().Inputs {
@@ -112,7 +112,7 @@ func (g connector) missing(ctx context.Context, lake store.Bucket, planned []str
 }
 
 // inSubfolders returns the tables whose paths have slashes for the first dots of a path, such as silver/kinds/click for silver/kinds.click.
-func inSubfolders(ctx context.Context, lake store.Bucket, path string) (tables []string) {
+func inSubfolders(ctx context.Context, lake objstore.Bucket, path string) (tables []string) {
 	for strings.Contains(path, ".") {
 		path = strings.Replace(path, ".", "/", 1)
 		if _, err := delta.Open(ctx, lake, path); err == nil {
@@ -126,15 +126,15 @@ func inSubfolders(ctx context.Context, lake store.Bucket, path string) (tables [
 const findTimeout = 2 * time.Second
 
 // plannedTables returns the paths of the tables that have a task of their own in the connector's lake. They may not exist yet.
-func (g connector) plannedTables(cluster class.Cluster) (paths []string) {
-	for _, c := range cluster.Connectors() {
+func (g connector) plannedTables(coord class.Cluster) (paths []string) {
+	for _, c := range coord.Connectors() {
 		if c.Name == g.Name || cmp.Or(c.Config["lake.url"], g.defaults.LakeURL) != g.LakeURL {
 			continue
 		}
 
-		tasks, _ := cluster.Tasks(c.Name) // it may just have been deleted
+		tasks, _ := coord.Tasks(c.Name) // it may just have been deleted
 		for _, task := range tasks {
-			if task.ID.Kind == ownership.TableTask && !layout.TaskHasManyTables(task.ID) {
+			if task.ID.Kind == cluster.TableTask && !layout.TaskHasManyTables(task.ID) {
 				paths = append(paths, task.ID.Table)
 			}
 		}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
-	"sluice.io/sluice/worker/internal/class"
 )
 
 func desc(name, help string) *prometheus.Desc {
@@ -84,6 +84,6 @@ func (m *metrics) Metrics() []prometheus.Metric {
 func (*metrics) Topics() []string { return nil }
 
 // Answer implements class.Service.
-func (*metrics) Answer(_ context.Context, q class.Request, _ []ownership.Connector) (any, error) {
+func (*metrics) Answer(_ context.Context, q class.Request, _ []cluster.Connector) (any, error) {
 	return nil, class.Invalidf("connector %s does not read a database", q.Connector)
 }

@@ -5,11 +5,11 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/lakestate"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/worker/class"
 )
 
 const (
@@ -21,11 +21,11 @@ const (
 )
 
 // states returns what chooses the versions of the sources, from the sinks that currently write states into the lake.
-func (g connector) states(t *class.Task, lake store.Bucket) *sql.States {
-	return sql.NewStates(func(context.Context) (stores []lakestate.Store, _ error) {
+func (g connector) states(t *class.Task, lake objstore.Bucket) *sql.States {
+	return sql.NewStates(func(context.Context) (stores []consistent.Store, _ error) {
 		for _, c := range t.Connectors() {
 			if config.WritesStates(c.Config, g.defaults.LakeURL, g.LakeURL) {
-				stores = append(stores, lakestate.Store{Lake: lake, Connector: c.Name})
+				stores = append(stores, consistent.Store{Lake: lake, Connector: c.Name})
 			}
 		}
 		return stores, nil
@@ -40,8 +40,8 @@ type statePoll struct {
 	state time.Time // of the state after which the pause has grown
 }
 
-func newStatePoll(lake store.Bucket) *statePoll {
-	if store.Remote(lake) {
+func newStatePoll(lake objstore.Bucket) *statePoll {
+	if objstore.Remote(lake) {
 		return &statePoll{first: remoteStatePoll}
 	}
 	return &statePoll{first: localStatePoll}

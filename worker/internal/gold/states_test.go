@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/class"
+	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/worker/class"
 )
 
 func TestTableBehindItsSourcesChecksSoonForAState(t *testing.T) {

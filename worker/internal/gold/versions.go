@@ -2,9 +2,9 @@ package gold
 
 import (
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
-	"sluice.io/sluice/worker/internal/class"
 )
 
 var _ class.Tidier = connector{}

@@ -7,12 +7,12 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/ownership"
-	"sluice.io/sluice/internal/redact"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/taskkit/timeshare"
-	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/text/redact"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/task/timeshare"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 const (
@@ -36,7 +36,7 @@ const (
 	backingOff          // after it has computed all rows twice in a row
 )
 
-// work follows the steps of a run as their effort.Observer and patient.Caller. It makes long ones take turns with those of other tables,
+// work follows the steps of a run as their effort.Observer and outage.Caller. It makes long ones take turns with those of other tables,
 // and reports their progress to the watchdog and in the status.
 type work struct {
 	status     class.Status
@@ -155,7 +155,7 @@ func (w *work) await(ctx context.Context, turn <-chan struct{}) (hasBegun bool) 
 	return hasBegun
 }
 
-// AwaitsNetwork implements patient.Caller.
+// AwaitsNetwork implements outage.Caller.
 func (w *work) AwaitsNetwork() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -164,7 +164,7 @@ func (w *work) AwaitsNetwork() {
 	}
 }
 
-// Failed implements patient.Caller.
+// Failed implements outage.Caller.
 func (w *work) Failed(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -176,7 +176,7 @@ func (w *work) Failed(err error) {
 	w.status.Fail(redact.Text(err))
 }
 
-// Recovered implements patient.Caller.
+// Recovered implements outage.Caller.
 func (w *work) Recovered() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -200,7 +200,7 @@ func (w *work) keepReporting(ctx context.Context) error {
 // reportIfBehind leaves the trace alone while that has an error of the store. The caller holds w.mu.
 func (w *work) reportIfBehind() {
 	if w.activity != idle && !w.isFailing && time.Since(w.due) >= behindAfter {
-		w.status.Waiting(ownership.TraceBehind + "it " + w.describe())
+		w.status.Waiting(cluster.TraceBehind + "it " + w.describe())
 	}
 }
 

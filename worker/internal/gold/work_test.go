@@ -12,23 +12,23 @@ import (
 
 	"github.com/apache/arrow/go/v17/arrow"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/internal/delay"
-	"sluice.io/sluice/internal/effort"
-	"sluice.io/sluice/internal/ownership"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/sys/effort"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
-	"sluice.io/sluice/worker/internal/class"
-	"sluice.io/sluice/worker/internal/taskkit/timeshare"
-	"sluice.io/sluice/worker/internal/taskkit/watchdog"
+	"sluice.io/sluice/worker/task/timeshare"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 // numbers returns a lake with the tables large and small.
-func numbers(t *testing.T) store.Bucket {
+func numbers(t *testing.T) objstore.Bucket {
 	lake := mem.New("lake")
 	sc := schema.Schema{Fields: []schema.Field{{Name: "n", Type: schema.Of(schema.Long)}}}
 	for path, count := range map[string]int64{"large": 500, "small": 10} {
@@ -74,7 +74,7 @@ func (c *computation) Advance(ctx context.Context, read int64) {
 }
 
 // compute starts a join that finds no partners, so it neither makes requests nor passes rows on while it works.
-func compute(t *testing.T, lake store.Bucket, pool *timeshare.Pool, name, source string, spend func(context.Context)) *computation {
+func compute(t *testing.T, lake objstore.Bucket, pool *timeshare.Pool, name, source string, spend func(context.Context)) *computation {
 	query := fmt.Sprintf("SELECT count(*) AS n FROM %s a JOIN %s b ON a.n + b.n < 0", source, source)
 	k, err := gold.New(gold.Options{Connector: name, Lake: lake, Path: "gold/" + name, Query: query})
 	if err != nil {
@@ -118,7 +118,7 @@ func TestLongComputationFinishesAndSaysThatItIsBehind(t *testing.T) {
 			}
 		}
 
-		want := ownership.TraceBehind + "it is being computed from all rows, and has read 1000 of about 1000"
+		want := cluster.TraceBehind + "it is being computed from all rows, and has read 1000 of about 1000"
 		if got := c.trace.Load(); got != want {
 			t.Errorf("the last trace is %q, want %q", got, want)
 		}

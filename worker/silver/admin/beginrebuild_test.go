@@ -5,9 +5,9 @@ import (
 	"errors"
 	"testing"
 
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
 func TestNoRebuildResumesInAPartlyDeletedFolder(t *testing.T) {
@@ -18,9 +18,9 @@ func TestNoRebuildResumesInAPartlyDeletedFolder(t *testing.T) {
 	}
 
 	losesAnswers := storetest.Wrap(lake).Around(storetest.Delete, func(_ context.Context, _ storetest.Request, do func() error) error {
-		return errors.Join(do(), store.ErrUnknownOutcome)
+		return errors.Join(do(), objstore.ErrUnknownOutcome)
 	})
-	if _, err := BeginRebuild(ctx, losesAnswers, "t", nil); !errors.Is(err, store.ErrUnknownOutcome) {
+	if _, err := BeginRebuild(ctx, losesAnswers, "t", nil); !errors.Is(err, objstore.ErrUnknownOutcome) {
 		t.Fatalf("the second request has ended with %v", err)
 	}
 	if folder, _, err := ReadRebuild(ctx, lake, "t"); err != nil || folder == first || folder == "" {

@@ -7,19 +7,19 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
 	"sluice.io/sluice/internal/continued"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // This file has what a rebuild needs if it copies the rows of the table that it replaces.
 
 // PropRebuilding is set while the owners of partitions must not append to a table, because its rows are being copied. Its value is the
 // subfolder of the rebuild. The commit that replaces the table removes it.
-const PropRebuilding = lakenames.PropRebuilding
+const PropRebuilding = lakeformat.PropRebuilding
 
 // StopWriters sets PropRebuilding, unless the rebuild in a subfolder has ended. Commits that are under way conflict with that change.
 func StopWriters(ctx context.Context, t *delta.Table, folder string) error {
@@ -92,7 +92,7 @@ func IsMissing(ctx context.Context, s *delta.Snapshot, f *delta.Add) bool {
 	}
 
 	info, err := s.Table().Bucket().Stat(ctx, key)
-	return errors.Is(err, store.ErrNotFound) || (err == nil && info.Size != f.Size)
+	return errors.Is(err, objstore.ErrNotFound) || (err == nil && info.Size != f.Size)
 }
 
 // HasImportedRows reports whether a table has continued that of another writer.

@@ -6,15 +6,15 @@ import (
 	"maps"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/silver/progress"
 	"sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // tableOf returns a table with some properties and files.

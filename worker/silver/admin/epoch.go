@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/internal/taskkit/update"
-	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/state"
 	"sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table/mergestate"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // ErrNoSource reports that the table has no source of that name, or nothing was merged into it.
@@ -22,7 +22,7 @@ var ErrNoSource = errors.New("nothing from this source was merged into the table
 // RaiseEpoch starts a new epoch for a source of a silver table, or for all its sources if source is empty. Every event merged
 // afterwards is newer than every existing row, whatever its position (D5). It returns the new epochs by source. The change is a
 // single commit; an owner running concurrently on any node sees it, drops its work in progress and continues in the new epoch.
-func RaiseEpoch(ctx context.Context, b store.Bucket, path, connector, source string) (map[string]uint32, error) {
+func RaiseEpoch(ctx context.Context, b objstore.Bucket, path, connector, source string) (map[string]uint32, error) {
 	path = strings.Trim(path, "/")
 	t, err := delta.Open(ctx, b, path)
 	if err != nil {
@@ -53,7 +53,7 @@ func raiseEpochs(ctx context.Context, s *delta.Snapshot, c *delta.Commit, connec
 		return nil, fmt.Errorf("%w by %s", ErrNoSource, connector)
 	}
 
-	objects := state.NewStore(s.Table().Bucket(), s.Table().Path())
+	objects := mergestate.NewStore(s.Table().Bucket(), s.Table().Path())
 	st, err := objects.Load(ctx, at)
 	if err != nil {
 		return nil, err

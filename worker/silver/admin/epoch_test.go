@@ -3,22 +3,22 @@ package admin
 import (
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/state"
 	"sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table/mergestate"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // withState returns a table whose state has the sources a and b.
 func withState(t *testing.T, properties map[string]string) *delta.Table {
-	merged, st := tableOf(t, properties), state.New()
+	merged, st := tableOf(t, properties), mergestate.New()
 	st.Lineages.Source("a")
 	st.Lineages.Raise("b")
 
 	c := merged.NewCommit(merged.Cached())
 	id := progress.Of(merged.Cached(), "c").StateID()
-	expect.NoError(t, replaceState(t.Context(), state.NewStore(merged.Bucket(), "s"), c, id, -1, st))
+	expect.NoError(t, replaceState(t.Context(), mergestate.NewStore(merged.Bucket(), "s"), c, id, -1, st))
 	expect.NoError(t, c.Do(t.Context()).Err)
 	return merged
 }

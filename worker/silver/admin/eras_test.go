@@ -6,11 +6,11 @@ import (
 	"slices"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // changingTable is an appended table whose masks change.

@@ -11,15 +11,15 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/array"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/optimize"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/optimize"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 // ColumnEraser removes the values of a column from a silver table, beside its owner. The owner must not get such values from bronze any
@@ -234,7 +234,7 @@ var findingsOfValues = []string{"values-readable", "mask-lost"}
 // State removes the values from the pending events, and the findings about them. It reports whether there were any. As after EraseState,
 // restart the owner and then call PurgeStates.
 func (e *ColumnEraser) State(ctx context.Context) (found bool, err error) {
-	err = renewState(ctx, e.Table, func(st *state.State, _ int64) (bool, error) {
+	err = renewState(ctx, e.Table, func(st *mergestate.State, _ int64) (bool, error) {
 		edit := newColumnEdit(e.Table.Cached().Schema(), e.Column).ofMembers()
 		segmented := st.Pending.Segmented()
 		st.Pending.Detach()
@@ -268,7 +268,7 @@ func (e *ColumnEraser) State(ctx context.Context) (found bool, err error) {
 }
 
 // pending removes the values from the row of a pending event, which may be nil.
-func (edit columnEdit) pending(row *state.Row) {
+func (edit columnEdit) pending(row *mergestate.Row) {
 	if row == nil {
 		return
 	}

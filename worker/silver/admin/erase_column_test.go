@@ -10,9 +10,9 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/privacy/scrub"
+	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 func TestAnErasedMemberLeavesPendingEventsAndTheirRescuedValues(t *testing.T) {
@@ -22,7 +22,7 @@ func TestAnErasedMemberLeavesPendingEventsAndTheirRescuedValues(t *testing.T) {
 	user := schema.StructOf(schema.Field{Name: "city", Type: text}, schema.Field{Name: "pin", Type: text})
 	edit := newColumnEdit(schema.Schema{Fields: []schema.Field{{Name: "user", Type: user}}}, &scrub.Column{Names: []string{"user.pin"}})
 	ann := connectors.Nested(schema.Struct, []connectors.Value{connectors.Text("Ulm"), connectors.Text("1234")})
-	row := &state.Row{
+	row := &mergestate.Row{
 		Names:  []string{"surplus", "user"},
 		Values: []connectors.Value{connectors.Text("a"), ann},
 		Rescue: []string{"7", `{"city":5,"pin":1234}`},

@@ -7,21 +7,21 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/internal/taskkit/update"
-	"sluice.io/sluice/worker/silver/fold"
-	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/table/mergestate"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // EraseState removes the pending events that erased selects from the state of a table. An owner that merges meanwhile loses its commit,
 // and may leave a state with these events behind: restart it, and then call PurgeStates.
 func EraseState(ctx context.Context, t *delta.Table, erased func(Origin) bool) error {
-	return renewState(ctx, t, func(st *state.State, _ int64) (bool, error) {
+	return renewState(ctx, t, func(st *mergestate.State, _ int64) (bool, error) {
 		changed := st.Pending.Segmented()
 		st.Pending.Detach()
 		for key, events := range st.Pending.All() {
-			rest := slices.DeleteFunc(events, func(e state.Event) bool { return slices.ContainsFunc(originsOf(st, key, &e), erased) })
+			rest := slices.DeleteFunc(events, func(e mergestate.Event) bool { return slices.ContainsFunc(originsOf(st, key, &e), erased) })
 			if len(rest) < len(events) {
 				changed = st.Pending.Set(key, rest) || changed
 			}
@@ -31,8 +31,8 @@ func EraseState(ctx context.Context, t *delta.Table, erased func(Origin) bool) e
 }
 
 // originsOf returns the events whose values a pending event may have. Its own topic is not stored, so that is any of the table.
-func originsOf(st *state.State, key fold.Hash, e *state.Event) (out []Origin) {
-	for _, row := range []*state.Row{e.Image, e.Before} {
+func originsOf(st *mergestate.State, key fold.Hash, e *mergestate.Event) (out []Origin) {
+	for _, row := range []*mergestate.Row{e.Image, e.Before} {
 		if row != nil && row.Meta.EventID != "" {
 			out = append(out, Origin{Key: key, Event: row.Meta.EventID, Us: row.Meta.TsUs})
 		}
@@ -50,9 +50,9 @@ func originsOf(st *state.State, key fold.Hash, e *state.Event) (out []Origin) {
 
 // PurgeStates deletes the earlier states of a table, and those whose commits have failed.
 func PurgeStates(ctx context.Context, t *delta.Table) error {
-	objects := state.NewStore(t.Bucket(), t.Path())
+	objects := mergestate.NewStore(t.Bucket(), t.Path())
 	// Only states below the valid one may be deleted.
-	if err := renewState(ctx, t, func(_ *state.State, at int64) (bool, error) { return objects.HasAbove(ctx, at) }); err != nil {
+	if err := renewState(ctx, t, func(_ *mergestate.State, at int64) (bool, error) { return objects.HasAbove(ctx, at) }); err != nil {
 		return err
 	}
 	s := t.Cached()
@@ -63,8 +63,8 @@ func PurgeStates(ctx context.Context, t *delta.Table) error {
 }
 
 // renewState passes the valid state and its number to change, and commits the state as a new one if that returns true.
-func renewState(ctx context.Context, t *delta.Table, change func(*state.State, int64) (bool, error)) error {
-	objects := state.NewStore(t.Bucket(), t.Path())
+func renewState(ctx context.Context, t *delta.Table, change func(*mergestate.State, int64) (bool, error)) error {
+	objects := mergestate.NewStore(t.Bucket(), t.Path())
 	_, err := update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		id := progress.Of(s, "").StateID()
 		at, ok := s.Txn(id)
@@ -95,8 +95,8 @@ func renewState(ctx context.Context, t *delta.Table, change func(*state.State, i
 }
 
 // replaceState saves a changed state with all its tombstones, and makes c move the txn id from the state at to the new one.
-func replaceState(ctx context.Context, objects *state.Store, c *delta.Commit, id string, at int64, st *state.State) error {
-	to, err := objects.Save(ctx, at+1, st, func(*state.Tomb) bool { return true }, math.MinInt64)
+func replaceState(ctx context.Context, objects *mergestate.Store, c *delta.Commit, id string, at int64, st *mergestate.State) error {
+	to, err := objects.Save(ctx, at+1, st, func(*mergestate.Tomb) bool { return true }, math.MinInt64)
 	if err != nil {
 		return err
 	}

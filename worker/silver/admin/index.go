@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/worker/silver/internal/runs"
-	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/silver/index/runs"
+	"sluice.io/sluice/worker/silver/table/mergestate"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // PurgeIndex removes the keys of the files that a table does not have any more from its key index in the lake, since the hash of a key
@@ -33,7 +33,7 @@ func VacuumIndex(ctx context.Context, s *delta.Snapshot, now time.Time) error {
 	if !ok {
 		number = -1
 	}
-	st, err := state.NewStore(t.Bucket(), t.Path()).Peek(ctx, number)
+	st, err := mergestate.NewStore(t.Bucket(), t.Path()).Peek(ctx, number)
 	if err != nil {
 		st = nil // The owner has replaced it since s was read, or another connector has written the table.
 	}
@@ -74,7 +74,7 @@ func RepairIndex(ctx context.Context, t *delta.Table, found []IndexDamage) error
 }
 
 // inTable returns a function that reports whether a version with a state has a source of runs. Without a state, it accepts all segments.
-func inTable(s *delta.Snapshot, st *state.State) func(runs.SourceID) bool {
+func inTable(s *delta.Snapshot, st *mergestate.State) func(runs.SourceID) bool {
 	segments := map[string]bool{}
 	if st != nil {
 		for _, g := range st.Segments {

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // Writers returns the connectors that have merged into a silver table. It returns an error for any other table, since only

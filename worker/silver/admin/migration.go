@@ -8,13 +8,13 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakejson"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/internal/taskkit/requested"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/lakejson"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/lifecycle/requested"
 	"sluice.io/sluice/worker/silver/table"
 )
 
@@ -31,10 +31,10 @@ type Migration struct {
 }
 
 // MigrationOf returns the migration for which a table is being rebuilt, or nil. path is that of the table, or of the rebuild's subfolder.
-func MigrationOf(ctx context.Context, b store.Bucket, path string) (*Migration, error) {
+func MigrationOf(ctx context.Context, b objstore.Bucket, path string) (*Migration, error) {
 	home := Home(path)
 	text, err := b.Get(ctx, home+"/"+rebuildObject)
-	if errors.Is(err, store.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		return nil, nil
 	}
 	if err != nil {
@@ -49,7 +49,7 @@ func MigrationOf(ctx context.Context, b store.Bucket, path string) (*Migration, 
 }
 
 // abandonedObject is in the folder of a table whose source table went before the copy of a migration was complete.
-const abandonedObject = lakenames.Abandoned
+const abandonedObject = lakeformat.Abandoned
 
 // abandonment is the content of abandonedObject.
 type abandonment struct {
@@ -58,7 +58,7 @@ type abandonment struct {
 }
 
 // AbandonMigration records that the migration for which a table is being rebuilt gets no copy. The caller then cancels the rebuild.
-func AbandonMigration(ctx context.Context, b store.Bucket, path string) error {
+func AbandonMigration(ctx context.Context, b objstore.Bucket, path string) error {
 	cause, err := MigrationOf(ctx, b, path)
 	if err != nil || cause == nil {
 		return err
@@ -69,7 +69,7 @@ func AbandonMigration(ctx context.Context, b store.Bucket, path string) error {
 }
 
 // AbandonedMigration returns the last migration that AbandonMigration has recorded for a table, or the zero Migration.
-func AbandonedMigration(ctx context.Context, b store.Bucket, path string) (Migration, error) {
+func AbandonedMigration(ctx context.Context, b objstore.Bucket, path string) (Migration, error) {
 	stored, err := lakejson.Value[abandonment](ctx, lakejson.AbandonedMigration, b, path+"/"+abandonedObject)
 	return stored.Migration, err
 }
@@ -112,7 +112,7 @@ func keyOf(s *delta.Snapshot) string {
 }
 
 // rebuildInfo describes the commit that replaces a table with the one rebuilt in folder.
-func rebuildInfo(ctx context.Context, b store.Bucket, path, connector string, old, next *delta.Snapshot) (delta.CommitInfo, error) {
+func rebuildInfo(ctx context.Context, b objstore.Bucket, path, connector string, old, next *delta.Snapshot) (delta.CommitInfo, error) {
 	info := delta.CommitInfo{Operation: "REBUILD", OperationParameters: map[string]string{"connector": connector}}
 	cause, err := MigrationOf(ctx, b, path)
 	if cause != nil {

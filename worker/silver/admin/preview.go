@@ -8,7 +8,7 @@ import (
 	"time"
 	"uuid"
 
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 // A preview is built like a rebuild, in a subfolder of its table, but never replaces that.
@@ -23,7 +23,7 @@ func IsPreview(folder string) bool { return previewName.MatchString(folder) }
 const previewLife = 24 * time.Hour
 
 // NewPreview returns the path for a preview of a table. It deletes the old ones, which were kept or whose commands were killed.
-func NewPreview(ctx context.Context, b store.Bucket, path string, now time.Time) (string, error) {
+func NewPreview(ctx context.Context, b objstore.Bucket, path string, now time.Time) (string, error) {
 	recent := map[string]bool{}
 	for o, err := range b.List(ctx, path+"/"+previewPrefix, "") {
 		if err != nil {
@@ -45,7 +45,7 @@ func NewPreview(ctx context.Context, b store.Bucket, path string, now time.Time)
 }
 
 // DeletePreview deletes the table at a path that NewPreview has returned.
-func DeletePreview(ctx context.Context, b store.Bucket, path string) error {
+func DeletePreview(ctx context.Context, b objstore.Bucket, path string) error {
 	if Home(path) == path {
 		return fmt.Errorf("%s is not a preview", path)
 	}

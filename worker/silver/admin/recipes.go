@@ -8,16 +8,16 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // A recipe is Unsure if some of its rows may be older than its properties.
 
 // PropRecipes is the property in which an appended table stores its Recipes, as JSON.
-const PropRecipes = lakenames.PropRecipes
+const PropRecipes = lakeformat.PropRecipes
 
 const (
 	recipesVersion = 1

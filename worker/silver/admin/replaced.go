@@ -4,8 +4,8 @@ import (
 	"context"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 // Replaced reports whether the rebuild in a subfolder has replaced the rows of a table.
@@ -25,7 +25,7 @@ func Rebuilds(s *delta.Snapshot) (n int) {
 }
 
 // DiscardRebuild deletes the partial result of a table's rebuild, and then its request. No task of the table may be running.
-func DiscardRebuild(ctx context.Context, b store.Bucket, path string) error {
+func DiscardRebuild(ctx context.Context, b objstore.Bucket, path string) error {
 	path = strings.Trim(path, "/")
 	folder, err := fenceRebuild(ctx, b, path)
 	if err != nil || folder == "" {

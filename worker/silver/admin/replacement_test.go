@@ -5,15 +5,15 @@ import (
 	"log/slog"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
 	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/rebuildlog"
-	"sluice.io/sluice/worker/silver/progress"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 func TestOnlyTheCurrentRebuildChangesItsTable(t *testing.T) {
@@ -84,7 +84,7 @@ func TestOnlyAnUnreachableFileStopsTheCountOfRowsThatARebuildWouldLose(t *testin
 	options := delta.CreateOptions{Files: []*delta.Add{{Path: "f", Size: 20}}}
 	options.Schema.Fields = []schema.Field{{Name: colname.ColEventID, Type: schema.Of(schema.String), Nullable: true}}
 
-	for cause, want := range map[error]string{nil: "", store.ErrNotFound: "", errors.New("access denied"): "access denied"} {
+	for cause, want := range map[error]string{nil: "", objstore.ErrNotFound: "", errors.New("access denied"): "access denied"} {
 		lake := storetest.Wrap(mem.New("lake"))
 		s := expect.Must(delta.Create(t.Context(), lake, "s", options)).Cached()
 		expect.NoError(t, lake.Put(t.Context(), "s/f", make([]byte, 20)))

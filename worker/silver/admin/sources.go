@@ -3,10 +3,10 @@ package admin
 import (
 	"context"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/silver/table/mergestate"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // SourceTables returns the source tables that a silver table has rows of, or nil if they are not all known.
@@ -15,7 +15,7 @@ func SourceTables(ctx context.Context, s *delta.Snapshot) (tables []string, err 
 	if !ok || s.Schema().Index(colname.ColSource) >= 0 {
 		return nil, nil
 	}
-	st, err := state.NewStore(s.Table().Bucket(), s.Table().Path()).Peek(ctx, at)
+	st, err := mergestate.NewStore(s.Table().Bucket(), s.Table().Path()).Peek(ctx, at)
 	if err != nil {
 		return nil, err
 	}

@@ -5,25 +5,25 @@ import (
 	"path"
 	"strings"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/silver/progress"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/silver/table/mergestate"
+	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // Home returns the path of the table that the one at p replaces when its rebuild ends, or that it is a preview of. For any other
 // table it returns p.
 func Home(p string) string {
 	dir, last := path.Split(p)
-	if id, ok := lakenames.RebuildID(last); (ok && len(id) == 8) || IsPreview(last) {
+	if id, ok := lakeformat.RebuildID(last); (ok && len(id) == 8) || IsPreview(last) {
 		return strings.TrimSuffix(dir, "/")
 	}
 	return p
 }
 
-// Sweeps returns the sweeps that wait in a connector's table. state.Questions takes their answers.
-func Sweeps(ctx context.Context, b store.Bucket, path, connector string) ([]state.Sweep, error) {
+// Sweeps returns the sweeps that wait in a connector's table. mergestate.Questions takes their answers.
+func Sweeps(ctx context.Context, b objstore.Bucket, path, connector string) ([]mergestate.Sweep, error) {
 	t, err := delta.Open(ctx, b, path)
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ func Sweeps(ctx context.Context, b store.Bucket, path, connector string) ([]stat
 		return nil, nil
 	}
 
-	st, err := state.NewStore(b, path).Peek(ctx, at)
+	st, err := mergestate.NewStore(b, path).Peek(ctx, at)
 	if err != nil {
 		return nil, err
 	}

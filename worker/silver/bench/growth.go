@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // These cases measure the costs that would grow faster than the table.

@@ -9,13 +9,13 @@ import (
 
 	"github.com/apache/arrow/go/v17/arrow/decimal128"
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 const (

@@ -14,11 +14,11 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/formats"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/stores"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/internal/testkit/engines"
 	"sluice.io/sluice/internal/testkit/s3"
 	"sluice.io/sluice/worker/silver/table"
@@ -41,7 +41,7 @@ type lookupLake struct {
 	rows            int64
 	server          *s3.Server
 	proxy           *s3.Slow
-	direct, proxied store.Bucket
+	direct, proxied objstore.Bucket
 	python          *engines.Engine
 }
 
@@ -66,7 +66,7 @@ func BenchmarkLookups(b *testing.B) {
 	b.Run("customer", l.findCustomers)
 }
 
-func (l *lookupLake) open(b *testing.B, endpoint string) store.Bucket {
+func (l *lookupLake) open(b *testing.B, endpoint string) objstore.Bucket {
 	lake, err := stores.Open(b.Context(), l.server.URL("read")+"?endpoint="+endpoint)
 	must(b, err)
 	b.Cleanup(func() { must(b, lake.Close()) })

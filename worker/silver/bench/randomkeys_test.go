@@ -16,12 +16,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/sql"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -79,7 +79,7 @@ func payments(id func(n int64) string) func(n int64) connectors.Change {
 }
 
 // tableOptions returns the options for a table that has only the given properties.
-func tableOptions(tb testing.TB, lake store.Bucket, path string, properties map[string]string) silver.Options {
+func tableOptions(tb testing.TB, lake objstore.Bucket, path string, properties map[string]string) silver.Options {
 	raw := map[string]string{"name": "bench", "connector.class": config.LakehouseClass, "topics": "payments", "lake.url": "mem://lake"}
 	maps.Copy(raw, properties)
 	conf, err := config.Parse(raw, config.Defaults{})
@@ -186,7 +186,7 @@ func TestErasedKeyLeavesTheFilter(t *testing.T) {
 
 // rangeMeter counts the bytes of the ranges that are read.
 type rangeMeter struct {
-	store.Bucket
+	objstore.Bucket
 	bytes atomic.Int64
 }
 

@@ -9,10 +9,10 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar/parquet"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/lake/parquet"
 )
 
 // readCosts holds the megabytes that queries must read from a table of orders.

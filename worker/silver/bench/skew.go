@@ -13,8 +13,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -72,7 +72,7 @@ const (
 type skewRun struct {
 	c       *skewCase
 	dir     string
-	lake    store.Bucket
+	lake    objstore.Bucket
 	memory  int
 	m       *silver.Merger
 	version int64

@@ -18,12 +18,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/internal/lakelayer"
-	"sluice.io/sluice/worker/internal/taskkit/packed"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/lake/objstore/middleware"
+	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -75,11 +75,11 @@ func change(n, key int64, op connectors.Op) connectors.Change {
 
 // counted counts the bytes that are written.
 type counted struct {
-	lakelayer.Wrapper
+	middleware.Wrapper
 	n atomic.Int64
 }
 
-func (c *counted) count(_ context.Context, r lakelayer.Request, next func() error) error {
+func (c *counted) count(_ context.Context, r middleware.Request, next func() error) error {
 	c.n.Add(int64(len(r.Data)))
 	return next()
 }
@@ -96,15 +96,15 @@ func openWith(ctx context.Context, dir string, maintenance silver.Upkeep) (*silv
 	return openAs(ctx, b, dir, maintenance, func(*config.Sink) {})
 }
 
-func openAs(ctx context.Context, b store.Bucket, dir string, maintenance silver.Upkeep,
+func openAs(ctx context.Context, b objstore.Bucket, dir string, maintenance silver.Upkeep,
 	set func(*config.Sink)) (*silver.Merger, *counted, error) {
 	c := &counted{}
-	c.Bucket = lakelayer.Wrap(b, lakelayer.Writes, c.count)
+	c.Bucket = middleware.Wrap(b, middleware.Writes, c.count)
 	m, err := silver.Open(ctx, mergerOptions(c, dir, maintenance, set))
 	return m, c, err
 }
 
-func mergerOptions(b store.Bucket, dir string, maintenance silver.Upkeep, set func(*config.Sink)) silver.Options {
+func mergerOptions(b objstore.Bucket, dir string, maintenance silver.Upkeep, set func(*config.Sink)) silver.Options {
 	conf := &config.Sink{
 		Name:                     "bench",
 		Format:                   "debezium",

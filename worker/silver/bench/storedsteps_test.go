@@ -14,12 +14,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/cache"
-	"sluice.io/sluice/connectors/store/file"
-	"sluice.io/sluice/internal/lakelayer"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/cache"
+	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/lake/objstore/middleware"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -64,9 +64,9 @@ func runStoredStep(ctx context.Context, description string) error {
 		return err
 	}
 
-	reads := &readCounter{Wrapper: lakelayer.Wrapper{Bucket: disk}, remote: step.Remote}
+	reads := &readCounter{Wrapper: middleware.Wrapper{Bucket: disk}, remote: step.Remote}
 	if step.Remote {
-		reads.Bucket = struct{ store.Bucket }{disk} // This hides ReadInto.
+		reads.Bucket = struct{ objstore.Bucket }{disk} // This hides ReadInto.
 	}
 
 	options := mergerOptions(cache.New(64<<20).Wrap(reads), step.Dir, silver.Upkeep{Manual: true}, func(c *config.Sink) {
@@ -235,7 +235,7 @@ func document(key int64) string {
 
 // readCounter counts the reads of data files.
 type readCounter struct {
-	lakelayer.Wrapper
+	middleware.Wrapper
 	remote          bool
 	bytes, requests atomic.Int64
 }

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 
 // readsUntilCommit is a lake that counts what is read before the first commit.
 type readsUntilCommit struct {
-	store.Bucket
+	objstore.Bucket
 	committed      atomic.Bool
 	all, dataFiles atomic.Int64
 	cpuAtCommit    float64 // seconds of the process

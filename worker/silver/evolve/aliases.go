@@ -7,16 +7,16 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // A column keeps its first source name for good, so that keys, hashes and pending events stay valid. Rows that call it otherwise are
 // spelled with that name before anything else sees them. Only its name in the table follows the source.
 
 // MetaNames is the field metadata key for all names that a column has had at the source: a JSON list in a string, oldest first.
-const MetaNames = lakenames.ColumnNames
+const MetaNames = lakeformat.ColumnNames
 
 // setMeta stores v as a JSON text in the metadata of f. A nil v removes the key.
 func setMeta(f *schema.Field, key string, v any) {

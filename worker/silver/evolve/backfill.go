@@ -3,11 +3,11 @@ package evolve
 import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // MetaBackfill is the field metadata key for a column's Backfill, as JSON in a string.
-const MetaBackfill = lakenames.ColumnBackfill
+const MetaBackfill = lakeformat.ColumnBackfill
 
 // Backfill is the value of a column in the rows that are older than it. A database gives them the default without any event.
 //

@@ -6,16 +6,16 @@ import (
 	"uuid"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/docid"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/internal/spelling"
-	"sluice.io/sluice/internal/uuidv5"
-	"sluice.io/sluice/worker/internal/privacy/hiding"
-	"sluice.io/sluice/worker/silver/internal/nestedjson"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/internal/text/uuidv5"
+	"sluice.io/sluice/worker/privacy/hiding"
+	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 )
 
 // Values of schema.evolution.{add,widen,drop,type}.
@@ -27,10 +27,10 @@ const (
 
 // MetaName is the field metadata key for a column's source name. It is set if the names differ, and always under column
 // mapping, where anyone may rename columns.
-const MetaName = lakenames.ColumnName
+const MetaName = lakeformat.ColumnName
 
 // MetaForm is the field metadata key for how the source encodes the values when it sends no schema (connectors.Shape.Forms).
-const MetaForm = lakenames.ColumnForm
+const MetaForm = lakeformat.ColumnForm
 
 // Policy says how each kind of source schema change is handled. An empty string means Evolve.
 type Policy struct {
@@ -270,7 +270,7 @@ func (c *Columns) Ensure(name string, t schema.Type) int {
 
 	f := schema.Field{Name: name, Type: t, Nullable: true}
 	if name == colname.ColLoadedAt {
-		setMeta(&f, lakenames.ColumnLoadTime, true)
+		setMeta(&f, lakeformat.ColumnLoadTime, true)
 	}
 
 	c.Schema.Fields = append(c.Schema.Fields, f)

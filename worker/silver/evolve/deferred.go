@@ -5,12 +5,12 @@ import (
 
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // MetaWiden is the field metadata key of a column whose widening is deferred until the table's files have been rewritten. Earlier releases
 // keep it and ignore it.
-const MetaWiden = lakenames.ColumnWiden
+const MetaWiden = lakeformat.ColumnWiden
 
 // deferral is the value under MetaWiden.
 type deferral struct {

@@ -8,8 +8,8 @@ import (
 	"pgregory.net/rapid"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
 )
 
 func TestEscapedNamesRoundTrip(t *testing.T) {

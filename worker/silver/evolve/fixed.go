@@ -6,15 +6,15 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/silver/internal/nestedjson"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 )
 
 // A table that continues another writer's keeps the types that its queries know. Values without a schema are converted to them as if
 // silver.columns.types declared them, so that a JSON number does not widen an integer column, and a text becomes a timestamp.
 
 // MetaFixed is the field metadata key that marks such a column.
-const MetaFixed = lakenames.ColumnFixed
+const MetaFixed = lakeformat.ColumnFixed
 
 // IsFixed reports whether values without a schema never change the type of a column.
 func (c *Columns) IsFixed(col int) bool {

@@ -3,7 +3,7 @@ package evolve
 import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/internal/nestedjson"
+	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 )
 
 // StoredType is the path in connectors.Declaration.JSONTypes under which a row of a rebuilt table has the result of DescribeNested. The

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/fieldid"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // reserved lists the names that source columns cannot have: silver's own and those of Delta's change data feed.
@@ -41,7 +41,7 @@ func Reserved(name string) bool { return reserved[strings.ToLower(name)] }
 // ColLoadedAt, so silver marks its own.
 func IsOwn(f schema.Field) bool {
 	if strings.EqualFold(f.Name, colname.ColLoadedAt) {
-		return f.Metadata[lakenames.ColumnLoadTime] != nil
+		return f.Metadata[lakeformat.ColumnLoadTime] != nil
 	}
 	if strings.EqualFold(f.Name, colname.ColKeyHash) { // Release 0.10 left this name to the source.
 		return f.Type.Kind == schema.Binary

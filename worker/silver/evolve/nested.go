@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/lakenames"
-	"sluice.io/sluice/worker/silver/internal/nestedjson"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 )
 
 // This file applies the policy (schema.evolution.*) to the structs, lists and maps whose values arrive as JSON text. Package nestedjson has
@@ -22,7 +22,7 @@ import (
 // Fraction, {"a": true} a Misfit, and {"b": 1} a NewMember.
 
 // MetaJSON is the field metadata key that marks such a column. Its value is a nestedjson.Notes.
-const MetaJSON = lakenames.ColumnJSON
+const MetaJSON = lakeformat.ColumnJSON
 
 // LayoutOf returns the layout of a column whose values arrive as JSON text, and nil for any other.
 func LayoutOf(f *schema.Field) *nestedjson.Layout {

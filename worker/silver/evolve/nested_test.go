@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/silver/internal/nestedjson"
+	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 )
 
 // objects returns a row whose columns a, b and so on have some JSON values.

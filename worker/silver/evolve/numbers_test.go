@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
 )
 
 // A column of text that exists is marked as one of numbers by its next decimal, of any scale, until plain text arrives.

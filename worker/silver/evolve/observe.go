@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/worker/silver/internal/nestedjson"
+	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
 

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"maps"
 
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
 )
 
 // retype gives a field a type that has grown from its present one.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 

@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/privacy/hiding"
+	"sluice.io/sluice/worker/privacy/hiding"
 )
 
 // observed returns the columns of a new table after some rows, and the reason for which it has rejected the last one.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/pgcolumn"
+	"sluice.io/sluice/internal/lakeformat/pgcolumn"
 )
 
 // describe records in the metadata of the columns what a shape says about their types in PostgreSQL. It changes no Plan.

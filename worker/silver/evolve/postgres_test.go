@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/pgcolumn"
+	"sluice.io/sluice/internal/lakeformat/pgcolumn"
 )
 
 // A column that exists gets the labels of its enum, and an older event does not take one away.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
 )
 
 // Restore converts a rescued value to the type t of a column that has been widened, if t can hold it. Unlike FromJSON it also accepts times

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 // bag holds the entries of a hash that has many: the equal rows of a keyless table and their tombstones, or the versions of a

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/generation"
-	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 // The base of the 19th generation is the first that does not fit into 44 bits.

@@ -1,6 +1,6 @@
 package index
 
-import "sluice.io/sluice/worker/silver/fold"
+import "sluice.io/sluice/worker/silver/merge/fold"
 
 // Lake supplies the entries that an Index or a Past does not have in memory. They never change: the entry of a row counts as long as its
 // file is registered and does not list the row in Deleted. So Remove, Replace and Move do not find them, and need not.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 // subShared is the last byte (the sub order) of positions that many events may share: the rows of a snapshot, and the changes

@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"sluice.io/sluice/worker/silver/fold"
+	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 func hashOf(i int) fold.Hash {

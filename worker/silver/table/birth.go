@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 // ErrReplaced is returned when a table has been deleted or recreated.
@@ -17,7 +17,7 @@ type Birth struct {
 	table *delta.Table
 	id    string // from the table's metadata
 	// first describes the commit that created the table. gone is set if log cleanup has removed that commit.
-	first store.Info
+	first objstore.Info
 	gone  bool
 }
 
@@ -33,9 +33,9 @@ func BirthOf(ctx context.Context, s *delta.Snapshot) (Birth, error) {
 func (b *Birth) Known() bool { return b.table != nil }
 
 // commit stats the log file of a version.
-func (b *Birth) commit(ctx context.Context, version int64) (info store.Info, gone bool, err error) {
+func (b *Birth) commit(ctx context.Context, version int64) (info objstore.Info, gone bool, err error) {
 	info, err = b.table.Bucket().Stat(ctx, fmt.Sprintf("%s/_delta_log/%020d.json", b.table.Path(), version))
-	if errors.Is(err, store.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		return info, true, nil
 	}
 	return info, false, err

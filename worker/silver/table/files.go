@@ -10,12 +10,12 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 	"github.com/zeebo/xxh3"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/internal/taskkit/rowcache"
-	"sluice.io/sluice/worker/silver/record"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/worker/silver/table/record"
+	"sluice.io/sluice/worker/silver/table/rowcache"
 )
 
 // Files reads and writes the data files of a silver table as one version describes them.

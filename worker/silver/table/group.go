@@ -5,11 +5,11 @@ import (
 
 	"github.com/apache/arrow/go/v17/arrow"
 
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/columnar/derivedid"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/encodings"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/columnar/derivedid"
+	"sluice.io/sluice/internal/lake/delta/rows"
 )
 
 // groupRows is the number of rows that a Group expects, which decides whether dictionaries are worthwhile.

@@ -10,10 +10,10 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/array"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
 )
 
 // In a partitioned table (silver.partition.by), all rows of a file have the same values in the partition columns. The log has

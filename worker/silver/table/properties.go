@@ -4,28 +4,28 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // Table properties that Sluice sets on a silver table.
 const (
 	// PropKeys holds the source names of the key columns as a JSON list. It is an empty list for a keyless table, and null
 	// until a row has revealed the key.
-	PropKeys = lakenames.PropKeys
+	PropKeys = lakeformat.PropKeys
 	// PropMask records how the identifying columns are masked. A table without this property is accepted as it is.
-	PropMask = lakenames.PropKeyMask
+	PropMask = lakeformat.PropKeyMask
 	// PropSalt holds the fingerprint of the salt of the table's masked columns. A table without this property is accepted as it is.
-	PropSalt = lakenames.PropSalt
+	PropSalt = lakeformat.PropSalt
 	// PropSequence names the columns of silver.sequence.by.
-	PropSequence = lakenames.PropSequence
+	PropSequence = lakeformat.PropSequence
 	// PropSequenceTimes is true in a table that orders ISO 8601 text in those columns as times. Older tables order it by its bytes.
-	PropSequenceTimes = lakenames.PropSequenceTimes
+	PropSequenceTimes = lakeformat.PropSequenceTimes
 	// PropAppend is true in a table whose rows were written with cdc.format=append.
-	PropAppend = lakenames.PropAppend
+	PropAppend = lakeformat.PropAppend
 	// PropBronze is false in a table that has been written with bronze.enabled=false, so that bronze may lack some of its rows.
-	PropBronze = lakenames.PropBronze
+	PropBronze = lakeformat.PropBronze
 	// PropTypeMap holds the entries of silver.columns.types that mapped whole types when the table was created, if there were any.
-	PropTypeMap = lakenames.PropTypeMap
+	PropTypeMap = lakeformat.PropTypeMap
 )
 
 // EncodeKeys returns the value of PropKeys for keys.

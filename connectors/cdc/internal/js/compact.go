@@ -3,7 +3,7 @@ package js
 import (
 	"strings"
 
-	"sluice.io/sluice/internal/jsontext"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // compact removes the white space between the values of a JSON array or object, so that equal values have equal texts.

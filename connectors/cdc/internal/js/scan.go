@@ -9,7 +9,7 @@
 // is not JSON. A Reader is used by one goroutine.
 package js
 
-import "sluice.io/sluice/internal/jsontext"
+import "sluice.io/sluice/internal/text/jsontext"
 
 // These are the decoders' short names for the scanner in jsontext. The compiler inlines them.
 

@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
-	"sluice.io/sluice/connectors/cdc/registry/connect"
+	"sluice.io/sluice/connectors/cdc/serde/connect"
 	"sluice.io/sluice/connectors/schema"
 )
 

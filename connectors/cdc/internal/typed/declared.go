@@ -6,7 +6,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/pgcolumn"
+	"sluice.io/sluice/internal/lakeformat/pgcolumn"
 )
 
 // declare adds to s what the field n, which has the type t, says about its column.

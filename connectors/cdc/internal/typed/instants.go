@@ -1,6 +1,6 @@
 package typed
 
-import "sluice.io/sluice/connectors/cdc/registry/connect"
+import "sluice.io/sluice/connectors/cdc/serde/connect"
 
 // connectTimestamp is the name of Kafka Connect's own timestamp.
 const connectTimestamp = "org.apache.kafka.connect.data.Timestamp"

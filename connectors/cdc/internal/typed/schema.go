@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/cdc/registry"
+	"sluice.io/sluice/connectors/cdc/serde"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/fieldid"
-	"sluice.io/sluice/internal/pgcolumn"
+	"sluice.io/sluice/internal/lakeformat/pgcolumn"
 )
 
 // maxNodes and maxDepth limit schemas, which come from outside.
@@ -126,7 +126,7 @@ func Compile(text string) (*Type, error) {
 }
 
 func parse(text string) (*node, error) {
-	text, err := registry.Connect(text) // the text may refer to a schema of a schema registry
+	text, err := serde.Connect(text) // the text may refer to a schema of a schema registry
 	if err != nil {
 		return nil, err
 	}

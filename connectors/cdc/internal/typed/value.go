@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/jsontext"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // Row decodes the object at i as a row of the struct t. Members in the order of the schema are found by comparison,

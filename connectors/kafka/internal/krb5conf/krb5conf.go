@@ -16,7 +16,7 @@ import (
 
 	krb5 "github.com/jcmturner/gokrb5/v8/config"
 
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // maxFiles ends files that include each other.

@@ -5,14 +5,14 @@ import (
 	"errors"
 	"slices"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/worker/silver/state"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 // Is reports whether an error from reading a silver table or its state is caused by what the lake contains. Waiting does not help then.
 func Is(err error) bool {
 	_, isCorrupt := errors.AsType[*delta.CorruptError](err)
-	lasting := []error{delta.ErrNotTable, delta.ErrGap, delta.ErrUnsupported, store.ErrNotFound, state.ErrFormat}
+	lasting := []error{delta.ErrNotTable, delta.ErrGap, delta.ErrUnsupported, objstore.ErrNotFound, mergestate.ErrFormat}
 	return isCorrupt || slices.ContainsFunc(lasting, func(target error) bool { return errors.Is(err, target) })
 }

@@ -5,9 +5,9 @@ package download
 import (
 	"context"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/guard"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/guard"
 )
 
 // A file has up to maxRanges ranges of at least minRangeBytes. A smaller range would take less time than its request.
@@ -21,7 +21,7 @@ func File(ctx context.Context, t *delta.Table, file *delta.Add) ([]byte, error) 
 	}
 
 	ranges := min(file.Size/minRangeBytes, maxRanges)
-	if ranges < 2 || !store.Remote(t.Bucket()) {
+	if ranges < 2 || !objstore.Remote(t.Bucket()) {
 		return t.Bucket().Get(ctx, key)
 	}
 

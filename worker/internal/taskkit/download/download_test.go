@@ -9,11 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -53,7 +53,7 @@ func TestALargeFileInObjectStorageIsReadInRangesAtOnce(t *testing.T) {
 
 func TestAMissingOrTruncatedFileIsAnError(t *testing.T) {
 	_, table, _ := tableWithFile(t, "s3://b", 5<<20)
-	for path, want := range map[string]error{"f": io.ErrUnexpectedEOF, "missing": store.ErrNotFound} {
+	for path, want := range map[string]error{"f": io.ErrUnexpectedEOF, "missing": objstore.ErrNotFound} {
 		_, err := File(t.Context(), table, &delta.Add{Path: path, Size: 6 << 20})
 		expect.ErrorIs(t, err, want, path)
 	}

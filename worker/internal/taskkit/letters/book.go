@@ -15,18 +15,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/internal/lakenames"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 )
 
 // appPrefix, followed by the name of a connector, is the txn that has the number of its state's object.
-const appPrefix = lakenames.TxnLetterState
+const appPrefix = lakeformat.TxnLetterState
 
 func stateKey(number int64) string {
-	return deadletter.Path + "/" + lakenames.Letters + strconv.FormatInt(number, 10) + ".json"
+	return deadletter.Path + "/" + lakeformat.Letters + strconv.FormatInt(number, 10) + ".json"
 }
 
 // maxAttempts limits how often a Book starts over because others have changed the table.
@@ -36,7 +36,7 @@ const maxAttempts = 20
 type Books struct{ m sync.Map }
 
 // Of returns the Book of a lake.
-func (bs *Books) Of(lake store.Bucket) *Book {
+func (bs *Books) Of(lake objstore.Bucket) *Book {
 	b, ok := bs.m.Load(lake)
 	if !ok {
 		b, _ = bs.m.LoadOrStore(lake, &Book{lake: lake, turn: make(chan struct{}, 1)})
@@ -46,7 +46,7 @@ func (bs *Books) Of(lake store.Bucket) *Book {
 
 // Book follows the dead letters of a lake. It reads each file once. It is safe for concurrent use.
 type Book struct {
-	lake store.Bucket
+	lake objstore.Bucket
 	view atomic.Pointer[map[string]*Letters] // by connector
 
 	turn      chan struct{} // guards what follows
@@ -195,7 +195,7 @@ func (b *Book) state(ctx context.Context, s *delta.Snapshot, connector string) (
 	}
 
 	text, err := b.lake.Get(ctx, stateKey(number))
-	if errors.Is(err, store.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		now, err := b.table.Snapshot(ctx)
 		if err == nil && now.Version != s.Version {
 			err = errOutdated
@@ -258,7 +258,7 @@ func (b *Book) update(ctx context.Context, connector string, change func(*Letter
 
 	// Numbers grow, as a txn must. They are random, so that writers and connectors do not compete for one.
 	number := max(l.number+1, time.Now().UnixMilli()<<16) + rand.Int64N(1<<16)
-	if err := b.lake.PutIfAbsent(ctx, stateKey(number), text); errors.Is(err, store.ErrExists) {
+	if err := b.lake.PutIfAbsent(ctx, stateKey(number), text); errors.Is(err, objstore.ErrExists) {
 		return errOutdated
 	} else if err != nil {
 		return fmt.Errorf("store the state of dead letters: %w", err)

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/letter"
-	"sluice.io/sluice/worker/commit"
 	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/tableio"
 )
 
 func setOf(offsets ...int64) Set {
@@ -26,7 +26,7 @@ func setOf(offsets ...int64) Set {
 // Nodes that change the state at the same time lose nothing. A record counts once, and one that was erased is not open.
 func TestStatesOfSeveralNodes(t *testing.T) {
 	lake := mem.New("lake")
-	box := deadletter.New(deadletter.Options{Connector: "c", Bucket: lake, Tables: commit.NewTables(nil)})
+	box := deadletter.New(deadletter.Options{Connector: "c", Bucket: lake, Tables: tableio.NewTables(nil)})
 	write := func(offset int64, stage connectors.Stage, class string) {
 		if err := box.Write(t.Context(), []connectors.DeadLetter{{
 			Record:    &connectors.Record{Topic: "t", Offset: offset},

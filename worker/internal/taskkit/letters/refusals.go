@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/internal/letter"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // AtLastRetry begins the reason of letters that a retry has refused.
@@ -24,7 +24,7 @@ type refusal struct {
 
 // Add adds a record, unless it has too many reasons already. summary is the reason without values of the record.
 func (r Refusals) Add(p letter.Place, reason, summary string) {
-	shape := commit.Shape(reason)
+	shape := tableio.Shape(reason)
 	if _, isKnown := r[shape]; !isKnown {
 		if len(r) >= maxCauses {
 			return

@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/columnar"
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/delta/rows"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/letter"
-	"sluice.io/sluice/worker/commit"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // classErased is the error_class of a letter whose record was erased.
@@ -92,7 +92,7 @@ func summarize(ctx context.Context, s *delta.Snapshot, f *delta.Add) (*summary, 
 			}
 			if texts := [5]string{at(0).Str, at(1).Str, at(2).Str, at(3).Str, at(4).Str}; g == nil || texts != last {
 				reason := letter.Cause(texts[4])
-				g = out.group(cause{texts[0], texts[1], texts[2], texts[3], commit.Shape(reason)}, reason)
+				g = out.group(cause{texts[0], texts[1], texts[2], texts[3], tableio.Shape(reason)}, reason)
 				last = texts
 			}
 

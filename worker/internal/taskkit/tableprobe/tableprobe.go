@@ -9,12 +9,12 @@ import (
 	"path"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
 )
 
 // Finds reports whether a log has its first commit or its _last_checkpoint. Every table has one of them, unless somebody has deleted it.
-func Finds(ctx context.Context, lake store.Bucket, table string) (bool, error) {
+func Finds(ctx context.Context, lake objstore.Bucket, table string) (bool, error) {
 	found, err := has(ctx, lake, table, commitName(0))
 	if err != nil {
 		return false, err
@@ -26,7 +26,7 @@ func Finds(ctx context.Context, lake store.Bucket, table string) (bool, error) {
 }
 
 // IsNewest reports whether a log has a version, but not the next one.
-func IsNewest(ctx context.Context, lake store.Bucket, table string, version int64) (bool, error) {
+func IsNewest(ctx context.Context, lake objstore.Bucket, table string, version int64) (bool, error) {
 	hasNext, err := has(ctx, lake, table, commitName(version+1))
 	if err != nil {
 		return false, err
@@ -39,9 +39,9 @@ func IsNewest(ctx context.Context, lake store.Bucket, table string, version int6
 
 func commitName(version int64) string { return fmt.Sprintf("%020d.json", version) }
 
-func has(ctx context.Context, lake store.Bucket, table, name string) (bool, error) {
+func has(ctx context.Context, lake objstore.Bucket, table, name string) (bool, error) {
 	_, err := lake.Stat(ctx, path.Join(table, "_delta_log", name))
-	if errors.Is(err, store.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
 		return false, nil
 	}
 	if err != nil {
@@ -60,7 +60,7 @@ type Opener struct {
 }
 
 // Open is like delta.Open. While the table is missing from object storage, a call takes two reads.
-func (o *Opener) Open(ctx context.Context, lake store.Bucket, table string, opts ...delta.Option) (*delta.Table, error) {
+func (o *Opener) Open(ctx context.Context, lake objstore.Bucket, table string, opts ...delta.Option) (*delta.Table, error) {
 	if o.missing != nil && time.Since(o.listedAt) < listEvery {
 		found, err := Finds(ctx, lake, table)
 		if err != nil {
@@ -73,7 +73,7 @@ func (o *Opener) Open(ctx context.Context, lake store.Bucket, table string, opts
 
 	opened, err := delta.Open(ctx, lake, table, opts...)
 	*o = Opener{}
-	if errors.Is(err, delta.ErrNotTable) && store.Remote(lake) {
+	if errors.Is(err, delta.ErrNotTable) && objstore.Remote(lake) {
 		*o = Opener{missing: err, listedAt: time.Now()}
 	}
 	return opened, err

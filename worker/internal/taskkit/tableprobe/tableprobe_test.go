@@ -6,10 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/delta"
-	"sluice.io/sluice/connectors/store"
-	"sluice.io/sluice/connectors/store/mem"
-	"sluice.io/sluice/connectors/store/storetest"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -33,9 +33,9 @@ func TestWhenAMissingTableIsListedAgain(t *testing.T) {
 
 			expect.NoError(t, lake.Put(t.Context(), c.newObject, []byte("{}")))
 			time.Sleep(c.after)
-			lake.Fail(storetest.List, "", store.ErrPermission)
+			lake.Fail(storetest.List, "", objstore.ErrPermission)
 			_, err = opener.Open(t.Context(), lake, "t")
-			expect.Equal(t, []bool{errors.Is(err, store.ErrPermission), errors.Is(err, delta.ErrNotTable)}, []bool{c.want, !c.want}, name, err)
+			expect.Equal(t, []bool{errors.Is(err, objstore.ErrPermission), errors.Is(err, delta.ErrNotTable)}, []bool{c.want, !c.want}, name, err)
 		})
 	}
 }
@@ -49,6 +49,6 @@ func TestOnlyTheLastVersionIsTheNewest(t *testing.T) {
 		expect.Equal(t, expect.Must(IsNewest(t.Context(), lake, "t", version)), version == 4, version)
 	}
 
-	_, err := Finds(t.Context(), lake.Fail(storetest.Stat, "", store.ErrPermission), "t")
-	expect.Equal(t, errors.Is(err, store.ErrPermission), true, "an outage is not a missing table")
+	_, err := Finds(t.Context(), lake.Fail(storetest.Stat, "", objstore.ErrPermission), "t")
+	expect.Equal(t, errors.Is(err, objstore.ErrPermission), true, "an outage is not a missing table")
 }

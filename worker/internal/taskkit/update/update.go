@@ -6,7 +6,7 @@ import (
 	"context"
 	"errors"
 
-	"sluice.io/sluice/connectors/delta"
+	"sluice.io/sluice/internal/lake/delta"
 )
 
 // maxAttempts limits the tries of a change. One that sets metadata conflicts with every commit of the table's owner.

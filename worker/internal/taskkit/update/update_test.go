@@ -4,9 +4,9 @@ import (
 	"errors"
 	"testing"
 
-	"sluice.io/sluice/connectors/delta"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/connectors/store/mem"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
 func newTable(t *testing.T) *delta.Table {

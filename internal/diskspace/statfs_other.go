@@ -1,7 +1,0 @@
-//go:build !linux && !darwin
-
-package diskspace
-
-import "errors"
-
-func statfs(string) (Usage, error) { return Usage{}, errors.ErrUnsupported }

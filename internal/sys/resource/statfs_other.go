@@ -1,0 +1,7 @@
+//go:build !linux && !darwin
+
+package resource
+
+import "errors"
+
+func statfs(string) (Usage, error) { return Usage{}, errors.ErrUnsupported }

@@ -1,0 +1,14 @@
+//go:build linux || darwin
+
+package resource
+
+import "syscall"
+
+func statfs(path string) (Usage, error) {
+	var s syscall.Statfs_t
+	if err := syscall.Statfs(path, &s); err != nil {
+		return Usage{}, err
+	}
+	block := uint64(s.Bsize)
+	return Usage{FreeBytes: s.Bavail * block, Bytes: s.Blocks * block, FreeInodes: s.Ffree, Inodes: s.Files}, nil
+}

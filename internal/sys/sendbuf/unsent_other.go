@@ -1,0 +1,5 @@
+//go:build !linux && !darwin
+
+package sendbuf
+
+func setLimit(uintptr) {}

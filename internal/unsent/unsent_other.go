@@ -1,5 +1,0 @@
-//go:build !linux && !darwin
-
-package unsent
-
-func setLimit(uintptr) {}

@@ -1,9 +1,0 @@
-//go:build linux || darwin
-
-package unsent
-
-import "golang.org/x/sys/unix"
-
-func setLimit(fd uintptr) {
-	_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxBytes)
-}

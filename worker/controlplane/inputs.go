@@ -1,0 +1,193 @@
+package controlplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/source/pipe"
+)
+
+// A connector whose tasks all keep up still has stale tables if its input has stopped. The leader looks for that when it plans.
+
+const (
+	kindTopicGone      = "topic-gone"
+	kindSourceDeleted  = "source-deleted"
+	kindInputAbandoned = "input-abandoned"
+)
+
+// noteGoneTopics raises a notice for each topic that a pattern has matched so far and that is not among found. Its tasks end with
+// it, so nothing else would show that.
+func (cs *Connectors) noteGoneTopics(g *lineage.Graph, c cluster.Connector, conn class.Selector, found []cluster.Topic) {
+	board, there := cs.Cluster.Board(c.Name, c.Version), map[string]bool{}
+	for _, t := range found {
+		there[t.Name] = true
+	}
+
+	missed := func(topic string) bool { return !there[topic] && conn.Reads(topic) && !g.TopicEnded(topic) }
+	notice.ClearIf(board, kindTopicGone, func(k notice.Key) bool { return !missed(k.Table) })
+	last, known := cs.planned.Swap(c.Name, c.Version)
+	var gone []string
+	for _, t := range cs.Cluster.Topics(c.Name) {
+		// The topics of a direct source are in no broker. After a kill, the newest ones are unknown until the source finds them again.
+		if t.ID != pipe.TopicID && missed(t.Name) {
+			gone = append(gone, t.Name)
+		}
+	}
+
+	if len(gone) == 0 {
+		return
+	}
+	if st, err := cs.Cluster.Status(c.Name); err != nil || st.State != cluster.Running || (known && last != c.Version) {
+		return // the topics so far are those of another configuration
+	}
+
+	for _, topic := range gone {
+		board.Raise(notice.Notice{
+			Key: notice.Key{Kind: kindTopicGone, Table: topic},
+			Text: fmt.Sprintf("The broker no longer lists the topic %s, so its tables are not being updated. If Sluice's user has lost the "+
+				"Describe and Read permissions on the topic, grant them to resume reading.", topic),
+			Repair: "# if it was deleted on purpose:\n# " +
+				notice.Command("sluice", "connector", "notices", c.Name, "--dismiss", kindTopicGone, "--table", topic),
+		})
+	}
+}
+
+// inheritedTrace returns what a connector inherits from its inputs as an error, or nil. It becomes the connector's trace, for the clients
+// of Kafka Connect, which know no health.
+func inheritedTrace(g *lineage.Graph, connector string) error {
+	if c := g.Inherited(connector); c.Health != cluster.HealthOK {
+		return errors.New("its input may be stale or wrong: " + c.Cause)
+	}
+	return nil
+}
+
+// noteAbandonedInputs keeps a notice for each table that a connector reads and that Sluice has stopped writing. The graph cannot tell
+// such a table from that of another program, so the leader examines the table, and the notice tells all nodes.
+func (cs *Connectors) noteAbandonedInputs(ctx context.Context, g *lineage.Graph, c cluster.Connector) {
+	var open []notice.Notice
+	unreadable := map[string]bool{}
+	for _, input := range uncertainInputs(g, c.Name) {
+		s, err := cs.Snapshot(ctx, input.Lake, input.Path)
+		if err != nil { // the task reports it
+			unreadable[input.Path] = !errors.Is(err, delta.ErrNotTable)
+			continue
+		}
+		report := cs.lineageOf(g, input, s).report
+		if !report.Abandoned {
+			continue
+		}
+
+		reason, fix := report.HealthReason, "Create a connector that writes it"
+		if ended, ok := g.Ended(input); ok {
+			reason, fix = ended.Cause, "Restore the source table"
+		}
+
+		open = append(open, notice.Notice{
+			Key:  notice.Key{Kind: kindInputAbandoned, Table: input.Path},
+			Text: "An input is not being updated: " + reason + ". " + fix + ", or read a different table.",
+			Repair: "# to keep its last rows as they are:\n# " +
+				notice.Command("sluice", "connector", "notices", c.Name, "--dismiss", kindInputAbandoned, "--table", input.Path),
+		})
+	}
+
+	examined := notice.Where(kindInputAbandoned, func(k notice.Key) bool { return !unreadable[k.Table] })
+	notice.Sync(cs.Cluster.Board(c.Name, c.Version), examined, open...)
+}
+
+// uncertainInputs returns the tables that a connector reads and that may be abandoned. Either their source has ended, or no flow names
+// them as its output, although a path with variables may match them.
+func uncertainInputs(g *lineage.Graph, connector string) (tables []lineage.Place) {
+	for _, flow := range g.Flows(connector) {
+		for _, input := range flow.Inputs {
+			if input.IsTopic() {
+				continue
+			}
+			w := g.Writer(input)
+			_, ended := g.Ended(input)
+			if w == nil || w.Matches != nil || (ended && w.Connector != connector) { // a sink reads its own bronze tables
+				tables = append(tables, input)
+			}
+		}
+	}
+
+	return tables
+}
+
+// Change calls change, which deletes or reconfigures a connector. If that leaves topics without their writer, it raises a notice on the
+// connectors that read them, since those cannot tell a deleted source from a quiet one.
+func (cs *Connectors) Change(name string, change func() error) error {
+	if _, err := cs.Cluster.Connector(name); err != nil { // A new connector has no topics to leave.
+		return change()
+	}
+
+	before := cs.Graph()
+	if !slices.ContainsFunc(before.Flows(name), func(w *lineage.Writer) bool { return w.Output.IsTopic() }) {
+		return change()
+	}
+
+	err := change() // it may have taken effect in spite of an error
+	after := cs.Graph()
+	fate := "now writes different topics"
+	if _, err := cs.Cluster.Connector(name); err != nil {
+		fate = "is deleted"
+	}
+
+	for _, reader := range cs.Cluster.Connectors() {
+		for topic := range topicsRead(after, reader.Name) {
+			was := before.Writer(lineage.Topic(topic))
+			if was == nil || was.Connector != name || after.Writer(lineage.Topic(topic)) != nil {
+				continue
+			}
+
+			cs.Cluster.Board(reader.Name, reader.Version).Raise(notice.Notice{
+				Key:     notice.Key{Kind: kindSourceDeleted, Table: topic},
+				Reopens: true,
+				Text: fmt.Sprintf("The connector %s, which wrote the topic %s, %s, so the tables of that topic are not being updated. "+
+					"Create the source again, or dismiss this notice if another program writes the topic now.", name, topic, fate),
+				Repair: "# if that is intended:\n# " + notice.Command("sluice", "connector", "notices", reader.Name, "--dismiss", kindSourceDeleted),
+			})
+		}
+	}
+
+	return err
+}
+
+// clearDeletedSources ends the notices about topics that have a writer again, or that the connector no longer reads.
+func (cs *Connectors) clearDeletedSources(recent *lineage.Graph, c cluster.Connector) {
+	board := cs.Cluster.Board(c.Name, c.Version)
+	ended := func(g *lineage.Graph, keys []notice.Key) []notice.Key {
+		if len(keys) == 0 {
+			return nil
+		}
+		reads := topicsRead(g, c.Name)
+		return slices.DeleteFunc(keys, func(k notice.Key) bool { return reads[k.Table] && g.Writer(lineage.Topic(k.Table)) == nil })
+	}
+
+	candidates := ended(recent, board.Keys(kindSourceDeleted))
+	if len(candidates) == 0 {
+		return
+	}
+
+	// Nothing would raise the notice again, so only a graph that is newer than the notice may end it.
+	for _, k := range ended(cs.Graph(), candidates) {
+		board.Clear(k)
+	}
+}
+
+// topicsRead returns the set of topics that a connector reads.
+func topicsRead(g *lineage.Graph, connector string) map[string]bool {
+	topics := map[string]bool{}
+	for _, flow := range g.Flows(connector) {
+		for _, topic := range flow.Topics() {
+			topics[topic] = true
+		}
+	}
+	return topics
+}

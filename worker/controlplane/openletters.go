@@ -1,0 +1,17 @@
+package controlplane
+
+import (
+	"context"
+
+	"sluice.io/sluice/internal/cluster"
+)
+
+// KnownOpenLetters returns the number of a connector's open letters as Run has last read them, so it costs no request. ok is false if the
+// connector keeps no dead letters, or if its lake cannot be opened.
+func (d *DeadLetters) KnownOpenLetters(ctx context.Context, c cluster.Connector) (open int64, ok bool) {
+	book, _, err := d.book(ctx, c)
+	if err != nil {
+		return 0, false
+	}
+	return book.Known(c.Name).Open.Len(), true
+}

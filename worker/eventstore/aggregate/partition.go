@@ -1,0 +1,633 @@
+package aggregate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+	"uuid"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/eventmodel"
+	"sluice.io/sluice/connectors/eventmodel/ask"
+	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/sys/delay"
+	"sluice.io/sluice/internal/text/redact"
+	"sluice.io/sluice/worker/eventstore/aggregate/snapshotstore"
+	"sluice.io/sluice/worker/privacy/eventkeys"
+	"sluice.io/sluice/worker/task/lease"
+)
+
+// Options configure a Partition.
+type Options struct {
+	Store string // the connector's name
+	// Client must read uncommitted records, too: the log of a store has no transactions.
+	Client    *kafka.Client
+	Topic     string
+	Partition int32
+	// TopicID is the id that the topic must keep, or "". Reached is an offset that the partition has had: its tables have read it.
+	TopicID string
+	Reached int64
+	// Place returns the partition of an aggregate; nil: all are in this one.
+	Place func(aggregateType, id string) (int32, error)
+	// Producer is the transactional id that all owners of the partition share.
+	Producer string
+	Model    *eventmodel.Model // nil: any event is taken
+	// Keys has the keys of personal data, or is nil if there is none.
+	Keys *eventkeys.Ring
+	// Shelf has what is known of aggregates that are not in memory.
+	Shelf *snapshotstore.Shelf
+	// Behind is the number of events that may be missing on the shelf, which the next owner has to read; 0: 20 000.
+	Behind int
+	// Memory limits the aggregates in memory, over all Partitions that share it; nil: 256 MiB for this one.
+	Memory *Memory
+	Logger *slog.Logger
+	// Trouble receives what the owner waits for, and "" when it continues; may be nil.
+	Trouble func(string)
+	// Wrote receives the number of bytes appended; may be nil.
+	Wrote func(bytes int64)
+}
+
+// ErrLog means that the partition's log is not what the store has written.
+var ErrLog = errors.New("the log of an event store is damaged")
+
+// queueLength limits the waiting requests. Further ones are refused.
+const queueLength = 4096
+
+// Partition is the owner of one partition of an event store.
+type Partition struct {
+	o     Options
+	log   *kafka.Log
+	past  *kafka.Past
+	state *state // used only by Run, like the following fields
+	taken bool
+	// owed is what could not be done with the keys of personal data. The next take-over begins with it, and only then writes a barrier:
+	// a wrong master key would fill the log with them. nil: nothing.
+	owed  func(context.Context) error
+	short time.Time // since when the log has ended before a known offset; zero: it does not
+	most  int       // requests in a batch
+	// saving reports that a portion is being written to the shelf by a goroutine of helpers, which returns it through
+	// saved.
+	saving    bool
+	saved     chan *portion
+	helpers   sync.WaitGroup
+	notBefore time.Time // after a portion that could not be saved
+	// held are the requests for erasures whose keys are not deleted yet, which is tried again at buryAt.
+	held   []*request
+	buryAt time.Time
+
+	lacks   atomic.Pointer[ask.Fault] // the answer to requests that write; nil: they are decided
+	cutOff  atomic.Pointer[ask.Fault] // the answer to all requests while the log ends too early
+	queue   chan *request
+	broken  chan broken
+	hurry   chan struct{} // see Save
+	finds   chan struct{} // limits concurrent reads of the shelf
+	readers chan struct{} // as many as may read former events for their clients at a time
+	left    atomic.Int64  // records that the owner has to read before it can decide
+	written atomic.Int64  // events
+	served  atomic.Int64  // batches
+	resting atomic.Bool   // the loop waits for requests
+	ended   chan struct{} // closed when Run has answered the last request
+}
+
+// request is a request that waits for the loop.
+type request struct {
+	ctx context.Context
+	*ask.Request
+	command eventmodel.Command
+	found   *found            // what was looked up for it
+	parts   []*request        // of a request that is several
+	tried   bool              // it was in a batch whose outcome is unknown
+	did     snapshotstore.Did // what the log has shown of it since then
+	// digest is that of the whole request, and nil unless its client has sent a key. claim is the id of that key for the aggregate.
+	digest   []byte
+	claim    eventmodel.CommandID
+	recalled *snapshotstore.Set // in which its receipts were looked up
+	claimed  bool               // there was one
+	gone     bool               // it was answered; the loop's
+	stage    atomic.Int32
+	reply    chan reply
+}
+
+// Stages of a request. If a waiting request is given up, nothing was written.
+const (
+	waits int32 = iota
+	begun
+	given
+)
+
+func (r *request) begin() bool {
+	return r.stage.CompareAndSwap(waits, begun) || r.stage.Load() == begun
+}
+
+// reply is the answer of the loop. The caller reads the events itself.
+type reply struct {
+	aggregate
+	set         *snapshotstore.Set // belongs to the aggregate
+	events      []eventmodel.Event // that were written now
+	first, upto int64              // versions of events to read, from first up to, but not including, upto
+	parts       []reply            // to a request that is several
+	repeated    bool
+	find        bool // the caller must look up the aggregate first
+	recall      bool // the caller must look up the receipts of the request first
+	fault       error
+}
+
+// New returns a Partition, which does nothing until Run is called.
+func New(o Options) *Partition {
+	if o.Memory == nil {
+		o.Memory = NewMemory(256 << 20)
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+
+	if o.Trouble == nil {
+		o.Trouble = func(string) {}
+	}
+	if o.Wrote == nil {
+		o.Wrote = func(int64) {}
+	}
+	if o.Behind <= 0 {
+		o.Behind = 20_000
+	}
+
+	return &Partition{
+		o:       o,
+		log:     o.Client.Log(o.Topic, o.Partition, o.Producer),
+		past:    o.Client.Past(o.Topic, o.Partition),
+		state:   newState(o.Model, o.Place, o.Memory, openWith(o.Model, o.Keys)),
+		most:    mostRequests,
+		saved:   make(chan *portion, 1),
+		queue:   make(chan *request, queueLength),
+		broken:  make(chan broken, 1),
+		finds:   make(chan struct{}, maxFinds),
+		readers: make(chan struct{}, maxFinds),
+		hurry:   make(chan struct{}, 1),
+		ended:   make(chan struct{}),
+	}
+}
+
+// maxFinds limits the requests that read the shelf at the same time, and those that read earlier events. Each of them
+// uses a connection to the broker.
+const maxFinds = 32
+
+// appendTimeout limits the wait for the broker to write a batch. It is shorter than the time that a task has to end.
+const appendTimeout = 10 * time.Second
+
+// Limits of a batch. The default limit of brokers is a MiB.
+const (
+	mostRequests = 500
+	mostBytes    = 700 << 10
+)
+
+// Run owns the partition until ctx ends. Any other error would affect another owner, too. It must be called once.
+func (p *Partition) Run(ctx context.Context) error {
+	defer p.log.Close()
+	defer p.past.Close()
+	defer func() { p.state.release() }()
+	ctx, cancel := context.WithCancel(ctx)
+	defer p.helpers.Wait()
+	defer cancel()
+
+	if p.o.Partition == 0 && p.o.Keys.Configured() { // one owner does it for the store
+		p.helpers.Go(func() { p.o.Keys.Stir(ctx) })
+	}
+	var batch []*request
+	defer func() { p.leave(append(batch, p.held...)) }()
+
+	for pause := 50 * time.Millisecond; ctx.Err() == nil; {
+		if !p.taken {
+			select {
+			case b := <-p.broken:
+				p.forget(ctx, b)
+			default:
+			}
+
+			err := p.takeOver(ctx)
+			if errors.Is(err, ErrLog) {
+				return err
+			}
+
+			if err != nil {
+				if ctx.Err() == nil {
+					p.o.Trouble(redact.Text(err))
+					delay.Sleep(ctx, pause)
+				}
+				pause = delay.Double(pause, 2*time.Second)
+				continue
+			}
+
+			p.taken, pause = true, 50*time.Millisecond
+			p.o.Trouble("")
+		}
+
+		p.tidy(ctx)
+		batch = p.gather(ctx, batch)
+		if len(batch) == 0 {
+			continue
+		}
+
+		// If the partition moves, a batch in flight is completed first, so that its clients get an answer.
+		whole, cancel := context.WithTimeout(context.WithoutCancel(ctx), appendTimeout)
+		var err error
+		batch, err = p.serve(whole, batch)
+		cancel()
+
+		if err != nil {
+			p.o.Logger.Info("reopening the partition", "reason", err)
+			p.taken = false
+		} else {
+			p.served.Add(1)
+		}
+	}
+
+	p.handOver(ctx)
+	return nil
+}
+
+// Progress returns the number of batches that the owner has decided, and of the records that it must read before it can
+// decide. idle reports that it is ready and that no request waits.
+func (p *Partition) Progress() (served, left int64, idle bool) {
+	return p.served.Load(), p.left.Load(), p.resting.Load() && len(p.queue) == 0
+}
+
+// mostShort is how long a log may seem to lack records. A broker that does not know yet that it is no longer the leader
+// reports fewer of them.
+var mostShort = 20 * time.Second
+
+// takeOver makes this node the owner and reads what it does not know yet.
+func (p *Partition) takeOver(ctx context.Context) error {
+	began := time.Now()
+	if p.state.set == nil { // before the barrier, so that it cannot include what another owner writes after it
+		set, err := p.o.Shelf.Load(ctx)
+		if err != nil {
+			return err
+		}
+		p.state.begin(set)
+	}
+
+	if err := p.sameTopic(ctx); err != nil {
+		return err
+	}
+	from := p.state.next
+	ends, err := p.o.Client.Offsets(ctx, p.o.Topic, p.o.Partition)
+	if err != nil {
+		return err
+	}
+
+	// No barrier is written to a short log, since enough of them would make it look complete.
+	if end := ends[p.o.Partition].End; end < max(from, p.o.Reached) {
+		if p.short.IsZero() {
+			p.short = time.Now()
+		}
+		if time.Since(p.short) < mostShort {
+			p.cutOff.Store(ask.Faultf(ask.Unavailable, "%s", p.refusal(p.cut(end)))) // requests wait, as it may pass
+			return p.cut(end)
+		}
+		return fmt.Errorf("%w: %w", ErrLog, p.cut(end))
+	}
+
+	p.short = time.Time{}
+	p.cutOff.Store(nil)
+	if p.owed != nil {
+		if err := p.owed(ctx); err != nil {
+			return err
+		}
+		p.owed = nil
+	}
+
+	if err := lease.Await(ctx, p.o.Trouble); err != nil { // the barrier would displace a successor
+		return err
+	}
+
+	barrier, err := p.log.TakeOver(ctx)
+	if err != nil {
+		return err
+	}
+	if barrier < from {
+		return fmt.Errorf("%w: %w", ErrLog, p.cut(barrier))
+	}
+	defer p.left.Store(0)
+
+	p.left.Store(barrier - from)
+	err = p.past.Read(ctx, from, barrier, func(records []connectors.Record) error {
+		for i := range records {
+			err := p.state.read(&records[i])
+			if secret := (*keyError)(nil); errors.As(err, &secret) {
+				p.owed = func(context.Context) error { return secret.again() }
+				return err
+			}
+			if err != nil {
+				return fmt.Errorf("%w: %w", ErrLog, err)
+			}
+			p.state.next = records[i].Offset + 1
+		}
+
+		if left := barrier - p.state.next; p.left.Swap(left)/farBehind != left/farBehind {
+			p.o.Trouble(p.reads())
+		}
+		return p.catchUp(ctx)
+	})
+
+	if _, ok := errors.AsType[*kafka.PartitionError](err); ok {
+		return p.unreadable(err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := p.settle(ctx); err != nil {
+		return err
+	}
+
+	if p.state.keyless > 0 {
+		p.o.Logger.Warn("keys of personal data are missing; unless they were erased, their aggregates are unavailable until they are restored",
+			"topic", p.o.Topic+".keys", "aggregates", p.state.keyless)
+		p.state.keyless = 0
+	}
+
+	p.state.next = barrier + 1
+	p.o.Logger.Info("partition taken over", "offset", barrier, "read", barrier-from, "aggregates", len(p.state.all), "took",
+		time.Since(began).Round(time.Millisecond))
+	return nil
+}
+
+func (p *Partition) cut(end int64) error {
+	return fmt.Errorf("%s-%d continues at offset %d, but had reached %d; was the topic recreated, or a replica with missing records "+
+		"elected? %s", p.o.Topic, p.o.Partition, end, max(p.state.next, p.o.Reached), RestoreAdvice(p.o.Store))
+}
+
+func (p *Partition) reads() string {
+	return fmt.Sprintf("reading about %d events of partition %d that follow the saved aggregate state", p.left.Load(),
+		p.o.Partition)
+}
+
+// forget starts again from the log and from what can be read of the shelf.
+func (p *Partition) forget(ctx context.Context, b broken) {
+	if p.saving {
+		p.keep(<-p.saved)
+	}
+	if b.set != p.state.set {
+		return // an older one, whose objects may have been deleted
+	}
+
+	p.o.Logger.Warn("cannot read the saved aggregate state; rebuilding it from an older copy and the log", "error", b.err)
+	if errors.Is(b.err, snapshotstore.ErrDamaged) {
+		if err := p.o.Shelf.Drop(ctx, b.set); err != nil {
+			p.o.Trouble(redact.Text(err))
+			return
+		}
+	}
+
+	doubts := p.state.doubts
+	p.state.release()
+	p.state = newState(p.o.Model, p.o.Place, p.o.Memory, p.open)
+	p.taken = false
+	p.notBefore = time.Time{}
+	p.state.doubts = doubts
+}
+
+// gather adds the waiting requests to a batch. If the batch is empty it waits for the first one.
+func (p *Partition) gather(ctx context.Context, batch []*request) []*request {
+	var bury <-chan time.Time
+	if len(p.state.erased) > 0 {
+		bury = time.After(time.Until(p.buryAt))
+	} else {
+		batch, p.held = append(batch, p.held...), nil
+	}
+
+	if len(batch) == 0 {
+		p.resting.Store(true)
+		defer p.resting.Store(false)
+
+		select {
+		case <-bury:
+			return nil
+		case <-p.hurry:
+			p.state.behind = max(p.state.behind, p.o.Behind)
+			return nil
+		case r := <-p.queue:
+			batch = append(batch, r)
+		case x := <-p.saved:
+			p.keep(x)
+			return nil
+		case b := <-p.broken:
+			p.forget(ctx, b)
+			return nil
+		case <-ctx.Done():
+			return nil
+		}
+	}
+
+	for len(batch) < p.most {
+		select {
+		case r := <-p.queue:
+			batch = append(batch, r)
+		default:
+			return batch
+		}
+	}
+	return batch
+}
+
+// leave refuses all waiting requests.
+func (p *Partition) leave(batch []*request) {
+	for _, r := range batch {
+		p.send(r, reply{fault: r.undecided(p.moved())})
+	}
+	close(p.ended)
+}
+
+// undecided returns the error for a request that the loop will not decide any more. It says that nothing was written,
+// unless the request was in a batch before.
+func (r *request) undecided(fault error) error {
+	if r.tried {
+		return doubt()
+	}
+	return fault
+}
+
+func doubt() error {
+	return ask.Faultf(ask.Doubt, "it is not yet known whether the events were written: send the request again with the same Idempotency-Key")
+}
+
+func (p *Partition) moved() error {
+	return ask.Faultf(ask.Unavailable, "partition %d of event store %s is moving to another node; nothing was written: send the request again",
+		p.o.Partition, p.o.Store)
+}
+
+func (p *Partition) full() error {
+	return ask.Faultf(ask.Unavailable, "%d requests are already waiting for partition %d of event store %s; nothing was written: send the "+
+		"request again later",
+		queueLength, p.o.Partition, p.o.Store)
+}
+
+// Do has the owner decide on a request. The error is an *ask.Fault, or one of reading the broker.
+func (p *Partition) Do(ctx context.Context, q *ask.Request) (*ask.Answer, error) {
+	q.Tidy()
+	r, err := p.request(ctx, q, cmp.Or(q.Key, uuid.New().String()))
+	if err != nil {
+		return nil, err
+	}
+	r.identify()
+
+	for {
+		a, err := p.decided(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		if !a.find && !a.recall {
+			return p.answer(ctx, r, a)
+		}
+
+		r, err = p.again(ctx, r, a)
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+// again sends a request once more, with what the loop lacks about its aggregates.
+func (p *Partition) again(ctx context.Context, r *request, a reply) (*request, error) {
+	next := &request{
+		ctx:     ctx,
+		Request: r.Request,
+		command: r.command,
+		tried:   r.tried,
+		did:     r.did,
+		digest:  r.digest,
+		claim:   r.claim,
+		reply:   make(chan reply, 1),
+	}
+
+	for i, one := range r.parts {
+		one.tried = r.tried // they were in the same batch
+		part, err := p.again(ctx, one, a.parts[i])
+		if err != nil {
+			return nil, err
+		}
+		next.parts = append(next.parts, part)
+	}
+
+	if len(r.parts) > 0 {
+		return next, nil
+	}
+	err := p.recall(ctx, next, a.set)
+	if err == nil && a.find {
+		next.found, err = p.findFor(ctx, r, a)
+	}
+
+	if err != nil {
+		p.lost(a.set, err)
+		fault := ask.Faultf(ask.Unavailable, "the saved state of %s %s cannot be read, and nothing was written: %v", r.Type, r.ID, err)
+		fault.Lasting = errors.Is(err, eventkeys.ErrMissing)
+		return nil, r.undecided(fault)
+	}
+
+	return next, nil
+}
+
+// decided sends a request to the loop and waits for the answer.
+func (p *Partition) decided(ctx context.Context, r *request) (reply, error) {
+	if no := p.lacks.Load(); no != nil && r.Writes() {
+		return reply{}, r.undecided(no)
+	}
+	if no := p.cutOff.Load(); no != nil {
+		return reply{}, r.undecided(no)
+	}
+	if p.left.Load() > farBehind {
+		return reply{}, r.undecided(ask.Faultf(ask.Unavailable, "partition %d of event store %s is %s; nothing was written: send the request "+
+			"again later", p.o.Partition, p.o.Store, p.reads()))
+	}
+	if err := p.log.Obstacle(); err != nil {
+		return reply{}, r.undecided(ask.Faultf(ask.Unavailable, "event store %s cannot use Kafka, and nothing was written: %v", p.o.Store, err))
+	}
+
+	select {
+	case p.queue <- r:
+	case <-p.ended:
+		return reply{}, r.undecided(p.moved())
+	default:
+		return reply{}, r.undecided(p.full())
+	}
+
+	select {
+	case a := <-r.reply:
+		return a, nil
+	case <-ctx.Done():
+		if r.Writes() && !r.stage.CompareAndSwap(waits, given) {
+			return reply{}, doubt()
+		}
+		late := ask.Faultf(ask.Unavailable, "partition %d of event store %s did not answer in time; nothing was written", p.o.Partition,
+			p.o.Store)
+		if err := p.log.Obstacle(); err != nil {
+			late.Text += ": " + err.Error()
+		}
+		return reply{}, r.undecided(late)
+	case <-p.ended:
+		select {
+		case a := <-r.reply:
+			return a, nil
+		default:
+			return reply{}, r.undecided(p.moved()) // the loop never took it
+		}
+	}
+}
+
+// request prepares a request for the loop, as far as that needs no state.
+func (p *Partition) request(ctx context.Context, q *ask.Request, key string) (*request, error) {
+	r := &request{ctx: ctx, Request: q, reply: make(chan reply, 1)}
+	r.command = eventmodel.Command{
+		Name:     q.Command,
+		Data:     q.Data,
+		Metadata: q.Metadata,
+		ID:       eventmodel.NewCommandID(q.Type, q.ID, key),
+		Forgets:  q.Forgets,
+	}
+
+	if p.o.Place != nil && q.Writes() && len(q.Together) == 0 { // the sender may have another configuration
+		if at, err := p.o.Place(q.Type, q.ID); err != nil || at != p.o.Partition {
+			return nil, ask.Faultf(ask.Unavailable, "%s %s does not belong in partition %d of event store %s according to the configuration on "+
+				"the node that owns the partition; nothing was written: send the request again", q.Type, q.ID, p.o.Partition, p.o.Store)
+		}
+	}
+
+	if q.Command != "" {
+		r.command.Now = time.Now()
+		if err := p.o.Model.Check(q.Type, &r.command); err != nil {
+			return nil, refused(err)
+		}
+	}
+
+	for i, one := range q.Together {
+		part, err := p.request(ctx, one, fmt.Sprintf("%s/%d", key, i))
+		if err == nil && (!one.Writes() || len(one.Together) > 0) {
+			err = ask.Faultf(ask.Invalid, "it has neither a command nor events")
+		}
+		if err != nil {
+			return nil, ofPart(i, one, err)
+		}
+		r.parts = append(r.parts, part)
+	}
+
+	return r, nil
+}
+
+// refused returns the error for a refusal by the model.
+func refused(err error) error {
+	var no *eventmodel.Refused
+	if !errors.As(err, &no) {
+		return err
+	}
+
+	reason := map[eventmodel.Reason]ask.Reason{
+		eventmodel.Unknown: ask.Unknown,
+		eventmodel.Invalid: ask.Invalid,
+		eventmodel.Rule:    ask.Rule,
+	}[no.Reason]
+	return &ask.Fault{Reason: reason, Text: no.Text}
+}

@@ -1,0 +1,119 @@
+package layout
+
+import (
+	"context"
+
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/silver/table/progress"
+)
+
+// This file says how much of a topic's bronze table silver has merged, which decides, for example, what bronze may expire. Silver stores
+// its progress as a version of that bronze table, so the offsets are looked up at that version. No offsets means that all records are still
+// needed.
+
+// MergedOffsets returns the offsets below which silver does not need the topic's records in the bronze table feed any more.
+func (t Topic) MergedOffsets(ctx context.Context, feed *delta.Snapshot) (map[int32]int64, error) {
+	if t.Path() == "" {
+		return bronze.Offsets(feed, t.sink.Name, t.name), nil
+	}
+
+	done, err := t.SilverProgress(ctx, feed)
+	if err != nil {
+		return nil, err
+	}
+	path := feed.Table().Path()
+	if done == nil || done.At(path) < 0 {
+		return nil, nil
+	}
+
+	return t.OffsetsMergedWith(ctx, feed, min(done.At(path), feed.Version), done.Offsets(path, t.name))
+}
+
+// OffsetsMergedWith is MergedOffsets for a table that has merged a version of feed. If that version has expired, it returns stored.
+func (t Topic) OffsetsMergedWith(ctx context.Context, feed *delta.Snapshot, merged int64, stored map[int32]int64) (map[int32]int64, error) {
+	// After a reset of the offsets, a later version may have lower offsets than the merged one, and silver lacks those records.
+	isRefetched, err := bronze.RefetchedAfter(ctx, feed, merged)
+	if err != nil {
+		return nil, err
+	}
+	if isRefetched {
+		return nil, nil
+	}
+	return bronze.OffsetsAt(ctx, feed.Table(), merged, t.sink.Name, t.name, stored)
+}
+
+// SilverProgress returns how far silver has merged the topic from the bronze table feed, or nil if it needs all of it.
+func (t Topic) SilverProgress(ctx context.Context, feed *delta.Snapshot) (*progress.Progress, error) {
+	needsAll, err := t.rebuildNeedsAll(ctx, feed)
+	if err != nil {
+		return nil, err
+	}
+	if needsAll {
+		return nil, nil
+	}
+	if t.HasManyTables() {
+		return t.TaskProgress(feed), nil
+	}
+
+	table, err := t.onlyTable(In(ctx, feed.Table().Bucket()))
+	if err != nil {
+		return nil, err
+	}
+	// Silver's progress does not count if it refers to an earlier bronze table at the same path.
+	if table == nil || !silver.Follows(table, feed.Table().Path(), feed.Metadata.ID) {
+		return nil, nil
+	}
+	return progress.Of(table, t.sink.Name), nil
+}
+
+// TaskProgress returns the progress that the topic's task has stored in the bronze table feed, or nil if the task has only one table,
+// which stores the progress itself.
+func (t Topic) TaskProgress(feed *delta.Snapshot) *progress.Progress {
+	if !t.HasManyTables() {
+		return nil
+	}
+	return progress.OfTask(feed, t.sink.Name, t.Path())
+}
+
+// MayOmitTables reports whether the topic may feed a table that Tables does not return yet. A task lists a new one of many tables in
+// bronze only after its first rows, and at the latest together with its progress.
+func (t Topic) MayOmitTables(open Open) (bool, error) {
+	if !t.HasManyTables() || !t.HasRawRecords() {
+		return false, nil
+	}
+
+	feed, err := open(t.sink.BronzeTable(t.name))
+	if err != nil {
+		return false, err
+	}
+	if feed == nil {
+		return false, nil
+	}
+
+	// The commit that stores the progress is a version too, but has no records.
+	return feed.Version > t.TaskProgress(feed).At(feed.Table().Path())+1, nil
+}
+
+// rebuildNeedsAll reports whether a table of the topic is being rebuilt, and needs records that the stored progress has passed.
+func (t Topic) rebuildNeedsAll(ctx context.Context, feed *delta.Snapshot) (bool, error) {
+	for _, path := range t.TablesIn(feed) {
+		// The progress of a task with many tables begins again with a rebuild, which suffices for keyed tables. An appended table may be
+		// rebuilt from its own rows. That starts over if bronze loses a record, and then needs those that it has merged again.
+		if t.HasManyTables() && !t.sink.For(t.name).At(path).Appends() {
+			continue
+		}
+
+		stored, err := lifecycle.Read(ctx, feed.Table().Bucket(), path)
+		if err != nil {
+			return false, err
+		}
+		if stored.Rebuilds() {
+			return true, nil
+		}
+	}
+
+	return false, nil
+}

@@ -1,0 +1,53 @@
+package checks
+
+import (
+	"fmt"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/worker/silver/merge/decide"
+	"sluice.io/sluice/worker/silver/table/known"
+	"sluice.io/sluice/worker/silver/table/memo"
+	"sluice.io/sluice/worker/silver/table/mergestate"
+)
+
+// noteTypes remembers the types of a shape for a rebuild.
+func noteTypes(w *decide.Work, shape *connectors.Shape) {
+	var s schema.Schema
+	for i, name := range shape.Names {
+		s.Fields = append(s.Fields, schema.Field{Name: name, Type: shape.Types[i], Nullable: true})
+	}
+	forms := make([]string, len(shape.Names))
+	copy(forms, shape.Forms)
+	markChanged(w, memo.DeclaredTypes.Put(&w.State.Findings, s, forms))
+}
+
+// InheritTypes gives a table that is about to be rebuilt the declared types among the findings of the old one. Bronze begins with the
+// events that lack them, which are then decoded.
+func InheritTypes(t *known.Table, old mergestate.Findings) error {
+	if !memo.Has(old, memo.DeclaredTypes, "") {
+		return nil
+	}
+	s, forms, err := memo.DeclaredTypes.Get(old)
+	if err != nil {
+		return fmt.Errorf("the declared types of the table that is rebuilt: %w", err)
+	}
+
+	row := connectors.Row{Shape: &connectors.Shape{}}
+	for i, field := range s.Fields[:min(len(s.Fields), len(forms))] {
+		form := forms[i]
+		if t.Columns.Lists(t.Lists().Masked, field.Name, nil) {
+			field.Type, form = schema.Of(schema.String), ""
+		}
+		if !t.HasOwnType(field.Name) {
+			field.Type = t.TypeMap().Map(field.Type, form)
+		}
+		row.Shape.Names, row.Shape.Types = append(row.Shape.Names, field.Name), append(row.Shape.Types, field.Type)
+		row.Shape.Forms, row.Values = append(row.Shape.Forms, form), append(row.Values, connectors.NullValue())
+	}
+
+	t.Columns.Observe(row, false)
+	memo.DeclaredTypes.Put(&t.State.Findings, s, forms) // for the next rebuild
+	t.Unsaved = true
+	return nil
+}

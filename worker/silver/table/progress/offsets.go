@@ -1,0 +1,92 @@
+package progress
+
+import (
+	"strconv"
+	"strings"
+
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+)
+
+// The merged version of a bronze table may expire. The merged offsets are therefore stored too, as feeds of their own. Their names have no
+// slash after the path, so that they are never taken for the progress of a partition in bronze.
+const (
+	offsetMark  = lakeformat.FeedOffset  // <feed>#offset:<topic>:<partition>
+	passedMark  = lakeformat.FeedPassed  // <feed>#passed:<topic>:<partition>
+	offsetsMark = lakeformat.FeedOffsets // <feed>#offsets
+)
+
+// OffsetFeed returns the feed whose progress is an offset below which all records of a partition are merged. The offset includes the
+// base of the topic's generation.
+func OffsetFeed(bronze, topic string, partition int32) string {
+	return bronze + offsetMark + topic + ":" + strconv.Itoa(int(partition))
+}
+
+// PassedFeed returns the name under which one of many tables stores an OffsetFeed of its task. That moves only when the table gets changes,
+// so it does not show what the table lacks. ok is false for other feeds.
+func PassedFeed(offsetFeed string) (feed string, ok bool) {
+	bronze, partition, ok := strings.Cut(offsetFeed, offsetMark)
+	return bronze + passedMark + partition, ok
+}
+
+// OffsetsVersionFeed returns the feed whose progress is the version of bronze that the stored offsets describe. It is behind the merged
+// version if an earlier release has merged since. The offsets are then only lower bounds.
+func OffsetsVersionFeed(bronze string) string { return bronze + offsetsMark }
+
+// Offsets returns the offsets below which all records of a topic are merged, by partition.
+func (p *Progress) Offsets(bronze, topic string) map[int32]int64 {
+	offsets := map[int32]int64{}
+	prefix := bronze + offsetMark + topic + ":"
+	for feed, offset := range p.Merged {
+		number, ok := strings.CutPrefix(feed, prefix)
+		if !ok {
+			continue
+		}
+		if partition, err := strconv.ParseInt(number, 10, 32); err == nil {
+			offsets[int32(partition)] = offset
+		}
+	}
+
+	return offsets
+}
+
+// HasBegun reports whether anything of a bronze table is merged, be it only a part of its first backlog.
+func (p *Progress) HasBegun(bronze string) bool {
+	return p.At(bronze) >= 0 || p.At(CountedFeed(bronze)) > 0
+}
+
+// CountedFeed returns the feed that counts the rows which were read from the backlogs of a bronze table.
+func CountedFeed(bronze string) string { return bronze + lakeformat.FeedCounted }
+
+// OffsetsCurrent reports whether the stored offsets describe the merged version of a bronze table.
+func (p *Progress) OffsetsCurrent(bronze string) bool {
+	return p.At(OffsetsVersionFeed(bronze)) >= p.At(bronze)
+}
+
+// takeOffsets adopts the offsets that another table has stored for the same bronze table.
+func (p *Progress) takeOffsets(from *Progress, bronze string) {
+	for feed, v := range from.Merged {
+		if strings.HasPrefix(feed, bronze+offsetMark) || strings.HasPrefix(feed, bronze+passedMark) || feed == OffsetsVersionFeed(bronze) {
+			p.Merged[feed] = max(v, p.At(feed))
+		}
+	}
+}
+
+// OfTask returns the progress that a task with many tables has stored in the bronze table s. All of its tables have merged at least that
+// much. template is their path, with its variables. The result cannot be committed.
+func OfTask(s *delta.Snapshot, connector, template string) *Progress {
+	p := New(connector)
+	app := p.prefix() + "silver/" + template
+	if lap, ok := s.Txn(app + lapMark); ok {
+		app += lapMark + strconv.FormatInt(lap, 10)
+	}
+
+	for t := range s.Txns() {
+		way, ok := strings.CutPrefix(t.AppID, app)
+		if ok && (way == "" || way[0] == '#') {
+			p.Merged[s.Table().Path()+way] = t.Version
+		}
+	}
+
+	return p
+}

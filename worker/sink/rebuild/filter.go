@@ -1,0 +1,92 @@
+package rebuild
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/silver/checks/advice"
+	"sluice.io/sluice/worker/silver/table/progress"
+	"sluice.io/sluice/worker/sink/rebuild/storedrows"
+)
+
+// This file has the checks and the advice for a rebuild that changes the filter of an appended table.
+
+// filterShortfalls returns what the rows that have passed one filter lack for another. A Recipe lists the properties by which records have
+// become rows, and a Shortfall is a difference between two recipes that only the records could make up.
+func filterShortfalls(had, now string) []smt.Shortfall {
+	return smt.Recipe{Filter: strings.TrimSpace(had)}.Shortfalls(smt.Recipe{Filter: strings.TrimSpace(now)})
+}
+
+func isFilterShortfall(s smt.Shortfall) bool {
+	return slices.Contains(filterShortfalls("false", ""), s)
+}
+
+// hasRefetchedDrops reports whether a reset has brought back the events that former filters have dropped. The recipes of the table still
+// have those filters, but its notice has ended.
+func (p *plan) hasRefetchedDrops(n class.Node) bool {
+	s, merged := p.connector, progress.Of(p.table, "")
+	wasRefetched := func(topic string) bool { return merged.At(progress.RefetchedFeed(topic)) > 0 }
+	if !slices.ContainsFunc(p.topics, wasRefetched) {
+		return false
+	}
+
+	losses := n.Cluster.Board(s.Name, s.Agreed.Version).Keys("rows-lost")
+	return !slices.ContainsFunc(losses, func(k notice.Key) bool { return k.Table == p.path })
+}
+
+// filtersIn returns the part of a patch that changes filters.
+func filtersIn(patch rebuild.Patch) rebuild.Patch {
+	filters := maps.Clone(patch)
+	maps.DeleteFunc(filters, func(name string, _ *string) bool { return config.PlainKey(name) != "silver.filter" })
+	return filters
+}
+
+// filterAdvice says how the table itself gets back the events that a filter has dropped, if it lacks any. Each sentence ends with a space.
+func (p *plan) filterAdvice(ctx context.Context, n class.Node, unmet []smt.Shortfall) (text string) {
+	if !slices.ContainsFunc(unmet, isFilterShortfall) {
+		return ""
+	}
+
+	name := p.connector.Name
+	if p.undoRevertsFilter(ctx, n) {
+		text = "To take back the last change with its filter, run `" +
+			notice.Rebuild(p.table.Table().Bucket().URL(), p.path, name) + " --undo`. "
+	}
+	if !advice.IsOnlyCopy(p.table) {
+		return text
+	}
+
+	fetch := advice.Refetch(name, p.table)
+	if words := patchWords(filtersIn(p.patch)); len(words) > 0 {
+		fetch = notice.Command(append([]string{"sluice", "connector", "put", name, "--patch"}, words...)...) + " && " + fetch
+	}
+	return text + "To fetch the dropped events from Kafka into this table, run `" + fetch + "`. "
+}
+
+// checkEmptyResult handles a filter that drops all rows which a forecast has read. It returns a *Refusal if a name seems misspelt.
+func (p *plan) checkEmptyResult(source *storedrows.Source) error {
+	const fact = "silver.filter matches none of the checked rows of which the table has the only copy"
+	if column := source.UnknownFilterColumn(); column != "" && !p.dropsRows {
+		return refusef("%s, and the table has no column %s. Correct the filter. %s", fact, column, acceptLossAdvice)
+	}
+
+	p.warnf("%s.", fact)
+	return nil
+}
+
+// undoRevertsFilter reports whether an undo of the table is possible, and takes back a filter.
+func (p *plan) undoRevertsFilter(ctx context.Context, n class.Node) bool {
+	if !p.isRequested { // The advice for the named table covers its siblings.
+		return false
+	}
+
+	u, err := p.connector.planUndo(ctx, n, p.table)
+	return err == nil && len(filtersIn(u.patch)) > 0
+}

@@ -1,0 +1,191 @@
+package rebuild
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/worker/layout"
+	"sluice.io/sluice/worker/privacy/hiding"
+	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/evolve"
+)
+
+// This file tells the user what an undo does, above all which columns it reveals.
+
+// describe returns the answer for a retreat that has been checked.
+func (u *retreat) describe() rebuild.Answer {
+	s := u.named.connector
+	answer := rebuild.Answer{
+		Topics:       u.named.topics,
+		Config:       rebuild.Patched(s.Agreed.Config, u.patch),
+		Waits:        s.Agreed.Target != cluster.TargetRunning,
+		Undoes:       true,
+		KeepsRebuild: u.keepsRebuild,
+		Reveals:      u.reveals(),
+	}
+
+	var warnings []string
+	if len(answer.Reveals) > 0 {
+		warnings = append(warnings, "The undo reveals values again that are hidden at present: "+strings.Join(answer.Reveals, ", ")+".")
+	}
+
+	if emptied := u.named.emptiedInBronze(); len(emptied) > 0 {
+		warnings = append(warnings, "The newer rows stay without "+strings.Join(emptied, ", ")+", which bronze has not stored.")
+	}
+
+	if u.named.hasLoadTime() {
+		warnings = append(warnings, fullRefreshWarning)
+	}
+
+	var restored int64
+	var conflict string
+	for _, t := range u.tables {
+		entry := t.describe()
+		if t.old != nil {
+			entry.Restored, _ = t.old.NumRecords()
+		}
+		restored += entry.Restored
+		answer.Tables = append(answer.Tables, entry)
+
+		if misfit := t.misfit(); misfit != nil {
+			answer.Waits = true
+			conflict = fmt.Sprintf("The old table %s, and %s was changed before the rebuild. %s gets the newer records when you have set that "+
+				"back with `%s`.", misfit.Fact, misfit.Key, t.path, notice.Command("sluice", "connector", "put", s.Name, "--patch"))
+		}
+	}
+
+	answer.Warning = strings.TrimSpace(strings.Join(slices.Concat(warnings, u.named.warnings, []string{conflict}), " "))
+
+	answer.Message = fmt.Sprintf("The affected tables get back their %d former rows, and then the newer records.", restored)
+	if only := u.tables[0]; len(u.tables) == 1 && only.path == u.named.path && only.old != nil {
+		answer.Message = fmt.Sprintf("The table gets back the %d rows of version %d, and then the newer records.", restored, only.old.Version)
+	}
+	if len(u.patch) > 0 {
+		answer.Message += " These properties are reverted: " + strings.Join(slices.Sorted(maps.Keys(u.patch)), ", ") + "."
+	}
+	return answer
+}
+
+// emptiedInBronze returns the columns that the plan's patch takes out of bronze.columns.exclude, if the records come from bronze.
+func (p *plan) emptiedInBronze() []string {
+	if layout.NoneHasRawRecords(p.cfg, p.topics) {
+		return nil
+	}
+
+	stays := func(column string) bool { return slices.Contains(hiding.NeverStored(p.nextConfig()), column) }
+	return slices.DeleteFunc(slices.Clone(hiding.NeverStored(p.presentConfig())), stays)
+}
+
+// reveals returns the sorted columns and members that the reverted properties show, and that the present ones or stored rows hide.
+func (u *retreat) reveals() []string {
+	columns := u.named.unhidden(nil)
+	for _, p := range u.all {
+		columns = append(columns, p.unhidden(nil)...)
+	}
+	for _, t := range u.tables {
+		columns = slices.Concat(columns, t.unhidden(t.old), t.hiddenInRows())
+	}
+
+	slices.Sort(columns)
+	return slices.Compact(columns)
+}
+
+// unhidden returns the columns that only the configuration without the plan's patch hides. old is an earlier version, or nil.
+func (p *plan) unhidden(old *delta.Snapshot) (columns []string) {
+	lists := hiding.ListsOf(p.presentConfig())
+	candidates := slices.Concat(lists.Masked, lists.Excluded, sourceColumns(p.table), sourceColumns(old))
+
+	for _, topic := range p.topics {
+		present, next := hiding.PolicyOf(p.connector.Sink, topic), hiding.PolicyOf(p.cfg, topic)
+		for _, column := range candidates {
+			if !present.Shows(column) && next.Shows(column) {
+				columns = append(columns, column)
+			}
+		}
+	}
+	return append(columns, lacking(p.presentConfig().Recipe(), p.nextConfig().Recipe(), nil)...)
+}
+
+// hiddenInRows returns the columns that the rows since the old version hide. The configuration may no longer show that.
+func (t *restoration) hiddenInRows() (columns []string) {
+	next := t.nextConfig().Recipe()
+	recipesIn := func(s *delta.Snapshot) (all []smt.Recipe) {
+		recipes, _ := admin.RecipesOf(s, next) // The table's task reports a damaged property.
+		for _, era := range recipes.Eras {
+			all = append(all, era.Recipe)
+		}
+		return append(all, recipes.Earlier...)
+	}
+
+	since, restored := recipesIn(t.table), []smt.Recipe{next}
+	if t.old != nil && admin.Rebuilds(t.old) == admin.Rebuilds(t.table) { // The earlier rows stay as they are.
+		for _, earlier := range recipesIn(t.old) {
+			if i := slices.IndexFunc(since, func(r smt.Recipe) bool { return reflect.DeepEqual(r, earlier) }); i >= 0 {
+				since = slices.Delete(since, i, i+1)
+			}
+		}
+	} else if t.old != nil { // The rebuild may have applied an earlier put's mask to them.
+		restored = append(restored, recipesIn(t.old)...)
+	}
+
+	for _, had := range since {
+		for _, recipe := range restored {
+			columns = append(columns, lacking(had, recipe, sourceColumns(t.old))...)
+		}
+	}
+	return columns
+}
+
+// lacking returns the columns that one recipe hides and the next one shows. known are the columns that a list of included ones may omit.
+func lacking(had, next smt.Recipe, known []string) (columns []string) {
+	hidden := smt.Recipe{Masks: had.Masks, Excluded: slices.Clone(had.Excluded), Computed: had.Computed}
+	for _, column := range known {
+		if len(had.Included) > 0 && !spelling.Covers(had.Included, column) {
+			hidden.Excluded = append(hidden.Excluded, column)
+		}
+	}
+
+	for _, shortfall := range hidden.Shortfalls(next) {
+		if shortfall.Column != "" && !shortfall.Fatal {
+			columns = append(columns, shortfall.Column)
+		}
+	}
+	return columns
+}
+
+// sourceColumns returns the columns of a version, which may be nil, without Sluice's own.
+func sourceColumns(s *delta.Snapshot) (names []string) {
+	if s == nil {
+		return nil
+	}
+
+	for _, field := range s.Schema().Fields {
+		if !evolve.IsOwn(field) {
+			names = append(names, field.Name)
+		}
+	}
+	return names
+}
+
+// isFromFile reports whether only its file in connectors.dir can change the connector.
+func (s *Sink) isFromFile() bool { return s.Agreed.Origin.File != "" }
+
+// fileAdvice says how to undo a change of a connector from a file.
+func (u *retreat) fileAdvice() string {
+	s := u.named.connector
+	text := fmt.Sprintf("Connector %s is defined by the file %s in connectors.dir, so set its former properties there (an empty value "+
+		"stands for none): %s.", s.Name, s.Agreed.Origin.File, notice.Command(patchWords(u.patch)...))
+	if reveals := u.reveals(); len(reveals) > 0 {
+		text += " That reveals " + strings.Join(reveals, ", ") + ", so the file will need a confirmation."
+	}
+	return text + " When the file is applied, run `" + undoCommand(u.named.path) + "`"
+}

@@ -1,0 +1,226 @@
+package sinktask
+
+import (
+	"strings"
+	"time"
+
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/worker/barrier"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/class/pacetext"
+	"sluice.io/sluice/worker/internal/pacing"
+)
+
+// This file connects the ledger of a sink to the Appenders of this node, and to the other nodes.
+
+// PromisedTurn returns the time between two commits of a topic that the manual promises: its turn under commit.cost.limit, or its commit
+// interval if that is longer. It does not apply while a conductor or a direct source times the commits.
+func (r *Runner) PromisedTurn(cfg *config.Sink, topic string) time.Duration {
+	cfg = cfg.For(topic)
+	bill := r.Bills.Of(cfg.Name)
+	if !class.Costs(cfg.LakeURL) || !bill.limited(cfg, nil) {
+		return cfg.CommitInterval
+	}
+
+	turn, _ := bill.pace(barrier.LimitOf(cfg))
+	return max(turn, cfg.CommitInterval)
+}
+
+// HasGrownLimit reports whether a sink on object storage has so many busy tables that their grants set its turn.
+func (r *Runner) HasGrownLimit(cfg *config.Sink) bool {
+	if !cfg.CommitCostPerTable || !class.Costs(cfg.LakeURL) {
+		return false
+	}
+
+	bill := r.Bills.Of(cfg.Name)
+	bill.mu.Lock()
+	defer bill.mu.Unlock()
+	return bill.limit().HasGrown(bill.load(time.Now()))
+}
+
+// limited reports whether commit.cost.limit spaces the commits of a topic on object storage. A connector that was created by a release
+// without this feature keeps its pace until its configuration sets a limit. table is the topic's bronze table, or nil if it is not known.
+func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
+	a.Billed.Store(true)
+	if cfg.CommitCostLimit <= 0 {
+		return false
+	}
+
+	if table != nil && !a.early.Load() {
+		if s := table.Cached(); s != nil {
+			_, isPaced := s.Property(bronze.PropPace)
+			a.early.Store(!isPaced)
+		}
+	}
+
+	keepsOldPace := a.early.Load() && !cfg.CommitCostGiven
+	a.keepsOldPace.Store(keepsOldPace)
+	return !keepsOldPace
+}
+
+// pace returns the sink's turn, and the pause that an Appender must make now.
+func (a *account) pace(limit pacing.Limit) (turn, pause time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return limit.Turn(a.ledger.load()), a.ledger.pause(limit)
+}
+
+// SetSink takes the current configuration of the sink.
+func (a *account) SetSink(cfg *config.Sink) { a.sink.Store(cfg.For("")) }
+
+// limit returns the limit of the sink's commits, or the zero value if it has none.
+func (a *account) limit() pacing.Limit {
+	if sink := a.sink.Load(); sink != nil {
+		return barrier.LimitOf(sink)
+	}
+	return pacing.Limit{}
+}
+
+// NoteRound takes the load of a round. The Appenders of such a sink take no turns, so the ledger does not know it.
+func (a *account) NoteRound(load pacing.Load, now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.roundLoad = load
+	a.roundAt = now
+}
+
+// load returns what the sink commits in a turn, or the zero value if no limit spaces its commits. The caller holds a.mu.
+func (a *account) load(now time.Time) pacing.Load {
+	limit := a.limit()
+	switch {
+	case limit.WritesADay == 0, a.keepsOldPace.Load():
+		return pacing.Load{}
+	case now.Sub(a.roundAt) < 2*limit.Turn(a.roundLoad):
+		return a.roundLoad
+	}
+	return a.ledger.load()
+}
+
+// describePace returns cluster.TaskFigures.Pace.
+func (a *account) describePace(now time.Time) string {
+	sink := a.sink.Load()
+	if sink == nil || !class.Costs(sink.LakeURL) {
+		return ""
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return strings.Join(pacetext.Status(sink, a.load(now)), "\n")
+}
+
+// expectPrice sets the price of a commit until one has been measured.
+func (a *account) expectPrice(writes float64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.ledger.expected = writes
+}
+
+// demand describes how often an Appender has something to commit.
+type demand struct {
+	gap    time.Duration // from a commit to the next record, the last time that one arrived
+	seenAt time.Time     // when records were last waiting
+}
+
+// busy returns the part of the turns in which the Appender commits. With a turn of 20 s and a record every 200 s, that is a tenth.
+func (d demand) busy(turn time.Duration, now time.Time) float64 {
+	quiet := max(d.gap, now.Sub(d.seenAt))
+	if quiet <= turn {
+		return 1
+	}
+	return float64(turn) / float64(quiet)
+}
+
+func (a *account) setDemand(of *schedule, d demand) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.demands == nil {
+		a.demands = map[*schedule]demand{}
+	}
+	a.demands[of] = d
+}
+
+func (a *account) removeDemand(of *schedule) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.demands, of)
+}
+
+// spend counts something that this node has done under the limit.
+func (a *account) spend(done barrier.Counters) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.spent = a.spent.Plus(done)
+}
+
+// spending returns the report of this node.
+func (a *account) spending(now time.Time) barrier.Spending {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+
+	report := barrier.Spending{
+		Counters:    a.spent,
+		Price:       a.ledger.commitPrice(),
+		Tables:      a.ledger.price.Tables,
+		VectorPrice: a.ledger.price.VectorWrites,
+		Balance:     a.ledger.balance,
+	}
+	if !a.ledger.began.IsZero() {
+		report.SinceMs = a.ledger.began.UnixMilli()
+	}
+
+	turn := a.limit().Turn(a.ledger.load())
+	for _, d := range a.demands {
+		report.Busy += d.busy(turn, now)
+	}
+	return report
+}
+
+// Observe updates the ledger. others are the other nodes that have tasks of the sink. answers has the reports of those that have
+// answered, and Observe takes over that map.
+func (a *account) Observe(others []string, answers map[string]barrier.Spending, now time.Time) {
+	answers[thisNode] = a.spending(now)
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.ledger.update(others, answers, a.limit(), now)
+}
+
+// Written returns the writes on all nodes that the sink's rounds must pay for, since this node began to observe them.
+func (a *account) Written() int64 {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return int64(a.ledger.written)
+}
+
+// Spent returns what all nodes have done under the limit, since this node began to observe them.
+func (a *account) Spent() barrier.Counters {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.ledger.total
+}
+
+// OwnWrites returns all writes of the connector on this node.
+func (a *account) OwnWrites() int64 { return a.writes.Load() }
+
+// Spending returns the reports of this node about some sinks.
+func (as *accounts) Spending(sinks []string) map[string]barrier.Spending {
+	reports := map[string]barrier.Spending{}
+	for _, sink := range sinks {
+		reports[sink] = as.Of(sink).spending(time.Now())
+	}
+	return reports
+}
+
+// Limited returns the sinks on object storage that have a commit.cost.limit.
+func (as *accounts) Limited() (sinks []string) {
+	as.mu.Lock()
+	defer as.mu.Unlock()
+	for name, a := range as.m {
+		if a.Billed.Load() && a.limit().WritesADay > 0 {
+			sinks = append(sinks, name)
+		}
+	}
+	return sinks
+}

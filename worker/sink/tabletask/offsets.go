@@ -1,0 +1,125 @@
+package tabletask
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/silver"
+	silverprogress "sluice.io/sluice/worker/silver/table/progress"
+)
+
+// These feeds store the rest of a bronze.Cursor, whose merged offsets are in silverprogress.OffsetFeed. They move only during a backlog.
+func settledFeed(path string) string { return path + lakeformat.FeedSettled }
+func readFeed(path string, p bronze.TopicPartition) string {
+	return path + lakeformat.FeedRead + p.Topic + ":" + strconv.Itoa(int(p.Partition))
+}
+
+func (run *tableRun) hasTopic(topic string) bool { return run.topics[topic] }
+
+// storedCursor returns the position in a bronze table that the task or a table has stored. s is a version that has all its partitions.
+func (run *tableRun) storedCursor(path string, s *delta.Snapshot, progress func(feed string) int64) *bronze.Cursor {
+	c := bronze.NewCursor(run.cfg.Name, run.env.Task.Topics)
+	c.Counted = max(0, progress(silverprogress.CountedFeed(path)))
+	c.Settled = max(0, progress(settledFeed(path)))
+
+	for topic := range run.topics {
+		for partition := range bronze.Offsets(s, run.cfg.Name, topic) {
+			p := bronze.TopicPartition{Topic: topic, Partition: partition}
+			if next := progress(silverprogress.OffsetFeed(path, topic, partition)); next > 0 {
+				c.Merged[p] = next
+			}
+			if next := progress(readFeed(path, p)); next > 0 {
+				c.Read[p] = next
+			}
+		}
+	}
+
+	return c
+}
+
+// cursorBatches returns the batches that store a cursor. They leave out what has not moved, so a commit names only the partitions that
+// it has records of.
+func (run *tableRun) cursorBatches(path string, c *bronze.Cursor) (batches []silver.Batch) {
+	add := func(feed string, value int64) {
+		if value > max(0, run.router.progress(feed)) {
+			batches = append(batches, silver.Batch{Feed: feed, Version: value})
+		}
+	}
+
+	for p, next := range c.Merged {
+		add(silverprogress.OffsetFeed(path, p.Topic, p.Partition), next)
+	}
+	for p, next := range c.Read {
+		if next > c.Merged[p] {
+			add(readFeed(path, p), next)
+		}
+	}
+
+	add(silverprogress.CountedFeed(path), c.Counted)
+	add(settledFeed(path), c.Settled)
+	return batches
+}
+
+// offsetsCurrent reports whether the stored offsets describe the version that an input has merged.
+func (run *tableRun) offsetsCurrent(input *bronzeInput) bool {
+	return run.router.progress(silverprogress.OffsetsVersionFeed(input.path)) >= input.Merged.Load()
+}
+
+// withOffsets puts the batches that store the merged offsets before those of a step, so that one commit has both (D1).
+func (run *tableRun) withOffsets(ctx context.Context, batches []silver.Batch) ([]silver.Batch, error) {
+	var all []silver.Batch
+	for _, input := range run.inputs {
+		if input.table == nil || input.backlog != nil { // a backlog stores its own cursor
+			continue
+		}
+		own, err := run.offsetBatches(ctx, input, batches)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, own...)
+	}
+
+	return append(all, batches...), nil
+}
+
+// offsetBatches returns the batches that store the offsets of an input after the whole versions among batches. They follow from the
+// changes. Only if an earlier release has merged last are they read from bronze's log.
+func (run *tableRun) offsetBatches(ctx context.Context, input *bronzeInput, batches []silver.Batch) ([]silver.Batch, error) {
+	c := bronze.NewCursor(run.cfg.Name, run.env.Task.Topics)
+	version := input.Merged.Load()
+	current := run.offsetsCurrent(input)
+	if !current {
+		s, err := input.table.SnapshotAt(ctx, version)
+		if err != nil && !errors.Is(err, delta.ErrVersionNotFound) {
+			return nil, err
+		}
+		current = err == nil
+		if current {
+			c.Reach(s)
+		}
+	}
+
+	for _, b := range batches {
+		if b.Feed != input.path {
+			continue
+		}
+		version = max(version, b.Version)
+		for _, end := range b.Pack.Ends() {
+			p := bronze.TopicPartition{Topic: end.Topic, Partition: end.Partition}
+			c.Merged[p] = max(c.Merged[p], end.Next)
+		}
+	}
+
+	if len(c.Merged) > 0 {
+		c.Settled = run.router.progress(silverprogress.CountedFeed(input.path))
+	}
+	out := run.cursorBatches(input.path, c)
+	if feed := silverprogress.OffsetsVersionFeed(input.path); current && version > run.router.progress(feed) {
+		out = append(out, silver.Batch{Feed: feed, Version: version})
+	}
+	return out, nil
+}
