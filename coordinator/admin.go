@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/nodeid"
 	"sluice.io/sluice/internal/sys/delay"
 	peerv1 "sluice.io/sluice/proto/peer/v1"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
@@ -259,7 +258,7 @@ func Recover(o Options) error {
 	}
 
 	dir := filepath.Join(o.DataDir, "raft")
-	if was, err := nodeid.Read(dir); err != nil {
+	if was, err := cluster.ReadNodeID(dir); err != nil {
 		return err
 	} else if was != "" && was != o.NodeID {
 		return &FolderError{Dir: dir, Was: was, Node: o.NodeID}

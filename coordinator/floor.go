@@ -7,16 +7,15 @@ import (
 
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/sys/delay"
 )
 
 // This file keeps a node from working beside releases that are too old for it. The floor is the version of commands that locks them out.
 
-// floorRelease is the oldest release that knows commandversion.Floor.
+// floorRelease is the oldest release that knows cluster.FloorVersion.
 const floorRelease = "0.12"
 
-// FloorReached returns a channel that is closed once the cluster uses commandversion.Floor. Until then the node owns no tasks, and its
+// FloorReached returns a channel that is closed once the cluster uses cluster.FloorVersion. Until then the node owns no tasks, and its
 // other parts must not change the lake or a catalog.
 func (c *Coordinator) FloorReached() <-chan struct{} { return c.floorReached }
 
@@ -29,7 +28,7 @@ func (c *Coordinator) hasReachedFloor() bool {
 	}
 }
 
-// FloorError returns an error that names the members which keep the cluster from using commandversion.Floor, or nil if this node knows of
+// FloorError returns an error that names the members which keep the cluster from using cluster.FloorVersion, or nil if this node knows of
 // none. It sends no request.
 func (c *Coordinator) FloorError() error {
 	if problem := c.floorProblem(); problem != "" {
@@ -41,14 +40,14 @@ func (c *Coordinator) FloorError() error {
 // floorProblem returns the text of FloorError without its subject, or "".
 func (c *Coordinator) floorProblem() string {
 	// The state of a node that is not ready may have the versions that the members had long ago.
-	if c.hasReachedFloor() || !c.isReady() || c.CanRequire(commandversion.Floor) {
+	if c.hasReachedFloor() || !c.isReady() || c.CanRequire(cluster.FloorVersion) {
 		return ""
 	}
 
 	var steps []string
 	for _, m := range view(c.m, (*state.State).Members) {
 		switch {
-		case m.Left() || m.Versions.GetCommand() >= commandversion.Floor:
+		case m.Left() || m.Versions.GetCommand() >= cluster.FloorVersion:
 		case m.Alive:
 			steps = append(steps, fmt.Sprintf("upgrade node %s, which runs %s", m.ID, m.Versions.GetBinary()))
 		default:
@@ -62,15 +61,15 @@ func (c *Coordinator) floorProblem() string {
 	return "runs no tasks and accepts no changes while a member is older than " + floorRelease + ": " + strings.Join(steps, "; ")
 }
 
-// RequireFloor returns nil once the cluster uses commandversion.Floor. It does not wait for members to be upgraded.
+// RequireFloor returns nil once the cluster uses cluster.FloorVersion. It does not wait for members to be upgraded.
 func (c *Coordinator) RequireFloor(ctx context.Context) error {
 	if err := c.FloorError(); err != nil {
 		return err
 	}
-	return c.Require(ctx, commandversion.Floor)
+	return c.Require(ctx, cluster.FloorVersion)
 }
 
-// reachFloor makes the cluster use commandversion.Floor as soon as all members know it. Every node asks for that, because a leader of
+// reachFloor makes the cluster use cluster.FloorVersion as soon as all members know it. Every node asks for that, because a leader of
 // release 0.12 raises the version only on request.
 func (c *Coordinator) reachFloor(ctx context.Context) {
 	select {

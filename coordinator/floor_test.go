@@ -7,8 +7,6 @@ import (
 
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/commandversion"
-	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/internal/testkit/expect"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -27,7 +25,7 @@ func TestNoTaskRunsUntilOldMembersAreUpgradedOrRemoved(t *testing.T) {
 	b.set(cluster.Topic{Name: "a", Partitions: 3})
 	k := newCluster(t, 3, b, nil)
 	for _, n := range k.nodes {
-		n.posesAs = commandversion.Floor - 1
+		n.posesAs = cluster.FloorVersion - 1
 	}
 
 	k.startAll()
@@ -74,7 +72,7 @@ func TestReachingTheFloorKeepsTheRollback(t *testing.T) {
 	t.Parallel()
 	k := newCluster(t, 1, nil, nil)
 	n := k.nodes[0]
-	n.posesAs = commandversion.Floor - 1
+	n.posesAs = cluster.FloorVersion - 1
 	k.startAll()
 
 	n.posesAs = 0
@@ -83,6 +81,6 @@ func TestReachingTheFloorKeepsTheRollback(t *testing.T) {
 	_, _, err := n.c.Put(t.Context(), "c", map[string]string{"a": "b"})
 	expect.NoError(t, err)
 
-	expect.Equal(t, n.c.UsedVersion(), uint32(commandversion.Floor))
-	expect.Equal(t, rollback.WindowOf(n.c).IsEmpty(), false)
+	expect.Equal(t, n.c.UsedVersion(), uint32(cluster.FloorVersion))
+	expect.Equal(t, cluster.RollbackWindowOf(n.c).IsEmpty(), false)
 }

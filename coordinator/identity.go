@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/coordinator/raftnode"
-	"sluice.io/sluice/internal/nodeid"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // identity stores on disk which cluster this node's data belongs to. The log has that as well, but only once it has
@@ -85,7 +85,7 @@ func (c *Coordinator) keepName(dir string) error {
 	if dir == "" {
 		return nil
 	}
-	was, err := nodeid.Read(dir)
+	was, err := cluster.ReadNodeID(dir)
 	if err != nil || was == c.opts.NodeID {
 		return err
 	}
@@ -103,7 +103,7 @@ func (c *Coordinator) keepName(dir string) error {
 			return err
 		}
 	}
-	if err := writeSmall(filepath.Join(dir, nodeid.File), c.opts.NodeID); err != nil {
+	if err := writeSmall(filepath.Join(dir, cluster.NodeIDFile), c.opts.NodeID); err != nil {
 		return fmt.Errorf("write the node id: %w", err)
 	}
 	return nil

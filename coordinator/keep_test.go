@@ -6,7 +6,6 @@ import (
 
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/commandversion"
 )
 
 // A new configuration restarts only the tasks that it concerns.
@@ -38,7 +37,7 @@ func TestUnaffectedTasksRunOn(t *testing.T) {
 		}
 	}
 
-	if f := view(n.c.m, (*state.State).FeatureVersion); f < commandversion.Floor {
+	if f := view(n.c.m, (*state.State).FeatureVersion); f < cluster.FloorVersion {
 		t.Errorf("the cluster is at version %d, so older nodes could join and restart the other tasks", f)
 	}
 }

@@ -10,14 +10,13 @@ import (
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/commandversion"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // Seed replaces all connectors and dashboards in one step, so that no task starts before every connector exists. Like Restore, it does
 // not validate the configurations, which were accepted before.
 func (c *Coordinator) Seed(ctx context.Context, connectors []cluster.Connector, dashboards []cluster.Dashboard) error {
-	version := uint32(commandversion.Floor)
+	version := uint32(cluster.FloorVersion)
 	var commands []*raftv1.Command
 	for _, k := range connectors {
 		version = max(version, c.needs(k))

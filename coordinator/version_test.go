@@ -12,7 +12,6 @@ import (
 	"sluice.io/sluice/coordinator/raftnode"
 	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/testkit/expect"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
@@ -112,14 +111,14 @@ func TestABackupOfANewerVersionWaitsForOldMembers(t *testing.T) {
 	t.Parallel()
 	newer := single(t, nil)
 	newer.ready()
-	expect.NoError(t, newer.c.Require(t.Context(), commandversion.Next))
+	expect.NoError(t, newer.c.Require(t.Context(), cluster.NextVersion))
 
 	var backup bytes.Buffer
 	expect.NoError(t, newer.c.Snapshot(t.Context(), &backup))
 
 	k := newCluster(t, 1, nil, nil)
 	old := k.nodes[0]
-	old.posesAs = commandversion.Floor
+	old.posesAs = cluster.FloorVersion
 	k.startAll()
 	expect.Error(t, old.c.Restore(t.Context(), &backup), "upgrade all nodes before you restore it")
 }

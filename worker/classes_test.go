@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/columnar"
@@ -39,8 +38,8 @@ func init() {
 	})
 }
 
-func (c tally) Claims([]string) []claim.Claim {
-	return []claim.Claim{{Lake: "mem://lake", Path: c.path, Kind: "tally", Key: "path", WayOut: "give path another value"}}
+func (c tally) Claims([]string) []lineage.Claim {
+	return []lineage.Claim{{Lake: "mem://lake", Path: c.path, Kind: "tally", Key: "path", WayOut: "give path another value"}}
 }
 
 func (c tally) Flows(_ []string, tasks []cluster.TaskID) []lineage.Flow {

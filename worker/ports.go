@@ -10,7 +10,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/cache"
@@ -21,7 +20,7 @@ import (
 
 // Ownership is the part of the cluster that the Runtime needs.
 type Ownership interface {
-	clusterport.Cluster
+	cluster.Coordinator
 	// Report reports the statuses of tasks. It may wait for a leader.
 	Report(ctx context.Context, statuses []cluster.TaskStatus) error
 	// AddActiveTopics adds topics from which a connector has received records. It is called repeatedly; known topics

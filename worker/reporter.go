@@ -11,7 +11,6 @@ import (
 
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/controlround"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/sys/delay"
 )
 
@@ -19,7 +18,7 @@ import (
 // leader. The data path never waits for it.
 type reporter struct {
 	port    Ownership
-	cluster clusterport.Cluster
+	cluster cluster.Coordinator
 	log     *slog.Logger
 
 	mu       sync.Mutex
@@ -30,7 +29,7 @@ type reporter struct {
 	poke     chan struct{}
 }
 
-func newReporter(o Options, coord clusterport.Cluster) *reporter {
+func newReporter(o Options, coord cluster.Coordinator) *reporter {
 	return &reporter{
 		port:     o.Ownership,
 		cluster:  coord,

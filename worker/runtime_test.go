@@ -20,7 +20,6 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
@@ -34,7 +33,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // testCluster is an Ownership that the test sets by hand.
 type testCluster struct {
-	clusterport.Standalone
+	cluster.Standalone
 
 	mu       sync.Mutex
 	conns    []cluster.Connector

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/objstore/mem"
@@ -38,7 +37,7 @@ func init() {
 	})
 }
 
-func (scripted) Claims([]string) []claim.Claim { return nil }
+func (scripted) Claims([]string) []lineage.Claim { return nil }
 
 func (scripted) Flows([]string, []cluster.TaskID) []lineage.Flow { return nil }
 

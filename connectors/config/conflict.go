@@ -3,14 +3,14 @@ package config
 import (
 	"strings"
 
-	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/cluster/lineage"
 )
 
 // Claims returns the bronze and silver tables of a sink. known are topics that exist, which matter with topics.regex.
-func (s *Sink) Claims(known []string) []claim.Claim {
-	var out []claim.Claim
+func (s *Sink) Claims(known []string) []lineage.Claim {
+	var out []lineage.Claim
 	add := func(kind, path, topic string) {
-		c := claim.Claim{
+		c := lineage.Claim{
 			Lake: s.LakeURL,
 			Path: path,
 			Kind: kind,
@@ -20,7 +20,7 @@ func (s *Sink) Claims(known []string) []claim.Claim {
 		}
 
 		c.Patch = "silver.path=${connector}/" + s.SilverPath
-		if kind == claim.Bronze {
+		if kind == lineage.BronzeClaim {
 			c.Patch = "bronze.path=${connector}/" + s.BronzePath
 		}
 		if s.topics != nil {
@@ -39,7 +39,7 @@ func (s *Sink) Claims(known []string) []claim.Claim {
 
 		if parts := splitTemplate(path); strings.Contains(path, "${") {
 			p := pattern{topic: func(name string) bool {
-				if kind == claim.Bronze {
+				if kind == lineage.BronzeClaim {
 					return s.Reads(name) && s.HasBronze(name) && s.For(name).BronzePath == s.BronzePath
 				}
 				return s.Reads(name) && s.SilverTopic(name) == name && s.For(name).SilverEnabled && s.For(name).SilverPath == s.SilverPath
@@ -49,7 +49,7 @@ func (s *Sink) Claims(known []string) []claim.Claim {
 			// are not theirs, nor anybody out of the whole lake.
 			c.Covers = func(path, kind string) bool {
 				p := p
-				p.anyName = kind != claim.Bronze && kind != claim.Silver && (!parts[0].variable || parts[0].text == "topic")
+				p.anyName = kind != lineage.BronzeClaim && kind != lineage.SilverClaim && (!parts[0].variable || parts[0].text == "topic")
 				return p.matches(parts, path)
 			}
 		}
@@ -64,20 +64,20 @@ func (s *Sink) Claims(known []string) []claim.Claim {
 
 	for _, t := range topics {
 		if s.HasBronze(t) {
-			add(claim.Bronze, s.BronzeTable(t), t)
+			add(lineage.BronzeClaim, s.BronzeTable(t), t)
 		}
 		if path := s.SilverTable(t); path != "" {
-			add(claim.Silver, path, t)
+			add(lineage.SilverClaim, path, t)
 		}
 	}
 
 	if s.topics != nil {
 		open := func(template string) string { return strings.ReplaceAll(template, "${connector}", escapePath(s.Name)) }
 		if s.HasBronze("") {
-			add(claim.Bronze, open(s.BronzePath), "")
+			add(lineage.BronzeClaim, open(s.BronzePath), "")
 		}
 		if s.SilverEnabled {
-			add(claim.Silver, open(s.SilverPath), "")
+			add(lineage.SilverClaim, open(s.SilverPath), "")
 		}
 	}
 

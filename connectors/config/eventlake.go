@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/cluster/lineage"
 )
 
 // The read models of an event store: the rows as they are, and as they were.
@@ -96,10 +96,10 @@ func (s *EventStore) Tables(own map[string]string, d Defaults) []Table {
 }
 
 // Claims returns the topic and the tables of the store. own is the configuration of the store.
-func (s *EventStore) Claims(own map[string]string, d Defaults) []claim.Claim {
-	out := []claim.Claim{{
+func (s *EventStore) Claims(own map[string]string, d Defaults) []lineage.Claim {
+	out := []lineage.Claim{{
 		Path:   s.Topic,
-		Kind:   claim.Topic,
+		Kind:   lineage.TopicClaim,
 		Key:    "events.topic",
 		WayOut: "give events.topic another value",
 		Held:   "event store " + s.Name + " already writes to topic " + s.Topic,
@@ -107,11 +107,11 @@ func (s *EventStore) Claims(own map[string]string, d Defaults) []claim.Claim {
 
 	tables := s.Tables(own, d)
 	for _, path := range s.ReadModels() {
-		tables = append(tables, Table{path, claim.Silver})
+		tables = append(tables, Table{path, lineage.SilverClaim})
 	}
 
 	for _, t := range slices.Concat(tables[1:], tables[:1]) { // the event table is last: it gives way to the store's other tables
-		c := claim.Claim{
+		c := lineage.Claim{
 			Lake:   s.LakeURL,
 			Path:   t.Path,
 			Kind:   t.Kind,
@@ -120,12 +120,12 @@ func (s *EventStore) Claims(own map[string]string, d Defaults) []claim.Claim {
 		}
 
 		switch t.Kind {
-		case claim.Events:
+		case lineage.EventsClaim:
 			c.Key = "events.path"
 			c.WayOut = "give events.path another value"
 			c.Patch = "events.path=${connector}/" + s.Path
 			c.Held = "event store " + s.Name + " already keeps its events in " + s.Path + " of this lake"
-		case claim.Bronze:
+		case lineage.BronzeClaim:
 			c.Key, c.WayOut = "events.topic", "the events would be stored twice: leave topic "+s.Topic+" out of its topics, "+
 				"or give its bronze.path and silver.path another value"
 		}

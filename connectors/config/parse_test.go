@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -134,7 +134,7 @@ func TestEachPropertyOfASourceReachesItsField(t *testing.T) {
 }
 
 // describeClaims returns the lake, the kind and the path of each claim, and the property that decides it.
-func describeClaims(claims []claim.Claim) (all []string) {
+func describeClaims(claims []lineage.Claim) (all []string) {
 	for _, c := range claims {
 		all = append(all, strings.Join([]string{c.Lake, c.Kind, c.Path, c.Key}, " "))
 	}

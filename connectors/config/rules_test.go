@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/internal/destination"
-	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -174,7 +174,7 @@ func TestAPatternClaimsOnlyTheBronzeTablesThatItWrites(t *testing.T) {
 	} {
 		cfg := expect.Must(parseSettings("topics= topics.regex=[tu] cdc.format=append bronze.path=b/${topic} " + settings))
 		claimed := slices.DeleteFunc([]string{"t", "u", "v"}, func(topic string) bool {
-			covers := func(c claim.Claim) bool { return c.Covers != nil && c.Covers("b/"+topic, claim.Bronze) }
+			covers := func(c lineage.Claim) bool { return c.Covers != nil && c.Covers("b/"+topic, lineage.BronzeClaim) }
 			return !slices.ContainsFunc(cfg.Claims(nil), covers)
 		})
 		expect.Prints(t, claimed, want, settings)

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/cluster/lineage"
 )
 
 // WritesStates reports whether a connector may write states into a lake, because it sets transactions.source. defaultLake is the node's
@@ -14,5 +14,5 @@ func WritesStates(props map[string]string, defaultLake, lake string) bool {
 		return false
 	}
 	own := cmp.Or(strings.TrimSpace(OwnLake(props)), defaultLake)
-	return own == lake || HasReference(own) || claim.Root(own) == claim.Root(lake)
+	return own == lake || HasReference(own) || lineage.LakeRoot(own) == lineage.LakeRoot(lake)
 }

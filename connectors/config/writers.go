@@ -4,15 +4,15 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 )
 
 // Writers finds the connector that already writes a table of a sink. It caches what the configurations of all connectors mean. It is
 // safe for concurrent use. It knows sinks, gold tables and event stores; a node asks its classes instead (worker.Connectors).
 type Writers struct {
 	defaults Defaults
-	index    claim.Index
+	index    lineage.ClaimIndex
 }
 
 // NewWriters returns a Writers that knows no connectors yet.
@@ -30,8 +30,8 @@ func (w *Writers) Taken(s *Sink, connectors []cluster.Connector) (connector, tab
 		return strconv.FormatUint(c.Version, 10)
 	}
 
-	others := w.index.Writers(connectors, stamp, func(c cluster.Connector) []claim.Claim { return claimsOf(c.Named().Config, w.defaults) })
-	for _, o := range claim.Overlaps(claim.Writer{Name: s.Name, Claims: s.Claims(nil)}, others) {
+	others := w.index.Writers(connectors, stamp, func(c cluster.Connector) []lineage.Claim { return claimsOf(c.Named().Config, w.defaults) })
+	for _, o := range lineage.Overlaps(lineage.Claimant{Name: s.Name, Claims: s.Claims(nil)}, others) {
 		if o.Connector != s.Name {
 			return o.Connector, o.Table, true
 		}
@@ -41,7 +41,7 @@ func (w *Writers) Taken(s *Sink, connectors []cluster.Connector) (connector, tab
 }
 
 // claimsOf returns the claims of a configuration. An invalid one writes nothing.
-func claimsOf(props map[string]string, d Defaults) []claim.Claim {
+func claimsOf(props map[string]string, d Defaults) []lineage.Claim {
 	if s, err := Parse(props, d); err == nil {
 		return s.Claims(nil)
 	}

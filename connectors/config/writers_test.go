@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 )
 
 var registered = sync.OnceValue(func() Defaults { return Defaults{Registry: NewRegistry("")} })
@@ -98,8 +98,8 @@ func BenchmarkTaken(b *testing.B) {
 // Conflict returns a table that both connectors would write; only one connector may write a table. It does not ask the
 // broker, so two regular expressions conflict only if they are equal.
 func Conflict(a, b *Sink) (table string, found bool) {
-	others := []claim.Writer{{Name: b.Name, Claims: b.Claims(nil)}}
-	for _, o := range claim.Overlaps(claim.Writer{Name: a.Name, Claims: a.Claims(nil)}, others) {
+	others := []lineage.Claimant{{Name: b.Name, Claims: b.Claims(nil)}}
+	for _, o := range lineage.Overlaps(lineage.Claimant{Name: a.Name, Claims: a.Claims(nil)}, others) {
 		if o.Connector != a.Name {
 			return o.Table, true
 		}

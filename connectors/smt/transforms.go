@@ -33,7 +33,7 @@ type transform struct {
 	naming []string
 }
 
-// transforms lists all classes of transforms. A new one has commandversion.Next as the Since of its class.
+// transforms lists all classes of transforms. A new one has cluster.NextVersion as the Since of its class.
 var transforms = sync.OnceValue(func() (all []transform) {
 	const (
 		text   = stage.String

@@ -6,15 +6,14 @@ import (
 	"slices"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/commandversion"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // GenerationVersion is the version of commands from which the tables of a stopped connector may be moved on to recreated topics.
-const GenerationVersion = commandversion.Generations
+const GenerationVersion = cluster.VersionGenerations
 
 // OriginVersion is the version of commands from which a connector can be marked as coming from a file.
-const OriginVersion = commandversion.Appends
+const OriginVersion = cluster.VersionAppends
 
 // forgetTopicIDs leaves it to the tasks to find out whether their topics are those of their tables, as for a new connector.
 func (c *connector) forgetTopicIDs() {

@@ -4,12 +4,11 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/commandversion"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // DashboardVersion is the version of commands from which dashboards are known.
-const DashboardVersion = commandversion.Outbox
+const DashboardVersion = cluster.VersionOutbox
 
 // Dashboards lists all dashboards by name.
 func (s *State) Dashboards() []cluster.Dashboard { return sorted(s.dashboards) }

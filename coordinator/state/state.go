@@ -6,14 +6,13 @@ import (
 	"slices"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/notice"
 	raftv1 "sluice.io/sluice/proto/raft/v1"
 )
 
 // CommandVersion is the newest version of commands that this binary applies. It is raised with every new command or
 // field that an older binary must not meet.
-const CommandVersion = commandversion.Next
+const CommandVersion = cluster.NextVersion
 
 // SnapshotFormat is the newest snapshot format that this binary reads and the one that it writes.
 const SnapshotFormat = 1

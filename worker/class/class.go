@@ -8,7 +8,6 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
@@ -30,7 +29,7 @@ type Class struct {
 // Connector is a connector with a valid configuration.
 type Connector interface {
 	// Claims returns the tables that the connector writes. It does not ask the broker: topics are those of the last Plan.
-	Claims(topics []string) []claim.Claim
+	Claims(topics []string) []lineage.Claim
 	// Flows returns the tables and topics that the connector writes, each with its inputs and those of the tasks that it depends on.
 	// topics and tasks are those of the last Plan, which may have had another configuration. A stopped connector has no tasks.
 	Flows(topics []string, tasks []cluster.TaskID) []lineage.Flow
@@ -127,7 +126,7 @@ type RemovalInput struct {
 	Tasks []cluster.Task
 	// Assigned and Writers cover all connectors.
 	Assigned []cluster.Assignment
-	Writers  []claim.Writer
+	Writers  []lineage.Claimant
 }
 
 // Node is what a connector may use outside of its tasks. Lakes and clients stay the node's, and must not be closed.

@@ -16,7 +16,7 @@ type Stager interface {
 // Stage is a task that moves records into a table.
 type Stage struct {
 	Task cluster.TaskID
-	// Kind is that of the table: claim.Bronze, claim.Silver, claim.Events or claim.Gold.
+	// Kind is that of the table: lineage.BronzeClaim, lineage.SilverClaim, lineage.EventsClaim or lineage.GoldClaim.
 	Kind string
 	// Lake is the URL of its lake. Path has variables if the task writes many tables.
 	Lake, Path string

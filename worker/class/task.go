@@ -11,7 +11,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
@@ -42,7 +41,7 @@ type Task struct {
 	Cluster Cluster
 	Formats *cdc.Registry
 	// Port is the whole interface to the cluster. Without a coordinator, its methods have fallbacks.
-	Port clusterport.Cluster
+	Port cluster.Coordinator
 	// Published is that of the worker's options, and may be nil.
 	Published func(ctx context.Context, lake objstore.Bucket, ownCatalog bool) bool
 

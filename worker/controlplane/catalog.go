@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
@@ -57,7 +56,7 @@ func (cs *Connectors) tables(ctx context.Context, options listOptions) ([]Table,
 	writers := cs.writers(all)
 	if name := options.filter.Connector; name != "" {
 		all = slices.DeleteFunc(slices.Clone(all), func(c cluster.Connector) bool { return c.Name != name })
-		writers = slices.DeleteFunc(slices.Clone(writers), func(w claim.Writer) bool { return w.Name != name })
+		writers = slices.DeleteFunc(slices.Clone(writers), func(w lineage.Claimant) bool { return w.Name != name })
 	}
 
 	if err := list.addAll(ctx, claimedBy(writers)); err != nil {
@@ -144,7 +143,7 @@ type candidate struct {
 }
 
 // claimedBy returns the tables that some connectors claim.
-func claimedBy(writers []claim.Writer) (candidates []candidate) {
+func claimedBy(writers []lineage.Claimant) (candidates []candidate) {
 	for _, w := range writers {
 		for _, c := range w.Claims {
 			if c.IsTable() {
@@ -251,7 +250,8 @@ func (l *tableList) add(ctx context.Context, place lineage.Place, claimant, kind
 
 // recordsNames reports whether a connector's tables of some kind have the only record of the silver tables that are made from them.
 func (l *tableList) recordsNames(connector, kind string) bool {
-	return kind == claim.Bronze && slices.ContainsFunc(l.graph.Flows(connector), func(w *lineage.Writer) bool { return w.Matches != nil })
+	return kind == lineage.BronzeClaim &&
+		slices.ContainsFunc(l.graph.Flows(connector), func(w *lineage.Writer) bool { return w.Matches != nil })
 }
 
 // read is the part of add that asks the lake.
@@ -304,7 +304,7 @@ func (l *tableList) read(ctx context.Context, b objstore.Bucket, place lineage.P
 		Report:      about.report,
 	})
 
-	if about.kind == claim.Bronze {
+	if about.kind == lineage.BronzeClaim {
 		for _, path := range layout.MarkedTables(s) {
 			l.marked = append(l.marked, lineage.Place{Lake: place.Lake, Path: path})
 		}

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/classes"
@@ -27,7 +27,7 @@ func (cs *Connectors) topics(connector string) (names []string) {
 }
 
 // claims returns the claims of an existing connector. One with an invalid configuration writes nothing.
-func (cs *Connectors) claims(c cluster.Connector) []claim.Claim {
+func (cs *Connectors) claims(c cluster.Connector) []lineage.Claim {
 	conn, _, err := classes.Parse(c, cs.Defaults.ForTasks())
 	if err != nil {
 		return nil
@@ -49,22 +49,22 @@ func (cs *Connectors) cacheStamp(c cluster.Connector) string {
 }
 
 // writers returns the claims of existing connectors.
-func (cs *Connectors) writers(all []cluster.Connector) []claim.Writer {
+func (cs *Connectors) writers(all []cluster.Connector) []lineage.Claimant {
 	return cs.index.Writers(all, cs.cacheStamp, cs.claims)
 }
 
 // newOverlap returns a table that a new configuration has in common with others. An overlap that the connector has already does not
 // count, so that it can still be changed.
-func (cs *Connectors) newOverlap(name string, conn class.Connector, others []cluster.Connector) (claim.Overlap, bool) {
+func (cs *Connectors) newOverlap(name string, conn class.Connector, others []cluster.Connector) (lineage.Overlap, bool) {
 	writers := cs.writers(others)
-	found := claim.Overlaps(claim.Writer{Name: name, Claims: conn.Claims(cs.topics(name))}, writers)
+	found := lineage.Overlaps(lineage.Claimant{Name: name, Claims: conn.Claims(cs.topics(name))}, writers)
 	if len(found) == 0 {
-		return claim.Overlap{}, false
+		return lineage.Overlap{}, false
 	}
 
 	had := map[[3]string]bool{}
 	if old, err := cs.Cluster.Connector(name); err == nil {
-		for _, o := range claim.Overlaps(claim.Writer{Name: name, Claims: cs.claims(old)}, writers) {
+		for _, o := range lineage.Overlaps(lineage.Claimant{Name: name, Claims: cs.claims(old)}, writers) {
 			had[[3]string{o.Connector, o.Table, o.Mine.Kind}] = true
 		}
 	}
@@ -75,7 +75,7 @@ func (cs *Connectors) newOverlap(name string, conn class.Connector, others []clu
 		}
 	}
 
-	return claim.Overlap{}, false
+	return lineage.Overlap{}, false
 }
 
 // overlapNote is the text of the notice that was last raised for a connector with some stamp, or "".
@@ -91,12 +91,12 @@ func (cs *Connectors) noteOverlap(c cluster.Connector) {
 	}
 
 	board := cs.Cluster.Board(c.Name, c.Version)
-	var found []claim.Overlap
+	var found []lineage.Overlap
 	if cs.maySharePlace(c.Name, now.stamp) {
-		found = claim.Overlaps(claim.Writer{Name: c.Name, Claims: cs.claims(c)}, cs.writers(cs.Cluster.Connectors()))
+		found = lineage.Overlaps(lineage.Claimant{Name: c.Name, Claims: cs.claims(c)}, cs.writers(cs.Cluster.Connectors()))
 	}
 
-	if i := slices.IndexFunc(found, func(o claim.Overlap) bool { return o.Certain() && o.Mine.Patch != "" }); i < 0 {
+	if i := slices.IndexFunc(found, func(o lineage.Overlap) bool { return o.Certain() && o.Mine.Patch != "" }); i < 0 {
 		board.Clear(key)
 	} else {
 		now.text = "Two connectors can destroy each other's rows. Reconfigure one of them: " + found[i].Reason() + "."
@@ -115,7 +115,7 @@ func (cs *Connectors) noteOverlap(c cluster.Connector) {
 	cs.shared.Store(c.Name, now)
 }
 
-// sharers is the result of claim.Sharers, with the stamps of the connectors that it was derived from.
+// sharers is the result of lineage.Sharers, with the stamps of the connectors that it was derived from.
 type sharers struct {
 	mu     sync.Mutex
 	stamps map[string]string
@@ -135,13 +135,13 @@ func (cs *Connectors) maySharePlace(connector, stamp string) bool {
 		for _, c := range all {
 			known.stamps[c.Name] = cs.stamp(c)
 		}
-		known.names = claim.Sharers(cs.writers(all))
+		known.names = lineage.Sharers(cs.writers(all))
 	}
 	return known.names[connector]
 }
 
 // lakeOf returns the URL of the lake that claims are in.
-func lakeOf(claims []claim.Claim) string {
+func lakeOf(claims []lineage.Claim) string {
 	for _, c := range claims {
 		if c.Lake != "" {
 			return c.Lake

@@ -10,7 +10,6 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/consistent"
@@ -106,7 +105,7 @@ func (cs *Connectors) awaitedState(ctx context.Context, g *lineage.Graph, w *lin
 		return "", err
 	}
 	source := c.Config[config.TransactionsSourceKey]
-	if w.Kind != claim.Silver || source == "" || readsOnlyOtherTopics(g, w, source) {
+	if w.Kind != lineage.SilverClaim || source == "" || readsOnlyOtherTopics(g, w, source) {
 		return "", nil
 	}
 

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/controlround"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/classes"
@@ -38,7 +38,7 @@ type Connectors struct {
 	// Defaults are those for new configurations.
 	Defaults config.Defaults
 
-	index   claim.Index
+	index   lineage.ClaimIndex
 	graphs  graphCache
 	parsed  controlround.Memo[class.Connector]
 	sharers sharers

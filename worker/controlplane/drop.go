@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/internal/cluster/lineage"
@@ -151,7 +150,7 @@ func (cs *Connectors) checkUnused(ctx context.Context, d *dropping, dryRun bool)
 	if d.table != nil {
 		writer = writerOf(d.graph, d.place, d.table)
 	}
-	if writer != nil && d.hasGap && (writer.Kind == claim.Bronze || writer.Kind == claim.Silver) {
+	if writer != nil && d.hasGap && (writer.Kind == lineage.BronzeClaim || writer.Kind == lineage.SilverClaim) {
 		return nil, cs.checkStopped(d, writer.Connector)
 	}
 
@@ -204,7 +203,7 @@ func (cs *Connectors) checkStopped(d *dropping, connector string) error {
 
 // refuseWritten explains how to free a table. kind is that of the flow that writes it, or empty if the connector has no flows.
 func refuseWritten(d *dropping, connector, kind string) error {
-	if kind == claim.Bronze || kind == claim.Silver {
+	if kind == lineage.BronzeClaim || kind == lineage.SilverClaim {
 		return cluster.Errorf(cluster.ErrConflict, "connector %s writes %s, so it cannot be dropped. First add the table's topic to that "+
 			"connector's topics.exclude, or remove it from topics. The tables of other topics keep running", connector, d.place.Path)
 	}
@@ -263,12 +262,12 @@ func (cs *Connectors) restartTasksOf(ctx context.Context, w *lineage.Writer) err
 }
 
 // fullName is equal for all spellings of a table's place.
-func fullName(p lineage.Place) string { return claim.Root(p.Lake) + path.Clean("/"+p.Path) }
+func fullName(p lineage.Place) string { return lineage.LakeRoot(p.Lake) + path.Clean("/"+p.Path) }
 
 func (d *dropping) is(p lineage.Place) bool { return !p.IsTopic() && fullName(p) == fullName(d.place) }
 
-func (d *dropping) hasLetters(c claim.Claim) bool {
-	return c.Kind == claim.Letters && d.is(lineage.Place{Lake: c.Lake, Path: c.Path})
+func (d *dropping) hasLetters(c lineage.Claim) bool {
+	return c.Kind == lineage.DeadLettersClaim && d.is(lineage.Place{Lake: c.Lake, Path: c.Path})
 }
 
 // writtenBelow returns the paths of the tables that connectors write below the directory. They may have files before they have a log.

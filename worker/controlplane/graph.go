@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
@@ -263,7 +262,7 @@ func (cs *Connectors) lineageOf(g *lineage.Graph, place lineage.Place, s *delta.
 	}
 
 	kind, former := originOf(s)
-	if kind == kindForeign || kind == claim.Letters {
+	if kind == kindForeign || kind == lineage.DeadLettersClaim {
 		return tableLineage{kind: kind, report: lineage.NewReport(lineage.Condition{}, nil)}
 	}
 
@@ -302,10 +301,10 @@ func (cs *Connectors) whyAbandoned(g *lineage.Graph, place lineage.Place, former
 // originOf returns the kind of a table and the connector that has written it, as the table itself records them.
 func originOf(s *delta.Snapshot) (kind, connector string) {
 	if writer, ok := gold.Writer(s); ok {
-		return claim.Gold, writer
+		return lineage.GoldClaim, writer
 	}
 	if writer, _, err := silver.Feeds(s); err == nil {
-		return claim.Silver, writer
+		return lineage.SilverClaim, writer
 	}
 
 	for txn := range s.Txns() {
@@ -316,13 +315,13 @@ func originOf(s *delta.Snapshot) (kind, connector string) {
 
 	switch {
 	case s.Table().Path() == deadletter.Path:
-		return claim.Letters, ""
+		return lineage.DeadLettersClaim, ""
 	case connector == "":
 		return kindForeign, ""
 	case eventtable.Is(s):
-		return claim.Events, connector
+		return lineage.EventsClaim, connector
 	}
-	return claim.Bronze, connector
+	return lineage.BronzeClaim, connector
 }
 
 // Doubts returns for each of some open tables of the node's lake why it cannot be trusted, or "" if it is healthy. It does not read

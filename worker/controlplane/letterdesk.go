@@ -13,7 +13,6 @@ import (
 	"uuid"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/letter"
@@ -51,7 +50,7 @@ func (d *DeadLetters) lakeOf(c cluster.Connector) string {
 		return known.(letterLake).url
 	}
 	claims := d.cs.claims(c)
-	url := lakeOf(slices.DeleteFunc(slices.Clone(claims), func(x claim.Claim) bool { return x.Kind != claim.Letters }))
+	url := lakeOf(slices.DeleteFunc(slices.Clone(claims), func(x lineage.Claim) bool { return x.Kind != lineage.DeadLettersClaim }))
 	if len(claims) > 0 { // otherwise a reference may not be resolvable yet
 		d.lakes.Store(c.Name, letterLake{c.Version, url})
 	}

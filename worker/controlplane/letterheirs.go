@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
@@ -26,7 +26,7 @@ func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, book *le
 	var candidates []candidate
 	for _, f := range d.cs.planningGraph().Flows(c.Name) {
 		for _, topic := range f.Topics() {
-			if others := book.Others(c.Name, topic); f.Kind == claim.Bronze && len(others) > 0 {
+			if others := book.Others(c.Name, topic); f.Kind == lineage.BronzeClaim && len(others) > 0 {
 				candidates = append(candidates, candidate{topic, f.Output.Path, others})
 			}
 		}

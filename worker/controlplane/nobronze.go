@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
@@ -30,7 +29,7 @@ func (cs *Connectors) directTopics(g *lineage.Graph, c cluster.Connector) (topic
 	for _, f := range g.Flows(c.Name) {
 		// A flow is one output of a connector with its inputs. A silver table whose inputs are all topics has no bronze table.
 		readsTable := slices.ContainsFunc(f.Inputs, func(input lineage.Place) bool { return !input.IsTopic() })
-		if f.Kind == claim.Silver && !readsTable {
+		if f.Kind == lineage.SilverClaim && !readsTable {
 			names = append(names, f.Topics()...)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/sys/guard"
 )
@@ -63,7 +63,7 @@ func (cs *Connectors) lakePrefixes() map[string]string {
 	prefixes := map[string]string{cs.Defaults.LakeURL: lakeformat.ErasuresDue}
 	for _, w := range cs.writers(cs.Cluster.Connectors()) {
 		lake := lakeOf(w.Claims)
-		if i := slices.IndexFunc(w.Claims, func(c claim.Claim) bool { return c.IsTable() }); i >= 0 {
+		if i := slices.IndexFunc(w.Claims, func(c lineage.Claim) bool { return c.IsTable() }); i >= 0 {
 			prefixes[lake] = w.Claims[i].Path + "/_delta_log/_last_checkpoint"
 		} else if prefixes[lake] == "" {
 			prefixes[lake] = lakeformat.ErasuresDue

@@ -8,13 +8,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/rebuild"
-	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/silver/admin"
@@ -58,7 +56,7 @@ func (cs *Connectors) rebuildIn(ctx context.Context, lake objstore.Bucket, r reb
 		return rebuild.Answer{}, err
 	}
 
-	window := rollback.WindowOf(cs.Cluster) // The request may narrow it.
+	window := cluster.RollbackWindowOf(cs.Cluster) // The request may narrow it.
 
 	var answer rebuild.Answer
 	switch {
@@ -255,7 +253,7 @@ func (cs *Connectors) nextWriter(ctx context.Context, lake objstore.Bucket, path
 		claims := cs.claims(c)
 		claimed := cs.claimsTable(ctx, claims, lake, path)
 		if claimed && len(patch) > 0 {
-			if slices.ContainsFunc(claims, func(own claim.Claim) bool { return own.Path == path }) {
+			if slices.ContainsFunc(claims, func(own lineage.Claim) bool { return own.Path == path }) {
 				return c.Name, true
 			}
 			matching = cmp.Or(matching, c.Name)
@@ -270,11 +268,11 @@ func (cs *Connectors) nextWriter(ctx context.Context, lake objstore.Bucket, path
 }
 
 // claimsTable reports whether one of some claims names the silver table at a path of a lake, or has variables that can stand for it.
-func (cs *Connectors) claimsTable(ctx context.Context, claims []claim.Claim, lake objstore.Bucket, path string) bool {
-	return slices.ContainsFunc(claims, func(c claim.Claim) bool {
+func (cs *Connectors) claimsTable(ctx context.Context, claims []lineage.Claim, lake objstore.Bucket, path string) bool {
+	return slices.ContainsFunc(claims, func(c lineage.Claim) bool {
 		matches := c.Path == path || (c.Covers != nil && c.Covers(path, c.Kind)) ||
 			(config.PathNeedsRow(c.Path) && config.PathMatches(c.Path, path))
-		return c.Kind == claim.Silver && matches && cs.isLake(ctx, c.Lake, lake)
+		return c.Kind == lineage.SilverClaim && matches && cs.isLake(ctx, c.Lake, lake)
 	})
 }
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"sync"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/classes"
 )
 
@@ -37,14 +37,14 @@ func (cs *Connectors) ClaimedTables() func() map[string][]string {
 }
 
 func (cs *Connectors) tablesInOwnLake(connector cluster.Connector) (paths []string) {
-	own := claim.Root(cs.Defaults.LakeURL) + "/"
+	own := lineage.LakeRoot(cs.Defaults.LakeURL) + "/"
 	roots := map[string]string{}
 	for _, c := range cs.claims(connector) {
-		if !c.IsTable() || c.Kind == claim.Letters {
+		if !c.IsTable() || c.Kind == lineage.DeadLettersClaim {
 			continue
 		}
 		if _, known := roots[c.Lake]; !known {
-			roots[c.Lake] = claim.Root(c.Lake)
+			roots[c.Lake] = lineage.LakeRoot(c.Lake)
 		}
 		if inside, ok := strings.CutPrefix(roots[c.Lake]+path.Clean("/"+c.Path), own); ok {
 			paths = append(paths, inside)

@@ -8,12 +8,12 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/rollback"
+	"sluice.io/sluice/internal/cluster"
 )
 
 // rollbackWarning returns a warning if storing a configuration would end a rollback, and otherwise "". It names the properties that are
 // the reason.
-func rollbackWarning(window rollback.Window, props map[string]string, minVersion func(map[string]string) uint32) string {
+func rollbackWarning(window cluster.RollbackWindow, props map[string]string, minVersion func(map[string]string) uint32) string {
 	if window.IsEmpty() {
 		return ""
 	}
@@ -34,7 +34,7 @@ func rollbackWarning(window rollback.Window, props map[string]string, minVersion
 
 // rollbackNotes returns the result of rollbackWarning as a note of a validation.
 func (cs *Connectors) rollbackNotes(props map[string]string) []config.Problem {
-	warning := rollbackWarning(rollback.WindowOf(cs.Cluster), props, cs.MinVersion)
+	warning := rollbackWarning(cluster.RollbackWindowOf(cs.Cluster), props, cs.MinVersion)
 	if warning == "" {
 		return nil
 	}

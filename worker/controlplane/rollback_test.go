@@ -4,8 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/commandversion"
-	"sluice.io/sluice/internal/rollback"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -17,20 +16,20 @@ func TestValidationNamesThePropertiesThatEndARollback(t *testing.T) {
 	t.Parallel()
 	minVersion := func(props map[string]string) uint32 {
 		if props["new"] != "" {
-			return commandversion.Next
+			return cluster.NextVersion
 		}
-		return commandversion.First
+		return cluster.FirstVersion
 	}
 
 	for _, c := range []struct {
 		used           clusterUsing
 		property, want string
 	}{
-		{commandversion.Floor, "new", rollback.WarningPrefix + "0.12, which does not support new"},
-		{commandversion.Floor, "old", ""},
-		{commandversion.Next, "new", ""},
+		{cluster.FloorVersion, "new", cluster.RollbackWarningPrefix + "0.12, which does not support new"},
+		{cluster.FloorVersion, "old", ""},
+		{cluster.NextVersion, "new", ""},
 	} {
-		warning := rollbackWarning(rollback.WindowOf(c.used), map[string]string{"topics": "t", c.property: "1"}, minVersion)
+		warning := rollbackWarning(cluster.RollbackWindowOf(c.used), map[string]string{"topics": "t", c.property: "1"}, minVersion)
 		first, _, _ := strings.Cut(warning, ". ")
 		expect.Equal(t, first, c.want, c)
 	}

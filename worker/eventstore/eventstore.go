@@ -9,8 +9,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/sys/guard"
@@ -40,8 +40,8 @@ func parse(c cluster.Connector, d config.Defaults) (class.Connector, error) {
 }
 
 // Claims implements class.Connector.
-func (c *connector) Claims([]string) []claim.Claim {
-	return append([]claim.Claim{sink.DeadLetters(c.LakeURL)}, c.EventStore.Claims(c.agreed.Config, c.defaults)...)
+func (c *connector) Claims([]string) []lineage.Claim {
+	return append([]lineage.Claim{sink.DeadLetters(c.LakeURL)}, c.EventStore.Claims(c.agreed.Config, c.defaults)...)
 }
 
 // Check implements class.Checker. It checks the path and the topics of the store, and the configuration against the stored events.

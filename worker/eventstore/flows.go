@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/class"
@@ -15,7 +14,7 @@ func (c *connector) Flows(topics []string, tasks []cluster.TaskID) []lineage.Flo
 	withRole := func(roles ...role) []cluster.TaskID {
 		return slices.DeleteFunc(slices.Clone(tasks), func(id cluster.TaskID) bool { return !slices.Contains(roles, roleOf(c.EventStore, id)) })
 	}
-	log := lineage.Flow{Output: lineage.Topic(c.Topic), Kind: claim.Topic, Tasks: withRole(commandsRole, outboxRole)}
+	log := lineage.Flow{Output: lineage.Topic(c.Topic), Kind: lineage.TopicClaim, Tasks: withRole(commandsRole, outboxRole)}
 	for _, topic := range topics {
 		if topic != c.Topic {
 			log.Inputs = append(log.Inputs, lineage.Topic(topic))
@@ -29,13 +28,13 @@ func (c *connector) Flows(topics []string, tasks []cluster.TaskID) []lineage.Flo
 	var readModels []string
 	for _, t := range c.Tables(c.agreed.Config, c.defaults) {
 		switch t.Kind {
-		case claim.Bronze:
-			bronze := class.TableFlow(claim.Bronze, c.LakeURL, t.Path)
+		case lineage.BronzeClaim:
+			bronze := class.TableFlow(lineage.BronzeClaim, c.LakeURL, t.Path)
 			bronze.Inputs = []lineage.Place{log.Output}
 			bronze.Tasks = appenders
 			flows = append(flows, bronze)
 			inputs = append(inputs, bronze.Output)
-		case claim.Silver:
+		case lineage.SilverClaim:
 			readModels = append(readModels, t.Path)
 		}
 	}
@@ -50,15 +49,15 @@ func (c *connector) Flows(topics []string, tasks []cluster.TaskID) []lineage.Flo
 		return f
 	}
 
-	flows = append(flows, madeBy(c.Path, claim.Events, c.Path))
+	flows = append(flows, madeBy(c.Path, lineage.EventsClaim, c.Path))
 	for _, template := range c.ReadModels() {
 		// The model names all tables, so one that it no longer has is not written, although it fits the template.
-		all := madeBy(template, claim.Silver, template)
+		all := madeBy(template, lineage.SilverClaim, template)
 		all.Matches = func(path string) bool { return slices.Contains(readModels, path) && config.PathMatches(template, path) }
 		flows = append(flows, all)
 		for _, path := range readModels {
 			if all.Matches(path) {
-				flows = append(flows, madeBy(template, claim.Silver, path))
+				flows = append(flows, madeBy(template, lineage.SilverClaim, path))
 			}
 		}
 	}

@@ -1,8 +1,8 @@
 package eventstore
 
 import (
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/sink"
 )
@@ -28,7 +28,7 @@ func (c *connector) Stages([]cluster.Topic) (stages []class.Stage) {
 			stages = append(stages, sink.BronzeStage(cfg, task.ID, topic, all))
 		case eventTableRole:
 			stage := sink.SilverStage(cfg, task.ID, topic)
-			stage.Kind, stage.Interval = claim.Events, TableInterval
+			stage.Kind, stage.Interval = lineage.EventsClaim, TableInterval
 			stages = append(stages, stage)
 		default:
 			stages = append(stages, sink.SilverStage(cfg, task.ID, topic))

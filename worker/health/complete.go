@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/source/pipe"
 	"sluice.io/sluice/worker/task/watchdog"
@@ -216,7 +216,7 @@ func (w *watch) inherit(s *survey) inheritance {
 		c.void(from.voidedAt)
 		c.isExempt = c.isExempt || from.isExempt
 
-		if w.stage.Kind == claim.Gold {
+		if w.stage.Kind == lineage.GoldClaim {
 			out.limit = max(out.limit, from.limit)
 		} else {
 			out.turn = max(out.turn, from.turn)
@@ -294,7 +294,7 @@ func (w *watch) goalInKafka(s *survey) (ends map[string]int64, ok bool) {
 
 // goalInBronze returns the versions of bronze that have the records as of the readers' times, or nil if they are unknown.
 func (w *watch) goalInBronze() map[string]int64 {
-	if w.stage.Kind != claim.Silver {
+	if w.stage.Kind != lineage.SilverClaim {
 		return nil
 	}
 
@@ -317,7 +317,7 @@ func (w *watch) goalInBronze() map[string]int64 {
 
 // inferCurrent returns a time at which the table had all that its inputs had, as far as that follows from other evidence than its run's.
 func (w *watch) inferCurrent(s *survey) time.Time {
-	if w.stage.Kind == claim.Gold && w.reflectsNewest(s) {
+	if w.stage.Kind == lineage.GoldClaim && w.reflectsNewest(s) {
 		return s.ended
 	}
 	if r := w.stored.reading; r != nil && !r.behind && w.stored.err == nil && !w.resting {
@@ -341,7 +341,7 @@ func (w *watch) reflectsNewest(s *survey) bool {
 		return coverage == nil || !coverage.Began.Before(s.ended).Before(w.complete.current)
 	}
 	hasLaterRun := func(input *watch) bool {
-		return isLater(input) || (input.stage.Kind == claim.Silver && slices.ContainsFunc(input.inputs, isLater))
+		return isLater(input) || (input.stage.Kind == lineage.SilverClaim && slices.ContainsFunc(input.inputs, isLater))
 	}
 	return !w.hasForeignInput && !slices.ContainsFunc(w.inputs, hasLaterRun)
 }

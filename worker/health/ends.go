@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/source/pipe"
@@ -26,7 +26,7 @@ type partition struct {
 // partitionsOf returns the partitions whose records the table of a stage shows.
 func partitionsOf(s *class.Stage) (out []partition) {
 	for _, t := range s.Topics {
-		if s.Kind == claim.Bronze {
+		if s.Kind == lineage.BronzeClaim {
 			for _, id := range s.Partitions {
 				out = append(out, partition{t.Name, id})
 			}
@@ -54,7 +54,7 @@ func (ob *Observer) askBrokers(ctx context.Context, s *survey) error {
 	byClient := map[string]*endsRequest{}
 	byConnector := map[string]*endsRequest{}
 	for id, w := range ob.watches {
-		if w.stage == nil || w.stage.Kind != claim.Bronze {
+		if w.stage == nil || w.stage.Kind != lineage.BronzeClaim {
 			continue
 		}
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/source/pipe"
@@ -44,7 +44,7 @@ func (w *watch) needsExamination(now time.Time, suspectAfter time.Duration) bool
 	case w.stage == nil:
 		return false
 	case w.resting:
-		if w.stage.Kind == claim.Gold || w.ends == nil { // there is no lag to measure
+		if w.stage.Kind == lineage.GoldClaim || w.ends == nil { // there is no lag to measure
 			return false
 		}
 		lag, _ := w.storedLag()
@@ -127,10 +127,10 @@ func (ob *Observer) examine(ctx context.Context, w *watch, tables *openTables, n
 		return
 	}
 
-	if w.resting || (w.stage.Kind == claim.Bronze && w.ends == nil) {
+	if w.resting || (w.stage.Kind == lineage.BronzeClaim && w.ends == nil) {
 		return
 	}
-	if len(s.awaited) > 0 && w.stage.Kind == claim.Bronze {
+	if len(s.awaited) > 0 && w.stage.Kind == lineage.BronzeClaim {
 		ob.skipEmptyOffsets(ctx, w)
 	}
 
@@ -167,7 +167,7 @@ func (ob *Observer) refresh(ctx context.Context, w *watch, tables *openTables) e
 // storedWaiting returns the positions that the table has reached in those of its inputs that have more.
 func (w *watch) storedWaiting() map[string]int64 {
 	r, waiting := w.stored.reading, map[string]int64{}
-	if w.stage.Kind != claim.Bronze {
+	if w.stage.Kind != lineage.BronzeClaim {
 		if r.behind { // a table that works through a backlog commits many times before it records a position
 			waiting[w.stage.Path] = r.versions[r.progressIn]
 		}

@@ -3,8 +3,8 @@ package health
 import (
 	"slices"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 )
 
 // measuredLag is the lag of a task that may not know its own.
@@ -24,7 +24,7 @@ func (w *watch) storedLag() (lag int64, ok bool) {
 
 	for p, offsets := range w.ends {
 		from, known := r.next[p]
-		if !known || w.stage.Kind == claim.Bronze { // other tables can get from bronze what Kafka has deleted
+		if !known || w.stage.Kind == lineage.BronzeClaim { // other tables can get from bronze what Kafka has deleted
 			from = r.from(p, offsets)
 		}
 		if from > offsets.End { // the topic was recreated or truncated
@@ -38,7 +38,7 @@ func (w *watch) storedLag() (lag int64, ok bool) {
 
 // measureLag returns the lag of a task, unless its own number is all that there is to know.
 func (w *watch) measureLag() (m measuredLag, ok bool) {
-	if w.stage == nil || w.stage.Kind == claim.Gold {
+	if w.stage == nil || w.stage.Kind == lineage.GoldClaim {
 		return m, false
 	}
 
@@ -52,7 +52,7 @@ func (w *watch) measureLag() (m measuredLag, ok bool) {
 	}
 
 	// A table that has just started does not know its lag if other nodes read its partitions. That must not hide the lag of its connector.
-	return measuredLag{lag: lag}, known || w.resting || w.stage.Kind == claim.Bronze
+	return measuredLag{lag: lag}, known || w.resting || w.stage.Kind == lineage.BronzeClaim
 }
 
 // CorrectLags replaces the lags that tasks have reported where the Observer knows better, and adds figures for the tasks of a connector

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/class"
@@ -281,7 +281,7 @@ func (ob *Observer) planOf(c cluster.Connector) *plan {
 	if stager, ok := conn.(class.Stager); ok && err == nil {
 		for _, stage := range stager.Stages(topics) {
 			p.stages[stage.Task] = &stage
-			if stage.Kind == claim.Bronze {
+			if stage.Kind == lineage.BronzeClaim {
 				p.sink = stage.Sink
 			}
 		}

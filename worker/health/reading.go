@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/bronze"
@@ -100,7 +100,7 @@ func read(ctx context.Context, lake objstore.Bucket, tables *openTables, stage *
 			hasRecords: map[partition]bool{},
 		},
 	}
-	if stage.Kind == claim.Silver && layout.TaskHasManyTables(stage.Task) {
+	if stage.Kind == lineage.SilverClaim && layout.TaskHasManyTables(stage.Task) {
 		r.progressIn = stage.Tables[0]
 	}
 
@@ -114,14 +114,14 @@ func read(ctx context.Context, lake objstore.Bucket, tables *openTables, stage *
 	}
 
 	switch stage.Kind {
-	case claim.Bronze:
+	case lineage.BronzeClaim:
 		if err := r.open(ctx, stage.Path); err != nil {
 			return nil, err
 		}
 		if err := r.readOffsets(stage.Topics[0].Name, r.snapshots[stage.Path]); err != nil {
 			return nil, err
 		}
-	case claim.Gold:
+	case lineage.GoldClaim:
 		r.compareVersions()
 	default:
 		for i, topic := range stage.Topics {
@@ -234,7 +234,7 @@ func (r reader) shownOffsets(ctx context.Context, topic string, feed *delta.Snap
 		done = progress.OfTask(feed, connector, r.stage.Path)
 	case own == nil:
 		return nil, nil
-	case r.stage.Kind == claim.Events:
+	case r.stage.Kind == lineage.EventsClaim:
 		return bronze.Offsets(own, connector, topic), nil
 	case !silver.Follows(own, path, feed.Metadata.ID):
 		return nil, nil

@@ -10,8 +10,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
@@ -83,7 +83,7 @@ type newTopics struct {
 // mayFeed reports whether one of the topics may belong in the table of a stage.
 func (ts newTopics) mayFeed(stage *class.Stage) bool {
 	tableOf := stage.Sink.SilverTable
-	if stage.Kind == claim.Bronze {
+	if stage.Kind == lineage.BronzeClaim {
 		tableOf = stage.Sink.ProgressTable
 	}
 	return ts.isUnknown || slices.ContainsFunc(ts.names, func(topic string) bool { return tableOf(topic) == stage.Path })
@@ -142,7 +142,7 @@ func (ob *Observer) findInputs() {
 	for _, w := range tables {
 		w.inputs = rs.of(w)
 		w.hasForeignInput, w.complete.mayLackInputs = false, false
-		if w.stage.Kind != claim.Gold {
+		if w.stage.Kind != lineage.GoldClaim {
 			continue
 		}
 
@@ -180,7 +180,7 @@ type tableWriters struct {
 
 func (ws *tableWriters) add(w *watch) {
 	address := w.root + "/" + w.stage.Path
-	if w.stage.Kind == claim.Silver && layout.TaskHasManyTables(w.status.ID) {
+	if w.stage.Kind == lineage.SilverClaim && layout.TaskHasManyTables(w.status.ID) {
 		ws.ofMany = append(ws.ofMany, w)
 	} else {
 		ws.named[address] = append(ws.named[address], w)

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
@@ -40,7 +40,7 @@ func (ob *Observer) stages() (rs readers, tables []*watch) {
 	for id, w := range ob.watches {
 		switch {
 		case w.stage == nil:
-		case w.stage.Kind == claim.Bronze:
+		case w.stage.Kind == lineage.BronzeClaim:
 			topic := topicOf{id.Connector, w.stage.Topics[0].Name}
 			rs[topic] = append(rs[topic], w)
 		default:
@@ -135,7 +135,7 @@ func (w *watch) explanation() watchdog.Wait {
 // a reset and a gold query take as long as they need, and so does a source that times the commits of its sinks.
 func (w *watch) lateSince() time.Time {
 	isTimedBySource := w.readsPartitions() && (!w.readsKafka() || w.stage.Sink.TransactionsSource != "")
-	if w.wait.turn == 0 || isTimedBySource || w.stage.Kind == claim.Gold {
+	if w.wait.turn == 0 || isTimedBySource || w.stage.Kind == lineage.GoldClaim {
 		return time.Time{}
 	}
 	return w.wait.since

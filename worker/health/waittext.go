@@ -5,8 +5,8 @@ import (
 	"maps"
 	"time"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
@@ -43,7 +43,7 @@ func (w *watch) describeWait(table string) *cluster.Wait {
 	switch {
 	case cause == watchdog.CPU, cause == watchdog.Memory:
 		out.Reason += " on node " + w.status.Node
-	case cause == watchdog.Interval && w.stage.Kind == claim.Gold:
+	case cause == watchdog.Interval && w.stage.Kind == lineage.GoldClaim:
 		out.Property = "gold.interval.ms"
 	}
 	return out

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
@@ -148,7 +148,7 @@ func (w *watch) update(status cluster.TaskStatus, stage *class.Stage, version ui
 	hasNewStage := stage != nil && stage != w.stage
 	w.status, w.stage = status, stage
 	if hasNewStage {
-		w.root = claim.Root(stage.Lake)
+		w.root = lineage.LakeRoot(stage.Lake)
 		w.digest = w.inputsDigest()
 	}
 
@@ -239,7 +239,7 @@ func (w *watch) noteAdvance(now time.Time, run watchdog.Progress) {
 	}
 }
 
-func (w *watch) readsPartitions() bool { return w.stage != nil && w.stage.Kind == claim.Bronze }
+func (w *watch) readsPartitions() bool { return w.stage != nil && w.stage.Kind == lineage.BronzeClaim }
 
 func (w *watch) readsKafka() bool { return w.readsPartitions() && w.stage.Topics[0].ID != pipe.TopicID }
 
@@ -321,7 +321,7 @@ func (w *watch) inputEnds(newest versions) map[string]int64 {
 	ends := map[string]int64{}
 	switch {
 	case w.stage == nil:
-	case w.stage.Kind == claim.Bronze:
+	case w.stage.Kind == lineage.BronzeClaim:
 		for p, offsets := range w.ends {
 			ends[strconv.Itoa(int(p.id))] = offsets.End
 		}
@@ -340,7 +340,7 @@ func (w *watch) inputEnds(newest versions) map[string]int64 {
 // rows. If the task seemed to wait for it, every node would list both logs once a minute, outside of commit.cost.limit.
 func (w *watch) mergesInput(i int) bool {
 	stage := w.stage
-	return stage.Kind != claim.Silver || stage.Sink == nil || layout.Of(stage.Sink, stage.Topics[i].Name).HasRawRecords()
+	return stage.Kind != lineage.SilverClaim || stage.Sink == nil || layout.Of(stage.Sink, stage.Topics[i].Name).HasRawRecords()
 }
 
 // overdue returns for how long the task has stood still beyond what its pacing explains. An input may wait for two intervals, since it

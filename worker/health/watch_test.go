@@ -7,8 +7,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/rebuild"
@@ -88,7 +88,7 @@ func TestTheVerdictOnAnOverdueTask(t *testing.T) {
 		w.since = since
 		w.status.State = cluster.Running
 		w.status.Node = "n1"
-		w.stage = &class.Stage{Kind: claim.Silver}
+		w.stage = &class.Stage{Kind: lineage.SilverClaim}
 		w.judge(now, time.Minute)
 		expect.Contains(t, w.verdict.Reason, c.reason, name)
 		expect.Equal(t, []bool{w.verdict.Stalled, w.verdict.Since.Equal(since)}, []bool{c.isStalled, c.reason != ""}, name)
@@ -111,7 +111,7 @@ func TestNeitherARebuildNorARestartUsesUpTheTurnsOfAPartition(t *testing.T) {
 
 	const limit, turn = 30 * time.Second, time.Minute
 	began, reached := time.Now(), map[string]int64{"0": 5}
-	w := &watch{since: began, stage: &class.Stage{Kind: claim.Bronze}, ends: map[partition]kafka.Offsets{{id: 0}: {End: 9}}}
+	w := &watch{since: began, stage: &class.Stage{Kind: lineage.BronzeClaim}, ends: map[partition]kafka.Offsets{{id: 0}: {End: 9}}}
 	w.status = cluster.TaskStatus{State: cluster.Running, Node: "n1"}
 
 	for _, step := range []struct {
@@ -148,7 +148,7 @@ func TestWithoutTheEndsOnlyStepsCountAsProgress(t *testing.T) {
 	} {
 		now := time.Now()
 		topics := []cluster.Topic{{Name: "t", ID: c.topicID}}
-		w := &watch{since: now, stage: &class.Stage{Kind: claim.Bronze, Topics: topics, Partitions: []int32{0}, Interval: time.Hour}}
+		w := &watch{since: now, stage: &class.Stage{Kind: lineage.BronzeClaim, Topics: topics, Partitions: []int32{0}, Interval: time.Hour}}
 		w.status = cluster.TaskStatus{State: cluster.Running, Node: "n1"}
 		run := watchdog.Progress{Reached: map[string]int64{"0": 5}, Due: -limit, SinceStep: c.sinceStep}
 
@@ -181,7 +181,7 @@ func TestATableDoesNotWaitForAnOffsetsTable(t *testing.T) {
 
 	topics, newest := []cluster.Topic{{Name: "direct"}, {Name: "raw"}}, versions{"": {"offsets": 5, "bronze": 5}}
 	for sink, want := range map[*config.Sink]string{sinkOfBothLayouts(): "map[bronze:2]", nil: "map[bronze:2 offsets:1]"} {
-		stage := &class.Stage{Kind: claim.Silver, Sink: sink, Tables: []string{"offsets", "bronze"}, Topics: topics}
+		stage := &class.Stage{Kind: lineage.SilverClaim, Sink: sink, Tables: []string{"offsets", "bronze"}, Topics: topics}
 		expect.Prints(t, (&watch{stage: stage}).waiting(map[string]int64{"offsets": 1, "bronze": 2}, newest), want)
 	}
 }
@@ -193,8 +193,8 @@ func TestWithoutBronzeTheProgressOfBothKindsOfTasksIsInSilver(t *testing.T) {
 	offsets, topics := cfg.OffsetsTable("direct"), []cluster.Topic{{Name: "direct"}}
 	check := func(want string) {
 		for _, stage := range []*class.Stage{
-			{Kind: claim.Bronze, Sink: cfg, Topics: topics, Path: offsets, Leading: "silver/direct"},
-			{Kind: claim.Silver, Sink: cfg, Topics: topics, Path: "silver/direct", Tables: []string{offsets}},
+			{Kind: lineage.BronzeClaim, Sink: cfg, Topics: topics, Path: offsets, Leading: "silver/direct"},
+			{Kind: lineage.SilverClaim, Sink: cfg, Topics: topics, Path: "silver/direct", Tables: []string{offsets}},
 		} {
 			r := expect.Must(read(t.Context(), lake, &openTables{}, stage))
 			expect.Prints(t, []any{r.progressIn, r.versions[offsets], r.next}, want, stage.Kind)

@@ -4,7 +4,6 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
@@ -16,10 +15,10 @@ var _ class.Selector = (*connector)(nil)
 func (s *connector) ExpectedFlows() []lineage.Flow {
 	flows := s.Flows(s.Overridden(), nil)
 	if layout.Of(s.Sink, "").HasRawRecords() {
-		flows = append(flows, s.expectedFlow(claim.Bronze, s.BronzePath))
+		flows = append(flows, s.expectedFlow(lineage.BronzeClaim, s.BronzePath))
 	}
 	if s.SilverEnabled {
-		flows = append(flows, s.expectedFlow(claim.Silver, s.SilverPath))
+		flows = append(flows, s.expectedFlow(lineage.SilverClaim, s.SilverPath))
 	}
 	return flows
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/class"
@@ -51,17 +50,17 @@ func (s *connector) Flows(topics []string, tasks []cluster.TaskID) []lineage.Flo
 	for _, topic := range topics {
 		sink := cmp.Or(finishing[topic], s)
 		if !layout.Of(sink.Sink, topic).HasRawRecords() {
-			feed(claim.Silver, sink.SilverTable(topic), topic)
+			feed(lineage.SilverClaim, sink.SilverTable(topic), topic)
 			continue
 		}
 
-		bronze := feed(claim.Bronze, sink.BronzeTable(topic), topic).Output
+		bronze := feed(lineage.BronzeClaim, sink.BronzeTable(topic), topic).Output
 		path := sink.SilverTable(topic)
 		if path == "" {
 			continue
 		}
 
-		silver := feed(claim.Silver, path, topic)
+		silver := feed(lineage.SilverClaim, path, topic)
 		if !slices.Contains(silver.Inputs, bronze) {
 			silver.Inputs = append(silver.Inputs, bronze)
 		}

@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/notice"
@@ -150,7 +149,7 @@ func TestATaskHasItsStageAndItsSettings(t *testing.T) {
 	topic, id := cluster.Topic{Name: "u"}, cluster.TaskID{Kind: cluster.PartitionTask, Topic: "u"}
 	expect.Equal(t, BronzeStage(c.Sink, id, topic, []int32{1}), class.Stage{
 		Task:       id,
-		Kind:       claim.Bronze,
+		Kind:       lineage.BronzeClaim,
 		Lake:       "mem://lake",
 		Path:       c.OffsetsTable("u"),
 		Leading:    "s",

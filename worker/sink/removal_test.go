@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
@@ -159,7 +159,10 @@ var removalCauses = map[string]func(*removalScene){
 		s.dismissed = []notice.Notice{{}, {Key: notice.Key{Kind: "topic-unfinished", Table: "gone"}, Dismissed: true}}
 	},
 	"taken over": func(s *removalScene) {
-		s.input.Writers = []claim.Writer{{Name: "other", Claims: []claim.Claim{{Lake: "mem://lake", Path: "silver/gone", Kind: claim.Silver}}}}
+		s.input.Writers = []lineage.Claimant{{
+			Name:   "other",
+			Claims: []lineage.Claim{{Lake: "mem://lake", Path: "silver/gone", Kind: lineage.SilverClaim}},
+		}}
 	},
 }
 
@@ -309,17 +312,17 @@ func TestATopicWithManyTablesIsTakenOverWithItsBronzeTable(t *testing.T) {
 	topic := removedTopic{name: "u", former: former, task: cluster.TaskID{Kind: cluster.TableTask, Table: former.SilverTable("u")}}
 	for name, c := range map[string]struct {
 		writer string
-		claim  claim.Claim
+		claim  lineage.Claim
 		want   bool
 	}{
-		"its bronze table":     {"other", claim.Claim{Lake: "mem://lake", Path: "bronze/u", Kind: claim.Bronze}, true},
-		"by the sink itself":   {"c", claim.Claim{Lake: "mem://lake", Path: "bronze/u", Kind: claim.Bronze}, false},
-		"in another lake":      {"other", claim.Claim{Lake: "mem://other", Path: "bronze/u", Kind: claim.Bronze}, false},
-		"another topic":        {"other", claim.Claim{Lake: "mem://lake", Path: "bronze/t", Kind: claim.Bronze}, false},
-		"the same silver.path": {"other", claim.Claim{Lake: "mem://lake", Path: topic.task.Table, Kind: claim.Silver}, false},
+		"its bronze table":     {"other", lineage.Claim{Lake: "mem://lake", Path: "bronze/u", Kind: lineage.BronzeClaim}, true},
+		"by the sink itself":   {"c", lineage.Claim{Lake: "mem://lake", Path: "bronze/u", Kind: lineage.BronzeClaim}, false},
+		"in another lake":      {"other", lineage.Claim{Lake: "mem://other", Path: "bronze/u", Kind: lineage.BronzeClaim}, false},
+		"another topic":        {"other", lineage.Claim{Lake: "mem://lake", Path: "bronze/t", Kind: lineage.BronzeClaim}, false},
+		"the same silver.path": {"other", lineage.Claim{Lake: "mem://lake", Path: topic.task.Table, Kind: lineage.SilverClaim}, false},
 	} {
 		p := &removalPlan{sink: former}
-		p.Writers = []claim.Writer{{Name: c.writer, Claims: []claim.Claim{c.claim}}}
+		p.Writers = []lineage.Claimant{{Name: c.writer, Claims: []lineage.Claim{c.claim}}}
 		expect.Equal(t, p.hasNewWriter(topic), c.want, name)
 	}
 }

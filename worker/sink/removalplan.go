@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
@@ -157,12 +157,12 @@ func (p *removalPlan) nextStep(ctx context.Context, topic removedTopic) removalS
 // hasNewWriter reports whether another connector has taken the topic's silver table over.
 func (p *removalPlan) hasNewWriter(topic removedTopic) bool {
 	// Each connector claims the tables that it writes, so an overlap with another's claims shows a new writer.
-	table := claim.Claim{Lake: topic.former.LakeURL, Path: topic.task.Table, Kind: claim.Silver}
+	table := lineage.Claim{Lake: topic.former.LakeURL, Path: topic.task.Table, Kind: lineage.SilverClaim}
 	if layout.TaskHasManyTables(topic.task) { // Such a path does not show which tables are meant.
 		table.Path = topic.former.BronzeTable(topic.name)
-		table.Kind = claim.Bronze
+		table.Kind = lineage.BronzeClaim
 	}
-	return len(claim.Overlaps(claim.Writer{Name: p.sink.Name, Claims: []claim.Claim{table}}, p.Writers)) > 0
+	return len(lineage.Overlaps(lineage.Claimant{Name: p.sink.Name, Claims: []lineage.Claim{table}}, p.Writers)) > 0
 }
 
 // mustWait reports whether the topic's task is busy with another removal, or the runs that the removal has ended may still commit.

@@ -11,8 +11,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -49,16 +49,16 @@ func parse(stored cluster.Connector, defaults config.Defaults) (class.Connector,
 }
 
 // Claims implements class.Connector. A claim is a path in the lake that the connector writes to, which the cluster checks for conflicts.
-func (s *connector) Claims(topics []string) []claim.Claim {
+func (s *connector) Claims(topics []string) []lineage.Claim {
 	return append(s.Sink.Claims(topics), DeadLetters(s.LakeURL))
 }
 
 // DeadLetters returns the claim on the table of dead letters, which every connector has that appends to bronze or merges.
-func DeadLetters(lake string) claim.Claim {
-	return claim.Claim{
+func DeadLetters(lake string) lineage.Claim {
+	return lineage.Claim{
 		Lake:   lake,
 		Path:   deadletter.Path,
-		Kind:   claim.Letters,
+		Kind:   lineage.DeadLettersClaim,
 		Key:    "lake.url",
 		WayOut: "dead letters are always stored there, so give the other table a different path",
 	}

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/class"
 )
 
@@ -38,7 +38,7 @@ func (s *connector) Stages(topics []cluster.Topic) (stages []class.Stage) {
 func BronzeStage(s *config.Sink, id cluster.TaskID, topic cluster.Topic, partitions []int32) class.Stage {
 	return class.Stage{
 		Task:       id,
-		Kind:       claim.Bronze,
+		Kind:       lineage.BronzeClaim,
 		Lake:       s.LakeURL,
 		Path:       s.ProgressTable(topic.Name),
 		Leading:    s.LeadingTable(topic.Name),
@@ -51,7 +51,7 @@ func BronzeStage(s *config.Sink, id cluster.TaskID, topic cluster.Topic, partiti
 
 // SilverStage returns the stage of a task that merges topics.
 func SilverStage(s *config.Sink, id cluster.TaskID, topics ...cluster.Topic) class.Stage {
-	stage := class.Stage{Task: id, Kind: claim.Silver, Lake: s.LakeURL, Path: id.Table, Topics: topics, Sink: s}
+	stage := class.Stage{Task: id, Kind: lineage.SilverClaim, Lake: s.LakeURL, Path: id.Table, Topics: topics, Sink: s}
 	for _, t := range topics {
 		stage.Tables = append(stage.Tables, s.ProgressTable(t.Name))
 		stage.Interval = max(stage.Interval, s.For(t.Name).CommitInterval)

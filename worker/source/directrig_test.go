@@ -15,7 +15,6 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
@@ -48,7 +47,7 @@ var directTables = []string{"a", "bag"}
 
 // DirectNode is a process with a direct source, its sinks, and an empty data directory. It implements worker.Ownership.
 type DirectNode struct {
-	clusterport.Standalone
+	cluster.Standalone
 	Hub  *pipe.Hub
 	Lake objstore.Bucket
 	Dir  string

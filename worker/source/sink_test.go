@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker"
@@ -25,7 +24,7 @@ func init() { source.StartSink = startSink }
 
 // owned is a cluster in which one node owns all tasks.
 type owned struct {
-	clusterport.Standalone
+	cluster.Standalone
 	connector cluster.Connector
 	tasks     []cluster.Assignment
 }

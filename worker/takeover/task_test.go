@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
@@ -60,7 +59,7 @@ func (h *taskHost) Waiting(reason string) {
 
 func (s *stoppedSink) task(kind cluster.Kind) *class.Task {
 	host := &taskHost{sink: s, onRest: func() { s.Fatal("the task waits for a table") }}
-	task := &class.Task{Status: host, Host: host, Port: clusterport.Standalone{}, Log: slog.New(slog.DiscardHandler)}
+	task := &class.Task{Status: host, Host: host, Port: cluster.Standalone{}, Log: slog.New(slog.DiscardHandler)}
 	task.ID.Kind = kind
 	if kind == cluster.PartitionTask {
 		task.ID.Topic = "t"

@@ -19,7 +19,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/demo/ordertable"
 	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/worker"
@@ -39,7 +38,7 @@ type measured struct {
 
 // static is an Ownership that never changes.
 type static struct {
-	clusterport.Standalone
+	cluster.Standalone
 	conns []cluster.Connector
 	mine  []cluster.Assignment
 	never chan struct{}

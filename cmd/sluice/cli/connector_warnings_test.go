@@ -7,8 +7,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
-	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -68,10 +68,10 @@ func validatingNode() *scriptedNode {
 		validationRoute: {map[string]any{
 			"name":     "LakehouseSink",
 			"configs":  entries,
-			"warnings": []string{"a has no effect", apitypes.RevealWarning + "mail", "b has no effect", rollback.WarningPrefix + "0.8"},
+			"warnings": []string{"a has no effect", apitypes.RevealWarning + "mail", "b has no effect", cluster.RollbackWarningPrefix + "0.8"},
 			"effects": []apitypes.Effect{
 				{Kind: apitypes.EffectReveal, Text: apitypes.RevealWarning + "mail"},
-				{Kind: apitypes.EffectRollback, Text: rollback.WarningPrefix + "0.8"},
+				{Kind: apitypes.EffectRollback, Text: cluster.RollbackWarningPrefix + "0.8"},
 				{Kind: apitypes.EffectRetention, Text: "about " + config.RetentionKey},
 				{Kind: "of-a-later-release", Text: "about " + sortorder.Key},
 			},

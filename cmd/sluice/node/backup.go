@@ -8,8 +8,8 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/cli/restorenote"
 	"sluice.io/sluice/cmd/sluice/node/clusterstate"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker"
@@ -69,7 +69,7 @@ func (n *Node) restoreBackup(ctx context.Context, lake objstore.Bucket, admit fu
 		return err
 	}
 	mayBeDrill := func(original clusterstate.Record) bool {
-		hasMoved := claim.Root(origin) != claim.Root(lake.URL()) || original.IsAtOtherService(n.memory.Address())
+		hasMoved := lineage.LakeRoot(origin) != lineage.LakeRoot(lake.URL()) || original.IsAtOtherService(n.memory.Address())
 		return hasMoved && !n.o.Settings.RestoreResumes
 	}
 

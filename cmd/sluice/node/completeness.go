@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/consistent"
 	"sluice.io/sluice/internal/lake/iceberg/publisher"
@@ -41,7 +40,7 @@ func (n *Node) awaitedPublication(ctx context.Context, w *lineage.Writer, place 
 
 	route := n.publishing.router()
 	target := route(place.Lake, place.Path, lakeformat.Of(place.Path))
-	if target.Destination == (publisher.Destination{}) || claim.Root(target.Destination.Lake) != claim.Root(place.Lake) {
+	if target.Destination == (publisher.Destination{}) || lineage.LakeRoot(target.Destination.Lake) != lineage.LakeRoot(place.Lake) {
 		return ""
 	}
 
@@ -54,7 +53,7 @@ func (n *Node) awaitedPublication(ctx context.Context, w *lineage.Writer, place 
 		}
 	}
 
-	target.Bronze = w.Kind == claim.Bronze
+	target.Bronze = w.Kind == lineage.BronzeClaim
 	awaited := fmt.Sprintf("the catalog does not show version %d as %s yet", version.Version, target.Name)
 	shows, err := n.publishing.publisher.Shows(ctx, target, version)
 	switch {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/columnar/derivedid"
@@ -101,9 +100,9 @@ func (n *Node) diagnoseFieldIDs(ctx context.Context) (out []Finding) {
 		writer := graph.Writer(lineage.Place{Lake: n.o.Settings.LakeURL, Path: path})
 		switch {
 		case state == inAllFiles:
-		case writer != nil && writer.Kind == claim.Silver:
+		case writer != nil && writer.Kind == lineage.SilverClaim:
 			tables[state] = append(tables[state], path)
-		case writer != nil && writer.Kind == claim.Gold && state == inNewFiles:
+		case writer != nil && writer.Kind == lineage.GoldClaim && state == inNewFiles:
 			gold = append(gold, path)
 		default:
 			others = append(others, path)

@@ -9,7 +9,6 @@ import (
 	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lakeformat"
@@ -30,7 +29,7 @@ func (n *Node) staysOutOfCatalogs(graph *lineage.Graph, path string, name lakefo
 		return false
 	}
 	writer := graph.Writer(lineage.Place{Lake: n.o.Settings.LakeURL, Path: path})
-	return name.Namespace == "bronze" || (writer != nil && writer.Kind == claim.Bronze)
+	return name.Namespace == "bronze" || (writer != nil && writer.Kind == lineage.BronzeClaim)
 }
 
 // catalogLake is the node's lake without the tables that stay out of catalogs.

@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/internal/peercall"
 	"sluice.io/sluice/worker"
 )
 
@@ -85,7 +84,7 @@ func (f *finder) find(ctx context.Context, s *delta.Snapshot, key []connectors.V
 		ask.Key = append(ask.Key, keyValue{of.String(), v.Int, []byte(v.Str)})
 	}
 
-	return peercall.Ask[rows.Place](ctx, f.coord, owner, ask)
+	return cluster.Call[rows.Place](ctx, f.coord, owner, ask)
 }
 
 // owner returns the node that merges a table; empty: it is not known.

@@ -5,8 +5,6 @@ import (
 
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
-	"sluice.io/sluice/internal/peercall"
 	"sluice.io/sluice/worker"
 )
 
@@ -21,7 +19,7 @@ type observedCluster struct {
 	n *Node
 }
 
-var _ clusterport.Cluster = observedCluster{}
+var _ cluster.Coordinator = observedCluster{}
 
 func (n *Node) observed() observedCluster { return observedCluster{n.coord, n} }
 
@@ -71,7 +69,7 @@ func (n *Node) askProgress(ctx context.Context, node string) (worker.ProgressRep
 		return n.progress(), nil
 	}
 
-	return peercall.Ask[worker.ProgressReport](ctx, n.coord, node, progressRequest{})
+	return cluster.Call[worker.ProgressReport](ctx, n.coord, node, progressRequest{})
 }
 
 func (n *Node) answerObserver(context.Context, progressRequest) (worker.ProgressReport, error) {

@@ -10,8 +10,8 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/node/lakememory"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/middleware"
 	"sluice.io/sluice/worker"
@@ -109,8 +109,8 @@ func (n *Node) isInOwnLake(url string) bool {
 		return true
 	}
 
-	own := claim.Root(n.o.Settings.LakeURL)
-	other := claim.Root(url)
+	own := lineage.LakeRoot(n.o.Settings.LakeURL)
+	other := lineage.LakeRoot(url)
 	return other == own || (!n.memory.HasMoved() && strings.HasPrefix(other, own+"/"))
 }
 

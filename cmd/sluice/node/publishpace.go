@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/iceberg/publisher"
 	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
@@ -19,7 +18,7 @@ type publicationPaces struct {
 
 // apply returns the target of a writer's table with its pace. It keeps its interval and its budget unless a fresh sink feeds it.
 func (p publicationPaces) apply(t publisher.Target, writer *lineage.Writer) publisher.Target {
-	t.Bronze = writer.Kind == claim.Bronze
+	t.Bronze = writer.Kind == lineage.BronzeClaim
 	feeds := p.freshFeeds(writer, map[*lineage.Writer]bool{})
 	if feeds == 0 {
 		return t
@@ -49,7 +48,7 @@ func (p publicationPaces) freshFeeds(writer *lineage.Writer, seen map[*lineage.W
 		return 0
 	}
 
-	if writer.Kind == claim.Gold {
+	if writer.Kind == lineage.GoldClaim {
 		seen[writer] = true
 		for _, input := range writer.Inputs {
 			feeds += p.freshFeeds(p.graph.Writer(input), seen)

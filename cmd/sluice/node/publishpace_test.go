@@ -7,7 +7,6 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/iceberg/publisher"
@@ -26,7 +25,7 @@ func TestWhichTablesArePublishedAfterTheirCommits(t *testing.T) {
 	}
 
 	graph := lineage.New([]lineage.Connector{
-		writing("shop", claim.Silver, silver, lineage.Topic("a"), lineage.Topic("b")), writing("sums", claim.Gold, gold, silver),
+		writing("shop", lineage.SilverClaim, silver, lineage.Topic("a"), lineage.Topic("b")), writing("sums", lineage.GoldClaim, gold, silver),
 	})
 
 	for _, c := range []struct {
@@ -60,7 +59,7 @@ func TestWhichTablesArePublishedAfterTheirCommits(t *testing.T) {
 func TestATableWithAShortNameCountsOneTopic(t *testing.T) {
 	paces := publicationPaces{&settings.Settings{}, map[string]parsedSink{"shop": {sink: &config.Sink{}, newLake: true}}, nil}
 	flow := lineage.Flow{
-		Kind:    claim.Silver,
+		Kind:    lineage.SilverClaim,
 		Inputs:  []lineage.Place{lineage.Topic("a"), lineage.Topic("b")},
 		Matches: func(string) bool { return true },
 	}

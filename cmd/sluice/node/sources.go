@@ -11,7 +11,6 @@ import (
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/peercall"
 	"sluice.io/sluice/worker"
 )
 
@@ -58,7 +57,7 @@ func (p sourcesPort) AskSource(ctx context.Context, c cluster.Connector, op stri
 	}
 
 	request := worker.SourceRequest{Connector: c.Name, Op: op, Tables: tables, ID: id}
-	a, err := peercall.Ask[sourceAnswer](ctx, p.n.coord, st.Tasks[serving].Node, request)
+	a, err := cluster.Call[sourceAnswer](ctx, p.n.coord, st.Tasks[serving].Node, request)
 	switch {
 	case err != nil:
 		return nil, err

@@ -15,9 +15,9 @@ import (
 
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/coordinator/peer"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
-	"sluice.io/sluice/internal/nodeid"
 )
 
 // Settings of one node, checked.
@@ -158,7 +158,7 @@ func (s *Settings) complete() error {
 	}
 
 	// Each new container has another host name, so the name in the data directory comes first.
-	stored, _ := nodeid.Read(filepath.Join(s.DataDir, "raft")) // A node that cannot read it reports that when it starts.
+	stored, _ := cluster.ReadNodeID(filepath.Join(s.DataDir, "raft")) // A node that cannot read it reports that when it starts.
 	s.NodeID = cmp.Or(s.NodeID, stored, host)
 
 	s.DataDir, err = filepath.Abs(s.DataDir)

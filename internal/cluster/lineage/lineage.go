@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 )
 
@@ -35,7 +34,7 @@ type Flow struct {
 	Output Place
 	// Matches is set if Output.Path has variables. It reports whether they can become a path.
 	Matches func(path string) bool
-	// Kind is one of the kinds of claims, such as claim.Silver.
+	// Kind is one of the kinds of claims, such as SilverClaim.
 	Kind   string
 	Inputs []Place
 	// Tasks are all tasks that the output depends on. For a silver table they include those that read its topics. A stopped connector
@@ -136,7 +135,7 @@ func (g *Graph) add(w *Writer) {
 
 func (g *Graph) addLake(lake string) {
 	if _, known := g.roots[lake]; !known && lake != "" {
-		g.roots[lake] = claim.Root(lake)
+		g.roots[lake] = LakeRoot(lake)
 		g.lakes = append(g.lakes, lake)
 	}
 }
@@ -147,7 +146,7 @@ func (g *Graph) key(p Place) key {
 	}
 	root, known := g.roots[p.Lake]
 	if !known {
-		root = claim.Root(p.Lake)
+		root = LakeRoot(p.Lake)
 	}
 	return key{name: root + path.Clean("/"+p.Path)}
 }

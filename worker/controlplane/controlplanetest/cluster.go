@@ -8,7 +8,6 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/class"
@@ -75,4 +74,4 @@ func Configured(name, words string) cluster.Connector {
 func (*Agreed) Members() []cluster.Member { return nil }
 
 // UsedVersion implements class.Cluster. This release has founded the cluster.
-func (*Agreed) UsedVersion() uint32 { return commandversion.Next }
+func (*Agreed) UsedVersion() uint32 { return cluster.NextVersion }

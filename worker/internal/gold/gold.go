@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
@@ -44,7 +43,7 @@ func parse(c cluster.Connector, d config.Defaults) (class.Connector, error) {
 }
 
 // Claims implements class.Connector.
-func (g connector) Claims([]string) []claim.Claim { return g.Gold.Claims() }
+func (g connector) Claims([]string) []lineage.Claim { return g.Gold.Claims() }
 
 // Flows implements class.Connector.
 func (g connector) Flows(_ []string, tasks []cluster.TaskID) []lineage.Flow {
@@ -55,7 +54,7 @@ func (g connector) Flows(_ []string, tasks []cluster.TaskID) []lineage.Flow {
 
 // flow returns the connector's only flow, without its task.
 func (g connector) flow() lineage.Flow {
-	f := class.TableFlow(claim.Gold, g.LakeURL, g.Path)
+	f := class.TableFlow(lineage.GoldClaim, g.LakeURL, g.Path)
 	paths, _ := sql.Reads(g.Query) // Plan reports the error
 	for _, path := range paths {
 		f.Inputs = append(f.Inputs, lineage.Place{Lake: g.LakeURL, Path: path})
@@ -67,7 +66,7 @@ func (g connector) flow() lineage.Flow {
 func (g connector) Stages([]cluster.Topic) []class.Stage {
 	paths, _ := sql.Reads(g.Query) // Plan reports the error
 	id := cluster.TaskID{Connector: g.Name, Kind: cluster.TableTask, Table: g.Path}
-	return []class.Stage{{Task: id, Kind: claim.Gold, Lake: g.LakeURL, Path: g.Path, Tables: paths, Interval: g.Interval}}
+	return []class.Stage{{Task: id, Kind: lineage.GoldClaim, Lake: g.LakeURL, Path: g.Path, Tables: paths, Interval: g.Interval}}
 }
 
 // Plan implements class.Connector.

@@ -14,8 +14,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
@@ -95,7 +95,7 @@ func readersIn(cluster class.Cluster, lake string, defaults config.Defaults) (re
 		if c.Config["gold.query"] == "" {
 			continue
 		}
-		if g, err := config.ParseGold(c.Named().Config, defaults); err == nil && claim.Root(g.LakeURL) == claim.Root(lake) {
+		if g, err := config.ParseGold(c.Named().Config, defaults); err == nil && lineage.LakeRoot(g.LakeURL) == lineage.LakeRoot(lake) {
 			inputs, _ := sql.Reads(g.Query) // Its task reports the error.
 			readers = append(readers, reader{Gold: g, stored: c, inputs: inputs})
 		}

@@ -9,12 +9,11 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/commandversion"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/middleware"
-	"sluice.io/sluice/internal/rollback"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
@@ -235,16 +234,16 @@ type TableMerger interface {
 }
 
 // isUpgrading implements silver.Options.Upgrading.
-func (r *Runner) isUpgrading() bool { return !r.Options.Ownership.CanRequire(commandversion.Next) }
+func (r *Runner) isUpgrading() bool { return !r.Options.Ownership.CanRequire(cluster.NextVersion) }
 
 // mayUseNewForms implements silver.Options.MayUseNewForms. A cluster that this release has founded has no rollback to end, but admits the
 // nodes of the previous one until it requires the version.
 func (r *Runner) mayUseNewForms() bool {
-	cluster := r.Options.Ownership
-	if rollback.WindowOf(cluster).IsNarrowedBy(commandversion.Next) {
+	coord := r.Options.Ownership
+	if cluster.RollbackWindowOf(coord).IsNarrowedBy(cluster.NextVersion) {
 		return false
 	}
-	return cluster.Require(context.Background(), commandversion.Next) == nil // The coordinator limits the wait.
+	return coord.Require(context.Background(), cluster.NextVersion) == nil // The coordinator limits the wait.
 }
 
 // SilverOptions returns the options that merging a table and following it have in common.

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"testing"
 
-	"sluice.io/sluice/internal/clusterport"
-	"sluice.io/sluice/internal/commandversion"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // versionedCluster has used one version of commands, and all its members know another.
 type versionedCluster struct {
-	clusterport.Standalone
+	cluster.Standalone
 	used, known, required uint32
 }
 
@@ -28,7 +27,7 @@ func (c *versionedCluster) Require(_ context.Context, version uint32) error {
 }
 
 func TestNewFormsWaitForTheEndOfTheRollback(t *testing.T) {
-	const previous, next = commandversion.SaltedKeys, commandversion.Next
+	const previous, next = cluster.VersionSaltedKeys, cluster.NextVersion
 	for name, c := range map[string]struct {
 		used, known                 uint32
 		isUpgrading, mayUseNewForms bool

@@ -8,13 +8,12 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // otherNodes is a cluster whose tasks all run on other nodes.
 type otherNodes struct {
-	clusterport.Cluster
+	cluster.Coordinator
 	connectors []cluster.Connector
 	tasks      []cluster.TaskStatus
 }
@@ -78,7 +77,7 @@ func TestATaskLooksAtItsOwnSinkWhenItEnds(t *testing.T) {
 
 // loneNode is a node that knows only its own tasks.
 type loneNode struct {
-	clusterport.Standalone
+	cluster.Standalone
 	mine []cluster.Assignment
 }
 

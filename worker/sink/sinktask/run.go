@@ -8,7 +8,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/task/idle"
@@ -39,7 +38,7 @@ type TaskRun struct {
 	Status     class.Status
 	Watchdog   *watchdog.Watch
 	Notices    notice.Board
-	Port       clusterport.Cluster
+	Port       cluster.Coordinator
 	AwaitTopic func(c *kafka.Client, name string, partitions []int32) (kafka.Topic, error)
 	Ctx, Hard  context.Context
 	Polls      *idle.Group // set by WithPolls

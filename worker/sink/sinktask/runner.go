@@ -14,7 +14,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/cache"
 	"sluice.io/sluice/internal/sys/memshare"
@@ -44,7 +43,7 @@ type Host interface {
 
 // Options configure a Runner.
 type Options struct {
-	Ownership clusterport.Cluster
+	Ownership cluster.Coordinator
 	// Tables are the tables that the node appends to.
 	Tables *tableio.Tables
 	// Parse is classes.Parse.

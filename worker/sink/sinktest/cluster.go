@@ -16,7 +16,6 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/commandversion"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
@@ -136,12 +135,12 @@ func (c *Cluster) Assignments() []cluster.Assignment {
 	return slices.Clone(c.assignments)
 }
 
-// Patch implements clusterport.Cluster. No task of a sink calls it.
+// Patch implements cluster.Coordinator. No task of a sink calls it.
 func (c *Cluster) Patch(context.Context, string, map[string]*string) (cluster.Connector, error) {
 	return cluster.Connector{}, errors.ErrUnsupported
 }
 
-// Owned implements clusterport.Cluster.
+// Owned implements cluster.Coordinator.
 func (c *Cluster) Owned() ([]cluster.Connector, []cluster.Assignment, <-chan struct{}) {
 	return c.Connectors(), c.Assignments(), nil
 }
@@ -174,13 +173,13 @@ func (*Cluster) Topics(string) []cluster.Topic {
 // ClusterID returns the id that fences contain.
 func (*Cluster) ClusterID() string { return "cluster" }
 
-// UsedVersion implements clusterport.Cluster. This release has founded the cluster.
-func (*Cluster) UsedVersion() uint32 { return commandversion.Next }
+// UsedVersion implements cluster.Coordinator. This release has founded the cluster.
+func (*Cluster) UsedVersion() uint32 { return cluster.NextVersion }
 
-// CanRequire implements clusterport.Cluster.
+// CanRequire implements cluster.Coordinator.
 func (*Cluster) CanRequire(uint32) bool { return true }
 
-// Require implements clusterport.Cluster.
+// Require implements cluster.Coordinator.
 func (*Cluster) Require(context.Context, uint32) error { return nil }
 
 // assign gives a node a task until release is called.

@@ -5,14 +5,13 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/clusterport"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/tableio"
 )
 
-type emptyCluster struct{ clusterport.Cluster }
+type emptyCluster struct{ cluster.Coordinator }
 
 func (emptyCluster) Connectors() []cluster.Connector { return nil }
 

@@ -16,7 +16,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/claim"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/class"
@@ -51,13 +50,13 @@ func parse(c cluster.Connector, d config.Defaults) (class.Connector, error) {
 }
 
 // Claims implements class.Connector. A source writes no tables.
-func (*connector) Claims([]string) []claim.Claim { return nil }
+func (*connector) Claims([]string) []lineage.Claim { return nil }
 
 // Flows implements class.Connector. A source writes all topics that have its prefix.
 func (c *connector) Flows(_ []string, tasks []cluster.TaskID) []lineage.Flow {
 	prefix := c.Options.TopicPrefix + "."
 	hasPrefix := func(topic string) bool { return strings.HasPrefix(topic, prefix) }
-	return []lineage.Flow{{Output: lineage.Topic(prefix + "${table}"), Matches: hasPrefix, Kind: claim.Topic, Tasks: tasks}}
+	return []lineage.Flow{{Output: lineage.Topic(prefix + "${table}"), Matches: hasPrefix, Kind: lineage.TopicClaim, Tasks: tasks}}
 }
 
 // Plan implements class.Connector. The task is named after the partition that has its progress.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/claim"
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/objstore"
 )
 
@@ -16,7 +16,7 @@ func OtherLakes(ctx context.Context, lake objstore.Bucket, url string) (warnings
 	}
 
 	for _, c := range connectors {
-		if own := config.OwnLake(c.Config); own != "" && claim.Root(own) != claim.Root(url) {
+		if own := config.OwnLake(c.Config); own != "" && lineage.LakeRoot(own) != lineage.LakeRoot(url) {
 			warnings = append(warnings, "connector "+c.Name+" has its tables in "+config.Hide("lake.url", own)+". Back up that lake too")
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/peercall"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -239,7 +238,7 @@ func (c *testCluster) Ask(ctx context.Context, node string, body []byte) ([]byte
 	if k == nil {
 		return nil, errors.New("connection refused")
 	}
-	return peercall.Handle(k.Answer)(ctx, body)
+	return cluster.HandleCall(k.Answer)(ctx, body)
 }
 
 var errRefused, errNoSpace = errors.New("connection refused"), errors.New("no space left on device")

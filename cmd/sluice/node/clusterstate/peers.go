@@ -9,7 +9,6 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/node/lakememory"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/peercall"
 )
 
 // request asks another node for its report. Fields of requests and reports are only added.
@@ -77,7 +76,7 @@ func (rec *Recorder) reportForPeers() report {
 func (rec *Recorder) ask(ctx context.Context, node string, a action) (r report, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	r, err = peercall.Ask[report](ctx, rec.Cluster, node, request{Action: a})
+	r, err = cluster.Call[report](ctx, rec.Cluster, node, request{Action: a})
 	if err != nil {
 		return r, errors.Join(err, ctx.Err())
 	}

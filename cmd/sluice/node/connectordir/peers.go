@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/peercall"
 )
 
 // askTimeout limits the wait for another node.
@@ -70,7 +69,7 @@ func (s *Syncer) ask(ctx context.Context, node string, q request) report {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 
-	r, err := peercall.Ask[report](ctx, s.Cluster, node, q)
+	r, err := cluster.Call[report](ctx, s.Cluster, node, q)
 	if err != nil {
 		return report{Problem: "does not answer"}
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/peercall"
 )
 
 // pair is a cluster that n1 leads, and in which n2 never agrees. A write would panic. Package node tests real clusters.
@@ -31,7 +30,7 @@ func (p pair) Ask(_ context.Context, _ string, body []byte) ([]byte, error) { re
 func TestALongWaitNeedsAttention(t *testing.T) {
 	answerOf := func(s *Syncer) func([]byte) ([]byte, error) {
 		return func(body []byte) ([]byte, error) {
-			return peercall.Handle(s.Answer)(t.Context(), body)
+			return cluster.HandleCall(s.Answer)(t.Context(), body)
 		}
 	}
 
@@ -69,7 +68,7 @@ func TestAWaitNamesTheAppliedVersion(t *testing.T) {
 	other.noteRead(current)
 	other.publish(cluster.FilesStatus{State: cluster.FilesApplied, Version: current.version})
 	answer := func(body []byte) ([]byte, error) {
-		return peercall.Handle(other.Answer)(t.Context(), body)
+		return cluster.HandleCall(other.Answer)(t.Context(), body)
 	}
 
 	leader := New(Options{Cluster: pair{answer: answer}, Blocker: func() string { return "" }})
@@ -83,7 +82,7 @@ func TestAWaitNamesTheAppliedVersion(t *testing.T) {
 func TestAPendingConfirmationDoesNotHideANodeThatHangs(t *testing.T) {
 	t.Parallel()
 	answer := func(body []byte) ([]byte, error) {
-		return peercall.Handle(New(Options{}).Answer)(t.Context(), body)
+		return cluster.HandleCall(New(Options{}).Answer)(t.Context(), body)
 	}
 
 	leader := New(Options{Cluster: pair{answer: answer}, Blocker: func() string { return "" }})

@@ -17,7 +17,6 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/internal/peercall"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker"
@@ -246,7 +245,7 @@ func (s *Stores) askOwner(ctx context.Context, cfg *config.EventStore, partition
 			st.Tasks[i].Node)
 	}
 
-	done, err := peercall.Ask[worked](ctx, s.o.Cluster, st.Tasks[i].Node, work{Partition: partition, Request: q})
+	done, err := cluster.Call[worked](ctx, s.o.Cluster, st.Tasks[i].Node, work{Partition: partition, Request: q})
 	if err != nil && q.Writes() {
 		return nil, true, ask.Faultf(ask.Doubt, "%v", err)
 	}
@@ -279,13 +278,13 @@ type (
 )
 
 // Handler answers the requests that other nodes forward to this one. w is nil while the node is starting.
-func Handler(node string, w *worker.Runtime) peercall.Handler {
-	return peercall.Handle(func(ctx context.Context, q work) (worked, error) { return answer(ctx, node, w, q) })
+func Handler(node string, w *worker.Runtime) cluster.CallHandler {
+	return cluster.HandleCall(func(ctx context.Context, q work) (worked, error) { return answer(ctx, node, w, q) })
 }
 
 func answer(ctx context.Context, node string, w *worker.Runtime, q work) (out worked, err error) {
 	if q.Request == nil {
-		return out, peercall.ErrUnknown
+		return out, cluster.ErrUnknownCall
 	}
 	if w == nil {
 		out.Fault = ask.Faultf(ask.Unavailable, "node %s is starting", node)

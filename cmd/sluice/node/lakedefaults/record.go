@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/commandversion"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/lakejson"
 	"sluice.io/sluice/internal/lake/objstore"
@@ -15,7 +15,7 @@ import (
 
 const (
 	// NewSince is the version of commands of release 0.10, which is the first to begin new lakes.
-	NewSince = commandversion.Copies
+	NewSince = cluster.VersionCopies
 	// maxSearched limits the search for a table among the objects of other programs.
 	maxSearched = 10_000
 )

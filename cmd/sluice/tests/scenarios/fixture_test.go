@@ -19,7 +19,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
-	"sluice.io/sluice/internal/commandversion"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/sys/testhook"
@@ -35,7 +35,7 @@ const (
 var isVerbose = os.Getenv("SLUICE_TEST_LOG") != ""
 
 // commandVersions has the versions that the nodes of earlier releases report.
-var commandVersions = map[string]testhook.CommandVersion{"0.12": commandversion.SaltedKeys}
+var commandVersions = map[string]testhook.CommandVersion{"0.12": cluster.VersionSaltedKeys}
 
 // fixture is a node with a broker, a lake and a sink, all in memory.
 type fixture struct {

@@ -12,7 +12,6 @@ import (
 
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/iceberg/copied"
-	"sluice.io/sluice/internal/peercall"
 )
 
 const (
@@ -106,7 +105,7 @@ type finding struct {
 func (p *Peers) Answer(ctx context.Context, body []byte) ([]byte, error) {
 	var e envelope
 	if err := json.Unmarshal(body, &e); err != nil {
-		return nil, fmt.Errorf("%w: %w", peercall.ErrUnknown, err)
+		return nil, fmt.Errorf("%w: %w", cluster.ErrUnknownCall, err)
 	}
 
 	switch q := e.Publication; {

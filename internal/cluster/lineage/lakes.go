@@ -1,4 +1,4 @@
-package claim
+package lineage
 
 import (
 	"net/url"
@@ -16,14 +16,14 @@ func (l lakes) place(c *Claim) string { return l.root(c.Lake) + path.Clean("/"+c
 func (l lakes) root(lake string) string {
 	root, known := l[lake]
 	if !known {
-		root = Root(lake)
+		root = LakeRoot(lake)
 		l[lake] = root
 	}
 	return root
 }
 
-// Root returns a text that is equal for all spellings of a lake. A table is identified by it, a slash and the table's path.
-func Root(lake string) string { return strings.TrimRight(canonical(lake), "/") }
+// LakeRoot returns a text that is equal for all spellings of a lake. A table is identified by it, a slash and the table's path.
+func LakeRoot(lake string) string { return strings.TrimRight(canonical(lake), "/") }
 
 // canonical returns the same text for all spellings of a lake. Of the parameters only those count that select a service.
 func canonical(lake string) string {

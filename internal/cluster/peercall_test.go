@@ -1,4 +1,4 @@
-package peercall
+package cluster
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 )
 
 // remote is a node whose errors arrive as text.
-type remote struct{ Handlers }
+type remote struct{ CallHandlers }
 
 func (r remote) Ask(ctx context.Context, _ string, body []byte) ([]byte, error) {
 	out, err := r.Answer(ctx, body)
@@ -24,7 +24,7 @@ type doubling struct {
 	Number int      `json:"double"`
 }
 
-var doubler = remote{Handlers{"double": Handle(func(_ context.Context, q doubling) (int, error) {
+var doubler = remote{CallHandlers{"double": HandleCall(func(_ context.Context, q doubling) (int, error) {
 	if q.Number < 0 {
 		return 0, errors.New("it is negative")
 	}
@@ -32,19 +32,19 @@ var doubler = remote{Handlers{"double": Handle(func(_ context.Context, q doublin
 })}}
 
 func TestARequestIsRoutedByAFieldInAnyPlace(t *testing.T) {
-	expect.Equal(t, expect.Must(Ask[int](t.Context(), doubler, "n1", doubling{Note: []string{"a"}, Number: 21})), 42)
+	expect.Equal(t, expect.Must(Call[int](t.Context(), doubler, "n1", doubling{Note: []string{"a"}, Number: 21})), 42)
 
-	_, err := Ask[int](t.Context(), doubler, "n1", doubling{Number: -1})
+	_, err := Call[int](t.Context(), doubler, "n1", doubling{Number: -1})
 	expect.Error(t, err, "it is negative")
-	expect.Equal(t, errors.Is(err, ErrUnknown), false)
+	expect.Equal(t, errors.Is(err, ErrUnknownCall), false)
 
-	_, err = Ask[string](t.Context(), doubler, "n1", doubling{})
+	_, err = Call[string](t.Context(), doubler, "n1", doubling{})
 	expect.Error(t, err, "read the answer of node n1")
 }
 
 func TestUnknownRequestsHaveOneError(t *testing.T) {
-	_, err := Ask[int](t.Context(), doubler, "n1", map[string]any{"halve": map[string]int{"double": 1}})
-	expect.ErrorIs(t, err, ErrUnknown)
+	_, err := Call[int](t.Context(), doubler, "n1", map[string]any{"halve": map[string]int{"double": 1}})
+	expect.ErrorIs(t, err, ErrUnknownCall)
 
 	for _, body := range []string{``, `{}`, `{"note":`, `[1,2]`, `{"double":"x"}`, `{,}`} {
 		_, err := doubler.Answer(t.Context(), []byte(body))

@@ -1,11 +1,10 @@
-package rollback
+package cluster
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/commandversion"
 	source "sluice.io/sluice/internal/release"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -19,14 +18,14 @@ func TestAWarningNamesTheNewestReleaseThatIsLost(t *testing.T) {
 		used, needs uint32
 		want        string
 	}{
-		{1, commandversion.Floor, ""},
+		{1, FloorVersion, ""},
 		{1, 17, "0.12"},
 		{16, 16, ""},
 		{16, 17, "0.12"},
 		{17, 17, ""},
 	} {
-		warning := WindowOf(clusterUsing(c.used)).Warning("it", c.needs)
-		lost, _, _ := strings.Cut(strings.TrimPrefix(warning, WarningPrefix), ",")
+		warning := RollbackWindowOf(clusterUsing(c.used)).Warning("it", c.needs)
+		lost, _, _ := strings.Cut(strings.TrimPrefix(warning, RollbackWarningPrefix), ",")
 		expect.Equal(t, lost, c.want, fmt.Sprint(c))
 	}
 }

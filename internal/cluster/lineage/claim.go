@@ -1,5 +1,4 @@
-// Package claim decides who writes a table. It is the only place that compares connectors, whatever their classes are.
-package claim
+package lineage
 
 import (
 	"cmp"
@@ -11,14 +10,16 @@ import (
 	"sluice.io/sluice/internal/notice/phrase"
 )
 
+// This file decides who writes a table. It is the only place that compares connectors, whatever their classes are.
+
 // Kinds of claims.
 const (
-	Bronze  = "bronze"
-	Silver  = "silver"
-	Gold    = "gold"
-	Events  = "events"
-	Letters = "dead-letters" // the only kind of table that connectors share
-	Topic   = "topic"        // not a table: Lake is empty, and Path is the topic
+	BronzeClaim      = "bronze"
+	SilverClaim      = "silver"
+	GoldClaim        = "gold"
+	EventsClaim      = "events"
+	DeadLettersClaim = "dead-letters" // the only kind of table that connectors share
+	TopicClaim       = "topic"        // not a table: Lake is empty, and Path is the topic
 )
 
 // Claim is a table that only one connector may write.
@@ -40,21 +41,21 @@ type Claim struct {
 }
 
 // IsTable reports whether the claim names one table.
-func (c *Claim) IsTable() bool { return c.Kind != Topic && !c.varies() }
+func (c *Claim) IsTable() bool { return c.Kind != TopicClaim && !c.varies() }
 
 func (c *Claim) varies() bool { return strings.Contains(c.Path, "${") }
 
 // covers reports whether c can become the table of o, which is at place.
 func (c *Claim) covers(o *Claim, place string, lakes lakes) bool {
-	if c.Covers == nil || o.Kind == Letters || o.Kind == Topic {
+	if c.Covers == nil || o.Kind == DeadLettersClaim || o.Kind == TopicClaim {
 		return false
 	}
 	path, ok := strings.CutPrefix(place, lakes.root(c.Lake)+"/")
 	return ok && c.Covers(path, o.Kind)
 }
 
-// Writer is a connector with its claims.
-type Writer struct {
+// Claimant is a connector with its claims.
+type Claimant struct {
 	Name   string
 	Claims []Claim
 }
@@ -77,7 +78,7 @@ func (o Overlap) Reason() string {
 
 // Overlaps returns what w has in common with the others, and the paths that it claims for two kinds of tables. Others with its
 // name are ignored.
-func Overlaps(w Writer, others []Writer) []Overlap {
+func Overlaps(w Claimant, others []Claimant) []Overlap {
 	var out []Overlap
 	byPlace, places := map[string][]*Claim{}, make([]string, len(w.Claims))
 	var patterns []*Claim
@@ -104,7 +105,7 @@ func Overlaps(w Writer, others []Writer) []Overlap {
 			theirs := &other.Claims[i]
 			place := lakes.place(theirs)
 			for _, mine := range byPlace[place] {
-				if mine.Among == theirs.Among && (mine.Kind != Letters || theirs.Kind != Letters) {
+				if mine.Among == theirs.Among && (mine.Kind != DeadLettersClaim || theirs.Kind != DeadLettersClaim) {
 					out = append(out, Overlap{mine, theirs, other.Name, theirs.Path})
 				}
 			}
@@ -127,7 +128,7 @@ func Overlaps(w Writer, others []Writer) []Overlap {
 }
 
 // Sharers returns the names of the writers that claim the same place as another claim does. Only they can have a certain Overlap.
-func Sharers(writers []Writer) map[string]bool {
+func Sharers(writers []Claimant) map[string]bool {
 	lakes := lakes{}
 	claimants := map[string][]string{}
 	exclusive := map[string]bool{}
@@ -140,7 +141,7 @@ func Sharers(writers []Writer) map[string]bool {
 
 			place := lakes.place(c)
 			claimants[place] = append(claimants[place], w.Name)
-			if c.Kind != Letters {
+			if c.Kind != DeadLettersClaim {
 				exclusive[place] = true
 			}
 		}
@@ -157,9 +158,9 @@ func Sharers(writers []Writer) map[string]bool {
 	return sharers
 }
 
-// Index remembers the claims of connectors, since parsing a configuration costs much more than comparing. The zero value is empty.
+// ClaimIndex remembers the claims of connectors, since parsing a configuration costs much more than comparing. The zero value is empty.
 // It is safe for concurrent use.
-type Index struct {
+type ClaimIndex struct {
 	mu    sync.Mutex
 	known map[string]entry
 }
@@ -170,18 +171,18 @@ type entry struct {
 }
 
 // Writers returns the claims of all connectors. It calls claims for those whose stamp has changed or is empty.
-func (x *Index) Writers(all []cluster.Connector, stamp func(cluster.Connector) string,
-	claims func(cluster.Connector) []Claim) []Writer {
+func (x *ClaimIndex) Writers(all []cluster.Connector, stamp func(cluster.Connector) string,
+	claims func(cluster.Connector) []Claim) []Claimant {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 
-	known, out := make(map[string]entry, len(all)), make([]Writer, len(all))
+	known, out := make(map[string]entry, len(all)), make([]Claimant, len(all))
 	for i, c := range all {
 		e := x.known[c.Name]
 		if now := stamp(c); now == "" || now != e.stamp {
 			e = entry{now, claims(c)}
 		}
-		known[c.Name], out[i] = e, Writer{c.Name, e.claims}
+		known[c.Name], out[i] = e, Claimant{c.Name, e.claims}
 	}
 
 	x.known = known

@@ -1,4 +1,4 @@
-package claim
+package lineage
 
 import (
 	"os"
@@ -11,8 +11,8 @@ func TestSpellingsOfALake(t *testing.T) {
 		t.Fatal(err)
 	}
 	overlap := func(a, b string) bool {
-		return len(Overlaps(Writer{"a", []Claim{{Lake: a, Path: "gold/t", Kind: Gold}}},
-			[]Writer{{"b", []Claim{{Lake: b, Path: "gold/t", Kind: Gold}}}})) > 0
+		return len(Overlaps(Claimant{"a", []Claim{{Lake: a, Path: "gold/t", Kind: GoldClaim}}},
+			[]Claimant{{"b", []Claim{{Lake: b, Path: "gold/t", Kind: GoldClaim}}}})) > 0
 	}
 
 	for lake, others := range map[string]map[string]bool{
