@@ -14,9 +14,8 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/forecast"
-	"sluice.io/sluice/internal/sourcesink"
 	"sluice.io/sluice/internal/text/spelling"
 )
 
@@ -32,7 +31,7 @@ type Explorer struct {
 	// Sample returns a record of a topic and the table that a sink would make of it, as a value that becomes JSON.
 	Sample func(ctx context.Context, sink *config.Sink, topic string) (any, error)
 	// Forecast returns what a sink would do with the newest records of its topics. It may be nil.
-	Forecast func(ctx context.Context, sink *config.Sink) (*forecast.Forecast, error)
+	Forecast func(ctx context.Context, sink *config.Sink) (*apitypes.Forecast, error)
 	// Tables lists the tables that a source would read.
 	Tables func(ctx context.Context, c cluster.Connector) ([]capture.Entry, error)
 	// FromURL returns the configuration of a source for the URL of a database, and remarks on the parts of the URL that are ignored.
@@ -146,7 +145,7 @@ func (s *Server) sample(r request) (answer, error) {
 const forecastTimeout = 10 * time.Second
 
 // forecast returns what a valid sink would do with the newest records of its topics, or nil for a connector of another class.
-func (s *Server) forecast(ctx context.Context, props map[string]*string) *forecast.Forecast {
+func (s *Server) forecast(ctx context.Context, props map[string]*string) *apitypes.Forecast {
 	if s.explorer.Forecast == nil {
 		return nil
 	}
@@ -161,7 +160,7 @@ func (s *Server) forecast(ctx context.Context, props map[string]*string) *foreca
 
 	result, err := s.explorer.Forecast(ctx, sink)
 	if err != nil {
-		return &forecast.Forecast{Topics: []string{}, Problems: []string{"the topics could not be sampled: " + err.Error()}}
+		return &apitypes.Forecast{Topics: []string{}, Problems: []string{"the topics could not be sampled: " + err.Error()}}
 	}
 	return result
 }
@@ -267,7 +266,7 @@ func (s *Server) databaseSink(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return ok(sourcesink.Config(c.Name, cmp.Or(c.Config["topic.prefix"], c.Name)))
+	return ok(apitypes.SourceSinkConfig(c.Name, cmp.Or(c.Config["topic.prefix"], c.Name)))
 }
 
 // listTables returns the tables that a source would read, sorted.

@@ -15,7 +15,6 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/letter"
 )
 
 // fakeCluster is a Cluster in memory that behaves as the real one does: writes are in force when they return, tasks
@@ -442,11 +441,12 @@ func (l *fakeLake) Move(_ context.Context, c cluster.Connector, to []Offset) err
 
 func (l *fakeLake) CatalogName(context.Context, string) string { return "" }
 
-func (l *fakeLake) CountLetters(context.Context, cluster.Connector) (letter.Count, map[cluster.TaskID]letter.Count) {
-	return letter.Count{}, nil
+func (l *fakeLake) CountLetters(context.Context, cluster.Connector) (apitypes.DeadLetterCount,
+	map[cluster.TaskID]apitypes.DeadLetterCount) {
+	return apitypes.DeadLetterCount{}, nil
 }
 
-func (l *fakeLake) AdviseOnLetters(context.Context, cluster.Connector) map[string]letter.Advice {
+func (l *fakeLake) AdviseOnLetters(context.Context, cluster.Connector) map[string]apitypes.DeadLetterAdvice {
 	return nil
 }
 

@@ -14,7 +14,6 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/internal/cluster/lineage"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -26,7 +25,7 @@ func (s *Server) letterRoutes(on func(path string, methods ...method)) {
 }
 
 // withLetters returns a handler for the letters that ?state=, ?topic= and ?record= select.
-func (s *Server) withLetters(h func(request, cluster.Connector, letter.Selection) (answer, error)) handler {
+func (s *Server) withLetters(h func(request, cluster.Connector, apitypes.DeadLetterSelection) (answer, error)) handler {
 	return func(r request) (answer, error) {
 		c, err := s.found(r, notFound)
 		if err != nil {
@@ -40,17 +39,18 @@ func (s *Server) withLetters(h func(request, cluster.Connector, letter.Selection
 			}
 		}
 
-		selected := letter.Selection{State: letter.Open, Topics: q["topic"]}
+		selected := apitypes.DeadLetterSelection{State: apitypes.LettersOpen, Topics: q["topic"]}
 		for _, text := range q["record"] {
-			p, err := letter.ParsePlace(text)
+			p, err := apitypes.ParseRecordPlace(text)
 			if err != nil {
 				return answer{}, fail(http.StatusBadRequest, "%s", err)
 			}
-			selected.State, selected.Records = letter.All, append(selected.Records, p)
+			selected.State, selected.Records = apitypes.AllLetters, append(selected.Records, p)
 		}
 
 		selected.State = cmp.Or(q.Get("state"), selected.State)
-		if !slices.Contains([]string{letter.Open, letter.Resolved, letter.Dismissed, letter.All}, selected.State) {
+		if !slices.Contains([]string{apitypes.LettersOpen, apitypes.LettersResolved, apitypes.LettersDismissed, apitypes.AllLetters},
+			selected.State) {
 			return answer{}, fail(http.StatusBadRequest, "The state is %q: use open, resolved, dismissed or all", selected.State)
 		}
 		doing(r.Context(), "reading the dead letters of connector %s", c.Name)
@@ -61,7 +61,7 @@ func (s *Server) withLetters(h func(request, cluster.Connector, letter.Selection
 // maxListedLetters limits the records that are named for each reason.
 const maxListedLetters = 10_000
 
-func (s *Server) listLetters(r request, c cluster.Connector, selected letter.Selection) (answer, error) {
+func (s *Server) listLetters(r request, c cluster.Connector, selected apitypes.DeadLetterSelection) (answer, error) {
 	limit, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("limit"), "5"))
 	if err != nil || limit < 0 || limit > maxListedLetters {
 		return answer{}, fail(http.StatusBadRequest, "The limit must be a number from 0 to %d", maxListedLetters)
@@ -82,7 +82,7 @@ func (s *Server) listLetters(r request, c cluster.Connector, selected letter.Sel
 	return ok(report)
 }
 
-func (s *Server) dismissLetters(r request, c cluster.Connector, selected letter.Selection) (answer, error) {
+func (s *Server) dismissLetters(r request, c cluster.Connector, selected apitypes.DeadLetterSelection) (answer, error) {
 	n, err := s.Lake.DismissLetters(r.Context(), c, selected)
 	if err != nil {
 		return answer{}, err
@@ -94,7 +94,7 @@ func (s *Server) dismissLetters(r request, c cluster.Connector, selected letter.
 }
 
 // retryLetters starts a retry and waits for it. If the answer is 202, the same request with ?id= waits again.
-func (s *Server) retryLetters(r request, c cluster.Connector, selected letter.Selection) (_ answer, err error) {
+func (s *Server) retryLetters(r request, c cluster.Connector, selected apitypes.DeadLetterSelection) (_ answer, err error) {
 	r.needsNoLine() // Waiting again changes nothing.
 	id := r.URL.Query().Get("id")
 	if id == "" {
@@ -135,7 +135,7 @@ func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices 
 	byTopic := s.Lake.AdviseOnLetters(ctx, c)
 	for i, n := range notices {
 		if advice, ok := byTopic[n.Table]; ok && isAboutLetters(n) {
-			notices[i].Text = strings.Replace(n.Text, letter.GeneralAdvice, advice.Text, 1)
+			notices[i].Text = strings.Replace(n.Text, apitypes.GeneralDeadLetterAdvice, advice.Text, 1)
 			notices[i].Repair = advice.Repair
 			if !strings.Contains(notices[i].Text, advice.Text) { // A warning has taken the place of the general advice.
 				notices[i].Repair = notice.Advise(advice.Repair, advice.Text)
@@ -146,7 +146,7 @@ func (s *Server) adviseOnLetters(ctx context.Context, connector string, notices 
 
 // countLetters replaces the letters that tasks have counted since their start by the open ones.
 func (s *Server) countLetters(ctx context.Context, figures map[cluster.TaskID]*taskFigures) {
-	counts := map[string]map[cluster.TaskID]letter.Count{}
+	counts := map[string]map[cluster.TaskID]apitypes.DeadLetterCount{}
 	for id, f := range figures {
 		byTask, known := counts[id.Connector]
 		if c, err := s.Cluster.Connector(id.Connector); !known && err == nil {

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/api/access"
 	"sluice.io/sluice/api/events"
 	"sluice.io/sluice/api/query"
-	"sluice.io/sluice/internal/ownwrites"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // maxLookup limits how long a query waits for a store to find the events at its positions.
@@ -34,13 +34,13 @@ func (s *Server) ownWrites(store events.Store) func(http.Handler) http.Handler {
 				events.WriteError(w, events.Status(err), err.Error())
 				return
 			}
-			next.ServeHTTP(w, r.WithContext(ownwrites.With(r.Context(), waits)))
+			next.ServeHTTP(w, r.WithContext(apitypes.WithOwnWrites(r.Context(), waits)))
 		})
 	}
 }
 
 // waitsFor returns the waits for a list of positions.
-func waitsFor(ctx context.Context, store events.Store, text string) (all []ownwrites.Wait, err error) {
+func waitsFor(ctx context.Context, store events.Store, text string) (all []apitypes.OwnWrite, err error) {
 	places, err := events.ParsePositions(text)
 	if err != nil {
 		return nil, err

@@ -9,9 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/forecast"
 	"sluice.io/sluice/internal/notice/phrase"
-	"sluice.io/sluice/internal/rebuild"
 )
 
 // definitionBody is Connect's ConfigKeyInfo. Newer clients read order_in_group, older ones order: both are given.
@@ -64,7 +62,7 @@ type reportBody struct {
 	Warnings    []string           `json:"warnings,omitempty"`
 	Effects     []apitypes.Effect  `json:"effects,omitzero"`
 	Suggestions []string           `json:"suggestions,omitempty"`
-	Sample      *forecast.Forecast `json:"sample,omitempty"`
+	Sample      *apitypes.Forecast `json:"sample,omitempty"`
 	// DefaultVersionsMax is sent with the warnings, for the forms of the console.
 	DefaultVersionsMax int64 `json:"default_versions_max,omitempty"`
 }
@@ -168,7 +166,7 @@ func (s *Server) validate(r request) (answer, error) {
 	}
 
 	if r.flag("confirm", false) && isValidAfterDeletions(rep) {
-		next := rebuild.Patched(map[string]string{}, props)
+		next := apitypes.Patched(map[string]string{}, props)
 		if err := s.refuseToReveal(r.Context(), consentOf(r), next, r.URL.Query()["delete"]...); err != nil {
 			return answer{}, err
 		}

@@ -14,9 +14,7 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 )
 
 // Cluster is what the cluster has agreed on. Reads answer at once from this node's copy. Writes return when they are in
@@ -91,9 +89,9 @@ type Lake interface {
 	Rebuild(ctx context.Context, c cluster.Connector, path string) (string, error)
 	// RebuildTable finds the writer of a table, makes all checks, stores the settings, and returns once the rebuild is requested. It
 	// refuses what Rebuild refuses.
-	RebuildTable(ctx context.Context, r rebuild.Request) (rebuild.Answer, error)
+	RebuildTable(ctx context.Context, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error)
 	// CancelRebuild ends the rebuild of a table and takes back its settings.
-	CancelRebuild(ctx context.Context, r rebuild.Request) (rebuild.Answer, error)
+	CancelRebuild(ctx context.Context, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error)
 
 	// ListColumns returns the columns of a sink, or those of a source in each of its sinks. For other connectors, the error wraps
 	// cluster.ErrInvalid.
@@ -119,17 +117,17 @@ type Lake interface {
 	Restore(ctx context.Context, c cluster.Connector, replace bool) (any, error)
 
 	// ListLetters describes the selected letters, with the places of up to limit records for each reason.
-	ListLetters(ctx context.Context, c cluster.Connector, s letter.Selection, limit int) (letter.Report, error)
+	ListLetters(ctx context.Context, c cluster.Connector, s apitypes.DeadLetterSelection, limit int) (apitypes.DeadLetterReport, error)
 	// CountLetters returns the open letters of a connector, and those of each of its tasks. It waits only briefly.
-	CountLetters(ctx context.Context, c cluster.Connector) (letter.Count, map[cluster.TaskID]letter.Count)
+	CountLetters(ctx context.Context, c cluster.Connector) (apitypes.DeadLetterCount, map[cluster.TaskID]apitypes.DeadLetterCount)
 	// DismissLetters dismisses the selected letters, and returns how many of them were open.
-	DismissLetters(ctx context.Context, c cluster.Connector, s letter.Selection) (int64, error)
+	DismissLetters(ctx context.Context, c cluster.Connector, s apitypes.DeadLetterSelection) (int64, error)
 	// RetryLetters starts a retry of the selected letters, and returns its id.
-	RetryLetters(ctx context.Context, c cluster.Connector, s letter.Selection) (string, error)
+	RetryLetters(ctx context.Context, c cluster.Connector, s apitypes.DeadLetterSelection) (string, error)
 	// AwaitRetry waits until a retry has ended, or for some seconds.
-	AwaitRetry(ctx context.Context, c cluster.Connector, id string) (letter.Retry, error)
+	AwaitRetry(ctx context.Context, c cluster.Connector, id string) (apitypes.DeadLetterRetry, error)
 	// AdviseOnLetters returns the next step for the open letters, by topic.
-	AdviseOnLetters(ctx context.Context, c cluster.Connector) map[string]letter.Advice
+	AdviseOnLetters(ctx context.Context, c cluster.Connector) map[string]apitypes.DeadLetterAdvice
 }
 
 // Partition is one partition of a topic that a connector reads.

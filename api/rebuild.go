@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 )
 
 // rebuildTable serves POST /sluice/v1/tables/{table}/rebuild.
@@ -77,7 +77,7 @@ func (s *Server) planPreview(r request) (answer, error) {
 }
 
 // readRebuildOptions adds the body of a request, which is optional, to what its URL has said.
-func readRebuildOptions(r request, req *rebuild.Request) error {
+func readRebuildOptions(r request, req *apitypes.RebuildRequest) error {
 	if r.ContentLength == 0 {
 		return nil
 	}
@@ -115,16 +115,17 @@ func (s *Server) cancelRebuild(r request) (answer, error) {
 }
 
 // rebuildRequest reads the URL of a request, which may have some parameters. Others are refused, since ?dry_run=true must not be ignored.
-func (s *Server) rebuildRequest(r request, parameters ...string) (rebuild.Request, error) {
+func (s *Server) rebuildRequest(r request, parameters ...string) (apitypes.RebuildRequest, error) {
 	q := r.URL.Query()
 	for name := range q {
 		if !slices.Contains(parameters, name) {
-			return rebuild.Request{}, fail(http.StatusBadRequest, "there is no parameter %q; put the options of a rebuild in the request body",
+			return apitypes.RebuildRequest{}, fail(http.StatusBadRequest,
+				"there is no parameter %q; put the options of a rebuild in the request body",
 				name)
 		}
 	}
 
-	req := rebuild.Request{
+	req := apitypes.RebuildRequest{
 		Table:     r.vars["table"],
 		Lake:      q.Get("lake"),
 		TableID:   q.Get("table_id"),
@@ -141,8 +142,8 @@ type configurer struct {
 	consent consent
 }
 
-// Validate implements rebuild.Configurer.
-func (c configurer) Validate(ctx context.Context, connector string, patch rebuild.Patch) error {
+// Validate implements apitypes.Configurer.
+func (c configurer) Validate(ctx context.Context, connector string, patch apitypes.ConfigPatch) error {
 	old, err := c.s.Cluster.Connector(connector)
 	if err != nil {
 		return err
@@ -150,33 +151,33 @@ func (c configurer) Validate(ctx context.Context, connector string, patch rebuil
 	return c.s.checkPatch(ctx, old, patch, c.consent)
 }
 
-// CheckConsent implements rebuild.Configurer.
-func (c configurer) CheckConsent(ctx context.Context, connector string, patch rebuild.Patch) error {
+// CheckConsent implements apitypes.Configurer.
+func (c configurer) CheckConsent(ctx context.Context, connector string, patch apitypes.ConfigPatch) error {
 	old, err := c.s.Cluster.Connector(connector)
 	if err != nil {
 		return err
 	}
-	return c.s.refuseToReveal(ctx, c.consent, rebuild.Patched(old.Config, patch))
+	return c.s.refuseToReveal(ctx, c.consent, apitypes.Patched(old.Config, patch))
 }
 
-// Store implements rebuild.Configurer.
-func (c configurer) Store(ctx context.Context, connector string, patch rebuild.Patch) error {
+// Store implements apitypes.Configurer.
+func (c configurer) Store(ctx context.Context, connector string, patch apitypes.ConfigPatch) error {
 	doing(ctx, "waiting for the cluster to agree on connector %s", connector)
 	_, err := c.s.Cluster.Patch(ctx, connector, patch)
 	return err
 }
 
-// readOnly is the rebuild.Configurer of a caller who may not change connectors. It does not validate, since that contacts other systems.
+// readOnly is the apitypes.Configurer of a caller who may not change connectors. It does not validate, since that contacts other systems.
 type readOnly struct{}
 
-// Validate implements rebuild.Configurer.
-func (readOnly) Validate(context.Context, string, rebuild.Patch) error { return nil }
+// Validate implements apitypes.Configurer.
+func (readOnly) Validate(context.Context, string, apitypes.ConfigPatch) error { return nil }
 
-// CheckConsent implements rebuild.Configurer.
-func (readOnly) CheckConsent(context.Context, string, rebuild.Patch) error { return nil }
+// CheckConsent implements apitypes.Configurer.
+func (readOnly) CheckConsent(context.Context, string, apitypes.ConfigPatch) error { return nil }
 
-// Store implements rebuild.Configurer.
-func (readOnly) Store(ctx context.Context, connector string, _ rebuild.Patch) error {
+// Store implements apitypes.Configurer.
+func (readOnly) Store(ctx context.Context, connector string, _ apitypes.ConfigPatch) error {
 	return forbid(ctx, "only operators may change the connector %s", connector)
 }
 
@@ -203,8 +204,8 @@ func (s *Server) rebuildBlocker(ctx context.Context, page TablePage) string {
 			return fmt.Sprintf("a task of %s has FAILED: %s", c.Name, t.Trace)
 		case t.Health() == cluster.HealthStalled:
 			return fmt.Sprintf("a task of %s is %s", c.Name, t.Trace)
-		case strings.Contains(t.Trace, rebuild.Waiting+page.Path+" "):
-			_, cause, _ := strings.Cut(t.Trace, rebuild.Waiting)
+		case strings.Contains(t.Trace, apitypes.WaitingForRebuild+page.Path+" "):
+			_, cause, _ := strings.Cut(t.Trace, apitypes.WaitingForRebuild)
 			return fmt.Sprintf("%s. `%s` has the reason and a fix", cause, notice.Command("sluice", "connector", "notices", c.Name))
 		case t.Trace != "" && t.Health() == cluster.HealthOK: // it has never had any input
 			why = fmt.Sprintf("%s has nothing to build it from: %s", c.Name, t.Trace)

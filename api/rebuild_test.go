@@ -5,22 +5,22 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // recordingRebuilder remembers the requests that reach it, and answers with a configuration that has a secret.
 type recordingRebuilder struct {
 	Lake
-	requests []rebuild.Request
+	requests []apitypes.RebuildRequest
 }
 
-func (l *recordingRebuilder) RebuildTable(_ context.Context, r rebuild.Request) (rebuild.Answer, error) {
+func (l *recordingRebuilder) RebuildTable(_ context.Context, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	l.requests = append(l.requests, r)
-	return rebuild.Answer{Connector: "shop", Config: map[string]string{"topics": "orders", "database.password": "hunter2"}}, nil
+	return apitypes.RebuildAnswer{Connector: "shop", Config: map[string]string{"topics": "orders", "database.password": "hunter2"}}, nil
 }
 
-func (l *recordingRebuilder) CancelRebuild(ctx context.Context, r rebuild.Request) (rebuild.Answer, error) {
+func (l *recordingRebuilder) CancelRebuild(ctx context.Context, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	return l.RebuildTable(ctx, r)
 }
 
@@ -75,6 +75,6 @@ func TestACancellationNamesItsTableInTheURL(t *testing.T) {
 	})
 
 	w.send("DELETE", "/sluice/v1/tables/silver%2Ft/rebuild?lake=other&table_id=uuid&connector=shop", "", "")
-	want := rebuild.Request{Table: "silver/t", Lake: "other", TableID: "uuid", Connector: "shop", Config: configurer{s: w.server}}
-	expect.Equal(t, lake.requests, []rebuild.Request{want})
+	want := apitypes.RebuildRequest{Table: "silver/t", Lake: "other", TableID: "uuid", Connector: "shop", Config: configurer{s: w.server}}
+	expect.Equal(t, lake.requests, []apitypes.RebuildRequest{want})
 }

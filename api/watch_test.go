@@ -7,15 +7,16 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/letter"
 )
 
 // lakeWithLetters has two open dead letters for each connector.
 type lakeWithLetters struct{ Lake }
 
-func (lakeWithLetters) CountLetters(context.Context, cluster.Connector) (letter.Count, map[cluster.TaskID]letter.Count) {
-	return letter.Count{Open: 2, Reason: "<b>no key</b>\nat"}, nil
+func (lakeWithLetters) CountLetters(context.Context, cluster.Connector) (apitypes.DeadLetterCount,
+	map[cluster.TaskID]apitypes.DeadLetterCount) {
+	return apitypes.DeadLetterCount{Open: 2, Reason: "<b>no key</b>\nat"}, nil
 }
 
 // TestBoard checks the events that pages get about connectors, tasks and nodes.

@@ -18,13 +18,13 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
@@ -410,9 +410,10 @@ func (r *lifeRig) published() string {
 
 // hasNotices reports whether exactly some kinds of notices about rebuilds are open.
 func (r *lifeRig) hasNotices(kinds ...string) bool {
-	return !slices.ContainsFunc([]string{rebuild.KindRunning, rebuild.KindNeeded, rebuild.KindAbandoned}, func(kind string) bool {
-		return len(r.notices.Keys(kind)) > 0 != slices.Contains(kinds, kind)
-	})
+	return !slices.ContainsFunc([]string{apitypes.KindRebuildRunning, apitypes.KindRebuildNeeded, apitypes.KindRebuildAbandoned},
+		func(kind string) bool {
+			return len(r.notices.Keys(kind)) > 0 != slices.Contains(kinds, kind)
+		})
 }
 
 // awaitLive waits until items is live with at least some rows, and checks how often it was replaced.
@@ -434,7 +435,7 @@ func (r *lifeRig) awaitReplacement(phase lifecycle.Phase, rows int) {
 	r.t.Helper()
 	r.await("the replacement has rows", func() bool {
 		s := r.state()
-		return s.Phase == phase && rowsIn(r.snapshot(itemsPath+"/"+s.Dir)) >= rows && r.hasNotices(rebuild.KindRunning)
+		return s.Phase == phase && rowsIn(r.snapshot(itemsPath+"/"+s.Dir)) >= rows && r.hasNotices(apitypes.KindRebuildRunning)
 	})
 }
 
@@ -456,7 +457,7 @@ func (r *lifeRig) awaitOthers() {
 // awaitBlocked waits until items is blocked, and checks that it gets no changes while other tables do.
 func (r *lifeRig) awaitBlocked() (sourceRows int) {
 	r.t.Helper()
-	blocked := func() bool { return r.hasNotices(rebuild.KindNeeded) }
+	blocked := func() bool { return r.hasNotices(apitypes.KindRebuildNeeded) }
 	r.await("items is blocked", blocked)
 	before := r.seenRows
 	sourceRows = r.source.insert()

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -59,7 +59,7 @@ func TestARebuildForANewKeyNeedsTheRowsAgain(t *testing.T) {
 				send(`"tenant":7,`, c.events)
 				r.submit(lifecycle.Rebuild, config.FormerKeysKey, "id", "silver.keys", c.keys)
 				passUntil(t, "the request is done", func() bool { return r.state() == lifecycle.State{} })
-				refused := r.hasNotices(rebuild.KindAbandoned)
+				refused := r.hasNotices(apitypes.KindRebuildAbandoned)
 				if rows := rowsIn(r.snapshot(itemsPath)); refused != c.refused || rows != c.rows {
 					t.Errorf("the table has %d rows, and the notices %v", rows, r.notices.All())
 				}

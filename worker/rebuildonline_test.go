@@ -11,16 +11,16 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
-	sinkrebuild "sluice.io/sluice/worker/sink/rebuild"
+	"sluice.io/sluice/worker/sink/rebuild"
 )
 
 // gatedCopy is a lake in which each commit of copied rows waits for a permit.
@@ -74,7 +74,7 @@ func startOnlineRebuild(t *testing.T, l tableLayout, name, value string) onlineR
 // requestDeferring stores what a request of release 0.8 to rebuild a table with a property leaves in the lake.
 func requestDeferring(t testing.TB, table *delta.Table, props map[string]string, name, value string) {
 	changes := rebuildlog.Changes{}
-	changes.Add(props, rebuild.Patch{name: &value})
+	changes.Add(props, apitypes.ConfigPatch{name: &value})
 
 	offsets := must(delta.Open(t.Context(), table.Bucket(), must(config.Parse(props, config.Defaults{})).OffsetsTable(topic)))
 	listing := offsets.NewCommit(offsets.Cached())
@@ -215,7 +215,7 @@ func TestUndoReturnsToTheLastVersionWithTheOldProperties(t *testing.T) {
 			c := startOnlineRebuild(t, l, "silver.filter", "after.id >= 0")
 			err := rebuildlog.Edit(t.Context(), c.newest().Table(), func(p rebuildlog.Properties) {
 				cfg := must(config.Parse(c.sink.Named().Config, config.Defaults{}))
-				digest := sinkrebuild.ConfigDigest(sinkrebuild.RestoreFrom(c.newest(), cfg, []string{topic}, nil).Config)
+				digest := rebuild.ConfigDigest(rebuild.RestoreFrom(c.newest(), cfg, []string{topic}, nil).Config)
 				p.SetOrder(rebuildlog.Order{Origin: &rebuildlog.Origin{Version: 1, Config: digest, Revert: p.Deferred().Revert()}})
 				p[delta.PropHistoryDropped] = "2"
 			})
@@ -226,7 +226,7 @@ func TestUndoReturnsToTheLastVersionWithTheOldProperties(t *testing.T) {
 			close(c.gate.permits)
 			until(t, "the table is replaced", func() bool { return admin.Rebuilds(c.newest()) > 0 })
 			properties, isAlone := rebuildlog.Of(c.newest()), len(l.tables) == 1
-			isPromised := !rebuild.ReceiptIn(properties).UndoUntil.IsZero()
+			isPromised := !apitypes.RebuildReceiptIn(properties).UndoUntil.IsZero()
 			if hasMoved := properties.Origin().Version > 1; hasMoved != isAlone || isPromised != isAlone {
 				t.Errorf("the origin is %+v, and an undo is promised: %t", properties.Origin(), isPromised)
 			}

@@ -20,7 +20,7 @@ import (
 	"sluice.io/sluice/api/internal/upload"
 	"sluice.io/sluice/connectors/eventmodel"
 	"sluice.io/sluice/connectors/eventmodel/ask"
-	"sluice.io/sluice/internal/ownwrites"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/text/usertime"
 )
 
@@ -33,7 +33,7 @@ type Store interface {
 	// starts.
 	Follow(ctx context.Context, store string, s Span, begun func(after map[int32]int64), each func([]Placed) error) error
 	// Waits returns a wait for each table that may be changed by the request whose last event is at a place.
-	Waits(ctx context.Context, at Place) ([]ownwrites.Wait, error)
+	Waits(ctx context.Context, at Place) ([]apitypes.OwnWrite, error)
 	// Model returns the model of a store, or nil if it has none.
 	Model(ctx context.Context, store string) (*eventmodel.Model, error)
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/api/internal/consistency"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/ownwrites"
 	"sluice.io/sluice/internal/sql"
 )
 
@@ -63,7 +63,7 @@ func (h *Handler) newestTables(r *http.Request, roots []string) (map[string]*tab
 
 	all := roots == nil || slices.Contains(roots, "__schema") || slices.Contains(roots, "__type")
 	out := map[string]*table{}
-	waiter := ownwrites.From(r.Context())
+	waiter := apitypes.OwnWritesFrom(r.Context())
 	for name, path := range names(waiter.Complete(paths)) {
 		if !all && !reads(roots, name) {
 			continue

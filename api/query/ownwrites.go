@@ -4,13 +4,13 @@ import (
 	"context"
 	"net/http"
 
-	"sluice.io/sluice/internal/ownwrites"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // awaitWrites waits until the tables of a query contain the events at the positions that its request names. It binds the query only to
 // learn those tables, and gives up its turn while it waits, so that other queries can run.
 func (h *Handler) awaitWrites(r *http.Request, bind func() error) error {
-	waiter := ownwrites.From(r.Context())
+	waiter := apitypes.OwnWritesFrom(r.Context())
 	if waiter == nil {
 		return nil
 	}
@@ -40,5 +40,5 @@ func (h *Handler) inTurn(r *http.Request, do func() error) error {
 
 // nameable returns the paths of the tables that a short name may stand for.
 func (h *Handler) nameable(ctx context.Context) ([]string, error) {
-	return ownwrites.From(ctx).List(ctx, h.Tables)
+	return apitypes.OwnWritesFrom(ctx).List(ctx, h.Tables)
 }

@@ -22,8 +22,8 @@ import (
 	"sluice.io/sluice/api/internal/upload"
 	"sluice.io/sluice/connectors/cdc/serde"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/ownwrites"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/sql/format"
 	"sluice.io/sluice/internal/sql/syntax"
@@ -294,7 +294,7 @@ func (g guarded) Table(ctx context.Context, name []string) (*delta.Table, error)
 		return nil, &refusal{http.StatusForbidden, err}
 	}
 
-	waiter, path := ownwrites.From(g.r.Context()), sql.Path(name)
+	waiter, path := apitypes.OwnWritesFrom(g.r.Context()), sql.Path(name)
 	waiter.Reads(path)
 	if err := waiter.Absence(path); err != nil {
 		return nil, err

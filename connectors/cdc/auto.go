@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/derived"
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/recordkey"
 )
 
@@ -116,9 +116,9 @@ func (a *Auto) whyNoRow(rec *connectors.Record, err error) string {
 		return "the record is not a change event, and has no value in the columns of silver.keys"
 	}
 	if e, ok := connectors.IsPoison(err); ok && e.Class != connectors.ClassUnknown {
-		return letter.PartialEvent + ": " + e.Reason
+		return apitypes.PartialEventReason + ": " + e.Reason
 	}
-	return letter.PlainRecord
+	return apitypes.PlainRecordReason
 }
 
 // Rebuild implements connectors.Rebuilder for the main format. Changes of other formats are never Complete.

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice/phrase"
 )
 
@@ -230,7 +230,7 @@ func (d *detector) detect(rec *connectors.Record) Finding {
 		begins(mDocID, `{"_id":{"$oid"`):
 		f.Format, f.Why = "mongodb", "it is an event of a MongoDB change stream, or a document"
 	default:
-		f.Why = letter.PlainRecord
+		f.Why = apitypes.PlainRecordReason
 	}
 
 	return f

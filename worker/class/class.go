@@ -8,12 +8,12 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 )
 
 // Class is a value of connector.class.
@@ -104,15 +104,15 @@ type (
 	}
 	// Rebuilder checks that an existing table of the connector can be computed again and, unless it is a dry run, orders that.
 	Rebuilder interface {
-		Rebuild(ctx context.Context, n Node, table *delta.Snapshot, r rebuild.Request) (rebuild.Answer, error)
+		Rebuild(ctx context.Context, n Node, table *delta.Snapshot, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error)
 	}
 	// RebuildCanceller ends the rebuild of a table and takes back its settings, and returns a sentence about the outcome.
 	RebuildCanceller interface {
-		CancelRebuild(ctx context.Context, n Node, table *delta.Snapshot, r rebuild.Request) (rebuild.Answer, error)
+		CancelRebuild(ctx context.Context, n Node, table *delta.Snapshot, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error)
 	}
 	// RebuildUndoer checks that the last rebuild of a table can be undone and, unless it is a dry run, orders that.
 	RebuildUndoer interface {
-		UndoRebuild(ctx context.Context, n Node, table *delta.Snapshot, r rebuild.Request) (rebuild.Answer, error)
+		UndoRebuild(ctx context.Context, n Node, table *delta.Snapshot, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error)
 	}
 	// Sweeper answers whether the rows that a snapshot lacks are deleted, and returns a sentence about the outcome.
 	Sweeper interface {

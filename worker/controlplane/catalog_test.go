@@ -14,7 +14,6 @@ import (
 	"sluice.io/sluice/internal/lake/delta/vacuum"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/controlplane"
@@ -147,8 +146,8 @@ func TestAMissingTableCanBeBuiltButNeitherUndoneNorErased(t *testing.T) {
 
 	l := newLakehouse(t)
 	l.merge(l.sink("s", "", "t", "u"), "t", `{"pin":1}`)
-	expect.Prints(t, expect.Must(l.Answers.RebuildTable(t.Context(), rebuild.Request{Table: "silver/u", DryRun: true})).Topics, "[u]")
-	_, err := l.Answers.RebuildTable(t.Context(), rebuild.Request{Table: "silver/u", DryRun: true, Undo: true})
+	expect.Prints(t, expect.Must(l.Answers.RebuildTable(t.Context(), apitypes.RebuildRequest{Table: "silver/u", DryRun: true})).Topics, "[u]")
+	_, err := l.Answers.RebuildTable(t.Context(), apitypes.RebuildRequest{Table: "silver/u", DryRun: true, Undo: true})
 	expect.Error(t, err, "there is no table silver/u")
 
 	erasures := controlplane.NewErasures(controlplane.ErasureOptions{

@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/internal/text/redact"
 	"sluice.io/sluice/worker/class/pacetext"
@@ -22,7 +22,7 @@ const forecastTopics, forecastCandidates = 10, 200
 
 // Forecast is like Sample for several topics of a sink, but its result contains no values. A topic that fails, or is not done when ctx
 // ends, becomes one of the result's problems.
-func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *config.Sink) (*forecast.Forecast, error) {
+func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *config.Sink) (*apitypes.Forecast, error) {
 	sampler, err := cs.newSampler(ctx, formats, cfg)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *
 	}
 	running.Wait()
 
-	result := &forecast.Forecast{Topics: topicNames(topics), MoreTopics: len(all) - len(topics)}
+	result := &apitypes.Forecast{Topics: topicNames(topics), MoreTopics: len(all) - len(topics)}
 	result.Pace = pacetext.Estimate(cfg, cs.Defaults, topicNames(all))
 
 	for i, topic := range topics {
@@ -55,7 +55,7 @@ func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *
 			result.Problems = append(result.Problems, fmt.Sprintf("%s could not be sampled: %s", topic.Name, redact.Text(errs[i])))
 		}
 		for _, verdict := range runs[i].Verdicts {
-			result.Add(topic.Name, verdict.Outcome)
+			result.Add(topic.Name, verdict.ForecastOutcome)
 		}
 
 		if len(runs[i].Verdicts) > 0 {

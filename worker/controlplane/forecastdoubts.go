@@ -35,7 +35,7 @@ func (cs *Connectors) replacedRecords(cfg *config.Sink, run dryrun.Result) strin
 		"of a row. If they are events, such as clicks, %s to keep them all", topic, fix)
 }
 
-// approvals returns forecast.Topic.Approvals.
+// approvals returns apitypes.TopicForecast.Approvals.
 func approvals(cfg *config.Sink, run dryrun.Result) (patterns []string) {
 	if run.Table == nil {
 		return nil

@@ -10,9 +10,9 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/notice/phrase"
 	"sluice.io/sluice/internal/text/spelling"
@@ -26,30 +26,30 @@ const maxAdvised = 20
 
 // AdviseOnLetters returns the advice for the letters that this node has last read. Run keeps those up to date, so a client that polls
 // causes no further reads of them.
-func (d *DeadLetters) AdviseOnLetters(ctx context.Context, c cluster.Connector) map[string]letter.Advice {
+func (d *DeadLetters) AdviseOnLetters(ctx context.Context, c cluster.Connector) map[string]apitypes.DeadLetterAdvice {
 	book, _, err := d.book(ctx, c)
 	if err != nil { // Run logs it.
 		return nil
 	}
 
 	known := book.Known(c.Name)
-	return d.advise(ctx, c, known, known.Report(letter.Selection{State: letter.Open}, 0).Groups)
+	return d.advise(ctx, c, known, known.Report(apitypes.DeadLetterSelection{State: apitypes.LettersOpen}, 0).Groups)
 }
 
 // advise returns the next step for each topic whose plain records or windows are open letters, given the connector's present configuration.
-func (d *DeadLetters) advise(ctx context.Context, c cluster.Connector, all *letters.Letters, groups []letter.Group,
-) map[string]letter.Advice {
+func (d *DeadLetters) advise(ctx context.Context, c cluster.Connector, all *letters.Letters, groups []apitypes.DeadLetterGroup,
+) map[string]apitypes.DeadLetterAdvice {
 	cfg, err := config.Parse(c.Named().Config, d.cs.Defaults.ForTasks())
 	if err != nil { // It is not a sink, or its tasks report the error.
 		return nil
 	}
 
-	advice := map[string]letter.Advice{}
+	advice := map[string]apitypes.DeadLetterAdvice{}
 	for _, g := range groups {
 		if _, isAdvised := advice[g.Topic]; isAdvised || len(advice) == maxAdvised {
 			continue
 		}
-		if g.State != letter.Open || !cfg.Reads(g.Topic) {
+		if g.State != apitypes.LettersOpen || !cfg.Reads(g.Topic) {
 			continue
 		}
 
@@ -64,7 +64,7 @@ func (d *DeadLetters) advise(ctx context.Context, c cluster.Connector, all *lett
 }
 
 // explain updates the advice in the reasons for which merges have refused letters. It returns the new reasons by the stored ones.
-func (d *DeadLetters) explain(c cluster.Connector, groups []letter.Group) map[string]string {
+func (d *DeadLetters) explain(c cluster.Connector, groups []apitypes.DeadLetterGroup) map[string]string {
 	if len(groups) == 0 {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (d *DeadLetters) explain(c cluster.Connector, groups []letter.Group) map[st
 
 	explained := map[string]string{}
 	for i, g := range groups {
-		if g.State == letter.Open && g.Stage == string(connectors.StageApply) {
+		if g.State == apitypes.LettersOpen && g.Stage == string(connectors.StageApply) {
 			groups[i].Reason = presentReason(cfg.For(g.Topic), g)
 			explained[g.Reason] = groups[i].Reason
 		}
@@ -94,7 +94,7 @@ var (
 	missingKeyColumn = regexp.MustCompile(`^` + phrase.EventHas + ` \(.*?\) but not (.+?), ` + phrase.ColumnOfTheKey)
 )
 
-func presentReason(cfg *config.Sink, g letter.Group) string {
+func presentReason(cfg *config.Sink, g apitypes.DeadLetterGroup) string {
 	cause := correctedCause(g.Reason, cfg.At(cfg.SilverTable(g.Topic)).SilverKeys)
 	if cause == "" || cfg.RoutesRows() { // Each table of such a topic may have its own key.
 		return storedConnector.ReplaceAllLiteralString(g.Reason, notice.Command("--connector", cfg.Name, "--yes"))
@@ -123,17 +123,17 @@ func needsAdvice(cfg *config.Sink, reason string) bool {
 	if wasRetried && isFormatChosen(cfg) {
 		return false
 	}
-	return cfg.SilverEnabled && letter.IsPlain(cause)
+	return cfg.SilverEnabled && apitypes.IsPlainRecordReason(cause)
 }
 
 func isFormatChosen(cfg *config.Sink) bool {
 	return cfg.Format != cdc.AutoName || dryrun.ChoosesKey(cfg)
 }
 
-func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink, topic string) letter.Advice {
+func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink, topic string) apitypes.DeadLetterAdvice {
 	list := notice.Command("sluice", "connector", "letters", cfg.Name, "--topic", topic)
 	if isFormatChosen(cfg) {
-		return letter.Advice{Text: "The configuration has changed since they failed, so retry them.", Repair: list + " --retry"}
+		return apitypes.DeadLetterAdvice{Text: "The configuration has changed since they failed, so retry them.", Repair: list + " --retry"}
 	}
 
 	put := notice.Command("sluice", "connector", "put", cfg.Name, "--patch") + " "
@@ -148,8 +148,8 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 			repair = letters.StopRepair(cfg.Name, []string{topic})
 		}
 
-		return letter.Advice{
-			Text: letter.GeneralAdvice,
+		return apitypes.DeadLetterAdvice{
+			Text: apitypes.GeneralDeadLetterAdvice,
 			Repair: repair + "\n# If every record of the topic is an event, such as a click: " + appendAll +
 				"\n# If every record is the latest state of a row: " + keepLatest,
 		}
@@ -163,14 +163,14 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 
 	lines = append(lines, "# To keep only the latest record of each key, begin with this instead: "+keepLatest,
 		"# If the records' own keys identify the rows, for example in tombstones, begin with this: "+byRecordKey)
-	return letter.Advice{
+	return apitypes.DeadLetterAdvice{
 		Text:   "They are not change events, so set cdc.format to append to keep each as a row.",
 		Repair: strings.Join(lines, "\n"),
 	}
 }
 
 // adviseOnWindows returns the advice for a windowed topic. Its commands are comments if they could give stored rows other keys.
-func (d *DeadLetters) adviseOnWindows(ctx context.Context, cfg *config.Sink, all *letters.Letters, topic string) letter.Advice {
+func (d *DeadLetters) adviseOnWindows(ctx context.Context, cfg *config.Sink, all *letters.Letters, topic string) apitypes.DeadLetterAdvice {
 	const text = "Their keys end in a time, as in a windowed table of ksqlDB or Kafka Streams."
 	effect := "To keep the latest row of each window, use cdc.format=debezium-flat and key.converter=" + config.ByteArrayConverter + "."
 
@@ -191,7 +191,7 @@ func (d *DeadLetters) adviseOnWindows(ctx context.Context, cfg *config.Sink, all
 		repair = "# If every record of the topic is a window: " + strings.Join(lines, " && ")
 	}
 
-	return letter.Advice{Text: text, Repair: notice.Advise(repair, effect)}
+	return apitypes.DeadLetterAdvice{Text: text, Repair: notice.Advise(repair, effect)}
 }
 
 // mayHaveRows reports whether any record of a topic may have reached silver.

@@ -13,9 +13,9 @@ import (
 	"uuid"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/notice/phrase"
 	"sluice.io/sluice/internal/sys/delay"
@@ -75,10 +75,11 @@ func (d *DeadLetters) board(c cluster.Connector) notice.Board {
 }
 
 // ListLetters describes the selected letters, with the places of up to limit records for each reason.
-func (d *DeadLetters) ListLetters(ctx context.Context, c cluster.Connector, s letter.Selection, limit int) (letter.Report, error) {
+func (d *DeadLetters) ListLetters(ctx context.Context, c cluster.Connector, s apitypes.DeadLetterSelection,
+	limit int) (apitypes.DeadLetterReport, error) {
 	book, table, err := d.book(ctx, c)
 	if err != nil {
-		return letter.Report{}, err
+		return apitypes.DeadLetterReport{}, err
 	}
 
 	l, err := d.read(ctx, c, book, time.Now())
@@ -86,7 +87,7 @@ func (d *DeadLetters) ListLetters(ctx context.Context, c cluster.Connector, s le
 		err = d.checkSelection(c, l, s)
 	}
 	if err != nil {
-		return letter.Report{}, err
+		return apitypes.DeadLetterReport{}, err
 	}
 
 	report := l.Report(s, limit)
@@ -97,7 +98,7 @@ func (d *DeadLetters) ListLetters(ctx context.Context, c cluster.Connector, s le
 }
 
 // checkSelection returns an error if a selection names what cannot be meant.
-func (d *DeadLetters) checkSelection(c cluster.Connector, l *letters.Letters, s letter.Selection) error {
+func (d *DeadLetters) checkSelection(c cluster.Connector, l *letters.Letters, s apitypes.DeadLetterSelection) error {
 	list := notice.Command("sluice", "connector", "letters", c.Name)
 	for _, topic := range s.Topics {
 		if len(l.All.Of(topic)) == 0 && !slices.Contains(d.cs.topics(c.Name), topic) {
@@ -118,13 +119,14 @@ const countsAge, countsWait = time.Second, 500 * time.Millisecond
 
 // CountLetters returns the open letters of a connector, and those of each of its tasks. A partition task has those that could not be
 // decoded or transformed, and a table task the others. If the lake does not answer, the counts are the last known ones.
-func (d *DeadLetters) CountLetters(ctx context.Context, c cluster.Connector) (letter.Count, map[cluster.TaskID]letter.Count) {
+func (d *DeadLetters) CountLetters(ctx context.Context, c cluster.Connector) (apitypes.DeadLetterCount,
+	map[cluster.TaskID]apitypes.DeadLetterCount) {
 	ctx, cancel := context.WithTimeout(ctx, countsWait)
 	defer cancel()
 
 	book, _, err := d.book(ctx, c)
 	if err != nil {
-		return letter.Count{}, nil
+		return apitypes.DeadLetterCount{}, nil
 	}
 
 	l := book.Known(c.Name)
@@ -132,18 +134,18 @@ func (d *DeadLetters) CountLetters(ctx context.Context, c cluster.Connector) (le
 		l, _ = book.Read(ctx, c.Name, time.Now().Add(-countsAge)) // Run logs the error
 	}
 	if len(l.Open) == 0 {
-		return letter.Count{}, nil
+		return apitypes.DeadLetterCount{}, nil
 	}
 
-	explained := d.explain(c, l.Report(letter.Selection{State: letter.Open}, 0).Groups)
-	count := func(selects func(topic string, partition int32, stage string) bool) letter.Count {
+	explained := d.explain(c, l.Report(apitypes.DeadLetterSelection{State: apitypes.LettersOpen}, 0).Groups)
+	count := func(selects func(topic string, partition int32, stage string) bool) apitypes.DeadLetterCount {
 		n := l.Count(selects)
 		n.Reason = cmp.Or(explained[n.Reason], n.Reason)
 		return n
 	}
 
 	tasks, _ := d.cs.Cluster.Tasks(c.Name) // there are none if it was deleted meanwhile
-	byTask := map[cluster.TaskID]letter.Count{}
+	byTask := map[cluster.TaskID]apitypes.DeadLetterCount{}
 	for _, t := range tasks {
 		byTask[t.ID] = count(func(topic string, partition int32, stage string) bool {
 			if stage == string(connectors.StageApply) {
@@ -158,7 +160,7 @@ func (d *DeadLetters) CountLetters(ctx context.Context, c cluster.Connector) (le
 
 // DismissLetters dismisses those of the selected letters that are open, and returns their number. Tasks that have stopped at them
 // are restarted.
-func (d *DeadLetters) DismissLetters(ctx context.Context, c cluster.Connector, s letter.Selection) (n int64, err error) {
+func (d *DeadLetters) DismissLetters(ctx context.Context, c cluster.Connector, s apitypes.DeadLetterSelection) (n int64, err error) {
 	book, _, err := d.book(ctx, c)
 	if err != nil {
 		return 0, err
@@ -191,7 +193,7 @@ func (d *DeadLetters) DismissLetters(ctx context.Context, c cluster.Connector, s
 }
 
 // RetryLetters asks the table tasks to apply the selected letters, and returns the id of the retry.
-func (d *DeadLetters) RetryLetters(ctx context.Context, c cluster.Connector, s letter.Selection) (id string, err error) {
+func (d *DeadLetters) RetryLetters(ctx context.Context, c cluster.Connector, s apitypes.DeadLetterSelection) (id string, err error) {
 	book, _, err := d.book(ctx, c)
 	if err != nil {
 		return "", err
@@ -246,27 +248,27 @@ func (d *DeadLetters) RetryLetters(ctx context.Context, c cluster.Connector, s l
 }
 
 // AwaitRetry waits until a retry has ended, or for a while. The outcome of one that has ended can be read once.
-func (d *DeadLetters) AwaitRetry(ctx context.Context, c cluster.Connector, id string) (letter.Retry, error) {
+func (d *DeadLetters) AwaitRetry(ctx context.Context, c cluster.Connector, id string) (apitypes.DeadLetterRetry, error) {
 	const polls, pause = 25, 200 * time.Millisecond
 	book, _, err := d.book(ctx, c)
 	if err != nil {
-		return letter.Retry{}, err
+		return apitypes.DeadLetterRetry{}, err
 	}
 
 	for i := 0; ; i++ {
 		l, err := book.Read(ctx, c.Name, time.Now())
 		if err != nil {
-			return letter.Retry{}, err
+			return apitypes.DeadLetterRetry{}, err
 		}
 
-		out := letter.Retry{ID: id, Done: true, Outcomes: []letter.Outcome{}}
+		out := apitypes.DeadLetterRetry{ID: id, Done: true, Outcomes: []apitypes.RetryOutcome{}}
 		for _, table := range slices.Sorted(maps.Keys(l.State.Retries)) {
 			switch r := l.State.Retries[table]; {
 			case r.ID != id:
 			case r.Outcome != nil:
 				out.Outcomes = append(out.Outcomes, *r.Outcome)
 			default:
-				out.Done, out.Outcomes = false, append(out.Outcomes, letter.Outcome{Table: table, Waits: d.waitsFor(c, table)})
+				out.Done, out.Outcomes = false, append(out.Outcomes, apitypes.RetryOutcome{Table: table, Waits: d.waitsFor(c, table)})
 			}
 		}
 

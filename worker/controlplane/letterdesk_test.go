@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/controlplane"
@@ -35,8 +35,8 @@ func (l *lakehouse) desk() *controlplane.DeadLetters {
 }
 
 // openIn selects the open letters of some topics, or those of all.
-func openIn(topics ...string) letter.Selection {
-	return letter.Selection{State: letter.Open, Topics: topics}
+func openIn(topics ...string) apitypes.DeadLetterSelection {
+	return apitypes.DeadLetterSelection{State: apitypes.LettersOpen, Topics: topics}
 }
 
 // noticed returns the tables and topics for which the sink s has notices of a kind.
@@ -108,7 +108,7 @@ func TestRetriesAndDismissalsConcernOnlyTheSelectedLetters(t *testing.T) {
 		id := expect.Must(desk.RetryLetters(ctx, c, openIn("t")))
 		expect.Prints(t, l.noticed(letters.KindRetry), "[silver/t]")
 		expect.Equal(t, expect.Must(desk.AwaitRetry(ctx, c, id)),
-			letter.Retry{ID: id, Outcomes: []letter.Outcome{{Table: "silver/t", Waits: "its task is RUNNING"}}})
+			apitypes.DeadLetterRetry{ID: id, Outcomes: []apitypes.RetryOutcome{{Table: "silver/t", Waits: "its task is RUNNING"}}})
 	})
 }
 
@@ -158,7 +158,7 @@ func TestAdviceFollowsTheConfigurationAndNotTheStoredReason(t *testing.T) {
 	for _, g := range report.Groups {
 		commands, _, _ := strings.Cut(report.Advice[g.Topic].Repair, "#")
 		expect.Equal(t, commands, pasted[g.Topic])
-		expect.Equal(t, g.Reason, letter.PlainRecord)
+		expect.Equal(t, g.Reason, apitypes.PlainRecordReason)
 	}
 }
 

@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/silver/admin"
@@ -27,38 +27,38 @@ func (cs *Connectors) Rebuild(ctx context.Context, c cluster.Connector, path str
 	if err != nil {
 		return "", err
 	}
-	answer, err := cs.rebuildIn(ctx, lake, rebuild.Request{Table: path, Connector: c.Name})
+	answer, err := cs.rebuildIn(ctx, lake, apitypes.RebuildRequest{Table: path, Connector: c.Name})
 	return answer.Message, err
 }
 
 // RebuildTable makes the writer of a table rebuild it, with the settings of the request. A dry run makes the same checks.
-func (cs *Connectors) RebuildTable(ctx context.Context, r rebuild.Request) (rebuild.Answer, error) {
+func (cs *Connectors) RebuildTable(ctx context.Context, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	lake, _, err := cs.named(ctx, r.Lake)
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	return cs.rebuildIn(ctx, lake, r)
 }
 
 // rebuildIn serves every request to rebuild a table.
-func (cs *Connectors) rebuildIn(ctx context.Context, lake objstore.Bucket, r rebuild.Request) (rebuild.Answer, error) {
+func (cs *Connectors) rebuildIn(ctx context.Context, lake objstore.Bucket, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	r.DryRun = r.DryRun || r.Preview
 	if err := cs.awaitRemoval(ctx, lake, strings.Trim(r.Table, "/")); err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	table, c, err := cs.tableAndWriter(ctx, lake, r)
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	conn, err := able[class.Rebuilder](cs, c, "rebuilding tables")
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	window := cluster.RollbackWindowOf(cs.Cluster) // The request may narrow it.
 
-	var answer rebuild.Answer
+	var answer apitypes.RebuildAnswer
 	switch {
 	case r.Undo:
 		answer, err = cs.undoRebuild(ctx, c, table, r)
@@ -71,7 +71,7 @@ func (cs *Connectors) rebuildIn(ctx context.Context, lake objstore.Bucket, r reb
 	}
 
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	answer.Connector = c.Name
@@ -88,35 +88,36 @@ func (cs *Connectors) rebuildIn(ctx context.Context, lake objstore.Bucket, r reb
 }
 
 // undoRebuild serves a request with Undo. table is nil if it does not exist.
-func (cs *Connectors) undoRebuild(ctx context.Context, c cluster.Connector, table *delta.Snapshot, r rebuild.Request,
-) (rebuild.Answer, error) {
+func (cs *Connectors) undoRebuild(ctx context.Context, c cluster.Connector, table *delta.Snapshot, r apitypes.RebuildRequest,
+) (apitypes.RebuildAnswer, error) {
 	if table == nil {
-		return rebuild.Answer{}, cluster.Errorf(cluster.ErrNotFound, "there is no table %s", r.Table)
+		return apitypes.RebuildAnswer{}, cluster.Errorf(cluster.ErrNotFound, "there is no table %s", r.Table)
 	}
 	if len(r.Settings) > 0 || r.DropRows || r.Preview {
-		return rebuild.Answer{}, class.Invalidf("undo cannot be combined with settings, drop_rows or a preview")
+		return apitypes.RebuildAnswer{}, class.Invalidf("undo cannot be combined with settings, drop_rows or a preview")
 	}
 
 	conn, err := able[class.RebuildUndoer](cs, c, "undoing rebuilds: its tables must always match their definition")
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	return conn.UndoRebuild(ctx, cs.Node, table, r)
 }
 
 // buildMissing restarts the tasks of a connector, which then create a table that does not exist.
-func (cs *Connectors) buildMissing(ctx context.Context, c cluster.Connector, r rebuild.Request) (rebuild.Answer, error) {
+func (cs *Connectors) buildMissing(ctx context.Context, c cluster.Connector, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	path := strings.Trim(r.Table, "/")
 	tasks, _ := cs.Cluster.Tasks(c.Name) // there are none if it was deleted meanwhile
 	i := slices.IndexFunc(tasks, func(t cluster.Task) bool { return t.ID.Kind == cluster.TableTask && t.ID.Table == path })
 	if i < 0 {
-		return rebuild.Answer{}, class.Invalidf("connector %s writes no table %s", c.Name, path)
+		return apitypes.RebuildAnswer{}, class.Invalidf("connector %s writes no table %s", c.Name, path)
 	}
 	if len(r.Settings) > 0 {
-		return rebuild.Answer{}, class.Invalidf("%s does not exist yet: set its properties with sluice connector put %s --patch", path, c.Name)
+		return apitypes.RebuildAnswer{}, class.Invalidf("%s does not exist yet: set its properties with sluice connector put %s --patch", path,
+			c.Name)
 	}
 
-	answer := rebuild.Answer{
+	answer := apitypes.RebuildAnswer{
 		Topics:  tasks[i].Topics,
 		Message: "The table does not exist yet. The tasks restart, and build it from all records in bronze.",
 	}
@@ -128,23 +129,23 @@ func (cs *Connectors) buildMissing(ctx context.Context, c cluster.Connector, r r
 }
 
 // CancelRebuild ends the rebuild of a table, and takes back the settings that were given to it. It succeeds if there is none.
-func (cs *Connectors) CancelRebuild(ctx context.Context, r rebuild.Request) (rebuild.Answer, error) {
+func (cs *Connectors) CancelRebuild(ctx context.Context, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	lake, _, err := cs.named(ctx, r.Lake)
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	table, c, err := cs.tableAndWriter(ctx, lake, r)
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	if table == nil {
-		return rebuild.Answer{}, cluster.Errorf(cluster.ErrNotFound, "there is no table %s in %s", r.Table, lake.URL())
+		return apitypes.RebuildAnswer{}, cluster.Errorf(cluster.ErrNotFound, "there is no table %s in %s", r.Table, lake.URL())
 	}
 
 	conn, err := able[class.RebuildCanceller](cs, c, "cancelling rebuilds: its tables must always match their definition")
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	answer, err := conn.CancelRebuild(ctx, cs.Node, table, r)
 	answer.Connector = c.Name
@@ -152,7 +153,8 @@ func (cs *Connectors) CancelRebuild(ctx context.Context, r rebuild.Request) (reb
 }
 
 // tableAndWriter returns the table of a request, or nil if it does not exist yet, and the connector that would rebuild it.
-func (cs *Connectors) tableAndWriter(ctx context.Context, lake objstore.Bucket, r rebuild.Request) (*delta.Snapshot, cluster.Connector,
+func (cs *Connectors) tableAndWriter(ctx context.Context, lake objstore.Bucket, r apitypes.RebuildRequest) (*delta.Snapshot,
+	cluster.Connector,
 	error) {
 	fail := func(err error) (*delta.Snapshot, cluster.Connector, error) { return nil, cluster.Connector{}, err }
 	path, err := tablePath(r.Table)
@@ -240,7 +242,7 @@ func (cs *Connectors) rebuilderOf(ctx context.Context, lake objstore.Bucket, pat
 // the settings give it this very path, and not one whose variables can stand for it.
 func (cs *Connectors) nextWriter(ctx context.Context, lake objstore.Bucket, path string, past []string, settings map[string]string,
 ) (name string, isNamed bool) {
-	patch := rebuild.Patch{}
+	patch := apitypes.ConfigPatch{}
 	for name, value := range settings {
 		if _, _, ok := config.SplitOverride(name); ok {
 			patch[name] = &value
@@ -249,7 +251,7 @@ func (cs *Connectors) nextWriter(ctx context.Context, lake objstore.Bucket, path
 
 	var matching, stopped string
 	for _, c := range cs.Cluster.Connectors() {
-		c.Config = rebuild.Patched(c.Config, patch)
+		c.Config = apitypes.Patched(c.Config, patch)
 		claims := cs.claims(c)
 		claimed := cs.claimsTable(ctx, claims, lake, path)
 		if claimed && len(patch) > 0 {

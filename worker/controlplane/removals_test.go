@@ -9,9 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/controlplane"
 	"sluice.io/sluice/worker/controlplane/controlplanetest"
@@ -61,9 +61,9 @@ func (p *planningLeader) Connectors() []cluster.Connector {
 }
 
 // anyPatch accepts all patches of a dry run.
-type anyPatch struct{ rebuild.Configurer }
+type anyPatch struct{ apitypes.Configurer }
 
-func (anyPatch) Validate(context.Context, string, rebuild.Patch) error { return nil }
+func (anyPatch) Validate(context.Context, string, apitypes.ConfigPatch) error { return nil }
 
 // A task that finishes a removed topic would take the request, and rebuild the table with the settings of the former sink.
 func TestARebuildHandsATableOverOnlyAfterItsRemovalIsPlanned(t *testing.T) {
@@ -107,7 +107,7 @@ func TestARebuildHandsATableOverOnlyAfterItsRemovalIsPlanned(t *testing.T) {
 				}
 				l.Answers.Cluster = leader
 
-				_, err := l.Answers.RebuildTable(t.Context(), rebuild.Request{
+				_, err := l.Answers.RebuildTable(t.Context(), apitypes.RebuildRequest{
 					Table:     "silver/moved",
 					Connector: "new",
 					Settings:  map[string]string{"topic.override.moved.silver.enabled": "true"},

@@ -13,8 +13,8 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/forecast"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
@@ -51,7 +51,7 @@ type samplePreview struct {
 type recordFate struct {
 	Partition int32 `json:"partition"`
 	Offset    int64 `json:"offset"`
-	forecast.Outcome
+	apitypes.ForecastOutcome
 	Detail string `json:"detail,omitempty"`
 }
 
@@ -131,11 +131,11 @@ func textTimestamps(columns []delta.Column, changes []connectors.Change) (names 
 }
 
 func (s *Sample) addVerdict(original *connectors.Record, verdict dryrun.Verdict) {
-	s.Preview.Fates = append(s.Preview.Fates, recordFate{original.Partition, original.Offset, verdict.Outcome, verdict.Detail})
+	s.Preview.Fates = append(s.Preview.Fates, recordFate{original.Partition, original.Offset, verdict.ForecastOutcome, verdict.Detail})
 	if r := verdict.Record; r != nil && r.Value != nil {
 		s.Record = &SampleRecord{r.Partition, r.Offset, r.Key, r.Value}
 	}
-	if verdict.Fate == forecast.DeadLetter {
+	if verdict.Fate == apitypes.FateDeadLetter {
 		s.Letters++
 		s.Reason = cmp.Or(s.Reason, verdict.Detail, "the records would "+verdict.Reason)
 	}

@@ -9,10 +9,10 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/sink"
@@ -124,8 +124,9 @@ func (*connector) Move(context.Context, class.Node, []class.Offset) error {
 }
 
 // Rebuild implements class.Rebuilder, for read models.
-func (c *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuildapi.Request) (rebuildapi.Answer, error) {
-	answer := rebuildapi.Answer{Topics: []string{c.Topic}}
+func (c *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r apitypes.RebuildRequest) (apitypes.RebuildAnswer,
+	error) {
+	answer := apitypes.RebuildAnswer{Topics: []string{c.Topic}}
 	path := table.Table().Path()
 	if len(r.Settings) > 0 || r.Preview {
 		return answer, class.Invalidf("a read model uses the properties of its event store: change them with sluice connector put %s --patch",

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/source/pipe"
@@ -378,7 +378,7 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 	if w.status.State == cluster.Failed {
 		w.failure = failure{node: w.status.Node, trace: w.status.Trace, since: w.since}
 	}
-	if w.running && strings.HasPrefix(w.status.Trace, rebuild.Waiting) {
+	if w.running && strings.HasPrefix(w.status.Trace, apitypes.WaitingForRebuild) {
 		w.blockedAt = now
 	}
 

@@ -7,11 +7,11 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
@@ -27,7 +27,7 @@ func TestABlockedTableHasTimeToFindItsConflictAgainAfterAMove(t *testing.T) {
 	w := &watch{since: now.Add(-time.Hour), running: true, stored: stored{confirmed: true}}
 	w.status.State = cluster.Running
 	w.status.Node = "n1"
-	w.status.Trace = rebuild.Waiting + "silver/t"
+	w.status.Trace = apitypes.WaitingForRebuild + "silver/t"
 	w.judge(now, limit)
 
 	w.status.Node = "n2"
@@ -76,9 +76,10 @@ func TestTheVerdictOnAnOverdueTask(t *testing.T) {
 		isStalled bool
 		reason    string
 	}{
-		"it was just blocked":       {watch{stored: confirmed, blockedAt: now}, false, "records are waiting"},
-		"and its node is silent":    {watch{stored: confirmed, blockedAt: now, silent: true}, true, "waiting, but"},
-		"its trace is outdated":     {watch{stored: confirmed, status: cluster.TaskStatus{Trace: rebuild.Waiting}}, true, "waiting, but"},
+		"it was just blocked":    {watch{stored: confirmed, blockedAt: now}, false, "records are waiting"},
+		"and its node is silent": {watch{stored: confirmed, blockedAt: now, silent: true}, true, "waiting, but"},
+		"its trace is outdated": {watch{stored: confirmed, status: cluster.TaskStatus{Trace: apitypes.WaitingForRebuild}}, true,
+			"waiting, but"},
 		"it has missed its turns":   {watch{stored: confirmed, awaitsTurn: true, running: true}, false, missedTurns},
 		"and no longer runs":        {watch{stored: confirmed, awaitsTurn: true}, true, "waiting, but"},
 		"and was stalled before":    {watch{stored: confirmed, awaitsTurn: true, running: true, verdict: Verdict{Stalled: true}}, true, "but"},

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -69,7 +69,7 @@ func TestTheBacklogOfATableThatNeedsARebuildIsAbandoned(t *testing.T) {
 	for path, want := range map[string]string{"silver/gone": "its table needs a rebuild", "silver/kept": "merges"} {
 		s := newRemovalScene(t)
 		s.createTables()
-		s.board.Raise(notice.Notice{Key: rebuild.NoticeKey(rebuild.KindNeeded, path)})
+		s.board.Raise(notice.Notice{Key: apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, path)})
 		expect.Contains(t, s.plan(), want)
 	}
 }

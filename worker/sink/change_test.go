@@ -11,9 +11,7 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
@@ -59,13 +57,13 @@ func TestTheSettingsOfATableThatASourceHoldsBackAreNotUnused(t *testing.T) {
 func TestRebuildOfARemovedTopicLosesItsNotice(t *testing.T) {
 	board := &notice.List{}
 	for _, path := range []string{"silver/kept", "silver/removed"} {
-		board.Raise(notice.Notice{Key: rebuild.NoticeKey(rebuild.KindRunning, path)})
+		board.Raise(notice.Notice{Key: apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, path)})
 	}
 
 	s := &connector{Sink: &config.Sink{Name: "c"}}
 	node := class.Node{Cluster: boards{byName: map[string]*notice.List{"c": board}}}
 	s.endFormerRebuilds(node, []cluster.Task{{ID: cluster.TaskID{Kind: cluster.TableTask, Table: "silver/kept"}}})
-	if open := board.Keys(rebuild.KindRunning); len(open) != 1 || open[0].Table != "silver/kept" {
+	if open := board.Keys(apitypes.KindRebuildRunning); len(open) != 1 || open[0].Table != "silver/kept" {
 		t.Errorf("the open notices are %v", open)
 	}
 }
@@ -120,7 +118,7 @@ func TestValidationWarnsOfATableThatBronzeDoesNotListYet(t *testing.T) {
 		s := newEmptyScene(t, hides).play(c.history)
 		records := s.progressOf("t")
 		if c.hasRecords {
-			s.storeInBronze("t", letter.Place{})
+			s.storeInBronze("t", apitypes.RecordPlace{})
 		}
 		if c.isMerged {
 			s.addTxn(records, layout.LedgerApp("c", "s/${table}"), expect.Must(records.Snapshot(t.Context())).Version)

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/generation"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
@@ -85,7 +85,7 @@ func isRefetchedForUndo(board notice.Board, cfg *config.Sink, offsets *delta.Sna
 	}
 
 	isOfTopic := func(k notice.Key) bool { return config.PathMatches(cfg.SilverTable(topic), k.Table) }
-	return slices.ContainsFunc(board.Keys(rebuildapi.KindRunning), isOfTopic)
+	return slices.ContainsFunc(board.Keys(apitypes.KindRebuildRunning), isOfTopic)
 }
 
 // EndClosedGap ends the notice about the missing records of a topic if its table has no such gap. A GapWatch would do that only later.

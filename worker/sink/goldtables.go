@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/sink/goldimpact"
 )
@@ -32,7 +32,7 @@ func (s *connector) goldWarnings(ctx context.Context, n class.Node, change goldi
 }
 
 // warnOfGold adds those warnings to the answer of a rebuild, each on its own line.
-func (s *connector) warnOfGold(ctx context.Context, n class.Node, answer *rebuild.Answer) {
+func (s *connector) warnOfGold(ctx context.Context, n class.Node, answer *apitypes.RebuildAnswer) {
 	next, _ := config.Parse(answer.Config, s.defaults) // The rebuild has checked it.
 	change := goldimpact.Change{Before: s.Sink, Next: next, Topics: answer.Topics}
 	for _, table := range answer.Tables {

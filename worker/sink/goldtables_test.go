@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/sink/goldimpact"
@@ -31,8 +31,8 @@ func (c goldCluster) Connectors() (all []cluster.Connector) {
 // newGoldScene returns a scene with the tables s/t and s/u, whose key is n. The table s/away cannot be read.
 func newGoldScene(t *testing.T, settings string, queries ...string) (*scene, *storetest.Bucket) {
 	s := newEmptyScene(t, "cdc.format=auto silver.keys=n silver.path=s/${topic} "+settings)
-	s.receive("s/t", "t", 1, letter.Place{}, letter.Place{Partition: 1})
-	s.receive("s/u", "u", 1, letter.Place{})
+	s.receive("s/t", "t", 1, apitypes.RecordPlace{}, apitypes.RecordPlace{Partition: 1})
+	s.receive("s/u", "u", 1, apitypes.RecordPlace{})
 
 	lake := storetest.Wrap(s.lake).Fail(storetest.Any, "s/away/", objstore.ErrPermission)
 	s.lake = lake

@@ -3,7 +3,7 @@ package sink
 import (
 	"testing"
 
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/layout"
 )
@@ -15,13 +15,13 @@ func TestASnapshotResolvesDeadLettersOnceItsTableOrItsTaskHasMergedIt(t *testing
 		s := newFilledScene(t, settings+"silver.keys=n")
 		expect.Equal(t, s.hasMergedAll("t"), true, settings)
 
-		version := s.storeInBronze("t", letter.Place{Offset: 1})
+		version := s.storeInBronze("t", apitypes.RecordPlace{Offset: 1})
 		expect.Equal(t, s.hasMergedAll("t"), false, settings)
 
 		s.addTxn(s.progressOf("t"), layout.LedgerApp("c", s.sink.SilverPath), version)
 		expect.Equal(t, s.hasMergedAll("t"), settings == routed, settings)
 
-		s.storeInBronze("t", letter.Place{Partition: 1, Offset: 1})
+		s.storeInBronze("t", apitypes.RecordPlace{Partition: 1, Offset: 1})
 		expect.Equal(t, s.hasMergedAll("t"), false, settings)
 	}
 }
@@ -35,7 +35,7 @@ func TestAVersionWithoutRecordsDoesNotKeepDeadLettersOpen(t *testing.T) {
 		s.addTxn(s.progressOf("t"), "maintenance", 1)
 		expect.Equal(t, s.hasMergedAll("t"), true, settings)
 
-		s.storeInBronze("t", letter.Place{Partition: 2})
+		s.storeInBronze("t", apitypes.RecordPlace{Partition: 2})
 		expect.Equal(t, s.hasMergedAll("t"), false, settings)
 	}
 }

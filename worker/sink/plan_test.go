@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/class"
 )
@@ -91,7 +91,7 @@ func TestAPlanKeepsTheNoticesOfItsConfigurationUpToDate(t *testing.T) {
 	s.startBroker()
 	for _, key := range []notice.Key{
 		{Kind: kindGap, Table: "gone"}, {Kind: kindEmptied, Table: "gone", Subject: "a"}, {Kind: "column-held", Table: "gone", Subject: "a"},
-		unfinishedKey("t"), rebuild.NoticeKey(rebuild.KindRunning, "gone"),
+		unfinishedKey("t"), apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, "gone"),
 	} {
 		s.board.Raise(notice.Notice{Key: key})
 	}

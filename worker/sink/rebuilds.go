@@ -7,10 +7,10 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/sink/rebuild"
 )
@@ -24,18 +24,20 @@ func (s *connector) rebuilder() *rebuild.Sink {
 }
 
 // Rebuild implements class.Rebuilder.
-func (s *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuildapi.Request) (rebuildapi.Answer, error) {
+func (s *connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r apitypes.RebuildRequest) (apitypes.RebuildAnswer,
+	error) {
 	return s.rebuilder().Rebuild(ctx, n, table, r)
 }
 
 // CancelRebuild implements class.RebuildCanceller.
-func (s *connector) CancelRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuildapi.Request,
-) (rebuildapi.Answer, error) {
+func (s *connector) CancelRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r apitypes.RebuildRequest,
+) (apitypes.RebuildAnswer, error) {
 	return s.rebuilder().Cancel(ctx, n, table, r)
 }
 
 // UndoRebuild implements class.RebuildUndoer.
-func (s *connector) UndoRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuildapi.Request) (rebuildapi.Answer, error) {
+func (s *connector) UndoRebuild(ctx context.Context, n class.Node, table *delta.Snapshot,
+	r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	return s.rebuilder().Undo(ctx, n, table, r)
 }
 
@@ -46,7 +48,7 @@ func (s *connector) endFormerRebuilds(n class.Node, tasks []cluster.Task) {
 		return
 	}
 
-	notice.ClearIf(n.Cluster.Board(s.Name, s.agreed.Version), rebuildapi.KindRunning, func(k notice.Key) bool {
+	notice.ClearIf(n.Cluster.Board(s.Name, s.agreed.Version), apitypes.KindRebuildRunning, func(k notice.Key) bool {
 		return !slices.ContainsFunc(tasks, func(t cluster.Task) bool { return rebuild.MayMerge(t, k.Table) })
 	})
 }

@@ -12,14 +12,13 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
@@ -342,7 +341,7 @@ func TestTheNoticeOfARebuildStaysWhileItsTableMayGetATask(t *testing.T) {
 	} {
 		s := newScene(t, "")
 		s.sink.agreed.Removals = []cluster.Removal{{Config: s.with("topics=t,u,v").agreed.Config, Topics: c.finishing, Finishing: c.finishing}}
-		s.raise(rebuild.KindRunning)
+		s.raise(apitypes.KindRebuildRunning)
 		s.sink.endFormerRebuilds(s.node, c.tasks)
 		expect.Equal(t, len(s.board.All()), c.want, name)
 	}
@@ -363,7 +362,7 @@ func TestARemovalBringsBackNoneOfTheDroppedTablesOfATopic(t *testing.T) {
 
 	for dropped, want := range map[string]string{"s/b/": "its table does not exist", "s/c/": "its table does not exist", "s/d/": ""} {
 		s := newFilledScene(t, routed)
-		s.storeInBronze("v", letter.Place{Offset: 7})
+		s.storeInBronze("v", apitypes.RecordPlace{Offset: 7})
 		for o, err := range s.lake.List(t.Context(), dropped, "") {
 			expect.NoError(t, errors.Join(err, s.lake.Delete(t.Context(), o.Key)))
 		}

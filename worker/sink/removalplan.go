@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
 )
@@ -230,7 +230,7 @@ func (p *removalPlan) reasonToAbandon(topic removedTopic, left backlog) string {
 		return left.obstacle
 	case topic.finishing && status.State == cluster.Failed && !status.MayRun():
 		return "the task that merged them has failed"
-	case slices.ContainsFunc(p.board.Keys(rebuild.KindNeeded), isOfTopic):
+	case slices.ContainsFunc(p.board.Keys(apitypes.KindRebuildNeeded), isOfTopic):
 		return "its table needs a rebuild"
 	case !topic.finishing && left.isWholeTopic && len(p.otherTopics(topic)) > 0:
 		return topic.task.Table + " has other topics, and was rebuilt or had not begun to merge this one"

@@ -19,15 +19,14 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
@@ -133,18 +132,18 @@ func newFilledScene(t *testing.T, settings string) *scene {
 		path = "s/a"
 		s.addTxn(s.progressOf("u"), layout.Of(s.sink.Sink, "u").Mark("s/0"), 0)
 		for i, feed := range [][2]string{{"s/b", "u"}, {"s/b", "v"}, {"s/c", "v"}, {"s/d", "w"}} {
-			s.receive(feed[0], feed[1], 5, letter.Place{Partition: int32(2 + i)})
+			s.receive(feed[0], feed[1], 5, apitypes.RecordPlace{Partition: int32(2 + i)})
 		}
 	}
 
-	s.receive(path, "t", 1, letter.Place{}, letter.Place{Partition: 1})
-	s.receive(path, "u", 3, letter.Place{}, letter.Place{Offset: 1})
+	s.receive(path, "t", 1, apitypes.RecordPlace{}, apitypes.RecordPlace{Partition: 1})
+	s.receive(path, "u", 3, apitypes.RecordPlace{}, apitypes.RecordPlace{Offset: 1})
 	s.table = expect.Must(delta.Open(t.Context(), s.lake, path))
 	return s
 }
 
 // receive stores records of a topic, and merges them into a table. Their column n counts up from first.
-func (s *scene) receive(path, topic string, first int, places ...letter.Place) {
+func (s *scene) receive(path, topic string, first int, places ...apitypes.RecordPlace) {
 	ctx, cfg, of := s.t.Context(), s.sink.ForTopics(topic), layout.Of(s.sink.Sink, topic)
 	if of.HasManyTables() {
 		s.addTxn(s.progressOf(topic), of.Mark(path), 0)
@@ -169,7 +168,7 @@ func (s *scene) receive(path, topic string, first int, places ...letter.Place) {
 }
 
 // storeInBronze stores only the places of records, and returns the new version.
-func (s *scene) storeInBronze(topic string, places ...letter.Place) int64 {
+func (s *scene) storeInBronze(topic string, places ...apitypes.RecordPlace) int64 {
 	ctx, records := s.t.Context(), s.progressOf(topic)
 	base := records.Cached()
 	columns := schema.Schema{Fields: base.Schema().Fields[base.Schema().Index("topic"):][:3]}
@@ -218,7 +217,7 @@ func settingsIn(words string) map[string]string {
 }
 
 func (s *scene) raise(kind string) {
-	s.board.Raise(notice.Notice{Key: rebuild.NoticeKey(kind, s.table.Path())})
+	s.board.Raise(notice.Notice{Key: apitypes.RebuildNoticeKey(kind, s.table.Path())})
 }
 
 // play takes one step, which is "put SETTINGS", "stopped" or "zip missed". The last records that no event has had the excluded column zip.

@@ -3,7 +3,7 @@ package sink
 import (
 	"testing"
 
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -35,7 +35,7 @@ func TestANameIsKnownIfAnyTableOfAnyTopicHasIt(t *testing.T) {
 
 	for _, place := range []struct{ table, topic string }{{"s/1", "t"}, {"s/z", "v"}, {"s/z", "w"}} {
 		s := newFilledScene(t, routed).play("put silver.columns.computed={'rare':1}")
-		s.receive(place.table, place.topic, 9, letter.Place{Partition: 9})
+		s.receive(place.table, place.topic, 9, apitypes.RecordPlace{Partition: 9})
 		s.play("put silver.columns.computed=")
 		expect.Prints(t, s.with("silver.sort.by=rare").Check(t.Context(), s.node), "[]", place)
 	}

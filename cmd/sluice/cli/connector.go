@@ -13,7 +13,6 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/forecast"
 )
 
 func (a *app) connectorCommand() *cobra.Command {
@@ -371,7 +370,7 @@ type configReport struct {
 	Effects  []apitypes.Effect `json:"effects,omitempty"`
 	// Suggestions are only printed by validate, since other commands would repeat them with each change.
 	Suggestions []string           `json:"suggestions,omitempty"`
-	Sample      *forecast.Forecast `json:"sample,omitempty"`
+	Sample      *apitypes.Forecast `json:"sample,omitempty"`
 	Class       string             `json:"name"`
 	Configs     []struct {
 		Definition struct {

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"sluice.io/sluice/cmd/sluice/live"
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/notice/phrase"
 )
@@ -74,7 +74,7 @@ func retryWarnings(ctx context.Context, r *restClient, connector string) []strin
 	defer cancel()
 
 	l := lettersRequest{client: r, connector: connector}
-	var report letter.Report
+	var report apitypes.DeadLetterReport
 	if err := l.do(ctx, "GET", "", &report); err != nil { // The change has succeeded, and the status shows the letters too.
 		return nil
 	}
@@ -133,7 +133,7 @@ func (a *app) connectorLetters(client clientFunc) *cobra.Command {
 }
 
 func (a *app) listLetters(ctx context.Context, l lettersRequest) error {
-	var report letter.Report
+	var report apitypes.DeadLetterReport
 	if err := l.do(ctx, "GET", "", &report); err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (a *app) listLetters(ctx context.Context, l lettersRequest) error {
 			out = append(out, live.Wrap("  records: "+records, "    ", a.size().Width)...)
 		}
 
-		if advice, ok := report.Advice[g.Topic]; ok && g.State == letter.Open && letter.IsPlain(g.Reason) {
+		if advice, ok := report.Advice[g.Topic]; ok && g.State == apitypes.LettersOpen && apitypes.IsPlainRecordReason(g.Reason) {
 			out = append(out, "  "+advice.Text)
 			out = append(out, indented(indented(strings.Split(advice.Repair, "\n")))...)
 		}
@@ -185,13 +185,13 @@ func (a *app) dismissLetters(ctx context.Context, l lettersRequest) error {
 }
 
 // awaitRetry starts a retry and waits until it has ended, or until it waits for a task that does not run.
-func (a *app) awaitRetry(ctx context.Context, l lettersRequest) (retry letter.Retry, err error) {
-	stuck := func(o letter.Outcome) bool {
+func (a *app) awaitRetry(ctx context.Context, l lettersRequest) (retry apitypes.DeadLetterRetry, err error) {
+	stuck := func(o apitypes.RetryOutcome) bool {
 		return o.Waits != "" && !strings.HasPrefix(o.Waits, phrase.TaskIs+" RUNNING")
 	}
 
 	for said, stopped := "", 0; stopped < 2; { // a task that restarts gets a second round
-		retry = letter.Retry{}
+		retry = apitypes.DeadLetterRetry{}
 		if err := l.do(ctx, "POST", "/retry", &retry); err != nil || retry.Done {
 			return retry, err
 		}
@@ -201,7 +201,7 @@ func (a *app) awaitRetry(ctx context.Context, l lettersRequest) (retry letter.Re
 			stopped = 0
 		}
 
-		o := retry.Outcomes[slices.IndexFunc(retry.Outcomes, func(o letter.Outcome) bool { return o.Waits != "" })]
+		o := retry.Outcomes[slices.IndexFunc(retry.Outcomes, func(o apitypes.RetryOutcome) bool { return o.Waits != "" })]
 		if text := fmt.Sprintf("waiting for %s: %s. The retry continues if you stop this command", o.Table, o.Waits); text != said {
 			said = text
 			fmt.Fprintln(a.Err, text)
@@ -251,7 +251,7 @@ func (a *app) retryLetters(ctx context.Context, l lettersRequest) error {
 		_, err = fmt.Fprintln(a.Out, strings.Join(out, "\n"))
 	}
 
-	if err == nil && slices.ContainsFunc(retry.Outcomes, func(o letter.Outcome) bool {
+	if err == nil && slices.ContainsFunc(retry.Outcomes, func(o apitypes.RetryOutcome) bool {
 		return o.Waits != "" || o.Refused+o.Missing > 0 || len(o.Rebuilds) > 0
 	}) {
 		return foundError{errors.New("some dead letters are not resolved")}

@@ -3,13 +3,16 @@ package cli
 import (
 	"testing"
 
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 func TestARetryNamesItsTablesByAPatternAndTheRecordsThatAreGone(t *testing.T) {
 	t.Parallel()
 
-	retry := letter.Retry{Done: true, Outcomes: []letter.Outcome{{Table: "silver/${schema}/${table}", Resolved: 2, Missing: 1}}}
+	retry := apitypes.DeadLetterRetry{
+		Done:     true,
+		Outcomes: []apitypes.RetryOutcome{{Table: "silver/${schema}/${table}", Resolved: 2, Missing: 1}},
+	}
 	n := newScriptedNode(script{"POST /sluice/v1/connectors/shop/letters/retry": {retry}})
 	wantParts(t, n.run(t, exitFound, "connector letters shop --retry"), "silver/*/*: 2 resolved 1 not in the lake")
 }

@@ -9,15 +9,14 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/forecast"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestASampleWithoutRowsIsTheFirstWarning(t *testing.T) {
 	t.Parallel()
 
-	sample := &forecast.Forecast{}
-	sample.Add("t", forecast.Outcome{Fate: forecast.DeadLetter, Reason: "be dead letters"})
+	sample := &apitypes.Forecast{}
+	sample.Add("t", apitypes.ForecastOutcome{Fate: apitypes.FateDeadLetter, Reason: "be dead letters"})
 	n := newScriptedNode(script{
 		"POST /connectors": {"{}"},
 		validationRoute:    {configReport{Sample: sample, Warnings: []string{apitypes.RevealWarning + "mail"}}},
@@ -63,7 +62,7 @@ func TestCreateWarnsOfATopicThatCannotBeRead(t *testing.T) {
 	const problem = "wages could not be sampled: the user needs the Read permission"
 	n := newScriptedNode(script{
 		"POST /connectors": {"{}"},
-		validationRoute:    {configReport{Sample: &forecast.Forecast{Problems: []string{problem}, Topics: []string{"wages"}, MoreTopics: 1}}},
+		validationRoute:    {configReport{Sample: &apitypes.Forecast{Problems: []string{problem}, Topics: []string{"wages"}, MoreTopics: 1}}},
 	})
 
 	wantParts(t, n.run(t, exitOK, "connector create shop topics=items,wages"), "warning: "+problem, "shop was created", "!skipped",

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"testing"
 
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 )
@@ -64,7 +64,7 @@ func TestAppendingWithALeftoverKeySaysHowToKeepEveryRecord(t *testing.T) {
 // advisedRebuild returns the rebuild that the open letters of a connector advise.
 func (o *operator) advisedRebuild(name string) string {
 	o.t.Helper()
-	var report letter.Report
+	var report apitypes.DeadLetterReport
 	if err := json.Unmarshal([]byte(o.run(0, "connector letters -o json "+name)), &report); err != nil {
 		o.t.Fatal(err)
 	}

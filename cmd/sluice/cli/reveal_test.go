@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/broker"
 )
 
@@ -72,7 +72,7 @@ func TestACancellationThatIsNotConfirmedLetsTheRebuildGoOn(t *testing.T) {
 
 	s.zeroFirstFile("bronze/shop.a") // This keeps the rebuild from finishing.
 
-	request := rebuild.Request{Settings: map[string]string{"silver.columns.mask": "mail"}}
+	request := apitypes.RebuildRequest{Settings: map[string]string{"silver.columns.mask": "mail"}}
 	if _, err := s.request("POST", "/sluice/v1/tables/silver%2Fshop.a/rebuild", request, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -46,7 +46,7 @@ func (s *shop) refusesRebuild(path string, want ...string) string {
 	for _, c := range []struct {
 		path string
 		body any
-	}{{route, nil}, {route, rebuild.Request{DryRun: true}}, {"/sluice/v1/connectors/shop/rebuild?table=" + path, nil}} {
+	}{{route, nil}, {route, apitypes.RebuildRequest{DryRun: true}}, {"/sluice/v1/connectors/shop/rebuild?table=" + path, nil}} {
 		if status, err := s.request("POST", c.path, c.body, nil); status != http.StatusBadRequest || !strings.Contains(out, err.Error()) {
 			s.t.Fatalf("%s %v answers %d, %v; the command says: %s", c.path, c.body, status, err, out)
 		}
@@ -121,9 +121,9 @@ func TestRebuildRoute(t *testing.T) {
 	const route = "/sluice/v1/tables/silver%2Fshop.a/rebuild"
 	settings := map[string]string{"silver.keys": "code"}
 
-	var plan rebuild.Answer
+	var plan apitypes.RebuildAnswer
 	id := s.snapshot(s.table("silver/shop.a")).Metadata.ID
-	status, err := s.request("POST", route, rebuild.Request{Settings: settings, TableID: id, DryRun: true}, &plan)
+	status, err := s.request("POST", route, apitypes.RebuildRequest{Settings: settings, TableID: id, DryRun: true}, &plan)
 	if status != http.StatusOK || plan.Connector != "shop" || !slices.Equal(plan.Topics, []string{"shop.a"}) ||
 		plan.Config["topic.override.shop.a.silver.keys"] != "code" {
 		t.Errorf("a dry run answers %d, %+v, %v", status, plan, err)
@@ -135,12 +135,13 @@ func TestRebuildRoute(t *testing.T) {
 		status int
 		want   string
 	}{
-		{route, rebuild.Request{TableID: "other"}, 400, "not the table with the id other"},
+		{route, apitypes.RebuildRequest{TableID: "other"}, 400, "not the table with the id other"},
 		{route, map[string]any{"dryrun": true}, 400, "dry_run"},
 		{route + "?dry_run=true", nil, 400, "in the request body"},
-		{route, rebuild.Request{Settings: map[string]string{"silver.kees": "id"}}, 400, "did you mean"},
-		{route, rebuild.Request{Settings: map[string]string{"silver.path": "x/${topic}"}}, 400, "would not write this table"},
-		{route, rebuild.Request{Settings: map[string]string{"topic.override.shop.b.silver.keys": "code"}}, 400, "does not feed this table"},
+		{route, apitypes.RebuildRequest{Settings: map[string]string{"silver.kees": "id"}}, 400, "did you mean"},
+		{route, apitypes.RebuildRequest{Settings: map[string]string{"silver.path": "x/${topic}"}}, 400, "would not write this table"},
+		{route, apitypes.RebuildRequest{Settings: map[string]string{"topic.override.shop.b.silver.keys": "code"}}, 400,
+			"does not feed this table"},
 		{"/sluice/v1/tables/bronze%2Fshop.a/rebuild", nil, 400, "not a Sluice silver table"},
 		{"/sluice/v1/tables/silver%2Fnone/rebuild", nil, 404, "no table silver/none"},
 	} {
@@ -160,7 +161,7 @@ func TestRebuildRoute(t *testing.T) {
 		t.Errorf("the configuration has changed: %v", props)
 	}
 
-	if status, err := s.request("POST", route, rebuild.Request{Settings: settings}, nil); status != http.StatusAccepted {
+	if status, err := s.request("POST", route, apitypes.RebuildRequest{Settings: settings}, nil); status != http.StatusAccepted {
 		t.Fatalf("%d, %v", status, err)
 	}
 	s.until("table info shop.a", `sluice.keys = \["code"\]`)
@@ -310,7 +311,8 @@ func TestCancelRebuild(t *testing.T) {
 	s.zeroFirstFile("bronze/shop.a")
 
 	for _, settings := range []map[string]string{{"silver.keys": "code", "silver.filter": "after.id>1"}, {"silver.filter": "after.id>9"}} {
-		if _, err := s.request("POST", "/sluice/v1/tables/silver%2Fshop.a/rebuild", rebuild.Request{Settings: settings}, nil); err != nil {
+		if _, err := s.request("POST", "/sluice/v1/tables/silver%2Fshop.a/rebuild", apitypes.RebuildRequest{Settings: settings},
+			nil); err != nil {
 			t.Fatal(err)
 		}
 	}

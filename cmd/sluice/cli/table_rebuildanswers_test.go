@@ -9,7 +9,6 @@ import (
 
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -29,7 +28,7 @@ func clicksPage(version int64, properties ...string) *tablePage {
 }
 
 // rebuildingNode returns a node that accepts a rebuild of silver/clicks, and shows some pages of that table in turn.
-func rebuildingNode(answer rebuild.Answer, pages ...any) *scriptedNode {
+func rebuildingNode(answer apitypes.RebuildAnswer, pages ...any) *scriptedNode {
 	answer.Connector = "web"
 	answer.Topics = []string{"clicks"}
 	answer.Message = "Accepted."
@@ -70,7 +69,7 @@ func TestARebuildOrAnUndoIsOnlyTriedUntilItIsConfirmed(t *testing.T) {
 		"--undo --yes":           {exitOK, `"undo":true`, "Accepted. `sluice connector status web` shows what that waits for"},
 		"--undo --yes -o json":   {exitOK, `"undo":true`, `"undone": false`},
 	} {
-		n := rebuildingNode(rebuild.Answer{OwnRows: true, Waits: true}, clicksPage(3))
+		n := rebuildingNode(apitypes.RebuildAnswer{OwnRows: true, Waits: true}, clicksPage(3))
 		wantParts(t, n.run(t, c.code, "table rebuild silver/clicks --connector web "+flags), c.printed, "warning: views change too")
 		expect.Equal(t, n.bodies[clicksRebuildRoute], `{"table_id":"uuid","connector":"web",`+c.request+"}", flags)
 	}
@@ -85,8 +84,8 @@ func TestTheResultOfAnUndoHasTheRowsOfTheRestoredTable(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			a, out := printingApp(format)
-			n := rebuildingNode(rebuild.Answer{}, clicksPage(4, rebuild.UndoProperty, "1"), clicksPage(5))
-			expect.NoError(t, a.undoRebuild(t.Context(), n.client(), clicksPage(3), rebuild.Request{Undo: true}, true))
+			n := rebuildingNode(apitypes.RebuildAnswer{}, clicksPage(4, apitypes.UndoProperty, "1"), clicksPage(5))
+			expect.NoError(t, a.undoRebuild(t.Context(), n.client(), clicksPage(3), apitypes.RebuildRequest{Undo: true}, true))
 			wantParts(t, out.String(), want)
 		})
 	}
@@ -97,7 +96,7 @@ func TestAnUndoIsAwaitedWhileItsTableAdvances(t *testing.T) {
 
 	// The command soon asks once a second, so each of these lasts for nearly two minutes.
 	staysAt := func(version int64) []any {
-		return slices.Repeat([]any{clicksPage(version, rebuild.UndoProperty, "1")}, 110)
+		return slices.Repeat([]any{clicksPage(version, apitypes.UndoProperty, "1")}, 110)
 	}
 
 	for name, c := range map[string]struct {
@@ -107,12 +106,12 @@ func TestAnUndoIsAwaitedWhileItsTableAdvances(t *testing.T) {
 		"slow, and with a restart": {slices.Concat(staysAt(4), staysAt(5), []any{errRestarting}, staysAt(6), []any{clicksPage(7)}), ""},
 		"the table stops changing": {staysAt(4), "`sluice connector status web` shows what it waits for: the table has not changed"},
 		"the node stays away":      {[]any{errRestarting}, "shows what it waits for: the node is restarting"},
-		"the undo is given up":     {[]any{clicksPage(4, rebuild.ReceiptProperty, "{}")}, "the table was not replaced"},
+		"the undo is given up":     {[]any{clicksPage(4, apitypes.RebuildReceiptProperty, "{}")}, "the table was not replaced"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			a, _ := printingApp("text")
-			n := rebuildingNode(rebuild.Answer{}, c.pages...)
-			expect.Error(t, a.undoRebuild(t.Context(), n.client(), clicksPage(3), rebuild.Request{Undo: true}, true), c.problem, name)
+			n := rebuildingNode(apitypes.RebuildAnswer{}, c.pages...)
+			expect.Error(t, a.undoRebuild(t.Context(), n.client(), clicksPage(3), apitypes.RebuildRequest{Undo: true}, true), c.problem, name)
 		})
 	}
 }
@@ -121,18 +120,18 @@ func TestAQuietTableIsAwaitedWhileItsSiblingAdvances(t *testing.T) {
 	t.Parallel()
 
 	for problem, versions := range map[string][]any{
-		"": {clicksPage(4, rebuild.UndoProperty, "1"), clicksPage(5, rebuild.UndoProperty, "1"), clicksPage(6)},
-		"silver/clicks: the undo is not complete yet": {clicksPage(4, rebuild.UndoProperty, "1")},
+		"": {clicksPage(4, apitypes.UndoProperty, "1"), clicksPage(5, apitypes.UndoProperty, "1"), clicksPage(6)},
+		"silver/clicks: the undo is not complete yet": {clicksPage(4, apitypes.UndoProperty, "1")},
 		"the table has not changed":                   {clicksPage(4), clicksPage(5)}, // The sibling is merely busy.
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			sevenMinutes := slices.Repeat([]any{clicksPage(4, rebuild.UndoProperty, "1")}, 420)
-			answer := rebuild.Answer{Undoes: true, Tables: []rebuild.Table{{Path: "silver/clicks"}, {Path: "silver/views"}}}
+			sevenMinutes := slices.Repeat([]any{clicksPage(4, apitypes.UndoProperty, "1")}, 420)
+			answer := apitypes.RebuildAnswer{Undoes: true, Tables: []apitypes.RebuildTable{{Path: "silver/clicks"}, {Path: "silver/views"}}}
 			n := rebuildingNode(answer, append(sevenMinutes, clicksPage(5))...)
 			n.answers["GET /sluice/v1/tables/silver/views"] = versions
 
 			a, _ := printingApp("text")
-			expect.Error(t, a.undoRebuild(t.Context(), n.client(), clicksPage(3), rebuild.Request{Undo: true}, true), problem)
+			expect.Error(t, a.undoRebuild(t.Context(), n.client(), clicksPage(3), apitypes.RebuildRequest{Undo: true}, true), problem)
 		})
 	}
 }
@@ -144,17 +143,17 @@ func TestTheUndoOfAStalledTopicIsNotAwaited(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var pages []any
 			for version := range int64(420) {
-				pages = append(pages, clicksPage(version, rebuild.UndoProperty, "1"))
+				pages = append(pages, clicksPage(version, apitypes.UndoProperty, "1"))
 			}
 
-			n := rebuildingNode(rebuild.Answer{Connector: "web", Undoes: true}, append(pages, clicksPage(420))...)
+			n := rebuildingNode(apitypes.RebuildAnswer{Connector: "web", Undoes: true}, append(pages, clicksPage(420))...)
 			n.answers["GET /connectors/web/status"] = []any{`{}`}
 			n.answers["GET /sluice/v1/connectors/web/health"] = []any{`{"health":"stalled"}`}
 			n.answers["GET /sluice/v1/connectors/web/tasks"] = []any{`[{"topic":"` + topic + `","trace":"no leader"},` +
 				`{"id":1,"kind":"table","table":"silver/clicks","topics":["clicks"]}]`}
 
 			a, _ := printingApp("text")
-			expect.Error(t, a.undoRebuild(t.Context(), n.client(), clicksPage(3), rebuild.Request{Undo: true}, true), problem)
+			expect.Error(t, a.undoRebuild(t.Context(), n.client(), clicksPage(3), apitypes.RebuildRequest{Undo: true}, true), problem)
 		})
 	}
 }
@@ -163,12 +162,12 @@ func TestOnlyAnUnansweredRequestMayHaveBegun(t *testing.T) {
 	t.Parallel()
 
 	var silence error = silenceError{"n1", io.EOF}
-	expect.Error(t, explainLostUndo(silence, rebuild.Request{}), "n1 has not answered (EOF), but the undo may have begun")
-	expect.Equal(t, explainLostUndo(silence, rebuild.Request{DryRun: true}), silence)
-	expect.Equal(t, explainLostUndo(errRestarting, rebuild.Request{}), errRestarting)
+	expect.Error(t, explainLostUndo(silence, apitypes.RebuildRequest{}), "n1 has not answered (EOF), but the undo may have begun")
+	expect.Equal(t, explainLostUndo(silence, apitypes.RebuildRequest{DryRun: true}), silence)
+	expect.Equal(t, explainLostUndo(errRestarting, apitypes.RebuildRequest{}), errRestarting)
 
-	expect.Error(t, explainLostRebuild(silence, rebuild.Request{}), "n1 has not answered (EOF), but the rebuild may have begun")
-	expect.Equal(t, explainLostRebuild(silence, rebuild.Request{DryRun: true}), silence)
+	expect.Error(t, explainLostRebuild(silence, apitypes.RebuildRequest{}), "n1 has not answered (EOF), but the rebuild may have begun")
+	expect.Equal(t, explainLostRebuild(silence, apitypes.RebuildRequest{DryRun: true}), silence)
 }
 
 func TestTheResultOfARebuildComesFromItsReceipt(t *testing.T) {
@@ -195,11 +194,11 @@ func TestTheResultOfARebuildComesFromItsReceipt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := rebuildingNode(rebuild.Answer{OwnRows: true}, clicksPage(4, rebuild.ReceiptProperty, c.receipt))
+				n := rebuildingNode(apitypes.RebuildAnswer{OwnRows: true}, clicksPage(4, apitypes.RebuildReceiptProperty, c.receipt))
 				n.answers["GET /connectors/web/status"] = []any{`{"connector":{"state":"` + c.state + `"}}`}
 
 				a, out := printingApp(c.format)
-				expect.NoError(t, a.rebuild(t.Context(), n.client(), clicksPage(3, rebuild.ReceiptProperty, "{}"), rebuild.Request{}))
+				expect.NoError(t, a.rebuild(t.Context(), n.client(), clicksPage(3, apitypes.RebuildReceiptProperty, "{}"), apitypes.RebuildRequest{}))
 				wantParts(t, out.String(), c.want...)
 			})
 		})
@@ -209,8 +208,8 @@ func TestTheResultOfARebuildComesFromItsReceipt(t *testing.T) {
 func TestWithoutAReceiptOnlyFewerRowsPointToDeadLetters(t *testing.T) {
 	t.Parallel()
 
-	expect.Equal(t, rebuiltText(rebuild.Answer{}, 5, 5, nil), "rebuilt from bronze: 5 rows. It had 5.")
-	expect.Contains(t, rebuiltText(rebuild.Answer{Connector: "web"}, 5, 4, nil), "4 rows. It had 5. `sluice connector letters web`")
+	expect.Equal(t, rebuiltText(apitypes.RebuildAnswer{}, 5, 5, nil), "rebuilt from bronze: 5 rows. It had 5.")
+	expect.Contains(t, rebuiltText(apitypes.RebuildAnswer{Connector: "web"}, 5, 4, nil), "4 rows. It had 5. `sluice connector letters web`")
 }
 
 func TestWhatShowsThatATableWasReplaced(t *testing.T) {
@@ -238,9 +237,9 @@ func TestAnAbandonedRebuildIsExplainedByTheNoticeOfItsOwnTable(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		n := newScriptedNode(script{"GET /sluice/v1/connectors/web/notices": {[]apitypes.Notice{
-			{Kind: rebuild.KindNeeded, Table: "silver/clicks"},
-			{Kind: rebuild.KindAbandoned, Table: "silver/clicks", Text: "cause", Repair: "fix"},
-			{Kind: rebuild.KindAbandoned, Table: "silver/views", Text: "other"},
+			{Kind: apitypes.KindRebuildNeeded, Table: "silver/clicks"},
+			{Kind: apitypes.KindRebuildAbandoned, Table: "silver/clicks", Text: "cause", Repair: "fix"},
+			{Kind: apitypes.KindRebuildAbandoned, Table: "silver/views", Text: "other"},
 		}}})
 
 		w := rebuildWatch{r: n.client(), before: clicksPage(3), connector: "web"}
@@ -252,6 +251,6 @@ func TestAnAbandonedRebuildIsExplainedByTheNoticeOfItsOwnTable(t *testing.T) {
 func TestADryRunFromBronzeDoesNotMentionTheTablesOwnRows(t *testing.T) {
 	t.Parallel()
 
-	n := rebuildingNode(rebuild.Answer{}, clicksPage(3, "sluice.bronze", "true"))
+	n := rebuildingNode(apitypes.RebuildAnswer{}, clicksPage(3, "sluice.bronze", "true"))
 	wantParts(t, n.run(t, exitOK, "table rebuild silver/clicks --dry-run"), "can be rebuilt. Nothing was changed.")
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/worker/silver/table"
 )
 
@@ -75,7 +75,7 @@ func TestCommitsDuringACopyDoNotCountAsItsSuccess(t *testing.T) {
 	pageAt := func(version int64, receipt string) *tablePage {
 		page := &tablePage{}
 		page.Version = version
-		page.Configuration = map[string]string{table.PropBronze: "false", rebuild.ReceiptProperty: receipt}
+		page.Configuration = map[string]string{table.PropBronze: "false", apitypes.RebuildReceiptProperty: receipt}
 		return page
 	}
 

@@ -8,19 +8,19 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/sys/delay"
 )
 
 // undoRebuild has a node undo the last rebuild of a table, and waits for the result. Without a confirmation, it only checks.
 //
 // page is the node's description of the table before the undo, with its version, its row count and its properties.
-func (a *app) undoRebuild(ctx context.Context, r *restClient, page *tablePage, request rebuild.Request, isConfirmed bool) error {
+func (a *app) undoRebuild(ctx context.Context, r *restClient, page *tablePage, request apitypes.RebuildRequest, isConfirmed bool) error {
 	asks := !request.DryRun && !isConfirmed
 	request.DryRun = request.DryRun || asks
 
-	var answer rebuild.Answer
+	var answer apitypes.RebuildAnswer
 	if _, err := r.do(ctx, "POST", page.route("/rebuild"), request, &answer); err != nil {
 		return explainLostUndo(err, request)
 	}
@@ -68,17 +68,17 @@ func (a *app) undoRebuild(ctx context.Context, r *restClient, page *tablePage, r
 }
 
 // isAlreadyUndone reports whether the undo of a sibling has left nothing to do.
-func isAlreadyUndone(page *tablePage, answer rebuild.Answer) bool {
-	return !answer.Undoes && len(answer.Topics) == 0 && page.Configuration[rebuild.UndoProperty] == ""
+func isAlreadyUndone(page *tablePage, answer apitypes.RebuildAnswer) bool {
+	return !answer.Undoes && len(answer.Topics) == 0 && page.Configuration[apitypes.UndoProperty] == ""
 }
 
-func describeWaitingUndo(answer rebuild.Answer, covered coverage) string {
+func describeWaitingUndo(answer apitypes.RebuildAnswer, covered coverage) string {
 	status := notice.Command("sluice", "connector", "status", answer.Connector)
 	return fmt.Sprintf(" `%s` shows what that waits for.%s", status, covered.list((*coveredTable).describeUndo))
 }
 
 // explainLostUndo rewords the error of a request to undo that a node may have received without answering.
-func explainLostUndo(err error, request rebuild.Request) error {
+func explainLostUndo(err error, request apitypes.RebuildRequest) error {
 	silence, isSilent := errors.AsType[silenceError](err)
 	if !isSilent || request.DryRun {
 		return err
@@ -107,14 +107,14 @@ func awaitUndo(ctx context.Context, w rebuildWatch) (*tablePage, error) {
 		}
 
 		answered = time.Now()
-		hasEnded := page.Configuration[rebuild.UndoProperty] == ""
-		switch failure := page.Configuration[rebuild.UndoFailureProperty]; {
+		hasEnded := page.Configuration[apitypes.UndoProperty] == ""
+		switch failure := page.Configuration[apitypes.UndoFailureProperty]; {
 		case hasEnded && failure != "":
 			return page, errors.New(failure)
 		case hasEnded:
 			// The table loses this property when the undo ends. If it still has the receipt, which records the result of the rebuild, the
 			// undo has not taken effect, and outcome looks for the reason in the notices.
-			return page, w.outcome(ctx, rebuild.ReceiptIn(page.Configuration) == nil)
+			return page, w.outcome(ctx, apitypes.RebuildReceiptIn(page.Configuration) == nil)
 		case time.Since(checked) > mostStart: // Other partitions may add rows while the undo waits for one that is stuck.
 			checked = answered
 			if err := w.checkUndoCanGoOn(ctx); err != nil {
@@ -141,7 +141,7 @@ func (w rebuildWatch) countSiblingCommits(ctx context.Context) (commits int64) {
 		if t.Path == w.before.Path {
 			continue
 		}
-		if page, err := askPage(ctx, w.r, w.before.Lake, t.Path); err == nil && page.Configuration[rebuild.UndoProperty] != "" {
+		if page, err := askPage(ctx, w.r, w.before.Lake, t.Path); err == nil && page.Configuration[apitypes.UndoProperty] != "" {
 			commits += page.Version
 		}
 	}

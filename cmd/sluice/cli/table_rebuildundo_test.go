@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 const undoVisits = "table rebuild silver/visits --undo "
@@ -130,7 +130,8 @@ func TestUndoIsRefusedWithItsReason(t *testing.T) {
 func TestUndoWithoutAnAnswerMayContinue(t *testing.T) {
 	silence := silenceError{base: "http://n1", err: io.EOF}
 	for _, isDryRun := range []bool{false, true} {
-		if err := explainLostUndo(silence, rebuild.Request{DryRun: isDryRun}); strings.Contains(err.Error(), "may have begun") == isDryRun {
+		if err := explainLostUndo(silence, apitypes.RebuildRequest{DryRun: isDryRun}); strings.Contains(err.Error(),
+			"may have begun") == isDryRun {
 			t.Errorf("dry run %t: %v", isDryRun, err)
 		}
 	}

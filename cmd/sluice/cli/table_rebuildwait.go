@@ -10,7 +10,6 @@ import (
 
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -104,7 +103,7 @@ func (w rebuildWatch) replaced(page *tablePage) bool {
 
 	// A table without bronze gets commits during its rebuild too, so only a new receipt shows that it was replaced.
 	if page.Configuration[table.PropBronze] == "false" {
-		return page.Configuration[rebuild.ReceiptProperty] != w.before.Configuration[rebuild.ReceiptProperty]
+		return page.Configuration[apitypes.RebuildReceiptProperty] != w.before.Configuration[apitypes.RebuildReceiptProperty]
 	}
 	return int64(len(since)) < page.Version-w.before.Version
 }
@@ -122,10 +121,10 @@ func (w rebuildWatch) outcome(ctx context.Context, replaced bool) error {
 			open[n.Kind] = n.Text + "\n" + n.Repair
 		}
 
-		if text := open[rebuild.KindAbandoned]; text != "" && !replaced {
+		if text := open[apitypes.KindRebuildAbandoned]; text != "" && !replaced {
 			return errors.New(text)
 		}
-		if replaced && open[rebuild.KindRunning] == "" && open[rebuild.KindNeeded] == "" {
+		if replaced && open[apitypes.KindRebuildRunning] == "" && open[apitypes.KindRebuildNeeded] == "" {
 			break
 		}
 		time.Sleep(100 * time.Millisecond)

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/sourcesink"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // Database is a database of a mirror, which gets a source and a sink.
@@ -177,7 +177,7 @@ func (d *Database) sink(lakeURL string) (declaration, error) {
 	sink := declaration{
 		name:     d.sinkName(),
 		defaults: map[string]string{},
-		config:   sourcesink.Config(d.name(), d.Source.Config["topic.prefix"]),
+		config:   apitypes.SourceSinkConfig(d.name(), d.Source.Config["topic.prefix"]),
 	}
 
 	delete(sink.config, config.TransactionsSourceKey) // keepTransactionsWhole sets it once the stored properties are known to allow it

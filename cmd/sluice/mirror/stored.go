@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/sourcesink"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // A start changes only the properties that the user gives. This file has what follows from that for the properties that the mirror derives.
@@ -57,7 +57,7 @@ func (m *Mirror) keepStored(d declaration, stored map[string]string) {
 	if db == nil {
 		return
 	}
-	for key := range sourcesink.Presets() {
+	for key := range apitypes.SourceSinkPresets() {
 		if _, given := db.Sink[key]; !given {
 			keep(key)
 		}
@@ -65,7 +65,7 @@ func (m *Mirror) keepStored(d declaration, stored map[string]string) {
 
 	_, namesTopics := db.Sink["topics"]
 	_, namesRegex := db.Sink["topics.regex"]
-	followsPrefix := slices.Contains(db.Source.Given, "topic.prefix") && strings.HasSuffix(stored["topics.regex"], sourcesink.AllTables)
+	followsPrefix := slices.Contains(db.Source.Given, "topic.prefix") && strings.HasSuffix(stored["topics.regex"], apitypes.AllSourceTables)
 	switch {
 	case namesTopics, namesRegex, followsPrefix:
 	case stored["topics"] != "":

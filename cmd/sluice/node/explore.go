@@ -11,8 +11,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/schemaregistry"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/forecast"
 )
 
 // serveExplorer shows topics, records and the tables of databases to those who set up a connector. Records are rows, and follow
@@ -39,8 +39,8 @@ func (n *Node) serveExplorer() {
 			_, err = client.Topics(ctx, topic)
 			return errors.Is(err, kafka.ErrAuthorization)
 		},
-		Forecast: func(ctx context.Context, sink *config.Sink) (*forecast.Forecast, error) {
-			return withOwnFormats(func(all *cdc.Registry) (*forecast.Forecast, error) { return n.connectors.Forecast(ctx, all, sink) })
+		Forecast: func(ctx context.Context, sink *config.Sink) (*apitypes.Forecast, error) {
+			return withOwnFormats(func(all *cdc.Registry) (*apitypes.Forecast, error) { return n.connectors.Forecast(ctx, all, sink) })
 		},
 		Sample: func(ctx context.Context, sink *config.Sink, topic string) (any, error) {
 			if n.o.Settings.Queries == "false" {

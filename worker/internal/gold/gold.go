@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
@@ -191,20 +191,22 @@ func (connector) Move(context.Context, class.Node, []class.Offset) error {
 }
 
 // Rebuild implements class.Rebuilder.
-func (g connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuild.Request) (rebuild.Answer, error) {
+func (g connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r apitypes.RebuildRequest) (apitypes.RebuildAnswer,
+	error) {
 	if len(r.Settings) > 0 || r.Preview {
-		return rebuild.Answer{}, class.Invalidf("a gold table uses the properties of its connector: change them with sluice connector put %s "+
-			"--patch", g.Name)
+		return apitypes.RebuildAnswer{}, class.Invalidf(
+			"a gold table uses the properties of its connector: change them with sluice connector put %s "+
+				"--patch", g.Name)
 	}
 	if r.DryRun {
-		return rebuild.Answer{}, nil
+		return apitypes.RebuildAnswer{}, nil
 	}
 
 	if err := gold.DiscardCheckpoint(ctx, table.Table()); err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	_, err := n.Cluster.Restart(ctx, g.Name, cluster.RestartOptions{IncludeTasks: true})
-	return rebuild.Answer{Message: "The task restarts. It runs the query over all rows, and corrects the table."}, err
+	return apitypes.RebuildAnswer{Message: "The task restarts. It runs the query over all rows, and corrects the table."}, err
 }
 
 // Lake implements class.Placer.

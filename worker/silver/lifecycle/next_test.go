@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/table/mergestate"
@@ -122,12 +122,12 @@ func TestNoticesFollowTheState(t *testing.T) {
 	}
 
 	board.Raise(BronzeIncomplete{}.Notice(table))
-	after(Opened{}, rebuild.KindAbandoned)
-	after(SourceMigrated{migration}, rebuild.KindRunning)
-	after(MigrationConflict{}, rebuild.KindNeeded)
+	after(Opened{}, apitypes.KindRebuildAbandoned)
+	after(SourceMigrated{migration}, apitypes.KindRebuildRunning)
+	after(MigrationConflict{}, apitypes.KindRebuildNeeded)
 	s = State{Pending: Rebuild} // as the next run reads it
-	after(Started{}, rebuild.KindNeeded, rebuild.KindRunning)
-	after(Opened{}, rebuild.KindRunning)
+	after(Started{}, apitypes.KindRebuildNeeded, apitypes.KindRebuildRunning)
+	after(Opened{}, apitypes.KindRebuildRunning)
 	after(Replaced{})
 }
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 )
 
 // Table identifies a table in notices and in the commands that they suggest.
@@ -21,7 +21,7 @@ func (t Table) CancelCommand() string {
 func (t Table) rebuildCommand() string { return notice.Rebuild(t.Lake, t.Path, t.Connector) }
 
 func (t Table) standing(kind, text, repair string) notice.Notice {
-	return notice.Notice{Key: rebuild.NoticeKey(kind, t.Path), Standing: true, Text: text, Repair: repair}
+	return notice.Notice{Key: apitypes.RebuildNoticeKey(kind, t.Path), Standing: true, Text: text, Repair: repair}
 }
 
 // Blocker is the event for which a table waits for an operator: a SettingsConflict or a MigrationConflict.
@@ -39,12 +39,12 @@ func (e SettingsConflict) Cause(path string) string {
 func (e SettingsConflict) notice(t Table) notice.Notice {
 	text := e.Cause(t.Path) + ", so it is not being updated. New records wait in bronze, or in Kafka if bronze does not store them."
 	if e.IsReverted {
-		return t.standing(rebuild.KindNeeded, text, notice.Advise(t.rebuildCommand()+" --undo",
+		return t.standing(apitypes.KindRebuildNeeded, text, notice.Advise(t.rebuildCommand()+" --undo",
 			"The properties of its last rebuild were set back, so undo the rebuild of this table too.",
 			"If that is no longer possible, run the command without --undo."))
 	}
 
-	return t.standing(rebuild.KindNeeded, text, notice.Advise(t.rebuildCommand(), "Or restore the previous value of "+e.Setting+"."))
+	return t.standing(apitypes.KindRebuildNeeded, text, notice.Advise(t.rebuildCommand(), "Or restore the previous value of "+e.Setting+"."))
 }
 
 // Cause implements Blocker.
@@ -56,13 +56,13 @@ func (e MigrationConflict) Cause(path string) string {
 }
 
 func (e MigrationConflict) notice(t Table) notice.Notice {
-	return t.standing(rebuild.KindNeeded, t.Path+" is not being updated, and its changes wait in the meantime. "+e.Text, e.Repair)
+	return t.standing(apitypes.KindRebuildNeeded, t.Path+" is not being updated, and its changes wait in the meantime. "+e.Text, e.Repair)
 }
 
 // Notice returns the notice of ReportRefusal. It stays open until the next rebuild begins, or an operator cancels this one.
 func (e BronzeIncomplete) Notice(t Table) notice.Notice {
 	return notice.Notice{
-		Key:     rebuild.NoticeKey(rebuild.KindAbandoned, t.Path),
+		Key:     apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, t.Path),
 		Reopens: true,
 		Repair:  notice.Advise(t.CancelCommand(), "This command reverts any properties that were set for the rebuild and clears this notice."),
 		Text:    fmt.Sprintf("%s was not rebuilt and keeps its rows, because %s.", t.Path, e.Reason),
@@ -72,7 +72,7 @@ func (e BronzeIncomplete) Notice(t Table) notice.Notice {
 // Notice returns the notice about an undo that has failed.
 func (e UndoFailed) Notice(t Table) notice.Notice {
 	return notice.Notice{
-		Key:     rebuild.NoticeKey(rebuild.KindAbandoned, t.Path),
+		Key:     apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, t.Path),
 		Reopens: true,
 		Repair:  notice.Advise(t.CancelCommand(), "This command clears this notice."),
 		Text:    e.Text,
@@ -84,8 +84,9 @@ func (s State) Report(board notice.Board, t Table, p Policy) {
 	switch s.Phase {
 	case Live, Filling:
 		if s.Undo != NoUndo {
-			board.Raise(t.standing(rebuild.KindRunning, "The last change of "+t.Path+" is being undone. The table has its old rows again, and "+
-				"the newer records are being fetched.", "# That waits while any table of the topic has the notice rebuild-needed."))
+			board.Raise(t.standing(apitypes.KindRebuildRunning,
+				"The last change of "+t.Path+" is being undone. The table has its old rows again, and "+
+					"the newer records are being fetched.", "# That waits while any table of the topic has the notice rebuild-needed."))
 		}
 	case Rebuilding:
 		repair := ""
@@ -97,22 +98,23 @@ func (s State) Report(board notice.Board, t Table, p Policy) {
 		if s.MayTakeRows {
 			changes = ""
 		}
-		board.Raise(t.standing(rebuild.KindRunning, t.Path+" is being rebuilt. Readers see the old table"+changes+
+		board.Raise(t.standing(apitypes.KindRebuildRunning, t.Path+" is being rebuilt. Readers see the old table"+changes+
 			" until the new one replaces it.", repair))
 	case AwaitingCopy:
-		board.Raise(t.standing(rebuild.KindRunning, t.Path+" is being recreated from a new snapshot, because the columns or the key of its "+
-			"source table have changed, or because that has no key. Readers see the old table, without new changes, until the new one is "+
-			"complete.", "# No action is needed. The source's status shows the progress."))
+		board.Raise(t.standing(apitypes.KindRebuildRunning,
+			t.Path+" is being recreated from a new snapshot, because the columns or the key of its "+
+				"source table have changed, or because that has no key. Readers see the old table, without new changes, until the new one is "+
+				"complete.", "# No action is needed. The source's status shows the progress."))
 	case Blocked:
 		board.Raise(s.Blocker.notice(t))
 	}
 
 	if s.Replacing() {
-		board.Clear(rebuild.NoticeKey(rebuild.KindAbandoned, t.Path))
+		board.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, t.Path))
 	} else if s.Undo == NoUndo {
-		board.Clear(rebuild.NoticeKey(rebuild.KindRunning, t.Path))
+		board.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, t.Path))
 	}
 	if s.opened && s.Phase != Blocked { // Until then, the conflict that an earlier run has found may still exist.
-		board.Clear(rebuild.NoticeKey(rebuild.KindNeeded, t.Path))
+		board.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, t.Path))
 	}
 }

@@ -16,10 +16,9 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/bans"
@@ -45,7 +44,7 @@ type Options struct {
 
 // Verdict says what becomes of one record.
 type Verdict struct {
-	forecast.Outcome
+	apitypes.ForecastOutcome
 	// Record lacks what was erased or must not be stored. It is nil if nothing of it may be shown.
 	Record  *connectors.Record
 	Changes []connectors.Change
@@ -63,7 +62,7 @@ type Result struct {
 	Table *Table
 	// Held has the held columns of all tables.
 	Held  []string
-	Topic forecast.Topic
+	Topic apitypes.TopicForecast
 	// MayLoseEvents means that records replace each other, although nothing shows that they are states of a row.
 	MayLoseEvents bool
 	// Leaks has a warning for each hidden column whose values are in the records' keys.
@@ -79,7 +78,7 @@ type rehearsal struct {
 	bans    *bans.Topic
 	guards  map[int32]*bans.Guard
 	// waiting has the outcome for the remaining records of each partition that has stopped.
-	waiting map[int32]forecast.Outcome
+	waiting map[int32]apitypes.ForecastOutcome
 	spares  *columnar.Spares
 	tables  map[string]*Table
 	last    *Table
@@ -154,7 +153,7 @@ func newRehearsal(o Options) (*rehearsal, error) {
 		decoder: decoder,
 		bans:    bans.NewTopic(guarding),
 		guards:  map[int32]*bans.Guard{},
-		waiting: map[int32]forecast.Outcome{},
+		waiting: map[int32]apitypes.ForecastOutcome{},
 		spares:  columnar.NewSpares(spareBytes),
 		tables:  map[string]*Table{},
 	}, nil
@@ -172,7 +171,7 @@ func (r *rehearsal) hidesColumns() bool {
 // try returns the verdict on the next record of a partition.
 func (r *rehearsal) try(ctx context.Context, original *connectors.Record) (Verdict, error) {
 	if outcome, waits := r.waiting[original.Partition]; waits {
-		return Verdict{Outcome: outcome}, nil
+		return Verdict{ForecastOutcome: outcome}, nil
 	}
 
 	record, changes, err := r.admit(ctx, original)
@@ -181,16 +180,16 @@ func (r *rehearsal) try(ctx context.Context, original *connectors.Record) (Verdi
 	}
 	if undecided, ok := errors.AsType[*bans.Undecided](err); ok {
 		r.waiting[original.Partition] = blocked(undecided.Error())
-		return Verdict{Outcome: r.waiting[original.Partition]}, nil
+		return Verdict{ForecastOutcome: r.waiting[original.Partition]}, nil
 	}
 
 	switch {
 	case err != nil:
 		return Verdict{}, err
 	case record == nil:
-		return Verdict{Outcome: erased}, nil
+		return Verdict{ForecastOutcome: erased}, nil
 	case !r.Config.SilverEnabled: // Its row is the one in bronze.
-		return Verdict{Outcome: becomesRow, Record: record}, nil
+		return Verdict{ForecastOutcome: becomesRow, Record: record}, nil
 	}
 
 	r.keys.Examine(original, record, changes)
@@ -237,7 +236,11 @@ func await(ctx context.Context, missing connectors.Awaited) error {
 }
 
 func (r *rehearsal) refuse(record *connectors.Record, dead connectors.DeadLetter) Verdict {
-	verdict := Verdict{Outcome: refusal(r.Config, r.Topic.Name, dead), Record: record, isPlain: letter.IsPlain(dead.Reason)}
+	verdict := Verdict{
+		ForecastOutcome: refusal(r.Config, r.Topic.Name, dead),
+		Record:          record,
+		isPlain:         apitypes.IsPlainRecordReason(dead.Reason),
+	}
 	if !verdict.isPlain { // The outcome says more than that reason.
 		verdict.Detail = dead.Reason
 	}
@@ -247,14 +250,14 @@ func (r *rehearsal) refuse(record *connectors.Record, dead connectors.DeadLetter
 // merge merges the changes of one record into their tables. The record becomes a row if any of them does.
 func (r *rehearsal) merge(ctx context.Context, record *connectors.Record, changes []connectors.Change) (Verdict, error) {
 	topic := layout.Of(r.Config, r.Topic.Name)
-	verdict := Verdict{Outcome: skipped("they contain no event"), Record: record, Changes: changes}
+	verdict := Verdict{ForecastOutcome: skipped("they contain no event"), Record: record, Changes: changes}
 	byTable := map[string][]connectors.Change{}
 
 	for i := range changes {
 		change := &changes[i]
 		switch {
 		case topic.HasManyTables() && (change.Kind == connectors.Control || change.Kind == connectors.Tombstone):
-			verdict.Outcome = outcomeOf(r.Config, change, silver.Result{})
+			verdict.ForecastOutcome = outcomeOf(r.Config, change, silver.Result{})
 		case topic.HasManyTables() && change.Source == nil:
 			reason := "silver.path is " + topic.Path() + ", but the event contains no table name"
 			return r.refuse(record, connectors.DeadLetter{Class: connectors.ClassIncomplete, Reason: reason}), nil
@@ -273,10 +276,10 @@ func (r *rehearsal) merge(ctx context.Context, record *connectors.Record, change
 		rowsBefore := table.rows()
 		merged, err := table.merge(ctx, byTable[path])
 		if conflict, ok := errors.AsType[*silver.Conflict](err); ok {
-			return Verdict{Outcome: blockedBy(conflict)}, nil
+			return Verdict{ForecastOutcome: blockedBy(conflict)}, nil
 		}
 		if errors.Is(err, silver.ErrPartition) {
-			return Verdict{Outcome: blocked("silver.partition.by does not fit their columns"), Changes: changes}, nil
+			return Verdict{ForecastOutcome: blocked("silver.partition.by does not fit their columns"), Changes: changes}, nil
 		}
 		if err != nil {
 			return Verdict{}, err
@@ -297,8 +300,8 @@ func (r *rehearsal) merge(ctx context.Context, record *connectors.Record, change
 				outcome = deletion(table.rows() - rowsBefore)
 			}
 
-			if verdict.Outcome != becomesRow {
-				verdict.Outcome = outcome
+			if verdict.ForecastOutcome != becomesRow {
+				verdict.ForecastOutcome = outcome
 			}
 		}
 	}

@@ -6,8 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/forecast"
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/notice/phrase"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
@@ -15,25 +14,25 @@ import (
 )
 
 var (
-	becomesRow = forecast.Outcome{Fate: forecast.Row}
-	updates    = forecast.Outcome{Fate: forecast.Update, Reason: "replace the row of an earlier record with the same key"}
+	becomesRow = apitypes.ForecastOutcome{Fate: apitypes.FateRow}
+	updates    = apitypes.ForecastOutcome{Fate: apitypes.FateUpdate, Reason: "replace the row of an earlier record with the same key"}
 	superseded = skipped("they are duplicates, or older than their rows")
-	deletes    = forecast.Outcome{Fate: forecast.Delete, Reason: "be treated as deletes, but remove no row of this sample"}
-	removes    = forecast.Outcome{Fate: forecast.Delete, Reason: "delete the row of an earlier record"}
-	marks      = forecast.Outcome{Fate: forecast.Delete, Reason: "add a row that is marked as deleted"}
+	deletes    = apitypes.ForecastOutcome{Fate: apitypes.FateDelete, Reason: "be treated as deletes, but remove no row of this sample"}
+	removes    = apitypes.ForecastOutcome{Fate: apitypes.FateDelete, Reason: "delete the row of an earlier record"}
+	marks      = apitypes.ForecastOutcome{Fate: apitypes.FateDelete, Reason: "add a row that is marked as deleted"}
 	erased     = skipped("their rows were erased")
 )
 
-func skipped(because string) forecast.Outcome {
-	return forecast.Outcome{Fate: forecast.Skipped, Reason: "be left out, because " + because}
+func skipped(because string) apitypes.ForecastOutcome {
+	return apitypes.ForecastOutcome{Fate: apitypes.FateSkipped, Reason: "be left out, because " + because}
 }
 
-func blocked(why string) forecast.Outcome {
-	return forecast.Outcome{Fate: forecast.Blocked, Reason: "wait for an operator: " + why}
+func blocked(why string) apitypes.ForecastOutcome {
+	return apitypes.ForecastOutcome{Fate: apitypes.FateBlocked, Reason: "wait for an operator: " + why}
 }
 
 // blockedBy returns the outcome for a table that has stopped. The conflict's own text has commands for a sink that exists.
-func blockedBy(conflict *silver.Conflict) forecast.Outcome {
+func blockedBy(conflict *silver.Conflict) apitypes.ForecastOutcome {
 	if conflict.IsHeld {
 		return blocked("the table needs a column awaiting review, such as its key (mask it, or list it in columns.approved as TOPIC.COLUMN)")
 	}
@@ -41,7 +40,7 @@ func blockedBy(conflict *silver.Conflict) forecast.Outcome {
 }
 
 // outcomeOf returns the outcome of a change that is no dead letter, given the result of merging its record.
-func outcomeOf(cfg *config.Sink, c *connectors.Change, merged silver.Result) forecast.Outcome {
+func outcomeOf(cfg *config.Sink, c *connectors.Change, merged silver.Result) apitypes.ForecastOutcome {
 	switch {
 	case c.Filtered:
 		return skipped("silver.filter or a transform drops them")
@@ -63,7 +62,7 @@ func outcomeOf(cfg *config.Sink, c *connectors.Change, merged silver.Result) for
 }
 
 // deletion returns the outcome of a delete by which its table has grown or shrunk.
-func deletion(growth int64) forecast.Outcome {
+func deletion(growth int64) apitypes.ForecastOutcome {
 	switch {
 	case growth < 0:
 		return removes
@@ -92,7 +91,7 @@ var advisedProperties = []string{
 }
 
 // refusal returns the outcome for a dead letter. The letter's own reason may quote the record, so only fixed texts are used.
-func refusal(cfg *config.Sink, topic string, dead connectors.DeadLetter) forecast.Outcome {
+func refusal(cfg *config.Sink, topic string, dead connectors.DeadLetter) apitypes.ForecastOutcome {
 	cause := cmp.Or(causes[dead.Class], dead.Class)
 	var advised []string
 	for _, property := range advisedProperties {
@@ -104,7 +103,7 @@ func refusal(cfg *config.Sink, topic string, dead connectors.DeadLetter) forecas
 	switch {
 	case dead.Record != nil && letters.IsWindowKey(dead.Record.Key) && WindowSettings(cfg, topic) != nil:
 		cause = "their keys are those of windows (give the topic its own sink, with " + notice.Command(WindowSettings(cfg, topic)...) + ")"
-	case letter.IsPlain(dead.Reason):
+	case apitypes.IsPlainRecordReason(dead.Reason):
 		cause = "they are not change events (set " + Property(cfg, topic, "cdc.format") + "=append to keep every record, or " +
 			Property(cfg, topic, "silver.keys") + " to keep the latest of each key)"
 	case strings.Contains(dead.Reason, phrase.Framed):
@@ -120,5 +119,5 @@ func refusal(cfg *config.Sink, topic string, dead connectors.DeadLetter) forecas
 	if cfg.ErrorsTolerance == "none" {
 		effect = "be dead letters and stop their task"
 	}
-	return forecast.Outcome{Fate: forecast.DeadLetter, Reason: effect + ", because " + cause}
+	return apitypes.ForecastOutcome{Fate: apitypes.FateDeadLetter, Reason: effect + ", because " + cause}
 }

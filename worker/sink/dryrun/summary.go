@@ -10,7 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/forecast"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice/phrase"
 	"sluice.io/sluice/worker/layout"
 )
@@ -75,9 +75,9 @@ func ChoosesKey(cfg *config.Sink) bool {
 
 // summarize sets Topic and MayLoseEvents from the verdicts, which must still have their records.
 func (r *rehearsal) summarize(ctx context.Context, result *Result) error {
-	counts := map[forecast.Outcome]int{}
+	counts := map[apitypes.ForecastOutcome]int{}
 	for _, verdict := range result.Verdicts {
-		counts[verdict.Outcome]++
+		counts[verdict.ForecastOutcome]++
 	}
 
 	topic := &result.Topic
@@ -161,7 +161,7 @@ func (r *rehearsal) formatOf(verdicts []Verdict) (string, error) {
 
 	formats := map[string]bool{}
 	for _, verdict := range verdicts {
-		if verdict.Outcome != becomesRow {
+		if verdict.ForecastOutcome != becomesRow {
 			continue
 		}
 

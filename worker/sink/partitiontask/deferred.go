@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/sink/rebuild/deferral"
 	"sluice.io/sluice/worker/sink/sinktask"
@@ -31,7 +31,7 @@ func watchDeferred(ctx context.Context, env *sinktask.TaskRun, group *sinktask.A
 
 // retryIfDeferred keeps a task from failing for good at a record that only the former properties may refuse.
 func retryIfDeferred(err error, deferred deferral.Tables) error {
-	if _, isStop := errors.AsType[*letter.Stop](err); !isStop || len(deferred) == 0 {
+	if _, isStop := errors.AsType[*apitypes.DeadLetterStop](err); !isStop || len(deferred) == 0 {
 		return err
 	}
 	return tableio.Retry(fmt.Errorf("the properties of a rebuild apply only when it is complete, so the task will try again: %w", err))

@@ -8,8 +8,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -83,7 +83,7 @@ func TestATaskTakesUpTheNewPropertiesWhenItsTableIsReplaced(t *testing.T) {
 }
 
 func TestOnlyARecordThatFormerPropertiesRefuseIsTriedAgain(t *testing.T) {
-	stop, deferred := tableio.Permanent(&letter.Stop{}), deferral.Tables{"s/a": {}}
+	stop, deferred := tableio.Permanent(&apitypes.DeadLetterStop{}), deferral.Tables{"s/a": {}}
 
 	expect.Equal(t, tableio.Transient(retryIfDeferred(stop, deferred)), true)
 	expect.Equal(t, tableio.Transient(retryIfDeferred(stop, nil)), false)

@@ -9,9 +9,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/sink/sinktest"
 )
@@ -49,7 +49,7 @@ func TestRunningPumpsCarryOutTheResetOfAnUndo(t *testing.T) {
 		r.Reset("t", map[int32]int64{2: 1})
 
 		for _, c := range []struct{ rebuilt, want string }{{"other/a", "3"}, {"s/a", "2 3"}} {
-			r.Notices.Raise(notice.Notice{Key: rebuild.NoticeKey(rebuild.KindRunning, c.rebuilt)})
+			r.Notices.Raise(notice.Notice{Key: apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, c.rebuilt)})
 			sinktest.Pass(3 * time.Second)
 			r.WantRows("s/a", c.want)
 		}

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 )
 
@@ -26,7 +26,7 @@ func watchResets(pumps []*pump) {
 	env, interval := first.env, max(recheckInterval(first.group.Lake), time.Second)
 	isOfTopic := func(k notice.Key) bool { return config.PathMatches(first.cfg.SilverTable(first.topic.Name), k.Table) }
 	env.Polls.Repeat(interval, func(ctx context.Context) (time.Duration, error) {
-		if slices.ContainsFunc(env.Notices.Keys(rebuild.KindRunning), isOfTopic) {
+		if slices.ContainsFunc(env.Notices.Keys(apitypes.KindRebuildRunning), isOfTopic) {
 			interruptIfReset(ctx, pumps)
 		}
 		return interval, nil

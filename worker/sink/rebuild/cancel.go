@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
-	rebuildapi "sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -22,17 +22,17 @@ import (
 )
 
 // Cancel ends the rebuild of a table and takes back its properties, or ends an undo that has not begun. It succeeds if there is neither.
-func (s *Sink) Cancel(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuildapi.Request) (rebuildapi.Answer, error) {
+func (s *Sink) Cancel(ctx context.Context, n class.Node, table *delta.Snapshot, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	named := &plan{connector: s, table: table, path: table.Table().Path(), cfg: s.Sink, existing: s.existingTopics(n, s.Sink, table)}
 	named.topics = TopicsOf(s.Sink, table, named.existing)
 	sc, err := named.readScope(ctx)
 	if err != nil {
-		return rebuildapi.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	stored, err := lifecycle.Read(ctx, named.lake(), named.path)
 	if err != nil {
-		return rebuildapi.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	rebuild := sc.unfinished()
@@ -72,28 +72,28 @@ func stop(ctx context.Context, lake objstore.Bucket, path string) (before lifecy
 }
 
 // cancelTable is Cancel for a rebuild that its topic does not record.
-func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to rebuildapi.Configurer) (rebuildapi.Answer, error) {
+func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to apitypes.Configurer) (apitypes.RebuildAnswer, error) {
 	s, path := named.connector, named.path
 	changes, _ := readFormerSettings(ctx, named.table, s.Agreed) // The rebuild must stop even so. revertSettings reports the error.
 	if err := s.checkConsent(ctx, changes, to); err != nil {
-		return rebuildapi.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	stored, hasReplaced, err := stop(ctx, named.lake(), path)
 	if err != nil {
-		return rebuildapi.Answer{}, errors.Join(err, restartTasks(ctx, n, s.Name, []string{path}, nil))
+		return apitypes.RebuildAnswer{}, errors.Join(err, restartTasks(ctx, n, s.Name, []string{path}, nil))
 	}
 
-	var answer rebuildapi.Answer
+	var answer apitypes.RebuildAnswer
 	switch {
 	case hasReplaced:
 		answer = tooLate(path)
 	case stored.Rebuilds():
 		answer.Message = "The rebuild of " + path + " is cancelled, and the table keeps its rows."
-	case slices.Contains(s.board(n).Keys(rebuildapi.KindAbandoned), rebuildapi.NoticeKey(rebuildapi.KindAbandoned, path)):
+	case slices.Contains(s.board(n).Keys(apitypes.KindRebuildAbandoned), apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, path)):
 		answer.Message = "The notice about the abandoned rebuild of " + path + " is cleared, and the table keeps its rows."
 	default:
-		answer = rebuildapi.Answer{Message: "No rebuild of " + path + " is under way.", FoundNone: true}
+		answer = apitypes.RebuildAnswer{Message: "No rebuild of " + path + " is under way.", FoundNone: true}
 	}
 
 	if err := historytime.Withdraw(ctx, named.table); err != nil {
@@ -105,7 +105,7 @@ func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to 
 	if err != nil {
 		err = named.reportUnreverted(n, err)
 	} else if len(patch) > 0 {
-		err = sc.forgetReversal(ctx, rebuildapi.Patched(s.Agreed.Config, patch))
+		err = sc.forgetReversal(ctx, apitypes.Patched(s.Agreed.Config, patch))
 	}
 
 	if stored.Rebuilds() {
@@ -118,7 +118,7 @@ func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to 
 
 // checkConsent returns an error if reverting a rebuild's changes needs a confirmation. It comes first, so that a user who declines still
 // has the rebuild.
-func (s *Sink) checkConsent(ctx context.Context, changes rebuildlog.Changes, to rebuildapi.Configurer) error {
+func (s *Sink) checkConsent(ctx context.Context, changes rebuildlog.Changes, to apitypes.Configurer) error {
 	if len(changes) == 0 || s.isFromFile() {
 		return nil
 	}
@@ -126,8 +126,8 @@ func (s *Sink) checkConsent(ctx context.Context, changes rebuildlog.Changes, to 
 }
 
 // tooLate returns the answer to the cancellation of a rebuild that has just finished.
-func tooLate(path string) rebuildapi.Answer {
-	return rebuildapi.Answer{Message: "The rebuild of " + path + " has already replaced the table.", FoundNone: true}
+func tooLate(path string) apitypes.RebuildAnswer {
+	return apitypes.RebuildAnswer{Message: "The rebuild of " + path + " has already replaced the table.", FoundNone: true}
 }
 
 // forgetReversal keeps the topics from taking the reverted properties for a change, whose undo would set the cancelled ones again.
@@ -145,8 +145,8 @@ func (sc *scope) forgetReversal(ctx context.Context, reverted map[string]string)
 
 func (s *Sink) clearNotices(n class.Node, paths ...string) {
 	for _, path := range paths {
-		s.board(n).Clear(rebuildapi.NoticeKey(rebuildapi.KindAbandoned, path))
-		s.board(n).Clear(rebuildapi.NoticeKey(rebuildapi.KindRunning, path))
+		s.board(n).Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, path))
+		s.board(n).Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, path))
 	}
 }
 
@@ -159,7 +159,7 @@ func (p *plan) reportUnreverted(n class.Node, cause error) error {
 	return fmt.Errorf("no rebuild of %s is under way any more, but its settings were not reverted: %w", p.path, cause)
 }
 
-func describeReverted(patch rebuildapi.Patch) string {
+func describeReverted(patch apitypes.ConfigPatch) string {
 	if len(patch) == 0 {
 		return ""
 	}
@@ -167,14 +167,14 @@ func describeReverted(patch rebuildapi.Patch) string {
 }
 
 // cancelTopics stops all tables of the unfinished rebuild, and returns their topics to the point before it.
-func (sc *scope) cancelTopics(ctx context.Context, n class.Node, named *plan, r rebuildapi.Request) (rebuildapi.Answer, error) {
+func (sc *scope) cancelTopics(ctx context.Context, n class.Node, named *plan, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	s, waiting := named.connector, slices.Sorted(maps.Keys(sc.unfinished().Waiting))
 	if err := s.checkConsent(ctx, s.inForce(sc.unfinished().Changes), r.Config); err != nil {
-		return rebuildapi.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	if !r.Reveal && slices.ContainsFunc(sc.topics, (*restorepoint.Status).MayBeOnlyCopy) {
 		if err := sc.refuseToReveal(ctx, n, named); err != nil {
-			return rebuildapi.Answer{}, err
+			return apitypes.RebuildAnswer{}, err
 		}
 	}
 
@@ -215,7 +215,7 @@ func (sc *scope) refuseToReveal(ctx context.Context, n class.Node, named *plan) 
 	awaitsFile := named.connector.isFromFile() && len(u.patch) > 0
 	if reveals := u.reveals(); len(reveals) > 0 && !awaitsFile {
 		return class.Invalidf("cancelling the rebuild of %s reverts %s, which reveals %s; %s", named.path,
-			cmp.Or(strings.Join(slices.Sorted(maps.Keys(u.patch)), ", "), "its rows"), strings.Join(reveals, ", "), rebuildapi.RevealAdvice)
+			cmp.Or(strings.Join(slices.Sorted(maps.Keys(u.patch)), ", "), "its rows"), strings.Join(reveals, ", "), apitypes.RevealAdvice)
 	}
 	return nil
 }
@@ -241,18 +241,19 @@ func (sc *scope) planCancel(ctx context.Context, n class.Node, named *plan) (*re
 }
 
 // takeBack reverts the properties and the rows of a rebuild whose tables are stopped.
-func (sc *scope) takeBack(ctx context.Context, n class.Node, named *plan, to rebuildapi.Configurer) (rebuildapi.Answer, error) {
+func (sc *scope) takeBack(ctx context.Context, n class.Node, named *plan, to apitypes.Configurer) (apitypes.RebuildAnswer, error) {
 	s, rebuild := named.connector, sc.unfinished()
 	u, err := sc.planCancel(ctx, n, named)
 	if IsRefusal(err) {
-		return rebuildapi.Answer{}, class.Invalidf("the tables cannot be restored, because %w. To finish the rebuild instead, repeat it", err)
+		return apitypes.RebuildAnswer{}, class.Invalidf("the tables cannot be restored, because %w. To finish the rebuild instead, repeat it",
+			err)
 	}
 	if err != nil {
-		return rebuildapi.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	cancelled := "The rebuild of " + named.path + " is cancelled"
-	answer := rebuildapi.Answer{Message: cancelled + ", and the table keeps its rows.", Warning: strings.Join(u.named.warnings, " ")}
+	answer := apitypes.RebuildAnswer{Message: cancelled + ", and the table keeps its rows.", Warning: strings.Join(u.named.warnings, " ")}
 	for _, p := range u.all {
 		if _, isWaiting := rebuild.Waiting[p.path]; isWaiting {
 			answer.Tables = append(answer.Tables, p.describe())
@@ -273,7 +274,7 @@ func (sc *scope) takeBack(ctx context.Context, n class.Node, named *plan, to reb
 	}
 
 	if err != nil {
-		return rebuildapi.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	// No table needs an undo yet, but a latecomer may.
@@ -290,7 +291,7 @@ func (sc *scope) takeBack(ctx context.Context, n class.Node, named *plan, to reb
 	})
 }
 
-func applyPatch(ctx context.Context, to rebuildapi.Configurer, connector string, patch rebuildapi.Patch) error {
+func applyPatch(ctx context.Context, to apitypes.Configurer, connector string, patch apitypes.ConfigPatch) error {
 	if err := to.Validate(ctx, connector, patch); err != nil {
 		return err
 	}
@@ -298,26 +299,26 @@ func applyPatch(ctx context.Context, to rebuildapi.Configurer, connector string,
 }
 
 // cancelUndo is Cancel for a table that has an undo.
-func (sc *scope) cancelUndo(ctx context.Context, n class.Node, named *plan) (rebuildapi.Answer, error) {
+func (sc *scope) cancelUndo(ctx context.Context, n class.Node, named *plan) (apitypes.RebuildAnswer, error) {
 	tables, err := sc.plans(ctx, named)
 	if err != nil {
-		return rebuildapi.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	isWithdrawn, err := sc.withdrawUndo(ctx, tables, rebuildlog.Of(named.table).Undo().RequestedMs)
 	if err != nil {
-		return rebuildapi.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	now, err := named.table.Table().Snapshot(ctx)
 	if err != nil {
-		return rebuildapi.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
-	if !isWithdrawn || rebuildlog.Of(now)[rebuildapi.UndoFailureProperty] == "" {
-		return rebuildapi.Answer{}, class.Invalidf("the undo of %s cannot be cancelled, because the old rows are already back: rebuild the "+
+	if !isWithdrawn || rebuildlog.Of(now)[apitypes.UndoFailureProperty] == "" {
+		return apitypes.RebuildAnswer{}, class.Invalidf("the undo of %s cannot be cancelled, because the old rows are already back: rebuild the "+
 			"table again", named.path)
 	}
 
 	text := "The undo is cancelled, and " + named.path + " keeps its rows. If its properties were reverted, set them again."
-	return rebuildapi.Answer{Message: text}, restartTasks(ctx, n, named.connector.Name, pathsOf(tables), nil)
+	return apitypes.RebuildAnswer{Message: text}, restartTasks(ctx, n, named.connector.Name, pathsOf(tables), nil)
 }

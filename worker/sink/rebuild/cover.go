@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
@@ -74,7 +74,7 @@ func (p *plan) fits(own *config.Sink) bool { return silver.Fits(p.table, p.path,
 
 // isAffected reports whether the properties that a table will have differ from those of some of its rows.
 func (j *job) isAffected(p *plan) bool {
-	props := rebuild.Patched(p.connector.Agreed.Config, p.patch)
+	props := apitypes.Patched(p.connector.Agreed.Config, p.patch)
 	open := j.openPoints()
 
 	return slices.ContainsFunc(j.topics, func(topic *restorepoint.Status) bool {
@@ -185,7 +185,7 @@ func valueOf(props map[string]string, name string) *string {
 const checksAtOnce = 4
 
 // check returns the refusals of all tables, since whoever adds --drop-rows for one must know what else it allows.
-func (j *job) check(ctx context.Context, n class.Node, r rebuild.Request) error {
+func (j *job) check(ctx context.Context, n class.Node, r apitypes.RebuildRequest) error {
 	limited, cancel := context.WithTimeout(ctx, checkBronzeTimeout)
 	defer cancel()
 

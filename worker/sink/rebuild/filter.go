@@ -8,8 +8,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver/checks/advice"
 	"sluice.io/sluice/worker/silver/table/progress"
@@ -42,7 +42,7 @@ func (p *plan) hasRefetchedDrops(n class.Node) bool {
 }
 
 // filtersIn returns the part of a patch that changes filters.
-func filtersIn(patch rebuild.Patch) rebuild.Patch {
+func filtersIn(patch apitypes.ConfigPatch) apitypes.ConfigPatch {
 	filters := maps.Clone(patch)
 	maps.DeleteFunc(filters, func(name string, _ *string) bool { return config.PlainKey(name) != "silver.filter" })
 	return filters

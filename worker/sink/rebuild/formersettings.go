@@ -6,11 +6,11 @@ import (
 	"maps"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/lakejson"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/sink/rebuild/restorepoint"
@@ -49,7 +49,7 @@ func readChanges(ctx context.Context, t *delta.Table, connector string, rebuilds
 }
 
 // saveFormerSettings records the values that a patch replaces. Secrets are left out, since others can read the lake.
-func saveFormerSettings(ctx context.Context, table *delta.Snapshot, c cluster.Connector, patch rebuild.Patch) error {
+func saveFormerSettings(ctx context.Context, table *delta.Snapshot, c cluster.Connector, patch apitypes.ConfigPatch) error {
 	changes, err := readFormerSettings(ctx, table, c)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func isSecret(name string, value *string) bool {
 }
 
 // revertSettings takes back the settings of a rebuild that has not replaced the table, and returns that patch.
-func revertSettings(ctx context.Context, table *delta.Snapshot, c cluster.Connector, to rebuild.Configurer) (rebuild.Patch, error) {
+func revertSettings(ctx context.Context, table *delta.Snapshot, c cluster.Connector, to apitypes.Configurer) (apitypes.ConfigPatch, error) {
 	t := table.Table()
 	now, err := t.Snapshot(ctx) // the rebuild may just have ended
 	if err != nil {

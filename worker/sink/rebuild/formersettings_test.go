@@ -4,10 +4,10 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -26,7 +26,7 @@ func TestSettingsBeforeRebuild(t *testing.T) {
 	}
 
 	c := cluster.Connector{Name: "c", Config: map[string]string{filter: "a"}}
-	patch := rebuild.Patch{filter: nil, keys: new("code"), salt: new("pepper")}
+	patch := apitypes.ConfigPatch{filter: nil, keys: new("code"), salt: new("pepper")}
 	if err := saveFormerSettings(ctx, table.Cached(), c, patch); err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestSettingsBeforeRebuild(t *testing.T) {
 	}
 
 	// A setting that somebody has changed since is not taken back.
-	c.Config = rebuild.Patched(c.Config, patch)
+	c.Config = apitypes.Patched(c.Config, patch)
 	c.Config[keys] = "mail"
 	changes, err := readFormerSettings(ctx, table.Cached(), c)
 	expect.NoError(t, err)

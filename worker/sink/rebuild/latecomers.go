@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
@@ -110,7 +110,7 @@ func (t *Task) missedUndo(table *delta.Snapshot) *restorepoint.Undo {
 // isLatecomer reports whether some topics have created a table around the time of a request, with other properties than the present ones.
 func (t *Task) isLatecomer(table *delta.Snapshot, requestedMs int64, topics []string) bool {
 	own, properties := t.ownConfig(t.Config, table), rebuildlog.Of(table)
-	hasHadUndo := properties.Undo() != nil || properties[rebuild.UndoFailureProperty] != ""
+	hasHadUndo := properties.Undo() != nil || properties[apitypes.UndoFailureProperty] != ""
 	if hasHadUndo || !isCreatedAround(table, requestedMs) || !storedrows.CanRebuild(table, own) || admin.HasImportedRows(table) {
 		return false
 	}
@@ -183,7 +183,7 @@ func (u *retreat) planLatecomers(to points, template *restoration) {
 	}
 
 	for _, topic := range u.names() {
-		late.Settings[topic] = restorepoint.SettingsOf(rebuild.Patched(u.named.connector.Agreed.Config, u.patch), topic)
+		late.Settings[topic] = restorepoint.SettingsOf(apitypes.Patched(u.named.connector.Agreed.Config, u.patch), topic)
 	}
 	for _, p := range u.all {
 		if isCreatedAround(p.table, time.Now().UnixMilli()) {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/checks/filecheck"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -38,7 +38,7 @@ func (p *plan) checkLosses(ctx context.Context, restore Restore, source *storedr
 	}
 
 	// A rebuild without new properties takes the place of the table's origin, but leaves the point of its topic.
-	receipt, endsUndo := rebuild.ReceiptIn(rebuildlog.Of(p.table)), p.needsPoint || rebuildlog.Of(p.table).Origin() != nil
+	receipt, endsUndo := apitypes.RebuildReceiptIn(rebuildlog.Of(p.table)), p.needsPoint || rebuildlog.Of(p.table).Origin() != nil
 	if p.usesOwnRows && endsUndo && receipt != nil && time.Now().Before(receipt.UndoUntil) {
 		p.warnf("This starts from the result of the last rebuild, which --undo can then no longer take back.")
 	}
@@ -94,9 +94,9 @@ func (p *plan) checkForecast(ctx context.Context, source *storedrows.Source) err
 		}
 	}
 
-	p.leftOut = forecast.Account
-	if forecast.Account != (rebuild.Account{}) {
-		p.warnf("%s%s%s.", leftOutWarning, bound, forecast.Account)
+	p.leftOut = forecast.RebuildAccount
+	if forecast.RebuildAccount != (apitypes.RebuildAccount{}) {
+		p.warnf("%s%s%s.", leftOutWarning, bound, forecast.RebuildAccount)
 	}
 	if len(forecast.Unfit) > 0 {
 		p.warnf("Some values do not fit their types, so they become NULL and are kept in _rescued_data: %s%s.", bound, forecast.DescribeUnfit())
@@ -186,7 +186,7 @@ func (r Restore) recordsWithoutRows(ctx context.Context) (n int64, err error) {
 }
 
 // CheckAccount returns a *Refusal unless a replacement with an account may take the place of the table.
-func (r Restore) CheckAccount(a rebuild.Account) error {
+func (r Restore) CheckAccount(a apitypes.RebuildAccount) error {
 	numbers := fmt.Sprintf("the old table has %d rows, and the new one %d (%s)", a.Before, a.After, a)
 	if !a.AddsUp() {
 		return refusef("the numbers do not add up: %s. Check the table with `sluice table fsck`", numbers)

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
@@ -47,7 +47,7 @@ func (p *plan) mayDefer() bool {
 
 func (p *plan) deferring() deferral.Sink {
 	s := p.connector
-	return deferral.Sink{Config: p.cfg, Props: rebuild.Patched(s.Agreed.Config, p.patch), Defaults: s.Defaults}
+	return deferral.Sink{Config: p.cfg, Props: apitypes.Patched(s.Agreed.Config, p.patch), Defaults: s.Defaults}
 }
 
 // whyWritersWait foresees the answer that the task will get from Restore.WhyWritersWait.
@@ -67,8 +67,8 @@ func (p *plan) whyWritersWait(n class.Node, restore Restore) (string, error) {
 		reason = "it also turns bronze off"
 	}
 
-	blocked := n.Cluster.Board(s.Name, s.Agreed.Version).Keys(rebuild.KindNeeded)
-	if reason == "" && p.fits(p.presentConfig()) && slices.Contains(blocked, rebuild.NoticeKey(rebuild.KindNeeded, p.path)) {
+	blocked := n.Cluster.Board(s.Name, s.Agreed.Version).Keys(apitypes.KindRebuildNeeded)
+	if reason == "" && p.fits(p.presentConfig()) && slices.Contains(blocked, apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, p.path)) {
 		reason = "the table conflicts with its records or properties"
 	}
 

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -19,7 +19,7 @@ import (
 // This file stores a request to rebuild. Each appended table gets an *order*, with what its task cannot learn from the configuration.
 
 // submit has the tables rebuilt, and returns a sentence about what will happen.
-func (j *job) submit(ctx context.Context, n class.Node, r rebuild.Request) (string, error) {
+func (j *job) submit(ctx context.Context, n class.Node, r apitypes.RebuildRequest) (string, error) {
 	named, s := j.named, j.named.connector
 	earlier := j.unfinished()
 	if err := j.store(ctx, n, r.Config); err != nil {
@@ -54,7 +54,7 @@ func (j *job) submit(ctx context.Context, n class.Node, r rebuild.Request) (stri
 }
 
 // store changes the configuration last, so that the tasks which this restarts find all else, and give no old table the new properties.
-func (j *job) store(ctx context.Context, n class.Node, to rebuild.Configurer) error {
+func (j *job) store(ctx context.Context, n class.Node, to apitypes.Configurer) error {
 	named, s := j.named, j.named.connector
 	nowMs := time.Now().UnixMilli()
 	for _, p := range j.tables {
@@ -107,7 +107,7 @@ func (p *plan) submit(ctx context.Context) error {
 // record stores the rebuild in its topics, with a point.
 func (j *job) record(ctx context.Context, n class.Node) error {
 	named := j.named
-	before := rebuild.Patched(named.connector.Agreed.Config, j.rebuild.Changes.Revert())
+	before := apitypes.Patched(named.connector.Agreed.Config, j.rebuild.Changes.Revert())
 
 	// An earlier change whose records Kafka has deleted must not keep this one from being undone.
 	isOutOfReach := false

@@ -13,9 +13,9 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
@@ -194,7 +194,7 @@ func (p *plan) checkShortfalls(ctx context.Context, n class.Node, source *stored
 	if len(wider) == 0 && p.hasRefetchedDrops(n) {
 		all = slices.DeleteFunc(all, isFilterShortfall)
 	}
-	if receipt := rebuild.ReceiptIn(rebuildlog.Of(p.table)); receipt != nil && receipt.Rows.Filtered > 0 {
+	if receipt := apitypes.RebuildReceiptIn(rebuildlog.Of(p.table)); receipt != nil && receipt.Rows.Filtered > 0 {
 		all = append(all, wider...) // The filter may have left no row that shows it.
 	}
 
@@ -262,7 +262,7 @@ func (s *Sink) refillAdvice(ctx context.Context, n class.Node, p *plan) string {
 }
 
 // patchWords returns a patch as arguments of sluice connector put --patch.
-func patchWords(patch rebuild.Patch) (words []string) {
+func patchWords(patch apitypes.ConfigPatch) (words []string) {
 	for _, name := range slices.Sorted(maps.Keys(patch)) {
 		words = append(words, name+"="+patchText(name, patch[name]))
 	}

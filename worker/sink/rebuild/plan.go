@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
@@ -37,14 +37,14 @@ type plan struct {
 	// topics feed the table under cfg, which is the connector's configuration with patch.
 	topics []string
 	cfg    *config.Sink
-	patch  rebuild.Patch
+	patch  apitypes.ConfigPatch
 	// joining are the topics that the settings lead to the table by a rename.
 	joining []string
 
 	// The checks set these. usesOwnRows reports whether some rows may be copied from the table itself.
 	warnings    []string
 	usesOwnRows bool
-	leftOut     rebuild.Account
+	leftOut     apitypes.RebuildAccount
 
 	// existing are all topics of the connector.
 	existing []string
@@ -72,7 +72,7 @@ func (p *plan) ownConfig(cfg *config.Sink) *config.Sink {
 }
 
 // planRebuild turns the settings of a request into a change of the configuration. known are topics that the caller has found.
-func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuild.Request, known ...string,
+func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r apitypes.RebuildRequest, known ...string,
 ) (*plan, error) {
 	p := &plan{connector: s, table: table, path: table.Table().Path(), tablesOf: map[string][]string{}}
 	if _, err := admin.Writers(table); err != nil {
@@ -80,7 +80,7 @@ func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snaps
 	}
 
 	// The settings that name a topic come first, since they can lead it to the table.
-	named := rebuild.Patch{}
+	named := apitypes.ConfigPatch{}
 	for name, value := range r.Settings {
 		topic, key, ok := config.SplitOverride(name)
 		if ok {
@@ -124,11 +124,11 @@ func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snaps
 }
 
 // patched returns the configuration with a patch.
-func (s *Sink) patched(ctx context.Context, patch rebuild.Patch, r rebuild.Request) (*config.Sink, error) {
+func (s *Sink) patched(ctx context.Context, patch apitypes.ConfigPatch, r apitypes.RebuildRequest) (*config.Sink, error) {
 	if len(patch) == 0 {
 		return s.Sink, nil
 	}
-	cfg, err := config.Parse(rebuild.Patched(s.Agreed.Config, patch), s.Defaults)
+	cfg, err := config.Parse(apitypes.Patched(s.Agreed.Config, patch), s.Defaults)
 	if err != nil {
 		return nil, cmp.Or(r.Config.Validate(ctx, s.Name, patch), class.Invalidf("%w", err)) // validation has the better words
 	}
@@ -191,10 +191,10 @@ func TopicsOf(cfg *config.Sink, table *delta.Snapshot, among []string) []string 
 // patchFor returns the change of the configuration that applies the settings of a request to a table. A key without a topic is set for all
 // topics of the table, unless the Iceberg sink has a property for that table alone. An override is removed if the connector has that value
 // anyway.
-func (s *Sink) patchFor(p *plan, r rebuild.Request) (rebuild.Patch, error) {
+func (s *Sink) patchFor(p *plan, r apitypes.RebuildRequest) (apitypes.ConfigPatch, error) {
 	props, topics, settings := s.Agreed.Config, p.topics, r.Settings
 	own := s.ForTopics(topics...).At(p.path)
-	patch := rebuild.Patch{}
+	patch := apitypes.ConfigPatch{}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		value, targets := settings[name], topics
 		topic, key, overrides := config.SplitOverride(name)
@@ -325,7 +325,7 @@ func topicSettings(own *config.Sink, topics []string, key, value string) (words 
 // changedTopics returns the topics whose overrides the plan changes.
 func (p *plan) changedTopics() (topics []string) {
 	before := p.connector.Agreed.Config
-	after := rebuild.Patched(before, p.patch)
+	after := apitypes.Patched(before, p.patch)
 	for name := range p.patch {
 		if topic, _, ok := config.SplitOverride(name); ok && after[name] != before[name] && !slices.Contains(topics, topic) {
 			topics = append(topics, topic)
@@ -351,10 +351,10 @@ func (p *plan) forSibling(table *delta.Snapshot, topics []string) *plan {
 func (p *plan) lake() objstore.Bucket { return p.table.Table().Bucket() }
 
 // describe returns the table's entry in an answer.
-func (p *plan) describe() rebuild.Table {
+func (p *plan) describe() apitypes.RebuildTable {
 	rows, _ := p.table.NumRecords()
-	receipt := rebuildlog.Of(p.table)[rebuild.ReceiptProperty]
-	return rebuild.Table{Path: p.path, Version: p.table.Version, Rows: rows, Receipt: receipt, LeftOut: p.leftOut}
+	receipt := rebuildlog.Of(p.table)[apitypes.RebuildReceiptProperty]
+	return apitypes.RebuildTable{Path: p.path, Version: p.table.Version, Rows: rows, Receipt: receipt, LeftOut: p.leftOut}
 }
 
 // forEach calls do for some tables at the same time, and returns the error of the first one that has any.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver/admin"
@@ -21,9 +21,9 @@ func TestRecordsWithoutRowsAreCountedInAllPartitions(t *testing.T) {
 
 	withRows := letters.Set{}
 	for _, offset := range []int64{1, 2, 9} {
-		withRows.Add(letter.Place{Topic: "t", Offset: offset})
+		withRows.Add(apitypes.RecordPlace{Topic: "t", Offset: offset})
 	}
-	withRows.Add(letter.Place{Topic: "t", Partition: 1, Offset: 3})
+	withRows.Add(apitypes.RecordPlace{Topic: "t", Partition: 1, Offset: 3})
 	expect.Equal(t, records.countBeyond(withRows), 3)
 
 	// An older row with the same offset is from the former topic.

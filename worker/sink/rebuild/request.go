@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver/checks/advice"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -21,26 +21,27 @@ import (
 const checkBronzeTimeout, joinTimeout = 40 * time.Second, 30 * time.Second
 
 // Rebuild checks a request, and leaves it for the task of the tables that it covers.
-func (s *Sink) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuild.Request) (rebuild.Answer, error) {
+func (s *Sink) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot, r apitypes.RebuildRequest) (apitypes.RebuildAnswer,
+	error) {
 	p, err := s.planRebuild(ctx, n, table, r)
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	p.isRequested = true
 	p.dropsRows = r.DropRows
 	p.isDryRun = r.DryRun
 
-	answer := rebuild.Answer{Connector: s.Name, Topics: p.topics, Config: rebuild.Patched(s.Agreed.Config, p.patch)}
+	answer := apitypes.RebuildAnswer{Connector: s.Name, Topics: p.topics, Config: apitypes.Patched(s.Agreed.Config, p.patch)}
 	if r.Preview {
 		return answer, p.check(ctx, n, r)
 	}
 
 	j, err := p.cover(ctx)
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	if err := j.check(ctx, n, r); err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	changesTimes := p.planHistoryTimes()
@@ -59,7 +60,7 @@ func (s *Sink) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot,
 
 	if changesTimes {
 		if err := historytime.Request(ctx, p.table.Table()); err != nil {
-			return rebuild.Answer{}, err
+			return apitypes.RebuildAnswer{}, err
 		}
 	}
 
@@ -68,7 +69,7 @@ func (s *Sink) Rebuild(ctx context.Context, n class.Node, table *delta.Snapshot,
 }
 
 // check makes all checks of a rebuild that concern one table, until ctx ends.
-func (p *plan) check(ctx context.Context, n class.Node, r rebuild.Request) error {
+func (p *plan) check(ctx context.Context, n class.Node, r apitypes.RebuildRequest) error {
 	if err := HasKeys(p.table, p.cfg, p.topics); err != nil {
 		return class.Invalidf("%s: %w", p.path, err)
 	}
@@ -162,7 +163,7 @@ func Start(ctx context.Context, n class.Node, c cluster.Connector, table *delta.
 func announce(n class.Node, c cluster.Connector, table *delta.Snapshot) string {
 	path := table.Table().Path()
 	board := n.Cluster.Board(c.Name, c.Version)
-	board.Clear(rebuild.NoticeKey(rebuild.KindAbandoned, path))
+	board.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, path))
 
 	source := "The table will be rebuilt from all records in bronze"
 	if advice.IsOnlyCopy(table) {
@@ -176,7 +177,7 @@ func announce(n class.Node, c cluster.Connector, table *delta.Snapshot) string {
 
 	text := source + " when the connector runs. Until then readers see the old table."
 	board.Raise(notice.Notice{
-		Key:      rebuild.NoticeKey(rebuild.KindRunning, path),
+		Key:      apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, path),
 		Standing: true,
 		Text:     text,
 		Repair:   notice.Command("sluice", "connector", "resume", c.Name),
@@ -223,11 +224,11 @@ func (s *Sink) CheckForReset(ctx context.Context, n class.Node, tables []*delta.
 	defer cancel()
 
 	for _, table := range tables {
-		p, err := s.planRebuild(ctx, n, table, rebuild.Request{}, topics...)
+		p, err := s.planRebuild(ctx, n, table, apitypes.RebuildRequest{}, topics...)
 		if err != nil {
 			return err
 		}
-		if err := p.check(limited, n, rebuild.Request{}); err != nil {
+		if err := p.check(limited, n, apitypes.RebuildRequest{}); err != nil {
 			return err
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/sink/rebuild/restorepoint"
 	"sluice.io/sluice/worker/sink/rebuild/storedrows"
@@ -55,7 +55,7 @@ func (t *Task) reportRetention(topic *restorepoint.Status) {
 	next := rebuildlog.RetentionOf(t.Config.For(topic.Name))
 	had := next
 	if topic.HasOpenChange() && topic.Open.Ended == "" && topic.Rebuild == nil {
-		former := rebuild.Patched(t.Props, topic.Open.Former.Revert(t.Props, topic.Name, true))
+		former := apitypes.Patched(t.Props, topic.Open.Former.Revert(t.Props, topic.Name, true))
 		if before, err := config.Parse(former, t.Defaults); err == nil {
 			had = rebuildlog.RetentionOf(before.For(topic.Name))
 		}

@@ -7,11 +7,11 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/sink/rebuild/restorepoint"
@@ -26,7 +26,7 @@ type Sink struct {
 	Decoder  func(*config.Sink) (connectors.Decoder, error)
 	Columns  Columns
 	// AddWarnings may be nil. It runs before a rebuild is submitted, since a small table may be replaced before the request is answered.
-	AddWarnings func(context.Context, class.Node, *rebuild.Answer)
+	AddWarnings func(context.Context, class.Node, *apitypes.RebuildAnswer)
 
 	// progress keeps the bronze and offsets tables, which many silver tables may share.
 	progress class.RecentTables
@@ -49,7 +49,7 @@ func (s *Sink) topic(lake objstore.Bucket, name string) restorepoint.Topic {
 func (s *Sink) board(n class.Node) notice.Board { return n.Cluster.Board(s.Name, s.Agreed.Version) }
 
 // effectOf returns the part of a patch that changes the configuration.
-func (s *Sink) effectOf(patch rebuild.Patch) rebuild.Patch {
+func (s *Sink) effectOf(patch apitypes.ConfigPatch) apitypes.ConfigPatch {
 	effect := maps.Clone(patch)
 	maps.DeleteFunc(effect, func(name string, after *string) bool {
 		before, isSet := s.Agreed.Config[name]

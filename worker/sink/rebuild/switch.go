@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -28,7 +28,7 @@ func (t *Task) AwaitsConfig(old *delta.Snapshot) bool {
 }
 
 // PrepareSwitch stores the result of a rebuild and its way back in the replacement. The old table gets no more rows.
-func (t *Task) PrepareSwitch(ctx context.Context, old, replacement *delta.Table, account rebuild.Account) error {
+func (t *Task) PrepareSwitch(ctx context.Context, old, replacement *delta.Table, account apitypes.RebuildAccount) error {
 	final, now := old.Cached(), time.Now()
 	origin, topics := rebuildlog.Of(final).Order().Origin, t.awaiting(old.Path())
 	dropped := rebuildlog.Of(final)[delta.PropHistoryDropped]
@@ -39,7 +39,7 @@ func (t *Task) PrepareSwitch(ctx context.Context, old, replacement *delta.Table,
 		}
 	}
 
-	receipt := rebuild.Receipt{Rows: account}
+	receipt := apitypes.RebuildReceipt{Rows: account}
 	for _, topic := range t.awaiting(old.Path()) {
 		if before := topic.Open; before != nil && before.Ended == "" && !before.IsErased(old.Path(), final.Metadata.ID, dropped) {
 			receipt.UndoUntil = before.UndoUntil(now)

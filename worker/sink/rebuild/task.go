@@ -13,11 +13,11 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/layout"
@@ -211,7 +211,7 @@ func (t *Task) Conflict(table *delta.Snapshot, used *config.Sink) lifecycle.Even
 
 	var had smt.Recipe
 	var kept rebuildlog.Retention
-	if before, err := config.Parse(rebuild.Patched(t.Props, topics[0].Rebuild.Changes.InForce(t.Props).Revert()), t.Defaults); err == nil {
+	if before, err := config.Parse(apitypes.Patched(t.Props, topics[0].Rebuild.Changes.InForce(t.Props).Revert()), t.Defaults); err == nil {
 		had = t.ownConfig(before, table).Recipe()
 		kept = rebuildlog.RetentionOf(t.ownConfig(before, table))
 	}

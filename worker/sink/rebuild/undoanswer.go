@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/hiding"
@@ -22,11 +22,11 @@ import (
 // This file tells the user what an undo does, above all which columns it reveals.
 
 // describe returns the answer for a retreat that has been checked.
-func (u *retreat) describe() rebuild.Answer {
+func (u *retreat) describe() apitypes.RebuildAnswer {
 	s := u.named.connector
-	answer := rebuild.Answer{
+	answer := apitypes.RebuildAnswer{
 		Topics:       u.named.topics,
-		Config:       rebuild.Patched(s.Agreed.Config, u.patch),
+		Config:       apitypes.Patched(s.Agreed.Config, u.patch),
 		Waits:        s.Agreed.Target != cluster.TargetRunning,
 		Undoes:       true,
 		KeepsRebuild: u.keepsRebuild,

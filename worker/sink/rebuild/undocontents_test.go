@@ -3,9 +3,9 @@ package rebuild
 import (
 	"testing"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -23,7 +23,7 @@ func TestWhichPropertiesAnUndoTakesFromWhichVersion(t *testing.T) {
 		"sluice.retention1":               "old",
 		"sluice.rebuild1.order":           "",
 		"sluice.rebuild1.origin":          "",
-		rebuild.ReceiptProperty:           "",
+		apitypes.RebuildReceiptProperty:   "",
 		admin.PropRebuilding:              "",
 	}
 

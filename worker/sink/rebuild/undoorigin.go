@@ -9,9 +9,9 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
@@ -92,7 +92,7 @@ func (sc *scope) toOrigin(ctx context.Context, named *plan) (*retreat, error) {
 		family = append(family, siblings...)
 	}
 
-	patch := rebuild.Patch{}
+	patch := apitypes.ConfigPatch{}
 	for _, p := range slices.Backward(family) {
 		maps.Copy(patch, rebuildlog.Of(p.table).Origin().Revert)
 	}
@@ -144,15 +144,15 @@ func (sc *scope) checkOriginSettings(ctx context.Context, p *plan) error {
 		return err
 	}
 
-	asRebuilt, pending := rebuild.Patch{}, s.effectOf(origin.Revert)
+	asRebuilt, pending := apitypes.ConfigPatch{}, s.effectOf(origin.Revert)
 	for name, change := range changes {
 		if _, isPending := pending[name]; !isPending {
 			asRebuilt[name] = change.After
 		}
 	}
 
-	for _, patch := range []rebuild.Patch{nil, asRebuilt} {
-		props := rebuild.Patched(s.Agreed.Config, patch)
+	for _, patch := range []apitypes.ConfigPatch{nil, asRebuilt} {
+		props := apitypes.Patched(s.Agreed.Config, patch)
 		for _, harmless := range []string{"", "silver.sort.by", config.TablePropertiesKey} {
 			maps.DeleteFunc(props, func(name, _ string) bool { return config.PlainKey(name) == harmless })
 			if cfg, err := config.Parse(props, s.Defaults); err == nil && origin.Accepts(ConfigDigest(p.ownConfig(cfg))) {
@@ -203,7 +203,7 @@ func (sc *scope) rebuiltTogether(ctx context.Context, named *plan) ([]*plan, err
 
 // checkAwaitedUndo refuses a rebuild if release 0.8 has reverted the table's properties for a sibling, and its own undo is still possible.
 // Without raw records, a rebuild would copy the masked or converted values, and end the only way to get the original ones back.
-func (p *plan) checkAwaitedUndo(ctx context.Context, n class.Node, r rebuild.Request) error {
+func (p *plan) checkAwaitedUndo(ctx context.Context, n class.Node, r apitypes.RebuildRequest) error {
 	s, origin := p.connector, rebuildlog.Of(p.table).Origin()
 	awaitsUndo := origin != nil && origin.RevertedConfig == ConfigDigest(p.presentConfig())
 	if !awaitsUndo || layout.AllHaveRawRecords(s.Sink, p.topics) {

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -20,7 +20,7 @@ import (
 
 // revertingPatch returns the patch that takes back the changes that a rebuild has set, and gives the topics the properties of their
 // points, as far as that is possible.
-func (sc *scope) revertingPatch(named *plan, to points, set rebuildlog.Changes) rebuild.Patch {
+func (sc *scope) revertingPatch(named *plan, to points, set rebuildlog.Changes) apitypes.ConfigPatch {
 	s := named.connector
 	patch := s.inForce(set).Revert()
 	if len(to) == 0 {
@@ -39,7 +39,7 @@ func (sc *scope) revertingPatch(named *plan, to points, set rebuildlog.Changes) 
 
 	areAll := !slices.ContainsFunc(slices.Concat(named.existing, s.Topics), func(topic string) bool { return former[topic] == nil })
 	for _, topic := range slices.Sorted(maps.Keys(former)) {
-		maps.Copy(patch, former[topic].Revert(rebuild.Patched(s.Agreed.Config, patch), topic, areAll))
+		maps.Copy(patch, former[topic].Revert(apitypes.Patched(s.Agreed.Config, patch), topic, areAll))
 	}
 	return s.effectOf(patch)
 }
@@ -58,7 +58,7 @@ func (sc *scope) sharesTable(topic string, to points) bool {
 func (sc *scope) toPoints(ctx context.Context, named *plan, to points, set rebuildlog.Changes) (*retreat, error) {
 	s := named.connector
 	patch := sc.revertingPatch(named, to, set)
-	reverted := rebuild.Patched(s.Agreed.Config, patch)
+	reverted := apitypes.Patched(s.Agreed.Config, patch)
 	for _, topic := range slices.Sorted(maps.Keys(to)) {
 		if err := s.checkPoint(topic, to[topic]); err != nil {
 			return nil, err

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
@@ -174,7 +174,7 @@ func (s storedRecords) lacksAny(g bronze.Gap) bool {
 		end = min(end, from) // It may include an earlier gap.
 	}
 
-	place := letter.Place{Topic: g.Topic, Partition: g.Partition, Offset: g.From}
+	place := apitypes.RecordPlace{Topic: g.Topic, Partition: g.Partition, Offset: g.From}
 	for place.Offset < end && s.places.Has(place) {
 		place.Offset++
 	}

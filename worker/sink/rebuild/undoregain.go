@@ -8,9 +8,9 @@ import (
 	"log/slog"
 	"time"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/update"
 	"sluice.io/sluice/worker/silver"
@@ -74,7 +74,7 @@ func (t *Task) regain(ctx context.Context, table *delta.Table, into Regainer) (i
 		return 0, err
 	}
 	source.InBronze = func(e admin.Event) bool {
-		return !missing.Has(letter.Place{Topic: e.Topic, Partition: e.Partition, Offset: e.Offset})
+		return !missing.Has(apitypes.RecordPlace{Topic: e.Topic, Partition: e.Partition, Offset: e.Offset})
 	}
 
 	reader, feed := storedrows.NewReader(source, into.Log), fmt.Sprint(lakeformat.FeedRegained, undo.Restored)

@@ -10,9 +10,9 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -29,7 +29,7 @@ type retreat struct {
 	*scope
 	// named has the configuration with the patch, which reverts the properties.
 	named  *plan
-	patch  rebuild.Patch
+	patch  apitypes.ConfigPatch
 	tables []*restoration
 	// all has every table of the scope, since the others get the reverted properties too.
 	all []*plan
@@ -54,9 +54,9 @@ type restoration struct {
 }
 
 // newRetreat returns a retreat that restores no table yet.
-func (sc *scope) newRetreat(ctx context.Context, named *plan, patch rebuild.Patch) (*retreat, error) {
+func (sc *scope) newRetreat(ctx context.Context, named *plan, patch apitypes.ConfigPatch) (*retreat, error) {
 	s := named.connector
-	cfg, err := config.Parse(rebuild.Patched(s.Agreed.Config, patch), s.Defaults)
+	cfg, err := config.Parse(apitypes.Patched(s.Agreed.Config, patch), s.Defaults)
 	if err != nil {
 		return nil, refusef("the former properties do not fit the connector's others: %v", err)
 	}
@@ -69,23 +69,23 @@ func (sc *scope) newRetreat(ctx context.Context, named *plan, patch rebuild.Patc
 }
 
 // Undo takes back the last rebuild of a table, or else the open change of its topic's properties.
-func (s *Sink) Undo(ctx context.Context, n class.Node, table *delta.Snapshot, r rebuild.Request) (rebuild.Answer, error) {
+func (s *Sink) Undo(ctx context.Context, n class.Node, table *delta.Snapshot, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	u, err := s.planUndo(ctx, n, table)
 	if done, ok := errors.AsType[*needlessUndo](err); ok {
-		return done.Answer, nil
+		return done.RebuildAnswer, nil
 	}
 	if IsRefusal(err) {
-		return rebuild.Answer{}, class.Invalidf("the last change of %s cannot be undone, because %w", table.Table().Path(), err)
+		return apitypes.RebuildAnswer{}, class.Invalidf("the last change of %s cannot be undone, because %w", table.Table().Path(), err)
 	}
 	if err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 
 	if err := u.checkIsMeant(r.Rebuild); err != nil {
-		return rebuild.Answer{}, err
+		return apitypes.RebuildAnswer{}, err
 	}
 	if s.isFromFile() && len(u.patch) > 0 {
-		return rebuild.Answer{}, class.Invalidf("%s", u.fileAdvice())
+		return apitypes.RebuildAnswer{}, class.Invalidf("%s", u.fileAdvice())
 	}
 	if r.DryRun {
 		return u.describe(), nil
@@ -114,11 +114,11 @@ func (u *retreat) checkIsMeant(requested string) error {
 
 // wasRestored reports whether it was an undo that last replaced the rows of a table.
 func wasRestored(table *delta.Snapshot) bool {
-	return admin.Rebuilds(table) > 0 && rebuild.ReceiptIn(rebuildlog.Of(table)) == nil
+	return admin.Rebuilds(table) > 0 && apitypes.RebuildReceiptIn(rebuildlog.Of(table)) == nil
 }
 
 // needlessUndo is the error of planning an undo that another request has already started.
-type needlessUndo struct{ rebuild.Answer }
+type needlessUndo struct{ apitypes.RebuildAnswer }
 
 func (e *needlessUndo) Error() string { return e.Message }
 
@@ -130,7 +130,7 @@ func (s *Sink) planUndo(ctx context.Context, n class.Node, table *delta.Snapshot
 			"that you changed, or with an empty value for one that you added", command)
 	}
 
-	named, err := s.planRebuild(ctx, n, table, rebuild.Request{})
+	named, err := s.planRebuild(ctx, n, table, apitypes.RebuildRequest{})
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +176,7 @@ func (sc *scope) runningUndo(ctx context.Context, named *plan) error {
 		return err
 	}
 
-	answer := rebuild.Answer{Message: "The old rows are already back, and the newer records are being fetched.", Undoes: true}
+	answer := apitypes.RebuildAnswer{Message: "The old rows are already back, and the newer records are being fetched.", Undoes: true}
 	for _, p := range all {
 		if p.path == named.path || rebuildlog.Of(p.table).Undo() != nil {
 			answer.Tables = append(answer.Tables, p.describe())
@@ -232,10 +232,10 @@ func (sc *scope) chooseRetreat(ctx context.Context, named *plan) (*retreat, erro
 // nothingToUndo returns a *Refusal, unless the user goes through the tables of a topic one by one.
 func (sc *scope) nothingToUndo(named *plan) error {
 	for _, topic := range sc.topics {
-		hasFailed := rebuildlog.Of(named.table)[rebuild.UndoFailureProperty] != ""
+		hasFailed := rebuildlog.Of(named.table)[apitypes.UndoFailureProperty] != ""
 		isRestored := !hasFailed && wasRestored(named.table)
 		if undo := topic.Undo; undo.HasBegun && undo.Table != "" && undo.Table != named.path && isRestored {
-			return &needlessUndo{rebuild.Answer{Message: "The change was already undone, together with " + undo.Table + "."}}
+			return &needlessUndo{apitypes.RebuildAnswer{Message: "The change was already undone, together with " + undo.Table + "."}}
 		}
 	}
 
@@ -292,13 +292,13 @@ func (u *retreat) blame(t *restoration, err error) error {
 }
 
 // submit stores the undo. Nothing happens until all steps have succeeded, so a request that has failed can be repeated.
-func (u *retreat) submit(ctx context.Context, n class.Node, to rebuild.Configurer) error {
+func (u *retreat) submit(ctx context.Context, n class.Node, to apitypes.Configurer) error {
 	s := u.named.connector
 
 	var plans []*plan
 	for _, t := range u.tables {
 		plans = append(plans, t.plan)
-		s.board(n).Clear(rebuild.NoticeKey(rebuild.KindAbandoned, t.path))
+		s.board(n).Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, t.path))
 	}
 
 	if err := u.store(ctx, to); err != nil {
@@ -312,7 +312,7 @@ func (u *retreat) submit(ctx context.Context, n class.Node, to rebuild.Configure
 }
 
 // store leaves a request in each table, confirms them all with one commit, and reverts the configuration.
-func (u *retreat) store(ctx context.Context, to rebuild.Configurer) error {
+func (u *retreat) store(ctx context.Context, to apitypes.Configurer) error {
 	s := u.named.connector
 	u.requestedMs = time.Now().UnixMilli()
 	var topics []string

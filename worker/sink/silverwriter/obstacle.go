@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"time"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/sink/rebuild/deferral"
 )
@@ -111,7 +111,7 @@ func (w *Writer) examineConflict(o *obstacle, s *delta.Snapshot) (reason string)
 	}
 
 	w.opts.Blocked(o.path, o.conflict) // again and again, since the table's task knows nothing of it and clears the notice
-	return rebuild.Waiting + o.path + " cannot take the next records; its notice has the fix"
+	return apitypes.WaitingForRebuild + o.path + " cannot take the next records; its notice has the fix"
 }
 
 // examine returns why the records must still wait, or "".
@@ -132,7 +132,7 @@ func (w *Writer) examine(ctx context.Context, o *obstacle) (reason string, err e
 		return "waiting until " + o.path + " is rebuilt; new records stay in Kafka until then", nil
 	}
 	if misfit := silver.Fits(s, o.path, w.opts.Deferred.ConfigOf(o.path, w.opts.Config).At(o.path)); misfit != nil {
-		return rebuild.Waiting + o.path + " " + w.opts.Config.Reword(misfit.Fact), nil
+		return apitypes.WaitingForRebuild + o.path + " " + w.opts.Config.Reword(misfit.Fact), nil
 	}
 	return "", nil
 }

@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
@@ -98,7 +98,7 @@ func whyNotMerged(ctx context.Context, cfg *config.Sink, former *delta.Snapshot,
 		return "", err
 	case misfit != nil && (isBehind || misfit.Key == "cdc.format" || misfit.Key == "silver.keys"): // its rows are not all the events
 		return fmt.Sprintf("%sa table that %s needs the records in %s: set %s=true, rebuild the table, and then set it to false again",
-			rebuild.Waiting, cfg.Reword(misfit.Fact), path, config.BronzeEnabledKey), nil
+			apitypes.WaitingForRebuild, cfg.Reword(misfit.Fact), path, config.BronzeEnabledKey), nil
 	case isBehind:
 		return "waiting until silver has merged the records in " + path, nil
 	}

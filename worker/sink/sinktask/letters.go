@@ -11,9 +11,9 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
@@ -71,7 +71,7 @@ func raiseLetters(board notice.Board, cfg *config.Sink, table string, kept []con
 			n.Repair = letters.StopRepair(cfg.Name, records.Topics())
 		}
 		if isWithheld[of] {
-			n.Text = strings.TrimSuffix(n.Text, letter.GeneralAdvice) +
+			n.Text = strings.TrimSuffix(n.Text, apitypes.GeneralDeadLetterAdvice) +
 				"Kafka has the only copy of those that may contain erased or excluded data, so retry before Kafka deletes them."
 		}
 		board.Raise(n)

@@ -8,9 +8,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/internal/taskkit/update"
@@ -66,7 +66,7 @@ func (g *AppenderGroup) newOutput(env *TaskRun, cfg *config.Sink) (err error) {
 		Merged:    o.merged,
 		Blocked:   o.blocked,
 		Refused:   g.schedule.refused,
-		Unblocked: func(path string) { env.Notices.Clear(rebuild.NoticeKey(rebuild.KindNeeded, path)) },
+		Unblocked: func(path string) { env.Notices.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, path)) },
 	})
 	return nil
 }

@@ -10,11 +10,11 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/silver"
@@ -173,7 +173,7 @@ func TestAConflictWithoutBronzeHasTheNoticeOfABlockedTable(t *testing.T) {
 	o.blocked("s", &silver.Conflict{Text: "the cause", Repair: "the fix"})
 
 	n := board.All()[0]
-	expect.Equal(t, n.Key, rebuild.NoticeKey(rebuild.KindNeeded, "s"))
+	expect.Equal(t, n.Key, apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, "s"))
 	expect.Contains(t, n.Text, "the cause")
 	expect.Contains(t, n.Repair, "the fix")
 }

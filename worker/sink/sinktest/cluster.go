@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -81,8 +81,8 @@ func Pass(d time.Duration) {
 }
 
 // Patch converts settings to a patch.
-func Patch(settings string) rebuild.Patch {
-	patch := rebuild.Patch{}
+func Patch(settings string) apitypes.ConfigPatch {
+	patch := apitypes.ConfigPatch{}
 	for setting := range strings.FieldsSeq(settings) {
 		name, value, _ := strings.Cut(setting, "=")
 		patch[name] = &value
@@ -103,7 +103,7 @@ func (c *Cluster) Must(err error) {
 func (c *Cluster) Configure(settings string) {
 	c.T.Helper()
 
-	props := rebuild.Patched(map[string]string{}, Patch(defaults+c.settings+" "+settings))
+	props := apitypes.Patched(map[string]string{}, Patch(defaults+c.settings+" "+settings))
 	cfg, err := config.Parse(props, config.Defaults{})
 	c.Must(err)
 	c.Config = cfg

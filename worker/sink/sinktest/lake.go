@@ -7,11 +7,11 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
@@ -149,7 +149,7 @@ func (c *Cluster) EditLetters(edit func(*letters.State)) {
 func Places(words string) letters.Set {
 	set := letters.Set{}
 	for word := range strings.FieldsSeq(words) {
-		set.Add(expect.Must(letter.ParsePlace(word)))
+		set.Add(expect.Must(apitypes.ParseRecordPlace(word)))
 	}
 	return set
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
@@ -97,7 +97,7 @@ func (input *bronzeInput) restoreRecords(ctx context.Context, dec connectors.Dec
 	}
 
 	places := letters.Set{}
-	missing := map[letter.Place][]*connectors.DeadLetter{}
+	missing := map[apitypes.RecordPlace][]*connectors.DeadLetter{}
 	for _, l := range stripped {
 		at := letters.PlaceOf(l.Record)
 		places.Add(at)
@@ -107,7 +107,7 @@ func (input *bronzeInput) restoreRecords(ctx context.Context, dec connectors.Dec
 	o := bronze.PickOptions{
 		Topic: topic,
 		Want: func(partition int32, offset int64) bool {
-			return places.Has(letter.Place{Topic: topic, Partition: partition, Offset: offset})
+			return places.Has(apitypes.RecordPlace{Topic: topic, Partition: partition, Offset: offset})
 		},
 	}
 	o.From, o.To = places.Span()

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
@@ -126,13 +126,13 @@ func (s *letterStates) doRetry(ctx context.Context) error {
 		}
 	}
 
-	out := &letter.Outcome{Table: s.run.env.Task.ID.Table, Refused: s.refused.Len(), Missing: wanted.Without(r.found).Len()}
+	out := &apitypes.RetryOutcome{Table: s.run.env.Task.ID.Table, Refused: s.refused.Len(), Missing: wanted.Without(r.found).Len()}
 	if out.Refused > 0 {
 		out.Reason = s.reason
 	}
 
 	for _, path := range slices.Sorted(maps.Keys(r.needsRebuild)) {
-		out.Rebuilds = append(out.Rebuilds, letter.Rebuild{
+		out.Rebuilds = append(out.Rebuilds, apitypes.RetryRebuild{
 			Table:   path,
 			Count:   r.needsRebuild[path].Len(),
 			Why:     r.why[path],
@@ -191,7 +191,7 @@ func pickOptions(topic string, wanted, found letters.Set) bronze.PickOptions {
 	o := bronze.PickOptions{
 		Topic: topic,
 		Want: func(partition int32, offset int64) bool {
-			p := letter.Place{Topic: topic, Partition: partition, Offset: offset}
+			p := apitypes.RecordPlace{Topic: topic, Partition: partition, Offset: offset}
 			if !wanted.Has(p) {
 				return false
 			}
@@ -329,7 +329,7 @@ func (r *letterRetry) admit(m *trackedMerger, batches []silver.Batch) []silver.B
 }
 
 // endRetry stores the outcome of a retry.
-func (s *letterStates) endRetry(ctx context.Context, r *letterRetry, out *letter.Outcome) error {
+func (s *letterStates) endRetry(ctx context.Context, r *letterRetry, out *apitypes.RetryOutcome) error {
 	table := s.run.env.Task.ID.Table
 	harmless := r.found.Without(r.changes).With(r.unrouted).Without(s.refused) // They change no table, as when a filter drops them.
 	if err := s.run.tables.flush(ctx); err != nil {

@@ -9,9 +9,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
@@ -35,7 +35,7 @@ func (r *rig) requestRetry(places string) {
 }
 
 // retry has a run with some settings retry records, and returns the outcome without its table.
-func (r *rig) retry(settings, places string) letter.Outcome {
+func (r *rig) retry(settings, places string) apitypes.RetryOutcome {
 	r.T.Helper()
 
 	r.stop()
@@ -61,12 +61,12 @@ func retryEachFate(t *testing.T, r *rig) {
 
 	outcome := r.retry("silver.filter=after.id!=6", "t/0@1 t/0@2 t/0@4 t/1@7 u/2@1")
 	expect.Contains(t, outcome.Reason, "JSON")
-	expect.Equal(t, outcome, letter.Outcome{Resolved: 3, Refused: 1, Missing: 1, Reason: outcome.Reason})
+	expect.Equal(t, outcome, apitypes.RetryOutcome{Resolved: 3, Refused: 1, Missing: 1, Reason: outcome.Reason})
 	r.WantRows("s/a", "1 2 3 8")
 	r.WantOpenLetters("t/0@1 t/0@3")
 	r.WantNotices("dead-letters:t")
 
-	expect.Equal(t, r.retry("silver.filter=after.id!=6", "t/0@2 t/0@3"), letter.Outcome{Resolved: 2})
+	expect.Equal(t, r.retry("silver.filter=after.id!=6", "t/0@2 t/0@3"), apitypes.RetryOutcome{Resolved: 2})
 	r.WantRows("s/a", "1 2 3 4 8")
 }
 
@@ -97,7 +97,8 @@ func TestARetryWithoutBronzeCreatesAndListsTables(t *testing.T) {
 		r.send("t", 0, "a1 a2 b4 c6")
 		outcome := r.retry("silver.partition.by=id", "t/0@1 t/0@2 t/0@3")
 
-		expect.Equal(t, outcome, letter.Outcome{Resolved: 2, Refused: 1, Reason: "s/a does not fit the configuration: its notice has the fix"})
+		expect.Equal(t, outcome,
+			apitypes.RetryOutcome{Resolved: 2, Refused: 1, Reason: "s/a does not fit the configuration: its notice has the fix"})
 		r.WantRows("s/b", "4")
 		r.WantRows("s/c", "6")
 		expect.Prints(t, layout.MarkedTables(r.Snapshot(r.Config.OffsetsTable("t"))), "[s/a s/b s/c]")
@@ -121,7 +122,7 @@ func TestARetryFindsTheRecordsOfATimeWithoutBronze(t *testing.T) {
 		r.send("u", 0, "a4")
 		r.mergeAll(refusesEven)
 
-		expect.Equal(t, r.retry("", "u/0@1 u/0@2"), letter.Outcome{Resolved: 2})
+		expect.Equal(t, r.retry("", "u/0@1 u/0@2"), apitypes.RetryOutcome{Resolved: 2})
 		r.WantRows("s/a", "1 2 4")
 	})
 }
@@ -170,9 +171,9 @@ func TestARetryLeavesOldChangesToARebuild(t *testing.T) {
 		outcome := r.retry("", "t/0@0 t/0@1 t/0@2 t/0@5")
 		why := outcome.Rebuilds[0].Why
 		expect.Contains(t, why, "older than silver.tombstone.retention.ms")
-		expect.Equal(t, outcome, letter.Outcome{
+		expect.Equal(t, outcome, apitypes.RetryOutcome{
 			Resolved: 1,
-			Rebuilds: []letter.Rebuild{
+			Rebuilds: []apitypes.RetryRebuild{
 				{Table: "s/a", Count: 2, Why: why, Command: notice.Rebuild("mem://lake", "s/a", "c")},
 				{Table: "s/b", Count: 1, Why: why, Command: notice.Rebuild("mem://lake", "s/b", "c")},
 			},
@@ -341,7 +342,7 @@ func TestARetryIsLeftToTheNextOwnerOfARevokedTask(t *testing.T) {
 }
 
 func TestOnlyAnAppendedTableWithoutAKeyRetriesARecordOfATimeWithoutBronze(t *testing.T) {
-	for settings, want := range map[string]letter.Outcome{
+	for settings, want := range map[string]apitypes.RetryOutcome{
 		oneTable:                    {Missing: 1},
 		appended + "silver.keys=id": {Missing: 1},
 		appended:                    {Resolved: 1},

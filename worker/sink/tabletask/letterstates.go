@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/privacy/bans"
@@ -118,7 +118,7 @@ func (s *letterStates) refuse(list []connectors.DeadLetter) (retried bool) {
 }
 
 // refuseOne notes a record that is not applied. summary is the reason without values of the record.
-func (s *letterStates) refuseOne(p letter.Place, reason, summary string) {
+func (s *letterStates) refuseOne(p apitypes.RecordPlace, reason, summary string) {
 	if !s.known.Has(p) || s.refused.Has(p) {
 		return
 	}

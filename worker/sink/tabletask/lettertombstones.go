@@ -8,10 +8,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/packed"
@@ -77,7 +77,7 @@ func (s *letterStates) laterTombstones(ctx context.Context, in *delta.Snapshot, 
 	o := bronze.PickOptions{Topic: topic}
 	o.From, o.To = places.Span()
 	o.Want = func(partition int32, offset int64) bool {
-		return places.Has(letter.Place{Topic: topic, Partition: partition, Offset: offset})
+		return places.Has(apitypes.RecordPlace{Topic: topic, Partition: partition, Offset: offset})
 	}
 
 	unresolved := s.known.Without(s.book().Known(s.run.cfg.Name).Resolved)
@@ -157,7 +157,7 @@ func recordsSince(ctx context.Context, in *delta.Snapshot, topic string, since m
 			offset := columnar.ValueAt(b.Record.Column(1), schema.Of(schema.Long), i).Int
 			key := columnar.ValueAt(b.Record.Column(2), schema.Of(schema.Binary), i).Str
 			if first, isWanted := since[recordKey{partition, key}]; isWanted && offset >= first {
-				places.Add(letter.Place{Topic: topic, Partition: partition, Offset: offset})
+				places.Add(apitypes.RecordPlace{Topic: topic, Partition: partition, Offset: offset})
 			}
 		}
 	}

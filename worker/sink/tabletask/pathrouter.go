@@ -9,10 +9,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config/approval"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
@@ -154,7 +154,8 @@ func anyObject(ctx context.Context, b objstore.Bucket, prefix string) (bool, err
 // mayMisfit reports whether a table must be opened although no change has arrived for it, to raise or end its notice about a
 // contradicting setting, to get a load time, or to be sorted. It sends no requests for a table whose settings are the defaults.
 func (table *silverTable) mayMisfit(ctx context.Context) bool {
-	if slices.Contains(table.run.env.Notices.Keys(rebuild.KindNeeded), rebuild.NoticeKey(rebuild.KindNeeded, table.path)) {
+	if slices.Contains(table.run.env.Notices.Keys(apitypes.KindRebuildNeeded),
+		apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, table.path)) {
 		return true
 	}
 

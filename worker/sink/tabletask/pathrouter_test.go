@@ -7,9 +7,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/packed"
@@ -122,7 +122,7 @@ func TestWhichQuietTablesARunOpens(t *testing.T) {
 		"the same filter":         {before: "silver.filter=after.id<3", now: "silver.filter=after.id<3"},
 		"a former filter":         {before: "silver.filter=after.id<3", want: "s/a s/b"},
 		"a filter without effect": {before: "silver.filter=after.id<9"},
-		"a former conflict":       {prepare: raise(rebuild.NoticeKey(rebuild.KindNeeded, "s/b")), want: "s/b"},
+		"a former conflict":       {prepare: raise(apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, "s/b")), want: "s/b"},
 		"a sweep that waits":      {prepare: askQuestion, want: "s/b"},
 		"an audit that waits":     {prepare: remindOfAudit, want: "s/b"},
 	} {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/sink/sinktask"
@@ -96,7 +96,7 @@ func (run *tableRun) reportProgress(sleep time.Duration) {
 func (run *tableRun) waitReason() string {
 	for _, table := range run.tables.all {
 		if table.isBlocked() {
-			return rebuild.Waiting + table.state.Blocker.Cause(table.path)
+			return apitypes.WaitingForRebuild + table.state.Blocker.Cause(table.path)
 		}
 	}
 

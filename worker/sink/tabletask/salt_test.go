@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/lifecycle"
 )
@@ -25,7 +25,7 @@ func TestAMistypedSaltIsTracedToItsNodeAndFile(t *testing.T) {
 			mergeWith("peppercorn")
 			mergeWith("peppercron")
 
-			n := r.Notice(rebuild.KindNeeded, "s/a")
+			n := r.Notice(apitypes.KindRebuildNeeded, "s/a")
 			expect.Contains(t, n.Repair, "or was wrong on the node that wrote the table")
 			expect.Contains(t, n.Repair, "# If "+reference+" is wrong on node owner")
 			expect.Equal(t, strings.Contains(n.Text+n.Repair, "pepper"), false)

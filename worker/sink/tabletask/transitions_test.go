@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -37,7 +37,7 @@ func TestReadersSeeTheOldTableUntilARebuildHasCaughtUp(t *testing.T) {
 		r.WantRows("s/a/"+r.state("s/a").Dir, "1")
 		expect.Contains(t, r.state("s/a").Dir, "_rebuild-")
 		expect.Equal(t, r.lookUp("s/a"), sinktask.ErrNotHere)
-		running := r.Notice(rebuild.KindRunning, "s/a")
+		running := r.Notice(apitypes.KindRebuildRunning, "s/a")
 		expect.Contains(t, running.Text, "without new changes")
 		expect.Contains(t, running.Repair, "mem://lake/s/a --connector c")
 
@@ -78,7 +78,7 @@ func TestARebuildIsGivenUpIfBronzeLacksRows(t *testing.T) {
 		r.mergeAll("")
 		r.wantLive("s/a", 0)
 		r.WantNotices("rebuild-abandoned:s/a")
-		expect.Contains(t, r.Notice(rebuild.KindAbandoned, "s/a").Text, "bronze/u")
+		expect.Contains(t, r.Notice(apitypes.KindRebuildAbandoned, "s/a").Text, "bronze/u")
 	})
 }
 
@@ -125,12 +125,12 @@ func TestATableThatContradictsASettingWaitsUntilThatIsTakenBack(t *testing.T) {
 		r.mergeAll("")
 		r.start("silver.scd.type=2")
 		r.WantNotices("rebuild-needed:s/a")
-		expect.Contains(t, r.Notice(rebuild.KindNeeded, "s/a").Text, "silver.scd.type")
+		expect.Contains(t, r.Notice(apitypes.KindRebuildNeeded, "s/a").Text, "silver.scd.type")
 
 		r.send("t", 0, "a2")
 		r.settle()
 		r.WantRows("s/a", "1")
-		expect.Contains(t, r.task.Report().Waiting, rebuild.Waiting+"s/a")
+		expect.Contains(t, r.task.Report().Waiting, apitypes.WaitingForRebuild+"s/a")
 
 		r.mergeAll("")
 		r.WantRows("s/a", "1 2")

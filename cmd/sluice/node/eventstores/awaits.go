@@ -12,9 +12,9 @@ import (
 	"sluice.io/sluice/connectors/eventmodel"
 	"sluice.io/sluice/connectors/eventmodel/ask"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/ownwrites"
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
@@ -22,7 +22,7 @@ import (
 )
 
 // Waits returns a wait for each table that may be changed by the request whose last event is at a position.
-func (s *Stores) Waits(ctx context.Context, at events.Place) (waits []ownwrites.Wait, err error) {
+func (s *Stores) Waits(ctx context.Context, at events.Place) (waits []apitypes.OwnWrite, err error) {
 	cfg, err := s.find(ctx, at.Store)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (s *Stores) Waits(ctx context.Context, at events.Place) (waits []ownwrites.
 
 	add := func(path string, has func(context.Context) (bool, error)) {
 		await := func(ctx context.Context) error { return awaitTable(ctx, path, at, longestWait(c, sink), has) }
-		waits = append(waits, ownwrites.Wait{Path: path, Await: await})
+		waits = append(waits, apitypes.OwnWrite{Path: path, Await: await})
 	}
 
 	source := config.ResolvePath(sink.BronzePath, cfg.Topic, nil, cfg.Name)

@@ -1,6 +1,6 @@
 package mirrorstate
 
-import "sluice.io/sluice/internal/sourcesink"
+import "sluice.io/sluice/internal/apitypes"
 
 // SinkName returns the name of the sink that a mirror creates for a source.
-func SinkName(source string) string { return sourcesink.Name(source) }
+func SinkName(source string) string { return apitypes.SourceSinkName(source) }

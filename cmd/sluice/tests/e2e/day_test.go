@@ -17,12 +17,12 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/columnar/schematest"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/stores"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -140,7 +140,7 @@ func (d *day) repair(kind, table string) (repair string) {
 func (d *day) followLetter(table string) {
 	d.t.Helper()
 	list, _, _ := strings.Cut(d.repair("dead-letters", table), "\n")
-	var report letter.Report
+	var report apitypes.DeadLetterReport
 	if err := json.Unmarshal([]byte(d.paste(list+" -o json")), &report); err != nil || len(report.Groups) != 1 {
 		d.t.Fatalf("%+v, %v", report, err)
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // excursion is a change of the properties of a topic with several tables, and the way back. All rows must then be as they were sent.
@@ -87,7 +87,7 @@ func runExcursion(t *testing.T, port int, seed uint64) {
 
 // leave makes the changes. A rebuild that is to be cancelled is held afterwards, perhaps after it has switched some of the tables.
 func (s *siblings) leave(e excursion) {
-	request := rebuild.Request{DropRows: propertiesOf(s.changes)["silver.retention.ms"] != ""}
+	request := apitypes.RebuildRequest{DropRows: propertiesOf(s.changes)["silver.retention.ms"] != ""}
 	if e.arrival == "rebuild" {
 		request.Settings = map[string]string{}
 		for _, change := range s.changes {
@@ -131,7 +131,7 @@ func (s *siblings) awaitRebuilt() {
 	for _, name := range firstSiblings {
 		s.await(func() error {
 			table, err := s.readNewest(siblingPath(name))
-			if err == nil && rebuild.ReceiptIn(table.Metadata.Configuration) == nil {
+			if err == nil && apitypes.RebuildReceiptIn(table.Metadata.Configuration) == nil {
 				return fmt.Errorf("%s has not been rebuilt", siblingPath(name))
 			}
 			return err
@@ -157,13 +157,13 @@ func (s *siblings) goBack(e excursion) {
 		s.wait(time.Duration(s.choices.IntN(8000)) * time.Millisecond)
 	}
 	s.note("UNDO")
-	s.callOnce("POST", s.anyRebuildRoute(), rebuild.Request{Undo: true})
+	s.callOnce("POST", s.anyRebuildRoute(), apitypes.RebuildRequest{Undo: true})
 }
 
 // callOnce repeats a request until it succeeds, or until it turns out that an attempt whose answer was lost has succeeded.
 func (s *siblings) callOnce(method, route string, body any) {
 	s.await(func() error {
-		var answer rebuild.Answer
+		var answer apitypes.RebuildAnswer
 		err := s.try(method, route, body, &answer)
 		s.note("  %s %s (%v)", answer.Message, answer.Warning, err)
 		if err != nil && strings.Contains(err.Error(), "already undone") {

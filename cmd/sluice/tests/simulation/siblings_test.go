@@ -14,8 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/rebuild"
 )
 
 // This file has a topic without bronze that feeds several tables, and what their rows must be. return_test.go has the steps.
@@ -237,7 +237,7 @@ func (s *siblings) checkSibling(name string, count int64, changes []rowChange) e
 	if len(missing) > 0 {
 		return fmt.Errorf("version %d lacks the events %v", table.Version, slices.Sorted(maps.Keys(missing)))
 	}
-	if undo, isUndoing := table.Property(rebuild.UndoProperty); isUndoing {
+	if undo, isUndoing := table.Property(apitypes.UndoProperty); isUndoing {
 		return fmt.Errorf("its undo has not ended: %s", undo)
 	}
 	return checkActions(table, changes)

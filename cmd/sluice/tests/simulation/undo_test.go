@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/tests/simulated"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/ports"
 )
 
@@ -104,7 +104,7 @@ func (a *application) rebuildViews(partitionBy string) {
 	a.promises.filtersViews.Store(true)
 	a.promises.setJudged(false, eventsPath(viewsTopic))
 	settings := map[string]string{"silver.filter": "int(after.id) % 5 != 0", "silver.partition.by": partitionBy}
-	a.call("POST", tableRoute(eventsPath(viewsTopic), "rebuild"), rebuild.Request{Settings: settings}, nil)
+	a.call("POST", tableRoute(eventsPath(viewsTopic), "rebuild"), apitypes.RebuildRequest{Settings: settings}, nil)
 }
 
 // awaitRebuiltViews waits for the end of rebuildViews, and checks that only the filter has taken rows.
@@ -116,7 +116,7 @@ func (a *application) awaitRebuiltViews() {
 			return err
 		}
 
-		receipt := rebuild.ReceiptIn(table.Metadata.Configuration)
+		receipt := apitypes.RebuildReceiptIn(table.Metadata.Configuration)
 		if receipt == nil || table.Metadata.Configuration["sluice.rebuild1.order"] != "" {
 			return errors.New("the views have not been rebuilt")
 		}
@@ -140,7 +140,7 @@ func (a *application) awaitRebuiltViews() {
 func (a *application) undoViews() {
 	a.note("UNDO (%s)", viewsTopic)
 	a.await(func() error {
-		err := a.try("POST", tableRoute(eventsPath(viewsTopic), "rebuild"), rebuild.Request{Undo: true}, nil)
+		err := a.try("POST", tableRoute(eventsPath(viewsTopic), "rebuild"), apitypes.RebuildRequest{Undo: true}, nil)
 		if err != nil && strings.Contains(err.Error(), "already undone") { // An earlier attempt has lost its answer.
 			return nil
 		}

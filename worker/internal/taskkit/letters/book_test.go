@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/tableio"
 )
@@ -18,7 +18,7 @@ import (
 func setOf(offsets ...int64) Set {
 	s := Set{}
 	for _, o := range offsets {
-		s.Add(letter.Place{Topic: "t", Offset: o})
+		s.Add(apitypes.RecordPlace{Topic: "t", Offset: o})
 	}
 	return s
 }
@@ -63,7 +63,8 @@ func TestStatesOfSeveralNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := l.Report(letter.Selection{State: letter.Open}, 5); r.Open != 2 || r.Resolved != 1 || r.Dismissed != 4 || len(r.Groups) != 2 {
+	if r := l.Report(apitypes.DeadLetterSelection{State: apitypes.LettersOpen}, 5); r.Open != 2 || r.Resolved != 1 || r.Dismissed != 4 ||
+		len(r.Groups) != 2 {
 		t.Errorf("%+v", r)
 	}
 

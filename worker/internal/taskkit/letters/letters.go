@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // Letters are the dead letters of a connector at one moment. They never change.
@@ -50,11 +50,18 @@ func newLetters(groups map[cause]*group, s *State, number int64) *Letters {
 }
 
 // Skips reports whether a task that stops at dead letters goes on without a record.
-func (l *Letters) Skips(p letter.Place) bool { return l.Dismissed.Has(p) || l.State.Dismissed.Has(p) }
+func (l *Letters) Skips(p apitypes.RecordPlace) bool {
+	return l.Dismissed.Has(p) || l.State.Dismissed.Has(p)
+}
 
 // Select returns the letters of a selection, whose state must be valid.
-func (l *Letters) Select(s letter.Selection) Set {
-	out := map[string]Set{letter.Open: l.Open, letter.Resolved: l.Resolved, letter.Dismissed: l.Dismissed, letter.All: l.All}[s.State]
+func (l *Letters) Select(s apitypes.DeadLetterSelection) Set {
+	out := map[string]Set{
+		apitypes.LettersOpen:      l.Open,
+		apitypes.LettersResolved:  l.Resolved,
+		apitypes.LettersDismissed: l.Dismissed,
+		apitypes.AllLetters:       l.All,
+	}[s.State]
 	if len(s.Topics) > 0 {
 		out = out.Of(s.Topics...)
 	}
@@ -71,18 +78,30 @@ func (l *Letters) Select(s letter.Selection) Set {
 }
 
 // Report describes the letters of a selection, with the places of up to limit records in each group. The largest group comes first.
-func (l *Letters) Report(s letter.Selection, limit int) letter.Report {
-	out := letter.Report{Groups: []letter.Group{}}
-	for state, count := range map[string]*int64{letter.Open: &out.Open, letter.Resolved: &out.Resolved, letter.Dismissed: &out.Dismissed} {
-		selected := l.Select(letter.Selection{State: state, Topics: s.Topics, Records: s.Records})
+func (l *Letters) Report(s apitypes.DeadLetterSelection, limit int) apitypes.DeadLetterReport {
+	out := apitypes.DeadLetterReport{Groups: []apitypes.DeadLetterGroup{}}
+	for state, count := range map[string]*int64{
+		apitypes.LettersOpen:      &out.Open,
+		apitypes.LettersResolved:  &out.Resolved,
+		apitypes.LettersDismissed: &out.Dismissed,
+	} {
+		selected := l.Select(apitypes.DeadLetterSelection{State: state, Topics: s.Topics, Records: s.Records})
 		*count = selected.Len()
-		if *count == 0 || (s.State != state && s.State != letter.All) {
+		if *count == 0 || (s.State != state && s.State != apitypes.AllLetters) {
 			continue
 		}
 
 		for _, g := range l.groups {
 			records := g.records.Among(selected)
-			shown := letter.Group{Topic: g.topic, State: state, Stage: g.stage, Reason: g.reason, Count: records.Len(), Records: []string{}}
+			shown := apitypes.DeadLetterGroup{
+				Topic:   g.topic,
+				State:   state,
+				Stage:   g.stage,
+				Reason:  g.reason,
+				Count:   records.Len(),
+				Records: []string{},
+			}
+
 			for p := range records.Places() {
 				if len(shown.Records) == limit {
 					break
@@ -96,7 +115,7 @@ func (l *Letters) Report(s letter.Selection, limit int) letter.Report {
 		}
 	}
 
-	slices.SortFunc(out.Groups, func(a, b letter.Group) int {
+	slices.SortFunc(out.Groups, func(a, b apitypes.DeadLetterGroup) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.State, b.State),
 			cmp.Compare(a.Reason, b.Reason))
 	})
@@ -104,7 +123,7 @@ func (l *Letters) Report(s letter.Selection, limit int) letter.Report {
 }
 
 // Count returns the number of open letters for which counts is true, and their most frequent reason.
-func (l *Letters) Count(counts func(topic string, partition int32, stage string) bool) (out letter.Count) {
+func (l *Letters) Count(counts func(topic string, partition int32, stage string) bool) (out apitypes.DeadLetterCount) {
 	most := int64(0)
 	for _, g := range l.groups {
 		n := int64(0)

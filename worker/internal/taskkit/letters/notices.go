@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -23,7 +23,8 @@ func OpenNotice(connector, of string, topics []string, count int64) notice.Notic
 		Count:   count,
 		Reopens: true,
 		Repair:  Repair(connector, topics),
-		Text:    fmt.Sprintf("Records for %s became dead letters, so their changes are missing from silver. %s", of, letter.GeneralAdvice),
+		Text: fmt.Sprintf("Records for %s became dead letters, so their changes are missing from silver. %s", of,
+			apitypes.GeneralDeadLetterAdvice),
 	}
 }
 

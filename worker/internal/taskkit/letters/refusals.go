@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -23,7 +23,7 @@ type refusal struct {
 }
 
 // Add adds a record, unless it has too many reasons already. summary is the reason without values of the record.
-func (r Refusals) Add(p letter.Place, reason, summary string) {
+func (r Refusals) Add(p apitypes.RecordPlace, reason, summary string) {
 	shape := tableio.Shape(reason)
 	if _, isKnown := r[shape]; !isKnown {
 		if len(r) >= maxCauses {

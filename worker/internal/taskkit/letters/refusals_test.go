@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"testing"
 
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -29,11 +29,11 @@ func TestALetterHasTheReasonOfItsLastRetry(t *testing.T) {
 		{7, "no schema", "[at the last retry: summary [t/0@8] no schema [t/0@7]]"},
 	} {
 		refusals := Refusals{}
-		refusals.Add(letter.Place{Topic: "t", Offset: c.offset}, c.reason, "summary")
+		refusals.Add(apitypes.RecordPlace{Topic: "t", Offset: c.offset}, c.reason, "summary")
 		state.ReplaceReasons(current(), setOf(c.offset), refusals)
 
 		var shown []any
-		for _, g := range current().Report(letter.Selection{State: letter.Open}, 2).Groups {
+		for _, g := range current().Report(apitypes.DeadLetterSelection{State: apitypes.LettersOpen}, 2).Groups {
 			shown = append(shown, g.Reason, g.Records)
 		}
 		expect.Prints(t, shown, c.want)

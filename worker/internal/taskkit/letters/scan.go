@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -91,12 +91,12 @@ func summarize(ctx context.Context, s *delta.Snapshot, f *delta.Add) (*summary, 
 				return columnar.ValueAt(b.Record.Column(col), columns.Fields[col].Type, i)
 			}
 			if texts := [5]string{at(0).Str, at(1).Str, at(2).Str, at(3).Str, at(4).Str}; g == nil || texts != last {
-				reason := letter.Cause(texts[4])
+				reason := apitypes.DeadLetterCause(texts[4])
 				g = out.group(cause{texts[0], texts[1], texts[2], texts[3], tableio.Shape(reason)}, reason)
 				last = texts
 			}
 
-			g.records.Add(letter.Place{Topic: g.topic, Partition: int32(at(5).Int), Offset: at(6).Int})
+			g.records.Add(apitypes.RecordPlace{Topic: g.topic, Partition: int32(at(5).Int), Offset: at(6).Int})
 			g.lastUs = max(g.lastUs, at(7).Int)
 			g.hasWindows = g.hasWindows || (g.stage == string(connectors.StageDecode) && IsWindowKey([]byte(at(8).Str)))
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/worker/packed"
 )
 
@@ -25,8 +25,8 @@ type partition struct {
 type Set map[partition]*roaring64.Bitmap
 
 // PlaceOf returns the place of a record.
-func PlaceOf(r *connectors.Record) letter.Place {
-	return letter.Place{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}
+func PlaceOf(r *connectors.Record) apitypes.RecordPlace {
+	return apitypes.RecordPlace{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}
 }
 
 func (s Set) bitmap(p partition) *roaring64.Bitmap {
@@ -39,7 +39,9 @@ func (s Set) bitmap(p partition) *roaring64.Bitmap {
 }
 
 // Add adds a record.
-func (s Set) Add(p letter.Place) { s.bitmap(partition{p.Topic, p.Partition}).Add(uint64(p.Offset)) }
+func (s Set) Add(p apitypes.RecordPlace) {
+	s.bitmap(partition{p.Topic, p.Partition}).Add(uint64(p.Offset))
+}
 
 // AddAll adds the records of another set.
 func (s Set) AddAll(o Set) {
@@ -49,7 +51,7 @@ func (s Set) AddAll(o Set) {
 }
 
 // Has reports whether the set has a record.
-func (s Set) Has(p letter.Place) bool {
+func (s Set) Has(p apitypes.RecordPlace) bool {
 	b := s[partition{p.Topic, p.Partition}]
 	return b != nil && b.Contains(uint64(p.Offset))
 }
@@ -114,11 +116,11 @@ func (s Set) Topics() (topics []string) {
 }
 
 // Places yields the records in order.
-func (s Set) Places() iter.Seq[letter.Place] {
-	return func(yield func(letter.Place) bool) {
+func (s Set) Places() iter.Seq[apitypes.RecordPlace] {
+	return func(yield func(apitypes.RecordPlace) bool) {
 		for _, p := range s.partitions() {
 			for it := s[p].Iterator(); it.HasNext(); {
-				if !yield(letter.Place{Topic: p.topic, Partition: p.id, Offset: int64(it.Next())}) {
+				if !yield(apitypes.RecordPlace{Topic: p.topic, Partition: p.id, Offset: int64(it.Next())}) {
 					return
 				}
 			}

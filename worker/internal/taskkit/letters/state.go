@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"maps"
 
-	"sluice.io/sluice/internal/letter"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // stateVersion is the format of a stored State.
@@ -39,8 +39,8 @@ type Retry struct {
 	ID     string `json:"id"`
 	Wanted Set    `json:"wanted,omitempty"`
 	// Outcome is nil until the task has ended the retry, at EndedMs.
-	Outcome *letter.Outcome `json:"outcome,omitempty"`
-	EndedMs int64           `json:"ended_ms,omitempty"`
+	Outcome *apitypes.RetryOutcome `json:"outcome,omitempty"`
+	EndedMs int64                  `json:"ended_ms,omitempty"`
 }
 
 // clone returns a copy whose maps may be written to.

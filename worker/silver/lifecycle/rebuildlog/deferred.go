@@ -1,8 +1,8 @@
 package rebuildlog
 
 import (
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/rebuild"
 )
 
 // deferredProperty has the Changes that a table without bronze gets only when its rebuild replaces it. Release 0.8 wrote it.
@@ -37,7 +37,7 @@ func hasValue(props map[string]string, name string, want *string) bool {
 }
 
 // Add adds what a patch changes in a configuration. A property that is changed again keeps its first Before.
-func (c Changes) Add(props map[string]string, patch rebuild.Patch) {
+func (c Changes) Add(props map[string]string, patch apitypes.ConfigPatch) {
 	for name, after := range patch {
 		change, isRepeated := c[name]
 		if before, isSet := props[name]; isSet && !isRepeated {
@@ -49,8 +49,8 @@ func (c Changes) Add(props map[string]string, patch rebuild.Patch) {
 }
 
 // Revert returns the patch that takes the changes back.
-func (c Changes) Revert() rebuild.Patch {
-	patch := rebuild.Patch{}
+func (c Changes) Revert() apitypes.ConfigPatch {
+	patch := apitypes.ConfigPatch{}
 	for name, change := range c {
 		patch[name] = change.Before
 	}

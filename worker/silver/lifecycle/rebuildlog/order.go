@@ -3,8 +3,8 @@ package rebuildlog
 import (
 	"time"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/rebuild"
 )
 
 // Any node may take the request for a rebuild, but the table's task does the work, perhaps after a crash. So the request leaves what that
@@ -70,7 +70,7 @@ type Losses struct {
 // Cover reports whether they include all rows that a rebuild with some Retention drops.
 //
 // If 100 rows were missing when the user passed --drop-rows, a rebuild that finds 150 missing is not covered.
-func (l Losses) Cover(a rebuild.Account, r Retention) bool {
+func (l Losses) Cover(a apitypes.RebuildAccount, r Retention) bool {
 	// The account counts rows: those that were in missing files, and those that only the new retention deletes.
 	return a.MissingFiles <= l.MissingRows && (a.NewRetention == 0 || r == l.Retention)
 }
@@ -93,4 +93,4 @@ func (p Properties) SetOrder(o Order) {
 }
 
 // SetReceipt stores the result of a rebuild in its replacement.
-func (p Properties) SetReceipt(r rebuild.Receipt) { p.set(rebuild.ReceiptProperty, r) }
+func (p Properties) SetReceipt(r apitypes.RebuildReceipt) { p.set(apitypes.RebuildReceiptProperty, r) }

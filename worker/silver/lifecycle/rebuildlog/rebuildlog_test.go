@@ -11,9 +11,9 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -29,7 +29,7 @@ func TestStoredProperties(t *testing.T) {
 
 	old, next := Retention{Ms: 9}, Retention{Ms: 5, Column: "at"}
 	order := Order{Accepted: Losses{Retention: next, MissingRows: 2}}
-	receipt := rebuild.Receipt{Rows: rebuild.Account{Before: 3, After: 1, Copied: 1, MissingFiles: 2}}
+	receipt := apitypes.RebuildReceipt{Rows: apitypes.RebuildAccount{Before: 3, After: 1, Copied: 1, MissingFiles: 2}}
 
 	written := Properties{}
 	written.SetRetention(old)
@@ -41,7 +41,7 @@ func TestStoredProperties(t *testing.T) {
 	}
 
 	recorded, _ := golden.Retention()
-	got := []any{recorded, golden.RefusesRetention(next), golden.Order(), rebuild.ReceiptIn(golden)}
+	got := []any{recorded, golden.RefusesRetention(next), golden.Order(), apitypes.RebuildReceiptIn(golden)}
 	if !reflect.DeepEqual(got, []any{old, true, order, &receipt}) {
 		t.Errorf("the properties are read as %+v", got)
 	}
@@ -50,8 +50,8 @@ func TestStoredProperties(t *testing.T) {
 func TestStoredDeferredChanges(t *testing.T) {
 	golden := Properties{"sluice.rebuild1.deferred": `{"a":{"before":"1","after":null},"b":{"before":null,"after":"3"}}`}
 	changes, written := Changes{}, Properties{}
-	changes.Add(map[string]string{"a": "1"}, rebuild.Patch{"a": nil, "b": new("2")})
-	changes.Add(map[string]string{"b": "2"}, rebuild.Patch{"b": new("3")})
+	changes.Add(map[string]string{"a": "1"}, apitypes.ConfigPatch{"a": nil, "b": new("2")})
+	changes.Add(map[string]string{"b": "2"}, apitypes.ConfigPatch{"b": new("3")})
 
 	written.SetDeferred(changes)
 	if !maps.Equal(written, golden) || !reflect.DeepEqual(golden.Deferred(), changes) {
@@ -98,14 +98,14 @@ func TestConsentCoversOnlyWhatWasKnown(t *testing.T) {
 	byAt, bySignup := Retention{Ms: 5, Column: "at"}, Retention{Ms: 5, Column: "signup"}
 	for name, c := range map[string]struct {
 		accepted Losses
-		account  rebuild.Account
+		account  apitypes.RebuildAccount
 		want     bool
 	}{
-		"named reasons need none": {Losses{}, rebuild.Account{Filtered: 1, RepeatedKey: 1, Expired: 1, OnlyInBronze: 1}, true},
-		"no consent":              {Losses{}, rebuild.Account{NewRetention: 1}, false},
-		"the same losses":         {Losses{byAt, 2}, rebuild.Account{NewRetention: 7, MissingFiles: 2}, true},
-		"another file":            {Losses{byAt, 2}, rebuild.Account{MissingFiles: 3}, false},
-		"another retention":       {Losses{bySignup, 0}, rebuild.Account{NewRetention: 1}, false},
+		"named reasons need none": {Losses{}, apitypes.RebuildAccount{Filtered: 1, RepeatedKey: 1, Expired: 1, OnlyInBronze: 1}, true},
+		"no consent":              {Losses{}, apitypes.RebuildAccount{NewRetention: 1}, false},
+		"the same losses":         {Losses{byAt, 2}, apitypes.RebuildAccount{NewRetention: 7, MissingFiles: 2}, true},
+		"another file":            {Losses{byAt, 2}, apitypes.RebuildAccount{MissingFiles: 3}, false},
+		"another retention":       {Losses{bySignup, 0}, apitypes.RebuildAccount{NewRetention: 1}, false},
 	} {
 		if got := c.accepted.Cover(c.account, byAt); got != c.want {
 			t.Errorf("%s: Cover is %t", name, got)
@@ -191,10 +191,10 @@ func TestADeferredChangeIsInForceWhileTheConnectorHasItsValue(t *testing.T) {
 
 	changes := Changes{}
 	changes.Add(map[string]string{"set": "1", "removed": "2"},
-		rebuild.Patch{"set": new("3"), "removed": nil, "changed since": new("4"), "set since": nil, "removed since": new("")})
+		apitypes.ConfigPatch{"set": new("3"), "removed": nil, "changed since": new("4"), "set since": nil, "removed since": new("")})
 
 	inForce := changes.InForce(map[string]string{"set": "3", "changed since": "5", "set since": "6"})
-	expect.Equal(t, inForce.Revert(), rebuild.Patch{"set": new("1"), "removed": new("2")})
+	expect.Equal(t, inForce.Revert(), apitypes.ConfigPatch{"set": new("1"), "removed": new("2")})
 }
 
 func TestWhatHasEndedLeavesNoProperty(t *testing.T) {
@@ -217,7 +217,7 @@ func TestWhatHasEndedLeavesNoProperty(t *testing.T) {
 		p.SetOrder(Order{Filter: "f"})
 		p.SetDeferred(Changes{"a": {}})
 		p.SetOrigin(&Origin{})
-		p.SetReceipt(rebuild.Receipt{})
+		p.SetReceipt(apitypes.RebuildReceipt{})
 		p.SetUndo(&Undo{})
 		c.end(p)
 		expect.Equal(t, strings.ReplaceAll(fmt.Sprint(slices.Sorted(maps.Keys(p))), "sluice.rebuild1.", ""), c.left, name)

@@ -3,7 +3,7 @@ package rebuildlog
 import (
 	"testing"
 
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -24,5 +24,5 @@ func TestStoredPromiseOfAnUndo(t *testing.T) {
 
 	expect.Equal(t, golden.Order(), Order{Origin: &Origin{Version: 7}, StoredMs: 4})
 	expect.Equal(t, golden.Origin(), &Origin{Version: 7, Config: "c", RevertedConfig: "d"})
-	expect.Equal(t, rebuild.ReceiptIn(golden).UndoUntil.Unix(), 9)
+	expect.Equal(t, apitypes.RebuildReceiptIn(golden).UndoUntil.Unix(), 9)
 }

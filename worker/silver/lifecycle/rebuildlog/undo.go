@@ -4,9 +4,9 @@ import (
 	"maps"
 	"time"
 
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/rebuild"
 )
 
 // originProperty has the Origin of the last rebuild.
@@ -38,8 +38,8 @@ type Origin struct {
 	// HistoryDropped is its delta.PropHistoryDropped, which an erasure changes.
 	HistoryDropped string `json:"history_dropped,omitempty"`
 	// Revert takes back the properties that release 0.8 has set for the rebuild. Config is a digest of the rebuild's configuration.
-	Revert rebuild.Patch `json:"revert,omitempty"`
-	Config string        `json:"config"`
+	Revert apitypes.ConfigPatch `json:"revert,omitempty"`
+	Config string               `json:"config"`
 	// RevertedConfig is that digest after release 0.8 has reverted properties of the topic for the undo of another table. It may be empty.
 	RevertedConfig string `json:"reverted_config,omitempty"`
 	// Settings has the properties that an undo depends on. Release 0.8 has stored only the digest.
@@ -115,19 +115,19 @@ func (u *Undo) HasRestored() bool { return u != nil && u.Restored > 0 }
 // Undo returns the table's Undo, or nil.
 func (p Properties) Undo() *Undo {
 	var u Undo
-	if !p.get(rebuild.UndoProperty, &u) {
+	if !p.get(apitypes.UndoProperty, &u) {
 		return nil
 	}
 	return &u
 }
 
 // SetUndo stores an Undo.
-func (p Properties) SetUndo(u *Undo) { p.set(rebuild.UndoProperty, u) }
+func (p Properties) SetUndo(u *Undo) { p.set(apitypes.UndoProperty, u) }
 
 // WithdrawUndo removes an Undo that has not changed the rows yet.
 func (p Properties) WithdrawUndo() {
 	if !p.Undo().HasRestored() {
-		delete(p, rebuild.UndoProperty)
+		delete(p, apitypes.UndoProperty)
 	}
 }
 
@@ -138,9 +138,9 @@ func (p Properties) ForgetRebuilds() {
 
 // EndUndo removes the Undo. failure is a sentence about what it has not achieved, or empty.
 func (p Properties) EndUndo(failure string) {
-	delete(p, rebuild.UndoProperty)
-	delete(p, rebuild.UndoFailureProperty)
+	delete(p, apitypes.UndoProperty)
+	delete(p, apitypes.UndoFailureProperty)
 	if failure != "" {
-		p[rebuild.UndoFailureProperty] = failure
+		p[apitypes.UndoFailureProperty] = failure
 	}
 }

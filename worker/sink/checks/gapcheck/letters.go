@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/letter"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 )
@@ -21,8 +21,8 @@ func AfterLetters(ctx context.Context, table *delta.Snapshot, dec connectors.Dec
 	pick := bronze.PickOptions{
 		Topic: topic,
 		Want: func(partition int32, offset int64) bool {
-			return open.Has(letter.Place{Topic: topic, Partition: partition, Offset: offset}) ||
-				open.Has(letter.Place{Topic: topic, Partition: partition, Offset: offset + 1})
+			return open.Has(apitypes.RecordPlace{Topic: topic, Partition: partition, Offset: offset}) ||
+				open.Has(apitypes.RecordPlace{Topic: topic, Partition: partition, Offset: offset + 1})
 		},
 	}
 

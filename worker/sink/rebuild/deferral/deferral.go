@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/sink/rebuild/restorepoint"
@@ -66,7 +66,7 @@ func (s Sink) Without(changes rebuildlog.Changes, table *delta.Snapshot, topics 
 func (s Sink) revert(changes rebuildlog.Changes) *Sink {
 	patch := changes.InForce(s.Props).Revert()
 	maps.DeleteFunc(patch, func(name string, _ *string) bool { return !CanWait(name) })
-	props := rebuild.Patched(s.Props, patch)
+	props := apitypes.Patched(s.Props, patch)
 	if maps.Equal(props, s.Props) {
 		return nil
 	}

@@ -11,17 +11,17 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 )
 
-func patchOf(settings string) rebuild.Patch {
-	patch := rebuild.Patch{}
+func patchOf(settings string) apitypes.ConfigPatch {
+	patch := apitypes.ConfigPatch{}
 	for setting := range strings.FieldsSeq(settings) {
 		name, value, _ := strings.Cut(setting, "=")
 		patch[name] = &value
@@ -32,7 +32,7 @@ func patchOf(settings string) rebuild.Patch {
 func sinkWith(t *testing.T, settings string) Sink {
 	const always = "name=c connector.class=LakehouseSink topics=t lake.url=mem://lake cdc.format=append bronze.enabled=false " +
 		"format.append.table.field=kind silver.path=silver/${table} "
-	props := rebuild.Patched(map[string]string{}, patchOf(always+settings))
+	props := apitypes.Patched(map[string]string{}, patchOf(always+settings))
 	cfg, err := config.Parse(props, config.Defaults{})
 	if err != nil {
 		t.Fatal(err)

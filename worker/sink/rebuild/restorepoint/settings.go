@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 )
 
 // Settings are the properties of a connector that decide on the rows of one topic, or on their layout. They have the names under which the
@@ -109,8 +109,8 @@ func (t Topic) typesOf(path string, s Settings) (entries []string) {
 
 // Revert returns the patch that gives a topic these settings again, as far as that is possible. Unless mayAffectOthers is set, it leaves
 // the other topics of the connector as they are.
-func (s Settings) Revert(props map[string]string, topic string, mayAffectOthers bool) rebuild.Patch {
-	patch, present := rebuild.Patch{}, SettingsOf(props, topic)
+func (s Settings) Revert(props map[string]string, topic string, mayAffectOthers bool) apitypes.ConfigPatch {
+	patch, present := apitypes.ConfigPatch{}, SettingsOf(props, topic)
 	restore := func(name string) {
 		patch[name] = nil
 		if value, wasSet := s[name]; wasSet {

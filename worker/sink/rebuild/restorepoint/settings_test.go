@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -41,8 +41,8 @@ func TestRevertingATopicLeavesTheOthersAlone(t *testing.T) {
 		{"transforms.x.password=a", "", "", ""},
 	} {
 		former, present := SettingsOf(propsOf(c.former), "t"), propsOf(c.present)
-		expect.Equal(t, rebuild.Patched(present, former.Revert(present, "t", true)), propsOf(c.alone), c)
-		expect.Equal(t, rebuild.Patched(present, former.Revert(present, "t", false)), propsOf(c.amongOthers), c)
+		expect.Equal(t, apitypes.Patched(present, former.Revert(present, "t", true)), propsOf(c.alone), c)
+		expect.Equal(t, apitypes.Patched(present, former.Revert(present, "t", false)), propsOf(c.amongOthers), c)
 	}
 }
 

@@ -8,12 +8,11 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
-	"sluice.io/sluice/internal/letter"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -35,10 +34,10 @@ type Audit struct {
 
 // Account returns what has become of the old rows. The totals are from the logs, and the other numbers from the copy, so they add up only
 // if nothing was overlooked. It reads the event IDs of both tables if the replacement has more than the copied rows.
-func (a Audit) Account(ctx context.Context) (rebuild.Account, error) {
+func (a Audit) Account(ctx context.Context) (apitypes.RebuildAccount, error) {
 	merged := progress.Of(a.New, "")
 	count := func(feed string) int64 { return max(merged.At(feed), 0) }
-	account := rebuild.Account{
+	account := apitypes.RebuildAccount{
 		Copied:       count(rebuildlog.CopiedFeed),
 		Filtered:     count(rebuildlog.FilteredFeed),
 		RepeatedKey:  count(rebuildlog.RepeatedKeyFeed),
@@ -76,7 +75,7 @@ type oldRows struct {
 //
 // Suppose that 60 rows were copied and 40 left to bronze, and that 98 of the new table's 105 rows are old ones. Then 38 have come from
 // bronze, 2 remain only there, and 7 were added.
-func (found oldRows) settle(a rebuild.Account) rebuild.Account {
+func (found oldRows) settle(a apitypes.RebuildAccount) apitypes.RebuildAccount {
 	returned := max(found.readable+found.presumed-a.Copied, 0)
 	replaced := min(returned, a.OnlyInBronze)
 	restored := min(returned-replaced, found.presumed, a.MissingFiles)
@@ -101,7 +100,7 @@ func (a Audit) findOldRows(ctx context.Context) (found oldRows, err error) {
 	}
 
 	for f := range a.New.Files() {
-		err := eachRecord(ctx, a.New, f, func(place letter.Place, us int64) {
+		err := eachRecord(ctx, a.New, f, func(place apitypes.RecordPlace, us int64) {
 			switch {
 			case place.Offset < 0 || had.Has(place):
 				found.readable++
@@ -120,7 +119,7 @@ func (a Audit) findOldRows(ctx context.Context) (found oldRows, err error) {
 
 // fitting returns a function that reports whether the row of a record can have been in one of some lost files of the old table: the table
 // has passed its offset, and the statistics of the file allow for its time.
-func (a Audit) fitting(lost []*delta.Add) (func(letter.Place, int64) bool, error) {
+func (a Audit) fitting(lost []*delta.Add) (func(apitypes.RecordPlace, int64) bool, error) {
 	boundsOf, err := rows.FileBounds(a.Old)
 	if err != nil {
 		return nil, err
@@ -134,7 +133,7 @@ func (a Audit) fitting(lost []*delta.Add) (func(letter.Place, int64) bool, error
 	}
 
 	appended := progress.Of(a.Old, "").Appended()
-	return func(place letter.Place, us int64) bool {
+	return func(place apitypes.RecordPlace, us int64) bool {
 		hasTime := func(span rows.ColumnBounds) bool {
 			isEarlier := span.Min.State == connectors.Present && us < span.Min.Int
 			isLater := span.Max.State == connectors.Present && us > span.Max.Int
@@ -147,7 +146,7 @@ func (a Audit) fitting(lost []*delta.Add) (func(letter.Place, int64) bool, error
 // Records returns the records that have a row in a table, and the files that are missing or damaged. It calls moved after each file.
 func Records(ctx context.Context, s *delta.Snapshot, moved func()) (records letters.Set, lost []*delta.Add, err error) {
 	records = letters.Set{}
-	add := func(place letter.Place, _ int64) {
+	add := func(place apitypes.RecordPlace, _ int64) {
 		if place.Offset >= 0 {
 			records.Add(place)
 		}
@@ -171,7 +170,7 @@ func Records(ctx context.Context, s *delta.Snapshot, moved func()) (records lett
 }
 
 // eachRecord calls visit with the record and the time of each row in a file. The offset is -1 if no record has brought the row.
-func eachRecord(ctx context.Context, s *delta.Snapshot, f *delta.Add, visit func(place letter.Place, us int64)) error {
+func eachRecord(ctx context.Context, s *delta.Snapshot, f *delta.Add, visit func(place apitypes.RecordPlace, us int64)) error {
 	o := rows.Options{Columns: []string{colname.ColEventID, colname.ColTimestamp}, Files: []*delta.Add{f}, Parallel: 1, Reuse: true}
 	lastTopic := ""
 	for batch, err := range rows.Scan(ctx, s, o) {
@@ -189,7 +188,7 @@ func eachRecord(ctx context.Context, s *delta.Snapshot, f *delta.Add, visit func
 			}
 
 			us := columnar.ValueAt(batch.Record.Column(1), schema.Of(schema.Timestamp), i).Int
-			visit(letter.Place{Topic: lastTopic, Partition: partition, Offset: offset}, us)
+			visit(apitypes.RecordPlace{Topic: lastTopic, Partition: partition, Offset: offset}, us)
 		}
 	}
 
@@ -207,7 +206,7 @@ func CountRows(ctx context.Context, s *delta.Snapshot, files ...*delta.Add) (tot
 		case admin.IsMissing(ctx, s, f):
 			total++
 		default:
-			if err := eachRecord(ctx, s, f, func(letter.Place, int64) { total++ }); err != nil {
+			if err := eachRecord(ctx, s, f, func(apitypes.RecordPlace, int64) { total++ }); err != nil {
 				return 0, err
 			}
 		}

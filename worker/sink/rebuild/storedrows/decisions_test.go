@@ -10,10 +10,10 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 )
@@ -215,18 +215,18 @@ func TestWhichRowsFromBronzeCountAsOldOnes(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		found oldRows
-		want  rebuild.Account
+		want  apitypes.RebuildAccount
 	}{
-		"only new rows":           {oldRows{4, 0}, rebuild.Account{After: 6, OnlyInBronze: 3, MissingFiles: 2, Added: 1}},
-		"the file stays lost":     {oldRows{8, 0}, rebuild.Account{After: 8, FromBronze: 3, MissingFiles: 2}},
-		"new rows hide no loss":   {oldRows{8, 0}, rebuild.Account{After: 12, FromBronze: 3, MissingFiles: 2, Added: 4}},
-		"nor do further events":   {oldRows{10, 0}, rebuild.Account{After: 10, FromBronze: 3, MissingFiles: 2, Added: 2}},
-		"bronze has a part of it": {oldRows{8, 1}, rebuild.Account{After: 9, FromBronze: 4, MissingFiles: 1}},
-		"bronze has all of it":    {oldRows{8, 3}, rebuild.Account{After: 11, FromBronze: 5, Added: 1}},
-		"a filter drops records":  {oldRows{6, 0}, rebuild.Account{After: 6, FromBronze: 1, OnlyInBronze: 2, MissingFiles: 2}},
+		"only new rows":           {oldRows{4, 0}, apitypes.RebuildAccount{After: 6, OnlyInBronze: 3, MissingFiles: 2, Added: 1}},
+		"the file stays lost":     {oldRows{8, 0}, apitypes.RebuildAccount{After: 8, FromBronze: 3, MissingFiles: 2}},
+		"new rows hide no loss":   {oldRows{8, 0}, apitypes.RebuildAccount{After: 12, FromBronze: 3, MissingFiles: 2, Added: 4}},
+		"nor do further events":   {oldRows{10, 0}, apitypes.RebuildAccount{After: 10, FromBronze: 3, MissingFiles: 2, Added: 2}},
+		"bronze has a part of it": {oldRows{8, 1}, apitypes.RebuildAccount{After: 9, FromBronze: 4, MissingFiles: 1}},
+		"bronze has all of it":    {oldRows{8, 3}, apitypes.RebuildAccount{After: 11, FromBronze: 5, Added: 1}},
+		"a filter drops records":  {oldRows{6, 0}, apitypes.RebuildAccount{After: 6, FromBronze: 1, OnlyInBronze: 2, MissingFiles: 2}},
 	} {
 		c.want.Before, c.want.Copied = 10, 5
-		got := c.found.settle(rebuild.Account{Before: 10, After: c.want.After, Copied: 5, OnlyInBronze: 3, MissingFiles: 2})
+		got := c.found.settle(apitypes.RebuildAccount{Before: 10, After: c.want.After, Copied: 5, OnlyInBronze: 3, MissingFiles: 2})
 		if got != c.want || !got.AddsUp() {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}

@@ -14,8 +14,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table"
@@ -26,7 +26,7 @@ import (
 // Forecast is what a copy would lose.
 type Forecast struct {
 	// Account has the rows that the filter and the retention leave out.
-	rebuild.Account
+	apitypes.RebuildAccount
 	// FiltersAll reports whether there are rows to copy, and the filter drops all of them.
 	FiltersAll bool
 	// Unfit counts the values that do not fit their types, by column.
@@ -77,10 +77,10 @@ func (s *Source) Forecast(ctx context.Context, isConfirmed bool) (Forecast, erro
 
 	err := r.fill(ctx, p, math.MaxInt64)
 	return Forecast{
-		Account:    rebuild.Account{Filtered: p.filtered, Expired: p.expired, NewRetention: p.newRetention},
-		FiltersAll: p.rows > 0 && p.filtered == p.rows,
-		Unfit:      p.unfit,
-		IsPartial:  p.next != End,
+		RebuildAccount: apitypes.RebuildAccount{Filtered: p.filtered, Expired: p.expired, NewRetention: p.newRetention},
+		FiltersAll:     p.rows > 0 && p.filtered == p.rows,
+		Unfit:          p.unfit,
+		IsPartial:      p.next != End,
 	}, err
 }
 

@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/rebuild"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/table"
@@ -17,24 +17,24 @@ func TestAForecastCountsWhatANewPropertyWouldLose(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		had, now   string
-		rows       rebuild.Account
+		rows       apitypes.RebuildAccount
 		filtersAll bool
 		unfit      string
 	}{
-		"a filter":                   {now: "filter=after.n>2", rows: rebuild.Account{Filtered: 2}},
-		"a filter by topic":          {now: "filter=topic=='t'", rows: rebuild.Account{Filtered: 1}},
+		"a filter":                   {now: "filter=after.n>2", rows: apitypes.RebuildAccount{Filtered: 2}},
+		"a filter by topic":          {now: "filter=topic=='t'", rows: apitypes.RebuildAccount{Filtered: 1}},
 		"types of this table":        {now: "format.append.table.field=n path=silver/${table} columns.types=t/zip:long", unfit: "2 of zip"},
-		"a filter that drops all":    {now: "filter=after.n==4", rows: rebuild.Account{Filtered: 8}, filtersAll: true},
+		"a filter that drops all":    {now: "filter=after.n==4", rows: apitypes.RebuildAccount{Filtered: 8}, filtersAll: true},
 		"a type for imported rows":   {had: "columns.types=zip:long", now: "columns.types=zip:long", unfit: "2 of zip"},
-		"another retention column":   {had: thirtyDays, now: tenDaysByAt, rows: rebuild.Account{Expired: 1, NewRetention: 2}},
-		"younger imported rows":      {now: thirtyDays, rows: rebuild.Account{NewRetention: 1}},
-		"older imported rows":        {now: "retention.ms=864000000", rows: rebuild.Account{NewRetention: 3}},
+		"another retention column":   {had: thirtyDays, now: tenDaysByAt, rows: apitypes.RebuildAccount{Expired: 1, NewRetention: 2}},
+		"younger imported rows":      {now: thirtyDays, rows: apitypes.RebuildAccount{NewRetention: 1}},
+		"older imported rows":        {now: "retention.ms=864000000", rows: apitypes.RebuildAccount{NewRetention: 3}},
 		"types":                      {now: "columns.types=zip:long,at:boolean", unfit: "8 of at, 2 of zip"},
 		"the type of a later column": {now: "columns.types=at:boolean", unfit: "8 of at"},
 	} {
 		got := expect.Must(newOldTable(t, c.had, firstFile, secondFile, importedFile).sourceWith(c.now).Forecast(t.Context(), false))
 		expect.Equal(t, got.DescribeUnfit(), c.unfit, name)
-		expect.Equal(t, got, Forecast{Account: c.rows, FiltersAll: c.filtersAll, Unfit: got.Unfit}, name)
+		expect.Equal(t, got, Forecast{RebuildAccount: c.rows, FiltersAll: c.filtersAll, Unfit: got.Unfit}, name)
 	}
 
 	empty := expect.Must(newOldTable(t, "").sourceWith("filter=after.n>2").Forecast(t.Context(), false))

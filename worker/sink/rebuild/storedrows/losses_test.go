@@ -8,11 +8,10 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
-	"sluice.io/sluice/internal/letter"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -35,7 +34,7 @@ func TestWhichRecordsCanHaveBeenInALostFile(t *testing.T) {
 	}
 
 	audit := Audit{Old: table.Cached(), DeadLetters: letters.Set{}}
-	audit.DeadLetters.Add(letter.Place{Topic: "t", Offset: 2})
+	audit.DeadLetters.Add(apitypes.RecordPlace{Topic: "t", Offset: 2})
 	fits, err := audit.fitting([]*delta.Add{between(10, 20), between(30, 40)})
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +51,7 @@ func TestWhichRecordsCanHaveBeenInALostFile(t *testing.T) {
 		"a newer record":        {1, 3, 15, false},
 		"a dead letter":         {0, 2, 15, false},
 	} {
-		if got := fits(letter.Place{Topic: "t", Partition: c.partition, Offset: c.offset}, c.second*1e6); got != c.want {
+		if got := fits(apitypes.RecordPlace{Topic: "t", Partition: c.partition, Offset: c.offset}, c.second*1e6); got != c.want {
 			t.Errorf("%s fits: %t", name, got)
 		}
 	}
@@ -91,12 +90,12 @@ func TestALostFileCoversAllOfItsLastMillisecond(t *testing.T) {
 
 	lost := &delta.Add{Stats: fmt.Sprintf(`{"numRecords":2,"maxValues":{%q:"1970-01-01T00:00:00.005Z"}}`, colname.ColTimestamp)}
 	fits := expect.Must(Audit{Old: table.Cached()}.fitting([]*delta.Add{lost}))
-	expect.Equal(t, fits(letter.Place{Topic: "t"}, 5999), true)
-	expect.Equal(t, fits(letter.Place{Topic: "t"}, 6000), false)
+	expect.Equal(t, fits(apitypes.RecordPlace{Topic: "t"}, 5999), true)
+	expect.Equal(t, fits(apitypes.RecordPlace{Topic: "t"}, 6000), false)
 
 	fitsAny := expect.Must(Audit{Old: table.Cached()}.fitting([]*delta.Add{{}}))
 	for _, us := range []int64{-1000, 6000} {
-		expect.Equal(t, fitsAny(letter.Place{Topic: "t"}, us), true, "without statistics")
+		expect.Equal(t, fitsAny(apitypes.RecordPlace{Topic: "t"}, us), true, "without statistics")
 	}
 }
 
@@ -116,7 +115,7 @@ func TestAnAccountHasEachCountOfTheCopy(t *testing.T) {
 
 	old := newOldTable(t, "", firstFile, secondFile)
 	old.spoil("unreachable") // The logs suffice.
-	expect.Equal(t, expect.Must(Audit{Old: old.old, New: next.old}.Account(t.Context())), rebuild.Account{
+	expect.Equal(t, expect.Must(Audit{Old: old.old, New: next.old}.Account(t.Context())), apitypes.RebuildAccount{
 		Before:       7,
 		After:        1,
 		Copied:       1,
@@ -146,7 +145,7 @@ func TestAnAccountFindsOldRowsByTheirRecords(t *testing.T) {
 		got, err := Audit{Old: old.old, New: next.old, Moved: func() { filesRead++ }}.Account(t.Context())
 		expect.Error(t, err, failure, fault)
 		if err == nil {
-			expect.Equal(t, got, rebuild.Account{Before: 9, After: 11, Copied: 2, FromBronze: 6, Added: 3, MissingFiles: 1}, fault)
+			expect.Equal(t, got, apitypes.RebuildAccount{Before: 9, After: 11, Copied: 2, FromBronze: 6, Added: 3, MissingFiles: 1}, fault)
 			expect.Equal(t, filesRead, 7, fault)
 		}
 	}

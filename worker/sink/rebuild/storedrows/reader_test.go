@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -166,7 +166,7 @@ func TestACopyKeepsTheValuesAndTheMetadataOfEachRow(t *testing.T) {
 
 		expect.Equal(t, linesWith(got.lines, "n="), linesWith(o.describe(o.old), "n="), c)
 		expect.Prints(t, linesWith(got.lines, "map["), "[map[t:map[0:2 1:8] u:map[0:6]]]", c)
-		expect.Equal(t, got.account, rebuild.Account{Before: 10, After: 10, Copied: 10}, c)
+		expect.Equal(t, got.account, apitypes.RebuildAccount{Before: 10, After: 10, Copied: 10}, c)
 		expect.Equal(t, got.bulkRows > 0, c.hasShortcut, c)
 	}
 }

@@ -17,13 +17,13 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/internal/rebuild"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -127,7 +127,7 @@ func (r *copyRig) source(cfg *config.Sink) *Source {
 
 // copied describes the result of a copy.
 type copied struct {
-	account rebuild.Account
+	account apitypes.RebuildAccount
 	// lines has the offsets, the columns and the rows.
 	lines    []string
 	bulkRows int64

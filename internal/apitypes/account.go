@@ -1,4 +1,4 @@
-package rebuild
+package apitypes
 
 import (
 	"encoding/json"
@@ -12,8 +12,8 @@ import (
 // An appended table may be the only copy of its events, so a rebuild must explain each row before it replaces the table. If 100 rows become
 // 92, for example, the account may say that 90 were copied, 10 were left out by the filter, and 2 were added from dead letters.
 
-// Account says what has become of the rows of an appended table in a rebuild.
-type Account struct {
+// RebuildAccount says what has become of the rows of an appended table in a rebuild.
+type RebuildAccount struct {
 	// Before and After are the rows of the old and the new table, as their logs count them.
 	Before int64 `json:"before"`
 	After  int64 `json:"after"`
@@ -41,7 +41,7 @@ type part struct {
 	fate string
 }
 
-func (a Account) parts() []part {
+func (a RebuildAccount) parts() []part {
 	return []part{
 		{a.Copied, "copied"},
 		{a.FromBronze, "replaced from bronze"},
@@ -55,7 +55,7 @@ func (a Account) parts() []part {
 }
 
 // AddsUp reports whether each row of both tables is counted exactly once.
-func (a Account) AddsUp() bool {
+func (a RebuildAccount) AddsUp() bool {
 	var explained int64
 	for _, p := range a.parts() {
 		explained += p.rows
@@ -64,7 +64,7 @@ func (a Account) AddsUp() bool {
 }
 
 // String lists the counts that are not zero, as in "7 copied; 2 left out by silver.filter".
-func (a Account) String() string {
+func (a RebuildAccount) String() string {
 	var texts []string
 	for _, p := range append(a.parts(), part{a.Added, "added from new records or dead letters"}) {
 		if p.rows != 0 {
@@ -78,8 +78,8 @@ func (a Account) String() string {
 	return strings.Join(texts, "; ")
 }
 
-// ReceiptProperty is the property in which an appended table stores the Receipt of its last rebuild. 1 is the version of its format.
-const ReceiptProperty = lakeformat.PropRebuildReceipt
+// RebuildReceiptProperty is the property in which an appended table stores the Receipt of its last rebuild. 1 is the version of its format.
+const RebuildReceiptProperty = lakeformat.PropRebuildReceipt
 
 // UndoProperty is the property that a table has from the request to undo its last rebuild until it has all records again.
 const UndoProperty = lakeformat.PropUndo
@@ -87,17 +87,17 @@ const UndoProperty = lakeformat.PropUndo
 // UndoFailureProperty takes the place of UndoProperty if the undo fails. It has the reason.
 const UndoFailureProperty = lakeformat.PropUndoFailure
 
-// Receipt is the result of the rebuild of an appended table.
-type Receipt struct {
-	Rows Account `json:"rows"`
+// RebuildReceipt is the result of the rebuild of an appended table.
+type RebuildReceipt struct {
+	Rows RebuildAccount `json:"rows"`
 	// UndoUntil is the time for which the old files are kept at least. It is zero if the rebuild cannot be undone.
 	UndoUntil time.Time `json:"undo_until,omitzero"`
 }
 
-// ReceiptIn returns the Receipt in the properties of a table, or nil.
-func ReceiptIn(properties map[string]string) *Receipt {
-	var r Receipt
-	if json.Unmarshal([]byte(properties[ReceiptProperty]), &r) != nil {
+// RebuildReceiptIn returns the Receipt in the properties of a table, or nil.
+func RebuildReceiptIn(properties map[string]string) *RebuildReceipt {
+	var r RebuildReceipt
+	if json.Unmarshal([]byte(properties[RebuildReceiptProperty]), &r) != nil {
 		return nil
 	}
 	return &r

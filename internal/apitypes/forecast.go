@@ -1,5 +1,4 @@
-// Package forecast describes what a sink would do with a sample of records. It contains no values of records, so it may be logged.
-package forecast
+package apitypes
 
 import (
 	"fmt"
@@ -7,34 +6,36 @@ import (
 	"strings"
 )
 
-// Fate is what would happen to a record.
-type Fate string
+// This file describes what a sink would do with a sample of records. It contains no values of records, so it may be logged.
+
+// RecordFate is what would happen to a record.
+type RecordFate string
 
 // The fates of records.
 const (
-	Row        Fate = "row"
-	Update     Fate = "update"
-	Delete     Fate = "delete"
-	Skipped    Fate = "skipped"
-	DeadLetter Fate = "dead-letter"
-	Blocked    Fate = "blocked"
+	FateRow        RecordFate = "row"
+	FateUpdate     RecordFate = "update"
+	FateDelete     RecordFate = "delete"
+	FateSkipped    RecordFate = "skipped"
+	FateDeadLetter RecordFate = "dead-letter"
+	FateBlocked    RecordFate = "blocked"
 )
 
-// Outcome is the fate of a record. Unless that is Row, Reason completes a sentence such as "3 records would".
-type Outcome struct {
-	Fate   Fate   `json:"fate"`
-	Reason string `json:"reason,omitempty"`
+// ForecastOutcome is the fate of a record. Unless that is Row, Reason completes a sentence such as "3 records would".
+type ForecastOutcome struct {
+	Fate   RecordFate `json:"fate"`
+	Reason string     `json:"reason,omitempty"`
 }
 
-// Group counts the records with the same Outcome.
-type Group struct {
-	Outcome
+// ForecastGroup counts the records with the same Outcome.
+type ForecastGroup struct {
+	ForecastOutcome
 	Records int      `json:"records"`
 	Topics  []string `json:"topics"`
 }
 
-// Topic is the result for one topic that has records.
-type Topic struct {
+// TopicForecast is the result for one topic that has records.
+type TopicForecast struct {
 	Name string `json:"name"`
 	// Rows counts the records whose fate is Row.
 	Rows int `json:"rows"`
@@ -52,10 +53,10 @@ type Forecast struct {
 	Topics     []string `json:"topics"`
 	MoreTopics int      `json:"more_topics"`
 	// Records counts the sampled records, of which Rows would become rows, and Others would not.
-	Records int     `json:"records"`
-	Rows    int     `json:"rows"`
-	Others  []Group `json:"others,omitempty"`
-	ByTopic []Topic `json:"by_topic,omitempty"`
+	Records int             `json:"records"`
+	Rows    int             `json:"rows"`
+	Others  []ForecastGroup `json:"others,omitempty"`
+	ByTopic []TopicForecast `json:"by_topic,omitempty"`
 	// Tally is the result of CountFates, for the console.
 	Tally string `json:"tally,omitempty"`
 	// Doubts are warnings about the keys and columns of the rows.
@@ -67,17 +68,17 @@ type Forecast struct {
 }
 
 // Add counts a record of a topic.
-func (f *Forecast) Add(topic string, outcome Outcome) {
+func (f *Forecast) Add(topic string, outcome ForecastOutcome) {
 	f.Records++
-	if outcome.Fate == Row {
+	if outcome.Fate == FateRow {
 		f.Rows++
 		return
 	}
 
-	i := slices.IndexFunc(f.Others, func(g Group) bool { return g.Outcome == outcome })
+	i := slices.IndexFunc(f.Others, func(g ForecastGroup) bool { return g.ForecastOutcome == outcome })
 	if i < 0 {
 		i = len(f.Others)
-		f.Others = append(f.Others, Group{Outcome: outcome})
+		f.Others = append(f.Others, ForecastGroup{ForecastOutcome: outcome})
 	}
 
 	group := &f.Others[i]
@@ -89,15 +90,15 @@ func (f *Forecast) Add(topic string, outcome Outcome) {
 
 // fateNames has the words with which one and several records of each fate are counted.
 var fateNames = []struct {
-	fate         Fate
+	fate         RecordFate
 	one, several string
 }{
-	{Row, "new row", "new rows"},
-	{Update, "update", "updates"},
-	{Delete, "delete", "deletes"},
-	{Skipped, "left out", "left out"},
-	{DeadLetter, "dead letter", "dead letters"},
-	{Blocked, "waiting", "waiting"},
+	{FateRow, "new row", "new rows"},
+	{FateUpdate, "update", "updates"},
+	{FateDelete, "delete", "deletes"},
+	{FateSkipped, "left out", "left out"},
+	{FateDeadLetter, "dead letter", "dead letters"},
+	{FateBlocked, "waiting", "waiting"},
 }
 
 // CountFates returns a line that counts each record once, such as "20 records: 15 new rows, 2 updates, 3 deletes", or "" without records.
@@ -106,7 +107,7 @@ func (f *Forecast) CountFates() string {
 		return ""
 	}
 
-	records := map[Fate]int{Row: f.Rows}
+	records := map[RecordFate]int{FateRow: f.Rows}
 	for _, g := range f.Others {
 		records[g.Fate] += g.Records
 	}
@@ -145,8 +146,8 @@ func (f *Forecast) Warnings() (warnings []string) {
 }
 
 // emptiedBy returns the topics that a failure leaves without rows, while other topics have some.
-func (f *Forecast) emptiedBy(g Group) (topics []string) {
-	if f.Rows == 0 || (g.Fate != DeadLetter && g.Fate != Blocked) {
+func (f *Forecast) emptiedBy(g ForecastGroup) (topics []string) {
+	if f.Rows == 0 || (g.Fate != FateDeadLetter && g.Fate != FateBlocked) {
 		return nil
 	}
 
@@ -206,6 +207,6 @@ func (f *Forecast) reasons() (clauses []string) {
 	return clauses
 }
 
-func (g Group) clause() string {
+func (g ForecastGroup) clause() string {
 	return fmt.Sprintf("%d of the records in %s would %s", g.Records, strings.Join(g.Topics, ", "), g.Reason)
 }

@@ -1,5 +1,4 @@
-// Package ownwrites lets a query wait until the tables that it reads contain the events that its client has written.
-package ownwrites
+package apitypes
 
 import (
 	"context"
@@ -8,29 +7,32 @@ import (
 	"sync/atomic"
 )
 
-// Wait is the wait for an event in one table.
-type Wait struct {
+// This file lets a query wait until the tables that it reads contain the events that its client has written.
+
+// OwnWrite is the wait for an event in one table.
+type OwnWrite struct {
 	Path string
 	// Await returns nil as soon as the table contains the event.
 	Await func(context.Context) error
 }
 
-// Waiter has the waits of one request. Which of them matter is only known when its query is bound to tables. A nil Waiter has none.
-type Waiter struct {
+// OwnWriteWaiter has the waits of one request. Which of them matter is only known when its query is bound to tables. A nil OwnWriteWaiter
+// has none.
+type OwnWriteWaiter struct {
 	paths  []string
 	listed atomic.Pointer[[]string]
 	absent sync.Map // errors by path
 
 	mu     sync.Mutex
-	unread map[string][]Wait // by path
-	due    []Wait
+	unread map[string][]OwnWrite // by path
+	due    []OwnWrite
 }
 
 type contextKey struct{}
 
-// With returns the context of a request that has some waits.
-func With(ctx context.Context, waits []Wait) context.Context {
-	w := &Waiter{unread: map[string][]Wait{}}
+// WithOwnWrites returns the context of a request that has some waits.
+func WithOwnWrites(ctx context.Context, waits []OwnWrite) context.Context {
+	w := &OwnWriteWaiter{unread: map[string][]OwnWrite{}}
 	for _, wait := range waits {
 		w.paths = append(w.paths, wait.Path)
 		w.unread[wait.Path] = append(w.unread[wait.Path], wait)
@@ -38,14 +40,14 @@ func With(ctx context.Context, waits []Wait) context.Context {
 	return context.WithValue(ctx, contextKey{}, w)
 }
 
-// From returns the Waiter of a request, or nil.
-func From(ctx context.Context) *Waiter {
-	w, _ := ctx.Value(contextKey{}).(*Waiter)
+// OwnWritesFrom returns the Waiter of a request, or nil.
+func OwnWritesFrom(ctx context.Context) *OwnWriteWaiter {
+	w, _ := ctx.Value(contextKey{}).(*OwnWriteWaiter)
 	return w
 }
 
 // Complete returns a listing of the lake together with the awaited tables, which their first event may not have created yet.
-func (w *Waiter) Complete(listing []string) []string {
+func (w *OwnWriteWaiter) Complete(listing []string) []string {
 	if w == nil {
 		return listing
 	}
@@ -56,7 +58,7 @@ func (w *Waiter) Complete(listing []string) []string {
 }
 
 // List returns the completed result of list. A query is bound before and after its wait, but must not pay for a second listing.
-func (w *Waiter) List(ctx context.Context, list func(context.Context) ([]string, error)) ([]string, error) {
+func (w *OwnWriteWaiter) List(ctx context.Context, list func(context.Context) ([]string, error)) ([]string, error) {
 	if w == nil {
 		return list(ctx)
 	}
@@ -72,14 +74,14 @@ func (w *Waiter) List(ctx context.Context, list func(context.Context) ([]string,
 }
 
 // NoteAbsence remembers that a table does not exist, unless an awaited event may create it. Finding that out also takes listings.
-func (w *Waiter) NoteAbsence(path string, err error) {
+func (w *OwnWriteWaiter) NoteAbsence(path string, err error) {
 	if w != nil && !slices.Contains(w.paths, path) {
 		w.absent.Store(path, err)
 	}
 }
 
 // Absence returns the error that NoteAbsence has remembered for a table, or nil.
-func (w *Waiter) Absence(path string) error {
+func (w *OwnWriteWaiter) Absence(path string) error {
 	if w == nil {
 		return nil
 	}
@@ -90,7 +92,7 @@ func (w *Waiter) Absence(path string) error {
 }
 
 // Reads notes that the query reads a table. It does not wait.
-func (w *Waiter) Reads(path string) {
+func (w *OwnWriteWaiter) Reads(path string) {
 	if w == nil {
 		return
 	}
@@ -102,7 +104,7 @@ func (w *Waiter) Reads(path string) {
 }
 
 // Await waits for the tables that were noted since the last call, and reports whether there were any.
-func (w *Waiter) Await(ctx context.Context) (waited bool, err error) {
+func (w *OwnWriteWaiter) Await(ctx context.Context) (waited bool, err error) {
 	if w == nil {
 		return false, nil
 	}
@@ -112,11 +114,11 @@ func (w *Waiter) Await(ctx context.Context) (waited bool, err error) {
 	w.due = nil
 	w.mu.Unlock()
 
-	return len(due) > 0, All(ctx, due)
+	return len(due) > 0, AwaitOwnWrites(ctx, due)
 }
 
-// All returns when all waits have ended, or one has failed.
-func All(ctx context.Context, waits []Wait) error {
+// AwaitOwnWrites returns when all waits have ended, or one has failed.
+func AwaitOwnWrites(ctx context.Context, waits []OwnWrite) error {
 	for _, wait := range waits {
 		if err := wait.Await(ctx); err != nil {
 			return err

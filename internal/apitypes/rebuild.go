@@ -1,5 +1,4 @@
-// Package rebuild defines the request to rebuild a table and its answer, which the API, the worker and the command line share.
-package rebuild
+package apitypes
 
 import (
 	"context"
@@ -9,24 +8,26 @@ import (
 	"sluice.io/sluice/internal/notice/phrase"
 )
 
+// This file defines the request to rebuild a table and its answer, which the API, the worker and the command line share.
+
 // Kinds of notices about rebuilds. Their table is the path of a silver table.
 const (
-	// KindRunning is open from the start of a rebuild until the new table has replaced the old one.
-	KindRunning = "rebuild-running"
-	// KindNeeded is open while a table is not updated because it contradicts its settings.
-	KindNeeded = "rebuild-needed"
-	// KindAbandoned reports that a task has given up a rebuild because bronze cannot restore the table.
-	KindAbandoned = "rebuild-abandoned"
+	// KindRebuildRunning is open from the start of a rebuild until the new table has replaced the old one.
+	KindRebuildRunning = "rebuild-running"
+	// KindRebuildNeeded is open while a table is not updated because it contradicts its settings.
+	KindRebuildNeeded = "rebuild-needed"
+	// KindRebuildAbandoned reports that a task has given up a rebuild because bronze cannot restore the table.
+	KindRebuildAbandoned = "rebuild-abandoned"
 )
 
-// NoticeKey returns the key of the notice of one of these kinds about the table at a path.
-func NoticeKey(kind, path string) notice.Key { return notice.Key{Kind: kind, Table: path} }
+// RebuildNoticeKey returns the key of the notice of one of these kinds about the table at a path.
+func RebuildNoticeKey(kind, path string) notice.Key { return notice.Key{Kind: kind, Table: path} }
 
-// Patch is a change of a connector's configuration. A nil value removes its key.
-type Patch = map[string]*string
+// ConfigPatch is a change of a connector's configuration. A nil value removes its key.
+type ConfigPatch = map[string]*string
 
 // Patched returns a copy of a configuration with a patch applied.
-func Patched(props map[string]string, patch Patch) map[string]string {
+func Patched(props map[string]string, patch ConfigPatch) map[string]string {
 	out := maps.Clone(props)
 	for key, value := range patch {
 		delete(out, key)
@@ -40,15 +41,15 @@ func Patched(props map[string]string, patch Patch) map[string]string {
 // Configurer changes the configuration of connectors, with the validation and the permissions of the caller.
 type Configurer interface {
 	// Validate returns the error with which a patch would be refused.
-	Validate(ctx context.Context, connector string, patch Patch) error
+	Validate(ctx context.Context, connector string, patch ConfigPatch) error
 	// CheckConsent returns an error if a patch would reveal hidden data, and the caller has yet to confirm that. Validate does too.
-	CheckConsent(ctx context.Context, connector string, patch Patch) error
+	CheckConsent(ctx context.Context, connector string, patch ConfigPatch) error
 	// Store applies a patch that Validate has accepted.
-	Store(ctx context.Context, connector string, patch Patch) error
+	Store(ctx context.Context, connector string, patch ConfigPatch) error
 }
 
-// Request asks to rebuild a table, or to cancel its rebuild.
-type Request struct {
+// RebuildRequest asks to rebuild a table, or to cancel its rebuild.
+type RebuildRequest struct {
 	// Table is the path of the table in its lake. Lake is the URL by which the lake is listed, or empty for the node's.
 	Table string `json:"-"`
 	Lake  string `json:"-"`
@@ -74,8 +75,8 @@ type Request struct {
 	Config Configurer `json:"-"`
 }
 
-// Answer describes a rebuild that was requested, tried or cancelled.
-type Answer struct {
+// RebuildAnswer describes a rebuild that was requested, tried or cancelled.
+type RebuildAnswer struct {
 	// Message is a sentence about what will happen.
 	Message   string `json:"message"`
 	Connector string `json:"connector"`
@@ -86,7 +87,7 @@ type Answer struct {
 	// Waits reports whether an undo cannot end until the connector is resumed, or gets another configuration.
 	Waits bool `json:"waits,omitempty"`
 	// Tables are all those that the request covers. A cancellation omits the named one if the change has not affected it.
-	Tables []Table `json:"tables,omitempty"`
+	Tables []RebuildTable `json:"tables,omitempty"`
 	// Undoes reports whether an undo or a cancellation brings back earlier rows of these tables.
 	Undoes bool `json:"undoes,omitempty"`
 	// KeepsRebuild means that an undo takes back only a change of properties that has followed the last rebuild.
@@ -101,18 +102,18 @@ type Answer struct {
 	FoundNone bool `json:"-"`
 }
 
-// Waiting begins the trace of a task whose table waits for an operator. The table's path follows it.
-const Waiting = phrase.WaitingForTable + " rebuild: "
+// WaitingForRebuild begins the trace of a task whose table waits for an operator. The table's path follows it.
+const WaitingForRebuild = phrase.WaitingForTable + " rebuild: "
 
-// Table is one of the tables that a request covers.
-type Table struct {
+// RebuildTable is one of the tables that a request covers.
+type RebuildTable struct {
 	Path string `json:"path"`
-	// These are its version, its rows and its ReceiptProperty before the request.
+	// These are its version, its rows and its RebuildReceiptProperty before the request.
 	Version int64  `json:"version"`
 	Rows    int64  `json:"rows"`
 	Receipt string `json:"receipt,omitempty"`
 	// LeftOut has the rows that a rebuild is expected to leave out.
-	LeftOut Account `json:"left_out,omitzero"`
+	LeftOut RebuildAccount `json:"left_out,omitzero"`
 	// Restored is the number of rows that an undo brings back, before it fetches the newer records.
 	Restored int64 `json:"restored,omitempty"`
 }
