@@ -20,12 +20,12 @@ type icebergLake struct {
 	tables *sql.Tables
 }
 
-func (l icebergLake) Names(ctx context.Context, _ time.Duration) (map[lakeformat.Name]string, error) {
+func (l icebergLake) Names(ctx context.Context, _ time.Duration) (map[lakeformat.CatalogName]string, error) {
 	paths, err := delta.FindOutermost(ctx, l.bucket)
 	if err != nil {
 		return nil, err
 	}
-	return lakeformat.Assign(paths, nil)
+	return lakeformat.AssignCatalogNames(paths, nil)
 }
 
 func (l icebergLake) Open(ctx context.Context, path string) (*delta.Table, error) {

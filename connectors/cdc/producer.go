@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // This file tells from a change which kind of producer has sent it.
@@ -79,5 +79,5 @@ func FollowsRows(c *connectors.Change, partitions int32) bool {
 // HadInRow reports whether the row of c had a key column before the transforms, so that an include list hides it. The rows of a database
 // have their key, apart from what identifies a shard.
 func HadInRow(c *connectors.Change, column string) bool {
-	return (Relational(c.Source) || FromMongoDB(c)) && column != colname.ColShard && !strings.HasPrefix(column, "__dbz__")
+	return (Relational(c.Source) || FromMongoDB(c)) && column != lakeformat.ColShard && !strings.HasPrefix(column, "__dbz__")
 }

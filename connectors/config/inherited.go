@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/internal/destination"
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 )
 
@@ -19,7 +19,7 @@ import (
 //
 // s is the configuration for the topics that feed the table, which are its scope. If topics have settings of their own, each gets a copy
 // with the inherited ones too, called its heir, which For then returns.
-func (s *Sink) Inheriting(path string, in continued.Inherited) *Sink {
+func (s *Sink) Inheriting(path string, in lakeformat.Inherited) *Sink {
 	if in.IsZero() {
 		return s
 	}
@@ -37,7 +37,7 @@ func (s *Sink) Inheriting(path string, in continued.Inherited) *Sink {
 	return one
 }
 
-func (s *Sink) inherit(path string, in continued.Inherited) *Sink {
+func (s *Sink) inherit(path string, in lakeformat.Inherited) *Sink {
 	one := *s
 	// Both maps may change below. Raw has the properties as text, and stages those from which the steps that edit rows are compiled.
 	one.Raw = maps.Clone(s.Raw)
@@ -45,7 +45,7 @@ func (s *Sink) inherit(path string, in continued.Inherited) *Sink {
 	one.inherited += fmt.Sprint(path, in)
 	if len(in.Generated) > 0 {
 		text, _ := json.Marshal(in.Generated) // It cannot fail for texts.
-		one.stages[continued.GeneratedKey] = string(text)
+		one.stages[lakeformat.GeneratedColumnsKey] = string(text)
 	}
 
 	switch table := s.At(path); {

@@ -4,14 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestConfiguredSettingsCountBeforeInheritedOnes(t *testing.T) {
 	t.Parallel()
 	const expires = "silver.retention.ms=86400000 "
-	in := continued.Inherited{Partitions: []string{"kind", "day(at)"}}
+	in := lakeformat.Inherited{Partitions: []string{"kind", "day(at)"}}
 	for settings, want := range map[string]struct{ partitions, expiresBy string }{
 		"":                                       {"kind,day(at)", ""},
 		expires:                                  {"kind,day(at)", "at"},
@@ -46,7 +46,7 @@ func TestSimilarInheritancesHaveDifferentDigests(t *testing.T) {
 
 	seen := map[uint64]bool{cfg.Digest("t"): true}
 	for _, c := range []struct{ path, layout string }{{"a", "1"}, {"a", "2"}, {"b", "1"}} {
-		in := continued.Inherited{Generated: []continued.Generated{{Column: "n", Source: "at", Layout: c.layout, Type: "integer"}}}
+		in := lakeformat.Inherited{Generated: []lakeformat.GeneratedColumn{{Column: "n", Source: "at", Layout: c.layout, Type: "integer"}}}
 		digest := cfg.Inheriting(c.path, in).Digest("t")
 		if seen[digest] {
 			t.Errorf("%+v repeats an earlier digest", c)
@@ -59,10 +59,10 @@ func TestOnlyTheHeirGeneratesTheInheritedColumns(t *testing.T) {
 	t.Parallel()
 
 	cfg := expect.Must(parseSettings("cdc.format=append"))
-	in := continued.Inherited{Generated: []continued.Generated{{Column: "n", Source: "at", Layout: "15", Type: "integer"}}}
+	in := lakeformat.Inherited{Generated: []lakeformat.GeneratedColumn{{Column: "n", Source: "at", Layout: "15", Type: "integer"}}}
 	expect.Equal(t, expect.Must(cfg.Inheriting("silver/t", in).Chain()).Empty(), false)
 	expect.Equal(t, expect.Must(cfg.Chain()).Empty(), true)
-	expect.Equal(t, cfg.Inheriting("silver/t", continued.Inherited{}).Digest("t"), cfg.Digest("t"))
+	expect.Equal(t, cfg.Inheriting("silver/t", lakeformat.Inherited{}).Digest("t"), cfg.Digest("t"))
 }
 
 func TestInheritedPartitionsApplyToASinkWithOneListOfThem(t *testing.T) {
@@ -72,7 +72,7 @@ func TestInheritedPartitionsApplyToASinkWithOneListOfThem(t *testing.T) {
 		"one Iceberg table": expect.Must(Parse(icebergSink(), nodeWithLake)),
 		"a table field":     expect.Must(parseSettings("cdc.format=append silver.path=s/${table} " + TableFieldKey + "=kind")),
 	} {
-		heir := cfg.Inheriting("silver/a/db.events", continued.Inherited{Partitions: []string{"day(at)"}})
+		heir := cfg.Inheriting("silver/a/db.events", lakeformat.Inherited{Partitions: []string{"day(at)"}})
 		expect.Prints(t, heir.SilverPartitionBy, "[at_day]", name)
 		expect.Equal(t, cfg.RoutesRows(), name == "a table field")
 	}

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/internal/cluster/lineage"
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -136,7 +136,7 @@ func TestInheritedPartitionsReachEachTopicOfTheTable(t *testing.T) {
 	t.Parallel()
 
 	cfg := expect.Must(parseSettings("cdc.format=append silver.path=s topic.override.u.commit.interval.ms=5000"))
-	heir := cfg.ForTopics("t", "u").Inheriting("s", continued.Inherited{Partitions: []string{"kind", "day(at)"}})
+	heir := cfg.ForTopics("t", "u").Inheriting("s", lakeformat.Inherited{Partitions: []string{"kind", "day(at)"}})
 
 	for _, own := range []*Sink{heir, heir.For("t"), heir.For("u"), heir.For("u").For("t")} {
 		expect.Prints(t, own.SilverPartitionBy, "[kind at_day]")
@@ -151,7 +151,7 @@ func TestRoutedTablesInheritTheirOwnPartitions(t *testing.T) {
 
 	cfg := expect.Must(Parse(icebergSink("tables=db.a,db.b,db.c,db.d", "table.db.c.partition-by=own"), nodeWithLake))
 	dir := directoryOf(cfg.Name)
-	inherited := func(column string) continued.Inherited { return continued.Inherited{Partitions: []string{column}} }
+	inherited := func(column string) lakeformat.Inherited { return lakeformat.Inherited{Partitions: []string{column}} }
 	heir := cfg.Inheriting(dir+"db.a", inherited("a")).Inheriting(dir+"db.b", inherited("b")).Inheriting(dir+"db.c", inherited("c"))
 
 	for table, want := range map[string]string{"db.a": "[a]", "db.b": "[b]", "db.c": "[own]", "db.d": "[]"} {

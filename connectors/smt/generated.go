@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/timetext"
 )
 
@@ -26,8 +26,8 @@ type timeColumn struct {
 
 // generatedColumns returns the generated columns of a continued table.
 func generatedColumns(config map[string]string) (columns []timeColumn, _ error) {
-	var all []continued.Generated
-	if err := json.Unmarshal([]byte(cmp.Or(config[continued.GeneratedKey], "[]")), &all); err != nil {
+	var all []lakeformat.GeneratedColumn
+	if err := json.Unmarshal([]byte(cmp.Or(config[lakeformat.GeneratedColumnsKey], "[]")), &all); err != nil {
 		return nil, fmt.Errorf("read the generated columns: %w", err)
 	}
 
@@ -44,7 +44,7 @@ func generatedColumns(config map[string]string) (columns []timeColumn, _ error) 
 }
 
 // generate returns the value of a generated column for that of its source. It is NULL if that is no time.
-func generate(g continued.Generated, kind schema.Kind, v connectors.Value) connectors.Value {
+func generate(g lakeformat.GeneratedColumn, kind schema.Kind, v connectors.Value) connectors.Value {
 	if v.State != connectors.Present {
 		return connectors.Value{State: v.State}
 	}

@@ -7,21 +7,21 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestEachGeneratedColumnHasItsTypeAndZone(t *testing.T) {
 	t.Parallel()
 
-	all := expect.Must(json.Marshal([]continued.Generated{
+	all := expect.Must(json.Marshal([]lakeformat.GeneratedColumn{
 		{Layout: "2006-01", Type: "string"},
 		{Layout: time.DateOnly, Type: "date"},
 		{Layout: time.DateOnly, Type: "date", IsLocal: true},
 		{Layout: "2006-01-02 15", Type: "timestamp"},
 		{Layout: "15", Type: "integer"},
 	}))
-	columns := expect.Must(generatedColumns(map[string]string{continued.GeneratedKey: string(all)}))
+	columns := expect.Must(generatedColumns(map[string]string{lakeformat.GeneratedColumnsKey: string(all)}))
 
 	var got []connectors.Value
 	for _, c := range columns {
@@ -37,8 +37,14 @@ func TestEachGeneratedColumnHasItsTypeAndZone(t *testing.T) {
 }
 
 // generatedYear is the setting for a column year that is generated from the column at.
-var generatedYear = continued.GeneratedKey + "=" +
-	string(expect.Must(json.Marshal([]continued.Generated{{Column: "year", Source: "at", Layout: "2006", Type: "integer", IsLocal: true}})))
+var generatedYear = lakeformat.GeneratedColumnsKey + "=" +
+	string(expect.Must(json.Marshal([]lakeformat.GeneratedColumn{{
+		Column:  "year",
+		Source:  "at",
+		Layout:  "2006",
+		Type:    "integer",
+		IsLocal: true,
+	}})))
 
 func TestDerivedTimesHaveDeclaredTypesWithoutASchema(t *testing.T) {
 	t.Parallel()

@@ -8,7 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/generation"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // The transforms of the Iceberg sink. They take the whole value of a record for its row, as cdc.format=append does.
@@ -120,7 +120,9 @@ func newCopyValue(s settings) (editor, error) {
 }
 
 // kafkaOffset returns the offset of a record as Kafka has it, also in a topic that was recreated.
-func kafkaOffset(rec *connectors.Record) int64 { return rec.Offset - generation.Floor(rec.Offset) }
+func kafkaOffset(rec *connectors.Record) int64 {
+	return rec.Offset - lakeformat.GenerationFloor(rec.Offset)
+}
 
 func newKafkaMetadata(s settings) (editor, error) {
 	name, given := s.config[s.prefix+"field_name"]

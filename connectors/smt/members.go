@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/fieldid"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/spelling"
 )
 
@@ -127,7 +127,7 @@ func (e *memberEditor) narrowField(selectors []selector, f schema.Field) (whole 
 		return whole, inner
 	}
 
-	for _, name := range fieldid.FormerNames(f.Metadata) {
+	for _, name := range lakeformat.FormerFieldNames(f.Metadata) {
 		formerWhole, formerInner := e.narrow(selectors, name)
 		if whole == noSelector {
 			whole = formerWhole
@@ -208,7 +208,7 @@ func (e *memberEditor) compileStruct(t schema.Type, selectors []selector, id str
 	for i, f := range t.Fields {
 		whole, inner := e.narrowField(selectors, f)
 		memberID := ""
-		if own := fieldid.Of(f.Metadata); own != "" {
+		if own := lakeformat.FieldIDOf(f.Metadata); own != "" {
 			memberID = id + own
 		}
 

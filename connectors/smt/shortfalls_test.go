@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -22,7 +22,7 @@ func settingsOf(text string) map[string]string {
 	settings := map[string]string{saltKey: "s", "cdc.format": "append"}
 	for setting := range strings.SplitSeq(text, ";") {
 		key, value, _ := strings.Cut(strings.TrimSpace(setting), "=")
-		if !strings.Contains(key, ".") && key != continued.GeneratedKey && key != destination.Key {
+		if !strings.Contains(key, ".") && key != lakeformat.GeneratedColumnsKey && key != destination.Key {
 			key = "silver.columns." + key
 		}
 		settings[key] = value

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/recordmeta"
 )
@@ -62,7 +62,7 @@ func NewStored(config map[string]string, had Recipe, mayBeMasked []string) (*Sto
 	}
 
 	config = maps.Clone(config)
-	delete(config, continued.GeneratedKey) // The rows have these columns, perhaps for another time zone.
+	delete(config, lakeformat.GeneratedColumnsKey) // The rows have these columns, perhaps for another time zone.
 	config[filterKey] = strings.Join(todo.conditions, " && ")
 	config[partitionKey] = strings.Join(todo.partitions, ",")
 	config[storedPeriodsKey] = strings.Join(periodColumns(had.Partitions), ",")

@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/generation"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 func TestStoredRowsGetOnlyTheStepsThatTheyLack(t *testing.T) {
@@ -42,7 +42,7 @@ func TestStoredRowsGetOnlyTheStepsThatTheyLack(t *testing.T) {
 		}
 
 		change := connectors.Change{Kind: connectors.RowChange, Op: connectors.Insert, Source: &connectors.Source{}}
-		change.Record = &connectors.Record{Partition: 2, Offset: generation.Span + 7}
+		change.Record = &connectors.Record{Partition: 2, Offset: lakeformat.GenerationSpan + 7}
 		change.After.Shape = &connectors.Shape{Names: []string{"a", "b", "c", "d"}}
 		change.After.Values = []connectors.Value{connectors.Text(hash), connectors.Text(hash), connectors.Text(hash), connectors.Text("x")}
 		isKept, err := stored.Apply(&change)

@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/generation"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/recordmeta"
 )
 
@@ -80,7 +80,7 @@ func partOf(r *connectors.Record, part recordmeta.Part) connectors.Value {
 		return connectors.Int(schema.Integer, int64(r.Partition))
 	case part == recordmeta.Offset:
 		// Stored offsets include a base that rises when the topic is recreated. The column shows Kafka's own offset, without it.
-		return connectors.Int(schema.Long, r.Offset-generation.Floor(r.Offset))
+		return connectors.Int(schema.Long, r.Offset-lakeformat.GenerationFloor(r.Offset))
 	case r.TimestampMs >= 0:
 		return connectors.Int(schema.Timestamp, r.TimestampMs*1000)
 	}

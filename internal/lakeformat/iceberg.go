@@ -94,5 +94,5 @@ func DeleteFile(dataPath, vectorID, dataURL string) string {
 	return DeletesPrefix(dataPath, vectorID) + hash(dataURL, 8) + ".parquet"
 }
 
-// Prefix returns the SnapshotPrefix or DeletesPrefix of a file's name.
-func Prefix(name string) string { return name[:strings.LastIndexByte(name, '-')+1] }
+// IcebergPrefix returns the SnapshotPrefix or DeletesPrefix of a file's name.
+func IcebergPrefix(name string) string { return name[:strings.LastIndexByte(name, '-')+1] }

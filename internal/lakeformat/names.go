@@ -10,19 +10,19 @@ import (
 	"strings"
 )
 
-// Name is the name of a table, the same in all catalogs. Both parts have only the characters a-z, 0-9 and _.
-type Name struct{ Namespace, Table string }
+// CatalogName is the name of a table, the same in all catalogs. Both parts have only the characters a-z, 0-9 and _.
+type CatalogName struct{ Namespace, Table string }
 
 // String returns the name as SQL has it.
-func (n Name) String() string { return n.Namespace + "." + n.Table }
+func (n CatalogName) String() string { return n.Namespace + "." + n.Table }
 
-// Of returns the name of the table at a path, unless another table has it. The namespace is the first folder.
-func Of(path string) Name {
+// CatalogNameOf returns the name of the table at a path, unless another table has it. The namespace is the first folder.
+func CatalogNameOf(path string) CatalogName {
 	folder, rest, ok := strings.Cut(path, "/")
 	if !ok {
 		folder, rest = "default", path
 	}
-	return Name{plain(folder), plain(rest)}
+	return CatalogName{plain(folder), plain(rest)}
 }
 
 func plain(s string) string {
@@ -34,15 +34,15 @@ func plain(s string) string {
 	}, strings.ToLower(s))
 }
 
-// Assign returns the paths of tables by their names. If several paths have one name, the oldest table keeps it, and the others get a hash
-// of their path appended. created returns when a table was made, and is called only for those.
-func Assign(paths []string, created func(path string) (int64, error)) (map[Name]string, error) {
-	rivals := map[Name][]string{}
+// AssignCatalogNames returns the paths of tables by their names. If several paths have one name, the oldest table keeps it, and the others
+// get a hash of their path appended. created returns when a table was made, and is called only for those.
+func AssignCatalogNames(paths []string, created func(path string) (int64, error)) (map[CatalogName]string, error) {
+	rivals := map[CatalogName][]string{}
 	for _, p := range WithoutOffsets(paths) {
-		rivals[Of(p)] = append(rivals[Of(p)], p)
+		rivals[CatalogNameOf(p)] = append(rivals[CatalogNameOf(p)], p)
 	}
 
-	out := make(map[Name]string, len(paths))
+	out := make(map[CatalogName]string, len(paths))
 	for name, list := range rivals {
 		if len(list) > 1 {
 			at := map[string]int64{}
@@ -58,7 +58,7 @@ func Assign(paths []string, created func(path string) (int64, error)) (map[Name]
 
 		out[name] = list[0]
 		for _, p := range list[1:] {
-			out[Name{name.Namespace, name.Table + "_" + hash(p, 4)}] = p
+			out[CatalogName{name.Namespace, name.Table + "_" + hash(p, 4)}] = p
 		}
 	}
 

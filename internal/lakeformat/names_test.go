@@ -9,14 +9,14 @@ func TestAssign(t *testing.T) {
 	t.Parallel()
 	created := map[string]int64{"silver/a.b": 2, "silver/A-b": 1}
 	paths := []string{"silver/a.b", "silver/A-b", "silver/shop/Größe", "top", "bronze/_dead_letters"}
-	got, err := Assign(paths, func(path string) (int64, error) {
+	got, err := AssignCatalogNames(paths, func(path string) (int64, error) {
 		if created[path] == 0 {
 			t.Errorf("%s has no rival and was opened", path)
 		}
 		return created[path], nil
 	})
 
-	want := map[Name]string{
+	want := map[CatalogName]string{
 		{"silver", "a_b"}:                          "silver/A-b",
 		{"silver", "a_b_" + hash("silver/a.b", 4)}: "silver/a.b",
 		{"silver", "shop_gr__e"}:                   "silver/shop/Größe",
@@ -41,7 +41,7 @@ func TestExportedVersion(t *testing.T) {
 			t.Errorf("%s: %d", name, version)
 		}
 	}
-	if got := Prefix(ManifestFile(99, 7, "data")); got != SnapshotPrefix(99) {
+	if got := IcebergPrefix(ManifestFile(99, 7, "data")); got != SnapshotPrefix(99) {
 		t.Errorf("the vacuum of every release finds the snapshot of a manifest by its prefix, which is %s", got)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/sql/expr"
 	"sluice.io/sluice/internal/sql/syntax"
 )
@@ -73,8 +73,8 @@ func storedItems(s *syntax.Select, items []item) []item {
 	nameExpressions(s, unnamed)
 	items = slices.Clone(items)
 	for i, it := range items {
-		if !colname.Allowed(it.name) {
-			items[i].name = cmp.Or(unnamed[it.name], colname.Escape(it.name, false))
+		if !lakeformat.IsColumnName(it.name) {
+			items[i].name = cmp.Or(unnamed[it.name], lakeformat.EscapeColumn(it.name, false))
 		}
 	}
 	return items
@@ -87,7 +87,7 @@ func nameExpressions(s *syntax.Select, names map[string]string) {
 			continue
 		}
 		names[it.Label] = "column"
-		if call, ok := it.X.(*syntax.Call); ok && colname.Allowed(call.Name) {
+		if call, ok := it.X.(*syntax.Call); ok && lakeformat.IsColumnName(call.Name) {
 			names[it.Label] = call.Name
 		}
 	}

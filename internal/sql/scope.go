@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/sql/agg"
 	"sluice.io/sluice/internal/sql/expr"
 	"sluice.io/sluice/internal/sql/internal/numeral"
@@ -143,8 +143,8 @@ func (s *tables) local(n *syntax.Name, key *syntax.Literal) (out *expr.Expr, err
 	var found *source
 	search := func(src *source, name string, prefixed bool) error {
 		path, t, err := rows.FindColumn(src.schema, name)
-		if err != nil && !colname.Allowed(name) { // a table without column mapping stores it under another name
-			path, t, err = rows.FindColumn(src.schema, colname.Escape(name, false))
+		if err != nil && !lakeformat.IsColumnName(name) { // a table without column mapping stores it under another name
+			path, t, err = rows.FindColumn(src.schema, lakeformat.EscapeColumn(name, false))
 		}
 
 		key := key
@@ -215,7 +215,7 @@ func (p *planner) valueAt(n string, key *syntax.Literal, of *expr.Expr) (*expr.E
 	switch {
 	case t.Kind == schema.Struct:
 		members := schema.Schema{Fields: t.Fields}
-		place := cmp.Or(members.IndexFold(key.Text)+1, members.IndexFold(colname.Escape(key.Text, false))+1)
+		place := cmp.Or(members.IndexFold(key.Text)+1, members.IndexFold(lakeformat.EscapeColumn(key.Text, false))+1)
 		if place == 0 {
 			return nil, p.fail(key.Place(), "%s is %s, which has no field %q", n, t, key.Text)
 		}

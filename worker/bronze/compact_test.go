@@ -7,16 +7,16 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/optimize"
 	deltarows "sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 func TestTheFilesOfABacklogAreAllCompacted(t *testing.T) {
 	t.Parallel()
-	tagged := encodings.Compact.Tags()
+	tagged := lakeformat.CompactEncodings.Tags()
 	for name, c := range map[string]struct {
 		megabytes []int64
 		rows      int

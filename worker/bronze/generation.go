@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/generation"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/tableio"
@@ -169,7 +168,7 @@ func (c Continuation) steps(snapshot *delta.Snapshot, now time.Time) []tableio.S
 		}
 	}
 
-	base := generation.Next(highest)
+	base := lakeformat.NextGeneration(highest)
 	number := int64(noTopicID)
 	if c.Topic.ID != "" {
 		number = topicNumber(c.Topic.ID)
@@ -194,7 +193,7 @@ func (c Continuation) steps(snapshot *delta.Snapshot, now time.Time) []tableio.S
 }
 
 // PrecedesGeneration reports whether the gap only stands for the records that a former topic may have had beyond those that were read.
-func (g Gap) PrecedesGeneration() bool { return g.Table == "" && generation.IsBase(g.End) }
+func (g Gap) PrecedesGeneration() bool { return g.Table == "" && lakeformat.IsGenerationBase(g.End) }
 
 // Base returns what must be added to Kafka's offsets before they are passed to the Partition. Reseek may change it.
 func (p *Partition) Base() int64 {

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/approval"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/notice"
@@ -135,11 +135,11 @@ func sampledColumns(run dryrun.Result) []string {
 
 // rescuedValues returns a warning for each topic whose rows have values that do not fit their columns.
 func rescuedValues(topics []string, runs []dryrun.Result) (warnings []string) {
-	isRescued := func(field schema.Field) bool { return field.Name == colname.ColRescued }
+	isRescued := func(field schema.Field) bool { return field.Name == lakeformat.ColRescued }
 	for i, run := range runs {
 		if run.Table != nil && run.Table.Snapshot != nil && slices.ContainsFunc(run.Table.Snapshot.Schema().Fields, isRescued) {
 			warnings = append(warnings, fmt.Sprintf("some values in %s do not fit their columns, and would be stored in %s instead: check %s",
-				topics[i], colname.ColRescued, config.ColumnTypesKey))
+				topics[i], lakeformat.ColRescued, config.ColumnTypesKey))
 		}
 	}
 	return warnings

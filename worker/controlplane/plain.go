@@ -7,9 +7,9 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/eventstore"
 )
 
@@ -31,7 +31,7 @@ func NotReadModel(ctx context.Context, lake objstore.Bucket, path, connector str
 // formats and has no transforms.
 func PlainConfig(connector, lakeURL string, s *delta.Snapshot) (*config.Sink, error) {
 	props := map[string]string{"name": cmp.Or(connector, "sluice"), "connector.class": config.LakehouseClass, "topics": "any"}
-	if s.Schema().Index(colname.ColEndSequence) >= 0 {
+	if s.Schema().Index(lakeformat.ColEndSequence) >= 0 {
 		props["silver.scd.type"] = "2"
 	}
 	return config.Parse(props, config.Defaults{LakeURL: lakeURL}.ForTasks())

@@ -25,7 +25,6 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
@@ -316,7 +315,7 @@ func (b *Box) upload(ctx context.Context, t *delta.Table, letters []connectors.D
 		ModificationTime: now.UnixMilli(),
 		DataChange:       true,
 		Stats:            stats.JSON(false),
-		Tags:             encodings.Compact.Tags(),
+		Tags:             lakeformat.CompactEncodings.Tags(),
 		Written:          &delta.Written{Size: int64(buf.Len()), Rows: stats.NumRecords},
 	}, nil
 }

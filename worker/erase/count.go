@@ -7,10 +7,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // countVisible returns how many of some rows no deletion vector hides.
@@ -37,7 +37,7 @@ func countLive(ctx context.Context, s *delta.Snapshot, places map[*delta.Add][]i
 	}
 
 	options := rows.Options{Columns: []string{}, Files: slices.Collect(maps.Keys(places)), Positions: true, Reuse: true}
-	for _, name := range []string{colname.ColDeleted, colname.ColEndSequence} {
+	for _, name := range []string{lakeformat.ColDeleted, lakeformat.ColEndSequence} {
 		if s.Schema().Index(name) >= 0 {
 			options.Columns = append(options.Columns, name)
 		}
@@ -71,5 +71,5 @@ func isPast(batch rows.Batch, columns schema.Schema, row int) bool {
 		}
 		return v
 	}
-	return valueOf(colname.ColDeleted).Int != 0 || valueOf(colname.ColEndSequence).Str != ""
+	return valueOf(lakeformat.ColDeleted).Int != 0 || valueOf(lakeformat.ColEndSequence).Str != ""
 }

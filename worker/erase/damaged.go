@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/privacy/scrub"
@@ -112,7 +112,7 @@ func extendGuesses(guesses []map[string]string, column string, values []string) 
 func (sr *search) describeSuspects() string {
 	words := []string{"sluice", "table", "erase", sr.own.Path()}
 	for _, id := range sr.suspects {
-		words = append(words, "--where", colname.ColEventID+"="+id)
+		words = append(words, "--where", lakeformat.ColEventID+"="+id)
 	}
 
 	text := fmt.Sprintf("records that cannot be decoded, but mention a value in their key, headers or text: read them in %s, and run `%s` "+
@@ -134,7 +134,7 @@ func (ws *whereSearch) searchIDs(ctx context.Context) (*found, error) {
 	}
 	if len(ws.seen) == 0 {
 		return nil, refusal{fmt.Errorf("%s selects only records that cannot be decoded, and the topics of %s have none with these IDs; "+
-			"nothing was erased. Select other events by a column of the source", colname.ColEventID, ws.own.Path())}
+			"nothing was erased. Select other events by a column of the source", lakeformat.ColEventID, ws.own.Path())}
 	}
 
 	if err := ws.storeBan(ctx); err != nil {

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/scrub"
@@ -29,7 +29,7 @@ func (cs *columnSearch) addExisting(ctx context.Context) error {
 			return err
 		}
 
-		hasSeveral := t.silver.Cached().Schema().Index(colname.ColSource) >= 0
+		hasSeveral := t.silver.Cached().Schema().Index(lakeformat.ColSource) >= 0
 		for _, topic := range topics {
 			source := record.SourceOf(topic.Table)
 			cs.existing.Add(topic.Name, scrub.TableName(source))

@@ -167,7 +167,7 @@ func (j *job) dropOldFiles(ctx context.Context, t *delta.Table, e *bronze.Eraser
 	old = slices.DeleteFunc(old, func(info objstore.Info) bool { return lakeformat.IsPublishedManifest(info.Key) })
 
 	for _, info := range all {
-		if used[lakeformat.Prefix(info.Key)] { // A published snapshot may refer to this delete file.
+		if used[lakeformat.IcebergPrefix(info.Key)] { // A published snapshot may refer to this delete file.
 			continue
 		}
 
@@ -263,7 +263,7 @@ func (j *job) dropHistory(ctx context.Context, t *delta.Table, c *Cleaned) error
 	}
 
 	// An export of a later version may already refer to a delete file that was listed.
-	all = slices.DeleteFunc(all, func(info objstore.Info) bool { return used[info.Key] || used[lakeformat.Prefix(info.Key)] })
+	all = slices.DeleteFunc(all, func(info objstore.Info) bool { return used[info.Key] || used[lakeformat.IcebergPrefix(info.Key)] })
 	if err := j.deleteAll(ctx, all); err != nil {
 		return err
 	}

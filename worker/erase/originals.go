@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/takeover"
 )
@@ -26,7 +25,7 @@ func (j *job) runAndFindOriginals(ctx context.Context) error {
 	}
 
 	for _, t := range j.scope.silver {
-		origin, err := continued.Of(t.Cached().Metadata.Configuration)
+		origin, err := lakeformat.TakeoverOf(t.Cached().Metadata.Configuration)
 		if err != nil {
 			return err
 		}
@@ -79,7 +78,7 @@ func (j *job) reportUnreachable(ctx context.Context) {
 	}
 }
 
-func (j *job) reportOriginals(ctx context.Context, table string, origin *continued.Origin) {
+func (j *job) reportOriginals(ctx context.Context, table string, origin *lakeformat.Takeover) {
 	if origin.Snapshot != 0 {
 		j.cannotReach("the old writer's manifests in the metadata directory of the Iceberg table that %s continues, which have the smallest and "+
 			"largest values of its files: delete the Avro files there together with the original data files", table)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 )
 
@@ -21,7 +21,7 @@ func TestTheAdviceAboutOriginalsSparesASharedDirectory(t *testing.T) {
 
 	for isShared, want := range map[bool]string{false: "delete that directory", true: "but not the directory"} {
 		j := &job{order: &order{Found: &found{}}}
-		j.reportOriginals(t.Context(), "silver/t", &continued.Origin{Directory: "file://" + dir, IsShared: isShared})
+		j.reportOriginals(t.Context(), "silver/t", &lakeformat.Takeover{Directory: "file://" + dir, IsShared: isShared})
 		if got := strings.Join(j.receipt.NotReached, "\n"); !strings.Contains(got, want) {
 			t.Errorf("the advice is %q, want %q", got, want)
 		}
@@ -35,7 +35,7 @@ func TestAnErasureIsIncompleteWhileTheOriginalsOfAnyTableExist(t *testing.T) {
 		w.sink("a")
 		w.send(w.insert(7, secret), w.insert(1, "Ann"))
 		w.must(rebuildlog.Edit(t.Context(), w.snapshot("silver/db").Table(), func(p rebuildlog.Properties) {
-			p[continued.Property] = fmt.Sprintf(`{"version":1,"directory":%q}`, "file://"+dir)
+			p[lakeformat.PropContinued] = fmt.Sprintf(`{"version":1,"directory":%q}`, "file://"+dir)
 		}))
 
 		w.wantNotReached(w.await(w.request(w.rebuilt(), "id=7"), Incomplete), "the original files that silver/db has copied")

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver/admin"
@@ -140,7 +140,7 @@ func TestTheManifestsOfAContinuedIcebergTableAreNotReached(t *testing.T) {
 	t.Parallel()
 
 	j := &job{}
-	j.reportOriginals(t.Context(), "silver/t", &continued.Origin{Snapshot: 1})
+	j.reportOriginals(t.Context(), "silver/t", &lakeformat.Takeover{Snapshot: 1})
 	expect.Contains(t, strings.Join(j.receipt.NotReached, ""), "the old writer's manifests")
 }
 

@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -78,7 +78,7 @@ func (sr *search) mayHaveAliases(ctx context.Context) (may bool, err error) {
 	switch {
 	case len(sr.cfg.SilverKeys) > 0:
 		return false, nil
-	case sr.sawOtherKey, sr.own.Cached().Schema().Index(colname.ColKeyHash) >= 0:
+	case sr.sawOtherKey, sr.own.Cached().Schema().Index(lakeformat.ColKeyHash) >= 0:
 		return true, nil
 	case !slices.Contains(slices.Collect(maps.Values(sr.keys)), false):
 		return false, nil

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/spelling"
@@ -27,7 +26,7 @@ import (
 
 // RequestWhere stores the order to erase the events of a silver table in which a column has one of some values. It is like Request.
 func (e *Eraser) RequestWhere(ctx context.Context, s *delta.Snapshot, column string, values []string, by string) (*Receipt, error) {
-	if evolve.Reserved(column) && column != colname.ColEventID {
+	if evolve.Reserved(column) && column != lakeformat.ColEventID {
 		return nil, class.Invalidf("%s is maintained by Sluice and is not part of the events: select them by a column of the source", column)
 	}
 	writer, _, err := silver.Feeds(s)
@@ -94,7 +93,7 @@ func (j *job) searchWhere(ctx context.Context, sc *scope) (*found, error) {
 		x.learn(mask, hash)
 	}
 
-	if j.receipt.Where == colname.ColEventID {
+	if j.receipt.Where == lakeformat.ColEventID {
 		return x.searchIDs(ctx)
 	}
 
@@ -491,6 +490,6 @@ func (j *job) letterWithoutEvents(s *scrub.Scrubber) bronze.RecordEdit {
 
 // selectedIn reports whether a row of a silver table is erased, given the hashes of its values in the column.
 func (j *job) selectedIn(o admin.Origin, hashes []string) bool {
-	hasValue := j.receipt.Where != colname.ColEventID && j.order.Found.Selection.Selects(hashes, 0)
+	hasValue := j.receipt.Where != lakeformat.ColEventID && j.order.Found.Selection.Selects(hashes, 0)
 	return j.order.Found.hasEvent(o.Event) || (hasValue && !j.isNewer(o))
 }

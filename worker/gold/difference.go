@@ -12,10 +12,10 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"github.com/apache/arrow/go/v17/arrow"
 
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/dv"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/sql/expr"
 	"sluice.io/sluice/internal/sql/vec"
 )
@@ -146,7 +146,7 @@ func (k *Keeper) appendFile(ctx context.Context, c *delta.Commit, d *difference,
 		Size:             size,
 		DataChange:       true,
 		Stats:            stats.JSON(d.snap.Protocol.Has(delta.FeatureDeletionVectors)),
-		Tags:             encodings.Written(d.snap.PlainIntegers()).Tags(),
+		Tags:             lakeformat.WrittenEncodings(d.snap.PlainIntegers()).Tags(),
 		ModificationTime: k.Now().UnixMilli(),
 		Written:          &delta.Written{Size: size, Rows: stats.NumRecords, Schema: fields},
 	})

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver/index/keyhash"
 	"sluice.io/sluice/worker/silver/merge/draft"
@@ -137,9 +137,9 @@ const lostColumnAdvice = "if it was renamed, rename it back; if it was dropped, 
 
 // checkHistory refuses a table whose SCD type differs from the configured one.
 func (m *Merger) checkHistory(snap *delta.Snapshot) error {
-	is := snap.Schema().Index(colname.ColEndSequence) >= 0
-	if !is && snap.Schema().Index(colname.ColStart) >= 0 {
-		return fmt.Errorf("%w: %s is a history and has no column %s: %s", ErrColumns, m.Delta.URL(), colname.ColEndSequence, lostColumnAdvice)
+	is := snap.Schema().Index(lakeformat.ColEndSequence) >= 0
+	if !is && snap.Schema().Index(lakeformat.ColStart) >= 0 {
+		return fmt.Errorf("%w: %s is a history and has no column %s: %s", ErrColumns, m.Delta.URL(), lakeformat.ColEndSequence, lostColumnAdvice)
 	}
 	if is == m.History() {
 		return nil
@@ -173,7 +173,7 @@ func (m *Merger) checkAppends(snap *delta.Snapshot) error {
 
 // checkKeys refuses a table whose key differs from silver.keys, because its rows would not be found.
 func (m *Merger) checkKeys(snap *delta.Snapshot) error {
-	if m.Sharded && m.Keyed() && !slices.Contains(m.Keys, colname.ColShard) {
+	if m.Sharded && m.Keyed() && !slices.Contains(m.Keys, lakeformat.ColShard) {
 		return &Misfit{"silver.shards", "has a key without the shard",
 			fmt.Errorf("%w: silver.shards lists %s, whose key (%s) does not include the shard: rebuild the table (sluice table rebuild)",
 				ErrConfig, m.Delta.URL(), strings.Join(m.Keys, ", "))}
@@ -205,9 +205,9 @@ func (m *Merger) checkColumns(snap *delta.Snapshot) error {
 	if _, err := rows.MappingOf(snap.Metadata); err != nil {
 		return fmt.Errorf("%s: %w", m.Delta.URL(), err)
 	}
-	need := []string{colname.ColSequence, colname.ColEventID, colname.ColTimestamp}
+	need := []string{lakeformat.ColSequence, lakeformat.ColEventID, lakeformat.ColTimestamp}
 	if m.History() {
-		need = append(need, colname.ColStart, colname.ColEnd)
+		need = append(need, lakeformat.ColStart, lakeformat.ColEnd)
 	}
 
 	for _, name := range need {

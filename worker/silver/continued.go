@@ -10,11 +10,11 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/columnar/derivedid"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/silver/admin"
@@ -26,7 +26,7 @@ import (
 
 // OldTable is the table of another writer that an appended table continues (silver.continue).
 type OldTable struct {
-	Origin continued.Origin
+	Origin lakeformat.Takeover
 	// Columns may have the metadata of column mapping. LastColumnID is the highest ID that the old table has assigned, or 0.
 	Columns          schema.Schema
 	LastColumnID     int
@@ -57,7 +57,7 @@ func Continue(ctx context.Context, o Options, old OldTable) error {
 
 	create.Files = old.Files
 	create.Info.Operation = "CONTINUE TABLE"
-	create.Configuration[continued.Property] = old.Origin.Encode()
+	create.Configuration[lakeformat.PropContinued] = old.Origin.Encode()
 	if _, hasIDs := columnar.ColumnID(&old.Columns.Fields[0]); hasIDs && !m.full() {
 		create.Configuration = derivedid.Keep(create.Configuration, old.Columns)
 	}
@@ -75,7 +75,7 @@ func Continue(ctx context.Context, o Options, old OldTable) error {
 
 // hiddenPartitions returns the columns that stand for the hidden partitions of an Iceberg table, such as at_day for day(at). They are not
 // the old writer's, and go with their partitions.
-func (m *Merger) hiddenPartitions(origin continued.Origin) []string {
+func (m *Merger) hiddenPartitions(origin lakeformat.Takeover) []string {
 	if origin.Entry == "" {
 		return nil
 	}
@@ -145,7 +145,7 @@ func isRenameSeparator(r rune) bool { return r == ',' || r == ':' || r == ' ' }
 
 // oldRowsTime returns the time from which the age of a continued table's rows counts, in µs, if they have no Kafka timestamp.
 func (m *Merger) oldRowsTime() (us int64, known bool) {
-	origin, _ := continued.Of(m.Snap.Metadata.Configuration) // Rows of an unknown age do not expire.
+	origin, _ := lakeformat.TakeoverOf(m.Snap.Metadata.Configuration) // Rows of an unknown age do not expire.
 	if origin == nil {
 		return 0, false
 	}

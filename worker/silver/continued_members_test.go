@@ -9,9 +9,9 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -82,6 +82,6 @@ func TestOnlyAnIcebergTableHasHiddenPartitions(t *testing.T) {
 	t.Parallel()
 
 	m := newMerger(Options{Bucket: mem.New("lake"), Config: sinkWith("silver.partition.by=p,day(at)")})
-	expect.Equal(t, m.hiddenPartitions(continued.Origin{Entry: "uuid"}), []string{"at_day"})
-	expect.Equal(t, m.hiddenPartitions(continued.Origin{}), nil)
+	expect.Equal(t, m.hiddenPartitions(lakeformat.Takeover{Entry: "uuid"}), []string{"at_day"})
+	expect.Equal(t, m.hiddenPartitions(lakeformat.Takeover{}), nil)
 }

@@ -9,11 +9,11 @@ import (
 
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )
@@ -28,7 +28,7 @@ func newContinued(t *testing.T) *watched {
 func newContinuedWith(t *testing.T, at schema.Kind) *watched {
 	t.Helper()
 	x := newDaily(t, dailyPartitions)
-	old := silver.OldTable{Origin: continued.Origin{Entry: "uuid"}, PartitionColumns: []string{"at_day"}}
+	old := silver.OldTable{Origin: lakeformat.Takeover{Entry: "uuid"}, PartitionColumns: []string{"at_day"}}
 	old.Columns.Fields = []schema.Field{
 		{Name: "n", Type: schema.Of(schema.Long), Nullable: true},
 		{Name: "at", Type: schema.Of(at), Nullable: true},
@@ -108,7 +108,7 @@ func TestEachContinuedColumnKeepsItsTypeAndItsWallClock(t *testing.T) {
 		return schema.Field{Name: name, Type: schema.Of(kind), Nullable: true}
 	}
 	members := schema.StructOf(field("first", schema.Long), field("text", schema.String), field("last", schema.Long))
-	old := silver.OldTable{Origin: continued.Origin{Entry: "uuid"}, PartitionColumns: []string{"a_day", "b_day"}}
+	old := silver.OldTable{Origin: lakeformat.Takeover{Entry: "uuid"}, PartitionColumns: []string{"a_day", "b_day"}}
 	old.Columns.Fields = []schema.Field{
 		field("a", schema.TimestampNTZ), field("a_day", schema.Date), field("b", schema.TimestampNTZ), field("b_day", schema.Date),
 		{Name: "v", Type: schema.ArrayOf(members), Nullable: true},
@@ -135,7 +135,7 @@ func TestFixOfAMemberKeepsTheRestOfAContinuedStruct(t *testing.T) {
 		return schema.Field{Name: name, Type: of, Nullable: true}
 	}
 	user := schema.StructOf(field("age", schema.Of(schema.Long)), field("born", schema.Of(schema.Date)))
-	old := silver.OldTable{Origin: continued.Origin{Entry: "uuid"}}
+	old := silver.OldTable{Origin: lakeformat.Takeover{Entry: "uuid"}}
 	old.Columns.Fields = []schema.Field{field("u", user)}
 
 	x := newDaily(t)
@@ -170,7 +170,7 @@ func TestContinuedStructSurvivesAChangeOfOneMember(t *testing.T) {
 		{"silver.columns.exclude=u.age", unchanged, `"chip":7`},
 	} {
 		for _, compatibility := range [][]string{nil, {"silver.compatibility=full"}} {
-			old := silver.OldTable{Origin: continued.Origin{Entry: "uuid"}}
+			old := silver.OldTable{Origin: lakeformat.Takeover{Entry: "uuid"}}
 			old.Columns.Fields = []schema.Field{field("u", user)}
 			x := newDaily(t, compatibility...)
 			x.b = mem.New("lake")
@@ -193,7 +193,7 @@ func TestContinuedStructSurvivesAChangeOfOneMember(t *testing.T) {
 // It has one file with the row n=7, and was last written 300 days ago.
 func continuing(t *testing.T, columns string, settings ...string) *watched {
 	x := newDaily(t, settings...)
-	old := silver.OldTable{Origin: continued.Origin{LastWriteMs: x.now.Add(-300 * day).UnixMilli()}}
+	old := silver.OldTable{Origin: lakeformat.Takeover{LastWriteMs: x.now.Add(-300 * day).UnixMilli()}}
 	for _, c := range expect.Must(smt.ParseTypes("n:long," + columns)) {
 		old.Columns.Fields = append(old.Columns.Fields, schema.Field{Name: c.Column, Type: c.Type, Nullable: true})
 	}

@@ -13,8 +13,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/mongodb"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -205,7 +205,7 @@ func TestFieldsThatKeepTheirType(t *testing.T) {
 		x.merge(x.document("c", "1", `,"v":12`)...)
 		x.merge(x.document("c", "2", `,"v":"12b"`)...)
 		x.wantFields("v", map[string]string{"1": "12", "2": "null"})
-		x.expect("rescued", 2, colname.ColRescued)
+		x.expect("rescued", 2, lakeformat.ColRescued)
 	}
 }
 

@@ -6,9 +6,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index/keyhash"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -40,7 +40,7 @@ func (m *Merger) identityOf(ctx context.Context, key []connectors.Value, h fold.
 
 	var newest, value string
 	for b, err := range rows.Scan(ctx, m.Snap,
-		rows.Options{Columns: []string{colname.ColSequence, colname.ColKeyHash}, Where: m.showing(key)}) {
+		rows.Options{Columns: []string{lakeformat.ColSequence, lakeformat.ColKeyHash}, Where: m.showing(key)}) {
 		if err != nil {
 			return h, err
 		}
@@ -64,7 +64,7 @@ func (m *Merger) stored(ctx context.Context, key []connectors.Value, h fold.Hash
 	}
 
 	if keyhash.In(m.Snap.Schema()) {
-		hasHash := rows.Term{Column: colname.ColKeyHash, Op: rows.Eq, Value: connectors.Bytes(string(keyhash.Append(nil, h)))}
+		hasHash := rows.Term{Column: lakeformat.ColKeyHash, Op: rows.Eq, Value: connectors.Bytes(string(keyhash.Append(nil, h)))}
 		row, event, err = m.currentRow(ctx, rows.And{hasHash})
 		if err != nil {
 			return nil, "", err
@@ -72,7 +72,7 @@ func (m *Merger) stored(ctx context.Context, key []connectors.Value, h fold.Hash
 		if row != nil {
 			return row, event, nil
 		}
-		where = append(where, rows.Term{Column: colname.ColKeyHash, Op: rows.IsNull})
+		where = append(where, rows.Term{Column: lakeformat.ColKeyHash, Op: rows.IsNull})
 	}
 
 	return m.currentRow(ctx, where)
@@ -81,8 +81,8 @@ func (m *Merger) stored(ctx context.Context, key []connectors.Value, h fold.Hash
 // currentRow returns a current row that meets a condition, or nil, and the event that produced it.
 func (m *Merger) currentRow(ctx context.Context, where rows.And) (row []connectors.Value, event string, err error) {
 	sch := m.Snap.Schema()
-	if sch.Index(colname.ColEnd) >= 0 && sch.Index(colname.ColEndSequence) >= 0 {
-		where = append(where, rows.Term{Column: colname.ColEndSequence, Op: rows.IsNull})
+	if sch.Index(lakeformat.ColEnd) >= 0 && sch.Index(lakeformat.ColEndSequence) >= 0 {
+		where = append(where, rows.Term{Column: lakeformat.ColEndSequence, Op: rows.IsNull})
 	}
 
 	for b, err := range rows.Scan(ctx, m.Snap, rows.Options{Where: where}) {
@@ -98,7 +98,7 @@ func (m *Merger) currentRow(ctx context.Context, where rows.And) (row []connecto
 				}
 				return columnar.ValueAt(b.Record.Column(k), sch.Fields[k].Type, i)
 			}
-			if at(colname.ColDeleted).Int == 1 {
+			if at(lakeformat.ColDeleted).Int == 1 {
 				continue
 			}
 
@@ -106,7 +106,7 @@ func (m *Merger) currentRow(ctx context.Context, where rows.And) (row []connecto
 			for k := range m.Columns.Source {
 				row = append(row, at(m.Columns.Source[k].Name))
 			}
-			event = at(colname.ColEventID).Str
+			event = at(lakeformat.ColEventID).Str
 		}
 	}
 

@@ -18,12 +18,12 @@ import (
 	"sluice.io/sluice/connectors/cdc/debezium"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver"
@@ -226,7 +226,7 @@ func (m *migrated) has(head string, want ...string) {
 	s := table.Cached()
 	var columns, got []string
 	for _, f := range s.Schema().Fields {
-		if !evolve.Reserved(f.Name) || f.Name == colname.ColRescued {
+		if !evolve.Reserved(f.Name) || f.Name == lakeformat.ColRescued {
 			columns = append(columns, f.Name+":"+f.Type.String())
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -17,7 +16,7 @@ import (
 // writesLoadTime reports whether new rows get a load time. The column decides, not the property, since readers would silently miss the
 // rows that arrive while that is off. The writers of a table without bronze cannot agree on an order.
 func (m *Merger) writesLoadTime() bool {
-	i := m.Columns.Schema.Index(colname.ColLoadedAt)
+	i := m.Columns.Schema.Index(lakeformat.ColLoadedAt)
 	return i >= 0 && evolve.IsOwn(m.Columns.Schema.Fields[i]) && !m.isShared()
 }
 
@@ -42,8 +41,8 @@ func (m *Merger) continueLoadTime(s *delta.Snapshot) {
 
 // LacksIncrementalColumns reports whether a table has yet to get the column for its load times or its soft deletes.
 func LacksIncrementalColumns(s *delta.Snapshot, c *config.Sink) bool {
-	lacksDeleted := c.SilverDeleteMode == "soft" && s.Schema().Index(colname.ColDeleted) < 0
-	return lacksDeleted || (c.SilverLoadTime && s.Schema().Index(colname.ColLoadedAt) < 0)
+	lacksDeleted := c.SilverDeleteMode == "soft" && s.Schema().Index(lakeformat.ColDeleted) < 0
+	return lacksDeleted || (c.SilverLoadTime && s.Schema().Index(lakeformat.ColLoadedAt) < 0)
 }
 
 // addIncrementalColumns adds those columns to an existing table, so that the queries work before its next change.
@@ -59,12 +58,12 @@ func (m *Merger) addIncrementalColumns(ctx context.Context) error {
 
 // checkLoadTime refuses a table in which a source column already has the name.
 func (m *Merger) checkLoadTime(snap *delta.Snapshot) error {
-	i := snap.Schema().IndexFold(colname.ColLoadedAt)
+	i := snap.Schema().IndexFold(lakeformat.ColLoadedAt)
 	if !m.Config.SilverLoadTime || i < 0 || evolve.IsOwn(snap.Schema().Fields[i]) {
 		return nil
 	}
 
-	const key, fact = "silver.load.time", "has a source column named " + colname.ColLoadedAt
+	const key, fact = "silver.load.time", "has a source column named " + lakeformat.ColLoadedAt
 	return &Misfit{key, fact, fmt.Errorf("%w: %s %s: remove %s, or rebuild the table (sluice table rebuild), which renames that column to %s",
-		ErrConfig, m.Delta.URL(), fact, key, colname.Escape(snap.Schema().Fields[i].Name, true))}
+		ErrConfig, m.Delta.URL(), fact, key, lakeformat.EscapeColumn(snap.Schema().Fields[i].Name, true))}
 }

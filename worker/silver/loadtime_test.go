@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 )
@@ -108,7 +108,7 @@ func TestLoadTimeInAnExistingTableWithoutAKey(t *testing.T) {
 		return x.w.event("postgresql", op, fmt.Sprintf(`"sequence":"[\"%d\",\"%d\"]","lsn":%d`, lsn, lsn, lsn), "", before, after)
 	}
 	x.merge(x.snapshot("postgresql", false, 100, 3)...)
-	expect.Equal(t, x.newest().Schema().Index(colname.ColLoadedAt), -1)
+	expect.Equal(t, x.newest().Schema().Index(lakeformat.ColLoadedAt), -1)
 
 	x.set(withLoadTime, "table.properties=delta.dataSkippingStatsColumns=n")
 	x.moveBehind()
@@ -124,7 +124,7 @@ func TestLoadTimeInAnExistingTableWithoutAKey(t *testing.T) {
 	x.want(`{"id":1,"n":2}`, `{"id":2,"n":100}`, `{"id":3,"n":100}`)
 
 	x.rebuild(x.snapshot("postgresql", false, 200, 3))
-	expect.Equal(t, x.newest().Schema().Index(colname.ColLoadedAt), -1)
+	expect.Equal(t, x.newest().Schema().Index(lakeformat.ColLoadedAt), -1)
 }
 
 func TestCompactionKeepsTheLoadTime(t *testing.T) {

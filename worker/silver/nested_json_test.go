@@ -10,7 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
@@ -42,7 +42,7 @@ func (x *sink) storedRows() (stored []map[string]json.RawMessage) {
 // rescuedIn returns the raw JSON that a row has for a column in _rescued_data.
 func rescuedIn(row map[string]json.RawMessage, column string) string {
 	var text string
-	_ = json.Unmarshal(row[colname.ColRescued], &text) // the column may be missing
+	_ = json.Unmarshal(row[lakeformat.ColRescued], &text) // the column may be missing
 	return evolve.ParseRescue(text)[column]
 }
 

@@ -13,10 +13,10 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/privacy/succession"
@@ -206,7 +206,7 @@ func (t olderTable) beganWith(ctx context.Context, c *connectors.Change) (bool, 
 	byAge := func(a, b *delta.Add) int { return cmp.Compare(a.ModificationTime, b.ModificationTime) }
 	oldest := slices.MinFunc(slices.Collect(t.snap.Files()), byAge)
 	for b, err := range rows.Scan(ctx, t.snap, rows.Options{
-		Columns:        []string{colname.ColSequence},
+		Columns:        []string{lakeformat.ColSequence},
 		Files:          []*delta.Add{oldest},
 		IncludeDeleted: true,
 		Parallel:       1,

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index/keyhash"
 	"sluice.io/sluice/worker/silver/lifecycle/requested"
@@ -19,7 +19,7 @@ import (
 
 // MayReplace reports whether the table would lose nothing if it were made of a snapshot of a topic, and the records after it.
 func (m *Merger) MayReplace(topic string) bool {
-	hasSeveralSources := m.Columns.Schema.Index(colname.ColSource) >= 0 || m.replaced.Index(colname.ColSource) >= 0
+	hasSeveralSources := m.Columns.Schema.Index(lakeformat.ColSource) >= 0 || m.replaced.Index(lakeformat.ColSource) >= 0
 	if hasSeveralSources || m.Config.Appends() || m.Config.Upserts() || gather.Keeps(m.Config) != "" {
 		return false
 	}

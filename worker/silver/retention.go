@@ -12,10 +12,10 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/timetext"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table/known"
@@ -176,7 +176,7 @@ func (p *expiryPass) find(ctx context.Context) (expired map[uint32]*roaring64.Bi
 func (p *expiryPass) timeColumn() int {
 	stored, columns := p.m.Snap.Schema(), p.m.Columns
 	if p.Column == "" {
-		return stored.Index(colname.ColTimestamp)
+		return stored.Index(lakeformat.ColTimestamp)
 	}
 	if i := columns.Meant(p.Column); i >= 0 {
 		return stored.Index(columns.Source[i].Name)

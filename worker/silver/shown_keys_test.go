@@ -17,8 +17,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -144,7 +144,7 @@ func TestFirstDifferingKeyComesLate(t *testing.T) {
 	x.reopen(nil)
 	x.merge(showing(cOp, 1, 1, long(1)), showing(cOp, 2, 2, long(2)), showing(cOp, 3, 3, long(3)))
 	x.reopen(nil)
-	if x.m.Columns.Schema.Index(colname.ColKeyHash) >= 0 {
+	if x.m.Columns.Schema.Index(lakeformat.ColKeyHash) >= 0 {
 		t.Fatal("a table whose rows show their keys has the column")
 	}
 

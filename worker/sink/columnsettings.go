@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/text/spelling"
@@ -60,7 +60,7 @@ func sortColumns(c *config.Sink) (names []string) {
 
 // isOwnColumn reports whether a name is that of a column that Sluice adds.
 func isOwnColumn(c *config.Sink, name string) bool {
-	return evolve.Reserved(name) || (c.SilverLoadTime && strings.EqualFold(name, colname.ColLoadedAt))
+	return evolve.Reserved(name) || (c.SilverLoadTime && strings.EqualFold(name, lakeformat.ColLoadedAt))
 }
 
 // lettersPerEdit is how many letters a name needs for each edit that a guess may make. Short names all resemble each other.

@@ -10,8 +10,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/generation"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
@@ -171,7 +171,7 @@ func eventGapNotice(n notice.Notice, cfg *config.Sink, gaps []bronze.Gap) notice
 			"If this notice stays, Kafka no longer has them.", onlyTheProducer)
 		n.Text = fmt.Sprintf("%s is missing events of the topic %s %s, because they were skipped or Kafka has deleted them.", table, topic,
 			describeGaps(gaps))
-		if gaps[0].End >= generation.Span {
+		if gaps[0].End >= lakeformat.GenerationSpan {
 			n.Text += " Records are recognized by their offsets, so if you have skipped copies of the previous topic's records, dismiss this " +
 				"notice instead of running the fix."
 		}

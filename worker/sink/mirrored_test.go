@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/generation"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
@@ -27,7 +27,7 @@ func (s *scene) move(topic string, to class.Offset) int64 {
 func TestSkippedCopiesAreOnlyFetchedByTheirOffsets(t *testing.T) {
 	t.Parallel()
 
-	for topic, base := range map[string]int64{"t": generation.Span, "east.t": 0} {
+	for topic, base := range map[string]int64{"t": lakeformat.GenerationSpan, "east.t": 0} {
 		s := newEmptyScene(t, noBronze+"topics=t,east.t").play("stopped")
 		s.startBroker()
 		s.addTxn(s.progressOf("t"), bronze.AppID("c", "t", 1), 9)

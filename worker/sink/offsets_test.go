@@ -3,7 +3,7 @@ package sink
 import (
 	"testing"
 
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/class"
@@ -68,8 +68,8 @@ func TestOffsetsDoNotGoBackIntoAContinuedTable(t *testing.T) {
 	t.Parallel()
 
 	s := newScene(t, "")
-	origin := continued.Origin{Version: 1, Topics: map[string]continued.Topic{"t": {Offsets: map[int32]int64{0: 5, 1: 7}}}}
-	expect.NoError(t, rebuildlog.Edit(t.Context(), s.table, func(p rebuildlog.Properties) { p[continued.Property] = origin.Encode() }))
+	origin := lakeformat.Takeover{Version: 1, Topics: map[string]lakeformat.TakeoverTopic{"t": {Offsets: map[int32]int64{0: 5, 1: 7}}}}
+	expect.NoError(t, rebuildlog.Edit(t.Context(), s.table, func(p rebuildlog.Properties) { p[lakeformat.PropContinued] = origin.Encode() }))
 
 	for next, want := range map[int64]string{-1: "", 0: "before offset 7", 6: "before offset 7", 7: ""} {
 		offsets := []class.Offset{{Topic: "t", Next: -1}, {Topic: "t", Partition: 1, Next: next}}

@@ -11,10 +11,10 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/iceberg/foreign"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 )
 
@@ -28,7 +28,7 @@ var firstComparable = time.Date(1900, time.January, 1, 0, 0, 0, 0, time.UTC).Uni
 type generatedCheck struct {
 	columns        schema.Schema
 	column, source int
-	// layout is that of continued.Generated. It is empty if the column is a period of silver.partition.by.
+	// layout is that of lakeformat.GeneratedColumn. It is empty if the column is a period of silver.partition.by.
 	layout string
 	// compute returns the value that a new row gets for a value of the source.
 	compute func(connectors.Value) (connectors.Value, error)
@@ -74,9 +74,9 @@ func (t *oldTable) generatedChecks(cfg *config.Sink) (checks generatedChecks, _ 
 }
 
 // generatorOf returns a function that runs the same transform as new rows do.
-func generatorOf(g continued.Generated) (func(connectors.Value) (connectors.Value, error), error) {
-	text, _ := json.Marshal([]continued.Generated{g}) // It cannot fail for texts.
-	chain, err := smt.New(map[string]string{continued.GeneratedKey: string(text)})
+func generatorOf(g lakeformat.GeneratedColumn) (func(connectors.Value) (connectors.Value, error), error) {
+	text, _ := json.Marshal([]lakeformat.GeneratedColumn{g}) // It cannot fail for texts.
+	chain, err := smt.New(map[string]string{lakeformat.GeneratedColumnsKey: string(text)})
 	if err != nil {
 		return nil, err
 	}

@@ -13,12 +13,12 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/iceberg/foreign"
 	"sluice.io/sluice/internal/lake/objstore/file"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -142,7 +142,7 @@ func TestEachGeneratedColumnIsCompared(t *testing.T) {
 	}
 
 	old := &oldTable{columns: columns, delta: &delta.Snapshot{}}
-	old.origin.Inherited.Generated = []continued.Generated{
+	old.origin.Inherited.Generated = []lakeformat.GeneratedColumn{
 		{Column: "y", Source: "at", Layout: "2006", Type: "long"}, {Column: "h", Source: "at", Layout: "15", Type: "long"},
 	}
 

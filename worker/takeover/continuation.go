@@ -2,7 +2,7 @@
 // Connect.
 //
 // If that writer has stored a partition's records up to offset 499, Sluice copies its files into a new silver table, and reads Kafka from
-// offset 500. This is called the switch. The new table records where it came from, and those offsets, in a continued.Origin. DESIGN.md
+// offset 500. This is called the switch. The new table records where it came from, and those offsets, in a lakeformat.Takeover. DESIGN.md
 // lists the steps.
 //
 // Each new silver table stores an *origin*, which describes the old table and has the *starts*, the offsets at the switch.
@@ -17,10 +17,10 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/foreign"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/layout"
 )
 
@@ -70,7 +70,7 @@ func newHandover(s Sink, topics []string, lake objstore.Bucket, client *kafka.Cl
 // next task finds views pending, and knows the offsets that it must match.
 type progress struct {
 	// origin is that of a table which was created. It is nil if there is none.
-	origin *continued.Origin
+	origin *lakeformat.Takeover
 	// pending has the paths of the tables that may remain to be created, and taken those that Sluice has created without an old table.
 	pending, taken []string
 }
@@ -107,7 +107,7 @@ func readProgress(ctx context.Context, lake objstore.Bucket, cfg *config.Sink, t
 			return p, err
 		}
 
-		origin, err := continued.Of(t.Cached().Metadata.Configuration)
+		origin, err := lakeformat.TakeoverOf(t.Cached().Metadata.Configuration)
 		if err != nil {
 			return p, fmt.Errorf("%s: %w", path, err)
 		}

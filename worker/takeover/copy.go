@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/survey"
@@ -19,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/blob"
 	"sluice.io/sluice/internal/lake/parquet"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/sys/guard"
 )
 
@@ -197,7 +197,7 @@ func (c *copier) copyAll(ctx context.Context, t *oldTable, done func()) ([]*delt
 
 // newAdd returns the Delta action that adds a file. Its name is a hash of identity, so every attempt chooses the same one. Silver has no
 // directories for partitions.
-func newAdd(identity string, partition delta.Partition, size int64, stats string, class encodings.Class) *delta.Add {
+func newAdd(identity string, partition delta.Partition, size int64, stats string, class lakeformat.Encodings) *delta.Add {
 	hash := sha256.Sum256([]byte(identity))
 	return &delta.Add{
 		Path:             fmt.Sprintf("continued-%x.parquet", hash[:16]),

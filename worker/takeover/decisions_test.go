@@ -14,12 +14,12 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/foreign"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 func TestSettingsThatFitTheOldTable(t *testing.T) {
@@ -123,7 +123,7 @@ func TestGeneratedColumns(t *testing.T) {
 				return
 			}
 
-			cfg = cfg.Inheriting("silver/t", continued.Inherited{Generated: all}).For("t")
+			cfg = cfg.Inheriting("silver/t", lakeformat.Inherited{Generated: all}).For("t")
 			if got := transformed(t, cfg, "g"); got != c.want && (c.kind != schema.Timestamp || !strings.HasPrefix(got, c.want)) {
 				t.Errorf("the value is %s, want %s (%v)", got, c.want, problems)
 			}
@@ -152,8 +152,8 @@ func TestInheritedPartitionsApplyUnlessOthersAreConfigured(t *testing.T) {
 		{"day(at)", "topic.override.t.silver.partition.by=id", "[id] "},
 		{"region", "silver.retention.ms=86400000", "[region] "},
 	} {
-		origin := continued.Origin{Inherited: continued.Inherited{Partitions: []string{c.inherited}}}
-		table := f.tableWith(map[string]string{continued.Property: origin.Encode()})
+		origin := lakeformat.Takeover{Inherited: lakeformat.Inherited{Partitions: []string{c.inherited}}}
+		table := f.tableWith(map[string]string{lakeformat.PropContinued: origin.Encode()})
 		cfg := Inherit(f.handover(strings.Fields(c.settings)...).cfg, "silver/t", table)
 		if got := fmt.Sprint(cfg.SilverPartitionBy, " ", cfg.SilverRetentionColumn); got != c.want {
 			t.Errorf("%+v: the partitions and the column of retention are %q", c, got)
@@ -244,7 +244,7 @@ func TestProgressOfASwitchWithSeveralTables(t *testing.T) {
 	}
 
 	paths := cfg.IcebergTables()
-	origin := continued.Origin{Tables: paths[:2]}.Encode()
+	origin := lakeformat.Takeover{Tables: paths[:2]}.Encode()
 	for tables, want := range map[string]string{ // A table is continued, missing, or Sluice's own.
 		"mmm": "3 0 false",
 		"cmm": "1 0 false",
@@ -257,7 +257,7 @@ func TestProgressOfASwitchWithSeveralTables(t *testing.T) {
 		for i, state := range tables {
 			options := delta.CreateOptions{Schema: schema.Schema{Fields: []schema.Field{column("id", schema.Long)}}}
 			if state == 'c' {
-				options.Configuration = map[string]string{continued.Property: origin}
+				options.Configuration = map[string]string{lakeformat.PropContinued: origin}
 			}
 			if state != 'm' {
 				_, err := delta.Create(t.Context(), lake, paths[i], options)
@@ -275,10 +275,14 @@ func TestProgressOfASwitchWithSeveralTables(t *testing.T) {
 
 func TestCheckReportsAnEarlierCopy(t *testing.T) {
 	f := newFixture(t, false)
-	origin := continued.Origin{Tables: []string{"silver/t"}, Topics: map[string]continued.Topic{"t": {Offsets: map[int32]int64{0: 40, 1: 7}}}}
+	origin := lakeformat.Takeover{
+		Tables: []string{"silver/t"},
+		Topics: map[string]lakeformat.TakeoverTopic{"t": {Offsets: map[int32]int64{0: 40, 1: 7}}},
+	}
+
 	_, err := delta.Create(t.Context(), f.lake, "silver/t", delta.CreateOptions{
 		Schema:        f.asDelta().columns,
-		Configuration: map[string]string{continued.Property: origin.Encode()},
+		Configuration: map[string]string{lakeformat.PropContinued: origin.Encode()},
 	})
 	f.must(err)
 

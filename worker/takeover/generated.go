@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // A Delta table may have *generated columns*, whose values a SQL expression computes, and every writer must fill them. This file recognizes
@@ -64,8 +64,8 @@ var (
 	patternLayouts = strings.NewReplacer("yyyy", "2006", "yy", "06", "MM", "01", "dd", "02", "HH", "15", "mm", "04")
 )
 
-// layoutOf returns the source of an expression, and the continued.Generated.Layout that computes it for a column of some kind. The layout
-// is empty if there is none.
+// layoutOf returns the source of an expression, and the lakeformat.GeneratedColumn.Layout that computes it for a column of some kind. The
+// layout is empty if there is none.
 func layoutOf(expression string, kind schema.Kind) (source, layout string) {
 	expression = strings.TrimSpace(outerCast.ReplaceAllString(strings.TrimSpace(expression), "$1"))
 	isInteger := kind == schema.Short || kind == schema.Integer || kind == schema.Long
@@ -94,7 +94,7 @@ func isTime(kind schema.Kind) bool {
 
 // generatedColumns returns the generated columns of a Delta table that the configuration does not compute. It refuses those that Sluice
 // cannot compute either, since they would be NULL in new rows.
-func generatedColumns(columns schema.Schema, cfg *config.Sink) (all []continued.Generated, problems []error) {
+func generatedColumns(columns schema.Schema, cfg *config.Sink) (all []lakeformat.GeneratedColumn, problems []error) {
 	for _, f := range columns.Fields {
 		var expression string
 		if json.Unmarshal(f.Metadata[generationKey], &expression) != nil || computes(cfg, f.Name) {
@@ -114,7 +114,7 @@ func generatedColumns(columns schema.Schema, cfg *config.Sink) (all []continued.
 			continue
 		}
 
-		all = append(all, continued.Generated{
+		all = append(all, lakeformat.GeneratedColumn{
 			Column:  f.Name,
 			Source:  source.Name,
 			Layout:  layout,

@@ -6,8 +6,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/tableio"
@@ -19,7 +19,7 @@ import (
 // Inherit returns the result of ForTopics with the partitions and generated columns that the silver table at a path has from the table
 // that it continues. s is a version of that silver table, or of its rebuild.
 func Inherit(cfg *config.Sink, path string, s *delta.Snapshot) *config.Sink {
-	origin, _ := continued.Of(s.Metadata.Configuration) // The table's task reports a damaged one.
+	origin, _ := lakeformat.TakeoverOf(s.Metadata.Configuration) // The table's task reports a damaged one.
 	if origin == nil {
 		return cfg
 	}

@@ -12,8 +12,8 @@ import (
 	"uuid"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/layout"
 )
@@ -26,7 +26,7 @@ type byTopic map[string]map[int32]int64
 
 // offsets says where the old writer has stopped, in every partition.
 type offsets struct {
-	topics map[string]continued.Topic
+	topics map[string]lakeformat.TakeoverTopic
 	// source says where they come from.
 	source   string
 	areGiven bool
@@ -49,8 +49,8 @@ func (o offsets) String() string {
 	return strings.Join(items, ", ")
 }
 
-func sameOffsets(a, b map[string]continued.Topic) bool {
-	return maps.EqualFunc(a, b, func(s, t continued.Topic) bool { return s.ID == t.ID && maps.Equal(s.Offsets, t.Offsets) })
+func sameOffsets(a, b map[string]lakeformat.TakeoverTopic) bool {
+	return maps.EqualFunc(a, b, func(s, t lakeformat.TakeoverTopic) bool { return s.ID == t.ID && maps.Equal(s.Offsets, t.Offsets) })
 }
 
 // needOffsets returns the refusal for offsets that Sluice cannot find out by itself.
@@ -83,7 +83,7 @@ func (h *handover) findOffsets(ctx context.Context, tables []*oldTable) (offsets
 
 	// If the user has set an offset for every partition, the old writer's are not needed. Otherwise Iceberg's sink has them in its consumer
 	// group, and a Delta writer in the table.
-	found := offsets{topics: map[string]continued.Topic{}}
+	found := offsets{topics: map[string]lakeformat.TakeoverTopic{}}
 	unset := firstUnset(topics, given)
 	var stored byTopic
 	switch {
@@ -112,7 +112,7 @@ func (h *handover) findOffsets(ctx context.Context, tables []*oldTable) (offsets
 		if err != nil {
 			return offsets{}, err
 		}
-		found.topics[t.Name] = continued.Topic{ID: t.ID, Offsets: next}
+		found.topics[t.Name] = lakeformat.TakeoverTopic{ID: t.ID, Offsets: next}
 	}
 
 	return found, nil

@@ -10,10 +10,10 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/config/props"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 const (
@@ -148,7 +148,7 @@ func (r *rewrite) finish(ctx context.Context, f *newFile) error {
 
 	content := f.content.Bytes()
 	identity := fmt.Sprintf("%s %d %x", r.from.URL, len(r.adds), sha256.Sum256(content))
-	add := newAdd(identity, f.partition, int64(len(content)), stats.JSON(true), encodings.Plain)
+	add := newAdd(identity, f.partition, int64(len(content)), stats.JSON(true), lakeformat.PlainEncodings)
 	r.adds = append(r.adds, add)
 	return r.lake.Put(ctx, r.table.path+"/"+add.Path, content)
 }

@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // The metadata of an old table names its files by Hadoop's URLs, such as s3a://warehouse/db/t/data/0.parquet, and they may be in other
@@ -114,7 +114,7 @@ func (o object) ReadAt(p []byte, offset int64) (int, error) {
 var _ io.ReaderAt = object{}
 
 // HasOriginals reports whether the files that were copied from an old table may still exist.
-func HasOriginals(ctx context.Context, origin *continued.Origin) bool {
+func HasOriginals(ctx context.Context, origin *lakeformat.Takeover) bool {
 	if origin.Directory == "" {
 		return false
 	}

@@ -13,13 +13,12 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lake/iceberg/foreign"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/text/spelling"
@@ -48,7 +47,7 @@ type oldTable struct {
 	// rewrites counts the files that checkFiles has found to need a rewrite.
 	rewrites atomic.Int64
 	// origin lacks what all tables of a switch share.
-	origin continued.Origin
+	origin lakeformat.Takeover
 
 	// One of these is set.
 	iceberg *foreign.Table
@@ -135,7 +134,7 @@ func (h *handover) readIceberg(ctx context.Context, t *oldTable) (found bool, _ 
 	t.files, err = t.iceberg.Files(ctx, h.stores.get)
 	t.columns, t.lastColumnID = t.iceberg.Columns, t.iceberg.LastColumnID
 	t.partitionBy = t.iceberg.PartitionBy
-	t.origin = continued.Origin{Entry: t.iceberg.UUID, Snapshot: t.iceberg.SnapshotID}
+	t.origin = lakeformat.Takeover{Entry: t.iceberg.UUID, Snapshot: t.iceberg.SnapshotID}
 	if current := t.iceberg.Current(); current != nil {
 		directory, isShared := dataDirectory(t.iceberg, t.files)
 		t.origin.LastWriteMs = current.TimestampMs
@@ -186,7 +185,7 @@ func (h *handover) readDelta(ctx context.Context, t *oldTable) (found bool, _ er
 	t.columns = schema.Schema{Fields: plainFields(s.Schema().Fields)}
 	t.lastColumnID, _ = strconv.Atoi(s.Metadata.Configuration[delta.PropMaxColumnID]) // A table without column mapping has none.
 	t.partitionBy = s.Metadata.PartitionColumns
-	t.origin = continued.Origin{Directory: h.stores.withParameters(t.name), LastWriteMs: s.Timestamp.UnixMilli()}
+	t.origin = lakeformat.Takeover{Directory: h.stores.withParameters(t.name), LastWriteMs: s.Timestamp.UnixMilli()}
 
 	leaves := foreign.Leaves(t.columns.Fields)
 	for a := range s.Files() {
@@ -293,7 +292,7 @@ func (h *handover) checkSettings(t *oldTable) (problems []error) {
 	for i, f := range t.columns.Fields {
 		first := slices.IndexFunc(t.columns.Fields, func(other schema.Field) bool { return strings.EqualFold(other.Name, f.Name) })
 		switch {
-		case evolve.Reserved(f.Name), cfg.SilverLoadTime && strings.EqualFold(f.Name, colname.ColLoadedAt):
+		case evolve.Reserved(f.Name), cfg.SilverLoadTime && strings.EqualFold(f.Name, lakeformat.ColLoadedAt):
 			refuse("%s has the column %s, whose name Sluice needs: rename it", t.name, f.Name)
 		case first != i:
 			refuse("%s has the columns %s and %s, which Delta cannot tell apart: rename one", t.name,

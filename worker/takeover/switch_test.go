@@ -12,11 +12,11 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lake/iceberg/export"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/icebergrest"
@@ -225,7 +225,7 @@ func TestAllTablesOfASwitchBeginAtTheSameOffsets(t *testing.T) {
 
 		for i, path := range paths {
 			created := expect.Must(delta.Open(ctx, s.lake, path)).Cached()
-			origin := expect.Must(continued.Of(created.Metadata.Configuration))
+			origin := expect.Must(lakeformat.TakeoverOf(created.Metadata.Configuration))
 			expect.Equal(t, created.NumFiles(), 2+i)
 			expect.Equal(t, origin.Tables, paths)
 			expect.Equal(t, origin.Directory, s.dir+"/old")
@@ -270,14 +270,15 @@ func TestOldOffsetsDoNotApplyToARecreatedTopic(t *testing.T) {
 	const stored = "map[0:5 1:7]"
 
 	for ids, want := range map[[2]string]string{{"a", "a"}: stored, {"", "a"}: stored, {"a", ""}: stored, {"a", "b"}: "map[]"} {
-		lake, stopped := mem.New("lake"), continued.Topic{ID: ids[0], Offsets: map[int32]int64{0: 5, 1: 7}}
+		lake, stopped := mem.New("lake"), lakeformat.TakeoverTopic{ID: ids[0], Offsets: map[int32]int64{0: 5, 1: 7}}
 		expect.NoError(t, storeStarts(t.Context(), lake, cfg, kafka.Topic{Name: "t", ID: ids[1]}, stopped))
 
 		table := expect.Must(layout.Of(cfg, "t").CreateProgress(t.Context(), lake))
 		expect.Prints(t, bronze.Offsets(table.Cached(), "c", "t"), want, ids)
 	}
 
-	expect.Equal(t, sameOffsets(map[string]continued.Topic{"t": {ID: "a"}}, map[string]continued.Topic{"t": {ID: "b"}}), false)
+	expect.Equal(t, sameOffsets(map[string]lakeformat.TakeoverTopic{"t": {ID: "a"}}, map[string]lakeformat.TakeoverTopic{"t": {ID: "b"}}),
+		false)
 	expect.Equal(t, firstUnset([]kafka.Topic{{Name: "t", Partitions: 1}, {Name: "u", Partitions: 2}}, byTopic{"t": {0: 1}, "u": {0: 0}}),
 		"u/1")
 }

@@ -13,9 +13,9 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
@@ -264,7 +264,7 @@ func (h *handover) awaitTables(ctx context.Context, task *class.Task) error {
 
 // storeStarts makes the old writer's offsets the progress of the partitions that have none (D1). That leaves no gap. The first task of a
 // topic does it for all others.
-func storeStarts(ctx context.Context, lake objstore.Bucket, cfg *config.Sink, topic kafka.Topic, stopped continued.Topic) error {
+func storeStarts(ctx context.Context, lake objstore.Bucket, cfg *config.Sink, topic kafka.Topic, stopped lakeformat.TakeoverTopic) error {
 	// The topic was recreated after the switch, so the old offsets say nothing about its records.
 	if stopped.ID != topic.ID && stopped.ID != "" && topic.ID != "" {
 		return nil

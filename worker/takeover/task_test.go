@@ -13,12 +13,12 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
@@ -100,13 +100,13 @@ func TestATableTaskCreatesTheCopyWithItsOrigin(t *testing.T) {
 
 	created := expect.Must(delta.Open(ctx, s.lake, "silver/t")).Cached()
 	topic := expect.Must(s.h.kafka.Topics(ctx, "t"))[0]
-	expect.Equal(t, expect.Must(continued.Of(created.Metadata.Configuration)), &continued.Origin{
+	expect.Equal(t, expect.Must(lakeformat.TakeoverOf(created.Metadata.Configuration)), &lakeformat.Takeover{
 		Version:     2,
 		Directory:   s.dir + "/old",
 		LastWriteMs: old.Timestamp.UnixMilli(),
 		Tables:      []string{"silver/t"},
-		Topics:      map[string]continued.Topic{"t": {ID: topic.ID, Offsets: map[int32]int64{0: 2, 1: 1}}},
-		Inherited:   continued.Inherited{Partitions: []string{"region"}},
+		Topics:      map[string]lakeformat.TakeoverTopic{"t": {ID: topic.ID, Offsets: map[int32]int64{0: 2, 1: 1}}},
+		Inherited:   lakeformat.Inherited{Partitions: []string{"region"}},
 	})
 
 	firstNewID, _ := columnar.ColumnID(&created.Schema().Fields[5])
@@ -200,7 +200,7 @@ func TestOriginalsRemainUntilTheirDirectoryIsEmpty(t *testing.T) {
 	t.Parallel()
 
 	for directory, want := range map[string]bool{newFixture(t, false).dir + "/old": true, t.TempDir(): false, "": false} {
-		expect.Equal(t, HasOriginals(t.Context(), &continued.Origin{Directory: directory}), want, directory)
+		expect.Equal(t, HasOriginals(t.Context(), &lakeformat.Takeover{Directory: directory}), want, directory)
 	}
 }
 
@@ -228,7 +228,7 @@ func TestStartOffsetsYieldToACommitThatComesFirst(t *testing.T) {
 			return nil
 		})
 
-		err := storeStarts(ctx, contested, cfg, kafka.Topic{Name: "t"}, continued.Topic{Offsets: map[int32]int64{0: 5, 1: 7}})
+		err := storeStarts(ctx, contested, cfg, kafka.Topic{Name: "t"}, lakeformat.TakeoverTopic{Offsets: map[int32]int64{0: 5, 1: 7}})
 		expect.Equal(t, errors.Is(err, c.fault), true, name, err)
 		expect.Prints(t, bronze.Offsets(expect.Must(table.Snapshot(ctx)), "c", "t"), c.want, name)
 	}
@@ -274,7 +274,7 @@ func TestATableWithADamagedOriginInheritsNothing(t *testing.T) {
 
 	f := newFixture(t, false)
 	cfg, table := f.handover().cfg, f.table.Cached()
-	table.Metadata.Configuration[continued.Property] = "damaged"
+	table.Metadata.Configuration[lakeformat.PropContinued] = "damaged"
 	expect.Equal(t, Inherit(cfg, "silver/t", table), cfg)
 }
 

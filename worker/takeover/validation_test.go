@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lake/iceberg/foreign"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -213,7 +213,8 @@ func TestAPlanAddsUpItsFilesAndListsFiftyOffsets(t *testing.T) {
 			next[partition] = 7
 		}
 
-		p := plan{[]*oldTable{{files: []foreign.File{{Size: 3}, {Size: 4}}}}, offsets{topics: map[string]continued.Topic{"t": {Offsets: next}}}}
+		p := plan{[]*oldTable{{files: []foreign.File{{Size: 3}, {Size: 4}}}},
+			offsets{topics: map[string]lakeformat.TakeoverTopic{"t": {Offsets: next}}}}
 		expect.Contains(t, p.describe(), "2 files (7 bytes)")
 		expect.Contains(t, p.describe(), end)
 	}

@@ -33,7 +33,7 @@ const statePrefix = Prefix + "/at/{connector}/{number}"
 // Lake is the lake whose tables are served.
 type Lake interface {
 	// Names returns the paths of all tables by their names, as they were at most maxAge ago.
-	Names(ctx context.Context, maxAge time.Duration) (map[lakeformat.Name]string, error)
+	Names(ctx context.Context, maxAge time.Duration) (map[lakeformat.CatalogName]string, error)
 	// Open returns the table at a path.
 	Open(ctx context.Context, path string) (*delta.Table, error)
 	// Root returns the URL at which other engines find the lake.
@@ -186,7 +186,7 @@ func (c *catalog) tablesOf(r *http.Request) (namespace string, tables []string, 
 	namespace = strings.ToLower(r.PathValue("namespace"))
 	visible, err := c.visible(r)
 	if err == nil && visible[namespace] == nil {
-		c.reportHidden(r, func(name lakeformat.Name) bool { return name.Namespace == namespace })
+		c.reportHidden(r, func(name lakeformat.CatalogName) bool { return name.Namespace == namespace })
 		err = &failure{http.StatusNotFound, "NoSuchNamespaceException", fmt.Sprintf("there is no namespace %q with tables that you may read; "+
 			"the available namespaces are: %s", namespace, strings.Join(slices.Sorted(maps.Keys(visible)), ", "))}
 	}
@@ -209,7 +209,7 @@ func (c *catalog) listTables(r *http.Request) (any, error) {
 
 // find returns the path of the table that a request names. A caller does not learn of tables that it may not read.
 func (h *Handler) find(r *http.Request) (string, error) {
-	name := lakeformat.Name{Namespace: strings.ToLower(r.PathValue("namespace")), Table: strings.ToLower(r.PathValue("table"))}
+	name := lakeformat.CatalogName{Namespace: strings.ToLower(r.PathValue("namespace")), Table: strings.ToLower(r.PathValue("table"))}
 	for _, age := range []time.Duration{namesForLoads, namesForLists} {
 		names, err := h.lake.Names(r.Context(), age)
 		if err != nil {
@@ -220,13 +220,13 @@ func (h *Handler) find(r *http.Request) (string, error) {
 		}
 	}
 
-	h.reportHidden(r, func(other lakeformat.Name) bool { return other == name })
+	h.reportHidden(r, func(other lakeformat.CatalogName) bool { return other == name })
 	return "", &failure{http.StatusNotFound, "NoSuchTableException", fmt.Sprintf("there is no table %s that you may read; in a table name, "+
 		"_ replaces each character of the path that is not a letter or digit, as in silver.shop_public_orders", name)}
 }
 
 // reportHidden calls Refused if one of the tables that a request asks for exists, and the caller may not read it.
-func (h *Handler) reportHidden(r *http.Request, asked func(lakeformat.Name) bool) {
+func (h *Handler) reportHidden(r *http.Request, asked func(lakeformat.CatalogName) bool) {
 	if h.Refused == nil {
 		return
 	}

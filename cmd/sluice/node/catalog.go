@@ -137,7 +137,7 @@ func (r *registrar) round(ctx context.Context) map[string]error {
 	return problems
 }
 
-func (r *registrar) register(ctx context.Context, name lakeformat.Name, path string) error {
+func (r *registrar) register(ctx context.Context, name lakeformat.CatalogName, path string) error {
 	root, err := r.n.names.Root(ctx)
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ func (n *Node) awaitedPublication(ctx context.Context, w *lineage.Writer, place 
 	defer cancel()
 
 	route := n.publishing.router()
-	target := route(place.Lake, place.Path, lakeformat.Of(place.Path))
+	target := route(place.Lake, place.Path, lakeformat.CatalogNameOf(place.Path))
 	if target.Destination == (publisher.Destination{}) || lineage.LakeRoot(target.Destination.Lake) != lineage.LakeRoot(place.Lake) {
 		return ""
 	}

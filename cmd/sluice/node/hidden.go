@@ -24,7 +24,7 @@ func (l lakePort) ListColumns(ctx context.Context, c cluster.Connector) ([]apity
 
 // staysOutOfCatalogs reports whether catalog.bronze=false concerns a table of the node's lake. Dead letters and the tables of deleted
 // connectors have no writer in the graph, so their namespace decides.
-func (n *Node) staysOutOfCatalogs(graph *lineage.Graph, path string, name lakeformat.Name) bool {
+func (n *Node) staysOutOfCatalogs(graph *lineage.Graph, path string, name lakeformat.CatalogName) bool {
 	if !n.o.Settings.HidesBronze {
 		return false
 	}
@@ -39,7 +39,7 @@ type catalogLake struct {
 }
 
 // Names is like namedLake.Names.
-func (l catalogLake) Names(ctx context.Context, maxAge time.Duration) (map[lakeformat.Name]string, error) {
+func (l catalogLake) Names(ctx context.Context, maxAge time.Duration) (map[lakeformat.CatalogName]string, error) {
 	names, err := l.namedLake.Names(ctx, maxAge)
 	if err != nil {
 		return names, err
@@ -50,7 +50,7 @@ func (l catalogLake) Names(ctx context.Context, maxAge time.Duration) (map[lakef
 
 	graph := l.n.connectors.Graph()
 	names = maps.Clone(names)
-	maps.DeleteFunc(names, func(name lakeformat.Name, path string) bool { return l.n.staysOutOfCatalogs(graph, path, name) })
+	maps.DeleteFunc(names, func(name lakeformat.CatalogName, path string) bool { return l.n.staysOutOfCatalogs(graph, path, name) })
 	return names, nil
 }
 

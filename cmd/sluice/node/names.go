@@ -24,7 +24,7 @@ type namedLake struct {
 	tables *sql.Tables
 
 	turn  chan struct{} // guards what follows
-	names map[lakeformat.Name]string
+	names map[lakeformat.CatalogName]string
 	at    time.Time
 }
 
@@ -46,7 +46,7 @@ func (l *namedLake) Open(ctx context.Context, path string) (*delta.Table, error)
 }
 
 // Names returns the paths of all tables by their names, as they were at most maxAge ago. The caller must not change the map.
-func (l *namedLake) Names(ctx context.Context, maxAge time.Duration) (map[lakeformat.Name]string, error) {
+func (l *namedLake) Names(ctx context.Context, maxAge time.Duration) (map[lakeformat.CatalogName]string, error) {
 	since := time.Now().Add(-maxAge)
 	select {
 	case l.turn <- struct{}{}:
@@ -68,7 +68,7 @@ func (l *namedLake) Names(ctx context.Context, maxAge time.Duration) (map[lakefo
 		return nil, fmt.Errorf("find the tables of %s: %w", b.URL(), err)
 	}
 
-	names, err := lakeformat.Assign(paths, func(path string) (int64, error) {
+	names, err := lakeformat.AssignCatalogNames(paths, func(path string) (int64, error) {
 		t, err := l.Open(ctx, path)
 		if err != nil {
 			return 0, err

@@ -30,7 +30,7 @@ import (
 func (n *testNode) targetOf(t *testing.T, path string, topics int) (target publisher.Target) {
 	namespace, table, _ := strings.Cut(path, "/")
 	proc.Eventually(t, time.Minute, "the writer of "+path+" is known", func() (bool, string) {
-		target = n.publishing.router()(n.o.Settings.LakeURL, path, lakeformat.Name{Namespace: namespace, Table: table})
+		target = n.publishing.router()(n.o.Settings.LakeURL, path, lakeformat.CatalogName{Namespace: namespace, Table: table})
 		return target.Connector != "" && len(cmp.Or(target.Inputs, &export.Inputs{}).Topics) == topics, fmt.Sprint(target)
 	})
 	return target
@@ -66,7 +66,7 @@ func TestEachTableIsPublishedWithItsOwnCatalogTopicsAndPeriods(t *testing.T) {
 
 	expect.Equal(t, n.publishing.written(n.o.Settings.LakeURL), []string{"silver/b", "silver/both", "silver/d"})
 	expect.Equal(t, n.targetOf(t, "raw/a", 0), publisher.Target{Connector: "web"})
-	expect.Equal(t, n.publishing.router()(n.o.Settings.LakeURL, "bronze/old", lakeformat.Name{Namespace: "bronze"}), publisher.Target{})
+	expect.Equal(t, n.publishing.router()(n.o.Settings.LakeURL, "bronze/old", lakeformat.CatalogName{Namespace: "bronze"}), publisher.Target{})
 
 	expect.Equal(t, n.publishing.catalogs(n.publishing.currentSinks()), publisher.Catalogs{"": both.Destination, "own": own.Destination})
 	n.call("PATCH", "/connectors/own/config", object("catalog.interval", "8m"), http.StatusOK)
@@ -155,7 +155,7 @@ func TestARemovedTopicIsPublishedWithItsFormerConfigurationUntilItIsMerged(t *te
 		http.StatusOK)
 	proc.Eventually(t, time.Minute, "each table has its own configuration", func() (bool, string) {
 		route, lake := n.publishing.router(), n.o.Settings.LakeURL
-		old, kept := route(lake, "silver/old", lakeformat.Name{}), route(lake, "silver/kept", lakeformat.Name{})
+		old, kept := route(lake, "silver/old", lakeformat.CatalogName{}), route(lake, "silver/kept", lakeformat.CatalogName{})
 		got := fmt.Sprint(old.Interval, old.Periods, kept.Interval, kept.Periods)
 		return got == "9m0s [at_day] 8m0s [at_month]", got + n.call("GET", "/sluice/v1/connectors/web/notices", "", http.StatusOK)
 	})

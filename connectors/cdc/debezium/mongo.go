@@ -6,7 +6,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/docid"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // documents decodes the images of a MongoDB change, whose before and after are strings of extended JSON.
@@ -96,7 +96,7 @@ func (d *Decoder) mongoKey(row connectors.Row, flat bool) connectors.Row {
 	vals := d.reader.Values(1)
 	vals[0] = v
 	if d.reader.NativeTypes && !flat {
-		return connectors.Row{Shape: d.reader.WithForms(idShape, []string{docid.Form(v.Str)}), Values: vals}
+		return connectors.Row{Shape: d.reader.WithForms(idShape, []string{lakeformat.DocumentIDForm(v.Str)}), Values: vals}
 	}
 	return connectors.Row{Shape: idShape, Values: vals}
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lakeformat"
 )
 
@@ -22,12 +21,12 @@ func SourceName(f *schema.Field) string {
 	physical, ok := MetadataText(f.Metadata[KeyPhysicalName])
 	switch {
 	case !ok:
-		return colname.Unescape(f.Name)
+		return lakeformat.UnescapeColumn(f.Name)
 	case strings.HasPrefix(physical, PhysicalPrefix) && len(physical) == len(PhysicalPrefix)+36:
 		return f.Name // added by another writer
 	}
 
-	return colname.Unescape(physical)
+	return lakeformat.UnescapeColumn(physical)
 }
 
 // MetadataText decodes a string value of field metadata.

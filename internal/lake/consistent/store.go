@@ -38,7 +38,7 @@ type Store struct {
 }
 
 // Directory returns the path of the sink's Objects in the lake.
-func (s Store) Directory() string { return root + lakeformat.Directory(s.Connector) }
+func (s Store) Directory() string { return root + lakeformat.ConnectorDirectory(s.Connector) }
 
 func (s Store) prefix() string { return s.Directory() + "/" }
 

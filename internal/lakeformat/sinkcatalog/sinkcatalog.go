@@ -140,8 +140,8 @@ func (e entry) valid() bool {
 	return !slices.Contains(levels, "") && (manyNames || len(levels) > 1)
 }
 
-// Of returns the namespace levels and the name of the table at a path. A table that no entry matches gets the name from lakeformat.Of,
-// even if another table has it too. A name without a dot is in the namespace default.
+// Of returns the namespace levels and the name of the table at a path. A table that no entry matches gets the name from
+// lakeformat.CatalogNameOf, even if another table has it too. A name without a dot is in the namespace default.
 func (n Names) Of(path string) (namespace []string, table string) {
 	for _, e := range n {
 		name, ok := e.nameOf(path)
@@ -155,7 +155,7 @@ func (n Names) Of(path string) (namespace []string, table string) {
 		return levels[:len(levels)-1], levels[len(levels)-1]
 	}
 
-	name := lakeformat.Of(path)
+	name := lakeformat.CatalogNameOf(path)
 	return []string{name.Namespace}, name.Table
 }
 

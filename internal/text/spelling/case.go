@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // Unescaped returns the source's spelling of a name that may have been copied from a table, such as unit_x0020_price. Some catalogs show
@@ -13,7 +13,7 @@ func Unescaped(name string) string {
 	if !strings.Contains(name, "_x00") {
 		return name
 	}
-	return colname.Unescape(strings.ReplaceAll(name, "_x005f_", "_x005F_"))
+	return lakeformat.UnescapeColumn(strings.ReplaceAll(name, "_x005f_", "_x005F_"))
 }
 
 // Matches reports whether a name in a setting is that of a column or member, apart from case and escapes.

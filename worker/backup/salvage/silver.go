@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/backup/lakefiles"
@@ -79,7 +78,7 @@ func (r *repair) repairSilver(ctx context.Context, t *table) error {
 	return r.commit(ctx, t, c, what)
 }
 
-func (t *table) isHistory() bool { return t.Schema().Index(colname.ColEnd) >= 0 }
+func (t *table) isHistory() bool { return t.Schema().Index(lakeformat.ColEnd) >= 0 }
 
 // bronzeHasAll reports whether bronze certainly contains every record that a silver table has merged.
 func (r *repair) bronzeHasAll(t *table) bool {

@@ -175,7 +175,7 @@ func (s *survey) matches(state *consistent.Object) bool {
 
 // inspectPosition finds the newest checkpoint of a source that is not truncated.
 func (s *survey) inspectPosition(ctx context.Context, source string) error {
-	all, err := lakefiles.List(ctx, s.lake, lakeformat.Sources+lakeformat.Directory(source)+"/", "")
+	all, err := lakefiles.List(ctx, s.lake, lakeformat.Sources+lakeformat.ConnectorDirectory(source)+"/", "")
 	if err != nil {
 		return err
 	}

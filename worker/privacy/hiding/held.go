@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/approval"
-	"sluice.io/sluice/internal/fieldid"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/secretref"
 	"sluice.io/sluice/internal/text/spelling"
@@ -114,7 +114,7 @@ func (h *Held) WasApproved(former, siblings []string) bool {
 			}
 		}
 
-		isFieldID := fieldid.Among([]string{name}) != ""
+		isFieldID := lakeformat.FieldIDAmong([]string{name}) != ""
 		return len(h.policies) > 0 && !isFieldID && !h.HasHold(name) && !slices.Contains(siblings, name)
 	})
 }

@@ -6,15 +6,15 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // A damaged record may have lost the member that says whose it is. An erasure then only reports it, and an operator selects it by its ID.
 
 // ByID returns the Column of a Selection whose values are the IDs of records that cannot be decoded, such as clicks-0-17.
-func ByID() Column { return Column{Names: []string{colname.ColEventID}} }
+func ByID() Column { return Column{Names: []string{lakeformat.ColEventID}} }
 
-func (s *Selection) isByID() bool { return len(s.Names) == 1 && s.Names[0] == colname.ColEventID }
+func (s *Selection) isByID() bool { return len(s.Names) == 1 && s.Names[0] == lakeformat.ColEventID }
 
 // withoutRecord returns nil if the ID of a record is selected, and otherwise the record.
 func (s *Selection) withoutRecord(rec *connectors.Record) *connectors.Record {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
@@ -60,7 +59,7 @@ func copiedOtherRows(rebuilt *progress.Progress, now *delta.Snapshot) bool {
 // An import is the copy of another writer's table with which silver.continue begins.
 func InheritImport(properties, old map[string]string) {
 	for name, value := range old {
-		if strings.HasPrefix(name, continued.Property+".") {
+		if strings.HasPrefix(name, lakeformat.PropContinued+".") {
 			properties[name] = value
 		}
 	}
@@ -97,6 +96,6 @@ func IsMissing(ctx context.Context, s *delta.Snapshot, f *delta.Add) bool {
 
 // HasImportedRows reports whether a table has continued that of another writer.
 func HasImportedRows(s *delta.Snapshot) bool {
-	_, ok := s.Property(continued.Property)
+	_, ok := s.Property(lakeformat.PropContinued)
 	return ok
 }

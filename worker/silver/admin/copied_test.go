@@ -8,10 +8,10 @@ import (
 
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/silver/table/progress"
@@ -97,7 +97,7 @@ func TestAFileIsMissingOnlyIfTheStoreSaysSo(t *testing.T) {
 func TestAReplacementRecordsWhereItsRowsAreFrom(t *testing.T) {
 	t.Parallel()
 
-	origin := map[string]string{continued.Property: "{}", continued.Property + ".a": "1", continued.Property + ".b": "2"}
+	origin := map[string]string{lakeformat.PropContinued: "{}", lakeformat.PropContinued + ".a": "1", lakeformat.PropContinued + ".b": "2"}
 	origin[table.PropBronze] = "false"
 	properties := map[string]string{PropRecipes: NewRecipes(masking("a")).String()}
 	maps.Copy(properties, origin)

@@ -10,13 +10,13 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/cdf"
 	"sluice.io/sluice/internal/lake/delta/dv"
 	"sluice.io/sluice/internal/lake/delta/optimize"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index/keyhash"
@@ -70,7 +70,7 @@ func eachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, c *s
 		return err
 	}
 
-	columns, source := []string{colname.ColEventID, colname.ColTimestamp}, evolve.New(s.Schema(), evolve.Policy{})
+	columns, source := []string{lakeformat.ColEventID, lakeformat.ColTimestamp}, evolve.New(s.Schema(), evolve.Policy{})
 	for _, k := range keys {
 		if i := source.BySource(k); i >= 0 {
 			columns = append(columns, source.Source[i].Name)
@@ -80,7 +80,7 @@ func eachOrigin(ctx context.Context, s *delta.Snapshot, files []*delta.Add, c *s
 	keyEnd, selected := len(columns), newColumnEdit(s.Schema(), c)
 	hasKeyHash := keyhash.In(s.Schema())
 	if hasKeyHash {
-		columns = append(columns, colname.ColKeyHash)
+		columns = append(columns, lakeformat.ColKeyHash)
 	}
 
 	nested := selected.ofMembers()

@@ -12,11 +12,11 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/optimize"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table/mergestate"
@@ -150,7 +150,7 @@ func (edit columnEdit) ofMembers() columnEdit {
 func (edit columnEdit) withFields() columnEdit {
 	edit.fields, edit.types = nil, map[string]schema.Type{}
 	for _, f := range edit.columns.Schema.Fields {
-		if f.Name == colname.ColRescued || (!evolve.IsOwn(f) && edit.column.Touches(columnar.SourceName(&f), edit.names)) {
+		if f.Name == lakeformat.ColRescued || (!evolve.IsOwn(f) && edit.column.Touches(columnar.SourceName(&f), edit.names)) {
 			edit.fields = append(edit.fields, f)
 			edit.types[f.Name] = evolve.SourceType(f.Type)
 		}
@@ -161,13 +161,13 @@ func (edit columnEdit) withFields() columnEdit {
 
 // HasColumn reports whether a silver table has a column that is c, or that may contain it.
 func HasColumn(s *delta.Snapshot, c *scrub.Column) bool {
-	return slices.ContainsFunc(newColumnEdit(s.Schema(), c).fields, func(f schema.Field) bool { return f.Name != colname.ColRescued })
+	return slices.ContainsFunc(newColumnEdit(s.Schema(), c).fields, func(f schema.Field) bool { return f.Name != lakeformat.ColRescued })
 }
 
 // value returns the new value of a field in a row, and reports whether it differs.
 func (edit columnEdit) value(f *schema.Field, column arrow.Array, row int) (connectors.Value, bool) {
 	v := columnar.ValueAt(column, f.Type, row)
-	if f.Name != colname.ColRescued {
+	if f.Name != lakeformat.ColRescued {
 		return edit.column.FromValue(columnar.SourceName(f), edit.names, edit.types[f.Name], v)
 	}
 
@@ -200,7 +200,7 @@ func (edit columnEdit) sourceOf(name string) string {
 // hashes returns those of the column's values in a field of a row.
 func (edit columnEdit) hashes(f *schema.Field, column arrow.Array, row int) (hashes []string) {
 	v := columnar.ValueAt(column, f.Type, row)
-	if f.Name != colname.ColRescued {
+	if f.Name != lakeformat.ColRescued {
 		return edit.column.HashesOfValue(columnar.SourceName(f), edit.names, edit.types[f.Name], v)
 	}
 	for name, raw := range evolve.ParseRescue(v.Str) {

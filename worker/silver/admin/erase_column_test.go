@@ -8,7 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -40,7 +40,7 @@ func TestARescuedValueOfARenamedColumnIsErasedUnderItsSourceName(t *testing.T) {
 	columns, _ := evolve.Mapped(schema.Schema{Fields: []schema.Field{{Name: "pin", Type: schema.Of(schema.Long)}}})
 	columns.Fields[0].Name = "code"
 	edit := newColumnEdit(columns, &scrub.Column{Names: []string{"pin"}})
-	field := &schema.Field{Name: colname.ColRescued, Type: schema.Of(schema.String)}
+	field := &schema.Field{Name: lakeformat.ColRescued, Type: schema.Of(schema.String)}
 
 	for stored, want := range map[string]connectors.Value{
 		`{"code":"x"}`:       connectors.NullValue(),

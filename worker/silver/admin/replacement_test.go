@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table/progress"
@@ -82,7 +82,7 @@ func TestOnlyAnUnreachableFileStopsTheCountOfRowsThatARebuildWouldLose(t *testin
 	t.Parallel()
 
 	options := delta.CreateOptions{Files: []*delta.Add{{Path: "f", Size: 20}}}
-	options.Schema.Fields = []schema.Field{{Name: colname.ColEventID, Type: schema.Of(schema.String), Nullable: true}}
+	options.Schema.Fields = []schema.Field{{Name: lakeformat.ColEventID, Type: schema.Of(schema.String), Nullable: true}}
 
 	for cause, want := range map[error]string{nil: "", objstore.ErrNotFound: "", errors.New("access denied"): "access denied"} {
 		lake := storetest.Wrap(mem.New("lake"))

@@ -3,8 +3,8 @@ package admin
 import (
 	"context"
 
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/silver/table/progress"
 )
@@ -12,7 +12,7 @@ import (
 // SourceTables returns the source tables that a silver table has rows of, or nil if they are not all known.
 func SourceTables(ctx context.Context, s *delta.Snapshot) (tables []string, err error) {
 	at, ok := s.Txn(progress.Of(s, "").StateID())
-	if !ok || s.Schema().Index(colname.ColSource) >= 0 {
+	if !ok || s.Schema().Index(lakeformat.ColSource) >= 0 {
 		return nil, nil
 	}
 	st, err := mergestate.NewStore(s.Table().Bucket(), s.Table().Path()).Peek(ctx, at)

@@ -5,7 +5,7 @@ import (
 	"strconv"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/merge/decide"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
@@ -30,7 +30,7 @@ func (wt *Watcher) describeColumnLimit(f mergestate.Finding) (text, repair strin
 	}
 
 	text = fmt.Sprintf("The table has reached the limit of %s columns in %s, so further fields are stored in %s (first seen in the event "+
-		"%s).", f.Values[1], config.ColumnsMaxKey, colname.ColRescued, f.Values[0])
+		"%s).", f.Values[1], config.ColumnsMaxKey, lakeformat.ColRescued, f.Values[0])
 	if wt.table.Keyed() && !wt.table.Config.Appends() {
 		text += " An update replaces all of these fields, even if it only contains what has changed."
 	}

@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver/admin"
@@ -36,7 +36,7 @@ func typeName(col *evolve.Column, t schema.Type) string {
 func describeNestedMisfit(m *known.Table, k int, event string) (text, hint string) {
 	col := &m.Columns.Source[k]
 	text = fmt.Sprintf("A value of the column %s, or one of its fields, does not fit the column's type (first seen in the event %s). In "+
-		"such rows that part is NULL, and the whole value is stored in %s.", col.Name, event, colname.ColRescued)
+		"such rows that part is NULL, and the whole value is stored in %s.", col.Name, event, lakeformat.ColRescued)
 	if m.Columns.IsFull(k) {
 		hint = fmt.Sprintf("The column gets no more fields, because it has half of %s or the table has reached that limit. If the names of an "+
 			"object keep changing, declare it as a map<string,string> in %s.", config.ColumnsMaxKey, config.ColumnTypesKey)
@@ -125,7 +125,7 @@ func describeMembers(m *known.Table, col *evolve.Column, f mergestate.Finding) (
 	}
 	text = fmt.Sprintf("Values of %s do not fit their type (first seen in the event %s). In such rows %s is NULL, and the whole "+
 		"value of %s is stored in %s.",
-		strings.Join(names, ", "), event, emptied, col.Name, colname.ColRescued)
+		strings.Join(names, ", "), event, emptied, col.Name, lakeformat.ColRescued)
 
 	effect := "The suggested fix gives only these parts a fitting type."
 

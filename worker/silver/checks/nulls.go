@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -126,7 +126,7 @@ func (wt *Watcher) findNulled(ctx context.Context, w *decide.Work, mayRead bool)
 	}
 
 	var requests []request
-	columns := existing(m.Columns, colname.ColSequence, colname.ColDeleted)
+	columns := existing(m.Columns, lakeformat.ColSequence, lakeformat.ColDeleted)
 	current, previous := &afterImage{columns: m.Columns}, &afterImage{columns: m.Columns}
 
 	for g := range w.Groups {

@@ -10,9 +10,9 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/fieldpath"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/decide"
@@ -226,7 +226,7 @@ func judgeNumbers(w *decide.Work, path string, s *textField) {
 func (wt *Watcher) describeNumbers(f mergestate.Finding) (text, repair string) {
 	if f.Text == emptyHint {
 		return fmt.Sprintf("%s has numbers, but is stored as text because of empty strings or other text, so queries sort 9 after 120. "+
-				"The suggested fix stores numbers, with NULL for each empty string, and keeps other text in %s.", f.Subject, colname.ColRescued),
+				"The suggested fix stores numbers, with NULL for each empty string, and keeps other text in %s.", f.Subject, lakeformat.ColRescued),
 			wt.numbersFix()
 	}
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index/keyhash"
@@ -47,7 +47,7 @@ func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, o
 	}
 
 	if _, isUnsalted := findings.Get(kindReadable, subjectUnsalted); isUnsalted && keyhash.In(old.Schema()) {
-		sampled = append(sampled, colname.ColKeyHash)
+		sampled = append(sampled, lakeformat.ColKeyHash)
 	}
 
 	if readable := slices.Concat(notedInClear(findings), sampled); len(readable) > 0 {
@@ -141,9 +141,9 @@ func (wt *Watcher) describeOldVersions(f mergestate.Finding) (text, repair strin
 	renames := m.Config.Raw[config.ColumnRenamesKey] != "" // a setting may hide a column by another name
 	columns := slices.DeleteFunc(slices.Clone(f.Values), func(name string) bool {
 		stillHidden := coverOf(m, name) != nil || unlisted(m, name) || m.Columns.Calls(listed, name, nil) || (renames && len(listed) > 0)
-		return !stillHidden || name == colname.ColKeyHash
+		return !stillHidden || name == lakeformat.ColKeyHash
 	})
-	if len(columns) == 0 && m.Salting.IsOn() && slices.Contains(f.Values, colname.ColKeyHash) {
+	if len(columns) == 0 && m.Salting.IsOn() && slices.Contains(f.Values, lakeformat.ColKeyHash) {
 		return "A rebuild has hashed the keys of the current rows with a salt, but old versions of the table have hashes without it until " +
 				"they are vacuumed. Whoever reads those can confirm a guess of a key.",
 			"# You can wait for that, shorten versions.retention.ms, or dismiss the notice to accept the hashes."

@@ -16,7 +16,6 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/lakejson"
 	"sluice.io/sluice/internal/lake/objstore"
@@ -434,7 +433,7 @@ var errScanned = errors.New("enough rows are read")
 // scan reads the keys of a table, newest files first, until it meets a change after the time us.
 func (wt *Watcher) scan(ctx context.Context, snap *delta.Snapshot, b *beginning, us int64) (s scanned, err error) {
 	files, sch := table.Files{Snap: snap}, snap.Schema()
-	if sch.Index(colname.ColSequence) < 0 {
+	if sch.Index(lakeformat.ColSequence) < 0 {
 		return s, nil
 	}
 

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/admin"
@@ -118,7 +118,7 @@ func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []strin
 					Text:    hint(m.Columns.Source[k].Type, img.Rescue[k]),
 					Values:  []string{img.Meta.EventID, tableOf(w)},
 				})
-				history = append(history, fmt.Sprintf("column %s has its first value in %s", name, colname.ColRescued))
+				history = append(history, fmt.Sprintf("column %s has its first value in %s", name, lakeformat.ColRescued))
 			}
 
 			if f, _ := w.State.Findings.Get(kindRescued, name); f.Text == emptyHint && img.Rescue[k] != emptyJSON && leavesNull {
@@ -276,7 +276,7 @@ func (wt *Watcher) describeRescued(f mergestate.Finding) (text, repair string) {
 
 	col := &m.Columns.Source[k]
 	text = fmt.Sprintf("The column %s has the type %s, and a value does not fit it (first seen in the event %s). In such rows the column "+
-		"is NULL, and the value is stored in %s.", col.Name, col.Type, f.Values[0], colname.ColRescued)
+		"is NULL, and the value is stored in %s.", col.Name, col.Type, f.Values[0], lakeformat.ColRescued)
 	hints := []string{""}
 	if col.JSON != nil {
 		text, hints[0] = describeNestedMisfit(m, k, f.Values[0])
@@ -436,6 +436,6 @@ func (wt *Watcher) typeNotices() []notice.Notice {
 		Key:    notice.Key{Kind: kindType, Table: wt.path},
 		Repair: wt.rebuild(),
 		Text: fmt.Sprintf("The table was created before %s was set: %s. New values that do not fit go to %s until it is rebuilt.",
-			config.ColumnTypesKey, strings.Join(others, "; "), colname.ColRescued),
+			config.ColumnTypesKey, strings.Join(others, "; "), lakeformat.ColRescued),
 	}}
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index"
@@ -150,8 +150,9 @@ func (wt *Watcher) findCollisions(ctx context.Context, w *decide.Work, mayRead b
 		}
 	}
 
-	columns := existing(m.Columns, colname.ColSequence, colname.ColEventID, colname.ColTimestamp, colname.ColOperation, colname.ColSource,
-		colname.ColDeleted)
+	columns := existing(m.Columns, lakeformat.ColSequence, lakeformat.ColEventID, lakeformat.ColTimestamp, lakeformat.ColOperation,
+		lakeformat.ColSource,
+		lakeformat.ColDeleted)
 	var row fold.Image
 	locate := func(r request) (uint32, int64) { return r.entry.File, r.entry.Position() }
 	err := gather.ReadEach(ctx, m, columns, requests, locate, func(r request, from *record.ImageReader, i int) error {

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -83,7 +83,7 @@ func countSharedKeys(ctx context.Context, s *delta.Snapshot, keys []string) (sha
 		o.Columns = append(o.Columns, fields[i].Name)
 	}
 
-	for _, name := range []string{colname.ColSource, colname.ColDeleted, colname.ColEndSequence} {
+	for _, name := range []string{lakeformat.ColSource, lakeformat.ColDeleted, lakeformat.ColEndSequence} {
 		if s.Schema().Index(name) >= 0 {
 			o.Columns = append(o.Columns, name)
 		}
@@ -110,9 +110,9 @@ func countSharedKeys(ctx context.Context, s *delta.Snapshot, keys []string) (sha
 			for col, name := range o.Columns {
 				v := columnar.ValueAt(b.Record.Column(col), read.Fields[col].Type, i)
 				switch name {
-				case colname.ColDeleted:
+				case lakeformat.ColDeleted:
 					counts = counts && v.Int == 0
-				case colname.ColEndSequence:
+				case lakeformat.ColEndSequence:
 					counts = counts && v.Str == ""
 				default:
 					key = fold.AppendCanonical(key, &v)

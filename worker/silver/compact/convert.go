@@ -7,8 +7,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 )
@@ -18,7 +18,7 @@ import (
 func convert(rec arrow.Record, as, to schema.Schema,
 	value func(col int, v connectors.Value, r *evolve.Rescue) connectors.Value) (arrow.Record, error) {
 	b := columnar.NewBuilder(to)
-	saved := to.Index(colname.ColRescued)
+	saved := to.Index(lakeformat.ColRescued)
 	for row := range int(rec.NumRows()) {
 		var r evolve.Rescue
 		if saved >= 0 {
@@ -105,7 +105,7 @@ func grow(rec arrow.Record, as, to schema.Schema, partition []string) (arrow.Rec
 // would belong in another file, and string columns, because they were not widened and readers of the change data feed would
 // miss the change.
 func unrescue(rec arrow.Record, to schema.Schema, partition []string) (arrow.Record, error) {
-	saved := to.Index(colname.ColRescued)
+	saved := to.Index(lakeformat.ColRescued)
 	if saved < 0 || rec.Column(saved).NullN() == int(rec.NumRows()) {
 		return rec, nil
 	}

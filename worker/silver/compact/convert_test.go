@@ -4,15 +4,15 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // A compaction restores a rescued number to a widened column, and leaves string columns unchanged.
 func TestUnrescue(t *testing.T) {
 	for kind, back := range map[schema.Kind]bool{schema.Long: true, schema.String: false} {
 		to := schema.Schema{Fields: []schema.Field{{Name: "v", Type: schema.Of(kind), Nullable: true},
-			{Name: colname.ColRescued, Type: schema.Of(schema.String), Nullable: true}}}
+			{Name: lakeformat.ColRescued, Type: schema.Of(schema.String), Nullable: true}}}
 		b := columnar.NewBuilder(to)
 		b.AppendNull(0)
 		b.AppendString(1, `{"v":5}`)

@@ -7,8 +7,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/index/follow"
@@ -98,7 +98,7 @@ func (r *boundsReader) parser() func(path string) bounds {
 		}
 	}
 
-	timestamp := snap.Schema().Index(colname.ColTimestamp)
+	timestamp := snap.Schema().Index(lakeformat.ColTimestamp)
 	return func(path string) bounds {
 		add, ok := snap.File(path)
 		if !ok {

@@ -7,8 +7,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
@@ -23,13 +23,13 @@ type Fill struct {
 // fill applies fills to rec, which has the schema s. Only their columns are copied.
 func fill(rec arrow.Record, s schema.Schema, fills []Fill) (arrow.Record, error) {
 	value := func(col, row int) connectors.Value { return columnar.ValueAt(rec.Column(col), s.Fields[col].Type, row) }
-	seq, time := s.Index(colname.ColSequence), s.Index(colname.ColTimestamp)
+	seq, time := s.Index(lakeformat.ColSequence), s.Index(lakeformat.ColTimestamp)
 	for _, f := range fills {
 		b := columnar.NewBuilder(schema.Schema{Fields: s.Fields[f.Column : f.Column+1]})
 		for row := range int(rec.NumRows()) {
 			stamp, err := fold.Parse(value(seq, row).Str)
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", colname.ColSequence, err)
+				return nil, fmt.Errorf("%s: %w", lakeformat.ColSequence, err)
 			}
 
 			v := value(f.Column, row)

@@ -16,12 +16,12 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/dv"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/table"
@@ -188,7 +188,7 @@ func (w *Widening) adopt(ctx context.Context, original index.File, name string, 
 func (w *Widening) changedColumns() (s schema.Schema) {
 	for _, f := range w.To.Fields {
 		_, grown := w.Grown[f.Name]
-		if (grown && !slices.Contains(w.Files.Snap.Metadata.PartitionColumns, f.Name)) || f.Name == colname.ColRescued {
+		if (grown && !slices.Contains(w.Files.Snap.Metadata.PartitionColumns, f.Name)) || f.Name == lakeformat.ColRescued {
 			s.Fields = append(s.Fields, f)
 		}
 	}
@@ -234,7 +234,7 @@ func (w *Widening) combineStats(ofOriginal, ofChanged string, changed schema.Sch
 // noteRescued adds the widened columns that have rescued values in a batch of a copy to c.Rescued.
 func (w *Widening) noteRescued(c *Copy, b columnar.Batch, original *index.File) {
 	var rescued arrow.Array
-	if at := b.Record.Schema().FieldIndices(colname.ColRescued); len(at) > 0 {
+	if at := b.Record.Schema().FieldIndices(lakeformat.ColRescued); len(at) > 0 {
 		rescued = b.Record.Column(at[0])
 	}
 

@@ -7,8 +7,6 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/docid"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lakeformat"
@@ -77,7 +75,7 @@ type Policy struct {
 	// Replaced, if set, returns the columns of the table that this one replaces in a rebuild. They keep the spelling of their names.
 	Replaced func() schema.Schema
 	// IDChoice, if set, returns what decides the form of a new column with the _id of documents. Otherwise that is text.
-	IDChoice func(source string) docid.Choice
+	IDChoice func(source string) lakeformat.DocumentIDChoice
 }
 
 // Column is one column of the source in the table.
@@ -269,7 +267,7 @@ func (c *Columns) Ensure(name string, t schema.Type) int {
 	}
 
 	f := schema.Field{Name: name, Type: t, Nullable: true}
-	if name == colname.ColLoadedAt {
+	if name == lakeformat.ColLoadedAt {
 		setMeta(&f, lakeformat.ColumnLoadTime, true)
 	}
 
@@ -347,7 +345,7 @@ func (c *Columns) wasApproved(name string, sh *connectors.Shape) bool {
 
 // IsConfigured reports whether a column of sh, which may be nil, exists only because a setting asks for it. It needs no review.
 func IsConfigured(name string, sh *connectors.Shape) bool {
-	return name == colname.ColShard || (sh != nil && sh.Declared[name].Lifted)
+	return name == lakeformat.ColShard || (sh != nil && sh.Declared[name].Lifted)
 }
 
 // hasIncludedMember reports whether a column of sh, which may be nil, was reduced to the nested members that the policy includes.

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lakeformat"
 )
 
@@ -85,7 +84,7 @@ func (c *Columns) Defer(col int, t schema.Type) bool {
 func (c *Columns) setDeferral(n need) {
 	col := &c.Source[n.col]
 	if hasLong(col.Type) { // the rewrite rescues a long that no double equals
-		c.Ensure(colname.ColRescued, schema.Of(schema.String))
+		c.Ensure(lakeformat.ColRescued, schema.Of(schema.String))
 	}
 	wrapped := schema.Schema{Fields: []schema.Field{{Name: "to", Type: n.to, Nullable: true}}}
 	setMeta(&c.Schema.Fields[col.At], MetaWiden, deferral{Type: wrapped.String(), Form: n.form})

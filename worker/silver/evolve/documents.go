@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/docid"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
 
@@ -92,7 +92,7 @@ func (c *Columns) ExpectID(rows ...connectors.Row) {
 		if row.IsZero() || !cdc.IsDocument(row.Shape) {
 			continue
 		}
-		i := slices.IndexFunc(row.Shape.Forms, docid.IsForm)
+		i := slices.IndexFunc(row.Shape.Forms, lakeformat.IsDocumentIDForm)
 		if i >= 0 && c.BySource(row.Shape.Names[i]) < 0 {
 			name := row.Shape.Names[i]
 			c.formed.firstID = firstID{name, c.idChoice(name, rows).Form(row.Shape.Forms[i], row.Values[i].Str)}
@@ -102,12 +102,12 @@ func (c *Columns) ExpectID(rows ...connectors.Row) {
 }
 
 // idChoice returns what decides the form of a new column _id. One with a declared type is not binary.
-func (c *Columns) idChoice(name string, rows []connectors.Row) docid.Choice {
+func (c *Columns) idChoice(name string, rows []connectors.Row) lakeformat.DocumentIDChoice {
 	isDeclared := func(row connectors.Row) bool {
 		return !row.IsZero() && row.Shape.Declared[name].Type.Kind != schema.Void
 	}
 	if c.policy.IDChoice == nil || slices.ContainsFunc(rows, isDeclared) {
-		return docid.Choice{}
+		return lakeformat.DocumentIDChoice{}
 	}
 	return c.policy.IDChoice(name)
 }
@@ -133,8 +133,8 @@ func (c *Columns) withFirstID(row connectors.Row) (connectors.Row, bool) {
 
 // storedID returns an id as a column of the given form stores it, and reports whether that differs from v.
 func storedID(v connectors.Value, form string) (connectors.Value, bool) {
-	stored := docid.Stored(v.Str, form)
-	if docid.IsBinary(form) {
+	stored := lakeformat.StoredDocumentID(v.Str, form)
+	if lakeformat.IsBinaryDocumentID(form) {
 		return connectors.Bytes(stored), v.Kind == schema.String
 	}
 	return connectors.Text(stored), v.Kind == schema.String && stored != v.Str

@@ -9,29 +9,27 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/fieldid"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lakeformat"
 )
 
 // reserved lists the names that source columns cannot have: silver's own and those of Delta's change data feed.
 var reserved = map[string]bool{
-	colname.ColOperation:   true,
-	colname.ColTimestamp:   true,
-	colname.ColEventID:     true,
-	colname.ColSequence:    true,
-	colname.ColRescued:     true,
-	colname.ColCarried:     true,
-	colname.ColSource:      true,
-	colname.ColKeyHash:     true,
-	colname.ColDeleted:     true,
-	"__start_at":           true,
-	"__end_at":             true,
-	colname.ColEndSequence: true,
-	"_change_type":         true,
-	"_commit_version":      true,
-	"_commit_timestamp":    true,
+	lakeformat.ColOperation:   true,
+	lakeformat.ColTimestamp:   true,
+	lakeformat.ColEventID:     true,
+	lakeformat.ColSequence:    true,
+	lakeformat.ColRescued:     true,
+	lakeformat.ColCarried:     true,
+	lakeformat.ColSource:      true,
+	lakeformat.ColKeyHash:     true,
+	lakeformat.ColDeleted:     true,
+	"__start_at":              true,
+	"__end_at":                true,
+	lakeformat.ColEndSequence: true,
+	"_change_type":            true,
+	"_commit_version":         true,
+	"_commit_timestamp":       true,
 }
 
 // Reserved reports whether name is reserved, and so is not the name of a source column.
@@ -40,23 +38,25 @@ func Reserved(name string) bool { return reserved[strings.ToLower(name)] }
 // IsOwn reports whether silver has added a column to those of the source. Without silver.load.time, a source column can have the name
 // ColLoadedAt, so silver marks its own.
 func IsOwn(f schema.Field) bool {
-	if strings.EqualFold(f.Name, colname.ColLoadedAt) {
+	if strings.EqualFold(f.Name, lakeformat.ColLoadedAt) {
 		return f.Metadata[lakeformat.ColumnLoadTime] != nil
 	}
-	if strings.EqualFold(f.Name, colname.ColKeyHash) { // Release 0.10 left this name to the source.
+	if strings.EqualFold(f.Name, lakeformat.ColKeyHash) { // Release 0.10 left this name to the source.
 		return f.Type.Kind == schema.Binary
 	}
 	return Reserved(f.Name)
 }
 
 // EscapeName returns the name of a source column in a Delta table without column mapping. UnescapeName is the inverse.
-func EscapeName(name string) string { return colname.Escape(name, Reserved(name)) }
+func EscapeName(name string) string { return lakeformat.EscapeColumn(name, Reserved(name)) }
 
 // UnescapeName returns the source's name of a column.
-func UnescapeName(col string) string { return colname.Unescape(col) }
+func UnescapeName(col string) string { return lakeformat.UnescapeColumn(col) }
 
 // strictName is the result of EscapeName in releases before 0.9.
-func strictName(source string) string { return colname.EscapeStrictly(source, Reserved(source)) }
+func strictName(source string) string {
+	return lakeformat.EscapeColumnStrictly(source, Reserved(source))
+}
 
 // keepsStrictName reports whether a new column or member gets its strictName, because the queries of the table already use that.
 func (c *Columns) keepsStrictName(source string) bool {
@@ -123,8 +123,8 @@ func members(table, source []schema.Field) []int {
 
 	find(func(k, i int) bool { return names[k] == source[i].Name })
 	find(func(k, i int) bool {
-		id := fieldid.Of(source[i].Metadata)
-		return id != "" && id == fieldid.Of(table[k].Metadata)
+		id := lakeformat.FieldIDOf(source[i].Metadata)
+		return id != "" && id == lakeformat.FieldIDOf(table[k].Metadata)
 	})
 	find(func(k, i int) bool { return strings.EqualFold(names[k], source[i].Name) })
 	return out

@@ -8,7 +8,6 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve/nestedjson"
@@ -269,7 +268,7 @@ func (c *Columns) ReadJSON(col int, text string) (v connectors.Value, rescued st
 func (c *Columns) PrepareRewrite() {
 	for _, col := range c.Source {
 		if from, isWidened := c.Widened[col.Name]; isWidened && hasLong(from) {
-			c.Ensure(colname.ColRescued, schema.Of(schema.String))
+			c.Ensure(lakeformat.ColRescued, schema.Of(schema.String))
 		}
 	}
 }

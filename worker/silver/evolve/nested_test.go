@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 )
@@ -101,10 +101,10 @@ func TestARewriteReadsRescuedValuesAgain(t *testing.T) {
 
 	columns, _ := observed(Policy{InfersStructs: true}, objects(`[true]`, `{"n":1}`))
 	columns.PrepareRewrite()
-	expect.Equal(t, columns.Schema.Index(colname.ColRescued), -1)
+	expect.Equal(t, columns.Schema.Index(lakeformat.ColRescued), -1)
 	columns.Observe(objects(`[true]`, `{"n":1.5}`), false)
 	columns.PrepareRewrite()
-	expect.Equal(t, columns.Schema.Index(colname.ColRescued), 2)
+	expect.Equal(t, columns.Schema.Index(lakeformat.ColRescued), 2)
 
 	for _, c := range []struct {
 		stored  int64

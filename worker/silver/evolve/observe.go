@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
@@ -350,8 +350,8 @@ func (c *Columns) name(others []schema.Field, source string) string {
 	if c.keepsStrictName(source) {
 		name = strictName(source)
 	}
-	if c.policy.LoadTime && strings.EqualFold(source, colname.ColLoadedAt) {
-		name = colname.Escape(source, true)
+	if c.policy.LoadTime && strings.EqualFold(source, lakeformat.ColLoadedAt) {
+		name = lakeformat.EscapeColumn(source, true)
 	}
 
 	if (schema.Schema{Fields: others}).IndexFold(name) >= 0 { // Delta forbids names that differ only by case, even with mapping

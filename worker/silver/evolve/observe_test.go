@@ -6,8 +6,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -72,11 +72,11 @@ func TestColumnsAndMembersAreNullableAndKeepTheirSourceNames(t *testing.T) {
 	nested := []schema.Type{schema.StructOf(schema.Field{Name: "a b", Type: schema.Of(schema.Long)})}
 	for isMapped, name := range map[bool]string{true: "a b", false: EscapeName("a b")} {
 		c, _ := observed(Policy{Mapped: isMapped}, row(nested, "a b", connectors.NullValue()),
-			row(nested, colname.ColSequence, connectors.NullValue()))
+			row(nested, lakeformat.ColSequence, connectors.NullValue()))
 		for _, f := range []schema.Field{c.Schema.Fields[0], c.Source[0].Type.Fields[0]} {
 			expect.Equal(t, []any{f.Name, columnar.SourceName(&f), f.Nullable}, []any{name, "a b", true})
 		}
-		expect.Equal(t, c.Source[1].Name, EscapeName(colname.ColSequence))
+		expect.Equal(t, c.Source[1].Name, EscapeName(lakeformat.ColSequence))
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/privacy/hiding"
 )
@@ -132,7 +132,7 @@ func TestAConfiguredColumnIsHeldOnlyIfItsMemberIsInDoubt(t *testing.T) {
 		lifted := declaring(connectors.Declaration{Lifted: true}, row(nil, name, connectors.Bool(true)))
 		expect.Equal(t, c.IsHeld(name, lifted.Shape), want, name)
 	}
-	expect.Equal(t, c.IsHeld(colname.ColShard, nil), false)
+	expect.Equal(t, c.IsHeld(lakeformat.ColShard, nil), false)
 }
 
 func TestNamesAndNewPartsAreFoundAtAnyDepth(t *testing.T) {

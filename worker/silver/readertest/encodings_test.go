@@ -8,7 +8,6 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/optimize"
@@ -16,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta/survey"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/parquet"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/parquetpages"
 	"sluice.io/sluice/worker/gold"
 )
@@ -60,24 +60,24 @@ func TestNoCodecWritesWhatSparkMisreads(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if survey.ClassOf(footer) == encodings.Misread {
+		if survey.ClassOf(footer) == lakeformat.MisreadEncodings {
 			t.Errorf("a file under %s has uncompressed DELTA_BYTE_ARRAY", codec)
 		}
 	}
 }
 
 // wantClass checks the highest class of a table's files by their footers, and that no tag promises too much.
-func (p *pipeline) wantClass(path string, want encodings.Class) {
+func (p *pipeline) wantClass(path string, want lakeformat.Encodings) {
 	p.t.Helper()
-	s, highest := p.snapshot(path), encodings.Plain
+	s, highest := p.snapshot(path), lakeformat.PlainEncodings
 	for a := range s.Files() {
 		f, err := rows.OpenFile(p.t.Context(), s.Table(), a)
 		p.must(err)
 		class := survey.ClassOf(f.Meta())
 		highest = max(highest, class)
 
-		tagged, found := encodings.Tagged(a.Tags)
-		if class != encodings.Misread && (!found || tagged < class || tagged > want) {
+		tagged, found := lakeformat.TaggedEncodings(a.Tags)
+		if class != lakeformat.MisreadEncodings && (!found || tagged < class || tagged > want) {
 			p.t.Errorf("%s/%s has the class %d, and the tags %v", path, a.Path, class, a.Tags)
 		}
 	}
@@ -100,21 +100,21 @@ func TestEncodingsFollowTheFormatVersion(t *testing.T) {
 	const compact = "table.properties=delta.parquet.format.version=2.12.0"
 	p := newPipeline(t, mem.New("lake"))
 	p.sendRows(0)
-	p.wantClass(silverPath, encodings.Plain)
+	p.wantClass(silverPath, lakeformat.PlainEncodings)
 	for path := range goldQueries {
-		p.wantClass(path, encodings.Plain)
+		p.wantClass(path, lakeformat.PlainEncodings)
 	}
 
 	p.rebuild(compact)
-	p.wantClass(silverPath, encodings.Compact)
+	p.wantClass(silverPath, lakeformat.CompactEncodings)
 	p.rebuild("table.properties=")
-	p.wantClass(silverPath, encodings.Plain)
+	p.wantClass(silverPath, lakeformat.PlainEncodings)
 
 	p.restart(compact)
 	p.must(p.merger.Idle(t.Context()))
 	p.restart("table.properties=")
 	p.sendRows(50)
-	p.wantClass(silverPath, encodings.Plain)
+	p.wantClass(silverPath, lakeformat.PlainEncodings)
 
 	// A table of release 0.7 lacks the property.
 	s := p.snapshot(silverPath)
@@ -124,7 +124,7 @@ func TestEncodingsFollowTheFormatVersion(t *testing.T) {
 	c.SetMetadata(m)
 	p.must(c.Do(t.Context()).Err)
 	p.rebuild()
-	p.wantClass(silverPath, encodings.Compact)
+	p.wantClass(silverPath, lakeformat.CompactEncodings)
 }
 
 // spoil replaces the files of a table with ones in which Spark misreads a column.
@@ -150,7 +150,7 @@ func (p *pipeline) spoil(path, column string) {
 
 	c.Rearrange()
 	p.must(c.Do(ctx).Err)
-	p.wantClass(path, encodings.Misread)
+	p.wantClass(path, lakeformat.MisreadEncodings)
 }
 
 func TestCompactionReplacesWhatSparkMisreads(t *testing.T) {
@@ -173,7 +173,7 @@ func TestCompactionReplacesWhatSparkMisreads(t *testing.T) {
 
 			p.spoil(silverPath, "_event_id")
 			compact(p)
-			p.wantClass(silverPath, encodings.Plain)
+			p.wantClass(silverPath, lakeformat.PlainEncodings)
 
 			difference, err := rows.Diff(t.Context(), before, p.snapshot(silverPath), rows.DiffOptions{})
 			p.must(err)
@@ -203,7 +203,7 @@ func TestGoldReplacesWhatSparkMisreads(t *testing.T) {
 	start()
 	p.updateGold()
 	p.updateGold()
-	p.wantClass(path, encodings.Plain)
+	p.wantClass(path, lakeformat.PlainEncodings)
 
 	p.send(p.upsert(0))
 	if count, _ := p.snapshot(path).NumRecords(); count != 20 {

@@ -6,10 +6,10 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/columnar/derivedid"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // groupRows is the number of rows that a Group expects, which decides whether dictionaries are worthwhile.
@@ -21,7 +21,7 @@ type Group struct {
 	encoder *columnar.Writer
 	flushed bytes.Buffer // has rows only if they fill more than one row group
 	pages   *columnar.Buffers
-	class   encodings.Class
+	class   lakeformat.Encodings
 }
 
 // NewGroup returns a Group for files with schema s.
@@ -31,7 +31,7 @@ func (f *Files) NewGroup(s schema.Schema) (*Group, error) {
 		return nil, err
 	}
 
-	g := &Group{files: f, pages: f.Spares.Pages(), class: encodings.Written(options.NoPacking)}
+	g := &Group{files: f, pages: f.Spares.Pages(), class: lakeformat.WrittenEncodings(options.NoPacking)}
 	options.Buffers, options.ExpectedRows, options.RowGroupBytes = g.pages, groupRows, f.RowGroupBytes
 	s, options = derivedid.ForFile(f.Snap.Metadata.Configuration, s, options)
 	g.encoder, err = columnar.NewWriter(&g.flushed, s, options)

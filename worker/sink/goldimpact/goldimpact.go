@@ -16,8 +16,8 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/worker/class"
@@ -167,18 +167,18 @@ func (m *impact) checkRows(ctx context.Context, in input) (condition string) {
 	isHistory, isSoft := in.next.SilverSCDType == 2, mode == "soft" && len(in.keys) > 0
 
 	var conditions []string
-	if isHistory && in.Schema().Index(colname.ColEnd) < 0 {
+	if isHistory && in.Schema().Index(lakeformat.ColEnd) < 0 {
 		m.addf("will count every version of a row of %s once that is rebuilt.", in.path)
-		conditions = append(conditions, colname.ColEnd+" IS NULL")
+		conditions = append(conditions, lakeformat.ColEnd+" IS NULL")
 	}
-	if isSoft && (former != nil || in.isRebuilt) && !m.names(ctx, in, colname.ColDeleted) {
+	if isSoft && (former != nil || in.isRebuilt) && !m.names(ctx, in, lakeformat.ColDeleted) {
 		m.addf("will count the deleted rows of %s.", in.path)
-		conditions = append(conditions, colname.ColDeleted+" IS NOT TRUE")
+		conditions = append(conditions, lakeformat.ColDeleted+" IS NOT TRUE")
 	}
 
 	// No column tells these rows apart. Without its history, a table still has the rows for a query that selects the current versions.
 	ignoresDeletes := mode == "ignore" && in.before.SilverDeleteMode != mode
-	losesHistory := in.before.SilverSCDType == 2 && !isHistory && !m.names(ctx, in, colname.ColEnd)
+	losesHistory := in.before.SilverSCDType == 2 && !isHistory && !m.names(ctx, in, lakeformat.ColEnd)
 	if ignoresDeletes || losesHistory || in.before.Appends() != in.next.Appends() {
 		m.addf("will count other rows, because %s treats updates or deletes differently. If that is not intended, run `%s %s`.", in.path,
 			notice.Rebuild(in.Table().Bucket().URL(), in.path, in.next.Name), notice.Command(former...))
@@ -214,11 +214,11 @@ func (m *impact) checkColumns(ctx context.Context, in input, policy hiding.Polic
 
 	// Until the rebuild, the query needs these columns to skip the rows that the table still has.
 	if in.isRebuilt && in.next.SilverDeleteMode != "soft" {
-		lose(colname.ColDeleted, "false")
+		lose(lakeformat.ColDeleted, "false")
 	}
 	if in.isRebuilt && in.next.SilverSCDType != 2 {
-		lose(colname.ColStart, "CAST(NULL AS timestamp)")
-		lose(colname.ColEnd, "CAST(NULL AS timestamp)")
+		lose(lakeformat.ColStart, "CAST(NULL AS timestamp)")
+		lose(lakeformat.ColEnd, "CAST(NULL AS timestamp)")
 	}
 
 	if len(lost) == 0 {

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/sql/syntax"
@@ -114,7 +114,7 @@ func (m *impact) items(query *sql.Query, path string) (items []string) {
 // when returns the words for the time from which the corrected query works, or "" if it works now.
 func (m *impact) when() (words string) {
 	for _, v := range m.views {
-		for _, column := range []string{colname.ColDeleted, colname.ColStart, colname.ColEnd} {
+		for _, column := range []string{lakeformat.ColDeleted, lakeformat.ColStart, lakeformat.ColEnd} {
 			exists := v.Schema().Index(column) >= 0
 			isAwaited := !exists && strings.Contains(v.condition, column)
 			isStillNeeded := exists && v.constants[column] != "" && m.mentions(column)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -26,6 +26,6 @@ const fullRefreshWarning = "Incremental models that filter on _cdc_loaded_at nee
 
 func (p *plan) hasLoadTime() bool {
 	columns := p.table.Schema()
-	i := columns.Index(colname.ColLoadedAt)
+	i := columns.Index(lakeformat.ColLoadedAt)
 	return i >= 0 && evolve.IsOwn(columns.Fields[i])
 }

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/internal/generation"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
@@ -59,7 +59,7 @@ func (w *Writer) Encode(ctx context.Context, buffers []bronze.OutputBuffer, ends
 		b.bytes = 0 // from now on, only the packs count
 		for path, p := range b.parts {
 			if loads[path] == nil {
-				loads[path] = &load{path: path, base: generation.Floor(ends[i])}
+				loads[path] = &load{path: path, base: lakeformat.GenerationFloor(ends[i])}
 			}
 			b.bytes += p.packer.Bytes()
 			loads[path].add(b, p, ends[i])

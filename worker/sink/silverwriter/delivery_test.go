@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/generation"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
@@ -181,7 +181,7 @@ func TestOnlyANewGenerationMayHaveAnotherTopicID(t *testing.T) {
 		b.opts.TopicID = "BBBBBBBBBBBBBBBBBBBBBA"
 		wantRefused(b)
 
-		next := span{1, generation.Span, generation.Span + 3}
+		next := span{1, lakeformat.GenerationSpan, lakeformat.GenerationSpan + 3}
 		b.write(next)
 		wantRefused(a)
 		a.wantRecords(append([]span{next}, firstChunk...)...)

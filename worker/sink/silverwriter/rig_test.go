@@ -17,12 +17,12 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
 )
@@ -218,7 +218,7 @@ func (n *node) drop(path string) {
 func (n *node) wantEvents(path string, want ...string) {
 	n.t.Helper()
 	var got []string
-	for batch, err := range rows.Scan(n.t.Context(), n.snapshot(path), rows.Options{Columns: []string{colname.ColEventID}}) {
+	for batch, err := range rows.Scan(n.t.Context(), n.snapshot(path), rows.Options{Columns: []string{lakeformat.ColEventID}}) {
 		n.must(err)
 		for i := range int(batch.Record.NumRows()) {
 			got = append(got, strings.Clone(columnar.ValueAt(batch.Record.Column(0), schema.Of(schema.String), i).Str))

@@ -103,7 +103,7 @@ type book struct {
 }
 
 func loadBook(ctx context.Context, lake objstore.Bucket, sink string) (*book, error) {
-	key := lakeformat.Snapshots + lakeformat.Directory(sink) + ".json"
+	key := lakeformat.Snapshots + lakeformat.ConnectorDirectory(sink) + ".json"
 	b, err := lakejson.Value[book](ctx, lakejson.Snapshots, lake, key)
 	if err != nil {
 		return nil, err

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/parquet"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/sink/sinktest"
 )
@@ -39,7 +39,7 @@ func (r *rig) widenKeyInPlace(path string) {
 	for add := range s.Files() {
 		old := *add
 		old.Path = "old-" + add.Path
-		old.Tags = encodings.Plain.Tags()
+		old.Tags = lakeformat.PlainEncodings.Tags()
 		count, _ := add.NumRecords()
 		old.Written = &delta.Written{Size: add.Size, Rows: count}
 		r.Must(r.Lake.Put(r.ctx, path+"/"+old.Path, expect.Must(r.Lake.Get(r.ctx, path+"/"+add.Path))))
@@ -89,7 +89,7 @@ func TestUnsafeBloomFiltersAreReplacedInATableWithoutChanges(t *testing.T) {
 		stored, _ := s.NumRecords()
 		expect.Equal(t, stored, count)
 		for add := range s.Files() {
-			expect.Equal(t, encodings.HasSafeFilters(add.Tags), true, "the next owner need not read the footer")
+			expect.Equal(t, lakeformat.HasSafeFilters(add.Tags), true, "the next owner need not read the footer")
 		}
 	})
 }

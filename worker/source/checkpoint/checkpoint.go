@@ -78,7 +78,9 @@ type Store struct {
 	Source string
 }
 
-func (s Store) prefix() string { return lakeformat.Sources + lakeformat.Directory(s.Source) + "/" }
+func (s Store) prefix() string {
+	return lakeformat.Sources + lakeformat.ConnectorDirectory(s.Source) + "/"
+}
 
 func (s Store) key(number uint64) string { return fmt.Sprintf("%s%020d.json", s.prefix(), number) }
 

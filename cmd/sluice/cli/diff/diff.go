@@ -6,10 +6,10 @@ import (
 	"errors"
 	"slices"
 
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/table"
 )
 
@@ -80,7 +80,7 @@ func keyColumns(s *delta.Snapshot) (columns []string) {
 	text, _ := s.Property(table.PropKeys)
 	keys, _ := table.DecodeKeys(text) // other tables have none
 	for _, f := range s.Schema().Fields {
-		if slices.Contains(keys, columnar.SourceName(&f)) || (len(keys) > 0 && f.Name == colname.ColStart) {
+		if slices.Contains(keys, columnar.SourceName(&f)) || (len(keys) > 0 && f.Name == lakeformat.ColStart) {
 			columns = append(columns, f.Name)
 		}
 	}

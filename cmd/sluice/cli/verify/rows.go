@@ -5,11 +5,10 @@ import (
 	"math"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver"
@@ -38,7 +37,7 @@ func (a *Appended) Offsets(ctx context.Context, progress func(done, total int64)
 		return nil, err
 	}
 
-	origin, err := continued.Of(a.Table.Metadata.Configuration)
+	origin, err := lakeformat.TakeoverOf(a.Table.Metadata.Configuration)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +82,7 @@ func (a *Appended) addRows(ctx context.Context, sets offsetSets, progress func(d
 
 	total, _ := a.Table.NumRecords()
 	var done int64
-	for batch, err := range rows.Scan(ctx, a.Table, rows.Options{Columns: []string{colname.ColEventID}, Reuse: true}) {
+	for batch, err := range rows.Scan(ctx, a.Table, rows.Options{Columns: []string{lakeformat.ColEventID}, Reuse: true}) {
 		if err != nil {
 			return a.Table.ExplainExpiry(ctx, err)
 		}

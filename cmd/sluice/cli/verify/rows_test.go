@@ -9,11 +9,11 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver/table/progress"
@@ -86,7 +86,7 @@ func wantReport(t *testing.T, report []*Partition, want ...Partition) {
 func TestEveryOffsetOfAnAppendedTableNeedsARowOrADeadLetter(t *testing.T) {
 	t.Parallel()
 
-	origin := continued.Origin{Topics: map[string]continued.Topic{"a": {Offsets: map[int32]int64{1: 1}}}}
+	origin := lakeformat.Takeover{Topics: map[string]lakeformat.TakeoverTopic{"a": {Offsets: map[int32]int64{1: 1}}}}
 	txns := map[string]int64{
 		"sluice/c/state": 0,
 		"sluice/c/" + progress.AppendedFeed("a", 0): 6,
@@ -95,7 +95,7 @@ func TestEveryOffsetOfAnAppendedTableNeedsARowOrADeadLetter(t *testing.T) {
 	}
 
 	table := Appended{
-		Table: commitRows(t, map[string]string{continued.Property: origin.Encode()}, txns,
+		Table: commitRows(t, map[string]string{lakeformat.PropContinued: origin.Encode()}, txns,
 			"a-0-1 foreign a-0-2 b-2-7 b-2-7", "a-0-2 a-1-3 a-0-x b-2-101 a-1-4"),
 		OffsetsTables: map[string]*delta.Snapshot{"b": commitRows(t, nil, map[string]int64{"sluice-generation/b/100": 1})},
 		Splits:        func(topic string) bool { return topic == "b" },

@@ -39,7 +39,7 @@ type document struct {
 }
 
 func directory(connector string) string {
-	return lakeformat.Activity + lakeformat.Directory(connector) + "/"
+	return lakeformat.Activity + lakeformat.ConnectorDirectory(connector) + "/"
 }
 
 func objectKey(connector string, number int) string {

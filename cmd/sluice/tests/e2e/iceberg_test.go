@@ -79,7 +79,7 @@ func TestIcebergWhileTablesChange(t *testing.T) {
 // icebergVersion loads a table from the catalog, and returns the Delta version that its current snapshot names.
 func (n *node) icebergVersion(t *testing.T, path string) int {
 	t.Helper()
-	name := lakeformat.Of(path)
+	name := lakeformat.CatalogNameOf(path)
 	var answer struct {
 		Metadata struct {
 			Snapshots []struct{ Summary map[string]string }
@@ -107,7 +107,7 @@ func (n *node) icebergVersion(t *testing.T, path string) int {
 func (n *node) readIceberg(t *testing.T, e *engines.Engine, path string, store map[string]any) {
 	t.Helper()
 	before := n.icebergVersion(t, path)
-	got, err := e.Ask(engines.Request{Do: "iceberg", Path: n.rest + "/iceberg", Name: lakeformat.Of(path).String(), Args: store})
+	got, err := e.Ask(engines.Request{Do: "iceberg", Path: n.rest + "/iceberg", Name: lakeformat.CatalogNameOf(path).String(), Args: store})
 	if err != nil {
 		t.Fatalf("%s: %v", path, err)
 	}

@@ -37,7 +37,7 @@ func TestPublishedWhenAllNodesStop(t *testing.T) {
 	}
 
 	published := func(path string) int64 {
-		version, err := strconv.ParseInt(fake.Table(lakeformat.Of(path).String()).Current().Summary["delta.version"], 10, 64)
+		version, err := strconv.ParseInt(fake.Table(lakeformat.CatalogNameOf(path).String()).Current().Summary["delta.version"], 10, 64)
 		if err != nil {
 			return -1
 		}

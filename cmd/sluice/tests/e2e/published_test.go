@@ -26,7 +26,7 @@ type published struct {
 }
 
 func (p published) read(e *engines.Engine) ([]string, error) {
-	return e.Ask(engines.Request{Do: "iceberg", Path: p.catalog, Name: lakeformat.Of(p.path).String(), Args: p.store})
+	return e.Ask(engines.Request{Do: "iceberg", Path: p.catalog, Name: lakeformat.CatalogNameOf(p.path).String(), Args: p.store})
 }
 
 // awaitPublished waits until an engine reads the same rows through the catalog as a reader of the Delta table.

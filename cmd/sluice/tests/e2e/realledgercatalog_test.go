@@ -127,7 +127,7 @@ func (c *ledgerCatalog) movesLedger(body []byte) bool {
 		moved[change.Identifier.Name] = bytes.Contains(change.Updates, []byte("sluice.whole-transactions"))
 	}
 	for _, path := range c.ledger.paths() {
-		if !moved[lakeformat.Of(path).Table] {
+		if !moved[lakeformat.CatalogNameOf(path).Table] {
 			return false
 		}
 	}

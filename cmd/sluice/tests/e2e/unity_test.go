@@ -147,7 +147,12 @@ func (u *unityStack) testDeltaTables(t *testing.T) {
 	seen := field("seen at", `{"type":"map","keyType":"integer","valueType":"timestamp_ntz","valueContainsNull":true}`)
 
 	register := func(schema string, partitions ...string) string {
-		table := catalog.Table{Name: lakeformat.Of("silver/orders"), ID: "1", Location: u.Storage.URL("external/orders"), Schema: schema}
+		table := catalog.Table{
+			Name:     lakeformat.CatalogNameOf("silver/orders"),
+			ID:       "1",
+			Location: u.Storage.URL("external/orders"),
+			Schema:   schema,
+		}
 		table.PartitionColumns = partitions
 		expect.NoError(t, client.Register(t.Context(), table))
 		entry := u.Call(t, http.MethodGet, "/tables/delta.silver.orders", nil)

@@ -68,7 +68,7 @@ func TestTableWait(t *testing.T) {
 		mustSluice(t, strings.Fields("table wait --url "+asked.rest+" "+strings.Join(tables, " "))...)
 
 		for _, path := range tables {
-			published := catalog.Table(lakeformat.Of(path).String()).Current().Summary["delta.version"]
+			published := catalog.Table(lakeformat.CatalogNameOf(path).String()).Current().Summary["delta.version"]
 			for _, version := range []*int64{nil, new(expect.Must(strconv.ParseInt(published, 10, 64)))} {
 				rows := expect.Must(reader.Ask(engines.Request{Do: "read", Path: asked.at(path), Version: version}))
 				expect.Equal(t, len(rows), (round+1)*rowsPerRound, fmt.Sprintf("%s in round %d, published at version %s", path, round, published))

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/generation"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/recordkey"
 	"sluice.io/sluice/internal/recordmeta"
 )
@@ -114,7 +114,7 @@ func (m *metadata) value(column recordmeta.Column, from origin) (connectors.Valu
 	case recordmeta.Partition:
 		return connectors.Int(schema.Integer, int64(rec.Partition)), nil
 	case recordmeta.Offset: // as Kafka has it, also in a topic that was recreated
-		return connectors.Int(schema.Long, rec.Offset-generation.Floor(rec.Offset)), nil
+		return connectors.Int(schema.Long, rec.Offset-lakeformat.GenerationFloor(rec.Offset)), nil
 	case recordmeta.Type:
 		if from.typeName != "" {
 			return connectors.Text(from.typeName), nil

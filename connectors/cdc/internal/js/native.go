@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/docid"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // formOfDecimals is the form of a field whose value is a Decimal128.
@@ -37,7 +37,7 @@ func (r *Reader) documentShape(row connectors.Row, decimals []int) *connectors.S
 		r.forms[k] = formOfDecimals
 	}
 	if k := row.Shape.Index("_id"); k >= 0 {
-		r.forms[k] = docid.Form(row.Values[k].Str)
+		r.forms[k] = lakeformat.DocumentIDForm(row.Values[k].Str)
 	}
 	return r.WithForms(row.Shape, r.forms)
 }

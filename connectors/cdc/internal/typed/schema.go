@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/serde"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/fieldid"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/pgcolumn"
 )
 
@@ -325,7 +325,7 @@ func (t *Type) structure(n *node, depth int, left *int) error {
 			t.Shape.Forms[i] = form
 		}
 
-		fields[i] = schema.Field{Name: name, Type: ft.T, Nullable: ft.Optional, Metadata: fieldid.Metadata(f.Aliases)}
+		fields[i] = schema.Field{Name: name, Type: ft.T, Nullable: ft.Optional, Metadata: lakeformat.FieldIDMetadata(f.Aliases)}
 		// before and after have the same type, so their rows share a shape
 		if i > 0 && ft.IsStruct() {
 			if prev := t.Fields[i-1].Type; prev.IsStruct() && prev.Name == ft.Name && prev.T.Equal(ft.T) {

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"sluice.io/sluice/connectors/cdc/serde/connect"
-	"sluice.io/sluice/internal/fieldid"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // op is the way in which a value is read.
@@ -165,7 +165,7 @@ func isConverted(m protoreflect.MessageDescriptor) bool {
 func (c *compiler) member(s *connect.Schema, name string, m protoreflect.MessageDescriptor, number, encoding int) *connect.Schema {
 	s = s.As(name)
 	if !c.converted {
-		s.Aliases = []string{fieldid.New(string(m.FullName()), number, encoding)}
+		s.Aliases = []string{lakeformat.NewFieldID(string(m.FullName()), number, encoding)}
 	}
 	return s
 }

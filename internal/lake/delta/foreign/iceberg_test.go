@@ -115,7 +115,7 @@ func TestIcebergReaders(t *testing.T) {
 						continue
 					}
 					uri = published
-					icebergrest.AwaitSnapshot(t, published, lakeformat.Of(r.table.name).String())
+					icebergrest.AwaitSnapshot(t, published, lakeformat.CatalogNameOf(r.table.name).String())
 				}
 
 				if (r.what != "newest" && r.what != "where") || (name == "pyiceberg" && notForPyIceberg.MatchString(r.q.Where)) {
@@ -125,7 +125,7 @@ func TestIcebergReaders(t *testing.T) {
 				got, err := e.Ask(engines.Request{
 					Do:    "iceberg",
 					Path:  uri,
-					Name:  lakeformat.Of(r.table.name).String(),
+					Name:  lakeformat.CatalogNameOf(r.table.name).String(),
 					Where: strings.ReplaceAll(r.q.Where, "Z'", "+00:00'"),
 				})
 				if name == "pyiceberg" { // it reads a NULL list of structs as an empty one, in its own tables too

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/bronzeids"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
@@ -18,10 +17,10 @@ const propPace = lakeformat.PropPace
 func WithFixedIDs(s *delta.Snapshot) (numbered schema.Schema, ok bool) {
 	_, isBronze := s.Property(propPace)
 	mapping, err := MappingOf(s.Metadata)
-	sameName := func(f schema.Field, c bronzeids.Field) bool { return f.Name == c.Name }
-	if !isBronze || err != nil || mapping != columnar.MapNone || !slices.EqualFunc(s.Schema().Fields, bronzeids.Columns(), sameName) {
+	sameName := func(f schema.Field, c lakeformat.BronzeField) bool { return f.Name == c.Name }
+	if !isBronze || err != nil || mapping != columnar.MapNone || !slices.EqualFunc(s.Schema().Fields, lakeformat.BronzeColumns(), sameName) {
 		return schema.Schema{}, false
 	}
 	numbered, lastID := MapColumns(s.Schema(), 0, OwnName)
-	return numbered, lastID == bronzeids.LastID // Otherwise somebody has changed the members of headers.
+	return numbered, lastID == lakeformat.LastBronzeID // Otherwise somebody has changed the members of headers.
 }

@@ -16,10 +16,10 @@ import (
 
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/cores"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/columnar/derivedid"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // WriteOptions configure WriteFile. Zero values select the table's properties, or else the defaults.
@@ -118,7 +118,7 @@ func WriteFile(ctx context.Context, s *delta.Snapshot, name string, sc schema.Sc
 		return slices.ContainsFunc(o.RowIDs, func(f schema.Field) bool { return f.Name == c.Name })
 	})
 
-	tags := encodings.Written(w.NoPacking).TagsWithKeys(w.Keys)
+	tags := lakeformat.WrittenEncodings(w.NoPacking).TagsWithKeys(w.Keys)
 	maps.Copy(tags, o.Tags)
 
 	// The commit compares the columns that readers of Delta take from the file.

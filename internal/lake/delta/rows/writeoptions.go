@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/parquet"
@@ -91,7 +90,7 @@ func keyColumns(s *delta.Snapshot, columns schema.Schema, mapping columnar.Mappi
 		physical := columnar.PhysicalName(f, mapping)
 		var source string
 		if json.Unmarshal(f.Metadata[metaSourceName], &source) != nil {
-			source = colname.Unescape(physical)
+			source = lakeformat.UnescapeColumn(physical)
 		}
 		if slices.Contains(keys, source) {
 			names = append(names, physical)

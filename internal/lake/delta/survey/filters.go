@@ -4,11 +4,11 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/parquet"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // Release 0.8 wrote Bloom filters for keys that are integers or decimals, and widened keys without rewriting their files. Some engines hash
@@ -41,7 +41,7 @@ func riskyKeysOf(s *delta.Snapshot) (riskyKeys, error) {
 
 // mayAffect reports whether only the footer of a file can tell that its filters are safe.
 func (k riskyKeys) mayAffect(f *delta.Add) bool {
-	return len(k) > 0 && f.Size >= minFilteredBytes && !encodings.HasSafeFilters(f.Tags)
+	return len(k) > 0 && f.Size >= minFilteredBytes && !lakeformat.HasSafeFilters(f.Tags)
 }
 
 // haveUnsafeFilter reports whether one of the keys has a filter in a file, unless it is a long both there and in the table.

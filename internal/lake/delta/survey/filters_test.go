@@ -5,10 +5,10 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/parquet"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -60,11 +60,11 @@ func TestWhichFiltersAreUnsafe(t *testing.T) {
 func TestOnlyLargeOldFilesWithARiskyKeyAreExaminedForFilters(t *testing.T) {
 	t.Parallel()
 
-	old := &delta.Add{Size: 64 << 10, Tags: encodings.Plain.Tags()}
+	old := &delta.Add{Size: 64 << 10, Tags: lakeformat.PlainEncodings.Tags()}
 	expect.Equal(t, keysOfTable(t, "long", "").mayAffect(old), false)
 
 	keys := keysOfTable(t, "integer", "")
 	expect.Equal(t, keys.mayAffect(old), true)
 	expect.Equal(t, keys.mayAffect(&delta.Add{Size: old.Size - 1, Tags: old.Tags}), false)
-	expect.Equal(t, keys.mayAffect(&delta.Add{Size: old.Size, Tags: encodings.Plain.TagsWithKeys([]string{"k"})}), false)
+	expect.Equal(t, keys.mayAffect(&delta.Add{Size: old.Size, Tags: lakeformat.PlainEncodings.TagsWithKeys([]string{"k"})}), false)
 }

@@ -13,12 +13,12 @@ import (
 	"maps"
 	"slices"
 
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/optimize"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/parquet"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 const (
@@ -29,17 +29,17 @@ const (
 )
 
 // ClassOf returns the class of a file by its footer.
-func ClassOf(footer *parquet.Meta) encodings.Class {
+func ClassOf(footer *parquet.Meta) lakeformat.Encodings {
 	compact := []parquet.Encoding{parquet.DeltaBinaryPacked, parquet.DeltaLengthBytes, parquet.DeltaBytes, parquet.ByteStreamSplit}
-	class := encodings.Plain
+	class := lakeformat.PlainEncodings
 	for _, group := range footer.RowGroups {
 		for i := range group.Columns {
 			chunk := &group.Columns[i]
 			if chunk.Codec == parquet.Uncompressed && chunk.Uses(parquet.DeltaBytes) {
-				return encodings.Misread
+				return lakeformat.MisreadEncodings
 			}
 			if slices.ContainsFunc(compact, chunk.Uses) {
-				class = encodings.Compact
+				class = lakeformat.CompactEncodings
 			}
 		}
 	}
@@ -50,32 +50,32 @@ func ClassOf(footer *parquet.Meta) encodings.Class {
 // Files remembers the classes of those files of one table that have no tag, so that each footer is read once. A table whose files all
 // have tags costs no requests. The zero value is ready to use, by one goroutine.
 type Files struct {
-	byPath map[string]encodings.Class
+	byPath map[string]lakeformat.Encodings
 	// riskyKeys is set by a search for misread files. It stays empty for a caller that only asks about encodings.
 	riskyKeys riskyKeys
 }
 
 // known returns the class of a file if that takes no request.
-func (c *Files) known(f *delta.Add) (_ encodings.Class, found bool) {
+func (c *Files) known(f *delta.Add) (_ lakeformat.Encodings, found bool) {
 	if class, found := c.byPath[f.Path]; found {
 		return class, true
 	}
 
-	class, isTagged := encodings.Tagged(f.Tags)
+	class, isTagged := lakeformat.TaggedEncodings(f.Tags)
 	return class, isTagged && !c.riskyKeys.mayAffect(f)
 }
 
 // find returns the class of a file, for which it reads the footer if necessary.
-func (c *Files) find(ctx context.Context, s *delta.Snapshot, f *delta.Add) (encodings.Class, error) {
+func (c *Files) find(ctx context.Context, s *delta.Snapshot, f *delta.Add) (lakeformat.Encodings, error) {
 	if class, found := c.known(f); found {
 		return class, nil
 	}
 
-	class := encodings.Compact
+	class := lakeformat.CompactEncodings
 	file, err := rows.OpenFile(ctx, s.Table(), f)
 	switch {
 	case err == nil && c.riskyKeys.haveUnsafeFilter(file.Meta()):
-		class = encodings.Misread
+		class = lakeformat.MisreadEncodings
 	case err == nil:
 		class = ClassOf(file.Meta())
 	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, parquet.ErrCorrupt), errors.Is(err, parquet.ErrUnsupported):
@@ -85,14 +85,14 @@ func (c *Files) find(ctx context.Context, s *delta.Snapshot, f *delta.Add) (enco
 	}
 
 	if c.byPath == nil {
-		c.byPath = map[string]encodings.Class{}
+		c.byPath = map[string]lakeformat.Encodings{}
 	}
 	c.byPath[f.Path] = class
 	return class, nil
 }
 
 func (c *Files) forgetRemoved(s *delta.Snapshot) {
-	maps.DeleteFunc(c.byPath, func(path string, _ encodings.Class) bool {
+	maps.DeleteFunc(c.byPath, func(path string, _ lakeformat.Encodings) bool {
 		_, exists := s.File(path)
 		return !exists
 	})
@@ -106,7 +106,7 @@ func (c *Files) ArePlain(ctx context.Context, s *delta.Snapshot) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if class != encodings.Plain {
+		if class != lakeformat.PlainEncodings {
 			return false, nil
 		}
 	}
@@ -136,7 +136,7 @@ func (c *Files) Misread(ctx context.Context, s *delta.Snapshot) (files []*delta.
 		if err != nil {
 			return nil, false, err
 		}
-		hasMisread = hasMisread || class == encodings.Misread
+		hasMisread = hasMisread || class == lakeformat.MisreadEncodings
 	}
 
 	if !hasMisread {
@@ -147,7 +147,7 @@ func (c *Files) Misread(ctx context.Context, s *delta.Snapshot) (files []*delta.
 
 // oldestMisread returns the first misread file of a list, and those that directly follow it and fit into one new file with it.
 func (c *Files) oldestMisread(files []*delta.Add) []*delta.Add {
-	isMisread := func(f *delta.Add) bool { return c.byPath[f.Path] == encodings.Misread }
+	isMisread := func(f *delta.Add) bool { return c.byPath[f.Path] == lakeformat.MisreadEncodings }
 	files = files[slices.IndexFunc(files, isMisread):]
 
 	bytes := files[0].Size

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 func TestWhichMisreadFilesAreReplacedTogether(t *testing.T) {
@@ -19,11 +19,11 @@ func TestWhichMisreadFilesAreReplacedTogether(t *testing.T) {
 		'c': {Path: "compact"},
 	}
 
-	known := Files{byPath: map[string]encodings.Class{}}
+	known := Files{byPath: map[string]lakeformat.Encodings{}}
 	for _, f := range files {
-		known.byPath[f.Path] = encodings.Misread
+		known.byPath[f.Path] = lakeformat.MisreadEncodings
 	}
-	known.byPath["compact"] = encodings.Compact
+	known.byPath["compact"] = lakeformat.CompactEncodings
 
 	list := func(initials string) (all []*delta.Add) {
 		for _, initial := range initials {

@@ -10,7 +10,6 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/optimize"
@@ -19,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/lake/parquet"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/parquetpages"
 )
@@ -50,7 +50,7 @@ func tableWith(t *testing.T, lake objstore.Bucket, letters string) *delta.Table 
 		add := map[string]any{"path": name, "size": len(contents[letter]), "modificationTime": 1, "dataChange": true, "stats": sample.Stats}
 		add["partitionValues"] = struct{}{}
 		if letter == 't' {
-			add["tags"] = encodings.Plain.Tags()
+			add["tags"] = lakeformat.PlainEncodings.Tags()
 		}
 		if letter != 'l' {
 			expect.NoError(t, lake.Put(t.Context(), "t/"+name, contents[letter]))
@@ -143,10 +143,10 @@ func TestTheMostDemandingColumnOfAnyRowGroupDecidesTheClass(t *testing.T) {
 	compressed := misread
 	compressed.Codec = parquet.Snappy
 
-	for want, chunks := range map[encodings.Class][]parquet.ColumnChunk{
-		encodings.Plain:   {plain},
-		encodings.Compact: {plain, compressed, plain},
-		encodings.Misread: {compressed, misread, compressed},
+	for want, chunks := range map[lakeformat.Encodings][]parquet.ColumnChunk{
+		lakeformat.PlainEncodings:   {plain},
+		lakeformat.CompactEncodings: {plain, compressed, plain},
+		lakeformat.MisreadEncodings: {compressed, misread, compressed},
 	} {
 		other := parquet.RowGroup{Columns: []parquet.ColumnChunk{plain}}
 		expect.Equal(t, ClassOf(&parquet.Meta{RowGroups: []parquet.RowGroup{other, {Columns: chunks}, other}}), want)

@@ -50,7 +50,7 @@ func unusedForIceberg(ctx context.Context, s *delta.Snapshot, prefix string, fil
 	}
 	return slices.DeleteFunc(files, func(f objstore.Info) bool {
 		name := strings.TrimPrefix(f.Key, prefix)
-		return name == lakeformat.MetadataFile(newest) || used[lakeformat.Prefix(name)] || lakeformat.IsForeignIceberg(name)
+		return name == lakeformat.MetadataFile(newest) || used[lakeformat.IcebergPrefix(name)] || lakeformat.IsForeignIceberg(name)
 	}), nil
 }
 
@@ -86,7 +86,7 @@ func expiredForIceberg(ctx context.Context, kept *retained, since time.Time) ([]
 
 	var keys []string
 	for _, f := range unusedThen {
-		if unused[f.Key] && !kept.deletes[lakeformat.Prefix(strings.TrimPrefix(f.Key, prefix))] {
+		if unused[f.Key] && !kept.deletes[lakeformat.IcebergPrefix(strings.TrimPrefix(f.Key, prefix))] {
 			keys = append(keys, f.Key)
 		}
 	}

@@ -14,13 +14,13 @@ const recheckAfter = time.Hour
 // cached is a Catalog that is not asked again for a table that it has just registered, unless the table changes.
 type cached struct {
 	Catalog
-	registered map[lakeformat.Name]Table
+	registered map[lakeformat.CatalogName]Table
 	// since is the time at which registered was last emptied.
 	since time.Time
 }
 
 func withCache(c Catalog) *cached {
-	return &cached{Catalog: c, registered: map[lakeformat.Name]Table{}}
+	return &cached{Catalog: c, registered: map[lakeformat.CatalogName]Table{}}
 }
 
 // Register implements Catalog.

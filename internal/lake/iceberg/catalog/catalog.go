@@ -25,7 +25,7 @@ import (
 
 // Table is a Delta table to register.
 type Table struct {
-	Name lakeformat.Name
+	Name lakeformat.CatalogName
 	// ID, Schema and PartitionColumns are as in the table's log.
 	ID, Schema       string
 	PartitionColumns []string

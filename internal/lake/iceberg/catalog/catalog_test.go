@@ -39,7 +39,7 @@ func TestOpenRefuses(t *testing.T) {
 
 func orders(moreFields string) Table {
 	return Table{
-		Name:             lakeformat.Of("silver/shop.orders"),
+		Name:             lakeformat.CatalogNameOf("silver/shop.orders"),
 		ID:               "id-1",
 		Location:         "s3://lake/silver/shop.orders",
 		PartitionColumns: []string{"Id"},

@@ -11,7 +11,6 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/consistent"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
@@ -53,7 +52,7 @@ func TestColumnsYieldTheirNamesToEveryKeptSpec(t *testing.T) {
 	t.Parallel()
 
 	a := newFixture(t).attempt()
-	a.origin = &continued.Origin{Entry: "entry"}
+	a.origin = &lakeformat.Takeover{Entry: "entry"}
 	a.base.Specs = []partitionSpec{specWith(0, "a", identity, 1), specWith(1, "b", identity, 2)}
 	columns := []field{{ID: 3, Name: "a"}, {ID: 4, Name: "a_"}, {ID: 5, Name: "b"}}
 	a.exporter.metadata.Schemas = []tableSchema{{Fields: []byte(jsonText(columns))}}
@@ -87,7 +86,7 @@ func TestEachPeriodIsHiddenUnlessAnotherDeltaWriterHasDerivedIt(t *testing.T) {
 	options := delta.CreateOptions{Schema: schema.Schema{Fields: columns}, PartitionColumns: []string{"a_day", "b_day"}}
 	f.table = expect.Must(delta.Create(t.Context(), f.bucket, "periods", options))
 
-	for origin, want := range map[*continued.Origin]int{nil: 2, {Entry: "entry"}: 2, {}: 0} {
+	for origin, want := range map[*lakeformat.Takeover]int{nil: 2, {Entry: "entry"}: 2, {}: 0} {
 		a := f.attempt()
 		a.origin = origin
 		a.Periods = []string{"a_day"}
@@ -110,7 +109,7 @@ func TestWhichSnapshotsMayBeRemoved(t *testing.T) {
 		"Nessie":                     {"", "nessie.commit.id", "[]"},
 	} {
 		a := newFixture(t).attempt()
-		a.origin = &continued.Origin{Entry: c.continues}
+		a.origin = &lakeformat.Takeover{Entry: c.continues}
 		a.base.Properties[c.property] = "1"
 		a.base.LastSequence = 2
 		a.base.Snapshots = []snapshot{{ID: 7, Sequence: 1}, {ID: 8, Sequence: 2}}
@@ -127,7 +126,7 @@ func TestTheCopiesAreValidThroughTheSameTimeAsTheOriginals(t *testing.T) {
 	t.Parallel()
 
 	a := newFixture(t).attempt()
-	a.origin = &continued.Origin{Entry: "entry", Snapshot: 7}
+	a.origin = &lakeformat.Takeover{Entry: "entry", Snapshot: 7}
 	a.base.SnapshotID = 7
 	a.base.Snapshots = []snapshot{{ID: 7, Summary: map[string]string{validThroughKey: "noon"}}}
 

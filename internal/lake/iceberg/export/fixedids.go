@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/bronzeids"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/columnar/derivedid"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // withDerivedIDs returns the columns of a table and its mapping. Derived IDs are returned as if column mapping had assigned them.
@@ -32,15 +32,15 @@ func withDerivedIDs(s *delta.Snapshot, mapping columnar.Mapping) (schema.Schema,
 // withFixedIDs returns a name mapping and its last ID in which the columns of bronze have the IDs that its files may contain. It goes by
 // the names alone, since the files keep their IDs if somebody moves or adds columns, or changes the table's properties.
 func withFixedIDs(s schema.Schema, names []mapped, lastID int) ([]mapped, int) {
-	columns := bronzeids.Columns()
-	if slices.ContainsFunc(columns, func(c bronzeids.Field) bool { return s.Index(c.Name) < 0 }) {
+	columns := lakeformat.BronzeColumns()
+	if slices.ContainsFunc(columns, func(c lakeformat.BronzeField) bool { return s.Index(c.Name) < 0 }) {
 		return names, lastID
 	}
-	others := without(names, func(id int) bool { return id <= bronzeids.LastID })
-	return append(mappingOf(columns), others...), max(lastID, bronzeids.LastID) // The first entry with a name counts.
+	others := without(names, func(id int) bool { return id <= lakeformat.LastBronzeID })
+	return append(mappingOf(columns), others...), max(lastID, lakeformat.LastBronzeID) // The first entry with a name counts.
 }
 
-func mappingOf(fields []bronzeids.Field) (names []mapped) {
+func mappingOf(fields []lakeformat.BronzeField) (names []mapped) {
 	for _, f := range fields {
 		names = append(names, mapped{ID: f.ID, Names: []string{f.Name}, Fields: mappingOf(f.Fields)})
 	}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -26,7 +26,7 @@ func TestTheOldWritersNamesAreKeptDuringAndAfterATakeover(t *testing.T) {
 	previous := map[string]string{nameMappingKey: "[" + old + "]"}
 	for continues, properties := range map[string]map[string]string{"entry": previous, "": {previousPropertiesKey: jsonText(previous)}} {
 		a := newFixture(t).attempt()
-		a.origin = &continued.Origin{Entry: continues}
+		a.origin = &lakeformat.Takeover{Entry: continues}
 		a.base.Properties = properties
 		a.exporter.metadata.Properties = map[string]string{nameMappingKey: "[" + own + "]"}
 		a.keepOldNames()

@@ -11,12 +11,12 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/consistent"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/survey"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
 	"sluice.io/sluice/internal/sys/guard"
 )
@@ -252,7 +252,7 @@ type attempt struct {
 	exporter *exporter
 	copying  *semaphore.Weighted // limits the bytes that the attempts of one call copy at once
 
-	origin  *continued.Origin // nil: the table continues no other
+	origin  *lakeformat.Takeover // nil: the table continues no other
 	entry   *catalog.Entry
 	base    remote // the metadata of the entry
 	updates []object

@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lake/iceberg/foreign"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -117,7 +117,7 @@ func logged(name string, partition ...delta.PartitionValue) delta.Add {
 		Size:            100,
 		Stats:           `{"numRecords":5}`,
 		DataChange:      true,
-		Tags:            encodings.Plain.Tags(),
+		Tags:            lakeformat.PlainEncodings.Tags(),
 		PartitionValues: delta.NewPartition(partition...),
 		Written:         &delta.Written{Size: 100, Rows: 5},
 	}

@@ -259,7 +259,7 @@ func (a *attempt) sweep(ctx context.Context) {
 			a.planSweep()
 			return
 		}
-		if used[info.Key] || used[lakeformat.Prefix(info.Key)] {
+		if used[info.Key] || used[lakeformat.IcebergPrefix(info.Key)] {
 			continue
 		}
 		if time.Since(info.ModTime) < keepAtLeast || a.to.Lake.Delete(ctx, info.Key) != nil {
@@ -273,7 +273,7 @@ func (a *attempt) sweep(ctx context.Context) {
 func (a *attempt) usedManifests(ctx context.Context) (map[string]bool, error) {
 	used, covered := map[string]bool{}, map[int64]bool{}
 	for _, s := range a.base.Snapshots {
-		used[lakeformat.Prefix(a.keyOf(s.ManifestList))] = true
+		used[lakeformat.IcebergPrefix(a.keyOf(s.ManifestList))] = true
 		if !s.published() || !a.isInTable(s.ManifestList) {
 			continue
 		}

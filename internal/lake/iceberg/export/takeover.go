@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lakeformat"
 )
@@ -17,7 +16,7 @@ import (
 // A table that continues the Iceberg sink's (silver.continue) takes over that table's entry. Its version 0 has copies of the entry's files,
 // and is published as a replace, which streams pass over. From then on it is an entry like any other, except for its old snapshots.
 
-// The entry's present metadata is a.base. The Delta table's continued.Origin records which entry and snapshot were copied.
+// The entry's present metadata is a.base. The Delta table's lakeformat.Takeover records which entry and snapshot were copied.
 
 // These are properties of such an entry.
 const (
@@ -36,7 +35,7 @@ var ownColumns = []string{"_cdc_operation", "_cdc_timestamp", "_cdc_sequence", "
 
 // omitOwnColumns reads the table's origin, and hides ownColumns if the table continues another one.
 func (a *attempt) omitOwnColumns() (err error) {
-	a.origin, err = continued.Of(a.exporter.snapshot.Metadata.Configuration)
+	a.origin, err = lakeformat.TakeoverOf(a.exporter.snapshot.Metadata.Configuration)
 	if a.origin != nil {
 		a.exporter.omitted = ownColumns
 	}
@@ -188,7 +187,7 @@ func (a *attempt) isKept(id int64) bool {
 }
 
 // offsetsRequest returns the body of PATCH /connectors/NAME/offsets.
-func offsetsRequest(topics map[string]continued.Topic) string {
+func offsetsRequest(topics map[string]lakeformat.TakeoverTopic) string {
 	var offsets []object
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		next := topics[name].Offsets

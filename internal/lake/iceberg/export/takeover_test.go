@@ -9,15 +9,15 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestOnlyCompactionsMayFollowTheCopiedSnapshot(t *testing.T) {
 	for later, want := range map[string]bool{"": true, "replace replace": true, "append replace": false, "replace delete": false} {
-		a := &attempt{Publication: &Publication{}, origin: &continued.Origin{Snapshot: 2}, base: remote{FormatVersion: 2}}
+		a := &attempt{Publication: &Publication{}, origin: &lakeformat.Takeover{Snapshot: 2}, base: remote{FormatVersion: 2}}
 		for op := range strings.FieldsSeq("append replace " + later) {
 			parent := a.base.SnapshotID
 			a.base.SnapshotID++
@@ -31,7 +31,11 @@ func TestOnlyCompactionsMayFollowTheCopiedSnapshot(t *testing.T) {
 }
 
 func TestTheWayBackHasAllOffsets(t *testing.T) {
-	got := offsetsRequest(map[string]continued.Topic{"a": {Offsets: map[int32]int64{0: 7, 2: 3}}, "b": {Offsets: map[int32]int64{1: 5}}})
+	got := offsetsRequest(map[string]lakeformat.TakeoverTopic{
+		"a": {Offsets: map[int32]int64{0: 7, 2: 3}},
+		"b": {Offsets: map[int32]int64{1: 5}},
+	})
+
 	const want = `{"offsets":[{"offset":{"kafka_offset":7},"partition":{"kafka_partition":0,"kafka_topic":"a"}},` +
 		`{"offset":{"kafka_offset":3},"partition":{"kafka_partition":2,"kafka_topic":"a"}},` +
 		`{"offset":{"kafka_offset":5},"partition":{"kafka_partition":1,"kafka_topic":"b"}}]}`
@@ -56,7 +60,7 @@ func continuing(t *testing.T, copied int64, test func(*published)) {
 	publishing(t, delta.CreateOptions{
 		Schema:           schema.Schema{Fields: []schema.Field{column("at_day", schema.Of(schema.Date))}},
 		PartitionColumns: []string{"id", "at_day"},
-		Configuration:    map[string]string{continued.Property: continued.Origin{Entry: "old", Snapshot: copied}.Encode()},
+		Configuration:    map[string]string{lakeformat.PropContinued: lakeformat.Takeover{Entry: "old", Snapshot: copied}.Encode()},
 		Files:            []*delta.Add{new(logged("a", partition...))},
 	}, func(p *published) {
 		p.entry = []byte(oldEntry)
@@ -127,7 +131,7 @@ func TestAnEntryInGlueMovesAndRemembersItsDirectories(t *testing.T) {
 	defer glue.Close()
 
 	a, settings := newFixture(t).attempt(), catalog.Config{URL: "iceberg+glue://?region=r&endpoint=" + glue.URL, AWSKeys: "id:secret"}
-	a.origin = &continued.Origin{Entry: "old"}
+	a.origin = &lakeformat.Takeover{Entry: "old"}
 	a.to.Catalog = expect.Must(catalog.OpenIceberg(settings, oldMetadata{}))
 	expect.NoError(t, a.load(t.Context()))
 	expect.NoError(t, a.prepareEntry(t.Context()))

@@ -5,7 +5,6 @@ import (
 	"iter"
 	"slices"
 
-	"sluice.io/sluice/internal/encodings"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
 )
@@ -26,7 +25,7 @@ func (s *snapshot) isPlain() bool { return s.Summary[plainKey] == "true" }
 // areTaggedPlain reports whether the log says of some files that all are plain.
 func areTaggedPlain(files iter.Seq[*delta.Add]) bool {
 	for f := range files {
-		if class, _ := encodings.Tagged(f.Tags); class != encodings.Plain {
+		if class, _ := lakeformat.TaggedEncodings(f.Tags); class != lakeformat.PlainEncodings {
 			return false
 		}
 	}

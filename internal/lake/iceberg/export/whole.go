@@ -141,7 +141,7 @@ func (ex *exporter) deleteWritten(ctx context.Context, newest *delta.Snapshot) e
 
 	keys := ex.written
 	for _, key := range ex.deleteFiles {
-		if !shared[lakeformat.Prefix(strings.TrimPrefix(key, ex.table.Path()+"/"))] {
+		if !shared[lakeformat.IcebergPrefix(strings.TrimPrefix(key, ex.table.Path()+"/"))] {
 			keys = append(keys, key)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // This file translates the schema of another writer's Iceberg table into a Delta schema. With Delta's *column mapping*, a field has an ID
@@ -41,7 +41,7 @@ var substitutes = map[string]*substitute{
 }
 
 func timeText(v connectors.Value) connectors.Value {
-	return connectors.Text(continued.FormatTimeOfDay(v.Int))
+	return connectors.Text(lakeformat.FormatTimeOfDay(v.Int))
 }
 
 func uuidText(v connectors.Value) connectors.Value {
@@ -79,7 +79,7 @@ func (t *Table) fields(prefix string, list []icebergField) (fields []schema.Fiel
 
 		metadata := translator.metadata(physical)
 		if p.substitute == substitutes["time"] {
-			metadata[continued.TimeOfDay] = []byte("true")
+			metadata[lakeformat.ColumnTimeOfDay] = []byte("true")
 		}
 		fields = append(fields, schema.Field{Name: f.Name, Type: typ, Nullable: true, Metadata: metadata})
 		parts = append(parts, p)

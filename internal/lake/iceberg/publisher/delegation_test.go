@@ -86,7 +86,7 @@ func simulateCluster(t *testing.T, test func(c *fakeCluster)) {
 		for _, id := range []string{"n1", "n2", "n3"} {
 			o := w.o
 			o.Router = func() Router {
-				return func(lake, path string, name lakeformat.Name) Target {
+				return func(lake, path string, name lakeformat.CatalogName) Target {
 					target := w.route(lake, path, name)
 					target.Destination = c.catalogsOf(id)[name.Namespace]
 					target.Connector = name.Namespace

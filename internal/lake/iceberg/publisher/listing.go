@@ -28,7 +28,7 @@ func (w *worker) discover(changed string) bool {
 		}
 	}
 
-	name := lakeformat.Of(changed)
+	name := lakeformat.CatalogNameOf(changed)
 	for _, taken := range w.names {
 		if taken == name {
 			w.doubted = true
@@ -65,7 +65,7 @@ func (w *worker) listBeside(ctx context.Context) {
 	w.isListing = true
 	w.doubted = false
 
-	var found map[lakeformat.Name]string
+	var found map[lakeformat.CatalogName]string
 	find := func() (err error) {
 		found, err = w.findTables(ctx)
 		return err
@@ -84,7 +84,7 @@ func (w *worker) listBeside(ctx context.Context) {
 }
 
 // findTables opens the lake unless it is open, and returns the paths of its tables.
-func (w *worker) findTables(ctx context.Context) (map[lakeformat.Name]string, error) {
+func (w *worker) findTables(ctx context.Context) (map[lakeformat.CatalogName]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
@@ -96,7 +96,7 @@ func (w *worker) findTables(ctx context.Context) (map[lakeformat.Name]string, er
 		return nil, fmt.Errorf("find the tables of %s: %w", w.to.Lake.URL(), err)
 	}
 
-	return lakeformat.Assign(paths, func(path string) (int64, error) {
+	return lakeformat.AssignCatalogNames(paths, func(path string) (int64, error) {
 		t, err := w.to.Open(ctx, path)
 		if err != nil {
 			return 0, err
@@ -106,9 +106,9 @@ func (w *worker) findTables(ctx context.Context) (map[lakeformat.Name]string, er
 }
 
 // addNames takes the result of a listing. A table that is gone keeps its name until its entry has been emptied.
-func (w *worker) addNames(found map[lakeformat.Name]string) {
+func (w *worker) addNames(found map[lakeformat.CatalogName]string) {
 	if w.names == nil {
-		w.names = map[string]lakeformat.Name{}
+		w.names = map[string]lakeformat.CatalogName{}
 	}
 	for name, path := range found {
 		w.names[path] = name

@@ -30,7 +30,8 @@ func (w *world) vend(status int, answer string) {
 }
 
 func (t *source) setInEntry(name, value string) {
-	t.w.must(t.w.catalog.Update(lakeformat.Of(t.Path()).String(), object{"action": "set-properties", "updates": object{name: value}}))
+	t.w.must(t.w.catalog.Update(lakeformat.CatalogNameOf(t.Path()).String(),
+		object{"action": "set-properties", "updates": object{name: value}}))
 }
 
 func (t *source) wantProperty(name, want string) {

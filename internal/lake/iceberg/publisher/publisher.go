@@ -53,7 +53,7 @@ type Target struct {
 
 // Router returns the target of the table at a path of a lake, which has a name in the nodes' own catalog. It has no Destination if the
 // table is not published.
-type Router func(lake, path string, name lakeformat.Name) Target
+type Router func(lake, path string, name lakeformat.CatalogName) Target
 
 // Options connect a Publisher with its node.
 type Options struct {

@@ -41,7 +41,7 @@ func (w *worker) resume(ctx context.Context) bool {
 }
 
 // namesWithEntries returns the names of those tables that are certain to have an entry, by path. Publishing the others reports the errors.
-func (w *worker) namesWithEntries(ctx context.Context, paths []string) map[string]lakeformat.Name {
+func (w *worker) namesWithEntries(ctx context.Context, paths []string) map[string]lakeformat.CatalogName {
 	ctx, cancel := context.WithTimeout(ctx, resumeTimeout)
 	defer cancel()
 	if w.open(ctx) != nil {
@@ -54,7 +54,7 @@ func (w *worker) namesWithEntries(ctx context.Context, paths []string) map[strin
 	g.SetLimit(parallelGroups)
 
 	for i, path := range paths {
-		if t := targetOf(w.destination.Lake, path, lakeformat.Of(path)); t.Destination == w.destination && !t.InStates {
+		if t := targetOf(w.destination.Lake, path, lakeformat.CatalogNameOf(path)); t.Destination == w.destination && !t.InStates {
 			g.Go(func() error {
 				hasEntry[i] = w.shows(ctx, t.Name, path)
 				return nil
@@ -66,10 +66,10 @@ func (w *worker) namesWithEntries(ctx context.Context, paths []string) map[strin
 		return nil
 	}
 
-	names := map[string]lakeformat.Name{}
+	names := map[string]lakeformat.CatalogName{}
 	for i, path := range paths {
 		if hasEntry[i] {
-			names[path] = lakeformat.Of(path)
+			names[path] = lakeformat.CatalogNameOf(path)
 		}
 	}
 	return names

@@ -126,7 +126,7 @@ func TestALakeIsListedDailyOrSoonAfterADoubt(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		for doubted, wait := range map[bool]time.Duration{true: listAfterDoubt, false: listEvery} {
-			w := &worker{names: map[string]lakeformat.Name{}, listedAt: time.Now(), doubted: doubted}
+			w := &worker{names: map[string]lakeformat.CatalogName{}, listedAt: time.Now(), doubted: doubted}
 			time.Sleep(wait - time.Second)
 			expect.Equal(t, w.listingDue(), false, doubted)
 			time.Sleep(time.Second)

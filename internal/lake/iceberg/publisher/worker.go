@@ -43,9 +43,9 @@ type worker struct {
 	goroutines  sync.WaitGroup
 
 	// Only run uses these.
-	to        *export.Destination        // nil: the lake has not been opened
-	names     map[string]lakeformat.Name // of all tables in the lake, by path
-	tables    map[string]*table          // those that are published here, by path
+	to        *export.Destination               // nil: the lake has not been opened
+	names     map[string]lakeformat.CatalogName // of all tables in the lake, by path
+	tables    map[string]*table                 // those that are published here, by path
 	groups    map[string]*group
 	paidAt    map[string]time.Time // when the earlier publications of each connector are paid for
 	listedAt  time.Time
@@ -346,9 +346,11 @@ func (w *worker) open(ctx context.Context) error {
 		Leads:       func() bool { return w.Leads(w.destination) },
 		LowersNames: sinkcatalog.TableBucketOf(config.URL) != "",
 		Meter:       func(b objstore.Bucket) objstore.Bucket { return copyStorage{metered{b}, w.lanes.publications} },
-		PeriodsOf:   func(path string) []string { return w.Router()(w.destination.Lake, path, lakeformat.Of(path)).Periods },
-		IsGone:      func(ctx context.Context, url string) bool { return w.IsGone(ctx, w.destination.Lake, url) },
-		Open:        func(ctx context.Context, path string) (*delta.Table, error) { return w.opened.get(ctx, lake, path) },
+		PeriodsOf: func(path string) []string {
+			return w.Router()(w.destination.Lake, path, lakeformat.CatalogNameOf(path)).Periods
+		},
+		IsGone: func(ctx context.Context, url string) bool { return w.IsGone(ctx, w.destination.Lake, url) },
+		Open:   func(ctx context.Context, path string) (*delta.Table, error) { return w.opened.get(ctx, lake, path) },
 	}
 	return nil
 }

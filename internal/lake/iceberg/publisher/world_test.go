@@ -136,7 +136,7 @@ func simulate(t *testing.T, test func(w *world)) {
 	})
 }
 
-func (w *world) route(_, _ string, name lakeformat.Name) Target {
+func (w *world) route(_, _ string, name lakeformat.CatalogName) Target {
 	if w.routesNothing {
 		return Target{}
 	}
@@ -275,7 +275,7 @@ func (t *source) setColumns(fields ...schema.Field) *source {
 }
 
 func (t *source) entry() icebergrest.Metadata {
-	return t.w.catalog.Table(lakeformat.Of(t.Path()).String())
+	return t.w.catalog.Table(lakeformat.CatalogNameOf(t.Path()).String())
 }
 
 // wantCurrent checks that the entry shows the newest version, and has some number of snapshots, all of which have their manifests.

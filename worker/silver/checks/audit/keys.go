@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/gather"
@@ -66,7 +66,7 @@ func (x *check) findCollision(e *gather.Event, row, next *fold.Image) bool {
 		return false
 	}
 
-	key := slices.DeleteFunc(slices.Clone(c.Key.Shape.Names), func(name string) bool { return name == colname.ColShard })
+	key := slices.DeleteFunc(slices.Clone(c.Key.Shape.Names), func(name string) bool { return name == lakeformat.ColShard })
 	differs := slices.ContainsFunc(key, func(name string) bool {
 		col := x.table.Columns.BySource(name)
 		return col >= 0 && distinct(row.At(col), next.At(col)) && !distinct(c.Before.Get(name), c.After.Get(name))

@@ -7,10 +7,10 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -62,7 +62,7 @@ func newDescriber(s *delta.Snapshot, cfg *config.Sink) (*describer, error) {
 		}
 	}
 
-	for _, name := range []string{cmp.Or(cfg.SilverRetentionColumn, colname.ColTimestamp), colname.ColTimestamp} {
+	for _, name := range []string{cmp.Or(cfg.SilverRetentionColumn, lakeformat.ColTimestamp), lakeformat.ColTimestamp} {
 		if at := columnIndex(columns, name); at >= 0 {
 			d.times = append(d.times, at)
 		}

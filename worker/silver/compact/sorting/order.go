@@ -12,8 +12,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver/compact/rowsort"
@@ -26,7 +26,7 @@ func entriesOf(cfg *config.Sink, properties map[string]string) (entries []sortor
 		return sortorder.Parse(configured)
 	}
 
-	origin, _ := continued.Of(properties) // The table's task reports a damaged one.
+	origin, _ := lakeformat.TakeoverOf(properties) // The table's task reports a damaged one.
 	if origin == nil || !takesOrder(cfg) {
 		return nil
 	}

@@ -18,7 +18,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/privacy/succession"
@@ -216,7 +216,7 @@ func storedColumns(w *gather.Gatherer, first gather.Sighting) (out []column) {
 	shape, stored := cols.Spell(first.Change.After.Shape), len(w.Table.Snap.Schema().Fields)
 	adds := slices.ContainsFunc(cols.Source, func(c evolve.Column) bool { return c.At >= stored && shape.Index(c.Source) >= 0 })
 	for _, c := range cols.Source {
-		if c.At < stored && c.Source != colname.ColShard {
+		if c.At < stored && c.Source != lakeformat.ColShard {
 			out = append(out, column{Name: c.Source, Stored: c.Type.String(), Gone: shape.Index(c.Source) < 0 && !(adds && whole(first.Change))})
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
@@ -93,9 +93,9 @@ func (k *Keys) Observe(ctx context.Context, newest *Newest, l *fold.Lineages) er
 // timeOf reads the source time of a change, in ns, from the row that it began or ended. The table stores microseconds; timeOf
 // returns the last nanosecond of that microsecond.
 func (k *Keys) timeOf(ctx context.Context, r *reached) (int64, error) {
-	col := colname.ColTimestamp
+	col := lakeformat.ColTimestamp
 	if r.ended {
-		col = colname.ColEnd
+		col = lakeformat.ColEnd
 	}
 	rec, err := k.Files.ReadRows(ctx, k.Index.File(r.file).Path, []string{col}, k.Files.Snap.Schema(), []int64{r.row})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
@@ -26,7 +26,7 @@ const (
 
 // In reports whether a table has the column.
 func In(s schema.Schema) bool {
-	i := s.Index(colname.ColKeyHash)
+	i := s.Index(lakeformat.ColKeyHash)
 	return i >= 0 && evolve.IsOwn(s.Fields[i])
 }
 
@@ -43,7 +43,8 @@ func Identity(shown fold.Hash, value string) (fold.Hash, error) {
 		return shown, nil
 	}
 	if len(value) != size || value[0] != version {
-		return shown, fmt.Errorf("%s has a value that this release has not written: rebuild the table (sluice table rebuild)", colname.ColKeyHash)
+		return shown, fmt.Errorf("%s has a value that this release has not written: rebuild the table (sluice table rebuild)",
+			lakeformat.ColKeyHash)
 	}
 
 	b := []byte(value)

@@ -10,8 +10,8 @@ import (
 	"uuid"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/index/keyhash"
@@ -151,14 +151,20 @@ func (k *Index) define() runs.Definition {
 	snap, id := k.opt.Table.Files().Snap, k.opt.Table.Identity()
 	sch := snap.Schema()
 	columns := evolve.New(sch, evolve.Policy{})
-	d := runs.Definition{Table: snap.Metadata.ID, History: k.opt.Table.History(), Keys: id.Keys, Rescues: sch.Index(colname.ColRescued) >= 0}
+	d := runs.Definition{
+		Table:   snap.Metadata.ID,
+		History: k.opt.Table.History(),
+		Keys:    id.Keys,
+		Rescues: sch.Index(lakeformat.ColRescued) >= 0,
+	}
+
 	hashed := func(c *evolve.Column) {
 		physical := delta.PhysicalName(&sch.Fields[sch.Index(c.Name)])
 		d.Columns = append(d.Columns, fmt.Sprintf("%q %q %s", c.Source, physical, hashedAs(c.Type)))
 	}
 
 	if keyhash.In(sch) { // Release 0.10 ignores the column, so neither release may use the runs of the other.
-		d.Keys = append(slices.Clip(d.Keys), colname.ColKeyHash)
+		d.Keys = append(slices.Clip(d.Keys), lakeformat.ColKeyHash)
 	}
 
 	if id.Keyed() {

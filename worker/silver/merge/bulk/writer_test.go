@@ -11,10 +11,10 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/merge/bulk"
@@ -22,7 +22,7 @@ import (
 
 var passing = schema.Schema{Fields: []schema.Field{
 	{Name: "id", Type: schema.Of(schema.Long)},
-	{Name: colname.ColSequence, Type: schema.Of(schema.Binary)},
+	{Name: lakeformat.ColSequence, Type: schema.Of(schema.Binary)},
 }}
 
 // writerOf returns a Writer for an appended table with the columns a, id and b. Its batches have the passing columns.

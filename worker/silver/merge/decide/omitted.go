@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/gather"
@@ -174,14 +174,14 @@ func (w *Work) omittedColumns() (names []string) {
 		}
 	}
 
-	for _, name := range []string{colname.ColSequence, colname.ColRescued, colname.ColCarried, colname.ColDeleted} {
+	for _, name := range []string{lakeformat.ColSequence, lakeformat.ColRescued, lakeformat.ColCarried, lakeformat.ColDeleted} {
 		if cols.Schema.Index(name) >= 0 {
 			names = append(names, name)
 		}
 	}
 
 	if slices.ContainsFunc(w.partialRows, func(p partialRow) bool { return p.image.Stamp.Pos == "" }) {
-		names = append(names, colname.ColTimestamp)
+		names = append(names, lakeformat.ColTimestamp)
 	}
 	return names
 }

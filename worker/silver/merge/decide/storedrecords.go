@@ -8,10 +8,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/record"
@@ -39,15 +39,15 @@ func (w *Work) markStored(ctx context.Context, records map[recordID]bool) error 
 	}
 
 	inRange := rows.And{
-		rows.Term{Column: colname.ColTimestamp, Op: rows.Ge, Value: connectors.Int(schema.Timestamp, from)},
-		rows.Term{Column: colname.ColTimestamp, Op: rows.Le, Value: connectors.Int(schema.Timestamp, to)},
+		rows.Term{Column: lakeformat.ColTimestamp, Op: rows.Ge, Value: connectors.Int(schema.Timestamp, from)},
+		rows.Term{Column: lakeformat.ColTimestamp, Op: rows.Le, Value: connectors.Int(schema.Timestamp, to)},
 	}
 	boundsOf, err := rows.FileBounds(snap)
 	if err != nil {
 		return err
 	}
 
-	timeColumn := snap.Schema().Index(colname.ColTimestamp)
+	timeColumn := snap.Schema().Index(lakeformat.ColTimestamp)
 	byPath := map[string]known.OffsetRanges{} // without the files that have left the table
 	for file := range snap.Files() {
 		offsets, wasRead := w.Table.FileOffsets.ByPath[file.Path]
@@ -82,7 +82,7 @@ func (w *Work) markInFile(ctx context.Context, file *delta.Add, where rows.Predi
 	records map[recordID]bool) (known.OffsetRanges, error) {
 	offsets := known.OffsetRanges{}
 	o := rows.Options{
-		Columns:        []string{colname.ColEventID, colname.ColTimestamp},
+		Columns:        []string{lakeformat.ColEventID, lakeformat.ColTimestamp},
 		Files:          []*delta.Add{file},
 		Where:          where,
 		IncludeDeleted: true,

@@ -7,7 +7,7 @@ import (
 	"math/bits"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/generation"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/logpos"
 )
 
@@ -174,7 +174,7 @@ func compareOffsets(a, b Stamp) int {
 	if a.Stream() == b.Stream() {
 		return cmp.Compare(a.Off, b.Off)
 	}
-	if order := cmp.Compare(generation.Floor(a.Off), generation.Floor(b.Off)); order != 0 && a.topic() == b.topic() {
+	if order := cmp.Compare(lakeformat.GenerationFloor(a.Off), lakeformat.GenerationFloor(b.Off)); order != 0 && a.topic() == b.topic() {
 		return order
 	}
 

@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/fieldid"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/privacy/succession"
 	"sluice.io/sluice/worker/silver/table/memo"
@@ -33,7 +33,7 @@ func (g *Gatherer) noteFields(c *connectors.Change) {
 		return
 	}
 	g.lastFields = shape
-	hasID := func(name string) bool { return fieldid.Among(shape.Declared[name].Aliases) != "" }
+	hasID := func(name string) bool { return lakeformat.FieldIDAmong(shape.Declared[name].Aliases) != "" }
 	if slices.ContainsFunc(shape.Names, hasID) && !slices.Contains(g.numbered, shape) {
 		g.numbered = append(g.numbered, shape)
 	}
@@ -93,7 +93,7 @@ func (g *Gatherer) checkFields(setting string, names []string) {
 func hiddenFields(shape *connectors.Shape, names []string) (hidden []field) {
 	for _, column := range shape.Names {
 		d := shape.Declared[column]
-		id := fieldid.Among(d.Aliases)
+		id := lakeformat.FieldIDAmong(d.Aliases)
 		if id == "" {
 			continue
 		}
@@ -144,14 +144,14 @@ func fieldsOf(shape *connectors.Shape) (fields []field) {
 			t = *t.Elem
 		}
 		for _, member := range t.Fields {
-			if id := fieldid.Of(member.Metadata); id != "" {
+			if id := lakeformat.FieldIDOf(member.Metadata); id != "" {
 				add(field{f.id + id, f.path + "." + member.Name}, member.Type)
 			}
 		}
 	}
 
 	for i, name := range shape.Names {
-		if id := fieldid.Among(shape.Declared[name].Aliases); id != "" && shape.Types != nil {
+		if id := lakeformat.FieldIDAmong(shape.Declared[name].Aliases); id != "" && shape.Types != nil {
 			add(field{id, name}, shape.Types[i])
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -38,7 +38,7 @@ func keyClass(k schema.Kind) string {
 // isKey reports whether an entry of silver.keys.former stands for the key with these columns. kind returns the type of one of them.
 func isKey(entry string, names []string, kind func(i int) schema.Kind) bool {
 	columns := len(names)
-	if slices.Contains(names, colname.ColShard) {
+	if slices.Contains(names, lakeformat.ColShard) {
 		columns--
 	}
 	if entry == config.NoKey {
@@ -123,7 +123,7 @@ func (g *Gatherer) withOwnKey(key connectors.Row, retyped int) string {
 		if i == retyped {
 			name += ":" + keyClass(m.Columns.Source[m.KeyCol(i)].Type.Kind)
 		}
-		if name != colname.ColShard {
+		if name != lakeformat.ColShard {
 			parts = append(parts, name)
 		}
 	}
@@ -208,7 +208,7 @@ func (g *Gatherer) hasChangedMore() bool {
 		return slices.ContainsFunc(columns.Source, func(c evolve.Column) bool {
 			i := shape.Index(c.Source)
 			if i < 0 { // A column that was only dropped needs no fix, but it may have become one that older rows are missing.
-				return c.Source != colname.ColShard && slices.ContainsFunc(shape.Names, mayBeNew)
+				return c.Source != lakeformat.ColShard && slices.ContainsFunc(shape.Names, mayBeNew)
 			}
 			return shape.Types != nil && keyClass(shape.Types[i].Kind) != keyClass(c.Type.Kind)
 		})

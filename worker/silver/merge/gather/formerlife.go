@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 // HasKeyAmong reports whether the key of a change is one of some entries of silver.keys.former.
@@ -20,6 +20,6 @@ func KeyEntry(key connectors.Row) string {
 		return config.NoKey
 	}
 
-	names := slices.DeleteFunc(slices.Sorted(slices.Values(key.Shape.Names)), func(name string) bool { return name == colname.ColShard })
+	names := slices.DeleteFunc(slices.Sorted(slices.Values(key.Shape.Names)), func(name string) bool { return name == lakeformat.ColShard })
 	return strings.Clone(strings.Join(names, "+"))
 }

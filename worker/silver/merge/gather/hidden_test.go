@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/fieldid"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/pgcolumn"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/privacy/hiding"
@@ -134,7 +134,7 @@ func TestATableWaitsIfAnyHiddenFieldIsRenamed(t *testing.T) {
 		c := insert("id=1", names)
 		withSchema(c.After).Shape.Declared = map[string]connectors.Declaration{}
 		for i, name := range c.After.Shape.Names {
-			c.After.Shape.Declared[name] = connectors.Declaration{Aliases: []string{fieldid.New("Person", i+1, 2)}}
+			c.After.Shape.Declared[name] = connectors.Declaration{Aliases: []string{lakeformat.NewFieldID("Person", i+1, 2)}}
 		}
 		return c
 	}

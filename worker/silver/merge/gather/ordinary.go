@@ -4,7 +4,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/record"
@@ -191,5 +191,5 @@ func (s *Sieve) setSource(r *record.Row, topic, table string) bool {
 	}
 
 	r.Source = record.SourceText(explicit)
-	return g.Table.Columns.Schema.Index(colname.ColSource) >= 0
+	return g.Table.Columns.Schema.Index(lakeformat.ColSource) >= 0
 }

@@ -8,7 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -91,7 +91,7 @@ func TestOnlyAMergeFillsInADefault(t *testing.T) {
 func TestTheMergeSeesEachNewShapeAndEachChangeOfTheSourceTable(t *testing.T) {
 	t.Parallel()
 
-	s := sieveOf(t, "", columnOf(colname.ColSource, schema.String))
+	s := sieveOf(t, "", columnOf(lakeformat.ColSource, schema.String))
 	events := map[rune]*connectors.Change{'a': new(insert("", "n=1 s=a")), 'b': new(insert("", "s=a n=1")), 'o': new(insert("", "n=1 s=a"))}
 	events['o'].Source.Table = "other"
 

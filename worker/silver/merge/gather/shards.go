@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/record"
@@ -68,8 +68,8 @@ func (g *Gatherer) reshape(s *connectors.Shape, key bool) *connectors.Shape {
 		}
 	}
 
-	if m.Sharded && s.Index(colname.ColShard) < 0 {
-		out.Names = append(slices.Clip(out.Names), colname.ColShard)
+	if m.Sharded && s.Index(lakeformat.ColShard) < 0 {
+		out.Names = append(slices.Clip(out.Names), lakeformat.ColShard)
 		if s.Types != nil {
 			out.Types = append(slices.Clip(s.Types), schema.Of(schema.String))
 		}
@@ -97,7 +97,7 @@ func (g *Gatherer) shardOf(c *connectors.Change) string {
 		if t.Table == "" {
 			return t.Name
 		}
-		if g.Mixed || g.Table.Columns.Schema.Index(colname.ColSource) >= 0 {
+		if g.Mixed || g.Table.Columns.Schema.Index(lakeformat.ColSource) >= 0 {
 			return ""
 		}
 		table = t.Table

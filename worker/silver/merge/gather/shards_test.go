@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -34,7 +34,7 @@ func TestATombstoneRecordHasAShardOnlyIfItsTopicHasOneSourceTable(t *testing.T) 
 	expect.Contains(t, m.shardOf(&other), "db.u")
 	expect.Equal(t, m.shardOf(&tombstone), "")
 
-	m.store(t, columnOf(colname.ColSource, schema.String))
+	m.store(t, columnOf(lakeformat.ColSource, schema.String))
 	m.next()
 	expect.Equal(t, m.shardOf(&tombstone), "")
 	expect.Equal(t, m.SeveralSources(), true)

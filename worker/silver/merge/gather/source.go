@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/replay"
@@ -62,7 +62,7 @@ func (g *Gatherer) noteTable(c *connectors.Change) {
 		}
 
 		if t.Table != table && !g.Mixed && !t.Mixed && g.Table.Keyed() && !g.Table.Sharded &&
-			g.Table.Columns.Schema.Index(colname.ColSource) < 0 {
+			g.Table.Columns.Schema.Index(lakeformat.ColSource) < 0 {
 			name := func(key string) string {
 				return strings.Join(strings.FieldsFunc(key, func(r rune) bool { return r == 0 }), ".")
 			}
@@ -97,7 +97,7 @@ func (g *Gatherer) ExplicitTableOf(img *fold.Image) string {
 func (g *Gatherer) SeveralSources() bool {
 	isMixed := func(t mergestate.Topic) bool { return t.Mixed }
 	return g.Mixed || len(g.State.Topics) > 1 || slices.ContainsFunc(g.Table.State.Topics, isMixed) ||
-		(g.Table.Snap != nil && g.Table.Snap.Schema().Index(colname.ColSource) >= 0)
+		(g.Table.Snap != nil && g.Table.Snap.Schema().Index(lakeformat.ColSource) >= 0)
 }
 
 // OfTable reports whether t applies to a source table. If either side does not name its table, the topics are compared.

@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/text/timetext"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -57,7 +57,7 @@ func (g *Gatherer) alignPeriods(img *fold.Image, col int) {
 func (g *Gatherer) timeOfDay(v connectors.Value, of *connectors.Shape, col int) connectors.Value {
 	columns := g.Table.Columns
 	isInteger := v.Kind == schema.Integer || v.Kind == schema.Long
-	if !isInteger || columns.Schema.Fields[columns.Source[col].At].Metadata[continued.TimeOfDay] == nil {
+	if !isInteger || columns.Schema.Fields[columns.Source[col].At].Metadata[lakeformat.ColumnTimeOfDay] == nil {
 		return v
 	}
 
@@ -68,5 +68,5 @@ func (g *Gatherer) timeOfDay(v connectors.Value, of *connectors.Shape, col int) 
 	if v.Int < 0 || v.Int >= int64(24*time.Hour/unit) {
 		return v
 	}
-	return connectors.Text(continued.FormatTimeOfDay(v.Int * unit.Microseconds()))
+	return connectors.Text(lakeformat.FormatTimeOfDay(v.Int * unit.Microseconds()))
 }

@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/continued"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -15,7 +15,7 @@ func TestAContinuedColumnConvertsValuesAsTheIcebergSinkDid(t *testing.T) {
 	t.Parallel()
 
 	clock := columnOf("clock", schema.String)
-	clock.Metadata = map[string]json.RawMessage{continued.TimeOfDay: []byte("true")}
+	clock.Metadata = map[string]json.RawMessage{lakeformat.ColumnTimeOfDay: []byte("true")}
 	columns := []schema.Field{clock, columnOf("text", schema.String), columnOf("local", schema.TimestampNTZ), columnOf("at", schema.Timestamp)}
 	m := mergesWith("cdc.format=append")
 	m.Table.Columns = evolve.New(evolve.Fix(schema.Schema{Fields: columns}, nil), evolve.Policy{})

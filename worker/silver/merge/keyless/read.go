@@ -3,7 +3,7 @@ package keyless
 import (
 	"context"
 
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/record"
 )
@@ -14,7 +14,7 @@ func (m *merge) readStamps(ctx context.Context, rows []*row) error {
 		r.at, err = from.Stamp(i)
 		return err
 	}
-	return gather.ReadEach(ctx, m.Table, []string{colname.ColSequence}, rows, (*row).location, read)
+	return gather.ReadEach(ctx, m.Table, []string{lakeformat.ColSequence}, rows, (*row).location, read)
 }
 
 // readVersions reads whole rows of a history.

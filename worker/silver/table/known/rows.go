@@ -8,7 +8,6 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lakeformat"
@@ -61,8 +60,8 @@ func (m *Rows) SettleKey(key connectors.Row, override bool) {
 // ConfiguredKeys returns the columns of silver.keys, and that of the shard if the table has shards.
 func (m *Rows) ConfiguredKeys() []string {
 	keys := slices.Clone(m.Config.SilverKeys)
-	if len(keys) > 0 && m.Sharded && !slices.Contains(keys, colname.ColShard) {
-		keys = append(keys, colname.ColShard)
+	if len(keys) > 0 && m.Sharded && !slices.Contains(keys, lakeformat.ColShard) {
+		keys = append(keys, lakeformat.ColShard)
 	}
 	return keys
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
@@ -105,14 +105,14 @@ func readCarried(cols *evolve.Columns, img *fold.Image, text string) error {
 	}
 	var x carried
 	if err := json.Unmarshal([]byte(text), &x); err != nil {
-		return fmt.Errorf("%s: %w", colname.ColCarried, err)
+		return fmt.Errorf("%s: %w", lakeformat.ColCarried, err)
 	}
 
 	img.Origin, img.Doubt = string(x.Origin), x.Doubt
 	if len(x.Took) > 0 {
 		s, err := fold.Parse(string(x.Took))
 		if err != nil {
-			return fmt.Errorf("%s: %w", colname.ColCarried, err)
+			return fmt.Errorf("%s: %w", lakeformat.ColCarried, err)
 		}
 		img.Took = s
 	}
@@ -120,7 +120,7 @@ func readCarried(cols *evolve.Columns, img *fold.Image, text string) error {
 	for name, seq := range x.Columns {
 		s, err := fold.Parse(string(seq))
 		if err != nil {
-			return fmt.Errorf("%s: %w", colname.ColCarried, err)
+			return fmt.Errorf("%s: %w", lakeformat.ColCarried, err)
 		}
 		setFrom(cols, img, name, s)
 	}

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
@@ -136,7 +136,7 @@ func readLate(cols *evolve.Columns, img *fold.Image, late []byte) error {
 	}
 
 	if r.err != nil {
-		return fmt.Errorf("%s: %w", colname.ColCarried, r.err)
+		return fmt.Errorf("%s: %w", lakeformat.ColCarried, r.err)
 	}
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
@@ -59,17 +59,17 @@ func NewImageReader(rec arrow.Record, names []string, cols *evolve.Columns, topi
 		cols:    cols,
 		topics:  topics,
 		source:  make([]column, len(cols.Source)),
-		op:      own(colname.ColOperation),
-		ts:      own(colname.ColTimestamp),
-		event:   own(colname.ColEventID),
-		table:   own(colname.ColSource),
-		seq:     own(colname.ColSequence),
-		rescued: own(colname.ColRescued),
-		carried: own(colname.ColCarried),
-		deleted: own(colname.ColDeleted),
-		start:   own(colname.ColStart),
-		end:     own(colname.ColEnd),
-		endSeq:  own(colname.ColEndSequence),
+		op:      own(lakeformat.ColOperation),
+		ts:      own(lakeformat.ColTimestamp),
+		event:   own(lakeformat.ColEventID),
+		table:   own(lakeformat.ColSource),
+		seq:     own(lakeformat.ColSequence),
+		rescued: own(lakeformat.ColRescued),
+		carried: own(lakeformat.ColCarried),
+		deleted: own(lakeformat.ColDeleted),
+		start:   own(lakeformat.ColStart),
+		end:     own(lakeformat.ColEnd),
+		endSeq:  own(lakeformat.ColEndSequence),
 	}
 
 	for i := range cols.Source {
@@ -82,7 +82,7 @@ func NewImageReader(rec arrow.Record, names []string, cols *evolve.Columns, topi
 func (r *ImageReader) Stamp(row int) (fold.Stamp, error) {
 	s, err := fold.Parse(r.seq.text(row))
 	if err != nil {
-		return s, fmt.Errorf("%s: %w", colname.ColSequence, err)
+		return s, fmt.Errorf("%s: %w", lakeformat.ColSequence, err)
 	}
 	return s, nil
 }
@@ -142,7 +142,7 @@ func (r *ImageReader) Version(row int) (v fold.Version, err error) {
 		v.Ended, v.EndUs = true, r.end.int(row)
 		v.End, err = fold.Parse(q)
 		if err != nil {
-			return v, fmt.Errorf("%s: %w", colname.ColEndSequence, err)
+			return v, fmt.Errorf("%s: %w", lakeformat.ColEndSequence, err)
 		}
 		if v.End.Pos == "" {
 			v.End.Ts = v.EndUs

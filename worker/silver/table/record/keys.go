@@ -9,8 +9,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 	"sluice.io/sluice/worker/silver/index/keyhash"
@@ -119,14 +119,14 @@ func NewKeyReader(sch schema.Schema, id Identity) *KeyReader {
 	}
 
 	if keyhash.In(sch) {
-		r.own.keyHash = r.add(colname.ColKeyHash)
+		r.own.keyHash = r.add(lakeformat.ColKeyHash)
 	}
 
-	r.own.seq = r.add(colname.ColSequence)
-	r.own.carried = r.add(colname.ColCarried)
-	r.own.end = r.add(colname.ColEndSequence)
-	r.own.rescued = r.add(colname.ColRescued)
-	if !id.Keyed() && (len(id.Topics) > 1 || sch.Index(colname.ColSource) >= 0) {
+	r.own.seq = r.add(lakeformat.ColSequence)
+	r.own.carried = r.add(lakeformat.ColCarried)
+	r.own.end = r.add(lakeformat.ColEndSequence)
+	r.own.rescued = r.add(lakeformat.ColRescued)
+	if !id.Keyed() && (len(id.Topics) > 1 || sch.Index(lakeformat.ColSource) >= 0) {
 		r.apart = true
 		r.WithOrigin()
 	}
@@ -152,10 +152,10 @@ func (r *KeyReader) add(name string) int {
 // WithOrigin makes r fill in Key.Topic, Key.Source, Key.Us and Key.Deleted.
 func (r *KeyReader) WithOrigin() *KeyReader {
 	if r.own.event < 0 {
-		r.own.event = r.add(colname.ColEventID)
-		r.own.source = r.add(colname.ColSource)
-		r.own.time = r.add(colname.ColTimestamp)
-		r.own.deleted = r.add(colname.ColDeleted)
+		r.own.event = r.add(lakeformat.ColEventID)
+		r.own.source = r.add(lakeformat.ColSource)
+		r.own.time = r.add(lakeformat.ColTimestamp)
+		r.own.deleted = r.add(lakeformat.ColDeleted)
 	}
 	return r
 }
@@ -249,7 +249,7 @@ func (r *KeyReader) Key(b columnar.Batch, i int) (*Key, error) {
 		k.Ended = true
 		k.End, err = fold.Parse(r.value(r.own.end, i).Str)
 		if err != nil {
-			return k, fmt.Errorf("row %d: %s: %w", k.Row, colname.ColEndSequence, err)
+			return k, fmt.Errorf("row %d: %s: %w", k.Row, lakeformat.ColEndSequence, err)
 		}
 	}
 

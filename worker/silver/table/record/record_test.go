@@ -12,8 +12,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/table/mergestate"
@@ -33,14 +33,14 @@ func columns(t *testing.T) *evolve.Columns {
 	}
 
 	for name, typ := range map[string]schema.Kind{
-		colname.ColOperation: schema.String,
-		colname.ColTimestamp: schema.Timestamp,
-		colname.ColEventID:   schema.String,
-		colname.ColSequence:  schema.Binary,
-		colname.ColRescued:   schema.String,
-		colname.ColCarried:   schema.String,
-		colname.ColSource:    schema.String,
-		colname.ColDeleted:   schema.Boolean,
+		lakeformat.ColOperation: schema.String,
+		lakeformat.ColTimestamp: schema.Timestamp,
+		lakeformat.ColEventID:   schema.String,
+		lakeformat.ColSequence:  schema.Binary,
+		lakeformat.ColRescued:   schema.String,
+		lakeformat.ColCarried:   schema.String,
+		lakeformat.ColSource:    schema.String,
+		lakeformat.ColDeleted:   schema.Boolean,
 	} {
 		cols.Ensure(name, schema.Of(typ))
 	}

@@ -5,9 +5,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
@@ -40,10 +40,10 @@ func NewRowWriter(w *Writer) *RowWriter {
 	columns := w.Columns.Schema
 	out := &RowWriter{
 		Writer:    w,
-		eventID:   columns.Index(colname.ColEventID),
-		sequence:  columns.Index(colname.ColSequence),
-		operation: columns.Index(colname.ColOperation),
-		timestamp: columns.Index(colname.ColTimestamp),
+		eventID:   columns.Index(lakeformat.ColEventID),
+		sequence:  columns.Index(lakeformat.ColSequence),
+		operation: columns.Index(lakeformat.ColOperation),
+		timestamp: columns.Index(lakeformat.ColTimestamp),
 	}
 
 	for _, column := range w.Columns.Source {

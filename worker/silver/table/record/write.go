@@ -10,10 +10,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 	"sluice.io/sluice/worker/silver/index/keyhash"
@@ -52,13 +52,13 @@ type Row struct {
 // lacks reports whether the row has no value for one of the columns that silver adds to every row.
 func (r *Row) lacks(column string) bool {
 	switch column {
-	case colname.ColOperation:
+	case lakeformat.ColOperation:
 		return r.Op == 0
-	case colname.ColTimestamp:
+	case lakeformat.ColTimestamp:
 		return r.TsUs == 0
-	case colname.ColEventID:
+	case lakeformat.ColEventID:
 		return r.Image.Meta.EventID == ""
-	case colname.ColSequence:
+	case lakeformat.ColSequence:
 		return *r.Stamp == fold.Stamp{}
 	}
 
@@ -336,7 +336,7 @@ var letters = [256]string{'c': "c", 'u': "u", 'r': "r", 'd': "d"}
 
 // appendOwn appends one of the columns that silver adds.
 func (w *Writer) appendOwn(b *columnar.Builder, at int, name string, part []Row) {
-	if w.LoadedMs != 0 && name == colname.ColLoadedAt {
+	if w.LoadedMs != 0 && name == lakeformat.ColLoadedAt {
 		for range part {
 			b.AppendInt(at, w.LoadedMs*1000)
 		}
@@ -362,52 +362,52 @@ func (w *Writer) appendOwn(b *columnar.Builder, at int, name string, part []Row)
 		}
 
 		switch name {
-		case colname.ColOperation:
+		case lakeformat.ColOperation:
 			b.AppendString(at, letters[r.Op])
-		case colname.ColTimestamp:
+		case lakeformat.ColTimestamp:
 			b.AppendInt(at, r.TsUs)
-		case colname.ColEventID:
+		case lakeformat.ColEventID:
 			if r.Image != nil {
 				b.AppendString(at, r.Image.Meta.EventID)
 			} else {
 				buf = r.Change.Record.AppendEventID(buf[:0])
 				b.AppendBytes(at, buf)
 			}
-		case colname.ColSequence:
+		case lakeformat.ColSequence:
 			buf = r.Stamp.Append(buf[:0])
 			b.AppendBytes(at, buf)
-		case colname.ColSource:
+		case lakeformat.ColSource:
 			text(r.Source)
-		case colname.ColKeyHash:
+		case lakeformat.ColKeyHash:
 			if r.KeyHash != nil {
 				buf = keyhash.Append(buf[:0], *r.KeyHash)
 				b.AppendBytes(at, buf)
 			} else {
 				b.AppendNull(at)
 			}
-		case colname.ColStart:
+		case lakeformat.ColStart:
 			b.AppendInt(at, r.FromUs)
-		case colname.ColDeleted:
+		case lakeformat.ColDeleted:
 			b.AppendBool(at, r.Image != nil && r.Image.Deleted)
-		case colname.ColRescued:
+		case lakeformat.ColRescued:
 			if r.Image == nil {
 				text(w.Columns.Surplus(r.Change.After).JSON())
 			} else {
 				text(rescuedJSON(w.Columns, r.Image))
 			}
-		case colname.ColCarried:
+		case lakeformat.ColCarried:
 			if r.Image == nil || !r.Image.Noted() {
 				b.AppendNull(at)
 			} else {
 				b.AppendString(at, carriedJSON(w.Columns, r.Image))
 			}
-		case colname.ColEnd:
+		case lakeformat.ColEnd:
 			if r.Ended {
 				b.AppendInt(at, r.EndUs)
 			} else {
 				b.AppendNull(at)
 			}
-		case colname.ColEndSequence:
+		case lakeformat.ColEndSequence:
 			if r.Ended {
 				buf = r.End.Append(buf[:0])
 				b.AppendBytes(at, buf)

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/internal/cluster/lineage"
-	"sluice.io/sluice/internal/colname"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/checks/upstream"
@@ -28,7 +28,7 @@ func (s silverTable) notices(ctx context.Context) ([]notice.Notice, error) {
 		return nil, nil
 	case !s.source.IsGone:
 		return s.changeNotices(ctx)
-	case s.has(colname.ColSource): // Other source tables still feed it.
+	case s.has(lakeformat.ColSource): // Other source tables still feed it.
 		return nil, nil
 	}
 

@@ -8,10 +8,10 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -31,7 +31,7 @@ func (s silverTable) has(column string) bool { return s.Schema().Index(column) >
 
 // isFedBySource reports whether the table has, or had, rows of the source table.
 func (s silverTable) isFedBySource(ctx context.Context) (bool, error) {
-	if s.has(colname.ColSource) {
+	if s.has(lakeformat.ColSource) {
 		return s.hasRow(ctx, nil, func(point) bool { return true })
 	}
 
@@ -43,7 +43,7 @@ func (s silverTable) isFedBySource(ctx context.Context) (bool, error) {
 func (s silverTable) key() ([]string, error) {
 	text, _ := s.Property(table.PropKeys)
 	key, err := table.DecodeKeys(text)
-	return slices.DeleteFunc(key, func(name string) bool { return name == colname.ColShard }), err
+	return slices.DeleteFunc(key, func(name string) bool { return name == lakeformat.ColShard }), err
 }
 
 // columnFor returns the name of the column that stores a source column, or "".
@@ -65,7 +65,7 @@ func (s silverTable) misses(ctx context.Context, c change, key []string) (bool, 
 
 	// With this bound, the statistics rule out most files of a table that was copied since.
 	latest := connectors.Int(schema.Timestamp, c.at.us+clockError.Microseconds())
-	where := rows.And{rows.Term{Column: colname.ColTimestamp, Op: rows.Le, Value: latest}}
+	where := rows.And{rows.Term{Column: lakeformat.ColTimestamp, Op: rows.Le, Value: latest}}
 
 	switch column := s.columnFor(c.column); {
 	case (c.kind == added || c.kind == appeared) && column != "":
@@ -83,12 +83,12 @@ func (s silverTable) misses(ctx context.Context, c change, key []string) (bool, 
 
 // hasRow reports whether a current row of the source table meets a condition, and was written at a place that matches.
 func (s silverTable) hasRow(ctx context.Context, where rows.And, matches func(point) bool) (bool, error) {
-	if s.NumFiles() == 0 || !s.has(colname.ColSequence) {
+	if s.NumFiles() == 0 || !s.has(lakeformat.ColSequence) {
 		return false, nil
 	}
 
 	scan := rows.Options{
-		Columns:  []string{colname.ColSequence, colname.ColTimestamp},
+		Columns:  []string{lakeformat.ColSequence, lakeformat.ColTimestamp},
 		Where:    append(s.currentRows(), where...),
 		Parallel: 1,
 		Reuse:    true,
@@ -113,16 +113,16 @@ func (s silverTable) hasRow(ctx context.Context, where rows.And, matches func(po
 
 // currentRows selects the rows that the source table should still have.
 func (s silverTable) currentRows() rows.And {
-	where := rows.And{rows.Term{Column: colname.ColEventID, Op: rows.Like, Value: connectors.Text(s.topic + "-%")}}
-	if s.has(colname.ColSource) {
+	where := rows.And{rows.Term{Column: lakeformat.ColEventID, Op: rows.Like, Value: connectors.Text(s.topic + "-%")}}
+	if s.has(lakeformat.ColSource) {
 		name := record.SourceText(record.TableKey(&s.source.source))
-		where = append(where, rows.Term{Column: colname.ColSource, Op: rows.Eq, Value: connectors.Text(name)})
+		where = append(where, rows.Term{Column: lakeformat.ColSource, Op: rows.Eq, Value: connectors.Text(name)})
 	}
-	if s.has(colname.ColEnd) {
-		where = append(where, rows.Term{Column: colname.ColEnd, Op: rows.IsNull})
+	if s.has(lakeformat.ColEnd) {
+		where = append(where, rows.Term{Column: lakeformat.ColEnd, Op: rows.IsNull})
 	}
-	if s.has(colname.ColDeleted) {
-		where = append(where, rows.Term{Column: colname.ColDeleted, Op: rows.Eq, Value: connectors.Bool(false)})
+	if s.has(lakeformat.ColDeleted) {
+		where = append(where, rows.Term{Column: lakeformat.ColDeleted, Op: rows.Eq, Value: connectors.Bool(false)})
 	}
 
 	return where

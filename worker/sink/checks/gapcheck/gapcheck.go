@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/generation"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/worker/bronze"
 )
@@ -228,7 +228,7 @@ func (s *Search) complete(n *snapshot) bool {
 	}
 
 	for partition, end := range s.ends {
-		if marked && (n.marked.partition == partition || (generation.IsBase(end) && n.marked.offset >= end)) {
+		if marked && (n.marked.partition == partition || (lakeformat.IsGenerationBase(end) && n.marked.offset >= end)) {
 			continue
 		}
 		if boundary, ok := s.boundaries[partition]; !ok || !n.follows(boundary) {

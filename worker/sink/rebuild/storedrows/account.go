@@ -9,10 +9,10 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -126,7 +126,7 @@ func (a Audit) fitting(lost []*delta.Add) (func(apitypes.RecordPlace, int64) boo
 	}
 
 	var spans []rows.ColumnBounds
-	if column := a.Old.Schema().Index(colname.ColTimestamp); column >= 0 {
+	if column := a.Old.Schema().Index(lakeformat.ColTimestamp); column >= 0 {
 		for _, f := range lost {
 			spans = append(spans, boundsOf(f)[column])
 		}
@@ -171,7 +171,7 @@ func Records(ctx context.Context, s *delta.Snapshot, moved func()) (records lett
 
 // eachRecord calls visit with the record and the time of each row in a file. The offset is -1 if no record has brought the row.
 func eachRecord(ctx context.Context, s *delta.Snapshot, f *delta.Add, visit func(place apitypes.RecordPlace, us int64)) error {
-	o := rows.Options{Columns: []string{colname.ColEventID, colname.ColTimestamp}, Files: []*delta.Add{f}, Parallel: 1, Reuse: true}
+	o := rows.Options{Columns: []string{lakeformat.ColEventID, lakeformat.ColTimestamp}, Files: []*delta.Add{f}, Parallel: 1, Reuse: true}
 	lastTopic := ""
 	for batch, err := range rows.Scan(ctx, s, o) {
 		if err != nil {
@@ -223,8 +223,8 @@ func CountWithoutRecord(ctx context.Context, s, other *delta.Snapshot) (n int64,
 			continue
 		}
 
-		o := rows.Options{Columns: []string{colname.ColEventID}, Files: []*delta.Add{f}, Reuse: true}
-		o.Where = rows.Term{Column: colname.ColEventID, Op: rows.IsNull}
+		o := rows.Options{Columns: []string{lakeformat.ColEventID}, Files: []*delta.Add{f}, Reuse: true}
+		o.Where = rows.Term{Column: lakeformat.ColEventID, Op: rows.IsNull}
 
 		for batch, err := range rows.Scan(ctx, s, o) {
 			if err != nil && admin.IsDamage(ctx, s, f, err) {

@@ -11,8 +11,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/jsontext"
 	"sluice.io/sluice/worker/silver/evolve"
 )
@@ -42,11 +42,11 @@ type rowMapping struct {
 func newLayout(s schema.Schema, had []smt.Recipe, now smt.Recipe) *rowMapping {
 	l := &rowMapping{
 		columns:   evolve.New(s, evolve.Policy{}),
-		operation: s.Index(colname.ColOperation),
-		eventID:   s.Index(colname.ColEventID),
-		timestamp: s.Index(colname.ColTimestamp),
-		sequence:  s.Index(colname.ColSequence),
-		rescued:   s.Index(colname.ColRescued),
+		operation: s.Index(lakeformat.ColOperation),
+		eventID:   s.Index(lakeformat.ColEventID),
+		timestamp: s.Index(lakeformat.ColTimestamp),
+		sequence:  s.Index(lakeformat.ColSequence),
+		rescued:   s.Index(lakeformat.ColRescued),
 		shape:     &connectors.Shape{Declared: map[string]connectors.Declaration{}},
 		wider:     map[string]*connectors.Shape{},
 	}

@@ -11,9 +11,9 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 )
@@ -22,7 +22,7 @@ var storedColumns = schema.Schema{Fields: []schema.Field{
 	{Name: "zip", Type: schema.Of(schema.String), Nullable: true},
 	{Name: "n", Type: schema.Of(schema.Long), Nullable: true},
 	{Name: "at", Type: schema.Of(schema.Timestamp), Nullable: true},
-	{Name: colname.ColTimestamp, Type: schema.Of(schema.Timestamp), Nullable: true},
+	{Name: lakeformat.ColTimestamp, Type: schema.Of(schema.Timestamp), Nullable: true},
 }}
 
 // sinkWith returns a configuration with some words of the form key=value, whose keys lack the prefix "silver.".

@@ -8,11 +8,10 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -60,9 +59,9 @@ func newExpiry(s *delta.Snapshot, r rebuildlog.Retention, now time.Time) *expiry
 		return e
 	}
 
-	e.column = s.Schema().Index(colname.ColTimestamp)
+	e.column = s.Schema().Index(lakeformat.ColTimestamp)
 	// Rows that were imported from another writer's table (silver.continue) count as being as old as its last write.
-	if origin, err := continued.Of(s.Metadata.Configuration); err == nil && origin != nil {
+	if origin, err := lakeformat.TakeoverOf(s.Metadata.Configuration); err == nil && origin != nil {
 		e.imported = connectors.Int(schema.Timestamp, origin.LastWriteMs*1000)
 	}
 	return e

@@ -9,9 +9,9 @@ import (
 
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -30,7 +30,7 @@ func TestWhichRecordsCanHaveBeenInALostFile(t *testing.T) {
 
 	between := func(first, last int) *delta.Add {
 		const stats = `{"numRecords":2,"minValues":{%q:"1970-01-01T00:00:%d.000Z"},"maxValues":{%q:"1970-01-01T00:00:%d.000Z"}}`
-		return &delta.Add{Stats: fmt.Sprintf(stats, colname.ColTimestamp, first, colname.ColTimestamp, last)}
+		return &delta.Add{Stats: fmt.Sprintf(stats, lakeformat.ColTimestamp, first, lakeformat.ColTimestamp, last)}
 	}
 
 	audit := Audit{Old: table.Cached(), DeadLetters: letters.Set{}}
@@ -88,7 +88,7 @@ func TestALostFileCoversAllOfItsLastMillisecond(t *testing.T) {
 	merged.Put(commit, map[string]int64{progress.AppendedFeed("t", 0): 9})
 	expect.NoError(t, commit.Do(t.Context()).Err)
 
-	lost := &delta.Add{Stats: fmt.Sprintf(`{"numRecords":2,"maxValues":{%q:"1970-01-01T00:00:00.005Z"}}`, colname.ColTimestamp)}
+	lost := &delta.Add{Stats: fmt.Sprintf(`{"numRecords":2,"maxValues":{%q:"1970-01-01T00:00:00.005Z"}}`, lakeformat.ColTimestamp)}
 	fits := expect.Must(Audit{Old: table.Cached()}.fitting([]*delta.Add{lost}))
 	expect.Equal(t, fits(apitypes.RecordPlace{Topic: "t"}, 5999), true)
 	expect.Equal(t, fits(apitypes.RecordPlace{Topic: "t"}, 6000), false)

@@ -10,13 +10,12 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/colname"
-	"sluice.io/sluice/internal/continued"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -57,15 +56,15 @@ func newOldTable(t *testing.T, had string, files ...[]oldRow) *oldTable {
 	o := &oldTable{copyRig: copyRig{T: t, lake: bucket, had: sinkWith(t, had)}, bucket: bucket}
 
 	fields := slices.Concat(storedColumns.Fields, []schema.Field{
-		{Name: colname.ColEventID, Type: schema.Of(schema.String), Nullable: true},
-		{Name: colname.ColOperation, Type: schema.Of(schema.String), Nullable: true},
-		{Name: colname.ColSequence, Type: schema.Of(schema.Binary), Nullable: true},
+		{Name: lakeformat.ColEventID, Type: schema.Of(schema.String), Nullable: true},
+		{Name: lakeformat.ColOperation, Type: schema.Of(schema.String), Nullable: true},
+		{Name: lakeformat.ColSequence, Type: schema.Of(schema.Binary), Nullable: true},
 	})
 
 	properties := rebuildlog.Properties{admin.PropRecipes: admin.NewRecipes(o.had.Recipe()).String()}
 	properties.SetRetention(rebuildlog.RetentionOf(o.had))
 	if slices.Contains(slices.Concat(files...), importedFile[0]) {
-		properties[continued.Property] = continued.Origin{LastWriteMs: daysAgo(20).UnixMilli()}.Encode()
+		properties[lakeformat.PropContinued] = lakeformat.Takeover{LastWriteMs: daysAgo(20).UnixMilli()}.Encode()
 	}
 
 	create := delta.CreateOptions{Schema: schema.Schema{Fields: fields}, Configuration: properties}

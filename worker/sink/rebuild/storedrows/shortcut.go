@@ -9,8 +9,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver"
@@ -29,7 +29,7 @@ import (
 const firstRows = 10_000
 
 // metadataColumns are those of Sluice's own columns that a copied row keeps.
-var metadataColumns = []string{colname.ColOperation, colname.ColTimestamp, colname.ColEventID, colname.ColSequence}
+var metadataColumns = []string{lakeformat.ColOperation, lakeformat.ColTimestamp, lakeformat.ColEventID, lakeformat.ColSequence}
 
 // shortcut has the rows of a piece that need no merge. A piece is one commit to the new table, and merged returns the named counters
 // (feeds) that this table has stored so far.

@@ -18,12 +18,12 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -178,7 +178,7 @@ func (r *copyRig) copy(s *Source, budget int64, hasShortcut bool) (c copied) {
 func (r *copyRig) describe(s *delta.Snapshot) []string {
 	lines := []string{fmt.Sprint(progress.Of(s, "").Appended())}
 	for _, f := range s.Schema().Fields {
-		if f.Name != colname.ColRescued { // Widening stored rows adds it, even if no value needs it.
+		if f.Name != lakeformat.ColRescued { // Widening stored rows adds it, even if no value needs it.
 			lines = append(lines, f.Name+": "+f.Type.String())
 		}
 	}
@@ -320,7 +320,7 @@ func TestContinuedStructIsCopiedAsAStruct(t *testing.T) {
 	for _, settings := range []string{"columns.mask=user.n", "columns.types=user.n:string"} {
 		text := strings.Join(r.compare(settings, 1<<20).lines, "\n")
 		isStruct := strings.Contains(text, "user: struct<n: string, at: timestamp>") && strings.Contains(text, `user={"n":"`)
-		if !isStruct || strings.Contains(text, "user.n") || strings.Contains(text, colname.ColRescued) {
+		if !isStruct || strings.Contains(text, "user.n") || strings.Contains(text, lakeformat.ColRescued) {
 			t.Errorf("%s: the table ends with\n%s", settings, text[len(text)-600:])
 		}
 	}

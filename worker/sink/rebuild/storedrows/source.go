@@ -21,10 +21,10 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/colname"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table"
@@ -134,10 +134,10 @@ func (s *Source) partitionName(topic string, partition int32) string {
 
 // wanted returns the condition that skips the rows which are certainly not copied, or nil.
 func (s *Source) wanted() rows.Predicate {
-	if s.InBronze != nil || s.Table.Schema().Index(colname.ColEventID) < 0 {
+	if s.InBronze != nil || s.Table.Schema().Index(lakeformat.ColEventID) < 0 {
 		return nil
 	}
-	return rows.Term{Column: colname.ColEventID, Op: rows.IsNull}
+	return rows.Term{Column: lakeformat.ColEventID, Op: rows.IsNull}
 }
 
 // mayBeMasked returns the columns that some rows of a group may have as hashes, although its recipe does not mask them.
@@ -255,7 +255,13 @@ func (s *Source) findsGroup(ctx context.Context, isWanted func(group int) bool) 
 
 // groupsIn returns the groups of the rows that are copied from a file.
 func (s *Source) groupsIn(ctx context.Context, f *delta.Add) (groups []int, err error) {
-	o := rows.Options{Columns: []string{colname.ColEventID, colname.ColTimestamp}, Files: []*delta.Add{f}, Where: s.wanted(), Reuse: true}
+	o := rows.Options{
+		Columns: []string{lakeformat.ColEventID, lakeformat.ColTimestamp},
+		Files:   []*delta.Add{f},
+		Where:   s.wanted(),
+		Reuse:   true,
+	}
+
 	for batch, err := range rows.Scan(ctx, s.Table, o) {
 		if err != nil {
 			return nil, err

@@ -1,32 +1,24 @@
-// Package continued describes the other writer's table that a silver table continues (silver.continue).
-//
-// At the switch, Sluice copies that table's files, and then reads Kafka from where the old writer has stopped. The new table *inherits* the
-// old one's partitions, generated columns and sort order.
-package continued
+package lakeformat
 
 import (
 	"encoding/json"
 	"fmt"
 	"time"
-
-	"sluice.io/sluice/internal/lakeformat"
 )
 
-// Property is the property of the silver table that holds its Origin. It is set by the commit that creates the table, and never changes.
-// A rebuild keeps all properties that begin with this name.
-const Property = lakeformat.PropContinued
+// This file describes the other writer's table that a silver table continues (silver.continue).
+//
+// At the switch, Sluice copies that table's files, and then reads Kafka from where the old writer has stopped. The new table *inherits* the
+// old one's partitions, generated columns and sort order.
 
 // An Origin has the second version only if it needs that. Release 0.7 would ignore what is inherited, and refuses that version.
 const firstVersion, inheritingVersion = 1, 2
 
-// TimeOfDay is the key of field metadata that marks a text column which had Iceberg's type time.
-const TimeOfDay = lakeformat.ColumnTimeOfDay
-
 // FormatTimeOfDay returns the text in such a column for some microseconds since midnight.
 func FormatTimeOfDay(us int64) string { return time.UnixMicro(us).UTC().Format("15:04:05.999999") }
 
-// Origin is the old table, as it was at the switch.
-type Origin struct {
+// Takeover is the old table, as it was at the switch.
+type Takeover struct {
 	Version int `json:"version"`
 	// Directory is the URL of the directory with the original files, with the parameters that open it. It is empty if there were none.
 	Directory string `json:"directory,omitempty"`
@@ -40,19 +32,19 @@ type Origin struct {
 	// Tables are the paths of all silver tables that take part in the switch. Kafka is read once all of them exist.
 	Tables []string `json:"tables"`
 	// Topics says where the old writer has stopped.
-	Topics    map[string]Topic `json:"topics,omitempty"`
-	Inherited Inherited        `json:"inherited,omitzero"`
+	Topics    map[string]TakeoverTopic `json:"topics,omitempty"`
+	Inherited Inherited                `json:"inherited,omitzero"`
 }
 
-// Topic has the next offset of each partition from which the old writer has read.
-type Topic struct {
+// TakeoverTopic has the next offset of each partition from which the old writer has read.
+type TakeoverTopic struct {
 	// ID is Kafka's ID of the topic, or empty. The offsets do not apply to another topic of the same name.
 	ID      string          `json:"id,omitempty"`
 	Offsets map[int32]int64 `json:"offsets"`
 }
 
 // Encode returns the value of Property.
-func (o Origin) Encode() string {
+func (o Takeover) Encode() string {
 	o.Version = firstVersion
 	if !o.Inherited.IsZero() {
 		o.Version = inheritingVersion
@@ -62,19 +54,19 @@ func (o Origin) Encode() string {
 	return string(text)
 }
 
-// Of returns the Origin in the properties of a table, or nil if it continues no other table.
-func Of(properties map[string]string) (*Origin, error) {
-	text, ok := properties[Property]
+// TakeoverOf returns the Origin in the properties of a table, or nil if it continues no other table.
+func TakeoverOf(properties map[string]string) (*Takeover, error) {
+	text, ok := properties[PropContinued]
 	if !ok {
 		return nil, nil
 	}
 
-	var o Origin
+	var o Takeover
 	if err := json.Unmarshal([]byte(text), &o); err != nil {
-		return nil, fmt.Errorf("the table property %s is damaged: %w", Property, err)
+		return nil, fmt.Errorf("the table property %s is damaged: %w", PropContinued, err)
 	}
 	if o.Version != firstVersion && o.Version != inheritingVersion {
-		return nil, fmt.Errorf("the table property %s was written by a newer release: upgrade this node", Property)
+		return nil, fmt.Errorf("the table property %s was written by a newer release: upgrade this node", PropContinued)
 	}
 	return &o, nil
 }

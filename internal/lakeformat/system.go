@@ -1,4 +1,4 @@
-package colname
+package lakeformat
 
 // The columns that silver adds to those of the source.
 const (

@@ -1,4 +1,4 @@
-package continued
+package lakeformat
 
 import (
 	"testing"
@@ -8,6 +8,6 @@ import (
 
 // Tables have this mark and such values, so they must not change.
 func TestStoredTimeOfDay(t *testing.T) {
-	expect.Equal(t, TimeOfDay, "sluice.time-of-day")
+	expect.Equal(t, ColumnTimeOfDay, "sluice.time-of-day")
 	expect.Equal(t, FormatTimeOfDay(3_723_500_000), "01:02:03.5")
 }

@@ -1,4 +1,4 @@
-package encodings
+package lakeformat
 
 import (
 	"maps"
@@ -7,16 +7,16 @@ import (
 
 // Tables keep these tags forever.
 func TestStoredTags(t *testing.T) {
-	for value, want := range map[string]Class{"plain": Plain, "compact": Compact} {
+	for value, want := range map[string]Encodings{"plain": PlainEncodings, "compact": CompactEncodings} {
 		stored := map[string]string{"sluice.encodings": value}
-		got, found := Tagged(stored)
+		got, found := TaggedEncodings(stored)
 		if got != want || !found || !maps.Equal(want.Tags(), stored) {
 			t.Errorf("%s is read as %v (found: %v), and written as %v", value, got, found, want.Tags())
 		}
 	}
 
-	for _, tags := range []map[string]string{nil, Misread.Tags(), {"sluice.encodings": "newer"}} {
-		if got, found := Tagged(tags); got == Plain || found {
+	for _, tags := range []map[string]string{nil, MisreadEncodings.Tags(), {"sluice.encodings": "newer"}} {
+		if got, found := TaggedEncodings(tags); got == PlainEncodings || found {
 			t.Errorf("%v is read as %v (found: %v)", tags, got, found)
 		}
 	}
@@ -24,10 +24,10 @@ func TestStoredTags(t *testing.T) {
 
 func TestStoredTagOfFilters(t *testing.T) {
 	stored := map[string]string{"sluice.encodings": "plain", "sluice.filters": "1"}
-	if written := Plain.TagsWithKeys([]string{"id"}); !maps.Equal(written, stored) || !HasSafeFilters(stored) {
+	if written := PlainEncodings.TagsWithKeys([]string{"id"}); !maps.Equal(written, stored) || !HasSafeFilters(stored) {
 		t.Errorf("a file with a key has the tags %v", written)
 	}
-	if written := Plain.TagsWithKeys(nil); !maps.Equal(written, Plain.Tags()) || HasSafeFilters(written) {
+	if written := PlainEncodings.TagsWithKeys(nil); !maps.Equal(written, PlainEncodings.Tags()) || HasSafeFilters(written) {
 		t.Errorf("a file without a key has the tags %v", written)
 	}
 }

@@ -1,11 +1,11 @@
-package docid_test
+package lakeformat_test
 
 import (
 	"encoding/base64"
 	"encoding/json"
 	"testing"
 
-	"sluice.io/sluice/internal/docid"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -14,7 +14,8 @@ const hex = "65f2c0de5e1b2c0001a7d3f4"
 // Tables store these forms and texts, so they must stay as they are.
 func TestStoredTexts(t *testing.T) {
 	forms := [3]string{"id:other", "id:text", "id:hex"}
-	if got := [3]string{docid.Form(hex), docid.Form(`"7"`), docid.Form(`"` + hex + `"`)}; got != forms {
+	if got := [3]string{lakeformat.DocumentIDForm(hex), lakeformat.DocumentIDForm(`"7"`),
+		lakeformat.DocumentIDForm(`"` + hex + `"`)}; got != forms {
 		t.Errorf("the forms are %q", got)
 	}
 
@@ -33,7 +34,7 @@ func TestStoredTexts(t *testing.T) {
 		`{"a":"b"}`:     {`{"a":"b"}`, `{"a":"b"}`, `{"a":"b"}`},
 	} {
 		for i, form := range forms {
-			if got := docid.Stored(strict, form); got != want[i] || !docid.IsForm(form) {
+			if got := lakeformat.StoredDocumentID(strict, form); got != want[i] || !lakeformat.IsDocumentIDForm(form) {
 				t.Errorf("%s in the form %s is %s, want %s", strict, form, got, want[i])
 			}
 		}
@@ -46,18 +47,18 @@ func TestStoredBytes(t *testing.T) {
 		return `{"$binary":{"base64":"` + base64.StdEncoding.EncodeToString([]byte(bytes)) + `","subType":"` + subtype + `"}}`
 	}
 
-	choice := docid.Choice{}
+	choice := lakeformat.DocumentIDChoice{}
 	for _, subtype := range []string{"03", "04"} {
 		form := choice.Form("id:other", uuid(subtype))
 		expect.Equal(t, form, "id:binary-"+subtype)
 		for strict, want := range map[string]string{uuid(subtype): bytes, uuid("00"): uuid("00"), bytes: bytes + " ", hex: hex, "17": "17"} {
-			expect.Equal(t, docid.Stored(strict, form), want)
+			expect.Equal(t, lakeformat.StoredDocumentID(strict, form), want)
 		}
 	}
 
 	expect.Equal(t, choice.Form("id:other", uuid("00")), "id:other")
-	expect.Equal(t, docid.Choice{}.Form("id:other", uuid("04")), "id:other")
-	expect.Equal(t, docid.Choice{AsText: true}.Form("id:other", uuid("04")), "id:uuid-as-text")
+	expect.Equal(t, lakeformat.DocumentIDChoice{}.Form("id:other", uuid("04")), "id:other")
+	expect.Equal(t, lakeformat.DocumentIDChoice{AsText: true}.Form("id:other", uuid("04")), "id:uuid-as-text")
 }
 
 // Any text that an id becomes may itself be the id of another document.
@@ -65,7 +66,7 @@ func TestDifferentIDsStayDifferent(t *testing.T) {
 	for _, form := range []string{"id:other", "id:text", "id:hex"} {
 		ids := []string{"1", "-1", "2.5", "1e+21", hex, "123456789012345678901234", "true", "false", "null", "{}", `{"a":1}`, `"a"`, `""`}
 		for i := 0; i < 200; i++ {
-			for _, text := range []string{ids[i], docid.Stored(ids[i], form)} {
+			for _, text := range []string{ids[i], lakeformat.StoredDocumentID(ids[i], form)} {
 				quoted, _ := json.Marshal(text) // A string cannot fail.
 				ids = append(ids, string(quoted))
 			}
@@ -73,7 +74,7 @@ func TestDifferentIDsStayDifferent(t *testing.T) {
 
 		owners := map[string]string{}
 		for _, id := range ids {
-			text := docid.Stored(id, form)
+			text := lakeformat.StoredDocumentID(id, form)
 			if owner, taken := owners[text]; taken && owner != id {
 				t.Fatalf("in the form %s, both %s and %s become %s", form, owner, id, text)
 			}

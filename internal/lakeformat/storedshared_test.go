@@ -1,4 +1,4 @@
-package continued
+package lakeformat
 
 import (
 	"encoding/json"
@@ -10,7 +10,7 @@ import (
 // These bytes are in lakes, so they must stay readable.
 func TestTheStoredOriginOfASharedDirectory(t *testing.T) {
 	const golden = `{"version":1,"directory":"file:///old","shared":true}`
-	var stored Origin
+	var stored Takeover
 	expect.NoError(t, json.Unmarshal([]byte(golden), &stored))
-	expect.Equal(t, stored, Origin{Version: 1, Directory: "file:///old", IsShared: true})
+	expect.Equal(t, stored, Takeover{Version: 1, Directory: "file:///old", IsShared: true})
 }

@@ -1,5 +1,4 @@
-// Package colname turns any name into one that a column of a Delta table without column mapping may have, and back.
-package colname
+package lakeformat
 
 import (
 	"fmt"
@@ -8,21 +7,23 @@ import (
 	"unicode/utf8"
 )
 
-// Allowed reports whether a name has none of the characters that Delta forbids.
-func Allowed(name string) bool { return !strings.ContainsFunc(name, forbidden) }
+// This file turns any name into one that a column of a Delta table without column mapping may have, and back.
 
-// Escape writes the forbidden characters of a name as _xHHHH_, which is the code point in four or more upper-case hex digits, as in XML
-// names. It does the same with the leading underscore of a reserved name, and of anything that looks like such an escape.
-func Escape(name string, reserved bool) string {
-	if name != "" && !reserved && Allowed(name) && Unescape(name) == name {
+// IsColumnName reports whether a name has none of the characters that Delta forbids.
+func IsColumnName(name string) bool { return !strings.ContainsFunc(name, forbidden) }
+
+// EscapeColumn writes the forbidden characters of a name as _xHHHH_, which is the code point in four or more upper-case hex digits, as in
+// XML names. It does the same with the leading underscore of a reserved name, and of anything that looks like such an escape.
+func EscapeColumn(name string, reserved bool) string {
+	if name != "" && !reserved && IsColumnName(name) && UnescapeColumn(name) == name {
 		return name
 	}
-	return EscapeStrictly(name, reserved)
+	return EscapeColumnStrictly(name, reserved)
 }
 
-// EscapeStrictly is like Escape, but also changes a name that merely contains _x_. Tables from before release 0.9 have such columns, as in
-// http_x005F_x_forwarded_for.
-func EscapeStrictly(name string, reserved bool) string {
+// EscapeColumnStrictly is like Escape, but also changes a name that merely contains _x_. Tables from before release 0.9 have such columns,
+// as in http_x005F_x_forwarded_for.
+func EscapeColumnStrictly(name string, reserved bool) string {
 	if name == "" {
 		return "_x_"
 	}
@@ -47,8 +48,8 @@ func EscapeStrictly(name string, reserved bool) string {
 	return b.String()
 }
 
-// Unescape is the inverse of Escape and EscapeStrictly.
-func Unescape(col string) string {
+// UnescapeColumn is the inverse of Escape and EscapeColumnStrictly.
+func UnescapeColumn(col string) string {
 	if !strings.Contains(col, "_x") {
 		return col
 	}

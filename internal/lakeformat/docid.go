@@ -1,4 +1,12 @@
-// Package docid defines how a table stores the _id of a MongoDB document.
+package lakeformat
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+)
+
+// This file defines how a table stores the _id of a MongoDB document.
 //
 // Decoders return an id in its strict form: an ObjectId is 24 hex digits, and anything else is relaxed extended JSON. A string has its
 // quotes there, because the string "1" and the number 1 are different ids. That form does not join with the fields that refer to a
@@ -6,13 +14,6 @@
 // number or an ObjectId, only one of the two can be bare: the type of the table's first id decides which.
 //
 // The forms are stored in tables, and must never change.
-package docid
-
-import (
-	"encoding/base64"
-	"encoding/json"
-	"strings"
-)
 
 // The forms of a column _id.
 const (
@@ -33,16 +34,16 @@ const (
 
 const uuidSize = 16
 
-// IsForm reports whether the form of a column is one of an _id.
-func IsForm(form string) bool {
-	return form == formOther || form == formText || form == formHex || form == formChosen || IsBinary(form)
+// IsDocumentIDForm reports whether the form of a column is one of an _id.
+func IsDocumentIDForm(form string) bool {
+	return form == formOther || form == formText || form == formHex || form == formChosen || IsBinaryDocumentID(form)
 }
 
-// IsBinary reports whether a form is that of a binary column.
-func IsBinary(form string) bool { return form == formUUID || form == formLegacyUUID }
+// IsBinaryDocumentID reports whether a form is that of a binary column.
+func IsBinaryDocumentID(form string) bool { return form == formUUID || form == formLegacyUUID }
 
-// Choice is what decides the form of a new column besides its first id.
-type Choice struct {
+// DocumentIDChoice is what decides the form of a new column besides its first id.
+type DocumentIDChoice struct {
 	// Replaced is the form in the table that is rebuilt, or empty. It stays unless AsText has changed.
 	Replaced string
 	// AsText is set by silver.mongo.types=native-text-ids.
@@ -50,8 +51,8 @@ type Choice struct {
 }
 
 // Form returns the form for a table whose first id is strict. usual is what the function Form has returned for that id.
-func (c Choice) Form(usual, strict string) string {
-	if IsForm(c.Replaced) && c.AsText == (c.Replaced == formChosen) {
+func (c DocumentIDChoice) Form(usual, strict string) string {
+	if IsDocumentIDForm(c.Replaced) && c.AsText == (c.Replaced == formChosen) {
 		return c.Replaced
 	}
 
@@ -87,8 +88,8 @@ func storedBytes(strict, form string) string {
 	return strict
 }
 
-// Form returns the form for a table whose first id is strict.
-func Form(strict string) string {
+// DocumentIDForm returns the form for a table whose first id is strict.
+func DocumentIDForm(strict string) string {
 	text, isString := unquote(strict)
 	switch {
 	case !isString:
@@ -99,9 +100,9 @@ func Form(strict string) string {
 	return formText
 }
 
-// Stored returns the text or the bytes that a column of the given form has for an id in its strict form.
-func Stored(strict, form string) string {
-	if IsBinary(form) {
+// StoredDocumentID returns the text or the bytes that a column of the given form has for an id in its strict form.
+func StoredDocumentID(strict, form string) string {
+	if IsBinaryDocumentID(form) {
 		return storedBytes(strict, form)
 	}
 	if form == formChosen {
