@@ -42,10 +42,10 @@ func (d directory) label() label { return label{d.setting, cmp.Or(d.reference, d
 type diskWatch struct {
 	o     *Options
 	lakes func(context.Context, cluster.Connector) []directory
-	usage func(dir string) (resource.Usage, bool)
+	usage func(dir string) (resource.DiskUsage, bool)
 
 	known    map[string]connectorLakes // by connector; only check uses it
-	measured atomic.Pointer[map[label]resource.Usage]
+	measured atomic.Pointer[map[label]resource.DiskUsage]
 }
 
 // connectorLakes are the local lakes of a version of a connector's configuration.
@@ -55,9 +55,9 @@ type connectorLakes struct {
 }
 
 // diskUsage measures the disk of a directory, after the row cache has freed the space that other files need.
-func (r *Runtime) diskUsage(dir string) (resource.Usage, bool) {
+func (r *Runtime) diskUsage(dir string) (resource.DiskUsage, bool) {
 	r.sinks.RowCache.GiveWay()
-	return resource.Of(dir)
+	return resource.DiskUsageOf(dir)
 }
 
 func (w *diskWatch) run(ctx context.Context) {
@@ -82,8 +82,8 @@ func (w *diskWatch) check(ctx context.Context, connectors []cluster.Connector, m
 		runsHere[a.Task.ID.Connector] = true
 	}
 
-	measured := map[label]resource.Usage{}
-	measure := func(d directory) resource.Usage {
+	measured := map[label]resource.DiskUsage{}
+	measure := func(d directory) resource.DiskUsage {
 		if _, done := measured[d.label()]; !done && d.path != "" {
 			if u, ok := w.usage(d.path); ok {
 				measured[d.label()] = u
@@ -127,7 +127,7 @@ func (w *diskWatch) isOwn(k notice.Key) bool {
 }
 
 // notice returns the notice about a directory. It contains no amounts, since the whole cluster agrees on each change of its text.
-func (w *diskWatch) notice(d directory, u resource.Usage) notice.Notice {
+func (w *diskWatch) notice(d directory, u resource.DiskUsage) notice.Notice {
 	resource, inspect := "space", "-h"
 	if !u.LowOnBytes() {
 		resource, inspect = "inodes", "-i"
@@ -191,13 +191,13 @@ func (r *Runtime) localLakes(ctx context.Context, c cluster.Connector) (lakes []
 // diskMetrics are the metrics of each directory.
 var diskMetrics = []struct {
 	desc  *prometheus.Desc
-	value func(resource.Usage) uint64
+	value func(resource.DiskUsage) uint64
 }{
-	{diskDesc("sluice_directory_free_bytes", "Free space"), func(u resource.Usage) uint64 { return u.FreeBytes }},
-	{diskDesc("sluice_directory_size_bytes", "Total space"), func(u resource.Usage) uint64 { return u.Bytes }},
-	{diskDesc("sluice_directory_free_inodes", "Free inodes"), func(u resource.Usage) uint64 { return u.FreeInodes }},
-	{diskDesc("sluice_directory_inodes", "Total inodes (0: no limit)"), func(u resource.Usage) uint64 { return u.Inodes }},
-	{diskDesc("sluice_directory_nearly_full", "1 if space or inodes are running out"), func(u resource.Usage) uint64 {
+	{diskDesc("sluice_directory_free_bytes", "Free space"), func(u resource.DiskUsage) uint64 { return u.FreeBytes }},
+	{diskDesc("sluice_directory_size_bytes", "Total space"), func(u resource.DiskUsage) uint64 { return u.Bytes }},
+	{diskDesc("sluice_directory_free_inodes", "Free inodes"), func(u resource.DiskUsage) uint64 { return u.FreeInodes }},
+	{diskDesc("sluice_directory_inodes", "Total inodes (0: no limit)"), func(u resource.DiskUsage) uint64 { return u.Inodes }},
+	{diskDesc("sluice_directory_nearly_full", "1 if space or inodes are running out"), func(u resource.DiskUsage) uint64 {
 		if u.NearlyFull() {
 			return 1
 		}

@@ -18,13 +18,13 @@ func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 	t.Parallel()
 	var board notice.List
 	board.Raise(notice.Notice{Key: notice.Key{Kind: kindDiskFull, Subject: "data.dir of other"}, Text: "of another node"})
-	disks := map[string]resource.Usage{}
+	disks := map[string]resource.DiskUsage{}
 	w := &diskWatch{
 		o: &Options{Node: "a", DataDir: "/data", Notices: func(string, uint64) notice.Board { return &board }},
 		lakes: func(context.Context, cluster.Connector) []directory {
 			return []directory{{setting: "lake.url", path: "/lake"}}
 		},
-		usage: func(dir string) (resource.Usage, bool) { return disks[dir], true },
+		usage: func(dir string) (resource.DiskUsage, bool) { return disks[dir], true },
 	}
 
 	mine := []cluster.Assignment{{Task: cluster.Task{ID: cluster.TaskID{Connector: "shop"}}}}
@@ -43,10 +43,10 @@ func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 		}
 	}
 
-	disks["/lake"] = resource.Usage{FreeBytes: 50 << 30, Bytes: 1000 << 30}
+	disks["/lake"] = resource.DiskUsage{FreeBytes: 50 << 30, Bytes: 1000 << 30}
 	expect(mine, "another node")
-	disks["/lake"] = resource.Usage{FreeBytes: 1 << 20, Bytes: 1000 << 30}
-	disks["/data"] = resource.Usage{FreeInodes: 10, Inodes: 1000}
+	disks["/lake"] = resource.DiskUsage{FreeBytes: 1 << 20, Bytes: 1000 << 30}
+	disks["/data"] = resource.DiskUsage{FreeInodes: 10, Inodes: 1000}
 	expect(mine, "(/data) on node a is running out of inodes", "another node", "(/lake) on node a is running out of space")
 	delete(disks, "/data")
 	expect(mine, "another node", "/lake")
@@ -71,7 +71,7 @@ func TestDiskOfALakeDoesNotShowAResolvedReference(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	full := func(string) (resource.Usage, bool) { return resource.Usage{FreeBytes: 1, Bytes: 1 << 40}, true }
+	full := func(string) (resource.DiskUsage, bool) { return resource.DiskUsage{FreeBytes: 1, Bytes: 1 << 40}, true }
 	w := &diskWatch{o: &rt.opts, lakes: rt.localLakes, usage: full}
 	sink := cluster.Connector{
 		Name: "shop",

@@ -15,11 +15,11 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/controlround"
-	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/internal/sys/spill"
 	"sluice.io/sluice/internal/text/redact"
 	"sluice.io/sluice/worker/class"
@@ -138,7 +138,7 @@ func New(opts Options) (*Runtime, error) {
 		starts:     controlround.NewGate(controlround.ProcessorsAreBusy),
 		tasks:      map[cluster.TaskID]*taskState{},
 		goldMemory: spill.NewBudget(memshare.Gold.Of(opts.MemoryLimit)),
-		goldCores:  timeshare.NewPool(cores.Count() / 2),
+		goldCores:  timeshare.NewPool(resource.Cores() / 2),
 		tenure:     newTenure(opts.Ownership),
 	}
 

@@ -50,7 +50,7 @@ func (m *DiskMeter) Read(ctx context.Context, dir string, now time.Time) Disk {
 		m.next = now.Add(max(shortestRest, walkRest*time.Since(began)))
 	}
 
-	usage, _ := resource.Of(dir) // It is zero if the system does not report it.
+	usage, _ := resource.DiskUsageOf(dir) // It is zero if the system does not report it.
 	m.last.Bytes = usage.Bytes
 	m.last.FreeBytes = usage.FreeBytes
 	m.last.NearlyFull = usage.NearlyFull()

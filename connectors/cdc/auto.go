@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/internal/recordkey"
 )
 
 // Auto decodes each record by the format that Detect returns for it, so the meaning of a record does not depend on the
@@ -107,7 +107,7 @@ func (a *Auto) whyNoRow(rec *connectors.Record, err error) string {
 		why := fmt.Sprintf("the value has no column %q, which is listed in silver.keys. If the record is a change event in a format that was "+
 			"not detected, set cdc.format", column)
 		if key := keyText(rec); key != "" && !isText(key) {
-			why += "; the record's key may have the column: " + recordkey.Advice(rec.Key)
+			why += "; the record's key may have the column: " + props.KeyConverterAdvice(rec.Key)
 		}
 		return why
 	}

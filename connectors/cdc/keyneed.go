@@ -5,10 +5,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/connectors/internal/destination"
-	"sluice.io/sluice/internal/recordkey"
-	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/text/spelling"
 )
 
@@ -27,7 +26,7 @@ type keyNeed struct {
 // it needs the key. The key of an outbox record is data, and so is that of an appended event if it becomes a column.
 func keyNeedOf(format string, o Options) keyNeed {
 	if format == config.AppendFormat || format == destination.UpsertFormat {
-		return keyNeed{always: recordmeta.HasKey(o.Config[config.AppendMetadataKey])}
+		return keyNeed{always: props.MetadataHasKey(o.Config[config.AppendMetadataKey])}
 	}
 	columns := o.KeyColumns()
 	return keyNeed{columns: columns, derived: derived.Of(o.Config), always: format == "outbox" || (format != "generic" && len(columns) == 0)}
@@ -37,7 +36,7 @@ func keyNeedOf(format string, o Options) keyNeed {
 func (n keyNeed) spares(changes []connectors.Change, key []byte) bool {
 	return !slices.ContainsFunc(changes, func(c connectors.Change) bool {
 		if c.Kind == connectors.Tombstone { // only the table knows whether it follows the delete of its row
-			return !c.Key.IsZero() && !recordkey.MayBeInteger(key)
+			return !c.Key.IsZero() && !props.KeyMayBeInteger(key)
 		}
 
 		row := c.After
@@ -55,6 +54,6 @@ func advised(e *connectors.DecodeError, key []byte) error {
 	return &connectors.DecodeError{
 		Class:  e.Class,
 		Err:    e.Err,
-		Reason: "the record's key is needed and cannot be read (" + recordkey.Advice(key) + "): " + e.Reason,
+		Reason: "the record's key is needed and cannot be read (" + props.KeyConverterAdvice(key) + "): " + e.Reason,
 	}
 }

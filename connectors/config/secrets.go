@@ -11,12 +11,12 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"sluice.io/sluice/internal/secretref"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/text/textfile"
 )
 
 // reference matches a reference to a secret.
-var reference = secretref.Pattern
+var reference = props.SecretReference
 
 // Secrets limits what ${env:VAR}, ${file:path:key} and ${directory:path:file} may read. The zero value allows
 // everything.

@@ -14,7 +14,7 @@ func tablePropertiesDoc(tables string) string {
 }
 
 func tableProperties(v value) string {
-	if _, err := props.Parse(v.text); err != nil {
+	if _, err := props.ParseTableProperties(v.text); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -22,6 +22,6 @@ func tableProperties(v value) string {
 
 // TableProperties returns the entries of table.properties.
 func (g *Gold) TableProperties() map[string]string {
-	props, _ := props.Parse(g.tableProperties) // it has been checked
+	props, _ := props.ParseTableProperties(g.tableProperties) // it has been checked
 	return props
 }

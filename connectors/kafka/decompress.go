@@ -13,7 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
-	"sluice.io/sluice/internal/cores"
+	"sluice.io/sluice/internal/sys/resource"
 )
 
 // compression is the codec in the attributes of a batch.
@@ -40,7 +40,7 @@ var (
 	lz4Readers  = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
 	gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}
 	zstdReader  = sync.OnceValues(func() (*zstd.Decoder, error) {
-		return zstd.NewReader(nil, zstd.WithDecoderConcurrency(min(cores.Count(), maxZstdDecoders)), zstd.WithDecoderMaxMemory(maxUnpacked),
+		return zstd.NewReader(nil, zstd.WithDecoderConcurrency(min(resource.Cores(), maxZstdDecoders)), zstd.WithDecoderMaxMemory(maxUnpacked),
 			zstd.WithDecodeAllCapLimit(true))
 	})
 )

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/fieldpath"
 )
 
 // The period day(at) adds the column at_day. An event may have a field of that name too. The column must hold the period, or readers would
@@ -36,9 +36,9 @@ func findOriginals(config map[string]string, old, withPeriods *connectors.Shape,
 			continue
 		}
 
-		name := fieldpath.Original(old.Names[i])
+		name := props.OriginalPath(old.Names[i])
 		for o.shape.Index(name) >= 0 {
-			name = fieldpath.Original(name)
+			name = props.OriginalPath(name)
 		}
 
 		take(o.shape, old, i, name)

@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/internal/destination"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -178,11 +178,11 @@ func TestWhatBecomesOfAStoredRow(t *testing.T) {
 func TestAStoredRowHasOnlyTheMetadataOfItsRecord(t *testing.T) {
 	t.Parallel()
 
-	expect.Equal(t, partOf(&connectors.Record{Offset: -1}, recordmeta.Partition), connectors.NullValue())
-	expect.Equal(t, partOf(&connectors.Record{TimestampMs: -1}, recordmeta.Timestamp), connectors.NullValue())
+	expect.Equal(t, partOf(&connectors.Record{Offset: -1}, props.MetadataPartition), connectors.NullValue())
+	expect.Equal(t, partOf(&connectors.Record{TimestampMs: -1}, props.MetadataTimestamp), connectors.NullValue())
 
 	for _, ms := range []int64{0, 7} {
-		expect.Equal(t, partOf(&connectors.Record{TimestampMs: ms}, recordmeta.Timestamp), connectors.Int(schema.Timestamp, ms*1000))
+		expect.Equal(t, partOf(&connectors.Record{TimestampMs: ms}, props.MetadataTimestamp), connectors.Int(schema.Timestamp, ms*1000))
 	}
 }
 

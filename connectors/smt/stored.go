@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/internal/derived"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
-	"sluice.io/sluice/internal/recordmeta"
 )
 
 // A rebuild without bronze applies the present configuration to a table's own rows. Their Recipe tells which steps must not run a second
@@ -35,7 +35,7 @@ type Stored struct {
 	// added has the columns that are not from the event.
 	added []string
 	// metadata has the columns of format.append.metadata that are filled.
-	metadata []recordmeta.Column
+	metadata []props.MetadataColumn
 
 	// These cache the shapes, or lists of columns, of the edited rows. found has a 1 for each column that withoutDerived keeps.
 	kept, extended, wrappers, rewrapped variants

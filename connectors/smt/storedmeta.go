@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/recordmeta"
 )
 
 // format.append.metadata adds parts of a record to its row. A rebuild from a table's own rows has no records, but each row still shows the
@@ -15,20 +15,20 @@ import (
 const metadataKey = "format.append.metadata"
 
 // storedParts has the parts of a record that every row shows, with the types of their columns.
-var storedParts = map[recordmeta.Part]schema.Kind{
-	recordmeta.Timestamp: schema.Timestamp,
-	recordmeta.Topic:     schema.String,
-	recordmeta.Partition: schema.Integer,
-	recordmeta.Offset:    schema.Long,
+var storedParts = map[props.MetadataPart]schema.Kind{
+	props.MetadataTimestamp: schema.Timestamp,
+	props.MetadataTopic:     schema.String,
+	props.MetadataPartition: schema.Integer,
+	props.MetadataOffset:    schema.Long,
 }
 
 // metadataBeyond returns the columns of format.append.metadata that r has and another Recipe lacks.
 //
 // A Recipe has the properties with which rows are written, so comparing the old one with the new one gives the added or removed columns.
-func (r Recipe) metadataBeyond(other Recipe) []recordmeta.Column {
-	own, _ := recordmeta.Parse(r.Metadata) // Validation has accepted both.
-	others, _ := recordmeta.Parse(other.Metadata)
-	return slices.DeleteFunc(own, func(c recordmeta.Column) bool { return slices.Contains(others, c) })
+func (r Recipe) metadataBeyond(other Recipe) []props.MetadataColumn {
+	own, _ := props.ParseMetadata(r.Metadata) // Validation has accepted both.
+	others, _ := props.ParseMetadata(other.Metadata)
+	return slices.DeleteFunc(own, func(c props.MetadataColumn) bool { return slices.Contains(others, c) })
 }
 
 // metadataShortfalls returns the new columns of format.append.metadata that only the records could fill.
@@ -71,14 +71,14 @@ func (s *Stored) withMetadata(change *connectors.Change) connectors.Row {
 }
 
 // partOf returns one of the storedParts of a record. A row that no record has brought has a negative offset.
-func partOf(r *connectors.Record, part recordmeta.Part) connectors.Value {
+func partOf(r *connectors.Record, part props.MetadataPart) connectors.Value {
 	switch {
 	case r.Offset < 0:
-	case part == recordmeta.Topic:
+	case part == props.MetadataTopic:
 		return connectors.Text(r.Topic)
-	case part == recordmeta.Partition:
+	case part == props.MetadataPartition:
 		return connectors.Int(schema.Integer, int64(r.Partition))
-	case part == recordmeta.Offset:
+	case part == props.MetadataOffset:
 		// Stored offsets include a base that rises when the topic is recreated. The column shows Kafka's own offset, without it.
 		return connectors.Int(schema.Long, r.Offset-lakeformat.GenerationFloor(r.Offset))
 	case r.TimestampMs >= 0:

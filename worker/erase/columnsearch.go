@@ -10,11 +10,11 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/optimize"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/pgcolumn"
-	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/privacy/bans"
@@ -430,7 +430,7 @@ func (cs *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 
 // addExpiredLayouts uses the columns of the silver table for those of its source tables whose events have all expired.
 func (cs *columnSearch) addExpiredLayouts(ctx context.Context) error {
-	if !cs.found.Expired || strings.HasPrefix(cs.receipt.Column, recordmeta.HeaderPrefix) { // A header is in no layout.
+	if !cs.found.Expired || strings.HasPrefix(cs.receipt.Column, props.HeaderPrefix) { // A header is in no layout.
 		return nil
 	}
 	keys, err := sourceTables(ctx, cs.own)

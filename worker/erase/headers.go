@@ -9,8 +9,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -45,7 +45,7 @@ func (e *headerEvidence) compare(header string, values []string) {
 	e.hasDistinctive = e.hasDistinctive || slices.ContainsFunc(values, isDistinctive)
 }
 
-// headerCopies has the evidence about each header, by its recordmeta.HeaderColumn.
+// headerCopies has the evidence about each header, by its props.HeaderColumn.
 type headerCopies map[string]headerEvidence
 
 // compare adds the evidence in a record.
@@ -59,7 +59,7 @@ func (all headerCopies) compare(r *connectors.Record, changes []connectors.Chang
 	}
 
 	for _, h := range r.Headers {
-		name := recordmeta.HeaderColumn(h.Key)
+		name := props.HeaderColumn(h.Key)
 		if column.IsHeader(h) || (len(all) >= maxHeaders && !has(all, name)) {
 			continue
 		}
@@ -70,13 +70,13 @@ func (all headerCopies) compare(r *connectors.Record, changes []connectors.Chang
 	}
 }
 
-// headerColumns returns the recordmeta.HeaderColumn of each header that a sink stores in silver, by the name of its column there.
+// headerColumns returns the props.HeaderColumn of each header that a sink stores in silver, by the name of its column there.
 func headerColumns(cfg *config.Sink) map[string]string {
 	headers := map[string]string{}
-	columns, _ := recordmeta.Parse(cfg.Raw[config.AppendMetadataKey]) // The configuration is valid.
+	columns, _ := props.ParseMetadata(cfg.Raw[config.AppendMetadataKey]) // The configuration is valid.
 	for _, column := range columns {
-		if column.Part == recordmeta.Header {
-			headers[column.Name] = recordmeta.HeaderColumn(column.Header)
+		if column.Part == props.MetadataHeader {
+			headers[column.Name] = props.HeaderColumn(column.Header)
 		}
 	}
 	return headers

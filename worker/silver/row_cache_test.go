@@ -97,7 +97,7 @@ func newCachedTable(t *testing.T, kind rowReader, size, limit int64) *cachedTabl
 		Limit:      limit,
 		Memory:     64 << 20,
 		IndexBytes: func() int64 { return 0 },
-		Disk:       func() resource.Usage { return resource.Usage{Bytes: 1 << 40, FreeBytes: 1 << 40} },
+		Disk:       func() resource.DiskUsage { return resource.DiskUsage{Bytes: 1 << 40, FreeBytes: 1 << 40} },
 	})
 
 	conf := sinkConfig()

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/cmd/sluice/internal/proplist"
 	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -37,20 +37,20 @@ func hidesOtherValues(old, next map[string]string) bool {
 // configuration. was is the saved connector, and may be nil.
 func (m *Mirror) keepHidden(d declaration, current map[string]string, was *mirrorstate.Connector) {
 	for _, key := range slices.Sorted(maps.Keys(d.hidden)) {
-		given := proplist.Entries(d.hidden[key])
+		given := props.ListEntries(d.hidden[key])
 		var givenBefore []string
 		if was != nil {
-			givenBefore = proplist.Entries(was.Hidden[key])
+			givenBefore = props.ListEntries(was.Hidden[key])
 		}
-		stored := proplist.Entries(current[key])
-		hidden := proplist.Without(stored, slices.Concat(given, givenBefore))
+		stored := props.ListEntries(current[key])
+		hidden := props.ListWithout(stored, slices.Concat(given, givenBefore))
 		list := slices.Concat(given, hidden)
 
 		if config.HidingOf(key) == config.HidesOtherColumns {
-			list = proplist.Without(given, proplist.Without(givenBefore, stored))
-			hidden = proplist.Without(given, list)
+			list = props.ListWithout(given, props.ListWithout(givenBefore, stored))
+			hidden = props.ListWithout(given, list)
 			// A narrower pattern may have replaced an entry.
-			list = append(list, proplist.Without(stored, slices.Concat(given, givenBefore))...)
+			list = append(list, props.ListWithout(stored, slices.Concat(given, givenBefore))...)
 			if len(list) == 0 { // an empty list shows everything
 				list = stored
 			}

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/cmd/sluice/internal/proplist"
 	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/apitypes"
 )
 
@@ -77,7 +77,7 @@ func (m *Mirror) keepStored(d declaration, stored map[string]string) {
 
 // selects reports whether an include list matches a name.
 func selects(list, name string) bool {
-	return slices.ContainsFunc(proplist.Entries(list), func(entry string) bool {
+	return slices.ContainsFunc(props.ListEntries(list), func(entry string) bool {
 		pattern, err := capture.Pattern(entry)
 		return err == nil && pattern.MatchString(name)
 	})

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/cmd/sluice/internal/proplist"
 	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore/stores"
 )
@@ -113,8 +113,8 @@ func TestOnlyAStrictTLSModeOutlivesItsURL(t *testing.T) {
 		plain, _, _ := strings.Cut(url, "?")
 		d := testDatabase(t, plain).source(true)
 		declared := slices.Collect(maps.Keys(stored))
-		parameters := proplist.Without(declared, slices.Collect(maps.Keys(d.config)))
-		if kept := proplist.Without(parameters, d.obsolete(stored, declared, nil)); len(parameters) == 0 || (len(kept) > 0) != stays {
+		parameters := props.ListWithout(declared, slices.Collect(maps.Keys(d.config)))
+		if kept := props.ListWithout(parameters, d.obsolete(stored, declared, nil)); len(parameters) == 0 || (len(kept) > 0) != stays {
 			t.Errorf("of the properties %q of %s, a start without them keeps %q", parameters, url, kept)
 		}
 	}

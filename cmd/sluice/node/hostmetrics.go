@@ -23,7 +23,7 @@ func (m hostMetrics) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector. What can't be read has no figure.
 func (m hostMetrics) Collect(out chan<- prometheus.Metric) {
-	if disk, ok := resource.Of(m.s.DataDir); ok {
+	if disk, ok := resource.DiskUsageOf(m.s.DataDir); ok {
 		out <- prometheus.MustNewConstMetric(descDiskFree, prometheus.GaugeValue, float64(disk.FreeBytes))
 		out <- prometheus.MustNewConstMetric(descDiskSize, prometheus.GaugeValue, float64(disk.Bytes))
 	}

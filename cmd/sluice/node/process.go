@@ -8,15 +8,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/internal/sys/resource"
 )
 
 // Prepare configures Go's runtime for a node that may use this much memory, unless the environment does (GOMEMLIMIT,
 // GOGC, GOMAXPROCS). Near the limit the garbage collector works harder, so that the kernel does not kill the process.
 // Threads that wait for the disk do not delay others.
 func Prepare(memory int64) {
-	cores.Spare()
+	resource.AddSpareThreads()
 	if memory > 0 {
 		memshare.LimitUploads(memory)
 	}

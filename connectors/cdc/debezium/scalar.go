@@ -10,8 +10,8 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/recordkey"
 )
 
 // This file handles keys that are not objects: single values (ExtractField$Key), arrays of values, and text that is not
@@ -51,7 +51,8 @@ func (d *Decoder) named(key connectors.Row, rec *connectors.Record, err error) (
 	if err != nil {
 		if d.configuredKey == nil {
 			if e, ok := connectors.IsPoison(err); ok && !isText(js.Text(rec.Key)) {
-				e.Reason += "; " + recordkey.Advice(rec.Key) + "; silver.keys names the columns that identify a row, regardless of the record key"
+				e.Reason += "; " + props.KeyConverterAdvice(rec.Key) +
+					"; silver.keys names the columns that identify a row, regardless of the record key"
 			} else if ok {
 				e.Reason += "; key.converter sets the format of keys (" + config.StringConverter +
 					": text), and silver.keys names the columns that identify a row, regardless of the record key"

@@ -72,9 +72,9 @@ var refused = map[string]string{
 
 var validName = regexp.MustCompile(`^[^\s,=]+$`)
 
-// Parse parses name=value pairs that are separated by commas. A part without = continues the previous value, so that a value can be a
-// list. The error gives the reason for a property that Sluice cannot honor.
-func Parse(text string) (map[string]string, error) {
+// ParseTableProperties parses name=value pairs that are separated by commas. A part without = continues the previous value, so that a value
+// can be a list. The error gives the reason for a property that Sluice cannot honor.
+func ParseTableProperties(text string) (map[string]string, error) {
 	var pairs []string
 	for part := range strings.SplitSeq(text, ",") {
 		switch {
@@ -159,15 +159,16 @@ func AddColumns(list string, names []string) string {
 	return list
 }
 
-// Managed reports whether the connector has set a property in the configuration of a table.
-func Managed(conf map[string]string, name string) bool { return slices.Contains(managed(conf), name) }
+// IsManaged reports whether the connector has set a property in the configuration of a table.
+func IsManaged(conf map[string]string, name string) bool { return slices.Contains(managed(conf), name) }
 
 func managed(conf map[string]string) []string {
 	return strings.FieldsFunc(conf[propManaged], func(r rune) bool { return r == ',' })
 }
 
-// Apply returns the configuration of a table with the connector's properties, and reports whether it differs. It does not change conf.
-func Apply(conf, props map[string]string) (next map[string]string, changed bool) {
+// ApplyTableProperties returns the configuration of a table with the connector's properties, and reports whether it differs. It does not
+// change conf.
+func ApplyTableProperties(conf, props map[string]string) (next map[string]string, changed bool) {
 	if len(props) == 0 && conf[propManaged] == "" {
 		return conf, false
 	}
@@ -186,10 +187,11 @@ func Apply(conf, props map[string]string) (next map[string]string, changed bool)
 	return next, !maps.Equal(next, conf)
 }
 
-// Inherit copies the properties that shape a table's files from the table that it will replace, if they were not set by the connector.
-func Inherit(conf, old map[string]string) {
+// InheritTableProperties copies the properties that shape a table's files from the table that it will replace, if they were not set by the
+// connector.
+func InheritTableProperties(conf, old map[string]string) {
 	for name := range honored {
-		if value, ok := old[name]; ok && !Managed(old, name) {
+		if value, ok := old[name]; ok && !IsManaged(old, name) {
 			conf[name] = value
 		}
 	}
@@ -198,7 +200,7 @@ func Inherit(conf, old map[string]string) {
 
 // resetFormat replaces a format that the connector has set with the default. Without the property, a table would get all encodings.
 func resetFormat(conf, old map[string]string) {
-	if Managed(old, propFormat) {
+	if IsManaged(old, propFormat) {
 		conf[propFormat] = DefaultFormat
 	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestParse(t *testing.T) {
-	got, err := Parse(" delta.parquet.compression.codec = ZSTD, delta.dataSkippingStatsColumns=a,b.c, owner=Ann, Bob,")
+	got, err := ParseTableProperties(" delta.parquet.compression.codec = ZSTD, delta.dataSkippingStatsColumns=a,b.c, owner=Ann, Bob,")
 	const want = "map[delta.dataSkippingStatsColumns:a,b.c delta.parquet.compression.codec:zstd owner:Ann, Bob]"
 	if err != nil || fmt.Sprint(got) != want {
 		t.Errorf("got %v, %v", got, err)
@@ -31,7 +31,7 @@ func TestRefusalsGiveTheReason(t *testing.T) {
 		"DELTA.appendOnly=true":                  "would not honor it",
 		"sluice.keys=[]":                         "reserved",
 	} {
-		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := ParseTableProperties(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want an error with %q", text, err, want)
 		}
 	}
@@ -50,8 +50,8 @@ func TestApplyRemovesOnlyWhatTheConnectorHasSet(t *testing.T) {
 		{"a=3", "map[a:3 sluice.properties:a theirs:1]", true},
 		{"", "map[theirs:1]", true},
 	} {
-		props, _ := Parse(step.text)
-		next, changed := Apply(conf, props)
+		props, _ := ParseTableProperties(step.text)
+		next, changed := ApplyTableProperties(conf, props)
 		if fmt.Sprint(next) != step.want || changed != step.changed {
 			t.Fatalf("%q: got %v, %v; want %s, %v", step.text, next, changed, step.want, step.changed)
 		}
@@ -62,11 +62,11 @@ func TestApplyRemovesOnlyWhatTheConnectorHasSet(t *testing.T) {
 func TestOnlyAFormatOfTheConnectorReturnsToTheDefault(t *testing.T) {
 	for managed, want := range map[string]string{"a," + propFormat: DefaultFormat, "a": "2.12.0"} {
 		old := map[string]string{propFormat: "2.12.0", propManaged: managed}
-		applied, _ := Apply(old, nil)
+		applied, _ := ApplyTableProperties(old, nil)
 		expect.Equal(t, applied[propFormat], want, managed)
 
 		rebuilt := map[string]string{}
-		Inherit(rebuilt, old)
+		InheritTableProperties(rebuilt, old)
 		expect.Equal(t, rebuilt[propFormat], want, managed)
 	}
 }

@@ -16,17 +16,17 @@ const (
 	reserveInodes = 100_000
 )
 
-// Usage describes a disk. The zero value is a disk about which nothing is known, and is not nearly full.
-type Usage struct {
+// DiskUsage describes a disk. The zero value is a disk about which nothing is known, and is not nearly full.
+type DiskUsage struct {
 	// FreeBytes is the space that an unprivileged process may use, and Bytes is the size of the disk.
 	FreeBytes, Bytes uint64
 	// FreeInodes is the number of files that can still be created. Inodes is 0 on file systems without a limit, such as Btrfs.
 	FreeInodes, Inodes uint64
 }
 
-// Of returns the usage of the disk that contains a directory, or that will contain it once it is created. ok is false if the
+// DiskUsageOf returns the usage of the disk that contains a directory, or that will contain it once it is created. ok is false if the
 // system does not report it.
-func Of(dir string) (u Usage, ok bool) {
+func DiskUsageOf(dir string) (u DiskUsage, ok bool) {
 	for {
 		u, err := statfs(dir)
 		parent := filepath.Dir(dir)
@@ -37,26 +37,26 @@ func Of(dir string) (u Usage, ok bool) {
 	}
 }
 
-// OfURL is like Of for the URL of a bucket or a table, as their URL methods return it. ok is false for object storage.
-func OfURL(url string) (u Usage, ok bool) {
+// DiskUsageOfURL is like Of for the URL of a bucket or a table, as their URL methods return it. ok is false for object storage.
+func DiskUsageOfURL(url string) (u DiskUsage, ok bool) {
 	dir, local := strings.CutPrefix(url, "file://")
 	if !local {
-		return Usage{}, false
+		return DiskUsage{}, false
 	}
-	return Of(filepath.FromSlash(dir))
+	return DiskUsageOf(filepath.FromSlash(dir))
 }
 
 // NearlyFull reports whether the disk is about to run out of space or of inodes.
-func (u Usage) NearlyFull() bool { return u.LowOnBytes() || u.LowOnInodes() }
+func (u DiskUsage) NearlyFull() bool { return u.LowOnBytes() || u.LowOnInodes() }
 
 // LowOnBytes reports whether the free space is less than both a tenth of the disk and 2 GiB.
-func (u Usage) LowOnBytes() bool { return u.FreeBytes < min(u.Bytes/10, reserveBytes) }
+func (u DiskUsage) LowOnBytes() bool { return u.FreeBytes < min(u.Bytes/10, reserveBytes) }
 
 // LowOnInodes reports whether the free inodes are fewer than both a tenth of all and 100,000.
-func (u Usage) LowOnInodes() bool { return u.FreeInodes < min(u.Inodes/10, reserveInodes) }
+func (u DiskUsage) LowOnInodes() bool { return u.FreeInodes < min(u.Inodes/10, reserveInodes) }
 
 // String describes what is left for a message, such as "812 MiB of 20480 MiB are free". It mentions inodes only if they are low.
-func (u Usage) String() string {
+func (u DiskUsage) String() string {
 	space := fmt.Sprintf("%d MiB of %d MiB", u.FreeBytes>>20, u.Bytes>>20)
 	if u.LowOnInodes() {
 		return fmt.Sprintf("%d of %d inodes and %s are free", u.FreeInodes, u.Inodes, space)

@@ -4,4 +4,4 @@ package resource
 
 import "errors"
 
-func statfs(string) (Usage, error) { return Usage{}, errors.ErrUnsupported }
+func statfs(string) (DiskUsage, error) { return DiskUsage{}, errors.ErrUnsupported }

@@ -4,11 +4,11 @@ package resource
 
 import "syscall"
 
-func statfs(path string) (Usage, error) {
+func statfs(path string) (DiskUsage, error) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(path, &s); err != nil {
-		return Usage{}, err
+		return DiskUsage{}, err
 	}
 	block := uint64(s.Bsize)
-	return Usage{FreeBytes: s.Bavail * block, Bytes: s.Blocks * block, FreeInodes: s.Ffree, Inodes: s.Files}, nil
+	return DiskUsage{FreeBytes: s.Bavail * block, Bytes: s.Blocks * block, FreeInodes: s.Ffree, Inodes: s.Files}, nil
 }

@@ -9,9 +9,9 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/approval"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/secretref"
 	"sluice.io/sluice/internal/text/spelling"
 )
 
@@ -312,7 +312,7 @@ func hidingCommands(sink *config.Sink, h Hold, paths []string) []string {
 	switch salt {
 	case sink.Raw[config.SaltKey]:
 		return slices.Compact([]string{hidingCommand(sink, paths), label + ": " + command})
-	case strings.Join(secretref.In(salt), ""): // It has no secret text.
+	case strings.Join(props.SecretReferencesIn(salt), ""): // It has no secret text.
 		return []string{label + ": " + command + " " + notice.Command(saltKey+"="+salt)}
 	}
 	return []string{label + ", fill in the salt of " + h.Origin + ": " + command + " " + notice.Command(saltKey+"="+SaltPlaceholder)}

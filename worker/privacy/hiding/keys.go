@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/fieldpath"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/spelling"
 )
@@ -14,7 +14,7 @@ import (
 func (p Policy) FieldCover(path string) Cover {
 	names := []string{path}
 	for _, t := range p.sink.Transforms {
-		names = fieldpath.After([]fieldpath.Step{{Class: t.Class, Options: t.Options}}, names)
+		names = props.PathsAfter([]props.PathStep{{Class: t.Class, Options: t.Options}}, names)
 	}
 	names = withNewNames(p.sink, names)
 

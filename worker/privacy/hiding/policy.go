@@ -8,8 +8,8 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/approval"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/smt"
-	"sluice.io/sluice/internal/fieldpath"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/privacy/succession"
 )
@@ -36,7 +36,7 @@ func ListsOf(sink *config.Sink) Lists {
 func withOriginals(sink *config.Sink, names []string) []string {
 	for _, column := range sink.SilverPartitionBy {
 		if spelling.Index(names, column) >= 0 && !slices.Contains(sink.PartitionEntries(), column) {
-			names = append(slices.Clip(names), fieldpath.Original(column))
+			names = append(slices.Clip(names), props.OriginalPath(column))
 		}
 	}
 	return names

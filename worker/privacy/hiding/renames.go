@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/fieldpath"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/spelling"
 )
@@ -51,20 +51,20 @@ func NeverStoredIn(sink *config.Sink, topic string) []string {
 
 // InRecords returns some names of columns, and the paths that they may have in the records of a topic, or of any if that is empty.
 func InRecords(sink *config.Sink, topic string, names ...string) []string {
-	var steps []fieldpath.Step
+	var steps []props.PathStep
 	for i, t := range sink.Transforms {
 		if topic == "" || t.Options["renames"] != "" || slices.ContainsFunc(sink.Transforms[:i], isRouter) || mayApply(sink, t, topic) {
-			steps = append(steps, fieldpath.Step{Class: t.Class, Options: t.Options})
+			steps = append(steps, props.PathStep{Class: t.Class, Options: t.Options})
 		}
 	}
 
 	for _, r := range Renames(sink) {
 		if r.KeepsAlias {
-			steps = append(steps, fieldpath.Step{Options: map[string]string{"renames": r.From + ":" + r.To}})
+			steps = append(steps, props.PathStep{Options: map[string]string{"renames": r.From + ":" + r.To}})
 		}
 	}
 
-	paths := fieldpath.Before(steps, withNewNames(sink, names))
+	paths := props.PathsBefore(steps, withNewNames(sink, names))
 	return WithOldImages(Wrappers(sink), paths)
 }
 
@@ -115,13 +115,13 @@ func emptied(sink *config.Sink) []string {
 		return nil
 	}
 
-	var steps []fieldpath.Step
+	var steps []props.PathStep
 	for _, t := range sink.Transforms {
 		if t.Predicate == "" {
-			steps = append(steps, fieldpath.Step{Class: t.Class, Options: t.Options})
+			steps = append(steps, props.PathStep{Class: t.Class, Options: t.Options})
 		}
 	}
-	return fieldpath.After(steps, sink.BronzeColumnsExclude)
+	return props.PathsAfter(steps, sink.BronzeColumnsExclude)
 }
 
 // FoundPrefix is followed by a topic in the key of the object that shows that a name in a property has matched there. It does not depend

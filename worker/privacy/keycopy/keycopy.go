@@ -19,8 +19,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/recordmeta"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/privacy/scrub"
@@ -149,10 +149,10 @@ func (d *Detector) isCopy(topic, field, value string, isInKey bool) bool {
 
 // sourceFields returns the texts of a row's fields by their paths, without the columns that Sluice makes of the record.
 func (d *Detector) sourceFields(row connectors.Row) map[string]string {
-	metadata, _ := recordmeta.Parse(d.sink.Raw[config.AppendMetadataKey]) // The configuration is valid.
+	metadata, _ := props.ParseMetadata(d.sink.Raw[config.AppendMetadataKey]) // The configuration is valid.
 	fields := map[string]string{}
 	for path, text := range fieldsOf(row) {
-		isMetadata := slices.ContainsFunc(metadata, func(c recordmeta.Column) bool { return spelling.Covers([]string{c.Name}, path) })
+		isMetadata := slices.ContainsFunc(metadata, func(c props.MetadataColumn) bool { return spelling.Covers([]string{c.Name}, path) })
 		if d.plain.OpensEnvelopes() {
 			path = strings.TrimPrefix(strings.TrimPrefix(path, "after."), "data.")
 		}

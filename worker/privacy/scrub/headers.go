@@ -5,14 +5,14 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/lake/columnar"
-	"sluice.io/sluice/internal/recordmeta"
 )
 
 // IsHeader reports whether a header is removed with the column. The header user belongs to the columns user and _kafka_header_user.
 func (c *Column) IsHeader(h connectors.Header) bool {
 	return slices.ContainsFunc(c.Names, func(name string) bool {
-		namesHeader := strings.HasPrefix(name, recordmeta.HeaderPrefix) && strings.EqualFold(recordmeta.HeaderColumn(h.Key), name)
+		namesHeader := strings.HasPrefix(name, props.HeaderPrefix) && strings.EqualFold(props.HeaderColumn(h.Key), name)
 		return namesHeader || strings.EqualFold(strings.TrimPrefix(h.Key, "__"), name)
 	})
 }

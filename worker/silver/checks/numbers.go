@@ -9,8 +9,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/fieldpath"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/admin"
@@ -120,7 +120,7 @@ func (wt *Watcher) suspects(w *decide.Work) map[string]*textField {
 // castFields returns the fields whose types a Cast transform declares, also under the names that later transforms give them.
 func castFields(c *config.Sink) (paths []string) {
 	for _, t := range c.Transforms {
-		paths = fieldpath.After([]fieldpath.Step{{Class: t.Class, Options: t.Options}}, paths)
+		paths = props.PathsAfter([]props.PathStep{{Class: t.Class, Options: t.Options}}, paths)
 		if !strings.HasSuffix(t.Class, "Cast$Value") {
 			continue
 		}

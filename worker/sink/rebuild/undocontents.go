@@ -35,7 +35,7 @@ func restoredMetadata(old, now *delta.Snapshot) *delta.Metadata {
 	m.Description = now.Metadata.Description
 
 	for name, value := range now.Metadata.Configuration {
-		isConfigured := props.Managed(rebuildlog.Of(old), name) || props.Managed(rebuildlog.Of(now), name)
+		isConfigured := props.IsManaged(rebuildlog.Of(old), name) || props.IsManaged(rebuildlog.Of(now), name)
 		if !isConfigured && lakeformat.FateOf(name).Undo == lakeformat.Kept {
 			m.Configuration[name] = value
 		}

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/cores"
+	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
@@ -27,7 +27,7 @@ type coldRoom struct {
 }
 
 func newColdRoom(limit int64) *coldRoom {
-	return &coldRoom{budget: kafka.NewBudget(limit), turn: make(chan struct{}, 1), Decoding: make(chan struct{}, cores.Count()-1)}
+	return &coldRoom{budget: kafka.NewBudget(limit), turn: make(chan struct{}, 1), Decoding: make(chan struct{}, resource.Cores()-1)}
 }
 
 // take waits until n bytes are free.

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"sluice.io/sluice/internal/cores"
+	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/worker/task/usage"
 )
 
@@ -74,7 +74,7 @@ func newPaces() *paces {
 }
 
 func (p *paces) price() {
-	p.work.setPrice(time.Duration(max(p.each, minWork.Seconds()) / (busyShare * float64(cores.Count())) * float64(time.Second)))
+	p.work.setPrice(time.Duration(max(p.each, minWork.Seconds()) / (busyShare * float64(resource.Cores())) * float64(time.Second)))
 }
 
 // NoteBacklog records that a partition of the node is far behind.

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 )
@@ -134,7 +134,7 @@ func TestThePriceOfACommitFollowsItsProcessorTimeWithinLimits(t *testing.T) {
 	p := newPaces()
 	wantWork := func(want time.Duration) {
 		t.Helper()
-		expect.Equal(t, time.Duration(float64(p.work.price)*busyShare*float64(cores.Count())).Round(minWork/10), want)
+		expect.Equal(t, time.Duration(float64(p.work.price)*busyShare*float64(resource.Cores())).Round(minWork/10), want)
 	}
 
 	wantWork(firstWork)

@@ -4,9 +4,9 @@ import (
 	"sync"
 
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/internal/sys/resource"
 )
 
 // pools has the memory and the semaphores that the tasks of a node share, so that their limits do not grow with the number of tables (D9).
@@ -40,7 +40,7 @@ func newPools(memoryLimit int64) pools {
 		largeRows:   memshare.NewPool(memshare.Compactions.Of(memoryLimit)),
 		rewrites:    memshare.NewPool(memshare.CompactionBuffers.Of(memoryLimit)),
 
-		encoders:     make(chan struct{}, cores.Count()),
+		encoders:     make(chan struct{}, resource.Cores()),
 		largeDecodes: make(chan struct{}, 1),
 		vacuums:      make(chan struct{}, 1),
 		Searches:     make(chan struct{}, 1),

@@ -72,7 +72,7 @@ func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o retentio
 
 	o.DiskFull = func() bool {
 		r.RowCache.GiveWay()
-		usage, _ := resource.OfURL(url)
+		usage, _ := resource.DiskUsageOfURL(url)
 		return usage.NearlyFull()
 	}
 	context.AfterFunc(ctx, func() { r.commits.forget(url, o.Tables()) })

@@ -22,7 +22,7 @@ func TestCopiesBelongToARunWhoseMergesReadStoredRows(t *testing.T) {
 				Limit:      math.MaxInt64,
 				Memory:     64 << 20,
 				IndexBytes: func() int64 { return 0 },
-				Disk:       func() resource.Usage { return resource.Usage{Bytes: 1 << 40, FreeBytes: 1 << 40} },
+				Disk:       func() resource.DiskUsage { return resource.DiskUsage{Bytes: 1 << 40, FreeBytes: 1 << 40} },
 			})
 
 			r.send("t", 0, "a1 a2 a3 a4 a5 a6 a7 a8 a9")

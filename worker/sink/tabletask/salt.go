@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/secretref"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/table"
@@ -30,7 +30,7 @@ func (table *silverTable) reportedBlocker() lifecycle.Blocker {
 		return table.state.Blocker
 	}
 
-	source := strings.Join(secretref.In(table.cfg.Raw[config.SaltKey]), " and ")
+	source := strings.Join(props.SecretReferencesIn(table.cfg.Raw[config.SaltKey]), " and ")
 	node := table.run.env.Runner.Options.Node
 	name := table.name()
 	return lifecycle.MigrationConflict{

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/secretref"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/sink/sinktask"
@@ -97,7 +97,7 @@ func (c *saltCheck) mark(ctx context.Context, table *silverTable) error {
 	}
 
 	env := c.run.env
-	name := cluster.SaltName(table.cfg.Name, secretref.In(referencedSalt(table.cfg)))
+	name := cluster.SaltName(table.cfg.Name, props.SecretReferencesIn(referencedSalt(table.cfg)))
 	env.Runner.Salts.Store(sinktask.Salt{Task: env.Task.ID, Name: name, Fingerprint: fingerprint}, nil)
 
 	topic := slices.Concat(c.run.router.topicsOf(table.bronzePaths), c.run.env.Task.Topics)[0]
@@ -192,7 +192,7 @@ func (c *saltCheck) raise(salt string, tables map[string][]string) {
 	}
 	slices.Sort(groups)
 
-	source := strings.Join(secretref.In(salt), " and ")
+	source := strings.Join(props.SecretReferencesIn(salt), " and ")
 	c.run.env.Notices.Raise(notice.Notice{
 		Key:      saltsDiffer,
 		Standing: true,

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/cores"
+	"sluice.io/sluice/internal/sys/resource"
 )
 
 // ProcessTime returns the CPU time of this process.
@@ -22,7 +22,7 @@ func ProcessTime() time.Duration {
 // CPULimit returns the CPU that this process may use. Go rounds the limit of a container up to at least two cores, so it is read here.
 func CPULimit() int64 {
 	text, _ := os.ReadFile("/sys/fs/cgroup/cpu.max") // without the file there is no quota
-	return limitWith(string(text), int64(cores.Count())*cluster.Core)
+	return limitWith(string(text), int64(resource.Cores())*cluster.Core)
 }
 
 // limitWith lowers a limit to the quota in the text of cpu.max, if it has one.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/secretref"
 	"sluice.io/sluice/internal/sys/guard"
 )
 
@@ -92,7 +92,7 @@ func (l *loader) resolve(c cluster.Connector) (secrets []string, likelyCause str
 			continue
 		}
 		secrets = append(secrets, value)
-		inputs = append(inputs, secretref.In(c.Config[key])...)
+		inputs = append(inputs, props.SecretReferencesIn(c.Config[key])...)
 	}
 
 	if len(missing) > 0 {

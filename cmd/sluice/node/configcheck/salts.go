@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/secretref"
 )
 
 // saltWindow is for how long a node compares its salts after its start, and after the last difference. The tasks that it has handed over
@@ -32,7 +32,7 @@ func (l *loader) saltsOf(c cluster.Connector) (salts []salt) {
 			return nil
 		}
 		topic, _, _ := config.SplitOverride(key)
-		salts = append(salts, salt{secretref.In(c.Config[key]), sink.For(topic).SaltFingerprint()})
+		salts = append(salts, salt{props.SecretReferencesIn(c.Config[key]), sink.For(topic).SaltFingerprint()})
 	}
 
 	return salts

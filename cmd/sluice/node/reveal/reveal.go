@@ -10,9 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/cmd/sluice/internal/proplist"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/approval"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/text/spelling"
 )
@@ -87,8 +87,8 @@ func ToRemember(props map[string]string) map[string]string {
 // sameInput reports whether two connectors name the same topics or the same database.
 func sameInput(a, b map[string]string) bool {
 	same := func(key string) bool { return a[key] != "" && a[key] == b[key] }
-	topics := proplist.Entries(a["topics"])
-	sharesTopic := slices.ContainsFunc(proplist.Entries(b["topics"]), func(t string) bool { return slices.Contains(topics, t) })
+	topics := props.ListEntries(a["topics"])
+	sharesTopic := slices.ContainsFunc(props.ListEntries(b["topics"]), func(t string) bool { return slices.Contains(topics, t) })
 	return sharesTopic || same("topics.regex") || same("topic.prefix")
 }
 
@@ -114,7 +114,7 @@ type rule struct {
 // revealedBy is revealed for the results of rulesOf.
 func revealedBy(old, next map[string]rule) (found []string) {
 	for _, name := range slices.Sorted(maps.Keys(old)) {
-		before, after := proplist.Entries(old[name].value), proplist.Entries(next[name].value)
+		before, after := props.ListEntries(old[name].value), props.ListEntries(next[name].value)
 		if len(before) == 0 {
 			continue
 		}
@@ -122,13 +122,13 @@ func revealedBy(old, next map[string]rule) (found []string) {
 		switch old[name].how {
 		case config.HidesListed:
 			for _, stricter := range stricterLists[name] {
-				after = append(after, proplist.Entries(next[stricter].value)...)
+				after = append(after, props.ListEntries(next[stricter].value)...)
 			}
-			if gone := proplist.Without(before, after); len(gone) > 0 {
+			if gone := props.ListWithout(before, after); len(gone) > 0 {
 				found = append(found, "removes "+strings.Join(gone, ", ")+" from "+name)
 			}
 		case config.HidesOtherColumns:
-			if added := proplist.Without(after, before); len(added) > 0 {
+			if added := props.ListWithout(after, before); len(added) > 0 {
 				found = append(found, "adds "+strings.Join(added, ", ")+" to "+name)
 			}
 			fallthrough
@@ -145,7 +145,7 @@ func revealedBy(old, next map[string]rule) (found []string) {
 		}
 	}
 
-	if added := proplist.Without(proplist.Entries(next[escapesRule].value), proplist.Entries(old[escapesRule].value)); len(added) > 0 {
+	if added := props.ListWithout(props.ListEntries(next[escapesRule].value), props.ListEntries(old[escapesRule].value)); len(added) > 0 {
 		found = append(found, "renames "+strings.Join(added, ", ")+" in some records before a transform can hide it")
 	}
 
@@ -187,9 +187,9 @@ var hidingOptions = map[string]map[string]string{
 
 // rulesOf returns the rules of a configuration by their names in messages, without those of single topics. The name for a transform
 // does not depend on its alias, but contains its predicate, since another predicate may leave records out.
-func rulesOf(props map[string]string) map[string]rule {
+func rulesOf(properties map[string]string) map[string]rule {
 	rules := map[string]rule{}
-	for key, value := range props {
+	for key, value := range properties {
 		if config.PlainKey(key) == key {
 			rules[key] = rule{config.HidingOf(key), value}
 		}
@@ -201,32 +201,33 @@ func rulesOf(props map[string]string) map[string]rule {
 	// These have the renames that apply to all records and to some, by their side: Key or Value.
 	renamedIn, partlyRenamedIn := map[string][]string{}, map[string][]string{}
 	var escapes []string
-	for _, alias := range proplist.Entries(props["transforms"]) {
+	for _, alias := range props.ListEntries(properties["transforms"]) {
 		prefix := "transforms." + alias + "."
-		class := strings.TrimSpace(props[prefix+"type"])
+		class := strings.TrimSpace(properties[prefix+"type"])
 		class = class[strings.LastIndexByte(class, '.')+1:]
 		kind, side, _ := strings.Cut(class, "$")
 		if kind == "RegexRouter" {
-			routers += " after routing " + props[prefix+"regex"] + " to " + props[prefix+"replacement"] + predicateOf(props, prefix, "")
+			routers += " after routing " + properties[prefix+"regex"] + " to " + properties[prefix+"replacement"] +
+				predicateOf(properties, prefix, "")
 		}
 		if kind == "Filter" {
-			rules[transformRule+"Filter"+predicateOf(props, prefix, routers)] = rule{config.HidesListed, "the dropped records"}
+			rules[transformRule+"Filter"+predicateOf(properties, prefix, routers)] = rule{config.HidesListed, "the dropped records"}
 		}
 
 		for option, current := range hidingOptions[kind] {
-			name := fmt.Sprintf(transformRule+"%s%s (%s)", class, predicateOf(props, prefix, routers), current)
-			fields, how := proplist.Entries(props[prefix+option]), config.HidesOtherColumns
+			name := fmt.Sprintf(transformRule+"%s%s (%s)", class, predicateOf(properties, prefix, routers), current)
+			fields, how := props.ListEntries(properties[prefix+option]), config.HidesOtherColumns
 			if current != "include" {
 				fields, how = withoutRenamed(fields, renamedIn[side]), config.HidesListed
 				hidden = append(hidden, renamesTo(fields, renames)...)
-				escapes = append(escapes, proplist.Without(fields, withoutRenamed(slices.Clone(fields), partlyRenamedIn[side]))...)
+				escapes = append(escapes, props.ListWithout(fields, withoutRenamed(slices.Clone(fields), partlyRenamedIn[side]))...)
 			}
 			rules[name] = rule{how, rules[name].value + "," + strings.Join(fields, ",")}
 		}
 
-		own := proplist.Entries(props[prefix+"renames"])
+		own := props.ListEntries(properties[prefix+"renames"])
 		renames = append(renames, own...)
-		if predicateOf(props, prefix, "") == "" {
+		if predicateOf(properties, prefix, "") == "" {
 			renamedIn[side] = append(renamedIn[side], own...)
 		} else {
 			partlyRenamedIn[side] = append(partlyRenamedIn[side], own...)
@@ -235,7 +236,7 @@ func rulesOf(props map[string]string) map[string]rule {
 
 	for name, r := range rules {
 		if r.how == config.HidesListed && !strings.HasPrefix(name, transformRule) {
-			hidden = append(hidden, renamesTo(proplist.Entries(r.value), renames)...)
+			hidden = append(hidden, renamesTo(props.ListEntries(r.value), renames)...)
 		}
 	}
 

@@ -10,15 +10,14 @@ import (
 	"sluice.io/sluice/connectors/cdc/internal/event"
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/internal/recordkey"
-	"sluice.io/sluice/internal/recordmeta"
 )
 
 // metadata adds the columns of format.append.metadata to rows.
 type metadata struct {
-	columns []recordmeta.Column
+	columns []props.MetadataColumn
 	shapes  map[*connectors.Shape]*connectors.Shape // by the shape of the event
 	keys    schemas
 }
@@ -84,42 +83,42 @@ func (m *metadata) shapeFor(from *connectors.Shape) (*connectors.Shape, error) {
 	return shape, nil
 }
 
-func kindOf(part recordmeta.Part) schema.Kind {
+func kindOf(part props.MetadataPart) schema.Kind {
 	switch part {
-	case recordmeta.Timestamp:
+	case props.MetadataTimestamp:
 		return schema.Timestamp
-	case recordmeta.Partition, recordmeta.Index:
+	case props.MetadataPartition, props.MetadataIndex:
 		return schema.Integer
-	case recordmeta.Offset:
+	case props.MetadataOffset:
 		return schema.Long
 	}
 	return schema.String
 }
 
-func (m *metadata) value(column recordmeta.Column, from origin) (connectors.Value, error) {
+func (m *metadata) value(column props.MetadataColumn, from origin) (connectors.Value, error) {
 	rec := from.record
 	switch column.Part {
-	case recordmeta.Key:
+	case props.MetadataKey:
 		return m.key(from)
-	case recordmeta.Header:
+	case props.MetadataHeader:
 		if header, _ := rec.Header(column.Header); header != nil {
 			return headerText(header), nil
 		}
-	case recordmeta.Timestamp:
+	case props.MetadataTimestamp:
 		if rec.TimestampMs >= 0 {
 			return connectors.Int(schema.Timestamp, rec.TimestampMs*1000), nil
 		}
-	case recordmeta.Topic:
+	case props.MetadataTopic:
 		return connectors.Text(rec.Topic), nil
-	case recordmeta.Partition:
+	case props.MetadataPartition:
 		return connectors.Int(schema.Integer, int64(rec.Partition)), nil
-	case recordmeta.Offset: // as Kafka has it, also in a topic that was recreated
+	case props.MetadataOffset: // as Kafka has it, also in a topic that was recreated
 		return connectors.Int(schema.Long, rec.Offset-lakeformat.GenerationFloor(rec.Offset)), nil
-	case recordmeta.Type:
+	case props.MetadataType:
 		if from.typeName != "" {
 			return connectors.Text(from.typeName), nil
 		}
-	case recordmeta.Index:
+	case props.MetadataIndex:
 		return connectors.Int(schema.Integer, int64(from.index)), nil
 	}
 
@@ -149,7 +148,7 @@ func (m *metadata) key(from origin) (connectors.Value, error) {
 	}
 	if isBinary(key) {
 		return connectors.Value{}, connectors.Poison(connectors.ClassMalformed, "the record's key is needed and cannot be read (%s)",
-			recordkey.Advice(from.record.Key))
+			props.KeyConverterAdvice(from.record.Key))
 	}
 	if key == "" || js.Skip(key, 0) != len(key) {
 		return connectors.Text(key), nil

@@ -14,12 +14,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/parquet"
 	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/internal/sys/resource"
 )
 
 // Options select what to read from a table.
@@ -132,7 +132,7 @@ func newScanner(t *delta.Table, l *layout, o Options) (*scanner, error) {
 		sc.pool = &parquet.Pool{}
 	}
 	if sc.opts.Parallel <= 0 {
-		sc.opts.Parallel = cores.Count()
+		sc.opts.Parallel = resource.Cores()
 	}
 
 	if sc.opts.BatchRows <= 0 {

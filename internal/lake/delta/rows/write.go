@@ -15,11 +15,11 @@ import (
 	"github.com/apache/arrow/go/v17/arrow"
 
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/columnar/derivedid"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sys/resource"
 )
 
 // WriteOptions configure WriteFile. Zero values select the table's properties, or else the defaults.
@@ -50,7 +50,7 @@ func writerOptions(s *delta.Snapshot, columns schema.Schema, o WriteOptions) (co
 	w.Compression = cmp.Or(o.Compression, w.Compression)
 	w.RowGroupRows, w.RowGroupBytes = o.RowGroupRows, o.RowGroupBytes
 	w.NoDictionary = o.NoDictionary
-	w.Parallel = cores.Count()
+	w.Parallel = resource.Cores()
 	return w, err
 }
 

@@ -88,7 +88,7 @@ func (s *spill) checkDisk() error {
 		s.freeDisk()
 	}
 
-	if usage, _ := resource.Of(s.dir); usage.LowOnBytes() {
+	if usage, _ := resource.DiskUsageOf(s.dir); usage.LowOnBytes() {
 		return fmt.Errorf("%w in %s, where %s: enlarge that disk", ErrNoRoom, s.dir, usage)
 	}
 	return nil

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/index/runs"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -128,7 +128,7 @@ func (r *reader) cover(ctx context.Context, folder runs.Folder, sources []source
 	}()
 
 	g, gctx := guard.WithContext(ctx)
-	for range min(len(sources), cores.Count(), mostReaders) {
+	for range min(len(sources), resource.Cores(), mostReaders) {
 		g.Go(func() error { return c.work(gctx) })
 	}
 	if err := g.Wait(); err != nil {

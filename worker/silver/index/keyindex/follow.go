@@ -11,10 +11,10 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 
-	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/index/follow"
 	"sluice.io/sluice/worker/silver/index/runs"
@@ -448,7 +448,7 @@ const smallFileReaders, smallFileBytes = 32, 16 << 20
 
 // readersFor returns how many of some files may be read at once.
 func (c *catchup) readersFor(files []uint32) int {
-	readers := max(2, cores.Count())
+	readers := max(2, resource.Cores())
 	if !c.remote() {
 		return readers
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"sluice.io/sluice/internal/cores"
 	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/worker/silver/index/runs"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
@@ -53,10 +53,10 @@ func (k *Index) Prefetch(ctx context.Context, hashes []fold.Hash) error {
 	}
 
 	var searches []*search
-	readers := cores.Count()
+	readers := resource.Cores()
 	for i := range l.serving {
 		s := &l.serving[i]
-		shares := cores.Count()
+		shares := resource.Cores()
 		if !s.run.Local() {
 			readers, shares = remoteReaders, remoteReaders
 		}

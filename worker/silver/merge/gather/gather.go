@@ -8,11 +8,11 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/notice/phrase"
-	"sluice.io/sluice/internal/recordkey"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/routed"
 	"sluice.io/sluice/worker/silver/table/known"
@@ -274,7 +274,8 @@ func (g *Gatherer) keyedTombstone(c *connectors.Change) {
 		}
 
 		if len(c.Key.Values) == 1 && c.Key.Values[0].Kind == schema.Binary && c.Key.Shape.Index(g.Table.Keys[0]) < 0 {
-			why = "a record without a value is identified by its key, but the key cannot be read (" + recordkey.Advice(c.Record.Key) + "): " + why
+			why = "a record without a value is identified by its key, but the key cannot be read (" + props.KeyConverterAdvice(c.Record.Key) +
+				"): " + why
 		}
 		g.reject(c, connectors.ClassApply, "%s", why)
 		return

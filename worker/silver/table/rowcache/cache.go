@@ -47,7 +47,7 @@ type Options struct {
 	Memory int64
 	Parts  *cache.Cache
 	// Disk measures the disk, for tests.
-	Disk func() resource.Usage
+	Disk func() resource.DiskUsage
 }
 
 // Cache divides the disk among the copies of all tables, and lets one table at a time make a copy. It is safe for concurrent use. A nil
@@ -81,17 +81,17 @@ func New(o Options) *Cache {
 		return nil
 	}
 	if o.Disk == nil {
-		o.Disk = func() resource.Usage { return usageOf(o.Dir) }
+		o.Disk = func() resource.DiskUsage { return usageOf(o.Dir) }
 	}
 	return &Cache{options: o, maxCopies: openFilesLimit() / 4, turn: make(chan struct{}, 1), copied: map[*entry]bool{}}
 }
 
 // usageOf measures the disk of a directory. A disk that is unknown, or is really memory, has no space.
-func usageOf(dir string) resource.Usage {
+func usageOf(dir string) resource.DiskUsage {
 	if isInMemory(dir) {
-		return resource.Usage{}
+		return resource.DiskUsage{}
 	}
-	usage, _ := resource.Of(dir)
+	usage, _ := resource.DiskUsageOf(dir)
 	return usage
 }
 

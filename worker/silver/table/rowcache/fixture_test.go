@@ -40,7 +40,9 @@ type node struct {
 func newNode(t *testing.T, change func(*Options)) *node {
 	n := &node{t: t}
 	options := Options{Dir: t.TempDir(), Limit: math.MaxInt64, Memory: 64 << 20, IndexBytes: n.indexBytes.Load}
-	options.Disk = func() resource.Usage { return resource.Usage{Bytes: diskBytes, FreeBytes: uint64(n.freeBytes())} }
+	options.Disk = func() resource.DiskUsage {
+		return resource.DiskUsage{Bytes: diskBytes, FreeBytes: uint64(n.freeBytes())}
+	}
 	if change != nil {
 		change(&options)
 	}

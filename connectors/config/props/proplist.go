@@ -1,5 +1,4 @@
-// Package proplist reads and compares the values of properties that are lists, such as those of hidden columns.
-package proplist
+package props
 
 import (
 	"regexp"
@@ -7,11 +6,13 @@ import (
 	"strings"
 )
 
+// This file reads and compares the values of properties that are lists, such as those of hidden columns.
+
 // entry matches an entry of a list, in which a backslash may protect a comma.
 var entry = regexp.MustCompile(`(?:\\.|[^,])+`)
 
-// Entries returns the entries of a list that are not empty.
-func Entries(list string) (all []string) {
+// ListEntries returns the entries of a list that are not empty.
+func ListEntries(list string) (all []string) {
 	for _, text := range entry.FindAllString(list, -1) {
 		if trimmed := strings.TrimSpace(text); trimmed != "" {
 			all = append(all, trimmed)
@@ -20,7 +21,7 @@ func Entries(list string) (all []string) {
 	return all
 }
 
-// Without returns the entries that others lacks.
-func Without(entries, others []string) []string {
+// ListWithout returns the entries that others lacks.
+func ListWithout(entries, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(entries), func(text string) bool { return slices.Contains(others, text) })
 }

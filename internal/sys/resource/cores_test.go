@@ -1,4 +1,4 @@
-package cores
+package resource
 
 import (
 	"runtime"
@@ -10,15 +10,15 @@ func TestSpareLeavesTheCount(t *testing.T) {
 	defer func() { runtime.GOMAXPROCS(before); original.Store(0) }()
 
 	t.Setenv("GOMAXPROCS", "2")
-	Spare()
+	AddSpareThreads()
 	if n := runtime.GOMAXPROCS(0); n != 2 {
 		t.Errorf("GOMAXPROCS was set to 2 by the user, and is %d", n)
 	}
 
 	t.Setenv("GOMAXPROCS", "")
-	Spare()
-	Spare()
-	if n := runtime.GOMAXPROCS(0); n != least || Count() != 2 {
-		t.Errorf("%d threads for %d processors; want %d for 2", n, Count(), least)
+	AddSpareThreads()
+	AddSpareThreads()
+	if n := runtime.GOMAXPROCS(0); n != least || Cores() != 2 {
+		t.Errorf("%d threads for %d processors; want %d for 2", n, Cores(), least)
 	}
 }

@@ -1,6 +1,4 @@
-// Package fieldpath follows the dotted path of a column or member through a sink's transforms. Behind ExtractField with the field data,
-// the member data.ssn of a record is the column ssn of its row.
-package fieldpath
+package props
 
 import (
 	"cmp"
@@ -10,8 +8,11 @@ import (
 	"sluice.io/sluice/internal/text/spelling"
 )
 
-// Step is a transform.
-type Step struct {
+// This file follows the dotted path of a column or member through a sink's transforms. Behind ExtractField with the field data,
+// the member data.ssn of a record is the column ssn of its row.
+
+// PathStep is a transform.
+type PathStep struct {
 	Class   string
 	Options map[string]string
 }
@@ -19,11 +20,11 @@ type Step struct {
 // move says that a step puts what was at one path at another. The empty path is the whole value.
 type move struct{ from, to string }
 
-func (s Step) is(class string) bool { return strings.HasSuffix(s.Class, class+"$Value") }
+func (s PathStep) is(class string) bool { return strings.HasSuffix(s.Class, class+"$Value") }
 
-func (s Step) delimiter() string { return cmp.Or(s.Options["delimiter"], ".") }
+func (s PathStep) delimiter() string { return cmp.Or(s.Options["delimiter"], ".") }
 
-func (s Step) moves() (moves []move) {
+func (s PathStep) moves() (moves []move) {
 	field := strings.TrimSpace(s.Options["field"])
 	switch {
 	case s.is("ExtractField") && field == "after": // The envelope of a change event has the same columns in its other image.
@@ -58,8 +59,8 @@ func rebase(path, from, to, delimiter string) (string, bool) {
 	return strings.TrimPrefix(to+"."+rest, "."), ok
 }
 
-// Before returns some paths, and all that they may have been before one of the steps.
-func Before(steps []Step, paths []string) []string {
+// PathsBefore returns some paths, and all that they may have been before one of the steps.
+func PathsBefore(steps []PathStep, paths []string) []string {
 	delimiter := "."
 	for _, s := range slices.Backward(steps) {
 		if s.is("Flatten") {
@@ -79,8 +80,8 @@ func Before(steps []Step, paths []string) []string {
 	return paths
 }
 
-// After returns some paths in a record, and what they are after all the steps.
-func After(steps []Step, paths []string) []string {
+// PathsAfter returns some paths in a record, and what they are after all the steps.
+func PathsAfter(steps []PathStep, paths []string) []string {
 	for _, path := range paths {
 		for i := 0; i < len(steps) && path != ""; i++ {
 			path = steps[i].apply(path)
@@ -93,7 +94,7 @@ func After(steps []Step, paths []string) []string {
 }
 
 // apply returns what a path is after the step, or "" if the step leaves it behind.
-func (s Step) apply(path string) string {
+func (s PathStep) apply(path string) string {
 	switch {
 	case s.is("Flatten"):
 		return strings.ReplaceAll(path, ".", s.delimiter())
@@ -113,5 +114,5 @@ func (s Step) apply(path string) string {
 	return path
 }
 
-// Original returns where a source's column goes if a partition column, such as that of day(at), takes its name.
-func Original(column string) string { return column + "_original" }
+// OriginalPath returns where a source's column goes if a partition column, such as that of day(at), takes its name.
+func OriginalPath(column string) string { return column + "_original" }
