@@ -18,7 +18,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver/checks/filecheck"
 	"sluice.io/sluice/worker/source/pipe"
 	"sluice.io/sluice/worker/task/idle"
@@ -158,8 +158,8 @@ func TestIdleTablesMissNothing(t *testing.T) {
 		n.within(time.Second, "a change is merged", n.hasRows(2))
 
 		n.settle()
-		n.notices.Raise(letters.RetryNotice("c", ordersTable))
-		n.within(time.Second, "a request is answered", func() bool { return len(n.notices.Keys(letters.KindRetry)) == 0 })
+		n.notices.Raise(deadletter.RetryNotice("c", ordersTable))
+		n.within(time.Second, "a request is answered", func() bool { return len(n.notices.Keys(deadletter.KindRetry)) == 0 })
 
 		n.settle()
 		release := n.lake.Block(func(r storetest.Request) bool { return r.Changes() && strings.HasPrefix(r.Key, ordersTable) })

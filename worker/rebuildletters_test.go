@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver/lifecycle"
 )
 
@@ -74,7 +74,7 @@ func restartRebuildAtEachWrite(t *testing.T, isKilled bool) {
 
 func hasOpenLetters(t *testing.T, lake objstore.Bucket) bool {
 	t.Helper()
-	stored, err := new(letters.Books).Of(lake).Read(t.Context(), "c", time.Now())
+	stored, err := new(deadletter.Indexes).Of(lake).Read(t.Context(), "c", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,6 @@ import (
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // commit.cost.limit applies to a whole sink, whose tasks may run on several nodes. So each of them regularly asks the others how many
@@ -93,6 +92,6 @@ func (h host) Spent(sink string) barrier.Counters {
 }
 
 // NoteRound implements barrier.Accounts.
-func (h host) NoteRound(sink string, load pacing.Load) {
+func (h host) NoteRound(sink string, load barrier.CommitLoad) {
 	h.run.runtime.sinks.Bills.Of(sink).NoteRound(load, time.Now())
 }

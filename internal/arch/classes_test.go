@@ -10,7 +10,7 @@ import (
 
 // classPackages implement the connector classes.
 var classPackages = []string{
-	"worker/sink", "worker/source/sourceclass", "worker/internal/gold", "worker/eventstore",
+	"worker/sink", "worker/source/sourceclass", "worker/gold", "worker/eventstore",
 }
 
 // classFiles are the files outside the packages of classes that may ask for the class of a connector.

@@ -82,7 +82,7 @@ var noticeTests = map[string]string{
 	"source-table-stale":         "worker/source.TestAChangeWithoutEventsIsANoticeIfNoCopyIsAllowed",
 	"source-value-changed":       "worker/source.TestAChangedValueIsNoticedUntilACopyLacksIt",
 	"standby-missing":            "cmd/sluice/node.TestInformationAlarmsNobody",
-	"state-lost":                 "worker/internal/gold.TestTableWithoutItsStateHasANotice",
+	"state-lost":                 "worker/gold.TestTableWithoutItsStateHasANotice",
 	"sweep-waits":                "worker/silver.TestSweepEndsWithItsCause",
 	"table-has-two-clusters":     "cmd/sluice/node/clusterstate.TestConflictEndsWithItsCause",
 	"table-has-two-writers":      "worker/controlplane.TestOverlapThatExists",

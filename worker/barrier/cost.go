@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // commit.cost.limit is a number of writes to object storage per day. A sink whose tables commit together, in rounds, keeps to it by waiting
@@ -19,8 +18,8 @@ const (
 )
 
 // LimitOf returns the limit of a sink's commits.
-func LimitOf(sink *config.Sink) pacing.Limit {
-	return pacing.Limit{WritesADay: float64(sink.CommitCostLimit), PerTable: sink.CommitCostPerTable}
+func LimitOf(sink *config.Sink) CommitLimit {
+	return CommitLimit{WritesADay: float64(sink.CommitCostLimit), PerTable: sink.CommitCostPerTable}
 }
 
 // Accounts is what a node knows about the spending of sinks.
@@ -28,7 +27,7 @@ type Accounts interface {
 	// Spent counts what a sink has done on all nodes. Only the difference between two calls has a meaning.
 	Spent(sink string) Counters
 	// NoteRound takes the load of a sink's latest round, for its status.
-	NoteRound(sink string, load pacing.Load)
+	NoteRound(sink string, load CommitLoad)
 }
 
 // Budget spaces the rounds of a sink, or the checkpoints of a direct source. Each pays the usual cost of its commits, and whatever the
@@ -37,7 +36,7 @@ type Budget struct {
 	// Accounts may be nil. The ceiling then assumes commits of the usual cost.
 	Accounts Accounts
 	// Load is that of the latest round.
-	Load pacing.Load
+	Load CommitLoad
 
 	// paid is the count of writes up to which the rounds so far have paid.
 	paid   int64
@@ -69,7 +68,7 @@ func (b *Budget) Spacing(sink *config.Sink, tables, vectorWrites int, written in
 
 	b.measure(sink.Name, float64(tables), float64(vectorWrites))
 	limit := LimitOf(sink)
-	owed := pacing.Load{Writes: float64(writes) + float64(vectorWrites)}
+	owed := CommitLoad{Writes: float64(writes) + float64(vectorWrites)}
 	return min(limit.Cap(owed.PaidIn(limit.WritesADay), b.Load), MaxSpacing)
 }
 
@@ -88,7 +87,7 @@ func (b *Budget) measure(sink string, tables, vectorWrites float64) {
 	}
 
 	each := max(WritesPerCommit, min(previous, b.writesPerTable))
-	b.Load = pacing.Load{Tables: tables, Writes: tables*each + 1 + vectorWrites, VectorWrites: vectorWrites}
+	b.Load = CommitLoad{Tables: tables, Writes: tables*each + 1 + vectorWrites, VectorWrites: vectorWrites}
 	if b.Accounts != nil {
 		b.Accounts.NoteRound(sink, b.Load)
 	}

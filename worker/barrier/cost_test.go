@@ -6,7 +6,6 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/pacing"
 )
 
 func TestARoundPaysTheHigherOfItsUsualAndItsRealCost(t *testing.T) {
@@ -38,12 +37,12 @@ func TestARoundPaysTheHigherOfItsUsualAndItsRealCost(t *testing.T) {
 
 type testAccounts struct {
 	spent Counters
-	noted pacing.Load
+	noted CommitLoad
 }
 
 func (a *testAccounts) Spent(string) Counters { return a.spent }
 
-func (a *testAccounts) NoteRound(_ string, load pacing.Load) { a.noted = load }
+func (a *testAccounts) NoteRound(_ string, load CommitLoad) { a.noted = load }
 
 func TestRoundsAreAMinuteApartWhileTheGrantsPayForThem(t *testing.T) {
 	t.Parallel()

@@ -9,7 +9,6 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/lake/consistent"
-	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // LimitsLast is how long a node obeys the limits of a Request. So bronze never waits long for a conductor or a source that is down.
@@ -61,7 +60,7 @@ type Request struct {
 	// Published has the paths of the tables whose versions in the state have just changed, so that the node can wake their readers.
 	Published []string `json:"published,omitempty"`
 	// Load is set once after each round that a cost limit spaces, so that each node can report the sink's pace.
-	Load pacing.Load `json:"load,omitzero"`
+	Load CommitLoad `json:"load,omitzero"`
 	// SpendingOf asks only for Report.Spending, and Sink is then empty.
 	SpendingOf []string `json:"spending_of,omitempty"`
 }

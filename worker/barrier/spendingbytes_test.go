@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // Nodes of different releases exchange these bytes, so they must stay readable.
@@ -28,5 +27,5 @@ func TestBytesOfSpending(t *testing.T) {
 	expect.Equal(t, string(expect.Must(json.Marshal(spending))), withTables)
 
 	expect.NoError(t, json.Unmarshal([]byte(`{"load":{"tables":2,"writes":14,"vector_writes":1}}`), &request))
-	expect.Equal(t, request.Load, pacing.Load{Tables: 2, Writes: 14, VectorWrites: 1})
+	expect.Equal(t, request.Load, CommitLoad{Tables: 2, Writes: 14, VectorWrites: 1})
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/worker/internal/taskkit/update"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -235,7 +234,7 @@ func commitGaps(ctx context.Context, t *delta.Table, operation string, stepsOf f
 
 // commitSteps is commitGaps for any txns. what names them in errors.
 func commitSteps(ctx context.Context, t *delta.Table, operation, what string, stepsOf func(*delta.Snapshot) []tableio.Step) error {
-	_, err := update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+	_, err := tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		steps := stepsOf(s)
 		for _, step := range steps {
 			c.Progress(step.App, step.From, step.To)

@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/eventstore"
-	"sluice.io/sluice/worker/internal/gold"
+	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/sink"
 	"sluice.io/sluice/worker/source/sourceclass"
 )

@@ -18,7 +18,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/controlplane"
 	"sluice.io/sluice/worker/controlplane/controlplanetest"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 )
 
 // pathsOf returns the paths of some tables. Those that are abandoned are in parentheses.
@@ -194,7 +194,7 @@ func TestWhichTopicsANoticeAboutLettersConcerns(t *testing.T) {
 	l := newLakehouse(t)
 	l.sink("s", byKind, "t", "u")
 	for subject, want := range map[string]string{"bronze/t": "[t]", "silver/u.a": "[u]", "v": "[v]", "silver/unknown": "[]"} {
-		expect.Prints(t, controlplane.NoticedTopics(subject, l.Answers.Graph().Flows("s"), &letters.Letters{}), want, subject)
+		expect.Prints(t, controlplane.NoticedTopics(subject, l.Answers.Graph().Flows("s"), &deadletter.Letters{}), want, subject)
 	}
 }
 

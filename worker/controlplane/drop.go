@@ -18,7 +18,6 @@ import (
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/classes"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/drop"
 	"sluice.io/sluice/worker/source/pipe"
 	"sluice.io/sluice/worker/tableio"
 )
@@ -62,7 +61,7 @@ func (cs *Connectors) DropTable(ctx context.Context, r DropRequest) (Dropped, er
 		return Dropped{}, err
 	}
 
-	files := drop.Table{Lake: d.lake, Path: d.place.Path, Kept: cs.writtenBelow(d)}
+	files := tableDirectory{Lake: d.lake, Path: d.place.Path, Kept: cs.writtenBelow(d)}
 	out := Dropped{Table: d.place.Path}
 	connector := ""
 	if d.table != nil {
@@ -107,7 +106,7 @@ func (cs *Connectors) findToDrop(ctx context.Context, r DropRequest) (*dropping,
 
 	exists := false
 	if dir != "." {
-		exists, err = drop.Exists(ctx, lake, dir)
+		exists, err = HasLog(ctx, lake, dir)
 	}
 	if err != nil {
 		return nil, err
@@ -116,7 +115,7 @@ func (cs *Connectors) findToDrop(ctx context.Context, r DropRequest) (*dropping,
 		return nil, cluster.Errorf(cluster.ErrNotFound, "there is no table %s in %s", dir, lake.URL())
 	}
 
-	owner, err := drop.Owner(ctx, lake, dir)
+	owner, err := dropOwner(ctx, lake, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +228,7 @@ func checkFeedsDropped(ctx context.Context, d *dropping, w *lineage.Writer) erro
 			continue
 		}
 
-		exists, err := drop.Exists(ctx, d.lake, input.Path)
+		exists, err := HasLog(ctx, d.lake, input.Path)
 		if err != nil {
 			return err
 		}

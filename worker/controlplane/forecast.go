@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/internal/text/redact"
-	"sluice.io/sluice/worker/class/pacetext"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/sink/dryrun"
 )
 
@@ -48,7 +48,7 @@ func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *
 	running.Wait()
 
 	result := &apitypes.Forecast{Topics: topicNames(topics), MoreTopics: len(all) - len(topics)}
-	result.Pace = pacetext.Estimate(cfg, cs.Defaults, topicNames(all))
+	result.Pace = class.EstimatedPaceText(cfg, cs.Defaults, topicNames(all))
 
 	for i, topic := range topics {
 		if errs[i] != nil {

@@ -16,7 +16,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/notice/phrase"
 	"sluice.io/sluice/internal/text/spelling"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/sink/dryrun"
 )
@@ -37,7 +37,7 @@ func (d *DeadLetters) AdviseOnLetters(ctx context.Context, c cluster.Connector) 
 }
 
 // advise returns the next step for each topic whose plain records or windows are open letters, given the connector's present configuration.
-func (d *DeadLetters) advise(ctx context.Context, c cluster.Connector, all *letters.Letters, groups []apitypes.DeadLetterGroup,
+func (d *DeadLetters) advise(ctx context.Context, c cluster.Connector, all *deadletter.Letters, groups []apitypes.DeadLetterGroup,
 ) map[string]apitypes.DeadLetterAdvice {
 	cfg, err := config.Parse(c.Named().Config, d.cs.Defaults.ForTasks())
 	if err != nil { // It is not a sink, or its tasks report the error.
@@ -119,7 +119,7 @@ func correctedCause(reason string, keys []string) string {
 // needsAdvice reports whether letters with a reason are plain records. Those that a retry may have refused under the chosen format keep the
 // general advice, since another retry alone would not help them.
 func needsAdvice(cfg *config.Sink, reason string) bool {
-	cause, wasRetried := strings.CutPrefix(reason, letters.AtLastRetry)
+	cause, wasRetried := strings.CutPrefix(reason, deadletter.AtLastRetry)
 	if wasRetried && isFormatChosen(cfg) {
 		return false
 	}
@@ -143,9 +143,9 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 	// A few stray records among change events are no reason to change the table, so pasting this does not change it. The topic may
 	// also have letters with other causes, whose changes must not be dismissed unseen.
 	if d.mayHaveRows(ctx, cfg, topic) {
-		repair := letters.Repair(cfg.Name, []string{topic})
+		repair := deadletter.Repair(cfg.Name, []string{topic})
 		if cfg.ErrorsTolerance == "none" {
-			repair = letters.StopRepair(cfg.Name, []string{topic})
+			repair = deadletter.StopRepair(cfg.Name, []string{topic})
 		}
 
 		return apitypes.DeadLetterAdvice{
@@ -170,7 +170,8 @@ func (d *DeadLetters) adviseOnPlainRecords(ctx context.Context, cfg *config.Sink
 }
 
 // adviseOnWindows returns the advice for a windowed topic. Its commands are comments if they could give stored rows other keys.
-func (d *DeadLetters) adviseOnWindows(ctx context.Context, cfg *config.Sink, all *letters.Letters, topic string) apitypes.DeadLetterAdvice {
+func (d *DeadLetters) adviseOnWindows(ctx context.Context, cfg *config.Sink, all *deadletter.Letters,
+	topic string) apitypes.DeadLetterAdvice {
 	const text = "Their keys end in a time, as in a windowed table of ksqlDB or Kafka Streams."
 	effect := "To keep the latest row of each window, use cdc.format=debezium-flat and key.converter=" + config.ByteArrayConverter + "."
 

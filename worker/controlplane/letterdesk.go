@@ -21,14 +21,13 @@ import (
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
 )
 
 // DeadLetters answers for the dead letters of all connectors, on any node. It is safe for concurrent use.
 type DeadLetters struct {
 	cs    *Connectors
 	log   *slog.Logger
-	books letters.Books
+	books deadletter.Indexes
 	lakes sync.Map // letterLake, by connector
 	// examined describes the letters of others that a connector has last tried to inherit, by connector.
 	examined sync.Map
@@ -58,7 +57,7 @@ func (d *DeadLetters) lakeOf(c cluster.Connector) string {
 }
 
 // book returns the dead letters of a connector's lake, and the URL of their table.
-func (d *DeadLetters) book(ctx context.Context, c cluster.Connector) (*letters.Book, string, error) {
+func (d *DeadLetters) book(ctx context.Context, c cluster.Connector) (*deadletter.Index, string, error) {
 	url := d.lakeOf(c)
 	if url == "" {
 		return nil, "", class.Invalidf("connector %s does not merge records, so it has no dead letters", c.Name)
@@ -98,7 +97,7 @@ func (d *DeadLetters) ListLetters(ctx context.Context, c cluster.Connector, s ap
 }
 
 // checkSelection returns an error if a selection names what cannot be meant.
-func (d *DeadLetters) checkSelection(c cluster.Connector, l *letters.Letters, s apitypes.DeadLetterSelection) error {
+func (d *DeadLetters) checkSelection(c cluster.Connector, l *deadletter.Letters, s apitypes.DeadLetterSelection) error {
 	list := notice.Command("sluice", "connector", "letters", c.Name)
 	for _, topic := range s.Topics {
 		if len(l.All.Of(topic)) == 0 && !slices.Contains(d.cs.topics(c.Name), topic) {
@@ -130,7 +129,7 @@ func (d *DeadLetters) CountLetters(ctx context.Context, c cluster.Connector) (ap
 	}
 
 	l := book.Known(c.Name)
-	if len(l.Open) > 0 || len(d.board(c).Keys(letters.KindOpen)) > 0 {
+	if len(l.Open) > 0 || len(d.board(c).Keys(deadletter.KindOpen)) > 0 {
 		l, _ = book.Read(ctx, c.Name, time.Now().Add(-countsAge)) // Run logs the error
 	}
 	if len(l.Open) == 0 {
@@ -169,8 +168,8 @@ func (d *DeadLetters) DismissLetters(ctx context.Context, c cluster.Connector, s
 		return 0, err
 	}
 
-	var selected letters.Set
-	l, err := book.Update(ctx, c.Name, func(l *letters.Letters, state *letters.State) error {
+	var selected deadletter.Set
+	l, err := book.Update(ctx, c.Name, func(l *deadletter.Letters, state *deadletter.State) error {
 		selected = l.Select(s)
 		open := selected.Among(l.Open)
 		n, state.Dismissed = open.Len(), state.Dismissed.With(open)
@@ -220,12 +219,12 @@ func (d *DeadLetters) RetryLetters(ctx context.Context, c cluster.Connector, s a
 	}
 
 	id = uuid.New().String()
-	l, err := book.Update(ctx, c.Name, func(l *letters.Letters, state *letters.State) error {
+	l, err := book.Update(ctx, c.Name, func(l *deadletter.Letters, state *deadletter.State) error {
 		wanted := l.Select(s).Without(l.Resolved)
 		left := wanted
 		for _, t := range tasks {
 			if own := wanted.Of(t.Topics...); t.ID.Kind == cluster.TableTask && len(own) > 0 {
-				state.Retries[t.ID.Table] = letters.Retry{ID: id, Wanted: own.With(state.Retries[t.ID.Table].Wanted)}
+				state.Retries[t.ID.Table] = deadletter.Retry{ID: id, Wanted: own.With(state.Retries[t.ID.Table].Wanted)}
 				left = left.Without(own)
 			}
 		}
@@ -273,7 +272,7 @@ func (d *DeadLetters) AwaitRetry(ctx context.Context, c cluster.Connector, id st
 		}
 
 		if out.Done {
-			return out, forgetRetries(ctx, book, c.Name, func(r letters.Retry) bool { return r.ID == id })
+			return out, forgetRetries(ctx, book, c.Name, func(r deadletter.Retry) bool { return r.ID == id })
 		}
 		if i == polls || !delay.Sleep(ctx, pause) {
 			return out, nil
@@ -292,12 +291,12 @@ func (d *DeadLetters) waitsFor(c cluster.Connector, table string) string {
 	return "it has no task"
 }
 
-func forgetRetries(ctx context.Context, book *letters.Book, connector string, forget func(letters.Retry) bool) error {
+func forgetRetries(ctx context.Context, book *deadletter.Index, connector string, forget func(deadletter.Retry) bool) error {
 	if !slices.ContainsFunc(slices.Collect(maps.Values(book.Known(connector).State.Retries)), forget) {
 		return nil
 	}
-	_, err := book.Update(ctx, connector, func(_ *letters.Letters, state *letters.State) error {
-		maps.DeleteFunc(state.Retries, func(_ string, r letters.Retry) bool { return forget(r) })
+	_, err := book.Update(ctx, connector, func(_ *deadletter.Letters, state *deadletter.State) error {
+		maps.DeleteFunc(state.Retries, func(_ string, r deadletter.Retry) bool { return forget(r) })
 		return nil
 	})
 	return err
@@ -315,7 +314,7 @@ func (d *DeadLetters) keepNotices(ctx context.Context, c cluster.Connector, sinc
 	}
 
 	board := d.board(c)
-	open, retries := board.Keys(letters.KindOpen), board.Keys(letters.KindRetry)
+	open, retries := board.Keys(deadletter.KindOpen), board.Keys(deadletter.KindRetry)
 	if len(open)+len(retries) > 0 {
 		since = time.Now() // a notice may only be ended by what was read after it was raised
 	}
@@ -341,9 +340,9 @@ func (d *DeadLetters) keepNotices(ctx context.Context, c cluster.Connector, sinc
 	}
 
 	for _, topic := range unnoticed.Topics() {
-		n := letters.OpenNotice(c.Name, topic, []string{topic}, unnoticed.Of(topic).Len())
+		n := deadletter.OpenNotice(c.Name, topic, []string{topic}, unnoticed.Of(topic).Len())
 		if c.Config["errors.tolerance"] == "none" {
-			n.Repair = letters.StopRepair(c.Name, []string{topic})
+			n.Repair = deadletter.StopRepair(c.Name, []string{topic})
 		}
 		n.Standing = true // other nodes find it, too
 		board.Raise(n)
@@ -351,7 +350,7 @@ func (d *DeadLetters) keepNotices(ctx context.Context, c cluster.Connector, sinc
 
 	for _, t := range tasks {
 		if r, ok := l.State.Retries[t.ID.Table]; ok && r.Outcome == nil {
-			n := letters.RetryNotice(c.Name, t.ID.Table)
+			n := deadletter.RetryNotice(c.Name, t.ID.Table)
 			board.Raise(n)
 			retries = slices.DeleteFunc(retries, func(k notice.Key) bool { return k == n.Key })
 		}
@@ -360,13 +359,13 @@ func (d *DeadLetters) keepNotices(ctx context.Context, c cluster.Connector, sinc
 	for _, k := range retries {
 		board.Clear(k)
 	}
-	return forgetRetries(ctx, book, c.Name, func(r letters.Retry) bool {
+	return forgetRetries(ctx, book, c.Name, func(r deadletter.Retry) bool {
 		return r.Outcome != nil && time.Since(time.UnixMilli(r.EndedMs)) > outcomeAge
 	})
 }
 
 // noticedTopics returns the topics that a notice about a table or a topic concerns. If it is not known which feed a table, all do.
-func noticedTopics(of string, flows []*lineage.Writer, l *letters.Letters) (topics []string) {
+func noticedTopics(of string, flows []*lineage.Writer, l *deadletter.Letters) (topics []string) {
 	for _, f := range flows {
 		if !f.Output.IsTopic() && (f.Output.Path == of || (f.Matches != nil && f.Matches(of))) {
 			topics = append(topics, f.Topics()...)
@@ -399,7 +398,7 @@ func (d *DeadLetters) Run(ctx context.Context) error {
 		began, last := time.Now(), summaries
 		summaries = map[string]summary{}
 		for _, c := range d.cs.Cluster.Connectors() {
-			now := summary{c.Version, len(d.board(c).Keys(letters.KindOpen)), len(d.cs.Cluster.Topics(c.Name)), last[c.Name].at}
+			now := summary{c.Version, len(d.board(c).Keys(deadletter.KindOpen)), len(d.cs.Cluster.Topics(c.Name)), last[c.Name].at}
 			every := unnoticedEvery
 			if now.notices > 0 {
 				every = noticedEvery

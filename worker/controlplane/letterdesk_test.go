@@ -15,7 +15,6 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/controlplane"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -65,7 +64,7 @@ func TestLettersWithoutANoticeAreFoundSoonerWhileOthersHaveOne(t *testing.T) {
 			t.Helper()
 			time.Sleep(d)
 			synctest.Wait()
-			expect.Prints(t, l.noticed(letters.KindOpen), want)
+			expect.Prints(t, l.noticed(deadletter.KindOpen), want)
 		}
 
 		wantAfter(time.Second, "[]")
@@ -74,7 +73,7 @@ func TestLettersWithoutANoticeAreFoundSoonerWhileOthersHaveOne(t *testing.T) {
 		wantAfter(time.Second, "[t]")
 
 		// A change of the notices is checked at once. This one has no letters.
-		l.Boards["s"].Raise(letters.OpenNotice("s", "silver/v", []string{"v"}, 1))
+		l.Boards["s"].Raise(deadletter.OpenNotice("s", "silver/v", []string{"v"}, 1))
 		wantAfter(2*time.Second, "[t]")
 
 		l.refuse("s", "u", 0)
@@ -102,11 +101,11 @@ func TestRetriesAndDismissalsConcernOnlyTheSelectedLetters(t *testing.T) {
 
 		for _, want := range []int64{2, 0} {
 			expect.Equal(t, expect.Must(desk.DismissLetters(ctx, c, openIn("u"))), want)
-			expect.Prints(t, l.noticed(letters.KindOpen), "[removed t]")
+			expect.Prints(t, l.noticed(deadletter.KindOpen), "[removed t]")
 		}
 
 		id := expect.Must(desk.RetryLetters(ctx, c, openIn("t")))
-		expect.Prints(t, l.noticed(letters.KindRetry), "[silver/t]")
+		expect.Prints(t, l.noticed(deadletter.KindRetry), "[silver/t]")
 		expect.Equal(t, expect.Must(desk.AwaitRetry(ctx, c, id)),
 			apitypes.DeadLetterRetry{ID: id, Outcomes: []apitypes.RetryOutcome{{Table: "silver/t", Waits: "its task is RUNNING"}}})
 	})

@@ -10,14 +10,14 @@ import (
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 )
 
 // inherit gives a connector the letters that were stored for its bronze tables under other names. The book must have been read.
 //
 // Nobody else appends to these tables while the connector has them, so it opens them only if its configuration has changed, or the
 // connectors that have letters of its topics.
-func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, book *letters.Book) error {
+func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, book *deadletter.Index) error {
 	type candidate struct {
 		topic, path string
 		others      []string
@@ -65,7 +65,7 @@ func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, book *le
 }
 
 // read returns the letters of a connector as they are at some time after since, including those that it inherits.
-func (d *DeadLetters) read(ctx context.Context, c cluster.Connector, book *letters.Book, since time.Time) (*letters.Letters, error) {
+func (d *DeadLetters) read(ctx context.Context, c cluster.Connector, book *deadletter.Index, since time.Time) (*deadletter.Letters, error) {
 	_, err := book.Read(ctx, c.Name, since)
 	if err == nil && !book.Empty() {
 		err = d.inherit(ctx, c, book)

@@ -6,11 +6,11 @@ import (
 	"strings"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 )
 
 // restartStopped restarts the failed tasks that some dismissed letters may have stopped.
-func (d *DeadLetters) restartStopped(ctx context.Context, c cluster.Connector, dismissed letters.Set) error {
+func (d *DeadLetters) restartStopped(ctx context.Context, c cluster.Connector, dismissed deadletter.Set) error {
 	st, err := d.cs.Cluster.Status(c.Name)
 	if err != nil || !stopsAtLetters(c) {
 		return err
@@ -44,7 +44,7 @@ func stopsAtLetters(c cluster.Connector) bool {
 }
 
 // processes reports whether a task reads or merges one of some records.
-func processes(t cluster.Task, records letters.Set) bool {
+func processes(t cluster.Task, records deadletter.Set) bool {
 	if t.ID.Kind == cluster.TableTask {
 		return len(records.Of(t.Topics...)) > 0
 	}

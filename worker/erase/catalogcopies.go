@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/internal/lake/iceberg/copied"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
+	"sluice.io/sluice/worker/tableio"
 )
 
 const (
@@ -181,7 +181,7 @@ func (j *job) adviceIfDropped(ctx context.Context, r copied.Record) (string, err
 		return "", nil
 	}
 
-	exists, err := tableprobe.Finds(ctx, j.lake, r.Table)
+	exists, err := tableio.HasTable(ctx, j.lake, r.Table)
 	if err != nil {
 		return "", err
 	}

@@ -10,10 +10,10 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/privacy/succession"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/record"
 )
@@ -125,7 +125,7 @@ func (cs *columnSearch) inCopies(ctx context.Context) error {
 		}
 
 		other, err := cs.sourceTableOf(ctx, t)
-		if damage.Is(err) { // its topics are among the unmerged
+		if lifecycle.IsDamage(err) { // its topics are among the unmerged
 			continue
 		}
 		if err != nil {
@@ -159,7 +159,7 @@ func (s *copySearch) inUnmergedTopics(ctx context.Context) error {
 		}
 
 		other, err := s.firstTableIn(ctx, topic)
-		if damage.Is(err) {
+		if lifecycle.IsDamage(err) {
 			s.cannotReach("the events of %s, which cannot be read", topic)
 			continue
 		}

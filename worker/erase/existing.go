@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/scrub"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/table/record"
 )
 
@@ -22,7 +22,7 @@ func (cs *columnSearch) addExisting(ctx context.Context) error {
 
 	for _, t := range cs.sc.otherTables {
 		topics, err := topicsOf(ctx, t.silver)
-		if damage.Is(err) { // the damage of another table must not stop an erasure
+		if lifecycle.IsDamage(err) { // the damage of another table must not stop an erasure
 			continue
 		}
 		if err != nil {

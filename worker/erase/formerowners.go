@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/taskkit/update"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // fenceFormerOwners ends the runs that the cluster has lost sight of. A node that is cut off does not learn of a restart, and one that is
@@ -44,7 +44,7 @@ func (j *job) fenceFormerOwners(ctx context.Context, tables ...*delta.Table) err
 
 // raiseFence stores a fence in a table, unless that already has one that is as new.
 func raiseFence(ctx context.Context, t *delta.Table, fence cluster.Fence, id string) error {
-	_, err := update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+	_, err := tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		stored := cluster.ParseFence(s.Metadata.Configuration[cluster.FenceProperty])
 		if stored.Cluster == fence.Cluster && stored.Index >= fence.Index {
 			return false, nil

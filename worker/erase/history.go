@@ -18,10 +18,10 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
-	"sluice.io/sluice/worker/internal/taskkit/update"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/tableio"
 )
 
 const (
@@ -313,7 +313,7 @@ func keySet(listed []objstore.Info) map[string]bool {
 
 // fence commits a change of the table's metadata, with which all commits conflict that were begun before.
 func fence(ctx context.Context, t *delta.Table, id string) (*delta.Snapshot, error) {
-	return update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+	return tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		first, err := unchangedSince(ctx, s)
 		if err != nil {
 			return false, err

@@ -12,9 +12,9 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/keydecoder"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/gather"
@@ -70,7 +70,7 @@ type search struct {
 	lastKey string
 
 	scratch    []connectors.Change
-	keyDecoder keydecoder.Decoder
+	keyDecoder scrub.KeyDecoder
 }
 
 // place locates a record.

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/worker/internal/taskkit/update"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // A checkpoint's file has a line with its format, a line with the checksum of the rest, a line of JSON, and then the state.
@@ -77,7 +77,7 @@ func decodeCheckpoint(data []byte, table *delta.Snapshot) (c checkpoint, err err
 
 // DiscardCheckpoint makes sure that the next Keeper of a table computes all rows, whatever the present one still writes.
 func DiscardCheckpoint(ctx context.Context, t *delta.Table) error {
-	_, err := update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+	_, err := tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		moveTxn(c, s, lakeformat.TxnGoldDiscards, generationOf(s).Discards+1)
 		c.Info(delta.CommitInfo{Operation: "DISCARD CHECKPOINT"})
 		return true, nil

@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta/cdf"
 	"sluice.io/sluice/internal/lakeformat/pgcolumn"
 	"sluice.io/sluice/internal/sql"
-	"sluice.io/sluice/worker/internal/taskkit/comments"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // commit moves the follower to versions of the sources. It commits the rows that differ, together with these versions.
@@ -112,7 +112,7 @@ func (k *Keeper) describe(c *delta.Commit, base *delta.Snapshot, sc schema.Schem
 		m.Configuration[delta.PropEnableCDF] = "true"
 	}
 
-	m.SchemaString = schema.Schema{Fields: comments.Keep(sc.Fields, base.Schema().Fields)}.String()
+	m.SchemaString = schema.Schema{Fields: tableio.KeepComments(sc.Fields, base.Schema().Fields)}.String()
 	c.SetMetadata(m)
 	return true
 }

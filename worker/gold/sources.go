@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/sql"
-	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // sources is the Catalog of a gold query: the tables of the lake, opened once.
@@ -27,7 +27,7 @@ type sources struct {
 // missingSource is a table that the query waits for, such as that of an empty topic.
 type missingSource struct {
 	err    error
-	opener tableprobe.Opener
+	opener tableio.Opener
 }
 
 // Table implements sql.Catalog.

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/sys/guard"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
+	"sluice.io/sluice/worker/silver/lifecycle"
 )
 
 // TablesAtOnce limits the tables that are read or changed at the same time, and so the memory of their snapshots (D9).
@@ -46,7 +46,7 @@ func ReadAll(ctx context.Context, lake objstore.Bucket, paths []string, visit fu
 	})
 
 	for _, path := range slices.Sorted(maps.Keys(unread)) {
-		if !damage.Is(unread[path]) {
+		if !lifecycle.IsDamage(unread[path]) {
 			return unread[path]
 		}
 		visit(path, nil)

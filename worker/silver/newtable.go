@@ -17,11 +17,11 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/privacy/succession"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/evolve/drift"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/record"
@@ -113,7 +113,7 @@ func (m *Merger) olderTables(ctx context.Context, c *connectors.Change) (tables 
 	for _, topic := range slices.Sorted(maps.Keys(paths)) {
 		for _, path := range paths[topic] {
 			t, err := m.readTable(ctx, path)
-			if err != nil && !damage.Is(err) {
+			if err != nil && !lifecycle.IsDamage(err) {
 				return nil, err
 			}
 			if !errors.Is(err, delta.ErrNotTable) {

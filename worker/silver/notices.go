@@ -13,12 +13,12 @@ import (
 	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/checks"
 	"sluice.io/sluice/worker/silver/checks/audit"
 	"sluice.io/sluice/worker/silver/checks/upstream"
 	"sluice.io/sluice/worker/silver/evolve/drift"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/silver/table/progress"
@@ -178,7 +178,7 @@ func (m *Merger) oldTable(ctx context.Context) (oldTable, error) {
 	if err == nil {
 		return old, nil
 	}
-	if (old.snap == nil || Hides(m.Config)) && !damage.Is(err) {
+	if (old.snap == nil || Hides(m.Config)) && !lifecycle.IsDamage(err) {
 		return old, fmt.Errorf("read the table that is rebuilt: %w", err)
 	}
 	m.Log.Debug("cannot read the state of the table that is rebuilt", "error", err)

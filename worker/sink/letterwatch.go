@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -30,9 +30,9 @@ const (
 // letterWatch resolves the dead letters of a topic once a later, complete snapshot has replaced all rows that they could have changed.
 type letterWatch struct {
 	*GapWatch
-	book *letters.Book
+	book *deadletter.Index
 
-	open    letters.Set
+	open    deadletter.Set
 	table   string // the id of the bronze table
 	search  *gapcheck.Search
 	decoder connectors.Decoder
@@ -41,7 +41,7 @@ type letterWatch struct {
 }
 
 // WatchLetters makes the watch also resolve dead letters, until polls is closed. It sends no requests while there is no notice about them.
-func (w *GapWatch) WatchLetters(polls *idle.Group, book *letters.Book) {
+func (w *GapWatch) WatchLetters(polls *idle.Group, book *deadletter.Index) {
 	if !snapshotReplacesRows(w.Config.For(w.Topic)) {
 		return
 	}
@@ -68,7 +68,7 @@ func snapshotReplacesRows(c *config.Sink) bool {
 }
 
 func (w *letterWatch) resolve(ctx context.Context) error {
-	notices := slices.DeleteFunc(w.Notices.Keys(letters.KindOpen), func(k notice.Key) bool {
+	notices := slices.DeleteFunc(w.Notices.Keys(deadletter.KindOpen), func(k notice.Key) bool {
 		return k.Table != w.Topic && !config.PathMatches(w.Config.SilverTable(w.Topic), k.Table)
 	})
 	if len(notices) == 0 {
@@ -79,7 +79,7 @@ func (w *letterWatch) resolve(ctx context.Context) error {
 	}
 
 	path := w.Config.BronzeTable(w.Topic) // not the silver table, whose rebuild would open the letters again
-	l, err := w.book.Update(ctx, w.Config.Name, func(l *letters.Letters, state *letters.State) error {
+	l, err := w.book.Update(ctx, w.Config.Name, func(l *deadletter.Letters, state *deadletter.State) error {
 		if w.watches(l) { // otherwise silver may have refused rows of the snapshot
 			state.Resolved[path] = state.Resolved[path].With(w.open)
 		}
@@ -100,7 +100,7 @@ func (w *letterWatch) resolve(ctx context.Context) error {
 }
 
 // watches reports whether the open letters of the topic are those that the search is for.
-func (w *letterWatch) watches(l *letters.Letters) bool {
+func (w *letterWatch) watches(l *deadletter.Letters) bool {
 	open := l.Open.Of(w.Topic)
 	return open.Len() == w.open.Len() && len(open.Without(w.open)) == 0
 }

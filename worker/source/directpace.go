@@ -8,7 +8,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/source/checkpoint"
 	"sluice.io/sluice/worker/source/pipe"
 )
@@ -41,7 +40,8 @@ func (r *session) spacingAfter(tables pipe.Tables, took time.Duration) time.Dura
 		}
 
 		billed := r.billedSpacing(name, sink, commits[name])
-		if sink.CommitCostPerTable && billed >= pacing.Goal { // The spacing counts from the end of the checkpoint, and the minute from its start.
+		// The spacing counts from the end of the checkpoint, and the minute from its start.
+		if sink.CommitCostPerTable && billed >= barrier.FreshnessGoal {
 			billed -= took
 		}
 		spacing = max(spacing, sink.CommitInterval, billed)

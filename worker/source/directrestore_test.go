@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	silverprogress "sluice.io/sluice/worker/silver/table/progress"
 )
 
@@ -114,7 +114,7 @@ func TestSkippedRecordStaysSkippedAfterARestart(t *testing.T) {
 		})
 
 		r.db.insert("a", 2)
-		book := new(letters.Books).Of(r.lake)
+		book := new(deadletter.Indexes).Of(r.lake)
 		for _, open := range []int64{1, 2} { // at the second start, the skipped record gets another letter before the next one stops the task
 			r.startNode()
 			r.await("the task to stop at a record", func() bool {
@@ -124,7 +124,7 @@ func TestSkippedRecordStaysSkippedAfterARestart(t *testing.T) {
 			})
 
 			r.node.kill()
-			_, err := book.Update(r.ctx(), "lake", func(l *letters.Letters, s *letters.State) error {
+			_, err := book.Update(r.ctx(), "lake", func(l *deadletter.Letters, s *deadletter.State) error {
 				s.Dismissed = l.All
 				return nil
 			})

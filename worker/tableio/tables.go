@@ -11,7 +11,6 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/sys/guard"
-	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 )
 
 // Tables keeps the Delta tables of a node open, and lets its writers append to them one at a time. It is safe for concurrent use.
@@ -32,7 +31,7 @@ type tableKey struct {
 type tableEntry struct {
 	table    atomic.Pointer[delta.Table] // nil unless it is open
 	openLock chan struct{}
-	opener   tableprobe.Opener // guarded by openLock
+	opener   Opener // guarded by openLock
 
 	// commitLock is held during a commit, so that the writers of a node do not race each other. It guards the next two fields.
 	commitLock      chan struct{}

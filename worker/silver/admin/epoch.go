@@ -10,10 +10,10 @@ import (
 
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/worker/internal/taskkit/update"
 	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/silver/table/progress"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // ErrNoSource reports that the table has no source of that name, or nothing was merged into it.
@@ -30,7 +30,7 @@ func RaiseEpoch(ctx context.Context, b objstore.Bucket, path, connector, source 
 	}
 
 	var epochs map[string]uint32
-	_, err = update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (changed bool, err error) {
+	_, err = tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (changed bool, err error) {
 		epochs, err = raiseEpochs(ctx, s, c, connector, source)
 		return true, err
 	})

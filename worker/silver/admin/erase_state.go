@@ -8,10 +8,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/worker/internal/taskkit/update"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/silver/table/progress"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // EraseState removes the pending events that erased selects from the state of a table. An owner that merges meanwhile loses its commit,
@@ -65,7 +65,7 @@ func PurgeStates(ctx context.Context, t *delta.Table) error {
 // renewState passes the valid state and its number to change, and commits the state as a new one if that returns true.
 func renewState(ctx context.Context, t *delta.Table, change func(*mergestate.State, int64) (bool, error)) error {
 	objects := mergestate.NewStore(t.Bucket(), t.Path())
-	_, err := update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+	_, err := tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		id := progress.Of(s, "").StateID()
 		at, ok := s.Txn(id)
 		if !ok {

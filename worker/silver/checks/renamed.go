@@ -23,7 +23,6 @@ import (
 	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/spelling"
-	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 	"sluice.io/sluice/worker/privacy/succession"
 	"sluice.io/sluice/worker/silver/checks/lakeview"
 	"sluice.io/sluice/worker/silver/evolve"
@@ -35,6 +34,7 @@ import (
 	"sluice.io/sluice/worker/silver/table/memo"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/silver/table/record"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // A renamed table gets a new topic, and so a new silver table that has only the rows that changed since. Nothing in its events names the
@@ -297,7 +297,7 @@ func (wt *Watcher) isUnchanged(ctx context.Context, f mergestate.Finding) bool {
 		return false
 	}
 
-	isNewest, err := tableprobe.IsNewest(ctx, wt.bucket, f.Values[0], version)
+	isNewest, err := tableio.IsNewest(ctx, wt.bucket, f.Values[0], version)
 	return err == nil && isNewest
 }
 

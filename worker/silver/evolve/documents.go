@@ -10,7 +10,6 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
 
 // This file has the rules for MongoDB's documents under silver.mongo.types=native. They have no schema that a value could break, so a
@@ -41,7 +40,7 @@ func (c *Column) IsMixed() bool { return c.Form == mixed }
 func isNumeric(k schema.Kind) bool { return k == schema.Long || k == schema.Double }
 
 func isLargeLong(v *connectors.Value) bool {
-	return v.Kind == schema.Long && wholenumber.IsLarge(v.Int)
+	return v.Kind == schema.Long && connectors.IsLargeInteger(v.Int)
 }
 
 // needsText reports whether a column must become text to hold field i of a document, and returns the form that it then has. A column

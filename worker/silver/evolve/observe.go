@@ -10,7 +10,6 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve/nestedjson"
-	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
 
 // This file finds the changes of the schema that a row needs, and applies them. A shape is *untyped* if it has only names, as that of plain
@@ -135,7 +134,7 @@ func (c *Columns) surprises(p *Plan, row connectors.Row) bool {
 			continue
 		}
 
-		if p.Mask[i]&(1<<v.Kind) == 0 && !wholenumber.Fits(v, col.Type.Kind) {
+		if p.Mask[i]&(1<<v.Kind) == 0 && !connectors.IsWholeDouble(v, col.Type.Kind) {
 			return true
 		}
 		if cdc.IsDocument(row.Shape) && col.fieldForm(row, int(s)) != "" {

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/notice/phrase"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -101,7 +101,7 @@ func refusal(cfg *config.Sink, topic string, dead connectors.DeadLetter) apitype
 	}
 
 	switch {
-	case dead.Record != nil && letters.IsWindowKey(dead.Record.Key) && WindowSettings(cfg, topic) != nil:
+	case dead.Record != nil && deadletter.IsWindowKey(dead.Record.Key) && WindowSettings(cfg, topic) != nil:
 		cause = "their keys are those of windows (give the topic its own sink, with " + notice.Command(WindowSettings(cfg, topic)...) + ")"
 	case apitypes.IsPlainRecordReason(dead.Reason):
 		cause = "they are not change events (set " + Property(cfg, topic, "cdc.format") + "=append to keep every record, or " +

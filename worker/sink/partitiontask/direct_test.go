@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/table/progress"
 	"sluice.io/sluice/worker/sink/sinktest"
@@ -71,7 +71,7 @@ func TestADismissedRecordOfADirectSourceIsRecognizedAtItsNewOffset(t *testing.T)
 		expect.Error(t, r.task.Report().Err, "t/0@0")
 		source.Close()
 
-		r.EditLetters(func(s *letters.State) { s.Dismissed = sinktest.Places("t/0@0") })
+		r.EditLetters(func(s *deadletter.State) { s.Dismissed = sinktest.Places("t/0@0") })
 		r.start(0)
 		restarted := r.node.Direct.(*pipe.Hub).Writer(func(pipe.Target, time.Time) error { return nil })
 		defer restarted.Close()

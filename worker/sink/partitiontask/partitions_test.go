@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/barrier"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/sink/sinktest"
 	"sluice.io/sluice/worker/tableio"
 	"sluice.io/sluice/worker/task/watchdog"
@@ -89,7 +89,7 @@ func TestATaskThatHasFailedCanJoinTheSameAppenderAgain(t *testing.T) {
 		expect.Error(t, r.task.Report().Err, "t/1@1")
 		expect.Equal(t, tableio.Transient(r.task.Report().Err), false)
 
-		r.EditLetters(func(s *letters.State) { s.Dismissed = sinktest.Places("t/1@1") })
+		r.EditLetters(func(s *deadletter.State) { s.Dismissed = sinktest.Places("t/1@1") })
 		r.start(1)
 		r.wantStored("1:0 1:1 1:2")
 	})

@@ -7,7 +7,6 @@ import (
 
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -39,7 +38,7 @@ func (t *Task) CoverLatecomer(ctx context.Context, path string) (bool, error) {
 	}
 
 	table, err := layout.In(ctx, t.Lake)(path)
-	if damage.Is(err) { // Opening it reports that.
+	if lifecycle.IsDamage(err) { // Opening it reports that.
 		return false, nil
 	}
 	if table == nil {

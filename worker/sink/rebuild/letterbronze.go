@@ -8,12 +8,12 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
 // NotInBronze returns those of some dead letters whose records the bronze tables of a sink no longer have.
-func NotInBronze(ctx context.Context, lake objstore.Bucket, cfg *config.Sink, among letters.Set) (letters.Set, error) {
+func NotInBronze(ctx context.Context, lake objstore.Bucket, cfg *config.Sink, among deadletter.Set) (deadletter.Set, error) {
 	records := recordSet{}
 	topics := among.Topics()
 	var read []string
@@ -36,7 +36,7 @@ func NotInBronze(ctx context.Context, lake objstore.Bucket, cfg *config.Sink, am
 		}
 	}
 
-	gone := letters.Set{}
+	gone := deadletter.Set{}
 	for p := range among.Places() {
 		if !records.has(admin.Event{Topic: p.Topic, Partition: p.Partition, Offset: p.Offset}) {
 			gone.Add(p)

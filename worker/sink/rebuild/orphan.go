@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table/progress"
 	"sluice.io/sluice/worker/sink/rebuild/storedrows"
@@ -30,7 +30,7 @@ func (t *Task) Orphan(ctx context.Context, path, dir string) (*delta.Snapshot, e
 	}
 
 	orphan, err := open(path + "/" + dir)
-	if damage.Is(err) { // Somebody is deleting the whole directory.
+	if lifecycle.IsDamage(err) { // Somebody is deleting the whole directory.
 		return nil, nil
 	}
 	if orphan == nil || progress.Of(orphan, "").At(progress.CopyRowsFeed) <= 0 {

@@ -18,10 +18,10 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/mergestate"
@@ -124,7 +124,7 @@ func findingsOf(ctx context.Context, table *delta.Snapshot) (findings mergestate
 	}
 
 	stored, err := mergestate.NewStore(table.Table().Bucket(), table.Table().Path()).Peek(ctx, number)
-	if damage.Is(err) {
+	if lifecycle.IsDamage(err) {
 		return findings, nil
 	}
 	if err != nil {

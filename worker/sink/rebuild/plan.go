@@ -16,10 +16,10 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/sink/rebuild/storedrows"
 	"sluice.io/sluice/worker/takeover"
@@ -292,7 +292,7 @@ func (p *plan) listTables(ctx context.Context, topics ...string) error {
 		}
 
 		paths, err := layout.Of(p.connector.Sink, topic).Tables(p.openProgress(ctx))
-		if err != nil && !damage.Is(err) {
+		if err != nil && !lifecycle.IsDamage(err) {
 			return fmt.Errorf("list the tables of the topic %s: %w", topic, err)
 		}
 		p.tablesOf[topic] = paths

@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/table/progress"
 )
@@ -39,7 +39,7 @@ func (set recordSet) has(e admin.Event) bool {
 }
 
 // countBeyond returns the number of the records that are not in another set.
-func (set recordSet) countBeyond(others letters.Set) (n int64) {
+func (set recordSet) countBeyond(others deadletter.Set) (n int64) {
 	for _, t := range set {
 		for _, offsets := range t.offsets {
 			n += int64(offsets.GetCardinality())

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -19,7 +19,7 @@ func TestRecordsWithoutRowsAreCountedInAllPartitions(t *testing.T) {
 		"u": {offsets: map[int32]*roaring64.Bitmap{0: roaring64.BitmapOf(1)}},
 	}
 
-	withRows := letters.Set{}
+	withRows := deadletter.Set{}
 	for _, offset := range []int64{1, 2, 9} {
 		withRows.Add(apitypes.RecordPlace{Topic: "t", Offset: offset})
 	}

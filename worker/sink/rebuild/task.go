@@ -19,7 +19,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sys/testhook"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -42,7 +42,7 @@ type Task struct {
 	Fence func() cluster.Fence
 	// Kafka returns a client, and the function that releases it.
 	Kafka   func(context.Context) (*kafka.Client, func(), error)
-	Letters *letters.Book
+	Letters *deadletter.Index
 	Notices notice.Board
 
 	// loaded is nil until Load has succeeded. Readers need no lock, since writers replace a Status instead of modifying it.

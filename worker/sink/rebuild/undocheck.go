@@ -18,12 +18,12 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table/progress"
 	"sluice.io/sluice/worker/sink/rebuild/restorepoint"
@@ -173,7 +173,7 @@ func (r Reversal) isUnrelatedErasure(ctx context.Context, object string) bool {
 // versionOf returns a version of a table, or a *Refusal if it has expired.
 func versionOf(ctx context.Context, t *delta.Table, version int64) (*delta.Snapshot, error) {
 	old, err := t.SnapshotAt(ctx, version)
-	if errors.Is(err, delta.ErrVersionNotFound) || damage.Is(err) {
+	if errors.Is(err, delta.ErrVersionNotFound) || lifecycle.IsDamage(err) {
 		return nil, refuseGone(fmt.Sprintf("version %d has expired", version))
 	}
 	return old, err
@@ -216,7 +216,7 @@ func (r Reversal) oldVersion(ctx context.Context, version int64) (*delta.Snapsho
 }
 
 // lateRecords returns newerRecords if a reset or a retry may have added some below the offsets of the old version, and otherwise none.
-func (r Reversal) lateRecords(ctx context.Context, old *delta.Snapshot) (letters.Set, error) {
+func (r Reversal) lateRecords(ctx context.Context, old *delta.Snapshot) (deadletter.Set, error) {
 	if old != nil && progress.Of(r.Table, "").LateMerges() == progress.Of(old, "").LateMerges() {
 		return nil, nil
 	}
@@ -229,7 +229,7 @@ func (r Reversal) lateRecords(ctx context.Context, old *delta.Snapshot) (letters
 
 // newerRecords returns the records that have rows in one version of a table, but not in another one, which may be nil. It reads all event
 // IDs of both.
-func newerRecords(ctx context.Context, other, s *delta.Snapshot) (letters.Set, error) {
+func newerRecords(ctx context.Context, other, s *delta.Snapshot) (deadletter.Set, error) {
 	has, _, err := storedrows.Records(ctx, s, func() {})
 	if err != nil {
 		return nil, err

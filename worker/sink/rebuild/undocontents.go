@@ -13,12 +13,12 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/lifecycle/replace"
 	"sluice.io/sluice/worker/silver/table"
@@ -49,7 +49,7 @@ func restoredMetadata(old, now *delta.Snapshot) *delta.Metadata {
 // so it loses all that the records can add again. The others, and its key and partitions, are those that the template had at the point.
 func (t *Task) emptiedMetadata(ctx context.Context, now *delta.Snapshot, to rebuildlog.Target) (*delta.Metadata, error) {
 	sibling, err := delta.Open(ctx, t.Lake, to.Template)
-	if damage.Is(err) {
+	if lifecycle.IsDamage(err) {
 		return nil, refusef("%s is missing or damaged", to.Template)
 	}
 	if err != nil {
@@ -153,7 +153,7 @@ func (t *Task) reopenLetters(ctx context.Context, old, now *delta.Snapshot) erro
 		return err
 	}
 
-	updated, err := t.Letters.Update(ctx, connector, func(_ *letters.Letters, s *letters.State) error {
+	updated, err := t.Letters.Update(ctx, connector, func(_ *deadletter.Letters, s *deadletter.State) error {
 		s.Resolved[path] = s.Resolved[path].Without(newer)
 		return nil
 	})
@@ -163,7 +163,7 @@ func (t *Task) reopenLetters(ctx context.Context, old, now *delta.Snapshot) erro
 
 	reopened := newer.Among(updated.Open)
 	for _, topic := range reopened.Topics() {
-		t.Notices.Raise(letters.OpenNotice(connector, topic, []string{topic}, reopened.Of(topic).Len()))
+		t.Notices.Raise(deadletter.OpenNotice(connector, topic, []string{topic}, reopened.Of(topic).Len()))
 	}
 	return nil
 }

@@ -15,11 +15,10 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
-	"sluice.io/sluice/worker/internal/taskkit/update"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/tableio"
 )
@@ -53,7 +52,7 @@ func (t *Task) Refetch(ctx context.Context, offsets *delta.Table, topic string, 
 		return false, nil
 	}
 
-	newest, err := update.Table(ctx, offsets, func(_ *delta.Snapshot, c *delta.Commit) (bool, error) {
+	newest, err := tableio.Update(ctx, offsets, func(_ *delta.Snapshot, c *delta.Commit) (bool, error) {
 		return t.addReset(c, topic, restored), nil
 	})
 	if err != nil {
@@ -147,7 +146,7 @@ func (t *Task) CloseStoredGaps(ctx context.Context, offsets *delta.Table, topic 
 	stored := storedRecords{places: dead.Open.With(nil), from: map[int32]int64{}}
 	for _, path := range layout.Of(t.Config, topic).TablesIn(newest) {
 		switch err := t.addRecords(ctx, &stored, topic, path); {
-		case IsRefusal(err), damage.Is(err):
+		case IsRefusal(err), lifecycle.IsDamage(err):
 			stored.mayHaveDropped = true
 		case err != nil:
 			return err
@@ -160,7 +159,7 @@ func (t *Task) CloseStoredGaps(ctx context.Context, offsets *delta.Table, topic 
 // storedRecords describes what the lake had of a topic before an undo.
 type storedRecords struct {
 	// places has the records with a row or a dead letter, and from the first offsets that the undo fetches again.
-	places letters.Set
+	places deadletter.Set
 	from   map[int32]int64
 	// mayHaveDropped means that the reverted properties may have left records without a row. Otherwise an offset that was read and has no
 	// row would not get one now either: it is a transaction marker, for example, or an aborted record.
@@ -309,7 +308,7 @@ func (t *Task) ResolveLetters(ctx context.Context, table *delta.Table) error {
 		return err
 	}
 
-	_, err = t.Letters.Update(ctx, t.Config.Name, func(_ *letters.Letters, s *letters.State) error {
+	_, err = t.Letters.Update(ctx, t.Config.Name, func(_ *deadletter.Letters, s *deadletter.State) error {
 		s.Resolved[table.Path()] = s.Resolved[table.Path()].With(stored.Among(open))
 		return nil
 	})

@@ -11,13 +11,13 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
-	"sluice.io/sluice/worker/internal/taskkit/update"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/sink/rebuild/storedrows"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // If Kafka deletes records before an undo has fetched them, the version before the undo has their only rows. The table then takes them from
@@ -94,7 +94,7 @@ func (t *Task) regain(ctx context.Context, table *delta.Table, into Regainer) (i
 // markIncomplete fixes the version from which rows are missing, unless an earlier run has done so, and returns the table's undo. It also
 // adds the recipes of these rows to those of the table, so that a later rebuild masks none of them twice.
 func (t *Task) markIncomplete(ctx context.Context, table *delta.Table) (undo *rebuildlog.Undo, err error) {
-	_, err = update.Table(ctx, table, func(now *delta.Snapshot, c *delta.Commit) (bool, error) {
+	_, err = tableio.Update(ctx, table, func(now *delta.Snapshot, c *delta.Commit) (bool, error) {
 		undo = rebuildlog.Of(now).Undo()
 		if !undo.HasRestored() {
 			return false, fmt.Errorf("%w: another owner has ended the undo", silver.ErrFenced)
@@ -130,7 +130,7 @@ func (t *Task) markIncomplete(ctx context.Context, table *delta.Table) (undo *re
 
 // missingRows returns the version before an undo, and the records that have rows there, but have become neither rows of a later version
 // nor dead letters when they were due to be fetched.
-func (t *Task) missingRows(ctx context.Context, later *delta.Snapshot, undo *rebuildlog.Undo) (*delta.Snapshot, letters.Set, error) {
+func (t *Task) missingRows(ctx context.Context, later *delta.Snapshot, undo *rebuildlog.Undo) (*delta.Snapshot, deadletter.Set, error) {
 	before, err := versionOf(ctx, later.Table(), undo.Restored)
 	if err != nil {
 		return nil, nil, err
@@ -148,7 +148,7 @@ func (t *Task) missingRows(ctx context.Context, later *delta.Snapshot, undo *reb
 		return nil, nil, err
 	}
 
-	missing := letters.Set{}
+	missing := deadletter.Set{}
 	for place := range gone.Without(dead.Open).Places() {
 		if from, isFetched := undo.From[place.Topic]; isFetched && place.Offset >= from[place.Partition] {
 			missing.Add(place)

@@ -11,13 +11,13 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/worker/internal/taskkit/update"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/lifecycle/replace"
 	"sluice.io/sluice/worker/sink/rebuild/restorepoint"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // Step 4 of an undo brings back the old files of each table, in one commit. If the old version had a partition up to offset 100,
@@ -115,7 +115,7 @@ func (t *Task) restore(ctx context.Context, table *delta.Table) error {
 		}
 	}
 
-	_, err := update.Table(ctx, table, func(now *delta.Snapshot, c *delta.Commit) (bool, error) {
+	_, err := tableio.Update(ctx, table, func(now *delta.Snapshot, c *delta.Commit) (bool, error) {
 		if !isPending(rebuildlog.Of(now)) { // Another owner was faster, or the request was withdrawn.
 			return false, nil
 		}

@@ -9,7 +9,7 @@ import (
 
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/worker/internal/taskkit/update"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // propConnector names the connector whose settings the table's version properties are. Only that connector removes them, so that
@@ -67,7 +67,7 @@ func (o *Options) storeSettings(ctx context.Context, t *delta.Table) error {
 		return nil // the usual case, which must not cost a request
 	}
 
-	_, err := update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+	_, err := tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		m := s.Metadata.Clone()
 		m.Configuration = o.wanted(s.Metadata.Configuration)
 		c.SetMetadata(m)

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/privacy/scrub"
@@ -208,7 +208,7 @@ func (groups *appenderGroups) skipCheck(lake objstore.Bucket, connector string,
 		if isDirect { // such a record gets a new offset whenever it is sent again, so its offset does not identify it
 			return skipped.has(ctx, deadLetters, record)
 		}
-		return deadLetters.Skips(letters.PlaceOf(record)), nil
+		return deadLetters.Skips(deadletter.PlaceOf(record)), nil
 	}
 }
 

@@ -9,8 +9,6 @@ import (
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/class/pacetext"
-	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // This file connects the ledger of a sink to the Appenders of this node, and to the other nodes.
@@ -61,7 +59,7 @@ func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
 }
 
 // pace returns the sink's turn, and the pause that an Appender must make now.
-func (a *account) pace(limit pacing.Limit) (turn, pause time.Duration) {
+func (a *account) pace(limit barrier.CommitLimit) (turn, pause time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return limit.Turn(a.ledger.load()), a.ledger.pause(limit)
@@ -71,15 +69,15 @@ func (a *account) pace(limit pacing.Limit) (turn, pause time.Duration) {
 func (a *account) SetSink(cfg *config.Sink) { a.sink.Store(cfg.For("")) }
 
 // limit returns the limit of the sink's commits, or the zero value if it has none.
-func (a *account) limit() pacing.Limit {
+func (a *account) limit() barrier.CommitLimit {
 	if sink := a.sink.Load(); sink != nil {
 		return barrier.LimitOf(sink)
 	}
-	return pacing.Limit{}
+	return barrier.CommitLimit{}
 }
 
 // NoteRound takes the load of a round. The Appenders of such a sink take no turns, so the ledger does not know it.
-func (a *account) NoteRound(load pacing.Load, now time.Time) {
+func (a *account) NoteRound(load barrier.CommitLoad, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.roundLoad = load
@@ -87,11 +85,11 @@ func (a *account) NoteRound(load pacing.Load, now time.Time) {
 }
 
 // load returns what the sink commits in a turn, or the zero value if no limit spaces its commits. The caller holds a.mu.
-func (a *account) load(now time.Time) pacing.Load {
+func (a *account) load(now time.Time) barrier.CommitLoad {
 	limit := a.limit()
 	switch {
 	case limit.WritesADay == 0, a.keepsOldPace.Load():
-		return pacing.Load{}
+		return barrier.CommitLoad{}
 	case now.Sub(a.roundAt) < 2*limit.Turn(a.roundLoad):
 		return a.roundLoad
 	}
@@ -107,7 +105,7 @@ func (a *account) describePace(now time.Time) string {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return strings.Join(pacetext.Status(sink, a.load(now)), "\n")
+	return strings.Join(class.SinkPaceText(sink, a.load(now)), "\n")
 }
 
 // expectPrice sets the price of a commit until one has been measured.

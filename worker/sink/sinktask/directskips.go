@@ -8,7 +8,6 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
 )
 
 // skippedRecords recognizes the records of one topic whose dead letters are dismissed. It is safe for concurrent use.
@@ -17,7 +16,7 @@ type skippedRecords struct {
 	connector string
 
 	mu    sync.Mutex
-	of    *letters.Letters
+	of    *deadletter.Letters
 	known map[recordIdentity]bool
 }
 
@@ -38,7 +37,7 @@ func identityOf(r *connectors.Record) recordIdentity {
 }
 
 // has reports whether a record is that of one of the dismissed letters in l.
-func (s *skippedRecords) has(ctx context.Context, l *letters.Letters, r *connectors.Record) (bool, error) {
+func (s *skippedRecords) has(ctx context.Context, l *deadletter.Letters, r *connectors.Record) (bool, error) {
 	dismissed := l.Dismissed.Of(r.Topic)
 	if dismissed.Len() == 0 {
 		return false, nil
@@ -50,7 +49,7 @@ func (s *skippedRecords) has(ctx context.Context, l *letters.Letters, r *connect
 		known := map[recordIdentity]bool{}
 		from, to := dismissed.Span()
 		err := deadletter.EachRecord(ctx, s.lake, from, to, func(connector string, stored *connectors.Record) {
-			if connector == s.connector && dismissed.Has(letters.PlaceOf(stored)) {
+			if connector == s.connector && dismissed.Has(deadletter.PlaceOf(stored)) {
 				known[identityOf(stored)] = true
 			}
 		})

@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/internal/sys/testhook"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver/checks/filecheck"
 	"sluice.io/sluice/worker/sink"
 )
@@ -44,7 +44,7 @@ func (u *TaskRun) DecodersIdleAfter() time.Duration {
 func (r *Runner) wakeNoticed() {
 	for _, value := range r.boards.Range {
 		board := value.(notice.Board)
-		for _, key := range slices.Concat(board.Keys(letters.KindRetry), board.Keys(filecheck.KindMissing)) {
+		for _, key := range slices.Concat(board.Keys(deadletter.KindRetry), board.Keys(filecheck.KindMissing)) {
 			r.Polls.Wake(key.Table)
 		}
 		for _, key := range sink.GapNotices(board) {

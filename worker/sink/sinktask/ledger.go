@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/worker/barrier"
-	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // This file measures the load from which package pacing derives a sink's turn: its busy Appenders times the price of a commit.
@@ -36,10 +35,10 @@ type ledger struct {
 	total   barrier.Counters
 
 	measured price
-	// expected replaces pacing.UsualWrites unless it is 0.
+	// expected replaces barrier.UsualWrites unless it is 0.
 	expected float64
 	// price is the load of one commit, or the zero value if no node has measured it.
-	price   pacing.Load
+	price   barrier.CommitLoad
 	busy    float64
 	balance float64
 
@@ -48,7 +47,7 @@ type ledger struct {
 }
 
 // update takes the answers of this node and of some of the others that have tasks of the sink.
-func (l *ledger) update(others []string, answers map[string]barrier.Spending, limit pacing.Limit, now time.Time) {
+func (l *ledger) update(others []string, answers map[string]barrier.Spending, limit barrier.CommitLimit, now time.Time) {
 	if l.began.IsZero() {
 		l.began, l.updated = now, now
 		l.reports = map[string]barrier.Spending{thisNode: {}}
@@ -66,10 +65,10 @@ func (l *ledger) update(others []string, answers map[string]barrier.Spending, li
 }
 
 // settle updates the balance.
-func (l *ledger) settle(done barrier.Counters, limit pacing.Limit, now time.Time) {
+func (l *ledger) settle(done barrier.Counters, limit barrier.CommitLimit, now time.Time) {
 	// A sink at its ceiling owes at most one turn, or it would be slow for a day after most of its tables have become quiet.
 	lowest := -maxDebt * limit.WritesADay
-	if turn := limit.Turn(l.load()); limit.PerTable && turn >= pacing.Goal {
+	if turn := limit.Turn(l.load()); limit.PerTable && turn >= barrier.FreshnessGoal {
 		lowest = -limit.WritesADay * float64(turn) / float64(day)
 	}
 
@@ -116,7 +115,7 @@ func (l *ledger) followOldest(answers map[string]barrier.Spending) {
 	for _, answer := range answers {
 		if answer.SinceMs != 0 && answer.SinceMs < oldest {
 			oldest = answer.SinceMs
-			l.price = pacing.Load{Tables: answer.Tables, Writes: answer.Price, VectorWrites: answer.VectorPrice}
+			l.price = barrier.CommitLoad{Tables: answer.Tables, Writes: answer.Price, VectorWrites: answer.VectorPrice}
 			l.balance = answer.Balance
 		}
 	}
@@ -133,16 +132,18 @@ func (l *ledger) chargeRounds(done barrier.Counters, limit float64) {
 }
 
 // commitPrice returns the number of writes that a commit is taken to cost.
-func (l *ledger) commitPrice() float64 { return cmp.Or(l.price.Writes, l.expected, pacing.UsualWrites) }
+func (l *ledger) commitPrice() float64 {
+	return cmp.Or(l.price.Writes, l.expected, barrier.UsualWrites)
+}
 
 // load returns one commit of each busy Appender. One that feeds no silver table still counts for its bronze table.
-func (l *ledger) load() pacing.Load {
+func (l *ledger) load() barrier.CommitLoad {
 	busy := max(l.busy, 1)
-	return pacing.Load{Tables: busy * max(l.price.Tables, 1), Writes: busy * l.commitPrice(), VectorWrites: busy * l.price.VectorWrites}
+	return barrier.CommitLoad{Tables: busy * max(l.price.Tables, 1), Writes: busy * l.commitPrice(), VectorWrites: busy * l.price.VectorWrites}
 }
 
 // pause returns the time between two commits of an Appender at the current balance.
-func (l *ledger) pause(limit pacing.Limit) time.Duration {
+func (l *ledger) pause(limit barrier.CommitLimit) time.Duration {
 	load := l.load()
 	stretch := min(max(1-l.balance/(maxSavings*limit.WritesADay), 0), maxStretch)
 	return limit.Cap(time.Duration(stretch*float64(load.PaidIn(limit.WritesADay))), load)

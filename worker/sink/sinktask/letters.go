@@ -17,7 +17,6 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/privacy/scrub"
 )
 
@@ -25,7 +24,7 @@ import (
 type letterBoxes struct {
 	rt     *Runner
 	health *healths
-	Books  letters.Books
+	Books  deadletter.Indexes
 }
 
 func newLetterBoxes(rt *Runner) *letterBoxes { return &letterBoxes{rt: rt, health: newHealths()} }
@@ -54,21 +53,21 @@ func (l *letterBoxes) Box(lake objstore.Bucket, cfg *config.Sink, table string, 
 
 // raiseLetters raises the notice that records are missing in a table, or in the tables of their topics if table is empty.
 func raiseLetters(board notice.Board, cfg *config.Sink, table string, kept []connectors.DeadLetter) {
-	by := map[string]letters.Set{}
+	by := map[string]deadletter.Set{}
 	isWithheld := map[string]bool{}
 	for i := range kept {
 		of := cmp.Or(table, kept[i].Record.Topic)
 		if by[of] == nil {
-			by[of] = letters.Set{}
+			by[of] = deadletter.Set{}
 		}
-		by[of].Add(letters.PlaceOf(kept[i].Record))
+		by[of].Add(deadletter.PlaceOf(kept[i].Record))
 		isWithheld[of] = isWithheld[of] || scrub.IsRemoved(kept[i].Record)
 	}
 
 	for of, records := range by {
-		n := letters.OpenNotice(cfg.Name, of, records.Topics(), records.Len())
+		n := deadletter.OpenNotice(cfg.Name, of, records.Topics(), records.Len())
 		if cfg.ErrorsTolerance == "none" {
-			n.Repair = letters.StopRepair(cfg.Name, records.Topics())
+			n.Repair = deadletter.StopRepair(cfg.Name, records.Topics())
 		}
 		if isWithheld[of] {
 			n.Text = strings.TrimSuffix(n.Text, apitypes.GeneralDeadLetterAdvice) +
@@ -111,7 +110,7 @@ func (r *Runner) Assess(id cluster.TaskID, log *slog.Logger) string {
 func (r *Runner) mayHaveOpenLetters(connector string) bool {
 	stored, _ := r.boards.Load(connector)
 	board, isKnown := stored.(notice.Board)
-	return !isKnown || len(board.Keys(letters.KindOpen)) > 0
+	return !isKnown || len(board.Keys(deadletter.KindOpen)) > 0
 }
 
 // dlqProducer writes to the dead-letter topic, which it creates if necessary.

@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/update"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/sink"
@@ -85,7 +84,7 @@ func (u *TaskRun) RecordLostTable(ctx context.Context, lake objstore.Bucket, cfg
 		return err
 	}
 
-	newest, err := update.Table(ctx, offsets, func(s *delta.Snapshot, c *delta.Commit) (isNew bool, _ error) {
+	newest, err := tableio.Update(ctx, offsets, func(s *delta.Snapshot, c *delta.Commit) (isNew bool, _ error) {
 		ends := bronze.Offsets(s, cfg.Name, topic)
 		for partition, end := range own {
 			ends[partition] = max(ends[partition], end)

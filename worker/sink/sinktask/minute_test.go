@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/pacing"
+	"sluice.io/sluice/worker/barrier"
 )
 
 func newPerTableModel(t *testing.T) *sinkModel {
@@ -107,7 +107,7 @@ func TestAnExpensiveFirstLapSetsNoLongTurn(t *testing.T) {
 func TestTheStatusShowsThePaceOfRoundsUntilTheyEnd(t *testing.T) {
 	t.Parallel()
 	bill := newPerTableModel(t).nodes["n1"]
-	bill.NoteRound(pacing.Load{Tables: 100, Writes: 601}, someTime)
+	bill.NoteRound(barrier.CommitLoad{Tables: 100, Writes: 601}, someTime)
 	expect.Contains(t, bill.describePace(someTime.Add(time.Minute)), "every 60 seconds")
 	expect.Contains(t, bill.describePace(someTime.Add(time.Hour)), "every 2 seconds")
 }

@@ -12,8 +12,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
-	"sluice.io/sluice/worker/internal/taskkit/update"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -87,7 +86,7 @@ func (o *output) list(ctx context.Context, path string) error {
 	}
 
 	mark := layout.Of(o.cfg, o.topic).Mark(path)
-	_, err := update.Table(ctx, offsets, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+	_, err := tableio.Update(ctx, offsets, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		_, isListed := s.Txn(mark)
 		c.Progress(mark, -1, 0)
 		c.Info(delta.CommitInfo{Operation: "STREAMING UPDATE"})
@@ -135,7 +134,7 @@ func (o *output) deadLetterWriter(path string) func(context.Context, []connector
 			return err
 		}
 		for i := range refused {
-			if !known.Skips(letters.PlaceOf(refused[i].Record)) {
+			if !known.Skips(deadletter.PlaceOf(refused[i].Record)) {
 				return tableio.Permanent(bronze.StopAt(&refused[i]))
 			}
 		}

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/sink/sinktest"
 )
 
@@ -39,7 +39,7 @@ func TestWithoutBronzeATableStopsAtARefusedRecordOnlyWithoutTolerance(t *testing
 			n.Append("t", 1, "a0")
 			for _, place := range stops {
 				expect.Error(t, n.TryAppend("t", 0, records), place)
-				c.EditLetters(func(s *letters.State) { s.Dismissed = s.Dismissed.With(sinktest.Places(place)) })
+				c.EditLetters(func(s *deadletter.State) { s.Dismissed = s.Dismissed.With(sinktest.Places(place)) })
 			}
 
 			n.Append("t", 0, records)

@@ -8,7 +8,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/worker/barrier"
-	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/layout"
 )
 
@@ -57,7 +56,7 @@ func Charge(ctx context.Context, cfg *config.Sink, topics ...string) {
 	}
 
 	if p.isCharged.Load() && !layout.AllHaveRawRecords(cfg, topics) {
-		p.expectPrice(pacing.UsualWritesWithoutBronze)
+		p.expectPrice(barrier.UsualWritesWithoutBronze)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"sluice.io/sluice/worker/barrier"
-	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // A commit may take 2 writes or 200, depending on the tables and partitions that it touches, and its merge may run on another node. So its
@@ -46,9 +45,9 @@ func (p *price) endLap() {
 
 // perCommit returns the load of one commit, or the zero value if that is not known yet. A single lap is no evidence: it may include the
 // creation of tables, and a price that is too high would put off the commits that correct it.
-func (p *price) perCommit() pacing.Load {
+func (p *price) perCommit() barrier.CommitLoad {
 	if len(p.laps) < 2 {
-		return pacing.Load{}
+		return barrier.CommitLoad{}
 	}
 
 	var sum barrier.Counters
@@ -61,7 +60,7 @@ func (p *price) perCommit() pacing.Load {
 
 	compaction := min(float64(sum.CompactionWrites), maxCompaction*float64(sum.CommitWrites))
 	commits := float64(sum.Commits)
-	return pacing.Load{
+	return barrier.CommitLoad{
 		Tables:       float64(sum.Merges) / commits,
 		Writes:       max(ownWrites(sum)+compaction/commits, 1),
 		VectorWrites: sum.VectorWrites / commits,

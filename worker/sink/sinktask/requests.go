@@ -12,7 +12,6 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/middleware"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
@@ -47,7 +46,7 @@ type account struct {
 	ledger  ledger
 	samples []sample
 
-	roundLoad pacing.Load // of the latest round
+	roundLoad barrier.CommitLoad // of the latest round
 	roundAt   time.Time
 
 	vectors       map[string]vectorCost // by the path of the table
@@ -98,7 +97,7 @@ func (a *account) total(now time.Time) Requests {
 	r.WritesADay, r.ReadsADay = int64(float64(r.Writes-first.writes)*times), int64(float64(r.Reads-first.reads)*times)
 	if a.Billed.Load() {
 		r.BurstADay, r.CostLimit = a.burstADay(first, times, a.load(now))
-		r.DollarsADay = (float64(r.WritesADay)*pacing.WritePrice + float64(r.ReadsADay)*pacing.ReadPrice) / 1e6
+		r.DollarsADay = (float64(r.WritesADay)*barrier.WritePrice + float64(r.ReadsADay)*barrier.ReadPrice) / 1e6
 		r.DollarsADay += (a.vectorDollars - first.vectorDollars) * times
 	}
 	return r
@@ -112,7 +111,7 @@ func (a *account) Bill() class.Bill {
 
 // burstADay returns Requests.BurstADay and Requests.CostLimit. The time since the first sample fits into a day some times. What lasts are
 // the writes of commits and their compaction, as far as the limit covers them on all nodes together. The caller holds a.mu.
-func (a *account) burstADay(first sample, times float64, load pacing.Load) (burst, costLimit int64) {
+func (a *account) burstADay(first sample, times float64, load barrier.CommitLoad) (burst, costLimit int64) {
 	own, all := a.spent.Minus(first.spent), a.ledger.total.Minus(first.spentByAll)
 	if own.Writes == 0 || load.Writes == 0 {
 		return 0, 0

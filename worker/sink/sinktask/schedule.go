@@ -9,7 +9,6 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // This file decides when a topic's buffered rows are cut into a chunk, which becomes one commit. A chunk waits for its commit interval, for
@@ -170,7 +169,7 @@ func (s *schedule) costTurn() (turn time.Duration, paid time.Time) {
 // each has its own moment in the minute, which it reaches with one shorter pause.
 func (s *schedule) endOfPause(pause time.Duration) time.Time {
 	end := s.previousCut.Add(pause)
-	if !s.cfg.CommitCostPerTable || pause != pacing.Goal {
+	if !s.cfg.CommitCostPerTable || pause != barrier.FreshnessGoal {
 		return end
 	}
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/worker/barrier"
-	"sluice.io/sluice/worker/internal/pacing"
 )
 
 // Delta writes the whole deletion vector of a file again whenever one more of its rows is deleted, and old versions keep the earlier
@@ -32,7 +31,7 @@ const negligibleWrites = 0.01
 // The many merges of a rebuild do not affect the pace, and a round pays only for the last merge of each table.
 func (a *account) KeepVectors(ctx context.Context, table string, bytes int64, kept time.Duration, limited bool, now time.Time) {
 	dollars := float64(bytes) / 1e9 * float64(kept) / float64(day) * storagePrice
-	writes := dollars / pacing.WritePrice * 1e6
+	writes := dollars / barrier.WritePrice * 1e6
 	a.mu.Lock()
 	defer a.mu.Unlock()
 

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
@@ -132,13 +132,13 @@ func (c *Cluster) Files(path string) (files []string) {
 }
 
 // Letters returns the dead letters of the sink.
-func (c *Cluster) Letters() *letters.Letters {
-	return expect.Must(new(letters.Books).Of(c.Lake).Read(c.T.Context(), "c", time.Now()))
+func (c *Cluster) Letters() *deadletter.Letters {
+	return expect.Must(new(deadletter.Indexes).Of(c.Lake).Read(c.T.Context(), "c", time.Now()))
 }
 
 // EditLetters changes their states.
-func (c *Cluster) EditLetters(edit func(*letters.State)) {
-	expect.Must(new(letters.Books).Of(c.Lake).Update(c.T.Context(), "c", func(_ *letters.Letters, s *letters.State) error {
+func (c *Cluster) EditLetters(edit func(*deadletter.State)) {
+	expect.Must(new(deadletter.Indexes).Of(c.Lake).Update(c.T.Context(), "c", func(_ *deadletter.Letters, s *deadletter.State) error {
 		edit(s)
 		return nil
 	}))
@@ -146,8 +146,8 @@ func (c *Cluster) EditLetters(edit func(*letters.State)) {
 }
 
 // Places returns the set of some words of the form TOPIC/PARTITION@OFFSET.
-func Places(words string) letters.Set {
-	set := letters.Set{}
+func Places(words string) deadletter.Set {
+	set := deadletter.Set{}
 	for word := range strings.FieldsSeq(words) {
 		set.Add(expect.Must(apitypes.ParseRecordPlace(word)))
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/worker/internal/taskkit/awaited"
+	"sluice.io/sluice/connectors/cdc"
 )
 
 // counter counts the rows of one snapshot of a table in Kafka. It is not stored, so the next run counts again.
@@ -61,7 +61,7 @@ func (l *Loop) count(ctx context.Context, e *entry, c *counter) error {
 		}
 
 		connectors.Recycle(decoder)
-		changes, err = awaited.Decode(ctx, decoder, changes[:0], r)
+		changes, err = cdc.AwaitDecode(ctx, decoder, changes[:0], r)
 		if len(changes) > 0 {
 			source := changes[0].Source
 			c.add(&changes[0], e.Scan, isOwnTopic || (source != nil && nameOf(source.DB, source.Schema, source.Table) == e.Name))

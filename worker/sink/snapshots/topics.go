@@ -11,7 +11,6 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/worker/internal/taskkit/awaited"
 )
 
 // This file reads Debezium's topics. It reads them from Kafka, so the sink's selection, transforms and erasures do not affect it.
@@ -68,7 +67,7 @@ func (l *Loop) listen(ctx context.Context) error {
 }
 
 func (l *Loop) addNotification(ctx context.Context, r *connectors.Record) error {
-	value, err := awaited.Value(ctx, l.converter, r)
+	value, err := cdc.AwaitValue(ctx, l.converter, r)
 	if err != nil {
 		return unlessPoison(err)
 	}
@@ -193,7 +192,7 @@ func (l *Loop) tailOf(ctx context.Context, topic string, limits map[int32]kafka.
 		}
 
 		newest.writtenAt = time.UnixMilli(r.TimestampMs)
-		changes, err := awaited.Decode(ctx, decoder, nil, r)
+		changes, err := cdc.AwaitDecode(ctx, decoder, nil, r)
 		if len(changes) == 0 || changes[0].Kind != connectors.RowChange {
 			return unlessPoison(err)
 		}

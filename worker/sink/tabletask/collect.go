@@ -110,7 +110,7 @@ func (run *tableRun) decodeVersion(ctx context.Context, id versionID, cfg *confi
 	}
 
 	if files := run.downloads[id]; files != nil {
-		options.Downloaded = &files.Version
+		options.Downloaded = &files.VersionFiles
 		reserved = files.reserved
 	}
 

@@ -6,7 +6,6 @@ import (
 
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/sys/guard"
-	"sluice.io/sluice/worker/internal/taskkit/download"
 	"sluice.io/sluice/worker/sink/sinktask"
 	"sluice.io/sluice/worker/tableio"
 )
@@ -24,7 +23,7 @@ type downloads map[versionID]*listedVersion
 
 // listedVersion is a version whose commit has been read.
 type listedVersion struct {
-	download.Version
+	tableio.VersionFiles
 	id versionID
 	// reserved is the size of its files if they are in memory, and otherwise 0.
 	reserved int64

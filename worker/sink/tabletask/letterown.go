@@ -11,7 +11,6 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/sink/readmit"
@@ -22,7 +21,7 @@ import (
 // because a Merger looks for the rows of each record that is below the table's offsets.
 
 // retryFromLetters merges the wanted records of a topic that was read without bronze.
-func (s *letterStates) retryFromLetters(ctx context.Context, gate *readmit.Gate, topic string, wanted letters.Set) error {
+func (s *letterStates) retryFromLetters(ctx context.Context, gate *readmit.Gate, topic string, wanted deadletter.Set) error {
 	passed, err := layout.Of(s.run.cfg, topic).PassedOffsets(layout.In(ctx, s.run.lake))
 	if err != nil {
 		return err
@@ -56,7 +55,7 @@ func (s *letterStates) retryFromLetters(ctx context.Context, gate *readmit.Gate,
 		}
 
 		// A letter is stored before the offsets pass its record. Until then, merging it would move them past the records before it.
-		place := letters.PlaceOf(l.Record)
+		place := deadletter.PlaceOf(l.Record)
 		isRepeated := s.retry.found.Has(place) // a record may have a letter for each stage
 		if !s.isWanted(l, wanted) || isRepeated || place.Offset >= passed[place.Partition] {
 			continue
@@ -83,10 +82,10 @@ func (s *letterStates) retryFromLetters(ctx context.Context, gate *readmit.Gate,
 }
 
 // isWanted reports whether a letter is among some, and is the connector's own or inherited. Another one may read another Kafka.
-func (s *letterStates) isWanted(l connectors.DeadLetter, wanted letters.Set) bool {
+func (s *letterStates) isWanted(l connectors.DeadLetter, wanted deadletter.Set) bool {
 	// The book stores the states of dead letters, including the connectors from which this one has taken them over.
 	former := s.book().Known(s.run.cfg.Name).State.Inherited[l.Record.Topic].From
-	return wanted.Has(letters.PlaceOf(l.Record)) && (l.Connector == s.run.cfg.Name || slices.Contains(former, l.Connector))
+	return wanted.Has(deadletter.PlaceOf(l.Record)) && (l.Connector == s.run.cfg.Name || slices.Contains(former, l.Connector))
 }
 
 // mergeLate merges retried changes of a topic without bronze into their tables.
@@ -183,7 +182,7 @@ func (run *tableRun) markTable(ctx context.Context, topic, path string) error {
 //
 // If a record was split into three events and the table has refused one, the two rows have the same event ID. A retry could not tell which
 // event is missing.
-func (s *letterStates) refuseSplit(ctx context.Context, table *delta.Snapshot, topic string, wanted letters.Set) error {
+func (s *letterStates) refuseSplit(ctx context.Context, table *delta.Snapshot, topic string, wanted deadletter.Set) error {
 	if !s.run.cfg.For(topic).SplitsRecords() {
 		return nil
 	}

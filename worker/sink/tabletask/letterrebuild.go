@@ -3,7 +3,7 @@ package tabletask
 import (
 	"context"
 
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 )
 
 // A rebuild that is killed goes on after its last commit, so it does not meet the dead letters before that again. They are therefore stored
@@ -11,16 +11,16 @@ import (
 // withdrawn again, also before the commit.
 
 // announce stores the dead letters that the next merge of a rebuild is going to apply, and removes those that were refused.
-func (m *trackedMerger) announce(ctx context.Context, met letters.Set) error {
+func (m *trackedMerger) announce(ctx context.Context, met deadletter.Set) error {
 	s := m.t.letterStates
 	if m.folder == "" || len(met)+len(s.refused) == 0 {
 		return nil
 	}
 
-	_, err := s.book().Update(ctx, m.t.cfg.Name, func(_ *letters.Letters, state *letters.State) error {
+	_, err := s.book().Update(ctx, m.t.cfg.Name, func(_ *deadletter.Letters, state *deadletter.State) error {
 		rebuild := state.Rebuilds[m.path]
 		if rebuild.Folder != m.folder {
-			rebuild = letters.Rebuild{Folder: m.folder}
+			rebuild = deadletter.Rebuild{Folder: m.folder}
 		}
 		rebuild.Applied = rebuild.Applied.With(met).Without(s.refused)
 		state.Rebuilds[m.path] = rebuild

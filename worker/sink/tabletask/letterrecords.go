@@ -9,7 +9,6 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/tableio"
 )
@@ -96,10 +95,10 @@ func (input *bronzeInput) restoreRecords(ctx context.Context, dec connectors.Dec
 		return err
 	}
 
-	places := letters.Set{}
+	places := deadletter.Set{}
 	missing := map[apitypes.RecordPlace][]*connectors.DeadLetter{}
 	for _, l := range stripped {
-		at := letters.PlaceOf(l.Record)
+		at := deadletter.PlaceOf(l.Record)
 		places.Add(at)
 		missing[at] = append(missing[at], l)
 	}
@@ -119,7 +118,7 @@ func (input *bronzeInput) restoreRecords(ctx context.Context, dec connectors.Dec
 
 		for i := range found.Changes {
 			stored := &found.Changes[i]
-			at := letters.PlaceOf(stored.Record)
+			at := deadletter.PlaceOf(stored.Record)
 			for _, l := range missing[at] {
 				l.Record = packed.Restore(l.Record, stored)
 			}

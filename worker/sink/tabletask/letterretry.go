@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/silver"
@@ -28,17 +28,17 @@ import (
 // letterRetry is a retry that a table task has found. Its records are read from bronze, or else from the letters, and merged as late
 // events.
 type letterRetry struct {
-	letters.Retry
+	deadletter.Retry
 	bronze  map[*bronzeInput]*delta.Snapshot // it waits until these are merged, so that no record is applied ahead of its turn
 	merging bool
 	// readsLetters is set while the records come from the dead letters.
 	readsLetters bool
-	found        letters.Set            // in bronze
-	changes      letters.Set            // those with a change of a table
-	unrouted     letters.Set            // those of them whose delete goes to no table
-	needsRebuild map[string]letters.Set // by table: those that only a rebuild can apply
+	found        deadletter.Set            // in bronze
+	changes      deadletter.Set            // those with a change of a table
+	unrouted     deadletter.Set            // those of them whose delete goes to no table
+	needsRebuild map[string]deadletter.Set // by table: those that only a rebuild can apply
 	why          map[string]string
-	refusals     letters.Refusals
+	refusals     deadletter.Refusals
 	// admitted has the keys of the retried records that each table has taken in the current merge.
 	admitted map[tableKey]bool
 	// newest has the last change in bronze for the keys of the current merge.
@@ -54,7 +54,7 @@ func nextRetryVersion(progress int64) int64 { return max(time.Now().UnixMicro(),
 
 // findRetry looks for a retry, if a notice says that there is one.
 func (s *letterStates) findRetry(ctx context.Context) error {
-	key := letters.RetryNotice(s.run.cfg.Name, s.run.env.Task.ID.Table).Key
+	key := deadletter.RetryNotice(s.run.cfg.Name, s.run.env.Task.ID.Table).Key
 	if s.retry != nil || !slices.Contains(s.run.env.Notices.Keys(key.Kind), key) {
 		return nil
 	}
@@ -111,12 +111,12 @@ func (s *letterStates) doRetry(ctx context.Context) error {
 
 	s.run.env.Watchdog.Doing("retrying dead letters")
 	r.merging = true
-	r.found = letters.Set{}
-	r.changes = letters.Set{}
-	r.unrouted = letters.Set{}
-	r.needsRebuild = map[string]letters.Set{}
+	r.found = deadletter.Set{}
+	r.changes = deadletter.Set{}
+	r.unrouted = deadletter.Set{}
+	r.needsRebuild = map[string]deadletter.Set{}
 	r.why = map[string]string{}
-	r.refusals = letters.Refusals{}
+	r.refusals = deadletter.Refusals{}
 	defer func() { s.retry = nil }() // after an error it is found again
 
 	wanted := r.Wanted.Without(s.book().Known(s.run.cfg.Name).Resolved)
@@ -145,7 +145,7 @@ func (s *letterStates) doRetry(ctx context.Context) error {
 }
 
 // retryTopic merges the wanted records of a topic.
-func (s *letterStates) retryTopic(ctx context.Context, topic string, wanted letters.Set) error {
+func (s *letterStates) retryTopic(ctx context.Context, topic string, wanted deadletter.Set) error {
 	cfg := s.run.cfg.For(topic)
 	gate, err := readmit.Open(ctx, readmit.Options{Run: s.run.env, Lake: s.run.lake, Config: cfg, Topic: topic, Refuse: s.refuseRecord})
 	if err != nil {
@@ -175,19 +175,19 @@ func (s *letterStates) retryTopic(ctx context.Context, topic string, wanted lett
 }
 
 func (s *letterStates) refuseRecord(rec *connectors.Record, reason, summary string) {
-	s.retry.found.Add(letters.PlaceOf(rec))
-	s.refuseOne(letters.PlaceOf(rec), reason, summary)
+	s.retry.found.Add(deadletter.PlaceOf(rec))
+	s.refuseOne(deadletter.PlaceOf(rec), reason, summary)
 }
 
 // noteUnrouted notes a delete that goes to no table, so that no merge resolves its letter.
 func (s *letterStates) noteUnrouted(c *connectors.Change) {
-	if s.isRetrying() && s.retry.changes.Has(letters.PlaceOf(c.Record)) {
-		s.retry.unrouted.Add(letters.PlaceOf(c.Record))
+	if s.isRetrying() && s.retry.changes.Has(deadletter.PlaceOf(c.Record)) {
+		s.retry.unrouted.Add(deadletter.PlaceOf(c.Record))
 	}
 }
 
 // pickOptions selects some records of a topic, and adds those that bronze has to found.
-func pickOptions(topic string, wanted, found letters.Set) bronze.PickOptions {
+func pickOptions(topic string, wanted, found deadletter.Set) bronze.PickOptions {
 	o := bronze.PickOptions{
 		Topic: topic,
 		Want: func(partition int32, offset int64) bool {
@@ -206,8 +206,8 @@ func pickOptions(topic string, wanted, found letters.Set) bronze.PickOptions {
 
 // amendBronze makes bronze store the wanted records as if they had just arrived. It returns those that it has, and that may be merged.
 func (s *letterStates) amendBronze(ctx context.Context, gate *readmit.Gate, in *delta.Snapshot, topic string,
-	wanted letters.Set) (letters.Set, error) {
-	stored := letters.Set{}
+	wanted deadletter.Set) (deadletter.Set, error) {
+	stored := deadletter.Set{}
 	err := bronze.Amend(ctx, s.run.env.Runner.Tables, in, pickOptions(topic, wanted, stored), gate)
 	return stored.Without(s.refused), err
 }
@@ -222,7 +222,7 @@ func (input *bronzeInput) isBeforeAmendment() bool {
 }
 
 // retryFromBronze merges some records of a topic that a bronze table has.
-func (s *letterStates) retryFromBronze(ctx context.Context, input *bronzeInput, topic string, wanted letters.Set) error {
+func (s *letterStates) retryFromBronze(ctx context.Context, input *bronzeInput, topic string, wanted deadletter.Set) error {
 	if wanted.Len() == 0 {
 		return nil
 	}
@@ -276,7 +276,7 @@ func (s *letterStates) newRetryMerge(merge func(context.Context, []*packed.Pack)
 func (m *retryMerge) add(ctx context.Context, changes []connectors.Change) error {
 	changes = slices.DeleteFunc(changes, func(c connectors.Change) bool { return c.Kind == connectors.Control })
 	for i := range changes {
-		m.retry.changes.Add(letters.PlaceOf(changes[i].Record))
+		m.retry.changes.Add(deadletter.PlaceOf(changes[i].Record))
 	}
 
 	m.packer.Add(changes)
@@ -303,7 +303,7 @@ func (r *letterRetry) admit(m *trackedMerger, batches []silver.Batch) []silver.B
 	for i := range batches {
 		batches[i].Pack = batches[i].Pack.Filter(func(c *connectors.Change) bool {
 			key := tableKey{m.path, recordKeyOf(c.Record)}
-			if c.Kind == connectors.Tombstone && !r.changes.Has(letters.PlaceOf(c.Record)) { // It is one of laterTombstones.
+			if c.Kind == connectors.Tombstone && !r.changes.Has(deadletter.PlaceOf(c.Record)) { // It is one of laterTombstones.
 				return r.admitted[key]
 			}
 
@@ -316,10 +316,10 @@ func (r *letterRetry) admit(m *trackedMerger, batches []silver.Batch) []silver.B
 				return true
 			}
 			if r.needsRebuild[m.path] == nil {
-				r.needsRebuild[m.path] = letters.Set{}
+				r.needsRebuild[m.path] = deadletter.Set{}
 			}
 
-			r.needsRebuild[m.path].Add(letters.PlaceOf(c.Record))
+			r.needsRebuild[m.path].Add(deadletter.PlaceOf(c.Record))
 			r.why[m.path] = cmp.Or(r.why[m.path], why)
 			return false
 		})
@@ -336,7 +336,7 @@ func (s *letterStates) endRetry(ctx context.Context, r *letterRetry, out *apityp
 		return err
 	}
 
-	_, err := s.book().Update(ctx, s.run.cfg.Name, func(_ *letters.Letters, state *letters.State) error {
+	_, err := s.book().Update(ctx, s.run.cfg.Name, func(_ *deadletter.Letters, state *deadletter.State) error {
 		if len(harmless) > 0 {
 			state.Resolved[table] = state.Resolved[table].With(harmless)
 		}
@@ -351,11 +351,11 @@ func (s *letterStates) endRetry(ctx context.Context, r *letterRetry, out *apityp
 		return err
 	}
 
-	_, err = s.book().Update(ctx, s.run.cfg.Name, func(l *letters.Letters, state *letters.State) error {
+	_, err = s.book().Update(ctx, s.run.cfg.Name, func(l *deadletter.Letters, state *deadletter.State) error {
 		state.ReplaceReasons(l, r.found, r.refusals)
 		if state.Retries[table].ID == r.ID { // otherwise a newer retry includes this one
 			out.Resolved = r.Wanted.Among(l.Resolved).Len()
-			state.Retries[table] = letters.Retry{ID: r.ID, Outcome: out, EndedMs: time.Now().UnixMilli()}
+			state.Retries[table] = deadletter.Retry{ID: r.ID, Outcome: out, EndedMs: time.Now().UnixMilli()}
 		}
 		return nil
 	})

@@ -16,7 +16,7 @@ import (
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/privacy/bans"
@@ -30,8 +30,10 @@ import (
 // requestRetry asks the task to retry some records (see sinktest.Places).
 func (r *rig) requestRetry(places string) {
 	table := r.TableTask().ID.Table
-	r.EditLetters(func(s *letters.State) { s.Retries[table] = letters.Retry{ID: places, Wanted: sinktest.Places(places)} })
-	r.Notices.Raise(letters.RetryNotice("c", table))
+	r.EditLetters(func(s *deadletter.State) {
+		s.Retries[table] = deadletter.Retry{ID: places, Wanted: sinktest.Places(places)}
+	})
+	r.Notices.Raise(deadletter.RetryNotice("c", table))
 }
 
 // retry has a run with some settings retry records, and returns the outcome without its table.
@@ -41,7 +43,7 @@ func (r *rig) retry(settings, places string) apitypes.RetryOutcome {
 	r.stop()
 	r.requestRetry(places)
 	r.mergeAll(settings)
-	expect.Equal(r.T, r.Notices.Keys(letters.KindRetry), nil)
+	expect.Equal(r.T, r.Notices.Keys(deadletter.KindRetry), nil)
 
 	table := r.TableTask().ID.Table
 	ended := r.Letters().State.Retries[table]
@@ -153,7 +155,7 @@ func TestWhichDeadLettersARetryWithoutBronzeMerges(t *testing.T) {
 				r.Must(box.Write(r.ctx, []connectors.DeadLetter{c.letter}, nil))
 			}
 
-			outcome := r.retry("", letters.PlaceOf(c.letter.Record).String())
+			outcome := r.retry("", deadletter.PlaceOf(c.letter.Record).String())
 			r.WantRows("s/a", c.wantRows)
 			r.WantOpenLetters(strings.TrimSpace(c.wantOpen + " u/0@0"))
 			expect.Equal(t, strings.Contains(outcome.Reason, "send the others again"), c.wantOpen == "t/0@1", outcome)
@@ -237,7 +239,9 @@ func TestARetryWithoutBronzeMergesInheritedDeadLetters(t *testing.T) {
 			{Connector: "former", Record: &connectors.Record{Topic: "t", Offset: 1}, Class: bronze.OpErased},
 			{Connector: "former", Record: &connectors.Record{Topic: "t", Offset: 2, Value: []byte(`{"id":3}`)}},
 		}, nil))
-		r.EditLetters(func(s *letters.State) { s.Inherited = map[string]letters.Inheritance{"t": {From: []string{"former"}}} })
+		r.EditLetters(func(s *deadletter.State) {
+			s.Inherited = map[string]deadletter.Inheritance{"t": {From: []string{"former"}}}
+		})
 
 		r.retry("", "t/0@1 t/0@2")
 		r.WantRows("s/a", "1 3")
@@ -296,7 +300,7 @@ func TestARetryMergesWheneverItsMemoryIsUsedUp(t *testing.T) {
 func TestTheNoticeOfAnUnknownRetryEnds(t *testing.T) {
 	simulate(t, oneTable, func(t *testing.T, r *rig) {
 		r.send("t", 0, "a1 {")
-		r.Notices.Raise(letters.RetryNotice("c", "s/a"))
+		r.Notices.Raise(deadletter.RetryNotice("c", "s/a"))
 		r.mergeAll("")
 		r.WantNotices("dead-letters:t")
 		expect.Equal(t, len(r.Letters().State.Retries), 0)
@@ -419,12 +423,12 @@ func TestARebuildForgetsTheDeadLettersThatAnEarlierOneHasApplied(t *testing.T) {
 		r.mergeAll(refusesEven)
 		r.submit("s/a", lifecycle.Rebuild)
 		run := r.open("")
-		r.EditLetters(func(s *letters.State) {
-			s.Rebuilds["s/a"] = letters.Rebuild{Folder: "earlier", Applied: sinktest.Places("t/0@1")}
+		r.EditLetters(func(s *deadletter.State) {
+			s.Rebuilds["s/a"] = deadletter.Rebuild{Folder: "earlier", Applied: sinktest.Places("t/0@1")}
 		})
 
 		m := &trackedMerger{t: run, path: "s/a", folder: r.state("s/a").Dir}
 		r.Must(m.announce(r.ctx, sinktest.Places("t/0@2")))
-		expect.Equal(t, r.Letters().State.Rebuilds["s/a"], letters.Rebuild{Folder: m.folder, Applied: sinktest.Places("t/0@2")})
+		expect.Equal(t, r.Letters().State.Rebuilds["s/a"], deadletter.Rebuild{Folder: m.folder, Applied: sinktest.Places("t/0@2")})
 	})
 }

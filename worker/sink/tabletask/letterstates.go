@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/sys/testhook"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -23,10 +23,10 @@ import (
 // whether a retry, a rebuild, a new table or a restarted task has brought it there.
 type letterStates struct {
 	run      *tableRun
-	known    letters.Set // of the task's topics, in any state
+	known    deadletter.Set // of the task's topics, in any state
 	tables   map[string]*trackedMerger
-	refused  letters.Set // since the last save
-	reason   string      // of the first of these
+	refused  deadletter.Set // since the last save
+	reason   string         // of the first of these
 	unsaved  bool
 	decoders func(topic string) (connectors.Decoder, error) // those of the feeds are in use by merges
 	retry    *letterRetry                                   // nil: none is in progress
@@ -38,7 +38,7 @@ type letterStates struct {
 }
 
 func newLetterStates(run *tableRun) *letterStates {
-	return &letterStates{run: run, tables: map[string]*trackedMerger{}, refused: letters.Set{}, decoders: run.env.Decoders(run.cfg)}
+	return &letterStates{run: run, tables: map[string]*trackedMerger{}, refused: deadletter.Set{}, decoders: run.env.Decoders(run.cfg)}
 }
 
 // trackedMerger notes the dead letters that a Merger applies.
@@ -49,7 +49,7 @@ type trackedMerger struct {
 	hasSoftDeletes func() bool
 	isCopying      func() bool
 	path, folder   string // folder is that of a rebuild, or empty
-	applied        letters.Set
+	applied        deadletter.Set
 	// born reports that the table did not exist, so that the letters which an earlier one at its path has applied are open again.
 	born bool
 	// cancelled is the folder of a rebuild that is known not to have replaced the table. Each save would otherwise read its log again.
@@ -59,7 +59,7 @@ type trackedMerger struct {
 // Intervals at which a task looks at its notices, and reads the letters while some are open.
 const lookLettersEvery, readLettersEvery = 250 * time.Millisecond, 30 * time.Second
 
-func (s *letterStates) book() *letters.Book { return s.run.env.Runner.Letters.Books.Of(s.run.lake) }
+func (s *letterStates) book() *deadletter.Index { return s.run.env.Runner.Letters.Books.Of(s.run.lake) }
 
 // track makes the merges of a table that was just opened resolve dead letters. m is its Merger.
 func (s *letterStates) track(ctx context.Context, table *silverTable, m *silver.Merger) error {
@@ -71,7 +71,7 @@ func (s *letterStates) track(ctx context.Context, table *silverTable, m *silver.
 		isCopying:      func() bool { return table.copy.isMerging },
 		path:           table.path,
 		folder:         table.state.Dir,
-		applied:        letters.Set{},
+		applied:        deadletter.Set{},
 		born:           !table.state.Replacing() && !table.merger.hasTable,
 	}
 
@@ -103,7 +103,7 @@ func (s *letterStates) read(ctx context.Context, since time.Time) error {
 }
 
 // all returns the dead letters of the task's topics, in any state. The caller must not change them.
-func (s *letterStates) all() letters.Set {
+func (s *letterStates) all() deadletter.Set {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.known
@@ -112,7 +112,7 @@ func (s *letterStates) all() letters.Set {
 // refuse notes records that are not applied. It reports whether they are part of a retry.
 func (s *letterStates) refuse(list []connectors.DeadLetter) (retried bool) {
 	for _, l := range list {
-		s.refuseOne(letters.PlaceOf(l.Record), l.Reason, bans.ReasonOfClass(l.Class))
+		s.refuseOne(deadletter.PlaceOf(l.Record), l.Reason, bans.ReasonOfClass(l.Class))
 	}
 	return s.isRetrying()
 }
@@ -151,14 +151,14 @@ func (m *trackedMerger) Merge(ctx context.Context, batches []silver.Batch) (silv
 		batches = s.retry.admit(m, batches)
 	}
 
-	met := letters.Set{}
+	met := deadletter.Set{}
 	for _, b := range batches {
 		if b.Version <= m.Progress(b.Feed) {
 			continue
 		}
 		for c := range s.known.Find(b.Pack) {
 			if c.Kind != connectors.Control || m.t.letterStates.accepts(*c.Record) { // a record that a transform refuses also has such a change
-				met.Add(letters.PlaceOf(c.Record))
+				met.Add(deadletter.PlaceOf(c.Record))
 			}
 		}
 	}
@@ -207,9 +207,9 @@ func (s *letterStates) save(ctx context.Context) error {
 		return nil
 	}
 
-	notices := s.run.env.Notices.Keys(letters.KindOpen) // before the letters are read, so that those of newer letters stay
-	var resolved letters.Set
-	l, err := s.book().Update(ctx, s.run.cfg.Name, func(before *letters.Letters, state *letters.State) error {
+	notices := s.run.env.Notices.Keys(deadletter.KindOpen) // before the letters are read, so that those of newer letters stay
+	var resolved deadletter.Set
+	l, err := s.book().Update(ctx, s.run.cfg.Name, func(before *deadletter.Letters, state *deadletter.State) error {
 		resolved = before.Resolved.Of(s.run.env.Task.Topics...)
 		for _, path := range slices.Sorted(maps.Keys(s.tables)) {
 			if err := s.tables[path].save(ctx, state); err != nil {
@@ -223,7 +223,7 @@ func (s *letterStates) save(ctx context.Context) error {
 	}
 
 	for _, m := range s.tables {
-		m.applied, m.born = letters.Set{}, false
+		m.applied, m.born = deadletter.Set{}, false
 	}
 
 	s.forgetRefused()
@@ -240,19 +240,19 @@ func (s *letterStates) save(ctx context.Context) error {
 
 	reopened := resolved.Among(l.Open)
 	for _, topic := range reopened.Topics() {
-		s.run.env.Notices.Raise(letters.OpenNotice(s.run.cfg.Name, topic, []string{topic}, reopened.Of(topic).Len()))
+		s.run.env.Notices.Raise(deadletter.OpenNotice(s.run.cfg.Name, topic, []string{topic}, reopened.Of(topic).Len()))
 	}
 	return nil
 }
 
 // save adds what the table has applied to the state.
-func (m *trackedMerger) save(ctx context.Context, state *letters.State) error {
+func (m *trackedMerger) save(ctx context.Context, state *deadletter.State) error {
 	applied := m.applied.Without(m.t.letterStates.refused)
 	replacement, began := state.Rebuilds[m.path]
 
 	if m.folder != "" {
 		if replacement.Folder != m.folder {
-			replacement = letters.Rebuild{Folder: m.folder}
+			replacement = deadletter.Rebuild{Folder: m.folder}
 		}
 		replacement.Applied = replacement.Applied.With(applied)
 		state.Rebuilds[m.path] = replacement
@@ -299,7 +299,7 @@ func (s *letterStates) afterStep(ctx context.Context, _ []*silverTable) error {
 
 	s.lookedAt = time.Now()
 	err := s.save(ctx)
-	if err == nil && time.Since(s.readAt) > readLettersEvery && len(s.run.env.Notices.Keys(letters.KindOpen)) > 0 {
+	if err == nil && time.Since(s.readAt) > readLettersEvery && len(s.run.env.Notices.Keys(deadletter.KindOpen)) > 0 {
 		err = s.read(ctx, time.Now().Add(-readLettersEvery))
 	}
 	if err == nil {

@@ -7,7 +7,6 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/deadletter"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
 	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/sink/sinktask"
 	"sluice.io/sluice/worker/sink/sinktest"
@@ -33,7 +32,7 @@ func TestARebuildResolvesTheDeadLettersThatItHasAppliedBeforeACrash(t *testing.T
 		r.mergeAll(refusesSix)
 		r.WantRows("s/a", "1 2 4 7")
 		r.WantOpenLetters("t/0@2 t/0@3 t/0@4 u/0@1")
-		expect.Equal(t, r.lacking().Repair, letters.Repair("c", []string{"t", "u"}))
+		expect.Equal(t, r.lacking().Repair, deadletter.Repair("c", []string{"t", "u"}))
 		expect.Equal(t, r.lacking().Reopens, true)
 		expect.Contains(t, r.lacking().Text, "The rebuild of s/a found records that are still dead letters")
 
@@ -81,7 +80,7 @@ func TestWithoutToleranceATableStopsAtEachDeadLetterUntilItIsDismissed(t *testin
 		for _, place := range []string{"u/1@1", "u/1@2"} {
 			r.start("")
 			expect.Error(t, r.task.Report().Err, place)
-			r.EditLetters(func(s *letters.State) { s.Dismissed = s.Dismissed.With(sinktest.Places(place)) })
+			r.EditLetters(func(s *deadletter.State) { s.Dismissed = s.Dismissed.With(sinktest.Places(place)) })
 		}
 
 		r.mergeAll("")
@@ -90,7 +89,7 @@ func TestWithoutToleranceATableStopsAtEachDeadLetterUntilItIsDismissed(t *testin
 			r.Must(err)
 			expect.Contains(t, string(l.Record.Value), `"after":{"id":"`, "the letter has its whole record")
 		}
-		r.EditLetters(func(s *letters.State) { s.Dismissed = letters.Set{} })
+		r.EditLetters(func(s *deadletter.State) { s.Dismissed = deadletter.Set{} })
 		expect.Equal(t, r.retry("", "u/1@1").Refused, 1, "a retry does not stop the task")
 	})
 }
@@ -111,7 +110,7 @@ func TestOpeningATableDoesNotReadItsSiblingsForTheirCancelledRebuilds(t *testing
 	requestsFor := func(records string) (requests int) {
 		simulate(t, noBronze+manyAppended, func(t *testing.T, r *rig) {
 			r.send("u", 0, "a1 {broken")
-			r.EditLetters(func(s *letters.State) { s.Rebuilds["s/a"] = letters.Rebuild{Folder: "_rebuild-1"} })
+			r.EditLetters(func(s *deadletter.State) { s.Rebuilds["s/a"] = deadletter.Rebuild{Folder: "_rebuild-1"} })
 			r.open("")
 			r.step()
 

@@ -6,7 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -19,7 +19,7 @@ func (s *letterStates) stopAt(ctx context.Context, list []connectors.DeadLetter)
 		return err
 	}
 	for i := range list {
-		if !l.Skips(letters.PlaceOf(list[i].Record)) {
+		if !l.Skips(deadletter.PlaceOf(list[i].Record)) {
 			return tableio.Permanent(bronze.StopAt(&list[i]))
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/packed"
 )
 
@@ -49,7 +49,7 @@ func (r *letterRetry) noteIfNewest(c *connectors.Change) {
 	}
 
 	deletes := c.Op == connectors.Delete || c.Kind == connectors.Tombstone
-	r.newest[key] = newestChange{c.Record.Offset, deletes && !r.Wanted.Has(letters.PlaceOf(c.Record))}
+	r.newest[key] = newestChange{c.Record.Offset, deletes && !r.Wanted.Has(deadletter.PlaceOf(c.Record))}
 }
 
 // laterTombstones returns the tombstones in a bronze table that may delete some retried rows. Those that are unresolved dead letters are
@@ -95,7 +95,7 @@ func (s *letterStates) laterTombstones(ctx context.Context, in *delta.Snapshot, 
 				deletes[key] = append(deletes[key], c.Record.Offset)
 			}
 
-			if c.Kind == connectors.Tombstone && !unresolved.Has(letters.PlaceOf(c.Record)) {
+			if c.Kind == connectors.Tombstone && !unresolved.Has(deadletter.PlaceOf(c.Record)) {
 				own := c.Own() // The original would keep its whole batch in memory.
 				own.Record = c.Record.Clone()
 				tombstones = append(tombstones, *own)
@@ -131,7 +131,7 @@ func firstOffsets(packs []*packed.Pack) map[recordKey]int64 {
 }
 
 // recordsSince returns the records of some keys in a bronze table, from an offset for each key on. It reads no values.
-func recordsSince(ctx context.Context, in *delta.Snapshot, topic string, since map[recordKey]int64) (letters.Set, error) {
+func recordsSince(ctx context.Context, in *delta.Snapshot, topic string, since map[recordKey]int64) (deadletter.Set, error) {
 	from := int64(math.MaxInt64)
 	for _, offset := range since {
 		from = min(from, offset)
@@ -146,7 +146,7 @@ func recordsSince(ctx context.Context, in *delta.Snapshot, topic string, since m
 		Parallel: 1,
 	}
 
-	places := letters.Set{}
+	places := deadletter.Set{}
 	for b, err := range rows.Scan(ctx, in, o) {
 		if err != nil {
 			return nil, err

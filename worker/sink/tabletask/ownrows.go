@@ -9,7 +9,6 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -267,7 +266,7 @@ func (table *silverTable) keepOldTable(ctx context.Context) error {
 	}
 
 	t, err := delta.Open(ctx, table.run.lake, table.path)
-	if damage.Is(err) {
+	if lifecycle.IsDamage(err) {
 		return nil
 	}
 	if err != nil {

@@ -15,9 +15,9 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/keydecoder"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/table/progress"
 	"sluice.io/sluice/worker/sink"
@@ -48,7 +48,7 @@ func (p *past) Changes(ctx context.Context, want func(connectors.Row) bool) iter
 		o := bronze.SearchOptions{Sure: p.cfg.Format == "debezium"}
 
 		if len(p.cfg.SilverKeys) == 0 { // otherwise columns of the row are the key
-			keys := keydecoder.Decoder{NeedsAllTransforms: true}
+			keys := scrub.KeyDecoder{NeedsAllTransforms: true}
 			o.Key = func(r *connectors.Record) bool {
 				key := keys.Key(dec, r)
 				return key.IsZero() || want(key)
@@ -80,7 +80,7 @@ func (p *past) Changes(ctx context.Context, want func(connectors.Row) bool) iter
 
 // KeyOf lets silver.Explain read the key of a dead letter.
 func (p *past) KeyOf(r *connectors.Record) connectors.Row {
-	keys := keydecoder.Decoder{NeedsAllTransforms: true}
+	keys := scrub.KeyDecoder{NeedsAllTransforms: true}
 	return keys.Key(p.keys, r)
 }
 

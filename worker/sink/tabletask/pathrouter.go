@@ -14,14 +14,14 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
-	"sluice.io/sluice/worker/internal/taskkit/tableprobe"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/sink/sinktask"
 	"sluice.io/sluice/worker/source/pipe"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // pathRouter is the router for topics with many tables: silver.path has variables that depend on the event.
@@ -134,7 +134,7 @@ func (r *pathRouter) missing(ctx context.Context, paths []string) (gone []string
 
 // hasLog reports whether anything is left of a table's log. That takes no listing if the table is intact.
 func hasLog(ctx context.Context, b objstore.Bucket, path string) (bool, error) {
-	found, err := tableprobe.Finds(ctx, b, path)
+	found, err := tableio.HasTable(ctx, b, path)
 	if err != nil {
 		return false, err
 	}
@@ -174,7 +174,7 @@ func (table *silverTable) mayMisfit(ctx context.Context) bool {
 
 	stored, err := delta.Open(ctx, table.run.lake, table.path)
 	if err != nil {
-		return !damage.Is(err) // A table that could not be read may not fit either.
+		return !lifecycle.IsDamage(err) // A table that could not be read may not fit either.
 	}
 
 	s := stored.Cached()

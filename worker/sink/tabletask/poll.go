@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/apitypes"
+	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/sink/sinktask"
 )
 
@@ -43,7 +43,7 @@ func (run *tableRun) appendsAllRecords() bool {
 // expectsOwnCommit reports whether this node commits to a busy bronze table in each minute. That also finds any other new version, so the
 // run need not ask in between, which would be a sixth of a large sink's bill. A zero askedAt demands a request.
 func (run *tableRun) expectsOwnCommit(input *bronzeInput) bool {
-	isBusy := time.Since(input.offeredAt) < pacing.Goal+sinktask.RestingPoll
+	isBusy := time.Since(input.offeredAt) < barrier.FreshnessGoal+sinktask.RestingPoll
 	return isBusy && !input.askedAt.IsZero() && run.appendsAllRecords() && run.env.Runner.HasGrownLimit(run.cfg)
 }
 

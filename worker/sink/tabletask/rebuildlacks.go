@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 )
 
 // missingRecords raises the notice that a rebuild has left records out. The dead letters have most of them already, so storing them
@@ -18,7 +18,7 @@ type missingRecords struct {
 }
 
 func LacksKey(table string) notice.Key {
-	return notice.Key{Kind: letters.KindOpen, Table: table, Subject: "rebuild"}
+	return notice.Key{Kind: deadletter.KindOpen, Table: table, Subject: "rebuild"}
 }
 
 // watch says whether a table is being rebuilt.
@@ -50,7 +50,7 @@ func (l *missingRecords) countFor(table string, records int) {
 			Reopens: true,
 			Text: fmt.Sprintf("The rebuild of %s found records that are still dead letters, so their changes are missing from the table. Check "+
 				"the reasons, correct the configuration and retry the records, or dismiss them if they are not needed.", of),
-			Repair: letters.Repair(l.connector, l.topics),
+			Repair: deadletter.Repair(l.connector, l.topics),
 		})
 	}
 }

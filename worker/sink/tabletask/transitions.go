@@ -9,7 +9,6 @@ import (
 	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
@@ -77,7 +76,7 @@ func (table *silverTable) startAppended(ctx context.Context) error {
 	}
 
 	t, err := delta.Open(ctx, table.run.lake, table.path)
-	if damage.Is(err) {
+	if lifecycle.IsDamage(err) {
 		return nil
 	}
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/internal/pacing"
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
@@ -70,7 +69,7 @@ type Conductor struct {
 	// Only the rounds use these.
 	tally     tally
 	budget    barrier.Budget
-	newLoad   pacing.Load // of the last round, until the nodes have been told
+	newLoad   barrier.CommitLoad // of the last round, until the nodes have been told
 	began     time.Time
 	doubted   time.Time
 	published []string           // the tables whose new versions the nodes have not been told of
@@ -217,7 +216,7 @@ func (c *Conductor) ask(ctx context.Context, await []string, wait time.Duration)
 	q.Load = c.newLoad
 	c.tally.add(c.Ask(ctx, q))
 	c.published = nil
-	c.newLoad = pacing.Load{}
+	c.newLoad = barrier.CommitLoad{}
 }
 
 // rest waits until the next round is due, or until Finish is called, whose channel it then returns. If follow is set, it keeps the state of

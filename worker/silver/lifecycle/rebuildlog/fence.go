@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/worker/internal/taskkit/update"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // A rebuild ends with one of these txns in the old table, followed by the name of its directory.
@@ -22,7 +22,7 @@ const (
 // Suppose that a task has sent the replacement as version 8, and has ended without an answer. That request may still arrive. So the fence
 // competes for version 8: either it wins and the late commit is refused, or it loses and finds the table replaced.
 func Fence(ctx context.Context, t *delta.Table, dir string) (hasReplaced bool, err error) {
-	_, err = update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+	_, err = tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		_, hasReplaced = s.Txn(ReplacedApp + dir)
 		takesCommits := s.CheckWritable() == nil
 

@@ -12,7 +12,7 @@ import (
 
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/worker/internal/taskkit/update"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // A rebuild may copy rows of the old table into its replacement. Most feeds have the merged version of a bronze table, but these
@@ -54,7 +54,7 @@ func (p Properties) set(name string, value any) {
 
 // Edit commits what edit changes in the properties of a table's newest version.
 func Edit(ctx context.Context, t *delta.Table, edit func(Properties)) error {
-	_, err := update.Table(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
+	_, err := tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		metadata := s.Metadata.Clone()
 		edit(metadata.Configuration)
 

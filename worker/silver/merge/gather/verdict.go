@@ -3,7 +3,6 @@ package gather
 import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
 
 // verdict is what Sieve.examine has found for the ordinary rows of a shape, which is a list of columns. A row is ordinary if it can be
@@ -52,7 +51,7 @@ type fittingKinds [][connectors.Present + 1]uint32
 func kindOf(v *connectors.Value) uint32 {
 	const largeLong = 31
 	kind, ifLong := uint32(v.Kind), uint32(schema.Long) // Assignments to words compile to code without branches.
-	if wholenumber.IsLarge(v.Int) {
+	if connectors.IsLargeInteger(v.Int) {
 		ifLong = largeLong
 	}
 	if v.Kind == schema.Long {

@@ -7,7 +7,6 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/internal/wholenumber"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/table/known"
 )
@@ -41,7 +40,7 @@ func (g *Gatherer) wholeRow(e *Event, jsonFits bool) bool {
 		if v.State == connectors.Null || g.Table.Columns.FitsJSON(i, v, jsonFits) {
 			continue
 		}
-		if wholenumber.Fits(v, g.Table.Columns.Source[i].Type.Kind) && !g.Table.PartitionedBy(i) {
+		if connectors.IsWholeDouble(v, g.Table.Columns.Source[i].Type.Kind) && !g.Table.PartitionedBy(i) {
 			continue
 		}
 		if v.State != connectors.Present || plan.Mask[i]&(1<<v.Kind) == 0 || (g.Table.PartitionedBy(i) && !known.ValidPartitionValue(v,

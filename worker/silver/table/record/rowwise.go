@@ -9,7 +9,6 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
-	"sluice.io/sluice/worker/silver/internal/wholenumber"
 )
 
 // RowWriter is a Writer for callers that have one row at a time, because a decoder reuses its memory for the next.
@@ -118,7 +117,7 @@ func (w *RowWriter) appendSources(b *columnar.Builder, r *Row) error {
 		case kind == schema.Long, kind == schema.Integer, kind == schema.Timestamp:
 			b.AppendInt(column.at, cell.Int)
 		case kind == schema.Double:
-			b.AppendFloat(column.at, wholenumber.Float(cell))
+			b.AppendFloat(column.at, connectors.FloatOf(cell))
 		case kind == schema.Boolean:
 			b.AppendBool(column.at, cell.Int != 0)
 		default:

@@ -17,8 +17,6 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 	"sluice.io/sluice/worker/silver/index/keyhash"
-	"sluice.io/sluice/worker/silver/internal/rowblock"
-	"sluice.io/sluice/worker/silver/internal/wholenumber"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
@@ -117,8 +115,8 @@ func (w *Writer) Write(ctx context.Context, n int, row func(i int, r *Row), writ
 	for i := range cols.Source {
 		src[cols.Source[i].At] = i
 	}
-	if len(w.block) < min(n, rowblock.Rows) {
-		w.block = make([]Row, min(n, rowblock.Rows))
+	if len(w.block) < min(n, BlockRows) {
+		w.block = make([]Row, min(n, BlockRows))
 	}
 	defer func() { clear(w.block) }()
 
@@ -128,7 +126,7 @@ func (w *Writer) Write(ctx context.Context, n int, row func(i int, r *Row), writ
 			return err
 		}
 
-		part := w.block[:min(n-from, rowblock.Rows)]
+		part := w.block[:min(n-from, BlockRows)]
 		for i := range part {
 			part[i] = Row{}
 			row(from+i, &part[i])
@@ -167,9 +165,9 @@ func (w *Writer) Write(ctx context.Context, n int, row func(i int, r *Row), writ
 	return nil
 }
 
-// appendBlock appends up to rowblock.Rows rows. src has the source column of each of the table's columns, or -1.
+// appendBlock appends up to BlockRows rows. src has the source column of each of the table's columns, or -1.
 func (w *Writer) appendBlock(b *columnar.Builder, src []int, block []Row) error {
-	var changes [rowblock.Rows]plannedValues
+	var changes [BlockRows]plannedValues
 	for i := range block {
 		if r := &block[i]; r.Image == nil {
 			r.plan = w.Columns.Plan(r.Change.After)
@@ -177,7 +175,7 @@ func (w *Writer) appendBlock(b *columnar.Builder, src []int, block []Row) error 
 		}
 	}
 
-	var cells [rowblock.Rows]*connectors.Value
+	var cells [BlockRows]*connectors.Value
 	for at, col := range src {
 		if col < 0 {
 			w.appendOwn(b, at, w.Columns.Schema.Fields[at].Name, block)
@@ -227,8 +225,8 @@ func (w *Writer) builder() *columnar.Builder {
 // Cell returns a row's value of a source column.
 func (w *Writer) Cell(r *Row, col int) *connectors.Value {
 	v := w.rawCell(r, col)
-	if wholenumber.Fits(v, w.Columns.Source[col].Type.Kind) {
-		return new(connectors.Float(wholenumber.Float(v)))
+	if connectors.IsWholeDouble(v, w.Columns.Source[col].Type.Kind) {
+		return new(connectors.Float(connectors.FloatOf(v)))
 	}
 	return v
 }
@@ -319,7 +317,7 @@ func appendColumn(b *columnar.Builder, at int, t schema.Type, cells []*connector
 		case whole:
 			b.AppendInt(at, v.Int)
 		case real:
-			b.AppendFloat(at, wholenumber.Float(v))
+			b.AppendFloat(at, connectors.FloatOf(v))
 		case truth:
 			b.AppendBool(at, v.Int != 0)
 		default:

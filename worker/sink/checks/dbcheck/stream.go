@@ -13,10 +13,10 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/testhook"
-	"sluice.io/sluice/worker/internal/taskkit/awaited"
 )
 
 const (
@@ -144,7 +144,7 @@ func (s *stream) changes(ctx context.Context, topic string, part ranges, each fu
 
 	decode := func(records []connectors.Record) error {
 		for i := range records {
-			changes, err := awaited.Decode(ctx, decoder, nil, &records[i])
+			changes, err := cdc.AwaitDecode(ctx, decoder, nil, &records[i])
 			if _, isLetter := connectors.IsPoison(err); isLetter {
 				each(nil)
 				continue

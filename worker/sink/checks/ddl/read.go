@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/awaited"
 )
 
 // batchSize is the most statements that are in memory at once (D9).
@@ -113,7 +112,7 @@ func (r reader) read(ctx context.Context, from, to int64) (map[int64]statement, 
 				continue
 			}
 
-			value, err := awaited.Value(ctx, converter, c.Record)
+			value, err := cdc.AwaitValue(ctx, converter, c.Record)
 			if err != nil {
 				return nil, fmt.Errorf("convert the schema change %s: %w", c.Record.EventID(), err)
 			}

@@ -10,14 +10,14 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 )
 
 // AfterLetters returns a Search for a snapshot that began after some dead letters of one topic, of which there is at least one. For silver,
 // they are a gap that ends with the last letter of each partition.
-func AfterLetters(ctx context.Context, table *delta.Snapshot, dec connectors.Decoder, open letters.Set, o Options) (*Search, error) {
+func AfterLetters(ctx context.Context, table *delta.Snapshot, dec connectors.Decoder, open deadletter.Set, o Options) (*Search, error) {
 	topic := open.Topics()[0]
-	found := letterScan{open: open, last: map[int32]place{}, seen: letters.Set{}}
+	found := letterScan{open: open, last: map[int32]place{}, seen: deadletter.Set{}}
 	pick := bronze.PickOptions{
 		Topic: topic,
 		Want: func(partition int32, offset int64) bool {
@@ -49,7 +49,7 @@ func AfterLetters(ctx context.Context, table *delta.Snapshot, dec connectors.Dec
 
 // letterScan is what the records of dead letters, and those just before them, show.
 type letterScan struct {
-	open, seen   letters.Set
+	open, seen   deadletter.Set
 	last         map[int32]place // by partition
 	amidSnapshot bool
 }
@@ -73,7 +73,7 @@ func (s *letterScan) addChange(c *connectors.Change) {
 		return
 	}
 	inSnapshot := c.Snapshot.InitialSnapshot()
-	if s.open.Has(letters.PlaceOf(c.Record)) {
+	if s.open.Has(deadletter.PlaceOf(c.Record)) {
 		s.add(c.Record, inSnapshot)
 	} else if inSnapshot && c.Snapshot != connectors.SnapshotLast && c.Snapshot != connectors.SnapshotLastInCollection {
 		s.amidSnapshot = true
@@ -82,7 +82,7 @@ func (s *letterScan) addChange(c *connectors.Change) {
 
 func (s *letterScan) add(r *connectors.Record, inSnapshot bool) {
 	s.amidSnapshot = s.amidSnapshot || inSnapshot
-	s.seen.Add(letters.PlaceOf(r))
+	s.seen.Add(deadletter.PlaceOf(r))
 	if last, ok := s.last[r.Partition]; !ok || last.offset < r.Offset {
 		s.last[r.Partition] = placeOf(r)
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 )
 
 func TestWhichSnapshotsReplaceALetter(t *testing.T) {
@@ -25,7 +25,7 @@ func TestWhichSnapshotsReplaceALetter(t *testing.T) {
 		`change ?{"op":"r" row last`:     false,
 		"change ?\x00\x00\x01 row last":  false,
 	} {
-		scan := letterScan{open: letters.Set{}, seen: letters.Set{}, last: map[int32]place{}}
+		scan := letterScan{open: deadletter.Set{}, seen: deadletter.Set{}, last: map[int32]place{}}
 		var decoded []*connectors.Change
 		for i, word := range strings.Fields(log) {
 			r := &connectors.Record{Topic: "t", Offset: int64(i), TimestampMs: int64(i), Value: []byte(word[1:])}
@@ -48,7 +48,7 @@ func TestWhichSnapshotsReplaceALetter(t *testing.T) {
 				scan.add(r, mayBeSnapshotRow(r))
 				continue
 			case '!':
-				scan.open.Add(letters.PlaceOf(r))
+				scan.open.Add(deadletter.PlaceOf(r))
 				scan.addChange(c)
 			}
 

@@ -13,9 +13,9 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/internal/taskkit/damage"
-	"sluice.io/sluice/worker/internal/taskkit/update"
 	"sluice.io/sluice/worker/layout"
+	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/tableio"
 )
 
 // Topic is a topic of a sink.
@@ -45,7 +45,7 @@ type Status struct {
 func (t Topic) Read(ctx context.Context) (*Status, error) {
 	s := &Status{Topic: t, Wanted: SettingsOf(t.Props, t.Name)}
 	log, err := delta.Open(ctx, t.Lake, t.Config.OffsetsTable(t.Name))
-	if damage.Is(err) { // The tasks that need its offsets report that.
+	if lifecycle.IsDamage(err) { // The tasks that need its offsets report that.
 		s.isDamaged = !errors.Is(err, delta.ErrNotTable)
 		return s, nil
 	}
@@ -84,7 +84,7 @@ func (s *Status) Edit(ctx context.Context, edit func(*Record) error) error {
 		return fmt.Errorf("store the properties of the topic %s: %w", s.Name, err)
 	}
 
-	stored, err := update.Table(ctx, s.Log, func(newest *delta.Snapshot, c *delta.Commit) (bool, error) {
+	stored, err := tableio.Update(ctx, s.Log, func(newest *delta.Snapshot, c *delta.Commit) (bool, error) {
 		record := RecordIn(newest)
 		before := record.encode()
 		if err := edit(&record); err != nil {

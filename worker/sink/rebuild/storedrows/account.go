@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lakeformat"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table/progress"
@@ -27,7 +27,7 @@ import (
 type Audit struct {
 	Old, New *delta.Snapshot
 	// DeadLetters has the records that have ever been dead letters. Their rows do not make up for those of a missing file.
-	DeadLetters letters.Set
+	DeadLetters deadletter.Set
 	// Moved is called whenever a file has been read.
 	Moved func()
 }
@@ -87,8 +87,8 @@ func (found oldRows) settle(a apitypes.RebuildAccount) apitypes.RebuildAccount {
 	return a
 }
 
-// findOldRows counts the old rows in the new table. A Place is a record's topic, partition and offset, and a letters.Set can hold those of
-// any records. A row without an offset was imported from another writer's table, so it is always old.
+// findOldRows counts the old rows in the new table. A Place is a record's topic, partition and offset, and a deadletter.Set can hold those
+// of any records. A row without an offset was imported from another writer's table, so it is always old.
 func (a Audit) findOldRows(ctx context.Context) (found oldRows, err error) {
 	had, lost, err := Records(ctx, a.Old, a.Moved)
 	if err != nil {
@@ -144,8 +144,8 @@ func (a Audit) fitting(lost []*delta.Add) (func(apitypes.RecordPlace, int64) boo
 }
 
 // Records returns the records that have a row in a table, and the files that are missing or damaged. It calls moved after each file.
-func Records(ctx context.Context, s *delta.Snapshot, moved func()) (records letters.Set, lost []*delta.Add, err error) {
-	records = letters.Set{}
+func Records(ctx context.Context, s *delta.Snapshot, moved func()) (records deadletter.Set, lost []*delta.Add, err error) {
+	records = deadletter.Set{}
 	add := func(place apitypes.RecordPlace, _ int64) {
 		if place.Offset >= 0 {
 			records.Add(place)

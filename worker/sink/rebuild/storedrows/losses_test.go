@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/internal/taskkit/letters"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table/progress"
 )
@@ -33,7 +33,7 @@ func TestWhichRecordsCanHaveBeenInALostFile(t *testing.T) {
 		return &delta.Add{Stats: fmt.Sprintf(stats, lakeformat.ColTimestamp, first, lakeformat.ColTimestamp, last)}
 	}
 
-	audit := Audit{Old: table.Cached(), DeadLetters: letters.Set{}}
+	audit := Audit{Old: table.Cached(), DeadLetters: deadletter.Set{}}
 	audit.DeadLetters.Add(apitypes.RecordPlace{Topic: "t", Offset: 2})
 	fits, err := audit.fitting([]*delta.Add{between(10, 20), between(30, 40)})
 	if err != nil {
