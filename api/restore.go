@@ -7,12 +7,9 @@ import (
 	"sluice.io/sluice/api/access"
 )
 
-// Restored is the answer to POST /sluice/v1/cluster/restore.
-type Restored = Adopted
-
 // ServeRestore adds the route of `sluice cluster restore --from-lake`. restore gets the ID of the earlier cluster, which may be empty.
 // It creates connectors that the caller has not written, so it is for admins. It must be called before the first request.
-func (s *Server) ServeRestore(restore func(ctx context.Context, cluster string) (Restored, error)) {
+func (s *Server) ServeRestore(restore func(ctx context.Context, cluster string) (Adopted, error)) {
 	handle := func(r request) (answer, error) {
 		doing(r.Context(), "restoring the connectors from the lake (repeat the request to continue)")
 		done, err := restore(r.Context(), r.URL.Query().Get("cluster"))

@@ -16,6 +16,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"sluice.io/sluice/coordinator/raftnode"
+	"sluice.io/sluice/coordinator/state"
 	"sluice.io/sluice/internal/cluster"
 )
 
@@ -236,7 +237,7 @@ func TestTheLeaderShowsNoOlderStateThanAFollowerHasShown(t *testing.T) {
 
 	var isSlow [3]atomic.Bool
 	k := newCluster(t, 3, nil, func(i int, o *Options) {
-		o.Observe = func(e Event) {
+		o.Observe = func(e state.Event) {
 			if isSlow[i].Load() && e.Text == "deleted" {
 				<-stall.Done()
 			}

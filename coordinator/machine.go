@@ -11,9 +11,6 @@ import (
 	"sluice.io/sluice/coordinator/state"
 )
 
-// Event is a change of the agreed state.
-type Event = state.Event
-
 // signal wakes all waiting goroutines. The zero value is ready for use.
 type signal struct {
 	mu sync.Mutex
@@ -53,13 +50,13 @@ type machine struct {
 	changed signal // sent after changes of ownership or of configurations
 	// changes counts them, so that pollers know whether to look.
 	changes atomic.Uint64
-	observe func(Event)
+	observe func(state.Event)
 
 	self             string        // this node's id
 	membersChangedAt atomic.Uint64 // see Coordinator.MembersChangedAt
 }
 
-func newMachine(self string, observe func(Event)) *machine {
+func newMachine(self string, observe func(state.Event)) *machine {
 	return &machine{st: state.New(), observe: observe, self: self}
 }
 

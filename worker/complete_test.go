@@ -53,7 +53,7 @@ func (n *observedNode) insertAndNote() time.Time {
 // restartObserver replaces the Observer. If withPeer is set, the reports have the times of the former one.
 func (n *observedNode) restartObserver(withPeer bool) {
 	former := n.observer
-	ask := func(ctx context.Context, node string) (ProgressReport, error) {
+	ask := func(ctx context.Context, node string) (health.Report, error) {
 		report, err := n.ask(ctx, node)
 		if withPeer {
 			report.Times = former.Times()
@@ -245,7 +245,7 @@ func TestATableThatMovesBackLosesItsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startObservedNode(t, mem.New("lake"))
 		n.catchUp()
-		n.answerWith(func(r ProgressReport) (ProgressReport, error) {
+		n.answerWith(func(r health.Report) (health.Report, error) {
 			coverage := r.Runs[n.tasks[silverLayer].ID.String()].Coverage
 			earlier := map[string]int64{}
 			for id := range coverage.Bronze {
@@ -267,7 +267,7 @@ func TestTasksOfTheLastReleaseRaiseNoAlarmAndCanBeAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startObservedNode(t, mem.New("lake"))
 		n.catchUp()
-		n.answerWith(func(r ProgressReport) (ProgressReport, error) {
+		n.answerWith(func(r health.Report) (health.Report, error) {
 			for task, run := range r.Runs {
 				run.Coverage = nil
 				r.Runs[task] = run

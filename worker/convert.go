@@ -6,17 +6,7 @@ import (
 
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/worker/source"
-	"sluice.io/sluice/worker/source/convert"
 )
-
-// Conversion makes the sources of a mirror direct, after an earlier release has run them with the embedded broker.
-type Conversion = convert.Conversion
-
-// ConversionOptions configure a Conversion.
-type ConversionOptions = convert.Options
-
-// NewConversion returns a Conversion.
-func NewConversion(o ConversionOptions) *Conversion { return convert.New(o) }
 
 // IsSourceTask reports whether a task is that of a source connector.
 func IsSourceTask(id cluster.TaskID) bool { return id.Topic == source.ProgressTopic(id.Connector) }

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/task/watchdog"
@@ -24,9 +25,9 @@ func TestTaskThatWasDeniedAccessRecoversByItself(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := startScript(t, func(ctx context.Context, task *class.Task) error {
-					class.Sleep(ctx, time.Second)
+					delay.Sleep(ctx, time.Second)
 					task.Status.Done(0) // it may read
-					class.Sleep(ctx, time.Second)
+					delay.Sleep(ctx, time.Second)
 					return refusal
 				})
 				pass(2 * time.Second)
@@ -53,7 +54,7 @@ func TestDeniedTaskStaysFailedUntilItsPacedCommit(t *testing.T) {
 		s := startScript(t, func(ctx context.Context, task *class.Task) error {
 			watchdog.From(ctx).Hold("0", time.Now().Add(20*time.Second))
 			for range 20 {
-				class.Sleep(ctx, time.Second)
+				delay.Sleep(ctx, time.Second)
 				task.Status.Done(0)
 			}
 			return fmt.Errorf("put a file: %w", objstore.ErrPermission)

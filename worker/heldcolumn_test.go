@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
-	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/scrub"
 )
 
@@ -22,7 +22,7 @@ func TestAPartitionWithAHeldColumnLeavesTheFetchMemoryToOthers(t *testing.T) {
 	w.b.Topic(topic, 2)
 
 	const table = "d/public/orders"
-	ban := bronze.ColumnBan{
+	ban := bans.ColumnBan{
 		Column:    scrub.Column{Names: []string{"note"}},
 		Layouts:   map[string][]string{table: {"id", "total", "note"}},
 		LayoutsMs: map[string]int64{table: 1},

@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/worker/health"
 )
 
 func TestATaskHasTimeToRecoverBeforeARestartIsAdvised(t *testing.T) {
@@ -19,7 +20,7 @@ func TestATaskHasTimeToRecoverBeforeARestartIsAdvised(t *testing.T) {
 		"the lake hangs": func(n *observedNode) { time.AfterFunc(length, n.seen.Block(anyRequest)) },
 		"the observer is frozen": func(n *observedNode) {
 			thaw := time.Now().Add(length)
-			n.answerWith(func(r ProgressReport) (ProgressReport, error) {
+			n.answerWith(func(r health.Report) (health.Report, error) {
 				time.Sleep(time.Until(thaw))
 				return r, nil
 			})

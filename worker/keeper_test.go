@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 // A bronze table with many commits is compacted and vacuumed without losing rows. A silver table that starts then, or
@@ -127,7 +128,7 @@ func lookedAfter(t *testing.T, silverPath, silver string) {
 	}
 }
 
-func bronzeRows(s Stats) (n int64) {
+func bronzeRows(s sinktask.Stats) (n int64) {
 	for _, t := range s.Topics {
 		n += t.Rows
 	}

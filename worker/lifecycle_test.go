@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/vacuum"
 	"sluice.io/sluice/internal/lake/objstore/mem"
@@ -69,7 +69,7 @@ var lifeCases = map[string]func(r *lifeRig){
 		finish()
 		rows := r.awaitBlocked()
 		r.arm()
-		r.submit(lifecycle.Rebuild, "silver.delete.mode", "ignore", config.ColumnTypesKey, "note:string")
+		r.submit(lifecycle.Rebuild, "silver.delete.mode", "ignore", smt.TypesKey, "note:string")
 		r.awaitLive(rows, 1)
 	},
 	"deleted table": func(r *lifeRig) {

@@ -25,9 +25,9 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/tableio"
@@ -313,7 +313,7 @@ func (r *lifeRig) startTraffic() (stop func()) {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		for s := r.source; class.Sleep(ctx, trafficInterval); {
+		for s := r.source; delay.Sleep(ctx, trafficInterval); {
 			s.send(func() {
 				if r.many() {
 					s.change(s.busy)

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/barrier"
@@ -159,7 +160,7 @@ func TestPausesBetweenRetriesBeginShortAgainAfterALongRun(t *testing.T) {
 			n, tasks := scriptedNode(t, func(ctx context.Context, run *class.Task) error {
 				starts <- time.Now()
 				run.Status.Done(lasts)
-				class.Sleep(ctx, lasts)
+				delay.Sleep(ctx, lasts)
 				return errors.New("503")
 			})
 			n.own(1, tasks[1])
@@ -177,7 +178,7 @@ func TestATopicIsActiveOnceItsPartitionTaskHasPassedRecords(t *testing.T) {
 	for _, fails := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			n, tasks := scriptedNode(t, func(ctx context.Context, run *class.Task) error {
-				class.Sleep(ctx, 5500*time.Millisecond)
+				delay.Sleep(ctx, 5500*time.Millisecond)
 				run.Status.Worked(100)
 				if fails {
 					return tableio.Permanent(errors.New("broken"))
@@ -264,7 +265,7 @@ func TestANodeReportsItsOwnSpendingEvenIfItCannotAskOthers(t *testing.T) {
 		host{&taskRun{runtime: n.rt}}.Written(&config.Sink{Name: t.Name(), CommitCostLimit: 1000})
 		pass(2 * time.Second)
 
-		report := n.rt.AnswerRound(t.Context(), RoundRequest{SpendingOf: []string{t.Name()}})
+		report := n.rt.AnswerRound(t.Context(), barrier.Request{SpendingOf: []string{t.Name()}})
 		expect.Equal(t, report.Spending[t.Name()].Price > 0, true)
 	})
 }

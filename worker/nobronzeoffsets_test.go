@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 // stoppedCluster is what the control plane sees of an eventCluster whose sink is stopped.
@@ -34,8 +35,8 @@ func (s stoppedCluster) Connector(string) (cluster.Connector, error) {
 	return sink, nil
 }
 
-func (c *eventCluster) controlPlane() *Connectors {
-	return &Connectors{Node: class.Node{
+func (c *eventCluster) controlPlane() *controlplane.Connectors {
+	return &controlplane.Connectors{Node: class.Node{
 		Cluster: stoppedCluster{c: c},
 		Lake:    func(context.Context, string) (objstore.Bucket, error) { return c.lake, nil },
 		Kafka: func(ctx context.Context, overrides map[string]string) (*kafka.Client, error) {
@@ -48,9 +49,9 @@ func (c *eventCluster) controlPlane() *Connectors {
 	}}
 }
 
-func (c *eventCluster) offsetsAfter(rounds int64) (offsets []Offset) {
+func (c *eventCluster) offsetsAfter(rounds int64) (offsets []class.Offset) {
 	for partition, share := range c.shares {
-		offsets = append(offsets, Offset{Topic: topic, Partition: int32(partition), Next: rounds * share})
+		offsets = append(offsets, class.Offset{Topic: topic, Partition: int32(partition), Next: rounds * share})
 	}
 	return offsets
 }

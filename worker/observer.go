@@ -11,16 +11,9 @@ import (
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
-// Observer examines the progress of all tables of the cluster from outside their tasks, and corrects the statuses and lags that a node
-// shows. It is safe for concurrent use.
-type Observer = health.Observer
-
-// ProgressReport is what a node tells the Observers of all nodes. It is sent as JSON.
-type ProgressReport = health.Report
-
 // NewObserver returns the Observer of the Runtime's node, which then also corrects the lags in Stats. It must be called at most once,
 // before the Runtime is used. node has the agreed state without corrections, and ask returns the result of Progress on any node.
-func (r *Runtime) NewObserver(node class.Node, ask func(ctx context.Context, node string) (ProgressReport, error)) *Observer {
+func (r *Runtime) NewObserver(node class.Node, ask func(ctx context.Context, node string) (health.Report, error)) *health.Observer {
 	ob := health.New(health.Options{
 		Node:       node,
 		Defaults:   r.opts.Defaults,
@@ -35,8 +28,8 @@ func (r *Runtime) NewObserver(node class.Node, ask func(ctx context.Context, nod
 }
 
 // Progress returns the progress of the runs on this node. It works even if Run hangs.
-func (r *Runtime) Progress() ProgressReport {
-	report := ProgressReport{Runs: map[string]watchdog.Progress{}}
+func (r *Runtime) Progress() health.Report {
+	report := health.Report{Runs: map[string]watchdog.Progress{}}
 	for id, progress := range r.sinks.Runs.Progress() {
 		report.Runs[id.String()] = progress
 	}

@@ -24,6 +24,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/worker/class"
@@ -50,14 +51,14 @@ type observedNode struct {
 	seen     *storetest.Bucket // as the Observer uses it
 	rt       *Runtime
 	access   class.Node // of the Observer
-	observer *Observer
+	observer *health.Observer
 	tasks    []cluster.Task // for bronze, silver and gold
 	rows     int
 	warnings lines
 
 	failed atomic.Pointer[string] // a connector that no node can load
 	owner  atomic.Pointer[string]
-	answer atomic.Pointer[func(ProgressReport) (ProgressReport, error)] // changes the report of n1
+	answer atomic.Pointer[func(health.Report) (health.Report, error)] // changes the report of n1
 }
 
 func startObservedNode(t *testing.T, lake objstore.Bucket, settings ...string) *observedNode {
@@ -129,7 +130,7 @@ func (n *observedNode) newProducer(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (n *observedNode) ask(context.Context, string) (ProgressReport, error) {
+func (n *observedNode) ask(context.Context, string) (health.Report, error) {
 	if change := n.answer.Load(); change != nil {
 		return (*change)(n.rt.Progress())
 	}
@@ -137,12 +138,12 @@ func (n *observedNode) ask(context.Context, string) (ProgressReport, error) {
 }
 
 // answerWith sets a function that changes the reports of the node.
-func (n *observedNode) answerWith(change func(ProgressReport) (ProgressReport, error)) {
+func (n *observedNode) answerWith(change func(health.Report) (health.Report, error)) {
 	n.answer.Store(&change)
 }
 
-func silence(ProgressReport) (ProgressReport, error) {
-	return ProgressReport{}, errors.New("no answer")
+func silence(health.Report) (health.Report, error) {
+	return health.Report{}, errors.New("no answer")
 }
 
 func (n *observedNode) Connectors() []cluster.Connector {
@@ -281,7 +282,7 @@ func TestATableThatStandsStillIsStalled(t *testing.T) {
 				case "frozen":
 					n.answerWith(silence)
 				case "idle run": // it goes on reporting that no input waits
-					n.answerWith(func(r ProgressReport) (ProgressReport, error) {
+					n.answerWith(func(r health.Report) (health.Report, error) {
 						r.Runs[task.ID.String()] = watchdog.Progress{Reached: maps.Clone(last.Reached), Due: -time.Hour}
 						return r, nil
 					})
@@ -312,7 +313,7 @@ func TestAStallOutlastsTheReportThatShowedIt(t *testing.T) {
 		last := n.rt.Progress().Runs[silver.ID.String()]
 		n.run(silver)
 		var restarted atomic.Bool // The node that has committed to bronze forgets that version.
-		n.answerWith(func(r ProgressReport) (ProgressReport, error) {
+		n.answerWith(func(r health.Report) (health.Report, error) {
 			r.Runs[silver.ID.String()] = watchdog.Progress{Reached: maps.Clone(last.Reached), Due: -time.Hour}
 			if restarted.Load() {
 				r.Versions = nil
@@ -418,7 +419,7 @@ func TestWaitingOnPurposeIsNoStall(t *testing.T) {
 		n.run(n.tasks[1])
 		n.insert(1)
 		n.lake.Before(storetest.Any, func(ctx context.Context, r storetest.Request) error {
-			if strings.HasPrefix(r.Key, ordersTable) && !class.Sleep(ctx, 12*time.Second) {
+			if strings.HasPrefix(r.Key, ordersTable) && !delay.Sleep(ctx, 12*time.Second) {
 				return ctx.Err()
 			}
 			return nil
@@ -465,7 +466,7 @@ func TestANewNodeTakesOverVerdicts(t *testing.T) {
 		n.insert(1)
 		pass(stalledWithin)
 		older := n.observer
-		n.answerWith(func(r ProgressReport) (ProgressReport, error) {
+		n.answerWith(func(r health.Report) (health.Report, error) {
 			r.Verdicts = older.Verdicts()
 			return r, nil
 		})
@@ -531,7 +532,7 @@ func TestLagOfAPausedSinkIsMeasuredOnSlowStorage(t *testing.T) {
 		n := startObservedNode(t, mem.New("lake"))
 		n.catchUp()
 		n.seen.Before(storetest.Any, func(ctx context.Context, _ storetest.Request) error {
-			class.Sleep(ctx, 3*time.Second)
+			delay.Sleep(ctx, 3*time.Second)
 			return ctx.Err()
 		})
 
@@ -589,7 +590,7 @@ func TestTheIdleTablesOfAMirrorAreObservedWithoutRequests(t *testing.T) {
 		ob := health.New(health.Options{
 			StallAfter: n.rt.opts.StallAfter,
 			Defaults:   n.rt.opts.Defaults,
-			Ask:        func(context.Context, string) (ProgressReport, error) { return n.rt.Progress(), nil },
+			Ask:        func(context.Context, string) (health.Report, error) { return n.rt.Progress(), nil },
 			Node: class.Node{
 				Cluster: state,
 				Lake:    func(context.Context, string) (objstore.Bucket, error) { return seen, nil },

@@ -39,7 +39,7 @@ func TestAFailedTaskThatMovesIsNotOKUntilItAdvances(t *testing.T) {
 		agreed := &failedElsewhere{Cluster: n}
 		access := n.access
 		access.Cluster = agreed
-		access.Recent = &RecentTables{}
+		access.Recent = &class.RecentTables{}
 		ob := health.New(health.Options{Node: access, Defaults: n.rt.opts.Defaults, Ask: n.ask, StallAfter: n.rt.opts.StallAfter})
 		go func() { _ = ob.Run(n.ctx) }() // it returns nil, and synctest waits for it
 		shown := func() cluster.TaskStatus {

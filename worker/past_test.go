@@ -19,6 +19,8 @@ import (
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/sink/sinktask"
+	"sluice.io/sluice/worker/sink/tabletask"
 )
 
 const left = `"__debezium_unavailable_value"`
@@ -49,7 +51,7 @@ func (w *world) why(c cluster.Connector, table string, q silver.Question) (*silv
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return Why(context.Background(), WhyOptions{Lake: w.lake, Table: table, Config: conf, Formats: formats.Default()}, q)
+	return tabletask.Why(context.Background(), sinktask.WhyOptions{Lake: w.lake, Table: table, Config: conf, Formats: formats.Default()}, q)
 }
 
 // effectsOf summarizes the effects of events.

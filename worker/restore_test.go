@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/controlplane"
 	"sluice.io/sluice/worker/eventstore"
 )
 
@@ -99,7 +100,7 @@ func TestRestoreInSteps(t *testing.T) {
 				}
 			}
 
-			cs := &Connectors{
+			cs := &controlplane.Connectors{
 				Defaults: config.Defaults{},
 				Node: class.Node{
 					Cluster: idleCluster{},

@@ -12,16 +12,10 @@ import (
 	"sluice.io/sluice/worker/barrier"
 )
 
-// RoundRequest is what the node of a source sends to those with the tasks of a sink that names it in transactions.source.
-type RoundRequest = barrier.Request
-
-// RoundReport is the answer to a RoundRequest.
-type RoundReport = barrier.Report
-
 // AnswerRound answers a request that another node has sent through Options.AskNode.
-func (r *Runtime) AnswerRound(ctx context.Context, q RoundRequest) RoundReport {
+func (r *Runtime) AnswerRound(ctx context.Context, q barrier.Request) barrier.Report {
 	if len(q.SpendingOf) > 0 {
-		return RoundReport{Spending: r.sinks.Bills.Spending(q.SpendingOf)}
+		return barrier.Report{Spending: r.sinks.Bills.Spending(q.SpendingOf)}
 	}
 	return r.sinks.Round(ctx, q)
 }

@@ -11,9 +11,6 @@ import (
 	"sluice.io/sluice/worker/class"
 )
 
-// SourceRequest is a request to the running task of a connector that reads a database.
-type SourceRequest = class.Request
-
 // services has the class.Service of each connector whose run offers one. It is a prometheus.Collector.
 type services struct{ sync.Map }
 
@@ -55,7 +52,7 @@ func (r *Runtime) noteActive(id cluster.TaskID) {
 
 // AskSource returns the answer of a source's task, as a value that becomes JSON. The error wraps cluster.ErrConflict if the task
 // does not run on this node.
-func (r *Runtime) AskSource(ctx context.Context, q SourceRequest) (any, error) {
+func (r *Runtime) AskSource(ctx context.Context, q class.Request) (any, error) {
 	s := r.services.get(q.Connector)
 	if s == nil {
 		return nil, cluster.Errorf(cluster.ErrConflict, "the task of %s is starting or moving; try again in a moment", q.Connector)

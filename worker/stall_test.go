@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/classes"
 	"sluice.io/sluice/worker/tableio"
@@ -75,7 +76,7 @@ func startScript(t *testing.T, script scripted) *scriptedTask {
 
 func everySecond(report func(class.Status)) scripted {
 	return func(ctx context.Context, t *class.Task) error {
-		for class.Sleep(ctx, time.Second) {
+		for delay.Sleep(ctx, time.Second) {
 			report(t.Status)
 		}
 		return nil

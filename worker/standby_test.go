@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
-	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/sink/sinktask"
 )
@@ -119,7 +119,7 @@ func failWith(text string) func(context.Context, storetest.Request) error {
 // delayBy returns a hook that makes each request take some time, and then end with err.
 func delayBy(d time.Duration, err error) func(context.Context, storetest.Request) error {
 	return func(ctx context.Context, _ storetest.Request) error {
-		class.Sleep(ctx, d)
+		delay.Sleep(ctx, d)
 		return err
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/task"
@@ -153,7 +154,7 @@ func TestDeathsAreForgottenAfterTenMinutesOfWork(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		n, tasks := scriptedNode(t, func(ctx context.Context, run *class.Task) error {
-			class.Sleep(ctx, 10*time.Second)
+			delay.Sleep(ctx, 10*time.Second)
 			run.Status.Done(time.Hour)
 			return hangWhileCounting(ctx, run)
 		})
@@ -184,7 +185,7 @@ func TestOnlyTheBusiestTasksAreSuspectedWhileMemoryIsShort(t *testing.T) {
 
 	synctest.Test(t, func(t *testing.T) {
 		n, tasks := scriptedNode(t, func(ctx context.Context, run *class.Task) error {
-			for class.Sleep(ctx, 330*time.Millisecond) {
+			for delay.Sleep(ctx, 330*time.Millisecond) {
 				run.Status.Done(time.Second)
 				run.Status.Worked(1000)
 				if run.Task.ID.Table == "a" {

@@ -10,8 +10,9 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/health"
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
@@ -75,7 +76,7 @@ func TestAWaitingTableSaysWhy(t *testing.T) {
 		"silver is slow": func(lake *storetest.Bucket) {
 			lake.Before(storetest.Write, func(ctx context.Context, r storetest.Request) error {
 				if strings.HasPrefix(r.Key, ordersTable) {
-					class.Sleep(ctx, 25*time.Second)
+					delay.Sleep(ctx, 25*time.Second)
 				}
 				return ctx.Err()
 			})
@@ -129,7 +130,7 @@ func TestATableThatAdvancesTooSlowlyIsBehind(t *testing.T) {
 			n := startObservedNode(t, mem.New("lake"))
 			reader := n.tasks[0].ID
 			began := time.Now()
-			n.answerWith(func(r ProgressReport) (ProgressReport, error) {
+			n.answerWith(func(r health.Report) (health.Report, error) {
 				r.Runs[reader.String()] = watchdog.Progress{
 					Reached: map[string]int64{"0": int64(time.Since(began).Seconds()), "1": 0},
 					Due:     time.Second,
@@ -162,7 +163,7 @@ func TestTheVersionOfAReplacedTableMakesNoTableBehind(t *testing.T) {
 	observe(t, "bronze", func(t *testing.T) {
 		n := startObservedNode(t, mem.New("lake"))
 		n.catchUp()
-		n.answerWith(func(r ProgressReport) (ProgressReport, error) {
+		n.answerWith(func(r health.Report) (health.Report, error) {
 			r.Versions[n.lake.URL()]["bronze/"+topic] = 1000
 			return r, nil
 		})

@@ -119,7 +119,7 @@ func (e *evaluation) stageProps() map[string]string {
 	}
 
 	for _, k := range []string{"silver.columns.mask", "silver.columns.mask.salt", "silver.columns.computed", "silver.filter", "silver.keys",
-		"predicates", "transforms", "cdc.format", AppendMetadataKey, TableFieldKey} {
+		"predicates", "transforms", "cdc.format", AppendMetadataKey, smt.TableFieldKey} {
 		if v := e.get(k); !v.null {
 			out[k] = v.text
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/text/textfile"
 )
 
@@ -99,7 +100,7 @@ func textOf(key string, raw json.RawMessage) (text string, whole bool, err error
 		var b bytes.Buffer
 		err = json.Compact(&b, raw)
 		text = b.String()
-	case isKey(key, ColumnTypesKey, ColumnRenamesKey, TableRenamesKey):
+	case isKey(key, smt.TypesKey, smt.RenamesKey, smt.TableRenamesKey):
 		text, err = pairsOf(key, raw, "%s:%s", ",")
 	case isKey(key, TablePropertiesKey):
 		text, err = pairsOf(key, raw, "%s=%s", ",")
@@ -127,7 +128,7 @@ func listOf(key string, array json.RawMessage) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if strings.Contains(texts[i], ",") && !isKey(key, ColumnTypesKey) { // decimal(10,2)
+		if strings.Contains(texts[i], ",") && !isKey(key, smt.TypesKey) { // decimal(10,2)
 			return "", fmt.Errorf("element %d of %s has a comma, which would split it in two: write one value in each element", i+1, key)
 		}
 	}

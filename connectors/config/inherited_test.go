@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -70,7 +71,7 @@ func TestInheritedPartitionsApplyToASinkWithOneListOfThem(t *testing.T) {
 
 	for name, cfg := range map[string]*Sink{
 		"one Iceberg table": expect.Must(Parse(icebergSink(), nodeWithLake)),
-		"a table field":     expect.Must(parseSettings("cdc.format=append silver.path=s/${table} " + TableFieldKey + "=kind")),
+		"a table field":     expect.Must(parseSettings("cdc.format=append silver.path=s/${table} " + smt.TableFieldKey + "=kind")),
 	} {
 		heir := cfg.Inheriting("silver/a/db.events", lakeformat.Inherited{Partitions: []string{"day(at)"}})
 		expect.Prints(t, heir.SilverPartitionBy, "[at_day]", name)

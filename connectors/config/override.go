@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/notice/phrase"
 	"sluice.io/sluice/internal/text/spelling"
@@ -22,8 +23,9 @@ var tableNamespaces = []string{"silver.", "bronze.", "schema.", "commit.", "cdc.
 
 // DecidesTables reports whether a key, with or without a topic, has a part in which tables a connector's topics feed.
 func DecidesTables(key string) bool {
-	return hasAnyPrefix(PlainKey(key), "topics", "transforms", "predicates", "bronze.path", "silver.path", "silver.enabled", TableRenamesKey,
-		tablesKey, tablePrefix, TableFieldKey)
+	return hasAnyPrefix(PlainKey(key), "topics", "transforms", "predicates", "bronze.path", "silver.path", "silver.enabled",
+		smt.TableRenamesKey,
+		tablesKey, tablePrefix, smt.TableFieldKey)
 }
 
 // Overridable reports whether a key of LakehouseSink can be set for one topic.

@@ -171,8 +171,8 @@ func (e *evaluation) parsed() *Sink {
 	s.SilverRetention = ms(RetentionKey)
 	s.SilverRetentionColumn = e.retentionColumn()
 	s.TableProperties, _ = props.ParseTableProperties(get(TablePropertiesKey).text) // it has been checked
-	s.columnTypes, _ = smt.ParseTypes(get(ColumnTypesKey).text)                     // likewise
-	s.typeMap = smt.TypeMapOf(get(ColumnTypesKey).text)
+	s.columnTypes, _ = smt.ParseTypes(get(smt.TypesKey).text)                       // likewise
+	s.typeMap = smt.TypeMapOf(get(smt.TypesKey).text)
 	if s.Format == "generic" {
 		s.mapping, _ = mapping.Parse(get(mapping.Key).text) // likewise
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/internal/destination"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
@@ -43,7 +44,7 @@ func TestEachRuleOfASinkAppliesAlone(t *testing.T) {
 		routes + "silver.path=s":                          "${table} below a directory",
 		routes + "silver.path=${table}":                   "${table} below a directory",
 		"format.append.split=lines":                       "only to events that are appended",
-		TableFieldKey + "=kind":                           "only to events that are appended",
+		smt.TableFieldKey + "=kind":                       "only to events that are appended",
 		RetentionKey + "=1":                               "only to events that are appended",
 		"silver.keys=a " + ExcludeKey + "=a":              "a column of silver.keys (a)",
 		"silver.sequence.by=a " + BronzeExcludeKey + "=a": "a column of silver.sequence.by (a)",
@@ -78,7 +79,7 @@ func TestEachRuleOfTheIcebergSinkAppliesAlone(t *testing.T) {
 
 	for settings, want := range map[string]string{
 		"/silver.path=s":                                              "properties decide that",
-		"/" + TableFieldKey + "=kind":                                 "properties decide that",
+		"/" + smt.TableFieldKey + "=kind":                             "properties decide that",
 		"catalog.rest.auth.type=google":                               "basic, oauth2 or sigv4",
 		"tables.cdc-field=op /bronze.enabled=false":                   "records that replace rows are merged",
 		"/bronze.enabled=false":                                       "",

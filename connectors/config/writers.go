@@ -9,7 +9,7 @@ import (
 )
 
 // Writers finds the connector that already writes a table of a sink. It caches what the configurations of all connectors mean. It is
-// safe for concurrent use. It knows sinks, gold tables and event stores; a node asks its classes instead (worker.Connectors).
+// safe for concurrent use. It knows sinks, gold tables and event stores; a node asks its classes instead (controlplane.Connectors).
 type Writers struct {
 	defaults Defaults
 	index    lineage.ClaimIndex

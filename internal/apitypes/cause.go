@@ -30,7 +30,8 @@ func DeadLetterCause(reason string) string {
 }
 
 // GeneralDeadLetterAdvice is the sentence of a notice about letters that an Advice replaces.
-const GeneralDeadLetterAdvice = "Check the reasons, correct the configuration and retry the records, or dismiss them if they are not needed."
+const GeneralDeadLetterAdvice = "Check the reasons, correct the configuration and retry the records, " +
+	"or dismiss them if they are not needed."
 
 // DeadLetterAdvice is the next step for the open letters of a topic. It contains no values of records.
 type DeadLetterAdvice struct {

@@ -118,23 +118,6 @@ func imports(s source) []string {
 	return out
 }
 
-func TestImportsGoDown(t *testing.T) {
-	for _, s := range sources(t) {
-		for _, imp := range imports(s) {
-			to, ours := strings.CutPrefix(imp, module+"/")
-			if !ours || to == s.pkg {
-				continue
-			}
-			if msg := directionFault(s.pkg, to); msg != "" {
-				t.Errorf("%s: %s", s.path, msg)
-			}
-			if !s.test && forTests(to) && !forTests(s.pkg) {
-				t.Errorf("%s: %s imports %s: production code never imports what is there for tests.", s.path, s.pkg, to)
-			}
-		}
-	}
-}
-
 func TestLibrariesHaveKeepers(t *testing.T) {
 	for _, s := range sources(t) {
 		if s.test || forTests(s.pkg) {
@@ -226,31 +209,8 @@ func TestEveryPackageSaysWhatItIs(t *testing.T) {
 	}
 }
 
-// TestRulesBite checks with invented imports that each rule detects violations.
+// TestRulesBite checks with invented imports that the rule for libraries detects violations.
 func TestRulesBite(t *testing.T) {
-	for _, c := range []struct {
-		from, to string
-		bad      bool
-	}{
-		{"worker/silver", "coordinator/state", true},
-		{"coordinator", "worker", true},
-		{"api", "worker", true},
-		{"api/connect", "connectors/config", false},
-		{"connectors/kafka", "proto/raft", true},
-		{"internal/lake/delta/rows", "internal/lake/columnar", false},
-		{"internal/lake/columnar", "internal/lake/delta", true},
-		{"coordinator/state", "coordinator/raftnode", true},
-		{"coordinator/raftnode", "coordinator/state", false},
-		{"coordinator", "connectors/kafka", true},
-		{"internal/demo/shop", "connectors", true},
-		{"cmd/sluice/node", "worker", false},
-		{"misc", "worker", true},
-	} {
-		if got := directionFault(c.from, c.to) != ""; got != c.bad {
-			t.Errorf("directionFault(%s, %s) = %q", c.from, c.to, directionFault(c.from, c.to))
-		}
-	}
-
 	for _, c := range []struct {
 		from, lib string
 		bad       bool

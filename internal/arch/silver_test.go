@@ -7,10 +7,12 @@ import (
 )
 
 // silverOrder lists the packages of the merge from the top down. Each imports only those after it.
-var silverOrder = []string{"", "internal/watch", "internal/audit", "internal/drift", "decide", "internal/indexcache", "bag", "gather",
-	"replay", "known", "admin", "progress", "draft", "internal/sorting", "internal/rowsort", "upkeep", "internal/keyindex", "internal/runs",
-	"follow", "internal/stored", "table", "record", "index", "internal/memo", "state", "internal/keyhash", "evolve", "internal/nestedjson",
-	"internal/wholenumber", "internal/rowblock", "fold"}
+var silverOrder = []string{"", "checks", "checks/audit", "index/indexcache", "merge/decide", "evolve/drift", "merge/bulk",
+	"merge/keyless", "merge/gather", "checks/filecheck", "compact/sorting", "merge/draft", "table/known", "checks/advice", "compact",
+	"index/keyindex", "lifecycle", "admin", "index/follow", "table/stored", "table", "table/record", "index/keyhash", "lifecycle/replace",
+	"lifecycle/requested", "merge/historytime", "table/memo", "evolve", "index", "index/runs", "merge/replay", "table/mergestate",
+	"checks/lakeview", "checks/upstream", "compact/rowsort", "evolve/nestedjson", "lifecycle/rebuildlog", "merge/fold", "merge/routed",
+	"table/progress", "table/rowcache"}
 
 // silverRank returns the index in silverOrder of a folder or import path, or -1. ok is false if it is not a part of silver.
 func silverRank(path string) (rank int, ok bool) {
@@ -21,7 +23,7 @@ func silverRank(path string) (rank int, ok bool) {
 func TestSilverImportsGoDown(t *testing.T) {
 	for _, s := range sources(t) {
 		rank, ok := silverRank(s.pkg)
-		if !ok || s.test || s.pkg == "worker/silver/bench" {
+		if !ok || s.test || s.pkg == "worker/silver/bench" || s.pkg == "worker/silver/readertest" {
 			continue
 		}
 		if rank < 0 {

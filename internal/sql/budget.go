@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+
+	"sluice.io/sluice/internal/sql/expr"
 )
 
 // ErrBusy means that a query was stopped because other queries use the memory that it needs. It may be tried again.
@@ -48,7 +50,7 @@ func (h *holding) set(bytes int64) error {
 	h.grow(bytes - h.bytes)
 	bytes = r.held
 	if bytes > r.opts.Memory {
-		return fmt.Errorf("%w: its %s take more than the %d MiB that it may use. Select fewer rows with WHERE, or fewer columns", ErrMemory,
+		return fmt.Errorf("%w: its %s take more than the %d MiB that it may use. Select fewer rows with WHERE, or fewer columns", expr.ErrMemory,
 			h.what, r.opts.Memory>>20)
 	}
 	if r.opts.Shared == nil || bytes <= r.taken {

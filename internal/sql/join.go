@@ -98,7 +98,7 @@ func (j *hashJoin) build(in stream, held *holding) (full bool, err error) {
 			}
 
 			err := held.set(bytes + 8*int64(len(j.next)) + j.keys.Bytes())
-			full = errors.Is(err, ErrMemory)
+			full = errors.Is(err, expr.ErrMemory)
 			return err
 		})
 	})

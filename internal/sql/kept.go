@@ -13,11 +13,13 @@ import (
 // AtFault reports whether an error is of the query, or of the values that it was asked of, and not of the store.
 func AtFault(err error) bool {
 	var place *syntax.Error
-	return errors.As(err, &place) || errors.Is(err, expr.ErrValue) || errors.Is(err, ErrMemory) || errors.Is(err, ErrName)
+	return errors.As(err, &place) || errors.Is(err, expr.ErrValue) || errors.Is(err, expr.ErrMemory) || errors.Is(err, ErrName)
 }
 
 // TooLarge reports whether an error means that a query exceeds a limit, however often it is tried.
-func TooLarge(err error) bool { return errors.Is(err, ErrMemory) || errors.Is(err, syntax.ErrLimit) }
+func TooLarge(err error) bool {
+	return errors.Is(err, expr.ErrMemory) || errors.Is(err, syntax.ErrLimit)
+}
 
 // Reads returns the paths of the tables in a query.
 func Reads(text string) ([]string, error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql/expr"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -61,7 +62,7 @@ func TestOversizedQueriesFailEarly(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		_, err := answer(lake, text, Options{Memory: 16 << 20, Shared: shared})
 		runtime.ReadMemStats(&after)
-		if made := (after.TotalAlloc - before.TotalAlloc) >> 20; !errors.Is(err, ErrMemory) || made > 300 || shared.held.Load() != 0 {
+		if made := (after.TotalAlloc - before.TotalAlloc) >> 20; !errors.Is(err, expr.ErrMemory) || made > 300 || shared.held.Load() != 0 {
 			t.Errorf("%s: %.200v, after %d MiB; %d bytes are still held", name, err, made, shared.held.Load())
 		}
 	}
@@ -168,5 +169,5 @@ func TestASortWithALimitNeedsMemoryOnlyForTheBestRows(t *testing.T) {
 	expect.Equal(t, expect.Must(answer(lake, query+" LIMIT 2 OFFSET 1", o)), []string{"1498", "1497"})
 
 	_, err := answer(lake, query, o)
-	expect.Error(t, err, ErrMemory.Error())
+	expect.Error(t, err, expr.ErrMemory.Error())
 }

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql/expr"
 	"sluice.io/sluice/internal/sql/vec"
 	"sluice.io/sluice/internal/sys/spill"
 )
@@ -212,7 +213,7 @@ func TestSeriesIsLimitedByMemory(t *testing.T) {
 	t.Parallel()
 	for _, series := range []string{"1, 9000000000000000000", "now(), now() + INTERVAL 1000 YEAR, INTERVAL 1 SECOND"} {
 		_, err := answer(Lake{}, "SELECT count(*) FROM generate_series("+series+")", Options{Memory: 1 << 20})
-		if !errors.Is(err, ErrMemory) {
+		if !errors.Is(err, expr.ErrMemory) {
 			t.Errorf("%s: %v, want ErrMemory", series, err)
 		}
 	}

@@ -231,7 +231,7 @@ func (p *planner) plan(s *syntax.Select) error {
 	}
 
 	if len(rel.items) > max(most, maxColumns) {
-		return fmt.Errorf("%w: it has more than %d columns. Select fewer", ErrMemory, maxColumns)
+		return fmt.Errorf("%w: it has more than %d columns. Select fewer", expr.ErrMemory, maxColumns)
 	}
 	if err := printIntervals(rel.items); err != nil {
 		return err
@@ -257,7 +257,7 @@ func (p *planner) plan(s *syntax.Select) error {
 	operators := 0
 	p.root.walk(func(*node) { operators++ })
 	if operators*len(p.columns) > maxPlaces {
-		return fmt.Errorf("%w: it has %d steps with %d columns. Split it into several queries", ErrMemory, operators, len(p.columns))
+		return fmt.Errorf("%w: it has %d steps with %d columns. Split it into several queries", expr.ErrMemory, operators, len(p.columns))
 	}
 
 	p.prune(p.root, (&colSet{}).add(p.result...))

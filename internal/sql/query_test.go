@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sql/expr"
 	"sluice.io/sluice/internal/sql/syntax"
 )
 
@@ -344,7 +345,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		"SELECT id" + from + "WHERE id IN (SELECT id" + from + ")":                                             "joined tables",
 		"SELECT o.id" + from + `JOIN silver."shop.public.customers" c ON c.id = o.customer_id AND c.name > ''`: "joined tables",
 	} {
-		if _, err := answer(lake, query, Options{Memory: 10}); !errors.Is(err, ErrMemory) || !strings.Contains(err.Error(), what) {
+		if _, err := answer(lake, query, Options{Memory: 10}); !errors.Is(err, expr.ErrMemory) || !strings.Contains(err.Error(), what) {
 			t.Errorf("%s: %v, want %s", query, err, what)
 		}
 	}

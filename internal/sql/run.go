@@ -15,9 +15,6 @@ import (
 	"sluice.io/sluice/internal/sys/effort"
 )
 
-// ErrMemory means that a query was stopped because it needs more memory than it may use.
-var ErrMemory = expr.ErrMemory
-
 // run is one run of a query.
 type run struct {
 	*Query

@@ -119,7 +119,7 @@ func (p *planner) finish(s *syntax.Select, rel relation, order []ordering) (rela
 		case s.Distinct && nestedType(it.expr.Type):
 			return rel, p.fail(it.at, "DISTINCT cannot compare values of %s: column %s", it.expr.Type, it.name)
 		case s.Distinct && len(next.keys) == maxColumns:
-			return rel, fmt.Errorf("%w: DISTINCT has more than %d columns. Select fewer", ErrMemory, maxColumns)
+			return rel, fmt.Errorf("%w: DISTINCT has more than %d columns. Select fewer", expr.ErrMemory, maxColumns)
 		case s.Distinct:
 			if err := p.binder.Groupable(syntax.At(it.at), it.expr); err != nil {
 				return rel, err

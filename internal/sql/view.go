@@ -106,7 +106,7 @@ func (v *View) check() error {
 	err := v.space.Err()
 	switch {
 	case errors.Is(err, spill.ErrFull):
-		return fmt.Errorf("%w: %w", ErrMemory, err)
+		return fmt.Errorf("%w: %w", expr.ErrMemory, err)
 	case err != nil:
 		return err
 	}

@@ -168,7 +168,7 @@ func (g *heldGroups) fits(bytes int64) error {
 	g.aggregateBytes = g.aggregateBytes + bytes - g.bytes
 	g.bytes = bytes
 	if g.aggregateBytes > g.opts.Memory {
-		return fmt.Errorf("%w: its aggregates take more than the %d MiB that they may use. Select fewer rows with WHERE", ErrMemory,
+		return fmt.Errorf("%w: its aggregates take more than the %d MiB that they may use. Select fewer rows with WHERE", expr.ErrMemory,
 			g.opts.Memory>>20)
 	}
 	return g.check()

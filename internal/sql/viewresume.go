@@ -163,7 +163,7 @@ func (v *View) Save(ctx context.Context) ([]byte, error) {
 		}
 
 		if int64(len(state)) > v.opts.Memory {
-			return nil, fmt.Errorf("%w: its groups take more than %d MiB", ErrMemory, v.opts.Memory>>20)
+			return nil, fmt.Errorf("%w: its groups take more than %d MiB", expr.ErrMemory, v.opts.Memory>>20)
 		}
 		if group%batchRows == 0 && effort.Check(ctx) != nil {
 			return nil, ctx.Err()

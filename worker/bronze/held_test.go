@@ -75,7 +75,7 @@ func TestOnlyRecordsFromKafkaWaitForADecision(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			lake, board := mem.New("lake"), &notice.List{}
-			ban := ColumnBan{Column: scrub.Column{Names: []string{"pin"}}, Layouts: map[string][]string{"d/s/t": {"id", "pin"}}}
+			ban := bans.ColumnBan{Column: scrub.Column{Names: []string{"pin"}}, Layouts: map[string][]string{"d/s/t": {"id", "pin"}}}
 			must(t, ban.Save(t.Context(), lake, testTopic, "e"))
 
 			n := startNode(t, lake, readingDebezium(board, map[string]string{"columns.approved": c.approved}),

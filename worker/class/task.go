@@ -14,7 +14,6 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/internal/sys/spill"
@@ -152,9 +151,6 @@ func Beside(ctx context.Context, main, helper func(context.Context) error) error
 	}
 	return err
 }
-
-// Sleep waits for a time, and reports whether ctx has lasted.
-func Sleep(ctx context.Context, d time.Duration) bool { return delay.Sleep(ctx, d) }
 
 // BrokerError marks the errors of a broker that waiting cannot solve.
 func BrokerError(err error) error {

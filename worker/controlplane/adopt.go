@@ -107,7 +107,7 @@ func (a *Adoption) Move(ctx context.Context) (remarks []string, err error) {
 // position up to which bronze has everything.
 func (a *Adoption) beginGeneration(ctx context.Context, sink cluster.Connector, topic string) error {
 	for {
-		done, err := a.cs.Continue(ctx, sink, ContinueOptions{Lossless: true, Topic: topic})
+		done, err := a.cs.Continue(ctx, sink, class.ContinueOptions{Lossless: true, Topic: topic})
 		if err != nil {
 			return fmt.Errorf("sink %s: %w", sink.Name, err)
 		}

@@ -11,8 +11,8 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/controlplane/controlplanetest"
+	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/source"
 )
@@ -36,7 +36,7 @@ func TestTheColumnsOfASinkComeFromEveryStage(t *testing.T) {
 	cfg := l.sink("s", "silver.columns.exclude=note,pin,home.zip bronze.columns.exclude=ssn", "t", "empty")
 	l.append(cfg, "t", slices.Concat([]string{`{"too_old":1}`, `{"note":1}`}, slices.Repeat([]string{`{"ssn":1,"pin":2}`}, 99))...)
 	l.merge(cfg, "t", `{"note":1,"home":{"city":2}}`)
-	expect.NoError(t, (&bronze.ColumnBan{Column: scrub.Column{Names: []string{"pin"}}}).Save(t.Context(), l.lake, "t", "e"))
+	expect.NoError(t, (&bans.ColumnBan{Column: scrub.Column{Names: []string{"pin"}}}).Save(t.Context(), l.lake, "t", "e"))
 	l.Boards["s"].Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "t", Subject: "code"}})
 
 	l.wantColumns("s",

@@ -19,18 +19,6 @@ import (
 	"sluice.io/sluice/worker/classes"
 )
 
-// Types that the methods of Connectors take and return.
-type (
-	// Offset is the next offset of a partition, or the version of a table that is reflected.
-	Offset = class.Offset
-	// Partition is a partition that a connector reads.
-	Partition = class.Partition
-	// RaisedEpoch has the new epochs of a table.
-	RaisedEpoch = class.RaisedEpoch
-	// BackwardError refuses to move progress back.
-	BackwardError = class.BackwardError
-)
-
 // Connectors answers for connectors of any class, on any node: what the coordinator and the API need to know besides the state of the
 // cluster. Its fields are set before its first use. It is safe for concurrent use.
 type Connectors struct {
@@ -166,7 +154,7 @@ func able[T any](cs *Connectors, c cluster.Connector, what string) (T, error) {
 }
 
 // Offsets returns the progress of a connector, sorted.
-func (cs *Connectors) Offsets(ctx context.Context, c cluster.Connector) ([]Offset, error) {
+func (cs *Connectors) Offsets(ctx context.Context, c cluster.Connector) ([]class.Offset, error) {
 	conn, err := able[class.OffsetReader](cs, c, "offsets")
 	if err != nil {
 		return nil, unlessCannot(err)
@@ -175,7 +163,7 @@ func (cs *Connectors) Offsets(ctx context.Context, c cluster.Connector) ([]Offse
 }
 
 // Partitions returns how far a connector is with each partition that it reads.
-func (cs *Connectors) Partitions(ctx context.Context, c cluster.Connector) ([]Partition, error) {
+func (cs *Connectors) Partitions(ctx context.Context, c cluster.Connector) ([]class.Partition, error) {
 	conn, err := able[class.PartitionLister](cs, c, "partitions")
 	if err != nil {
 		return nil, unlessCannot(err)
@@ -192,7 +180,7 @@ func unlessCannot(err error) error {
 }
 
 // Move sets the progress of all given partitions, or of none.
-func (cs *Connectors) Move(ctx context.Context, c cluster.Connector, to []Offset) error {
+func (cs *Connectors) Move(ctx context.Context, c cluster.Connector, to []class.Offset) error {
 	conn, err := able[class.OffsetMover](cs, c, "changing offsets")
 	if err != nil {
 		return err
@@ -201,7 +189,7 @@ func (cs *Connectors) Move(ctx context.Context, c cluster.Connector, to []Offset
 }
 
 // RaiseEpoch begins a new epoch in the silver tables of a connector, or in one of them.
-func (cs *Connectors) RaiseEpoch(ctx context.Context, c cluster.Connector, table, source string) ([]RaisedEpoch, error) {
+func (cs *Connectors) RaiseEpoch(ctx context.Context, c cluster.Connector, table, source string) ([]class.RaisedEpoch, error) {
 	conn, err := able[class.EpochRaiser](cs, c, "epochs: they order the changes of a source database, so raise the epoch of the sink that "+
 		"reads it")
 	if err != nil {

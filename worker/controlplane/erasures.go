@@ -23,18 +23,6 @@ import (
 	"sluice.io/sluice/worker/sink"
 )
 
-// Receipt describes an erasure.
-type Receipt = erase.Receipt
-
-// Values of Receipt.State.
-const (
-	ErasureRunning    = erase.Running
-	ErasureWaiting    = erase.Waiting
-	ErasureDone       = erase.Done
-	ErasureRefused    = erase.Refused
-	ErasureIncomplete = erase.Incomplete
-)
-
 // ErasureOptions configure Erasures.
 type ErasureOptions struct {
 	Connectors *Connectors
@@ -104,7 +92,7 @@ type ErasureRequest struct {
 }
 
 // Request stores an erasure, which Run carries out.
-func (e *Erasures) Request(ctx context.Context, r ErasureRequest) (*Receipt, error) {
+func (e *Erasures) Request(ctx context.Context, r ErasureRequest) (*erase.Receipt, error) {
 	s, err := e.table(ctx, r)
 	if err != nil {
 		return nil, err
@@ -197,7 +185,7 @@ func (e *Erasures) checkReachable(ctx context.Context, down outages, named, path
 }
 
 // Receipt returns the receipt of an erasure.
-func (e *Erasures) Receipt(ctx context.Context, id string) (*Receipt, error) {
+func (e *Erasures) Receipt(ctx context.Context, id string) (*erase.Receipt, error) {
 	down := e.node.Connectors.findOutages(ctx)
 	failed := down.err()
 	for _, lake := range e.node.lakesExcept(ctx, down) {
@@ -217,8 +205,8 @@ func (e *Erasures) Receipt(ctx context.Context, id string) (*Receipt, error) {
 }
 
 // Receipts returns the receipts of all erasures in the lakes that can be read.
-func (e *Erasures) Receipts(ctx context.Context) ([]*Receipt, error) {
-	all := []*Receipt{}
+func (e *Erasures) Receipts(ctx context.Context) ([]*erase.Receipt, error) {
+	all := []*erase.Receipt{}
 	for _, lake := range e.node.Lakes(ctx) {
 		some, err := erase.Receipts(ctx, lake)
 		if err != nil {
@@ -227,7 +215,7 @@ func (e *Erasures) Receipts(ctx context.Context) ([]*Receipt, error) {
 		all = append(all, some...)
 	}
 
-	slices.SortFunc(all, func(a, b *Receipt) int { return a.Requested.Compare(b.Requested) })
+	slices.SortFunc(all, func(a, b *erase.Receipt) int { return a.Requested.Compare(b.Requested) })
 	return all, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/approval"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
@@ -139,7 +140,7 @@ func rescuedValues(topics []string, runs []dryrun.Result) (warnings []string) {
 	for i, run := range runs {
 		if run.Table != nil && run.Table.Snapshot != nil && slices.ContainsFunc(run.Table.Snapshot.Schema().Fields, isRescued) {
 			warnings = append(warnings, fmt.Sprintf("some values in %s do not fit their columns, and would be stored in %s instead: check %s",
-				topics[i], lakeformat.ColRescued, config.ColumnTypesKey))
+				topics[i], lakeformat.ColRescued, smt.TypesKey))
 		}
 	}
 	return warnings

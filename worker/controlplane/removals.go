@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/sink"
 )
@@ -80,7 +81,7 @@ func (cs *Connectors) awaitRemoval(ctx context.Context, lake objstore.Bucket, pa
 				"Repeat the command in a minute, or pause that connector until the rebuild has begun: %s",
 				name, path, notice.Command("sluice", "connector", "pause", name))
 		}
-		if !class.Sleep(ctx, planPoll) {
+		if !delay.Sleep(ctx, planPoll) {
 			return ctx.Err()
 		}
 	}

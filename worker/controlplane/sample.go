@@ -18,7 +18,7 @@ import (
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
-	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/sink/dryrun"
 )
@@ -111,7 +111,7 @@ var isoTimestamp = regexp.MustCompile(`^\d{4}-\d\d-\d\d[Tt ]\d\d:\d\d`)
 // textTimestamps returns Sample.Timestamps, with the names that the events have.
 func textTimestamps(columns []delta.Column, changes []connectors.Change) (names []string) {
 	for _, column := range columns {
-		name := evolve.UnescapeName(column.Name)
+		name := lakeformat.UnescapeColumn(column.Name)
 		times, others := 0, 0
 		for i := range changes {
 			v := changes[i].After.Get(name)
@@ -152,7 +152,7 @@ func (s *Sample) addTable(ctx context.Context, t *dryrun.Table) (err error) {
 		}
 	}
 
-	isHeld := func(column delta.Column) bool { return slices.Contains(t.Held, evolve.UnescapeName(column.Name)) }
+	isHeld := func(column delta.Column) bool { return slices.Contains(t.Held, lakeformat.UnescapeColumn(column.Name)) }
 	s.Columns = slices.DeleteFunc(delta.Describe(t.Snapshot).Columns, isHeld)
 
 	for batch, err := range rows.Scan(ctx, t.Snapshot, rows.Options{Parallel: 1}) {

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/copied"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -94,7 +94,7 @@ func (j *job) reportKeptSnapshots(ctx context.Context, records []copied.Record) 
 			}
 		}
 
-		if !isWorking || !class.Sleep(ctx, purgePollEvery) {
+		if !isWorking || !delay.Sleep(ctx, purgePollEvery) {
 			return
 		}
 	}
@@ -150,7 +150,7 @@ func (j *job) awaitPurges(ctx context.Context, firsts map[string]int64) (map[str
 		if hasEnded || time.Since(workedAt) > purgeTimeout {
 			return outcomes, nil
 		}
-		if !class.Sleep(ctx, purgePollEvery) {
+		if !delay.Sleep(ctx, purgePollEvery) {
 			return nil, ctx.Err()
 		}
 	}

@@ -105,7 +105,7 @@ func (j *job) banColumn(ctx context.Context, sc *scope) error {
 
 func (j *job) saveColumnBans(ctx context.Context, sc *scope, finished bool) error {
 	found := j.order.Found
-	ban := bronze.ColumnBan{
+	ban := bans.ColumnBan{
 		Column:    *found.Column,
 		Table:     j.receipt.Table,
 		Layouts:   found.Layouts,

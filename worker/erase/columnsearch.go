@@ -40,7 +40,7 @@ type columnSearch struct {
 	// identifiedMs has the time of the change of each source table that noteIdentity has used last.
 	identifiedMs map[string]int64
 	// existing has the source tables of each topic.
-	existing bronze.Existing
+	existing bans.Existing
 	// unmerged are the topics that no readable silver table has rows of.
 	unmerged []string
 	// neverStored has the columns of bronze.columns.exclude of which no record has shown a value.
@@ -95,7 +95,7 @@ func (j *job) openColumnSearch(ctx context.Context, sc *scope) (*columnSearch, e
 		return nil, err
 	}
 
-	x := &columnSearch{search: base, names: newColumnNames(), tables: map[string]bool{}, existing: bronze.Existing{}}
+	x := &columnSearch{search: base, names: newColumnNames(), tables: map[string]bool{}, existing: bans.Existing{}}
 	x.identifiedMs = map[string]int64{}
 	if !x.found.Expired { // otherwise silver may have values that no record shows
 		x.neverStored = slices.Clone(hiding.NeverStored(x.cfg))

@@ -17,7 +17,7 @@ import (
 )
 
 // ErasedRows recognizes the changes of erased rows by the keys of their silver tables. It is for old records that no erasure has seen:
-// bronze.Bans know those only if their record key identifies the row. It is not safe for concurrent use.
+// bans.Bans know those only if their record key identifies the row. It is not safe for concurrent use.
 type ErasedRows struct {
 	cfg      *config.Sink
 	template string

@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/lake/iceberg/copied"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver"
@@ -445,7 +446,7 @@ func (j *job) save(ctx context.Context) error {
 
 // report writes the receipt in intervals until ctx ends, which also tells other nodes that this one is at work.
 func (j *job) report(ctx context.Context) error {
-	for class.Sleep(ctx, reportEvery) {
+	for delay.Sleep(ctx, reportEvery) {
 		// A write that is cancelled could still arrive, after the last one.
 		write, cancel := context.WithTimeout(context.WithoutCancel(ctx), abandonedAfter)
 		_ = j.save(write) // the work fails, too, if the store does

@@ -10,8 +10,8 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/deadletter"
 )
 
@@ -45,7 +45,7 @@ func TestErasureWaitsForANodeThatIsCutOff(t *testing.T) {
 		var stopped atomic.Bool
 		w.eraser.FormerOwners = func(ctx context.Context) (cluster.Fence, error) {
 			for !stopped.Load() && ctx.Err() == nil {
-				class.Sleep(ctx, time.Second)
+				delay.Sleep(ctx, time.Second)
 			}
 			return cluster.Fence{Cluster: "ours", Index: 7}, ctx.Err()
 		}

@@ -14,9 +14,9 @@ import (
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/compact"
@@ -234,11 +234,11 @@ func (j *job) dropHistory(ctx context.Context, t *delta.Table, c *Cleaned) error
 		return strings.HasPrefix(info.Key, t.Path()+"/"+lakeformat.PublishedFolder)
 	})
 	all = append(all, published...)
-	delay := delta.DropDelay
+	pause := delta.DropDelay
 	if j.order.Found == nil {
-		delay = tidyDelay
+		pause = tidyDelay
 	}
-	if !class.Sleep(ctx, delay-time.Since(fenced)) {
+	if !delay.Sleep(ctx, pause-time.Since(fenced)) {
 		return ctx.Err()
 	}
 

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/pgcolumn"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
@@ -147,12 +148,12 @@ type found struct {
 	// Column is what the erasure of a column removes. Edited counts the records that lose a part of their content.
 	Column *scrub.Column `json:"column,omitempty"`
 	Edited int           `json:"edited,omitempty"`
-	// Layouts, LayoutsMs, IDs, Source and Existing are those of bronze.ColumnBan.
+	// Layouts, LayoutsMs, IDs, Source and Existing are those of bans.ColumnBan.
 	Layouts   map[string][]string    `json:"layouts,omitempty"`
 	LayoutsMs map[string]int64       `json:"layouts_ms,omitempty"`
 	IDs       map[string]pgcolumn.ID `json:"ids,omitempty"`
 	Source    string                 `json:"source,omitempty"`
-	Existing  bronze.Existing        `json:"existing,omitempty"`
+	Existing  bans.Existing          `json:"existing,omitempty"`
 	// Selection has the values of an erasure by value. Shared are the records that also have other events, and are not among Records.
 	Selection *scrub.Selection `json:"selection,omitempty"`
 	Shared    bronze.Records   `json:"shared,omitempty"`

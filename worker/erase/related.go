@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
@@ -85,7 +85,7 @@ func (sc *scope) tableRenames(node Node) (settings []string) {
 		if err != nil {
 			continue // the invalid configuration of another connector must not stop an erasure
 		}
-		if setting := cfg.Raw[config.TableRenamesKey]; setting != "" && !slices.Contains(settings, setting) {
+		if setting := cfg.Raw[smt.TableRenamesKey]; setting != "" && !slices.Contains(settings, setting) {
 			settings = append(settings, setting)
 		}
 	}

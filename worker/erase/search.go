@@ -51,7 +51,7 @@ type search struct {
 	keys    map[fold.Hash]bool // true once a row or an event was seen
 	moved   map[fold.Hash]bool // those whose row went on under a key that is not among them
 	found   found
-	bans    map[string]*bronze.Bans // by topic
+	bans    map[string]*bans.Bans // by topic
 	moves   *moves
 	history *keyHistory
 	// aliases link the given keys to keys, if those differ (shownkeys.go).
@@ -189,7 +189,7 @@ func (j *job) search(ctx context.Context, sc *scope) (*found, error) {
 // reset makes the search begin with the keys of the order, and forgets what it has found.
 func (sr *search) reset() {
 	sr.found = found{Records: bronze.Records{}, Ends: map[string]map[int32]int64{}}
-	sr.bans = map[string]*bronze.Bans{}
+	sr.bans = map[string]*bans.Bans{}
 	sr.searched = map[string]bool{}
 	sr.last = place{}
 
@@ -210,7 +210,7 @@ func (sr *search) banned() (n int) {
 	return n
 }
 
-func (sr *search) bansOf(topic string) *bronze.Bans {
+func (sr *search) bansOf(topic string) *bans.Bans {
 	if sr.bans[topic] == nil {
 		sr.bans[strings.Clone(topic)] = bans.New()
 	}

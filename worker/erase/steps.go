@@ -13,8 +13,8 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/middleware"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/bronze"
-	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -512,7 +512,7 @@ func (j *job) await(ctx context.Context, connector string, t *delta.Table, done 
 		if err := j.checkWriter(ctx, connector, t); err != nil {
 			return err
 		}
-		if !class.Sleep(ctx, pause) {
+		if !delay.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

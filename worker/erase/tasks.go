@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/admin"
 )
@@ -107,7 +107,7 @@ func (j *job) restart(ctx context.Context, selected func(cluster.Task) bool) err
 				return blocked{fmt.Sprintf("task %s has not restarted within %s", was.ID, maxRestart),
 					notice.Command("sluice", "connector", "status", was.ID.Connector)}
 			}
-			if !class.Sleep(ctx, pollEvery) {
+			if !delay.Sleep(ctx, pollEvery) {
 				return ctx.Err()
 			}
 		}

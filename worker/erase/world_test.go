@@ -17,9 +17,10 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -47,7 +48,7 @@ type world struct {
 	// manyRuns gives each merge a run of the key index.
 	manyRuns bool
 	// upkeep is that of all Mergers.
-	upkeep silver.Upkeep
+	upkeep compact.Options
 }
 
 // inWorld runs a test in a world with an empty lake in memory.
@@ -72,7 +73,7 @@ func newWorld(t *testing.T, lake objstore.Bucket) *world {
 	w.eraser = w.newEraser("n1")
 	var running sync.WaitGroup
 	running.Go(func() {
-		for class.Sleep(t.Context(), tickEvery) {
+		for delay.Sleep(t.Context(), tickEvery) {
 			_ = w.tick(t.Context()) // a task that has failed starts again, and settle reports lasting errors
 		}
 	})

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/sink/silverwriter"
 	"sluice.io/sluice/worker/tableio"
 )
@@ -102,7 +103,7 @@ func (w *world) outputOf(cfg *config.Sink, topic string) (_ bronze.Output, stop 
 				Config:    cfg.At(path),
 				Epoch:     w.epochs.Add(1),
 				Role:      silver.Contributor,
-				Upkeep:    silver.Upkeep{Manual: true},
+				Upkeep:    compact.Options{Manual: true},
 			})
 		},
 		Mark:      layout.Of(cfg, topic).Mark,

@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/expr"
 	"sluice.io/sluice/worker/class"
 )
 
@@ -21,7 +21,7 @@ func (g connector) noteFailure(t *class.Task, k *Keeper, err error) {
 	case errors.Is(err, ErrWaiting) && k.Table() != nil:
 		n.Text = "A table that the query reads is missing or is being recreated, so " + k.Path + " is not updated until that table has caught " +
 			"up. `" + status + "` shows which table it is."
-	case errors.Is(err, ErrQuery) && errors.Is(err, sql.ErrMemory): // the command of a user has another limit, and may succeed
+	case errors.Is(err, ErrQuery) && errors.Is(err, expr.ErrMemory): // the command of a user has another limit, and may succeed
 		n.Text = "The query needs more memory than it may use, so " + k.Path + " is not being updated. `" + status + "` shows which part " +
 			"of it is too large."
 		n.Repair = notice.Advise(status, "Change gold.query, or raise memory.limit.")

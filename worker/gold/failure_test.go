@@ -8,7 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/internal/sql"
+	"sluice.io/sluice/internal/sql/expr"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/class"
 )
@@ -17,7 +17,7 @@ import (
 func TestAQueryThatLacksMemoryPointsToTheStatus(t *testing.T) {
 	var board notice.List
 	k := &Keeper{Options: Options{Connector: "g", Path: "gold/g"}}
-	connector{}.noteFailure(&class.Task{Notices: &board}, k, fmt.Errorf("%w: %w", ErrQuery, sql.ErrMemory))
+	connector{}.noteFailure(&class.Task{Notices: &board}, k, fmt.Errorf("%w: %w", ErrQuery, expr.ErrMemory))
 	if all := board.All(); len(all) != 1 || !strings.HasPrefix(all[0].Repair, "sluice connector status g\n") ||
 		!strings.Contains(all[0].Repair, "memory.limit") {
 		t.Errorf("notices: %+v", all)

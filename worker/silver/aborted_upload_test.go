@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 var errStream = errors.New("the connection was closed")
@@ -171,7 +172,7 @@ func TestAbortedUploads(t *testing.T) {
 					Path:      "silver/t",
 					Connector: "c",
 					Config:    conf,
-					Upkeep:    silver.Upkeep{Manual: true},
+					Upkeep:    compact.Options{Manual: true},
 				})
 				if err != nil {
 					t.Fatal(err)

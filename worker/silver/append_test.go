@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/table/progress"
 )
 
@@ -405,7 +406,7 @@ func TestRetentionPassEndsWhileRowsKeepExpiring(t *testing.T) {
 		Connector: "c",
 		Config:    x.conf,
 		Now:       func() time.Time { return x.now },
-		Upkeep:    silver.Upkeep{PieceBytes: 1, Manual: true},
+		Upkeep:    compact.Options{PieceBytes: 1, Manual: true},
 	})
 
 	x.must(err)

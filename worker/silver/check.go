@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lakeformat"
@@ -22,9 +23,6 @@ import (
 
 // ErrColumns reports that the table has lost a column that silver cannot do without.
 var ErrColumns = errors.New("a column of the silver table is missing")
-
-// ErrPartition reports that the table cannot be partitioned as silver.partition.by says.
-var ErrPartition = draft.ErrPartition
 
 // Misfit is an error for a setting that an existing table contradicts. It wraps ErrConfig or ErrPartition.
 type Misfit struct {
@@ -123,9 +121,9 @@ func (m *Merger) checkTypeMap(snap *delta.Snapshot) error {
 
 		if _, differs := m.MappedType(snap, col); differs || m.LostMapping(snap, col) {
 			fact := fmt.Sprintf("identifies its rows by the column %s of type %s", col.Name, col.Type)
-			return &Misfit{config.ColumnTypesKey, fact,
+			return &Misfit{smt.TypesKey, fact,
 				fmt.Errorf("%w: %s %s, and was created with other type(…) entries in %[4]s: existing rows would not be found. Set %[4]s back, "+
-					"or rebuild the table (sluice table rebuild)", ErrConfig, m.Delta.URL(), fact, config.ColumnTypesKey)}
+					"or rebuild the table (sluice table rebuild)", ErrConfig, m.Delta.URL(), fact, smt.TypesKey)}
 		}
 	}
 
@@ -243,7 +241,7 @@ func (m *Merger) checkPartition(snap *delta.Snapshot) error {
 		}
 		return &Misfit{"silver.partition.by", fact,
 			fmt.Errorf("%w: %s is partitioned by (%s), silver.partition.by says (%s); a table keeps its partitioning, until it is rebuilt "+
-				"(sluice table rebuild)", ErrPartition, m.Delta.URL(), strings.Join(is, ", "), strings.Join(want, ", "))}
+				"(sluice table rebuild)", draft.ErrPartition, m.Delta.URL(), strings.Join(is, ", "), strings.Join(want, ", "))}
 	}
 
 	return nil

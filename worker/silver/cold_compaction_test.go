@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // onDisk merges into a table whose whole index is in runs.
@@ -16,7 +17,7 @@ type onDisk struct {
 	offset int64
 }
 
-func newOnDisk(t *testing.T, u silver.Upkeep, change func(*config.Sink)) *onDisk {
+func newOnDisk(t *testing.T, u compact.Options, change func(*config.Sink)) *onDisk {
 	t.Helper()
 	x := &onDisk{bench: &bench{t: t, b: mem.New("lake")}}
 	conf := sinkConfig()
@@ -54,7 +55,7 @@ func TestCopyOnWriteIsMaintainedWithAnIndexOnDisk(t *testing.T) {
 	t.Parallel()
 	for _, scd := range []int{1, 2} {
 		const smallFiles = 4
-		x := newOnDisk(t, silver.Upkeep{SmallFiles: smallFiles}, func(conf *config.Sink) {
+		x := newOnDisk(t, compact.Options{SmallFiles: smallFiles}, func(conf *config.Sink) {
 			conf.SilverMergeMode = "copy-on-write"
 			conf.SilverSCDType = scd
 		})

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/parquetpages"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // compactWith opens the table with some options, and maintains it until nothing is due or a step fails.
@@ -61,7 +62,7 @@ func TestMergesFindTheirRowsHoweverTheCommitOfACompactionEnds(t *testing.T) {
 				return c.failure
 			})
 
-			err := x.compactWith(silver.Options{Bucket: lake, Upkeep: silver.Upkeep{SmallFiles: 2}})
+			err := x.compactWith(silver.Options{Bucket: lake, Upkeep: compact.Options{SmallFiles: 2}})
 			expect.Equal(t, errors.Is(err, c.failure), true, name, err)
 			expect.Equal(t, x.snapshot().NumFiles(), c.files, name)
 
@@ -92,7 +93,7 @@ func TestOnlyTheFileThatSparkMisreadsIsReplacedAndNotDuringABacklog(t *testing.T
 		c.Remove(old)
 	})
 
-	expect.NoError(t, x.compactWith(silver.Options{Bucket: x.b, Upkeep: silver.Upkeep{SmallFiles: -1}}))
+	expect.NoError(t, x.compactWith(silver.Options{Bucket: x.b, Upkeep: compact.Options{SmallFiles: -1}}))
 	x.merge(at(inserts[0], 1))
 	want := canonicalRows(t, x.b, "silver/t")
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/columnar"
@@ -111,9 +110,9 @@ func (m *Merger) fixedColumns(old schema.Schema, wasMapped bool) []schema.Field 
 	}
 
 	c := m.Config
-	types, _ := smt.ParseTypes(c.Raw[config.ColumnTypesKey]) // The configuration is valid.
+	types, _ := smt.ParseTypes(c.Raw[smt.TypesKey]) // The configuration is valid.
 	lists := hiding.ListsOf(c)
-	renamed := strings.FieldsFunc(c.Raw[config.ColumnRenamesKey], isRenameSeparator)
+	renamed := strings.FieldsFunc(c.Raw[smt.RenamesKey], isRenameSeparator)
 	rules := memberRules{masked: lists.Masked, excluded: lists.Excluded, types: types}
 
 	var fixed []schema.Field

@@ -30,7 +30,7 @@ func TestCopiedRowsKeepTheirMetadataAndAreCounted(t *testing.T) {
 
 	for settings, repeats := range map[string]int64{retainedForAYear: 0, "silver.keys=n": 2} {
 		x := newAppended(t, settings)
-		manual := silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf, Upkeep: silver.Upkeep{Manual: true}}
+		manual := silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf, Upkeep: compact.Options{Manual: true}}
 		x.m = expect.Must(silver.Open(t.Context(), manual)) // Maintenance would delete these old rows.
 
 		sequence := fold.Stamp{Epoch: 3, Off: 77}.Append(nil)

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // A collision is in the commit that loses the rows, so the next owner tells of it, unless it gets the delete that explains it.
@@ -433,7 +434,7 @@ func TestIdleTableIsDeleted(t *testing.T) {
 	}
 
 	x.now = x.now.Add(time.Minute)
-	if err := x.m.Idle(ctx); !errors.Is(err, silver.ErrReplaced) {
+	if err := x.m.Idle(ctx); !errors.Is(err, table.ErrReplaced) {
 		t.Fatal(err)
 	}
 

@@ -29,6 +29,7 @@ import (
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
+	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
@@ -145,13 +146,13 @@ func (m *migrated) copy(all ...string) {
 }
 
 // merge does what a table task does, and returns the conflict at which that would wait.
-func (m *migrated) merge() *silver.Conflict {
+func (m *migrated) merge() *gather.Conflict {
 	m.t.Helper()
 	for {
 		err := m.run()
 		cause, ok := errors.AsType[*silver.MigratedError](err)
 		if !ok {
-			conflict, ok := errors.AsType[*silver.Conflict](err)
+			conflict, ok := errors.AsType[*gather.Conflict](err)
 			if !ok {
 				m.must(err)
 			}
@@ -282,7 +283,7 @@ func TestTableIsReplacedWhenTheCopyOfAMigrationIsComplete(t *testing.T) {
 		history, err := table.History(m.t.Context(), 1)
 		m.must(err)
 		const want = "column zip changed from integer to string; the key changed from (id) to (id, zip)"
-		if got := history[0].Info.OperationParameters[silver.ParamSchemaChanges]; !strings.HasSuffix(got, want) {
+		if got := history[0].Info.OperationParameters[admin.ParamSchemaChanges]; !strings.HasSuffix(got, want) {
 			m.t.Errorf("the history says %q, want %q", got, want)
 		}
 

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/generic"
+	"sluice.io/sluice/connectors/cdc/generic/mapping"
 	"sluice.io/sluice/connectors/cdc/goldengate"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lake/objstore/mem"
@@ -33,7 +34,7 @@ func TestCompressedKeyChanges(t *testing.T) {
 			make = generic.Format().New
 		}
 
-		d, err := make(cdc.Options{Config: map[string]string{generic.MappingKey: `{"op":{"path":"op_type","map":{"I":"insert","U":"update",` +
+		d, err := make(cdc.Options{Config: map[string]string{mapping.Key: `{"op":{"path":"op_type","map":{"I":"insert","U":"update",` +
 			`"D":"delete"}},"table":{"path":"table"},
 			"key":{"columns":["id"]},"before":"before","after":"after","order":[{"path":"pos","type":"uint"}]}`}})
 		if err != nil {

@@ -20,13 +20,14 @@ import (
 	"sluice.io/sluice/internal/testkit/streams"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/merge/gather"
 )
 
 // conflictOf merges changes, and returns the conflict at which the table waits instead, or nil.
-func (x *watched) conflictOf(changes []connectors.Change) *silver.Conflict {
+func (x *watched) conflictOf(changes []connectors.Change) *gather.Conflict {
 	x.t.Helper()
 	_, err := x.m.Merge(context.Background(), []silver.Batch{{Feed: "bronze/t", Version: x.version, Changes: changes}})
-	conflict, waits := errors.AsType[*silver.Conflict](err)
+	conflict, waits := errors.AsType[*gather.Conflict](err)
 	if !waits {
 		x.must(err)
 		x.version++

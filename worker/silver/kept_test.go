@@ -14,13 +14,15 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
+	"sluice.io/sluice/worker/silver/index/indexcache"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 // keeper is a node that keeps the index of one table.
 type keeper struct {
 	*bench
-	kept *silver.Kept
+	kept *indexcache.Index
 	conf *config.Sink
 	read *readLog
 }
@@ -43,7 +45,7 @@ func newKeeper(t *testing.T, b *mem.Bucket, change func(*config.Sink)) *keeper {
 	k := &keeper{
 		bench: &bench{t: t, b: b},
 		conf:  sinkConfig(),
-		kept:  &silver.Kept{},
+		kept:  &indexcache.Index{},
 		read:  &readLog{Bucket: b, first: "part-00000000000000000001"},
 	}
 	if change != nil {
@@ -199,7 +201,7 @@ func TestFindDuringMerge(t *testing.T) {
 // A table that is being rebuilt has no Kept. Its task would be restarted as stalled if a long build of the index were silent.
 func TestBuildOfAnIndexReportsProgressWithoutKept(t *testing.T) {
 	t.Parallel()
-	x := newOnDisk(t, silver.Upkeep{}, func(*config.Sink) {})
+	x := newOnDisk(t, compact.Options{}, func(*config.Sink) {})
 	x.merge(x.changes(cOp, 0, 1<<16)...) // a build reports once for this many rows
 	var reports atomic.Int64
 	m, err := silver.Open(t.Context(), silver.Options{

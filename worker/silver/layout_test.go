@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // orders merges into a table whose rows are so large that a few thousand of them make files of a size that matters for compaction. The
@@ -29,9 +30,9 @@ type orders struct {
 }
 
 // smallLayout makes 2 MiB a full file, and each step of a compaction as short as possible.
-var smallLayout = silver.Upkeep{StepBytes: 2 << 20, PieceTime: 1, Manual: true}
+var smallLayout = compact.Options{StepBytes: 2 << 20, PieceTime: 1, Manual: true}
 
-func newOrders(t *testing.T, change func(*config.Sink), u silver.Upkeep) *orders {
+func newOrders(t *testing.T, change func(*config.Sink), u compact.Options) *orders {
 	x := &orders{bench: newBench(t, change), random: rand.NewChaCha8([32]byte{}), live: map[int64]int64{}}
 	x.key = func(order int64) int64 { return order }
 	conf := sinkConfig()
@@ -269,7 +270,7 @@ func TestCompactionKeepsTheOrderOfArrival(t *testing.T) {
 // A file that is much larger than a full one, such as one of an earlier release, is cut when its deleted rows are dropped.
 func TestCompactionCutsLargeFiles(t *testing.T) {
 	t.Parallel()
-	x := newStepper(t, silver.Upkeep{StepBytes: 64 << 10})
+	x := newStepper(t, compact.Options{StepBytes: 64 << 10})
 	var in []connectors.Change
 	for id := range int64(100_000) {
 		x.off++

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 const largeRows = 40
@@ -123,7 +124,7 @@ func TestTablesTakeTurnsToCompactLargeRows(t *testing.T) {
 				Connector:   "c",
 				Config:      sinkConfig(),
 				Compactions: pool,
-				Upkeep:      silver.Upkeep{SmallFiles: 4},
+				Upkeep:      compact.Options{SmallFiles: 4},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -224,7 +225,7 @@ func TestAnAbortedCompactionReturnsItsMemory(t *testing.T) {
 				Connector:   "c",
 				Config:      sinkConfig(),
 				Compactions: pool,
-				Upkeep:      silver.Upkeep{SmallFiles: 4, PieceBytes: 1, Manual: true},
+				Upkeep:      compact.Options{SmallFiles: 4, PieceBytes: 1, Manual: true},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -296,7 +297,7 @@ func TestACompactionReservesMemoryForItsRows(t *testing.T) {
 		Path:      "silver/t",
 		Connector: "c",
 		Config:    x.conf,
-		Upkeep:    silver.Upkeep{SmallFiles: 2, Manual: true},
+		Upkeep:    compact.Options{SmallFiles: 2, Manual: true},
 		Rewrites:  pool,
 	})
 	if err != nil {

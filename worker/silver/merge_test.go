@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // rec makes a change at a position that is its offset.
@@ -72,7 +73,7 @@ func newBench(t *testing.T, change func(*config.Sink)) *bench {
 		Connector: "c",
 		Config:    conf,
 		Memory:    checkedPool(t, 1<<30),
-		Upkeep:    silver.Upkeep{SnapshotWait: 1}, // partitions are read as the test says
+		Upkeep:    compact.Options{SnapshotWait: 1}, // partitions are read as the test says
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			x.letters = append(x.letters, l...)
 			return nil
@@ -183,7 +184,7 @@ func TestCompactionWaitsWhileCatchingUp(t *testing.T) {
 				Path:      "silver/t",
 				Connector: "c",
 				Config:    sinkConfig(),
-				Upkeep:    silver.Upkeep{SmallFiles: 4},
+				Upkeep:    compact.Options{SmallFiles: 4},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -224,7 +225,7 @@ func TestCompactionWaitsWhileBehind(t *testing.T) {
 		Path:      "silver/t",
 		Connector: "c",
 		Config:    sinkConfig(),
-		Upkeep:    silver.Upkeep{SmallFiles: 4},
+		Upkeep:    compact.Options{SmallFiles: 4},
 		Behind:    func() bool { return behind },
 	})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // orderEvent returns an event of about 400 bytes, most of which are in objects and arrays.
@@ -70,7 +71,7 @@ func mergeEvents(b *testing.B, props map[string]string, events [][]byte) {
 	must(err)
 	decoder = smt.Wrap(decoder, chain)
 
-	options := silver.Options{Bucket: mem.New("lake"), Path: "silver/t", Connector: "c", Config: conf, Upkeep: silver.Upkeep{Manual: true}}
+	options := silver.Options{Bucket: mem.New("lake"), Path: "silver/t", Connector: "c", Config: conf, Upkeep: compact.Options{Manual: true}}
 	m, err := silver.Open(b.Context(), options)
 	must(err)
 	defer m.Abandon()

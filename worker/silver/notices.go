@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/cluster/activity"
 	"sluice.io/sluice/internal/lake/delta"
@@ -36,10 +35,6 @@ func (m *Merger) Audit(topics upstream.Topics) {
 	m.topics = topics
 	m.auditor = audit.New(&m.Table, topics, m.now)
 }
-
-// Hides reports whether a configuration masks or excludes columns. Existing tables must then be opened, even without changes, so that
-// readable values raise their notice.
-func Hides(c *config.Sink) bool { return checks.Hides(c) }
 
 // rebuilding reports whether the table is being built beside the one that readers see.
 func (m *Merger) rebuilding() bool { return admin.Home(m.options.Path) != m.options.Path }
@@ -178,7 +173,7 @@ func (m *Merger) oldTable(ctx context.Context) (oldTable, error) {
 	if err == nil {
 		return old, nil
 	}
-	if (old.snap == nil || Hides(m.Config)) && !lifecycle.IsDamage(err) {
+	if (old.snap == nil || checks.Hides(m.Config)) && !lifecycle.IsDamage(err) {
 		return old, fmt.Errorf("read the table that is rebuilt: %w", err)
 	}
 	m.Log.Debug("cannot read the state of the table that is rebuilt", "error", err)

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/generic"
+	"sluice.io/sluice/connectors/cdc/generic/mapping"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
@@ -21,11 +22,11 @@ import (
 // one wins, even if a restarted producer repeats some.
 func TestOrderWithTies(t *testing.T) {
 	t.Parallel()
-	const mapping = `{"op":{"path":"op","map":{"I":"insert","U":"update","D":"delete"}},"table":{"const":"t"},"key":{"columns":["id"]},` +
+	const m = `{"op":{"path":"op","map":{"I":"insert","U":"update","D":"delete"}},"table":{"const":"t"},"key":{"columns":["id"]},` +
 		`"before":"old","after":"new",
 		"order":[{"path":"scn","type":"uint"}]}`
 	rapid.Check(t, func(t *rapid.T) {
-		d, err := generic.Format().New(cdc.Options{Config: map[string]string{generic.MappingKey: mapping}})
+		d, err := generic.Format().New(cdc.Options{Config: map[string]string{mapping.Key: m}})
 		if err != nil {
 			t.Fatal(err)
 		}

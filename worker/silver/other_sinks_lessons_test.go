@@ -12,6 +12,8 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // mergeVersion merges one batch as a version.
@@ -32,7 +34,7 @@ func (x *bench) reopen(change func(*config.Sink)) {
 		Path:        "silver/t",
 		Connector:   "c",
 		Config:      conf,
-		Upkeep:      silver.Upkeep{SnapshotWait: 1},
+		Upkeep:      compact.Options{SnapshotWait: 1},
 		DataDir:     x.runsIn,
 		IndexMemory: func() int64 { return 0 },
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
@@ -287,7 +289,7 @@ func replaced(t *testing.T, commits int) {
 			_, err = x.mergeVersion(2, rec(cOp, 3, 3, "a", text("y")))
 		}
 
-		if !errors.Is(err, silver.ErrReplaced) {
+		if !errors.Is(err, table.ErrReplaced) {
 			t.Fatalf("%d commits, progress %t: merged into a table that is another one, or gone: %v", commits, progress, err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/merge/draft"
 )
 
 func partitionedBy(cols ...string) func(*config.Sink) {
@@ -150,12 +151,12 @@ func TestPartitionsThatCannotBe(t *testing.T) {
 
 	row := rec(cOp, 1, 1, "a", long(1), "tags", connectors.Nested(14, nil))
 	for _, cols := range [][]string{{"none"}, {"a", "none"}} {
-		if err := try(cols, row); !errors.Is(err, silver.ErrPartition) || !strings.Contains(err.Error(), `"none"`) {
+		if err := try(cols, row); !errors.Is(err, draft.ErrPartition) || !strings.Contains(err.Error(), `"none"`) {
 			t.Errorf("%v: %v", cols, err)
 		}
 	}
 
-	if err := try([]string{"bytes"}, rec(cOp, 1, 1, "bytes", connectors.Bytes("x"))); !errors.Is(err, silver.ErrPartition) {
+	if err := try([]string{"bytes"}, rec(cOp, 1, 1, "bytes", connectors.Bytes("x"))); !errors.Is(err, draft.ErrPartition) {
 		t.Errorf("binary: %v", err)
 	}
 
@@ -172,7 +173,7 @@ func TestPartitionsThatCannotBe(t *testing.T) {
 			Path:      "silver/t",
 			Connector: "c",
 			Config:    conf,
-		}); !errors.Is(err, silver.ErrPartition) {
+		}); !errors.Is(err, draft.ErrPartition) {
 			t.Errorf("%v: %v", cols, err)
 		}
 	}

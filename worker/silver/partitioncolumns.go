@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakeformat/period"
+	"sluice.io/sluice/worker/silver/merge/draft"
 )
 
 // A Delta table gets its partition columns when it is created, so they must exist by the first commit, even if no row has had a value for
@@ -33,12 +34,12 @@ func (a *mergeAttempt) choosePartition() ([]string, error) {
 			for k := range m.Columns.Source {
 				present = append(present, m.Columns.Source[k].Source)
 			}
-			return nil, fmt.Errorf("%w: there is no column %q; the rows have %s", ErrPartition, source, strings.Join(present, ", "))
+			return nil, fmt.Errorf("%w: there is no column %q; the rows have %s", draft.ErrPartition, source, strings.Join(present, ", "))
 		}
 
 		switch col := &m.Columns.Source[i]; col.Type.Kind {
 		case schema.Binary, schema.Array, schema.Map, schema.Struct, schema.Variant, schema.Void:
-			return nil, fmt.Errorf("%w: column %q is %s, which cannot be a partition value", ErrPartition, source, col.Type)
+			return nil, fmt.Errorf("%w: column %q is %s, which cannot be a partition value", draft.ErrPartition, source, col.Type)
 		default:
 			names = append(names, col.Name)
 		}

@@ -24,6 +24,8 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
+	"sluice.io/sluice/worker/silver/index/indexcache"
 )
 
 // The laws, each checked against the simulated database over the kinds of sources below:
@@ -97,7 +99,7 @@ func (r *simRun) note(in []connectors.Change) {
 
 func (r *simRun) open() *silver.Merger { return r.openKept(nil) }
 
-func (r *simRun) openKept(kept *silver.Kept) *silver.Merger {
+func (r *simRun) openKept(kept *indexcache.Index) *silver.Merger {
 	m, err := silver.Resume(context.Background(), r.options(), kept)
 	if err != nil {
 		r.t.Fatalf("%v", err)
@@ -109,7 +111,7 @@ func (r *simRun) openKept(kept *silver.Kept) *silver.Merger {
 }
 
 // move goes on with the index of one of some nodes, which it may have kept or warmed up, and compares it with the table.
-func (r *simRun) move(m *silver.Merger, nodes []*silver.Kept) *silver.Merger {
+func (r *simRun) move(m *silver.Merger, nodes []*indexcache.Index) *silver.Merger {
 	ctx := context.Background()
 	r.checkIndex(m)
 	m.Abandon()
@@ -177,7 +179,7 @@ func (r *simRun) options() silver.Options {
 		Past:        past,
 		DataDir:     cmp.Or(r.spill, os.TempDir()),
 		IndexMemory: r.indexMemory(),
-		Upkeep:      silver.Upkeep{SmallFiles: 6, StepBytes: 1 << 20, PieceBytes: 1, Checkpoint: 7, SnapshotWait: wait}, // many steps
+		Upkeep:      compact.Options{SmallFiles: 6, StepBytes: 1 << 20, PieceBytes: 1, Checkpoint: 7, SnapshotWait: wait}, // many steps
 		Now:         func() time.Time { return time.Now().Add(r.past) },
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			r.t.Fatalf("dead letter %s: %s", l[0].Record.EventID(), l[0].Reason)
@@ -196,7 +198,7 @@ func (r *simRun) merge(feed string, in []connectors.Change) {
 		i += n
 	}
 
-	nodes := []*silver.Kept{{}, {}}
+	nodes := []*indexcache.Index{{}, {}}
 	defer nodes[0].Release()
 	defer nodes[1].Release()
 

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/index/runs"
 )
 
@@ -121,7 +122,7 @@ type runTable struct {
 	*bench
 	conf    *config.Sink
 	memory  int64
-	upkeep  silver.Upkeep
+	upkeep  compact.Options
 	keyless bool
 	offset  int64
 	now     time.Time
@@ -236,7 +237,7 @@ func TestRunsAgreeWithAModel(t *testing.T) {
 			t.Parallel()
 			rng := rand.New(rand.NewPCG(uint64(i), 61))
 			x := newRunTable(t, shape, 0)
-			x.upkeep = silver.Upkeep{SmallFiles: 5}
+			x.upkeep = compact.Options{SmallFiles: 5}
 			model, cold := map[int64]int64{}, 0
 			var sent []connectors.Change
 
@@ -461,7 +462,7 @@ func TestABacklogIsCoveredLater(t *testing.T) {
 func TestTakeoverDuringACompactionReadsNoKeys(t *testing.T) {
 	t.Parallel()
 	x := newRunTable(t, "current rows", 16<<10)
-	x.upkeep = silver.Upkeep{SmallFiles: 2, PieceBytes: 1, Manual: true}
+	x.upkeep = compact.Options{SmallFiles: 2, PieceBytes: 1, Manual: true}
 	x.takeOver(x.b)
 	for from := int64(0); from < 4000; from += 1000 {
 		x.changeAll(cOp, from, from+1000)

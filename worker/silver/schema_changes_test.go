@@ -108,7 +108,7 @@ func (x *watched) schemaHistory() (out []string) {
 	list, err := t.History(context.Background(), 0)
 	x.must(err)
 	for _, h := range slices.Backward(list) {
-		if s := h.Line().Parameters[silver.ParamSchemaChanges]; s != "" {
+		if s := h.Line().Parameters[admin.ParamSchemaChanges]; s != "" {
 			out = append(out, s)
 		}
 	}

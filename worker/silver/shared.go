@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // Role says how a Merger shares its table with those of other nodes. Only an appended table without a key can be shared.
@@ -64,7 +65,7 @@ func (m *Merger) foreignLevel() slog.Level {
 // checkNotRebuilt ends a Contributor whose table a rebuild has replaced, since its rows may have been made with the former properties.
 func (m *Merger) checkNotRebuilt(next *delta.Snapshot) error {
 	if m.options.Role == Contributor && m.Snap != nil && admin.Rebuilds(next) != admin.Rebuilds(m.Snap) {
-		return ErrReplaced
+		return table.ErrReplaced
 	}
 	return nil
 }

@@ -14,7 +14,9 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+	"sluice.io/sluice/worker/silver/table"
 )
 
 // keep opens the table as the node that maintains it.
@@ -103,7 +105,7 @@ func TestARebuildStopsContributorsButNotTheKeeper(t *testing.T) {
 	a.putTxn(rebuildlog.ReplacedApp+"folder", 1)
 	expect.Must(keeper.Refresh(t.Context()))
 	_, err := a.merger.Refresh(t.Context())
-	expect.Equal(t, errors.Is(err, silver.ErrReplaced), true, err)
+	expect.Equal(t, errors.Is(err, table.ErrReplaced), true, err)
 }
 
 func TestAWriterAsksForAPauseAfterThreeLostAttemptsOrALongOne(t *testing.T) {
@@ -170,7 +172,7 @@ func TestAKeeperWidensALargeTableInAPauseOfItsOwn(t *testing.T) {
 			Connector: "c",
 			Config:    x.conf,
 			Role:      silver.Keeper,
-			Upkeep:    silver.Upkeep{RewriteBytes: 1},
+			Upkeep:    compact.Options{RewriteBytes: 1},
 		}))
 		defer x.m.Discard()
 

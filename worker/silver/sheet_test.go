@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/table/progress"
 )
 
@@ -47,7 +48,7 @@ func (x *sink) contribute(lake objstore.Bucket, partition int32) *contributor {
 		Config:    x.conf,
 		Role:      silver.Contributor,
 		Writer:    fmt.Sprint(partition),
-		Upkeep:    silver.Upkeep{Manual: true},
+		Upkeep:    compact.Options{Manual: true},
 		DeadLetters: func(_ context.Context, letters []connectors.DeadLetter) error {
 			x.letters = append(x.letters, letters...)
 			return nil

@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/compact/rowsort"
 	"sluice.io/sluice/worker/silver/compact/sorting"
 )
@@ -35,7 +36,7 @@ func dueToBeSorted(t *testing.T, memory int64) *Merger {
 		Config:      sinkWith("silver.sort.by=n"),
 		DataDir:     t.TempDir(),
 		Compactions: memshare.NewPool(memory),
-		Upkeep:      Upkeep{Manual: true},
+		Upkeep:      compact.Options{Manual: true},
 	}))
 
 	t.Cleanup(m.Discard)

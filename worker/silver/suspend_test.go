@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // suspend lets the Merger finish its work, and suspends it.
@@ -76,7 +77,7 @@ func TestASuspendedTableFollowsOtherWriters(t *testing.T) {
 		Path:      "silver/t",
 		Connector: "c",
 		Config:    x.conf,
-		Upkeep:    silver.Upkeep{SmallFiles: 2},
+		Upkeep:    compact.Options{SmallFiles: 2},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -138,7 +139,7 @@ func TestALargeCompactionLeavesRoomForSmallOnes(t *testing.T) {
 		Connector: "c",
 		Config:    sinkConfig(),
 		Rewrites:  pool,
-		Upkeep:    silver.Upkeep{SmallFiles: 4, PieceBytes: 1, Manual: true},
+		Upkeep:    compact.Options{SmallFiles: 4, PieceBytes: 1, Manual: true},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -24,6 +24,8 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/compact"
+	"sluice.io/sluice/worker/silver/index/indexcache"
 )
 
 const roundTrip = 25 * time.Millisecond
@@ -110,7 +112,7 @@ func isRunPart(key string) bool {
 // coveredTable returns a table without maintenance, and the parts of the runs that cover all of its rows.
 func coveredTable(t *testing.T, shape string, files, fileRows int64) (x *runTable, parts, bytes int) {
 	x = newRunTable(t, shape, 16<<10)
-	x.upkeep = silver.Upkeep{Manual: true}
+	x.upkeep = compact.Options{Manual: true}
 	x.takeOver(x.b)
 	for file := range files {
 		x.changeAll(cOp, file*fileRows, (file+1)*fileRows)
@@ -159,7 +161,7 @@ func TestAFollowerScrubsOnlyLocalRuns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		x, _, _ := coveredTable(t, "current rows", 3, 2000)
-		lake, kept := newDistantLake(x.b), &silver.Kept{}
+		lake, kept := newDistantLake(x.b), &indexcache.Index{}
 		defer kept.Release()
 
 		notADirectory := t.TempDir() + "/\x00"
@@ -190,7 +192,7 @@ func TestTheTableChangesWhileItsIndexIsLoaded(t *testing.T) {
 
 func tableChangesWhileLoading(t *testing.T, shape string, rng *rand.Rand) {
 	x, model := newRunTable(t, shape, 0), map[int64]int64{}
-	x.upkeep = silver.Upkeep{SmallFiles: 2, Manual: true}
+	x.upkeep = compact.Options{SmallFiles: 2, Manual: true}
 	var sent []connectors.Change
 	change := func() {
 		changes := x.randomChanges(rng, model)

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/testkit/cdctest"
@@ -114,7 +113,7 @@ func TestTypeMapOfIdentifyingColumnsNeedsARebuild(t *testing.T) {
 
 		for _, types := range []string{numbersAsDecimals, "silver.columns.types="} {
 			x.set(c.keys, types)
-			if misfit := silver.Fits(x.bench.snapshot(), "silver/t", x.conf); misfit == nil || misfit.Key != config.ColumnTypesKey {
+			if misfit := silver.Fits(x.bench.snapshot(), "silver/t", x.conf); misfit == nil || misfit.Key != smt.TypesKey {
 				t.Fatalf("%s, %s: the table is accepted: %v", name, types, misfit)
 			}
 			x.rebuild(x.decode(event))

@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // stepper merges into a table whose compactions take many steps, and keeps a model of its rows.
@@ -27,14 +28,14 @@ type stepper struct {
 	rows map[int64]int64
 }
 
-func newStepper(t *testing.T, u silver.Upkeep) *stepper {
+func newStepper(t *testing.T, u compact.Options) *stepper {
 	x := &stepper{bench: newBench(t, nil), rng: rand.New(rand.NewPCG(3, 5)), rows: map[int64]int64{}}
 	u.Manual = true
 	x.m = x.open(u)
 	return x
 }
 
-func (x *stepper) open(u silver.Upkeep) *silver.Merger {
+func (x *stepper) open(u compact.Options) *silver.Merger {
 	x.t.Helper()
 	m, err := silver.Open(context.Background(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: sinkConfig(), Upkeep: u})
 	if err != nil {
@@ -51,7 +52,7 @@ func (x *stepper) openAutomatic(b objstore.Bucket, compactions *memshare.Pool) *
 		Path:        "silver/t",
 		Connector:   "c",
 		Config:      sinkConfig(),
-		Upkeep:      silver.Upkeep{SmallFiles: 4, PieceBytes: 1},
+		Upkeep:      compact.Options{SmallFiles: 4, PieceBytes: 1},
 		Compactions: compactions,
 	})
 	if err != nil {
@@ -124,7 +125,7 @@ func (x *stepper) check() {
 // A compaction continues between merges. Rows deleted meanwhile stay deleted, and rows written meanwhile are untouched.
 func TestCompactionBetweenMerges(t *testing.T) {
 	t.Parallel()
-	x := newStepper(t, silver.Upkeep{SmallFiles: 4, PieceBytes: 1})
+	x := newStepper(t, compact.Options{SmallFiles: 4, PieceBytes: 1})
 	translated := 0
 	for range 60 {
 		x.change(20, 100)
@@ -149,7 +150,7 @@ func TestCompactionBetweenMerges(t *testing.T) {
 func TestCompactionGivenUp(t *testing.T) {
 	t.Parallel()
 	begin := func(t *testing.T) *stepper {
-		x := newStepper(t, silver.Upkeep{SmallFiles: 4, PieceBytes: 1})
+		x := newStepper(t, compact.Options{SmallFiles: 4, PieceBytes: 1})
 		for range 4 {
 			x.change(20, 100)
 		}
@@ -177,7 +178,7 @@ func TestCompactionGivenUp(t *testing.T) {
 
 	t.Run("another writer compacts", func(t *testing.T) {
 		x := begin(t)
-		other := x.open(silver.Upkeep{SmallFiles: 4})
+		other := x.open(compact.Options{SmallFiles: 4})
 		for {
 			did, err := other.Maintain(context.Background())
 			if err != nil {
@@ -205,7 +206,7 @@ func TestCompactionGivenUp(t *testing.T) {
 		if err := x.m.Close(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		x.m = x.open(silver.Upkeep{SmallFiles: 4, PieceBytes: 1, Manual: true})
+		x.m = x.open(compact.Options{SmallFiles: 4, PieceBytes: 1, Manual: true})
 		goOn(x)
 	})
 
@@ -225,7 +226,7 @@ func TestCompactionBesideMerges(t *testing.T) {
 	t.Parallel()
 	for _, closes := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			x := newStepper(t, silver.Upkeep{})
+			x := newStepper(t, compact.Options{})
 			b, pool := storetest.Wrap(x.b), memshare.NewPool(1<<20)
 			releaseCompaction := b.Block(func(r storetest.Request) bool { return r.Is(storetest.Put) && strings.Contains(r.Key, "/opt-") })
 			x.m = x.openAutomatic(b, pool)
@@ -267,7 +268,7 @@ func TestCompactionBeginsWhileAWideningWaits(t *testing.T) {
 		defer taken.Release()
 		go func() { _, _ = pool.Reserve(t.Context(), 1) }()
 		synctest.Wait()
-		x := newStepper(t, silver.Upkeep{})
+		x := newStepper(t, compact.Options{})
 		x.m = x.openAutomatic(x.b, pool)
 		defer x.m.Abandon()
 
@@ -283,7 +284,7 @@ func TestCompactionBeginsWhileAWideningWaits(t *testing.T) {
 // A table with many deleted rows is compacted even if no single file reaches the threshold.
 func TestCompactionOfDeadRows(t *testing.T) {
 	t.Parallel()
-	x := newStepper(t, silver.Upkeep{})
+	x := newStepper(t, compact.Options{})
 	x.change(4000, 4000)
 	first := len(x.rows)
 	for range 2 {
@@ -308,7 +309,7 @@ func TestCompactionOfDeadRows(t *testing.T) {
 // When changes stop, the remaining upkeep is done in steps, and then the table is idle.
 func TestUpkeepContinuesWithoutChanges(t *testing.T) {
 	t.Parallel()
-	x := newStepper(t, silver.Upkeep{SmallFiles: 4, PieceBytes: 1})
+	x := newStepper(t, compact.Options{SmallFiles: 4, PieceBytes: 1})
 	// Without memory for a goroutine, the calls write the files of a compaction in pieces.
 	pool := memshare.NewPool(2)
 	taken, _ := pool.TryReserve(1)
@@ -343,7 +344,7 @@ func TestUpkeepContinuesWithoutChanges(t *testing.T) {
 // that protect nothing, so that neither grows with a week of commits (D9).
 func TestTombstonesOfVectorsAreForgotten(t *testing.T) {
 	t.Parallel()
-	x := newStepper(t, silver.Upkeep{Checkpoint: 10, SmallFiles: -1})
+	x := newStepper(t, compact.Options{Checkpoint: 10, SmallFiles: -1})
 	for range 4 {
 		x.change(200, 1000)
 	}
@@ -374,7 +375,7 @@ func TestTombstonesOfVectorsAreForgotten(t *testing.T) {
 func TestCheckpointsBeforeCompactions(t *testing.T) {
 	t.Parallel()
 	const every = 10
-	x := newStepper(t, silver.Upkeep{Checkpoint: every, SmallFiles: 2, PieceBytes: 1})
+	x := newStepper(t, compact.Options{Checkpoint: every, SmallFiles: 2, PieceBytes: 1})
 	for range 6 * every {
 		x.change(20, 200)
 		x.step()
@@ -405,7 +406,7 @@ func TestCheckpointsBeforeCompactions(t *testing.T) {
 func TestCompactionGivesWayAfterItsTime(t *testing.T) {
 	t.Parallel()
 	steps := func(span time.Duration) int {
-		x := newStepper(t, silver.Upkeep{SmallFiles: 8, PieceBytes: 1 << 30, PieceTime: span})
+		x := newStepper(t, compact.Options{SmallFiles: 8, PieceBytes: 1 << 30, PieceTime: span})
 		for range 8 {
 			x.change(50, 1000)
 		}

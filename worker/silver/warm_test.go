@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/index/indexcache"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -261,7 +262,7 @@ func TestSpilledFollowerFollowsACompaction(t *testing.T) {
 
 			o := f.owner.options()
 			o.DataDir, o.IndexMemory = t.TempDir(), func() int64 { return 1 << 16 }
-			o.Upkeep = silver.Upkeep{SmallFiles: 2, TargetRows: 84_000} // The second file is not small, so its rows stay where they are.
+			o.Upkeep = compact.Options{SmallFiles: 2, TargetRows: 84_000} // The second file is not small, so its rows stay where they are.
 			m, err := silver.Open(t.Context(), o)
 			if err != nil {
 				t.Fatal(err)

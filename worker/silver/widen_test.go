@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/mergestate"
@@ -50,7 +51,7 @@ func (x *bench) openLargeIn(lake objstore.Bucket, change func(*config.Sink)) {
 		Path:        "silver/t",
 		Connector:   "c",
 		Config:      conf,
-		Upkeep:      silver.Upkeep{RewriteBytes: 1, Manual: true},
+		Upkeep:      compact.Options{RewriteBytes: 1, Manual: true},
 		Compactions: memshare.NewPool(1 << 20),
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			x.letters = append(x.letters, l...)

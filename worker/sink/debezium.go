@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/sink/checks/dbcheck"
 	"sluice.io/sluice/worker/sink/snapshots"
@@ -115,7 +116,7 @@ func (r *debeziumRun) work(ctx context.Context) error {
 
 	for ctx.Err() == nil {
 		r.task.Status.Done(time.Minute)
-		class.Sleep(ctx, time.Minute)
+		delay.Sleep(ctx, time.Minute)
 	}
 	return nil
 }

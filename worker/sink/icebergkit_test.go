@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // Properties, which are separated by white space. A leading dot stands for "iceberg.".
@@ -109,7 +110,7 @@ func (m *mergedTable) merge(records ...connectors.Record) {
 		Connector: m.cfg.Name,
 		Config:    m.cfg.At(mergedPath),
 		Logger:    slog.New(slog.DiscardHandler),
-		Upkeep:    silver.Upkeep{SnapshotWait: 1},
+		Upkeep:    compact.Options{SnapshotWait: 1},
 		DeadLetters: func(_ context.Context, letters []connectors.DeadLetter) error {
 			for _, l := range letters {
 				m.letters = append(m.letters, l.Reason)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
@@ -67,7 +68,7 @@ func (c *tableCheck) checkSortOrder(table *delta.Snapshot) {
 
 	switch reason := silver.WhyNotSortable(table, c.own.At(c.path)); {
 	case reason == "":
-	case isChanged(config.ColumnTypesKey) || isChanged(config.JSONNestedKey):
+	case isChanged(smt.TypesKey) || isChanged(config.JSONNestedKey):
 		text := fmt.Sprintf("The stored rows of %s get the new types only with sluice table rebuild. Until then, %s does not help to find them.",
 			c.path, sortorder.Key)
 		c.problems = append(c.problems, config.Problem{Key: sortorder.Key, Reason: text, Note: true, Kind: apitypes.EffectSortOrder})

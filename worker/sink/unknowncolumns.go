@@ -39,7 +39,7 @@ func columnRefs(c *config.Sink) (refs []columnRef) {
 	for _, entry := range c.ColumnTypes() {
 		if entry.From == "" && !strings.Contains(entry.Column, "*") {
 			column := entry.Column[strings.LastIndexByte(entry.Column, '/')+1:] // TABLE/COLUMN
-			settings[config.ColumnTypesKey] = append(settings[config.ColumnTypesKey], column)
+			settings[smt.TypesKey] = append(settings[smt.TypesKey], column)
 		}
 	}
 

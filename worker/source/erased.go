@@ -7,7 +7,6 @@ import (
 
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/scrub"
 )
@@ -19,7 +18,7 @@ import (
 // erasures are the columns that were erased from the lakes of the sinks.
 type erasures struct {
 	// lakes has the bans by the URL of a lake and by topic.
-	lakes map[string]map[string][]*bronze.ColumnBan
+	lakes map[string]map[string][]*bans.ColumnBan
 	// incomplete means that a lake could not be read. Any table may then have erased columns.
 	incomplete bool
 }
@@ -74,7 +73,7 @@ func (e *erasures) lostBy(t *table) (names []string) {
 }
 
 // bannedPaths returns the names of some erased columns. A flattened name also counts as the path of a nested member.
-func bannedPaths(banned []*bronze.ColumnBan) (paths []string) {
+func bannedPaths(banned []*bans.ColumnBan) (paths []string) {
 	for _, ban := range banned {
 		for _, name := range ban.Names {
 			paths = append(paths, name)
@@ -94,14 +93,14 @@ func (r *session) readErasures(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, r.pace.catalogue)
 	defer cancel()
 
-	r.erasures = &erasures{lakes: map[string]map[string][]*bronze.ColumnBan{}}
+	r.erasures = &erasures{lakes: map[string]map[string][]*bans.ColumnBan{}}
 	for _, sink := range r.sinks {
 		if _, done := r.erasures.lakes[sink.LakeURL]; done || !r.feeds(sink) {
 			continue
 		}
 
 		lake, err := r.OpenLake(ctx, sink.LakeURL)
-		var topics map[string][]*bronze.ColumnBan
+		var topics map[string][]*bans.ColumnBan
 		if err == nil {
 			topics, err = bans.LoadColumns(ctx, lake)
 		}

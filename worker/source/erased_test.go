@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/scrub"
 )
 
@@ -24,7 +24,7 @@ func (r *rig) runWithLake(connector string) {
 
 // eraseColumn stores the ban of a column of a table.
 func (r *rig) eraseColumn(table, column string) {
-	ban := bronze.ColumnBan{Column: scrub.Column{Names: []string{column}}, Finished: true}
+	ban := bans.ColumnBan{Column: scrub.Column{Names: []string{column}}, Finished: true}
 	r.must(ban.Save(context.Background(), r.lake, "db.public."+table, "1"))
 }
 

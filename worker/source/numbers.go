@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/layout"
@@ -40,7 +41,7 @@ func numbersFindings(o *capture.Options, columns map[capture.TableID][]string, s
 		var names []string
 		if len(readers) == 0 {
 			names = columns[id]
-			settings = append(settings, notice.Command(config.ColumnTypesKey+"="+numbersAsDecimals))
+			settings = append(settings, notice.Command(smt.TypesKey+"="+numbersAsDecimals))
 			rebuilds = append(rebuilds, notice.Command("sluice", "table", "rebuild", "silver/"+topic, "--yes"))
 		}
 
@@ -99,7 +100,7 @@ func storedAsText(sink *config.Sink, id capture.TableID, columns []string) []str
 // numbersSetting returns the argument or the command that adds numbersAsDecimals to the types that a sink has for a topic.
 func numbersSetting(sink *config.Sink, topic string, running bool) string {
 	own := sink.ForTopics(topic)
-	setting := own.KeyName(config.ColumnTypesKey) + "=" + strings.TrimPrefix(own.Raw[config.ColumnTypesKey]+","+numbersAsDecimals, ",")
+	setting := own.KeyName(smt.TypesKey) + "=" + strings.TrimPrefix(own.Raw[smt.TypesKey]+","+numbersAsDecimals, ",")
 	if running {
 		return notice.Command("sluice", "connector", "put", sink.Name, "--patch", setting)
 	}

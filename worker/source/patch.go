@@ -355,7 +355,7 @@ func (p *patch) flush(ctx context.Context) error {
 }
 
 // allowed returns those of the waiting events that bring no erased values back. bans is nil if nothing was erased.
-func (p *patch) allowed(banned *bronze.Bans) (events []capture.Event) {
+func (p *patch) allowed(banned *bans.Bans) (events []capture.Event) {
 	// An erasure remembers the record key of a row only if it finds a record of it, and if silver identifies rows by that key.
 	ownKey := len(p.Sink.ForTable(p.path, p.Sink.BronzeTable(p.topic)).SilverKeys) > 0
 	unsure := banned != nil && (!banned.HasKeys() || ownKey || len(bronze.Begins(p.feed, p.topic)) > 0)

@@ -160,7 +160,7 @@ func (r *session) inspectLake(ctx context.Context, sink *config.Sink, t *table, 
 	var unknown []string
 	for _, name := range names {
 		key := remainsKey(sink, t, name)
-		erased := func(ban *bronze.ColumnBan) bool { return ban.Finished && ban.Covers(name) }
+		erased := func(ban *bans.ColumnBan) bool { return ban.Finished && ban.Covers(name) }
 		switch {
 		case slices.ContainsFunc(banned.Columns(), erased):
 			r.Notices.Clear(key)

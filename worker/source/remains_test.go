@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/bronze"
+	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/tableio"
 )
@@ -65,7 +66,7 @@ func TestLateExclusionIsReportedUntilTheColumnIsErased(t *testing.T) {
 			r.storeInBronze(topic, `{"id":1,"big":"x"}`)
 			r.runWithoutBig("postgresql")
 			r.expectText(r.awaitNotice(kindRemains).Repair, "sluice table erase mem://lake/silver/db.public.a --column big")
-			ban := bronze.ColumnBan{Column: scrub.Column{Names: []string{"big"}}}
+			ban := bans.ColumnBan{Column: scrub.Column{Names: []string{"big"}}}
 			r.must(ban.Save(context.Background(), r.lake, topic, "1"))
 			r.killAndStart()
 			r.settle()

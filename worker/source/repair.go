@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/source/rowdiff"
 )
 
 const (
@@ -70,7 +71,7 @@ func (p *patch) apply(ctx context.Context, result *capture.Repair) error {
 	result.Sent += p.sent
 	result.Erased += p.erased
 	_, needsCopy := errors.AsType[needsCopyError](err)
-	if !needsCopy && !errors.Is(err, ErrReadTimeout) {
+	if !needsCopy && !errors.Is(err, rowdiff.ErrReadTimeout) {
 		if result.Found.Equal() {
 			result.Found = found
 		}

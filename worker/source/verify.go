@@ -56,9 +56,6 @@ type verification struct {
 	busy        time.Duration // for how long cuts were being made or were open
 }
 
-// ErrReadTimeout means that a comparison in the background has reached its time limit.
-var ErrReadTimeout = rowdiff.ErrReadTimeout
-
 // errMoved means that the table was not at rest at a cut, so that another one is needed.
 var errMoved = errors.New("the table is being copied, or the source has restarted")
 
@@ -258,13 +255,13 @@ func (v *verification) attempt(ctx context.Context, wait time.Duration) (capture
 func (v *verification) compareAt(ctx context.Context, cut capture.Cut, view *silver.View) (capture.Verdict, error) {
 	if v.readTimeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, v.readTimeout, ErrReadTimeout)
+		ctx, cancel = context.WithTimeoutCause(ctx, v.readTimeout, rowdiff.ErrReadTimeout)
 		defer cancel()
 	}
 
 	explain := func(err error) error {
-		if err != nil && errors.Is(context.Cause(ctx), ErrReadTimeout) {
-			return ErrReadTimeout
+		if err != nil && errors.Is(context.Cause(ctx), rowdiff.ErrReadTimeout) {
+			return rowdiff.ErrReadTimeout
 		}
 		return err
 	}

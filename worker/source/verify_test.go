@@ -12,7 +12,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
-	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/source/rowdiff"
@@ -223,7 +222,7 @@ func TestVerifyExpectsNULLOnlyInAColumnThatIsErasedForCertain(t *testing.T) {
 	r.expect("equal without a ban", verdict.Equal(), true)
 
 	for _, isConfirmed := range []bool{false, true} {
-		ban := bronze.ColumnBan{Column: scrub.Column{Names: []string{"big"}}, Inherited: "pin", Confirmed: isConfirmed}
+		ban := bans.ColumnBan{Column: scrub.Column{Names: []string{"big"}}, Inherited: "pin", Confirmed: isConfirmed}
 		r.must(ban.Save(r.ctx(), to.Lake, r.options.Topic(simID("a")), "erasure"))
 		verdict = r.verify(to)
 		r.expect("equal", verdict.Equal(), !isConfirmed)
@@ -314,7 +313,7 @@ func TestAComparisonInTheBackgroundHasATimeLimit(t *testing.T) {
 	v, busy, err := r.owner.VerifyInBackground(r.ctx(), "public.a", to, time.Hour)
 	r.expect("the result within the limit", []any{v.Equal(), busy > 0, err}, []any{true, true, nil})
 	_, busy, err = r.owner.VerifyInBackground(r.ctx(), "public.a", to, time.Nanosecond)
-	r.expect("the result beyond the limit", []any{busy > 0, err}, []any{true, ErrReadTimeout})
+	r.expect("the result beyond the limit", []any{busy > 0, err}, []any{true, rowdiff.ErrReadTimeout})
 }
 
 // idleSink returns a sink that does not run, so that its lake stays empty.

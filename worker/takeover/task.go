@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
@@ -256,7 +257,7 @@ func (h *handover) awaitTables(ctx context.Context, task *class.Task) error {
 
 		task.Status.Waiting("waiting for the table task to copy the table to continue")
 		task.Status.Alive(pollInterval)
-		if !class.Sleep(ctx, pollInterval) {
+		if !delay.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}

@@ -30,6 +30,7 @@ import (
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 const roundTripPartitions = 12
@@ -98,7 +99,7 @@ func (b *roundTripBench) measure(nodes int, memory int64) string {
 
 	began := time.Now()
 	var peak int64
-	awaitMerged := func(events int64) worker.TableStats {
+	awaitMerged := func(events int64) sinktask.TableStats {
 		for ; time.Since(began) < time.Hour; time.Sleep(10 * time.Millisecond) {
 			stats := runtimes[0].Stats()
 			peak = max(peak, stats.Memory.Rows+stats.Memory.Hot+stats.Memory.Cold)
@@ -107,7 +108,7 @@ func (b *roundTripBench) measure(nodes int, memory int64) string {
 			}
 		}
 		b.t.Fatalf("the backlog is not merged after an hour: %+v", runtimes[0].Stats())
-		return worker.TableStats{}
+		return sinktask.TableStats{}
 	}
 
 	first := awaitMerged(1).Events

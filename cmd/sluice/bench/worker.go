@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/internal/demo/ordertable"
 	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 // measured is what a worker's process reports about its run.
@@ -84,7 +85,7 @@ func (j job) topic() string {
 func (j job) hasSilver() bool { return j.What != "bronze" && !j.BronzeOnly }
 
 // inSilver returns the number of events that the table has. Without bronze, they become its rows without a merge.
-func (j job) inSilver(st worker.Stats) int64 {
+func (j job) inSilver(st sinktask.Stats) int64 {
 	if j.Form != nil && j.Form.WithoutBronze {
 		return st.Tables[0].Rows
 	}

@@ -10,7 +10,7 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/cli/restorenote"
 	"sluice.io/sluice/internal/lake/objstore/stores"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/backup"
 )
 
 func (a *app) backupCommand() *cobra.Command {
@@ -41,13 +41,13 @@ func (a *app) backupCommand() *cobra.Command {
 			defer destination.Close()
 
 			// The backup reports a source that cannot be read.
-			if content, taken, err := worker.OpenBackup(ctx, lake); err == nil && !taken.IsZero() {
+			if content, taken, err := backup.Open(ctx, lake); err == nil && !taken.IsZero() {
 				fmt.Fprintf(a.Err, "%s is the backup of %s. If you start Sluice on the copy, %s\n", lake.URL(), taken.Format(time.RFC3339),
 					restorenote.Of(ctx, content))
 			}
 
 			shown := backupProgress{app: a}
-			result, err := worker.BackUp(ctx, lake, destination, shown.set)
+			result, err := backup.Run(ctx, lake, destination, shown.set)
 			shown.bar.done()
 			if err != nil && ctx.Err() != nil {
 				return errors.New("the backup was interrupted. An earlier one can still be restored, and the next run reuses the copied files")
@@ -70,16 +70,16 @@ const backupLineEvery = 10 * time.Second
 // backupProgress shows the progress of a backup on standard error.
 type backupProgress struct {
 	app      *app
-	step     worker.BackupStep
+	step     backup.Step
 	bar      *progress
 	nextLine time.Time
 }
 
-func (p *backupProgress) set(step worker.BackupStep, done, total int64) {
+func (p *backupProgress) set(step backup.Step, done, total int64) {
 	begins := step != p.step
 	if begins {
 		units := countText
-		if step == worker.BackupCopyingFiles {
+		if step == backup.CopyingFiles {
 			units = bytesText
 		}
 		p.bar.done()
@@ -100,7 +100,7 @@ func (p *backupProgress) set(step worker.BackupStep, done, total int64) {
 	}
 }
 
-func (a *app) printBackup(result worker.Backup, destination string) error {
+func (a *app) printBackup(result backup.Result, destination string) error {
 	if a.output == "json" {
 		return a.json(result)
 	}

@@ -45,7 +45,7 @@ func (a *app) clusterRestoreCommand(client clientFunc) *cobra.Command {
 }
 
 func (a *app) restoreFromLake(ctx context.Context, r *restClient, query url.Values) error {
-	var done api.Restored
+	var done api.Adopted
 	if _, err := r.do(ctx, "POST", "/sluice/v1/cluster/restore?"+query.Encode(), nil, &done); err != nil {
 		return err
 	}

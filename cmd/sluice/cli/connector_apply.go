@@ -27,7 +27,7 @@ type change struct {
 	Lines  []string `json:"changes,omitempty"`
 	// State is the state that an existing connector gets, or "".
 	State string `json:"state,omitempty"`
-	want  definition
+	want  connectorfile.Definition
 	// configures reports whether the configuration changes.
 	configures bool
 }
@@ -78,7 +78,7 @@ func (a *app) applyCommand(client clientFunc) *cobra.Command {
 }
 
 // wanted reads all files.
-func (a *app) wanted(files []string) ([]definition, error) {
+func (a *app) wanted(files []string) ([]connectorfile.Definition, error) {
 	if len(files) == 0 {
 		return nil, usagef("FILE is missing: specify files or directories, as in sluice connector apply -f shop.yaml")
 	}
@@ -105,7 +105,7 @@ func (a *app) wanted(files []string) ([]definition, error) {
 		}
 	}
 
-	var out []definition
+	var out []connectorfile.Definition
 	for _, path := range paths {
 		all, err := a.readDefinitions(path)
 		if err != nil {
@@ -133,7 +133,7 @@ func (a *app) otherYAML(path string) bool {
 }
 
 // planOf compares the wanted connectors with the existing ones.
-func planOf(ctx context.Context, r *restClient, want []definition, prune bool) ([]change, error) {
+func planOf(ctx context.Context, r *restClient, want []connectorfile.Definition, prune bool) ([]change, error) {
 	var have map[string]struct {
 		Info struct {
 			Config map[string]string `json:"config"`

@@ -11,13 +11,10 @@ import (
 	"sluice.io/sluice/connectors/config"
 )
 
-// definition is a connector in a file.
-type definition = connectorfile.Definition
-
 // readConfig reads one connector's configuration: a file in any of the shapes of readDefinitions, "-" for the input, and key=value
 // arguments over it.
-func (a *app) readConfig(file string, sets []string) (definition, error) {
-	d := definition{Document: config.Document{Config: map[string]string{}}}
+func (a *app) readConfig(file string, sets []string) (connectorfile.Definition, error) {
+	d := connectorfile.Definition{Document: config.Document{Config: map[string]string{}}}
 	if file != "" {
 		all, err := a.readDefinitions(file)
 		if err != nil {
@@ -54,7 +51,7 @@ func (a *app) readConfig(file string, sets []string) (definition, error) {
 }
 
 // readDefinitions reads a file with connectors, "-" for the input.
-func (a *app) readDefinitions(file string) ([]definition, error) {
+func (a *app) readDefinitions(file string) ([]connectorfile.Definition, error) {
 	var raw []byte
 	var err error
 	if file == "-" {

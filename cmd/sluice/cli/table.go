@@ -19,7 +19,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/internal/text/usertime"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 )
 
 func (a *app) tableCommand() *cobra.Command {
@@ -361,7 +361,7 @@ func (a *app) tableHistory() *cobra.Command {
 			for _, r := range rows {
 				lines = append(lines, []string{strconv.FormatInt(r.Version, 10), timeText(r.Committed), r.Operation,
 					fmt.Sprintf("+%d", r.Added), fmt.Sprintf("-%d", r.Removed), countText(r.Rows), r.Engine,
-					r.Parameters[silver.ParamSchemaChanges]})
+					r.Parameters[admin.ParamSchemaChanges]})
 			}
 
 			return a.columns([]string{"VERSION", "COMMITTED", "OPERATION", "FILES", "", "ROWS", "WRITTEN BY", "SCHEMA"}, lines)

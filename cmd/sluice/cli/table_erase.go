@@ -17,7 +17,7 @@ import (
 
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/sys/delay"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/erase"
 	"sluice.io/sluice/worker/silver"
 )
 
@@ -125,7 +125,7 @@ func (a *app) tableErase() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		receipt := &worker.Receipt{}
+		receipt := &erase.Receipt{}
 		if _, err := r.do(ctx, "POST", "/sluice/v1/tables/"+url.PathEscape(path)+"/erase", e.body, receipt); err != nil {
 			return err
 		}
@@ -134,7 +134,7 @@ func (a *app) tableErase() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := a.printReceipt(receipt); err != nil || receipt.State == worker.ErasureDone {
+		if err := a.printReceipt(receipt); err != nil || receipt.State == erase.Done {
 			return err
 		}
 		return errors.New("the erasure is incomplete: the receipt lists what it has not reached")
@@ -219,26 +219,26 @@ func inLake(ctx context.Context, target string) (path, id string, err error) {
 const maxSilence = 2 * time.Minute
 
 // awaitErasure shows the progress of an erasure until it has ended, and returns its last receipt.
-func (a *app) awaitErasure(ctx context.Context, r *restClient, receipt *worker.Receipt) (*worker.Receipt, error) {
+func (a *app) awaitErasure(ctx context.Context, r *restClient, receipt *erase.Receipt) (*erase.Receipt, error) {
 	var bar *progress
 	defer func() { bar.done() }()
 
-	left := func(err error) (*worker.Receipt, error) {
+	left := func(err error) (*erase.Receipt, error) {
 		return nil, fmt.Errorf("the erasure is not finished yet; the cluster continues it, and `sluice table erasures %s` shows its state: %w",
 			receipt.ID, err)
 	}
 
 	said, answered := "", time.Now()
-	for pause := 50 * time.Millisecond; receipt.State != worker.ErasureDone; pause = delay.Double(pause, 400*time.Millisecond) {
-		if receipt.State == worker.ErasureRefused {
+	for pause := 50 * time.Millisecond; receipt.State != erase.Done; pause = delay.Double(pause, 400*time.Millisecond) {
+		if receipt.State == erase.Refused {
 			return nil, errors.New(receipt.Problem)
 		}
-		if receipt.State == worker.ErasureIncomplete {
+		if receipt.State == erase.Incomplete {
 			break
 		}
 
 		text := receipt.Step
-		if receipt.State == worker.ErasureWaiting {
+		if receipt.State == erase.Waiting {
 			text = "the erasure waits: " + receipt.Problem
 		}
 
@@ -246,19 +246,19 @@ func (a *app) awaitErasure(ctx context.Context, r *restClient, receipt *worker.R
 			bar.done()
 			said = text
 			bar = a.progress(text, bytesText)
-			if receipt.State == worker.ErasureWaiting || !isTerminal(a.Err) {
+			if receipt.State == erase.Waiting || !isTerminal(a.Err) {
 				fmt.Fprintln(a.Err, text)
 			}
 		}
 
-		if receipt.State == worker.ErasureRunning {
+		if receipt.State == erase.Running {
 			bar.set(receipt.Done, receipt.Total)
 		}
 		if !delay.Sleep(ctx, pause) {
 			return left(context.Cause(ctx))
 		}
 
-		next := &worker.Receipt{}
+		next := &erase.Receipt{}
 		status, err := r.do(ctx, "GET", "/sluice/v1/erasures/"+receipt.ID, nil, next)
 		switch {
 		case err == nil:
@@ -271,7 +271,7 @@ func (a *app) awaitErasure(ctx context.Context, r *restClient, receipt *worker.R
 	return receipt, nil
 }
 
-func (a *app) printReceipt(r *worker.Receipt) error {
+func (a *app) printReceipt(r *erase.Receipt) error {
 	if a.output == "json" {
 		return a.json(r)
 	}
@@ -339,14 +339,14 @@ func (a *app) tableErasures() *cobra.Command {
 		}
 
 		if len(args) == 1 {
-			receipt := &worker.Receipt{}
+			receipt := &erase.Receipt{}
 			if _, err := r.do(cmd.Context(), "GET", "/sluice/v1/erasures/"+url.PathEscape(args[0]), nil, receipt); err != nil {
 				return err
 			}
 			return a.printReceipt(receipt)
 		}
 
-		all := []worker.Receipt{}
+		all := []erase.Receipt{}
 		if _, err := r.do(cmd.Context(), "GET", "/sluice/v1/erasures", nil, &all); err != nil {
 			return err
 		}

@@ -16,8 +16,10 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/stores"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/sink/sinktask"
+	"sluice.io/sluice/worker/sink/tabletask"
 )
 
 func (a *app) tableWhy() *cobra.Command {
@@ -84,7 +86,7 @@ func (a *app) why(ctx context.Context, target string, client func() (*restClient
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: specify the silver table that contains the row", target, err)
 	}
-	if err := worker.NotReadModel(ctx, b, path, name); err != nil {
+	if err := controlplane.NotReadModel(ctx, b, path, name); err != nil {
 		return nil, fmt.Errorf("%s: %w", target, err)
 	}
 
@@ -114,18 +116,18 @@ func (a *app) why(ctx context.Context, target string, client func() (*restClient
 		return nil, err
 	}
 
-	o := worker.WhyOptions{Lake: lake, Table: strings.TrimPrefix(strings.TrimPrefix(path, root), "/"), Formats: allFormats}
+	o := sinktask.WhyOptions{Lake: lake, Table: strings.TrimPrefix(strings.TrimPrefix(path, root), "/"), Formats: allFormats}
 	o.Config, err = connectorConfig(ctx, client, name, url)
 	if err != nil {
 		fmt.Fprintf(a.Err, "events are read without the configuration of %s, so without its transforms: %v\n", name, err)
 		o.Anywhere = true
-		o.Config, err = worker.PlainConfig(name, url, t.Cached())
+		o.Config, err = controlplane.PlainConfig(name, url, t.Cached())
 		if err != nil {
 			return nil, err
 		}
 	}
 
-	return worker.Why(ctx, o, q)
+	return tabletask.Why(ctx, o, q)
 }
 
 var errNoBronze = errors.New("the events of its rows no longer exist")

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 func connector(props map[string]string) cluster.Connector {
@@ -20,7 +20,7 @@ func connector(props map[string]string) cluster.Connector {
 
 // Check returns what a source lacks in its database, and the settings with which silver would differ from that.
 func Check(ctx context.Context, props map[string]string) ([]capture.Finding, error) {
-	return new(worker.Connectors).CheckSource(ctx, connector(props))
+	return new(controlplane.Connectors).CheckSource(ctx, connector(props))
 }
 
 // CheckMirror is like Check, and also checks the masks among the properties that a user has given for the source's sink.
@@ -33,7 +33,7 @@ func CheckMirror(ctx context.Context, props, given map[string]string) ([]capture
 		sink["topics.regex"] = regexp.QuoteMeta(props["topic.prefix"]) + `\..+`
 	}
 	maps.Copy(sink, given)
-	return new(worker.Connectors).CheckSourceFor(ctx, connector(props), connector(sink))
+	return new(controlplane.Connectors).CheckSourceFor(ctx, connector(props), connector(sink))
 }
 
 // CheckOwnSource is like Check for a file, which may have been written for Debezium. It reports the properties that only Debezium accepts.
@@ -88,7 +88,7 @@ func withoutRefused(props map[string]string) (accepted map[string]string, refuse
 
 // Drop removes what a source has created in its database, and returns a sentence for each thing.
 func Drop(ctx context.Context, props map[string]string) ([]string, error) {
-	return new(worker.Connectors).DropSource(ctx, connector(props))
+	return new(controlplane.Connectors).DropSource(ctx, connector(props))
 }
 
 // Blocks reports whether a finding keeps the whole source from running.

@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/cmd/sluice/live"
 	"sluice.io/sluice/cmd/sluice/node/nodeclient"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 // clusterState is the cluster as one of its nodes sees it.
@@ -68,8 +68,8 @@ func (w *clusterWatch) state(ctx context.Context) (clusterState, bool) {
 }
 
 // progress returns how far the connectors have read their topics. It returns nothing unless that is known for all of them.
-func (w *clusterWatch) progress(ctx context.Context, state clusterState) []worker.TopicStats {
-	var topics []worker.TopicStats
+func (w *clusterWatch) progress(ctx context.Context, state clusterState) []sinktask.TopicStats {
+	var topics []sinktask.TopicStats
 	for name, tasks := range state.tasks {
 		if !slices.ContainsFunc(tasks, func(t live.Task) bool { return t.Topic != "" }) {
 			continue
@@ -80,11 +80,11 @@ func (w *clusterWatch) progress(ctx context.Context, state clusterState) []worke
 		}
 
 		for _, p := range partitions {
-			stats := worker.PartitionStats{Partition: p.Partition}
+			stats := sinktask.PartitionStats{Partition: p.Partition}
 			if p.Next != nil {
 				stats.Committed = *p.Next
 			}
-			topics = append(topics, worker.TopicStats{Connector: name, Topic: p.Topic, Partitions: []worker.PartitionStats{stats}})
+			topics = append(topics, sinktask.TopicStats{Connector: name, Topic: p.Topic, Partitions: []sinktask.PartitionStats{stats}})
 		}
 	}
 

@@ -7,7 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/demo/devbroker"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 // These limits keep the directory of `sluice dev` below 1 GB at the default rate, however long it runs.
@@ -72,7 +72,7 @@ func (o Options) sayLimits(l shopLimits) {
 
 // trimTopics deletes records that bronze has from the embedded broker, except for the last keep of each partition. It does so for the
 // topics of the connector owner. If several connectors read a topic, the slowest counts.
-func trimTopics(b *devbroker.Broker, topics []worker.TopicStats, owner string, keep int64) error {
+func trimTopics(b *devbroker.Broker, topics []sinktask.TopicStats, owner string, keep int64) error {
 	type partition struct {
 		topic  string
 		number int32
@@ -102,7 +102,7 @@ func trimTopics(b *devbroker.Broker, topics []worker.TopicStats, owner string, k
 }
 
 // storeIsFull reports whether the event store has reached its limit.
-func storeIsFull(topics []worker.TopicStats) bool {
+func storeIsFull(topics []sinktask.TopicStats) bool {
 	events := int64(0)
 	for _, t := range topics {
 		if t.Connector != storeConnector {

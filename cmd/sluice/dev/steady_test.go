@@ -7,14 +7,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/internal/demo/devbroker"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 func TestCustomersStopWhenTheStoreIsFull(t *testing.T) {
-	half := worker.PartitionStats{Committed: shopStoreEvents / 2}
-	topics := []worker.TopicStats{
-		{Connector: connector, Partitions: []worker.PartitionStats{half}},
-		{Connector: storeConnector, Partitions: []worker.PartitionStats{half, {Committed: -1}}},
+	half := sinktask.PartitionStats{Committed: shopStoreEvents / 2}
+	topics := []sinktask.TopicStats{
+		{Connector: connector, Partitions: []sinktask.PartitionStats{half}},
+		{Connector: storeConnector, Partitions: []sinktask.PartitionStats{half, {Committed: -1}}},
 	}
 	if storeIsFull(topics) {
 		t.Error("the store is full at half of its limit")
@@ -41,10 +41,11 @@ func TestTrimKeepsTheLastRecordsAndWhatIsUnread(t *testing.T) {
 		}
 	}
 
-	read := func(connector, topic string, offset int64) worker.TopicStats {
-		return worker.TopicStats{Connector: connector, Topic: topic, Partitions: []worker.PartitionStats{{Committed: offset}}}
+	read := func(connector, topic string, offset int64) sinktask.TopicStats {
+		return sinktask.TopicStats{Connector: connector, Topic: topic, Partitions: []sinktask.PartitionStats{{Committed: offset}}}
 	}
-	topics := []worker.TopicStats{read("shop", "alone", 20), read("shop", "shared", 20), read("own", "shared", 10), read("own", "foreign", 20)}
+	topics := []sinktask.TopicStats{read("shop", "alone", 20), read("shop", "shared", 20), read("own", "shared", 10),
+		read("own", "foreign", 20)}
 	must(t, trimTopics(b, topics, "shop", 5))
 
 	for topic, offset := range want {

@@ -10,8 +10,8 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/worker"
 	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 // watch converts the worker's measurements to what the view shows.
@@ -30,7 +30,7 @@ func newWatch(b objstore.Bucket, topics []string) *watch {
 
 // tables returns a line for each topic, in order. ends are the offsets that the shop has written; the lag is what
 // silver lacks of them.
-func (w *watch) tables(s worker.Stats, ends map[string][]int64, now time.Time) []live.Table {
+func (w *watch) tables(s sinktask.Stats, ends map[string][]int64, now time.Time) []live.Table {
 	out := make([]live.Table, 0, len(w.topics))
 	for _, topic := range w.topics {
 		v := live.Table{Name: topic, Silver: -1, DeadLetters: w.letters[topic]}

@@ -6,11 +6,11 @@ import (
 	"strings"
 	"time"
 
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 // TablesOf returns a line for each topic that a node reads, and for each other table that it merges.
-func TablesOf(s worker.Stats, rates *Rates, now time.Time) []Table {
+func TablesOf(s sinktask.Stats, rates *Rates, now time.Time) []Table {
 	readers := map[string]int{} // connectors by topic
 	for _, t := range s.Topics {
 		readers[t.Topic]++

@@ -32,12 +32,12 @@ const (
 	backupInterval = 5 * time.Second
 )
 
-// backup keeps the connectors and dashboards of a mirror's node in the lake.
+// savedConnectors keeps the connectors and dashboards of a mirror's node in the lake.
 //
 // The saved state names its writer, and the node's directory has the same id in a file. If they agree, the Raft log is at least as new
 // as the lake, and also has the literal secrets. Otherwise the directory is new, or the mirror has run elsewhere since, and the node starts
 // empty and gets the saved state. The file is written after the restore, so an interrupted restore is repeated.
-type backup struct {
+type savedConnectors struct {
 	lake   objstore.Bucket
 	mirror string
 	dir    string // of the node
@@ -58,16 +58,16 @@ type backup struct {
 	saved    *mirrorstate.State               // what the lake is known to have, before the secrets were removed
 }
 
-var _ api.Backup = (*backup)(nil)
+var _ api.Backup = (*savedConnectors)(nil)
 
 // openBackup reads the mirror's state from the lake. It changes nothing.
-func (m *Mirror) openBackup(ctx context.Context) (*backup, error) {
+func (m *Mirror) openBackup(ctx context.Context) (*savedConnectors, error) {
 	lake, err := stores.Open(ctx, m.Settings.LakeURL)
 	if err != nil {
 		return nil, err
 	}
 
-	b := &backup{
+	b := &savedConnectors{
 		lake:     lake,
 		mirror:   m.Name,
 		dir:      m.Settings.DataDir,
@@ -91,7 +91,7 @@ func (m *Mirror) openBackup(ctx context.Context) (*backup, error) {
 }
 
 // load returns the state in the lake, or nil. It fails if a cluster has adopted the mirror, which may then neither start nor save.
-func (b *backup) load(ctx context.Context) (*mirrorstate.State, error) {
+func (b *savedConnectors) load(ctx context.Context) (*mirrorstate.State, error) {
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 
@@ -105,13 +105,13 @@ func (b *backup) load(ctx context.Context) (*mirrorstate.State, error) {
 	return s, err
 }
 
-func (b *backup) close() { _ = b.lake.Close() } // every write is complete
+func (b *savedConnectors) close() { _ = b.lake.Close() } // every write is complete
 
-func (b *backup) writerFile() string { return filepath.Join(b.dir, "writer") }
+func (b *savedConnectors) writerFile() string { return filepath.Join(b.dir, "writer") }
 
 // prepareNode decides whether the saved state has to be restored. If so, it moves an outdated Raft log away, so that no task starts with
 // an outdated configuration. It must be called before the node starts.
-func (b *backup) prepareNode() error {
+func (b *savedConnectors) prepareNode() error {
 	id, err := os.ReadFile(b.writerFile())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -140,13 +140,13 @@ func (b *backup) prepareNode() error {
 }
 
 // attach makes a node save its changes. It must be called before the node runs.
-func (b *backup) attach(n *node.Node) {
+func (b *savedConnectors) attach(n *node.Node) {
 	b.node = n
 	n.SaveChanges(b)
 }
 
 // restore loads the saved state into the node if necessary, and then allows changes. Secrets that were not saved are taken from declared.
-func (b *backup) restore(ctx context.Context, declared []declaration) error {
+func (b *savedConnectors) restore(ctx context.Context, declared []declaration) error {
 	if err := nodeclient.AwaitReady(ctx, b.node); err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func unlessDiskFull(err error) error {
 	return err
 }
 
-func (b *backup) seed(ctx context.Context, declared []declaration) error {
+func (b *savedConnectors) seed(ctx context.Context, declared []declaration) error {
 	known := map[string]map[string]string{}
 	for _, d := range declared {
 		known[d.name] = d.config
@@ -202,7 +202,7 @@ func writeDurably(path, content string) error {
 }
 
 // AwaitRestored implements api.Backup.
-func (b *backup) AwaitRestored(ctx context.Context) error {
+func (b *savedConnectors) AwaitRestored(ctx context.Context) error {
 	select {
 	case <-b.restored:
 		return nil
@@ -212,10 +212,10 @@ func (b *backup) AwaitRestored(ctx context.Context) error {
 }
 
 // Save implements api.Backup.
-func (b *backup) Save(ctx context.Context) error { return b.update(ctx, func() {}) }
+func (b *savedConnectors) Save(ctx context.Context) error { return b.update(ctx, func() {}) }
 
 // noteDeclared saves which properties the mirror has given a connector.
-func (b *backup) noteDeclared(ctx context.Context, d declaration) error {
+func (b *savedConnectors) noteDeclared(ctx context.Context, d declaration) error {
 	err := b.update(ctx, func() {
 		b.declared[d.name] = mirrorstate.Connector{Declared: slices.Sorted(maps.Keys(d.config)), Defaults: d.defaults, Hidden: d.hidden}
 	})
@@ -223,7 +223,7 @@ func (b *backup) noteDeclared(ctx context.Context, d declaration) error {
 }
 
 // update calls change under the lock, and then saves the state unless the lake has it.
-func (b *backup) update(ctx context.Context, change func()) error {
+func (b *savedConnectors) update(ctx context.Context, change func()) error {
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 	select {
@@ -251,7 +251,7 @@ func (b *backup) update(ctx context.Context, change func()) error {
 }
 
 // checkWriter returns an error if a mirror that started later has saved its state.
-func (b *backup) checkWriter(ctx context.Context) error {
+func (b *savedConnectors) checkWriter(ctx context.Context) error {
 	s, err := b.load(ctx)
 	if err != nil || s == nil || s.Writer == b.writer || (b.loaded != nil && s.Writer == b.loaded.Writer) {
 		return err
@@ -260,7 +260,7 @@ func (b *backup) checkWriter(ctx context.Context) error {
 }
 
 // state returns what the node has now.
-func (b *backup) state() *mirrorstate.State {
+func (b *savedConnectors) state() *mirrorstate.State {
 	s := &mirrorstate.State{Writer: b.writer, VersionsMax: b.versionsMax}
 	for _, c := range b.node.Connectors() {
 		d := b.declared[c.Name]
@@ -282,7 +282,7 @@ func (b *backup) state() *mirrorstate.State {
 }
 
 // run saves changes whose requests have failed after they took effect, until ctx ends. Without a change it sends no request to the lake.
-func (b *backup) run(ctx context.Context) {
+func (b *savedConnectors) run(ctx context.Context) {
 	if b.AwaitRestored(ctx) != nil {
 		return
 	}

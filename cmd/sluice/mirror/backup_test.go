@@ -24,7 +24,7 @@ import (
 type savingNode struct {
 	*node.Node
 	t     *testing.T
-	saved *backup
+	saved *savedConnectors
 	stop  func()
 }
 

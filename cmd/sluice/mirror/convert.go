@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/demo/devbroker"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/source/convert"
 )
 
 // backlogInterval is how often a conversion checks whether the sinks have read the broker's records.
@@ -44,7 +45,7 @@ func (m *Mirror) convert(ctx context.Context, declared []declaration) error {
 
 	backlogRead := m.folder.Converting // then the sinks would only fail on tables that are converted already
 	n.Withhold(func(id cluster.TaskID) bool { return backlogRead || worker.IsSourceTask(id) })
-	var conversion *worker.Conversion
+	var conversion *convert.Conversion
 	release := func() {}
 	defer func() { release() }()
 
@@ -78,7 +79,7 @@ func (m *Mirror) convert(ctx context.Context, declared []declaration) error {
 }
 
 // awaitBacklog waits until the sinks have stored all records that the sources have left in the broker.
-func (m *Mirror) awaitBacklog(ctx context.Context, n *node.Node, c *worker.Conversion) error {
+func (m *Mirror) awaitBacklog(ctx context.Context, n *node.Node, c *convert.Conversion) error {
 	ticker := time.NewTicker(backlogInterval)
 	defer ticker.Stop()
 
@@ -105,7 +106,7 @@ func (m *Mirror) awaitBacklog(ctx context.Context, n *node.Node, c *worker.Conve
 }
 
 // finishConversion does the steps that cannot be undone. The first keeps earlier releases from writing to the broker again.
-func (m *Mirror) finishConversion(ctx context.Context, c *worker.Conversion, broker *devbroker.OnDemand) error {
+func (m *Mirror) finishConversion(ctx context.Context, c *convert.Conversion, broker *devbroker.OnDemand) error {
 	m.folder.Version = directFolder
 	m.folder.Converting = true
 	if err := m.writeFolder(); err != nil {

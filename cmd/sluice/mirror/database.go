@@ -33,7 +33,7 @@ type Database struct {
 }
 
 func (d *Database) name() string     { return d.Source.Config["name"] }
-func (d *Database) sinkName() string { return mirrorstate.SinkName(d.name()) }
+func (d *Database) sinkName() string { return apitypes.SourceSinkName(d.name()) }
 func (d *Database) password() string { return d.Source.Config[d.Source.PasswordKey()] }
 
 // Blocked reports whether the check has found a problem that keeps the source from running.

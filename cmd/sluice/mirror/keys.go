@@ -22,7 +22,7 @@ import (
 )
 
 // configure gives the node the connectors of this run, and reports those that need the user.
-func (m *Mirror) configure(ctx context.Context, n *node.Node, declared []declaration, saved *backup) error {
+func (m *Mirror) configure(ctx context.Context, n *node.Node, declared []declaration, saved *savedConnectors) error {
 	for _, d := range declared {
 		if source := m.sourceOfSink(d.name); source != "" {
 			d.keepTransactionsWhole(source, n.Connectors())
@@ -68,7 +68,7 @@ func (d *declaration) keepTransactionsWhole(source string, existing []cluster.Co
 }
 
 // apply sets the properties of this run on a connector. Its other properties stay, since any of them may keep values out of the lake.
-func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *backup) error {
+func (m *Mirror) apply(ctx context.Context, n *node.Node, d declaration, saved *savedConnectors) error {
 	last, err := m.lastDeclared(d.name, saved.loaded)
 	if err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/source/pipe"
 )
 
 // Mirror is a run of `sluice mirror`.
@@ -125,14 +125,15 @@ func (m *Mirror) mirror(ctx context.Context, began time.Time, declared []declara
 		m.drain(n)
 		return err
 	})
-	if !errors.Is(err, worker.ErrTakenOver) { // otherwise the slots are those of the other mirror now, and must not be dropped
+	if !errors.Is(err, pipe.ErrTakenOver) { // otherwise the slots are those of the other mirror now, and must not be dropped
 		m.farewell(n.Connectors())
 	}
 	return err
 }
 
 // startNode starts a node that saves its connectors in the lake. onDemand is its EmbeddedBroker. The caller must close the backup.
-func (m *Mirror) startNode(ctx context.Context, declared []declaration, onDemand func(bool) (string, error)) (*node.Node, *backup, error) {
+func (m *Mirror) startNode(ctx context.Context, declared []declaration, onDemand func(bool) (string, error)) (*node.Node, *savedConnectors,
+	error) {
 	saved, err := m.openBackup(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -184,7 +185,8 @@ func (m *Mirror) setDefaults() {
 }
 
 // serve runs the node with the mirror's connectors until work returns. The context of work ends with ctx, or when the node has failed.
-func (m *Mirror) serve(ctx context.Context, n *node.Node, declared []declaration, saved *backup, work func(context.Context) error) error {
+func (m *Mirror) serve(ctx context.Context, n *node.Node, declared []declaration, saved *savedConnectors,
+	work func(context.Context) error) error {
 	nodeCtx, stopNode := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopNode()
 	life, stopLife := context.WithCancel(ctx)

@@ -28,7 +28,7 @@ import (
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
 	"sluice.io/sluice/internal/testkit/s3"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/backup"
 )
 
 // auditSchema adds a table without a key to the soak's shop. It gets a row in the transaction of each new order.
@@ -268,7 +268,7 @@ func backUpAndRestore(t *testing.T, root string, rounds int) {
 	for round := range rounds {
 		live.awaitCommits(1)
 		rewinds = append(rewinds, live.saveSlot(fmt.Sprint("round", round)))
-		result, err := worker.BackUp(t.Context(), live.lake, destination.lake, nil)
+		result, err := backup.Run(t.Context(), live.lake, destination.lake, nil)
 		live.must(err)
 		orders := destination.newest(silverOf + "orders")
 		oldest, err := orders.OldestVersion(t.Context())
@@ -284,7 +284,7 @@ func backUpAndRestore(t *testing.T, root string, rounds int) {
 		kept := destination
 		if round < rounds-1 {
 			kept = openShopLake(t, live.pg, fmt.Sprint(root, "kept", round))
-			_, err := worker.BackUp(t.Context(), destination.lake, kept.lake, nil)
+			_, err := backup.Run(t.Context(), destination.lake, kept.lake, nil)
 			live.must(err)
 		}
 
@@ -310,7 +310,7 @@ func backUpAndRestore(t *testing.T, root string, rounds int) {
 		}
 	}
 
-	if _, err := worker.BackUp(t.Context(), live.lake, destination.lake, nil); err == nil {
+	if _, err := backup.Run(t.Context(), live.lake, destination.lake, nil); err == nil {
 		t.Error("a backup has overwritten the restored lake")
 	}
 }
@@ -353,6 +353,6 @@ func TestRealDamagedCopy(t *testing.T) {
 		}
 	}
 
-	_, err := worker.BackUp(t.Context(), damaged.lake, openShopLake(t, live.pg, t.TempDir()).lake, nil)
+	_, err := backup.Run(t.Context(), damaged.lake, openShopLake(t, live.pg, t.TempDir()).lake, nil)
 	damaged.must(err)
 }

@@ -10,7 +10,8 @@ import (
 
 	"sluice.io/sluice/cmd/sluice/cli/restorenote"
 	"sluice.io/sluice/internal/lake/objstore/stores"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/backup"
+	"sluice.io/sluice/worker/backup/salvage"
 )
 
 // restoreLake takes over a lake that `sluice backup` has written. It does nothing to any other lake.
@@ -23,7 +24,7 @@ func (m *Mirror) restoreLake(ctx context.Context) error {
 	asking, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 
-	if isBackup, err := worker.IsBackup(asking, lake); !isBackup {
+	if isBackup, err := backup.Exists(asking, lake); !isBackup {
 		return err
 	}
 
@@ -35,18 +36,18 @@ func (m *Mirror) restoreLake(ctx context.Context) error {
 		}
 	}
 
-	taken, err := worker.BeginRestore(ctx, lake)
+	taken, err := backup.BeginRestore(ctx, lake)
 	if err != nil {
 		return err
 	}
 	m.say("Restoring the backup of %s. If a database's log does not reach back to that time, its tables are copied again. Repeat the "+
 		"erasures that you have made since.", taken.Format(time.RFC3339))
 	m.say("warning: %s", restorenote.Of(ctx, lake))
-	return worker.EndRestore(ctx, lake)
+	return backup.EndRestore(ctx, lake)
 }
 
 // repairLake repairs a damaged copy of the lake. The mirror starts even if that fails, and its tasks then report the damage.
-func (m *Mirror) repairLake(ctx context.Context, declared []declaration, saved *backup) {
+func (m *Mirror) repairLake(ctx context.Context, declared []declaration, saved *savedConnectors) {
 	if !m.folder.Embedded || m.folder.needsConversion() {
 		return
 	}
@@ -61,7 +62,7 @@ func (m *Mirror) repairLake(ctx context.Context, declared []declaration, saved *
 			m.Program)
 	})
 
-	err := worker.RepairLake(ctx, saved.lake, slices.Compact(connectors), func(repair string) {
+	err := salvage.Repair(ctx, saved.lake, slices.Compact(connectors), func(repair string) {
 		announce()
 		m.say("  %s", repair)
 	})

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore/stores"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 func testDatabase(t *testing.T, url string) *Database {
@@ -130,7 +130,7 @@ func TestDropChoosesTheSlotThatAStartWould(t *testing.T) {
 
 func TestMirrorEndsWhenAllSourcesHaveFailed(t *testing.T) {
 	m := &Mirror{Databases: []*Database{testDatabase(t, "postgres://app@db/shop"), testDatabase(t, "mysql://app@db/crm")}}
-	tasks := []worker.TaskStats{
+	tasks := []sinktask.TaskStats{
 		{Task: cluster.TaskID{Connector: "shop"}, State: cluster.Failed, Trace: "changes are lost"},
 		{Task: cluster.TaskID{Connector: "shop-lake"}, State: cluster.Failed},
 		{Task: cluster.TaskID{Connector: "crm"}, State: cluster.Running},

@@ -13,7 +13,7 @@ import (
 )
 
 // applyLakeDefaults finds the lake's defaults, and shows the one for versions.max in the configuration of the sinks.
-func (m *Mirror) applyLakeDefaults(ctx context.Context, declared []declaration, saved *backup) error {
+func (m *Mirror) applyLakeDefaults(ctx context.Context, declared []declaration, saved *savedConnectors) error {
 	_, err := os.Stat(filepath.Join(saved.dir, "raft"))
 	isFirstRun := errors.Is(err, fs.ErrNotExist) && saved.loaded == nil
 	defaults, err := lakedefaults.Standalone(ctx, saved.lake, isFirstRun)

@@ -52,7 +52,7 @@ func TestOnlyANewLakeInADirectoryLimitsVersions(t *testing.T) {
 func TestOnlyTheFirstRunOfAMirrorBeginsANewLake(t *testing.T) {
 	for _, isFirstRun := range []bool{true, false} {
 		for _, url := range []string{"file://" + t.TempDir(), "mem://" + rand.Text()} {
-			saved := &backup{lake: openLake(t, url), dir: t.TempDir()}
+			saved := &savedConnectors{lake: openLake(t, url), dir: t.TempDir()}
 			for _, hasRun := range []bool{!isFirstRun, true} {
 				if hasRun {
 					must(t, os.MkdirAll(filepath.Join(saved.dir, "raft"), 0o755))
@@ -91,7 +91,7 @@ func TestMirrorKeepsTheUsersVersionLimit(t *testing.T) {
 			{name: "shop-lake", config: map[string]string{key: c.given}, defaults: map[string]string{}},
 		}
 
-		must(t, m.applyLakeDefaults(t.Context(), declared, &backup{lake: openLake(t, "file://"+t.TempDir()), loaded: c.last}))
+		must(t, m.applyLakeDefaults(t.Context(), declared, &savedConnectors{lake: openLake(t, "file://"+t.TempDir()), loaded: c.last}))
 		if was := c.last.Connector("shop-lake"); was != nil {
 			m.keepStored(declared[1], was.Config)
 		}

@@ -15,7 +15,8 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/demo/devbroker"
 	"sluice.io/sluice/internal/sys/delay"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/sink/sinktask"
+	"sluice.io/sluice/worker/source/pipe"
 )
 
 // refreshInterval returns the time between two updates of the view. An update takes time for each table, so many tables make it rarer.
@@ -78,10 +79,10 @@ func (m *Mirror) show(ctx context.Context, began time.Time, n *node.Node, broker
 
 // failure returns an error if the sources of all databases have failed, or another mirror has taken one over. The mirror keeps running
 // while one works, or while the fix for one needs its node.
-func (m *Mirror) failure(tasks []worker.TaskStats) error {
+func (m *Mirror) failure(tasks []sinktask.TaskStats) error {
 	var errs []error
 	for _, t := range tasks {
-		if t.State == cluster.Failed && errors.Is(t.Err, worker.ErrTakenOver) {
+		if t.State == cluster.Failed && errors.Is(t.Err, pipe.ErrTakenOver) {
 			return t.Err
 		}
 	}
@@ -111,7 +112,7 @@ func (m *Mirror) label(source string) string {
 }
 
 // view returns what the mirror shows at the moment.
-func (m *Mirror) view(ctx context.Context, n *node.Node, stats worker.Stats, rates *live.Rates, up time.Duration) live.View {
+func (m *Mirror) view(ctx context.Context, n *node.Node, stats sinktask.Stats, rates *live.Rates, up time.Duration) live.View {
 	v := live.View{Foot: "Press Ctrl-C to stop. The next run continues from " + m.Data}
 	subject := m.Name
 	if len(m.Databases) == 1 {
@@ -119,7 +120,7 @@ func (m *Mirror) view(ctx context.Context, n *node.Node, stats worker.Stats, rat
 	}
 
 	v.Title = []string{"sluice mirror " + subject, "up " + up.Truncate(time.Second).String()}
-	var troubled []worker.TaskStats
+	var troubled []sinktask.TaskStats
 	for _, t := range stats.Tasks {
 		switch {
 		case t.Trace == "":

@@ -86,7 +86,7 @@ func (n *Node) recordStart(ctx context.Context) error {
 	defer marking.Wait()
 	marking.Go(func() { markRunning(ctx, path) })
 
-	remaining := convert(n.coord.Connectors(), func(c cluster.Connector) string { return c.Name })
+	remaining := convertAll(n.coord.Connectors(), func(c cluster.Connector) string { return c.Name })
 	for len(remaining) > 0 && time.Since(began) < startConcerns && delay.Sleep(ctx, time.Second) {
 		for _, name := range n.hostedConnectors() {
 			i := slices.Index(remaining, name)

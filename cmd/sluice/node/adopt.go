@@ -198,8 +198,8 @@ const backupRemark = "From now on the lake alone is not a full backup. Save the 
 func (a *adoption) outcome() api.Adopted {
 	return api.Adopted{
 		Message:    "The cluster has adopted the mirror " + a.mirror + ", and continues where it stopped.",
-		Connectors: convert(a.saved.Connectors, func(c mirrorstate.Connector) string { return c.Name }),
-		Dashboards: convert(a.saved.Dashboards, func(d mirrorstate.Dashboard) string { return d.Name }),
+		Connectors: convertAll(a.saved.Connectors, func(c mirrorstate.Connector) string { return c.Name }),
+		Dashboards: convertAll(a.saved.Dashboards, func(d mirrorstate.Dashboard) string { return d.Name }),
 		Remarks:    append(a.remarks, backupRemark),
 	}
 }

@@ -18,7 +18,7 @@ import (
 func (a *adoption) plan(ctx context.Context, set map[string]map[string]string, resumed bool) error {
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		if a.saved.Connector(name) == nil {
-			names := convert(a.saved.Connectors, func(c mirrorstate.Connector) string { return c.Name })
+			names := convertAll(a.saved.Connectors, func(c mirrorstate.Connector) string { return c.Name })
 			return cluster.Errorf(cluster.ErrInvalid, "the mirror %s has no connector %s: choose one of %s", a.mirror, name,
 				strings.Join(names, ", "))
 		}

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/sys/delay"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/backup"
 )
 
 // runRecord keeps the cluster's record in the lake. If the lake is a backup, it restores that first, since no task runs without the
@@ -43,7 +43,7 @@ func (n *Node) restoreIfBackup(ctx context.Context, admit func()) (done bool) {
 	isBackup := false
 	lake, err := n.names.bucket(asking)
 	if err == nil {
-		isBackup, err = worker.IsBackup(asking, lake)
+		isBackup, err = backup.Exists(asking, lake)
 	}
 	if !isBackup {
 		admit() // The probes and tasks report a lake that cannot be reached.
@@ -59,12 +59,12 @@ func (n *Node) restoreIfBackup(ctx context.Context, admit func()) (done bool) {
 
 // restoreBackup gives a new cluster the connectors and dashboards of the one whose lake was backed up. All nodes may do that at once.
 func (n *Node) restoreBackup(ctx context.Context, lake objstore.Bucket, admit func()) error {
-	taken, err := worker.BeginRestore(ctx, lake)
+	taken, err := backup.BeginRestore(ctx, lake)
 	if err != nil {
 		return err
 	}
 
-	origin, err := worker.BackupOrigin(ctx, lake)
+	origin, err := backup.Origin(ctx, lake)
 	if err != nil {
 		return err
 	}
@@ -101,5 +101,5 @@ func (n *Node) restoreBackup(ctx context.Context, lake objstore.Bucket, admit fu
 		}
 	}
 
-	return worker.EndRestore(ctx, lake)
+	return backup.EndRestore(ctx, lake)
 }

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/backup"
 )
 
 func TestStartingOnABackupRestoresTheCluster(t *testing.T) {
@@ -38,7 +38,7 @@ func TestStartingOnABackupRestoresTheCluster(t *testing.T) {
 	h.lake = t.TempDir()
 	destination, err := file.Open(h.lake)
 	h.must(err)
-	_, err = worker.BackUp(t.Context(), lake, destination, nil)
+	_, err = backup.Run(t.Context(), lake, destination, nil)
 	h.must(err)
 	h.flows(n)
 	note(`{"event_version":2}`)
@@ -52,7 +52,7 @@ func TestStartingOnABackupRestoresTheCluster(t *testing.T) {
 	n.call("PUT", "/connectors/crm/resume", "", http.StatusAccepted)
 	n.until("/sluice/v1/connectors/crm/health", `"ok"`)
 	note(`{"event_version":3}`)
-	if _, err := worker.BackUp(t.Context(), lake, destination, nil); err == nil || !strings.Contains(err.Error(), "has been started on it") {
+	if _, err := backup.Run(t.Context(), lake, destination, nil); err == nil || !strings.Contains(err.Error(), "has been started on it") {
 		t.Errorf("a backup into the restored lake: %v", err)
 	}
 }
@@ -93,7 +93,7 @@ func TestARestoreAtAnotherAddressStopsWhatWouldDisturbTheOriginal(t *testing.T) 
 	copyLake := func(from, to string) string {
 		h.must(os.RemoveAll(to))
 		h.must(os.Mkdir(to, 0o700))
-		expect.Must(worker.BackUp(t.Context(), expect.Must(file.Open(from)), expect.Must(file.Open(to)), nil))
+		expect.Must(backup.Run(t.Context(), expect.Must(file.Open(from)), expect.Must(file.Open(to)), nil))
 		return to
 	}
 	original := h.lake

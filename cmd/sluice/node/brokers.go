@@ -121,7 +121,7 @@ func silentBrokers(ctx context.Context, client *kafka.Client, topics []kafka.Top
 		remarks += fmt.Sprintf("; the broker %s does not answer, so its partitions cannot be used from here", address)
 	}
 
-	leaders, err := client.Leaders(ctx, convert(topics, func(t kafka.Topic) string { return t.Name })...)
+	leaders, err := client.Leaders(ctx, convertAll(topics, func(t kafka.Topic) string { return t.Name })...)
 	if err != nil {
 		return "", err
 	}

@@ -8,14 +8,14 @@ import (
 	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/activity"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 // clusterPort is the coordinator as REST uses it. Changes that can take the writer away from a topic pass through
-// worker.Connectors.Change, which tells the readers of the topic.
+// controlplane.Connectors.Change, which tells the readers of the topic.
 type clusterPort struct {
 	observedCluster
-	connectors *worker.Connectors
+	connectors *controlplane.Connectors
 }
 
 var _ api.Cluster = clusterPort{}

@@ -29,7 +29,8 @@ import (
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/icebergrest"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/backup"
+	"sluice.io/sluice/worker/erase"
 )
 
 // oldWriter has stored the events 0 to 3 of the topic db in a Delta table, two from each partition. The topic also has the events 4 and 5.
@@ -185,12 +186,12 @@ func (w *oldWriter) wantColumns(n *testNode) {
 func (w *oldWriter) wantRowsInBackup(n *testNode, want int64) {
 	lake, err := file.Open(n.lake)
 	w.must(err)
-	backup, err := file.Open(w.t.TempDir())
+	copied, err := file.Open(w.t.TempDir())
 	w.must(err)
-	_, err = worker.BackUp(w.t.Context(), lake, backup, nil)
+	_, err = backup.Run(w.t.Context(), lake, copied, nil)
 	w.must(err)
 
-	silver, err := delta.Open(w.t.Context(), backup, "silver/db")
+	silver, err := delta.Open(w.t.Context(), copied, "silver/db")
 	w.must(err)
 
 	var count int64
@@ -234,7 +235,7 @@ func TestOldRowsAreErasedAndRebuiltBeforeAnyNewRecord(t *testing.T) {
 	n.wantEvents(t, "db", 0, 1, 2, 3)
 
 	w.must(os.RemoveAll(w.dir))
-	w.eraseID(n, 1, worker.ErasureDone)
+	w.eraseID(n, 1, erase.Done)
 	n.call("POST", "/sluice/v1/tables/silver%2Fdb/rebuild", "", http.StatusAccepted)
 	n.until("/sluice/v1/tables/silver%2Fdb", "REBUILD")
 	n.wantEvents(t, "db", 0, 2, 3)
@@ -248,7 +249,7 @@ func (w *oldWriter) continueAt(n *testNode, offset int) {
 	n.call("PUT", "/connectors/a/resume", "", http.StatusAccepted)
 }
 
-func (w *oldWriter) eraseID(n *testNode, id int, state string) (r worker.Receipt) {
+func (w *oldWriter) eraseID(n *testNode, id int, state string) (r erase.Receipt) {
 	request := fmt.Sprintf(`{"where":{"column":"id","values":[%d]}}`, id)
 	w.must(json.Unmarshal([]byte(n.call("POST", "/sluice/v1/tables/silver%2Fdb/erase", request, http.StatusAccepted)), &r))
 	return n.receipt("/sluice/v1/erasures/"+r.ID, state)

@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/source/convert"
 )
 
 // Withhold keeps some tasks from starting. It must be called before Run.
@@ -22,7 +22,7 @@ func (n *Node) ForgetTopics(ctx context.Context) error {
 
 // Conversion returns the Conversion of the node's sources. It has connections of its own, so it can be used after Run has returned. The
 // caller must call release.
-func (n *Node) Conversion(ctx context.Context) (c *worker.Conversion, release func(), err error) {
+func (n *Node) Conversion(ctx context.Context) (c *convert.Conversion, release func(), err error) {
 	broker, err := kafka.Dial(ctx, n.clients.base, kafka.Options{Logger: n.loggers.Logger("kafka")})
 	if err != nil {
 		return nil, nil, err
@@ -33,7 +33,7 @@ func (n *Node) Conversion(ctx context.Context) (c *worker.Conversion, release fu
 		_ = own.close() // every write is complete
 	}
 
-	return worker.NewConversion(worker.ConversionOptions{
+	return convert.New(convert.Options{
 		Broker:       broker,
 		Lake:         own.get,
 		Connectors:   n.coord.Connectors,

@@ -8,7 +8,7 @@ import (
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/source/pipe"
 )
 
 // drainSourcesWithin limits the wait for the last checkpoints of direct sources. Without them the next start only repeats changes.
@@ -20,7 +20,7 @@ func (n *Node) useDirectSources(base kafka.Properties, defaults config.Defaults)
 		return base
 	}
 
-	n.direct = worker.NewDirectSources(worker.DirectOptions{
+	n.direct = pipe.New(pipe.Options{
 		Lake:       func(ctx context.Context) (objstore.Bucket, error) { return n.lakes.get(ctx, n.o.Settings.LakeURL) },
 		Connectors: func() []cluster.Connector { return n.coord.Connectors() },
 		Defaults:   defaults.ForTasks(),

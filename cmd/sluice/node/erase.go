@@ -5,12 +5,12 @@ import (
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/internal/cluster/activity"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 // serveErasures takes requests to erase rows. runErasures carries them out.
 func (n *Node) serveErasures() {
-	n.erasures = worker.NewErasures(worker.ErasureOptions{
+	n.erasures = controlplane.NewErasures(controlplane.ErasureOptions{
 		Connectors:   n.connectors,
 		Formats:      n.formats,
 		Node:         n.o.Settings.NodeID,
@@ -26,7 +26,7 @@ func (n *Node) serveErasures() {
 
 	n.api.Erase(api.Eraser{
 		Erase: func(ctx context.Context, e api.Erasure) (any, error) {
-			receipt, err := n.erasures.Request(ctx, worker.ErasureRequest(e))
+			receipt, err := n.erasures.Request(ctx, controlplane.ErasureRequest(e))
 			if err == nil {
 				text := "The erasure " + receipt.ID + " in {tables} was requested"
 				n.activity.Load().Record(ctx, receipt.Connector, activity.New(activity.Erasure, text, receipt.Table))
@@ -34,7 +34,7 @@ func (n *Node) serveErasures() {
 			return receipt, err
 		},
 		CountRows: func(ctx context.Context, e api.Erasure) (int, error) {
-			return n.erasures.CountRows(ctx, worker.ErasureRequest(e))
+			return n.erasures.CountRows(ctx, controlplane.ErasureRequest(e))
 		},
 		Receipt:  func(ctx context.Context, id string) (any, error) { return n.erasures.Receipt(ctx, id) },
 		Receipts: n.listErasures,

@@ -20,7 +20,7 @@ import (
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/erase"
 	"sluice.io/sluice/worker/silver/admin"
 )
 
@@ -71,7 +71,7 @@ func (n *testNode) sink(name string, more ...string) {
 // erase requests an erasure and returns the path of its receipt.
 func (n *testNode) erase(table, keys string) string {
 	n.tb.Helper()
-	var r worker.Receipt
+	var r erase.Receipt
 	if err := json.Unmarshal([]byte(n.call("POST", "/sluice/v1/tables/"+url.PathEscape(table)+"/erase", `{"keys":`+keys+`}`, 202)),
 		&r); err != nil {
 		n.tb.Fatal(err)
@@ -79,7 +79,7 @@ func (n *testNode) erase(table, keys string) string {
 	return "/sluice/v1/erasures/" + r.ID
 }
 
-func (n *testNode) receipt(path, state string) (r worker.Receipt) {
+func (n *testNode) receipt(path, state string) (r erase.Receipt) {
 	n.tb.Helper()
 	if err := json.Unmarshal([]byte(n.until(path, `"state":"`+state+`"`)), &r); err != nil {
 		n.tb.Fatal(err)
@@ -163,7 +163,7 @@ func TestEraseLeavesNoValue(t *testing.T) {
 	end := sync.OnceFunc(func() { close(stop); busy.Wait() })
 	defer end()
 
-	r := n.receipt(n.erase("silver/db", `[{"id":7},{"id":"8"},{"id":99}]`), worker.ErasureDone)
+	r := n.receipt(n.erase("silver/db", `[{"id":7},{"id":"8"},{"id":99}]`), erase.Done)
 	end()
 	n.wantNoFileWith("SECRET")
 	var cleaned []string
@@ -229,14 +229,14 @@ func TestEraseWaitsForGold(t *testing.T) {
 		n.call("PUT", "/connectors/"+name+"/pause", "", 202)
 	}
 	path := n.erase("silver/t", `[{"id":7}]`)
-	if r := n.receipt(path, worker.ErasureWaiting); !strings.Contains(r.Problem, "sluice connector resume names") {
+	if r := n.receipt(path, erase.Waiting); !strings.Contains(r.Problem, "sluice connector resume names") {
 		t.Fatalf("%+v", r)
 	}
 
 	n.until("/sluice/v1/connectors/a/notices", "erasure-waits")
 	n.call("PUT", "/connectors/names/resume", "", 202)
 	n.erasures.Wake()
-	if r := n.receipt(path, worker.ErasureDone); len(r.Tables) != 3 {
+	if r := n.receipt(path, erase.Done); len(r.Tables) != 3 {
 		t.Errorf("bronze, silver/t and gold are concerned, and no other table: %+v", r.Tables)
 	}
 
@@ -295,7 +295,7 @@ func TestEraseReachesWhatLiesBeside(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	n.receipt(n.erase("silver/db", `[{"id":3},{"id":7}]`), worker.ErasureDone)
+	n.receipt(n.erase("silver/db", `[{"id":3},{"id":7}]`), erase.Done)
 	n.wantNoFileWith("SECRET")
 	if len(n.filesWith("of another table")) != 1 {
 		t.Error("a table below the erased one has lost its file")

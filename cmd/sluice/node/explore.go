@@ -29,7 +29,7 @@ func (n *Node) serveExplorer() {
 				return nil, err
 			}
 			topics, err := client.MatchingTopics(ctx, ".*")
-			return convert(topics, func(t kafka.Topic) api.Topic { return api.Topic{Name: t.Name, Partitions: t.Partitions} }), err
+			return convertAll(topics, func(t kafka.Topic) api.Topic { return api.Topic{Name: t.Name, Partitions: t.Partitions} }), err
 		},
 		IsDenied: func(ctx context.Context, overrides map[string]string, topic string) bool {
 			client, err := n.clients.with(ctx, overrides)

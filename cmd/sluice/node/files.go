@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/node/connectordir"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 // serveFiles prepares the node for connectors.dir, if it has that setting.
@@ -125,8 +125,8 @@ func writesTables(c cluster.Connector) bool {
 }
 
 // among returns the node's classes for a cluster with other connectors. They share no caches with those of the real cluster.
-func (r fileRules) among(connectors []cluster.Connector) *worker.Connectors {
-	out := &worker.Connectors{Node: r.n.connectors.Node, Defaults: r.n.connectors.Defaults}
+func (r fileRules) among(connectors []cluster.Connector) *controlplane.Connectors {
+	out := &controlplane.Connectors{Node: r.n.connectors.Node, Defaults: r.n.connectors.Defaults}
 	out.Cluster = plannedCluster{r.n.observed(), connectors}
 	return out
 }

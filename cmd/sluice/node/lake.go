@@ -7,21 +7,22 @@ import (
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/controlplane"
 )
 
-// lakePort gives REST the answers of worker.Connectors in the types of package api.
+// lakePort gives REST the answers of controlplane.Connectors in the types of package api.
 type lakePort struct {
-	*worker.Connectors
-	*worker.DeadLetters
-	*worker.MissingFiles
+	*controlplane.Connectors
+	*controlplane.DeadLetters
+	*controlplane.MissingFiles
 	names *namedLake
 }
 
 var _ api.Lake = lakePort{}
 
-// convert applies f to each element of a list.
-func convert[From, To any](list []From, f func(From) To) (out []To) {
+// convertAll applies f to each element of a list.
+func convertAll[From, To any](list []From, f func(From) To) (out []To) {
 	for _, x := range list {
 		out = append(out, f(x))
 	}
@@ -31,13 +32,13 @@ func convert[From, To any](list []From, f func(From) To) (out []To) {
 // Offsets implements api.Lake.
 func (l lakePort) Offsets(ctx context.Context, c cluster.Connector) ([]api.Offset, error) {
 	list, err := l.Connectors.Offsets(ctx, c)
-	return convert(list, func(o worker.Offset) api.Offset { return api.Offset(o) }), err
+	return convertAll(list, func(o class.Offset) api.Offset { return api.Offset(o) }), err
 }
 
 // Move implements api.Lake.
 func (l lakePort) Move(ctx context.Context, c cluster.Connector, to []api.Offset) error {
-	err := l.Connectors.Move(ctx, c, convert(to, func(o api.Offset) worker.Offset { return worker.Offset(o) }))
-	if back, ok := errors.AsType[*worker.BackwardError](err); ok {
+	err := l.Connectors.Move(ctx, c, convertAll(to, func(o api.Offset) class.Offset { return class.Offset(o) }))
+	if back, ok := errors.AsType[*class.BackwardError](err); ok {
 		return (*api.BackwardError)(back)
 	}
 	return err
@@ -45,26 +46,26 @@ func (l lakePort) Move(ctx context.Context, c cluster.Connector, to []api.Offset
 
 // DropTable implements api.Lake.
 func (l lakePort) DropTable(ctx context.Context, r api.DropRequest) (api.Dropped, error) {
-	dropped, err := l.Connectors.DropTable(ctx, worker.DropRequest(r))
+	dropped, err := l.Connectors.DropTable(ctx, controlplane.DropRequest(r))
 	return api.Dropped(dropped), err
 }
 
 // ContinueOffsets implements api.Lake.
 func (l lakePort) ContinueOffsets(ctx context.Context, c cluster.Connector) (continued, missing []string, err error) {
-	done, err := l.Continue(ctx, c, worker.ContinueOptions{})
+	done, err := l.Continue(ctx, c, class.ContinueOptions{})
 	return done.Topics, done.Missing, err
 }
 
 // Partitions implements api.Lake.
 func (l lakePort) Partitions(ctx context.Context, c cluster.Connector) ([]api.Partition, error) {
 	list, err := l.Connectors.Partitions(ctx, c)
-	return convert(list, func(p worker.Partition) api.Partition { return api.Partition(p) }), err
+	return convertAll(list, func(p class.Partition) api.Partition { return api.Partition(p) }), err
 }
 
 // SelectTables implements api.Lake.
 func (l lakePort) SelectTables(ctx context.Context, filter apitypes.TableFilter) ([]api.Table, error) {
 	list, err := l.Connectors.SelectTables(ctx, filter)
-	return convert(list, func(t worker.Table) api.Table { return api.Table(t) }), err
+	return convertAll(list, func(t controlplane.Table) api.Table { return api.Table(t) }), err
 }
 
 // Page implements api.Lake.
@@ -80,5 +81,5 @@ func (l lakePort) CatalogName(ctx context.Context, path string) string {
 
 func (l lakePort) raiseEpoch(ctx context.Context, c cluster.Connector, table, source string) ([]api.RaisedEpoch, error) {
 	list, err := l.RaiseEpoch(ctx, c, table, source)
-	return convert(list, func(e worker.RaisedEpoch) api.RaisedEpoch { return api.RaisedEpoch(e) }), err
+	return convertAll(list, func(e class.RaisedEpoch) api.RaisedEpoch { return api.RaisedEpoch(e) }), err
 }

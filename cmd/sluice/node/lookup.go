@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 // finder asks the node that merges a table for the places of rows, which its key index has.
@@ -70,7 +70,7 @@ func (f *finder) find(ctx context.Context, s *delta.Snapshot, key []connectors.V
 	t := s.Table()
 	owner := f.owner(t.Path())
 	if owner == "" {
-		return p, worker.ErrNotHere
+		return p, sinktask.ErrNotHere
 	}
 	ask := lookup{Lake: t.Bucket().URL(), Path: t.Path(), Remote: objstore.Remote(t.Bucket())}
 	ctx, cancel := context.WithTimeout(ctx, ask.limit())
@@ -119,7 +119,7 @@ func (f *finder) owner(path string) string {
 func (n *Node) answerLookup(ctx context.Context, q lookup) (rows.Place, error) {
 	w := n.running.Load()
 	if w == nil {
-		return rows.Place{}, worker.ErrNotHere
+		return rows.Place{}, sinktask.ErrNotHere
 	}
 
 	var key []connectors.Value

@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 var (
@@ -32,7 +32,7 @@ var (
 type clusterMetrics struct {
 	c       observedCluster
 	graph   func() *lineage.Graph
-	letters *worker.DeadLetters
+	letters *controlplane.DeadLetters
 }
 
 // Describe implements prometheus.Collector.

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/sql"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 // namedLake is the node's lake as catalogs see it: every table in it has a name, whether or not a connector writes it.
@@ -32,7 +32,7 @@ func (n *Node) namedLake() *namedLake {
 	l := &namedLake{url: n.o.Settings.LakeURL, turn: make(chan struct{}, 1)}
 	l.bucket = func(ctx context.Context) (objstore.Bucket, error) {
 		if l.url == "" {
-			return nil, worker.ErrNoLake
+			return nil, controlplane.ErrNoLake
 		}
 		return n.lakes.get(ctx, l.url)
 	}

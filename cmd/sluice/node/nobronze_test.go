@@ -14,7 +14,7 @@ import (
 
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/testkit/broker"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/erase"
 )
 
 // visits is a node with a topic db of plain events, and the sink a, which appends them without bronze.
@@ -66,9 +66,9 @@ func (v *visits) wantNumbers(table, numbers string) {
 }
 
 // eraseUser requests an erasure from silver/db, and waits until it has a state.
-func (v *visits) eraseUser(column, value, state string) worker.Receipt {
+func (v *visits) eraseUser(column, value, state string) erase.Receipt {
 	v.tb.Helper()
-	var r worker.Receipt
+	var r erase.Receipt
 	body := fmt.Sprintf(`{"where":{"column":%q,"values":[%q]}}`, column, value)
 	if err := json.Unmarshal([]byte(v.call("POST", "/sluice/v1/tables/silver%2Fdb/erase", body, 202)), &r); err != nil {
 		v.tb.Fatal(err)
@@ -133,7 +133,7 @@ func TestEventThatArrivesDuringAnErasureWithoutBronzeStaysErased(t *testing.T) {
 	v.br.Put(visit(1, "zelda"), visit(2, "ann"))
 	v.wantNumbers("silver.db", "1,2")
 
-	var r worker.Receipt
+	var r erase.Receipt
 	answer := v.call("POST", "/sluice/v1/tables/silver%2Fdb/erase", `{"where":{"column":"user","values":["zelda","yann"]}}`, 202)
 	if err := json.Unmarshal([]byte(answer), &r); err != nil {
 		t.Fatal(err)

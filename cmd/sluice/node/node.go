@@ -38,6 +38,10 @@ import (
 	"sluice.io/sluice/internal/release"
 	"sluice.io/sluice/internal/sys/trace"
 	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
+	"sluice.io/sluice/worker/health"
+	"sluice.io/sluice/worker/sink/sinktask"
+	"sluice.io/sluice/worker/source/pipe"
 )
 
 // Options configure a node.
@@ -80,14 +84,14 @@ type Node struct {
 	memory     *lakememory.Memory
 	coord      *coordinator.Coordinator
 	worker     *worker.Runtime
-	direct     *worker.DirectSources // nil: sources write to Kafka
-	connectors *worker.Connectors
-	erasures   *worker.Erasures
+	direct     *pipe.Hub // nil: sources write to Kafka
+	connectors *controlplane.Connectors
+	erasures   *controlplane.Erasures
 	formats    *cdc.Registry // the worker adds the converters of schema registries
-	idle       *worker.IdleSources
-	letters    *worker.DeadLetters
-	missing    *worker.MissingFiles
-	observer   atomic.Pointer[worker.Observer]
+	idle       *controlplane.IdleSources
+	letters    *controlplane.DeadLetters
+	missing    *controlplane.MissingFiles
+	observer   atomic.Pointer[health.Observer]
 	activity   atomic.Pointer[activitylog.Log]
 	api        *api.Server
 	names      *namedLake
@@ -151,7 +155,7 @@ func (n *Node) Ready() <-chan struct{} { return n.coord.Ready() }
 func (n *Node) Metrics() prometheus.Gatherer { return n.metrics }
 
 // Stats are the figures of this node's tasks.
-func (n *Node) Stats() worker.Stats { return n.worker.Stats() }
+func (n *Node) Stats() sinktask.Stats { return n.worker.Stats() }
 
 // Run works until ctx ends or a part fails, and then stops in the order opposite to the start:
 //

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"sluice.io/sluice/cmd/sluice/node/dismissals"
-	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
+	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
 )
 
@@ -40,7 +40,7 @@ func (n *Node) dismissals() *dismissals.Syncer {
 func (n *Node) mirrorSinks() map[string]string {
 	sinks := map[string]string{}
 	for _, source := range n.o.Settings.Mirror.Sources {
-		sinks[source["name"]] = mirrorstate.SinkName(source["name"])
+		sinks[source["name"]] = apitypes.SourceSinkName(source["name"])
 	}
 	return sinks
 }

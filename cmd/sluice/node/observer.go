@@ -5,10 +5,10 @@ import (
 
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/health"
 )
 
-// progressRequest asks a node for its worker.ProgressReport.
+// progressRequest asks a node for its health.Report.
 type progressRequest struct {
 	Progress struct{} `json:"progress"`
 }
@@ -55,7 +55,7 @@ func (n *Node) runObserver(ctx context.Context) error {
 }
 
 // progress returns the report of this node. It has no runs while it is starting.
-func (n *Node) progress() (report worker.ProgressReport) {
+func (n *Node) progress() (report health.Report) {
 	if w := n.running.Load(); w != nil {
 		report = w.Progress()
 		report.Verdicts = n.observer.Load().Verdicts()
@@ -64,15 +64,15 @@ func (n *Node) progress() (report worker.ProgressReport) {
 }
 
 // askProgress returns the report of any node.
-func (n *Node) askProgress(ctx context.Context, node string) (worker.ProgressReport, error) {
+func (n *Node) askProgress(ctx context.Context, node string) (health.Report, error) {
 	if node == n.o.Settings.NodeID {
 		return n.progress(), nil
 	}
 
-	return cluster.Call[worker.ProgressReport](ctx, n.coord, node, progressRequest{})
+	return cluster.Call[health.Report](ctx, n.coord, node, progressRequest{})
 }
 
-func (n *Node) answerObserver(context.Context, progressRequest) (worker.ProgressReport, error) {
+func (n *Node) answerObserver(context.Context, progressRequest) (health.Report, error) {
 	report := n.progress()
 	if ob := n.observer.Load(); ob != nil {
 		report.Times = ob.Times()

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/middleware"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/backup"
 )
 
 // This file applies what the node remembers about its lake. A wrong lake is not even opened for reading, since an erasure, a source or a
@@ -28,7 +28,7 @@ func (n *Node) loadMemory() {
 		Address:    config.Hide("lake.url", s.LakeURL),
 		AcceptsAny: s.AcceptsAnyLake || !n.keepsRecord(),
 		Prepare: func(ctx context.Context, lake objstore.Bucket) error { // What has appeared may be a backup that is still being copied.
-			_, err := worker.BeginRestore(ctx, lake)
+			_, err := backup.BeginRestore(ctx, lake)
 			return err
 		},
 	})

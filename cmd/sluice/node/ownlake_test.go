@@ -23,7 +23,7 @@ import (
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/internal/testkit/proc"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/backup"
 )
 
 const acceptLakeRoute = "/sluice/v1/cluster/accept-lake"
@@ -224,9 +224,9 @@ func TestARestoredLakeNeedsNoConfirmation(t *testing.T) {
 	t.Parallel()
 	h := newHosts(t, "n1")
 	n := h.startWithErasure()
-	backup := expect.Must(file.Open(t.TempDir()))
-	expect.Must(worker.BackUp(t.Context(), expect.Must(file.Open(h.lake)), backup, nil))
-	restore := func() { expect.Must(worker.BackUp(t.Context(), backup, expect.Must(file.Open(h.lake)), nil)) }
+	copied := expect.Must(file.Open(t.TempDir()))
+	expect.Must(backup.Run(t.Context(), expect.Must(file.Open(h.lake)), copied, nil))
+	restore := func() { expect.Must(backup.Run(t.Context(), copied, expect.Must(file.Open(h.lake)), nil)) }
 	h.flows(n)
 
 	h.wipe("n1")

@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/sys/memshare"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 // errQueriesOff is the answer to all queries if query.enabled is false.
@@ -83,7 +83,7 @@ func (l ownLake) Table(ctx context.Context, name []string) (*delta.Table, error)
 		return nil, errQueriesOff
 	}
 	if l.url == "" {
-		return nil, worker.ErrNoLake
+		return nil, controlplane.ErrNoLake
 	}
 	if err := l.restoring.await(ctx); err != nil {
 		return nil, err

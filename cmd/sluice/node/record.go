@@ -87,7 +87,7 @@ func (n *Node) undisputed() bool {
 	return recorder != nil && recorder.Undisputed()
 }
 
-// formerOwners implements worker.ErasureOptions.FormerOwners.
+// formerOwners implements controlplane.ErasureOptions.FormerOwners.
 func (n *Node) formerOwners(ctx context.Context) (fence cluster.Fence, err error) {
 	fence = cluster.Fence{Cluster: n.coord.ClusterID(), Index: n.coord.MembersChangedAt()}
 	if recorder := n.recorder.Load(); recorder != nil { // without a record, no node continues after its lease

@@ -18,25 +18,25 @@ import (
 )
 
 // restoreFromLake implements `sluice cluster restore --from-lake`. It only adds what the cluster does not have, so it can be repeated.
-func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Restored, error) {
+func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Adopted, error) {
 	return n.restoreRecord(ctx, cluster, func(clusterstate.Record) bool { return false })
 }
 
 // restoreRecord creates the connectors and dashboards of a cluster. If that may still run on another lake, the connectors that would
 // disturb it are stopped.
-func (n *Node) restoreRecord(ctx context.Context, clusterID string, mayStillRun func(clusterstate.Record) bool) (api.Restored, error) {
+func (n *Node) restoreRecord(ctx context.Context, clusterID string, mayStillRun func(clusterstate.Record) bool) (api.Adopted, error) {
 	record, err := n.lostRecord(ctx, clusterID)
 	if errors.Is(err, clusterstate.ErrRestored) {
-		return api.Restored{Message: "This cluster has already taken over the connectors in the lake, so nothing has changed."}, nil
+		return api.Adopted{Message: "This cluster has already taken over the connectors in the lake, so nothing has changed."}, nil
 	}
 	if err != nil {
-		return api.Restored{}, err
+		return api.Adopted{}, err
 	}
 
-	done := api.Restored{Message: "Restored from cluster " + record.Cluster + ". The tasks continue from the progress in their tables."}
+	done := api.Adopted{Message: "Restored from cluster " + record.Cluster + ". The tasks continue from the progress in their tables."}
 	done.Dashboards, err = n.addDashboards(ctx, record.Dashboards)
 	if err != nil {
-		return api.Restored{}, err
+		return api.Adopted{}, err
 	}
 
 	n.restoring.begin()
@@ -58,7 +58,7 @@ func (n *Node) restoreRecord(ctx context.Context, clusterID string, mayStillRun 
 		case errors.Is(err, cluster.ErrInvalid):
 			refusals = append(refusals, fmt.Sprintf("connector %s cannot run in this cluster: %v", c.Name, err))
 		case err != nil:
-			return api.Restored{}, fmt.Errorf("create the connector %s: %w", c.Name, err)
+			return api.Adopted{}, fmt.Errorf("create the connector %s: %w", c.Name, err)
 		default:
 			done.Connectors = append(done.Connectors, c.Name)
 			if created, err := n.coord.Connector(c.Name); err == nil && interferes {
@@ -78,7 +78,7 @@ func (n *Node) restoreRecord(ctx context.Context, clusterID string, mayStillRun 
 
 	slices.Sort(done.Connectors)
 	if len(refusals) > 0 {
-		return api.Restored{}, cluster.Errorf(cluster.ErrInvalid, "%s\nEverything else is restored. Start the nodes with the settings and "+
+		return api.Adopted{}, cluster.Errorf(cluster.ErrInvalid, "%s\nEverything else is restored. Start the nodes with the settings and "+
 			"environment variables of the earlier cluster, and run the command again", strings.Join(append(refusals, done.Remarks...), "\n"))
 	}
 	return done, nil

@@ -4,11 +4,11 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 func TestASourceIsRestoredAfterTheSinksThatItProtects(t *testing.T) {
-	n := &Node{connectors: &worker.Connectors{}}
+	n := &Node{connectors: &controlplane.Connectors{}}
 	ordered := n.sourcesLast([]cluster.Connector{
 		{Name: "shop", Config: map[string]string{"connector.class": "PostgresSource"}},
 		{Name: "shop-lake", Config: map[string]string{"connector.class": "LakehouseSink"}},

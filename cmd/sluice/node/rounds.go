@@ -3,11 +3,11 @@ package node
 import (
 	"context"
 
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/barrier"
 )
 
 // answerRound answers the conductor of a sink that has tasks on this node.
-func (n *Node) answerRound(ctx context.Context, q worker.RoundRequest) (report worker.RoundReport, err error) {
+func (n *Node) answerRound(ctx context.Context, q barrier.Request) (report barrier.Report, err error) {
 	if w := n.running.Load(); w != nil {
 		report = w.AnswerRound(ctx, q)
 	}

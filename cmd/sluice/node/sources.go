@@ -11,18 +11,19 @@ import (
 
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 // sourcesPort answers REST for connectors that read databases, and passes requests on to the node that runs their task.
 type sourcesPort struct {
-	*worker.Connectors
+	*controlplane.Connectors
 	n *Node
 }
 
 var _ api.Sources = sourcesPort{}
 
-// sourceAnswer is the answer to a worker.SourceRequest.
+// sourceAnswer is the answer to a class.Request.
 type sourceAnswer struct {
 	Value json.RawMessage `json:"value,omitempty"`
 	Error string          `json:"error,omitempty"`
@@ -56,7 +57,7 @@ func (p sourcesPort) AskSource(ctx context.Context, c cluster.Connector, op stri
 		defer cancel()
 	}
 
-	request := worker.SourceRequest{Connector: c.Name, Op: op, Tables: tables, ID: id}
+	request := class.Request{Connector: c.Name, Op: op, Tables: tables, ID: id}
 	a, err := cluster.Call[sourceAnswer](ctx, p.n.coord, st.Tasks[serving].Node, request)
 	switch {
 	case err != nil:
@@ -71,7 +72,7 @@ func (p sourcesPort) AskSource(ctx context.Context, c cluster.Connector, op stri
 }
 
 // answerSource answers a request for a source that runs on this node.
-func (n *Node) answerSource(ctx context.Context, q worker.SourceRequest) (a sourceAnswer, err error) {
+func (n *Node) answerSource(ctx context.Context, q class.Request) (a sourceAnswer, err error) {
 	var value any
 	if w := n.running.Load(); w != nil {
 		value, err = w.AskSource(ctx, q)
@@ -101,7 +102,7 @@ func (n *Node) serveSources() error {
 	n.api.ServeStates(api.States{May: anonymousAccess(n.o.Settings), Lake: n.lakes.get})
 	n.api.ServeCompleteness(n.completeness)
 	n.api.ServeAdoption(adopter{n: n, busy: make(chan struct{}, 1)})
-	n.idle = &worker.IdleSources{
+	n.idle = &controlplane.IdleSources{
 		Connectors: n.connectors,
 		Leads:      func() bool { return n.coord.LeaderInfo().Self },
 		Logger:     n.loggers.Logger("worker"),

@@ -8,7 +8,7 @@ import (
 
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 )
 
 var (
@@ -58,7 +58,7 @@ func collectCompleteness(flows []*lineage.Writer, out chan<- prometheus.Metric) 
 const openLakesTimeout = 2 * time.Second
 
 // collectOpenLetters sends the number of open dead letters of each connector.
-func collectOpenLetters(letters *worker.DeadLetters, connectors []cluster.Connector, out chan<- prometheus.Metric) {
+func collectOpenLetters(letters *controlplane.DeadLetters, connectors []cluster.Connector, out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), openLakesTimeout)
 	defer cancel()
 

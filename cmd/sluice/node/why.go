@@ -9,8 +9,10 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/controlplane"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/sink/sinktask"
+	"sluice.io/sluice/worker/sink/tabletask"
 )
 
 // serveWhy explains what happened to rows in the node's lake, by the rules for access or, without them, only from this
@@ -47,7 +49,7 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 	if err != nil {
 		return nil, cluster.Errorf(cluster.ErrInvalid, "%s: %w: only silver tables record which events produced a row", table, err)
 	}
-	if err := worker.NotReadModel(ctx, b, table, name); err != nil {
+	if err := controlplane.NotReadModel(ctx, b, table, name); err != nil {
 		return nil, cluster.Errorf(cluster.ErrInvalid, "%s: %w", table, err)
 	}
 
@@ -55,7 +57,7 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 		q.SilverOnly = q.SilverOnly || !api.MayRead(ctx, bronze)
 	}
 
-	o := worker.WhyOptions{Lake: b, Table: table, Formats: n.formats}
+	o := sinktask.WhyOptions{Lake: b, Table: table, Formats: n.formats}
 	var topics []string
 	writer := n.connectors.WriterOf(ctx, t.Cached())
 	if writer != nil { // the progress keeps the name of the first connector
@@ -69,7 +71,7 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 		return nil, cluster.Errorf(cluster.ErrInvalid, "%s is no longer written by the connector %s, so its masks and filters "+
 			"are not known: ask a user who has permission to read its bronze tables", table, name)
 	case errors.Is(err, cluster.ErrNotFound):
-		o.Config, err = worker.PlainConfig(name, lake, t.Cached())
+		o.Config, err = controlplane.PlainConfig(name, lake, t.Cached())
 		if err != nil {
 			return nil, err
 		}
@@ -83,7 +85,7 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 		}
 	}
 
-	story, err := worker.Why(ctx, o, q)
+	story, err := tabletask.Why(ctx, o, q)
 	if errors.Is(err, silver.ErrQuestion) {
 		return nil, cluster.Errorf(cluster.ErrInvalid, "%w", err)
 	}

@@ -23,9 +23,6 @@ import (
 // Name is the format's name in cdc.format.
 const Name = "generic"
 
-// MappingKey is the setting that holds the mapping.
-const MappingKey = mapping.Key
-
 // Format is the entry for a registry.
 func Format() cdc.Format {
 	return cdc.Format{
@@ -48,13 +45,13 @@ type Decoder struct {
 
 // New returns a Decoder for the mapping in the configuration.
 func New(o cdc.Options) (*Decoder, error) {
-	text := o.Config[MappingKey]
+	text := o.Config[mapping.Key]
 	if text == "" {
-		return nil, fmt.Errorf("cdc.format=generic needs %s", MappingKey)
+		return nil, fmt.Errorf("cdc.format=generic needs %s", mapping.Key)
 	}
 	m, err := mapping.Parse(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", MappingKey, err)
+		return nil, fmt.Errorf("%s: %w", mapping.Key, err)
 	}
 	return Of(m, o)
 }

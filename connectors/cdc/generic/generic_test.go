@@ -5,6 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/cdc/generic/mapping"
 )
 
 // A key is always sent, so a text in it that equals the placeholder is a value.
@@ -13,7 +14,7 @@ func TestPlaceholderInKeyIsText(t *testing.T) {
 	const text = "__debezium_unavailable_value"
 	for _, key := range []string{`,"key":{"columns":["id"]}`, ""} {
 		d, err := New(cdc.Options{Config: map[string]string{
-			MappingKey: `{"op":{"path":"op","map":{"U":"update","D":"delete"}},"table":{"const":"t"},"before":"old","after":"new"` + key + `}`}})
+			mapping.Key: `{"op":{"path":"op","map":{"U":"update","D":"delete"}},"table":{"const":"t"},"before":"old","after":"new"` + key + `}`}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,7 +60,7 @@ func TestTombstonesUnderAKeyOfColumns(t *testing.T) {
 		{`"op":{"path":"o","map":{"D":"delete"}},`, "", `{"id":1}`, true, false},
 		{"", "", "", false, false},
 	} {
-		d, err := New(cdc.Options{Config: map[string]string{MappingKey: `{` + x.op +
+		d, err := New(cdc.Options{Config: map[string]string{mapping.Key: `{` + x.op +
 			`"table":{"const":"t"},"key":{"columns":["id"]},"after":"","tombstone":"` + x.tombstone + `"}`}})
 		if err != nil {
 			t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/props"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/spelling"
 )
@@ -37,7 +38,7 @@ func Renames(sink *config.Sink) (renames []Rename) {
 	for _, t := range sink.Transforms {
 		add(t.Options["renames"], false)
 	}
-	add(sink.Raw[config.ColumnRenamesKey], true)
+	add(sink.Raw[smt.RenamesKey], true)
 	return renames
 }
 

@@ -194,7 +194,7 @@ func (edit columnEdit) sourceOf(name string) string {
 	if i := edit.columns.Named(name); i >= 0 {
 		return edit.columns.Source[i].Source
 	}
-	return evolve.UnescapeName(name)
+	return lakeformat.UnescapeColumn(name)
 }
 
 // hashes returns those of the column's values in a field of a row.

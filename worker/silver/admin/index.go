@@ -49,11 +49,8 @@ func VacuumIndex(ctx context.Context, s *delta.Snapshot, now time.Time) error {
 	return nil
 }
 
-// IndexDamage is an object of a key index that is missing or damaged. That costs time, but no rows.
-type IndexDamage = runs.Damage
-
 // CheckIndex checks the objects of a table's key index, if it has one in the lake. Unless deep is set, it only compares their sizes.
-func CheckIndex(ctx context.Context, t *delta.Table, deep bool) ([]IndexDamage, error) {
+func CheckIndex(ctx context.Context, t *delta.Table, deep bool) ([]runs.Damage, error) {
 	found, err := runs.Folder{Bucket: t.Bucket(), Table: t.Path()}.Check(ctx, deep)
 	if err != nil {
 		return nil, fmt.Errorf("check the key index of %s: %w", t.URL(), err)
@@ -62,7 +59,7 @@ func CheckIndex(ctx context.Context, t *delta.Table, deep bool) ([]IndexDamage, 
 }
 
 // RepairIndex takes what CheckIndex has found out of the key index. An owner of the table then indexes the affected files again.
-func RepairIndex(ctx context.Context, t *delta.Table, found []IndexDamage) error {
+func RepairIndex(ctx context.Context, t *delta.Table, found []runs.Damage) error {
 	if len(found) == 0 {
 		return nil
 	}

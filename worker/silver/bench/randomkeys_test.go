@@ -24,6 +24,7 @@ import (
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 const customers = 20_000
@@ -91,7 +92,7 @@ func tableOptions(tb testing.TB, lake objstore.Bucket, path string, properties m
 		Connector: conf.Name,
 		DataDir:   tb.TempDir(),
 		Config:    conf,
-		Upkeep:    silver.Upkeep{Manual: true},
+		Upkeep:    compact.Options{Manual: true},
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			return fmt.Errorf("%d dead letters: %s", len(l), l[0].Reason)
 		},

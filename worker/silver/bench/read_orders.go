@@ -10,7 +10,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 var orderShape = &connectors.Shape{
@@ -123,7 +123,7 @@ type writerCost struct {
 // age writes the table with default settings. It calls copied after the first copy.
 func (o *ReadOptions) age(ctx context.Context, s *shop, copied func() error) (writerCost, error) {
 	var cost writerCost
-	m, written, err := openWith(ctx, o.Work, silver.Upkeep{})
+	m, written, err := openWith(ctx, o.Work, compact.Options{})
 	if err != nil {
 		return cost, err
 	}

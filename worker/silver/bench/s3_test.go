@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/stores"
 	"sluice.io/sluice/internal/testkit/s3"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // BenchmarkMergeOnS3 merges 15 rounds of 10 000 uniform updates, as Run does, into a table in MinIO behind the delays of S3.
@@ -38,7 +39,7 @@ func BenchmarkMergeOnS3(b *testing.B) {
 	check(err)
 	defer lake.Close()
 
-	m, _, err := openAs(ctx, lake, b.TempDir(), silver.Upkeep{Manual: true}, func(*config.Sink) {})
+	m, _, err := openAs(ctx, lake, b.TempDir(), compact.Options{Manual: true}, func(*config.Sink) {})
 	check(err)
 
 	var events, version int64

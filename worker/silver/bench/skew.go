@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // SkewOptions are the parameters of the skewed loads: many changes to equal rows, to one key, or to a whole table at once.
@@ -96,7 +97,7 @@ func (s *skewRun) open(ctx context.Context) error {
 			return err
 		}
 	}
-	m, _, err := openAs(ctx, s.lake, s.dir, silver.Upkeep{}, func(c *config.Sink) { c.SilverSCDType, c.SilverMergeMode = s.c.scd, s.c.mode })
+	m, _, err := openAs(ctx, s.lake, s.dir, compact.Options{}, func(c *config.Sink) { c.SilverSCDType, c.SilverMergeMode = s.c.scd, s.c.mode })
 	s.m = m
 	return err
 }

@@ -25,6 +25,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/middleware"
 	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // The table has ten columns; a Debezium event for it is about 600 bytes.
@@ -85,10 +86,10 @@ func (c *counted) count(_ context.Context, r middleware.Request, next func() err
 }
 
 func open(ctx context.Context, dir string) (*silver.Merger, *counted, error) {
-	return openWith(ctx, dir, silver.Upkeep{Manual: true})
+	return openWith(ctx, dir, compact.Options{Manual: true})
 }
 
-func openWith(ctx context.Context, dir string, maintenance silver.Upkeep) (*silver.Merger, *counted, error) {
+func openWith(ctx context.Context, dir string, maintenance compact.Options) (*silver.Merger, *counted, error) {
 	b, err := file.Open(dir)
 	if err != nil {
 		return nil, nil, err
@@ -96,7 +97,7 @@ func openWith(ctx context.Context, dir string, maintenance silver.Upkeep) (*silv
 	return openAs(ctx, b, dir, maintenance, func(*config.Sink) {})
 }
 
-func openAs(ctx context.Context, b objstore.Bucket, dir string, maintenance silver.Upkeep,
+func openAs(ctx context.Context, b objstore.Bucket, dir string, maintenance compact.Options,
 	set func(*config.Sink)) (*silver.Merger, *counted, error) {
 	c := &counted{}
 	c.Bucket = middleware.Wrap(b, middleware.Writes, c.count)
@@ -104,7 +105,7 @@ func openAs(ctx context.Context, b objstore.Bucket, dir string, maintenance silv
 	return m, c, err
 }
 
-func mergerOptions(b objstore.Bucket, dir string, maintenance silver.Upkeep, set func(*config.Sink)) silver.Options {
+func mergerOptions(b objstore.Bucket, dir string, maintenance compact.Options, set func(*config.Sink)) silver.Options {
 	conf := &config.Sink{
 		Name:                     "bench",
 		Format:                   "debezium",

@@ -21,6 +21,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/internal/lake/objstore/middleware"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // This file has the steps of BenchmarkStoredRows, each of which runs in a process of its own.
@@ -69,7 +70,7 @@ func runStoredStep(ctx context.Context, description string) error {
 		reads.Bucket = struct{ objstore.Bucket }{disk} // This hides ReadInto.
 	}
 
-	options := mergerOptions(cache.New(64<<20).Wrap(reads), step.Dir, silver.Upkeep{Manual: true}, func(c *config.Sink) {
+	options := mergerOptions(cache.New(64<<20).Wrap(reads), step.Dir, compact.Options{Manual: true}, func(c *config.Sink) {
 		if step.Kind != kindOmitted {
 			c.SilverSCDType = 2
 		}

@@ -15,6 +15,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 // SustainedOptions are the parameters of a steady stream of updates.
@@ -241,7 +242,7 @@ func resident() float64 {
 // and starts at least interval after the previous one. Upkeep runs after the commits, as in a worker.
 func stream(ctx context.Context, dir string, keys, rate, seconds int, interval time.Duration, unpaced bool) (SustainedResult, error) {
 	var out SustainedResult
-	m, c, err := openWith(ctx, dir, silver.Upkeep{})
+	m, c, err := openWith(ctx, dir, compact.Options{})
 	if err != nil {
 		return out, err
 	}

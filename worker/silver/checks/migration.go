@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/checks/audit"
@@ -22,11 +22,11 @@ func (wt *Watcher) migrationFix() string {
 	cfg := wt.table.Config
 	var settings []string
 	if pairs := wt.suggestedRenames(); len(pairs) > 0 {
-		pairs = append(splitList(cfg.Raw[config.ColumnRenamesKey]), pairs...)
-		settings = cfg.Settings(config.ColumnRenamesKey, strings.Join(pairs, ","))
+		pairs = append(splitList(cfg.Raw[smt.RenamesKey]), pairs...)
+		settings = cfg.Settings(smt.RenamesKey, strings.Join(pairs, ","))
 	}
 	if types := wt.migratedTypes(); len(types) > 0 {
-		settings = append(settings, cfg.Settings(config.ColumnTypesKey, admin.OtherTypes+strings.Join(types, ","))...)
+		settings = append(settings, cfg.Settings(smt.TypesKey, admin.OtherTypes+strings.Join(types, ","))...)
 	}
 
 	return wt.snapshotFirst() + strings.TrimSpace(wt.rebuild()+" "+notice.Command(settings...))
@@ -34,7 +34,7 @@ func (wt *Watcher) migrationFix() string {
 
 // suggestedRenames returns the entries that silver.columns.renames is missing.
 func (wt *Watcher) suggestedRenames() (pairs []string) {
-	configured := splitList(wt.table.Config.Raw[config.ColumnRenamesKey])
+	configured := splitList(wt.table.Config.Raw[smt.RenamesKey])
 	for _, f := range wt.table.State.Findings {
 		if f.Kind != kindRenamed || len(f.Values) != 2 || wt.isFilled(f) {
 			continue

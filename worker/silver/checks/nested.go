@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/spelling"
@@ -39,7 +40,7 @@ func describeNestedMisfit(m *known.Table, k int, event string) (text, hint strin
 		"such rows that part is NULL, and the whole value is stored in %s.", col.Name, event, lakeformat.ColRescued)
 	if m.Columns.IsFull(k) {
 		hint = fmt.Sprintf("The column gets no more fields, because it has half of %s or the table has reached that limit. If the names of an "+
-			"object keep changing, declare it as a map<string,string> in %s.", config.ColumnsMaxKey, config.ColumnTypesKey)
+			"object keep changing, declare it as a map<string,string> in %s.", config.ColumnsMaxKey, smt.TypesKey)
 	}
 	return text, hint
 }
@@ -140,7 +141,7 @@ func describeMembers(m *known.Table, col *evolve.Column, f mergestate.Finding) (
 	}
 
 	// OtherTypes stands for the declared types of all other columns, which the command keeps.
-	return text, notice.Advise(m.Rebuild(config.ColumnTypesKey, admin.OtherTypes+strings.Join(entries, ",")), effect, keepType)
+	return text, notice.Advise(m.Rebuild(smt.TypesKey, admin.OtherTypes+strings.Join(entries, ",")), effect, keepType)
 }
 
 // membersWithOtherTypes describes the members of a column that do not have their type of silver.columns.types.

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/admin"
@@ -238,7 +239,7 @@ func (wt *Watcher) describeNumbers(f mergestate.Finding) (text, repair string) {
 	}
 	return fmt.Sprintf("%s has numbers in quotes, which are stored as text, so queries sort 9 after 120. If they are amounts and not codes, "+
 			"the suggested fix stores them as numbers.", f.Subject),
-		wt.table.Rebuild(config.ColumnTypesKey, admin.OtherTypes+strings.Join(entries, ","))
+		wt.table.Rebuild(smt.TypesKey, admin.OtherTypes+strings.Join(entries, ","))
 }
 
 // hasOnlyEmpties reports whether the rescued values of a finding stand for missing numbers, and not for a new type in the source's schema.
@@ -260,5 +261,5 @@ func (wt *Watcher) numbersFix() string {
 		}
 	}
 
-	return m.Rebuild(config.ColumnTypesKey, admin.OtherTypes+strings.Join(entries, ","))
+	return m.Rebuild(smt.TypesKey, admin.OtherTypes+strings.Join(entries, ","))
 }

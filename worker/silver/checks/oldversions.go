@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
@@ -138,7 +139,7 @@ func (wt *Watcher) describeOldVersions(f mergestate.Finding) (text, repair strin
 	m := wt.table
 	listed := slices.Concat(m.Lists().Masked, m.Lists().Excluded)
 	listed = slices.Concat(listed, evolve.Parents(listed), evolve.Parents(m.Lists().Included))
-	renames := m.Config.Raw[config.ColumnRenamesKey] != "" // a setting may hide a column by another name
+	renames := m.Config.Raw[smt.RenamesKey] != "" // a setting may hide a column by another name
 	columns := slices.DeleteFunc(slices.Clone(f.Values), func(name string) bool {
 		stillHidden := coverOf(m, name) != nil || unlisted(m, name) || m.Columns.Calls(listed, name, nil) || (renames && len(listed) > 0)
 		return !stillHidden || name == lakeformat.ColKeyHash

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/lakejson"
 	"sluice.io/sluice/internal/lake/objstore"
@@ -359,7 +360,7 @@ func (wt *Watcher) countEqualValues(ctx context.Context, found []past, b *beginn
 
 // joins reports whether the configuration names the table's past.
 func (wt *Watcher) joins(b *beginning) bool {
-	return slices.ContainsFunc(splitList(wt.table.Config.Raw[config.TableRenamesKey]), func(pair string) bool {
+	return slices.ContainsFunc(splitList(wt.table.Config.Raw[smt.TableRenamesKey]), func(pair string) bool {
 		return strings.HasSuffix(pair, ":"+b.Source)
 	})
 }
@@ -514,7 +515,7 @@ func (wt *Watcher) describeTableRenamed(f mergestate.Finding) (text, repair stri
 	}
 
 	old := m.Config.For(olds[0])
-	pairs := append(splitList(old.Raw[config.TableRenamesKey]), source+":"+b.Source)
+	pairs := append(splitList(old.Raw[smt.TableRenamesKey]), source+":"+b.Source)
 	for _, name := range olds {
 		if name != topic && name != source && !slices.ContainsFunc(pairs, func(p string) bool { return strings.HasPrefix(p, name+":") }) {
 			pairs = append(pairs, name+":"+topic)
@@ -532,7 +533,7 @@ func (wt *Watcher) describeTableRenamed(f mergestate.Finding) (text, repair stri
 		}
 	}
 
-	settings[config.TableRenamesKey] = strings.Join(pairs, ",")
+	settings[smt.TableRenamesKey] = strings.Join(pairs, ",")
 	if old.SilverPath != m.Config.SilverPath {
 		settings["silver.path"] = m.Config.SilverPath
 	}

@@ -316,7 +316,7 @@ func (wt *Watcher) describeRescued(f mergestate.Finding) (text, repair string) {
 
 	isOnlyCopy := advice.IsOnlyCopy(m.Current()) || (m.Config.Appends() && m.Config.BronzeRetention > 0)
 	if configured, _ := wt.configuredType(k); configured.Text != "" && isOnlyCopy {
-		hints = append(hints, "That does not restore the values which "+config.ColumnTypesKey+" has converted. If you have recently set it by "+
+		hints = append(hints, "That does not restore the values which "+smt.TypesKey+" has converted. If you have recently set it by "+
 			"mistake, run `"+wt.rebuild()+" --undo` instead.")
 	}
 
@@ -331,7 +331,7 @@ func (wt *Watcher) describeRescued(f mergestate.Finding) (text, repair string) {
 			hints = append(hints, "It also covers the other columns whose types the source has changed.")
 		}
 		if len(wt.suggestedRenames()) > 0 {
-			hints = append(hints, "It also combines the columns that seem to have been renamed: remove "+config.ColumnRenamesKey+
+			hints = append(hints, "It also combines the columns that seem to have been renamed: remove "+smt.RenamesKey+
 				" if they were not.")
 		}
 	}
@@ -352,7 +352,7 @@ func effectOfText(kind schema.Kind) string {
 
 // rebuildAs returns the command that rebuilds the table with another type for a column. It keeps the other declared types.
 func (wt *Watcher) rebuildAs(column, typ string) string {
-	return wt.table.Rebuild(config.ColumnTypesKey, admin.OtherTypes+column+":"+typ)
+	return wt.table.Rebuild(smt.TypesKey, admin.OtherTypes+column+":"+typ)
 }
 
 // holdingType returns a type that holds the old and the rescued values of a column, or "" if another type would not help.
@@ -414,7 +414,7 @@ func withoutTable(m *known.Table, name string) string {
 // typeNotices returns the notice about existing columns that do not have their type of silver.columns.types, if there are any.
 func (wt *Watcher) typeNotices() []notice.Notice {
 	m := wt.table
-	if m.Delta == nil || m.Config.Raw[config.ColumnTypesKey] == "" {
+	if m.Delta == nil || m.Config.Raw[smt.TypesKey] == "" {
 		return nil
 	}
 
@@ -436,6 +436,6 @@ func (wt *Watcher) typeNotices() []notice.Notice {
 		Key:    notice.Key{Kind: kindType, Table: wt.path},
 		Repair: wt.rebuild(),
 		Text: fmt.Sprintf("The table was created before %s was set: %s. New values that do not fit go to %s until it is rebuilt.",
-			config.ColumnTypesKey, strings.Join(others, "; "), lakeformat.ColRescued),
+			smt.TypesKey, strings.Join(others, "; "), lakeformat.ColRescued),
 	}}
 }

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/checks/advice"
@@ -131,6 +131,6 @@ func (wt *Watcher) unionNotices() []notice.Notice {
 		Key: notice.Key{Kind: kindType, Table: wt.path, Subject: "unions"},
 		Text: fmt.Sprintf("Some events have a single type for %s and others a union, which has a field for each type, so a query finds "+
 			"only a part of the values. The suggested fix stores them all as unions.", strings.Join(paths, ", ")),
-		Repair: wt.table.Rebuild(config.ColumnTypesKey, admin.OtherTypes+strings.Join(entries, ",")),
+		Repair: wt.table.Rebuild(smt.TypesKey, admin.OtherTypes+strings.Join(entries, ",")),
 	}}
 }

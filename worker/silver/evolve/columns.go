@@ -246,7 +246,7 @@ func (c *Columns) Named(name string) int {
 			return i
 		}
 	}
-	return c.BySource(UnescapeName(name))
+	return c.BySource(lakeformat.UnescapeColumn(name))
 }
 
 // Sealed records that the table exists: from now on, Policy applies to new columns.

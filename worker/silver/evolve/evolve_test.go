@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 )
 
 func TestEscapedNamesRoundTrip(t *testing.T) {
@@ -41,7 +42,7 @@ func TestEscapedNamesRoundTrip(t *testing.T) {
 		if strings.ContainsAny(col, " ,;{}()\n\t=") || Reserved(col) {
 			t.Fatalf("%q is not a valid name", col)
 		}
-		if got := UnescapeName(col); got != name {
+		if got := lakeformat.UnescapeColumn(col); got != name {
 			t.Fatalf("%q → %q → %q", name, col, got)
 		}
 	})

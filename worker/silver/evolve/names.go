@@ -50,9 +50,6 @@ func IsOwn(f schema.Field) bool {
 // EscapeName returns the name of a source column in a Delta table without column mapping. UnescapeName is the inverse.
 func EscapeName(name string) string { return lakeformat.EscapeColumn(name, Reserved(name)) }
 
-// UnescapeName returns the source's name of a column.
-func UnescapeName(col string) string { return lakeformat.UnescapeColumn(col) }
-
 // strictName is the result of EscapeName in releases before 0.9.
 func strictName(source string) string {
 	return lakeformat.EscapeColumnStrictly(source, Reserved(source))

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/table/progress"
 )
 
@@ -46,7 +47,7 @@ func (e *events) openAs(role silver.Role, writer string) *silver.Merger {
 		Config:    e.config(),
 		Role:      role,
 		Writer:    writer,
-		Upkeep:    silver.Upkeep{Manual: role != silver.SoleWriter},
+		Upkeep:    compact.Options{Manual: role != silver.SoleWriter},
 		Now:       func() time.Time { return e.now },
 	})
 

@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/worker/gold"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/compact"
 )
 
 const silverPath = "silver/t"
@@ -98,7 +99,7 @@ func (p *pipeline) open(path string) {
 		Path:      path,
 		Connector: "c",
 		Config:    p.config(),
-		Upkeep:    silver.Upkeep{SmallFiles: 6, DeadShare: 100},
+		Upkeep:    compact.Options{SmallFiles: 6, DeadShare: 100},
 	}) // files keep their vectors until they are empty, or small ones are joined
 
 	p.must(err)

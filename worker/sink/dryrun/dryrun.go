@@ -26,6 +26,8 @@ import (
 	"sluice.io/sluice/worker/privacy/keycopy"
 	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/merge/draft"
+	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/sink"
 	"sluice.io/sluice/worker/source/pipe"
 )
@@ -275,10 +277,10 @@ func (r *rehearsal) merge(ctx context.Context, record *connectors.Record, change
 
 		rowsBefore := table.rows()
 		merged, err := table.merge(ctx, byTable[path])
-		if conflict, ok := errors.AsType[*silver.Conflict](err); ok {
+		if conflict, ok := errors.AsType[*gather.Conflict](err); ok {
 			return Verdict{ForecastOutcome: blockedBy(conflict)}, nil
 		}
-		if errors.Is(err, silver.ErrPartition) {
+		if errors.Is(err, draft.ErrPartition) {
 			return Verdict{ForecastOutcome: blocked("silver.partition.by does not fit their columns"), Changes: changes}, nil
 		}
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/notice/phrase"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/merge/gather"
 )
 
 var (
@@ -32,7 +33,7 @@ func blocked(why string) apitypes.ForecastOutcome {
 }
 
 // blockedBy returns the outcome for a table that has stopped. The conflict's own text has commands for a sink that exists.
-func blockedBy(conflict *silver.Conflict) apitypes.ForecastOutcome {
+func blockedBy(conflict *gather.Conflict) apitypes.ForecastOutcome {
 	if conflict.IsHeld {
 		return blocked("the table needs a column awaiting review, such as its key (mask it, or list it in columns.approved as TOPIC.COLUMN)")
 	}

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/mergestate"
@@ -37,7 +38,7 @@ type Table struct {
 	// removed is the number of rows by which merges have shrunk the table.
 	removed int64
 	// conflict is set once the table waits for an operator. It takes no further records then.
-	conflict *silver.Conflict
+	conflict *gather.Conflict
 }
 
 // table returns the table at a path, and opens it if necessary.
@@ -94,7 +95,7 @@ func (r *rehearsal) openMerger(ctx context.Context, table *Table, findings merge
 		Connector:   cfg.Name,
 		Config:      cfg,
 		Spares:      r.spares,
-		Upkeep:      silver.Upkeep{Manual: true},
+		Upkeep:      compact.Options{Manual: true},
 		DeadLetters: table.keepLetters,
 	})
 	if err != nil {
@@ -139,7 +140,7 @@ func (t *Table) merge(ctx context.Context, changes []connectors.Change) (silver.
 		result, err = t.merger.Merge(ctx, batches)
 	}
 
-	t.conflict, _ = errors.AsType[*silver.Conflict](err)
+	t.conflict, _ = errors.AsType[*gather.Conflict](err)
 	rowsBefore := t.rows()
 	t.Snapshot = t.merger.Snap
 	t.removed += max(rowsBefore-t.rows(), 0)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/internal/apitypes"
-	"sluice.io/sluice/worker/class"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/sink/rebuild/deferral"
 	"sluice.io/sluice/worker/sink/sinktask"
 	"sluice.io/sluice/worker/tableio"
@@ -16,7 +16,7 @@ import (
 
 // watchDeferred returns deferral.ErrOutdated when such a table has been replaced, or nil when ctx ends.
 func watchDeferred(ctx context.Context, env *sinktask.TaskRun, group *sinktask.AppenderGroup) error {
-	for len(group.Deferred) > 0 && class.Sleep(ctx, recheckInterval(group.Lake)) {
+	for len(group.Deferred) > 0 && delay.Sleep(ctx, recheckInterval(group.Lake)) {
 		err := group.Deferred.CheckNewest(ctx)
 		if errors.Is(err, deferral.ErrOutdated) {
 			return err

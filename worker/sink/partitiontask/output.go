@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/sink/sinktask"
@@ -109,7 +110,7 @@ func waitWhile(ctx context.Context, pumps []*pump, whyWait func() (string, error
 				p.searched.Store(true)
 				p.env.Watchdog.Hold(strconv.Itoa(int(p.partition)), time.Now())
 			}
-			if !class.Sleep(ctx, waitTick) {
+			if !delay.Sleep(ctx, waitTick) {
 				return waited, ctx.Err()
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/class"
 )
@@ -71,7 +72,7 @@ func (p *pump) storeShortened(ctx context.Context, base int64) {
 		if err == nil {
 			err = bronze.SetShortened(ctx, table, p.topic.Name, base, true)
 		}
-		if err == nil || errors.Is(err, delta.ErrNotTable) || !class.Sleep(ctx, storeShortenedPause) {
+		if err == nil || errors.Is(err, delta.ErrNotTable) || !delay.Sleep(ctx, storeShortenedPause) {
 			return
 		}
 		p.env.Log.Warn("cannot store that the topic may have been recreated; trying again", "error", err)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
@@ -86,7 +87,7 @@ func (s *Sink) planRebuild(ctx context.Context, n class.Node, table *delta.Snaps
 		if ok {
 			named[name] = &value
 		}
-		if ok && key == config.TableRenamesKey {
+		if ok && key == smt.TableRenamesKey {
 			p.joining = append(p.joining, topic)
 		}
 	}
@@ -198,7 +199,7 @@ func (s *Sink) patchFor(p *plan, r apitypes.RebuildRequest) (apitypes.ConfigPatc
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		value, targets := settings[name], topics
 		topic, key, overrides := config.SplitOverride(name)
-		_, joins := settings[config.OverrideKey(topic, config.TableRenamesKey)] // the topic is about to feed the table
+		_, joins := settings[config.OverrideKey(topic, smt.TableRenamesKey)] // the topic is about to feed the table
 		switch {
 		case overrides && !joins && !slices.Contains(topics, topic):
 			return nil, class.Invalidf("%s is for the topic %s, which does not feed this table; leave out topic.override.%s.", name, topic, topic)
@@ -229,7 +230,7 @@ func (s *Sink) patchFor(p *plan, r apitypes.RebuildRequest) (apitypes.ConfigPatc
 
 		for _, topic := range targets {
 			stored := value
-			if key == config.ColumnTypesKey {
+			if key == smt.TypesKey {
 				stored = expandTypes(s.For(topic), value)
 			}
 
@@ -251,7 +252,7 @@ func (p *plan) coversSiblings() bool {
 
 // oneTableAdvice returns a sentence and a space if the value of a topic's property can name one of its tables.
 func oneTableAdvice(key string) string {
-	if key != config.ColumnTypesKey {
+	if key != smt.TypesKey {
 		return ""
 	}
 	return "In the topic's property, an entry of the form TABLE/COLUMN:TYPE applies to one table only. "
@@ -262,7 +263,7 @@ func oneTableAdvice(key string) string {
 func (s *Sink) extendToPeers(ctx context.Context, p *plan) error {
 	for queue := slices.Sorted(maps.Keys(p.patch)); len(queue) > 0; queue = queue[1:] {
 		topic, key, isOverride := config.SplitOverride(queue[0])
-		shapesTable := strings.HasPrefix(key, "silver.") && key != "silver.path" && key != config.TableRenamesKey
+		shapesTable := strings.HasPrefix(key, "silver.") && key != "silver.path" && key != smt.TableRenamesKey
 		if !isOverride || !shapesTable || !layout.Of(s.Sink, topic).HasManyTables() {
 			continue
 		}

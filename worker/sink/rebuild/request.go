@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver/checks/advice"
 	"sluice.io/sluice/worker/silver/lifecycle"
@@ -143,9 +145,9 @@ func (s *Sink) awaitJoin(ctx context.Context, n class.Node, p *plan) error {
 		if len(missing) == 0 {
 			return nil
 		}
-		if !class.Sleep(ctx, 100*time.Millisecond) {
+		if !delay.Sleep(ctx, 100*time.Millisecond) {
 			return class.Invalidf("the settings are stored, but the topic %s does not feed the table, so its rows are missing: check that the "+
-				"topic exists in Kafka and that %s contains both its name and the new one, then repeat the command", missing[0], config.TableRenamesKey)
+				"topic exists in Kafka and that %s contains both its name and the new one, then repeat the command", missing[0], smt.TableRenamesKey)
 		}
 	}
 }

@@ -223,7 +223,7 @@ func (t *Task) Conflict(table *delta.Snapshot, used *config.Sink) lifecycle.Even
 	case now.Filter != "" && now.Filter != had.Filter:
 		return lifecycle.SettingsConflict{Setting: "silver.filter", Fact: "has not taken the filter of an unfinished rebuild"}
 	case now.Types != "" && now.Types != had.Types:
-		return lifecycle.SettingsConflict{Setting: config.ColumnTypesKey, Fact: "has not taken the types of an unfinished rebuild"}
+		return lifecycle.SettingsConflict{Setting: smt.TypesKey, Fact: "has not taken the types of an unfinished rebuild"}
 	case retention.MayDeleteMore(kept):
 		setting := config.RetentionKey
 		if retention.Ms == kept.Ms {

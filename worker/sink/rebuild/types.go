@@ -23,7 +23,7 @@ func expandTypes(cfg *config.Sink, value string) string {
 
 	requested = append(requested, smt.UnionEntries(value)...)
 	var entries []string
-	for _, t := range slices.Concat(cfg.ColumnTypes(), smt.UnionEntries(cfg.Raw[config.ColumnTypesKey])) {
+	for _, t := range slices.Concat(cfg.ColumnTypes(), smt.UnionEntries(cfg.Raw[smt.TypesKey])) {
 		isRequested := slices.ContainsFunc(requested, func(r smt.ColumnType) bool { return strings.EqualFold(r.Column, t.Column) })
 		if !isRequested {
 			entries = append(entries, t.Text)

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/packed"
@@ -96,7 +96,7 @@ func (b *buffer) Add(changes []connectors.Change) (reason string, err error) {
 		case c.Source == nil:
 			return "silver.path is " + b.writer.opts.Config.SilverPath + ", but the event contains no table name", nil
 		case b.partOf(c) == nil:
-			return TooManyTables(b.writer.opts.Config.Raw[config.TableFieldKey]), nil
+			return TooManyTables(b.writer.opts.Config.Raw[smt.TableFieldKey]), nil
 		}
 	}
 
@@ -187,7 +187,7 @@ func (b *buffer) partOf(c *connectors.Change) *part {
 
 	cfg := b.writer.opts.Config
 	path := layout.Of(cfg, b.writer.opts.Topic).TableOf(c)
-	if cfg.Raw[config.TableFieldKey] != "" && !b.writer.limit.admits(path) {
+	if cfg.Raw[smt.TableFieldKey] != "" && !b.writer.limit.admits(path) {
 		return nil
 	}
 

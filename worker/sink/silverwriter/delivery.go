@@ -284,7 +284,7 @@ func (w *Writer) tryMerge(ctx context.Context, l *load) (result silver.Result, e
 // identify returns the batch that records in a table which topic its offsets belong to. It fails if they belong to another topic of the
 // same name. For example, a table has reached offset 500 when its topic is recreated. It would mistake the first 500 new records for those
 // that it has. The offsets table cannot detect that if it was created after the new topic.
-func (w *Writer) identify(t *table, l *load) ([]silver.Batch, error) {
+func (w *Writer) identify(t *silverTable, l *load) ([]silver.Batch, error) {
 	topic := w.opts.Topic
 	if w.opts.TopicID == "" {
 		return nil, nil
@@ -302,7 +302,7 @@ func (w *Writer) identify(t *table, l *load) ([]silver.Batch, error) {
 //
 // Their commit moves no offset, so it moves a counter instead. Without that, two owners could both find a record missing and add it (D2).
 // If another node has moved the counter, the merge takes the batches for merged, and is repeated with the next value.
-func (w *Writer) mergeLate(ctx context.Context, t *table, batches []silver.Batch) error {
+func (w *Writer) mergeLate(ctx context.Context, t *silverTable, batches []silver.Batch) error {
 	feed := progress.RefetchedFeed(w.opts.Topic)
 	for len(batches) > 0 {
 		for i := range batches {
@@ -325,7 +325,7 @@ func (w *Writer) mergeLate(ctx context.Context, t *table, batches []silver.Batch
 }
 
 // publishLayout lets the pumps use the columns that a merge has left, and reports whether the table exists.
-func (w *Writer) publishLayout(ctx context.Context, path string, t *table) (exists bool, err error) {
+func (w *Writer) publishLayout(ctx context.Context, path string, t *silverTable) (exists bool, err error) {
 	if layout := t.Layout(w.opts.Topic); layout != nil {
 		w.layouts.Store(path, layout)
 		return true, nil

@@ -23,6 +23,7 @@ import (
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+	"sluice.io/sluice/worker/silver/merge/draft"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -213,8 +214,8 @@ func TestOnlyIdleTablesAreClosed(t *testing.T) {
 
 func TestWhichErrorsNeedAnOperator(t *testing.T) {
 	for cause, needsOperator := range map[error]bool{
-		silver.ErrPartition: true,
-		silver.ErrConfig:    true,
+		draft.ErrPartition: true,
+		silver.ErrConfig:   true,
 		errors.Join(silver.ErrFenced, delta.ErrProgress): false,
 		objstore.ErrUnknownOutcome:                       false,
 	} {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync"
 
-	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 )
 
 // MaxFieldTables limits the tables that format.append.table.field creates, since a field with an ID would create one for each event (D9).
@@ -13,7 +13,7 @@ const MaxFieldTables = 1000
 // TooManyTables returns the reason of the dead letter for an event whose field names a table beyond MaxFieldTables.
 func TooManyTables(field string) string {
 	return fmt.Sprintf("the field %s has more than %d values, each of which would be a table: set %s to a field with fewer values",
-		field, MaxFieldTables, config.TableFieldKey)
+		field, MaxFieldTables, smt.TableFieldKey)
 }
 
 // tableLimit applies MaxFieldTables to the pumps of one node. Nodes do not see each other's new tables, so each may fill the limit once.

@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -18,7 +19,7 @@ func TestAFieldCreatesALimitedNumberOfTables(t *testing.T) {
 		existing = append(existing, fmt.Sprint("silver/t", i))
 	}
 
-	cfg := &config.Sink{SilverPath: "silver/${table}", Raw: map[string]string{config.TableFieldKey: "kind"}}
+	cfg := &config.Sink{SilverPath: "silver/${table}", Raw: map[string]string{smt.TableFieldKey: "kind"}}
 	b := New(Options{Config: cfg, Topic: "events", Existing: func() []string { return existing }}).NewBuffer(0, false).(*buffer)
 	for _, c := range []struct {
 		table      string

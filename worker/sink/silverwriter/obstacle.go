@@ -9,6 +9,7 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/sink/rebuild/deferral"
 )
 
@@ -17,7 +18,7 @@ type obstacle struct {
 	path   string
 	reason string
 	// conflict is set if the records are the cause. The wait then lasts until the table has other metadata, or the sink other settings.
-	conflict  *silver.Conflict
+	conflict  *gather.Conflict
 	metadata  *delta.Metadata // nil if there was no table
 	table     *delta.Table    // nil until it is examined
 	checkedAt time.Time
@@ -27,7 +28,7 @@ type obstacle struct {
 func (w *Writer) noteObstacle(path string, err error) bool {
 	// A Conflict is a change in the records that the table cannot follow, and a Misfit is a setting that the table contradicts. ErrOutdated
 	// means that a rebuild has replaced a table for which this Writer still uses the former properties.
-	conflict, isConflict := errors.AsType[*silver.Conflict](err)
+	conflict, isConflict := errors.AsType[*gather.Conflict](err)
 	_, isMisfit := errors.AsType[*silver.Misfit](err)
 	if !isConflict && !isMisfit && !errors.Is(err, silver.ErrRebuilding) && !errors.Is(err, deferral.ErrOutdated) {
 		return false

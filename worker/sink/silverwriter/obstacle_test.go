@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/sink/rebuild/deferral"
 )
 
@@ -58,9 +59,9 @@ func TestRecordsWaitUntilTheLastObstacleHasEnded(t *testing.T) {
 
 func TestAConflictLastsUntilItsTableHasOtherMetadata(t *testing.T) {
 	for _, causes := range [][]error{
-		{&silver.Conflict{}},
-		{&silver.Conflict{}, silver.ErrRebuilding},
-		{silver.ErrRebuilding, &silver.Conflict{}},
+		{&gather.Conflict{}},
+		{&gather.Conflict{}, silver.ErrRebuilding},
+		{silver.ErrRebuilding, &gather.Conflict{}},
 	} {
 		other := newNode(t, mem.New("lake"), "")
 		other.write(firstChunk...)
@@ -94,7 +95,7 @@ func TestAWriterWithFormerPropertiesRefusesAReplacedTable(t *testing.T) {
 
 func TestAConflictBeforeTheFirstRowLastsUntilThereIsATable(t *testing.T) {
 	n := newNode(t, mem.New("lake"), "")
-	n.noteObstacle(onlyTable, &silver.Conflict{})
+	n.noteObstacle(onlyTable, &gather.Conflict{})
 	n.wantObstacle(0, "its notice has the fix")
 
 	newNode(t, n.lake, "").write(firstChunk...)

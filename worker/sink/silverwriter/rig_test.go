@@ -25,6 +25,8 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/compact"
+	"sluice.io/sluice/worker/silver/merge/gather"
 )
 
 const (
@@ -89,7 +91,7 @@ func newNode(t *testing.T, lake objstore.Bucket, settings string) *node {
 		Mark:      func(path string) string { return "mark:" + path },
 		Existing:  func() []string { return nil },
 		Merged:    n.noteMerge,
-		Blocked:   func(path string, _ *silver.Conflict) { n.reports = append(n.reports, "blocked "+path) },
+		Blocked:   func(path string, _ *gather.Conflict) { n.reports = append(n.reports, "blocked "+path) },
 		Unblocked: func(path string) { n.reports = append(n.reports, "unblocked "+path) },
 	})
 
@@ -111,7 +113,7 @@ func (n *node) openMerger(ctx context.Context, path string) (*silver.Merger, err
 		Config:    n.opts.Config.At(path),
 		Role:      silver.Contributor,
 		Writer:    fmt.Sprintf("%p", n),
-		Upkeep:    silver.Upkeep{Manual: true},
+		Upkeep:    compact.Options{Manual: true},
 	})
 }
 

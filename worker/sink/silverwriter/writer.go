@@ -21,6 +21,9 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+	"sluice.io/sluice/worker/silver/merge/draft"
+	"sluice.io/sluice/worker/silver/merge/gather"
+	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/sink/rebuild/deferral"
 	"sluice.io/sluice/worker/tableio"
 )
@@ -46,7 +49,7 @@ type Options struct {
 	Creating func(ctx context.Context, path string) error
 	// Merged is called after each merge, Blocked whenever a conflict keeps a table from taking rows, and Unblocked when that has ended.
 	Merged    func(ctx context.Context, merge Merge)
-	Blocked   func(path string, conflict *silver.Conflict)
+	Blocked   func(path string, conflict *gather.Conflict)
 	Unblocked func(path string)
 	// Refused is called when the records of a chunk must be read again. It may be nil.
 	Refused func()
@@ -77,15 +80,15 @@ type Writer struct {
 	mu chan struct{}
 	// tablesMu also guards tables while a delivery merges several at a time. Each table is used by only one of these merges.
 	tablesMu sync.Mutex
-	tables   map[string]*table
+	tables   map[string]*silverTable
 	// obstacle is nil unless a table cannot take rows.
 	obstacle *obstacle
 	// turn counts the commits.
 	turn int64
 }
 
-// table is a silver table that the Writer has open.
-type table struct {
+// silverTable is a silver table that the Writer has open.
+type silverTable struct {
 	*silver.Merger
 	// snapshot is its newest known version, or nil if it does not exist. isFresh means that no commit has been tried since it was read.
 	snapshot *delta.Snapshot
@@ -103,7 +106,7 @@ func New(opts Options) *Writer {
 		only:   opts.Config.LeadingTable(opts.Topic),
 		limit:  tableLimit{existing: opts.Existing},
 		mu:     make(chan struct{}, 1),
-		tables: map[string]*table{},
+		tables: map[string]*silverTable{},
 	}
 }
 
@@ -141,7 +144,7 @@ func (w *Writer) close(path string) {
 }
 
 // opened returns a table if it is open, or nil.
-func (w *Writer) opened(path string) *table {
+func (w *Writer) opened(path string) *silverTable {
 	w.tablesMu.Lock()
 	defer w.tablesMu.Unlock()
 	return w.tables[path]
@@ -198,7 +201,7 @@ func (w *Writer) offsetsWithoutMerger(ctx context.Context) (map[int32]int64, err
 }
 
 // read returns a table at its newest version, and publishes the layout of that. The caller holds w.mu.
-func (w *Writer) read(ctx context.Context, path string) (*table, error) {
+func (w *Writer) read(ctx context.Context, path string) (*silverTable, error) {
 	t, err := w.refresh(ctx, path)
 	if isOvertaken(err) {
 		t, err = w.refresh(ctx, path)
@@ -207,14 +210,14 @@ func (w *Writer) read(ctx context.Context, path string) (*table, error) {
 }
 
 // refresh is one attempt of read. After an error the table is closed.
-func (w *Writer) refresh(ctx context.Context, path string) (*table, error) {
+func (w *Writer) refresh(ctx context.Context, path string) (*silverTable, error) {
 	t := w.opened(path)
 	if t == nil {
 		merger, err := w.opts.Open(ctx, path)
 		if err != nil {
 			return nil, err
 		}
-		t = &table{Merger: merger}
+		t = &silverTable{Merger: merger}
 
 		w.tablesMu.Lock()
 		w.tables[path] = t
@@ -246,14 +249,14 @@ func (w *Writer) layout(path string) *silver.Layout {
 // isOvertaken reports whether an error only means that somebody else has created, replaced, set back or taken over the table. What the
 // Merger knows is then out of date, but a new one may succeed.
 func isOvertaken(err error) bool {
-	causes := []error{silver.ErrFenced, silver.ErrReplaced, silver.ErrSetBack, delta.ErrReplaced, delta.ErrTableExists}
+	causes := []error{silver.ErrFenced, table.ErrReplaced, silver.ErrSetBack, delta.ErrReplaced, delta.ErrTableExists}
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 // classify marks the errors of a merge that need an operator.
 func classify(err error, cfg *config.Sink) error {
 	switch {
-	case errors.Is(err, silver.ErrPartition):
+	case errors.Is(err, draft.ErrPartition):
 		property := cfg.WrittenKey("silver.partition.by")
 		return tableio.Permanent(fmt.Errorf("%w; change %s, or give the connector another silver.path", err, property))
 	case errors.Is(err, silver.ErrConfig):

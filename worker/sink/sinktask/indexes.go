@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/index/indexcache"
 )
 
 const (
@@ -37,7 +37,7 @@ type IndexKey struct {
 
 // KeptIndex is the place of an index. Its fields are guarded by indexes.mu.
 type KeptIndex struct {
-	*silver.Kept
+	*indexcache.Index
 	key IndexKey
 	// busy is closed when the background job that uses Kept has ended; nil: there is none. moves counts the job's progress.
 	busy      chan struct{}
@@ -68,7 +68,7 @@ func (xs *indexes) Take(ctx context.Context, k IndexKey, run bool, moved func())
 		xs.mu.Lock()
 		x := xs.m[k]
 		if x == nil || (x.run && run) { // a run that was left behind keeps what it has
-			x = &KeptIndex{Kept: &silver.Kept{}, key: k}
+			x = &KeptIndex{Index: &indexcache.Index{}, key: k}
 			xs.m[k] = x
 		}
 

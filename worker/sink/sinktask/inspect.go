@@ -5,7 +5,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/index/indexcache"
 )
 
 // These methods show what a Runner has in memory. The tests of package worker use them, since they need a whole runtime.
@@ -51,10 +51,10 @@ func (r *Runner) CountHot(match func(*connectors.Change) bool) (n int) {
 func (r *Runner) IndexIsBusy(id cluster.TaskID) bool { return r.Indexes.isBusy(id) }
 
 // BorrowIndex takes the key index of a table as a background job does, until giveBack is called. It returns nil if a run has the index.
-func (r *Runner) BorrowIndex(ctx context.Context, id cluster.TaskID, lake, path string) (_ *silver.Kept, giveBack func(), _ error) {
+func (r *Runner) BorrowIndex(ctx context.Context, id cluster.TaskID, lake, path string) (_ *indexcache.Index, giveBack func(), _ error) {
 	x, err := r.Indexes.Take(ctx, IndexKey{id, lake, path}, false, func() {})
 	if x == nil {
 		return nil, nil, err
 	}
-	return x.Kept, func() { r.Indexes.Give(x) }, nil
+	return x.Index, func() { r.Indexes.Give(x) }, nil
 }

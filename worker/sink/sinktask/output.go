@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/sink/checks/upstreamcheck"
 	"sluice.io/sluice/worker/sink/rebuild/deferral"
 	"sluice.io/sluice/worker/sink/silverwriter"
@@ -157,7 +158,7 @@ func (o *output) merged(ctx context.Context, merge silverwriter.Merge) {
 
 // blocked raises the notice that a table cannot take the next records. It borrows the state machine of table tasks to get the same notice,
 // and stores no state.
-func (o *output) blocked(path string, conflict *silver.Conflict) {
+func (o *output) blocked(path string, conflict *gather.Conflict) {
 	event := lifecycle.MigrationConflict{Text: conflict.Text, Repair: conflict.Repair}
 	state, _ := lifecycle.Next(lifecycle.State{Phase: lifecycle.Live}, event, lifecycle.Supervised)
 	state.Report(o.env.Notices, lifecycle.Table{Lake: o.lake.URL(), Path: path, Connector: o.cfg.Name}, lifecycle.Supervised)

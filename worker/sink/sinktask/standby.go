@@ -310,7 +310,7 @@ func (w *warmer) step(ctx context.Context, o *standbyOrder) error {
 			}
 		}
 
-		err = guard.Do(func() error { return silver.Warm(ctx, opts, x.Kept) })
+		err = guard.Do(func() error { return silver.Warm(ctx, opts, x.Index) })
 		w.rt.Indexes.Give(x)
 		if err != nil {
 			return err

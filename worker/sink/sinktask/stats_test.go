@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/packed"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/sink/silverwriter"
 	"sluice.io/sluice/worker/tableio"
 )
@@ -170,7 +171,7 @@ func TestFreshnessWithoutBronzeCountsEachRowThatHasATimestamp(t *testing.T) {
 func TestAConflictWithoutBronzeHasTheNoticeOfABlockedTable(t *testing.T) {
 	var board notice.List
 	o := output{env: &TaskRun{Notices: &board}, cfg: &config.Sink{Name: "c"}, lake: mem.New("lake")}
-	o.blocked("s", &silver.Conflict{Text: "the cause", Repair: "the fix"})
+	o.blocked("s", &gather.Conflict{Text: "the cause", Repair: "the fix"})
 
 	n := board.All()[0]
 	expect.Equal(t, n.Key, apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, "s"))

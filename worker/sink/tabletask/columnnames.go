@@ -378,7 +378,7 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 		tables = nil
 	}
 
-	if x.Setting == config.TableFieldKey {
+	if x.Setting == smt.TableFieldKey {
 		text = fmt.Sprintf("%s refers to the field %q, which no event has had so far, so it has chosen no table.", x.name, x.Column)
 		advice = "Correct the name. The new tables then get the earlier events too, and the existing ones keep their rows."
 		tables = nil
@@ -390,7 +390,7 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 		advice = "Correct the name, then rebuild the table to split the earlier records too."
 	}
 
-	choosesTable := strings.HasSuffix(x.Setting, ".route-field") || x.Setting == config.TableFieldKey
+	choosesTable := strings.HasSuffix(x.Setting, ".route-field") || x.Setting == smt.TableFieldKey
 	switch {
 	case choosesTable && n.run.isShared():
 		advice = "Correct the name. To give the tables the earlier records too, then move the offsets back with `sluice connector offsets set`."

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/sys/testhook"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/index/indexcache"
 	"sluice.io/sluice/worker/silver/lifecycle"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/sink/sinktask"
@@ -86,7 +87,7 @@ func (table *silverTable) open(ctx context.Context) error {
 		known:      map[string]knownRecords{},
 	}
 
-	resumed, err := table.resumeMerger(ctx, index.Kept, m)
+	resumed, err := table.resumeMerger(ctx, index.Index, m)
 	if err != nil {
 		m.release()
 		return table.handleMisfit(ctx, err) // a table that contradicts the settings is blocked, which is not an error
@@ -121,7 +122,7 @@ func (table *silverTable) open(ctx context.Context) error {
 }
 
 // resumeMerger opens the silver.Merger, with the key index that the node has kept.
-func (table *silverTable) resumeMerger(ctx context.Context, kept *silver.Kept, m *merger) (*silver.Merger, error) {
+func (table *silverTable) resumeMerger(ctx context.Context, kept *indexcache.Index, m *merger) (*silver.Merger, error) {
 	run := table.run
 	kept.Progress = func(float64) { run.env.Watchdog.Moved() }
 	if table.state.Replacing() { // the index is that of the old table

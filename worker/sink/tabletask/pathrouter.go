@@ -16,7 +16,9 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/checks"
 	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/sink/sinktask"
@@ -101,7 +103,7 @@ func (r *pathRouter) start(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		table.openWhenCaughtUp = slices.Contains(gone, path) || silver.Hides(table.cfg) || table.cfg.SilverRetention > 0 || table.mayMisfit(ctx)
+		table.openWhenCaughtUp = slices.Contains(gone, path) || checks.Hides(table.cfg) || table.cfg.SilverRetention > 0 || table.mayMisfit(ctx)
 		table.openWhenCaughtUp = table.openWhenCaughtUp || slices.ContainsFunc(feeds[path], r.hadOtherFilter) || r.mayAuditWait(table)
 		if table.openWhenCaughtUp {
 			continue
@@ -534,7 +536,7 @@ func (r *pathRouter) whenIdle(ctx context.Context, quiet []*silverTable) error {
 // confirmEvery is how often a task checks that the tables which it has not opened are still there. Open ones do that themselves.
 const confirmEvery = time.Minute
 
-// confirm returns silver.ErrReplaced if such a table is gone. The next run builds it again.
+// confirm returns table.ErrReplaced if such a table is gone. The next run builds it again.
 func (r *pathRouter) confirm(ctx context.Context, tables []*silverTable) error {
 	if time.Since(r.confirmedAt) < confirmEvery {
 		return nil
@@ -550,7 +552,7 @@ func (r *pathRouter) confirm(ctx context.Context, tables []*silverTable) error {
 
 	gone, err := r.missing(ctx, closed)
 	if len(gone) > 0 {
-		return fmt.Errorf("%w: there is no longer a table at %s", silver.ErrReplaced, gone[0])
+		return fmt.Errorf("%w: there is no longer a table at %s", table.ErrReplaced, gone[0])
 	}
 	return err
 }

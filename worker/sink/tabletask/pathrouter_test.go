@@ -7,6 +7,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/notice"
@@ -169,7 +170,7 @@ func TestAChangeWithoutATableIsADeadLetter(t *testing.T) {
 		wantApplyLetter(t, lost[0], reason)
 	}
 
-	limit := runOfTwoTopics("silver.path", "s/${table}", config.TableFieldKey, "kind").tableLimit()
+	limit := runOfTwoTopics("silver.path", "s/${table}", smt.TableFieldKey, "kind").tableLimit()
 	wantApplyLetter(t, limit.letterFor(&connectors.Change{Record: record}), "the field kind has more than")
 }
 

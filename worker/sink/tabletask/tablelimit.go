@@ -2,7 +2,7 @@ package tabletask
 
 import (
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/worker/sink/silverwriter"
 )
 
@@ -19,7 +19,7 @@ type tableLimit struct {
 }
 
 func (run *tableRun) tableLimit() *tableLimit {
-	return &tableLimit{connector: run.cfg.Name, field: run.cfg.Raw[config.TableFieldKey], known: run.tables.all, added: map[string]bool{}}
+	return &tableLimit{connector: run.cfg.Name, field: run.cfg.Raw[smt.TableFieldKey], known: run.tables.all, added: map[string]bool{}}
 }
 
 // admits reports whether the table at a path exists or may be created.

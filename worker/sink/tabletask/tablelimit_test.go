@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/sink/silverwriter"
 )
@@ -29,7 +29,7 @@ func TestAFieldCreatesALimitedNumberOfTables(t *testing.T) {
 func TestTheLimitCountsTheTablesOfARunOnlyIfAFieldChoosesThem(t *testing.T) {
 	for field, want := range map[string]bool{"kind": false, "": true} {
 		run := runOfTwoTopics()
-		run.cfg.Raw[config.TableFieldKey] = field
+		run.cfg.Raw[smt.TableFieldKey] = field
 		run.tables.all = slices.Repeat([]*silverTable{{path: "old"}}, silverwriter.MaxFieldTables)
 
 		limit := run.tableLimit()

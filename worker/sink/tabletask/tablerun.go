@@ -14,12 +14,15 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/internal/text/redact"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/privacy/eventkeys"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/silver/merge/draft"
+	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/sink/rebuild"
 	"sluice.io/sluice/worker/sink/sinktask"
 	"sluice.io/sluice/worker/tableio"
@@ -212,7 +215,7 @@ func (run *tableRun) openAndMerge(ctx context.Context) error {
 	for ctx.Err() == nil {
 		run.explainWait()
 		run.reportProgress(sinktask.RestingPoll)
-		class.Sleep(ctx, sinktask.RestingPoll)
+		delay.Sleep(ctx, sinktask.RestingPoll)
 	}
 	return nil
 }
@@ -276,7 +279,7 @@ func (run *tableRun) mergeLoop(ctx context.Context) error {
 
 			run.releaseStepMemory(nil) // other tables may need it during the pause
 			run.reportFailure(run.classifyError(err))
-			class.Sleep(ctx, backoff)
+			delay.Sleep(ctx, backoff)
 			backoff = min(2*backoff, maxBackoff)
 			continue
 		}
@@ -360,7 +363,7 @@ func (run *tableRun) isRetriable(err error) bool {
 // needsRestart reports whether an error means that what the run knows of its tables is out of date, for example because another node has
 // committed to them (D2). The next run starts from what is in the lake.
 func needsRestart(err error) bool {
-	return errors.Is(err, silver.ErrFenced) || errors.Is(err, silver.ErrReplaced) || errors.Is(err, delta.ErrReplaced) ||
+	return errors.Is(err, silver.ErrFenced) || errors.Is(err, table.ErrReplaced) || errors.Is(err, delta.ErrReplaced) ||
 		errors.Is(err, errRestart) || errors.Is(err, tableio.ErrLost)
 }
 
@@ -380,7 +383,7 @@ func (run *tableRun) classifyError(err error) error {
 	case errors.Is(err, delta.ErrGap):
 		return fmt.Errorf("%w; if these are the remains of a table that was moved or deleted during a commit, stop the connector, drop them "+
 			"with `sluice table drop`, and resume it: the table is then created again", err)
-	case errors.Is(err, silver.ErrPartition):
+	case errors.Is(err, draft.ErrPartition):
 		property := run.cfg.WrittenKey("silver.partition.by")
 		return tableio.Permanent(fmt.Errorf("%w; change %s, or give the connector another silver.path", err, property))
 	case errors.Is(err, silver.ErrConfig):

@@ -15,6 +15,8 @@ import (
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/merge/draft"
+	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/sink/sinktest"
 	"sluice.io/sluice/worker/tableio"
 )
@@ -164,10 +166,10 @@ func TestWhatARunDoesAboutAnError(t *testing.T) {
 		errLake:                         {errLake.Error(), true, true},
 		errRestart:                      {restarts, true, false},
 		silver.ErrFenced:                {restarts, true, false},
-		silver.ErrReplaced:              {restarts, true, false},
+		table.ErrReplaced:               {restarts, true, false},
 		delta.ErrReplaced:               {restarts, true, false},
 		tableio.ErrLost:                 {restarts, true, false},
-		silver.ErrPartition:             {advice: "change silver.partition.by"},
+		draft.ErrPartition:              {advice: "change silver.partition.by"},
 		silver.ErrConfig:                {advice: silver.ErrConfig.Error()},
 		silver.ErrIndex:                 {advice: "restart the task to rebuild the index"},
 		&silver.SetBackError{Path: "s"}: {advice: "sluice table rebuild mem://lake/s --connector c"},

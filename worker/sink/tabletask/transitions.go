@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/progress"
 	"sluice.io/sluice/worker/sink/rebuild"
 	"sluice.io/sluice/worker/task/lease"
@@ -306,7 +307,7 @@ func eventOf(merging error) lifecycle.Event {
 	if migrated, ok := errors.AsType[*silver.MigratedError](merging); ok {
 		return lifecycle.SourceMigrated{Migration: migrated.Migration}
 	}
-	if conflict, ok := errors.AsType[*silver.Conflict](merging); ok {
+	if conflict, ok := errors.AsType[*gather.Conflict](merging); ok {
 		return lifecycle.MigrationConflict{Text: conflict.Text, Repair: conflict.Repair, IsHeld: conflict.IsHeld}
 	}
 	return nil

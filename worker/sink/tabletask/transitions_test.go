@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/sink/sinktask"
 	"sluice.io/sluice/worker/task/lease"
 )
@@ -175,7 +176,7 @@ func TestSomeErrorsOfAMergeBeginAnotherPhase(t *testing.T) {
 	})
 
 	simulateCase(t, "a conflict", "transactions.source=db", func(t *testing.T, r *rig) {
-		r.Must(failWith(r, &silver.Conflict{Text: "text", Repair: "fix", IsHeld: true}))
+		r.Must(failWith(r, &gather.Conflict{Text: "text", Repair: "fix", IsHeld: true}))
 		want := lifecycle.MigrationConflict{Text: "text", Repair: "fix", IsHeld: true}
 		expect.Equal[lifecycle.Blocker](t, r.run.tables.all[0].state.Blocker, want)
 		r.WantNotices("rebuild-needed:s/a")

@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/approval"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
@@ -110,7 +111,7 @@ func TestAChangeForOneTableTooManyIsADeadLetter(t *testing.T) {
 		batches = append(batches, silver.Batch{Pack: packsOfRow("t", strconv.Itoa(i), "k", int64(i))[0]})
 	}
 
-	parts, lost := newPathRouter(runOfTwoTopics("silver.path", "s/${table}", config.TableFieldKey, "kind")).split(batches)
+	parts, lost := newPathRouter(runOfTwoTopics("silver.path", "s/${table}", smt.TableFieldKey, "kind")).split(batches)
 	expect.Equal(t, len(parts), silverwriter.MaxFieldTables)
 	expect.Equal(t, len(lost), 2)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver"
 )
@@ -32,8 +33,8 @@ func viewsFeed(cfg *config.Sink) string {
 // since a table that begins to get some changes needs the earlier ones too.
 func routesFeed(cfg *config.Sink, topic string) string {
 	own := cfg.For(topic)
-	routes := own.Raw[config.TableRenamesKey] + own.Routes()
-	if own.Raw[config.TableFieldKey] != "" { // A filter may have kept a table from being created.
+	routes := own.Raw[smt.TableRenamesKey] + own.Routes()
+	if own.Raw[smt.TableFieldKey] != "" { // A filter may have kept a table from being created.
 		routes += own.SilverFilter
 	}
 

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/text/redact"
 	"sluice.io/sluice/worker/source"
 	"sluice.io/sluice/worker/source/reverify"
+	"sluice.io/sluice/worker/source/rowdiff"
 )
 
 // background is a run as its schedule of verifications sees it.
@@ -66,7 +67,7 @@ func (b background) Compare(ctx context.Context, t capture.TableStatus, sink *co
 
 	timeout := b.schedule.Config.Timeout
 	verdict, busy, err := b.loop.VerifyInBackground(ctx, t.Name, to, timeout)
-	if errors.Is(err, source.ErrReadTimeout) {
+	if errors.Is(err, rowdiff.ErrReadTimeout) {
 		return verdict, busy, fmt.Errorf("%w (%v): raise it, or run `sluice source verify` when the database is less busy",
 			reverify.ErrTooSlow, timeout)
 	}

@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/index/runs"
 )
 
 // Report is the output of fsck.
@@ -35,7 +36,7 @@ type Report struct {
 	snapshot *delta.Snapshot
 	inLog    []delta.LogFinding
 	inFiles  []rows.Finding
-	inIndex  []admin.IndexDamage
+	inIndex  []runs.Damage
 }
 
 // Problem is something that is wrong with a file.

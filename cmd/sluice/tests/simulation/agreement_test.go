@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/sink/sinktask"
 )
 
 // The checks in this file concern what the nodes of a cluster agree on.
@@ -124,7 +124,7 @@ func (c *simCluster) assignments(connector string) (tasks []assignment, err erro
 func (c *simCluster) owners() (map[string]assignment, error) {
 	runsOn := map[string][]string{}
 	for _, m := range c.enabled() {
-		var stats worker.Stats
+		var stats sinktask.Stats
 		if err := m.ask("/sluice/v1/stats", &stats); err != nil {
 			return nil, err
 		}

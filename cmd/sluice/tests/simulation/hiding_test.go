@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/capture"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/erase"
 )
 
 // hiding says by which settings values are hidden. With the zero value, a mask hides email, column.exclude.list hides ssn, and the
@@ -188,7 +188,7 @@ func (w *world) eraseColumn() {
 	w.releaseGold()
 	w.locked(func() { w.erasing = true })
 	w.hasErased = true
-	var receipt worker.Receipt
+	var receipt erase.Receipt
 	w.call("POST", tableRoute(w.path(masked), "erase"), map[string]any{"column": w.hiding.pathIn("ssn")}, &receipt)
 	w.owed.erasures[receipt.ID] = erasure{masked, earlierValue}
 	w.await(w.finished)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"sluice.io/sluice/internal/lake/consistent"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/erase"
 )
 
 // owed is the work that Sluice has accepted and must finish.
@@ -92,17 +92,17 @@ func (w *world) goldReaches(since *transaction) error {
 // finished returns an error while some work is owed.
 func (w *world) finished() error {
 	for id, e := range w.owed.erasures {
-		var receipt worker.Receipt
+		var receipt erase.Receipt
 		if err := w.try("GET", "/sluice/v1/erasures/"+id, nil, &receipt); err != nil {
 			return err
 		}
 
 		switch {
-		case receipt.State == worker.ErasureDone:
+		case receipt.State == erase.Done:
 			w.locked(func() { w.erased = append(w.erased, e.note) })
-		case w.db.table(e.kind).rekeyed && receipt.State == worker.ErasureIncomplete:
+		case w.db.table(e.kind).rekeyed && receipt.State == erase.Incomplete:
 			w.incomplete = append(w.incomplete, id)
-		case w.db.table(e.kind).rekeyed && receipt.State == worker.ErasureRefused:
+		case w.db.table(e.kind).rekeyed && receipt.State == erase.Refused:
 		default:
 			return fmt.Errorf("the erasure of %s is %s: %s %s %q", e.note, receipt.State, receipt.Step, receipt.Problem, receipt.NotReached)
 		}

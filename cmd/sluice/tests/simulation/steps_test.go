@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"sluice.io/sluice/internal/lake/objstore/faultstore"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/erase"
+	"sluice.io/sluice/worker/source/pipe"
 )
 
 // step is something that happens to a mirror. It only begins the work, so that the next step meets it half done.
@@ -123,7 +124,7 @@ func (w *world) erase(k kind) {
 	w.releaseGold()
 	w.locked(func() { w.erasing = true })
 	w.hasErased = true
-	var receipt worker.Receipt
+	var receipt erase.Receipt
 	w.call("POST", tableRoute(w.path(k), "erase"), map[string]any{"keys": []any{key}}, &receipt)
 	w.note("erasure %s of %s, with the key %v", receipt.ID, person["note"], key)
 	w.owed.erasures[receipt.ID] = erasure{k, person["note"]}
@@ -225,7 +226,7 @@ func (w *world) awaitTakenOver(former *process) {
 			former.stop()
 		case !former.ended.Load():
 			return errors.New("the former mirror keeps running")
-		case !errors.Is(former.err, worker.ErrTakenOver):
+		case !errors.Is(former.err, pipe.ErrTakenOver):
 			return fmt.Errorf("the former mirror has ended with %w", former.err)
 		}
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"sluice.io/sluice/internal/testkit/ports"
-	"sluice.io/sluice/worker"
+	"sluice.io/sluice/worker/erase"
 )
 
 const (
@@ -99,7 +99,7 @@ func (a *application) eraseVisitor(start func(*simCluster, *machine, time.Durati
 	a.chooseNode()
 	a.locked(func() { a.erasing = true })
 	a.hasErased = true
-	var receipt worker.Receipt
+	var receipt erase.Receipt
 	where := map[string]any{"column": "note", "values": []string{note}}
 	a.call("POST", tableRoute(eventsPath(viewsTopic), "erase"), map[string]any{"where": where}, &receipt)
 	a.owed.erasures[receipt.ID] = erasure{plain, note}

@@ -12,6 +12,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
@@ -93,7 +94,7 @@ func (o *Order) add(columns *evolve.Columns, entry sortorder.Entry) (refusal str
 			return ""
 		case f.Type.Kind != schema.Struct:
 			return fmt.Sprintf("%s is stored as %s, and a field of JSON text such as %s becomes a column only by a rebuild with its type in %s",
-				f.Name, f.Type.Kind, entry.Name, config.ColumnTypesKey)
+				f.Name, f.Type.Kind, entry.Name, smt.TypesKey)
 		}
 
 		fields = f.Type.Fields

@@ -157,7 +157,7 @@ func (s *source) column(name string) *column {
 func settingsOf(c *config.Sink) uint32 {
 	lists := hiding.ListsOf(c)
 	return crc32.ChecksumIEEE(fmt.Append(nil, c.Transforms, c.Predicates, c.SilverColumnsComputed, lists.Masked, lists.Included,
-		lists.Excluded, c.SilverMongoFlatten, c.Raw[config.ColumnTypesKey], c.Raw[config.ColumnRenamesKey], c.Format))
+		lists.Excluded, c.SilverMongoFlatten, c.Raw[smt.TypesKey], c.Raw[smt.RenamesKey], c.Format))
 }
 
 // Follow returns the changes that the gathered rows show, and records the result in the state of w. fresh reports whether the result

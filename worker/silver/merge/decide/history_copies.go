@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -48,7 +48,7 @@ func (w *Work) copiedRowOf(c *connectors.Change, stamp fold.Stamp) copiedRow {
 
 	row := copiedRow{stamp: stamp}
 	var names []string
-	mayRename := len(cfg.Transforms) > 0 || cfg.SilverMongoFlatten || cfg.Raw[config.ColumnRenamesKey] != ""
+	mayRename := len(cfg.Transforms) > 0 || cfg.SilverMongoFlatten || cfg.Raw[smt.RenamesKey] != ""
 	if mayRename || json.Unmarshal(header, &names) != nil {
 		return row // Any of the columns may be of either kind, so their values stay in a version that has ended.
 	}

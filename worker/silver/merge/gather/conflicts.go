@@ -184,7 +184,7 @@ func (g *Gatherer) newKey(key connectors.Row, names []string) *Conflict {
 		Text: fmt.Sprintf("The key of the source table has changed from %s to %s, and the suggested fix discards the rows that %s keeps, so "+
 			"save them first if you need them.", KeyText(m.Keys), KeyText(names), Keeps(m.Config)),
 		Repair: notice.Advise(g.newLife(key, -1),
-			"If a column was only renamed, rebuild the table with "+config.ColumnRenamesKey+"=OLD:NEW instead, which keeps the rows."),
+			"If a column was only renamed, rebuild the table with "+smt.RenamesKey+"=OLD:NEW instead, which keeps the rows."),
 	}
 }
 
@@ -219,7 +219,7 @@ func (g *Gatherer) typeConflict(row connectors.Row) *Conflict {
 		return nil
 	}
 	return &Conflict{
-		Repair: notice.Advise(m.Rebuild(config.ColumnTypesKey, admin.OtherTypes+strings.Join(entries, ",")),
+		Repair: notice.Advise(m.Rebuild(smt.TypesKey, admin.OtherTypes+strings.Join(entries, ",")),
 			"The suggested fix keeps these rows and stores both old and new values as strings. You can also choose another type."),
 		Text: fmt.Sprintf("The source has changed the type of %s, and a new snapshot would lose the rows that %s keeps.",
 			strings.Join(changes, ", "), Keeps(m.Config)),

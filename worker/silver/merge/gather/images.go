@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/table/known"
@@ -372,7 +373,7 @@ func (g *Gatherer) ToRow(img *fold.Image, omittable bool) *mergestate.Row {
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(img.Surplus)) { // like a rescued value of a column that does not exist
-		r.Names = append(r.Names, evolve.UnescapeName(name))
+		r.Names = append(r.Names, lakeformat.UnescapeColumn(name))
 		r.Values = append(r.Values, connectors.NullValue())
 		r.Rescue = append(r.Rescue, img.Surplus[name])
 		r.From = append(r.From, nil)

@@ -110,7 +110,7 @@ func (g *Gatherer) nulledKey(key connectors.Row, i, at int) string {
 		wider = "long"
 	}
 	return fmt.Sprintf("key column %q is %s according to %s, and the event's value %s does not fit; to store the key as %s, run: %s",
-		name, declared, config.ColumnTypesKey, columnar.TextJSON(text), wider, g.rebuildAs(name, wider))
+		name, declared, smt.TypesKey, columnar.TextJSON(text), wider, g.rebuildAs(name, wider))
 }
 
 // namesColumn reports whether an entry of silver.columns.types is about a column, in any source table.
@@ -120,5 +120,5 @@ func namesColumn(t smt.ColumnType, column string) bool {
 
 // rebuildAs returns the command that rebuilds the table with another type for a column. It keeps the other declared types.
 func (g *Gatherer) rebuildAs(column, typ string) string {
-	return g.Table.Rebuild(config.ColumnTypesKey, admin.OtherTypes+column+":"+typ)
+	return g.Table.Rebuild(smt.TypesKey, admin.OtherTypes+column+":"+typ)
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
@@ -26,7 +27,7 @@ func CanWait(name string) bool {
 	switch key := config.PlainKey(name); key {
 	case "silver.filter", "format.append.metadata":
 		return true
-	case "silver.path", "silver.enabled", "silver.columns.mask.salt", config.TableRenamesKey:
+	case "silver.path", "silver.enabled", "silver.columns.mask.salt", smt.TableRenamesKey:
 		return false
 	default:
 		return config.ShapesIcebergTables(key) || (strings.HasPrefix(key, "silver.") && !config.MayHide(key))

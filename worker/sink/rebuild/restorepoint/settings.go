@@ -81,7 +81,7 @@ func (s Settings) Differences(other Settings) []string {
 func (t Topic) Affects(path string, before, after Settings) bool {
 	return slices.ContainsFunc(before.Differences(after), func(key string) bool {
 		switch {
-		case key == config.ColumnTypesKey:
+		case key == smt.TypesKey:
 			return !slices.Equal(t.typesOf(path, before), t.typesOf(path, after))
 		case strings.HasPrefix(key, "iceberg.table."):
 			return t.Config.For(t.Name).At(path).IsOwnProperty(key)
@@ -92,7 +92,7 @@ func (t Topic) Affects(path string, before, after Settings) bool {
 
 // typesOf returns the entries of silver.columns.types, except for those such as carts/price:long that name another table.
 func (t Topic) typesOf(path string, s Settings) (entries []string) {
-	text := s.effective()[config.ColumnTypesKey]
+	text := s.effective()[smt.TypesKey]
 	types, err := smt.ParseTypes(text)
 	if err != nil { // It is a reference.
 		return []string{text}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -53,7 +54,7 @@ func TestATypeForOneTableAffectsNoOther(t *testing.T) {
 
 	for types, want := range map[string][]string{"n:long": {}, "n:long,a/zip:long": {"s/a"}, "n:long,zip:long": {"s/a", "s/b"}} {
 		affected := slices.DeleteFunc([]string{"s/a", "s/b"}, func(path string) bool {
-			return !topic.Affects(path, Settings{config.ColumnTypesKey: "n:long"}, Settings{config.ColumnTypesKey: types})
+			return !topic.Affects(path, Settings{smt.TypesKey: "n:long"}, Settings{smt.TypesKey: types})
 		})
 		expect.Equal(t, affected, want, types)
 	}

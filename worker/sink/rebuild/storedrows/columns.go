@@ -174,7 +174,7 @@ func (l *rowMapping) row(values []connectors.Value, rescued string) connectors.R
 		at := l.columns.Named(name)
 		if at < 0 { // The table had no room for its column.
 			at = len(row.Values)
-			fields = append(fields, evolve.UnescapeName(name))
+			fields = append(fields, lakeformat.UnescapeColumn(name))
 			row.Values = append(slices.Clip(row.Values), connectors.NullValue())
 		}
 		l.restore(&row, at, raws[name])

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 )
 
 func TestTypesThatAreLimitedToATableApplyToItsOwnRows(t *testing.T) {
@@ -14,7 +15,7 @@ func TestTypesThatAreLimitedToATableApplyToItsOwnRows(t *testing.T) {
 		"topics":               "t",
 		"lake.url":             "mem://lake",
 		"cdc.format":           "append",
-		config.TableFieldKey:   "kind",
+		smt.TableFieldKey:      "kind",
 		"silver.path":          "silver/${connector}/${table}",
 		"silver.columns.types": "at:timestamp,buy/ref:string,view/ref:string",
 	}, config.Defaults{})
