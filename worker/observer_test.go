@@ -283,7 +283,8 @@ func TestATableThatStandsStillIsStalled(t *testing.T) {
 					n.answerWith(silence)
 				case "idle run": // it goes on reporting that no input waits
 					n.answerWith(func(r health.Report) (health.Report, error) {
-						r.Runs[task.ID.String()] = watchdog.Progress{Reached: maps.Clone(last.Reached), Due: -time.Hour}
+						excused := &watchdog.Coverage{Excused: true} // So only the waiting records can show the fault.
+						r.Runs[task.ID.String()] = watchdog.Progress{Reached: maps.Clone(last.Reached), Due: -time.Hour, Coverage: excused}
 						return r, nil
 					})
 				}
