@@ -1,7 +1,7 @@
 // Package worker runs the tasks that the cluster has assigned to this node.
 //
-// Each connector has a class (package class), which plans and runs its tasks. Connectors answers questions about them on any node; it
-// is an alias, like all names in answers.go.
+// Each connector has a class (package class), which plans and runs its tasks. Package controlplane answers questions about them on
+// any node.
 //
 // The Runtime reads Ownership, passes events to the state of each task (package task) and executes the effects. It lends
 // each run the node's lakes and Kafka clients, and watches its progress. What the tasks of a sink do is in package sinktask.

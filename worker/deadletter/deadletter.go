@@ -1,11 +1,3 @@
-// Package deadletter stores records that could not be decoded, transformed or applied, with their bytes and the reason,
-// in a Delta table and optionally in a Kafka topic (D6).
-//
-// Connector, topic, partition, offset and stage identify a letter, and the table has it once, however often it is
-// written. The progress of each partition and stage is in the same commit (D2), and if a letter is before that
-// progress, the table is searched for it. The Kafka topic gets a letter at least once.
-//
-// The package does not decide which records are bad, and never delays good ones.
 package deadletter
 
 import (

@@ -17,7 +17,7 @@ import (
 	"sluice.io/sluice/worker/class"
 )
 
-// This file is the class LakehouseGold. Its one task maintains a table as the result of a query, with worker/gold.
+// This file has the connector class LakehouseGold, whose one task maintains the table.
 
 // Class is LakehouseGold.
 var Class = class.Class{Name: config.GoldClass, Parse: parse}

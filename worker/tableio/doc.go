@@ -1,6 +1,7 @@
-// Package tableio adds files to Delta tables for all writers of a node. A Tables opens each table once and makes one
-// commit at a time to it.
+// Package tableio has what all tasks of a node share to write and read Delta tables: appends, updates that retry after a conflict,
+// downloads of whole files, and probes that need no listing.
 //
+// A Tables opens each table once and makes one commit at a time to it.
 // It implements D2 and D3 for appends. An append consists of files and the steps of progress that they make. Either the
 // table gets it exactly once, or the caller learns that another writer has moved the progress. If the outcome is
 // unknown, the package reads the table to find out, and never deletes files.

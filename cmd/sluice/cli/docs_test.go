@@ -315,7 +315,7 @@ func TestJourneyNamesFunctions(t *testing.T) {
 	declared := map[string]bool{}
 
 	decl := regexp.MustCompile(`(?m)^(?:func (?:\([^)]*\) )?|type )([A-Za-z_]\w*)`)
-	for _, room := range []string{"cmd", "worker", "coordinator", "connectors"} {
+	for _, room := range []string{"cmd", "worker", "coordinator", "connectors", "internal"} {
 		err := filepath.WalkDir(filepath.Join(docs, "..", room), func(path string, d os.DirEntry, err error) error {
 			if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") {
 				return err

@@ -1,7 +1,3 @@
-// Package props parses the connector property table.properties, and applies it to the configuration of a Delta table.
-//
-// A table records which of its properties come from the connector. Only those are removed when the connector stops setting them, so the
-// ones that other engines have set stay.
 package props
 
 import (
@@ -15,6 +11,11 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/spelling"
 )
+
+// This file parses the connector property table.properties, and applies it to the configuration of a Delta table.
+//
+// A table records which of its properties come from the connector. Only those are removed when the connector stops setting them, so the
+// ones that other engines have set stay.
 
 // propManaged lists the names of the properties that the connector has set, separated by commas.
 const propManaged = lakeformat.PropManaged

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// This file returns the number of processors available for computing, even after Go was configured to run more
+// This file keeps track of the number of processors available for computing, even after Go was configured to run more
 // threads.
 //
 // Go runs as many threads as GOMAXPROCS says, and a thread that waits for the disk counts until the runtime notices.

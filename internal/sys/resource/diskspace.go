@@ -1,4 +1,4 @@
-// Package resource reports how much room a local disk has left, and decides when it is nearly full.
+// Package resource reports what the machine offers a node: its processors, and the room on its disks.
 package resource
 
 import (
