@@ -169,11 +169,11 @@ func (r *Registry) enter(name string) *logger {
 // ancestor returns the nearest logger above that has its own level. The caller holds mu.
 func (r *Registry) ancestor(name string) *logger {
 	for {
-		i := strings.LastIndexByte(name, '.')
-		if i < 0 {
+		parent, _, ok := strings.CutLast(name, ".")
+		if !ok {
 			return r.atRoot
 		}
-		name = name[:i]
+		name = parent
 		if l, ok := r.named[name]; ok && l.own {
 			return l
 		}

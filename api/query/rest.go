@@ -382,12 +382,11 @@ func (h *REST) total(r *http.Request, s *request, table *delta.Snapshot) (int64,
 
 // version parses what follows the last @ in a table's name: v812, or a time such as 2026-01-31.
 func version(name string) (number int64, at, table string, err error) {
-	i := strings.LastIndexByte(name, '@')
-	if i < 0 {
+	table, text, found := strings.CutLast(name, "@")
+	if !found {
 		return -1, "", name, nil
 	}
 
-	text, table := name[i+1:], name[:i]
 	if v, ok := strings.CutPrefix(text, "v"); ok {
 		if n, err := strconv.ParseInt(v, 10, 64); err == nil && n >= 0 {
 			return n, "", table, nil

@@ -127,8 +127,8 @@ func (o *options) addresses(key, list string) error {
 		u, err := url.Parse(part)
 		if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			shown := part
-			if i := strings.LastIndexByte(part, '@'); i >= 0 {
-				shown = "…" + part[i:]
+			if _, host, ok := strings.CutLast(part, "@"); ok {
+				shown = "…@" + host
 			}
 			return wrong(key, "%q is not a URL of a registry: write http://host:port or https://host:port", shown)
 		}

@@ -150,12 +150,12 @@ func writerOf(app, topic string) (connector, what string, ok bool) {
 		return "", "", false
 	}
 
-	i := strings.LastIndexByte(rest, '/')
-	if i < 0 {
+	owner, last, ok := strings.CutLast(rest, "/")
+	if !ok {
 		return "", "", false
 	}
-	connector, ok = strings.CutSuffix(rest[:i], "/"+topic)
-	return connector, rest[i+1:], ok && connector != ""
+	connector, ok = strings.CutSuffix(owner, "/"+topic)
+	return connector, last, ok && connector != ""
 }
 
 // TopicNumbers returns what a table knows of the ids of its topics in their first generation, whose offsets are Kafka's.

@@ -56,9 +56,9 @@ func ParseMetadata(text string) (columns []MetadataColumn, err error) {
 
 func parseEntry(entry string) (MetadataColumn, error) {
 	part, name := entry, ""
-	if colon := strings.LastIndexByte(entry, ':'); colon >= 0 {
-		part = strings.TrimSpace(entry[:colon])
-		name = strings.TrimSpace(entry[colon+1:])
+	if before, after, ok := strings.CutLast(entry, ":"); ok {
+		part = strings.TrimSpace(before)
+		name = strings.TrimSpace(after)
 		if name == "" {
 			return MetadataColumn{}, fmt.Errorf("%s has no column after the colon", entry)
 		}

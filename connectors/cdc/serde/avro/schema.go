@@ -168,8 +168,8 @@ func (p *parser) define(d *definition, space string) (string, error) {
 	if ns, ok := d.props["namespace"].(string); ok {
 		space = ns
 	}
-	if i := strings.LastIndexByte(name, '.'); i >= 0 {
-		space, name = name[:i], name[i+1:]
+	if before, after, ok := strings.CutLast(name, "."); ok {
+		space, name = before, after
 	}
 
 	d.name = name

@@ -77,11 +77,7 @@ func SourceKey(text string) string {
 // EventTopic returns the topic of an event id, which is <topic>-<partition>-<offset>.
 func EventTopic(id string) string {
 	for range 2 {
-		i := strings.LastIndexByte(id, '-')
-		if i < 0 {
-			return id
-		}
-		id = id[:i]
+		id, _, _ = strings.CutLast(id, "-")
 	}
 	return id
 }
