@@ -59,12 +59,12 @@ type taskRun struct {
 
 func (r taskRun) precedes(other taskRun) bool { return r.task == other.task && r.epoch < other.epoch }
 
-// Board returns the board for tasks that run a version of a connector's configuration.
-func (c *Coordinator) Board(connector string, version uint64) notice.Board {
-	return board{c: c, connector: connector, version: version}
+// Reporter returns the board for tasks that run a version of a connector's configuration.
+func (c *Coordinator) Reporter(connector string, version uint64) notice.Reporter {
+	return reporter{c: c, connector: connector, version: version}
 }
 
-type board struct {
+type reporter struct {
 	c         *Coordinator
 	connector string
 	version   uint64
@@ -74,14 +74,14 @@ type board struct {
 // OfTask returns the board for a task under one assignment. A node that was cut off delivers its notices late, when the task's next owner
 // may have ended their cause already, and nothing would clear them. So the cluster ignores standing notices of earlier assignments. It
 // also ignores their clears, which would end a notice that the next owner has found to be true.
-func (b board) OfTask(id cluster.TaskID, epoch uint64) notice.Board {
+func (b reporter) OfTask(id cluster.TaskID, epoch uint64) notice.Reporter {
 	b.run = taskRun{id, epoch}
 	return b
 }
 
 // heir returns the assignment under which this node continues the work of the board's run, or that run if there is none. A restart on the
 // same node keeps the order of changes. The partition tasks of a topic share an Appender, which outlasts the one that has started it.
-func (b board) heir() taskRun {
+func (b reporter) heir() taskRun {
 	id, self := b.run.task, b.c.opts.NodeID
 	return view(b.c.m, func(s *state.State) taskRun {
 		if a, ok := s.Assignment(id); ok && a.Node == self {
@@ -100,8 +100,8 @@ func (b board) heir() taskRun {
 	})
 }
 
-// Raise implements notice.Board.
-func (b board) Raise(n notice.Notice) {
+// Raise implements notice.Reporter.
+func (b reporter) Raise(n notice.Notice) {
 	n.Key = storable(n.Key)
 	n.Text = clip(n.Text, maxNoticeText)
 	n.Repair = clip(n.Repair, maxNoticeText)
@@ -153,7 +153,7 @@ func (b board) Raise(n notice.Notice) {
 	}
 }
 
-func (b board) log(n notice.Notice) {
+func (b reporter) log(n notice.Notice) {
 	level := slog.LevelInfo
 	if n.NeedsAttention() {
 		level = slog.LevelWarn
@@ -161,8 +161,8 @@ func (b board) log(n notice.Notice) {
 	b.c.log.Log(context.Background(), level, n.Text, "connector", b.connector, "notice", n.Kind, "table", n.Table, "repair", n.Repair)
 }
 
-// Clear implements notice.Board.
-func (b board) Clear(k notice.Key) {
+// Clear implements notice.Reporter.
+func (b reporter) Clear(k notice.Key) {
 	k = storable(k)
 	o, id := &b.c.outgoing, noticeID{b.connector, b.version, k}
 	o.mu.Lock()
@@ -180,8 +180,8 @@ func (b board) Clear(k notice.Key) {
 	o.urgent.broadcast()
 }
 
-// Keys implements notice.Board.
-func (b board) Keys(kind string) []notice.Key {
+// Keys implements notice.Reporter.
+func (b reporter) Keys(kind string) []notice.Key {
 	o := &b.c.outgoing
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -200,12 +200,12 @@ func (b board) Keys(kind string) []notice.Key {
 }
 
 // Outdated reports whether the connector has a newer configuration, whose tasks decide which states stand. The worker asks that too.
-func (b board) Outdated() bool {
+func (b reporter) Outdated() bool {
 	_, newer := view2(b.c.m, func(s *state.State) (struct{}, bool) { return struct{}{}, s.ConfiguredAfter(b.connector, b.version) })
 	return newer
 }
 
-func (b board) agreed(k notice.Key) (notice.Notice, bool) {
+func (b reporter) agreed(k notice.Key) (notice.Notice, bool) {
 	return view2(b.c.m, func(s *state.State) (notice.Notice, bool) { return s.Notice(b.connector, k) })
 }
 
@@ -257,7 +257,7 @@ func (c *Coordinator) takeNotices() (out []*raftv1.NoticeChange) {
 			}
 			out = append(out, p)
 		}
-		if _, there := (board{c: c, connector: id.connector}).agreed(id.key); there && change.cleared {
+		if _, there := (reporter{c: c, connector: id.connector}).agreed(id.key); there && change.cleared {
 			add(raftv1.NoticeChange_OP_CLEAR, notice.Notice{Key: id.key}, change.clearedBy)
 		}
 

@@ -41,7 +41,7 @@ func TestLifeOfNotices(t *testing.T) {
 	}
 
 	first := put("1")
-	b := k.nodes[0].c.Board("shop", first)
+	b := k.nodes[0].c.Reporter("shop", first)
 	lasting := notice.Notice{Key: notice.Key{Kind: "lasting", Table: "t"}, Text: "not UTF-8: \xff" + strings.Repeat("é", 1<<20)}
 	event := notice.Notice{Key: notice.Key{Kind: "event", Table: "t"}, Count: 5, Reopens: true}
 	setting := notice.Notice{Key: notice.Key{Kind: "setting", Table: "t"}, EndsWithConfig: true}
@@ -66,18 +66,18 @@ func TestLifeOfNotices(t *testing.T) {
 
 	has("event 5 true, lasting 2 true, setting 1 false")
 	second := put("2")
-	b = k.nodes[0].c.Board("shop", first) // the last batch of the former configuration
+	b = k.nodes[0].c.Reporter("shop", first) // the last batch of the former configuration
 	b.Raise(setting)
 	b.Raise(lasting)
 	b.Raise(event)
 	has("event 5 false, lasting 3 true")
-	b = k.nodes[2].c.Board("shop", second) // the task has moved
+	b = k.nodes[2].c.Reporter("shop", second) // the task has moved
 	b.Clear(lasting.Key)
 	b.Clear(event.Key)
 	b.Raise(lasting)
 	has("lasting 1 false")
 	lasting.Standing = true
-	k.nodes[0].c.Board("shop", first).Raise(notice.Notice{Key: notice.Key{Kind: "outdated"}, Standing: true})
+	k.nodes[0].c.Reporter("shop", first).Raise(notice.Notice{Key: notice.Key{Kind: "outdated"}, Standing: true})
 	b.Raise(lasting)
 	b.Raise(event)
 	has("event 5 false, lasting 1 false")
@@ -115,7 +115,7 @@ func TestInformationExpires(t *testing.T) {
 		})
 	}
 
-	b := c.Board("shop", shop.Version)
+	b := c.Reporter("shop", shop.Version)
 	harmless := notice.Notice{Key: notice.Key{Kind: "a"}, Standing: true, Information: true}
 	b.Raise(harmless)
 	b.Raise(notice.Notice{Key: notice.Key{Kind: "b"}})
@@ -136,9 +136,9 @@ func TestClearEndsTheUnsentNoticeOfAnEarlierConfiguration(t *testing.T) {
 	t.Parallel()
 	c := &Coordinator{m: newMachine("a", nil), log: slog.New(slog.DiscardHandler)}
 	ended, stays := notice.Key{Kind: "ended"}, notice.Key{Kind: "stays"}
-	c.Board("shop", 1).Raise(notice.Notice{Key: ended, Standing: true})
-	c.Board("shop", 1).Raise(notice.Notice{Key: stays, Standing: true})
-	c.Board("shop", 2).Clear(ended)
+	c.Reporter("shop", 1).Raise(notice.Notice{Key: ended, Standing: true})
+	c.Reporter("shop", 1).Raise(notice.Notice{Key: stays, Standing: true})
+	c.Reporter("shop", 2).Clear(ended)
 	if sent := c.takeNotices(); len(sent) != 1 || sent[0].GetNotice().GetKind() != stays.Kind {
 		t.Errorf("the changes are %v", sent)
 	}
@@ -157,8 +157,8 @@ func TestLateNoticeOfAnEarlierOwnerIsIgnored(t *testing.T) {
 	eventually(t, "the tasks are assigned", func() bool { return len(c.Assignments()) == 2 })
 	all := c.Assignments()
 	now := all[len(all)-1] // the table task
-	earlier := c.Board("shop", shop.Version).(board).OfTask(now.Task.ID, now.Epoch-1)
-	current := c.Board("shop", shop.Version).(board).OfTask(now.Task.ID, now.Epoch)
+	earlier := c.Reporter("shop", shop.Version).(reporter).OfTask(now.Task.ID, now.Epoch-1)
+	current := c.Reporter("shop", shop.Version).(reporter).OfTask(now.Task.ID, now.Epoch)
 	standing := func(kind string) notice.Notice { return notice.Notice{Key: notice.Key{Kind: kind}, Standing: true} }
 
 	earlier.Raise(standing("ended"))
@@ -209,17 +209,17 @@ func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 
 	standing := func(kind string) notice.Notice { return notice.Notice{Key: notice.Key{Kind: kind}, Standing: true} }
 	has := func(kind string) bool {
-		_, there := board{c: former, connector: "shop"}.agreed(notice.Key{Kind: kind})
+		_, there := reporter{c: former, connector: "shop"}.agreed(notice.Key{Kind: kind})
 		return there
 	}
 
 	// An Appender keeps the board of the run that has started it, also after that run was restarted.
-	appender := owner.Board("shop", shop.Version).(board).OfTask(now.Task.ID, now.Epoch-1)
+	appender := owner.Reporter("shop", shop.Version).(reporter).OfTask(now.Task.ID, now.Epoch-1)
 	appender.Raise(standing("holds"))
 	appender.Raise(notice.Notice{Key: notice.Key{Kind: "harmless"}, Standing: true, Information: true})
 	eventually(t, "the owner's notices have arrived", func() bool { return has("holds") && has("harmless") })
 
-	late := former.Board("shop", shop.Version).(board).OfTask(now.Task.ID, now.Epoch-1)
+	late := former.Reporter("shop", shop.Version).(reporter).OfTask(now.Task.ID, now.Epoch-1)
 	late.Clear(notice.Key{Kind: "holds"})
 	late.Raise(standing("ended"))
 	late.Raise(standing("harmless"))
@@ -236,7 +236,7 @@ func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 	eventually(t, "the owner has cleared its notice", func() bool { return !has("holds") })
 }
 
-func TestOnlyAPartitionTaskOfTheSameTopicInheritsABoard(t *testing.T) {
+func TestOnlyAPartitionTaskOfTheSameTopicInheritsAReporter(t *testing.T) {
 	simulate(t, 1, nil, func(t *testing.T, k simulated) {
 		c := k.nodes[0].c
 		partition := cluster.TaskID{Connector: "first", Kind: cluster.PartitionTask, Topic: "b"}
@@ -245,7 +245,7 @@ func TestOnlyAPartitionTaskOfTheSameTopicInheritsABoard(t *testing.T) {
 		sibling.Group = 9
 
 		for id, heir := range map[cluster.TaskID]cluster.TaskID{partition: partition, table: table, sibling: partition} {
-			expect.Equal(t, board{c: c, run: taskRun{id, 1}}.heir(), taskRun{heir, k.nodes[0].tasks()[heir]})
+			expect.Equal(t, reporter{c: c, run: taskRun{id, 1}}.heir(), taskRun{heir, k.nodes[0].tasks()[heir]})
 		}
 
 		for _, id := range []cluster.TaskID{
@@ -253,7 +253,7 @@ func TestOnlyAPartitionTaskOfTheSameTopicInheritsABoard(t *testing.T) {
 			{Connector: "other", Kind: cluster.PartitionTask, Topic: "b"},
 			{Connector: "first", Kind: cluster.TableTask, Table: "silver/other"},
 		} {
-			expect.Equal(t, board{c: c, run: taskRun{id, 1}}.heir(), taskRun{id, 1})
+			expect.Equal(t, reporter{c: c, run: taskRun{id, 1}}.heir(), taskRun{id, 1})
 		}
 	})
 }

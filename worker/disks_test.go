@@ -16,11 +16,11 @@ import (
 
 func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 	t.Parallel()
-	var board notice.List
-	board.Raise(notice.Notice{Key: notice.Key{Kind: kindDiskFull, Subject: "data.dir of other"}, Text: "of another node"})
+	var noticeReporter notice.List
+	noticeReporter.Raise(notice.Notice{Key: notice.Key{Kind: kindDiskFull, Subject: "data.dir of other"}, Text: "of another node"})
 	disks := map[string]resource.DiskUsage{}
 	w := &diskWatch{
-		o: &Options{Node: "a", DataDir: "/data", Notices: func(string, uint64) notice.Board { return &board }},
+		o: &Options{Node: "a", DataDir: "/data", Notices: func(string, uint64) notice.Reporter { return &noticeReporter }},
 		lakes: func(context.Context, cluster.Connector) []directory {
 			return []directory{{setting: "lake.url", path: "/lake"}}
 		},
@@ -31,7 +31,7 @@ func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 	expect := func(mine []cluster.Assignment, want ...string) {
 		t.Helper()
 		w.check(t.Context(), []cluster.Connector{{Name: "shop"}}, mine)
-		got := board.All()
+		got := noticeReporter.All()
 		if len(got) != len(want) {
 			t.Fatalf("notices %+v, want %q", got, want)
 		}
@@ -55,7 +55,7 @@ func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 
 func TestDiskOfALakeDoesNotShowAResolvedReference(t *testing.T) {
 	t.Setenv("LAKE_NAME", "hunter2")
-	var board notice.List
+	var noticeReporter notice.List
 	open := func(_ context.Context, url string) (objstore.Bucket, error) {
 		return file.Open(strings.TrimPrefix(url, "file://"))
 	}
@@ -65,7 +65,7 @@ func TestDiskOfALakeDoesNotShowAResolvedReference(t *testing.T) {
 		Ownership: newCluster(),
 		Formats:   formats.Default(),
 		OpenLake:  open,
-		Notices:   func(string, uint64) notice.Board { return &board },
+		Notices:   func(string, uint64) notice.Reporter { return &noticeReporter },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestDiskOfALakeDoesNotShowAResolvedReference(t *testing.T) {
 	}
 
 	w.check(t.Context(), []cluster.Connector{sink}, own(1, cluster.Task{ID: cluster.TaskID{Connector: "shop"}}))
-	for _, shown := range []string{fmt.Sprint(*w.measured.Load()), fmt.Sprintf("%#v", board.All())} {
+	for _, shown := range []string{fmt.Sprint(*w.measured.Load()), fmt.Sprintf("%#v", noticeReporter.All())} {
 		if strings.Contains(shown, "hunter2") || !strings.Contains(shown, "${env:LAKE_NAME}") {
 			t.Errorf("want the reference instead of its value in %s", shown)
 		}

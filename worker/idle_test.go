@@ -70,7 +70,7 @@ func startIdleNode(t *testing.T, tables int) *idleNode {
 		CheckFilesEvery: 10 * time.Second,
 		StallAfter:      3 * time.Second,
 		OpenLake:        func(context.Context, string) (objstore.Bucket, error) { return n.lake, nil },
-		Notices:         func(string, uint64) notice.Board { return &n.notices },
+		Notices:         func(string, uint64) notice.Reporter { return &n.notices },
 	})
 
 	n.must(err)

@@ -109,7 +109,7 @@ func TestTopicThatAPatternNoLongerFinds(t *testing.T) {
 		if _, _, err := p.Answers.Discover(t.Context(), sink); err != nil {
 			t.Fatal(err)
 		}
-		for _, key := range p.Boards["sink"].Keys("topic-gone") {
+		for _, key := range p.Reporters["sink"].Keys("topic-gone") {
 			topics = append(topics, key.Table)
 		}
 		return topics

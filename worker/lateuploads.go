@@ -27,7 +27,7 @@ const (
 // withdrawingLake is a lake that deletes a data file again if its table was fenced against this node during the upload.
 type withdrawingLake struct {
 	middleware.Wrapper
-	tenure *tenure
+	leaseGuard *leaseGuard
 }
 
 // Put implements objstore.Bucket.
@@ -57,14 +57,14 @@ func (w withdrawingWriter) Close() error { return w.finish(w.WriteCloser.Close()
 // begin returns the function through which the outcome of an upload must pass. Even one that has failed may have stored the file.
 func (b withdrawingLake) begin(ctx context.Context, key string) (finish func(error) error) {
 	began := time.Now()
-	settled := b.tenure.settled.Load()
+	settled := b.leaseGuard.settled.Load()
 
 	return func(outcome error) error {
 		hasValues := middleware.Request{Key: key}.IsDataFile() || path.Base(key) == lakeformat.GoldCheckpoint
 		if !hasValues || time.Since(began) < slowUpload {
 			return outcome
 		}
-		if b.tenure.HoldsLease() && ctx.Err() == nil { // The node still has the task.
+		if b.leaseGuard.HoldsLease() && ctx.Err() == nil { // The node still has the task.
 			return outcome
 		}
 
@@ -90,7 +90,7 @@ func (b withdrawingLake) withdrawIfFenced(ctx context.Context, key string, settl
 			return nil
 		}
 		fence := cluster.ParseFence(t.Cached().Metadata.Configuration[cluster.FenceProperty])
-		if fence.Index > settled && fence.Cluster == b.tenure.ClusterID() {
+		if fence.Index > settled && fence.Cluster == b.leaseGuard.ClusterID() {
 			return errors.Join(errFenced, b.Delete(ctx, key))
 		}
 	}

@@ -40,7 +40,7 @@ func TestAFrozenNodeDeletesAnUploadThatAnErasureHasOvertaken(t *testing.T) {
 				bucket, node := storetest.Wrap(lakeWithFence(t, c.fence)), &standbyCluster{testCluster: newCluster()}
 				open := func(context.Context, string) (objstore.Bucket, error) { return bucket, nil }
 				rt := expect.Must(New(Options{Ownership: node, OpenLake: open, Formats: formats.Default()}))
-				rt.tenure.settled.Store(7)
+				rt.leaseGuard.settled.Store(7)
 				lake := expect.Must(rt.lakes.get(t.Context(), bucket.URL()))
 
 				bucket.Before(storetest.Write, func(context.Context, storetest.Request) error {

@@ -283,7 +283,7 @@ func (r *lifeRig) restart(settings ...string) {
 		OpenLake: func(context.Context, string) (objstore.Bucket, error) {
 			return storetest.Wrap(r.lake).Before(storetest.Any, r.request), nil
 		},
-		Notices: func(string, uint64) notice.Board { return &r.notices },
+		Notices: func(string, uint64) notice.Reporter { return &r.notices },
 	})
 
 	r.must(err)

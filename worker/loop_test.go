@@ -98,12 +98,14 @@ func TestOnlyARunThatContinuesRaisesItsNoticesUnderANewVersion(t *testing.T) {
 
 	for epoch, wantVersion := range map[uint64]int{1: 2, 2: 1} {
 		synctest.Test(t, func(t *testing.T) {
-			var boards [3]notice.List
+			var reporters [3]notice.List
 			runs := make(chan *class.Task, 2)
 			n, tasks := scriptedNode(t, func(ctx context.Context, run *class.Task) error {
 				runs <- run
 				return hangWhileCounting(ctx, run)
-			}, func(o *Options) { o.Notices = func(_ string, version uint64) notice.Board { return &boards[version] } })
+			}, func(o *Options) {
+				o.Notices = func(_ string, version uint64) notice.Reporter { return &reporters[version] }
+			})
 			n.own(1, tasks[1])
 
 			n.change(func() {
@@ -112,7 +114,7 @@ func TestOnlyARunThatContinuesRaisesItsNoticesUnderANewVersion(t *testing.T) {
 				n.c.mine = own(epoch, tasks[1])
 			})
 			(<-runs).Notices.Raise(notice.Notice{Key: notice.Key{Kind: "rebuild-needed"}})
-			expect.Equal(t, len(boards[wantVersion].Keys("rebuild-needed")), 1, epoch)
+			expect.Equal(t, len(reporters[wantVersion].Keys("rebuild-needed")), 1, epoch)
 		})
 	}
 }
@@ -312,14 +314,14 @@ func TestATaskWaitsForItsTopicAndItsHighestPartition(t *testing.T) {
 func TestOnlyTheConnectorsWithTasksOnANodeAreToldThatItLacksMemory(t *testing.T) {
 	t.Parallel()
 
-	c, boards := newCluster(), map[string]*notice.List{"elsewhere": {}, "here": {}}
+	c, reporters := newCluster(), map[string]*notice.List{"elsewhere": {}, "here": {}}
 	c.conns = []cluster.Connector{{Name: "elsewhere"}, {Name: "here"}}
 	c.mine = own(1, cluster.Task{ID: cluster.TaskID{Connector: "here"}})
 	for node, isExceeded := range map[string]bool{"n1": true, "n2": false} {
-		o := &Options{Node: node, Ownership: c, Notices: func(name string, _ uint64) notice.Board { return boards[name] }}
+		o := &Options{Node: node, Ownership: c, Notices: func(name string, _ uint64) notice.Reporter { return reporters[name] }}
 		(&memoryWatch{o: o, open: isExceeded}).report()
 	}
 
-	expect.Equal(t, boards["here"].Keys(kindMemoryExceeded), []notice.Key{{Kind: kindMemoryExceeded, Subject: "memory.limit of n1"}})
-	expect.Equal(t, len(boards["elsewhere"].All()), 0)
+	expect.Equal(t, reporters["here"].Keys(kindMemoryExceeded), []notice.Key{{Kind: kindMemoryExceeded, Subject: "memory.limit of n1"}})
+	expect.Equal(t, len(reporters["elsewhere"].All()), 0)
 }

@@ -141,12 +141,12 @@ func TestBusyTablesShareOneBudget(t *testing.T) {
 func TestANodeReportsThatItExceedsItsMemory(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var board notice.List
+		var noticeReporter notice.List
 		c := newCluster()
 		c.conns = []cluster.Connector{sinkEverySecond()}
 		c.mine = own(1, tableTask())
 		began := time.Now()
-		notices := func(string, uint64) notice.Board { return &board }
+		notices := func(string, uint64) notice.Reporter { return &noticeReporter }
 		w := &memoryWatch{o: &Options{Node: "a", Ownership: c, MemoryLimit: 256 << 20, Notices: notices}}
 		w.held = func() int64 {
 			if at := time.Since(began); at <= 3*memoryCheckEvery || (at > time.Minute && at < 2*time.Minute) {
@@ -157,17 +157,17 @@ func TestANodeReportsThatItExceedsItsMemory(t *testing.T) {
 
 		go w.run(t.Context())
 		pass(30 * time.Second)
-		if len(board.All()) > 0 {
-			t.Errorf("a short peak raises %+v", board.All())
+		if len(noticeReporter.All()) > 0 {
+			t.Errorf("a short peak raises %+v", noticeReporter.All())
 		}
 
 		pass(time.Minute)
-		if all := board.All(); len(all) != 1 || !strings.Contains(all[0].Text, "memory.limit of 256 MiB") {
+		if all := noticeReporter.All(); len(all) != 1 || !strings.Contains(all[0].Text, "memory.limit of 256 MiB") {
 			t.Errorf("above the limit the notices are %+v", all)
 		}
 		pass(2 * time.Minute)
-		if len(board.All()) > 0 {
-			t.Errorf("within the limit the notices are %+v", board.All())
+		if len(noticeReporter.All()) > 0 {
+			t.Errorf("within the limit the notices are %+v", noticeReporter.All())
 		}
 	})
 }

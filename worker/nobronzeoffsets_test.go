@@ -26,8 +26,8 @@ type stoppedCluster struct {
 	c *eventCluster
 }
 
-func (s stoppedCluster) Connectors() []cluster.Connector   { return []cluster.Connector{s.c.sink} }
-func (s stoppedCluster) Board(string, uint64) notice.Board { return &s.c.nodes[0].notices }
+func (s stoppedCluster) Connectors() []cluster.Connector         { return []cluster.Connector{s.c.sink} }
+func (s stoppedCluster) Reporter(string, uint64) notice.Reporter { return &s.c.nodes[0].notices }
 
 func (s stoppedCluster) Connector(string) (cluster.Connector, error) {
 	sink := s.c.sink

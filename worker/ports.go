@@ -64,7 +64,7 @@ type Options struct {
 	MissingFile func(t *delta.Table, file string)
 	Logger      *slog.Logger
 	// Notices returns the board for the tasks of a version of a connector; nil: notices are discarded.
-	Notices func(connector string, version uint64) notice.Board
+	Notices func(connector string, version uint64) notice.Reporter
 	// ErasureDue is called when a task has left work for Erasures; may be nil.
 	ErasureDue func()
 	// ActiveTopics returns the topics from which a connector has received records since it was created; may be nil.
@@ -102,6 +102,6 @@ func (o *Options) fill() {
 		o.StallAfter = 30 * time.Second
 	}
 	if o.Notices == nil {
-		o.Notices = func(string, uint64) notice.Board { return notice.Discard }
+		o.Notices = func(string, uint64) notice.Reporter { return notice.Discard }
 	}
 }

@@ -30,9 +30,9 @@ func (r *Runtime) lakeLayers() middleware.Stack {
 		Cache:     r.opts.Cache.Wrap,
 		Signal:    r.signalCommits,
 		Conflicts: func(b objstore.Bucket) objstore.Bucket { return tableio.Fenced(b, r.sinks.NoteConflict) },
-		Lease:     r.tenure.requireLease,
+		Lease:     r.leaseGuard.requireLease,
 		Withdraw: func(b objstore.Bucket) objstore.Bucket {
-			return withdrawingLake{middleware.Wrapper{Bucket: b}, r.tenure}
+			return withdrawingLake{middleware.Wrapper{Bucket: b}, r.leaseGuard}
 		},
 		Repeat: outage.Wrap,
 		Count:  r.sinks.Bills.Count,

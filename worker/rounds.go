@@ -20,7 +20,7 @@ func (r *Runtime) AnswerRound(ctx context.Context, q barrier.Request) barrier.Re
 	return r.sinks.Round(ctx, q)
 }
 
-func (h host) Board(c cluster.Connector) notice.Board {
+func (h host) Reporter(c cluster.Connector) notice.Reporter {
 	return h.run.runtime.opts.Notices(c.Name, c.Version)
 }
 

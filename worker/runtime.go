@@ -52,7 +52,7 @@ type Runtime struct {
 	status     *reporter
 	disks      *diskWatch
 	usage      usageMeter
-	tenure     *tenure       // whether the node may still run its tasks
+	leaseGuard *leaseGuard   // whether the node may still run its tasks
 	cluster    class.Cluster // may be nil
 
 	starts *controlround.Gate
@@ -90,14 +90,14 @@ type taskState struct {
 
 // taskRun is one run of a task, from its start until it returns. A task that fails and is tried again gets a new one.
 type taskRun struct {
-	runtime   *Runtime
-	epoch     uint64 // of the assignment under which it was started
-	task      cluster.Task
-	connector cluster.Connector
-	log       *slog.Logger
-	watchdog  *watchdog.Watch
-	notices   notice.Board
-	board     currentBoard // what notices refers to
+	runtime        *Runtime
+	epoch          uint64 // of the assignment under which it was started
+	task           cluster.Task
+	connector      cluster.Connector
+	log            *slog.Logger
+	watchdog       *watchdog.Watch
+	notices        notice.Reporter
+	noticeReporter currentReporter // what notices refers to
 
 	// A run can be ended in two ways. When ctx ends, it commits what it has and returns. When hard ends too, it drops that.
 	ctx  context.Context
@@ -139,11 +139,11 @@ func New(opts Options) (*Runtime, error) {
 		tasks:      map[cluster.TaskID]*taskState{},
 		goldMemory: spill.NewBudget(memshare.Gold.Of(opts.MemoryLimit)),
 		goldCores:  timeshare.NewPool(resource.Cores() / 2),
-		tenure:     newTenure(opts.Ownership),
+		leaseGuard: newLeaseGuard(opts.Ownership),
 	}
 
 	r.cluster, _ = opts.Ownership.(class.Cluster)
-	r.hard, r.kill = context.WithCancel(r.tenure.guard(context.WithoutCancel(opts.BaseContext())))
+	r.hard, r.kill = context.WithCancel(r.leaseGuard.guard(context.WithoutCancel(opts.BaseContext())))
 	if opts.MissingFile != nil {
 		r.hard = rows.OnMissing(r.hard, opts.MissingFile)
 	}
@@ -209,10 +209,10 @@ func (r *Runtime) Run(ctx context.Context) error {
 
 	for ctx.Err() == nil {
 		// The index is read first, so that the assignments are at least as new as it says.
-		index := r.tenure.StateIndex()
+		index := r.leaseGuard.StateIndex()
 		conns, assignments, changed := r.opts.Ownership.Owned()
 		r.reconcile(conns, assignments)
-		r.tenure.reconciled = index
+		r.leaseGuard.reconciled = index
 		r.acknowledgeFences()
 		r.sinks.Follow(conns)
 
@@ -232,7 +232,7 @@ func (r *Runtime) Run(ctx context.Context) error {
 
 			case posted := <-r.events:
 				r.step(posted.id, posted.event)
-				if r.tenure.settled.Load() < r.tenure.reconciled { // The run that follows may meet a fence before the next tick.
+				if r.leaseGuard.settled.Load() < r.leaseGuard.reconciled { // The run that follows may meet a fence before the next tick.
 					r.acknowledgeFences()
 				}
 			case <-r.suspicionsDue:
@@ -303,7 +303,7 @@ func (r *Runtime) reconcile(conns []cluster.Connector, assignments []cluster.Ass
 		// under the new version.
 		runContinues := state.run != nil && state.run.epoch == assignment.Epoch
 		if runContinues && state.connector.Version != conn.Version {
-			state.run.board.set(state.run.boardOf(conn))
+			state.run.noticeReporter.set(state.run.reporterOf(conn))
 		}
 
 		state.connector = conn
@@ -338,7 +338,7 @@ func (r *Runtime) step(id cluster.TaskID, event task.Event) {
 	state.machine, effects = state.machine.Step(event)
 
 	// A node that has lost contact with the leader must not start anything. The task is assigned again when the contact is back.
-	if slices.ContainsFunc(effects, isStart) && !r.tenure.mayStart() {
+	if slices.ContainsFunc(effects, isStart) && !r.leaseGuard.mayStart() {
 		effects = []task.Effect{task.Forget{}}
 	}
 
@@ -423,8 +423,8 @@ func (r *Runtime) newRun(state *taskState, epoch uint64) *taskRun {
 		log:       r.log.With("task", state.id.String(), "epoch", epoch),
 	}
 
-	run.board.set(run.boardOf(state.connector))
-	run.notices = &run.board
+	run.noticeReporter.set(run.reporterOf(state.connector))
+	run.notices = &run.noticeReporter
 
 	// Requests to the lake find in their context which connector pays for them, and which watchdog waits for their answers.
 	ctx := r.sinks.Pays(r.hard, state.id.Connector)
@@ -518,7 +518,7 @@ func (run *taskRun) waitingFor() string {
 
 // tick examines all runs: whether they make progress, what they wait for, and how much they do.
 func (r *Runtime) tick() {
-	r.checkTenure()
+	r.checkLease()
 	r.sinks.Budget(r.startedTasks())
 	r.sampleUsage()
 	r.updateSuspicions()

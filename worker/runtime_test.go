@@ -174,7 +174,7 @@ func (w *world) start() {
 		MemoryLimit: cmp.Or(w.memoryLimit, 64<<20),
 		Grace:       5 * time.Second,
 		Logger:      log,
-		Notices:     func(string, uint64) notice.Board { return &w.notices },
+		Notices:     func(string, uint64) notice.Reporter { return &w.notices },
 		StallAfter:  w.stallAfter,
 	})
 	if err != nil {

@@ -41,7 +41,7 @@ func TestAWaitingTableSaysWhy(t *testing.T) {
 		n.insert(1)
 		pass(100 * time.Second)
 		w := n.wait()
-		expect.Prints(t, []any{w.Table, w.Property, w.TurnMs, w.Behind}, "["+ordersTable+" commit.interval.ms 240000 false]")
+		expect.Prints(t, []any{w.Table, w.Property, w.IntervalMs, w.Behind}, "["+ordersTable+" commit.interval.ms 240000 false]")
 
 		pass(time.Until(time.UnixMilli(w.UntilMs)) - time.Second)
 		expect.Equal(t, n.wait(), w)
@@ -68,7 +68,7 @@ func TestAWaitingTableSaysWhy(t *testing.T) {
 		n.lake.Fail(storetest.Write, "bronze/", errors.New("slow down"))
 		n.insert(1)
 		pass(80 * time.Second)
-		expect.Equal(t, []any{n.wait().TurnMs, n.wait().Behind}, []any{int64(1000), true})
+		expect.Equal(t, []any{n.wait().IntervalMs, n.wait().Behind}, []any{int64(1000), true})
 	})
 
 	for name, fault := range map[string]func(*storetest.Bucket){
@@ -132,10 +132,10 @@ func TestATableThatAdvancesTooSlowlyIsBehind(t *testing.T) {
 			began := time.Now()
 			n.answerWith(func(r health.Report) (health.Report, error) {
 				r.Runs[reader.String()] = watchdog.Progress{
-					Reached: map[string]int64{"0": int64(time.Since(began).Seconds()), "1": 0},
-					Due:     time.Second,
-					Turn:    20 * time.Second,
-					Wait:    watchdog.Wait{Cause: cause, Left: time.Second},
+					Reached:  map[string]int64{"0": int64(time.Since(began).Seconds()), "1": 0},
+					Due:      time.Second,
+					Interval: 20 * time.Second,
+					Wait:     watchdog.Wait{Cause: cause, Left: time.Second},
 
 					Coverage: &watchdog.Coverage{Bronze: map[string]int64{}},
 				}

@@ -9,9 +9,9 @@ import (
 // rateWindow is the time over which a rate is averaged.
 const rateWindow = 10 * time.Second
 
-// A table that commits once a minute would seem idle in most windows. So if two increases are between shortestTurn and longestTurn apart,
+// A table that commits once a minute would seem idle in most windows. So if two increases are between shortestInterval and longestInterval apart,
 // the rate is averaged over that time.
-const shortestTurn, longestTurn = 15 * time.Second, 75 * time.Second
+const shortestInterval, longestInterval = 15 * time.Second, 75 * time.Second
 
 // Meter derives rates and waiting times from counters that are read now and then. The zero value is ready, and it is safe for
 // concurrent use.
@@ -28,10 +28,10 @@ type counter struct {
 }
 
 func (c *counter) rate(now sample) float64 {
-	turn := c.latest.at.Sub(c.previous.at)
-	isOverdue := now.at.Sub(c.latest.at) > turn+rateWindow
-	if turn >= shortestTurn && turn <= longestTurn && !isOverdue {
-		return float64(c.latest.count-c.previous.count) / turn.Seconds()
+	interval := c.latest.at.Sub(c.previous.at)
+	isOverdue := now.at.Sub(c.latest.at) > interval+rateWindow
+	if interval >= shortestInterval && interval <= longestInterval && !isOverdue {
+		return float64(c.latest.count-c.previous.count) / interval.Seconds()
 	}
 
 	if first := c.samples[0]; now.at.Sub(first.at) >= time.Second {

@@ -35,7 +35,7 @@ type Written interface {
 type Noticing interface {
 	Converter
 	// Notify makes the converter raise its notices on a board. config is that of the connector.
-	Notify(board notice.Board, config map[string]string)
+	Notify(reporter notice.Reporter, config map[string]string)
 }
 
 // NewConverter returns a converter for a configured class, or nil if records are read as they are. key reports whether

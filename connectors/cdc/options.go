@@ -55,7 +55,7 @@ type Options struct {
 	// Keys are those of the personal data in the events of a store of Sluice's own; nil: it is read as if it were erased.
 	Keys eventmodel.Keys
 	// Notices takes what the operator must know about records that decode without an error. It may be nil.
-	Notices notice.Board
+	Notices notice.Reporter
 	// MayExtend reports whether a stored record may be read with the present schema.file, which only adds Protobuf fields to the schema
 	// that came with it. If MayExtend is nil, all records keep their schemas.
 	MayExtend func(*connectors.Record) (bool, error)

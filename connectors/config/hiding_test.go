@@ -134,7 +134,7 @@ func TestSilverExcludesWhatBronzeDoesUnderItsNameAfterTheTransforms(t *testing.T
 	cfg := expect.Must(parseSettings("bronze.columns.exclude=ssn silver.columns.exclude=note transforms=a,b,c" +
 		rename("a", "ssn:tax") + rename("b", "tax:maybe") + rename("c", "tax:tax_id") +
 		" transforms.b.predicate=p predicates=p predicates.p.type=" + transformsPackage + "predicates.RecordIsTombstone"))
-	expect.Equal(t, cfg.Recipe().Excluded, []string{"note", "ssn", "tax_id"})
+	expect.Equal(t, cfg.TransformConfig().Excluded, []string{"note", "ssn", "tax_id"})
 }
 
 func TestTheWarningAboutMasksOnlyAdvisesWhatIsMissing(t *testing.T) {

@@ -29,7 +29,7 @@ func TestConfiguredSettingsCountBeforeInheritedOnes(t *testing.T) {
 
 		before := cfg.Digest("t")
 		heir := cfg.ForTopics("t").Inheriting(cfg.SilverTable("t"), in).For("t")
-		if got := strings.Join(heir.Recipe().Partitions, ","); got != want.partitions || heir.SilverRetentionColumn != want.expiresBy {
+		if got := strings.Join(heir.TransformConfig().Partitions, ","); got != want.partitions || heir.SilverRetentionColumn != want.expiresBy {
 			t.Errorf("%s: the partitions are %s, and rows expire by %q, want %+v", settings, got, heir.SilverRetentionColumn, want)
 		}
 		if cfg.Digest("t") != before {

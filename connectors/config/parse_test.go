@@ -148,7 +148,7 @@ func TestEachPropertyOfAGoldTableReachesItsField(t *testing.T) {
 		{"name=sums", "Name", ""},
 		{"lake.url=mem://lake", "LakeURL", ""},
 		{"gold.vacuum.interval.ms=7200000", "Vacuum", "2h0m0s"},
-		{"gold.change.data.feed=true", "Feed", ""},
+		{"gold.change.data.feed=true", "ChangeDataFeed", ""},
 		{"gold.dialect=postgres", "Dialect", ""},
 		{"versions.max=5000", "Versions.Max", ""},
 	}

@@ -210,7 +210,7 @@ func TestTheNodesCatalogConcernsOnlyTheirOwnLake(t *testing.T) {
 	}
 }
 
-func TestIgnoringNewColumnsIsPartOfTheRecipe(t *testing.T) {
+func TestIgnoringNewColumnsIsPartOfTheTransformConfig(t *testing.T) {
 	t.Parallel()
 
 	expect.Equal(t, expect.Must(parseSettings("schema.evolution.add=ignore")).tableStages()["schema.evolution.add"], "ignore")

@@ -75,16 +75,16 @@ func TestEncryptedFields(t *testing.T) {
 		url := serve(t, func(*http.Request) (int, string) {
 			return 200, `{"schemaType":"` + c.language + `","schema":` + string(text) + `,` + c.more + `}`
 		})
-		var board notice.List
+		var reporter notice.List
 		_, err := decode(t, "debezium-flat", cdc.Options{
-			Notices:        &board,
+			Notices:        &reporter,
 			Config:         map[string]string{"name": "shop", "silver.columns.exclude": c.exclude},
 			ValueConverter: config.Converter{Class: config.AvroConverter, Options: map[string]string{"schema.registry.url": url}},
 		},
 			&connectors.Record{Topic: "t", Key: []byte(`{"id":1}`), Value: []byte("\x00\x00\x00\x00\x01" + data[c.language])})
 
 		var got []string
-		for _, n := range board.All() {
+		for _, n := range reporter.All() {
 			got = append(got, n.Subject)
 			if n.Table != "t" || expect.WithoutAdvice(n.Repair) != "sluice connector notices shop --dismiss encrypted-fields" {
 				t.Errorf("%s: %+v", c.name, n)
@@ -125,14 +125,14 @@ func TestMaskedFieldsAreNamedByTheirPaths(t *testing.T) {
 				`,"ruleSet":{"domainRules":[{"kind":"TRANSFORM","type":"CEL_FIELD","mode":"READ","expr":"name == 'ssn' ; '***'"}]}}`
 		})
 
-		var board notice.List
+		var reporter notice.List
 		_, _ = decode(t, "debezium-flat", cdc.Options{ // The schema raises the notices, even if the record does not fit it.
-			Notices:        &board,
+			Notices:        &reporter,
 			ValueConverter: config.Converter{Class: config.AvroConverter, Options: map[string]string{"schema.registry.url": url}},
 		}, &connectors.Record{Topic: "t", Key: []byte(`{"id":1}`), Value: []byte("\x00\x00\x00\x00\x01\x00")})
 
 		var got []string
-		for _, k := range board.Keys("unmasked-fields") {
+		for _, k := range reporter.Keys("unmasked-fields") {
 			got = append(got, k.Subject)
 		}
 		expect.Equal(t, strings.Join(slices.Sorted(slices.Values(got)), " "), c.want, c.schema)
@@ -164,19 +164,19 @@ func TestMaskedFields(t *testing.T) {
 		})
 
 		// An earlier run has raised the notice, which must end if the field is hidden now.
-		var board notice.List
+		var reporter notice.List
 		if c.property != "" {
-			board.Raise(notice.Notice{Key: notice.Key{Kind: "unmasked-fields", Table: "t", Subject: "ssn"}})
+			reporter.Raise(notice.Notice{Key: notice.Key{Kind: "unmasked-fields", Table: "t", Subject: "ssn"}})
 		}
 
 		_, err := decode(t, "debezium-flat", cdc.Options{
-			Notices:        &board,
+			Notices:        &reporter,
 			Config:         map[string]string{"name": "shop", c.property: c.list},
 			ValueConverter: config.Converter{Class: config.AvroConverter, Options: map[string]string{"schema.registry.url": url}},
 		}, &connectors.Record{Topic: "t", Key: []byte(`{"id":1}`), Value: []byte("\x00\x00\x00\x00\x01\x00\x00")})
 
 		var got []string
-		for _, k := range board.Keys("unmasked-fields") {
+		for _, k := range reporter.Keys("unmasked-fields") {
 			got = append(got, k.Subject)
 		}
 

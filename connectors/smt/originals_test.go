@@ -38,7 +38,7 @@ func TestStoredPeriodIsReplacedWithoutACopy(t *testing.T) {
 		"month(at)": "at=2025-12-21 at_month=2025-12",
 		"":          "at=2025-12-21 at_month=2025-12 at_month_original=1970-01",
 	} {
-		stored, err := smt.NewStored(monthly, smt.RecipeOf(map[string]string{"cdc.format": "append", "silver.partition.by": had}), nil)
+		stored, err := smt.NewStored(monthly, smt.TransformConfigOf(map[string]string{"cdc.format": "append", "silver.partition.by": had}), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -43,11 +43,11 @@ type Stored struct {
 }
 
 // NewStored compiles a configuration for rows that were made by a Recipe. mayBeMasked has further columns whose values may be hashes.
-func NewStored(config map[string]string, had Recipe, mayBeMasked []string) (*Stored, error) {
-	now := RecipeOf(config)
+func NewStored(config map[string]string, had TransformConfig, mayBeMasked []string) (*Stored, error) {
+	now := TransformConfigOf(config)
 	todo := had.stepsTo(now)
-	if len(todo.shortfalls) > 0 {
-		return nil, errors.New("the rows " + todo.shortfalls[0].Text)
+	if len(todo.missing) > 0 {
+		return nil, errors.New("the rows " + todo.missing[0].Text)
 	}
 
 	// A hash that is hashed again would no longer equal the mask of the same value in new rows. So the columns that may have hashes get a
@@ -95,7 +95,7 @@ func NewStored(config map[string]string, had Recipe, mayBeMasked []string) (*Sto
 		}
 	}
 
-	for _, column := range now.metadataBeyond(Recipe{}) {
+	for _, column := range now.metadataBeyond(TransformConfig{}) {
 		s.added = append(s.added, column.Name)
 	}
 	s.added = slices.DeleteFunc(s.added, func(name string) bool { return name == wrapperColumn })
@@ -106,7 +106,7 @@ func NewStored(config map[string]string, had Recipe, mayBeMasked []string) (*Sto
 // values from which these were made.
 //
 // A final column is a derived one that is kept as it is stored. If had is Unsure, some rows may predate its masks and still need the types.
-func typesOfStored(had, now Recipe, final []string) string {
+func typesOfStored(had, now TransformConfig, final []string) string {
 	types, _ := ParseTypes(now.Types)
 	var entries []string
 	for _, t := range append(types, UnionEntries(now.Types)...) {

@@ -34,7 +34,7 @@ func TestStoredRowsGetOnlyTheStepsThatTheyLack(t *testing.T) {
 			return map[string]string{"cdc.format": "append", "silver.columns.mask.salt": "s", key: value}
 		}
 
-		had := smt.RecipeOf(properties(c.had))
+		had := smt.TransformConfigOf(properties(c.had))
 		had.Unsure = c.unsure
 		stored, err := smt.NewStored(properties(c.now), had, nil)
 		if err != nil {

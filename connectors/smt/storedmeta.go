@@ -25,17 +25,17 @@ var storedParts = map[props.MetadataPart]schema.Kind{
 // metadataBeyond returns the columns of format.append.metadata that r has and another Recipe lacks.
 //
 // A Recipe has the properties with which rows are written, so comparing the old one with the new one gives the added or removed columns.
-func (r Recipe) metadataBeyond(other Recipe) []props.MetadataColumn {
+func (r TransformConfig) metadataBeyond(other TransformConfig) []props.MetadataColumn {
 	own, _ := props.ParseMetadata(r.Metadata) // Validation has accepted both.
 	others, _ := props.ParseMetadata(other.Metadata)
 	return slices.DeleteFunc(own, func(c props.MetadataColumn) bool { return slices.Contains(others, c) })
 }
 
-// metadataShortfalls returns the new columns of format.append.metadata that only the records could fill.
-func (r Recipe) metadataShortfalls(now Recipe) (all []Shortfall) {
+// metadataMissingInputs returns the new columns of format.append.metadata that only the records could fill.
+func (r TransformConfig) metadataMissingInputs(now TransformConfig) (all []MissingInput) {
 	for _, c := range now.metadataBeyond(r) {
 		if _, isStored := storedParts[c.Part]; !isStored {
-			all = append(all, Shortfall{Text: "lack the column " + c.Name + " of " + metadataKey})
+			all = append(all, MissingInput{Text: "lack the column " + c.Name + " of " + metadataKey})
 		}
 	}
 	return all

@@ -15,7 +15,7 @@ import (
 var assertionExceptions = map[string]string{
 	"internal/lake/objstore/middleware/wrapper.go": "it looks inside the layers of a lake",
 	"worker/runtime.go":                            "a worker without a coordinator has no class.Cluster",
-	"worker/tenure.go":                             "a worker without a coordinator has no lease",
+	"worker/leaseguard.go":                         "a worker without a coordinator has no lease",
 }
 
 // The sources are only parsed, so a bucket or a cluster is recognized by its name, or by what is asked of it. The Lake of package api

@@ -17,8 +17,8 @@ type Wait struct {
 	// SinceMs is when the oldest of the records was first seen, and UntilMs the expected end, or 0. Both are in milliseconds since 1970.
 	SinceMs int64 `json:"since_ms"`
 	UntilMs int64 `json:"until_ms,omitempty"`
-	// TurnMs is the time between the table's commits that its properties or its source promise, or 0 during a rebuild or a reset.
-	TurnMs int64 `json:"turn_ms,omitempty"`
+	// IntervalMs is the time between the table's commits that its properties or its source promise, or 0 during a rebuild or a reset.
+	IntervalMs int64 `json:"turn_ms,omitempty"`
 	// Behind reports that the table is behind, as in Completeness.
 	Behind bool `json:"behind,omitempty"`
 }

@@ -10,7 +10,7 @@ const (
 	PropSequenceTimes     = "sluice.sequence.times"
 	PropHistoryTimes      = "sluice.history.times"
 	PropAppend            = "sluice.append"
-	PropRecipes           = "sluice.append.recipes"
+	PropTransformConfigs  = "sluice.append.recipes"
 	PropTypeMap           = "sluice.types"
 	PropFieldIDs          = "sluice.field-ids"
 	PropSort              = "sluice.sort"
@@ -36,7 +36,7 @@ const (
 	PropRebuildOrigin     = "sluice.rebuild1.origin"
 	PropUndo              = "sluice.rebuild1.undo"
 	PropUndoFailure       = "sluice.rebuild1.undo-failure"
-	PropPoint             = "sluice.point1"
+	PropRestorePoint      = "sluice.point1"
 	PropPace              = "sluice.pace"
 	PropGoldQuery         = "sluice.gold.query"
 	PropGoldDialect       = "sluice.gold.dialect"
@@ -56,7 +56,7 @@ var Properties = []Stored{
 	{PropSequenceTimes, "0.7", withRows, "the merge", "those columns compare text as times"},
 	{PropHistoryTimes, "0.12", withRows, "the merge and rebuilds", "the history, or its replacement, takes its times from the first of them"},
 	{PropAppend, "0.6", withRows, "the merge", "the table is appended"},
-	{PropRecipes, "0.7", withRows, "the merge", "the settings with which its rows were made"},
+	{PropTransformConfigs, "0.7", withRows, "the merge", "the settings with which its rows were made"},
 	{PropTypeMap, "0.5", withRows, "the merge", "the mapping of whole types"},
 	{PropFieldIDs, "0.6", withRows, "the merge", "the version of derived field IDs"},
 	{PropSort, "0.8", withRows, "the merge", "the sort order"},
@@ -82,7 +82,7 @@ var Properties = []Stored{
 	{PropRebuildOrigin, "0.8", afterRebuild, "rebuilds", "what an undo returns to"},
 	{PropUndo, "0.8", Fate{Replaced, Replaced}, "undos", "the progress of an undo"},
 	{PropUndoFailure, "0.9", untilSwitch, "undos", "why the last undo has failed"},
-	{PropPoint, "0.9", notInSilver, "sinks", "the point to which a topic can return, in its offsets table"},
+	{PropRestorePoint, "0.9", notInSilver, "sinks", "the point to which a topic can return, in its offsets table"},
 	{PropPace, "0.2", notInSilver, "bronze", "commits are paced by their price"},
 	{PropGoldQuery, "0.2", notInSilver, "gold", "the query"},
 	{PropGoldDialect, "0.4", notInSilver, "gold", "its SQL dialect"},

@@ -30,7 +30,7 @@ type Kind struct {
 var Kinds = []Kind{
 	{"table property", Properties},
 	{"txn", Txns},
-	{"part of a txn", Feeds},
+	{"part of a txn", ProgressKeys},
 	{"column metadata", ColumnKeys},
 	{"file tag", FileTags},
 	{"Iceberg metadata", IcebergKeys},

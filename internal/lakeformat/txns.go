@@ -53,80 +53,80 @@ var Txns = []Stored{
 
 // These are parts of the names of txns that begin with TxnProgress.
 const (
-	FeedFrom             = "#from/"
-	FeedTopic            = "#topic/"
-	FeedAgain            = "#again"
-	FeedOffset           = "#offset:"
-	FeedPassed           = "#passed:"
-	FeedOffsets          = "#offsets"
-	FeedFiles            = "#files"
-	FeedRead             = "#read:"
-	FeedCounted          = "#counted"
-	FeedSettled          = "#settled"
-	FeedLetters          = "#letters"
-	FeedAppended         = "#appended:"
-	FeedAppendedID       = "#appended-id:"
-	FeedLate             = "#late:"
-	FeedRefetched        = "#refetched:"
-	FeedTable            = "#table/"
-	FeedViews            = "#views/"
-	FeedSwitch           = "#switch1"
-	FeedAudited          = "#audited1:"
-	FeedFiltered         = "#filtered1:"
-	FeedDeleted          = "#deleted1:"
-	FeedSources          = "#sources1:"
-	FeedCopyInput        = "#copy:input"
-	FeedCopyFiles        = "#copy:files"
-	FeedCopySince        = "#copy:since"
-	FeedCopyUntil        = "#copy:until"
-	FeedCopyPosition     = "#copy:position"
-	FeedCopyRows         = "#copy:rows"
-	FeedCopyKept         = "#copy:kept"
-	FeedCopyRepeated     = "#copy:repeated"
-	FeedCopyInBronze     = "#copy:in-bronze"
-	FeedCopyFiltered     = "#copy:filtered"
-	FeedCopyExpired      = "#copy:expired"
-	FeedCopyNewRetention = "#copy:new-retention"
-	FeedCopyMissing      = "#copy:missing"
-	FeedRegained         = "#regained1:"
+	ProgressFrom             = "#from/"
+	ProgressTopic            = "#topic/"
+	ProgressAgain            = "#again"
+	ProgressOffset           = "#offset:"
+	ProgressPassed           = "#passed:"
+	ProgressOffsets          = "#offsets"
+	ProgressFiles            = "#files"
+	ProgressRead             = "#read:"
+	ProgressCounted          = "#counted"
+	ProgressSettled          = "#settled"
+	ProgressLetters          = "#letters"
+	ProgressAppended         = "#appended:"
+	ProgressAppendedID       = "#appended-id:"
+	ProgressLate             = "#late:"
+	ProgressRefetched        = "#refetched:"
+	ProgressTable            = "#table/"
+	ProgressViews            = "#views/"
+	ProgressSwitch           = "#switch1"
+	ProgressAudited          = "#audited1:"
+	ProgressFiltered         = "#filtered1:"
+	ProgressDeleted          = "#deleted1:"
+	ProgressSources          = "#sources1:"
+	ProgressCopyInput        = "#copy:input"
+	ProgressCopyFiles        = "#copy:files"
+	ProgressCopySince        = "#copy:since"
+	ProgressCopyUntil        = "#copy:until"
+	ProgressCopyPosition     = "#copy:position"
+	ProgressCopyRows         = "#copy:rows"
+	ProgressCopyKept         = "#copy:kept"
+	ProgressCopyRepeated     = "#copy:repeated"
+	ProgressCopyInBronze     = "#copy:in-bronze"
+	ProgressCopyFiltered     = "#copy:filtered"
+	ProgressCopyExpired      = "#copy:expired"
+	ProgressCopyNewRetention = "#copy:new-retention"
+	ProgressCopyMissing      = "#copy:missing"
+	ProgressRegained         = "#regained1:"
 )
 
-// Feeds are the numbers that a sink commits with its progress.
-var Feeds = []Stored{
-	{FeedFrom, "0.2", withTable, "the merge", "numbers the bronze tables that a path has had"},
-	{FeedTopic, "0.2", withTable, "the merge", "the last of them that a Kafka topic has fed"},
-	{FeedAgain, "0.1", withTable, "the merge", "progress that has started over"},
-	{FeedOffset, "0.4", withRows, "the table task", "the merged offset of a partition"},
-	{FeedPassed, "0.6", withRows, "the table task", "the same for one of many tables"},
-	{FeedOffsets, "0.4", withRows, "the table task", "the bronze version of those offsets"},
-	{FeedFiles, "0.1", untilUndo, "the table task", "the version of a backlog, whose merged rows `#VERSION` counts"},
-	{FeedRead, "0.4", untilUndo, "the table task", "the highest offset read from a backlog"},
-	{FeedCounted, "0.4", untilUndo, "the table task", "the rows read from backlogs"},
-	{FeedSettled, "0.4", untilUndo, "the table task", "that count when the merged offsets last moved"},
-	{FeedLetters, "0.3", untilUndo, "the table task", "the last retry of dead letters"},
-	{FeedAppended, "0.6", Fate{Replaced, Kept}, "the merge", "the offset after the highest appended record"},
-	{FeedAppendedID, "0.7", withTable, "the merge", "the Kafka topic of those offsets"},
-	{FeedLate, "0.7", withTable, "the merge", "counts appends below that offset"},
-	{FeedRefetched, "0.7", withTable, "resets and undos", "counts commits of records that were fetched again"},
-	{FeedTable, "0.1", notInSilver, "sinks", "lists one of a topic's many tables"},
-	{FeedViews, "0.2", notInSilver, "the table task", "the views or routes for which the progress is valid"},
-	{FeedSwitch, "0.11", notInSilver, "the table task", "even while the progress depends on an unfinished rebuild"},
-	{FeedAudited, "0.8", notInSilver, "the table task", "a table whose audit has waited"},
-	{FeedFiltered, "0.8", notInSilver, "the table task", "a filter that has dropped a change"},
-	{FeedDeleted, "0.7", notInSilver, "the table task", "the last delete of a partition"},
-	{FeedSources, "0.7", notInSilver, "the table task", "counts a topic's source tables, up to two"},
-	{FeedCopyInput, "0.7", inReplacement, "rebuilds", "a digest of what the copy depends on"},
-	{FeedCopyFiles, "0.7", inReplacement, "rebuilds", "a digest of the old table's files"},
-	{FeedCopySince, "0.8", inReplacement, "rebuilds", "the version after which files are copied"},
-	{FeedCopyUntil, "0.8", inReplacement, "rebuilds", "the version up to which they are copied"},
-	{FeedCopyPosition, "0.7", inReplacement, "rebuilds", "the next row to copy"},
-	{FeedCopyRows, "0.7", inReplacement, "rebuilds", "rows taken from the old table"},
-	{FeedCopyKept, "0.8", inReplacement, "rebuilds", "rows kept"},
-	{FeedCopyRepeated, "0.8", inReplacement, "rebuilds", "rows with a repeated key"},
-	{FeedCopyInBronze, "0.8", inReplacement, "rebuilds", "rows that bronze restores"},
-	{FeedCopyFiltered, "0.8", inReplacement, "rebuilds", "rows filtered out"},
-	{FeedCopyExpired, "0.8", inReplacement, "rebuilds", "rows that had expired"},
-	{FeedCopyNewRetention, "0.8", inReplacement, "rebuilds", "rows that a new retention drops"},
-	{FeedCopyMissing, "0.8", inReplacement, "rebuilds", "rows of missing files"},
-	{FeedRegained, "0.9", withTable, "undos", "the next row to take back after a failure"},
+// ProgressKeys are the numbers that a sink commits with its progress.
+var ProgressKeys = []Stored{
+	{ProgressFrom, "0.2", withTable, "the merge", "numbers the bronze tables that a path has had"},
+	{ProgressTopic, "0.2", withTable, "the merge", "the last of them that a Kafka topic has fed"},
+	{ProgressAgain, "0.1", withTable, "the merge", "progress that has started over"},
+	{ProgressOffset, "0.4", withRows, "the table task", "the merged offset of a partition"},
+	{ProgressPassed, "0.6", withRows, "the table task", "the same for one of many tables"},
+	{ProgressOffsets, "0.4", withRows, "the table task", "the bronze version of those offsets"},
+	{ProgressFiles, "0.1", untilUndo, "the table task", "the version of a backlog, whose merged rows `#VERSION` counts"},
+	{ProgressRead, "0.4", untilUndo, "the table task", "the highest offset read from a backlog"},
+	{ProgressCounted, "0.4", untilUndo, "the table task", "the rows read from backlogs"},
+	{ProgressSettled, "0.4", untilUndo, "the table task", "that count when the merged offsets last moved"},
+	{ProgressLetters, "0.3", untilUndo, "the table task", "the last retry of dead letters"},
+	{ProgressAppended, "0.6", Fate{Replaced, Kept}, "the merge", "the offset after the highest appended record"},
+	{ProgressAppendedID, "0.7", withTable, "the merge", "the Kafka topic of those offsets"},
+	{ProgressLate, "0.7", withTable, "the merge", "counts appends below that offset"},
+	{ProgressRefetched, "0.7", withTable, "resets and undos", "counts commits of records that were fetched again"},
+	{ProgressTable, "0.1", notInSilver, "sinks", "lists one of a topic's many tables"},
+	{ProgressViews, "0.2", notInSilver, "the table task", "the views or routes for which the progress is valid"},
+	{ProgressSwitch, "0.11", notInSilver, "the table task", "even while the progress depends on an unfinished rebuild"},
+	{ProgressAudited, "0.8", notInSilver, "the table task", "a table whose audit has waited"},
+	{ProgressFiltered, "0.8", notInSilver, "the table task", "a filter that has dropped a change"},
+	{ProgressDeleted, "0.7", notInSilver, "the table task", "the last delete of a partition"},
+	{ProgressSources, "0.7", notInSilver, "the table task", "counts a topic's source tables, up to two"},
+	{ProgressCopyInput, "0.7", inReplacement, "rebuilds", "a digest of what the copy depends on"},
+	{ProgressCopyFiles, "0.7", inReplacement, "rebuilds", "a digest of the old table's files"},
+	{ProgressCopySince, "0.8", inReplacement, "rebuilds", "the version after which files are copied"},
+	{ProgressCopyUntil, "0.8", inReplacement, "rebuilds", "the version up to which they are copied"},
+	{ProgressCopyPosition, "0.7", inReplacement, "rebuilds", "the next row to copy"},
+	{ProgressCopyRows, "0.7", inReplacement, "rebuilds", "rows taken from the old table"},
+	{ProgressCopyKept, "0.8", inReplacement, "rebuilds", "rows kept"},
+	{ProgressCopyRepeated, "0.8", inReplacement, "rebuilds", "rows with a repeated key"},
+	{ProgressCopyInBronze, "0.8", inReplacement, "rebuilds", "rows that bronze restores"},
+	{ProgressCopyFiltered, "0.8", inReplacement, "rebuilds", "rows filtered out"},
+	{ProgressCopyExpired, "0.8", inReplacement, "rebuilds", "rows that had expired"},
+	{ProgressCopyNewRetention, "0.8", inReplacement, "rebuilds", "rows that a new retention drops"},
+	{ProgressCopyMissing, "0.8", inReplacement, "rebuilds", "rows of missing files"},
+	{ProgressRegained, "0.9", withTable, "undos", "the next row to take back after a failure"},
 }

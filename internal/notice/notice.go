@@ -100,9 +100,9 @@ func (n Notice) Repeats(old Notice) bool {
 	return n.Standing && n.Text == old.Text && n.Repair == old.Repair && n.Information == old.Information
 }
 
-// Board takes the notices of one connector. Its methods are safe for concurrent use and never wait. They take a lock, so
+// Reporter takes the notices of one connector. Its methods are safe for concurrent use and never wait. They take a lock, so
 // callers use them once for a batch, not for each record.
-type Board interface {
+type Reporter interface {
 	// Raise adds a notice, or adds to the count of the one with its key and replaces its text and repair.
 	Raise(n Notice)
 	// Clear ends a notice because its cause has ended, also one that an earlier run or another node has raised. It costs
@@ -113,7 +113,7 @@ type Board interface {
 }
 
 // ClearIf clears the notices of a kind whose cause has ended.
-func ClearIf(b Board, kind string, ended func(Key) bool) {
+func ClearIf(b Reporter, kind string, ended func(Key) bool) {
 	for _, k := range b.Keys(kind) {
 		if ended(k) {
 			b.Clear(k)
@@ -122,7 +122,7 @@ func ClearIf(b Board, kind string, ended func(Key) bool) {
 }
 
 // Discard is a Board for callers that only read or validate.
-var Discard Board = discard{}
+var Discard Reporter = discard{}
 
 type discard struct{}
 
@@ -131,7 +131,7 @@ func (discard) Clear(Key)         {}
 func (discard) Keys(string) []Key { return nil }
 
 // Or returns b, or Discard if b is nil.
-func Or(b Board) Board {
+func Or(b Reporter) Reporter {
 	if b == nil {
 		return Discard
 	}

@@ -24,7 +24,7 @@ func Where(kind string, owns func(Key) bool) Scope { return Scope{[]string{kind}
 // need not know what it has raised before, or what an earlier run has.
 //
 // A check that cannot tell, for example because a table is unreadable, leaves that table out of the scope, so that its notice stays.
-func Sync(b Board, scope Scope, open ...Notice) {
+func Sync(b Reporter, scope Scope, open ...Notice) {
 	isOpen := make(map[Key]bool, len(open))
 	for _, n := range open {
 		n.Standing = true
@@ -44,7 +44,7 @@ type Synced struct {
 }
 
 // Sync is like the function Sync, but leaves the board alone if the notices are those of the last call.
-func (s *Synced) Sync(b Board, scope Scope, open ...Notice) {
+func (s *Synced) Sync(b Reporter, scope Scope, open ...Notice) {
 	if s.known && slices.Equal(open, s.open) {
 		return
 	}

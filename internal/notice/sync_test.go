@@ -18,15 +18,15 @@ func TestSyncClearsOnlyItsScope(t *testing.T) {
 		"one table": {OfTable("orders", "a", "b"), []Key{kept, otherTable}},
 		"a subject": {Where("a", func(k Key) bool { return k.Subject == "id" }), []Key{kept, ended, otherKind}},
 	} {
-		var board List
+		var reporter List
 		for _, k := range []Key{kept, ended, otherKind, otherTable} {
-			board.Raise(Notice{Key: k})
+			reporter.Raise(Notice{Key: k})
 		}
 
-		Sync(&board, c.scope, Notice{Key: kept})
+		Sync(&reporter, c.scope, Notice{Key: kept})
 
 		var got []Key
-		for _, n := range board.All() {
+		for _, n := range reporter.All() {
 			got = append(got, n.Key)
 			if n.Count != 1 {
 				t.Errorf("%s: %v was counted %d times", name, n.Key, n.Count)
@@ -40,30 +40,30 @@ func TestSyncClearsOnlyItsScope(t *testing.T) {
 }
 
 func TestTheFirstSyncClearsTheNoticesOfAnEarlierRun(t *testing.T) {
-	var board List
-	board.Raise(Notice{Key: Key{Kind: "a"}})
+	var reporter List
+	reporter.Raise(Notice{Key: Key{Kind: "a"}})
 
-	new(Synced).Sync(&board, OfKinds("a"))
-	if open := board.All(); len(open) > 0 {
+	new(Synced).Sync(&reporter, OfKinds("a"))
+	if open := reporter.All(); len(open) > 0 {
 		t.Errorf("still open: %v", open)
 	}
 }
 
-func TestASyncedScopeChangesTheBoardOnlyForOtherNotices(t *testing.T) {
-	var board List
+func TestASyncedScopeChangesTheReporterOnlyForOtherNotices(t *testing.T) {
+	var reporter List
 	var synced Synced
 	first, second := Notice{Key: Key{"a", "orders", ""}}, Notice{Key: Key{"a", "users", ""}}
 
-	synced.Sync(&board, OfKinds("a"), first, second)
-	expect.Equal(t, len(board.All()), 2)
+	synced.Sync(&reporter, OfKinds("a"), first, second)
+	expect.Equal(t, len(reporter.All()), 2)
 
-	board.Clear(first.Key)
-	synced.Sync(&board, OfKinds("a"), first, second)
-	expect.Equal(t, board.Keys("a"), []Key{second.Key})
+	reporter.Clear(first.Key)
+	synced.Sync(&reporter, OfKinds("a"), first, second)
+	expect.Equal(t, reporter.Keys("a"), []Key{second.Key})
 
-	synced.Sync(&board, OfKinds("a"), first)
-	expect.Equal(t, board.Keys("a"), []Key{first.Key})
+	synced.Sync(&reporter, OfKinds("a"), first)
+	expect.Equal(t, reporter.Keys("a"), []Key{first.Key})
 
-	synced.Sync(&board, OfKinds("a"))
-	expect.Equal(t, len(board.All()), 0)
+	synced.Sync(&reporter, OfKinds("a"))
+	expect.Equal(t, len(reporter.All()), 0)
 }

@@ -261,15 +261,15 @@ func (c *cut) chooseSilver(ctx context.Context) error {
 // chooseBronze chooses the bronze tables and the positions of direct sources. If a bronze table has meanwhile recorded that its silver
 // tables are further than the chosen versions, both are chosen again.
 func (c *cut) chooseBronze(ctx context.Context) error {
-	feeds := c.feedsOf(c.where((*table).isSilver))
-	feeds = c.where(func(t *table) bool { return t.isBronze() || slices.Contains(feeds, t) })
+	inputs := c.inputsOf(c.where((*table).isSilver))
+	inputs = c.where(func(t *table) bool { return t.isBronze() || slices.Contains(inputs, t) })
 	for range maxPasses {
 		recorded := map[*table]map[string]int64{}
 		for _, t := range c.tables {
 			recorded[t] = t.txns(taskProgressMark)
 		}
 
-		if err := chooseNewest(ctx, feeds); err != nil {
+		if err := chooseNewest(ctx, inputs); err != nil {
 			return err
 		}
 		if err := c.choosePositions(ctx); err != nil {
@@ -277,8 +277,8 @@ func (c *cut) chooseBronze(ctx context.Context) error {
 		}
 
 		behind := c.where(func(t *table) bool {
-			return t.isSilver() && slices.ContainsFunc(c.feedsOf([]*table{t}), func(feed *table) bool {
-				return !maps.Equal(recorded[feed], feed.txns(taskProgressMark)) || (t.whole && t.missesRecords(feed))
+			return t.isSilver() && slices.ContainsFunc(c.inputsOf([]*table{t}), func(source *table) bool {
+				return !maps.Equal(recorded[source], source.txns(taskProgressMark)) || (t.whole && t.missesRecords(source))
 			})
 		})
 		if len(behind) == 0 {
@@ -287,23 +287,23 @@ func (c *cut) chooseBronze(ctx context.Context) error {
 		if err := chooseNewest(ctx, behind); err != nil {
 			return err
 		}
-		feeds = c.feedsOf(behind)
+		inputs = c.inputsOf(behind)
 	}
 
-	return fmt.Errorf("%w: %s keeps recording new progress", errChanged, feeds[0].path)
+	return fmt.Errorf("%w: %s keeps recording new progress", errChanged, inputs[0].path)
 }
 
-// feedsOf returns the bronze tables of some silver tables.
-func (c *cut) feedsOf(tables []*table) []*table {
-	feeds := map[*table]bool{}
+// inputsOf returns the bronze tables of some silver tables.
+func (c *cut) inputsOf(tables []*table) []*table {
+	inputs := map[*table]bool{}
 	for _, t := range tables {
 		for input := range t.inputs() {
-			if feed := c.byPath[input]; feed != nil {
-				feeds[feed] = true
+			if source := c.byPath[input]; source != nil {
+				inputs[source] = true
 			}
 		}
 	}
-	return slices.Collect(maps.Keys(feeds))
+	return slices.Collect(maps.Keys(inputs))
 }
 
 // choosePositions reads the newest checkpoint of each direct source, and advances its bronze tables just far enough to contain what it

@@ -158,11 +158,11 @@ func (t *table) continuable(ctx context.Context, listed consistent.Table) (*delt
 }
 
 // missesRecords reports whether retention has removed records from a bronze table that this silver table has yet to merge.
-func (t *table) missesRecords(feed *table) bool {
+func (t *table) missesRecords(source *table) bool {
 	merged := progress.Of(t.Snapshot, "")
-	for _, topic := range bronze.Topics(feed.Snapshot) {
-		begins := bronze.Begins(feed.Snapshot, topic)
-		for partition, offset := range merged.Offsets(feed.path, topic) {
+	for _, topic := range bronze.Topics(source.Snapshot) {
+		begins := bronze.Begins(source.Snapshot, topic)
+		for partition, offset := range merged.Offsets(source.path, topic) {
 			if offset < begins[partition] {
 				return true
 			}

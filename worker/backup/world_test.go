@@ -175,19 +175,19 @@ func (w *world) merge() {
 	w.must(err)
 	defer func() { w.must(m.Close(w.ctx)) }()
 
-	feed := w.open(bronzePath)
-	w.must(m.Follow(w.ctx, bronzePath, feed.Metadata.ID, bronze.TopicNumbers(feed), feed.Version))
-	if m.Progress(bronzePath) == feed.Version {
+	source := w.open(bronzePath)
+	w.must(m.Follow(w.ctx, bronzePath, source.Metadata.ID, bronze.TopicNumbers(source), source.Version))
+	if m.Progress(bronzePath) == source.Version {
 		return
 	}
 
 	decoder, err := w.decoder()
 	w.must(err)
-	backlog, err := bronze.OpenBacklog(w.ctx, feed.Table(), decoder, bronze.BacklogOptions{After: m.Progress(bronzePath), Upto: feed.Version})
+	backlog, err := bronze.OpenBacklog(w.ctx, source.Table(), decoder, bronze.BacklogOptions{After: m.Progress(bronzePath), Upto: source.Version})
 	w.must(err)
 	defer backlog.Close()
 
-	batch := silver.Batch{Feed: bronzePath, Version: feed.Version}
+	batch := silver.Batch{ProgressKey: bronzePath, Version: source.Version}
 	for {
 		changes, _, _, err := backlog.Next()
 		if errors.Is(err, io.EOF) {

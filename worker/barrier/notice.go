@@ -6,6 +6,6 @@ import "sluice.io/sluice/internal/notice"
 const KindBehind = "transactions-behind"
 
 // ClearNotices ends all notices of that kind, for a sink that no longer has states.
-func ClearNotices(board notice.Board) {
-	notice.Sync(board, notice.OfKinds(KindBehind))
+func ClearNotices(reporter notice.Reporter) {
+	notice.Sync(reporter, notice.OfKinds(KindBehind))
 }

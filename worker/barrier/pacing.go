@@ -54,8 +54,8 @@ type CommitLimit struct {
 	PerTable   bool
 }
 
-// Turn returns the time between two commits of a busy topic.
-func (l CommitLimit) Turn(load CommitLoad) time.Duration {
+// Interval returns the time between two commits of a busy topic.
+func (l CommitLimit) Interval(load CommitLoad) time.Duration {
 	return l.Cap(load.PaidIn(l.WritesADay), load)
 }
 
@@ -70,4 +70,6 @@ func (l CommitLimit) Cap(pause time.Duration, load CommitLoad) time.Duration {
 }
 
 // HasGrown reports whether the grants set the turn, so that the sink writes more than WritesADay.
-func (l CommitLimit) HasGrown(load CommitLoad) bool { return l.Turn(load) < load.PaidIn(l.WritesADay) }
+func (l CommitLimit) HasGrown(load CommitLoad) bool {
+	return l.Interval(load) < load.PaidIn(l.WritesADay)
+}

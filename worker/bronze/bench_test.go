@@ -64,16 +64,16 @@ func BenchmarkAppend(b *testing.B) {
 				defer stop()
 
 				a := New(Options{
-					Connector:  "c",
-					Topic:      "b",
-					Interval:   time.Hour,
-					MaxBytes:   32 << 20,
-					Bucket:     mem.New("l"),
-					Path:       "b",
-					Tables:     tableio.NewTables(nil),
-					Memory:     kafka.NewBudget(1 << 30),
-					Feed:       unpackingFeed{keep(hot)},
-					NewDecoder: func() (connectors.Decoder, error) { return formats.Default().New("debezium", cdc.Options{}) },
+					Connector:   "c",
+					Topic:       "b",
+					Interval:    time.Hour,
+					MaxBytes:    32 << 20,
+					Bucket:      mem.New("l"),
+					Path:        "b",
+					Tables:      tableio.NewTables(nil),
+					Memory:      kafka.NewBudget(1 << 30),
+					ChangeCache: unpackingCache{keep(hot)},
+					NewDecoder:  func() (connectors.Decoder, error) { return formats.Default().New("debezium", cdc.Options{}) },
 				})
 
 				ended := make(chan error, 1)

@@ -339,7 +339,7 @@ func live(o Options, l *log, size, limit int, epoch uint64) bool {
 		wg.Add(1)
 		go func() {
 			defer wg.Done()
-			ok := pumpAll(ctx, a, l, p, size, limit, epoch)
+			ok := addAll(ctx, a, l, p, size, limit, epoch)
 			mu.Lock()
 			complete = complete && ok
 			mu.Unlock()
@@ -352,7 +352,7 @@ func live(o Options, l *log, size, limit int, epoch uint64) bool {
 	return complete
 }
 
-func pumpAll(ctx context.Context, a *Appender, l *log, p int32, size, limit int, epoch uint64) bool {
+func addAll(ctx context.Context, a *Appender, l *log, p int32, size, limit int, epoch uint64) bool {
 	part, err := a.Join(ctx, p, epoch)
 	if err != nil {
 		return false
@@ -461,7 +461,7 @@ func TestStoreDown(t *testing.T) {
 		wg.Add(1)
 		go func() {
 			defer wg.Done()
-			if !pumpAll(ctx, a, l, p, 50, 1<<30, 1) {
+			if !addAll(ctx, a, l, p, 50, 1<<30, 1) {
 				t.Errorf("partition %d was not finished", p)
 			}
 		}()

@@ -105,7 +105,7 @@ func (p *Partition) newBuffer() *buffer {
 	// (packed), which spares a table task on this node from reading the file.
 	if opts.Output != nil {
 		buf.output = opts.Output.NewBuffer(p.id, p.progress.beingReset)
-	} else if opts.Feed != nil && opts.Feed.Wanted() {
+	} else if opts.ChangeCache != nil && opts.ChangeCache.Wanted() {
 		buf.packer = &packed.Packer{Strip: true, Unpacked: opts.Unpacked}
 	}
 	return buf
@@ -155,20 +155,20 @@ func (p *Partition) reportGrowth(bytes int64) {
 	if a.isDirect() {
 		wasInSnapshot := a.inSnapshot.Swap(p.buf.inSnapshot)
 		if wasInSnapshot != p.buf.inSnapshot {
-			a.wakeCutter()
+			a.wakeFlusher()
 		}
 	}
 
 	a.opts.Memory.Add(bytes)
 	buffered := a.bufferedBytes.Add(bytes)
 	if buffered >= a.opts.MaxBytes {
-		a.wakeCutter()
+		a.wakeFlusher()
 	}
 
 	if p.buf.rowCount > 0 {
 		isFirstRow := a.firstRowAt.CompareAndSwap(0, a.opts.Now().UnixNano())
 		if isFirstRow {
-			a.wakeCutter()
+			a.wakeFlusher()
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestColumnsOfARow(t *testing.T) {
 	for _, hot := range []bool{false, true} {
 		t.Run(fmt.Sprint("changes kept: ", hot), func(t *testing.T) {
 			simulate(t, func(t *testing.T, lake objstore.Bucket) {
-				n := startNode(t, lake, decodingWith(describing), func(o *Options) { o.Feed = unpackingFeed{keep(hot)} })
+				n := startNode(t, lake, decodingWith(describing), func(o *Options) { o.ChangeCache = unpackingCache{keep(hot)} })
 				timeless := record(3, 11, "b")
 				timeless.TimestampMs = -1
 				n.commit(record(2, 0, "a"), record(3, 9, "a"), record(3, 10, "b"), timeless)

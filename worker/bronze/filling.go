@@ -62,6 +62,6 @@ func (p *Partition) noteLag(records int64) {
 
 	wasBehind := p.behindAt.Swap(0) != 0
 	if wasBehind {
-		a.wakeCutter()
+		a.wakeFlusher()
 	}
 }

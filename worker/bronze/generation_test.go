@@ -144,7 +144,7 @@ func TestEveryCommitOfAGenerationMirrorsKafkasOffsets(t *testing.T) {
 		options.Progress = []delta.Txn{{AppID: generationPrefix + testTopic + "/100", Version: TopicNumber(topicA)}}
 		expect.Must(delta.Create(t.Context(), lake, testPath, options))
 
-		n := startNode(t, lake, func(o *Options) { o.Feed = nil })
+		n := startNode(t, lake, func(o *Options) { o.ChangeCache = nil })
 		p := n.join(0)
 		for offset := range int64(2) {
 			n.add(p, record(0, 100+offset, "v"))

@@ -78,7 +78,7 @@ func TestADroppedPartitionReturnsItsBuffers(t *testing.T) {
 // Whoever merges a version needs room for all its rows, however well they compress.
 func TestRepetitiveRowsFillAChunk(t *testing.T) {
 	simulate(t, func(t *testing.T, lake objstore.Bucket) {
-		n := startNode(t, lake, func(o *Options) { o.MaxBytes, o.Feed = 4<<20, nil })
+		n := startNode(t, lake, func(o *Options) { o.MaxBytes, o.ChangeCache = 4<<20, nil })
 		var rs []connectors.Record
 		for offset := range int64(24) {
 			rs = append(rs, record(0, offset, strings.Repeat("v", 512<<10)))

@@ -97,7 +97,7 @@ func startNode(t *testing.T, lake objstore.Bucket, changes ...func(*Options)) *n
 		Tables:      tableio.NewTables(nil),
 		NewDecoder:  newText,
 		DeadLetters: n,
-		Feed:        unpackingFeed{n},
+		ChangeCache: unpackingCache{n},
 		Memory:      kafka.NewBudget(1 << 30),
 		Mirror:      func(topic string, next map[int32]int64) { n.announce("mirror %s %v", topic, next) },
 		Refused:     func() { n.announce("refused") },

@@ -42,7 +42,7 @@ func TestAPartitionThatPassesAHeldRecordNoLongerReportsAWait(t *testing.T) {
 }
 
 // readingDebezium gives an Appender the decoder and the scrubber of a sink with some more properties.
-func readingDebezium(board notice.Board, more map[string]string) func(*Options) {
+func readingDebezium(reporter notice.Reporter, more map[string]string) func(*Options) {
 	props := map[string]string{"name": "c", "connector.class": config.LakehouseClass, "topics": testTopic}
 	maps.Copy(props, more)
 	cfg := expect.Must(config.Parse(props, config.Defaults{LakeURL: "mem://lake"}))
@@ -52,7 +52,7 @@ func readingDebezium(board notice.Board, more map[string]string) func(*Options) 
 		o.NewScrubber = func() (*scrub.Scrubber, error) { return scrub.New(formats.Default(), cfg) }
 		o.Excluded.Names = strings.Fields(more[config.BronzeExcludeKey])
 		o.Decisions = cfg.Decisions
-		o.Notices = board
+		o.Notices = reporter
 	}
 }
 
@@ -74,11 +74,11 @@ func TestOnlyRecordsFromKafkaWaitForADecision(t *testing.T) {
 		{process: "direct", stored: `{"id":1,"a":null,"b":null}`, held: "[a b]"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			lake, board := mem.New("lake"), &notice.List{}
+			lake, reporter := mem.New("lake"), &notice.List{}
 			ban := bans.ColumnBan{Column: scrub.Column{Names: []string{"pin"}}, Layouts: map[string][]string{"d/s/t": {"id", "pin"}}}
 			must(t, ban.Save(t.Context(), lake, testTopic, "e"))
 
-			n := startNode(t, lake, readingDebezium(board, map[string]string{"columns.approved": c.approved}),
+			n := startNode(t, lake, readingDebezium(reporter, map[string]string{"columns.approved": c.approved}),
 				func(o *Options) { o.Process = c.process })
 			p, began := n.join(0), time.Now()
 			for range 2 {
@@ -86,8 +86,8 @@ func TestOnlyRecordsFromKafkaWaitForADecision(t *testing.T) {
 			}
 			expect.Equal(t, time.Since(began) == holdRecheck, c.stored == "", c)
 
-			expect.Prints(t, bans.HeldIn(board, testTopic), c.held, c)
-			for _, held := range board.All() {
+			expect.Prints(t, bans.HeldIn(reporter, testTopic), c.held, c)
+			for _, held := range reporter.All() {
 				expect.Contains(t, held.Repair, "sluice connector columns c --approve")
 				expect.Equal(t, held.FirstMs, began.UnixMilli())
 			}

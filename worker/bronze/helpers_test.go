@@ -43,12 +43,12 @@ type follower interface {
 	Skip(table string, version int64)
 }
 
-// unpackingFeed is the Feed for a follower.
-type unpackingFeed struct{ follower }
+// unpackingCache is the Feed for a follower.
+type unpackingCache struct{ follower }
 
-func (unpackingFeed) Expect(string, int64, time.Duration) func() { return func() {} }
+func (unpackingCache) Expect(string, int64, time.Duration) func() { return func() {} }
 
-func (f unpackingFeed) Offer(table string, version int64, packs []*packed.Pack, _ int64, wait time.Duration) {
+func (f unpackingCache) Offer(table string, version int64, packs []*packed.Pack, _ int64, wait time.Duration) {
 	var changes []connectors.Change
 	var bytes int64
 	for _, p := range packs {

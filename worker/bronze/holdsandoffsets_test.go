@@ -16,15 +16,15 @@ import (
 func TestAHoldAtAnotherOffsetClearsAllEarlierNotices(t *testing.T) {
 	t.Parallel()
 
-	var board notice.List
-	p := &Partition{appender: &Appender{opts: Options{Notices: &board, Now: time.Now}, log: slog.New(slog.DiscardHandler)}}
+	var reporter notice.List
+	p := &Partition{appender: &Appender{opts: Options{Notices: &reporter, Now: time.Now}, log: slog.New(slog.DiscardHandler)}}
 	about := func(column string) notice.Notice {
 		return notice.Notice{Key: notice.Key{Kind: "column-held", Subject: column}}
 	}
 
 	expect.Equal(t, p.beginHold(&bans.Undecided{Notices: []notice.Notice{about("a"), about("b")}}, 1), ErrHeld)
 	expect.Equal(t, p.beginHold(&bans.Undecided{Notices: []notice.Notice{about("c")}}, 2), ErrHeld)
-	expect.Equal(t, board.Keys("column-held"), []notice.Key{about("c").Key})
+	expect.Equal(t, reporter.Keys("column-held"), []notice.Key{about("c").Key})
 }
 
 func TestALiftedBanLeavesGapsOnlyInAnOlderTable(t *testing.T) {

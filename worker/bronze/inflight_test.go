@@ -26,7 +26,7 @@ func TestTwoChunksAtMost(t *testing.T) {
 		l := makeLog(1, 2000)
 		silver := slowFollower{true, make(chan struct{})}
 		o := options(mem.New("lake"), l)
-		o.MaxBytes, o.Memory, o.Feed = 50_000, kafka.NewBudget(1<<40), unpackingFeed{silver}
+		o.MaxBytes, o.Memory, o.ChangeCache = 50_000, kafka.NewBudget(1<<40), unpackingCache{silver}
 		a := New(o)
 		ctx, stop := context.WithCancel(t.Context())
 		ended := make(chan error, 2)

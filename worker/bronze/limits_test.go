@@ -25,7 +25,7 @@ func TestMemoryIsBoundedWhileTheStoreIsDown(t *testing.T) {
 		for _, hot := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", changes kept: ", hot), func(t *testing.T) {
 				simulate(t, func(t *testing.T, lake objstore.Bucket) {
-					n := startNode(t, lake, change, func(o *Options) { o.Feed = unpackingFeed{keep(hot)} })
+					n := startNode(t, lake, change, func(o *Options) { o.ChangeCache = unpackingCache{keep(hot)} })
 					n.lake.refuse("upload", errors.New("503"))
 					p := n.join(0)
 					batch := batchOf(records(0, 0, total)...)

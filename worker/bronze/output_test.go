@@ -96,7 +96,7 @@ func startWithOutput(t *testing.T, lake objstore.Bucket, receipt Receipt, change
 	out := &announcingOutput{offsets: map[int32]int64{}, receipt: receipt}
 	out.node = startNode(t, lake, append(changes, func(o *Options) {
 		o.Output = out
-		o.Feed = nil
+		o.ChangeCache = nil
 	})...)
 	return out
 }

@@ -227,7 +227,7 @@ func TestWaitsWithoutMemory(t *testing.T) {
 		Tables:      tableio.NewTables(nil),
 		NewDecoder:  withRegistry(smallRegistry(t, new(atomic.Bool))),
 		DeadLetters: &lettersSink{m: map[string]int{}},
-		Feed:        unpackingFeed{keep(true)},
+		ChangeCache: unpackingCache{keep(true)},
 		Memory:      others,
 	})
 

@@ -37,7 +37,7 @@ func throughBronze(t *testing.T, write, read makeDecoder, records []connectors.R
 }
 
 // bronzeOf returns a table with the records of one topic partition.
-func bronzeOf(t *testing.T, write makeDecoder, feed Feed, records []connectors.Record) *delta.Table {
+func bronzeOf(t *testing.T, write makeDecoder, cache ChangeCache, records []connectors.Record) *delta.Table {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	b := mem.New("lake")
@@ -50,7 +50,7 @@ func bronzeOf(t *testing.T, write makeDecoder, feed Feed, records []connectors.R
 		Path:        "bronze/t",
 		Tables:      tableio.NewTables(nil),
 		NewDecoder:  write,
-		Feed:        feed,
+		ChangeCache: cache,
 		DeadLetters: &lettersSink{m: map[string]int{}},
 	}
 
@@ -139,13 +139,13 @@ func sameChanges(t *testing.T, write, read makeDecoder, records []connectors.Rec
 		}
 	}
 
-	feed := &packFeed{}
-	table := bronzeOf(t, write, feed, records)
+	cache := &packCache{}
+	table := bronzeOf(t, write, cache, records)
 	got := changesOf(t, table, read)
 	if len(got) != len(want) {
 		t.Fatalf("%s: %d changes come back of %d", records[0].Topic, len(got), len(want))
 	}
-	wantPacked(t, feed.packs, want, got)
+	wantPacked(t, cache.packs, want, got)
 	wantPacked(t, packsOf(t, table, read), got, got)
 
 	for i := range want {

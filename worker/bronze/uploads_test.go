@@ -32,7 +32,7 @@ func remote(lake objstore.Bucket) objstore.Bucket { return storetest.Wrap(lake).
 
 func withSmallChunks(o *Options) {
 	o.MaxBytes = fullChunk
-	o.Feed = nil
+	o.ChangeCache = nil
 }
 
 // heldUploads lets a test decide when each upload of a node ends, and how.
@@ -206,19 +206,19 @@ func TestOverlappingUploadsStoreEachRecordOnceDespiteFaults(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			simulate(t, func(t *testing.T, lake objstore.Bucket) {
 				var nodes []*node
-				var pumps sync.WaitGroup
+				var readers sync.WaitGroup
 				var overlapped atomic.Bool
 				for i := range uint64(2) {
 					n := startNode(t, remote(lake), withSmallChunks, func(o *Options) { o.Writer = fmt.Sprint(i) })
 					nodes = append(nodes, n)
 					for partition := range int32(partitions) {
 						p := n.join(partition)
-						pumps.Go(func() { pumpFullRecords(t, p, perPartition) })
+						readers.Go(func() { addFullRecords(t, p, perPartition) })
 					}
 					disturb(n, rand.New(rand.NewPCG(seed, i)), &overlapped)
 				}
 
-				pumps.Wait()
+				readers.Wait()
 				wantTable(t, lake, strings.Join(want, " "), "map[0:25 1:25 2:25]")
 				expect.Equal(t, overlapped.Load(), true, "uploads have overlapped")
 				for _, n := range nodes {
@@ -256,8 +256,8 @@ func disturb(n *node, random *rand.Rand, overlapped *atomic.Bool) {
 	})
 }
 
-// pumpFullRecords adds records until the table has all up to an offset.
-func pumpFullRecords(t *testing.T, p *Partition, end int64) {
+// addFullRecords adds records until the table has all up to an offset.
+func addFullRecords(t *testing.T, p *Partition, end int64) {
 	for p.Committed() < end {
 		var err error
 		if next := max(p.Next(), 0); next < end {

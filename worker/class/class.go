@@ -148,7 +148,7 @@ type Cluster interface {
 	Tasks(name string) ([]cluster.Task, error)
 	Restart(ctx context.Context, name string, o cluster.RestartOptions) (cluster.ConnectorStatus, error)
 	RestartTask(ctx context.Context, name string, number int) error
-	Board(connector string, version uint64) notice.Board
+	Reporter(connector string, version uint64) notice.Reporter
 	Members() []cluster.Member
 	UsedVersion() uint32
 }

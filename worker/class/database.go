@@ -25,7 +25,7 @@ type DatabaseReader interface {
 	// Drop removes what the connector has created in the database, and returns a sentence for each thing.
 	Drop(ctx context.Context) ([]string, error)
 	// Idle returns the metrics of a connector whose task does not run, and keeps its notice about the log that it holds back.
-	Idle(ctx context.Context, n Node, notices notice.Board) ([]prometheus.Metric, error)
+	Idle(ctx context.Context, n Node, notices notice.Reporter) ([]prometheus.Metric, error)
 }
 
 // Service is what a run offers to callers. Its methods are safe for concurrent use.

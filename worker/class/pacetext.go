@@ -47,7 +47,7 @@ func SinkPaceText(sink *config.Sink, load barrier.CommitLoad) []string {
 	}
 
 	p := plan{sink: sink, limit: barrier.LimitOf(sink), load: load, isPublished: sink.PublicationCostLimit > 0}
-	return slices.Concat([]string{"A busy table commits about every " + timeText(p.turn()) + "."}, p.advice(true), storeNote(sink))
+	return slices.Concat([]string{"A busy table commits about every " + timeText(p.interval()) + "."}, p.advice(true), storeNote(sink))
 }
 
 // EstimatedPaceText returns sentences about a sink whose topics are all busy: the existing ones, and those that it lists. A directory has
@@ -108,31 +108,31 @@ func usualWrites(sink *config.Sink, topic string) float64 {
 
 // outcome returns a clause with the longest delays of some plans, and the sum of their prices.
 func outcome(plans ...plan) string {
-	var turn, delay time.Duration
+	var interval, delay time.Duration
 	var dollars float64
 	for _, p := range plans {
-		turn = max(turn, p.turn())
+		interval = max(interval, p.interval())
 		delay = max(delay, p.delay())
 		dollars += p.dollars()
 	}
 
-	text := "a change would reach its table within about " + timeText(turn)
+	text := "a change would reach its table within about " + timeText(interval)
 	if plans[0].isPublished {
 		text += " and the catalog within about " + timeText(delay)
 	}
 	return fmt.Sprintf("%s, for about %.2f dollars a day", text, dollars)
 }
 
-func (p plan) turn() time.Duration {
+func (p plan) interval() time.Duration {
 	if p.limit.WritesADay == 0 {
 		return p.sink.CommitInterval
 	}
 
-	turn := p.limit.Turn(p.load)
+	interval := p.limit.Interval(p.load)
 	if p.sink.TransactionsSource != "" {
-		turn = min(turn, barrier.MaxSpacing)
+		interval = min(interval, barrier.MaxSpacing)
 	}
-	return max(turn, p.sink.CommitInterval)
+	return max(interval, p.sink.CommitInterval)
 }
 
 // publicationGap returns the least time between two publications of a table.
@@ -159,33 +159,33 @@ func (p plan) isPublishedAtOnce() bool {
 func (p plan) delay() time.Duration {
 	switch {
 	case !p.isPublished:
-		return p.turn()
+		return p.interval()
 	case p.isPublishedAtOnce():
-		return max(p.turn(), p.publicationGap())
+		return max(p.interval(), p.publicationGap())
 	}
-	return p.turn() + p.publicationGap()
+	return p.interval() + p.publicationGap()
 }
 
 func (p plan) dollars() float64 {
-	writes := p.load.Writes * float64(day) / float64(p.turn())
+	writes := p.load.Writes * float64(day) / float64(p.interval())
 	if p.isPublished {
-		writes += p.load.Tables * publicationWrites * float64(day) / float64(max(p.turn(), p.publicationGap()))
+		writes += p.load.Tables * publicationWrites * float64(day) / float64(max(p.interval(), p.publicationGap()))
 	}
 	return writes * (barrier.WritePrice + readsPerWrite*barrier.ReadPrice) / 1e6
 }
 
 // advice explains a long delay, and names at most one change that shortens it. offersFaster allows one that the default would not pay for.
 func (p plan) advice(offersFaster bool) (lines []string) {
-	if p.limit.PerTable && p.turn() > barrier.FreshnessGoal+leastGain {
+	if p.limit.PerTable && p.interval() > barrier.FreshnessGoal+leastGain {
 		lines = append(lines, "That is more than a minute, because "+excessReason(p.load)+".")
 	}
 
 	granted := p
 	granted.limit.PerTable = true
-	gains := p.turn() > granted.turn()+leastGain || p.delay() > granted.delay()+barrier.FreshnessGoal/2
+	gains := p.interval() > granted.interval()+leastGain || p.delay() > granted.delay()+barrier.FreshnessGoal/2
 	if gains && !p.sink.CommitCostGiven {
 		lines = append(lines, "With commit.cost.mode=per-table, "+outcome(granted)+".")
-	} else if offersFaster && p.turn() > p.sink.CommitInterval+leastGain {
+	} else if offersFaster && p.interval() > p.sink.CommitInterval+leastGain {
 		lines = append(lines, p.faster())
 	}
 
@@ -199,15 +199,15 @@ func (p plan) advice(offersFaster bool) (lines []string) {
 // faster returns the setting that halves the turn. That is not the limit unless the sink has set it: the default may have grown with the
 // busy tables, so a value above the documented one can still delay readers.
 func (p plan) faster() string {
-	turn := max((p.turn() / 2).Round(time.Second), p.sink.CommitInterval)
-	setting := fmt.Sprint("commit.interval.ms=", turn.Milliseconds())
+	interval := max((p.interval() / 2).Round(time.Second), p.sink.CommitInterval)
+	setting := fmt.Sprint("commit.interval.ms=", interval.Milliseconds())
 	if p.sink.CommitCostGiven {
 		withPublications := float64(p.sink.CommitCostLimit+p.sink.PublicationCostLimit) / float64(p.sink.CommitCostLimit)
-		writes := p.load.Writes * float64(day) / float64(turn) * withPublications
+		writes := p.load.Writes * float64(day) / float64(interval) * withPublications
 		setting = fmt.Sprintf("commit.cost.limit=%.0f", math.Ceil(writes/1000)*1000)
 	}
 
-	return "For a commit about every " + timeText(turn) + ", at up to twice the price, set " + setting + "."
+	return "For a commit about every " + timeText(interval) + ", at up to twice the price, set " + setting + "."
 }
 
 // excessReason returns the main reason why the grants do not pay for a commit in each minute.

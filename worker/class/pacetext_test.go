@@ -85,17 +85,17 @@ func TestTheAdviceNamesOneSettingThatHalvesTheInterval(t *testing.T) {
 		if limit != "" {
 			props["commit.cost.limit"] = limit
 		}
-		turn := func() time.Duration {
+		interval := func() time.Duration {
 			sink := expect.Must(config.Parse(props, node))
-			return plan{sink: sink, limit: barrier.LimitOf(sink), load: load}.turn()
+			return plan{sink: sink, limit: barrier.LimitOf(sink), load: load}.interval()
 		}
 
-		before := turn()
+		before := interval()
 		text := strings.Join(SinkPaceText(expect.Must(config.Parse(props, node)), load), " ")
 		settings := regexp.MustCompile(`(commit[.\w]+)=(\d+)`).FindAllStringSubmatch(text, -1)
 		expect.Equal(t, len(settings), 1, text)
 
 		props[settings[0][1]] = settings[0][2]
-		expect.Equal(t, turn().Round(time.Second), (before / 2).Round(time.Second), text)
+		expect.Equal(t, interval().Round(time.Second), (before / 2).Round(time.Second), text)
 	}
 }

@@ -31,7 +31,7 @@ type Task struct {
 	cluster.Task
 	Status  Status
 	Host    Host
-	Notices notice.Board // for what an operator must know although the run makes progress
+	Notices notice.Reporter // for what an operator must know although the run makes progress
 	Log     *slog.Logger
 
 	// Connectors returns all connectors that the cluster has now.
@@ -115,8 +115,8 @@ type Host interface {
 	// Only the difference between two calls has a meaning.
 	Written(sink *config.Sink) int64
 	barrier.Accounts
-	// Board returns the board for the notices of another connector.
-	Board(c cluster.Connector) notice.Board
+	// Reporter returns the board for the notices of another connector.
+	Reporter(c cluster.Connector) notice.Reporter
 
 	// Keys returns the keys of personal data.
 	Keys(*config.EventKeys) *eventkeys.Ring

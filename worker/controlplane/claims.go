@@ -90,19 +90,19 @@ func (cs *Connectors) noteOverlap(c cluster.Connector) {
 		return
 	}
 
-	board := cs.Cluster.Board(c.Name, c.Version)
+	reporter := cs.Cluster.Reporter(c.Name, c.Version)
 	var found []lineage.Overlap
 	if cs.maySharePlace(c.Name, now.stamp) {
 		found = lineage.Overlaps(lineage.Claimant{Name: c.Name, Claims: cs.claims(c)}, cs.writers(cs.Cluster.Connectors()))
 	}
 
 	if i := slices.IndexFunc(found, func(o lineage.Overlap) bool { return o.Certain() && o.Mine.Patch != "" }); i < 0 {
-		board.Clear(key)
+		reporter.Clear(key)
 	} else {
 		now.text = "Two connectors can destroy each other's rows. Reconfigure one of them: " + found[i].Reason() + "."
 
 		if last != now {
-			board.Raise(notice.Notice{
+			reporter.Raise(notice.Notice{
 				Key:            key,
 				Text:           now.text,
 				EndsWithConfig: true,

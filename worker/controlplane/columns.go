@@ -88,11 +88,11 @@ func (cs *Connectors) sinkColumns(ctx context.Context, formats *cdc.Registry, c 
 	}
 
 	all := []apitypes.Column{}
-	board := cs.Cluster.Board(c.Name, c.Version)
+	reporter := cs.Cluster.Reporter(c.Name, c.Version)
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
 		l := &columnList{cfg: cfg.ForTopics(topic), lake: lake, topic: topic, policy: hiding.PolicyOf(cfg, topic)}
 		l.leftOut = leftOut[topic]
-		l.waiting = bans.HeldIn(board, topic)
+		l.waiting = bans.HeldIn(reporter, topic)
 		if err := l.read(ctx, formats); err != nil {
 			return nil, fmt.Errorf("list the columns of %s: %w", topic, err)
 		}

@@ -98,7 +98,7 @@ func (e *Erasures) Request(ctx context.Context, r ErasureRequest) (*erase.Receip
 		return nil, err
 	}
 
-	writer, _, err := silver.Feeds(s)
+	writer, _, err := silver.MergedVersions(s)
 	if err != nil {
 		return nil, class.Invalidf("%s: %w: specify the silver table that contains the row; its bronze and gold tables are included "+
 			"automatically", r.Table, err)
@@ -277,7 +277,7 @@ func (n erasingNode) Reading(s *delta.Snapshot) (*config.Sink, connectors.Decode
 // sinkOf returns the configuration of the connector that writes a silver table, or a plain one if that is gone.
 func (n erasingNode) sinkOf(s *delta.Snapshot) (*config.Sink, error) {
 	cs := n.Connectors
-	name, feeds, err := silver.Feeds(s)
+	name, merged, err := silver.MergedVersions(s)
 	if err != nil {
 		return nil, err
 	}
@@ -303,7 +303,7 @@ func (n erasingNode) sinkOf(s *delta.Snapshot) (*config.Sink, error) {
 		return nil, fmt.Errorf("read the configuration of %s: %w", name, err)
 	}
 
-	paths := slices.Collect(maps.Keys(feeds))
+	paths := slices.Collect(maps.Keys(merged))
 	for topic := range silver.AppendedOffsets(s) { // without bronze, only these show which topic's settings apply
 		paths = append(paths, cfg.BronzeTable(topic))
 	}

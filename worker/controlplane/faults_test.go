@@ -98,7 +98,7 @@ func TestAnInputStaysAbandonedWhileItIsUnreadableButNotOnceItIsDropped(t *testin
 	l.AddGold("daily", `silver."t.a"`)
 	abandoned := func() []notice.Key {
 		l.Plan()
-		return l.Boards["daily"].Keys("input-abandoned")
+		return l.Reporters["daily"].Keys("input-abandoned")
 	}
 
 	want := []notice.Key{{Kind: "input-abandoned", Table: "silver/t.a"}}
@@ -181,5 +181,5 @@ func TestTheNoticeAboutADeletedSourceReopensEvenIfTheOutcomeWasUnknown(t *testin
 		return context.DeadlineExceeded
 	})
 	expect.Equal(t, err, context.DeadlineExceeded)
-	expect.Equal(t, p.Boards["sink"].All()[0].Reopens, true)
+	expect.Equal(t, p.Reporters["sink"].All()[0].Reopens, true)
 }

@@ -226,7 +226,7 @@ func writerOf(g *lineage.Graph, place lineage.Place, s *delta.Snapshot) *lineage
 
 // isFedBy reports whether a table is a silver table that is merged from one of some places, or that has no progress yet.
 func isFedBy(s *delta.Snapshot, inputs []lineage.Place) bool {
-	_, feeds, err := silver.Feeds(s)
+	_, feeds, err := silver.MergedVersions(s)
 	if err != nil {
 		return false
 	}
@@ -303,7 +303,7 @@ func originOf(s *delta.Snapshot) (kind, connector string) {
 	if writer, ok := gold.Writer(s); ok {
 		return lineage.GoldClaim, writer
 	}
-	if writer, _, err := silver.Feeds(s); err == nil {
+	if writer, _, err := silver.MergedVersions(s); err == nil {
 		return lineage.SilverClaim, writer
 	}
 

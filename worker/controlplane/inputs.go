@@ -25,13 +25,13 @@ const (
 // noteGoneTopics raises a notice for each topic that a pattern has matched so far and that is not among found. Its tasks end with
 // it, so nothing else would show that.
 func (cs *Connectors) noteGoneTopics(g *lineage.Graph, c cluster.Connector, conn class.Selector, found []cluster.Topic) {
-	board, there := cs.Cluster.Board(c.Name, c.Version), map[string]bool{}
+	reporter, there := cs.Cluster.Reporter(c.Name, c.Version), map[string]bool{}
 	for _, t := range found {
 		there[t.Name] = true
 	}
 
 	missed := func(topic string) bool { return !there[topic] && conn.Reads(topic) && !g.TopicEnded(topic) }
-	notice.ClearIf(board, kindTopicGone, func(k notice.Key) bool { return !missed(k.Table) })
+	notice.ClearIf(reporter, kindTopicGone, func(k notice.Key) bool { return !missed(k.Table) })
 	last, known := cs.planned.Swap(c.Name, c.Version)
 	var gone []string
 	for _, t := range cs.Cluster.Topics(c.Name) {
@@ -49,7 +49,7 @@ func (cs *Connectors) noteGoneTopics(g *lineage.Graph, c cluster.Connector, conn
 	}
 
 	for _, topic := range gone {
-		board.Raise(notice.Notice{
+		reporter.Raise(notice.Notice{
 			Key: notice.Key{Kind: kindTopicGone, Table: topic},
 			Text: fmt.Sprintf("The broker no longer lists the topic %s, so its tables are not being updated. If Sluice's user has lost the "+
 				"Describe and Read permissions on the topic, grant them to resume reading.", topic),
@@ -98,7 +98,7 @@ func (cs *Connectors) noteAbandonedInputs(ctx context.Context, g *lineage.Graph,
 	}
 
 	examined := notice.Where(kindInputAbandoned, func(k notice.Key) bool { return !unreadable[k.Table] })
-	notice.Sync(cs.Cluster.Board(c.Name, c.Version), examined, open...)
+	notice.Sync(cs.Cluster.Reporter(c.Name, c.Version), examined, open...)
 }
 
 // uncertainInputs returns the tables that a connector reads and that may be abandoned. Either their source has ended, or no flow names
@@ -146,7 +146,7 @@ func (cs *Connectors) Change(name string, change func() error) error {
 				continue
 			}
 
-			cs.Cluster.Board(reader.Name, reader.Version).Raise(notice.Notice{
+			cs.Cluster.Reporter(reader.Name, reader.Version).Raise(notice.Notice{
 				Key:     notice.Key{Kind: kindSourceDeleted, Table: topic},
 				Reopens: true,
 				Text: fmt.Sprintf("The connector %s, which wrote the topic %s, %s, so the tables of that topic are not being updated. "+
@@ -161,7 +161,7 @@ func (cs *Connectors) Change(name string, change func() error) error {
 
 // clearDeletedSources ends the notices about topics that have a writer again, or that the connector no longer reads.
 func (cs *Connectors) clearDeletedSources(recent *lineage.Graph, c cluster.Connector) {
-	board := cs.Cluster.Board(c.Name, c.Version)
+	reporter := cs.Cluster.Reporter(c.Name, c.Version)
 	ended := func(g *lineage.Graph, keys []notice.Key) []notice.Key {
 		if len(keys) == 0 {
 			return nil
@@ -170,14 +170,14 @@ func (cs *Connectors) clearDeletedSources(recent *lineage.Graph, c cluster.Conne
 		return slices.DeleteFunc(keys, func(k notice.Key) bool { return reads[k.Table] && g.Writer(lineage.Topic(k.Table)) == nil })
 	}
 
-	candidates := ended(recent, board.Keys(kindSourceDeleted))
+	candidates := ended(recent, reporter.Keys(kindSourceDeleted))
 	if len(candidates) == 0 {
 		return
 	}
 
 	// Nothing would raise the notice again, so only a graph that is newer than the notice may end it.
 	for _, k := range ended(cs.Graph(), candidates) {
-		board.Clear(k)
+		reporter.Clear(k)
 	}
 }
 

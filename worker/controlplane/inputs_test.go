@@ -259,12 +259,12 @@ func TestEffectOfEachKindOfNotice(t *testing.T) {
 		}
 
 		for _, n.Information = range []bool{true, false} {
-			p.Boards["sink"].Raise(n)
+			p.Reporters["sink"].Raise(n)
 			want("sink", kind.Effect != notice.Information && !n.Information)
 			want("yearly", kind.Effect == notice.Rows && !n.Information)
 		}
 
-		p.Boards["sink"].Clear(n.Key)
+		p.Reporters["sink"].Clear(n.Key)
 		p.Want("sink")
 		p.Want("yearly")
 	}
@@ -296,6 +296,6 @@ func TestATopicCountsAsGoneOnlyForAnUnchangedRunningSink(t *testing.T) {
 			plan(version, l.Read["s"])
 		}
 		plan(1, nil)
-		expect.Equal(t, len(l.Boards["s"].All()), c.want, name)
+		expect.Equal(t, len(l.Reporters["s"].All()), c.want, name)
 	}
 }

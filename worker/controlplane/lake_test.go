@@ -96,14 +96,14 @@ func (l *lakehouse) merge(cfg *config.Sink, name string, events ...string) {
 	ctx, topic := l.t.Context(), layout.Of(cfg, name)
 	feed := cfg.BronzeTable(name)
 	if !topic.HasRawRecords() {
-		feed = progress.AppendedFeed(name, 0)
+		feed = progress.AppendedKey(name, 0)
 	}
 
 	for i, record := range recordsOf(name, events) {
 		changes := expect.Must(expect.Must(sink.Decoder(formats.Default(), cfg.For(name))).Decode(nil, &record))
 		path := topic.TableOf(&changes[0])
 		m := expect.Must(silver.Open(ctx, silver.Options{Bucket: l.lake, Path: path, Connector: cfg.Name, Config: cfg.For(name)}))
-		expect.Must(m.Merge(ctx, []silver.Batch{{Feed: feed, Version: int64(i + 1), Changes: changes}}))
+		expect.Must(m.Merge(ctx, []silver.Batch{{ProgressKey: feed, Version: int64(i + 1), Changes: changes}}))
 		expect.NoError(l.t, m.Close(ctx))
 
 		if topic.HasManyTables() {

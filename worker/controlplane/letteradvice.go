@@ -27,12 +27,12 @@ const maxAdvised = 20
 // AdviseOnLetters returns the advice for the letters that this node has last read. Run keeps those up to date, so a client that polls
 // causes no further reads of them.
 func (d *DeadLetters) AdviseOnLetters(ctx context.Context, c cluster.Connector) map[string]apitypes.DeadLetterAdvice {
-	book, _, err := d.book(ctx, c)
+	index, _, err := d.index(ctx, c)
 	if err != nil { // Run logs it.
 		return nil
 	}
 
-	known := book.Known(c.Name)
+	known := index.Known(c.Name)
 	return d.advise(ctx, c, known, known.Report(apitypes.DeadLetterSelection{State: apitypes.LettersOpen}, 0).Groups)
 }
 

@@ -25,10 +25,10 @@ import (
 
 // DeadLetters answers for the dead letters of all connectors, on any node. It is safe for concurrent use.
 type DeadLetters struct {
-	cs    *Connectors
-	log   *slog.Logger
-	books deadletter.Indexes
-	lakes sync.Map // letterLake, by connector
+	cs      *Connectors
+	log     *slog.Logger
+	indexes deadletter.Indexes
+	lakes   sync.Map // letterLake, by connector
 	// examined describes the letters of others that a connector has last tried to inherit, by connector.
 	examined sync.Map
 }
@@ -56,8 +56,8 @@ func (d *DeadLetters) lakeOf(c cluster.Connector) string {
 	return url
 }
 
-// book returns the dead letters of a connector's lake, and the URL of their table.
-func (d *DeadLetters) book(ctx context.Context, c cluster.Connector) (*deadletter.Index, string, error) {
+// index returns the dead letters of a connector's lake, and the URL of their table.
+func (d *DeadLetters) index(ctx context.Context, c cluster.Connector) (*deadletter.Index, string, error) {
 	url := d.lakeOf(c)
 	if url == "" {
 		return nil, "", class.Invalidf("connector %s does not merge records, so it has no dead letters", c.Name)
@@ -66,22 +66,22 @@ func (d *DeadLetters) book(ctx context.Context, c cluster.Connector) (*deadlette
 	if err != nil {
 		return nil, "", err
 	}
-	return d.books.Of(lake), lake.URL() + "/" + deadletter.Path, nil
+	return d.indexes.Of(lake), lake.URL() + "/" + deadletter.Path, nil
 }
 
-func (d *DeadLetters) board(c cluster.Connector) notice.Board {
-	return d.cs.Cluster.Board(c.Name, c.Version)
+func (d *DeadLetters) reporter(c cluster.Connector) notice.Reporter {
+	return d.cs.Cluster.Reporter(c.Name, c.Version)
 }
 
 // ListLetters describes the selected letters, with the places of up to limit records for each reason.
 func (d *DeadLetters) ListLetters(ctx context.Context, c cluster.Connector, s apitypes.DeadLetterSelection,
 	limit int) (apitypes.DeadLetterReport, error) {
-	book, table, err := d.book(ctx, c)
+	index, table, err := d.index(ctx, c)
 	if err != nil {
 		return apitypes.DeadLetterReport{}, err
 	}
 
-	l, err := d.read(ctx, c, book, time.Now())
+	l, err := d.read(ctx, c, index, time.Now())
 	if err == nil {
 		err = d.checkSelection(c, l, s)
 	}
@@ -123,14 +123,14 @@ func (d *DeadLetters) CountLetters(ctx context.Context, c cluster.Connector) (ap
 	ctx, cancel := context.WithTimeout(ctx, countsWait)
 	defer cancel()
 
-	book, _, err := d.book(ctx, c)
+	index, _, err := d.index(ctx, c)
 	if err != nil {
 		return apitypes.DeadLetterCount{}, nil
 	}
 
-	l := book.Known(c.Name)
-	if len(l.Open) > 0 || len(d.board(c).Keys(deadletter.KindOpen)) > 0 {
-		l, _ = book.Read(ctx, c.Name, time.Now().Add(-countsAge)) // Run logs the error
+	l := index.Known(c.Name)
+	if len(l.Open) > 0 || len(d.reporter(c).Keys(deadletter.KindOpen)) > 0 {
+		l, _ = index.Read(ctx, c.Name, time.Now().Add(-countsAge)) // Run logs the error
 	}
 	if len(l.Open) == 0 {
 		return apitypes.DeadLetterCount{}, nil
@@ -160,16 +160,16 @@ func (d *DeadLetters) CountLetters(ctx context.Context, c cluster.Connector) (ap
 // DismissLetters dismisses those of the selected letters that are open, and returns their number. Tasks that have stopped at them
 // are restarted.
 func (d *DeadLetters) DismissLetters(ctx context.Context, c cluster.Connector, s apitypes.DeadLetterSelection) (n int64, err error) {
-	book, _, err := d.book(ctx, c)
+	index, _, err := d.index(ctx, c)
 	if err != nil {
 		return 0, err
 	}
-	if _, err := d.read(ctx, c, book, time.Now()); err != nil {
+	if _, err := d.read(ctx, c, index, time.Now()); err != nil {
 		return 0, err
 	}
 
 	var selected deadletter.Set
-	l, err := book.Update(ctx, c.Name, func(l *deadletter.Letters, state *deadletter.State) error {
+	l, err := index.Update(ctx, c.Name, func(l *deadletter.Letters, state *deadletter.State) error {
 		selected = l.Select(s)
 		open := selected.Among(l.Open)
 		n, state.Dismissed = open.Len(), state.Dismissed.With(open)
@@ -193,7 +193,7 @@ func (d *DeadLetters) DismissLetters(ctx context.Context, c cluster.Connector, s
 
 // RetryLetters asks the table tasks to apply the selected letters, and returns the id of the retry.
 func (d *DeadLetters) RetryLetters(ctx context.Context, c cluster.Connector, s apitypes.DeadLetterSelection) (id string, err error) {
-	book, _, err := d.book(ctx, c)
+	index, _, err := d.index(ctx, c)
 	if err != nil {
 		return "", err
 	}
@@ -214,12 +214,12 @@ func (d *DeadLetters) RetryLetters(ctx context.Context, c cluster.Connector, s a
 	if err != nil {
 		return "", err
 	}
-	if _, err := d.read(ctx, c, book, time.Now()); err != nil {
+	if _, err := d.read(ctx, c, index, time.Now()); err != nil {
 		return "", err
 	}
 
 	id = uuid.New().String()
-	l, err := book.Update(ctx, c.Name, func(l *deadletter.Letters, state *deadletter.State) error {
+	l, err := index.Update(ctx, c.Name, func(l *deadletter.Letters, state *deadletter.State) error {
 		wanted := l.Select(s).Without(l.Resolved)
 		left := wanted
 		for _, t := range tasks {
@@ -249,13 +249,13 @@ func (d *DeadLetters) RetryLetters(ctx context.Context, c cluster.Connector, s a
 // AwaitRetry waits until a retry has ended, or for a while. The outcome of one that has ended can be read once.
 func (d *DeadLetters) AwaitRetry(ctx context.Context, c cluster.Connector, id string) (apitypes.DeadLetterRetry, error) {
 	const polls, pause = 25, 200 * time.Millisecond
-	book, _, err := d.book(ctx, c)
+	index, _, err := d.index(ctx, c)
 	if err != nil {
 		return apitypes.DeadLetterRetry{}, err
 	}
 
 	for i := 0; ; i++ {
-		l, err := book.Read(ctx, c.Name, time.Now())
+		l, err := index.Read(ctx, c.Name, time.Now())
 		if err != nil {
 			return apitypes.DeadLetterRetry{}, err
 		}
@@ -272,7 +272,7 @@ func (d *DeadLetters) AwaitRetry(ctx context.Context, c cluster.Connector, id st
 		}
 
 		if out.Done {
-			return out, forgetRetries(ctx, book, c.Name, func(r deadletter.Retry) bool { return r.ID == id })
+			return out, forgetRetries(ctx, index, c.Name, func(r deadletter.Retry) bool { return r.ID == id })
 		}
 		if i == polls || !delay.Sleep(ctx, pause) {
 			return out, nil
@@ -291,11 +291,11 @@ func (d *DeadLetters) waitsFor(c cluster.Connector, table string) string {
 	return "it has no task"
 }
 
-func forgetRetries(ctx context.Context, book *deadletter.Index, connector string, forget func(deadletter.Retry) bool) error {
-	if !slices.ContainsFunc(slices.Collect(maps.Values(book.Known(connector).State.Retries)), forget) {
+func forgetRetries(ctx context.Context, index *deadletter.Index, connector string, forget func(deadletter.Retry) bool) error {
+	if !slices.ContainsFunc(slices.Collect(maps.Values(index.Known(connector).State.Retries)), forget) {
 		return nil
 	}
-	_, err := book.Update(ctx, connector, func(_ *deadletter.Letters, state *deadletter.State) error {
+	_, err := index.Update(ctx, connector, func(_ *deadletter.Letters, state *deadletter.State) error {
 		maps.DeleteFunc(state.Retries, func(_ string, r deadletter.Retry) bool { return forget(r) })
 		return nil
 	})
@@ -308,17 +308,17 @@ const outcomeAge = time.Minute
 // keepNotices makes the notices of a connector match its letters as they are after since. Those who write or resolve a letter do that
 // at once; this covers letters of earlier releases, crashes and races.
 func (d *DeadLetters) keepNotices(ctx context.Context, c cluster.Connector, since time.Time) error {
-	book, _, err := d.book(ctx, c)
+	index, _, err := d.index(ctx, c)
 	if err != nil {
 		return err
 	}
 
-	board := d.board(c)
-	open, retries := board.Keys(deadletter.KindOpen), board.Keys(deadletter.KindRetry)
+	reporter := d.reporter(c)
+	open, retries := reporter.Keys(deadletter.KindOpen), reporter.Keys(deadletter.KindRetry)
 	if len(open)+len(retries) > 0 {
 		since = time.Now() // a notice may only be ended by what was read after it was raised
 	}
-	l, err := d.read(ctx, c, book, since)
+	l, err := d.read(ctx, c, index, since)
 	if err != nil {
 		return err
 	}
@@ -335,7 +335,7 @@ func (d *DeadLetters) keepNotices(ctx context.Context, c cluster.Connector, sinc
 		// A rebuild also tells of letters that were stored under another name of the connector.
 		unnoticed = unnoticed.Without(about)
 		if len(about) == 0 && (k.Subject == "" || len(l.All) > 0) {
-			board.Clear(k)
+			reporter.Clear(k)
 		}
 	}
 
@@ -345,21 +345,21 @@ func (d *DeadLetters) keepNotices(ctx context.Context, c cluster.Connector, sinc
 			n.Repair = deadletter.StopRepair(c.Name, []string{topic})
 		}
 		n.Standing = true // other nodes find it, too
-		board.Raise(n)
+		reporter.Raise(n)
 	}
 
 	for _, t := range tasks {
 		if r, ok := l.State.Retries[t.ID.Table]; ok && r.Outcome == nil {
 			n := deadletter.RetryNotice(c.Name, t.ID.Table)
-			board.Raise(n)
+			reporter.Raise(n)
 			retries = slices.DeleteFunc(retries, func(k notice.Key) bool { return k == n.Key })
 		}
 	}
 
 	for _, k := range retries {
-		board.Clear(k)
+		reporter.Clear(k)
 	}
-	return forgetRetries(ctx, book, c.Name, func(r deadletter.Retry) bool {
+	return forgetRetries(ctx, index, c.Name, func(r deadletter.Retry) bool {
 		return r.Outcome != nil && time.Since(time.UnixMilli(r.EndedMs)) > outcomeAge
 	})
 }
@@ -398,7 +398,7 @@ func (d *DeadLetters) Run(ctx context.Context) error {
 		began, last := time.Now(), summaries
 		summaries = map[string]summary{}
 		for _, c := range d.cs.Cluster.Connectors() {
-			now := summary{c.Version, len(d.board(c).Keys(deadletter.KindOpen)), len(d.cs.Cluster.Topics(c.Name)), last[c.Name].at}
+			now := summary{c.Version, len(d.reporter(c).Keys(deadletter.KindOpen)), len(d.cs.Cluster.Topics(c.Name)), last[c.Name].at}
 			every := unnoticedEvery
 			if now.notices > 0 {
 				every = noticedEvery

@@ -40,7 +40,7 @@ func openIn(topics ...string) apitypes.DeadLetterSelection {
 
 // noticed returns the tables and topics for which the sink s has notices of a kind.
 func (l *lakehouse) noticed(kind string) (tables []string) {
-	for _, k := range l.Boards["s"].Keys(kind) {
+	for _, k := range l.Reporters["s"].Keys(kind) {
 		tables = append(tables, k.Table)
 	}
 	return slices.Sorted(slices.Values(tables))
@@ -73,7 +73,7 @@ func TestLettersWithoutANoticeAreFoundSoonerWhileOthersHaveOne(t *testing.T) {
 		wantAfter(time.Second, "[t]")
 
 		// A change of the notices is checked at once. This one has no letters.
-		l.Boards["s"].Raise(deadletter.OpenNotice("s", "silver/v", []string{"v"}, 1))
+		l.Reporters["s"].Raise(deadletter.OpenNotice("s", "silver/v", []string{"v"}, 1))
 		wantAfter(2*time.Second, "[t]")
 
 		l.refuse("s", "u", 0)

@@ -17,7 +17,7 @@ import (
 //
 // Nobody else appends to these tables while the connector has them, so it opens them only if its configuration has changed, or the
 // connectors that have letters of its topics.
-func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, book *deadletter.Index) error {
+func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, index *deadletter.Index) error {
 	type candidate struct {
 		topic, path string
 		others      []string
@@ -26,14 +26,14 @@ func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, book *de
 	var candidates []candidate
 	for _, f := range d.cs.planningGraph().Flows(c.Name) {
 		for _, topic := range f.Topics() {
-			if others := book.Others(c.Name, topic); f.Kind == lineage.BronzeClaim && len(others) > 0 {
+			if others := index.Others(c.Name, topic); f.Kind == lineage.BronzeClaim && len(others) > 0 {
 				candidates = append(candidates, candidate{topic, f.Output.Path, others})
 			}
 		}
 	}
 
 	for _, topic := range d.cs.directTopics(d.cs.planningGraph(), c) {
-		if others := book.Others(c.Name, topic.name); len(others) > 0 {
+		if others := index.Others(c.Name, topic.name); len(others) > 0 {
 			candidates = append(candidates, candidate{topic.name, topic.sink.OffsetsTable(topic.name), others})
 		}
 	}
@@ -55,7 +55,7 @@ func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, book *de
 		if err != nil {
 			return err
 		}
-		if err := book.Inherit(ctx, c.Name, x.topic, s.Metadata.ID, bronze.Writers(s, x.topic)); err != nil {
+		if err := index.Inherit(ctx, c.Name, x.topic, s.Metadata.ID, bronze.Writers(s, x.topic)); err != nil {
 			return err
 		}
 	}
@@ -65,10 +65,10 @@ func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, book *de
 }
 
 // read returns the letters of a connector as they are at some time after since, including those that it inherits.
-func (d *DeadLetters) read(ctx context.Context, c cluster.Connector, book *deadletter.Index, since time.Time) (*deadletter.Letters, error) {
-	_, err := book.Read(ctx, c.Name, since)
-	if err == nil && !book.Empty() {
-		err = d.inherit(ctx, c, book)
+func (d *DeadLetters) read(ctx context.Context, c cluster.Connector, index *deadletter.Index, since time.Time) (*deadletter.Letters, error) {
+	_, err := index.Read(ctx, c.Name, since)
+	if err == nil && !index.Empty() {
+		err = d.inherit(ctx, c, index)
 	}
-	return book.Known(c.Name), err
+	return index.Known(c.Name), err
 }

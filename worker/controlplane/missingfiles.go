@@ -102,6 +102,6 @@ func (m *MissingFiles) check(ctx context.Context, r missingFile) error {
 	if err != nil {
 		return err
 	}
-	m.cs.Cluster.Board(c.Name, c.Version).Raise(filecheck.Notice(r.table, c.Name))
+	m.cs.Cluster.Reporter(c.Name, c.Version).Raise(filecheck.Notice(r.table, c.Name))
 	return nil
 }

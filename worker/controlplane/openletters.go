@@ -9,9 +9,9 @@ import (
 // KnownOpenLetters returns the number of a connector's open letters as Run has last read them, so it costs no request. ok is false if the
 // connector keeps no dead letters, or if its lake cannot be opened.
 func (d *DeadLetters) KnownOpenLetters(ctx context.Context, c cluster.Connector) (open int64, ok bool) {
-	book, _, err := d.book(ctx, c)
+	index, _, err := d.index(ctx, c)
 	if err != nil {
 		return 0, false
 	}
-	return book.Known(c.Name).Open.Len(), true
+	return index.Known(c.Name).Open.Len(), true
 }

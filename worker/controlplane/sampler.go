@@ -50,7 +50,7 @@ func (s *sampler) try(ctx context.Context, topic kafka.Topic, records []connecto
 
 	options := dryrun.Options{Config: s.cfg.For(topic.Name), Topic: topic, Formats: s.formats, Kafka: s.client, Lake: lake}
 	if existing, err := s.connectors.Cluster.Connector(s.cfg.Name); err == nil {
-		options.Notices = s.connectors.Cluster.Board(existing.Name, existing.Version)
+		options.Notices = s.connectors.Cluster.Reporter(existing.Name, existing.Version)
 	}
 	return dryrun.Run(ctx, options, records)
 }

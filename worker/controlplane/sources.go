@@ -117,7 +117,7 @@ func (w *IdleSources) measure(ctx context.Context, c cluster.Connector) ([]prome
 	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 
-	metrics, err := conn.Idle(ctx, cs.Node, cs.Cluster.Board(c.Name, c.Version))
+	metrics, err := conn.Idle(ctx, cs.Node, cs.Cluster.Reporter(c.Name, c.Version))
 	if err != nil {
 		return nil, fmt.Errorf("ask the database: %w", err)
 	}

@@ -34,7 +34,7 @@ func TestSinkReportsASourceThatIsMissingOrPaused(t *testing.T) {
 		if _, _, err := p.Answers.Discover(t.Context(), p.All[0]); !errors.Is(err, errBroker) {
 			t.Fatal(err)
 		}
-		return p.Boards["sink"].All()
+		return p.Reporters["sink"].All()
 	}
 	if open := plan(); len(open) != 1 || !strings.Contains(open[0].Text, "no source connector") {
 		t.Errorf("without the source: %+v", open)
@@ -42,7 +42,7 @@ func TestSinkReportsASourceThatIsMissingOrPaused(t *testing.T) {
 
 	p.AddSource("shop")
 	noMarks := notice.Key{Kind: barrier.KindBehind}
-	p.Boards["sink"].Raise(notice.Notice{Key: noMarks, Text: "the source is disconnected"})
+	p.Reporters["sink"].Raise(notice.Notice{Key: noMarks, Text: "the source is disconnected"})
 	if open := plan(); len(open) != 1 || open[0].Key != noMarks {
 		t.Errorf("with a source that runs: %+v", open)
 	}

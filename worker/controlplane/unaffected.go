@@ -15,10 +15,10 @@ func (cs *Connectors) Unaffected(old, next cluster.Connector, tasks []cluster.Ta
 		return nil
 	}
 
-	keeper, err := able[class.Reuser](cs, next, "keeping tasks")
+	maintainer, err := able[class.Reuser](cs, next, "keeping tasks")
 	if err != nil {
 		return nil
 	}
-	keeps := keeper.Keeps(was)
+	keeps := maintainer.Keeps(was)
 	return slices.DeleteFunc(slices.Clone(tasks), func(t cluster.Task) bool { return !keeps(t) })
 }

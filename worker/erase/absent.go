@@ -91,15 +91,15 @@ func (sr *search) noneFound(ctx context.Context) error {
 // hasOriginalBronze reports whether all bronze tables from which the table was ever merged still exist.
 func (sr *search) hasOriginalBronze() bool {
 	own := sr.own.Cached()
-	_, feeds, _ := silver.Feeds(own)
-	for feed := range feeds {
-		i := slices.IndexFunc(sr.sc.bronze, func(t *delta.Table) bool { return t.Path() == feed })
+	_, inputs, _ := silver.MergedVersions(own)
+	for input := range inputs {
+		i := slices.IndexFunc(sr.sc.bronze, func(t *delta.Table) bool { return t.Path() == input })
 		if i < 0 {
 			return false
 		}
 		// The progress numbers the tables that have been at the path of a feed, from 1.
 		id := sr.sc.bronze[i].Cached().Metadata.ID
-		if !silver.Follows(own, feed, id) || progress.Of(own, "").Merged[feed+lakeformat.FeedFrom+id] > 1 {
+		if !silver.Follows(own, input, id) || progress.Of(own, "").Merged[input+lakeformat.ProgressFrom+id] > 1 {
 			return false
 		}
 	}

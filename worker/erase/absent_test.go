@@ -134,7 +134,7 @@ func TestKeyIsNotUnknownIfBronzeWasReplaced(t *testing.T) {
 					w.must(err)
 					s := w.snapshot("bronze/db")
 					w.must(m.Follow(t.Context(), "bronze/db", s.Metadata.ID, nil, s.Version))
-					_, err = m.Merge(t.Context(), []silver.Batch{{Feed: "bronze/db", Version: s.Version}})
+					_, err = m.Merge(t.Context(), []silver.Batch{{ProgressKey: "bronze/db", Version: s.Version}})
 					w.must(err)
 					w.must(m.Close(t.Context()))
 				}

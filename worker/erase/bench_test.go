@@ -197,9 +197,9 @@ func (n restingNode) merge(b *testing.B, raw *delta.Table) *delta.Table {
 		changes, _, row, err := backlog.Next()
 		end = errors.Is(err, io.EOF)
 		if end {
-			batches, err = append(batches, silver.Batch{Feed: "bronze/db", Version: raw.Cached().Version}), nil
+			batches, err = append(batches, silver.Batch{ProgressKey: "bronze/db", Version: raw.Cached().Version}), nil
 		} else {
-			batches = append(batches, silver.Batch{Feed: "bronze/db#rows", Version: row, Changes: changes})
+			batches = append(batches, silver.Batch{ProgressKey: "bronze/db#rows", Version: row, Changes: changes})
 		}
 
 		must(b, err)

@@ -139,7 +139,7 @@ func (c *testCluster) Writers(context.Context, objstore.Bucket) (all []cluster.C
 }
 
 func (c *testCluster) Reading(s *delta.Snapshot) (*config.Sink, connectors.Decoder, error) {
-	name, _, err := silver.Feeds(s)
+	name, _, err := silver.MergedVersions(s)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -218,4 +218,4 @@ func (c *testCluster) RestartTask(_ context.Context, name string, number int) er
 	return nil
 }
 
-func (c *testCluster) Board(string, uint64) notice.Board { return &c.notices }
+func (c *testCluster) Reporter(string, uint64) notice.Reporter { return &c.notices }

@@ -40,7 +40,7 @@ func (e *Eraser) RequestColumn(ctx context.Context, s *delta.Snapshot, column, b
 		return nil, class.Invalidf("%w", err)
 	}
 
-	writer, _, err := silver.Feeds(s)
+	writer, _, err := silver.MergedVersions(s)
 	if err != nil {
 		return nil, err
 	}

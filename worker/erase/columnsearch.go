@@ -380,8 +380,8 @@ func (cs *columnSearch) conclude(ctx context.Context, doubtful []string) error {
 
 	for _, t := range cs.sc.silver {
 		// Without a key, a row is found by all its values. A removal that is merged while they change would miss its row.
-		isBag := len(keysOf(t.Cached())) == 0 && !t.Cached().PropertyIs(lakeformat.PropAppend)
-		if isBag && admin.HasColumn(t.Cached(), &cs.column) && (cs.removals || cs.events == 0) {
+		isKeyless := len(keysOf(t.Cached())) == 0 && !t.Cached().PropertyIs(lakeformat.PropAppend)
+		if isKeyless && admin.HasColumn(t.Cached(), &cs.column) && (cs.removals || cs.events == 0) {
 			cs.found.Rebuild = append(cs.found.Rebuild, t.Path())
 		}
 	}

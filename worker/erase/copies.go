@@ -36,9 +36,9 @@ func (sc *scope) findOtherTables(all map[string]*delta.Table) (others []fedTable
 			continue
 		}
 
-		for _, feed := range feedsOf(t.silver) {
-			if all[feed] != nil {
-				t.bronze = append(t.bronze, all[feed])
+		for _, input := range inputsOf(t.silver) {
+			if all[input] != nil {
+				t.bronze = append(t.bronze, all[input])
 			}
 		}
 

@@ -30,9 +30,9 @@ func directTable(t *testing.T, writer, column, settings string) (*delta.Table, *
 		Configuration: map[string]string{table.PropBronze: "false", table.PropKeys: table.EncodeKeys(nil)},
 		Progress: []delta.Txn{
 			{AppID: progress.New(writer).StateID(), Version: 1},
-			{AppID: prefix + progress.AppendedFeed("db", 0), Version: 5},
-			{AppID: prefix + progress.AppendedFeed("db2", 1), Version: 7},
-			{AppID: prefix + progress.AppendedFeed("other", 0), Version: 9},
+			{AppID: prefix + progress.AppendedKey("db", 0), Version: 5},
+			{AppID: prefix + progress.AppendedKey("db2", 1), Version: 7},
+			{AppID: prefix + progress.AppendedKey("other", 0), Version: 9},
 		},
 	}))
 	return created, expect.Must(config.Parse(props, config.Defaults{LakeURL: "mem://lake"}))

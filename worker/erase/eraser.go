@@ -151,7 +151,7 @@ func (e *Eraser) Request(ctx context.Context, s *delta.Snapshot, keys []map[stri
 	}
 
 	distinct := len(slices.Compact(slices.SortedFunc(slices.Values(o.Keys), fold.ByHash)))
-	writer, _, err := silver.Feeds(s)
+	writer, _, err := silver.MergedVersions(s)
 	if err != nil {
 		return nil, err
 	}
@@ -377,9 +377,9 @@ func (j *job) notify(problem error) {
 		return // the receipt is all that is left
 	}
 
-	board, key := j.Cluster.Board(c.Name, c.Version), notice.Key{Kind: "erasure-waits", Table: j.receipt.Table, Subject: j.id}
+	reporter, key := j.Cluster.Reporter(c.Name, c.Version), notice.Key{Kind: "erasure-waits", Table: j.receipt.Table, Subject: j.id}
 	if problem == nil {
-		board.Clear(key)
+		reporter.Clear(key)
 		return
 	}
 
@@ -388,7 +388,7 @@ func (j *job) notify(problem error) {
 		why, repair = "It is waiting because "+b.text, b.repair
 	}
 
-	board.Raise(notice.Notice{
+	reporter.Raise(notice.Notice{
 		Key:      key,
 		Standing: true,
 		Repair:   repair,

@@ -263,8 +263,8 @@ func (s *twinSearch) follow(c *connectors.Change) {
 func (sc *scope) findLookalikes(all map[string]*delta.Table, own *delta.Table) (names []otherName) {
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		t := all[path]
-		for _, feed := range feedsOf(t) {
-			theirs := all[feed]
+		for _, input := range inputsOf(t) {
+			theirs := all[input]
 			recorded := slices.ContainsFunc(sc.otherNames, func(n otherName) bool { return n.bronze == theirs })
 			if theirs == nil || recorded || slices.Contains(sc.bronze, theirs) || !similarTables(own.Cached(), t.Cached()) {
 				continue

@@ -23,7 +23,7 @@ const receiptsPerStep = 16
 type NewTopicSearch struct {
 	Lake    objstore.Bucket
 	Config  *config.Sink
-	Notices notice.Board
+	Notices notice.Reporter
 	// Table is the table's path, and Topics are those that feed it.
 	Table  string
 	Topics []string

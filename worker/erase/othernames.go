@@ -62,7 +62,7 @@ func findOtherNames(ctx context.Context, lake objstore.Bucket, all map[string]*d
 	}
 
 	var ours, certain, related []string
-	for _, path := range feedsOf(own) {
+	for _, path := range inputsOf(own) {
 		if t := all[path]; t != nil {
 			ours = append(ours, bronze.Topics(t.Cached())...)
 		}
@@ -102,7 +102,7 @@ func findOtherNames(ctx context.Context, lake objstore.Bucket, all map[string]*d
 
 		name := otherName{bronze: all[path], topics: topics, followed: isSubset(topics, certain), partition: overlap(topics, relatives)}
 		for _, other := range paths {
-			if !slices.Contains(feedsOf(all[other]), path) {
+			if !slices.Contains(inputsOf(all[other]), path) {
 				continue
 			}
 

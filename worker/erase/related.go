@@ -40,11 +40,11 @@ func (sc *scope) dropUnrelated(ctx context.Context, node Node, own *delta.Table)
 			related = append(related, t)
 		case slices.ContainsFunc(renames, joins):
 			related = append(related, t)
-			if !isSubset(feedsOf(t), feedsOf(own)) {
+			if !isSubset(inputsOf(t), inputsOf(own)) {
 				sc.unread = append(sc.unread, fmt.Sprintf("the later events of these rows in %s, which is %s under a new name: erase them there, too",
 					t.Path(), own.Path()))
 			}
-		case len(renames) == 0 && len(feedsOf(t)) != len(feedsOf(own)): // the connector that has joined the two may be gone
+		case len(renames) == 0 && len(inputsOf(t)) != len(inputsOf(own)): // the connector that has joined the two may be gone
 			sc.unread = append(sc.unread, fmt.Sprintf("%s, which shares a topic with %s: if they are the same source table before and after a "+
 				"rename, erase the rows there, too", t.Path(), own.Path()))
 		}
@@ -125,19 +125,19 @@ func presentNames(tables []string, setting string) (names []string) {
 func (sc *scope) splitsTopic(t *delta.Table) bool {
 	return slices.ContainsFunc(sc.silver, func(other *delta.Table) bool {
 		sharesTopic := writerOf(t) == writerOf(other) && overlap(directTopics(t), directTopics(other))
-		return other != t && (sharesTopic || overlap(feedsOf(t), feedsOf(other)))
+		return other != t && (sharesTopic || overlap(inputsOf(t), inputsOf(other)))
 	})
 }
 
 func writerOf(t *delta.Table) string {
-	writer, _, _ := silver.Feeds(t.Cached())
+	writer, _, _ := silver.MergedVersions(t.Cached())
 	return writer
 }
 
-// feedsOf returns the paths of the bronze tables that feed a silver table.
-func feedsOf(t *delta.Table) []string {
-	_, feeds, _ := silver.Feeds(t.Cached())
-	return slices.Collect(maps.Keys(feeds))
+// inputsOf returns the paths of the bronze tables that feed a silver table.
+func inputsOf(t *delta.Table) []string {
+	_, inputs, _ := silver.MergedVersions(t.Cached())
+	return slices.Collect(maps.Keys(inputs))
 }
 
 func isSubset(some, all []string) bool {

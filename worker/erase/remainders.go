@@ -109,8 +109,8 @@ func (j *job) reportRemainders() {
 		return // the receipt is all that is left
 	}
 
-	board, found := j.Cluster.Board(c.Name, c.Version), j.order.Found
-	raise := func(key notice.Key, advice string) { board.Raise(r.incompleteNotice(key, advice)) }
+	reporter, found := j.Cluster.Reporter(c.Name, c.Version), j.order.Found
+	raise := func(key notice.Key, advice string) { reporter.Raise(r.incompleteNotice(key, advice)) }
 
 	if r.Column == "" {
 		if r.State == Incomplete {
@@ -123,11 +123,11 @@ func (j *job) reportRemainders() {
 	if len(found.Missed) > len(found.Remainders) {
 		raise(own.key(), "Then repeat the erasure, or dismiss the notice.")
 	} else {
-		board.Clear(own.key())
+		reporter.Clear(own.key())
 	}
 
 	for _, rest := range found.Remainders {
-		board.Raise(notice.Notice{
+		reporter.Raise(notice.Notice{
 			Key:      rest.key(),
 			Standing: true,
 			Repair:   notice.Advise(rest.Command, "If the column has other values, dismiss the notice instead."),

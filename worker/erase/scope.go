@@ -119,9 +119,9 @@ func (sc *scope) addFed(ctx context.Context, j *job, all map[string]*delta.Table
 	if own == nil && j.order.Found == nil {
 		return refusal{fmt.Errorf("there is no longer a table %s", j.receipt.Table)}
 	}
-	var feeds map[string]int64
+	var inputs map[string]int64
 	if own != nil {
-		_, feeds, _ = silver.Feeds(own.Cached())
+		_, inputs, _ = silver.MergedVersions(own.Cached())
 		sc.topics = directTopics(own)
 	}
 
@@ -131,16 +131,16 @@ func (sc *scope) addFed(ctx context.Context, j *job, all map[string]*delta.Table
 		return err
 	}
 
-	feeds = maps.Clone(feeds)
+	inputs = maps.Clone(inputs)
 	for _, name := range sc.otherNames {
 		if name.followed {
-			feeds[name.bronze.Path()] = 0
+			inputs[name.bronze.Path()] = 0
 		}
 	}
 
 	var numbers []int64
 	var compared []*delta.Snapshot // records are known by their offsets, so these must mean the same in all bronze tables
-	for path := range feeds {
+	for path := range inputs {
 		if t := all[path]; t != nil {
 			sc.topics, numbers = append(sc.topics, bronze.Topics(t.Cached())...), append(numbers, bronze.TopicNumbers(t.Cached())...)
 			compared = append(compared, t.Cached())
@@ -163,7 +163,7 @@ func (sc *scope) addFed(ctx context.Context, j *job, all map[string]*delta.Table
 			sc.unread = append(sc.unread, path+", which comes from a different topic with the same name")
 			continue
 		}
-		if !has(feeds, path) && slices.ContainsFunc(compared, func(other *delta.Snapshot) bool { return !bronze.SameGenerations(s, other) }) {
+		if !has(inputs, path) && slices.ContainsFunc(compared, func(other *delta.Snapshot) bool { return !bronze.SameGenerations(s, other) }) {
 			sc.unread = append(sc.unread, path+", which now reads a different topic with the same name")
 			continue
 		}
@@ -173,8 +173,8 @@ func (sc *scope) addFed(ctx context.Context, j *job, all map[string]*delta.Table
 	}
 
 	for _, path := range paths {
-		_, from, _ := silver.Feeds(all[path].Cached())
-		isFed := slices.ContainsFunc(slices.Collect(maps.Keys(from)), func(f string) bool { return fed[f] || has(feeds, f) })
+		_, from, _ := silver.MergedVersions(all[path].Cached())
+		isFed := slices.ContainsFunc(slices.Collect(maps.Keys(from)), func(f string) bool { return fed[f] || has(inputs, f) })
 		if all[path] == own || isFed || overlap(directTopics(all[path]), sc.topics) {
 			sc.silver = append(sc.silver, all[path])
 		}

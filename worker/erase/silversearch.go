@@ -19,12 +19,12 @@ func (sr *search) inSilver(ctx context.Context) error {
 	}
 
 	begins := map[string]map[int32]int64{}
-	_, feeds, _ := silver.Feeds(s)
+	_, inputs, _ := silver.MergedVersions(s)
 	for _, t := range sr.sc.bronze {
 		for _, topic := range bronze.Topics(t.Cached()) {
 			first := bronze.Begins(t.Cached(), topic)
 			sr.found.Expired = sr.found.Expired || len(first) > 0
-			if has(feeds, t.Path()) {
+			if has(inputs, t.Path()) {
 				begins[topic] = first
 			}
 		}

@@ -142,7 +142,7 @@ func (l *lateRecords) report(ctx context.Context, t *delta.Table, file string) e
 	if c, err := l.Cluster.Connector(r.Connector); err == nil { // Otherwise the receipt is all that is left.
 		n := r.incompleteNotice(notice.Key{Kind: kindIncomplete, Subject: r.ID}, "Then dismiss the notice.")
 		n.Reopens = true
-		l.Cluster.Board(c.Name, c.Version).Raise(n)
+		l.Cluster.Reporter(c.Name, c.Version).Raise(n)
 	}
 	return put(ctx, t.Bucket(), receiptFolder, r.ID, r)
 }

@@ -49,7 +49,7 @@ func TestErasureDuringWidening(t *testing.T) {
 					return evolve.HasDeferred(s.Schema())
 				}
 
-				w.upkeep.RewriteBytes = 1
+				w.maintenance.RewriteBytes = 1
 				w.sink("a")
 				w.send(edited(w.insert(7, secret), `"name"`, `"n":1,"name"`), edited(w.insert(1, "Ann"), `"name"`, `"n":2,"name"`))
 				w.send(edited(w.insert(3, "Bob"), `"name"`, `"n":1.5,"name"`))

@@ -29,7 +29,7 @@ func (e *Eraser) RequestWhere(ctx context.Context, s *delta.Snapshot, column str
 	if evolve.Reserved(column) && column != lakeformat.ColEventID {
 		return nil, class.Invalidf("%s is maintained by Sluice and is not part of the events: select them by a column of the source", column)
 	}
-	writer, _, err := silver.Feeds(s)
+	writer, _, err := silver.MergedVersions(s)
 	if err != nil {
 		return nil, err
 	}

@@ -47,8 +47,8 @@ type world struct {
 	stopEraser func()
 	// manyRuns gives each merge a run of the key index.
 	manyRuns bool
-	// upkeep is that of all Mergers.
-	upkeep compact.Options
+	// maintenance is that of all Mergers.
+	maintenance compact.Options
 }
 
 // inWorld runs a test in a world with an empty lake in memory.
@@ -183,7 +183,7 @@ func (w *world) addMergers(cfg *config.Sink) {
 // gold creates a connector that maintains the table gold/NAME.
 func (w *world) gold(name, query string) {
 	w.addTask(cluster.TaskID{Connector: name, Kind: cluster.TableTask, Table: "gold/" + name}, func(context.Context) (run, error) {
-		k, err := gold.New(gold.Options{Connector: name, Lake: w.lake, Path: "gold/" + name, Query: query, Feed: true})
+		k, err := gold.New(gold.Options{Connector: name, Lake: w.lake, Path: "gold/" + name, Query: query, ChangeDataFeed: true})
 		return goldRun{k}, err
 	})
 }

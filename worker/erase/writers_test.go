@@ -97,13 +97,13 @@ func (w *world) outputOf(cfg *config.Sink, topic string) (_ bronze.Output, stop 
 		Lake:   w.lake,
 		Open: func(ctx context.Context, path string) (*silver.Merger, error) {
 			return silver.Open(ctx, silver.Options{
-				Bucket:    w.lake,
-				Path:      path,
-				Connector: cfg.Name,
-				Config:    cfg.At(path),
-				Epoch:     w.epochs.Add(1),
-				Role:      silver.Contributor,
-				Upkeep:    compact.Options{Manual: true},
+				Bucket:      w.lake,
+				Path:        path,
+				Connector:   cfg.Name,
+				Config:      cfg.At(path),
+				Epoch:       w.epochs.Add(1),
+				Role:        silver.Contributor,
+				Maintenance: compact.Options{Manual: true},
 			})
 		},
 		Mark:      layout.Of(cfg, topic).Mark,
@@ -176,7 +176,7 @@ func (r *mergeRun) merger(ctx context.Context, path string) (*silver.Merger, err
 		Epoch:       r.epoch,
 		DataDir:     r.w.t.TempDir(),
 		IndexMemory: r.w.indexMemory,
-		Upkeep:      r.w.upkeep,
+		Maintenance: r.w.maintenance,
 		DeadLetters: func(ctx context.Context, letters []connectors.DeadLetter) error { return box.Write(ctx, letters, nil) },
 	})
 	if err == nil {
@@ -188,8 +188,8 @@ func (r *mergeRun) merger(ctx context.Context, path string) (*silver.Merger, err
 // readAhead reads what is new in bronze into memory.
 func (r *mergeRun) readAhead(ctx context.Context) error {
 	for _, topic := range r.topics {
-		feed := r.cfg.BronzeTable(topic)
-		t, err := r.tables.Open(ctx, r.w.lake, feed)
+		input := r.cfg.BronzeTable(topic)
+		t, err := r.tables.Open(ctx, r.w.lake, input)
 		if errors.Is(err, delta.ErrNotTable) {
 			continue
 		}
@@ -202,25 +202,25 @@ func (r *mergeRun) readAhead(ctx context.Context) error {
 			return err
 		}
 
-		if !has(r.read, feed) {
-			r.read[feed] = -1
+		if !has(r.read, input) {
+			r.read[input] = -1
 			if table, err := delta.Open(ctx, r.w.lake, r.path); err == nil {
-				r.read[feed] = silver.Merged(table.Cached(), r.cfg.Name, feed)
+				r.read[input] = silver.Merged(table.Cached(), r.cfg.Name, input)
 			}
 		}
 
-		if r.read[feed] >= newest.Version {
+		if r.read[input] >= newest.Version {
 			continue
 		}
-		byTable, err := r.changes(ctx, t, topic, bronze.BacklogOptions{After: r.read[feed], Upto: newest.Version})
+		byTable, err := r.changes(ctx, t, topic, bronze.BacklogOptions{After: r.read[input], Upto: newest.Version})
 		if err != nil {
 			return err
 		}
 
 		for path, changes := range byTable {
-			r.held[path] = append(r.held[path], silver.Batch{Feed: feed, Version: newest.Version, Changes: changes})
+			r.held[path] = append(r.held[path], silver.Batch{ProgressKey: input, Version: newest.Version, Changes: changes})
 		}
-		r.read[feed] = newest.Version
+		r.read[input] = newest.Version
 	}
 
 	return nil
@@ -291,7 +291,7 @@ func (r *mergeRun) close(ctx context.Context) {
 }
 
 // goldRun maintains a gold table.
-type goldRun struct{ *gold.Keeper }
+type goldRun struct{ *gold.Maintainer }
 
 func (r goldRun) step(ctx context.Context) error {
 	if _, err := r.Step(ctx); errors.Is(err, gold.ErrWaiting) || errors.Is(err, gold.ErrAhead) {

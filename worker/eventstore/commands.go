@@ -74,7 +74,7 @@ func (c *connector) decide(ctx context.Context, t *class.Task) error {
 		Producer:  c.producer(partition),
 		Model:     model,
 		Keys:      t.Host.Keys(c.Keys),
-		Shelf:     c.shelf(lake, topic.ID, partition, t.Log),
+		Snapshots: c.snapshots(lake, topic.ID, partition, t.Log),
 		Memory:    partitionsOf(t).Memory(memshare.Aggregates.Of(t.MemoryLimit)),
 		Logger:    t.Log,
 		Trouble:   t.Status.Waiting,
@@ -110,9 +110,9 @@ func (c *connector) producer(partition int32) string {
 	return fmt.Sprintf("sluice/%s/%d", c.Topic, partition)
 }
 
-// shelf returns the saved aggregates of a partition. They are valid only if each aggregate is still in the same partition. Otherwise the
+// snapshots returns the saved aggregates of a partition. They are valid only if each aggregate is still in the same partition. Otherwise the
 // whole log is read, which also finds misplaced ones. Brokers before 2.8 do not have topic ids.
-func (c *connector) shelf(lake objstore.Bucket, topicID string, partition int32, log *slog.Logger) *snapshotstore.Shelf {
+func (c *connector) snapshots(lake objstore.Bucket, topicID string, partition int32, log *slog.Logger) *snapshotstore.Store {
 	origin := fmt.Sprintf("%s %d %s", cmp.Or(topicID, c.Topic), c.Partitions, c.agreed.Config["events.route"])
 	return snapshotstore.New(lake, fmt.Sprintf("%s/%s/%d", c.Path, aggregatesFolder, partition), origin, log)
 }

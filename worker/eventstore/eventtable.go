@@ -58,7 +58,7 @@ func (c *connector) KeptVersions() config.Versions { return c.Versions }
 func (c *connector) IsForeign(s *delta.Snapshot) bool { return !eventtable.Is(s) }
 
 // eventSteps appends the events in the bronze table source to the event table at path, until ctx ends.
-func eventSteps(ctx context.Context, t *class.Task, k *eventtable.Keeper, lake objstore.Bucket, source, path string) error {
+func eventSteps(ctx context.Context, t *class.Task, k *eventtable.Maintainer, lake objstore.Bucket, source, path string) error {
 	t.Status.Doing("appending to the event table")
 	f := &tableMetrics{task: t, table: func() *delta.Table { return t.Host.Tables().Opened(lake, path) }}
 	t.Status.Measure(f.measure)

@@ -19,7 +19,7 @@ type logStart struct {
 	store     *connector
 	partition int32
 	client    *kafka.Client
-	notices   notice.Board
+	notices   notice.Reporter
 	owner     *aggregate.Partition
 	readLake  func(context.Context) (*lakeCopy, error)
 	known     int64

@@ -30,7 +30,7 @@ type keySearch struct {
 	store     *connector
 	partition int32
 	client    *kafka.Client
-	notices   notice.Board
+	notices   notice.Reporter
 	// shared is the Ring of the node. It may remember keys that Kafka has lost, so the search has its own.
 	shared, own *eventkeys.Ring
 

@@ -202,7 +202,7 @@ func (r *restore) findLack(ctx context.Context) (err error) {
 	}
 
 	for p := int32(0); p < r.c.Partitions && r.Why == "" && err == nil; p++ {
-		set, err := r.c.shelf(r.lake, r.topic.ID, p, slog.New(slog.DiscardHandler)).Load(ctx)
+		set, err := r.c.snapshots(r.lake, r.topic.ID, p, slog.New(slog.DiscardHandler)).Load(ctx)
 		if err == nil && set.Upto > r.ends[p].End { // the owner may have written since the ends were read
 			r.ends, err = r.client.AllOffsets(ctx, r.c.Topic)
 		}

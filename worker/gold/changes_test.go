@@ -20,9 +20,9 @@ func TestChangeDataFeed(t *testing.T) {
 	s := newSource(t, b, "silver/orders", orders)
 	s.change(nil, order{1, 5, "NEW", 1}, order{2, 6, "PAID", 2}, order{3, 6, "SENT", 2})
 	const query = "SELECT status, count(*) AS n FROM silver.orders GROUP BY status"
-	step(t, keeper(t, b, query))
-	k := keeper(t, b, query)
-	k.Feed = true
+	step(t, maintainer(t, b, query))
+	k := maintainer(t, b, query)
+	k.ChangeDataFeed = true
 	from := step(t, k).Version
 
 	for _, c := range []struct {

@@ -17,15 +17,15 @@ import (
 )
 
 // commit moves the follower to versions of the sources. It commits the rows that differ, together with these versions.
-func (k *Keeper) commit(ctx context.Context, next []*delta.Snapshot, first bool) (Result, error) {
-	f, sourceVersions := k.follower, versionsOf(next)
-	if err := k.checkVisible(f.snap, sourceVersions); err != nil {
+func (m *Maintainer) commit(ctx context.Context, next []*delta.Snapshot, first bool) (Result, error) {
+	f, sourceVersions := m.follower, versionsOf(next)
+	if err := m.checkVisible(f.snap, sourceVersions); err != nil {
 		return noCommit, err
 	}
 
-	c := k.table.NewCommit(f.snap)
+	c := m.table.NewCommit(f.snap)
 	c.ReadsTable()
-	d := &difference{follower: f, maxRows: k.MaxRows, file: f.addFile(""), gone: map[uint32]*roaring64.Bitmap{}}
+	d := &difference{follower: f, maxRows: m.MaxRows, file: f.addFile(""), gone: map[uint32]*roaring64.Bitmap{}}
 	if key, ok := f.view.Key(); ok && !first && f.snap.PropertyIs(delta.PropEnableCDF) {
 		d.changeData = &changeData{key: key}
 	}
@@ -43,17 +43,17 @@ func (k *Keeper) commit(ctx context.Context, next []*delta.Snapshot, first bool)
 	}
 
 	f.isWhole = false
-	if err := k.write(ctx, c, d, next); err != nil {
+	if err := m.write(ctx, c, d, next); err != nil {
 		return noCommit, err
 	}
 	f.isWhole = true
 
 	result := Result{Version: -1, Added: d.added, Deleted: d.deleted, Rows: f.rows}
-	described := k.describe(c, f.snap, f.query.Schema(), sourceVersions)
+	described := m.describe(c, f.snap, f.query.Schema(), sourceVersions)
 	isRebuilt := addRebuilds(c, next, described, first)
 	if !described && !isRebuilt && result.Added+result.Deleted == 0 && len(dropped) == 0 {
 		delete(f.files, d.file)
-		k.reflectedVersions = sourceVersions
+		m.reflectedVersions = sourceVersions
 		return result, nil // the versions are written down with the next change, or by idle
 	}
 
@@ -61,21 +61,21 @@ func (k *Keeper) commit(ctx context.Context, next []*delta.Snapshot, first bool)
 		return noCommit, err
 	}
 
-	k.addProgress(c, f.snap, sourceVersions)
+	m.addProgress(c, f.snap, sourceVersions)
 	c.Info(delta.CommitInfo{Operation: "WRITE"})
-	k.Crash("gold-written")
-	result, err := k.runCommit(ctx, c, result)
+	m.Crash("gold-written")
+	result, err := m.runCommit(ctx, c, result)
 	if err == nil {
-		k.reflectedVersions = sourceVersions
-		k.Crash("gold-committed")
+		m.reflectedVersions = sourceVersions
+		m.Crash("gold-committed")
 	}
 	return result, err
 }
 
 // describe stores the query and its sources in the table's properties, together with the columns, and reports whether
 // any of that has changed.
-func (k *Keeper) describe(c *delta.Commit, base *delta.Snapshot, sc schema.Schema, sourceVersions versions) bool {
-	text, err := json.Marshal(k.originsOf(base, sourceVersions))
+func (mt *Maintainer) describe(c *delta.Commit, base *delta.Snapshot, sc schema.Schema, sourceVersions versions) bool {
+	text, err := json.Marshal(mt.originsOf(base, sourceVersions))
 	if err != nil {
 		panic(err) // texts and numbers always encode
 	}
@@ -85,10 +85,10 @@ func (k *Keeper) describe(c *delta.Commit, base *delta.Snapshot, sc schema.Schem
 	writer, _ := base.Property(propWriter)
 	path, _ := base.Property(propPath)
 	star, _ := base.Property(propStar)
-	feeds := !k.Feed || base.PropertyIs(delta.PropEnableCDF) // a table keeps its change data feed
-	sameQuery := query == k.Query && sources == string(text) && star == k.starColumns.text()
-	sameWriter := writer == k.Connector && path == k.Path
-	if sameQuery && sameWriter && feeds && computedIn(base) == k.dialect && sameColumns(base.Schema(), sc) {
+	feeds := !mt.ChangeDataFeed || base.PropertyIs(delta.PropEnableCDF) // a table keeps its change data feed
+	sameQuery := query == mt.Query && sources == string(text) && star == mt.starColumns.text()
+	sameWriter := writer == mt.Connector && path == mt.Path
+	if sameQuery && sameWriter && feeds && computedIn(base) == mt.dialect && sameColumns(base.Schema(), sc) {
 		return false
 	}
 
@@ -97,16 +97,16 @@ func (k *Keeper) describe(c *delta.Commit, base *delta.Snapshot, sc schema.Schem
 		m.Configuration = map[string]string{}
 	}
 
-	m.Configuration[propQuery], m.Configuration[propSources] = k.Query, string(text)
-	m.Configuration[propWriter], m.Configuration[propPath] = k.Connector, k.Path
+	m.Configuration[propQuery], m.Configuration[propSources] = mt.Query, string(text)
+	m.Configuration[propWriter], m.Configuration[propPath] = mt.Connector, mt.Path
 	delete(m.Configuration, propDialect)
-	if k.dialect != sql.Sluice {
-		m.Configuration[propDialect] = string(k.dialect)
+	if mt.dialect != sql.Sluice {
+		m.Configuration[propDialect] = string(mt.dialect)
 	}
 
 	delete(m.Configuration, propStar)
-	if len(k.starColumns) > 0 {
-		m.Configuration[propStar] = k.starColumns.text()
+	if len(mt.starColumns) > 0 {
+		m.Configuration[propStar] = mt.starColumns.text()
 	}
 	if !feeds {
 		m.Configuration[delta.PropEnableCDF] = "true"
@@ -127,13 +127,13 @@ func sameColumns(a, b schema.Schema) bool {
 }
 
 // originsOf returns the sources at some versions, in the form for the table that continues base.
-func (k *Keeper) originsOf(base *delta.Snapshot, sourceVersions versions) map[string]origin {
+func (m *Maintainer) originsOf(base *delta.Snapshot, sourceVersions versions) map[string]origin {
 	old, out := origins(base), map[string]origin{}
 	for path, v := range sourceVersions {
 		o := old[path]
 		if o.ID != v.ID {
 			o = origin{ID: v.ID}
-			if n, ok := base.Txn(AppID(k.Connector, path)); ok {
+			if n, ok := base.Txn(AppID(m.Connector, path)); ok {
 				o.Base = n + 1
 			}
 		}
@@ -145,17 +145,17 @@ func (k *Keeper) originsOf(base *delta.Snapshot, sourceVersions versions) map[st
 
 // addProgress moves the txn of each source with a new version, and makes the commit depend on the others. The clock is like a
 // source. Sources that the query no longer reads keep their txn, which has no meaning any more.
-func (k *Keeper) addProgress(c *delta.Commit, base *delta.Snapshot, sourceVersions versions) {
-	for path, o := range k.originsOf(base, sourceVersions) {
+func (m *Maintainer) addProgress(c *delta.Commit, base *delta.Snapshot, sourceVersions versions) {
+	for path, o := range m.originsOf(base, sourceVersions) {
 		progress := o.Base + sourceVersions[path].Number
-		moveTxn(c, base, AppID(k.Connector, path), progress)
-		if k.follower.isResumable {
-			moveTxn(c, base, resumableID(k.Connector, path), progress)
+		moveTxn(c, base, AppID(m.Connector, path), progress)
+		if m.follower.isResumable {
+			moveTxn(c, base, resumableID(m.Connector, path), progress)
 		}
 	}
 
-	if k.usesClock {
-		moveTxn(c, base, clockID(k.Connector), k.clock.Unix())
+	if m.usesClock {
+		moveTxn(c, base, clockID(m.Connector), m.clock.Unix())
 	}
 }
 
@@ -171,18 +171,18 @@ func moveTxn(c *delta.Commit, base *delta.Snapshot, id string, to int64) {
 }
 
 // runCommit commits on the follower's version of the table, and moves the follower to the new one.
-func (k *Keeper) runCommit(ctx context.Context, c *delta.Commit, result Result) (Result, error) {
+func (m *Maintainer) runCommit(ctx context.Context, c *delta.Commit, result Result) (Result, error) {
 	out := c.Do(ctx)
 	if out.Kind != delta.Committed { // if the outcome is unknown, the next Step reads it from the table
-		k.Close()
+		m.Close()
 		return noCommit, out.Err
 	}
 
-	result.Version, k.flushedAt = out.Version, k.Now()
-	if s := k.table.Cached(); s.Version == c.Base().Version+1 {
-		k.follower.moveTo(s)
+	result.Version, m.flushedAt = out.Version, m.Now()
+	if s := m.table.Cached(); s.Version == c.Base().Version+1 {
+		m.follower.moveTo(s)
 	} else { // another commit came in between, which may have moved rows
-		k.Close()
+		m.Close()
 	}
 
 	return result, nil

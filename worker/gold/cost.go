@@ -99,7 +99,7 @@ func (l *costLimit) charge(began time.Time, written int64, r Result) time.Time {
 func (r *run) awaitLimit(ctx context.Context) bool {
 	for time.Until(r.limitedUntil) > longestPoll && delay.Sleep(ctx, longestPoll) {
 		polling, cancel := context.WithTimeout(ctx, pollTimeout)
-		isOwed := r.keeper.OwesRebuild(polling)
+		isOwed := r.maintainer.OwesRebuild(polling)
 		cancel()
 
 		if isOwed {
@@ -114,7 +114,7 @@ func (r *run) awaitLimit(ctx context.Context) bool {
 
 // owesErasure reports whether a source has had an erasure that the table has not recorded. An erasure restarts the task, which ends the
 // current pause, but the table may need further steps to reach it.
-func owesErasure(k *Keeper) bool {
+func owesErasure(k *Maintainer) bool {
 	if k.Table() == nil {
 		return false
 	}

@@ -16,7 +16,7 @@ func TestIdleTableNoticesOtherWriters(t *testing.T) {
 	t.Parallel()
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
-	k := keeper(t, b, byStatus)
+	k := maintainer(t, b, byStatus)
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	k.Now = func() time.Time { return now }
 	rest := func() (recomputed bool) {
@@ -66,7 +66,7 @@ func TestLostFilesAreReplaced(t *testing.T) {
 	for _, suffix := range []string{".parquet", ".bin"} {
 		b := mem.New("lake")
 		s := newSource(t, b, "silver/orders", orders)
-		k := keeper(t, b, byStatus)
+		k := maintainer(t, b, byStatus)
 		s.change(nil, order{1, 5, "NEW", 1}, order{2, 6, "PAID", 2})
 		step(t, k)
 		s.change(nil, order{3, 7, "PAID", 3})
@@ -86,7 +86,7 @@ func TestLostFilesAreReplaced(t *testing.T) {
 		if err := b.Delete(t.Context(), lost); lost == "" || err != nil {
 			t.Fatalf("no %s file was deleted: %v", suffix, err)
 		}
-		k = keeper(t, b, byStatus)
+		k = maintainer(t, b, byStatus)
 		if result := step(t, k); result.Version != last+1 || result.Added != 1 || !slices.Equal(table(t, b), want) {
 			t.Errorf("without %s: %+v, and the rows are %v, want %v", lost, result, table(t, b), want)
 		}

@@ -22,7 +22,7 @@ func TestTableKeepsItsDialect(t *testing.T) {
 		chosen, forNew sql.Dialect
 		want           string
 	}{{"", sql.Postgres, "3"}, {"", sql.Sluice, "3"}, {sql.Sluice, sql.Postgres, "3.5"}, {"", sql.Postgres, "3.5"}} {
-		k := keeper(t, b, "SELECT id / 2 AS half FROM silver.orders")
+		k := maintainer(t, b, "SELECT id / 2 AS half FROM silver.orders")
 		k.Dialect, k.NewDialect = c.chosen, c.forNew
 		step(t, k)
 		if got := table(t, b); len(got) != 1 || strings.Trim(got[0], `{"half:}`) != c.want {
@@ -49,7 +49,7 @@ func TestEnumGainsValue(t *testing.T) {
 		}
 	}
 
-	k := keeper(t, b, "SELECT min(status) AS least FROM silver.orders WHERE status > 'low'")
+	k := maintainer(t, b, "SELECT min(status) AS least FROM silver.orders WHERE status > 'low'")
 	expect := func(want string) {
 		t.Helper()
 		step(t, k)

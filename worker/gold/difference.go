@@ -35,9 +35,9 @@ type difference struct {
 var errLeft = errors.New("the reader has left")
 
 // write runs a step of the view, and adds its difference to a commit.
-func (k *Keeper) write(ctx context.Context, c *delta.Commit, d *difference, next []*delta.Snapshot) error {
+func (m *Maintainer) write(ctx context.Context, c *delta.Commit, d *difference, next []*delta.Snapshot) error {
 	pull, stop := iter.Pull2(func(yield func(arrow.Record, error) bool) {
-		err := d.view.Step(ctx, next, k.clock, func(cols []*vec.Vec, n int, sign int64) error {
+		err := d.view.Step(ctx, next, m.clock, func(cols []*vec.Vec, n int, sign int64) error {
 			rec, err := d.take(&expr.Batch{N: n, Cols: cols}, sign)
 			if rec != nil && !yield(rec, nil) {
 				return errLeft
@@ -54,10 +54,10 @@ func (k *Keeper) write(ctx context.Context, c *delta.Commit, d *difference, next
 	if err != nil {
 		return err
 	}
-	k.Crash("gold-read")
+	m.Crash("gold-read")
 
 	if some {
-		err := k.appendFile(ctx, c, d, func(yield func(arrow.Record, error) bool) {
+		err := m.appendFile(ctx, c, d, func(yield func(arrow.Record, error) bool) {
 			for ok := true; ok && yield(rec, err) && err == nil; {
 				rec, err, ok = pull()
 			}
@@ -78,7 +78,7 @@ func (k *Keeper) write(ctx context.Context, c *delta.Commit, d *difference, next
 	if err := d.writeChanges(ctx, c); err != nil {
 		return err
 	}
-	return k.writeVectors(ctx, c, d)
+	return m.writeVectors(ctx, c, d)
 }
 
 // take processes rows that leave (sign -1) or enter (sign 1) the result. It returns those for the new file, or nil.
@@ -133,7 +133,7 @@ func (d *difference) newFileName() string {
 }
 
 // appendFile writes the new file.
-func (k *Keeper) appendFile(ctx context.Context, c *delta.Commit, d *difference, recs iter.Seq2[arrow.Record, error]) error {
+func (m *Maintainer) appendFile(ctx context.Context, c *delta.Commit, d *difference, recs iter.Seq2[arrow.Record, error]) error {
 	name, fields := d.newFileName(), d.query.Schema()
 	size, stats, err := rows.WriteRaw(ctx, d.snap, name, fields, recs, rows.WriteOptions{})
 	if err != nil {
@@ -147,7 +147,7 @@ func (k *Keeper) appendFile(ctx context.Context, c *delta.Commit, d *difference,
 		DataChange:       true,
 		Stats:            stats.JSON(d.snap.Protocol.Has(delta.FeatureDeletionVectors)),
 		Tags:             lakeformat.WrittenEncodings(d.snap.PlainIntegers()).Tags(),
-		ModificationTime: k.Now().UnixMilli(),
+		ModificationTime: m.Now().UnixMilli(),
 		Written:          &delta.Written{Size: size, Rows: stats.NumRecords, Schema: fields},
 	})
 	return nil
@@ -155,7 +155,7 @@ func (k *Keeper) appendFile(ctx context.Context, c *delta.Commit, d *difference,
 
 // writeVectors writes the deletion vectors of the files that lose rows. A file that loses its last row is removed instead: no commit would
 // mention its vector, which would therefore not expire with the versions.
-func (k *Keeper) writeVectors(ctx context.Context, c *delta.Commit, d *difference) error {
+func (m *Maintainer) writeVectors(ctx context.Context, c *delta.Commit, d *difference) error {
 	if len(d.gone) == 0 {
 		return nil
 	}
@@ -168,7 +168,7 @@ func (k *Keeper) writeVectors(ctx context.Context, c *delta.Commit, d *differenc
 		old := known.gone
 		if old == nil {
 			var err error
-			old, err = rows.DeletedRows(ctx, k.table, file)
+			old, err = rows.DeletedRows(ctx, m.table, file)
 			if err != nil {
 				return err
 			}
@@ -191,7 +191,7 @@ func (k *Keeper) writeVectors(ctx context.Context, c *delta.Commit, d *differenc
 	if len(files) == 0 {
 		return nil
 	}
-	descs, _, err := dv.Write(ctx, k.Lake, k.Path, now)
+	descs, _, err := dv.Write(ctx, m.Lake, m.Path, now)
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func TestCatchesUpAfterItsSourceVersionExpired(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				b := mem.New("lake")
 				s := newSource(t, b, "silver/orders", orders)
-				k := keeper(t, b, byStatus)
+				k := maintainer(t, b, byStatus)
 				s.change(nil, order{1, 5, "NEW", 1.5}, order{2, 6, "NEW", 2})
 				step(t, k)
 				s.change([]int64{2}, order{2, 6, "PAID", 2})
@@ -57,7 +57,7 @@ func TestCatchesUpAfterItsSourceVersionExpired(t *testing.T) {
 				compactAndExpire(t, b, "silver/orders")
 				if stopped {
 					k.Close()
-					k = keeper(t, b, byStatus)
+					k = maintainer(t, b, byStatus)
 				}
 
 				step(t, k)

@@ -12,7 +12,7 @@ const kindQueryFails = "query-fails"
 
 // noteFailure keeps a notice from a step whose query cannot be computed until the next good one. Other errors either pass or fail the task.
 // The text reaches every table that is made of this one, so it leaves the error, which may quote rows, to a command.
-func (g connector) noteFailure(t *class.Task, k *Keeper, err error) {
+func (g connector) noteFailure(t *class.Task, k *Maintainer, err error) {
 	status := notice.Command("sluice", "connector", "status", k.Connector)
 	n := notice.Notice{Key: notice.Key{Kind: kindQueryFails, Table: k.Path}, Standing: true, EndsWithConfig: true, Repair: status}
 	switch {
@@ -37,7 +37,7 @@ func (g connector) noteFailure(t *class.Task, k *Keeper, err error) {
 }
 
 // queryCommand returns the command that runs the query as the task does.
-func (g connector) queryCommand(k *Keeper) string {
+func (g connector) queryCommand(k *Maintainer) string {
 	words := []string{"sluice", "sql", "--gold", k.Connector, "--dialect", string(DialectFor(k.Table(), k.Dialect, k.NewDialect))}
 	if g.LakeURL != g.defaults.LakeURL {
 		words = append(words, "--lake", k.Lake.URL())

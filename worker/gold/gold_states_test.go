@@ -57,13 +57,13 @@ func TestHeldTableIsNotStalledButReportsTheReason(t *testing.T) {
 }
 
 func TestTableWithoutItsStateHasANotice(t *testing.T) {
-	var board notice.List
-	noteLostState(&board, "g", "gold/g", sql.Choice{Lost: "silver/a was erased"})
-	if all := board.All(); len(all) != 1 || all[0].Table != "gold/g" || !strings.Contains(all[0].Text, "silver/a was erased") {
+	var reporter notice.List
+	noteLostState(&reporter, "g", "gold/g", sql.Choice{Lost: "silver/a was erased"})
+	if all := reporter.All(); len(all) != 1 || all[0].Table != "gold/g" || !strings.Contains(all[0].Text, "silver/a was erased") {
 		t.Errorf("notices: %+v", all)
 	}
-	noteLostState(&board, "g", "gold/g", sql.Choice{})
-	if all := board.All(); len(all) > 0 {
+	noteLostState(&reporter, "g", "gold/g", sql.Choice{})
+	if all := reporter.All(); len(all) > 0 {
 		t.Errorf("notices at the next state: %+v", all)
 	}
 }

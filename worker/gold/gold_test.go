@@ -142,7 +142,7 @@ func (s *source) commit(gone []int64, add arrow.Record) {
 
 const byStatus = "SELECT status, count(*) AS n, sum(total) AS total, max(customer) AS last FROM silver.orders GROUP BY status"
 
-func keeper(t testing.TB, b objstore.Bucket, query string) *Keeper {
+func maintainer(t testing.TB, b objstore.Bucket, query string) *Maintainer {
 	t.Helper()
 	k, err := New(Options{Connector: "g", Lake: b, Path: "gold/g", Query: query})
 	if err != nil {
@@ -151,7 +151,7 @@ func keeper(t testing.TB, b objstore.Bucket, query string) *Keeper {
 	return k
 }
 
-func step(t testing.TB, k *Keeper) Result {
+func step(t testing.TB, k *Maintainer) Result {
 	t.Helper()
 	result, err := k.Step(context.Background())
 	if err != nil {
@@ -209,7 +209,7 @@ func TestRowsFollow(t *testing.T) {
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
 
-	k := keeper(t, b, byStatus)
+	k := maintainer(t, b, byStatus)
 	for _, c := range []struct {
 		name           string
 		do             func()
@@ -252,7 +252,7 @@ func TestOneRowWithoutGroups(t *testing.T) {
 	t.Parallel()
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
-	k := keeper(t, b, "SELECT count(*) AS n, sum(total) AS total FROM silver.orders")
+	k := maintainer(t, b, "SELECT count(*) AS n, sum(total) AS total FROM silver.orders")
 	step(t, k)
 	s.change(nil, order{1, 1, "x", 2})
 	step(t, k)
@@ -334,7 +334,7 @@ func TestChangesAreFollowed(t *testing.T) {
 		b := mem.New("lake")
 		s := &life{Rand: r, source: newSource(t, b, "silver/orders", orders)}
 		joined := &life{Rand: r, source: newSource(t, b, "silver/customers", orders)}
-		k := keeper(t, b, query)
+		k := maintainer(t, b, query)
 		k.Memory, k.Spill = func() int64 { return 20_000 }, t.TempDir()
 
 		for i := range 60 {
@@ -362,8 +362,8 @@ func exactlyOnce(t *testing.T, query string, seed uint64) {
 	s := &life{Rand: r, source: newSource(t, b, "silver/orders", orders)}
 	joined := &life{Rand: r, source: newSource(t, b, "silver/customers", orders)}
 	phase := ""
-	begin := func() *Keeper {
-		k := keeper(t, b, query)
+	begin := func() *Maintainer {
+		k := maintainer(t, b, query)
 		k.Crash = func(p string) {
 			if p == phase {
 				phase = ""
@@ -373,7 +373,7 @@ func exactlyOnce(t *testing.T, query string, seed uint64) {
 		return k
 	}
 
-	try := func(k *Keeper) (killed bool) {
+	try := func(k *Maintainer) (killed bool) {
 		defer func() {
 			if x := recover(); x != nil && x != errKilled {
 				panic(x)
@@ -438,7 +438,7 @@ func TestForeignWritesAreRepaired(t *testing.T) {
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
 	s.change(nil, order{1, 5, "NEW", 1}, order{2, 6, "PAID", 2})
-	step(t, keeper(t, b, byStatus))
+	step(t, maintainer(t, b, byStatus))
 	want := table(t, b)
 	ctx := context.Background()
 	tab, err := delta.Open(ctx, b, "gold/g")
@@ -454,7 +454,7 @@ func TestForeignWritesAreRepaired(t *testing.T) {
 	if out := c.Do(ctx); out.Err != nil {
 		t.Fatal(out.Err)
 	}
-	if result := step(t, keeper(t, b, byStatus)); result.Added != 2 || !slices.Equal(table(t, b), want) {
+	if result := step(t, maintainer(t, b, byStatus)); result.Added != 2 || !slices.Equal(table(t, b), want) {
 		t.Errorf("%+v: %v", result, table(t, b))
 	}
 }
@@ -467,8 +467,8 @@ func TestOtherQuery(t *testing.T) {
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
 	s.change(nil, order{1, 5, "NEW", 1}, order{2, 6, "PAID", 2})
-	step(t, keeper(t, b, byStatus))
-	step(t, keeper(t, b, "SELECT customer, count(*) AS n FROM silver.orders GROUP BY customer"))
+	step(t, maintainer(t, b, byStatus))
+	step(t, maintainer(t, b, "SELECT customer, count(*) AS n FROM silver.orders GROUP BY customer"))
 	if got := strings.Join(table(t, b), " "); got != `{"customer":5,"n":1} {"customer":6,"n":1}` {
 		t.Error(got)
 	}
@@ -484,7 +484,7 @@ func TestOtherQuery(t *testing.T) {
 	}
 
 	newSource(t, b, "silver/orders", orders).change(nil, order{9, 9, "NEW", 1})
-	step(t, keeper(t, b, "SELECT customer, count(*) AS n FROM silver.orders GROUP BY customer"))
+	step(t, maintainer(t, b, "SELECT customer, count(*) AS n FROM silver.orders GROUP BY customer"))
 	if got := strings.Join(table(t, b), " "); got != `{"customer":9,"n":1}` {
 		t.Error(got)
 	}
@@ -496,19 +496,19 @@ func TestColumnDropped(t *testing.T) {
 	t.Parallel()
 	b := mem.New("lake")
 	newSource(t, b, "silver/orders", orders).change(nil, order{1, 5, "NEW", 1})
-	step(t, keeper(t, b, byStatus))
+	step(t, maintainer(t, b, byStatus))
 	want := table(t, b)
-	_, err := keeper(t, b, "SELECT region, count(*) AS n FROM silver.orders GROUP BY region").Step(context.Background())
+	_, err := maintainer(t, b, "SELECT region, count(*) AS n FROM silver.orders GROUP BY region").Step(context.Background())
 	if !errors.Is(err, ErrQuery) || !strings.Contains(err.Error(), `there is no column "region"`) || !slices.Equal(table(t, b), want) {
 		t.Errorf("%v: %v", err, table(t, b))
 	}
 
-	k := keeper(t, b, "SELECT id, count(*) AS n FROM silver.orders GROUP BY id")
+	k := maintainer(t, b, "SELECT id, count(*) AS n FROM silver.orders GROUP BY id")
 	k.MaxRows = 0
 	if _, err := k.Step(context.Background()); !errors.Is(err, ErrRows) {
 		t.Errorf("more rows than allowed: %v", err)
 	}
-	if _, err := keeper(t, b, "SELECT count(*) AS n FROM silver.nothing").Step(context.Background()); !errors.Is(err, ErrWaiting) {
+	if _, err := maintainer(t, b, "SELECT count(*) AS n FROM silver.nothing").Step(context.Background()); !errors.Is(err, ErrWaiting) {
 		t.Errorf("a source that is not there: %v", err)
 	}
 }
@@ -519,7 +519,7 @@ func TestProgressAlone(t *testing.T) {
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
 	s.change(nil, order{1, 5, "NEW", 1})
-	k := keeper(t, b, byStatus)
+	k := maintainer(t, b, byStatus)
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	k.Now = func() time.Time { return now }
 	step(t, k)
@@ -541,7 +541,7 @@ func TestProgressNeverGoesBack(t *testing.T) {
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
 	s.change(nil, order{1, 5, "NEW", 1})
-	away, other := keeper(t, b, byStatus), keeper(t, b, byStatus)
+	away, other := maintainer(t, b, byStatus), maintainer(t, b, byStatus)
 	step(t, away)
 	s.change(nil, order{2, 5, "PAID", 1})
 	step(t, other)

@@ -29,7 +29,7 @@ const lostEvery = 10
 
 // noteLostColumns keeps a notice for each column that the query uses and that the database behind a silver table no longer has.
 // Silver keeps such a column with NULLs, so the query still runs. checked has the versions that have been examined, by path.
-func noteLostColumns(ctx context.Context, t *class.Task, k *Keeper, checked map[string]int64) {
+func noteLostColumns(ctx context.Context, t *class.Task, k *Maintainer, checked map[string]int64) {
 	notice.ClearIf(t.Notices, kindColumnLost, func(key notice.Key) bool { return !k.Uses(key.Table, key.Subject) })
 	for _, s := range k.Inputs() {
 		path := s.Table().Path()

@@ -35,7 +35,7 @@ type metrics struct {
 	current       time.Time // when the table last reflected the newest versions of its sources, or the run began
 }
 
-func (m *metrics) note(k *Keeper, began time.Time, r Result, err error) {
+func (m *metrics) note(k *Maintainer, began time.Time, r Result, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.busy += time.Since(began)

@@ -17,7 +17,7 @@ func TestNumbersInText(t *testing.T) {
 	b := mem.New("lake")
 	src := newSource(t, b, "silver/orders", orders)
 	src.change(nil, order{id: 1, status: "9.5"}, order{id: 2, status: "100"})
-	expect := func(k *Keeper, want string) {
+	expect := func(k *Maintainer, want string) {
 		t.Helper()
 		step(t, k)
 		if got := strings.Join(table(t, b), " "); got != want {
@@ -28,7 +28,7 @@ func TestNumbersInText(t *testing.T) {
 		}
 	}
 
-	k := keeper(t, b, "SELECT max(status) AS top FROM silver.orders")
+	k := maintainer(t, b, "SELECT max(status) AS top FROM silver.orders")
 	expect(k, `{"top":"9.5"}`)
 
 	marked := schema.Schema{Fields: slices.Clone(orders.Fields)}
@@ -46,7 +46,7 @@ func TestNumbersInText(t *testing.T) {
 		t.Error("queries of the gold table would compare its column as text")
 	}
 
-	k = keeper(t, b, "SELECT status, sum(status) AS total FROM silver.orders GROUP BY status")
+	k = maintainer(t, b, "SELECT status, sum(status) AS total FROM silver.orders GROUP BY status")
 	step(t, k)
 	src.change([]int64{2}, order{id: 3, status: "9.500"})
 	expect(k, `{"status":"9.5","total":"19.000"}`)

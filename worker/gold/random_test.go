@@ -172,12 +172,12 @@ var errKilled = errors.New("killed")
 func newTrial(t *testing.T, c randsql.Case, duck *randsql.DuckDB) *trial {
 	x := &trial{Case: c, Rand: rand.New(rand.NewPCG(c.Seed, 3)), ctx: t.Context(), duck: duck, lake: mem.New("lake"), now: randsql.Noon}
 	x.options = gold.Options{
-		Connector: "g",
-		Lake:      x.lake,
-		Path:      "gold/g",
-		Query:     c.Query,
-		Feed:      x.IntN(4) == 0,
-		Now:       func() time.Time { return x.now },
+		Connector:      "g",
+		Lake:           x.lake,
+		Path:           "gold/g",
+		Query:          c.Query,
+		ChangeDataFeed: x.IntN(4) == 0,
+		Now:            func() time.Time { return x.now },
 		Crash: func(phase string) {
 			if phase == x.killAt {
 				x.killAt = ""
@@ -259,7 +259,7 @@ func (x *trial) disturb() {
 }
 
 // step is Step, which returns errKilled if the keeper dies.
-func (x *trial) step(k *gold.Keeper) (result gold.Result, err error) {
+func (x *trial) step(k *gold.Maintainer) (result gold.Result, err error) {
 	defer func() {
 		if p := recover(); p == errKilled {
 			err = errKilled

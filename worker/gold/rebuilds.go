@@ -55,8 +55,8 @@ func addRebuilds(c *delta.Commit, sources []*delta.Snapshot, isRedefined, isFirs
 
 // OwesRebuild reports whether a source was rebuilt or replaced after the version that the last Step has chosen. It ignores sources that
 // cannot be read at the moment, and must be called between Steps.
-func (k *Keeper) OwesRebuild(ctx context.Context) bool {
-	for _, chosen := range k.sources.choice.Tables {
+func (m *Maintainer) OwesRebuild(ctx context.Context) bool {
+	for _, chosen := range m.sources.choice.Tables {
 		newest, err := chosen.Table().Snapshot(ctx)
 		if errors.Is(err, delta.ErrReplaced) {
 			return true

@@ -10,8 +10,8 @@ import (
 )
 
 // prepare binds the query to its sources. It returns ErrWaiting while one of them replaces a table that base reflects, and is not complete.
-func (k *Keeper) prepare(ctx context.Context, base *delta.Snapshot, o sql.Options) (*sql.Query, error) {
-	q, err := sql.Prepare(ctx, k.Query, k.sources, o)
+func (m *Maintainer) prepare(ctx context.Context, base *delta.Snapshot, o sql.Options) (*sql.Query, error) {
+	q, err := sql.Prepare(ctx, m.Query, m.sources, o)
 	if err != nil || base == nil {
 		return q, err
 	}
@@ -25,7 +25,7 @@ func (k *Keeper) prepare(ctx context.Context, base *delta.Snapshot, o sql.Option
 		}
 
 		recreated = true
-		stored, err := lifecycle.Read(ctx, k.Lake, path)
+		stored, err := lifecycle.Read(ctx, m.Lake, path)
 		if err != nil {
 			return nil, err
 		}
@@ -42,7 +42,7 @@ func (k *Keeper) prepare(ctx context.Context, base *delta.Snapshot, o sql.Option
 	if !recreated {
 		return q, nil
 	}
-	return sql.Prepare(ctx, k.Query, k.sources, o)
+	return sql.Prepare(ctx, m.Query, m.sources, o)
 }
 
 // awaitsFirstResult reports whether a table is a gold table that was created, and has not been computed yet.

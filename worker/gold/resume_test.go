@@ -82,7 +82,7 @@ func withoutStatus(rec arrow.Record) arrow.Record {
 }
 
 // disturb does something to the orders or to a gold table, and reports whether that may cause a full computation.
-func (s *shop) disturb(r *rand.Rand, k *Keeper) (mayRecompute bool) {
+func (s *shop) disturb(r *rand.Rand, k *Maintainer) (mayRecompute bool) {
 	switch r.IntN(36) {
 	case 0, 1, 2, 3, 4:
 		s.o.compact()
@@ -150,7 +150,7 @@ func TestRandomEventsLeaveGoldEqualToAFullComputation(t *testing.T) {
 func randomEvents(t *testing.T, seed uint64) {
 	s, r := newShop(t), rand.New(rand.NewPCG(seed, 1))
 	setProperty(s.o.tab, lakeformat.PropAppend, fmt.Sprint(seed%3 == 0))
-	var keepers []*Keeper
+	var maintainers []*Maintainer
 	for _, query := range []string{
 		"SELECT status, date_trunc('hour', ts) AS h, count(*) AS n, avg(total) AS a FROM o WHERE id > 9 AND id % 5 > 0 GROUP BY 1, 2",
 		"SELECT count(status) AS n, sum(total / 3) AS s, stddev(total::float8) AS d, sum(id) FILTER (WHERE customer = 1) AS f FROM o",
@@ -162,26 +162,26 @@ func randomEvents(t *testing.T, seed uint64) {
 		k := restarted(t, s.keep(query))
 		k.Dialect = []sql.Dialect{sql.Sluice, sql.Postgres}[seed%2]
 		step(t, k)
-		keepers = append(keepers, k)
+		maintainers = append(maintainers, k)
 	}
 
 	const resumable = 4
-	mayRecompute := make([]bool, len(keepers))
+	mayRecompute := make([]bool, len(maintainers))
 	for range 15 {
 		for range 1 + r.IntN(4) {
-			if s.disturb(r, keepers[r.IntN(len(keepers))]) {
-				mayRecompute = slices.Repeat([]bool{true}, len(keepers))
+			if s.disturb(r, maintainers[r.IntN(len(maintainers))]) {
+				mayRecompute = slices.Repeat([]bool{true}, len(maintainers))
 			}
 		}
 
-		for i, k := range keepers {
+		for i, k := range maintainers {
 			if r.IntN(3) == 0 {
-				keepers[i] = restarted(t, k)
+				maintainers[i] = restarted(t, k)
 				mayRecompute[i] = mayRecompute[i] || i >= resumable
 				endOwner(t, r, k)
 			}
 
-			if result := stepRight(t, keepers[i]); result.Anew {
+			if result := stepRight(t, maintainers[i]); result.Anew {
 				expect.Equal(t, mayRecompute[i], true, k.Query, result.Why)
 				mayRecompute[i] = false
 			}
@@ -190,7 +190,7 @@ func randomEvents(t *testing.T, seed uint64) {
 }
 
 // endOwner stops a Keeper, or ends it during a step, as a kill or a panic would.
-func endOwner(t *testing.T, r *rand.Rand, k *Keeper) {
+func endOwner(t *testing.T, r *rand.Rand, k *Maintainer) {
 	fatal := []string{"", "gold-read", "gold-written", "gold-committed", "gold-checkpoint"}[r.IntN(5)]
 	k.Crash = func(phase string) {
 		if phase == fatal {
@@ -233,7 +233,7 @@ func TestStepsAndRestartsReadOnlyWhatHasChanged(t *testing.T) {
 		}
 
 		now := time.Now()
-		k := keeper(t, s.tab.Bucket(), c.query)
+		k := maintainer(t, s.tab.Bucket(), c.query)
 		k.Now = func() time.Time { return now }
 		reads := func(event string, most int64) (stateBytes int64) {
 			var counter rowCounter
@@ -299,7 +299,7 @@ func TestACompactionThatRestoresARescuedValueIsAChange(t *testing.T) {
 	s.p.addColumn("_rescued_data")
 	s.p.expireFile()
 	s.p.put(nil, `1 ∅ ∅ 5 10:30 {"customer":7,"ord":"n/a"}`)
-	readRows := map[*Keeper]int64{
+	readRows := map[*Maintainer]int64{
 		s.keep("SELECT sum(customer) AS n FROM p"):              2,
 		s.keep("SELECT sum(length(_rescued_data)) AS n FROM p"): 2,
 		s.keep("SELECT sum(ord), sum(amount) AS n FROM p"):      0,

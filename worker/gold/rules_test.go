@@ -82,7 +82,7 @@ func TestRules(t *testing.T) {
 			b := mem.New("lake")
 			s := newSource(t, b, "silver/orders", orders)
 
-			k := keeper(t, b, c.query)
+			k := maintainer(t, b, c.query)
 			for i, st := range c.stages {
 				s.change(st.gone, st.add...)
 				result := step(t, k)
@@ -104,7 +104,7 @@ func TestJoinedTableMoves(t *testing.T) {
 	t.Parallel()
 	b := mem.New("lake")
 	s, c := newSource(t, b, "silver/orders", orders), newSource(t, b, "silver/customers", orders)
-	k := keeper(t, b, "SELECT c.status AS land, count(*) AS n FROM silver.orders o LEFT JOIN silver.customers c ON o.customer = c.id "+
+	k := maintainer(t, b, "SELECT c.status AS land, count(*) AS n FROM silver.orders o LEFT JOIN silver.customers c ON o.customer = c.id "+
 		"GROUP BY c.status")
 	s.change(nil, order{1, 7, "", 0}, order{2, 7, "", 0}, order{3, 8, "", 0})
 	step(t, k)
@@ -132,7 +132,7 @@ func TestSumsForget(t *testing.T) {
 	t.Parallel()
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
-	k := keeper(t, b, "SELECT customer AS c, sum(total) AS t, avg(total) AS m FROM silver.orders GROUP BY customer")
+	k := maintainer(t, b, "SELECT customer AS c, sum(total) AS t, avg(total) AS m FROM silver.orders GROUP BY customer")
 
 	r := rand.New(rand.NewPCG(1, 2))
 	for i := range int64(40) {
@@ -164,7 +164,7 @@ func TestGoldOverGold(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	second := keeper(t, b, "SELECT count(*) AS kinds, max(n) AS most FROM gold.first")
+	second := maintainer(t, b, "SELECT count(*) AS kinds, max(n) AS most FROM gold.first")
 	for i, want := range []string{`{"kinds":1,"most":1}`, `{"kinds":2,"most":1}`, `{"kinds":2,"most":2}`} {
 		s.change(nil, order{int64(i), 1, []string{"a", "b", "a"}[i], 1})
 		if _, err := first.Step(context.Background()); err != nil {
@@ -186,7 +186,7 @@ func TestSourceChangesItsColumns(t *testing.T) {
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
 	s.change(nil, order{1, 1, "a", 1})
-	k := keeper(t, b, byStatus)
+	k := maintainer(t, b, byStatus)
 	step(t, k)
 	want := table(t, b)
 	columns := func(sc schema.Schema) {
@@ -232,7 +232,7 @@ func TestVersionsThatChangeNoRowAreRecordedOnceAMinute(t *testing.T) {
 	t.Parallel()
 
 	lake, now := mem.New("lake"), time.Now()
-	s, k := newSource(t, lake, "silver/orders", orders), keeper(t, lake, "SELECT id FROM silver.orders WHERE status = 'PAID'")
+	s, k := newSource(t, lake, "silver/orders", orders), maintainer(t, lake, "SELECT id FROM silver.orders WHERE status = 'PAID'")
 	k.Now = func() time.Time { return now }
 	defer k.Close()
 
@@ -265,7 +265,7 @@ func TestAFailureIsRepeatedUntilASourceOrTheTimeOfItsQueryChanges(t *testing.T) 
 		"the same minute":      {same, same, time.Minute - 1, true, true},
 		"the next minute":      {same, same, time.Minute, true, false},
 	} {
-		k := &Keeper{usesClock: c.usesClock, failure: failure{ErrQuery, c.then, failedAt}}
+		k := &Maintainer{usesClock: c.usesClock, failure: failure{ErrQuery, c.then, failedAt}}
 		expect.Equal(t, k.wouldFailAgain(c.now, failedAt.Add(c.after)), c.want, name)
 	}
 }
@@ -277,7 +277,7 @@ func TestATableNeverGoesBackToAnEarlierVersionOfTheSameSource(t *testing.T) {
 	for _, path := range []string{"silver/a", "silver/b"} {
 		newSource(t, lake, path, orders).change(nil, order{id: 1})
 	}
-	k := keeper(t, lake, "SELECT id FROM silver.a UNION ALL SELECT id FROM silver.b")
+	k := maintainer(t, lake, "SELECT id FROM silver.a UNION ALL SELECT id FROM silver.b")
 	defer k.Close()
 	step(t, k)
 
@@ -291,7 +291,7 @@ func TestARunningTableGetsFieldIDsOnceItIsPublished(t *testing.T) {
 	t.Parallel()
 
 	lake := mem.New("lake")
-	s, k := newSource(t, lake, "silver/orders", orders), keeper(t, lake, byStatus)
+	s, k := newSource(t, lake, "silver/orders", orders), maintainer(t, lake, byStatus)
 	defer k.Close()
 
 	for _, isPublished := range []bool{false, true} {
@@ -308,7 +308,7 @@ func TestAStarStandsForTheNewNameOfARenamedColumn(t *testing.T) {
 	t.Parallel()
 
 	lake := mem.New("lake")
-	s, k := newSource(t, lake, "silver/orders", orders), keeper(t, lake, "SELECT * FROM silver.orders")
+	s, k := newSource(t, lake, "silver/orders", orders), maintainer(t, lake, "SELECT * FROM silver.orders")
 	defer k.Close()
 	step(t, k)
 
@@ -330,11 +330,11 @@ func TestAFormerOwnerDoesNotRecordOlderVersionsThanItsSuccessor(t *testing.T) {
 
 	const paid = "SELECT id FROM silver.orders WHERE status = 'PAID'"
 	lake := mem.New("lake")
-	s, former, successor := newSource(t, lake, "silver/orders", orders), keeper(t, lake, paid), keeper(t, lake, paid)
+	s, former, successor := newSource(t, lake, "silver/orders", orders), maintainer(t, lake, paid), maintainer(t, lake, paid)
 	defer former.Close()
 	defer successor.Close()
 
-	for i, k := range []*Keeper{former, successor} {
+	for i, k := range []*Maintainer{former, successor} {
 		s.change(nil, order{id: int64(i), status: "NEW"})
 		step(t, k)
 		expect.Must(k.Flush(t.Context()))
@@ -362,7 +362,7 @@ func TestOnlyAQueryThatUsesTheTimeWaitsForAClockThatIsBehind(t *testing.T) {
 		{"SELECT id FROM silver.orders", time.Hour, ""},
 	} {
 		s.change(nil, order{id: int64(i)})
-		k := keeper(t, lake, c.query)
+		k := maintainer(t, lake, c.query)
 		k.Now = func() time.Time { return now.Add(-c.behind) }
 		_, err := k.Step(t.Context())
 		k.Close()

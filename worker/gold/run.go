@@ -33,21 +33,21 @@ func (g connector) Run(ctx context.Context, t *class.Task) error {
 	}
 
 	o := Options{
-		Connector:  g.Name,
-		Lake:       lake,
-		Path:       g.Path,
-		Query:      g.Query,
-		MaxRows:    g.MaxGroups,
-		Feed:       g.Feed,
-		Logger:     t.Log,
-		Crash:      t.Crash,
-		Memory:     t.Host.GoldMemory().Size,
-		Budget:     t.Host.GoldMemory(),
-		Dialect:    g.Dialect,
-		NewDialect: g.NodeDialect,
-		States:     g.states(t, lake),
-		Properties: g.TableProperties(),
-		Published:  func(ctx context.Context) bool { return t.Published != nil && t.Published(ctx, lake, false) },
+		Connector:      g.Name,
+		Lake:           lake,
+		Path:           g.Path,
+		Query:          g.Query,
+		MaxRows:        g.MaxGroups,
+		ChangeDataFeed: g.ChangeDataFeed,
+		Logger:         t.Log,
+		Crash:          t.Crash,
+		Memory:         t.Host.GoldMemory().Size,
+		Budget:         t.Host.GoldMemory(),
+		Dialect:        g.Dialect,
+		NewDialect:     g.NodeDialect,
+		States:         g.states(t, lake),
+		Properties:     g.TableProperties(),
+		Published:      func(ctx context.Context) bool { return t.Published != nil && t.Published(ctx, lake, false) },
 	}
 	if t.DataDir != "" {
 		o.Spill = filepath.Join(t.DataDir, "gold")
@@ -70,14 +70,14 @@ func (g connector) Run(ctx context.Context, t *class.Task) error {
 	defer t.Host.Serve(m)()
 
 	r := &run{
-		connector: g,
-		task:      t,
-		keeper:    k,
-		metrics:   m,
-		work:      &work{status: t.Status, watch: watchdog.From(ctx), processors: t.Host.GoldProcessors(), log: t.Log, due: time.Now()},
-		bill:      t.Host.Meter(g.LakeURL),
-		limit:     newCostLimit(g.Gold),
-		every:     max(g.Interval, 50*time.Millisecond),
+		connector:  g,
+		task:       t,
+		maintainer: k,
+		metrics:    m,
+		work:       &work{status: t.Status, watch: watchdog.From(ctx), processors: t.Host.GoldProcessors(), log: t.Log, due: time.Now()},
+		bill:       t.Host.Meter(g.LakeURL),
+		limit:      newCostLimit(g.Gold),
+		every:      max(g.Interval, 50*time.Millisecond),
 	}
 
 	r.work.watch.WaitForStore()
@@ -92,14 +92,14 @@ func (g connector) Run(ctx context.Context, t *class.Task) error {
 // run is one run of the task.
 type run struct {
 	connector
-	task    *class.Task
-	keeper  *Keeper
-	metrics *metrics
-	work    *work
-	bill    func() class.Bill
-	limit   *costLimit
-	every   time.Duration
-	shown   atomic.Pointer[delta.Snapshot]
+	task       *class.Task
+	maintainer *Maintainer
+	metrics    *metrics
+	work       *work
+	bill       func() class.Bill
+	limit      *costLimit
+	every      time.Duration
+	shown      atomic.Pointer[delta.Snapshot]
 
 	currency currency
 
@@ -128,10 +128,10 @@ func (r *run) step(ctx context.Context, began time.Time) (Result, error) {
 	r.work.beginStep()
 	defer r.work.endStep()
 
-	result, err := r.keeper.Step(outage.With(effort.With(ctx, r.work), r.work))
-	r.shown.Store(r.keeper.Table())
-	r.metrics.note(r.keeper, began, result, err)
-	isNew := errors.Is(err, ErrWaiting) && r.keeper.Table() == nil
+	result, err := r.maintainer.Step(outage.With(effort.With(ctx, r.work), r.work))
+	r.shown.Store(r.maintainer.Table())
+	r.metrics.note(r.maintainer, began, result, err)
+	isNew := errors.Is(err, ErrWaiting) && r.maintainer.Table() == nil
 	watch.Cover(func(c *watchdog.Coverage) { c.Excused = isNew })
 
 	if result.Version >= 0 || result.Anew { // computing all rows costs as much if none of them differs
@@ -147,9 +147,9 @@ func (r *run) step(ctx context.Context, began time.Time) (Result, error) {
 	}
 
 	if err == nil {
-		watch.CurrentAt(r.currency.note(r.keeper, began))
+		watch.CurrentAt(r.currency.note(r.maintainer, began))
 		paid := r.limit.charge(began, r.bill().Writes, result)
-		if paid.After(later(r.due, time.Now())) && !owesErasure(r.keeper) {
+		if paid.After(later(r.due, time.Now())) && !owesErasure(r.maintainer) {
 			r.limitedUntil = paid
 			watch.Explain(watchdog.CostLimit, paid)
 		}
@@ -166,7 +166,7 @@ func (r *run) step(ctx context.Context, began time.Time) (Result, error) {
 // steps runs steps until ctx ends: whenever a source has changed, and from time to time, since other nodes may
 // have changed one. While a state is due, it checks more often.
 func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
-	t, k, m := r.task, r.keeper, r.metrics
+	t, k, m := r.task, r.maintainer, r.metrics
 	t.Status.Doing("computing the query")
 	var polled time.Time // for lost columns
 	checked := map[string]int64{}
@@ -233,7 +233,7 @@ func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
 }
 
 // reportPositions tells the observers which versions of its sources the table reflects after a step, and until when they may wait.
-func reportPositions(w *watchdog.Watch, k *Keeper, err error, due time.Time) {
+func reportPositions(w *watchdog.Watch, k *Maintainer, err error, due time.Time) {
 	w.ExcuseUntil(due)
 	if err != nil {
 		return
@@ -256,7 +256,7 @@ type currency struct {
 }
 
 // note takes a step without an error, and returns the time.
-func (c *currency) note(k *Keeper, began time.Time) time.Time {
+func (c *currency) note(k *Maintainer, began time.Time) time.Time {
 	isOlder := func(s *delta.Snapshot) bool { return s.Version < c.seen[s.Table().Path()] }
 	switch choice := k.Choice(); {
 	case choice.BehindSince.IsZero():

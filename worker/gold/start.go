@@ -14,97 +14,97 @@ import (
 )
 
 // start resumes or computes the query, and commits the difference to the table. From then on the follower knows the rows.
-func (k *Keeper) start(ctx context.Context) (Result, error) {
-	base, err := k.open(ctx)
+func (m *Maintainer) start(ctx context.Context) (Result, error) {
+	base, err := m.open(ctx)
 	if err != nil {
 		return noCommit, err
 	}
 
-	query, err := k.bind(ctx, base)
+	query, err := m.bind(ctx, base)
 	if err != nil {
 		return noCommit, err
 	}
-	if !k.sources.forced {
-		k.sources.choice = query.Choice()
+	if !m.sources.forced {
+		m.sources.choice = query.Choice()
 	}
-	if err := k.sources.checkAhead(k.minVersions(base)); err != nil {
+	if err := m.sources.checkAhead(m.minVersions(base)); err != nil {
 		return noCommit, err
 	}
 
 	if base == nil {
-		base, err = k.create(ctx, query.Schema())
+		base, err = m.create(ctx, query.Schema())
 		if err != nil {
 			return noCommit, err
 		}
 	}
 
-	base, err = k.applyProperties(ctx, base)
+	base, err = m.applyProperties(ctx, base)
 	if err != nil {
 		return noCommit, err
 	}
 
-	k.query = query
-	k.usesClock = query.Clocked()
-	k.advanceClock(base)
-	if err := k.checkVisible(base, versionsOf(query.Tables())); err != nil {
+	m.query = query
+	m.usesClock = query.Clocked()
+	m.advanceClock(base)
+	if err := m.checkVisible(base, versionsOf(query.Tables())); err != nil {
 		return noCommit, err
 	}
-	return k.resumeOrCompute(ctx, base)
+	return m.resumeOrCompute(ctx, base)
 }
 
 // resumeOrCompute does the first step. On any doubt about the checkpoint, it deletes that and computes all rows.
-func (k *Keeper) resumeOrCompute(ctx context.Context, base *delta.Snapshot) (Result, error) {
-	f := k.follow(base)
-	result, err := k.resume(ctx)
+func (m *Maintainer) resumeOrCompute(ctx context.Context, base *delta.Snapshot) (Result, error) {
+	f := m.follow(base)
+	result, err := m.resume(ctx)
 	switch {
 	case err == nil:
-		k.Logger.Info("the gold table has resumed from its checkpoint", "table", k.Path, "rows", result.Rows)
+		m.Logger.Info("the gold table has resumed from its checkpoint", "table", m.Path, "rows", result.Rows)
 		result.Resumed = true
 		return result, nil
 	case ctx.Err() != nil, f.isWhole: // The checkpoint is not at fault.
 		return noCommit, err
 	case !errors.Is(err, errNoCheckpoint):
-		k.Logger.Info("the gold table cannot resume from its checkpoint", "table", k.Path, "reason", redact.Text(err))
-		k.deleteCheckpoint(ctx)
-		k.Close()
-		k.follow(base)
+		m.Logger.Info("the gold table cannot resume from its checkpoint", "table", m.Path, "reason", redact.Text(err))
+		m.deleteCheckpoint(ctx)
+		m.Close()
+		m.follow(base)
 	}
 
-	announceComputation(ctx, k.query.Tables())
-	return k.firstCommit(ctx)
+	announceComputation(ctx, m.query.Tables())
+	return m.firstCommit(ctx)
 }
 
 const noState = "it has no state in memory, as after a restart or an erasure"
 
 // whyNotResumed explains a start that has computed all rows.
-func (k *Keeper) whyNotResumed() string {
-	if k.follower != nil && !k.follower.isResumable {
-		return noState + ", and cannot resume, because " + k.follower.view.WhyNotResumable()
+func (m *Maintainer) whyNotResumed() string {
+	if m.follower != nil && !m.follower.isResumable {
+		return noState + ", and cannot resume, because " + m.follower.view.WhyNotResumable()
 	}
 	return noState + ", and no usable checkpoint"
 }
 
-func (k *Keeper) memory() int64 {
-	if bytes := k.Memory(); bytes > 0 {
+func (m *Maintainer) memory() int64 {
+	if bytes := m.Memory(); bytes > 0 {
 		return bytes
 	}
 	return defaultMemory
 }
 
 // bind binds the query for a table, which is nil if it does not exist yet.
-func (k *Keeper) bind(ctx context.Context, base *delta.Snapshot) (*sql.Query, error) {
-	clock := k.Now()
-	k.dialect = DialectFor(base, k.Dialect, k.NewDialect)
+func (m *Maintainer) bind(ctx context.Context, base *delta.Snapshot) (*sql.Query, error) {
+	clock := m.Now()
+	m.dialect = DialectFor(base, m.Dialect, m.NewDialect)
 	options := sql.Options{
-		Memory:     max(k.memory(), minMemory),
+		Memory:     max(m.memory(), minMemory),
 		Now:        clock,
 		Clock:      &clock,
 		Repeatable: true,
 		Stored:     true,
-		Dialect:    k.dialect,
-		States:     k.States,
+		Dialect:    m.dialect,
+		States:     m.States,
 	}
-	if k.sources.forced {
+	if m.sources.forced {
 		options.States = nil
 	}
 
@@ -112,41 +112,41 @@ func (k *Keeper) bind(ctx context.Context, base *delta.Snapshot) (*sql.Query, er
 	options.Star = func(table *delta.Snapshot, column string) bool { return star(table, column) }
 
 	var kept schema.Schema
-	k.starColumns = starExpansionOf(base, k.Query)
-	if k.starColumns != nil && computedIn(base) == k.dialect { // in another dialect * stands for other columns
-		star, kept = k.starColumns.allows(""), base.Schema()
+	m.starColumns = starExpansionOf(base, m.Query)
+	if m.starColumns != nil && computedIn(base) == m.dialect { // in another dialect * stands for other columns
+		star, kept = m.starColumns.allows(""), base.Schema()
 	} else {
-		k.starColumns = starExpansion{}
-		star = k.starColumns.note
+		m.starColumns = starExpansion{}
+		star = m.starColumns.note
 	}
 
-	query, err := k.prepare(ctx, base, options)
+	query, err := m.prepare(ctx, base, options)
 	if err == nil && !containsAll(columnNames(query.Schema()), columnNames(kept)) {
-		k.starColumns.renew(query.Tables())
-		query, err = k.prepare(ctx, base, options)
+		m.starColumns.renew(query.Tables())
+		query, err = m.prepare(ctx, base, options)
 	}
 
-	star = k.starColumns.allows("") // The view binds the query again when a source gets a column.
+	star = m.starColumns.allows("") // The view binds the query again when a source gets a column.
 	return query, err
 }
 
 // follow gives the Keeper a follower without rows.
-func (k *Keeper) follow(base *delta.Snapshot) *follower {
-	space := spill.NewSpace(cmp.Or(k.Budget, spill.NewBudget(k.memory())), cmp.Or(k.Spill, os.TempDir()))
-	k.follower = newFollower(k.query, space, k.recomputeGroups, base)
-	k.follower.saved.when = k.Now()
-	return k.follower
+func (m *Maintainer) follow(base *delta.Snapshot) *follower {
+	space := spill.NewSpace(cmp.Or(m.Budget, spill.NewBudget(m.memory())), cmp.Or(m.Spill, os.TempDir()))
+	m.follower = newFollower(m.query, space, m.recomputeGroups, base)
+	m.follower.saved.when = m.Now()
+	return m.follower
 }
 
 // firstCommit runs the first step of the follower, in which all rows enter the result.
-func (k *Keeper) firstCommit(ctx context.Context) (Result, error) {
-	base := k.follower.snap
-	if base.Schema().Equal(k.query.Schema()) {
-		if err := k.follower.readUnclaimed(ctx); err != nil {
+func (m *Maintainer) firstCommit(ctx context.Context) (Result, error) {
+	base := m.follower.snap
+	if base.Schema().Equal(m.query.Schema()) {
+		if err := m.follower.readUnclaimed(ctx); err != nil {
 			return noCommit, err
 		}
 	}
 
-	k.advanceClock(base)
-	return k.commit(ctx, k.query.Tables(), true)
+	m.advanceClock(base)
+	return m.commit(ctx, m.query.Tables(), true)
 }

@@ -83,14 +83,14 @@ const kindStateLost = "state-lost"
 
 // noteLostState keeps a notice while the rows of a table come from the newest versions of its sources, because their state cannot be read.
 // It must be called only after a step that has succeeded, since any other step leaves the rows as they were.
-func noteLostState(board notice.Board, connector, path string, c sql.Choice) {
+func noteLostState(reporter notice.Reporter, connector, path string, c sql.Choice) {
 	key := notice.Key{Kind: kindStateLost, Table: path}
 	if c.Lost == "" {
-		board.Clear(key)
+		reporter.Clear(key)
 		return
 	}
 
-	board.Raise(notice.Notice{
+	reporter.Raise(notice.Notice{
 		Key:      key,
 		Standing: true,
 		Repair: notice.Advise(notice.Command("sluice", "connector", "status", connector),

@@ -19,7 +19,7 @@ type wholeShop struct {
 	*statetest.Sink
 	t       *testing.T
 	a, b    *source
-	k       *Keeper
+	k       *Maintainer
 	choices int // how often the states were read
 }
 

@@ -12,7 +12,7 @@ func TestReplacedFileLeavesNoDeletionVector(t *testing.T) {
 	t.Parallel()
 	b := mem.New("lake")
 	s := newSource(t, b, "silver/orders", orders)
-	k := keeper(t, b, byStatus)
+	k := maintainer(t, b, byStatus)
 	for id := range int64(3) {
 		s.change(nil, order{id: id, status: "new", total: 1})
 		step(t, k)

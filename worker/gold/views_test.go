@@ -25,11 +25,11 @@ import (
 
 // shop is a lake with customers, orders and payments, and its clock.
 type shop struct {
-	t       *testing.T
-	lake    objstore.Bucket
-	c, o, p *source
-	now     time.Time
-	keepers int
+	t           *testing.T
+	lake        objstore.Bucket
+	c, o, p     *source
+	now         time.Time
+	maintainers int
 }
 
 func newShop(t *testing.T) *shop {
@@ -107,10 +107,10 @@ func inFull(query string) string {
 }
 
 // keep returns a Keeper for the table gold/g0, and then for gold/g1 and so on.
-func (s *shop) keep(query string) *Keeper {
+func (s *shop) keep(query string) *Maintainer {
 	s.t.Helper()
-	name := fmt.Sprint("g", s.keepers)
-	s.keepers++
+	name := fmt.Sprint("g", s.maintainers)
+	s.maintainers++
 	k, err := New(Options{Connector: name, Lake: s.lake, Path: "gold/" + name, Query: inFull(query), Now: func() time.Time { return s.now }})
 	if err != nil {
 		s.t.Fatalf("%s: %v", query, err)
@@ -120,7 +120,7 @@ func (s *shop) keep(query string) *Keeper {
 }
 
 // follow runs a step, which must be from changes unless it is the first, and compares the table with a new computation.
-func (s *shop) follow(k *Keeper) {
+func (s *shop) follow(k *Maintainer) {
 	s.t.Helper()
 	first := k.Table() == nil
 	result, err := k.Step(s.t.Context())
@@ -138,7 +138,7 @@ func (s *shop) follow(k *Keeper) {
 var shortForms = regexp.MustCompile(`\.0+$|^2026-01-05.|:00(\.0+)?(Z| UTC|\+00(:00)?)?$`)
 
 // expect compares the sorted rows of a table, in the form that put takes.
-func (s *shop) expect(k *Keeper, want string) {
+func (s *shop) expect(k *Maintainer, want string) {
 	s.t.Helper()
 	var got []string
 	for b, err := range rows.Scan(s.t.Context(), k.Table(), rows.Options{}) {
@@ -219,12 +219,12 @@ var views = []struct{ name, query, before, after string }{
 func TestViews(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	var keepers []*Keeper
+	var maintainers []*Maintainer
 	for _, v := range views {
 		k := s.keep(v.query)
 		s.follow(k)
 		s.expect(k, v.before)
-		keepers = append(keepers, k)
+		maintainers = append(maintainers, k)
 		said, err := Explain(t.Context(), s.lake, k.Query, DialectFor(nil, "", ""), nil)
 		if err != nil || strings.Contains(said[1], "can take more work") != (v.name == "running") || len(said) == 3 != (v.name == "ratio") {
 			t.Errorf("%s: %q, %v", v.name, said, err)
@@ -235,7 +235,7 @@ func TestViews(t *testing.T) {
 	s.o.put([]int64{2, 4}, `2 2 PAID 30 10:20 {"via":"app"} [a]`, `5 2 NEW 50 11:55 {"via":"app"} [a]`)
 	s.p.put([]int64{2})
 	s.c.put([]int64{2}, "2 US")
-	for i, k := range keepers {
+	for i, k := range maintainers {
 		s.follow(k)
 		s.expect(k, views[i].after)
 	}
@@ -277,17 +277,17 @@ func TestViewsUnderRandomChanges(t *testing.T) {
 	}
 
 	s, r := newShop(t), rand.New(rand.NewPCG(5, 6))
-	var keepers []*Keeper
+	var maintainers []*Maintainer
 	for _, v := range views {
-		keepers = append(keepers, s.keep(v.query))
+		maintainers = append(maintainers, s.keep(v.query))
 	}
 
 	for _, query := range moreViews {
-		keepers = append(keepers, s.keep(query))
+		maintainers = append(maintainers, s.keep(query))
 	}
 	for _, v := range views[:3] {
-		keepers = append(keepers, s.keep(v.query))
-		keepers[len(keepers)-1].recomputeGroups = true
+		maintainers = append(maintainers, s.keep(v.query))
+		maintainers[len(maintainers)-1].recomputeGroups = true
 	}
 
 	pick := func(values string) string { return strings.Fields(values)[r.IntN(len(strings.Fields(values)))] }
@@ -315,7 +315,7 @@ func TestViewsUnderRandomChanges(t *testing.T) {
 	}
 
 	for range rounds {
-		for _, k := range keepers {
+		for _, k := range maintainers {
 			s.follow(k)
 		}
 		s.now = s.now.Add(time.Duration(r.IntN(4)) * 40 * time.Minute / time.Duration(rounds))
@@ -383,8 +383,8 @@ func TestStarIsFixed(t *testing.T) {
 		}
 	}
 
-	restart := func(query string) *Keeper {
-		s.keepers = 0
+	restart := func(query string) *Maintainer {
+		s.maintainers = 0
 		return s.keep(query)
 	}
 

@@ -37,7 +37,7 @@ type completeness struct {
 	mayLackInputs bool
 	// isExempt reports that the table is judged by the age of its waiting records, if at all. A new one is until it has a time.
 	isExempt, isNew bool
-	turn, limit     time.Duration
+	interval, limit time.Duration
 
 	goals []goal // the oldest first
 
@@ -183,11 +183,11 @@ func (w *watch) noteCompleteness(s *survey, isYoung bool) {
 	}
 
 	// The turn shrinks when other tables become quiet, which must not make a record late that has been queued behind them.
-	turn := max(w.stage.Interval, w.turn, run.Turn, coverageOf(run).Turns[""], from.turn)
-	if c.proven.After(before) || turn > c.turn {
-		c.turn = turn
+	interval := max(w.stage.Interval, w.interval, run.Interval, coverageOf(run).Intervals[""], from.interval)
+	if c.proven.After(before) || interval > c.interval {
+		c.interval = interval
 	}
-	c.limit = behindAfter + 2*c.turn + from.limit
+	c.limit = behindAfter + 2*c.interval + from.limit
 	if c.isExempt && !w.resting {
 		c.excusedAt = later(c.excusedAt, cmp.Or(w.lateSince(), s.ended))
 	}
@@ -195,8 +195,8 @@ func (w *watch) noteCompleteness(s *survey, isYoung bool) {
 
 // inheritance is what a task takes from its inputs: their oldest time, their longest turn, and for gold their largest limit instead.
 type inheritance struct {
-	asOf        time.Time
-	turn, limit time.Duration
+	asOf            time.Time
+	interval, limit time.Duration
 }
 
 // inherit returns the inheritance of a task, which also shares the exemptions of its inputs, and loses the times that they have lost.
@@ -206,7 +206,7 @@ func (w *watch) inherit(s *survey) inheritance {
 		if input.stage == nil { // a source
 			topic, source := w.stage.Topics[0].Name, coverageOf(s.runOf(input))
 			out.asOf = minTime(out.asOf, input.sent.asOf(topic, source))
-			out.turn = max(out.turn, source.Turns[""], source.Turns[w.status.ID.Connector])
+			out.interval = max(out.interval, source.Intervals[""], source.Intervals[w.status.ID.Connector])
 			c.isExempt = c.isExempt || source.Excused || slices.Contains(source.Omitted, topic)
 			continue
 		}
@@ -219,7 +219,7 @@ func (w *watch) inherit(s *survey) inheritance {
 		if w.stage.Kind == lineage.GoldClaim {
 			out.limit = max(out.limit, from.limit)
 		} else {
-			out.turn = max(out.turn, from.turn)
+			out.interval = max(out.interval, from.interval)
 		}
 	}
 

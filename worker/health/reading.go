@@ -199,20 +199,20 @@ func (r reader) compareVersions() {
 }
 
 // compareOffsets finds out how far a table shows a topic, and whether the bronze table feed has more of it.
-func (r reader) compareOffsets(ctx context.Context, topic string, feed *delta.Snapshot) error {
-	if feed == nil {
+func (r reader) compareOffsets(ctx context.Context, topic string, progressTable *delta.Snapshot) error {
+	if progressTable == nil {
 		return nil
 	}
 	if sink := r.stage.Sink; sink != nil && !layout.Of(sink, topic).HasRawRecords() { // what is stored is shown
-		return r.readOffsets(topic, feed)
+		return r.readOffsets(topic, progressTable)
 	}
 
-	appended := bronze.Offsets(feed, r.stage.Task.Connector, topic)
+	appended := bronze.Offsets(progressTable, r.stage.Task.Connector, topic)
 	shown := appended
 
-	if rows, _ := feed.NumRecords(); rows > 0 {
+	if rows, _ := progressTable.NumRecords(); rows > 0 {
 		var err error
-		shown, err = r.shownOffsets(ctx, topic, feed)
+		shown, err = r.shownOffsets(ctx, topic, progressTable)
 		if err != nil {
 			return err
 		}
@@ -221,22 +221,22 @@ func (r reader) compareOffsets(ctx context.Context, topic string, feed *delta.Sn
 	for id, next := range appended {
 		r.behind = r.behind || shown[id] < next
 	}
-	r.setNext(topic, shown, bronze.CurrentBase(feed, topic))
+	r.setNext(topic, shown, bronze.CurrentBase(progressTable, topic))
 	return nil
 }
 
 // shownOffsets returns the offsets of the bronze table feed below which the stage's table shows all records of a topic.
-func (r reader) shownOffsets(ctx context.Context, topic string, feed *delta.Snapshot) (map[int32]int64, error) {
-	connector, path := r.stage.Task.Connector, feed.Table().Path()
+func (r reader) shownOffsets(ctx context.Context, topic string, progressTable *delta.Snapshot) (map[int32]int64, error) {
+	connector, path := r.stage.Task.Connector, progressTable.Table().Path()
 	var done *progress.Progress
 	switch own := r.snapshots[r.stage.Path]; {
 	case r.progressIn != r.stage.Path:
-		done = progress.OfTask(feed, connector, r.stage.Path)
+		done = progress.OfTask(progressTable, connector, r.stage.Path)
 	case own == nil:
 		return nil, nil
 	case r.stage.Kind == lineage.EventsClaim:
 		return bronze.Offsets(own, connector, topic), nil
-	case !silver.Follows(own, path, feed.Metadata.ID):
+	case !silver.Follows(own, path, progressTable.Metadata.ID):
 		return nil, nil
 	default:
 		done = progress.Of(own, connector)
@@ -246,8 +246,8 @@ func (r reader) shownOffsets(ctx context.Context, topic string, feed *delta.Snap
 	switch {
 	case merged < 0:
 		return nil, nil
-	case merged >= feed.Version:
-		return bronze.Offsets(feed, connector, topic), nil
+	case merged >= progressTable.Version:
+		return bronze.Offsets(progressTable, connector, topic), nil
 	}
-	return bronze.OffsetsAt(ctx, feed.Table(), merged, connector, topic, done.Offsets(path, topic))
+	return bronze.OffsetsAt(ctx, progressTable.Table(), merged, connector, topic, done.Offsets(path, topic))
 }

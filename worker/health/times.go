@@ -13,11 +13,11 @@ import (
 
 // Handover is what a node knows of the time of a task's table, in the terms of completeness.
 type Handover struct {
-	Inputs  uint64        `json:"inputs"`
-	AsOf    watchdog.Age  `json:"as_of,omitempty"`
-	Voided  watchdog.Age  `json:"voided,omitempty"`
-	Excused watchdog.Age  `json:"excused,omitempty"`
-	Turn    time.Duration `json:"turn,omitempty"`
+	Inputs   uint64        `json:"inputs"`
+	AsOf     watchdog.Age  `json:"as_of,omitempty"`
+	Voided   watchdog.Age  `json:"voided,omitempty"`
+	Excused  watchdog.Age  `json:"excused,omitempty"`
+	Interval time.Duration `json:"turn,omitempty"`
 }
 
 // inputsDigest returns completeness.inputs.
@@ -44,7 +44,7 @@ func (c *completeness) adopt(task string, s *survey) {
 		c.excusedAt = later(c.excusedAt, h.Excused.Before(s.began))
 		if asOf := h.AsOf.Before(s.began); asOf.After(later(c.asOf, c.voidedAt)) {
 			c.asOf = asOf
-			c.turn = max(c.turn, h.Turn)
+			c.interval = max(c.interval, h.Interval)
 		}
 	}
 }
@@ -55,7 +55,7 @@ type shownTime struct {
 	asOf, voidedAt, excusedAt, deadline time.Time
 	// behindFrom is the deadline. Without one, it leaves the table as long to get a time.
 	behindFrom time.Time
-	turn       time.Duration
+	interval   time.Duration
 	// awaited completes the sentence "The records wait for".
 	awaited string
 	// isInherited reports that an input is not ok, which then takes the blame for the table. So does one of sources while it does not run.
@@ -80,7 +80,7 @@ func (ob *Observer) publishTimes() {
 			excusedAt:  c.excusedAt,
 			deadline:   c.deadline(),
 			behindFrom: cmp.Or(c.deadline(), c.watchedSince.Add(max(c.limit, behindAfter))),
-			turn:       c.turn,
+			interval:   c.interval,
 			awaited:    w.awaitedText(len(ob.watches)),
 		}
 
@@ -123,7 +123,7 @@ func (ob *Observer) Times() map[string]Handover {
 
 	out := make(map[string]Handover, len(*times))
 	for id, t := range *times {
-		h := Handover{Inputs: t.inputs, AsOf: watchdog.AgeOf(t.asOf), Voided: watchdog.AgeOf(t.voidedAt), Turn: t.turn}
+		h := Handover{Inputs: t.inputs, AsOf: watchdog.AgeOf(t.asOf), Voided: watchdog.AgeOf(t.voidedAt), Interval: t.interval}
 		if t.excusedAt.After(t.asOf) {
 			h.Excused = watchdog.AgeOf(t.excusedAt)
 		}

@@ -15,10 +15,10 @@ const briefWait = 2 * time.Second
 
 // wait is what the input of a task waits for. The zero value means that none waits.
 type wait struct {
-	cause watchdog.Cause
-	since time.Time     // when the oldest record has arrived
-	until time.Time     // zero if the end is unknown
-	turn  time.Duration // 0 if none is promised
+	cause    watchdog.Cause
+	since    time.Time     // when the oldest record has arrived
+	until    time.Time     // zero if the end is unknown
+	interval time.Duration // 0 if none is promised
 	// isShown is false for a wait that would be over before anybody reads of it.
 	isShown bool
 }
@@ -105,7 +105,7 @@ func (w *watch) noteWait(now, arrived time.Time, newest versions) {
 		w.wait.until = now.Add(explained.Left)
 	}
 	if w.wait.cause != watchdog.Rebuild && w.wait.cause != watchdog.Reset {
-		w.wait.turn = w.complete.turn
+		w.wait.interval = w.complete.interval
 	}
 }
 
@@ -135,7 +135,7 @@ func (w *watch) explanation() watchdog.Wait {
 // a reset and a gold query take as long as they need, and so does a source that times the commits of its sinks.
 func (w *watch) lateSince() time.Time {
 	isTimedBySource := w.readsPartitions() && (!w.readsKafka() || w.stage.Sink.TransactionsSource != "")
-	if w.wait.turn == 0 || isTimedBySource || w.stage.Kind == lineage.GoldClaim {
+	if w.wait.interval == 0 || isTimedBySource || w.stage.Kind == lineage.GoldClaim {
 		return time.Time{}
 	}
 	return w.wait.since

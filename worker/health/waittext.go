@@ -29,12 +29,12 @@ var causeTexts = map[watchdog.Cause]struct{ reason, property string }{
 func (w *watch) describeWait(table string) *cluster.Wait {
 	cause := w.wait.cause
 	out := &cluster.Wait{
-		Table:    table,
-		Cause:    string(cause),
-		Reason:   cmp.Or(causeTexts[cause].reason, string(cause)), // a later release may have more causes
-		Property: causeTexts[cause].property,
-		SinceMs:  w.wait.since.UnixMilli(),
-		TurnMs:   w.wait.turn.Milliseconds(),
+		Table:      table,
+		Cause:      string(cause),
+		Reason:     cmp.Or(causeTexts[cause].reason, string(cause)), // a later release may have more causes
+		Property:   causeTexts[cause].property,
+		SinceMs:    w.wait.since.UnixMilli(),
+		IntervalMs: w.wait.interval.Milliseconds(),
 	}
 	if !w.wait.until.IsZero() {
 		out.UntilMs = w.wait.until.UnixMilli()
@@ -86,7 +86,7 @@ func (ob *Observer) logWaits(waits map[cluster.TaskID]*cluster.Wait, now time.Ti
 		}
 
 		ob.logged[line] = now
-		log := ob.o.Logger.With("connector", id.Connector, "table", w.Table, "turn", (time.Duration(w.TurnMs) * time.Millisecond).String())
+		log := ob.o.Logger.With("connector", id.Connector, "table", w.Table, "turn", (time.Duration(w.IntervalMs) * time.Millisecond).String())
 		if isBehind {
 			log.Warn(cluster.TraceBehind + w.Text())
 		} else {

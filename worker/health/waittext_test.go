@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
-func TestATurnThatHasPassedIsNotBlamedForAStall(t *testing.T) {
+func TestAnIntervalThatHasPassedIsNotBlamedForAStall(t *testing.T) {
 	t.Parallel()
 
 	for _, c := range []struct {

@@ -70,18 +70,18 @@ type watch struct {
 	// blockedAt is when its table was last seen to wait for an operator. After a move or a restart, the new run must find the cause again.
 	blockedAt time.Time
 
-	// awaitsTurn reports that its run waits for a turn to commit. turnsEnd is when the task has waited for two such turns: its own, and one
+	// awaitsCommit reports that its run waits for a turn to commit. intervalsEnd is when the task has waited for two such turns: its own, and one
 	// that a move may have cost. No later turn explains the wait.
-	awaitsTurn bool
-	turnsEnd   time.Time
+	awaitsCommit bool
+	intervalsEnd time.Time
 	// heldAt is when its partitions last waited for a rebuild or a reset. The turns count from then.
 	heldAt time.Time
 
-	run     watchdog.Progress // as reported in this round, or the zero value
-	turn    time.Duration     // the last one that the run has reported
-	turnAt  time.Time         // when it did so
-	backlog backlog
-	wait    wait
+	run        watchdog.Progress // as reported in this round, or the zero value
+	interval   time.Duration     // the last one that the run has reported
+	intervalAt time.Time         // when it did so
+	backlog    backlog
+	wait       wait
 }
 
 // failure is the last status in which a task was seen to have failed.
@@ -215,8 +215,8 @@ func (w *watch) noteReport(now time.Time, rs reports, newest versions, limit tim
 		}
 
 		w.noteDue(now, run)
-		w.noteTurn(run.Turn, limit)
-		w.forgetFormerTurn(now, run)
+		w.noteInterval(run.Interval, limit)
+		w.forgetFormerInterval(now, run)
 	}
 
 	if w.isNew && !w.resting {
@@ -259,32 +259,32 @@ func (w *watch) noteDue(now time.Time, run watchdog.Progress) {
 	}
 }
 
-// noteTurn limits the time that waiting for turns explains, so that the task is overdue by limit at turnsEnd.
-func (w *watch) noteTurn(turn, limit time.Duration) {
-	w.awaitsTurn = turn > 0
-	if !w.awaitsTurn {
+// noteInterval limits the time that waiting for turns explains, so that the task is overdue by limit at intervalsEnd.
+func (w *watch) noteInterval(interval, limit time.Duration) {
+	w.awaitsCommit = interval > 0
+	if !w.awaitsCommit {
 		return
 	}
 
-	w.turn = turn
+	w.interval = interval
 	for _, begin := range []time.Time{w.since, w.heldAt} {
-		if end := begin.Add(2 * turn); end.After(w.turnsEnd) {
-			w.turnsEnd = end
+		if end := begin.Add(2 * interval); end.After(w.intervalsEnd) {
+			w.intervalsEnd = end
 		}
 	}
 
-	if latest := w.turnsEnd.Add(-limit); w.due.After(latest) {
+	if latest := w.intervalsEnd.Add(-limit); w.due.After(latest) {
 		w.due = latest
 	}
 }
 
-// forgetFormerTurn drops the turn of an earlier run, whose properties may have been different. The run of a quiet table reports none that
+// forgetFormerInterval drops the turn of an earlier run, whose properties may have been different. The run of a quiet table reports none that
 // would replace it.
-func (w *watch) forgetFormerTurn(now time.Time, run watchdog.Progress) {
-	if run.Turn > 0 {
-		w.turnAt = now
-	} else if coverageOf(run).Began.Before(now).After(w.turnAt) {
-		w.turn = 0
+func (w *watch) forgetFormerInterval(now time.Time, run watchdog.Progress) {
+	if run.Interval > 0 {
+		w.intervalAt = now
+	} else if coverageOf(run).Began.Before(now).After(w.intervalAt) {
+		w.interval = 0
 	}
 }
 
@@ -370,7 +370,7 @@ const mayRecover = "the task is late, but may still catch up by itself, as after
 const noKafka = "the task reads nothing, and Kafka does not answer this node's requests for its partitions; " +
 	"`sluice doctor` checks the brokers"
 
-const missedTurns = "records are waiting, and the table has missed its commits; if its task was moved or restarted, " +
+const missedCommits = "records are waiting, and the table has missed its commits; if its task was moved or restarted, " +
 	"`sluice cluster status` shows whether nodes are failing"
 
 // judge updates the verdict. A verdict stays until the task advances or explains itself, even if the evidence for it is lost.
@@ -395,8 +395,8 @@ func (w *watch) judge(now time.Time, limit time.Duration) {
 		w.verdict = Verdict{Since: w.since, Reason: "records are waiting"} // its trace says what for
 	case w.stored.confirmed && !w.silent && now.Sub(w.blockedAt) < limit:
 		w.verdict = Verdict{Since: w.since, Reason: "records are waiting"}
-	case w.stored.confirmed && w.running && w.awaitsTurn && !w.verdict.Stalled:
-		w.verdict = Verdict{Since: w.since, Reason: missedTurns}
+	case w.stored.confirmed && w.running && w.awaitsCommit && !w.verdict.Stalled:
+		w.verdict = Verdict{Since: w.since, Reason: missedCommits}
 	case isSuspect && !hasOtherCause && w.grace > 0:
 		w.verdict = Verdict{Since: w.since, Reason: mayRecover}
 	case w.stored.confirmed:

@@ -80,10 +80,10 @@ func TestTheVerdictOnAnOverdueTask(t *testing.T) {
 		"and its node is silent": {watch{stored: confirmed, blockedAt: now, silent: true}, true, "waiting, but"},
 		"its trace is outdated": {watch{stored: confirmed, status: cluster.TaskStatus{Trace: apitypes.WaitingForRebuild}}, true,
 			"waiting, but"},
-		"it has missed its turns":   {watch{stored: confirmed, awaitsTurn: true, running: true}, false, missedTurns},
-		"and no longer runs":        {watch{stored: confirmed, awaitsTurn: true}, true, "waiting, but"},
-		"and was stalled before":    {watch{stored: confirmed, awaitsTurn: true, running: true, verdict: Verdict{Stalled: true}}, true, "but"},
-		"the lake has not shown it": {watch{blockedAt: now, awaitsTurn: true, running: true}, false, ""},
+		"it has missed its turns":   {watch{stored: confirmed, awaitsCommit: true, running: true}, false, missedCommits},
+		"and no longer runs":        {watch{stored: confirmed, awaitsCommit: true}, true, "waiting, but"},
+		"and was stalled before":    {watch{stored: confirmed, awaitsCommit: true, running: true, verdict: Verdict{Stalled: true}}, true, "but"},
+		"the lake has not shown it": {watch{blockedAt: now, awaitsCommit: true, running: true}, false, ""},
 	} {
 		w := &c.watch
 		w.since = since
@@ -96,21 +96,21 @@ func TestTheVerdictOnAnOverdueTask(t *testing.T) {
 	}
 }
 
-func TestWaitingForATurnExplainsAtMostTwoOfTheLongestTurns(t *testing.T) {
+func TestWaitingForACommitExplainsAtMostTwoOfTheLongestIntervals(t *testing.T) {
 	t.Parallel()
 
 	w := &watch{since: time.Now()}
-	for _, c := range []struct{ turn, due, want time.Duration }{{0, 90, 90}, {10, 5, 5}, {10, 90, 19}, {2, 90, 19}, {20, 90, 39}} {
+	for _, c := range []struct{ interval, due, want time.Duration }{{0, 90, 90}, {10, 5, 5}, {10, 90, 19}, {2, 90, 19}, {20, 90, 39}} {
 		w.due = w.since.Add(c.due)
-		w.noteTurn(c.turn, 1)
+		w.noteInterval(c.interval, 1)
 		expect.Equal(t, w.due.Sub(w.since), c.want, c)
 	}
 }
 
-func TestNeitherARebuildNorARestartUsesUpTheTurnsOfAPartition(t *testing.T) {
+func TestNeitherARebuildNorARestartUsesUpTheIntervalsOfAPartition(t *testing.T) {
 	t.Parallel()
 
-	const limit, turn = 30 * time.Second, time.Minute
+	const limit, interval = 30 * time.Second, time.Minute
 	began, reached := time.Now(), map[string]int64{"0": 5}
 	w := &watch{since: began, stage: &class.Stage{Kind: lineage.BronzeClaim}, ends: map[partition]kafka.Offsets{{id: 0}: {End: 9}}}
 	w.status = cluster.TaskStatus{State: cluster.Running, Node: "n1"}
@@ -121,10 +121,10 @@ func TestNeitherARebuildNorARestartUsesUpTheTurnsOfAPartition(t *testing.T) {
 		want   string
 	}{
 		{300, watchdog.Progress{Reached: reached, Wait: watchdog.Wait{Cause: watchdog.Rebuild}}, ""},
-		{310, watchdog.Progress{Reached: reached, Turn: turn, Due: turn}, ""},
+		{310, watchdog.Progress{Reached: reached, Interval: interval, Due: interval}, ""},
 		{360, watchdog.Progress{Due: -limit}, ""},
 		{361, watchdog.Progress{Reached: reached, Due: -limit}, ""},
-		{425, watchdog.Progress{Reached: reached, Turn: turn, Due: turn}, missedTurns},
+		{425, watchdog.Progress{Reached: reached, Interval: interval, Due: interval}, missedCommits},
 	} {
 		now := began.Add(time.Duration(step.second) * time.Second)
 		w.noteReport(now, reports{"n1": {Runs: map[string]watchdog.Progress{w.status.ID.String(): step.run}}}, nil, limit)
@@ -209,7 +209,7 @@ func TestWithoutBronzeTheProgressOfBothKindsOfTasksIsInSilver(t *testing.T) {
 	options.Configuration = map[string]string{table.PropBronze: "false", table.PropKeys: table.EncodeKeys(nil)}
 	options.Progress = []delta.Txn{
 		{AppID: progress.New("c").StateID(), Version: 1},
-		{AppID: "sluice/c/" + progress.AppendedFeed("direct", 0), Version: 5},
+		{AppID: "sluice/c/" + progress.AppendedKey("direct", 0), Version: 5},
 	}
 
 	expect.Must(delta.Create(t.Context(), lake, "silver/direct", options))

@@ -39,7 +39,7 @@ func TestWhatEachLayoutHasInANewLake(t *testing.T) {
 		expect.Equal(t, expect.Must(topic.CreateProgress(t.Context(), lake)).Cached().Metadata.ID, created.Metadata.ID, settings)
 		expect.Equal(t, created.Metadata.Description == bronze.TableOptions("t").Description, topic.HasRawRecords(), settings)
 
-		table := withTxns(t, lake, "s/a", map[string]int64{progress.New("c").StateID(): 1, "sluice/c/" + progress.AppendedFeed("t", 1): 5})
+		table := withTxns(t, lake, "s/a", map[string]int64{progress.New("c").StateID(): 1, "sluice/c/" + progress.AppendedKey("t", 1): 5})
 		expect.Prints(t, expect.Must(topic.LeadingOffsets(open)), want.leading, settings)
 		expect.Equal(t, MarkedTables(table), nil)
 	}

@@ -15,39 +15,39 @@ import (
 // needed.
 
 // MergedOffsets returns the offsets below which silver does not need the topic's records in the bronze table feed any more.
-func (t Topic) MergedOffsets(ctx context.Context, feed *delta.Snapshot) (map[int32]int64, error) {
+func (t Topic) MergedOffsets(ctx context.Context, progressTable *delta.Snapshot) (map[int32]int64, error) {
 	if t.Path() == "" {
-		return bronze.Offsets(feed, t.sink.Name, t.name), nil
+		return bronze.Offsets(progressTable, t.sink.Name, t.name), nil
 	}
 
-	done, err := t.SilverProgress(ctx, feed)
+	done, err := t.SilverProgress(ctx, progressTable)
 	if err != nil {
 		return nil, err
 	}
-	path := feed.Table().Path()
+	path := progressTable.Table().Path()
 	if done == nil || done.At(path) < 0 {
 		return nil, nil
 	}
 
-	return t.OffsetsMergedWith(ctx, feed, min(done.At(path), feed.Version), done.Offsets(path, t.name))
+	return t.OffsetsMergedWith(ctx, progressTable, min(done.At(path), progressTable.Version), done.Offsets(path, t.name))
 }
 
 // OffsetsMergedWith is MergedOffsets for a table that has merged a version of feed. If that version has expired, it returns stored.
-func (t Topic) OffsetsMergedWith(ctx context.Context, feed *delta.Snapshot, merged int64, stored map[int32]int64) (map[int32]int64, error) {
+func (t Topic) OffsetsMergedWith(ctx context.Context, progressTable *delta.Snapshot, merged int64, stored map[int32]int64) (map[int32]int64, error) {
 	// After a reset of the offsets, a later version may have lower offsets than the merged one, and silver lacks those records.
-	isRefetched, err := bronze.RefetchedAfter(ctx, feed, merged)
+	isRefetched, err := bronze.RefetchedAfter(ctx, progressTable, merged)
 	if err != nil {
 		return nil, err
 	}
 	if isRefetched {
 		return nil, nil
 	}
-	return bronze.OffsetsAt(ctx, feed.Table(), merged, t.sink.Name, t.name, stored)
+	return bronze.OffsetsAt(ctx, progressTable.Table(), merged, t.sink.Name, t.name, stored)
 }
 
 // SilverProgress returns how far silver has merged the topic from the bronze table feed, or nil if it needs all of it.
-func (t Topic) SilverProgress(ctx context.Context, feed *delta.Snapshot) (*progress.Progress, error) {
-	needsAll, err := t.rebuildNeedsAll(ctx, feed)
+func (t Topic) SilverProgress(ctx context.Context, progressTable *delta.Snapshot) (*progress.Progress, error) {
+	needsAll, err := t.rebuildNeedsAll(ctx, progressTable)
 	if err != nil {
 		return nil, err
 	}
@@ -55,15 +55,15 @@ func (t Topic) SilverProgress(ctx context.Context, feed *delta.Snapshot) (*progr
 		return nil, nil
 	}
 	if t.HasManyTables() {
-		return t.TaskProgress(feed), nil
+		return t.TaskProgress(progressTable), nil
 	}
 
-	table, err := t.onlyTable(In(ctx, feed.Table().Bucket()))
+	table, err := t.onlyTable(In(ctx, progressTable.Table().Bucket()))
 	if err != nil {
 		return nil, err
 	}
 	// Silver's progress does not count if it refers to an earlier bronze table at the same path.
-	if table == nil || !silver.Follows(table, feed.Table().Path(), feed.Metadata.ID) {
+	if table == nil || !silver.Follows(table, progressTable.Table().Path(), progressTable.Metadata.ID) {
 		return nil, nil
 	}
 	return progress.Of(table, t.sink.Name), nil
@@ -71,11 +71,11 @@ func (t Topic) SilverProgress(ctx context.Context, feed *delta.Snapshot) (*progr
 
 // TaskProgress returns the progress that the topic's task has stored in the bronze table feed, or nil if the task has only one table,
 // which stores the progress itself.
-func (t Topic) TaskProgress(feed *delta.Snapshot) *progress.Progress {
+func (t Topic) TaskProgress(progressTable *delta.Snapshot) *progress.Progress {
 	if !t.HasManyTables() {
 		return nil
 	}
-	return progress.OfTask(feed, t.sink.Name, t.Path())
+	return progress.OfTask(progressTable, t.sink.Name, t.Path())
 }
 
 // MayOmitTables reports whether the topic may feed a table that Tables does not return yet. A task lists a new one of many tables in
@@ -85,28 +85,28 @@ func (t Topic) MayOmitTables(open Open) (bool, error) {
 		return false, nil
 	}
 
-	feed, err := open(t.sink.BronzeTable(t.name))
+	progressTable, err := open(t.sink.BronzeTable(t.name))
 	if err != nil {
 		return false, err
 	}
-	if feed == nil {
+	if progressTable == nil {
 		return false, nil
 	}
 
 	// The commit that stores the progress is a version too, but has no records.
-	return feed.Version > t.TaskProgress(feed).At(feed.Table().Path())+1, nil
+	return progressTable.Version > t.TaskProgress(progressTable).At(progressTable.Table().Path())+1, nil
 }
 
 // rebuildNeedsAll reports whether a table of the topic is being rebuilt, and needs records that the stored progress has passed.
-func (t Topic) rebuildNeedsAll(ctx context.Context, feed *delta.Snapshot) (bool, error) {
-	for _, path := range t.TablesIn(feed) {
+func (t Topic) rebuildNeedsAll(ctx context.Context, progressTable *delta.Snapshot) (bool, error) {
+	for _, path := range t.TablesIn(progressTable) {
 		// The progress of a task with many tables begins again with a rebuild, which suffices for keyed tables. An appended table may be
 		// rebuilt from its own rows. That starts over if bronze loses a record, and then needs those that it has merged again.
 		if t.HasManyTables() && !t.sink.For(t.name).At(path).Appends() {
 			continue
 		}
 
-		stored, err := lifecycle.Read(ctx, feed.Table().Bucket(), path)
+		stored, err := lifecycle.Read(ctx, progressTable.Table().Bucket(), path)
 		if err != nil {
 			return false, err
 		}

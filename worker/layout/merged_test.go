@@ -80,25 +80,25 @@ func TestWhichRecordsOfBronzeSilverNoLongerNeeds(t *testing.T) {
 	} {
 		lake, topic := mem.New("lake"), Of(sinkWith(t, c.settings), "t")
 		withTxns(t, lake, "bronze/t", map[string]int64{bronze.AppID("c", "t", 0): 4, topic.Mark("s/a"): 0, topic.Mark("s/b"): 0})
-		feed := withTxns(t, lake, "bronze/t", map[string]int64{bronze.AppID("c", "t", 1): 7, LedgerApp("c", "s/${table}"): c.merged})
+		progressTable := withTxns(t, lake, "bronze/t", map[string]int64{bronze.AppID("c", "t", 1): 7, TableProgressApp("c", "s/${table}"): c.merged})
 		if c.isRefetched {
-			feed = withTxns(t, lake, "bronze/t", map[string]int64{"sluice-reset1/t/0/1/stored-0": 3, "sluice-reset1/t/0/1/done": 3})
+			progressTable = withTxns(t, lake, "bronze/t", map[string]int64{"sluice-reset1/t/0/1/stored-0": 3, "sluice-reset1/t/0/1/done": 3})
 		}
 		if c.isRebuilding {
 			must(t, lifecycle.Submit(t.Context(), lake, "s/b", lifecycle.Rebuild))
 		}
 
-		merged, followed := progress.New("c"), feed.Metadata.ID
+		merged, followed := progress.New("c"), progressTable.Metadata.ID
 		if c.ofOtherBronze {
 			followed = "other"
 		}
 		table := withTxns(t, lake, "s/b", map[string]int64{merged.StateID(): 1})
 		next := table.Table().NewCommit(table)
-		merged.Turn("bronze/t", followed, nil, c.merged)
+		merged.Bind("bronze/t", followed, nil, c.merged)
 		merged.Put(next, map[string]int64{"bronze/t": c.merged})
 		must(t, next.Do(t.Context()).Err)
 
-		expect.Prints(t, expect.Must(topic.MergedOffsets(t.Context(), feed)), c.want, name)
-		expect.Equal(t, topic.TaskProgress(feed) != nil, topic.HasManyTables(), name)
+		expect.Prints(t, expect.Must(topic.MergedOffsets(t.Context(), progressTable)), c.want, name)
+		expect.Equal(t, topic.TaskProgress(progressTable) != nil, topic.HasManyTables(), name)
 	}
 }

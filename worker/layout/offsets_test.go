@@ -29,9 +29,9 @@ func TestEachPartitionHasPassedTheHigherOfItsTwoOffsets(t *testing.T) {
 	merged := progress.New("c")
 	commit.Progress(merged.StateID(), -1, 1)
 	merged.Put(commit, map[string]int64{
-		progress.AppendedFeed("t", 0): 5,
-		progress.AppendedFeed("t", 1): 7,
-		progress.AppendedFeed("t", 3): 1,
+		progress.AppendedKey("t", 0): 5,
+		progress.AppendedKey("t", 1): 7,
+		progress.AppendedKey("t", 3): 1,
 	})
 	must(t, commit.Do(ctx).Err)
 

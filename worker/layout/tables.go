@@ -16,15 +16,17 @@ import (
 // The progress table is the topic's bronze table, or without bronze its offsets table. A txn is a named number in a Delta log.
 
 // TableMark precedes the path of the silver table in a mark.
-const TableMark = lakeformat.FeedTable
+const TableMark = lakeformat.ProgressTable
 
-// LedgerApp returns the name of the txn in bronze that has the progress of a task with many tables. Its marks begin with that name.
-func LedgerApp(connector, path string) string {
+// TableProgressApp returns the name of the txn in bronze that has the progress of a task with many tables. Its marks begin with that name.
+func TableProgressApp(connector, path string) string {
 	return lakeformat.TxnProgress + connector + "/silver/" + path
 }
 
 // Mark returns the name of the txn that lists one of the topic's many tables.
-func (t Topic) Mark(table string) string { return LedgerApp(t.sink.Name, t.Path()) + TableMark + table }
+func (t Topic) Mark(table string) string {
+	return TableProgressApp(t.sink.Name, t.Path()) + TableMark + table
+}
 
 // IsMark reports whether a txn lists a silver table.
 func IsMark(app string) bool { return strings.Contains(app, TableMark) }
@@ -55,7 +57,7 @@ func (t Topic) TablesIn(progress *delta.Snapshot) []string {
 	case t.Path() == "":
 		return nil
 	case t.HasManyTables():
-		return marked(progress, LedgerApp(t.sink.Name, t.Path())+"#")
+		return marked(progress, TableProgressApp(t.sink.Name, t.Path())+"#")
 	}
 	return []string{t.Path()}
 }

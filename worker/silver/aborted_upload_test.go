@@ -168,18 +168,18 @@ func TestAbortedUploads(t *testing.T) {
 				conf := sinkConfig()
 				c.set(conf)
 				m, err := silver.Open(context.Background(), silver.Options{
-					Bucket:    s,
-					Path:      "silver/t",
-					Connector: "c",
-					Config:    conf,
-					Upkeep:    compact.Options{Manual: true},
+					Bucket:      s,
+					Path:        "silver/t",
+					Connector:   "c",
+					Config:      conf,
+					Maintenance: compact.Options{Manual: true},
 				})
 				if err != nil {
 					t.Fatal(err)
 				}
 
 				merge := func(ctx context.Context, version int64, in []connectors.Change) error {
-					_, err := m.Merge(ctx, []silver.Batch{{Feed: "bronze/t", Version: version, Changes: in}})
+					_, err := m.Merge(ctx, []silver.Batch{{ProgressKey: "bronze/t", Version: version, Changes: in}})
 					return err
 				}
 				if err := merge(context.Background(), 0, first); err != nil {

@@ -235,12 +235,12 @@ func TestAppendReportsNewAndWidenedColumnsOnce(t *testing.T) {
 	for _, role := range []silver.Role{silver.SoleWriter, silver.Contributor} {
 		x := newAppended(t)
 		m := expect.Must(silver.Open(t.Context(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf, Role: role}))
-		m.Notify(&x.board)
+		m.Notify(&x.reporter)
 
 		var texts activityTexts
 		ctx := activity.WithRecorder(t.Context(), &texts)
 		for i, value := range []string{`{"n":1}`, `{"n":1,"a":true}`, `{"n":1.5,"b":true}`, `{"n":2}`} {
-			batch := silver.Batch{Feed: "bronze/t", Version: int64(i), Changes: x.eventAt(int32(i%2), int64(i), value)}
+			batch := silver.Batch{ProgressKey: "bronze/t", Version: int64(i), Changes: x.eventAt(int32(i%2), int64(i), value)}
 			expect.Must(m.Merge(ctx, []silver.Batch{batch}))
 		}
 
@@ -401,12 +401,12 @@ func TestRetentionPassEndsWhileRowsKeepExpiring(t *testing.T) {
 
 	var err error
 	x.m, err = silver.Open(t.Context(), silver.Options{
-		Bucket:    x.b,
-		Path:      "silver/t",
-		Connector: "c",
-		Config:    x.conf,
-		Now:       func() time.Time { return x.now },
-		Upkeep:    compact.Options{PieceBytes: 1, Manual: true},
+		Bucket:      x.b,
+		Path:        "silver/t",
+		Connector:   "c",
+		Config:      x.conf,
+		Now:         func() time.Time { return x.now },
+		Maintenance: compact.Options{PieceBytes: 1, Manual: true},
 	})
 
 	x.must(err)
@@ -456,7 +456,7 @@ func TestOnlyMergesThatAddALateRecordAreCountedForItsPartition(t *testing.T) {
 	x.merge(event(2, 3))
 
 	for partition, want := range []int64{-1, -1, 2} {
-		expect.Equal(t, x.m.Progress(progress.LateFeed("t", int32(partition))), want, partition)
+		expect.Equal(t, x.m.Progress(progress.LateKey("t", int32(partition))), want, partition)
 	}
 	expect.Equal(t, silver.AppendedOffsets(x.newest()), map[string]map[int32]int64{"t": {0: 9, 1: 7, 2: 8}})
 }

@@ -59,7 +59,7 @@ func (x *audited) Explain(context.Context, upstream.Missing) (upstream.Explanati
 
 // restart opens the table again with an empty board.
 func (x *audited) restart() {
-	x.board = notice.List{}
+	x.reporter = notice.List{}
 	x.open("silver/t")
 	x.m.Audit(x)
 }
@@ -240,7 +240,7 @@ func TestAuditAcceptsNormalStreams(t *testing.T) {
 			for batch := range slices.Chunk(c.changes(x), 4) {
 				merge(batch)
 				x.must(x.m.Idle(t.Context()))
-				if open := x.board.All(); len(open) > 0 {
+				if open := x.reporter.All(); len(open) > 0 {
 					x.t.Fatal(open)
 				}
 			}
@@ -344,7 +344,7 @@ func TestAuditReportsAMaskThatWasTakenBack(t *testing.T) {
 					x.restart()
 					x.merge(x.change("u", id, fmt.Sprintf(`"r%d"`, id), `"a"`)...)
 					x.expect("afterwards", 3, "rows-lost", "exclusion of v was removed", "sluice table rebuild")
-					if open := x.board.All(); strings.Contains(fmt.Sprint(open), "source-table-incomplete") {
+					if open := x.reporter.All(); strings.Contains(fmt.Sprint(open), "source-table-incomplete") {
 						t.Fatal(open)
 					}
 				}
@@ -353,7 +353,7 @@ func TestAuditReportsAMaskThatWasTakenBack(t *testing.T) {
 				x.expect("a real loss is still reported", 4, "rows-lost", "never had")
 				fix(x)
 				x.rest()
-				if open := x.board.All(); strings.Contains(fmt.Sprint(open), "rows-lost") {
+				if open := x.reporter.All(); strings.Contains(fmt.Sprint(open), "rows-lost") {
 					t.Fatal(open)
 				}
 			})
@@ -408,7 +408,7 @@ func TestAuditOfStreams(t *testing.T) {
 				}
 
 				x.rest()
-				if said := fmt.Sprint(x.board.All()); strings.Contains(said, "source-table-incomplete") {
+				if said := fmt.Sprint(x.reporter.All()); strings.Contains(said, "source-table-incomplete") {
 					t.Error(said)
 				}
 			})
@@ -454,8 +454,8 @@ func TestAuditOfTheShop(t *testing.T) {
 		for topic, x := range tables {
 			x.now = x.now.Add(2 * time.Second)
 			x.merge(changes[topic]...)
-			if len(x.board.Keys("source-table-incomplete")) > 0 {
-				t.Fatal(x.board.All())
+			if len(x.reporter.Keys("source-table-incomplete")) > 0 {
+				t.Fatal(x.reporter.All())
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func TestATableRemembersWhetherItsLastMergeWasPartOfABacklog(t *testing.T) {
 
 	m := expect.Must(Open(t.Context(), Options{Bucket: mem.New("lake"), Path: "s", Connector: "c", Config: sinkWith("")}))
 	for _, lag := range []int64{minLag, minLag, minLag - 1} {
-		expect.Must(m.Merge(t.Context(), []Batch{{Feed: "b", Lag: lag}}))
+		expect.Must(m.Merge(t.Context(), []Batch{{ProgressKey: "b", Lag: lag}}))
 		expect.Equal(t, m.followsBacklog, lag == minLag)
 	}
 }

@@ -124,7 +124,7 @@ func BenchmarkMerge(b *testing.B) {
 				in := make1()
 				b.StartTimer()
 				before := cpuTime()
-				result, err := m.Merge(ctx, []silver.Batch{{Feed: "bronze/orders", Version: version, Changes: in}})
+				result, err := m.Merge(ctx, []silver.Batch{{ProgressKey: "bronze/orders", Version: version, Changes: in}})
 				if err != nil {
 					b.Fatal(err)
 				}
@@ -137,7 +137,7 @@ func BenchmarkMerge(b *testing.B) {
 				took.Emit += result.Took.Emit
 				took.Commit += result.Took.Commit
 				took.Index += result.Took.Index
-				took.Upkeep += result.Took.Upkeep
+				took.Maintenance += result.Took.Maintenance
 			}
 
 			merge()
@@ -158,7 +158,7 @@ func BenchmarkMerge(b *testing.B) {
 			b.ReportMetric(us(took.Emit), "ns-emit/ev")
 			b.ReportMetric(us(took.Commit), "ns-commit/ev")
 			b.ReportMetric(us(took.Index), "ns-index/ev")
-			b.ReportMetric(us(took.Upkeep), "ns-upkeep/ev")
+			b.ReportMetric(us(took.Maintenance), "ns-upkeep/ev")
 		})
 	}
 }
@@ -174,7 +174,7 @@ func BenchmarkLeftOut(b *testing.B) {
 			m := openSilver(b, mem.New("lake"), sinkConfig(), "silver/orders")
 			version, n := int64(0), 0
 			merge := func(in []connectors.Change) silver.Result {
-				result, err := m.Merge(context.Background(), []silver.Batch{{Feed: "bronze/orders", Version: version, Changes: in}})
+				result, err := m.Merge(context.Background(), []silver.Batch{{ProgressKey: "bronze/orders", Version: version, Changes: in}})
 				if err != nil {
 					b.Fatal(err)
 				}
@@ -209,7 +209,7 @@ func BenchmarkLeftOut(b *testing.B) {
 				result := merge(in)
 				cpu += cpuTime() - before
 				took.Gather, took.Fold = took.Gather+result.Took.Gather, took.Fold+result.Took.Fold
-				took.Emit, took.Upkeep = took.Emit+result.Took.Emit, took.Upkeep+result.Took.Upkeep
+				took.Emit, took.Maintenance = took.Emit+result.Took.Emit, took.Maintenance+result.Took.Maintenance
 			}
 
 			events := float64(b.N * size)
@@ -218,7 +218,7 @@ func BenchmarkLeftOut(b *testing.B) {
 			b.ReportMetric(float64(took.Gather.Nanoseconds())/events, "ns-gather/ev")
 			b.ReportMetric(float64(took.Fold.Nanoseconds())/events, "ns-fold/ev")
 			b.ReportMetric(float64(took.Emit.Nanoseconds())/events, "ns-emit/ev")
-			b.ReportMetric(float64(took.Upkeep.Nanoseconds())/events, "ns-upkeep/ev")
+			b.ReportMetric(float64(took.Maintenance.Nanoseconds())/events, "ns-upkeep/ev")
 		})
 	}
 }

@@ -27,13 +27,13 @@ func (a *mergeAttempt) countBulk() error {
 			return ErrOutdated
 		}
 
-		copied := max(a.Feeds[rebuildlog.CopiedFeed], a.merger.Progress(rebuildlog.CopiedFeed), 0)
+		copied := max(a.Progress[rebuildlog.CopiedKey], a.merger.Progress(rebuildlog.CopiedKey), 0)
 		for _, file := range files.Parts {
 			copied += file.Rows
 			a.result.Events += int(file.Rows)
 			a.result.Upserted += int(file.Rows)
 		}
-		a.Feeds[rebuildlog.CopiedFeed] = copied
+		a.Progress[rebuildlog.CopiedKey] = copied
 	}
 
 	return nil

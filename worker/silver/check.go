@@ -115,7 +115,7 @@ func (m *Merger) checkSalt(snap *delta.Snapshot) error {
 func (m *Merger) checkTypeMap(snap *delta.Snapshot) error {
 	for i := range m.Columns.Source {
 		col := &m.Columns.Source[i]
-		if !m.Bag() && !slices.Contains(m.Keys, col.Source) {
+		if !m.IsKeyless() && !slices.Contains(m.Keys, col.Source) {
 			continue
 		}
 

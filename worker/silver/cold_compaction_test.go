@@ -28,7 +28,7 @@ func newOnDisk(t *testing.T, u compact.Options, change func(*config.Sink)) *onDi
 		Path:        "silver/t",
 		Connector:   "c",
 		Config:      conf,
-		Upkeep:      u,
+		Maintenance: u,
 		DataDir:     t.TempDir(),
 		IndexMemory: func() int64 { return 0 },
 	})

@@ -38,7 +38,7 @@ func (a *mergeAttempt) unindexOldRows() {
 	for i := range a.Replayed {
 		for _, e := range a.Replayed[i].More {
 			if keyIndex.Remove(e) && e.Gone() {
-				keyIndex.Raise(e)
+				keyIndex.FreeTombstone(e)
 			}
 		}
 	}
@@ -48,7 +48,7 @@ func (a *mergeAttempt) unindexOldRows() {
 			a.merger.Touched += keyIndex.Touch(deletions[i].Hash) // as in indexNewRows
 		}
 		for i := range deletions {
-			a.Bury(&deletions[i])
+			a.AddTombstone(&deletions[i])
 		}
 	}
 }

@@ -122,7 +122,7 @@ func TestAMergeThatStartsOverStoresItsLettersOnceAndAccountsForAllPhases(t *test
 	expect.Equal(t, []int{result.Attempts, result.DeadLetters, len(x.letters)}, []int{2, 2, 2})
 	took := result.Took
 	took.Rewrite = x.merge(rec(cOp, 5, 5, "a", connectors.Float(0.5))).Took.Rewrite
-	if min(took.Gather, took.Fold, took.Emit, took.Rewrite, took.Commit, took.Index, took.Upkeep, took.Load, took.Letters, took.Again) == 0 {
+	if min(took.Gather, took.Fold, took.Emit, took.Rewrite, took.Commit, took.Index, took.Maintenance, took.Load, took.Letters, took.Again) == 0 {
 		t.Errorf("a phase is missing in %+v", took)
 	}
 }
@@ -186,10 +186,10 @@ func TestAFlushNoticesOtherWritersAndOwners(t *testing.T) {
 func TestOnlyTheSameInputGivesAFileTheSameName(t *testing.T) {
 	t.Parallel()
 
-	nameOf := func(feed string, version int64, last connectors.Change) string {
+	nameOf := func(progressKey string, version int64, last connectors.Change) string {
 		x := newBench(t, nil)
 		changes := []connectors.Change{rec(cOp, 1, 1), last}
-		expect.Must(x.m.Merge(t.Context(), []silver.Batch{{Feed: "a"}, {Feed: feed, Version: version, Changes: changes}}))
+		expect.Must(x.m.Merge(t.Context(), []silver.Batch{{ProgressKey: "a"}, {ProgressKey: progressKey, Version: version, Changes: changes}}))
 		return x.files()
 	}
 

@@ -20,7 +20,7 @@ import (
 // compactWith opens the table with some options, and maintains it until nothing is due or a step fails.
 func (b *bench) compactWith(o silver.Options) error {
 	o.Path, o.Connector, o.Config = "silver/t", "c", sinkConfig()
-	o.Upkeep.Manual = true
+	o.Maintenance.Manual = true
 	b.m = expect.Must(silver.Open(b.t.Context(), o))
 	for range 100 {
 		did, err := b.m.Maintain(b.t.Context())
@@ -62,7 +62,7 @@ func TestMergesFindTheirRowsHoweverTheCommitOfACompactionEnds(t *testing.T) {
 				return c.failure
 			})
 
-			err := x.compactWith(silver.Options{Bucket: lake, Upkeep: compact.Options{SmallFiles: 2}})
+			err := x.compactWith(silver.Options{Bucket: lake, Maintenance: compact.Options{SmallFiles: 2}})
 			expect.Equal(t, errors.Is(err, c.failure), true, name, err)
 			expect.Equal(t, x.snapshot().NumFiles(), c.files, name)
 
@@ -93,7 +93,7 @@ func TestOnlyTheFileThatSparkMisreadsIsReplacedAndNotDuringABacklog(t *testing.T
 		c.Remove(old)
 	})
 
-	expect.NoError(t, x.compactWith(silver.Options{Bucket: x.b, Upkeep: compact.Options{SmallFiles: -1}}))
+	expect.NoError(t, x.compactWith(silver.Options{Bucket: x.b, Maintenance: compact.Options{SmallFiles: -1}}))
 	x.merge(at(inserts[0], 1))
 	want := canonicalRows(t, x.b, "silver/t")
 

@@ -62,10 +62,10 @@ func Continue(ctx context.Context, o Options, old OldTable) error {
 	}
 
 	// A recipe records the settings with which rows were made. Origin.Entry is set only if the old table is an Iceberg table.
-	if create.Configuration[admin.PropRecipes] != "" && old.Origin.Entry != "" { // A rebuild then drops the periods that it does not need.
-		recipes := admin.NewRecipes(m.Config.Recipe())
-		recipes.Imported.Partitions = m.Config.PartitionEntries()
-		create.Configuration[admin.PropRecipes] = recipes.String()
+	if create.Configuration[admin.PropTransformConfigs] != "" && old.Origin.Entry != "" { // A rebuild then drops the periods that it does not need.
+		configs := admin.NewTransformConfigs(m.Config.TransformConfig())
+		configs.Imported.Partitions = m.Config.PartitionEntries()
+		create.Configuration[admin.PropTransformConfigs] = configs.String()
 	}
 
 	_, err = delta.Create(ctx, o.Bucket, m.options.Path, create)

@@ -66,7 +66,7 @@ func TestFractionInAContinuedColumnIsRescuedUntilItIsADouble(t *testing.T) {
 	values := []string{`{"n":1}`, `{"n":1.5}`}
 	x.merge(x.events(values...)...)
 	if !x.has(`"n":null`) || !strings.Contains(x.notice("value-rescued").Repair, "n:double") {
-		t.Errorf("the rows are %s, and the notices %v", x.rows(), x.board.All())
+		t.Errorf("the rows are %s, and the notices %v", x.rows(), x.reporter.All())
 	}
 
 	x.fix("value-rescued", []string{dailyPartitions}, values...)

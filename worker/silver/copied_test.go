@@ -30,7 +30,7 @@ func TestCopiedRowsKeepTheirMetadataAndAreCounted(t *testing.T) {
 
 	for settings, repeats := range map[string]int64{retainedForAYear: 0, "silver.keys=n": 2} {
 		x := newAppended(t, settings)
-		manual := silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf, Upkeep: compact.Options{Manual: true}}
+		manual := silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: x.conf, Maintenance: compact.Options{Manual: true}}
 		x.m = expect.Must(silver.Open(t.Context(), manual)) // Maintenance would delete these old rows.
 
 		sequence := fold.Stamp{Epoch: 3, Off: 77}.Append(nil)
@@ -40,7 +40,7 @@ func TestCopiedRowsKeepTheirMetadataAndAreCounted(t *testing.T) {
 			x.copiedRow(3, connectors.Record{Offset: -1, TimestampMs: 2000, Value: []byte("old-id"), Key: sequence}),
 		}
 		for i, changes := range [][]connectors.Change{copied, copied[:2]} {
-			expect.Must(x.m.Merge(t.Context(), []silver.Batch{{Feed: progress.CopyPositionFeed, Version: int64(i), Changes: changes}}))
+			expect.Must(x.m.Merge(t.Context(), []silver.Batch{{ProgressKey: progress.CopyPositionKey, Version: int64(i), Changes: changes}}))
 		}
 
 		kept := `"_cdc_sequence":` + string(expect.Must(json.Marshal(sequence)))
@@ -53,8 +53,8 @@ func TestCopiedRowsKeepTheirMetadataAndAreCounted(t *testing.T) {
 		}
 
 		expect.Equal(t, x.has(`"_cdc_sequence":null`), repeats == 0, settings)
-		expect.Equal(t, x.m.Progress(rebuildlog.CopiedFeed), 5-repeats, settings)
-		expect.Equal(t, max(0, x.m.Progress(rebuildlog.RepeatedKeyFeed)), repeats, settings)
+		expect.Equal(t, x.m.Progress(rebuildlog.CopiedKey), 5-repeats, settings)
+		expect.Equal(t, max(0, x.m.Progress(rebuildlog.RepeatsKey)), repeats, settings)
 	}
 }
 
@@ -70,7 +70,7 @@ func (w *watched) bulkOf(position int64, names ...string) silver.Batch {
 		files.Uploads = append(files.Uploads, func(ctx context.Context) error { return w.b.Put(ctx, "silver/t/"+name, data) })
 	}
 
-	return silver.Batch{Feed: progress.CopyPositionFeed, Version: position, Bulk: files}
+	return silver.Batch{ProgressKey: progress.CopyPositionKey, Version: position, Bulk: files}
 }
 
 func TestBulkFilesAreCommittedOnceAndOnlyWhileTheyFit(t *testing.T) {
@@ -87,6 +87,6 @@ func TestBulkFilesAreCommittedOnceAndOnlyWhileTheyFit(t *testing.T) {
 	x.merge(x.events(`{"n":1.5}`)...)
 	_, err := x.m.Merge(t.Context(), batches)
 	expect.Equal(t, errors.Is(err, silver.ErrOutdated), true, err)
-	expect.Equal(t, x.m.Progress(rebuildlog.CopiedFeed), 8)
+	expect.Equal(t, x.m.Progress(rebuildlog.CopiedKey), 8)
 	expect.Equal(t, len(canonicalRows(t, x.b, "silver/t")), 11)
 }

@@ -29,12 +29,12 @@ func TestNoTableIsCreatedBeforeTheFirstRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, batch := range []silver.Batch{{Feed: "bronze/t", Version: 0}, {Feed: "bronze/t#files", Version: 300}} {
+	for _, batch := range []silver.Batch{{ProgressKey: "bronze/t", Version: 0}, {ProgressKey: "bronze/t#files", Version: 300}} {
 		if _, err := m.Merge(t.Context(), []silver.Batch{batch}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := delta.Open(t.Context(), lake, "silver/t"); !errors.Is(err, delta.ErrNotTable) {
-			t.Fatalf("after %s: want no table yet, got the error %v", batch.Feed, err)
+			t.Fatalf("after %s: want no table yet, got the error %v", batch.ProgressKey, err)
 		}
 	}
 }
@@ -46,16 +46,16 @@ func TestSignalsCreateNoTableButARowInTheirTopicDoes(t *testing.T) {
 	signal.Kind, signal.ControlKind = connectors.Control, connectors.Signal
 	tombstone := connectors.Change{Kind: connectors.Tombstone, Key: signal.Key, Record: signal.Record}
 	batches := []silver.Batch{
-		{Feed: "a", Version: 3, Changes: []connectors.Change{signal}},
-		{Feed: "b", Version: 5, Changes: []connectors.Change{tombstone}},
+		{ProgressKey: "a", Version: 3, Changes: []connectors.Change{signal}},
+		{ProgressKey: "b", Version: 5, Changes: []connectors.Change{tombstone}},
 	}
 
 	expect.Must(x.m.Merge(t.Context(), batches))
-	expect.Must(x.m.Merge(t.Context(), []silver.Batch{{Feed: "b", Version: 4}}))
+	expect.Must(x.m.Merge(t.Context(), []silver.Batch{{ProgressKey: "b", Version: 4}}))
 	expect.Equal(t, []int64{x.m.Progress("a"), x.m.Progress("b")}, []int64{3, 5})
 	expect.Equal(t, tableThere(x.b), false)
 
-	withRow := silver.Batch{Feed: "b", Version: 6, Changes: []connectors.Change{signal, rec(cOp, 2, 2)}}
+	withRow := silver.Batch{ProgressKey: "b", Version: 6, Changes: []connectors.Change{signal, rec(cOp, 2, 2)}}
 	expect.Must(x.m.Merge(t.Context(), append(batches, withRow)))
 	x.want(`{"id":2}`)
 
@@ -90,9 +90,9 @@ func TestAnEmptyBatchCreatesTheTableOnlyIfItStandsForRecords(t *testing.T) {
 		feed    string
 		version int64
 		want    bool
-	}{{"bronze/t", 0, false}, {"bronze/t", 1, true}, {progress.OffsetFeed("bronze/t", "t", 0), 1, false}} {
+	}{{"bronze/t", 0, false}, {"bronze/t", 1, true}, {progress.OffsetKey("bronze/t", "t", 0), 1, false}} {
 		x := newBench(t, nil)
-		expect.Must(x.m.Merge(t.Context(), []silver.Batch{{Feed: c.feed, Version: c.version}}))
+		expect.Must(x.m.Merge(t.Context(), []silver.Batch{{ProgressKey: c.feed, Version: c.version}}))
 		x.close()
 		expect.Equal(t, tableThere(x.b), c.want, c)
 	}

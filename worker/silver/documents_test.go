@@ -216,8 +216,8 @@ func TestOptionalFieldsAreNoRename(t *testing.T) {
 		x.merge(x.document("c", "1", `,"phone":"555"`)...)
 		x.merge(x.document("c", "2", `,"email":"b@example.org"`)...)
 		x.expect("another field", 2, "email was added")
-		if x.board.Keys("column-renamed") != nil {
-			t.Error(x.board.All())
+		if x.reporter.Keys("column-renamed") != nil {
+			t.Error(x.reporter.All())
 		}
 	}
 }

@@ -54,10 +54,10 @@ type fileSections struct {
 }
 
 // Encode joins sheets of one topic and table to one file for each partition of the table. The sheets must not be used afterwards.
-func Encode(ctx context.Context, sheets []*Sheet) (*Encoded, error) {
+func Encode(ctx context.Context, rowEncoders []*RowEncoder) (*Encoded, error) {
 	e := &Encoded{firsts: map[int32]int64{}, samples: map[sample]bool{}}
 	var files []*fileSections
-	for _, s := range sheets {
+	for _, s := range rowEncoders {
 		if s.first < 0 {
 			continue
 		}
@@ -146,7 +146,7 @@ func (e *Encoded) Upload(ctx context.Context) error {
 }
 
 // Append is Merge for a Contributor, one of the Mergers that each add the rows of their node to a shared table. It commits uploaded files
-// together with the batches, which must have the next offset of each of the files' Kafka partitions under the name progress.AppendedFeed.
+// together with the batches, which must have the next offset of each of the files' Kafka partitions under the name progress.AppendedKey.
 // The error may be ErrOutdated or ErrRebuilding.
 func (m *Merger) Append(ctx context.Context, batches []Batch, e *Encoded) (Result, error) {
 	m.encoded = e
@@ -157,7 +157,7 @@ func (m *Merger) Append(ctx context.Context, batches []Batch, e *Encoded) (Resul
 // checkEncoded returns ErrOutdated unless the loaded version can take the files of Append, or has all batches already.
 func (m *Merger) checkEncoded(batches []Batch) error {
 	e := m.encoded
-	isNew := func(b Batch) bool { return b.Version > m.Progress(b.Feed) }
+	isNew := func(b Batch) bool { return b.Version > m.Progress(b.ProgressKey) }
 	if e == nil || !slices.ContainsFunc(batches, isNew) {
 		return nil
 	}
@@ -165,7 +165,7 @@ func (m *Merger) checkEncoded(batches []Batch) error {
 	// A file cannot be committed in part. If it begins at offset 100, and another node has meanwhile brought the table to 120, it would
 	// repeat the rows in between. A writer may only continue from the offset that the table has (D2).
 	for partition, first := range e.firsts {
-		if m.Progress(progress.AppendedFeed(e.topic, partition)) > first {
+		if m.Progress(progress.AppendedKey(e.topic, partition)) > first {
 			return ErrOutdated
 		}
 	}
@@ -238,7 +238,7 @@ func (a *mergeAttempt) encodedFiles() []compact.File {
 // It adds the rows of those files to the result.
 func (a *mergeAttempt) countEncoded() {
 	e := a.merger.encoded
-	if e == nil || len(a.Feeds) == 0 {
+	if e == nil || len(a.Progress) == 0 {
 		return
 	}
 

@@ -13,30 +13,30 @@ import (
 )
 
 // encodeTogether is like encode for the next records of several partitions on the node c. It also returns their sheets.
-func (c *contributor) encodeTogether(partitions ...[]string) (ch chunk, sheets []*silver.Sheet) {
+func (c *contributor) encodeTogether(partitions ...[]string) (ch chunk, rowEncoders []*silver.RowEncoder) {
 	expect.Must(c.merger.Refresh(c.t.Context()))
 	for i, values := range partitions {
-		sheet := c.merger.Layout("t").NewSheet(int32(i))
-		batch := silver.Batch{Feed: progress.AppendedFeed("t", int32(i))}
-		batch.Version = max(0, c.merger.Progress(batch.Feed))
+		encoder := c.merger.Layout("t").NewRowEncoder(int32(i))
+		batch := silver.Batch{ProgressKey: progress.AppendedKey("t", int32(i))}
+		batch.Version = max(0, c.merger.Progress(batch.ProgressKey))
 		for _, value := range values {
 			changes := c.eventAt(int32(i), batch.Version, value)
-			if expect.Must(sheet.Add(changes)) {
+			if expect.Must(encoder.Add(changes)) {
 				batch.Changes = append(batch.Changes, changes...)
 			}
 			batch.Version++
 		}
 
-		sheets = append(sheets, sheet)
+		rowEncoders = append(rowEncoders, encoder)
 		ch.batches = append(ch.batches, batch)
 	}
 
-	ch.files = expect.Must(silver.Encode(c.t.Context(), sheets))
+	ch.files = expect.Must(silver.Encode(c.t.Context(), rowEncoders))
 	c.must(ch.files.Upload(c.t.Context()))
-	return ch, sheets
+	return ch, rowEncoders
 }
 
-func TestTheSheetsOfANodeShareOneFileForEachPartitionOfTheTable(t *testing.T) {
+func TestTheRowEncodersOfANodeShareOneFileForEachPartitionOfTheTable(t *testing.T) {
 	t.Parallel()
 
 	x := newSink(t, appendFormat, "silver.partition.by=p,q", "format.append.split=array")
@@ -58,10 +58,10 @@ func TestTheSheetsOfANodeShareOneFileForEachPartitionOfTheTable(t *testing.T) {
 
 	again := expect.Must(c.merger.Append(t.Context(), ch.batches, ch.files))
 	expect.Equal(t, again.Events+again.Upserted, 0)
-	expect.Must(c.merger.Merge(t.Context(), []silver.Batch{{Feed: progress.AppendedFeed("t", 3), Version: 2}}))
+	expect.Must(c.merger.Merge(t.Context(), []silver.Batch{{ProgressKey: progress.AppendedKey("t", 3), Version: 2}}))
 }
 
-func TestSheetsAreOutdatedIfAnotherOwnerHasTheFirstRecordOfAny(t *testing.T) {
+func TestRowEncodersAreOutdatedIfAnotherOwnerHasTheFirstRecordOfAny(t *testing.T) {
 	t.Parallel()
 
 	for partition := range int32(3) {
@@ -85,34 +85,34 @@ func TestEncodedRowsSurviveANewMemberUnderColumnMapping(t *testing.T) {
 	expect.Equal(t, a.has(`"v":{"a":2,"b":null}`), true)
 }
 
-func TestASheetLeavesOldRecordsAndFurtherPartitionsToTheMerge(t *testing.T) {
+func TestARowEncoderLeavesOldRecordsAndFurtherPartitionsToTheMerge(t *testing.T) {
 	t.Parallel()
 
 	a, _, _ := twoContributors(t, "silver.partition.by=n")
-	sheet := a.merger.Layout("t").NewSheet(0)
+	encoder := a.merger.Layout("t").NewRowEncoder(0)
 	var merged []int64
 	for offset := range int64(19) {
 		changes := a.eventAt(0, offset, fmt.Sprintf(`{"n":%d}`, offset%17+offset/18))
 		changes[0].Record.TimestampMs = 1 + offset/7
-		if expect.Must(sheet.Add(changes)) {
+		if expect.Must(encoder.Add(changes)) {
 			merged = append(merged, offset)
 		}
 	}
 
 	expect.Equal(t, merged, []int64{0, 1, 17}, "a stored record, the sample, and the 17th partition")
-	expect.Equal(t, sheet.Times(), []silver.TimeRun{{Ms: 1, Rows: 5}, {Ms: 2, Rows: 7}, {Ms: 3, Rows: 4}})
+	expect.Equal(t, encoder.Times(), []silver.TimeRun{{Ms: 1, Rows: 5}, {Ms: 2, Rows: 7}, {Ms: 3, Rows: 4}})
 }
 
-func TestASheetCountsLargeRowsAtOnceAndEncodesThemEarly(t *testing.T) {
+func TestARowEncoderCountsLargeRowsAtOnceAndEncodesThemEarly(t *testing.T) {
 	t.Parallel()
 
 	const size = 400 << 10
 	a, _, _ := twoContributors(t)
 	a.append(`{"s":""}`)
 	large := `{"s":"` + strings.Repeat("a", size) + `"}`
-	ch, sheets := a.encodeTogether(slices.Repeat([]string{large}, 2), slices.Repeat([]string{large}, 7), []string{`{"s":"a"}`})
-	if few, many := sheets[0].Bytes(), sheets[1].Bytes(); few < 2*size || many > 5*size || sheets[2].Bytes() == 0 {
-		t.Errorf("two large rows take %d bytes, seven %d, and a small one %d", few, many, sheets[2].Bytes())
+	ch, rowEncoders := a.encodeTogether(slices.Repeat([]string{large}, 2), slices.Repeat([]string{large}, 7), []string{`{"s":"a"}`})
+	if few, many := rowEncoders[0].Bytes(), rowEncoders[1].Bytes(); few < 2*size || many > 5*size || rowEncoders[2].Bytes() == 0 {
+		t.Errorf("two large rows take %d bytes, seven %d, and a small one %d", few, many, rowEncoders[2].Bytes())
 	}
 
 	a.must(a.commit(ch))

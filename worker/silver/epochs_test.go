@@ -70,7 +70,7 @@ func TestRestartsChangeNoEpoch(t *testing.T) {
 		var batches []silver.Batch
 		for len(in) > 0 {
 			n := min(len(in), 1+rng.IntN(5))
-			batches = append(batches, silver.Batch{Feed: "f", Version: int64(len(batches)), Changes: in[:n]})
+			batches = append(batches, silver.Batch{ProgressKey: "f", Version: int64(len(batches)), Changes: in[:n]})
 			in = in[n:]
 		}
 

@@ -66,7 +66,7 @@ func (x *sink) restart() {
 	})
 
 	x.must(err)
-	x.m.Notify(&x.board)
+	x.m.Notify(&x.reporter)
 }
 
 // send returns the changes of the next record of a topic. An empty value is a tombstone.

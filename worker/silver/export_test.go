@@ -20,7 +20,7 @@ func (m *Merger) Recall(ctx context.Context) error {
 			return err
 		}
 		m.AwaitSearch()
-		if err := m.resolveDoubts(ctx, false); err != nil {
+		if err := m.resolveValues(ctx, false); err != nil {
 			return err
 		}
 		m.recalls.next = time.Time{}

@@ -26,7 +26,7 @@ func (m *Merger) checkRefused(snap *delta.Snapshot) error {
 	if refused, exists := snap.Property(rebuildlog.RefusedFilterProperty); exists && refused == m.Config.SilverFilter {
 		return misfit("silver.filter", "filter")
 	}
-	if refused, exists := snap.Property(rebuildlog.RefusedTypesProperty); exists && refused == m.Config.Recipe().Types {
+	if refused, exists := snap.Property(rebuildlog.RefusedTypesProperty); exists && refused == m.Config.TransformConfig().Types {
 		return misfit(smt.TypesKey, "types")
 	}
 	return nil
@@ -50,21 +50,21 @@ func (m *Merger) withoutRefused(properties map[string]string) (map[string]string
 func (m *Merger) inheritDrops(old oldTable) error {
 	// A recipe lists the settings with which rows were made, and an era is a period with one recipe. Shortfalls returns what such rows lack
 	// under another: those that were filtered with after.n > 5 lack events for after.n > 0, but none for after.n > 10.
-	present := m.Config.Recipe()
-	recipes, err := admin.RecipesOf(old.snap, present)
+	present := m.Config.TransformConfig()
+	configs, err := admin.TransformConfigsOf(old.snap, present)
 	if err != nil {
 		return err
 	}
 
-	former := recipes.Earlier
-	for _, era := range recipes.Eras {
-		former = append(former, era.Recipe)
+	former := configs.Earlier
+	for _, era := range configs.Eras {
+		former = append(former, era.TransformConfig)
 	}
 
-	for _, recipe := range former {
-		lacking := smt.Recipe{Filter: recipe.Filter}.Shortfalls(smt.Recipe{Filter: present.Filter})
+	for _, transforms := range former {
+		lacking := smt.TransformConfig{Filter: transforms.Filter}.MissingInputs(smt.TransformConfig{Filter: present.Filter})
 		if len(lacking) > 0 {
-			audit.InheritDrops(&m.Table, old.state.Findings, recipe.Filter)
+			audit.InheritDrops(&m.Table, old.state.Findings, transforms.Filter)
 		}
 	}
 

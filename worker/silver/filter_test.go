@@ -46,8 +46,8 @@ func TestFilterLaws(t *testing.T) {
 				in := filterLowRows(raw)
 
 				r := &simRun{t: t, rng: rng, conf: conf, b: mem.New("lake"), restarts: true, foreign: true}
-				for _, feed := range []string{"bronze/t", "bronze/again"} {
-					r.merge(feed, in)
+				for _, progressKey := range []string{"bronze/t", "bronze/again"} {
+					r.merge(progressKey, in)
 					if !tableThere(r.b) {
 						return
 					}
@@ -60,7 +60,7 @@ func TestFilterLaws(t *testing.T) {
 					}
 
 					if d := diff(got, want); d != "" || len(got) != len(want) {
-						t.Fatalf("%s: %d rows, want %d:\n%s%s", feed, len(got), len(want), d, history(raw, d))
+						t.Fatalf("%s: %d rows, want %d:\n%s%s", progressKey, len(got), len(want), d, history(raw, d))
 					}
 					checkFeed(t, r)
 					in = again(in)
@@ -91,7 +91,7 @@ func TestAFilteredRowThatLeavesItsKeyRemovesNoOther(t *testing.T) {
 
 		changes := filterLowRows(slices.Concat(s.parts...))
 		for version, c := range slices.Concat(changes, again(changes)) {
-			expect.Must(m.Merge(t.Context(), []silver.Batch{{Feed: "bronze/t", Version: int64(version), Changes: []connectors.Change{c}}}))
+			expect.Must(m.Merge(t.Context(), []silver.Batch{{ProgressKey: "bronze/t", Version: int64(version), Changes: []connectors.Change{c}}}))
 		}
 
 		var got []string

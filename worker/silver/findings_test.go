@@ -41,8 +41,8 @@ func TestCollisionOutlastsItsRun(t *testing.T) {
 		x.open("silver/t")
 		x.merge(x.from("a.x", "c", 30, 2)...)
 		x.expect("another setting", 2, "keys-collide")
-		if x.board.All()[0].Count != 1 {
-			t.Errorf("counted again: %v", x.board.All())
+		if x.reporter.All()[0].Count != 1 {
+			t.Errorf("counted again: %v", x.reporter.All())
 		}
 	}
 }
@@ -60,20 +60,20 @@ func TestLostMaskStaysUntilItIsApplied(t *testing.T) {
 	x.set("silver.columns.mask=mail,address", "silver.columns.mask.salt=s")
 	x.open("silver/t")
 	x.expect("only configured", 2, "mask-lost")
-	if strings.Contains(x.board.All()[0].Repair, "--patch") {
-		t.Errorf("only the rebuild remains: %v", x.board.All())
+	if strings.Contains(x.reporter.All()[0].Repair, "--patch") {
+		t.Errorf("only the rebuild remains: %v", x.reporter.All())
 	}
 
 	x.rebuild(events())
 	x.expect("rebuilt", 2, "column-renamed", "silver.columns.renames=mail:address", "A rebuild has hidden address")
-	if len(x.board.Keys("mask-lost")) > 0 {
-		t.Errorf("the mask is applied: %v", x.board.All())
+	if len(x.reporter.Keys("mask-lost")) > 0 {
+		t.Errorf("the mask is applied: %v", x.reporter.All())
 	}
 
 	x.set("silver.columns.renames=mail:address", "silver.columns.mask=mail", "silver.columns.mask.salt=s")
 	x.rebuild(events())
 	x.expect("joined", 2, "A rebuild has hidden address")
-	if all := x.board.All(); len(all) != 1 {
+	if all := x.reporter.All(); len(all) != 1 {
 		t.Errorf("only the notice about old versions remains: %v", all)
 	}
 	if x.has(`"address":"a"`) || x.has(`"address":"c"`) {
@@ -328,7 +328,7 @@ func TestWhichLateSettingsLeaveReadableValues(t *testing.T) {
 				x.expect("set late", 1, "values-readable", "excludes "+readable+", but", "--column "+erased)
 				x.rebuild(x.w.pg("c", 1, 1, 1, row))
 				x.expect("rebuilt", 1, "A rebuild has hidden "+readable)
-				if all := x.board.All(); len(all) != 1 {
+				if all := x.reporter.All(); len(all) != 1 {
 					t.Errorf("only the notice about old versions remains: %v", all)
 				}
 			}
@@ -352,8 +352,8 @@ func TestLateListOnATableWithoutAKey(t *testing.T) {
 			x.expect("set late", 1, "values-readable", "excludes ip,", "old and new rows", "sluice table rebuild mem://lake/silver/t")
 			x.rebuild(all(row(1), row(2)))
 			x.expect("rebuilt", 2, "A rebuild has hidden ip")
-			if x.has("secret") || len(x.board.All()) != 1 {
-				t.Errorf("after the rebuild: rows %s, notices %v", x.rows(), x.board.All())
+			if x.has("secret") || len(x.reporter.All()) != 1 {
+				t.Errorf("after the rebuild: rows %s, notices %v", x.rows(), x.reporter.All())
 			}
 		})
 	}
@@ -400,7 +400,7 @@ func TestRepairOfWaitingSweepIsHarmless(t *testing.T) {
 		x.expect("waits", 40, "--reject", "--confirm")
 		x.open("silver/t")
 	}
-	if n := x.board.All()[0]; n.Count != 1 || strings.Count("\n"+n.Repair, "\n#") != strings.Count(n.Repair, "\n")+1 {
+	if n := x.reporter.All()[0]; n.Count != 1 || strings.Count("\n"+n.Repair, "\n#") != strings.Count(n.Repair, "\n")+1 {
 		t.Errorf("%+v", n)
 	}
 }
@@ -439,10 +439,10 @@ func TestIdleTableIsDeleted(t *testing.T) {
 	}
 
 	other := notice.Notice{Key: notice.Key{Kind: "keys-collide", Table: "silver/other"}}
-	x.board.Raise(other)
+	x.reporter.Raise(other)
 	x.open("silver/t")
 	x.merge(x.from("a.x", "c", 10, 1)...)
-	if left := x.board.All(); len(left) != 1 || left[0].Key != other.Key {
+	if left := x.reporter.All(); len(left) != 1 || left[0].Key != other.Key {
 		t.Errorf("%v", left)
 	}
 }

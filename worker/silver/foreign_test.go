@@ -309,7 +309,7 @@ func TestRowTrackingByHand(t *testing.T) {
 		for round := range int64(2) { // The second compaction reads the IDs that the first has stored.
 			x.merge(rec(uOp, 5+round, 1, "a", text(fmt.Sprint("new", round))))
 			before := x.rowIDs()
-			expect.Error(t, x.compactWith(silver.Options{Bucket: x.b, Upkeep: compact.Options{SmallFiles: 2}}), "")
+			expect.Error(t, x.compactWith(silver.Options{Bucket: x.b, Maintenance: compact.Options{SmallFiles: 2}}), "")
 			expect.Equal(t, x.snapshot().NumFiles(), 1, mapping)
 			expect.Equal(t, x.rowIDs(), before, mapping)
 		}
@@ -363,7 +363,7 @@ func TestRowTrackingBySpark(t *testing.T) {
 	updated := ask(query)
 	expect.Equal(t, updated, []string{fmt.Sprint("1 new 3 ", version), first[1], first[2]})
 
-	expect.Error(t, x.compactWith(silver.Options{Bucket: x.b, Upkeep: compact.Options{SmallFiles: 2}}), "")
+	expect.Error(t, x.compactWith(silver.Options{Bucket: x.b, Maintenance: compact.Options{SmallFiles: 2}}), "")
 	expect.Equal(t, x.snapshot().NumFiles(), 1)
 	expect.Equal(t, ask(query), updated)
 }

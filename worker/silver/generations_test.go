@@ -45,7 +45,7 @@ type migrated struct {
 	commit     uint64
 	generation string
 	records    []connectors.Record
-	board      notice.List
+	reporter   notice.List
 	// step is the number of records in a merge. Each merge has a Merger of its own if that has committed.
 	step int
 }
@@ -184,10 +184,10 @@ func (m *migrated) run() error {
 	})
 
 	m.must(err)
-	merger.Notify(&m.board)
+	merger.Notify(&m.reporter)
 
 	for chunk := range slices.Chunk(m.records[merger.Progress("bronze")+1:], m.step) {
-		batch := silver.Batch{Feed: "bronze", Version: chunk[len(chunk)-1].Offset}
+		batch := silver.Batch{ProgressKey: "bronze", Version: chunk[len(chunk)-1].Offset}
 		for i := range chunk {
 			batch.Changes, err = decoder.Decode(batch.Changes, &chunk[i])
 			m.must(err)
@@ -440,7 +440,7 @@ func (m *migrated) expectHeld(command string) {
 		m.add(m.encoder.Describe("items", m.table, m.origin(), m.commit, logpos.Description{}, nil))
 		conflict = m.merge()
 	}
-	if notices := fmt.Sprint(m.board.All()); conflict != nil || !strings.Contains(notices, command) {
+	if notices := fmt.Sprint(m.reporter.All()); conflict != nil || !strings.Contains(notices, command) {
 		m.t.Fatalf("the conflict is %v, and the notices are %s", conflict, notices)
 	}
 }
@@ -518,8 +518,8 @@ func TestAColumnThatIsShownAfterTheAdvisedRebuildRaisesNoNotice(t *testing.T) {
 			m.rebuild("silver.columns.mask=" + mask)
 			conflict := m.merge()
 			m.insert("3,7")
-			if conflict != nil || m.merge() != nil || m.board.Keys("mask-lost") != nil {
-				m.t.Fatalf("with the mask %s, the conflict is %v, and the notices are %v", mask, conflict, m.board.All())
+			if conflict != nil || m.merge() != nil || m.reporter.Keys("mask-lost") != nil {
+				m.t.Fatalf("with the mask %s, the conflict is %v, and the notices are %v", mask, conflict, m.reporter.All())
 			}
 		}
 	})

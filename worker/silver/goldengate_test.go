@@ -86,7 +86,7 @@ func TestCompressedKeyChanges(t *testing.T) {
 			cur = append(cur, cs...)
 			if rapid.IntRange(0, 3).Draw(t, "cut") == 0 {
 				lines = append(lines, "---")
-				batches = append(batches, silver.Batch{Feed: "f", Version: int64(len(batches)), Changes: cur})
+				batches = append(batches, silver.Batch{ProgressKey: "f", Version: int64(len(batches)), Changes: cur})
 				cur = nil
 			}
 		}
@@ -96,7 +96,7 @@ func TestCompressedKeyChanges(t *testing.T) {
 			ev("D", 9, `{"id":9}`, "")
 			cur = append(cur, parts[0]...)
 			parts[0] = nil
-			batches = append(batches, silver.Batch{Feed: "f", Version: int64(len(batches)), Changes: cur})
+			batches = append(batches, silver.Batch{ProgressKey: "f", Version: int64(len(batches)), Changes: cur})
 			cur = nil
 		}
 
@@ -132,12 +132,12 @@ func TestCompressedKeyChanges(t *testing.T) {
 			cur = append(cur, parts[p][:k]...)
 			parts[p] = parts[p][k:]
 			if rapid.IntRange(0, 2).Draw(t, "cut") == 0 {
-				batches = append(batches, silver.Batch{Feed: "f", Version: int64(len(batches)), Changes: cur})
+				batches = append(batches, silver.Batch{ProgressKey: "f", Version: int64(len(batches)), Changes: cur})
 				cur = nil
 			}
 		}
 
-		batches = append(batches, silver.Batch{Feed: "f", Version: int64(len(batches)), Changes: cur})
+		batches = append(batches, silver.Batch{ProgressKey: "f", Version: int64(len(batches)), Changes: cur})
 		conf := sinkConfig()
 		conf.Format = format
 		if rapid.Bool().Draw(t, "history") {

@@ -13,7 +13,7 @@ import (
 func (x *watched) wantAttention(when string, want bool) {
 	x.t.Helper()
 	x.rest()
-	if all := x.board.All(); slices.ContainsFunc(all, notice.Notice.NeedsAttention) != want {
+	if all := x.reporter.All(); slices.ContainsFunc(all, notice.Notice.NeedsAttention) != want {
 		x.t.Errorf("%s: attention must be %t, but the notices are %+v", when, want, all)
 	}
 }
@@ -59,7 +59,7 @@ func TestWhichSchemaChangesNeedAttention(t *testing.T) {
 				x.merge(all(snapshot(1, c.before), x.decode(event("c", 2, 3, c.after)))...) // an earlier snapshot clears nothing
 				x.notice("schema-changed")
 				x.wantAttention("after the change", c.attention)
-				for _, n := range x.board.All() {
+				for _, n := range x.reporter.All() {
 					if !c.keyless && n.NeedsAttention() && (!strings.Contains(n.Repair, "execute-snapshot") || strings.Contains(n.Repair, "\nsluice")) {
 						t.Errorf("the repair must ask for a snapshot, and pasting it must not dismiss the notice:\n%s", n.Repair)
 					}

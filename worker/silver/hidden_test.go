@@ -26,7 +26,7 @@ import (
 // conflictOf merges changes, and returns the conflict at which the table waits instead, or nil.
 func (x *watched) conflictOf(changes []connectors.Change) *gather.Conflict {
 	x.t.Helper()
-	_, err := x.m.Merge(context.Background(), []silver.Batch{{Feed: "bronze/t", Version: x.version, Changes: changes}})
+	_, err := x.m.Merge(context.Background(), []silver.Batch{{ProgressKey: "bronze/t", Version: x.version, Changes: changes}})
 	conflict, waits := errors.AsType[*gather.Conflict](err)
 	if !waits {
 		x.must(err)
@@ -185,8 +185,8 @@ func TestEventsOfSeveralTypesAreNoRename(t *testing.T) {
 	x.merge(x.w.record("", `{"id":1,"type":"viewed","page":"/"}`)...)
 	x.merge(x.w.record("", `{"id":2,"type":"searched","query":"tea"}`)...)
 	x.expect("another type", 2, "query was added")
-	if x.board.Keys("column-renamed") != nil {
-		t.Error(x.board.All())
+	if x.reporter.Keys("column-renamed") != nil {
+		t.Error(x.reporter.All())
 	}
 }
 
@@ -235,8 +235,8 @@ func TestOnlyAFieldOfTheSameRegisteredTypeIsARename(t *testing.T) {
 
 				x.rest()
 				needsAdvice := renamed && language == serde.Avro // a Protobuf field is followed by its number
-				if got := x.board.Keys("column-renamed") != nil; got != needsAdvice {
-					t.Error(x.board.All())
+				if got := x.reporter.Keys("column-renamed") != nil; got != needsAdvice {
+					t.Error(x.reporter.All())
 				}
 			})
 		}
@@ -254,7 +254,7 @@ func TestATableForEachMonthIsNoRename(t *testing.T) {
 	}
 
 	x.rest()
-	if all := x.board.All(); len(all) > 0 {
+	if all := x.reporter.All(); len(all) > 0 {
 		t.Error(all)
 	}
 }

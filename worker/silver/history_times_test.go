@@ -154,6 +154,6 @@ func TestAHistoryThatIsOrderedByTimesInTextGetsASuggestion(t *testing.T) {
 		x.rest()
 
 		isSuggestion := func(n notice.Notice) bool { return n.Information && strings.Contains(n.Repair, "v:timestamp") }
-		expect.Equal(t, slices.ContainsFunc(x.board.All(), isSuggestion), c.isSuggested, c)
+		expect.Equal(t, slices.ContainsFunc(x.reporter.All(), isSuggestion), c.isSuggested, c)
 	}
 }

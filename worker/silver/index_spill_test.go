@@ -45,7 +45,7 @@ func TestOpenTableFarLargerThanMemory(t *testing.T) {
 				}
 			}
 
-			result, err := m.Merge(t.Context(), []silver.Batch{{Feed: "bronze/t", Version: version, Changes: in}})
+			result, err := m.Merge(t.Context(), []silver.Batch{{ProgressKey: "bronze/t", Version: version, Changes: in}})
 			version++
 			if err != nil || !result.Committed {
 				t.Fatalf("%+v, %v", result, err)

@@ -19,8 +19,8 @@ import (
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
-// keeper is a node that keeps the index of one table.
-type keeper struct {
+// maintainer is a node that keeps the index of one table.
+type maintainer struct {
 	*bench
 	kept *indexcache.Index
 	conf *config.Sink
@@ -41,8 +41,8 @@ func (b *readLog) Get(ctx context.Context, key string) ([]byte, error) {
 	return b.Bucket.Get(ctx, key)
 }
 
-func newKeeper(t *testing.T, b *mem.Bucket, change func(*config.Sink)) *keeper {
-	k := &keeper{
+func newMaintainer(t *testing.T, b *mem.Bucket, change func(*config.Sink)) *maintainer {
+	k := &maintainer{
 		bench: &bench{t: t, b: b},
 		conf:  sinkConfig(),
 		kept:  &indexcache.Index{},
@@ -54,12 +54,12 @@ func newKeeper(t *testing.T, b *mem.Bucket, change func(*config.Sink)) *keeper {
 	return k
 }
 
-func (k *keeper) options() silver.Options {
+func (k *maintainer) options() silver.Options {
 	return silver.Options{Bucket: k.read, Path: "silver/t", Connector: "c", Config: k.conf}
 }
 
 // open opens the table, checks the whole index, and reports whether it was built.
-func (k *keeper) open() (built bool) {
+func (k *maintainer) open() (built bool) {
 	k.t.Helper()
 	var err error
 	k.m, err = silver.Resume(k.t.Context(), k.options(), k.kept)
@@ -76,14 +76,14 @@ func (k *keeper) open() (built bool) {
 	return k.m.Stats().Rebuilds > 0
 }
 
-func (k *keeper) close() {
+func (k *maintainer) close() {
 	k.t.Helper()
 	if err := k.m.Close(k.t.Context()); err != nil {
 		k.t.Fatal(err)
 	}
 }
 
-func (k *keeper) load(rows int64) {
+func (k *maintainer) load(rows int64) {
 	k.open()
 	var all []connectors.Change
 	for id := range rows {
@@ -100,7 +100,7 @@ func TestIndexFollowsAnotherOwner(t *testing.T) {
 		for _, way := range []string{"kept", "warmed"} {
 			t.Run(fmt.Sprint(way, scd), func(t *testing.T) {
 				b, change := mem.New("lake"), func(c *config.Sink) { c.SilverSCDType = scd }
-				a, other := newKeeper(t, b, change), newKeeper(t, b, change)
+				a, other := newMaintainer(t, b, change), newMaintainer(t, b, change)
 
 				if way == "warmed" {
 					other.load(100)
@@ -131,7 +131,7 @@ func TestIndexFollowsAnotherOwner(t *testing.T) {
 // The positions that only the rows show are not lost if a state is written beside the owner, as by an erasure.
 func TestKeptIndexKeepsPositions(t *testing.T) {
 	t.Parallel()
-	k := newKeeper(t, mem.New("lake"), nil)
+	k := newMaintainer(t, mem.New("lake"), nil)
 	k.load(100)
 	k.open()
 	last := rec(uOp, 5000, 1, "a", long(0))
@@ -162,7 +162,7 @@ func TestKeptIndexKeepsPositions(t *testing.T) {
 // An index that was found to be wrong does not outlive its Merger.
 func TestWrongIndexIsNotKept(t *testing.T) {
 	t.Parallel()
-	k := newKeeper(t, mem.New("lake"), nil)
+	k := newMaintainer(t, mem.New("lake"), nil)
 	k.load(100)
 	k.open()
 	k.m.KeyIndex().File(0).Rows--
@@ -190,7 +190,7 @@ func TestFindDuringMerge(t *testing.T) {
 		return func() { asked++ }
 	})
 	if err == nil {
-		_, err = x.m.Merge(ctx, []silver.Batch{{Feed: "bronze/t", Version: 1, Changes: []connectors.Change{rec(uOp, 2, 1, "a", long(2))}}})
+		_, err = x.m.Merge(ctx, []silver.Batch{{ProgressKey: "bronze/t", Version: 1, Changes: []connectors.Change{rec(uOp, 2, 1, "a", long(2))}}})
 	}
 
 	if after, _ := x.m.Find(key); err != nil || asked == 0 || after == before {

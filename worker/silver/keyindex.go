@@ -25,7 +25,7 @@ func (m *Merger) newIndex() *keyindex.Index {
 		Follower:   m.follows,
 		Folder:     runs.Folder{Bucket: m.options.Bucket, Table: m.options.Path, Dir: m.options.DataDir},
 		CatchingUp: func() bool { return m.inBacklog },
-		DeadShare:  m.options.Upkeep.DeadShare,
+		DeadShare:  m.options.Maintenance.DeadShare,
 		Progress:   m.reportBuild,
 		Log:        m.Log,
 		Now:        m.now,

@@ -95,7 +95,7 @@ func TestRepeatsWithoutKey(t *testing.T) {
 		var batches []silver.Batch
 		for n := int64(0); len(sent) > 0; n++ {
 			k := rapid.IntRange(1, min(8, len(sent))).Draw(t, "batch")
-			batches = append(batches, silver.Batch{Feed: "f", Version: n, Changes: sent[:k]})
+			batches = append(batches, silver.Batch{ProgressKey: "f", Version: n, Changes: sent[:k]})
 			sent = sent[k:]
 		}
 		wantEach(t, sinkConfig(), batches, "id", want)

@@ -42,7 +42,7 @@ func TestEqualRowsOfOneMessage(t *testing.T) {
 
 			cur = append(cur, cs...)
 			if rapid.IntRange(0, 3).Draw(t, "cut") == 0 {
-				batches = append(batches, silver.Batch{Feed: "f", Version: int64(len(batches)), Changes: cur})
+				batches = append(batches, silver.Batch{ProgressKey: "f", Version: int64(len(batches)), Changes: cur})
 				cur = nil
 			}
 		}
@@ -66,9 +66,9 @@ func TestEqualRowsOfOneMessage(t *testing.T) {
 			}
 		}
 
-		batches = append(batches, silver.Batch{Feed: "f", Version: int64(len(batches)), Changes: cur})
+		batches = append(batches, silver.Batch{ProgressKey: "f", Version: int64(len(batches)), Changes: cur})
 		for _, x := range batches { // the same records again, as when bronze is reread from the start
-			x.Feed = "again"
+			x.ProgressKey = "again"
 			batches = append(batches, x)
 		}
 		conf := sinkConfig()

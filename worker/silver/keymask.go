@@ -26,7 +26,7 @@ func (m *Merger) checkKeyMask(snap *delta.Snapshot) error {
 		return &Misfit{config.SaltKey, fact, fmt.Errorf("%w: %s %s, so existing rows would not be found. Set %s back, or rebuild the table "+
 			"(sluice table rebuild)", ErrConfig, m.Delta.URL(), fact, config.SaltKey)}
 	}
-	if !ok || !m.Decided || stored == m.KeyMask() || (m.Bag() && m.hasSameOwnMasks(snap, stored)) {
+	if !ok || !m.Decided || stored == m.KeyMask() || (m.IsKeyless() && m.hasSameOwnMasks(snap, stored)) {
 		return nil
 	}
 
@@ -76,7 +76,7 @@ func (m *Merger) ownMasks(masks []string) []string {
 
 // withKeyMask returns the properties of a table without a key with its present masks, and reports whether that is a change.
 func (m *Merger) withKeyMask(properties map[string]string) (map[string]string, bool) {
-	if !m.Decided || !m.Bag() || properties[table.PropKeys] != m.KeysText() {
+	if !m.Decided || !m.IsKeyless() || properties[table.PropKeys] != m.KeysText() {
 		return properties, false
 	}
 

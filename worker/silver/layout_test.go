@@ -41,7 +41,7 @@ func newOrders(t *testing.T, change func(*config.Sink), u compact.Options) *orde
 	}
 
 	var err error
-	x.m, err = silver.Open(context.Background(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: conf, Upkeep: u})
+	x.m, err = silver.Open(context.Background(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: conf, Maintenance: u})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ func TestKeyThatDoesNotFitAMappedTypeIsADeadLetter(t *testing.T) {
 	x.play(events[0])
 
 	// Without a place for dead letters, the merge fails with the reason of the first.
-	_, err := x.m.Merge(t.Context(), []silver.Batch{{Feed: "bronze/t", Version: x.version, Changes: x.decode(events[1])}})
+	_, err := x.m.Merge(t.Context(), []silver.Batch{{ProgressKey: "bronze/t", Version: x.version, Changes: x.decode(events[1])}})
 	if err == nil || !strings.Contains(err.Error(), `key column "price" is decimal(10,1)`) {
 		t.Fatalf("the error is %v", err)
 	}

@@ -89,7 +89,7 @@ func TestMergesShareTheMemoryForStoredRows(t *testing.T) {
 		defer cancel()
 
 		updates := eachLargeRow(updateLarge)
-		_, err := x.m.Merge(ctx, []silver.Batch{{Feed: "bronze/t", Version: x.version, Changes: updates}})
+		_, err := x.m.Merge(ctx, []silver.Batch{{ProgressKey: "bronze/t", Version: x.version, Changes: updates}})
 		if !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("the merge did not wait for another table: %v", err)
 		}
@@ -124,7 +124,7 @@ func TestTablesTakeTurnsToCompactLargeRows(t *testing.T) {
 				Connector:   "c",
 				Config:      sinkConfig(),
 				Compactions: pool,
-				Upkeep:      compact.Options{SmallFiles: 4},
+				Maintenance: compact.Options{SmallFiles: 4},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -225,7 +225,7 @@ func TestAnAbortedCompactionReturnsItsMemory(t *testing.T) {
 				Connector:   "c",
 				Config:      sinkConfig(),
 				Compactions: pool,
-				Upkeep:      compact.Options{SmallFiles: 4, PieceBytes: 1, Manual: true},
+				Maintenance: compact.Options{SmallFiles: 4, PieceBytes: 1, Manual: true},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -268,7 +268,7 @@ func TestAMergedPackIsNotKeptInMemory(t *testing.T) {
 		for ref := range pack.Refs() {
 			position = weak.Make(unsafe.StringData(string(ref.Unpack(&packed.Slot{}).Position)))
 		}
-		if _, err := x.m.Merge(t.Context(), []silver.Batch{{Feed: "bronze/t", Pack: pack}}); err != nil {
+		if _, err := x.m.Merge(t.Context(), []silver.Batch{{ProgressKey: "bronze/t", Pack: pack}}); err != nil {
 			t.Fatal(err)
 		}
 		return position
@@ -293,12 +293,12 @@ func TestACompactionReservesMemoryForItsRows(t *testing.T) {
 	x.m.Abandon()
 	pool := memshare.NewPool(poolBytes)
 	m, err := silver.Open(t.Context(), silver.Options{
-		Bucket:    x.b,
-		Path:      "silver/t",
-		Connector: "c",
-		Config:    x.conf,
-		Upkeep:    compact.Options{SmallFiles: 2, Manual: true},
-		Rewrites:  pool,
+		Bucket:      x.b,
+		Path:        "silver/t",
+		Connector:   "c",
+		Config:      x.conf,
+		Maintenance: compact.Options{SmallFiles: 2, Manual: true},
+		Rewrites:    pool,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -68,12 +68,12 @@ func newBench(t *testing.T, change func(*config.Sink)) *bench {
 	}
 
 	m, err := silver.Open(context.Background(), silver.Options{
-		Bucket:    x.b,
-		Path:      "silver/t",
-		Connector: "c",
-		Config:    conf,
-		Memory:    checkedPool(t, 1<<30),
-		Upkeep:    compact.Options{SnapshotWait: 1}, // partitions are read as the test says
+		Bucket:      x.b,
+		Path:        "silver/t",
+		Connector:   "c",
+		Config:      conf,
+		Memory:      checkedPool(t, 1<<30),
+		Maintenance: compact.Options{SnapshotWait: 1}, // partitions are read as the test says
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			x.letters = append(x.letters, l...)
 			return nil
@@ -89,7 +89,7 @@ func newBench(t *testing.T, change func(*config.Sink)) *bench {
 
 func (x *bench) merge(changes ...connectors.Change) silver.Result {
 	x.t.Helper()
-	result, err := x.m.Merge(context.Background(), []silver.Batch{{Feed: "bronze/t", Version: x.version, Changes: changes}})
+	result, err := x.m.Merge(context.Background(), []silver.Batch{{ProgressKey: "bronze/t", Version: x.version, Changes: changes}})
 	if err != nil {
 		x.t.Fatal(err)
 	}
@@ -180,11 +180,11 @@ func TestCompactionWaitsWhileCatchingUp(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, err := silver.Open(t.Context(), silver.Options{
-				Bucket:    mem.New("lake"),
-				Path:      "silver/t",
-				Connector: "c",
-				Config:    sinkConfig(),
-				Upkeep:    compact.Options{SmallFiles: 4},
+				Bucket:      mem.New("lake"),
+				Path:        "silver/t",
+				Connector:   "c",
+				Config:      sinkConfig(),
+				Maintenance: compact.Options{SmallFiles: 4},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -194,7 +194,7 @@ func TestCompactionWaitsWhileCatchingUp(t *testing.T) {
 			for id := range int64(rows) {
 				change := rec(cOp, id+1, id+1, "a", long(id))
 				change.Snapshot = c.snapshot
-				batch := silver.Batch{Feed: "bronze/t", Version: id, Changes: []connectors.Change{change}, Lag: c.lag}
+				batch := silver.Batch{ProgressKey: "bronze/t", Version: id, Changes: []connectors.Change{change}, Lag: c.lag}
 				if _, err := m.Merge(t.Context(), []silver.Batch{batch}); err != nil {
 					t.Fatal(err)
 				}
@@ -221,12 +221,12 @@ func TestCompactionWaitsWhileBehind(t *testing.T) {
 	t.Parallel()
 	ctx, behind := context.Background(), true
 	m, err := silver.Open(ctx, silver.Options{
-		Bucket:    mem.New("lake"),
-		Path:      "silver/t",
-		Connector: "c",
-		Config:    sinkConfig(),
-		Upkeep:    compact.Options{SmallFiles: 4},
-		Behind:    func() bool { return behind },
+		Bucket:      mem.New("lake"),
+		Path:        "silver/t",
+		Connector:   "c",
+		Config:      sinkConfig(),
+		Maintenance: compact.Options{SmallFiles: 4},
+		Behind:      func() bool { return behind },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -235,7 +235,7 @@ func TestCompactionWaitsWhileBehind(t *testing.T) {
 	at := int64(0)
 	merge := func() {
 		if _, err := m.Merge(ctx,
-			[]silver.Batch{{Feed: "bronze/t", Version: at, Changes: []connectors.Change{rec(cOp, at+1, at+1, "a", long(at))}}}); err != nil {
+			[]silver.Batch{{ProgressKey: "bronze/t", Version: at, Changes: []connectors.Change{rec(cOp, at+1, at+1, "a", long(at))}}}); err != nil {
 			t.Fatal(err)
 		}
 		at++
@@ -358,12 +358,12 @@ func TestFenced(t *testing.T) {
 	x.merge(rec(cOp, 1, 1, "a", text("x")))
 	other := openSilver(t, x.b, sinkConfig(), "silver/t")
 	if _, err := other.Merge(context.Background(),
-		[]silver.Batch{{Feed: "bronze/t", Version: 1, Changes: []connectors.Change{rec(cOp, 2, 2, "a", text("y"))}}}); err != nil {
+		[]silver.Batch{{ProgressKey: "bronze/t", Version: 1, Changes: []connectors.Change{rec(cOp, 2, 2, "a", text("y"))}}}); err != nil {
 		t.Fatal(err)
 	}
 
 	_, err := x.m.Merge(context.Background(),
-		[]silver.Batch{{Feed: "bronze/t", Version: 1, Changes: []connectors.Change{rec(cOp, 2, 2, "a", text("y"))}}})
+		[]silver.Batch{{ProgressKey: "bronze/t", Version: 1, Changes: []connectors.Change{rec(cOp, 2, 2, "a", text("y"))}}})
 	if err == nil || !strings.Contains(err.Error(), silver.ErrFenced.Error()) {
 		t.Fatalf("%v", err)
 	}

@@ -71,7 +71,7 @@ func mergeEvents(b *testing.B, props map[string]string, events [][]byte) {
 	must(err)
 	decoder = smt.Wrap(decoder, chain)
 
-	options := silver.Options{Bucket: mem.New("lake"), Path: "silver/t", Connector: "c", Config: conf, Upkeep: compact.Options{Manual: true}}
+	options := silver.Options{Bucket: mem.New("lake"), Path: "silver/t", Connector: "c", Config: conf, Maintenance: compact.Options{Manual: true}}
 	m, err := silver.Open(b.Context(), options)
 	must(err)
 	defer m.Abandon()
@@ -87,7 +87,7 @@ func mergeEvents(b *testing.B, props map[string]string, events [][]byte) {
 			must(err)
 		}
 
-		_, err = m.Merge(b.Context(), []silver.Batch{{Feed: "bronze/t", Version: int64(version), Changes: changes}})
+		_, err = m.Merge(b.Context(), []silver.Batch{{ProgressKey: "bronze/t", Version: int64(version), Changes: changes}})
 		must(err)
 		version++
 	}

@@ -263,7 +263,7 @@ func (m *Merger) skipSignals(batches []Batch) bool {
 		return false
 	}
 	for _, b := range batches {
-		m.progress.Merged[b.Feed] = max(b.Version, m.Progress(b.Feed))
+		m.progress.Merged[b.ProgressKey] = max(b.Version, m.Progress(b.ProgressKey))
 	}
 	return true
 }

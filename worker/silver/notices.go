@@ -24,9 +24,9 @@ import (
 )
 
 // Notify makes the Merger raise its notices on board.
-func (m *Merger) Notify(board notice.Board) {
-	m.watcher = checks.New(&m.Table, board, m.options.Bucket, admin.Home(m.options.Path), m.now)
-	m.sorts.board = notice.Or(board)
+func (m *Merger) Notify(reporter notice.Reporter) {
+	m.watcher = checks.New(&m.Table, reporter, m.options.Bucket, admin.Home(m.options.Path), m.now)
+	m.sorts.reporter = notice.Or(reporter)
 }
 
 // Audit makes the Merger look for evidence that the table lacks changes of its source, and raise notices on the board of Notify.

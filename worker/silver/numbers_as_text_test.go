@@ -40,7 +40,7 @@ func TestDocumentsThatMakeAFieldOfNumbersText(t *testing.T) {
 
 			x.rest()
 			var fixes string
-			for _, n := range x.board.All() {
+			for _, n := range x.reporter.All() {
 				if n.Kind == "order-as-text" && n.NeedsAttention() {
 					_, fixes, _ = strings.Cut(strings.Trim(n.Repair, "'"), "...,")
 				}

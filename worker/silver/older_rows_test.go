@@ -20,7 +20,7 @@ func (w *watched) wantOpenKinds(what string, want ...string) {
 	w.rest()
 
 	var kinds []string
-	for _, n := range w.board.All() {
+	for _, n := range w.reporter.All() {
 		if !n.Information {
 			kinds = append(kinds, n.Kind)
 		}
@@ -122,7 +122,7 @@ func TestTheNoticesOfOneMigrationShareTheirFix(t *testing.T) {
 
 	x.play(events...)
 	x.wantOpenKinds("after the migration", "column-renamed", "value-rescued")
-	for _, n := range x.board.All() {
+	for _, n := range x.reporter.All() {
 		expect.Contains(t, n.Repair, "--yes silver.columns.renames=mail:email silver.columns.types=...,n:string")
 	}
 

@@ -47,7 +47,7 @@ func TestOrderWithTies(t *testing.T) {
 			offset++
 			cur = append(cur, cs...)
 			if rapid.IntRange(0, 3).Draw(t, "cut") == 0 {
-				batches = append(batches, silver.Batch{Feed: "f", Version: int64(len(batches)), Changes: cur})
+				batches = append(batches, silver.Batch{ProgressKey: "f", Version: int64(len(batches)), Changes: cur})
 				cur = nil
 			}
 		}
@@ -83,7 +83,7 @@ func TestOrderWithTies(t *testing.T) {
 			}
 		}
 
-		batches = append(batches, silver.Batch{Feed: "f", Version: int64(len(batches)), Changes: cur})
+		batches = append(batches, silver.Batch{ProgressKey: "f", Version: int64(len(batches)), Changes: cur})
 		b := mem.New("lake")
 		conf := sinkConfig()
 		conf.Format = "generic"
@@ -130,7 +130,7 @@ func TestARepeatAmongTiesKeepsItsFirstRecord(t *testing.T) {
 
 		for cut := range changes {
 			lake := mem.New("lake")
-			mergeEach(t, lake, sinkConfig(), []silver.Batch{{Feed: "f", Changes: changes[:cut]}, {Feed: "f", Version: 1, Changes: changes[cut:]}})
+			mergeEach(t, lake, sinkConfig(), []silver.Batch{{ProgressKey: "f", Changes: changes[:cut]}, {ProgressKey: "f", Version: 1, Changes: changes[cut:]}})
 			expect.Contains(t, canonicalRows(t, lake, "silver/t")[0], want, values, cut)
 		}
 	}
@@ -162,7 +162,7 @@ func TestResentTiesAddNoVersions(t *testing.T) {
 
 		for cut := range changes {
 			lake := mem.New("lake")
-			mergeEach(t, lake, conf, []silver.Batch{{Feed: "f", Changes: changes[:cut]}, {Feed: "f", Version: 1, Changes: changes[cut:]}})
+			mergeEach(t, lake, conf, []silver.Batch{{ProgressKey: "f", Changes: changes[:cut]}, {ProgressKey: "f", Version: 1, Changes: changes[cut:]}})
 			if rows := canonicalRows(t, lake, "silver/t"); len(rows) != versions {
 				t.Errorf("%s, cut at %d: the history has %d versions, want %d", sent, cut, len(rows), versions)
 			}

@@ -18,7 +18,7 @@ import (
 
 // mergeVersion merges one batch as a version.
 func (x *bench) mergeVersion(v int64, changes ...connectors.Change) (silver.Result, error) {
-	return x.m.Merge(context.Background(), []silver.Batch{{Feed: "bronze/t", Version: v, Changes: changes}})
+	return x.m.Merge(context.Background(), []silver.Batch{{ProgressKey: "bronze/t", Version: v, Changes: changes}})
 }
 
 // reopen opens the table as a new owner does.
@@ -34,7 +34,7 @@ func (x *bench) reopen(change func(*config.Sink)) {
 		Path:        "silver/t",
 		Connector:   "c",
 		Config:      conf,
-		Upkeep:      compact.Options{SnapshotWait: 1},
+		Maintenance: compact.Options{SnapshotWait: 1},
 		DataDir:     x.runsIn,
 		IndexMemory: func() int64 { return 0 },
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {

@@ -114,7 +114,7 @@ func TestPartitionsByAColumnThatIsNotIncluded(t *testing.T) {
 }
 
 // Compaction combines files only within a partition, and widening a column rewrites every partition.
-func TestPartitionsUnderUpkeep(t *testing.T) {
+func TestPartitionsUnderMaintenance(t *testing.T) {
 	t.Parallel()
 	x := newBench(t, partitionedBy("p"))
 	for i := range int64(60) {
@@ -213,7 +213,7 @@ func TestDeletesBeforeTheFirstRowSurviveAFailure(t *testing.T) {
 	changes := []connectors.Change{rec(cOp, 5, 1, "p", long(1)), rec(cOp, 6, 3, "p", long(2))}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := x.m.Merge(ctx, []silver.Batch{{Feed: "bronze/t", Version: 1, Changes: changes}}); err == nil {
+	if _, err := x.m.Merge(ctx, []silver.Batch{{ProgressKey: "bronze/t", Version: 1, Changes: changes}}); err == nil {
 		t.Fatal("the merge has succeeded")
 	}
 

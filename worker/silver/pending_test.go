@@ -48,7 +48,7 @@ func (l *pendingLoad) each(n int64, f func(key int64) []connectors.Change) {
 	for key := range n {
 		in = append(in, f(key)...)
 	}
-	if _, err := l.m.Merge(context.Background(), []silver.Batch{{Feed: "bronze/t", Version: l.version, Changes: in}}); err != nil {
+	if _, err := l.m.Merge(context.Background(), []silver.Batch{{ProgressKey: "bronze/t", Version: l.version, Changes: in}}); err != nil {
 		l.tb.Fatal(err)
 	}
 	l.version++

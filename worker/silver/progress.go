@@ -6,15 +6,15 @@ import (
 )
 
 // Progress returns the last bronze version of a feed that was merged, -1 for none.
-func (m *Merger) Progress(feed string) int64 { return m.progress.At(feed) }
+func (m *Merger) Progress(progressKey string) int64 { return m.progress.At(progressKey) }
 
 // Durable is like Progress, but counts only committed progress. A new owner resumes from there.
-func (m *Merger) Durable(feed string) int64 { return m.progress.DurableAt(feed) }
+func (m *Merger) Durable(progressKey string) int64 { return m.progress.DurableAt(progressKey) }
 
 // Follow declares the current identity of a feed: the bronze table's id, the numbers of its Kafka topics, and its newest version. If that
 // is a different table from the one merged so far, or an older copy, Progress is reset so that all its versions are merged. Existing rows
 // stay and repeated events change nothing. Events from a different topic are newer than every row, whatever their offsets.
-func (m *Merger) Follow(ctx context.Context, feed, table string, topics []int64, newest int64) error {
+func (m *Merger) Follow(ctx context.Context, progressKey, table string, topics []int64, newest int64) error {
 	if !m.ready {
 		if err := m.load(ctx); err != nil {
 			return fmt.Errorf("open silver table %s: %w", m.options.Path, err)
@@ -23,13 +23,13 @@ func (m *Merger) Follow(ctx context.Context, feed, table string, topics []int64,
 
 	m.inspect(ctx)
 	m.report()
-	at, another := m.progress.At(feed), m.progress.OtherTopics(feed, topics)
-	if !m.progress.Turn(feed, table, topics, newest) {
+	at, another := m.progress.At(progressKey), m.progress.OtherTopics(progressKey, topics)
+	if !m.progress.Bind(progressKey, table, topics, newest) {
 		return nil // any update is stored with the next commit
 	}
 
 	m.Log.Warn("the bronze table differs from the one that was merged; merging all of it",
-		"bronze", feed, "merged", at, "newest", newest)
+		"bronze", progressKey, "merged", at, "newest", newest)
 	if another {
 		for name := range m.State.Lineages.Sources {
 			m.State.Lineages.Raise(name)

@@ -179,7 +179,7 @@ func (r *simRun) options() silver.Options {
 		Past:        past,
 		DataDir:     cmp.Or(r.spill, os.TempDir()),
 		IndexMemory: r.indexMemory(),
-		Upkeep:      compact.Options{SmallFiles: 6, StepBytes: 1 << 20, PieceBytes: 1, Checkpoint: 7, SnapshotWait: wait}, // many steps
+		Maintenance: compact.Options{SmallFiles: 6, StepBytes: 1 << 20, PieceBytes: 1, Checkpoint: 7, SnapshotWait: wait}, // many steps
 		Now:         func() time.Time { return time.Now().Add(r.past) },
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			r.t.Fatalf("dead letter %s: %s", l[0].Record.EventID(), l[0].Reason)
@@ -189,12 +189,12 @@ func (r *simRun) options() silver.Options {
 }
 
 // merge merges all changes in random batches.
-func (r *simRun) merge(feed string, in []connectors.Change) {
+func (r *simRun) merge(progressKey string, in []connectors.Change) {
 	ctx := context.Background()
 	var batches []silver.Batch
 	for i := 0; i < len(in); {
 		n := min(len(in)-i, 1+r.rng.IntN(1+r.rng.IntN(cmp.Or(r.batch, 60))))
-		batches = append(batches, silver.Batch{Feed: feed, Version: int64(len(batches)), Changes: in[i : i+n]})
+		batches = append(batches, silver.Batch{ProgressKey: progressKey, Version: int64(len(batches)), Changes: in[i : i+n]})
 		i += n
 	}
 
@@ -236,7 +236,7 @@ func (r *simRun) merge(feed string, in []connectors.Change) {
 
 		if r.restarts && r.rng.IntN(5) == 0 {
 			m = r.move(m, nodes)
-			at = int(m.Progress(feed)) + 1
+			at = int(m.Progress(progressKey)) + 1
 		}
 	}
 
@@ -372,7 +372,7 @@ func TestLaws(t *testing.T) {
 				}
 
 				somePartition(rng, conf)
-				r.recalls = rng.IntN(2) == 0 || mode.doubts
+				r.recalls = rng.IntN(2) == 0 || mode.unresolved
 				r.merge("bronze/t", in)
 				checkFeed(t, r)
 				got := tableLines(t, r.b)

@@ -53,7 +53,7 @@ func thirdBatch() []Batch {
 	c := connectors.Change{Kind: connectors.RowChange, Op: connectors.Insert}
 	c.Record = &connectors.Record{Topic: "t", Offset: 2, TimestampMs: 1}
 	c.After = connectors.Row{Shape: &connectors.Shape{Names: []string{"n"}}, Values: []connectors.Value{connectors.Int(schema.Long, 7)}}
-	return []Batch{{Feed: "b", Version: 2, Changes: []connectors.Change{c}}}
+	return []Batch{{ProgressKey: "b", Version: 2, Changes: []connectors.Change{c}}}
 }
 
 func TestOnlyASharedTableKeepsItsIndexIfAnotherCommitPrecedesItsOwn(t *testing.T) {
@@ -63,14 +63,14 @@ func TestOnlyASharedTableKeepsItsIndexIfAnotherCommitPrecedesItsOwn(t *testing.T
 		"a sort":  func(m *Merger) { expect.NoError(t, m.finishSort(t.Context())) },
 		"a merge": func(m *Merger) { expect.Must(m.Merge(t.Context(), thirdBatch())) },
 	} {
-		for _, role := range []Role{SoleWriter, Keeper} {
+		for _, role := range []Role{SoleWriter, Maintainer} {
 			m := withFinishedSort(t)
 			m.options.Role = role
 			before := m.Snap.Version
 			beforeNextCommit(m, setsTxn)
 			commit(m)
 
-			expect.Equal(t, []bool{m.ready, m.Loaded}, []bool{false, role == Keeper}, name, role)
+			expect.Equal(t, []bool{m.ready, m.Loaded}, []bool{false, role == Maintainer}, name, role)
 			expect.Equal(t, expect.Must(m.Refresh(t.Context())).Version, before+2, name, role)
 		}
 	}
@@ -136,7 +136,7 @@ func TestAnotherWritersStateFencesOnlyASoleWriter(t *testing.T) {
 			return err
 		},
 	} {
-		for role, want := range map[Role]string{SoleWriter: ErrFenced.Error(), Keeper: ""} {
+		for role, want := range map[Role]string{SoleWriter: ErrFenced.Error(), Maintainer: ""} {
 			m := dueToBeSorted(t, 100)
 			m.options.Role, m.Unsaved = role, true
 			beforeNextCommit(m, func(c *delta.Commit) { c.Progress(m.progress.StateID(), m.StateNumber, m.StateNumber+9) })
@@ -154,7 +154,7 @@ func TestARequestForAPauseMayLoseARace(t *testing.T) {
 		"a property":    setsOwner,
 		"another pause": func(*Merger) func(*delta.Commit) { return func(c *delta.Commit) { c.Progress(pauseApp, -1, 1) } },
 	} {
-		m := keeperOfTwoFiles(t)
+		m := maintainerOfTwoFiles(t)
 		beforeNextCommit(m, rival(m))
 		expect.Error(t, m.pauseOthers(t.Context(), time.Second), "", name)
 		expect.Equal(t, m.pausesUntil, 0, name)
@@ -164,7 +164,7 @@ func TestARequestForAPauseMayLoseARace(t *testing.T) {
 func TestAPauseIsNotReleasedTwice(t *testing.T) {
 	t.Parallel()
 
-	m := keeperOfTwoFiles(t)
+	m := maintainerOfTwoFiles(t)
 	expect.NoError(t, m.pauseOthers(t.Context(), time.Second))
 	released := m.commitTxn(t.Context(), "RELEASE WRITERS", releaseApp, -1, m.pausesUntil)
 	expect.NoError(t, released.Err)
@@ -182,11 +182,11 @@ func TestAnOutdatedTableIsNotMaintained(t *testing.T) {
 	expect.Equal(t, m.Stats().Compactions, 0)
 }
 
-func TestAKeeperFindsTheTableThatAnotherNodeHasCreated(t *testing.T) {
+func TestAMaintainerFindsTheTableThatAnotherNodeHasCreated(t *testing.T) {
 	t.Parallel()
 
 	existing := dueToBeSorted(t, 100)
-	for role, finds := range map[Role]bool{SoleWriter: false, Keeper: true} {
+	for role, finds := range map[Role]bool{SoleWriter: false, Maintainer: true} {
 		o := existing.options
 		o.Bucket, o.Role = mem.New("lake"), role
 		early, creator := expect.Must(Open(t.Context(), o)), expect.Must(Open(t.Context(), o))
@@ -203,7 +203,7 @@ func TestExpiredCommitsAreSkippedButUnreadableOnesAreNot(t *testing.T) {
 
 	for cause, want := range map[error]string{objstore.ErrNotFound: "", errors.New("access denied"): "access denied"} {
 		synctest.Test(t, func(t *testing.T) {
-			m := keeperOfTwoFiles(t)
+			m := maintainerOfTwoFiles(t)
 			expect.Must(m.Delta.Checkpoint(t.Context(), m.Snap, delta.CheckpointOptions{}))
 			newest := expect.Must(delta.Open(t.Context(), m.options.Bucket, "s")).Cached()
 			m.options.Bucket.(*storetest.Bucket).Fail(storetest.Get|storetest.ReadRange, "s/_delta_log/0", cause)

@@ -248,7 +248,7 @@ func BenchmarkReadModel(b *testing.B) {
 			}
 
 			merge := func(version int64, changes []connectors.Change) {
-				if _, err := m.Merge(b.Context(), []silver.Batch{{Feed: "bronze/t", Version: version, Changes: changes}}); err != nil {
+				if _, err := m.Merge(b.Context(), []silver.Batch{{ProgressKey: "bronze/t", Version: version, Changes: changes}}); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -32,14 +32,14 @@ const (
 
 // recallState tracks this owner's searches in bronze.
 type recallState struct {
-	doubts map[fold.Hash]doubt
-	search *search   // the running search, or nil
-	next   time.Time // the earliest start of another
-	most   int       // replaces recallKeys after a search that was too large
+	unresolved map[fold.Hash]unresolvedKey
+	search     *search   // the running search, or nil
+	next       time.Time // the earliest start of another
+	most       int       // replaces recallKeys after a search that was too large
 }
 
-// doubt records when a key became doubtful, and how many of recallAfter have been used.
-type doubt struct {
+// unresolvedKey records when a key became doubtful, and how many of recallAfter have been used.
+type unresolvedKey struct {
 	since time.Time
 	tries int
 }
@@ -59,12 +59,12 @@ type search struct {
 	err  error
 }
 
-// resolveDoubts commits the result of a finished search, or starts one if it is due. It only logs failures, except ErrFenced.
-func (m *Merger) resolveDoubts(ctx context.Context, idle bool) (err error) {
+// resolveValues commits the result of a finished search, or starts one if it is due. It only logs failures, except ErrFenced.
+func (m *Merger) resolveValues(ctx context.Context, idle bool) (err error) {
 	switch s := m.recalls.search; {
 	case !m.ready || m.Delta == nil:
 	case s == nil:
-		err = m.startSearch(ctx, m.dueDoubts(idle))
+		err = m.startSearch(ctx, m.dueKeys(idle))
 	case s.finished():
 		m.recalls.stop()
 		m.recalls.next = m.now().Add(recallRest * s.took)
@@ -81,17 +81,17 @@ func (m *Merger) resolveDoubts(ctx context.Context, idle bool) (err error) {
 	return nil
 }
 
-// dueDoubts returns the keys to look up now.
-func (m *Merger) dueDoubts(idle bool) (keys []fold.Hash) {
+// dueKeys returns the keys to look up now.
+func (m *Merger) dueKeys(idle bool) (keys []fold.Hash) {
 	r, now := &m.recalls, m.now()
-	if len(m.State.Doubts) == 0 || !m.MayRecall() {
-		r.doubts = nil
+	if len(m.State.Unresolved) == 0 || !m.MayRecall() {
+		r.unresolved = nil
 		return nil
 	}
 
-	doubts := make(map[fold.Hash]doubt, len(m.State.Doubts))
-	for _, h := range m.State.Doubts {
-		d, ok := r.doubts[h]
+	unresolved := make(map[fold.Hash]unresolvedKey, len(m.State.Unresolved))
+	for _, h := range m.State.Unresolved {
+		d, ok := r.unresolved[h]
 		if !ok {
 			d.since = now
 		}
@@ -100,13 +100,13 @@ func (m *Merger) dueDoubts(idle bool) (keys []fold.Hash) {
 		if !idle {
 			next = max(next, 1)
 		}
-		doubts[h] = d
+		unresolved[h] = d
 		if now.Sub(d.since) >= recallAfter[next] && len(keys) < cmp.Or(r.most, recallKeys) {
 			keys = append(keys, h)
 		}
 	}
 
-	r.doubts = doubts
+	r.unresolved = unresolved
 	if now.Before(r.next) || (!idle && m.options.Behind != nil && m.options.Behind()) {
 		return nil
 	}
@@ -215,7 +215,7 @@ func (m *Merger) finishSearch(ctx context.Context, s *search) error {
 		return err
 	}
 
-	attempt.NoteDoubts()
+	attempt.NoteUnresolved()
 	if len(attempt.Winners) > 0 {
 		if retry, err := attempt.commit(ctx); err != nil || retry != noRetry {
 			return m.reloadAfter(err)
@@ -224,21 +224,21 @@ func (m *Merger) finishSearch(ctx context.Context, s *search) error {
 	}
 
 	for _, h := range s.keys {
-		d := r.doubts[h]
+		d := r.unresolved[h]
 		for d.tries < len(recallAfter) && recallAfter[d.tries] <= s.began.Sub(d.since) {
 			d.tries++
 		}
 		if !present[h] { // nothing is left to correct, and the doubt would keep the table out of all states
 			d.tries = len(recallAfter)
 		}
-		r.doubts[h] = d
+		r.unresolved[h] = d
 	}
 
-	over := func(h fold.Hash) bool { return r.doubts[h].tries == len(recallAfter) }
-	if rest := slices.DeleteFunc(slices.Clone(m.State.Doubts), over); len(rest) < len(m.State.Doubts) {
-		m.State.Doubts, m.Unsaved = rest, true
+	over := func(h fold.Hash) bool { return r.unresolved[h].tries == len(recallAfter) }
+	if rest := slices.DeleteFunc(slices.Clone(m.State.Unresolved), over); len(rest) < len(m.State.Unresolved) {
+		m.State.Unresolved, m.Unsaved = rest, true
 	}
-	maps.DeleteFunc(r.doubts, func(h fold.Hash, _ doubt) bool { return over(h) })
+	maps.DeleteFunc(r.unresolved, func(h fold.Hash, _ unresolvedKey) bool { return over(h) })
 	r.most = min(2*r.most, recallKeys)
 	return nil
 }

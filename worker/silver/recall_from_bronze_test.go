@@ -17,9 +17,9 @@ import (
 
 const omittedValue = `"__debezium_unavailable_value"`
 
-// doubtful is a table in which row 2 lacks a value that only bronze has: it left key 1, another row took that key, and only then its
+// unresolvedTable is a table in which row 2 lacks a value that only bronze has: it left key 1, another row took that key, and only then its
 // arrival is read.
-type doubtful struct {
+type unresolvedTable struct {
 	*bench
 	simPast
 	w        *wire
@@ -31,10 +31,10 @@ type doubtful struct {
 	copies   int           // how often bronze has each event, beyond once
 }
 
-func newDoubtful(t *testing.T) *doubtful {
+func newUnresolvedTable(t *testing.T) *unresolvedTable {
 	t.Parallel()
 	b := mem.New("lake")
-	x := &doubtful{
+	x := &unresolvedTable{
 		bench:   &bench{t: t, b: b},
 		simPast: simPast{&simRun{}},
 		w:       newWire(t),
@@ -64,7 +64,7 @@ func newDoubtful(t *testing.T) *doubtful {
 	return x
 }
 
-func (x *doubtful) Changes(ctx context.Context, want func(connectors.Row) bool) iter.Seq2[silver.PastPiece, error] {
+func (x *unresolvedTable) Changes(ctx context.Context, want func(connectors.Row) bool) iter.Seq2[silver.PastPiece, error] {
 	x.searches.Add(1)
 	return func(yield func(silver.PastPiece, error) bool) {
 		select {
@@ -82,12 +82,12 @@ func (x *doubtful) Changes(ctx context.Context, want func(connectors.Row) bool) 
 	}
 }
 
-func (x *doubtful) Merged(_ context.Context, versions map[string]int64) func(*connectors.Record) bool {
+func (x *unresolvedTable) Merged(_ context.Context, versions map[string]int64) func(*connectors.Record) bool {
 	return func(r *connectors.Record) bool { return r.Offset <= x.first+versions["bronze/t"] }
 }
 
 // send merges one record as a version of bronze.
-func (x *doubtful) send(c []connectors.Change) {
+func (x *unresolvedTable) send(c []connectors.Change) {
 	if x.version == 0 {
 		x.first = c[0].Record.Offset
 	}
@@ -95,16 +95,16 @@ func (x *doubtful) send(c []connectors.Change) {
 	x.merge(c...)
 }
 
-func (x *doubtful) wait(d time.Duration) { x.ahead.Add(int64(d)) }
+func (x *unresolvedTable) wait(d time.Duration) { x.ahead.Add(int64(d)) }
 
-func (x *doubtful) recall() {
+func (x *unresolvedTable) recall() {
 	x.t.Helper()
 	if err := x.m.Recall(x.t.Context()); err != nil {
 		x.t.Fatal(err)
 	}
 }
 
-func (x *doubtful) wantRow2(row string) {
+func (x *unresolvedTable) wantRow2(row string) {
 	x.t.Helper()
 	if got := x.rows(); !strings.Contains(got, "{"+row+"}") {
 		x.t.Fatalf("want %s in\n%s", row, got)
@@ -112,7 +112,7 @@ func (x *doubtful) wantRow2(row string) {
 }
 
 func TestValuesThatOnlyBronzeHas(t *testing.T) {
-	x := newDoubtful(t)
+	x := newUnresolvedTable(t)
 	close(x.gate)
 	x.recall()
 	x.wantRow2(`"big":"first","id":2,"n":0`)
@@ -132,7 +132,7 @@ func TestValuesThatOnlyBronzeHas(t *testing.T) {
 // A row moves to key 5, whose earlier row is gone, as a second snapshot shows too late. Bronze supplies the value and the key change by
 // which it came, so that resent events have nothing to add.
 func TestRecallRestoresTheOrigin(t *testing.T) {
-	x := newDoubtful(t)
+	x := newUnresolvedTable(t)
 	close(x.gate)
 	changes := x.w.story(`read lsn=100 commit=none id=5 n=0 big=gone snapshot=true
 		arrive lsn=300 id=6 to=5 n=0 big=<omitted>
@@ -160,7 +160,7 @@ func TestRecallRestoresTheOrigin(t *testing.T) {
 func TestBusyTableRecalls(t *testing.T) {
 	for update, want := range map[string]string{omittedValue: `"first"`, `"newer"`: `"newer"`} {
 		t.Run(want, func(t *testing.T) {
-			x := newDoubtful(t)
+			x := newUnresolvedTable(t)
 			x.send(x.w.pg("u", 40, 40, 2, `{"id":2,"n":1,"big":`+omittedValue+`}`))
 			if x.m.Searching() {
 				t.Fatal("a busy table searches bronze at once")
@@ -183,7 +183,7 @@ func TestBusyTableRecalls(t *testing.T) {
 
 // If bronze has lost the event that supplied a value, the older value that it has does not replace it.
 func TestRecallOverAGap(t *testing.T) {
-	x := newDoubtful(t)
+	x := newUnresolvedTable(t)
 	close(x.gate)
 	x.send(x.w.pg("u", 40, 40, 2, `{"id":2,"n":7,"big":`+omittedValue+`}`))
 	x.r.bronze = x.r.bronze[:len(x.r.bronze)-1]
@@ -194,7 +194,7 @@ func TestRecallOverAGap(t *testing.T) {
 
 // A search waits while that of another table is running, and can be ended meanwhile.
 func TestSearchesTakeTurns(t *testing.T) {
-	x := newDoubtful(t)
+	x := newUnresolvedTable(t)
 	close(x.gate)
 	x.turn <- struct{}{}
 	if err := x.m.Idle(t.Context()); err != nil || !x.m.Searching() {
@@ -208,7 +208,7 @@ func TestSearchesTakeTurns(t *testing.T) {
 }
 
 func TestCloseEndsTheSearch(t *testing.T) {
-	x := newDoubtful(t)
+	x := newUnresolvedTable(t)
 	if err := x.m.Idle(t.Context()); err != nil || !x.m.Searching() {
 		t.Fatalf("no search is running: %v", err)
 	}
@@ -219,16 +219,16 @@ func TestCloseEndsTheSearch(t *testing.T) {
 }
 
 // A value that cannot be found is looked up three times, and then left alone, even if its row changes.
-func TestDoubtsEnd(t *testing.T) {
-	for name, hide := range map[string]func(*doubtful){
-		"bronze lacks the event": func(x *doubtful) { x.r.bronze = x.r.bronze[1:] },
-		"there are too many events": func(x *doubtful) {
+func TestValuesDoNotStayUnresolved(t *testing.T) {
+	for name, hide := range map[string]func(*unresolvedTable){
+		"bronze lacks the event": func(x *unresolvedTable) { x.r.bronze = x.r.bronze[1:] },
+		"there are too many events": func(x *unresolvedTable) {
 			x.send(x.w.pg("u", 36, 36, 1, `{"id":1,"n":0,"big":"`+strings.Repeat("x", 1<<20)+`"}`))
 			x.copies = 200
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := newDoubtful(t)
+			x := newUnresolvedTable(t)
 			hide(x)
 			close(x.gate)
 			tries := 0
@@ -250,8 +250,8 @@ func TestDoubtsEnd(t *testing.T) {
 	}
 }
 
-func TestADoubtOutlastsItsLastSearchIfTheCorrectionLosesARace(t *testing.T) {
-	x := newDoubtful(t)
+func TestAValueStaysUnresolvedAfterItsLastSearchIfTheCorrectionLosesARace(t *testing.T) {
+	x := newUnresolvedTable(t)
 	x.wait(2 * time.Hour)
 	expect.NoError(t, x.m.Idle(t.Context()))
 	close(x.gate)

@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
-func TestWhenADoubtIsLookedUp(t *testing.T) {
+func TestWhenAnUnresolvedValueIsLookedUp(t *testing.T) {
 	t.Parallel()
 
 	for name, c := range map[string]struct {
@@ -29,12 +29,12 @@ func TestWhenADoubtIsLookedUp(t *testing.T) {
 		options.Behind = func() bool { return c.behind }
 		m := expect.Must(Open(t.Context(), options))
 		m.Recalls, m.Keys = true, []string{"id"}
-		m.State.Doubts = []fold.Hash{{Lo: 1}}
-		m.dueDoubts(false)
+		m.State.Unresolved = []fold.Hash{{Lo: 1}}
+		m.dueKeys(false)
 
 		now = now.Add(c.age)
 		m.recalls.next = now.Add(c.rest)
-		expect.Equal(t, len(m.dueDoubts(c.idle)) > 0, c.isDue, name)
+		expect.Equal(t, len(m.dueKeys(c.idle)) > 0, c.isDue, name)
 	}
 }
 

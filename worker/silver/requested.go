@@ -80,7 +80,7 @@ func (m *Merger) CreateEmpty(ctx context.Context) error {
 	attempt := m.newAttempt()
 	attempt.Described = true
 	attempt.StateChanged = true
-	maps.Copy(attempt.Feeds, m.progress.Merged)
+	maps.Copy(attempt.Progress, m.progress.Merged)
 	if _, err := attempt.run(ctx); err != nil {
 		return m.reloadAfter(m.mergeError(err))
 	}

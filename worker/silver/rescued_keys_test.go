@@ -64,7 +64,7 @@ func TestKeysThatDoNotFit(t *testing.T) {
 
 		// Each step reopens the table with a new Merger.
 		merge := func(changes ...connectors.Change) {
-			mergeEach(t, b, conf, []silver.Batch{{Feed: "bronze/t", Version: version, Changes: changes}})
+			mergeEach(t, b, conf, []silver.Batch{{ProgressKey: "bronze/t", Version: version, Changes: changes}})
 			version++
 		}
 
@@ -145,7 +145,7 @@ func TestRowsThatDoNotFit(t *testing.T) {
 			// Each step reopens the table with a new Merger.
 			step := func(want string, changes ...connectors.Change) {
 				t.Helper()
-				mergeEach(t, b, conf, []silver.Batch{{Feed: "bronze/t", Version: version, Changes: changes}})
+				mergeEach(t, b, conf, []silver.Batch{{ProgressKey: "bronze/t", Version: version, Changes: changes}})
 				version++
 
 				var got []string

@@ -146,7 +146,7 @@ func (p *expiryPass) find(ctx context.Context) (expired map[uint32]*roaring64.Bi
 		if (wasRead && !p.isDue(span)) || (!wasRead && !p.mayHaveExpired(boundsOf(file)[at].Min)) {
 			continue
 		}
-		if read*timeBytes >= m.options.Upkeep.PieceBytes {
+		if read*timeBytes >= m.options.Maintenance.PieceBytes {
 			return expired, false, nil
 		}
 

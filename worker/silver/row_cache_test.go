@@ -104,7 +104,7 @@ func newCachedTable(t *testing.T, kind rowReader, size, limit int64) *cachedTabl
 	conf.SilverPartitionBy = []string{"part"}
 	kind.configure(conf)
 	options := silver.Options{Bucket: tab.lake, Path: "silver/t", Connector: "c", Config: conf, RowCache: tab.cache}
-	options.Upkeep.Manual = true
+	options.Maintenance.Manual = true
 	tab.m = expect.Must(silver.Open(t.Context(), options))
 	t.Cleanup(tab.m.Abandon)
 

@@ -80,7 +80,7 @@ func mergeBusyTable(b *testing.B, compactions *memshare.Pool) {
 			changes[i] = change()
 		}
 		for _, p := range packed.Of(changes) {
-			versions[v] = append(versions[v], silver.Batch{Feed: "bronze/orders", Version: int64(v), Pack: p})
+			versions[v] = append(versions[v], silver.Batch{ProgressKey: "bronze/orders", Version: int64(v), Pack: p})
 		}
 	}
 

@@ -120,12 +120,12 @@ func (b *untilCommit) PutIfAbsent(ctx context.Context, key string, data []byte) 
 // runTable is a table whose owners change.
 type runTable struct {
 	*bench
-	conf    *config.Sink
-	memory  int64
-	upkeep  compact.Options
-	keyless bool
-	offset  int64
-	now     time.Time
+	conf        *config.Sink
+	memory      int64
+	maintenance compact.Options
+	keyless     bool
+	offset      int64
+	now         time.Time
 }
 
 func newRunTable(t *testing.T, shape string, memory int64) *runTable {
@@ -158,7 +158,7 @@ func (x *runTable) takeOver(lake objstore.Bucket) {
 		Path:        "silver/t",
 		Connector:   "c",
 		Config:      x.conf,
-		Upkeep:      x.upkeep,
+		Maintenance: x.maintenance,
 		DataDir:     x.t.TempDir(),
 		IndexMemory: func() int64 { return memory },
 		Now:         func() time.Time { return now },
@@ -237,7 +237,7 @@ func TestRunsAgreeWithAModel(t *testing.T) {
 			t.Parallel()
 			rng := rand.New(rand.NewPCG(uint64(i), 61))
 			x := newRunTable(t, shape, 0)
-			x.upkeep = compact.Options{SmallFiles: 5}
+			x.maintenance = compact.Options{SmallFiles: 5}
 			model, cold := map[int64]int64{}, 0
 			var sent []connectors.Change
 
@@ -444,7 +444,7 @@ func TestABacklogIsCoveredLater(t *testing.T) {
 			changes = append(changes, x.change(cOp, key, key))
 		}
 
-		if _, err := x.m.Merge(t.Context(), []silver.Batch{{Feed: "backlog", Changes: changes, Lag: 1_000_000}}); err != nil {
+		if _, err := x.m.Merge(t.Context(), []silver.Batch{{ProgressKey: "backlog", Changes: changes, Lag: 1_000_000}}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -462,7 +462,7 @@ func TestABacklogIsCoveredLater(t *testing.T) {
 func TestTakeoverDuringACompactionReadsNoKeys(t *testing.T) {
 	t.Parallel()
 	x := newRunTable(t, "current rows", 16<<10)
-	x.upkeep = compact.Options{SmallFiles: 2, PieceBytes: 1, Manual: true}
+	x.maintenance = compact.Options{SmallFiles: 2, PieceBytes: 1, Manual: true}
 	x.takeOver(x.b)
 	for from := int64(0); from < 4000; from += 1000 {
 		x.changeAll(cOp, from, from+1000)

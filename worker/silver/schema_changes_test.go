@@ -83,7 +83,7 @@ func (x *watched) play(events ...pgEvent) {
 func (x *watched) notice(kind string) notice.Notice {
 	x.t.Helper()
 	x.rest()
-	all := x.board.All()
+	all := x.reporter.All()
 	if len(all) != 1 || all[0].Kind != kind {
 		x.t.Fatalf("notices %+v, want one of the kind %s", all, kind)
 	}
@@ -138,9 +138,9 @@ func TestSchemaChangesAreNoticesAndHistory(t *testing.T) {
 		t.Errorf("history %q", got)
 	}
 
-	for _, k := range x.board.Keys("schema-changed") {
+	for _, k := range x.reporter.Keys("schema-changed") {
 		if k.Subject != "n" { // nothing about that column may outlast its rebuild
-			x.board.Clear(k)
+			x.reporter.Clear(k)
 		}
 	}
 
@@ -227,8 +227,8 @@ func TestOneCommandJoinsARenamedColumn(t *testing.T) {
 	x := newWatched(t)
 	x.play(pg("c", 1, 1, `"n":1`, countField), pg("c", 2, 2, `"email":"a"`, emailField))
 	x.rest()
-	if x.board.Keys("column-renamed") != nil {
-		t.Errorf("columns of different types: %v", x.board.All())
+	if x.reporter.Keys("column-renamed") != nil {
+		t.Errorf("columns of different types: %v", x.reporter.All())
 	}
 }
 
@@ -534,7 +534,7 @@ func TestTheNextOwnerCompletesAChange(t *testing.T) {
 		ctx, kill := context.WithCancel(context.Background())
 		m, err := silver.Open(ctx, silver.Options{Bucket: &mortal{x.b, commits, kill}, Path: "silver/t", Connector: "c", Config: x.conf})
 		x.must(err)
-		if _, err := m.Merge(ctx, []silver.Batch{{Feed: "bronze/t", Version: x.version, Changes: changes}}); commits < 3 && err == nil {
+		if _, err := m.Merge(ctx, []silver.Batch{{ProgressKey: "bronze/t", Version: x.version, Changes: changes}}); commits < 3 && err == nil {
 			t.Fatalf("done with %d commits", commits)
 		}
 
@@ -578,7 +578,7 @@ func TestASnapshotFillsNewColumns(t *testing.T) {
 
 		x.merge(rows[1])
 		x.expect("after it", 2, open...)
-		if x.board.Keys("column-renamed") != nil || len(x.schemaHistory()) != 1 {
+		if x.reporter.Keys("column-renamed") != nil || len(x.schemaHistory()) != 1 {
 			t.Errorf("history %q", x.schemaHistory())
 		}
 	}

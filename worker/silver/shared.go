@@ -23,8 +23,8 @@ type Role int
 const (
 	// SoleWriter takes another Merger's commit for the sign that it has lost the table.
 	SoleWriter Role = iota
-	// Keeper maintains a table to which Contributors add rows, and raises its notices.
-	Keeper
+	// Maintainer maintains a table to which Contributors add rows, and raises its notices.
+	Maintainer
 	// Contributor adds the rows of some partitions. Options.Upkeep must be manual, since compaction is left to the Keeper.
 	Contributor
 )
@@ -229,7 +229,7 @@ func (m *Merger) countContributions(ctx context.Context, snap *delta.Snapshot) e
 	if m.Snap != nil {
 		from = m.Snap.Version + 1
 	}
-	if m.options.Role != Keeper || (m.Snap == nil && !m.sawNoTable) || from > snap.Version {
+	if m.options.Role != Maintainer || (m.Snap == nil && !m.sawNoTable) || from > snap.Version {
 		return nil
 	}
 

@@ -21,9 +21,9 @@ import (
 
 // keep opens the table as the node that maintains it.
 func (s *sink) keep() *silver.Merger {
-	options := silver.Options{Bucket: s.b, Path: "silver/t", Connector: "c", Config: s.conf, Role: silver.Keeper}
+	options := silver.Options{Bucket: s.b, Path: "silver/t", Connector: "c", Config: s.conf, Role: silver.Maintainer}
 	m := expect.Must(silver.Open(s.t.Context(), options))
-	m.Notify(&s.board)
+	m.Notify(&s.reporter)
 	return m
 }
 
@@ -52,7 +52,7 @@ func (b *bench) putTxn(name string, value int64) {
 	})
 }
 
-func TestAKeeperCountsEachContributionOnce(t *testing.T) {
+func TestAMaintainerCountsEachContributionOnce(t *testing.T) {
 	t.Parallel()
 
 	x := newSink(t, appendFormat, "schema.evolution.type=reject", retainedForAYear, "silver.retention.column=at")
@@ -75,35 +75,35 @@ func TestAKeeperCountsEachContributionOnce(t *testing.T) {
 	expect.Equal(t, silver.AppendedOffsets(x.newest()), map[string]map[int32]int64{"t": {0: 2, 1: 5}})
 }
 
-func TestOnlyTheKeeperRaisesNoticesAndRecordsRetentionAndOrder(t *testing.T) {
+func TestOnlyTheMaintainerRaisesNoticesAndRecordsRetentionAndOrder(t *testing.T) {
 	t.Parallel()
 
 	a, _, _ := twoContributors(t)
 	before := a.newest().Metadata.Configuration
 	a.configure(appendFormat, "silver.retention.ms=3000000000000", "silver.sort.by=n")
 	c := a.contribute(a.b, 2)
-	c.merger.Notify(&a.board)
+	c.merger.Notify(&a.reporter)
 	c.append(`{"n":"text"}`)
 	expect.Equal(t, a.newest().Metadata.Configuration, before)
-	expect.Equal(t, len(a.board.All()), 0)
+	expect.Equal(t, len(a.reporter.All()), 0)
 
-	keeper := a.keep()
-	defer keeper.Discard()
-	a.must(keeper.Idle(t.Context()))
+	maintainer := a.keep()
+	defer maintainer.Discard()
+	a.must(maintainer.Idle(t.Context()))
 	expect.Equal(t, len(a.newest().Metadata.Configuration), len(before)+2)
-	expect.Equal(t, len(a.board.Keys("value-rescued")), 1)
+	expect.Equal(t, len(a.reporter.Keys("value-rescued")), 1)
 }
 
-func TestARebuildStopsContributorsButNotTheKeeper(t *testing.T) {
+func TestARebuildStopsContributorsButNotTheMaintainer(t *testing.T) {
 	t.Parallel()
 
 	a, _, _ := twoContributors(t)
 	a.setTableProperty(admin.PropRebuilding, "folder")
-	keeper := a.keep()
-	expect.Must(keeper.Merge(t.Context(), nil))
+	maintainer := a.keep()
+	expect.Must(maintainer.Merge(t.Context(), nil))
 
 	a.putTxn(rebuildlog.ReplacedApp+"folder", 1)
-	expect.Must(keeper.Refresh(t.Context()))
+	expect.Must(maintainer.Refresh(t.Context()))
 	_, err := a.merger.Refresh(t.Context())
 	expect.Equal(t, errors.Is(err, table.ErrReplaced), true, err)
 }
@@ -161,18 +161,18 @@ func TestAPauseAlsoHoldsBackRowsThatWereEncodedBeforeIt(t *testing.T) {
 	})
 }
 
-func TestAKeeperWidensALargeTableInAPauseOfItsOwn(t *testing.T) {
+func TestAMaintainerWidensALargeTableInAPauseOfItsOwn(t *testing.T) {
 	t.Parallel()
 
 	synctest.Test(t, func(t *testing.T) {
 		x := newSink(t, appendFormat)
 		x.m = expect.Must(silver.Open(t.Context(), silver.Options{
-			Bucket:    x.b,
-			Path:      "silver/t",
-			Connector: "c",
-			Config:    x.conf,
-			Role:      silver.Keeper,
-			Upkeep:    compact.Options{RewriteBytes: 1},
+			Bucket:      x.b,
+			Path:        "silver/t",
+			Connector:   "c",
+			Config:      x.conf,
+			Role:        silver.Maintainer,
+			Maintenance: compact.Options{RewriteBytes: 1},
 		}))
 		defer x.m.Discard()
 

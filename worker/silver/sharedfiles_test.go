@@ -76,7 +76,7 @@ func TestOnlyTheTablesOwnTaskForgetsARefusedSetting(t *testing.T) {
 	t.Parallel()
 
 	for _, property := range []string{rebuildlog.RefusedFilterProperty, rebuildlog.RefusedTypesProperty} {
-		for role, want := range map[Role]bool{Keeper: true, Contributor: false} {
+		for role, want := range map[Role]bool{Maintainer: true, Contributor: false} {
 			stored := map[string]string{property: "refused"}
 			got, isChanged := (&Merger{options: Options{Role: role}}).withoutRefused(stored)
 			expect.Equal(t, isChanged, want, property)

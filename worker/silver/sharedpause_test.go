@@ -11,16 +11,16 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
-func keeperOfTwoFiles(t *testing.T) *Merger {
+func maintainerOfTwoFiles(t *testing.T) *Merger {
 	m := dueToBeSorted(t, 100)
-	m.options.Role = Keeper
+	m.options.Role = Maintainer
 	return m
 }
 
 func TestAPauseIsExtendedOnlyIfTwoMoreAttemptsMayOutlastIt(t *testing.T) {
 	t.Parallel()
 
-	m := keeperOfTwoFiles(t)
+	m := maintainerOfTwoFiles(t)
 	for _, step := range []struct{ took, pause time.Duration }{
 		{time.Second, 8 * time.Second}, {3 * time.Second, 8 * time.Second}, {4 * time.Second, 17 * time.Second},
 	} {
@@ -33,7 +33,7 @@ func TestNobodyIsPausedWithoutASharedTable(t *testing.T) {
 	t.Parallel()
 
 	early := withoutTable(t, "")
-	early.options.Role = Keeper
+	early.options.Role = Maintainer
 	for _, m := range []*Merger{early, dueToBeSorted(t, 100)} {
 		expect.NoError(t, m.pauseOthersIfLosing(t.Context(), &mergeCall{lost: lostAttempts}, time.Second))
 		expect.Equal(t, m.pausesUntil, 0)
@@ -43,7 +43,7 @@ func TestNobodyIsPausedWithoutASharedTable(t *testing.T) {
 func TestAShortPauseCountsAfterALongOneWasReleased(t *testing.T) {
 	t.Parallel()
 
-	m := keeperOfTwoFiles(t)
+	m := maintainerOfTwoFiles(t)
 	other := &Merger{options: m.options, now: m.now}
 	for _, span := range []time.Duration{time.Minute, time.Second} {
 		expect.NoError(t, m.pauseOthers(t.Context(), span))
@@ -60,7 +60,7 @@ func TestAShortPauseCountsAfterALongOneWasReleased(t *testing.T) {
 func TestAWriterWaitsForAPauseUntilItIsStoppedOrTenMinutesHavePassed(t *testing.T) {
 	t.Parallel()
 
-	m := keeperOfTwoFiles(t)
+	m := maintainerOfTwoFiles(t)
 	expect.NoError(t, m.pauseOthers(t.Context(), 24*time.Hour))
 	other := expect.Must(Open(t.Context(), m.options))
 	defer other.Discard()
@@ -84,7 +84,7 @@ func TestAPauseThatTheStoreRefusesIsAnError(t *testing.T) {
 	t.Parallel()
 
 	synctest.Test(t, func(t *testing.T) {
-		m := keeperOfTwoFiles(t)
+		m := maintainerOfTwoFiles(t)
 		m.options.Bucket.(*storetest.Bucket).Fail(storetest.Write, "s/_delta_log/", errors.New("access denied"))
 		expect.Error(t, m.pauseOthers(t.Context(), time.Second), "access denied")
 	})

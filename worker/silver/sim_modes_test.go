@@ -61,7 +61,7 @@ func modes() map[string]simMode {
 			fresh:     true,
 		},
 		"snapshots toast one": {tombs: true, keyChange: true, parts: 1, keys: 5, resnap: true, postgres: true},
-		"snapshots toast":     {tombs: true, keyChange: true, parts: 3, keys: 8, resnap: true, postgres: true, doubts: true},
+		"snapshots toast":     {tombs: true, keyChange: true, parts: 3, keys: 8, resnap: true, postgres: true, unresolved: true},
 		"flat":                {flat: true, noHints: true, full: true, keyChange: true, parts: 3, keys: 8, repeats: true},
 		"late placeholders":   {tombs: true, keyChange: true, parts: 3, keys: 8, late: true, repeats: true, gaps: true},
 		"late one":            {tombs: true, keyChange: true, parts: 1, keys: 5, late: true, txMeta: true, gaps: true},

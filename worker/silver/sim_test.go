@@ -49,30 +49,30 @@ type source struct {
 
 // simMode says what kind of source it is.
 type simMode struct {
-	full      bool // REPLICA IDENTITY FULL: whole before images, no placeholders, deferrable keys
-	txMeta    bool // transaction blocks
-	bare      bool // no positions
-	tombs     bool
-	flat      bool // deletes are sent only as null-valued records, which have no position
-	repeats   bool // connector restarts repeat events
-	late      bool // events come late inside their partition
-	truncates bool
-	snapshots bool // incremental snapshots
-	resnap    bool // the source's log is sometimes lost: changes are never sent, and a full snapshot follows
-	window    bool // the snapshot follows no loss: its position is recorded first, and rows change before they are read
-	fresh     bool // no key is used twice
-	postgres  bool // such a source is PostgreSQL; else MariaDB, whose positions follow commits
-	keyChange bool
-	gaps      bool   // values may be unknown in the end
-	doubts    bool   // values may be wrong until they are checked against bronze
-	noHints   bool   // headers of key changes are lost
-	nulls     bool   // updates send NULL for unchanged columns (silver.ignore.null.updates)
-	engine    string // sqlserver: all changes of a transaction share a position; mysql: two may share one
-	failover  int    // number of failovers, far apart, each to a server whose log starts over
-	named     bool   // events name the log that they are from
-	any       bool   // a random kind; see draw
-	parts     int
-	keys      int64
+	full       bool // REPLICA IDENTITY FULL: whole before images, no placeholders, deferrable keys
+	txMeta     bool // transaction blocks
+	bare       bool // no positions
+	tombs      bool
+	flat       bool // deletes are sent only as null-valued records, which have no position
+	repeats    bool // connector restarts repeat events
+	late       bool // events come late inside their partition
+	truncates  bool
+	snapshots  bool // incremental snapshots
+	resnap     bool // the source's log is sometimes lost: changes are never sent, and a full snapshot follows
+	window     bool // the snapshot follows no loss: its position is recorded first, and rows change before they are read
+	fresh      bool // no key is used twice
+	postgres   bool // such a source is PostgreSQL; else MariaDB, whose positions follow commits
+	keyChange  bool
+	gaps       bool   // values may be unknown in the end
+	unresolved bool   // values may be wrong until they are checked against bronze
+	noHints    bool   // headers of key changes are lost
+	nulls      bool   // updates send NULL for unchanged columns (silver.ignore.null.updates)
+	engine     string // sqlserver: all changes of a transaction share a position; mysql: two may share one
+	failover   int    // number of failovers, far apart, each to a server whose log starts over
+	named      bool   // events name the log that they are from
+	any        bool   // a random kind; see draw
+	parts      int
+	keys       int64
 }
 
 type simRow struct {

@@ -119,7 +119,7 @@ func skewed(b *testing.B, conf *config.Sink, before func(n int) [][]connectors.C
 	m := openSilver(b, mem.New("lake"), conf, "silver/orders")
 	version := int64(0)
 	step := func(in []connectors.Change) {
-		result, err := m.Merge(context.Background(), []silver.Batch{{Feed: "bronze/orders", Version: version, Changes: in}})
+		result, err := m.Merge(context.Background(), []silver.Batch{{ProgressKey: "bronze/orders", Version: version, Changes: in}})
 		if err != nil {
 			b.Fatal(err)
 		}

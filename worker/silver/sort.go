@@ -50,8 +50,8 @@ type sortState struct {
 	pause   time.Duration
 	retryAt time.Time
 
-	board notice.Board
-	shown notice.Synced
+	reporter notice.Reporter
+	shown    notice.Synced
 	// progress is the text of the notice about a long sort, or "".
 	progress string
 }

@@ -188,12 +188,12 @@ func TestSortTakesOldPartitionsNewestFirst(t *testing.T) {
 		s.send(30, 2*day)
 		s.appends(inDays, byCustomer)
 
-		for steps := 0; steps < 10 && !strings.Contains(fmt.Sprint(s.board.All()), "20% done"); steps++ {
+		for steps := 0; steps < 10 && !strings.Contains(fmt.Sprint(s.reporter.All()), "20% done"); steps++ {
 			s.step(time.Minute)
 		}
 		s.wantSorted("customer", 20)
-		if len(s.board.Keys("sort-running")) != 1 {
-			s.t.Fatalf("the notices are %v", s.board.All())
+		if len(s.reporter.Keys("sort-running")) != 1 {
+			s.t.Fatalf("the notices are %v", s.reporter.All())
 		}
 
 		s.m.Discard() // The next day is written, but not committed.
@@ -349,7 +349,7 @@ func TestFailingSortPausesAndRecovers(t *testing.T) {
 		for range 150 {
 			s.step(time.Second)
 		}
-		if said := fmt.Sprint(s.board.All()); tries != 5 || !strings.Contains(said, "access denied") {
+		if said := fmt.Sprint(s.reporter.All()); tries != 5 || !strings.Contains(said, "access denied") {
 			s.t.Fatalf("after %d tries, the notices are %s", tries, said)
 		}
 

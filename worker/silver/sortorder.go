@@ -79,7 +79,7 @@ func (m *Merger) reportSort() {
 		open = append(open, blocked)
 	}
 	// Sync raises the open notices, and clears the others of these kinds.
-	s.shown.Sync(s.board, notice.OfTable(m.Path, sortorder.KindRunning, sortorder.KindBlocked), open...)
+	s.shown.Sync(s.reporter, notice.OfTable(m.Path, sortorder.KindRunning, sortorder.KindBlocked), open...)
 }
 
 // noteSortProgress describes a sort that takes several jobs, or a long one. Each new text is a command in the Raft log, so it changes only

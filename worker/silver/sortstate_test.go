@@ -36,7 +36,7 @@ func dueToBeSorted(t *testing.T, memory int64) *Merger {
 		Config:      sinkWith("silver.sort.by=n"),
 		DataDir:     t.TempDir(),
 		Compactions: memshare.NewPool(memory),
-		Upkeep:      compact.Options{Manual: true},
+		Maintenance: compact.Options{Manual: true},
 	}))
 
 	t.Cleanup(m.Discard)
@@ -46,7 +46,7 @@ func dueToBeSorted(t *testing.T, memory int64) *Merger {
 		from := &connectors.Record{Topic: "t", Offset: offset, TimestampMs: 1}
 		c := connectors.Change{Kind: connectors.RowChange, Op: connectors.Insert, Record: from}
 		c.After = connectors.Row{Shape: &connectors.Shape{Names: []string{"n"}}, Values: []connectors.Value{connectors.Int(schema.Long, -offset)}}
-		expect.Must(m.Merge(t.Context(), []Batch{{Feed: "b", Version: offset, Changes: []connectors.Change{c}}}))
+		expect.Must(m.Merge(t.Context(), []Batch{{ProgressKey: "b", Version: offset, Changes: []connectors.Change{c}}}))
 	}
 
 	later := time.Now().Add(time.Hour)
@@ -182,6 +182,6 @@ func TestALongSortIsShownUntilNothingIsDue(t *testing.T) {
 		m.sorts.job = &sortJob{began: m.now().Add(-step.running)}
 		m.reportSort()
 		m.sorts.job = nil
-		expect.Contains(t, fmt.Sprint(m.sorts.board.(*notice.List).All()), step.want)
+		expect.Contains(t, fmt.Sprint(m.sorts.reporter.(*notice.List).All()), step.want)
 	}
 }

@@ -46,7 +46,7 @@ func TestSeveralTablesInOneAreReported(t *testing.T) {
 	for i, table := range []string{"orders", "orders", "customers", "orders", "customers"} {
 		cs := decoded(t, "maxwell", "", int64(i), "",
 			fmt.Sprintf(`{"database":"shop","table":%q,"type":"insert","ts":1773480413,"primary_key_columns":["id"],"data":{"id":%d}}`, table, i))
-		if _, err := m.Merge(t.Context(), []silver.Batch{{Feed: "f", Version: int64(i), Changes: cs}}); err != nil {
+		if _, err := m.Merge(t.Context(), []silver.Batch{{ProgressKey: "f", Version: int64(i), Changes: cs}}); err != nil {
 			t.Fatal(err)
 		}
 		if got, want := strings.Count(log.String(), "one=shop.orders other=shop.customers"), min(1, i/2); got != want {

@@ -66,7 +66,7 @@ func TestAMaskThatRecordsWithoutMetadataLoseIsReported(t *testing.T) {
 	x.merge(x.w.record("", `{"id":1,"mail":"a"}`)...)
 	x.merge(x.w.record("", `{"id":2,"email":"b"}`)...)
 	x.rest()
-	if x.board.Keys("mask-lost") == nil || x.board.Keys("column-renamed") != nil {
-		t.Error(x.board.All())
+	if x.reporter.Keys("mask-lost") == nil || x.reporter.Keys("column-renamed") != nil {
+		t.Error(x.reporter.All())
 	}
 }

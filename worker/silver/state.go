@@ -25,7 +25,7 @@ func (m *Merger) watermarksAfter(work *decide.Work) map[fold.PartKey]int64 {
 // advance adopts the state, progress and watermarks of a finished merge, in memory.
 func (m *Merger) advance(attempt *mergeAttempt) {
 	m.State, m.Watermarks = attempt.State, m.watermarksAfter(&attempt.Work)
-	maps.Copy(m.progress.Merged, attempt.Feeds)
+	maps.Copy(m.progress.Merged, attempt.Progress)
 	if !attempt.Partial {
 		attempt.KeepEarlyTombstones()
 	}
@@ -73,7 +73,7 @@ func (m *Merger) tombstoneFilter(work *decide.Work) func(*mergestate.Tomb) bool 
 		found := false
 		var buf [96]byte
 		m.Index.Each(t.Hash, func(e index.Entry) bool {
-			found = found || (e.File == index.Dead && string(m.Index.Grave(e).Stamp.Append(buf[:0])) == string(t.Seq))
+			found = found || (e.File == index.Dead && string(m.Index.Tombstone(e).Stamp.Append(buf[:0])) == string(t.Seq))
 			return !found
 		})
 		return found
@@ -126,7 +126,7 @@ func (a *mergeAttempt) rememberDeletes() {
 func (a *mergeAttempt) settleDeletes() {
 	a.State.Tombs = append(a.State.Tombs, a.NewTombs...)
 	for i := range a.Dels {
-		a.Bury(&a.Dels[i])
+		a.AddTombstone(&a.Dels[i])
 	}
 	a.merger.advance(a)
 	a.merger.Unsaved = true

@@ -65,7 +65,7 @@ func TestATombstoneIsStoredUntilItExpiresOrItsKeyChanges(t *testing.T) {
 	deleted, revived, live := fold.Hash{Lo: 1}, fold.Hash{Lo: 2}, fold.Hash{Lo: 3}
 	older, stored, newer := fold.Stamp{Epoch: 1, Off: 1}, fold.Stamp{Epoch: 1, Off: 2}, fold.Stamp{Epoch: 1, Off: 3}
 	for _, key := range []fold.Hash{deleted, revived} {
-		m.Index.Insert(m.Index.Bury(key, index.Grave{Stamp: stored}))
+		m.Index.Insert(m.Index.AddTombstone(key, index.Tombstone{Stamp: stored}))
 	}
 	m.Index.Insert(index.At(live, stored, 0, 0, false))
 

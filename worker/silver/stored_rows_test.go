@@ -70,7 +70,7 @@ func TestAMergeReadsOnlyAsManyFilesAtATimeAsItsMemoryHolds(t *testing.T) {
 			options := silver.Options{Bucket: lake, Path: "silver/t", Connector: "c", Config: sinkConfig()}
 			options.Config.SilverSCDType = 2
 			options.Memory = checkedPool(t, c.memory)
-			options.Upkeep.Manual = true
+			options.Maintenance.Manual = true
 			x.m = expect.Must(silver.Open(t.Context(), options))
 			defer x.m.Abandon()
 

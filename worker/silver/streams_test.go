@@ -347,7 +347,7 @@ func mergeAll(t testing.TB, rng *rand.Rand, b objstore.Bucket, conf *config.Sink
 	var batches []silver.Batch
 	for len(in) > 0 {
 		n := min(len(in), 1+rng.IntN(1+rng.IntN(300)))
-		batches = append(batches, silver.Batch{Feed: "bronze/t", Version: int64(len(batches)), Changes: in[:n]})
+		batches = append(batches, silver.Batch{ProgressKey: "bronze/t", Version: int64(len(batches)), Changes: in[:n]})
 		in = in[n:]
 	}
 

@@ -73,11 +73,11 @@ func TestASuspendedTableFollowsOtherWriters(t *testing.T) {
 
 	x.suspend()
 	other, err := silver.Open(t.Context(), silver.Options{
-		Bucket:    x.b,
-		Path:      "silver/t",
-		Connector: "c",
-		Config:    x.conf,
-		Upkeep:    compact.Options{SmallFiles: 2},
+		Bucket:      x.b,
+		Path:        "silver/t",
+		Connector:   "c",
+		Config:      x.conf,
+		Maintenance: compact.Options{SmallFiles: 2},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -134,12 +134,12 @@ func TestALargeCompactionLeavesRoomForSmallOnes(t *testing.T) {
 	x := newBench(t, nil)
 	var err error
 	x.m, err = silver.Open(t.Context(), silver.Options{
-		Bucket:    x.b,
-		Path:      "silver/t",
-		Connector: "c",
-		Config:    sinkConfig(),
-		Rewrites:  pool,
-		Upkeep:    compact.Options{SmallFiles: 4, PieceBytes: 1, Manual: true},
+		Bucket:      x.b,
+		Path:        "silver/t",
+		Connector:   "c",
+		Config:      sinkConfig(),
+		Rewrites:    pool,
+		Maintenance: compact.Options{SmallFiles: 4, PieceBytes: 1, Manual: true},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -112,7 +112,7 @@ func isRunPart(key string) bool {
 // coveredTable returns a table without maintenance, and the parts of the runs that cover all of its rows.
 func coveredTable(t *testing.T, shape string, files, fileRows int64) (x *runTable, parts, bytes int) {
 	x = newRunTable(t, shape, 16<<10)
-	x.upkeep = compact.Options{Manual: true}
+	x.maintenance = compact.Options{Manual: true}
 	x.takeOver(x.b)
 	for file := range files {
 		x.changeAll(cOp, file*fileRows, (file+1)*fileRows)
@@ -192,7 +192,7 @@ func TestTheTableChangesWhileItsIndexIsLoaded(t *testing.T) {
 
 func tableChangesWhileLoading(t *testing.T, shape string, rng *rand.Rand) {
 	x, model := newRunTable(t, shape, 0), map[int64]int64{}
-	x.upkeep = compact.Options{SmallFiles: 2, Manual: true}
+	x.maintenance = compact.Options{SmallFiles: 2, Manual: true}
 	var sent []connectors.Change
 	change := func() {
 		changes := x.randomChanges(rng, model)
@@ -245,7 +245,7 @@ func (x *runTable) takeOverWithin(lake objstore.Bucket, limit *int64) {
 		Path:        "silver/t",
 		Connector:   "c",
 		Config:      x.conf,
-		Upkeep:      x.upkeep,
+		Maintenance: x.maintenance,
 		DataDir:     x.t.TempDir(),
 		IndexMemory: func() int64 { return *limit },
 	})

@@ -11,7 +11,7 @@ func (m *Merger) trace(batches []Batch, result Result) {
 	}
 
 	last := batches[len(batches)-1]
-	from := trace.Of(m.options.Bucket.URL()+" "+last.Feed, last.Version)
+	from := trace.Of(m.options.Bucket.URL()+" "+last.ProgressKey, last.Version)
 	is := trace.New(from)
 	trace.Remember(m.Delta.URL(), result.Version, is)
 	t, end := result.Took, m.now()

@@ -63,7 +63,7 @@ func TestAFieldThatBecomesAUnionHasOneFormAfterTheSuggestedRebuild(t *testing.T)
 			}
 			x.merge(in...)
 			x.expect(c.fix, 2, "...,"+c.fix)
-			expect.Equal(t, x.board.Keys("value-rescued"), nil, c.fix)
+			expect.Equal(t, x.reporter.Keys("value-rescued"), nil, c.fix)
 
 			x.set("silver.columns.types=" + c.fix)
 			x.rebuild(x.withField(c.old, c.now))
@@ -71,7 +71,7 @@ func TestAFieldThatBecomesAUnionHasOneFormAfterTheSuggestedRebuild(t *testing.T)
 			expect.Equal(t, strings.Replace(rows[0], `"id":0`, `"id":1`, 1), rows[1], c.fix)
 			expect.Equal(t, strings.Contains(rows[0], `"last4":"1"`) || strings.Contains(rows[0], `"string":"a"`), true, rows)
 			x.rest()
-			expect.Equal(t, x.board.Keys("type-not-applied"), nil, c.fix)
+			expect.Equal(t, x.reporter.Keys("type-not-applied"), nil, c.fix)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func TestOtherChangesOfAStructAreNoUnion(t *testing.T) {
 		x := newWatched(t)
 		x.merge(x.withField(forms...)...)
 		x.rest()
-		expect.Equal(t, x.board.Keys("type-not-applied"), nil, forms)
+		expect.Equal(t, x.reporter.Keys("type-not-applied"), nil, forms)
 	}
 }
 
@@ -95,7 +95,7 @@ func TestStoredRowsWithBothFormsBecomeUnions(t *testing.T) {
 	t.Parallel()
 	const str = `"type":"string"`
 	both := structField("last4", str, "Card", structField("last4", str), "Bank", structField("iban", str))
-	stored, err := smt.NewStored(map[string]string{smt.TypesKey: "p:union(Card)"}, smt.Recipe{}, nil)
+	stored, err := smt.NewStored(map[string]string{smt.TypesKey: "p:union(Card)"}, smt.TransformConfig{}, nil)
 	expect.NoError(t, err)
 
 	x := newWatched(t)

@@ -62,8 +62,8 @@ func TestUnknownOutcomes(t *testing.T) {
 		b.tries, b.reads, b.landed = 6, 7, landed // A commit is tried six times, and the first search for it fails too.
 		b.mu.Unlock()
 		second := []silver.Batch{{
-			Feed:    "bronze/t",
-			Version: 1,
+			ProgressKey: "bronze/t",
+			Version:     1,
 			Changes: []connectors.Change{rec(uOp, 2, 1, "a", text("y")),
 				rec(cOp, 3, 2, "a", text("z"))},
 		}}
@@ -89,8 +89,8 @@ func TestUnknownOutcomeAfterAnotherOwner(t *testing.T) {
 	b := &cutLine{Bucket: mem.New("lake")}
 	x := &bench{t: t, b: b.Bucket.(*mem.Bucket), m: openSilver(t, b, sinkConfig(), "silver/t")}
 	x.merge(rec(cOp, 1, 1, "a", text("x")))
-	first := silver.Batch{Feed: "bronze/t", Version: 1, Changes: []connectors.Change{rec(uOp, 2, 1, "a", text("y"))}}
-	second := silver.Batch{Feed: "bronze/t", Version: 2, Changes: []connectors.Change{rec(cOp, 3, 2, "a", text("z"))}}
+	first := silver.Batch{ProgressKey: "bronze/t", Version: 1, Changes: []connectors.Change{rec(uOp, 2, 1, "a", text("y"))}}
+	second := silver.Batch{ProgressKey: "bronze/t", Version: 2, Changes: []connectors.Change{rec(cOp, 3, 2, "a", text("z"))}}
 	other := openSilver(t, b.Bucket, sinkConfig(), "silver/t")
 	if _, err := other.Merge(context.Background(), []silver.Batch{first}); err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func TestLostProgressIsNotSkipped(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	next := []silver.Batch{{Feed: "bronze/t", Version: 2, Changes: []connectors.Change{rec(uOp, 2, 1, "a", text("y"))}}}
+	next := []silver.Batch{{ProgressKey: "bronze/t", Version: 2, Changes: []connectors.Change{rec(uOp, 2, 1, "a", text("y"))}}}
 	if _, err := x.m.Merge(context.Background(), next); !errors.Is(err, silver.ErrFenced) {
 		t.Fatal(err)
 	}

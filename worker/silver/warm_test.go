@@ -95,8 +95,8 @@ func (b *followerLake) Delete(ctx context.Context, key string) error {
 
 // warmFollower is a node that follows the table of an owner.
 type warmFollower struct {
-	*keeper
-	owner  *keeper
+	*maintainer
+	owner  *maintainer
 	lake   *followerLake
 	now    time.Time
 	memory int64
@@ -105,11 +105,11 @@ type warmFollower struct {
 func newWarmFollower(t *testing.T, change func(*config.Sink)) *warmFollower {
 	b := mem.New("lake")
 	f := &warmFollower{
-		keeper: newKeeper(t, b, change),
-		owner:  newKeeper(t, b, change),
-		lake:   &followerLake{Bucket: b, t: t},
-		now:    time.Now(),
-		memory: math.MaxInt32,
+		maintainer: newMaintainer(t, b, change),
+		owner:      newMaintainer(t, b, change),
+		lake:       &followerLake{Bucket: b, t: t},
+		now:        time.Now(),
+		memory:     math.MaxInt32,
 	}
 
 	f.read.Bucket = f.lake
@@ -137,7 +137,7 @@ func (f *warmFollower) warm() int {
 }
 
 // commit merges changes in a run of their own.
-func (k *keeper) commit(changes ...connectors.Change) {
+func (k *maintainer) commit(changes ...connectors.Change) {
 	k.t.Helper()
 	k.open()
 	k.merge(changes...)
@@ -145,14 +145,14 @@ func (k *keeper) commit(changes ...connectors.Change) {
 }
 
 // wantWarm opens the table, checks the whole index, and fails if it had to be built.
-func (k *keeper) wantWarm(rows int64) {
+func (k *maintainer) wantWarm(rows int64) {
 	k.t.Helper()
 	if built := k.open(); built || k.m.Stats().Rows != rows {
 		k.t.Fatalf("the index was built: %t; it has %d rows, want %d", built, k.m.Stats().Rows, rows)
 	}
 }
 
-func (k *keeper) deleteTable() {
+func (k *maintainer) deleteTable() {
 	for info := range k.b.List(k.t.Context(), "silver/", "") {
 		if err := k.b.Delete(k.t.Context(), info.Key); err != nil {
 			k.t.Fatal(err)
@@ -229,7 +229,7 @@ func TestIndexOfAReplacedTableIsNotUsed(t *testing.T) {
 				f.warm()
 			}
 
-			successor := newKeeper(t, f.b, nil)
+			successor := newMaintainer(t, f.b, nil)
 			successor.commit(insertsOf(1000, 1100)...)
 			if steps != "none" {
 				f.warm()
@@ -262,7 +262,7 @@ func TestSpilledFollowerFollowsACompaction(t *testing.T) {
 
 			o := f.owner.options()
 			o.DataDir, o.IndexMemory = t.TempDir(), func() int64 { return 1 << 16 }
-			o.Upkeep = compact.Options{SmallFiles: 2, TargetRows: 84_000} // The second file is not small, so its rows stay where they are.
+			o.Maintenance = compact.Options{SmallFiles: 2, TargetRows: 84_000} // The second file is not small, so its rows stay where they are.
 			m, err := silver.Open(t.Context(), o)
 			if err != nil {
 				t.Fatal(err)
@@ -390,7 +390,7 @@ func TestFollowerFindsThatItsIndexIsWrong(t *testing.T) {
 
 func TestKeptIndexWithAnotherRowCountIsNotUsed(t *testing.T) {
 	t.Parallel()
-	k := newKeeper(t, mem.New("lake"), nil)
+	k := newMaintainer(t, mem.New("lake"), nil)
 	k.load(100)
 	k.open()
 	k.m.KeyIndex().Insert(index.At(fold.Sum([]byte("no such key")), fold.Stamp{}, 0, 0, false))
@@ -454,7 +454,7 @@ func TestIndexIsLargeFromSomeKeys(t *testing.T) {
 	defer func(keys int) { indexcache.LargeFrom = keys }(indexcache.LargeFrom)
 	indexcache.LargeFrom = 100
 	for rows, large := range map[int64]bool{99: false, 100: true} {
-		k := newKeeper(t, mem.New("lake"), nil)
+		k := newMaintainer(t, mem.New("lake"), nil)
 		k.load(rows)
 		if k.kept.Large() != large {
 			t.Errorf("an index of %d keys is large: %t", rows, !large)

@@ -32,7 +32,7 @@ func TestWhyLaws(t *testing.T) {
 				if mode.flat {
 					conf.SilverSCDType = 1 // its deletes have no source time
 				}
-				if mode.doubts {
+				if mode.unresolved {
 					conf.SilverSCDType = 1 // histories are not checked against bronze, as in historyModes
 				}
 

@@ -134,7 +134,7 @@ func (m *Merger) advanceWidening(ctx context.Context) (completed bool, err error
 		w.leastLeft, w.idlePasses = bytes, 0
 	}
 
-	nearlyDone := (afterPass && bytes <= m.options.Upkeep.PieceBytes) || len(plan.Grown) == 0
+	nearlyDone := (afterPass && bytes <= m.options.Maintenance.PieceBytes) || len(plan.Grown) == 0
 	if nearlyDone || w.idlePasses >= maxIdlePasses {
 		if err := m.completeWideningAlone(ctx); err != nil {
 			return true, err

@@ -51,7 +51,7 @@ func (x *bench) openLargeIn(lake objstore.Bucket, change func(*config.Sink)) {
 		Path:        "silver/t",
 		Connector:   "c",
 		Config:      conf,
-		Upkeep:      compact.Options{RewriteBytes: 1, Manual: true},
+		Maintenance: compact.Options{RewriteBytes: 1, Manual: true},
 		Compactions: memshare.NewPool(1 << 20),
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			x.letters = append(x.letters, l...)
@@ -355,9 +355,9 @@ func TestRescuedValuesOfEarlierReleasesAreRestored(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		x := newBench(t, func(k *config.Sink) { k.EvolveWiden = evolve.Ignore })
-		board := &notice.List{}
-		noticed := func() bool { return strings.Contains(fmt.Sprint(board.All()), "value-rescued") }
-		x.m.Notify(board)
+		reporter := &notice.List{}
+		noticed := func() bool { return strings.Contains(fmt.Sprint(reporter.All()), "value-rescued") }
+		x.m.Notify(reporter)
 		x.merge(typed(cOp, 1, 1, integer(-7), intType))
 		x.merge(typed(cOp, 2, 2, long(1<<40), longType))
 		if !noticed() {
@@ -365,7 +365,7 @@ func TestRescuedValuesOfEarlierReleasesAreRestored(t *testing.T) {
 		}
 
 		x.openLarge(nil)
-		x.m.Notify(board)
+		x.m.Notify(reporter)
 		x.finishWidening(longType)
 		x.want(`{"id":1,"v":-7}`, `{"id":2,"v":1099511627776}`)
 		if noticed() {

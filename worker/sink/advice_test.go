@@ -16,7 +16,7 @@ func TestEachUnusedOverrideHasANotice(t *testing.T) {
 
 	s := newScene(t, "topics= topics.regex=.* topic.override.a.commit.interval.ms=900 topic.override.b.commit.interval.ms=900")
 	s.sink.noteUnusedOverrides(s.node, []cluster.Topic{{Name: "t"}})
-	expect.Equal(t, len(s.board.All()), 2)
+	expect.Equal(t, len(s.reporter.All()), 2)
 }
 
 func TestEachContinuedTableIsChecked(t *testing.T) {
@@ -69,7 +69,7 @@ func TestTheBacklogOfATableThatNeedsARebuildIsAbandoned(t *testing.T) {
 	for path, want := range map[string]string{"silver/gone": "its table needs a rebuild", "silver/kept": "merges"} {
 		s := newRemovalScene(t)
 		s.createTables()
-		s.board.Raise(notice.Notice{Key: apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, path)})
+		s.reporter.Raise(notice.Notice{Key: apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, path)})
 		expect.Contains(t, s.plan(), want)
 	}
 }

@@ -261,9 +261,9 @@ func (c *tableCheck) refusal(others bool) string {
 
 // hasOtherBronze reports whether the table was merged from bronze, but from none of the tables that the new configuration has.
 func (c *tableCheck) hasOtherBronze() bool {
-	_, feeds, _ := silver.Feeds(c.table) // It has none if it is not a silver table.
-	return len(feeds) > 0 && !slices.ContainsFunc(c.topics, func(topic string) bool {
-		_, isMerged := feeds[c.BronzeTable(topic)]
+	_, inputs, _ := silver.MergedVersions(c.table) // It has none if it is not a silver table.
+	return len(inputs) > 0 && !slices.ContainsFunc(c.topics, func(topic string) bool {
+		_, isMerged := inputs[c.BronzeTable(topic)]
 		return isMerged
 	})
 }
@@ -279,7 +279,7 @@ func withoutSkippedTables(cluster class.Cluster, topics []string) []string {
 		return nil
 	}
 	for _, c := range cluster.Connectors() {
-		for _, skipped := range cluster.Board(c.Name, c.Version).Keys(kindSkippedTable) {
+		for _, skipped := range cluster.Reporter(c.Name, c.Version).Keys(kindSkippedTable) {
 			topics = slices.DeleteFunc(topics, func(topic string) bool { return topic == skipped.Table })
 		}
 	}
@@ -320,5 +320,5 @@ func (s *connector) noteUnusedOverrides(n class.Node, found []cluster.Topic) {
 		})
 	}
 
-	notice.Sync(n.Cluster.Board(s.Name, s.agreed.Version), notice.OfKinds(kindUnusedOverride), open...)
+	notice.Sync(n.Cluster.Reporter(s.Name, s.agreed.Version), notice.OfKinds(kindUnusedOverride), open...)
 }

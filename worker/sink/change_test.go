@@ -17,15 +17,15 @@ import (
 	"sluice.io/sluice/worker/layout"
 )
 
-// boards is a cluster of which only the connectors' notices are known.
-type boards struct {
+// reporters is a cluster of which only the connectors' notices are known.
+type reporters struct {
 	class.Cluster
 	byName map[string]*notice.List
 }
 
-func (b boards) Board(name string, _ uint64) notice.Board { return b.byName[name] }
+func (b reporters) Reporter(name string, _ uint64) notice.Reporter { return b.byName[name] }
 
-func (b boards) Connectors() (all []cluster.Connector) {
+func (b reporters) Connectors() (all []cluster.Connector) {
 	for name := range b.byName {
 		all = append(all, cluster.Connector{Name: name})
 	}
@@ -47,7 +47,7 @@ func TestTheSettingsOfATableThatASourceHoldsBackAreNotUnused(t *testing.T) {
 
 	source, sink := &notice.List{}, &notice.List{}
 	source.Raise(notice.Notice{Key: notice.Key{Kind: kindSkippedTable, Table: "waiting"}})
-	node := class.Node{Cluster: boards{byName: map[string]*notice.List{"shop": source, "lake": sink}}}
+	node := class.Node{Cluster: reporters{byName: map[string]*notice.List{"shop": source, "lake": sink}}}
 	(&connector{Sink: cfg}).noteUnusedOverrides(node, []cluster.Topic{{Name: "orders"}})
 	if all := sink.All(); len(all) != 1 || all[0].Subject != "wrong" {
 		t.Errorf("the notices are %v", all)
@@ -55,15 +55,15 @@ func TestTheSettingsOfATableThatASourceHoldsBackAreNotUnused(t *testing.T) {
 }
 
 func TestRebuildOfARemovedTopicLosesItsNotice(t *testing.T) {
-	board := &notice.List{}
+	reporter := &notice.List{}
 	for _, path := range []string{"silver/kept", "silver/removed"} {
-		board.Raise(notice.Notice{Key: apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, path)})
+		reporter.Raise(notice.Notice{Key: apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, path)})
 	}
 
 	s := &connector{Sink: &config.Sink{Name: "c"}}
-	node := class.Node{Cluster: boards{byName: map[string]*notice.List{"c": board}}}
+	node := class.Node{Cluster: reporters{byName: map[string]*notice.List{"c": reporter}}}
 	s.endFormerRebuilds(node, []cluster.Task{{ID: cluster.TaskID{Kind: cluster.TableTask, Table: "silver/kept"}}})
-	if open := board.Keys(apitypes.KindRebuildRunning); len(open) != 1 || open[0].Table != "silver/kept" {
+	if open := reporter.Keys(apitypes.KindRebuildRunning); len(open) != 1 || open[0].Table != "silver/kept" {
 		t.Errorf("the open notices are %v", open)
 	}
 }
@@ -121,7 +121,7 @@ func TestValidationWarnsOfATableThatBronzeDoesNotListYet(t *testing.T) {
 			s.storeInBronze("t", apitypes.RecordPlace{})
 		}
 		if c.isMerged {
-			s.addTxn(records, layout.LedgerApp("c", "s/${table}"), expect.Must(records.Snapshot(t.Context())).Version)
+			s.addTxn(records, layout.TableProgressApp("c", "s/${table}"), expect.Must(records.Snapshot(t.Context())).Version)
 		}
 
 		wantText(t, fmt.Sprint(s.with(shows).Check(t.Context(), s.node)), c.want, c.name)

@@ -25,10 +25,10 @@ import (
 // withDebeziumTask adds that task to a plan, and ends the notices that nothing would clear without it.
 func (s *connector) withDebeziumTask(node class.Node, tasks []cluster.Task) []cluster.Task {
 	if !s.Debezium.Signals() {
-		notice.Sync(node.Cluster.Board(s.Name, s.agreed.Version), notice.OfKinds(snapshots.KindDue))
+		notice.Sync(node.Cluster.Reporter(s.Name, s.agreed.Version), notice.OfKinds(snapshots.KindDue))
 	}
 	if s.DebeziumSource() == nil {
-		dbcheck.ClearNotices(node.Cluster.Board(s.Name, s.agreed.Version))
+		dbcheck.ClearNotices(node.Cluster.Reporter(s.Name, s.agreed.Version))
 	}
 	if s.Debezium == nil || len(tasks) == 0 {
 		return tasks

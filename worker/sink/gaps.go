@@ -67,17 +67,17 @@ func openGaps(cfg *config.Sink, table *delta.Snapshot, topic string) map[notice.
 }
 
 // ReportGaps raises the notices about the open gaps of a topic in its bronze table. It sends no requests.
-func ReportGaps(board notice.Board, cfg *config.Sink, table *delta.Snapshot, topic string, connectors func() []cluster.Connector) {
+func ReportGaps(reporter notice.Reporter, cfg *config.Sink, table *delta.Snapshot, topic string, connectors func() []cluster.Connector) {
 	for key, gaps := range openGaps(cfg, table, topic) {
-		if key.Kind != kindGap || !isRefetchedForUndo(board, cfg, table, gaps) {
-			board.Raise(gapNotice(cfg, gaps, connectors()))
+		if key.Kind != kindGap || !isRefetchedForUndo(reporter, cfg, table, gaps) {
+			reporter.Raise(gapNotice(cfg, gaps, connectors()))
 		}
 	}
 }
 
 // isRefetchedForUndo reports whether an undo is fetching records of a topic again. They count as a gap until then, but the notice of the
 // undo already explains that, and the advice for a gap would disturb it. Any gap that remains is reported afterwards.
-func isRefetchedForUndo(board notice.Board, cfg *config.Sink, offsets *delta.Snapshot, gaps []bronze.Gap) bool {
+func isRefetchedForUndo(reporter notice.Reporter, cfg *config.Sink, offsets *delta.Snapshot, gaps []bronze.Gap) bool {
 	topic := gaps[0].Topic
 	isFetching := bronze.IsBeingReset(offsets, topic) && rebuild.HasResetForUndo(offsets)
 	if !isFetching && slices.ContainsFunc(gaps, func(g bronze.Gap) bool { return !rebuild.IsGapOfUndo(offsets, g) }) {
@@ -85,14 +85,14 @@ func isRefetchedForUndo(board notice.Board, cfg *config.Sink, offsets *delta.Sna
 	}
 
 	isOfTopic := func(k notice.Key) bool { return config.PathMatches(cfg.SilverTable(topic), k.Table) }
-	return slices.ContainsFunc(board.Keys(apitypes.KindRebuildRunning), isOfTopic)
+	return slices.ContainsFunc(reporter.Keys(apitypes.KindRebuildRunning), isOfTopic)
 }
 
 // EndClosedGap ends the notice about the missing records of a topic if its table has no such gap. A GapWatch would do that only later.
-func EndClosedGap(board notice.Board, cfg *config.Sink, table *delta.Snapshot, topic string) {
+func EndClosedGap(reporter notice.Reporter, cfg *config.Sink, table *delta.Snapshot, topic string) {
 	key := gapKey(bronze.Gap{Topic: topic})
 	if len(openGaps(cfg, table, topic)[key]) == 0 {
-		board.Clear(key)
+		reporter.Clear(key)
 	}
 }
 
@@ -254,12 +254,12 @@ func (s *connector) AcceptGaps(ctx context.Context, n class.Node, key notice.Key
 // endFormerGaps ends the notices about the missing records and values of topics that the connector no longer reads. Their gaps stay with
 // the bronze tables.
 func (s *connector) endFormerGaps(n class.Node) {
-	board := n.Cluster.Board(s.Name, s.agreed.Version)
+	reporter := n.Cluster.Reporter(s.Name, s.agreed.Version)
 	for _, kind := range gapKinds {
-		notice.ClearIf(board, kind, func(k notice.Key) bool { return GapTopic(k) != "" && !s.Reads(GapTopic(k)) })
+		notice.ClearIf(reporter, kind, func(k notice.Key) bool { return GapTopic(k) != "" && !s.Reads(GapTopic(k)) })
 	}
 	// Bronze raises this kind for a topic and a column, and silver for a whole table.
-	notice.ClearIf(board, "column-held", func(k notice.Key) bool { return k.Subject != "" && !s.Reads(k.Table) })
+	notice.ClearIf(reporter, "column-held", func(k notice.Key) bool { return k.Subject != "" && !s.Reads(k.Table) })
 }
 
 // skipLoses reports whether moving a partition from its progress to an offset leaves a gap. It does, unless a partition that was never

@@ -51,7 +51,7 @@ func TestEachKindOfGapHasItsOwnNotice(t *testing.T) {
 			s.addTxn(records, step.App, step.To)
 		}
 
-		ReportGaps(&s.board, s.sink.Sink, records.Cached(), "t", s.Connectors)
-		wantText(t, describeNotices(&s.board), c.want, c)
+		ReportGaps(&s.reporter, s.sink.Sink, records.Cached(), "t", s.Connectors)
+		wantText(t, describeNotices(&s.reporter), c.want, c)
 	}
 }

@@ -32,7 +32,7 @@ type GapWatch struct {
 	Lake       objstore.Bucket
 	Tables     *tableio.Tables
 	NewDecoder func() (connectors.Decoder, error)
-	Notices    notice.Board
+	Notices    notice.Reporter
 	Connectors func() []cluster.Connector
 	// AskSource sends a class.Request to the task of a source, on whichever node it runs. If it is nil, no snapshots are requested.
 	AskSource func(ctx context.Context, source cluster.Connector, op string, tables []string) (json.RawMessage, error)
@@ -87,9 +87,9 @@ func (w *GapWatch) Start(polls *idle.Group) {
 }
 
 // GapNotices returns the keys of a connector's notices about gaps.
-func GapNotices(board notice.Board) (keys []notice.Key) {
+func GapNotices(reporter notice.Reporter) (keys []notice.Key) {
 	for _, kind := range gapKinds {
-		keys = append(keys, board.Keys(kind)...)
+		keys = append(keys, reporter.Keys(kind)...)
 	}
 	return keys
 }

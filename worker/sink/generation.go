@@ -92,7 +92,7 @@ func (s *connector) continueTopic(
 	if err != nil {
 		return false, err
 	}
-	ReportGaps(n.Cluster.Board(s.Name, s.agreed.Version), s.Sink, table.Table().Cached(), c.Topic.Name, n.Cluster.Connectors)
+	ReportGaps(n.Cluster.Reporter(s.Name, s.agreed.Version), s.Sink, table.Table().Cached(), c.Topic.Name, n.Cluster.Connectors)
 	return began, nil
 }
 

@@ -105,12 +105,12 @@ func (m *mergedTable) merge(records ...connectors.Record) {
 	}
 
 	merger, err := silver.Open(m.t.Context(), silver.Options{
-		Bucket:    m.lake,
-		Path:      mergedPath,
-		Connector: m.cfg.Name,
-		Config:    m.cfg.At(mergedPath),
-		Logger:    slog.New(slog.DiscardHandler),
-		Upkeep:    compact.Options{SnapshotWait: 1},
+		Bucket:      m.lake,
+		Path:        mergedPath,
+		Connector:   m.cfg.Name,
+		Config:      m.cfg.At(mergedPath),
+		Logger:      slog.New(slog.DiscardHandler),
+		Maintenance: compact.Options{SnapshotWait: 1},
 		DeadLetters: func(_ context.Context, letters []connectors.DeadLetter) error {
 			for _, l := range letters {
 				m.letters = append(m.letters, l.Reason)
@@ -121,7 +121,7 @@ func (m *mergedTable) merge(records ...connectors.Record) {
 	m.must(err)
 
 	merger.Notify(&m.notices)
-	_, err = merger.Merge(m.t.Context(), []silver.Batch{{Feed: "bronze/t", Version: m.version, Changes: changes}})
+	_, err = merger.Merge(m.t.Context(), []silver.Batch{{ProgressKey: "bronze/t", Version: m.version, Changes: changes}})
 	m.must(err)
 	m.must(merger.Close(m.t.Context()))
 	m.version++

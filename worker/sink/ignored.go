@@ -24,7 +24,7 @@ func (s *connector) noteIgnoredProperties(n class.Node) {
 		notices = append(notices, s.ignoredNotice("", text, keys...))
 	}
 
-	notice.Sync(n.Cluster.Board(s.Name, s.agreed.Version), notice.OfKinds(kindIgnoredProperties), notices...)
+	notice.Sync(n.Cluster.Reporter(s.Name, s.agreed.Version), notice.OfKinds(kindIgnoredProperties), notices...)
 }
 
 // ignoredNotice returns a notice whose repair removes some properties.

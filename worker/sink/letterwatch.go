@@ -30,7 +30,7 @@ const (
 // letterWatch resolves the dead letters of a topic once a later, complete snapshot has replaced all rows that they could have changed.
 type letterWatch struct {
 	*GapWatch
-	book *deadletter.Index
+	index *deadletter.Index
 
 	open    deadletter.Set
 	table   string // the id of the bronze table
@@ -41,7 +41,7 @@ type letterWatch struct {
 }
 
 // WatchLetters makes the watch also resolve dead letters, until polls is closed. It sends no requests while there is no notice about them.
-func (w *GapWatch) WatchLetters(polls *idle.Group, book *deadletter.Index) {
+func (w *GapWatch) WatchLetters(polls *idle.Group, index *deadletter.Index) {
 	if !snapshotReplacesRows(w.Config.For(w.Topic)) {
 		return
 	}
@@ -50,7 +50,7 @@ func (w *GapWatch) WatchLetters(polls *idle.Group, book *deadletter.Index) {
 		interval = paidLetterInterval
 	}
 
-	watch := &letterWatch{GapWatch: w, book: book}
+	watch := &letterWatch{GapWatch: w, index: index}
 	polls.Repeat(interval, func(ctx context.Context) (time.Duration, error) {
 		if err := watch.resolve(ctx); err != nil {
 			w.Log.Debug("cannot check whether a snapshot has replaced dead letters; retrying", "topic", w.Topic, "error", err)
@@ -79,7 +79,7 @@ func (w *letterWatch) resolve(ctx context.Context) error {
 	}
 
 	path := w.Config.BronzeTable(w.Topic) // not the silver table, whose rebuild would open the letters again
-	l, err := w.book.Update(ctx, w.Config.Name, func(l *deadletter.Letters, state *deadletter.State) error {
+	l, err := w.index.Update(ctx, w.Config.Name, func(l *deadletter.Letters, state *deadletter.State) error {
 		if w.watches(l) { // otherwise silver may have refused rows of the snapshot
 			state.Resolved[path] = state.Resolved[path].With(w.open)
 		}
@@ -107,7 +107,7 @@ func (w *letterWatch) watches(l *deadletter.Letters) bool {
 
 // replaced reads what bronze has received since the last call, and reports whether silver has a snapshot that began after the letters.
 func (w *letterWatch) replaced(ctx context.Context) (bool, error) {
-	l, err := w.book.Read(ctx, w.Config.Name, time.Now().Add(-letterInterval/2))
+	l, err := w.index.Read(ctx, w.Config.Name, time.Now().Add(-letterInterval/2))
 	if err != nil || len(l.Open.Of(w.Topic)) == 0 {
 		return false, err
 	}
@@ -118,7 +118,7 @@ func (w *letterWatch) replaced(ctx context.Context) (bool, error) {
 
 	table := t.Cached()
 	if !w.watches(l) || w.table != table.Metadata.ID { // the search waits until no more letters arrive
-		*w = letterWatch{GapWatch: w.GapWatch, book: w.book, open: l.Open.Of(w.Topic), table: table.Metadata.ID}
+		*w = letterWatch{GapWatch: w.GapWatch, index: w.index, open: l.Open.Of(w.Topic), table: table.Metadata.ID}
 		return false, nil
 	}
 
@@ -150,14 +150,14 @@ func (w *letterWatch) read(ctx context.Context, table *delta.Snapshot) (err erro
 
 // merged reports whether silver has merged the snapshot, and has deleted the rows that it lacks.
 // feed is the newest version of bronze.
-func (w *letterWatch) merged(ctx context.Context, feed *delta.Snapshot) (bool, error) {
+func (w *letterWatch) merged(ctx context.Context, bronzeTable *delta.Snapshot) (bool, error) {
 	// One of many tables records only the versions that have changes for it, so it may never reach the covering one.
-	hasTaskPassed, err := w.hasTaskPassed(ctx, feed)
+	hasTaskPassed, err := w.hasTaskPassed(ctx, bronzeTable)
 	if err != nil {
 		return false, err
 	}
 
-	paths := layout.Of(w.Config, w.Topic).PossibleTablesIn(feed)
+	paths := layout.Of(w.Config, w.Topic).PossibleTablesIn(bronzeTable)
 	for _, path := range paths {
 		t, err := delta.Open(ctx, w.Lake, path)
 		if err != nil {
@@ -169,7 +169,7 @@ func (w *letterWatch) merged(ctx context.Context, feed *delta.Snapshot) (bool, e
 		}
 
 		if !hasTaskPassed {
-			hasPassed, err := w.hasTablePassed(ctx, t.Cached(), feed)
+			hasPassed, err := w.hasTablePassed(ctx, t.Cached(), bronzeTable)
 			if err != nil {
 				return false, err
 			}
@@ -187,12 +187,12 @@ func (w *letterWatch) merged(ctx context.Context, feed *delta.Snapshot) (bool, e
 }
 
 // hasTaskPassed reports whether a task with many tables has merged all records of the covering version.
-func (w *letterWatch) hasTaskPassed(ctx context.Context, feed *delta.Snapshot) (bool, error) {
+func (w *letterWatch) hasTaskPassed(ctx context.Context, bronzeTable *delta.Snapshot) (bool, error) {
 	topic := layout.Of(w.Config, w.Topic)
 	if !topic.HasManyTables() {
 		return false, nil
 	}
-	merged, err := topic.MergedOffsets(ctx, feed)
+	merged, err := topic.MergedOffsets(ctx, bronzeTable)
 	if err != nil {
 		return false, err
 	}
@@ -201,17 +201,17 @@ func (w *letterWatch) hasTaskPassed(ctx context.Context, feed *delta.Snapshot) (
 
 // hasTablePassed reports whether a silver table has merged all records of the covering version. It may have done so with an earlier
 // version, since bronze also gets versions without records, for example from compaction or for new table properties.
-func (w *letterWatch) hasTablePassed(ctx context.Context, table, feed *delta.Snapshot) (bool, error) {
-	_, feeds, err := silver.Feeds(table)
+func (w *letterWatch) hasTablePassed(ctx context.Context, table, bronzeTable *delta.Snapshot) (bool, error) {
+	_, inputs, err := silver.MergedVersions(table)
 	if err != nil {
 		return false, err
 	}
-	version := feeds[feed.Table().Path()]
+	version := inputs[bronzeTable.Table().Path()]
 	if version >= w.covering.Version {
 		return true, nil
 	}
 
-	merged, err := layout.Of(w.Config, w.Topic).OffsetsMergedWith(ctx, feed, version, nil)
+	merged, err := layout.Of(w.Config, w.Topic).OffsetsMergedWith(ctx, bronzeTable, version, nil)
 	return w.isCoveredBy(merged), err
 }
 

@@ -18,7 +18,7 @@ func TestASnapshotResolvesDeadLettersOnceItsTableOrItsTaskHasMergedIt(t *testing
 		version := s.storeInBronze("t", apitypes.RecordPlace{Offset: 1})
 		expect.Equal(t, s.hasMergedAll("t"), false, settings)
 
-		s.addTxn(s.progressOf("t"), layout.LedgerApp("c", s.sink.SilverPath), version)
+		s.addTxn(s.progressOf("t"), layout.TableProgressApp("c", s.sink.SilverPath), version)
 		expect.Equal(t, s.hasMergedAll("t"), settings == routed, settings)
 
 		s.storeInBronze("t", apitypes.RecordPlace{Partition: 1, Offset: 1})

@@ -38,7 +38,7 @@ func TestSkippedCopiesAreOnlyFetchedByTheirOffsets(t *testing.T) {
 
 		s.move(topic, class.Offset{Next: 1})
 		s.move(topic, class.Offset{Next: 2})
-		wantText(t, describeNotices(&s.board), "bronze-gap ** | ** count as copies **\n# To accept the loss *", topic)
+		wantText(t, describeNotices(&s.reporter), "bronze-gap ** | ** count as copies **\n# To accept the loss *", topic)
 		stored, _ := s.newestProgress(topic).Txn("sluice-begin/" + topic + "/1/gap1-copies")
 		expect.Equal(t, stored, base+2, topic)
 
@@ -64,7 +64,7 @@ func TestOtherSkippedRecordsAreNoCopies(t *testing.T) {
 		}
 
 		s.move("east.t", class.Offset{Next: 2})
-		expect.Contains(t, describeNotices(&s.board), "east.t=1970-01-01", name)
+		expect.Contains(t, describeNotices(&s.reporter), "east.t=1970-01-01", name)
 	}
 }
 

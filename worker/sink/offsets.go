@@ -274,7 +274,7 @@ func (s *connector) moveTopic(ctx context.Context, n class.Node, topic string, s
 	if out.Kind != delta.Committed {
 		return fmt.Errorf("move the offsets of %s: %w", topic, out.Err)
 	}
-	ReportGaps(n.Cluster.Board(s.Name, s.agreed.Version), s.Sink, out.Snapshot, topic, n.Cluster.Connectors)
+	ReportGaps(n.Cluster.Reporter(s.Name, s.agreed.Version), s.Sink, out.Snapshot, topic, n.Cluster.Connectors)
 	return nil
 }
 

@@ -27,7 +27,7 @@ func TestOffsetsWithoutBronzeAreThoseOfSilver(t *testing.T) {
 	want[1].Next, want[2].Next = 0, 1
 	expect.NoError(t, s.sink.Move(ctx, s.node, want))
 	expect.Equal(t, expect.Must(s.sink.Offsets(ctx, s.node)), want)
-	expect.Equal(t, describeNotices(&s.board), "", "going back leaves no gap, and needs no rebuild")
+	expect.Equal(t, describeNotices(&s.reporter), "", "going back leaves no gap, and needs no rebuild")
 }
 
 func TestOnlyTheFirstOffsetOfAContinuedTableLeavesNoGap(t *testing.T) {
@@ -48,11 +48,11 @@ func TestOnlyTheFirstOffsetOfAContinuedTableLeavesNoGap(t *testing.T) {
 			expect.NoError(t, s.sink.Move(t.Context(), s.node, []class.Offset{{Topic: "u", Partition: 1, Next: next}}))
 		}
 
-		s.board.Raise(notice.Notice{Key: notice.Key{Kind: kindGap, Table: "t"}})
+		s.reporter.Raise(notice.Notice{Key: notice.Key{Kind: kindGap, Table: "t"}})
 		for _, topic := range s.sink.Topics {
-			EndClosedGap(&s.board, s.sink.Sink, s.progressOf(topic).Cached(), topic)
+			EndClosedGap(&s.reporter, s.sink.Sink, s.progressOf(topic).Cached(), topic)
 		}
-		expect.Equal(t, len(s.board.All()), c.gaps, name)
+		expect.Equal(t, len(s.reporter.All()), c.gaps, name)
 	}
 }
 

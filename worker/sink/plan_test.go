@@ -93,14 +93,14 @@ func TestAPlanKeepsTheNoticesOfItsConfigurationUpToDate(t *testing.T) {
 		{Kind: kindGap, Table: "gone"}, {Kind: kindEmptied, Table: "gone", Subject: "a"}, {Kind: "column-held", Table: "gone", Subject: "a"},
 		unfinishedKey("t"), apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, "gone"),
 	} {
-		s.board.Raise(notice.Notice{Key: key})
+		s.reporter.Raise(notice.Notice{Key: key})
 	}
 
 	const fix, unused = "| sluice connector put c --patch ", "topic.override.x.commit.interval.ms="
 	check := func(settings, want string) {
 		_, _, err := s.with(settings).Plan(t.Context(), s.node)
 		expect.NoError(t, err)
-		wantText(t, describeNotices(&s.board), want, settings)
+		wantText(t, describeNotices(&s.reporter), want, settings)
 	}
 
 	check("", "")
@@ -110,8 +110,8 @@ func TestAPlanKeepsTheNoticesOfItsConfigurationUpToDate(t *testing.T) {
 		"transactions.source=\n# To keep **")
 	check("topics= topics.regex=[tx] "+unused+"900", "override-unused x standing: ** "+fix+unused+"\n# If the name is wrong**")
 
-	s.board.Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "s"}})
-	s.board.Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "u", Subject: "a"}})
+	s.reporter.Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "s"}})
+	s.reporter.Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "u", Subject: "a"}})
 	check("", "column-held s: *\ncolumn-held u a: *")
 }
 

@@ -48,7 +48,7 @@ func (s *connector) endFormerRebuilds(n class.Node, tasks []cluster.Task) {
 		return
 	}
 
-	notice.ClearIf(n.Cluster.Board(s.Name, s.agreed.Version), apitypes.KindRebuildRunning, func(k notice.Key) bool {
+	notice.ClearIf(n.Cluster.Reporter(s.Name, s.agreed.Version), apitypes.KindRebuildRunning, func(k notice.Key) bool {
 		return !slices.ContainsFunc(tasks, func(t cluster.Task) bool { return rebuild.MayMerge(t, k.Table) })
 	})
 }

@@ -39,7 +39,7 @@ type removalScene struct {
 	task                   cluster.TaskStatus
 	dismissed              []notice.Notice
 	input                  class.RemovalInput
-	board                  notice.List
+	reporter               notice.List
 }
 
 func newRemovalScene(t *testing.T) *removalScene {
@@ -52,7 +52,7 @@ func newRemovalScene(t *testing.T) *removalScene {
 	}
 }
 
-func (s *removalScene) Board(string, uint64) notice.Board { return &s.board }
+func (s *removalScene) Reporter(string, uint64) notice.Reporter { return &s.reporter }
 
 func (s *removalScene) Status(string) (cluster.ConnectorStatus, error) {
 	return cluster.ConnectorStatus{Tasks: []cluster.TaskStatus{{}, s.task}, Notices: s.dismissed}, nil
@@ -118,7 +118,7 @@ func (s *removalScene) plan() string {
 		outcome = "merges"
 	}
 
-	for _, n := range s.board.All() {
+	for _, n := range s.reporter.All() {
 		outcome += " " + n.Text
 	}
 	return strings.TrimSpace(outcome)
@@ -149,11 +149,13 @@ var removalCauses = map[string]func(*removalScene){
 	"unsupported":     func(s *removalScene) { s.lakeErr = tableio.Permanent(errors.New("a newer format")) },
 	"wider path":      func(s *removalScene) { s.added += " silver.path=silver/${table}" },
 	"other path":      func(s *removalScene) { s.added += " silver.path=other/${table}" },
-	"announced":       func(s *removalScene) { s.board.Raise(notice.Notice{Key: unfinishedKey("gone"), Text: "still getting"}) },
-	"no bronze":       func(s *removalScene) { s.always += " cdc.format=append bronze.enabled=false" },
-	"hid before":      func(s *removalScene) { s.always += " silver.columns.exclude=pin" },
-	"hides more":      func(s *removalScene) { s.added += " silver.columns.exclude=pin,mail" },
-	"new filter":      func(s *removalScene) { s.added += " silver.filter=after.id>1" },
+	"announced": func(s *removalScene) {
+		s.reporter.Raise(notice.Notice{Key: unfinishedKey("gone"), Text: "still getting"})
+	},
+	"no bronze":  func(s *removalScene) { s.always += " cdc.format=append bronze.enabled=false" },
+	"hid before": func(s *removalScene) { s.always += " silver.columns.exclude=pin" },
+	"hides more": func(s *removalScene) { s.added += " silver.columns.exclude=pin,mail" },
+	"new filter": func(s *removalScene) { s.added += " silver.filter=after.id>1" },
 	"dismissed": func(s *removalScene) {
 		s.dismissed = []notice.Notice{{}, {Key: notice.Key{Kind: "topic-unfinished", Table: "gone"}, Dismissed: true}}
 	},
@@ -290,7 +292,7 @@ func TestOnlyAConflictMakesARemovalAWarning(t *testing.T) {
 		removalCauses[cause](s)
 		s.createTables()
 		s.plan()
-		wantText(t, describeNotices(&s.board), "topic-unfinished gone standing"+flags+": ** --dismiss topic-unfinished --table gone", cause)
+		wantText(t, describeNotices(&s.reporter), "topic-unfinished gone standing"+flags+": ** --dismiss topic-unfinished --table gone", cause)
 	}
 }
 
@@ -301,7 +303,7 @@ func TestTopicsWithAnInvalidFormerConfigurationAreAbandoned(t *testing.T) {
 	c.agreed.Removals = []cluster.Removal{{Topics: []string{"a", "b"}}}
 	_, unfinished := c.PlanRemovals(t.Context(), class.Node{Cluster: s}, class.RemovalInput{})
 	expect.Equal(t, unfinished, nil)
-	wantText(t, describeNotices(&s.board), "topic-unfinished a ** not valid **topic-unfinished b ** not valid **", "")
+	wantText(t, describeNotices(&s.reporter), "topic-unfinished a ** not valid **topic-unfinished b ** not valid **", "")
 }
 
 func TestATopicWithManyTablesIsTakenOverWithItsBronzeTable(t *testing.T) {
@@ -343,7 +345,7 @@ func TestTheNoticeOfARebuildStaysWhileItsTableMayGetATask(t *testing.T) {
 		s.sink.agreed.Removals = []cluster.Removal{{Config: s.with("topics=t,u,v").agreed.Config, Topics: c.finishing, Finishing: c.finishing}}
 		s.raise(apitypes.KindRebuildRunning)
 		s.sink.endFormerRebuilds(s.node, c.tasks)
-		expect.Equal(t, len(s.board.All()), c.want, name)
+		expect.Equal(t, len(s.reporter.All()), c.want, name)
 	}
 }
 

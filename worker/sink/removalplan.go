@@ -36,7 +36,7 @@ type removalPlan struct {
 	class.RemovalInput
 	sink     *connector
 	node     class.Node
-	board    notice.Board
+	reporter notice.Reporter
 	statuses map[cluster.TaskID]cluster.TaskStatus
 	// dismissed has the notices that an operator has dismissed, or that have expired.
 	dismissed map[notice.Key]bool
@@ -62,7 +62,7 @@ func (s *connector) PlanRemovals(ctx context.Context, n class.Node, in class.Rem
 		former, err := s.before(removal)
 		for _, name := range slices.DeleteFunc(slices.Clone(removal.Topics), s.Reads) {
 			if err != nil {
-				plan.board.Raise(plan.abandonedNotice(name, "its former configuration is not valid any more"))
+				plan.reporter.Raise(plan.abandonedNotice(name, "its former configuration is not valid any more"))
 				continue
 			}
 
@@ -91,7 +91,7 @@ func (s *connector) newRemovalPlan(n class.Node, in class.RemovalInput) *removal
 		RemovalInput: in,
 		sink:         s,
 		node:         n,
-		board:        n.Cluster.Board(s.Name, s.agreed.Version),
+		reporter:     n.Cluster.Reporter(s.Name, s.agreed.Version),
 		statuses:     map[cluster.TaskID]cluster.TaskStatus{},
 		dismissed:    map[notice.Key]bool{},
 		inUse:        map[string]bool{},
@@ -120,37 +120,37 @@ func (p *removalPlan) nextStep(ctx context.Context, topic removedTopic) removalS
 	case p.dismissed[unfinishedKey(topic.name)]:
 		return removalEnds
 	case topic.task.Table == "", !layout.Of(topic.former.Sink, topic.name).HasRawRecords(), p.hasNewWriter(topic):
-		p.board.Clear(unfinishedKey(topic.name))
+		p.reporter.Clear(unfinishedKey(topic.name))
 		return removalEnds
 	case p.mustWait(topic):
-		p.board.Raise(p.pendingNotice(topic.name))
+		p.reporter.Raise(p.pendingNotice(topic.name))
 		return removalWaits
 	}
 
 	left, err := topic.readBacklog(ctx, p.node)
 	if err == nil && !left.hasRecords {
-		p.board.Clear(unfinishedKey(topic.name))
+		p.reporter.Clear(unfinishedKey(topic.name))
 		return removalEnds
 	}
 
 	if reason := p.reasonToAbandon(topic, left); reason != "" {
 		abandoned := p.abandonedNotice(topic.name, reason)
 		abandoned.Information = true
-		p.board.Raise(abandoned)
+		p.reporter.Raise(abandoned)
 		return removalEnds
 	}
 
 	// A backlog that cannot be read for now is neither begun nor given up.
 	if err != nil && !topic.finishing {
-		p.board.Raise(p.pendingNotice(topic.name))
+		p.reporter.Raise(p.pendingNotice(topic.name))
 		return removalWaits
 	}
 	if conflict := p.conflict(topic); conflict != "" {
-		p.board.Raise(p.abandonedNotice(topic.name, conflict))
+		p.reporter.Raise(p.abandonedNotice(topic.name, conflict))
 		return removalEnds
 	}
 
-	p.board.Raise(p.pendingNotice(topic.name))
+	p.reporter.Raise(p.pendingNotice(topic.name))
 	return removalMerges
 }
 
@@ -230,7 +230,7 @@ func (p *removalPlan) reasonToAbandon(topic removedTopic, left backlog) string {
 		return left.obstacle
 	case topic.finishing && status.State == cluster.Failed && !status.MayRun():
 		return "the task that merged them has failed"
-	case slices.ContainsFunc(p.board.Keys(apitypes.KindRebuildNeeded), isOfTopic):
+	case slices.ContainsFunc(p.reporter.Keys(apitypes.KindRebuildNeeded), isOfTopic):
 		return "its table needs a rebuild"
 	case !topic.finishing && left.isWholeTopic && len(p.otherTopics(topic)) > 0:
 		return topic.task.Table + " has other topics, and was rebuilt or had not begun to merge this one"
@@ -274,5 +274,5 @@ func (p *removalPlan) abandonedNotice(topic, reason string) notice.Notice {
 
 // endUnfinishedNotices clears the notices about removed topics that the sink reads again.
 func (s *connector) endUnfinishedNotices(n class.Node) {
-	notice.ClearIf(n.Cluster.Board(s.Name, s.agreed.Version), kindTopicUnfinished, func(k notice.Key) bool { return s.Reads(k.Table) })
+	notice.ClearIf(n.Cluster.Reporter(s.Name, s.agreed.Version), kindTopicUnfinished, func(k notice.Key) bool { return s.Reads(k.Table) })
 }

@@ -42,12 +42,12 @@ import (
 // runs, so it suits tests of validation and planning.
 type scene struct {
 	class.Cluster
-	t     *testing.T
-	lake  objstore.Bucket
-	table *delta.Table
-	sink  *connector
-	node  class.Node
-	board notice.List
+	t        *testing.T
+	lake     objstore.Bucket
+	table    *delta.Table
+	sink     *connector
+	node     class.Node
+	reporter notice.List
 }
 
 const sharedTable = "topics=t,u silver.path=s "
@@ -81,10 +81,10 @@ func newScene(t *testing.T, settings string) *scene {
 	return s
 }
 
-func (s *scene) Board(string, uint64) notice.Board    { return &s.board }
-func (s *scene) Tasks(string) ([]cluster.Task, error) { return nil, nil }
-func (s *scene) Topics(string) []cluster.Topic        { return nil }
-func (s *scene) Connectors() []cluster.Connector      { return nil }
+func (s *scene) Reporter(string, uint64) notice.Reporter { return &s.reporter }
+func (s *scene) Tasks(string) ([]cluster.Task, error)    { return nil, nil }
+func (s *scene) Topics(string) []cluster.Topic           { return nil }
+func (s *scene) Connectors() []cluster.Connector         { return nil }
 
 // startBroker gives each topic two partitions with three records.
 func (s *scene) startBroker() *broker.Broker {
@@ -150,9 +150,9 @@ func (s *scene) receive(path, topic string, first int, places ...apitypes.Record
 	}
 
 	last := places[len(places)-1]
-	batch := silver.Batch{Feed: progress.AppendedFeed(topic, last.Partition), Version: last.Offset + 1}
+	batch := silver.Batch{ProgressKey: progress.AppendedKey(topic, last.Partition), Version: last.Offset + 1}
 	if of.HasRawRecords() {
-		batch = silver.Batch{Feed: cfg.BronzeTable(topic), Version: s.storeInBronze(topic, places...)}
+		batch = silver.Batch{ProgressKey: cfg.BronzeTable(topic), Version: s.storeInBronze(topic, places...)}
 	}
 
 	decoder := expect.Must(Decoder(formats.Default(), cfg))
@@ -217,7 +217,7 @@ func settingsIn(words string) map[string]string {
 }
 
 func (s *scene) raise(kind string) {
-	s.board.Raise(notice.Notice{Key: apitypes.RebuildNoticeKey(kind, s.table.Path())})
+	s.reporter.Raise(notice.Notice{Key: apitypes.RebuildNoticeKey(kind, s.table.Path())})
 }
 
 // play takes one step, which is "put SETTINGS", "stopped" or "zip missed". The last records that no event has had the excluded column zip.
@@ -252,9 +252,9 @@ func wantText(t *testing.T, got, want string, name any) {
 type sceneCase struct{ had, history, arguments, want string }
 
 // describeNotices returns a sorted line for each notice, with its fix after a bar.
-func describeNotices(board *notice.List) string {
+func describeNotices(reporter *notice.List) string {
 	var lines []string
-	for _, n := range board.All() {
+	for _, n := range reporter.All() {
 		words := strings.Fields(n.Kind + " " + n.Table + " " + n.Subject)
 		for i, isSet := range []bool{n.Standing, n.Reopens, n.Information} {
 			if isSet {

@@ -55,7 +55,7 @@ func (s *connector) noteStandbys(n class.Node, tasks []cluster.Task) {
 		want = max(want, s.Standbys(t))
 	}
 
-	notice.Sync(n.Cluster.Board(s.Name, s.agreed.Version), notice.OfKinds(kindStandbyMissing), s.standbyNotices(want, nodes)...)
+	notice.Sync(n.Cluster.Reporter(s.Name, s.agreed.Version), notice.OfKinds(kindStandbyMissing), s.standbyNotices(want, nodes)...)
 }
 
 // standbyNotices returns a notice if a cluster of some nodes cannot have the wanted number of standbys.

@@ -22,7 +22,7 @@ import (
 
 // filterWarning warns of a filter that the existing tables get only for their new rows.
 func (g *topicGroup) filterWarning() []config.Problem {
-	if filter := g.own.Recipe().Filter; !g.isWritten() || filter == "" || filter == g.before.Recipe().Filter {
+	if filter := g.own.TransformConfig().Filter; !g.isWritten() || filter == "" || filter == g.before.TransformConfig().Filter {
 		return nil
 	}
 
@@ -48,7 +48,7 @@ func (g *topicGroup) leftoverKeyWarnings() (problems []config.Problem) {
 
 // checkConversions warns of each lossy type that the table gets only for its new rows.
 func (c *tableCheck) checkConversions(table *delta.Snapshot) {
-	if !c.isWritten() || !c.mayBeOnlyCopy() || c.own.Recipe().Types == c.before.Recipe().Types {
+	if !c.isWritten() || !c.mayBeOnlyCopy() || c.own.TransformConfig().Types == c.before.TransformConfig().Types {
 		return
 	}
 

@@ -13,9 +13,9 @@ import (
 // noteTransactions raises a notice while transactions.source names no source. The source's task writes the states and reports whatever
 // else holds them up, but here there is no such task.
 func (s *connector) noteTransactions(n class.Node) {
-	board := n.Cluster.Board(s.Name, s.agreed.Version)
+	reporter := n.Cluster.Reporter(s.Name, s.agreed.Version)
 	if s.TransactionsSource == "" {
-		barrier.ClearNotices(board)
+		barrier.ClearNotices(reporter)
 		return
 	}
 
@@ -24,14 +24,14 @@ func (s *connector) noteTransactions(n class.Node) {
 	exists := err == nil && config.IsSource(source.Config, s.defaults)
 	if !exists || source.Target != cluster.TargetRunning {
 		// The source's task may have left a notice that blames its connection. A pause is reported by the health that the sink inherits.
-		board.Clear(notice.Key{Kind: barrier.KindBehind})
+		reporter.Clear(notice.Key{Kind: barrier.KindBehind})
 	}
 	if exists {
-		board.Clear(key)
+		reporter.Clear(key)
 		return
 	}
 
-	board.Raise(notice.Notice{
+	reporter.Raise(notice.Notice{
 		Key:      key,
 		Standing: true,
 		Text: fmt.Sprintf("%s is set to %s, but the cluster has no source connector with that name. Queries and gold tables keep reading "+

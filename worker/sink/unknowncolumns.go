@@ -79,13 +79,13 @@ var columnWord = regexp.MustCompile(`[\pL\pN_-]+`)
 // addedColumns returns the names of the columns that a configuration may add to its tables. These are all words in the properties that can
 // add one, so some of them are no columns.
 func addedColumns(c *config.Sink) []string {
-	recipe := c.Recipe()
-	names := columnWord.FindAllString(fmt.Sprintln(recipe.Computed, recipe.Renames, recipe.Metadata, recipe.Included), -1)
+	transforms := c.TransformConfig()
+	names := columnWord.FindAllString(fmt.Sprintln(transforms.Computed, transforms.Renames, transforms.Metadata, transforms.Included), -1)
 	for _, t := range c.Transforms {
 		names = append(names, columnWord.FindAllString(fmt.Sprint(slices.Collect(maps.Values(t.Options))), -1)...)
 	}
 
-	for _, word := range columnWord.FindAllString(recipe.Metadata, -1) {
+	for _, word := range columnWord.FindAllString(transforms.Metadata, -1) {
 		names = append(names, "_kafka_"+word)
 	}
 

@@ -266,8 +266,8 @@ func TestAWaitForASinkHasANoticeFromTenSecondsOnUntilTheSourceRunsFreely(t *test
 	synctest.Test(t, func(t *testing.T) {
 		s, blocked := sessionWith(t), &pipe.BlockedError{Target: pipe.Target{Sink: "lake", Topic: "t"}}
 		s.head.Finished = true // It needs no tables.
-		board := s.Notices.(*notice.List)
-		board.Raise(notice.Notice{Key: notice.Key{Kind: kindHeldUp}, Text: "from an earlier run"})
+		reporter := s.Notices.(*notice.List)
+		reporter.Raise(notice.Notice{Key: notice.Key{Kind: kindHeldUp}, Text: "from an earlier run"})
 		s.endSinkWait(time.Now())
 
 		for range 2 {
@@ -275,12 +275,12 @@ func TestAWaitForASinkHasANoticeFromTenSecondsOnUntilTheSourceRunsFreely(t *test
 				time.Sleep(time.Second)
 				s.endSinkWait(time.Now())
 				expect.Equal(t, s.endedBySinks(blocked), true)
-				expect.Equal(t, len(board.All()), second/10, second)
+				expect.Equal(t, len(reporter.All()), second/10, second)
 			}
-			expect.Prints(t, []any{board.All()[0].Count, expect.WithoutAdvice(board.All()[0].Repair)}, "[1 sluice connector status lake]")
+			expect.Prints(t, []any{reporter.All()[0].Count, expect.WithoutAdvice(reporter.All()[0].Repair)}, "[1 sluice connector status lake]")
 
 			s.endSinkWait(time.Now().Add(2 * time.Second))
-			expect.Equal(t, len(board.All()), 0)
+			expect.Equal(t, len(reporter.All()), 0)
 		}
 	})
 }

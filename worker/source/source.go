@@ -34,7 +34,7 @@ type Config struct {
 	MaxRecord int64
 	// Topics says how the topics of tables are created.
 	Topics  kafka.TopicSpec
-	Notices notice.Board
+	Notices notice.Reporter
 	Watch   Watch
 	Log     *slog.Logger
 	// Sinks returns the sinks of the cluster. It may be nil.

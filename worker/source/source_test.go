@@ -74,7 +74,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestASourceNeedsNoBoardWatchOrLogger(t *testing.T) {
+func TestASourceNeedsNoReporterWatchOrLogger(t *testing.T) {
 	simulate(t, func(r *rig) {
 		c := r.config()
 		c.Notices = nil

@@ -110,7 +110,7 @@ func (h *hotTable) observe(minute int) {
 func mergedRecords(silver *delta.Snapshot) (n int64) {
 	for txn := range silver.Txns() {
 		for partition := range int32(workloadPartitions) {
-			if strings.HasSuffix(txn.AppID, progress.OffsetFeed("bronze/"+ordersTopic, ordersTopic, partition)) {
+			if strings.HasSuffix(txn.AppID, progress.OffsetKey("bronze/"+ordersTopic, ordersTopic, partition)) {
 				n += txn.Version
 			}
 		}

@@ -323,7 +323,7 @@ func (s *stages) silver(b *testing.B) {
 		check(b, err)
 		version := int64(0)
 		for batch := range slices.Chunk(changes, stageCommit) {
-			_, err := merger.Merge(b.Context(), []silver.Batch{{Feed: "bronze", Version: version, Changes: batch}})
+			_, err := merger.Merge(b.Context(), []silver.Batch{{ProgressKey: "bronze", Version: version, Changes: batch}})
 			check(b, err)
 			version++
 		}

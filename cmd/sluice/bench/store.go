@@ -128,11 +128,11 @@ func ownerAppends(ctx context.Context, addr string, d time.Duration, out io.Writ
 	defer c.Close()
 
 	p := aggregate.New(aggregate.Options{
-		Store:    "bench",
-		Client:   c,
-		Topic:    ownerTopic,
-		Producer: "sluice/" + ownerTopic + "/0",
-		Shelf:    snapshotstore.New(mem.New("bench"), "shelf", "", slog.New(slog.DiscardHandler)),
+		Store:     "bench",
+		Client:    c,
+		Topic:     ownerTopic,
+		Producer:  "sluice/" + ownerTopic + "/0",
+		Snapshots: snapshotstore.New(mem.New("bench"), "shelf", "", slog.New(slog.DiscardHandler)),
 	})
 
 	ctx, stop := context.WithCancel(ctx)

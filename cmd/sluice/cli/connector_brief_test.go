@@ -138,8 +138,8 @@ func TestWaitsAreListedByReasonWithTheOldestFirst(t *testing.T) {
 
 	lines := waitLines([]cluster.Wait{
 		{Table: "new", Reason: "a turn", Property: "limit", SinceMs: 99_000},
-		{Table: "soon", Reason: "a turn", Property: "limit", SinceMs: 90_000, UntilMs: 170_000, TurnMs: 80_000},
-		{Table: "due", Cause: "cost-limit", Reason: "a turn", Property: "limit", SinceMs: 20_000, UntilMs: 99_000, TurnMs: 80_000},
+		{Table: "soon", Reason: "a turn", Property: "limit", SinceMs: 90_000, UntilMs: 170_000, IntervalMs: 80_000},
+		{Table: "due", Cause: "cost-limit", Reason: "a turn", Property: "limit", SinceMs: 20_000, UntilMs: 99_000, IntervalMs: 80_000},
 		{Table: "slow", Reason: "storage", SinceMs: 1000, Behind: true},
 	}, time.UnixMilli(100_000), 0, 2)
 

@@ -50,8 +50,8 @@ func waitTimes(w cluster.Wait, now time.Time) string {
 		text += ", due now"
 	}
 
-	if w.TurnMs > 0 {
-		text += "; commits every " + max((time.Duration(w.TurnMs)*time.Millisecond).Round(time.Second), time.Second).String()
+	if w.IntervalMs > 0 {
+		text += "; commits every " + max((time.Duration(w.IntervalMs)*time.Millisecond).Round(time.Second), time.Second).String()
 	}
 	return text
 }

@@ -73,7 +73,7 @@ func (l *laidOut) awaitMarks(topic string, tables ...string) {
 			for _, commit := range expect.Must(filepath.Glob(filepath.Join(l.table("bronze/"+topic), "_delta_log", "*.json"))) {
 				log.Write(expect.Must(os.ReadFile(commit)))
 			}
-			return strings.Contains(log.String(), lakeformat.FeedTable+table), log.String()
+			return strings.Contains(log.String(), lakeformat.ProgressTable+table), log.String()
 		})
 	}
 }

@@ -199,13 +199,13 @@ func inLake(ctx context.Context, target string) (path, id string, err error) {
 	if err != nil {
 		return "", "", tableError(target, err)
 	}
-	_, feeds, err := silver.Feeds(t.Cached())
+	_, merged, err := silver.MergedVersions(t.Cached())
 	if err != nil {
 		return "", "", fmt.Errorf("%s: %w: specify the silver table that contains the row; its bronze and gold tables are included "+
 			"automatically. If the silver table does not exist yet, sluice status shows what it is waiting for", target, err)
 	}
 
-	root, err := lakeRoot(ctx, b, path, feeds)
+	root, err := lakeRoot(ctx, b, path, merged)
 	if errors.Is(err, errNoBronze) && silver.WithoutBronze(t.Cached()) {
 		root, err = clusterRoot(ctx, b, path)
 	}

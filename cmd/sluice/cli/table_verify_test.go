@@ -87,8 +87,8 @@ func TestEachTopicIsVerifiedWithItsOwnPropertiesGenerationsAndDeadLetters(t *tes
 	tableWithProgress(t, lake, "silver/t/"+lakeformat.Offsets+"a", map[string]int64{"sluice-generation/a/100": 1})
 	tableWithProgress(t, lake, "silver/t/"+lakeformat.Offsets+"b", map[string]int64{"sluice-generation/b/200": 1})
 	tableWithProgress(t, lake, "silver/t", map[string]int64{
-		"sluice/shop/" + silverprogress.AppendedFeed("a", 0): 100,
-		"sluice/shop/" + silverprogress.AppendedFeed("b", 0): 201,
+		"sluice/shop/" + silverprogress.AppendedKey("a", 0): 100,
+		"sluice/shop/" + silverprogress.AppendedKey("b", 0): 201,
 	})
 
 	box := deadletter.New(deadletter.Options{Connector: "shop", Bucket: bucketAt(t, lake), Tables: tableio.NewTables(nil)})
@@ -175,8 +175,8 @@ func TestOneOfManyTablesHasItsGenerationsInTheLake(t *testing.T) {
 	lake := t.TempDir()
 	tableWithProgress(t, lake, cfg.OffsetsTable("a"), map[string]int64{"sluice-generation/a/100": 1})
 	tableWithProgress(t, lake, "silver/t", map[string]int64{
-		"sluice/shop/" + silverprogress.AppendedFeed("a", 0): 100,
-		"sluice/shop/" + silverprogress.AppendedFeed("b", 0): 1,
+		"sluice/shop/" + silverprogress.AppendedKey("a", 0): 100,
+		"sluice/shop/" + silverprogress.AppendedKey("b", 0): 1,
 	})
 
 	out := newScriptedNode(script{shopConfigRoute: {props}}).run(t, exitOK, "table verify -o json "+filepath.Join(lake, "silver/t"))

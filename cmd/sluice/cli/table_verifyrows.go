@@ -26,7 +26,7 @@ import (
 func (a *app) verifyRows(ctx context.Context, target string, s *delta.Snapshot,
 	progress func(done, total int64)) ([]*verify.Partition, error) {
 	// The table records the name of the connector that writes it.
-	name, _, err := silver.Feeds(s)
+	name, _, err := silver.MergedVersions(s)
 	if err != nil {
 		return nil, err
 	}

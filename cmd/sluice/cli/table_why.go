@@ -82,7 +82,7 @@ func (a *app) why(ctx context.Context, target string, client func() (*restClient
 		return nil, tableError(target, err)
 	}
 
-	name, feeds, err := silver.Feeds(t.Cached())
+	name, merged, err := silver.MergedVersions(t.Cached())
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: specify the silver table that contains the row", target, err)
 	}
@@ -94,7 +94,7 @@ func (a *app) why(ctx context.Context, target string, client func() (*restClient
 		return nil, fmt.Errorf("%s has no key and no bronze table: each row is one event, whose record is named in _event_id", target)
 	}
 
-	root, err := lakeRoot(ctx, b, path, feeds)
+	root, err := lakeRoot(ctx, b, path, merged)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", target, err)
 	}

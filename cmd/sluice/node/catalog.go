@@ -181,9 +181,9 @@ func (r *registrar) report(problems map[string]error) {
 		if len(problems) > 0 {
 			failed = slices.DeleteFunc(r.n.connectors.OwnTables(c), func(path string) bool { return problems[path] == nil && problems[""] == nil })
 		}
-		board := r.n.coord.Board(c.Name, c.Version)
+		reporter := r.n.coord.Reporter(c.Name, c.Version)
 		if len(failed) == 0 {
-			board.Clear(key)
+			reporter.Clear(key)
 			continue
 		}
 
@@ -194,7 +194,7 @@ func (r *registrar) report(problems map[string]error) {
 			repair = "catalog.prefix: sluice_" + r.n.o.Settings.Catalog.Prefix
 		}
 
-		board.Raise(notice.Notice{
+		reporter.Raise(notice.Notice{
 			Key:      key,
 			Standing: true,
 			Repair:   repair,

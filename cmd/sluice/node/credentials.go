@@ -49,5 +49,5 @@ func (n *Node) noteStrays(c cluster.Connector, d config.Defaults) {
 		})
 	}
 
-	notice.Sync(n.coord.Board(c.Name, c.Version), notice.OfKinds(strayKind), open...)
+	notice.Sync(n.coord.Reporter(c.Name, c.Version), notice.OfKinds(strayKind), open...)
 }

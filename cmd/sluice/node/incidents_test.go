@@ -100,7 +100,7 @@ func TestMissingFileOfAnOldVersionIsNoIncident(t *testing.T) {
 		}
 	}
 
-	if keys := s.Coordinator().Board(s.connector, 0).Keys("file-missing"); len(old) == 0 || len(keys) > 0 {
+	if keys := s.Coordinator().Reporter(s.connector, 0).Keys("file-missing"); len(old) == 0 || len(keys) > 0 {
 		t.Errorf("%d old files have raised %v", len(old), keys)
 	}
 }

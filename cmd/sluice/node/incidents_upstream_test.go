@@ -34,7 +34,7 @@ func TestHeartbeatsStop(t *testing.T) {
 	s.awaitReportOf("shop", "heartbeats-stopped", s.table, "gold/total")
 	s.await("the notice is cleared", func() (bool, string) {
 		s.broker.Put(heartbeat("pulse", 0))
-		keys := s.Coordinator().Board("shop", 0).Keys("heartbeats-stopped")
+		keys := s.Coordinator().Reporter("shop", 0).Keys("heartbeats-stopped")
 		return len(keys) == 0, fmt.Sprint(keys)
 	})
 }
@@ -89,7 +89,7 @@ func TestChangesMissingFromKafka(t *testing.T) {
 		s.await(fmt.Sprint("the incomplete tables are ", want), func() (bool, string) {
 			var got []string
 			for _, connector := range []string{"db", "late"} {
-				for _, k := range s.Coordinator().Board(connector, 0).Keys("source-table-incomplete") {
+				for _, k := range s.Coordinator().Reporter(connector, 0).Keys("source-table-incomplete") {
 					got = append(got, k.Table)
 				}
 			}

@@ -165,8 +165,8 @@ func countOf(path string) string {
 	return "SELECT count(*) AS n FROM " + strings.Replace(path, "/", ".", 1)
 }
 
-// board returns the console's entries for tables, by path.
-func (p *pipeline) board() map[string]healthAnswer {
+// reporter returns the console's entries for tables, by path.
+func (p *pipeline) reporter() map[string]healthAnswer {
 	out := map[string]healthAnswer{}
 	p.stream(p.t.Context(), "/sluice/v1/watch?of=table", "news", func(data []byte) bool {
 		var news struct{ Set map[string]healthAnswer }
@@ -200,7 +200,7 @@ func (p *pipeline) disagreement(want map[string]string, reason *regexp.Regexp) s
 		p.t.Fatal(err)
 	}
 
-	board := p.board()
+	reporter := p.reporter()
 	metrics := p.call("GET", "/metrics", "")
 	for i, x := range lineageTables {
 		health := "ok"
@@ -217,7 +217,7 @@ func (p *pipeline) disagreement(want map[string]string, reason *regexp.Regexp) s
 			return fmt.Sprintf("the page is %+v, the route lists %+v, and the command %+v", page, listed, printed)
 		}
 
-		entry := board[x.entry]
+		entry := reporter[x.entry]
 		if entry.Health != health || (health != "ok" && !reason.MatchString(entry.Reason)) {
 			return fmt.Sprintf("the console has %+v for %s", entry, x.path)
 		}
@@ -305,7 +305,7 @@ func TestEverybodyReadsTheSameHealth(t *testing.T) {
 	shop := createSource()
 	for _, topic := range []string{"shop.a", "shop.b", "shop.outbox"} {
 		key := notice.Key{Kind: "source-table-stale", Table: topic}
-		coord.Board("shop", shop.Version).Raise(notice.Notice{Key: key, Text: "Rows are missing."})
+		coord.Reporter("shop", shop.Version).Raise(notice.Notice{Key: key, Text: "Rows are missing."})
 	}
 
 	p.call("PUT", "/connectors/shop/resume", "")

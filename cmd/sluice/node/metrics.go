@@ -38,7 +38,7 @@ type clusterMetrics struct {
 // Describe implements prometheus.Collector.
 func (m clusterMetrics) Describe(out chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descLeader, descLease, descLost, descIndex, descTerm, descPeople, descHealth, descNotices,
-		descBusy, descFit, descTaskCPU, descWait, descTurn, descCompleteAge, descBehind, descOpenLetters} {
+		descBusy, descFit, descTaskCPU, descWait, descInterval, descCompleteAge, descBehind, descOpenLetters} {
 		out <- d
 	}
 }

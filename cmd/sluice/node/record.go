@@ -51,8 +51,8 @@ func (n *Node) recordedClusters(ctx context.Context) ([]coordinator.RecordedClus
 	return clusters, nil
 }
 
-// createKeeper prepares the cluster's record in the lake, if the node keeps one. It returns the coordinator as the worker must see it.
-func (n *Node) createKeeper() (workerCluster, error) {
+// createRecorder prepares the cluster's record in the lake, if the node keeps one. It returns the coordinator as the worker must see it.
+func (n *Node) createRecorder() (workerCluster, error) {
 	if !n.keepsRecord() {
 		return n.coord, nil
 	}

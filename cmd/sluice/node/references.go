@@ -24,5 +24,5 @@ func (n *Node) noteUnknownReferences(c cluster.Connector) {
 		})
 	}
 
-	notice.Sync(n.coord.Board(c.Name, c.Version), notice.OfKinds(kindUnknownProvider), open...)
+	notice.Sync(n.coord.Reporter(c.Name, c.Version), notice.OfKinds(kindUnknownProvider), open...)
 }

@@ -62,7 +62,7 @@ func (n *Node) restoreRecord(ctx context.Context, clusterID string, mayStillRun 
 		default:
 			done.Connectors = append(done.Connectors, c.Name)
 			if created, err := n.coord.Connector(c.Name); err == nil && interferes {
-				n.coord.Board(c.Name, created.Version).Raise(clusterstate.RestoredElsewhere(c.Name))
+				n.coord.Reporter(c.Name, created.Version).Raise(clusterstate.RestoredElsewhere(c.Name))
 			}
 
 			switch missing := mirrorstate.Missing(c.Config); {

@@ -14,7 +14,7 @@ import (
 var (
 	descWait = prometheus.NewDesc("sluice_table_wait_seconds",
 		"Age of the oldest record that waits for the table. It is absent while none does.", []string{"connector", "table"}, nil)
-	descTurn = prometheus.NewDesc("sluice_table_turn_seconds",
+	descInterval = prometheus.NewDesc("sluice_table_turn_seconds",
 		"Time between commits that is promised for a table with waiting records.", []string{"connector", "table"}, nil)
 	descCompleteAge = prometheus.NewDesc("sluice_table_complete_age_seconds",
 		"Age of the time as of which the table is complete. It is absent while that is unknown.", []string{"connector", "table"}, nil)
@@ -29,8 +29,8 @@ func collectWaits(st cluster.ConnectorStatus, out chan<- prometheus.Metric) {
 	for _, w := range st.Waits() {
 		age := time.Since(time.UnixMilli(w.SinceMs))
 		out <- prometheus.MustNewConstMetric(descWait, prometheus.GaugeValue, age.Seconds(), st.Name, w.Table)
-		if w.TurnMs > 0 {
-			out <- prometheus.MustNewConstMetric(descTurn, prometheus.GaugeValue, float64(w.TurnMs)/1000, st.Name, w.Table)
+		if w.IntervalMs > 0 {
+			out <- prometheus.MustNewConstMetric(descInterval, prometheus.GaugeValue, float64(w.IntervalMs)/1000, st.Name, w.Table)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 		return nil, err
 	}
 
-	name, feeds, err := silver.Feeds(t.Cached())
+	name, merged, err := silver.MergedVersions(t.Cached())
 	if err != nil {
 		return nil, cluster.Errorf(cluster.ErrInvalid, "%s: %w: only silver tables record which events produced a row", table, err)
 	}
@@ -53,7 +53,7 @@ func (n *Node) why(ctx context.Context, lake, table string, q silver.Question) (
 		return nil, cluster.Errorf(cluster.ErrInvalid, "%s: %w", table, err)
 	}
 
-	for bronze := range feeds {
+	for bronze := range merged {
 		q.SilverOnly = q.SilverOnly || !api.MayRead(ctx, bronze)
 	}
 

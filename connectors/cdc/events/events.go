@@ -54,7 +54,7 @@ type Decoder struct {
 	names []string // columns of the current row
 	rows  rows
 
-	notices notice.Board
+	notices notice.Reporter
 	unknown map[string]bool // aggregate and event types that have a notice
 	gaps    map[gapKey]bool // those that have a notice
 }

@@ -53,8 +53,8 @@ func TestNoticesOfModels(t *testing.T) {
 		`customer: {personal: [name], events: {CustomerCreated: {set: "{'n': data.name}"}, ` +
 			`B: {set: "{'n': data.alias}"}}}`: "personal-data-unprotected",
 	} {
-		var board notice.List
-		d, err := New(cdc.Options{Config: map[string]string{ModelKey: model}, Notices: &board})
+		var reporter notice.List
+		d, err := New(cdc.Options{Config: map[string]string{ModelKey: model}, Notices: &reporter})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -64,7 +64,7 @@ func TestNoticesOfModels(t *testing.T) {
 		}
 
 		got := ""
-		for _, n := range board.All() {
+		for _, n := range reporter.All() {
 			got += n.Kind
 		}
 		if got != want {

@@ -16,8 +16,8 @@ import (
 // decode returns the columns after id of a message with more headers, and the number of notices.
 func decode(t *testing.T, settings map[string]string, key, value []byte, headers ...string) (string, int) {
 	t.Helper()
-	var board notice.List
-	d, err := outbox.New(cdc.Options{Config: settings, Notices: &board})
+	var reporter notice.List
+	d, err := outbox.New(cdc.Options{Config: settings, Notices: &reporter})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func decode(t *testing.T, settings map[string]string, key, value []byte, headers
 		out = append(out, changes[0].After.Shape.Names[i]+"="+v.Str)
 	}
 
-	return strings.Join(out[1:], " "), len(board.All())
+	return strings.Join(out[1:], " "), len(reporter.All())
 }
 
 func withSchema(name, fields, payload string) string {

@@ -20,20 +20,20 @@ type Encryption struct {
 
 // noticer raises the notices of a Converter.
 type noticer struct {
-	board     notice.Board
+	reporter  notice.Reporter
 	connector string
 	excluded  []string // columns that silver does not have
 	config    map[string]string
 }
 
 // Notify makes the converter raise its notices on a board. config is that of the connector.
-func (c *Converter) Notify(board notice.Board, config map[string]string) {
-	c.notices = &noticer{board: board, connector: config["name"], config: config}
+func (c *Converter) Notify(reporter notice.Reporter, config map[string]string) {
+	c.notices = &noticer{reporter: reporter, connector: config["name"], config: config}
 	for name := range strings.SplitSeq(config["silver.columns.exclude"], ",") {
 		c.notices.excluded = append(c.notices.excluded, strings.TrimSpace(name))
 	}
-	notice.ClearIf(board, NoticeEncrypted, func(k notice.Key) bool { return c.notices.excludes(k.Subject) })
-	notice.ClearIf(board, noticeUnmasked, func(k notice.Key) bool { return c.notices.hides(k.Subject) })
+	notice.ClearIf(reporter, NoticeEncrypted, func(k notice.Key) bool { return c.notices.excludes(k.Subject) })
+	notice.ClearIf(reporter, noticeUnmasked, func(k notice.Key) bool { return c.notices.hides(k.Subject) })
 }
 
 func (n *noticer) excludes(field string) bool {
@@ -47,7 +47,7 @@ func (n *noticer) encrypted(topic, side string, e *Encryption) {
 	}
 
 	raise := func(subject, text, advice string) {
-		n.board.Raise(notice.Notice{
+		n.reporter.Raise(notice.Notice{
 			Key:      notice.Key{Kind: NoticeEncrypted, Table: topic, Subject: subject},
 			Text:     text,
 			Standing: true,

@@ -76,7 +76,7 @@ func (n *noticer) masked(topic string, fields []string) {
 		}
 
 		excluded := strings.Join(append(approval.Entries(n.config["silver.columns.exclude"]), field), ",")
-		n.board.Raise(notice.Notice{
+		n.reporter.Raise(notice.Notice{
 			Key: notice.Key{Kind: noticeUnmasked, Table: topic, Subject: field},
 			Text: "The schema's data contract masks the field " + field + " on reading. Sluice does not run such rules, so tables have the " +
 				"original values.",

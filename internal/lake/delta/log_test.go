@@ -389,7 +389,7 @@ func TestCleanupOfProtectedLog(t *testing.T) {
 		for i := range 40 {
 			*now = now.Add(6 * time.Hour)
 			s = appendOne(t, tab, fmt.Sprint(i))
-			if _, err := tab.Upkeep(ctx, s, UpkeepOptions{KeepAllLogs: true}); err != nil {
+			if _, err := tab.Maintain(ctx, s, MaintenanceOptions{KeepAllLogs: true}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -418,7 +418,7 @@ func TestCleanup(t *testing.T) {
 	for i := range 40 {
 		*now = now.Add(6 * time.Hour)
 		s := appendOne(t, tab, fmt.Sprint(i))
-		if _, err := tab.Upkeep(ctx, s, UpkeepOptions{Checksum: true}); err != nil {
+		if _, err := tab.Maintain(ctx, s, MaintenanceOptions{Checksum: true}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -583,17 +583,17 @@ func TestParseInterval(t *testing.T) {
 	}
 }
 
-// UpkeepOptions select the work of Upkeep.
-type UpkeepOptions struct {
+// MaintenanceOptions select the work of Upkeep.
+type MaintenanceOptions struct {
 	Checksum    bool // write <v>.crc
 	TxnID       string
 	Checkpoint  CheckpointOptions
 	KeepAllLogs bool // never delete files of the log
 }
 
-// Upkeep does the work that follows a commit, for which nobody has to wait: it writes the checksum, a checkpoint if one
+// Maintain does the work that follows a commit, for which nobody has to wait: it writes the checksum, a checkpoint if one
 // is due, and cleans up the log after a checkpoint. It reports whether it has written a checkpoint.
-func (t *Table) Upkeep(ctx context.Context, s *Snapshot, o UpkeepOptions) (checkpointed bool, err error) {
+func (t *Table) Maintain(ctx context.Context, s *Snapshot, o MaintenanceOptions) (checkpointed bool, err error) {
 	var errs error
 	if o.Checksum {
 		errs = t.WriteChecksum(ctx, s, o.TxnID)

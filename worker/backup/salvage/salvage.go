@@ -96,8 +96,8 @@ func (r *repair) discardObjects(ctx context.Context) error {
 func (r *repair) orderCopies(ctx context.Context, tables []*table) error {
 	var topics []string
 	for _, t := range tables {
-		for _, feed := range r.feeds(t) {
-			topics = append(topics, bronze.Topics(feed.Snapshot)...)
+		for _, bronzeTable := range r.inputs(t) {
+			topics = append(topics, bronze.Topics(bronzeTable.Snapshot)...)
 		}
 	}
 

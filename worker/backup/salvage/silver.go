@@ -27,7 +27,7 @@ func (r *repair) repairSilver(ctx context.Context, t *table) error {
 	}
 
 	// If bronze is damaged too, the later versions may have the only record of some changes.
-	if t.stateLost || (len(t.lost) > 0 && !r.ahead(t) && !slices.ContainsFunc(r.feeds(t), r.damaged)) {
+	if t.stateLost || (len(t.lost) > 0 && !r.ahead(t) && !slices.ContainsFunc(r.inputs(t), r.damaged)) {
 		if err := r.rollBack(ctx, t); err != nil {
 			return err
 		}
@@ -71,8 +71,8 @@ func (r *repair) repairSilver(ctx context.Context, t *table) error {
 	for _, f := range t.lost {
 		c.Remove(f)
 	}
-	for _, feed := range r.feeds(t) {
-		merged.Turn(feed.path, feed.Metadata.ID, bronze.TopicNumbers(feed.Snapshot), -1)
+	for _, bronzeTable := range r.inputs(t) {
+		merged.Bind(bronzeTable.path, bronzeTable.Metadata.ID, bronze.TopicNumbers(bronzeTable.Snapshot), -1)
 	}
 	merged.Put(c, nil)
 	return r.commit(ctx, t, c, what)
@@ -83,19 +83,19 @@ func (t *table) isHistory() bool { return t.Schema().Index(lakeformat.ColEnd) >=
 // bronzeHasAll reports whether bronze certainly contains every record that a silver table has merged.
 func (r *repair) bronzeHasAll(t *table) bool {
 	merged := progress.Of(t.Snapshot, "")
-	feeds := r.feeds(t)
-	for _, feed := range feeds {
+	inputs := r.inputs(t)
+	for _, bronzeTable := range inputs {
 		offsets := int64(0)
-		for _, topic := range bronze.Topics(feed.Snapshot) {
-			offsets += bronze.Offsets(feed.Snapshot, "", topic)[0]
+		for _, topic := range bronze.Topics(bronzeTable.Snapshot) {
+			offsets += bronze.Offsets(bronzeTable.Snapshot, "", topic)[0]
 		}
-		rows, _ := feed.NumRecords()
-		if rows != offsets || r.damaged(feed) || merged.Restarted(feed.path) || !merged.Follows(feed.path, feed.Metadata.ID) {
+		rows, _ := bronzeTable.NumRecords()
+		if rows != offsets || r.damaged(bronzeTable) || merged.Restarted(bronzeTable.path) || !merged.Follows(bronzeTable.path, bronzeTable.Metadata.ID) {
 			return false
 		}
 	}
 
-	return len(feeds) == len(merged.Bronze()) && !r.ahead(t)
+	return len(inputs) == len(merged.Bronze()) && !r.ahead(t)
 }
 
 // rollBack makes the last complete version of a table its newest, if there is one.

@@ -313,29 +313,29 @@ func (s *survey) owns(ctx context.Context, t *table) (bool, error) {
 	return false, nil
 }
 
-// feeds returns the readable bronze tables of a silver table. For any other table, it returns that table if it is readable.
-func (s *survey) feeds(t *table) (feeds []*table) {
+// inputs returns the readable bronze tables of a silver table. For any other table, it returns that table if it is readable.
+func (s *survey) inputs(t *table) (inputs []*table) {
 	paths := []string{t.path}
 	if t.isSilver() {
 		paths = slices.Sorted(maps.Keys(progress.Of(t.Snapshot, "").Bronze()))
 	}
 	for _, path := range paths {
-		if feed := s.tables[path]; feed != nil && feed.Snapshot != nil {
-			feeds = append(feeds, feed)
+		if bronzeTable := s.tables[path]; bronzeTable != nil && bronzeTable.Snapshot != nil {
+			inputs = append(inputs, bronzeTable)
 		}
 	}
 
-	return feeds
+	return inputs
 }
 
 // repairable reports whether a table is the mirror's, and has no records from a broker, which no source could copy again.
 func (s *survey) repairable(t *table) bool {
-	for _, feed := range s.feeds(t) {
-		if len(bronze.TopicNumbers(feed.Snapshot)) > 0 && len(bronze.Topics(feed.Snapshot)) == 0 { // an event table
+	for _, bronzeTable := range s.inputs(t) {
+		if len(bronze.TopicNumbers(bronzeTable.Snapshot)) > 0 && len(bronze.Topics(bronzeTable.Snapshot)) == 0 { // an event table
 			return false
 		}
-		for _, topic := range bronze.Topics(feed.Snapshot) {
-			if _, err := bronze.ProgressOf(feed.Snapshot, "", topic, pipe.TopicID, 0); err != nil {
+		for _, topic := range bronze.Topics(bronzeTable.Snapshot) {
+			if _, err := bronze.ProgressOf(bronzeTable.Snapshot, "", topic, pipe.TopicID, 0); err != nil {
 				return false
 			}
 		}
@@ -348,8 +348,8 @@ func (s *survey) repairable(t *table) bool {
 func (s *survey) ahead(t *table) bool {
 	if t.isSilver() {
 		merged := progress.Of(t.Snapshot, "")
-		return slices.ContainsFunc(s.feeds(t), func(feed *table) bool {
-			return merged.Follows(feed.path, feed.Metadata.ID) && merged.At(feed.path) > feed.Version
+		return slices.ContainsFunc(s.inputs(t), func(bronzeTable *table) bool {
+			return merged.Follows(bronzeTable.path, bronzeTable.Metadata.ID) && merged.At(bronzeTable.path) > bronzeTable.Version
 		})
 	}
 

@@ -36,8 +36,8 @@ func (a *Agreed) Status(name string) (cluster.ConnectorStatus, error) {
 	return cluster.ConnectorStatus{Name: name}, nil
 }
 
-// Board implements class.Cluster.
-func (a *Agreed) Board(string, uint64) notice.Board { return &a.Notices }
+// Reporter implements class.Cluster.
+func (a *Agreed) Reporter(string, uint64) notice.Reporter { return &a.Notices }
 
 // Connector implements class.Cluster.
 func (a *Agreed) Connector(name string) (cluster.Connector, error) {

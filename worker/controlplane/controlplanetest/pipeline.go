@@ -15,22 +15,22 @@ import (
 // Pipeline is a cluster whose statuses the test sets. Like the leader, it keeps the error of Discover as the trace of a connector.
 type Pipeline struct {
 	*Agreed
-	t        *testing.T
-	Answers  *controlplane.Connectors
-	Statuses map[string]*cluster.ConnectorStatus
-	tasks    map[string][]cluster.Task
-	Read     map[string][]cluster.Topic
-	Boards   map[string]*notice.List
+	t         *testing.T
+	Answers   *controlplane.Connectors
+	Statuses  map[string]*cluster.ConnectorStatus
+	tasks     map[string][]cluster.Task
+	Read      map[string][]cluster.Topic
+	Reporters map[string]*notice.List
 }
 
 // NewPipeline returns a Pipeline without connectors.
 func NewPipeline(t *testing.T, lake objstore.Bucket) *Pipeline {
 	p := &Pipeline{
-		t:        t,
-		Statuses: map[string]*cluster.ConnectorStatus{},
-		tasks:    map[string][]cluster.Task{},
-		Read:     map[string][]cluster.Topic{},
-		Boards:   map[string]*notice.List{},
+		t:         t,
+		Statuses:  map[string]*cluster.ConnectorStatus{},
+		tasks:     map[string][]cluster.Task{},
+		Read:      map[string][]cluster.Topic{},
+		Reporters: map[string]*notice.List{},
 	}
 
 	p.Answers, p.Agreed = ConnectorsOf(lake)
@@ -44,14 +44,14 @@ func (p *Pipeline) Topics(name string) []cluster.Topic { return p.Read[name] }
 // Tasks implements class.Cluster.
 func (p *Pipeline) Tasks(name string) ([]cluster.Task, error) { return p.tasks[name], nil }
 
-// Board implements class.Cluster.
-func (p *Pipeline) Board(name string, _ uint64) notice.Board { return p.Boards[name] }
+// Reporter implements class.Cluster.
+func (p *Pipeline) Reporter(name string, _ uint64) notice.Reporter { return p.Reporters[name] }
 
 // Status implements class.Cluster.
 func (p *Pipeline) Status(name string) (cluster.ConnectorStatus, error) {
 	if s := p.Statuses[name]; s != nil {
 		status := *s
-		status.Notices = slices.Concat(s.Notices, p.Boards[name].All())
+		status.Notices = slices.Concat(s.Notices, p.Reporters[name].All())
 		return status, nil
 	}
 	return cluster.ConnectorStatus{}, cluster.ErrNotFound
@@ -65,7 +65,7 @@ func (p *Pipeline) Add(c cluster.Connector, tasks ...cluster.Task) {
 	}
 	p.All = append(p.All, c)
 	p.Statuses[c.Name] = status
-	p.Boards[c.Name] = &notice.List{}
+	p.Reporters[c.Name] = &notice.List{}
 	p.tasks[c.Name] = tasks
 }
 

@@ -40,11 +40,11 @@ func BenchmarkAppend(b *testing.B) {
 
 			lake := mem.New("lake")
 			o := Options{
-				Store:    "crm",
-				Client:   c,
-				Topic:    "events.crm",
-				Producer: "t",
-				Shelf:    snapshotstore.New(lake, "shelf", "topic", slog.New(slog.DiscardHandler)),
+				Store:     "crm",
+				Client:    c,
+				Topic:     "events.crm",
+				Producer:  "t",
+				Snapshots: snapshotstore.New(lake, "shelf", "topic", slog.New(slog.DiscardHandler)),
 			}
 			if personal != "" {
 				k.Topic("events.crm.keys", 1)
@@ -104,11 +104,11 @@ func BenchmarkTakeOver(b *testing.B) {
 	lake := mem.New("lake")
 	run := func(use func(p *Partition)) {
 		p := New(Options{
-			Store:    "crm",
-			Client:   c,
-			Topic:    "events.crm",
-			Producer: "t",
-			Shelf:    snapshotstore.New(lake, "shelf", "topic", slog.New(slog.DiscardHandler)),
+			Store:     "crm",
+			Client:    c,
+			Topic:     "events.crm",
+			Producer:  "t",
+			Snapshots: snapshotstore.New(lake, "shelf", "topic", slog.New(slog.DiscardHandler)),
 		})
 
 		ctx, stop := context.WithCancel(b.Context())

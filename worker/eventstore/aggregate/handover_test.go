@@ -45,7 +45,7 @@ func TestAnOwnerThatStopsLeavesNoEventsToRead(t *testing.T) {
 		if len(lake.TakeRequests()) > 2 {
 			merges++
 		}
-		expect.Equal(t, expect.Must(c.options("").Shelf.Load(t.Context())).Upto, end)
+		expect.Equal(t, expect.Must(c.options("").Snapshots.Load(t.Context())).Upto, end)
 	}
 
 	expect.Equal(t, merges, 1, "so that segments do not pile up")

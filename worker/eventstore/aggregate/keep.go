@@ -49,7 +49,7 @@ func (s *state) kept(p *portion) {
 	s.moving = 0
 	if p.err == nil {
 		s.set = p.set
-		s.shelved(p.receipts)
+		s.snapshotted(p.receipts)
 	}
 
 	for i := range p.list {
@@ -103,9 +103,9 @@ func (p *Partition) save(ctx context.Context, x *portion) {
 		entries = append(entries, snapshotstore.Receipt(id, r.Did, r.until))
 	}
 
-	save := p.o.Shelf.Save
+	save := p.o.Snapshots.Save
 	if x.isLast {
-		save = p.o.Shelf.SaveQuickly
+		save = p.o.Snapshots.SaveQuickly
 	}
 	x.set, x.err = save(ctx, x.from, entries, x.upto, x.recent)
 	if errors.Is(x.err, snapshotstore.ErrDamaged) { // it would always fail

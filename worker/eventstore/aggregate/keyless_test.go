@@ -36,7 +36,7 @@ func TestAnAggregateWithoutItsKeyIsSavedWithoutARow(t *testing.T) {
 		t.Cleanup(o.Keys.Close)
 
 		p, stop = c.run(o)
-		c.shelved(expect.Must(p.Do(t.Context(), named("C2", "Bo"))).Offset + 1)
+		c.snapshotted(expect.Must(p.Do(t.Context(), named("C2", "Bo"))).Offset + 1)
 		_, err := p.Do(t.Context(), named("C1", "Eve"))
 		expect.Error(t, err, "no longer has key")
 	}

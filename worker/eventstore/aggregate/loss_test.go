@@ -35,7 +35,7 @@ func TestALossOutlivesItsOwner(t *testing.T) {
 		write := func(id, kind, data string) {
 			a := expect.Must(p.Do(t.Context(), &ask.Request{Type: "card", ID: id, Events: []eventmodel.Event{{Type: kind, Data: []byte(data)}}}))
 			if behind == 1 {
-				c.shelved(a.Offset + 1)
+				c.snapshotted(a.Offset + 1)
 			}
 		}
 		pay := func(id string) *ask.Request { return &ask.Request{Type: "card", ID: id, Command: "Pay"} }

@@ -39,8 +39,8 @@ type Options struct {
 	Model    *eventmodel.Model // nil: any event is taken
 	// Keys has the keys of personal data, or is nil if there is none.
 	Keys *eventkeys.Ring
-	// Shelf has what is known of aggregates that are not in memory.
-	Shelf *snapshotstore.Shelf
+	// Snapshots has what is known of aggregates that are not in memory.
+	Snapshots *snapshotstore.Store
 	// Behind is the number of events that may be missing on the shelf, which the next owner has to read; 0: 20 000.
 	Behind int
 	// Memory limits the aggregates in memory, over all Partitions that share it; nil: 256 MiB for this one.
@@ -264,7 +264,7 @@ var mostShort = 20 * time.Second
 func (p *Partition) takeOver(ctx context.Context) error {
 	began := time.Now()
 	if p.state.set == nil { // before the barrier, so that it cannot include what another owner writes after it
-		set, err := p.o.Shelf.Load(ctx)
+		set, err := p.o.Snapshots.Load(ctx)
 		if err != nil {
 			return err
 		}
@@ -377,7 +377,7 @@ func (p *Partition) forget(ctx context.Context, b broken) {
 
 	p.o.Logger.Warn("cannot read the saved aggregate state; rebuilding it from an older copy and the log", "error", b.err)
 	if errors.Is(b.err, snapshotstore.ErrDamaged) {
-		if err := p.o.Shelf.Drop(ctx, b.set); err != nil {
+		if err := p.o.Snapshots.Drop(ctx, b.set); err != nil {
 			p.o.Trouble(redact.Text(err))
 			return
 		}

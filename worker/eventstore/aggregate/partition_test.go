@@ -46,11 +46,11 @@ func start(t *testing.T, options ...kfake.Opt) *cluster {
 // options are those of an owner.
 func (c *cluster) options(producer string) Options {
 	return Options{
-		Store:    "crm",
-		Client:   c.client,
-		Topic:    "events.crm",
-		Producer: producer,
-		Shelf:    snapshotstore.New(c.lake, "shelf", "topic", slog.New(slog.DiscardHandler)),
+		Store:     "crm",
+		Client:    c.client,
+		Topic:     "events.crm",
+		Producer:  producer,
+		Snapshots: snapshotstore.New(c.lake, "shelf", "topic", slog.New(slog.DiscardHandler)),
 	}
 }
 
@@ -310,7 +310,7 @@ func TestLogThatWasCut(t *testing.T) {
 	defer func(d time.Duration) { mostShort = d }(mostShort)
 
 	mostShort = time.Millisecond
-	if _, err := o.Shelf.Save(t.Context(), &snapshotstore.Set{}, nil, 2, nil); err != nil {
+	if _, err := o.Snapshots.Save(t.Context(), &snapshotstore.Set{}, nil, 2, nil); err != nil {
 		t.Fatal(err)
 	}
 

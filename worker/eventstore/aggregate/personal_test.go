@@ -96,7 +96,7 @@ func TestErasedThroughOwners(t *testing.T) {
 			next := func() {
 				t.Helper()
 				if behind == 1 {
-					c.shelved(last + 1)
+					c.snapshotted(last + 1)
 				}
 				if err := stop(); err != nil {
 					t.Fatal(err)

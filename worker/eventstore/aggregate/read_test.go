@@ -74,7 +74,7 @@ func TestAnEventCostsItsBatchHoweverFarTheNextOneIs(t *testing.T) {
 
 	last := write("last", 1)
 	p.Save()
-	c.shelved(last + 1)
+	c.snapshotted(last + 1)
 	expect.NoError(t, stop())
 	p, _ = own("'n': data.n, 'new': version")
 	write("first", 1)

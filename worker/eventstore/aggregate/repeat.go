@@ -136,8 +136,8 @@ func (s *state) receive(a *aggregate, claim eventmodel.CommandID) {
 	s.bytes += int64(len(s.receipts)-before) * receiptBytes
 }
 
-// shelved drops the receipts that the shelf has.
-func (s *state) shelved(saved map[eventmodel.CommandID]receipt) {
+// snapshotted drops the receipts that the shelf has.
+func (s *state) snapshotted(saved map[eventmodel.CommandID]receipt) {
 	for id, r := range saved {
 		if s.receipts[id].Did == r.Did {
 			delete(s.receipts, id)

@@ -99,7 +99,7 @@ func TestKeysOutliveMemory(t *testing.T) {
 	p, stop = c.run(o)
 	check("after a take-over")
 	_ = stop()
-	o.Shelf = start(t).options("t").Shelf
+	o.Snapshots = start(t).options("t").Snapshots
 	p, _ = c.run(o)
 	check("without a shelf")
 }

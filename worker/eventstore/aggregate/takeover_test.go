@@ -20,9 +20,9 @@ import (
 	"sluice.io/sluice/worker/task/lease"
 )
 
-// TestNextOwnerResumesFromShelf checks that rows, versions and earlier states equal those of the log, even if the
+// TestNextOwnerResumesFromSnapshot checks that rows, versions and earlier states equal those of the log, even if the
 // model has changed.
-func TestNextOwnerResumesFromShelf(t *testing.T) {
+func TestNextOwnerResumesFromSnapshot(t *testing.T) {
 	c := start(t)
 	run := func(column string) (*Partition, func() error) {
 		o := c.options("t")
@@ -60,7 +60,7 @@ func TestNextOwnerResumesFromShelf(t *testing.T) {
 			t.Errorf("%s is %+v with the state %s, %v; want version %d and %s", q.ID, a, a.State, err, version, want)
 		}
 	}
-	c.shelved(1)
+	c.snapshotted(1)
 
 	for _, column := range []string{"number", "ordinal"} {
 		if err := stop(); err != nil {
@@ -81,8 +81,8 @@ func TestNextOwnerResumesFromShelf(t *testing.T) {
 	state(&ask.Request{ID: "7"}, 8, `{"name":null,"ordinal":1}`)
 }
 
-// TestDamagedShelf: an owner that finds its shelf damaged, or gone, reads the log again.
-func TestDamagedShelf(t *testing.T) {
+// TestDamagedSnapshot: an owner that finds its shelf damaged, or gone, reads the log again.
+func TestDamagedSnapshot(t *testing.T) {
 	c := start(t)
 	o := c.options("t")
 	o.Behind, o.Memory = 1, NewMemory(1000)
@@ -118,11 +118,11 @@ func TestDamagedShelf(t *testing.T) {
 	}
 }
 
-// shelved waits until the shelf reaches an offset.
-func (c *cluster) shelved(upto int64) {
+// snapshotted waits until the shelf reaches an offset.
+func (c *cluster) snapshotted(upto int64) {
 	c.t.Helper()
 	for {
-		set, err := c.options("").Shelf.Load(c.t.Context())
+		set, err := c.options("").Snapshots.Load(c.t.Context())
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -133,9 +133,9 @@ func (c *cluster) shelved(upto int64) {
 	}
 }
 
-// TestRepeatsOfPartlyShelvedCommands checks that an owner that has read only the last events of an aggregate can save
+// TestRepeatsOfCommandsThatASnapshotHasInPart checks that an owner that has read only the last events of an aggregate can save
 // what it knows, without losing the results of earlier commands.
-func TestRepeatsOfPartlyShelvedCommands(t *testing.T) {
+func TestRepeatsOfCommandsThatASnapshotHasInPart(t *testing.T) {
 	c := start(t)
 	o := c.options("t")
 	do := func(p *Partition, q *ask.Request) *ask.Answer {
@@ -151,7 +151,7 @@ func TestRepeatsOfPartlyShelvedCommands(t *testing.T) {
 	p, stop := c.run(o)
 	do(p, add("C1", 2, "", 0)) // offsets 1 and 2, after the barrier
 	do(p, &ask.Request{Type: "customer", ID: "C1"})
-	c.shelved(3)
+	c.snapshotted(3)
 	do(p, add("C1", 1, "k", 2))
 	if err := stop(); err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestRepeatsOfPartlyShelvedCommands(t *testing.T) {
 	p, _ = c.run(o) // reads event 3 alone
 	do(p, add("C2", 1, "", 0))
 	do(p, &ask.Request{Type: "customer", ID: "C2"})
-	c.shelved(6)
+	c.snapshotted(6)
 	do(p, &ask.Request{Type: "customer", ID: "C2"})
 	do(p, add("C1", 1, "", 3))
 	if a := do(p, add("C1", 1, "k", -1)); !a.Repeated || a.Version != 3 || len(a.Events) != 1 {
@@ -178,7 +178,7 @@ func TestTwoTakeOvers(t *testing.T) {
 			c.Put(broker.Rec("events.crm", 0, "x", "void"))
 		}
 		end := c.PartitionInfo("events.crm", 0).HighWatermark
-		if _, err := o.Shelf.Save(t.Context(), &snapshotstore.Set{}, nil, end, nil); err != nil {
+		if _, err := o.Snapshots.Save(t.Context(), &snapshotstore.Set{}, nil, end, nil); err != nil {
 			t.Error(err)
 		}
 	})
@@ -189,7 +189,7 @@ func TestTwoTakeOvers(t *testing.T) {
 	})
 
 	young := o
-	young.Shelf = snapshotstore.New(lake, "shelf", "topic", slog.New(slog.DiscardHandler))
+	young.Snapshots = snapshotstore.New(lake, "shelf", "topic", slog.New(slog.DiscardHandler))
 	p, stop := c.run(young)
 	if a, err := p.Do(t.Context(), add("C1", 1, "", 0)); err != nil || a.Version != 1 {
 		t.Errorf("%+v, %v; the owner ends with %v", a, err, stop())
@@ -243,8 +243,8 @@ func TestOwnerWithoutALeaseContinuesButDoesNotDisplaceItsSuccessor(t *testing.T)
 	write(successor, 3)
 }
 
-// TestShelfThatCannotGrow checks that a shelf with a missing object is rebuilt, even if nobody reads it.
-func TestShelfThatCannotGrow(t *testing.T) {
+// TestSnapshotThatCannotGrow checks that a shelf with a missing object is rebuilt, even if nobody reads it.
+func TestSnapshotThatCannotGrow(t *testing.T) {
 	c := start(t)
 	o := c.options("t")
 	o.Behind = 1
@@ -267,7 +267,7 @@ func TestShelfThatCannotGrow(t *testing.T) {
 	}
 
 	report(0)
-	c.shelved(2)
+	c.snapshotted(2)
 	broken := manifests()
 	for o, err := range c.lake.List(t.Context(), "shelf/aggregates-", "") {
 		if err = cmp.Or(err, c.lake.Delete(t.Context(), o.Key)); err != nil {
@@ -292,7 +292,7 @@ func TestWrongPositions(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	c.shelved(3)
+	c.snapshotted(3)
 	if err := stop(); err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func BenchmarkRebuild(b *testing.B) {
 		}
 
 		w.tables = tableio.NewTables(nil)
-		events += w.step(w.keeper(4 << 20))
+		events += w.step(w.maintainer(4 << 20))
 		if _, err := Compact(context.Background(), w.table()); err != nil {
 			b.Fatal(err)
 		}

@@ -16,7 +16,7 @@ import (
 // pass copies what bronze has received between two versions, in one commit or, if it is much, in several. Each commit
 // moves the progress of the partitions whose events are complete, so that an interrupted pass can continue.
 type pass struct {
-	k        *Keeper
+	m        *Maintainer
 	t        *delta.Table
 	w        *writer
 	appended int64
@@ -25,15 +25,15 @@ type pass struct {
 // read reads the events that bronze has received between before and upto and that the event table lacks according to
 // its offsets at. The last events remain in the writer, for the final commit.
 func (p *pass) read(ctx context.Context, before, upto *delta.Snapshot, at map[int32]int64) error {
-	b, err := bronze.Since(ctx, before, upto, p.k.dec)
+	b, err := bronze.Since(ctx, before, upto, p.m.dec)
 	if err != nil {
 		return err
 	}
 	defer b.Close()
 
 	var cuts []bronze.Cut
-	if b.Bytes() > 2*p.k.o.MaxCommit {
-		cuts, err = b.Cuts(ctx, p.k.o.Topic, p.k.o.MaxCommit)
+	if b.Bytes() > 2*p.m.o.MaxCommit {
+		cuts, err = b.Cuts(ctx, p.m.o.Topic, p.m.o.MaxCommit)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (p *pass) read(ctx context.Context, before, upto *delta.Snapshot, at map[in
 
 		for i := range changes {
 			c := &changes[i]
-			if c.Kind != connectors.RowChange || c.Record.Topic != p.k.o.Topic || c.Record.Offset < at[c.Record.Partition] {
+			if c.Kind != connectors.RowChange || c.Record.Topic != p.m.o.Topic || c.Record.Offset < at[c.Record.Partition] {
 				continue
 			}
 			if err := p.w.add(ctx, c); err != nil {
@@ -78,17 +78,17 @@ func (p *pass) commit(ctx context.Context, upto *delta.Snapshot, next map[int32]
 	if err := p.w.flush(ctx); err != nil {
 		return err
 	}
-	steps, err := p.k.steps(upto, p.w.s, next, version)
+	steps, err := p.m.steps(upto, p.w.s, next, version)
 	if err != nil || (p.w.events == 0 && version < 0) || len(steps) == 0 {
 		return err
 	}
 
-	_, err = p.k.o.Tables.Append(ctx, p.t, tableio.Append{
+	_, err = p.m.o.Tables.Append(ctx, p.t, tableio.Append{
 		Files: p.w.files,
 		Steps: steps,
 		Info: delta.CommitInfo{
 			Operation:           "STREAMING UPDATE",
-			OperationParameters: map[string]string{"outputMode": "Append", "queryId": p.k.o.Connector},
+			OperationParameters: map[string]string{"outputMode": "Append", "queryId": p.m.o.Connector},
 			OperationMetrics: map[string]string{
 				"numOutputRows": strconv.FormatInt(p.w.events, 10),
 				"numAddedFiles": strconv.Itoa(len(p.w.files)),

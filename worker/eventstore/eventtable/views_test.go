@@ -15,7 +15,7 @@ func TestViewsOfEvents(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	w := newWorld(t, 2)
-	k := w.keeper(0)
+	k := w.maintainer(0)
 
 	view, err := gold.New(gold.Options{
 		Connector: "views",

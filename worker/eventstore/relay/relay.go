@@ -45,7 +45,7 @@ type Options struct {
 
 	Logger *slog.Logger
 	// Notices takes the rows that were skipped or lost. It may be nil.
-	Notices notice.Board
+	Notices notice.Reporter
 	// Trouble receives what the relay waits for, and "" when it continues.
 	Trouble func(string)
 	// Wrote receives the number of bytes sent.

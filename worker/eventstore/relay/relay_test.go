@@ -39,12 +39,12 @@ func TestOnceAndInOrder(t *testing.T) {
 	t.Cleanup(client.Close)
 	log := slog.New(slog.DiscardHandler)
 	owner := aggregate.New(aggregate.Options{
-		Store:    "crm",
-		Client:   client,
-		Topic:    "events.crm",
-		Producer: "t",
-		Behind:   10,
-		Shelf:    snapshotstore.New(mem.New("lake"), "shelf", "topic", log),
+		Store:     "crm",
+		Client:    client,
+		Topic:     "events.crm",
+		Producer:  "t",
+		Behind:    10,
+		Snapshots: snapshotstore.New(mem.New("lake"), "shelf", "topic", log),
 	})
 
 	ctx, stop := context.WithCancel(t.Context())

@@ -43,7 +43,7 @@ func TestRowsBeforeABadOne(t *testing.T) {
 		}{{nil, 3, "a1 a2 b1", 0}, {[]int64{1, 3}, 6, "a1 a2 b1 b2", 1}} {
 			var mu sync.Mutex
 			var stored []string
-			var board notice.List
+			var reporter notice.List
 			reached := make(chan struct{}) // A waits until B has come as far as it can
 			goOn := sync.OnceFunc(func() { close(reached) })
 			router, err := outbox.New(cdc.Options{})
@@ -55,7 +55,7 @@ func TestRowsBeforeABadOne(t *testing.T) {
 				Store:   "shop",
 				Topic:   "outbox.event.order",
 				Router:  router,
-				Notices: &board,
+				Notices: &reporter,
 				Logger:  slog.New(slog.DiscardHandler),
 				Trouble: func(string) {},
 				Ask: func(ctx context.Context, q *ask.Request) (*ask.Answer, error) {
@@ -81,8 +81,8 @@ func TestRowsBeforeABadOne(t *testing.T) {
 			}
 			stop, ok := errors.AsType[*badRow](newRelay(o).hand(t.Context(), records))
 			slices.Sort(stored)
-			if got := strings.Join(stored, " "); !ok || stop.offset != c.stops || got != c.want || len(board.All()) != c.notices {
-				t.Errorf("%s, skipping %v: stops at %+v, has stored %q, with the notices %v", name, c.skip, stop, got, board.All())
+			if got := strings.Join(stored, " "); !ok || stop.offset != c.stops || got != c.want || len(reporter.All()) != c.notices {
+				t.Errorf("%s, skipping %v: stops at %+v, has stored %q, with the notices %v", name, c.skip, stop, got, reporter.All())
 			}
 		}
 	}
@@ -122,9 +122,9 @@ func TestRowOfAnEarlierRelease(t *testing.T) {
 
 func TestLostRowsNeedAttention(t *testing.T) {
 	t.Parallel()
-	var board notice.List
-	newRelay(Options{Store: "shop", Topic: "outbox", Notices: &board, Logger: slog.New(slog.DiscardHandler)}).lost(3, 8)
-	all := board.All()
+	var reporter notice.List
+	newRelay(Options{Store: "shop", Topic: "outbox", Notices: &reporter, Logger: slog.New(slog.DiscardHandler)}).lost(3, 8)
+	all := reporter.All()
 	if len(all) != 1 || !all[0].NeedsAttention() || all[0].Count != 5 || !strings.HasSuffix(all[0].Repair, "--dismiss outbox-rows-lost") {
 		t.Errorf("the notices are %+v, want one about five rows that the operator can end", all)
 	}

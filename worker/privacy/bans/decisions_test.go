@@ -176,11 +176,11 @@ func TestEachNewColumnMayHaveAnErasedMember(t *testing.T) {
 func TestAllHeldColumnsOfATopicAreListed(t *testing.T) {
 	t.Parallel()
 
-	var board notice.List
+	var reporter notice.List
 	for column, topic := range map[string]string{"a": "t", "b": "t", "": "t", "c": "u"} {
-		board.Raise(notice.Notice{Key: notice.Key{Kind: kindColumnHeld, Table: topic, Subject: column}})
+		reporter.Raise(notice.Notice{Key: notice.Key{Kind: kindColumnHeld, Table: topic, Subject: column}})
 	}
-	expect.Equal(t, HeldIn(&board, "t"), []string{"a", "b"})
+	expect.Equal(t, HeldIn(&reporter, "t"), []string{"a", "b"})
 }
 
 func TestAHeldKeyNeedsAnApprovalAndAnErasedOneALift(t *testing.T) {

@@ -34,7 +34,7 @@ type Options struct {
 	Decisions approval.Decisions
 	// Sink, Notices and NewScrubber may be nil.
 	Sink        *config.Sink
-	Notices     notice.Board
+	Notices     notice.Reporter
 	NewScrubber func() (*scrub.Scrubber, error)
 	// Emptied is called, possibly several times, for a column that was stored as NULL until an operator ended its ban.
 	Emptied func(ctx context.Context, column Lifted) error
@@ -43,7 +43,7 @@ type Options struct {
 
 // OptionsOf returns the Options for records that pass outside of their partition's task, as in a retry or a preview. cfg has the settings
 // of the topic.
-func OptionsOf(cfg *config.Sink, topic string, lake objstore.Bucket, formats *cdc.Registry, notices notice.Board) Options {
+func OptionsOf(cfg *config.Sink, topic string, lake objstore.Bucket, formats *cdc.Registry, notices notice.Reporter) Options {
 	return Options{
 		Connector:   cfg.Name,
 		Topic:       topic,

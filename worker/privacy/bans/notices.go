@@ -79,8 +79,8 @@ func reportHeld(o *Options, bans []*ColumnBan) {
 }
 
 // HeldIn returns the columns of a topic that stay out of bronze until an operator has decided.
-func HeldIn(board notice.Board, topic string) (columns []string) {
-	for _, k := range board.Keys(kindColumnHeld) {
+func HeldIn(reporter notice.Reporter, topic string) (columns []string) {
+	for _, k := range reporter.Keys(kindColumnHeld) {
 		if k.Table == topic && k.Subject != "" {
 			columns = append(columns, k.Subject)
 		}
@@ -127,19 +127,19 @@ func reportStored(ctx context.Context, o *Options, table string, columns []strin
 
 // clearSettled clears the notices about the columns of a topic whose cause has ended, given the bans that are in force.
 func clearSettled(o *Options, bans []*ColumnBan) {
-	board := notice.Or(o.Notices)
+	reporter := notice.Or(o.Notices)
 	isErased := func(column string) bool {
 		return slices.ContainsFunc(bans, func(ban *ColumnBan) bool { return !ban.IsHeld() && ban.Covers(column) })
 	}
 
-	notice.ClearIf(board, kindColumnErased, func(k notice.Key) bool { return k.Table == o.Topic && !isErased(k.Subject) })
-	notice.ClearIf(board, kindColumnHeld, func(k notice.Key) bool {
+	notice.ClearIf(reporter, kindColumnErased, func(k notice.Key) bool { return k.Table == o.Topic && !isErased(k.Subject) })
+	notice.ClearIf(reporter, kindColumnHeld, func(k notice.Key) bool {
 		return k.Table == o.Topic && k.Subject != "" && (endsHold(bans, k.Subject) || o.verdict(k.Subject) != approval.Undecided)
 	})
 
 	// Version 0.6 has reported held columns with these kinds, which silver raises too.
 	for _, kind := range []string{"column-renamed", "table-renamed"} {
-		notice.ClearIf(board, kind, func(k notice.Key) bool { return k.Table == o.Topic && strings.HasSuffix(k.Subject, " (erased)") })
+		notice.ClearIf(reporter, kind, func(k notice.Key) bool { return k.Table == o.Topic && strings.HasSuffix(k.Subject, " (erased)") })
 	}
 }
 

@@ -199,10 +199,10 @@ func TestOnlyTheNoticesWhoseCauseHasEndedAreCleared(t *testing.T) {
 		{"table-renamed", "u", "a (erased)", true},
 		{"table-renamed", "t", "a", true},
 	} {
-		var board notice.List
-		board.Raise(notice.Notice{Key: notice.Key{Kind: c.kind, Table: c.topic, Subject: c.subject}})
-		clearSettled(&Options{Topic: "t", Notices: &board}, []*ColumnBan{held, banOf("erased")})
-		expect.Equal(t, len(board.All()) == 1, c.stays, c)
+		var reporter notice.List
+		reporter.Raise(notice.Notice{Key: notice.Key{Kind: c.kind, Table: c.topic, Subject: c.subject}})
+		clearSettled(&Options{Topic: "t", Notices: &reporter}, []*ColumnBan{held, banOf("erased")})
+		expect.Equal(t, len(reporter.All()) == 1, c.stays, c)
 	}
 }
 

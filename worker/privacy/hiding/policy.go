@@ -173,7 +173,7 @@ func (p Policy) choosing(column string, siblings []string) (property string) {
 		return config.RetentionColumnKey
 	case p.Approves(column):
 		return approval.ApprovedKey
-	case strings.Contains(column, ".") && has(smt.RecipeOf(s.Raw).Lifted...): // a member that has a column of its own
+	case strings.Contains(column, ".") && has(smt.TransformConfigOf(s.Raw).Lifted...): // a member that has a column of its own
 		return smt.TypesKey
 	}
 

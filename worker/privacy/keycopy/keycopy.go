@@ -42,8 +42,8 @@ const maxFields = 10_000
 
 // Detector examines the records of a sink. It belongs to one goroutine.
 type Detector struct {
-	sink  *config.Sink
-	board notice.Board
+	sink     *config.Sink
+	reporter notice.Reporter
 	// plain decodes records without the transforms.
 	plain *scrub.Scrubber
 	// rows counts the records with a row, by topic.
@@ -61,14 +61,14 @@ type fieldSamples struct {
 }
 
 // New returns a Detector that raises its notices on a board.
-func New(sink *config.Sink, plain *scrub.Scrubber, board notice.Board) *Detector {
+func New(sink *config.Sink, plain *scrub.Scrubber, reporter notice.Reporter) *Detector {
 	return &Detector{
-		sink:    sink,
-		board:   board,
-		plain:   plain,
-		rows:    map[string]*int{},
-		samples: map[topicField]fieldSamples{},
-		seed:    maphash.MakeSeed(),
+		sink:     sink,
+		reporter: reporter,
+		plain:    plain,
+		rows:     map[string]*int{},
+		samples:  map[topicField]fieldSamples{},
+		seed:     maphash.MakeSeed(),
 	}
 }
 
@@ -207,7 +207,7 @@ func (d *Detector) raiseCopies(c *connectors.Change, field string, copies []stri
 	path := config.ResolvePath(d.sink.SilverPath, c.Topic(), c.Source, d.sink.Name)
 	masks := strings.Join(slices.Concat(hiding.ListsOf(d.sink).Masked, copies), ",")
 
-	d.board.Raise(notice.Notice{
+	d.reporter.Raise(notice.Notice{
 		Key: notice.Key{Kind: kindReadable, Table: topic, Subject: subjectPrefix + field + "," + strings.Join(copies, ",")},
 		Text: fmt.Sprintf("The configuration hides %s, but the record keys of %s contain its values, so %s shows them in %s. Add that to %s.",
 			field, topic, path, strings.Join(copies, ", "), config.MaskKey),
@@ -217,7 +217,7 @@ func (d *Detector) raiseCopies(c *connectors.Change, field string, copies []stri
 }
 
 func (d *Detector) raiseInBronze(topic, field string) {
-	d.board.Raise(notice.Notice{
+	d.reporter.Raise(notice.Notice{
 		Key: notice.Key{Kind: kindReadable, Table: topic, Subject: subjectPrefix + field + "," + inBronze},
 		Text: fmt.Sprintf("%s lists %s, but the record keys of %s contain its values, and bronze must keep those keys.",
 			config.BronzeExcludeKey, field, topic),
@@ -227,8 +227,8 @@ func (d *Detector) raiseInBronze(topic, field string) {
 }
 
 // ClearSettled ends the notices whose fields a sink no longer hides, or whose copies it hides too. The tables then report their older rows.
-func ClearSettled(sink *config.Sink, board notice.Board) {
-	notice.ClearIf(board, kindReadable, func(k notice.Key) bool {
+func ClearSettled(sink *config.Sink, reporter notice.Reporter) {
+	notice.ClearIf(reporter, kindReadable, func(k notice.Key) bool {
 		list, isOwn := strings.CutPrefix(k.Subject, subjectPrefix)
 		if !isOwn {
 			return false

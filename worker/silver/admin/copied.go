@@ -51,7 +51,7 @@ func FilesDigest(s *delta.Snapshot) int64 {
 // copiedOtherRows reports whether a rebuilt table has copied rows from a version of the old one that differs from now.
 func copiedOtherRows(rebuilt *progress.Progress, now *delta.Snapshot) bool {
 	// The copy has stored the FilesDigest of the old table with its progress. The result is negative if it has stored none.
-	digest := rebuilt.At(progress.CopyFilesFeed)
+	digest := rebuilt.At(progress.CopyFilesKey)
 	return digest >= 0 && digest != FilesDigest(now) && !rebuildlog.IsPlaceholder(now)
 }
 
@@ -71,14 +71,14 @@ func describeCopiedRows(m *delta.Metadata, rebuilt *progress.Progress, next, now
 		rebuildlog.Properties(m.Configuration).SetUndo(undo)
 	}
 
-	if rebuilt.At(progress.CopyRowsFeed) <= 0 {
+	if rebuilt.At(progress.CopyRowsKey) <= 0 {
 		return nil
 	}
 
 	// The recipes record with which masks, filters and types the rows were made, so that the next rebuild applies none of them twice.
-	recipes, err := recipesAfterCopy(next, now)
-	if recipes != "" {
-		m.Configuration[PropRecipes] = recipes
+	configs, err := transformConfigsAfterCopy(next, now)
+	if configs != "" {
+		m.Configuration[PropTransformConfigs] = configs
 	}
 	return err
 }

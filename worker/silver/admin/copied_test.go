@@ -73,12 +73,12 @@ func TestACopyIsOutdatedByAnyOtherFile(t *testing.T) {
 	rebuilt := progress.New("c")
 	expect.Equal(t, copiedOtherRows(rebuilt, version("ab")), false, "without a copy")
 
-	rebuilt.Merged[progress.CopyFilesFeed] = FilesDigest(version("ab"))
+	rebuilt.Merged[progress.CopyFilesKey] = FilesDigest(version("ab"))
 	for paths, want := range map[string]bool{"ab": false, "ba": false, "ac": true, "cb": true} {
 		expect.Equal(t, copiedOtherRows(rebuilt, version(paths)), want, paths)
 	}
 
-	rebuilt.Merged[progress.CopyFilesFeed] = FilesDigest(tableOf(t, nil).Cached())
+	rebuilt.Merged[progress.CopyFilesKey] = FilesDigest(tableOf(t, nil).Cached())
 	expect.Equal(t, copiedOtherRows(rebuilt, version("ab")), true, "the table was empty")
 }
 
@@ -99,27 +99,27 @@ func TestAReplacementRecordsWhereItsRowsAreFrom(t *testing.T) {
 
 	origin := map[string]string{lakeformat.PropContinued: "{}", lakeformat.PropContinued + ".a": "1", lakeformat.PropContinued + ".b": "2"}
 	origin[table.PropBronze] = "false"
-	properties := map[string]string{PropRecipes: NewRecipes(masking("a")).String()}
+	properties := map[string]string{PropTransformConfigs: NewTransformConfigs(masking("a")).String()}
 	maps.Copy(properties, origin)
 	old := tableOf(t, properties).Cached()
 
-	own := NewRecipes(smt.Recipe{Masks: []string{"a", "b"}, Decoding: "d"})
+	own := NewTransformConfigs(smt.TransformConfig{Masks: []string{"a", "b"}, Decoding: "d"})
 	for name, c := range map[string]struct {
 		next map[string]string
 		rows int64
 		want string
 	}{
-		"copied rows":       {map[string]string{PropRecipes: own.String()}, 1, `"imported":{"masks":["a","b"]}`},
-		"no copied row":     {map[string]string{PropRecipes: own.String()}, 0, ""},
+		"copied rows":       {map[string]string{PropTransformConfigs: own.String()}, 1, `"imported":{"masks":["a","b"]}`},
+		"no copied row":     {map[string]string{PropTransformConfigs: own.String()}, 0, ""},
 		"during an upgrade": {nil, 1, ""},
 	} {
 		got := metadataOf(&delta.Snapshot{Metadata: &delta.Metadata{}}, old).Configuration
-		rebuilt := &progress.Progress{Merged: map[string]int64{progress.CopyRowsFeed: c.rows}}
+		rebuilt := &progress.Progress{Merged: map[string]int64{progress.CopyRowsKey: c.rows}}
 		InheritImport(got, properties)
 		expect.NoError(t, describeCopiedRows(&delta.Metadata{Configuration: got}, rebuilt, tableOf(t, c.next).Cached(), old))
-		expect.Contains(t, got[PropRecipes], c.want, name)
+		expect.Contains(t, got[PropTransformConfigs], c.want, name)
 		if c.want != "" {
-			delete(got, PropRecipes)
+			delete(got, PropTransformConfigs)
 		}
 		expect.Equal(t, got, origin, name)
 	}

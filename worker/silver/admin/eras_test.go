@@ -19,12 +19,12 @@ type changingTable struct {
 	t *testing.T
 }
 
-func masking(column string) smt.Recipe { return smt.Recipe{Masks: []string{column}} }
+func masking(column string) smt.TransformConfig { return smt.TransformConfig{Masks: []string{column}} }
 
 func newChangingTable(t *testing.T, mask string) changingTable {
 	table, err := delta.Create(t.Context(), mem.New("lake"), "t", delta.CreateOptions{
 		Schema:        schema.Schema{Fields: []schema.Field{{Name: "n", Type: schema.Of(schema.Long), Nullable: true}}},
-		Configuration: map[string]string{PropRecipes: NewRecipes(masking(mask)).String()},
+		Configuration: map[string]string{PropTransformConfigs: NewTransformConfigs(masking(mask)).String()},
 	})
 	c := changingTable{table, t}
 	c.must(err)
@@ -39,41 +39,41 @@ func (c changingTable) must(err error) {
 	}
 }
 
-func (c changingTable) advance(feed string, to int64) {
-	from, exists := c.Cached().Txn("sluice/c/" + feed)
+func (c changingTable) advance(progressKey string, to int64) {
+	from, exists := c.Cached().Txn("sluice/c/" + progressKey)
 	if !exists {
 		from = -1
 	}
 
 	change := c.NewCommit(c.Cached())
-	change.Progress("sluice/c/"+feed, from, to)
+	change.Progress("sluice/c/"+progressKey, from, to)
 	c.must(change.Do(c.t.Context()).Err)
 }
 
 // mask masks another column instead, and returns the recipes afterwards.
-func (c changingTable) mask(column string) Recipes {
+func (c changingTable) mask(column string) TransformConfigs {
 	c.must(editProperties(c.t.Context(), c.Table, func(s *delta.Snapshot, properties map[string]string) (err error) {
-		properties[PropRecipes], err = NextRecipes(s, masking(column))
+		properties[PropTransformConfigs], err = NextTransformConfigs(s, masking(column))
 		return err
 	}))
 
-	r, err := RecipesOf(c.Cached(), smt.Recipe{})
+	r, err := TransformConfigsOf(c.Cached(), smt.TransformConfig{})
 	c.must(err)
 	return r
 }
 
 func TestOnlyPropertiesWithRowsKeepTheirEra(t *testing.T) {
 	c := newChangingTable(t, "a")
-	c.advance(progress.AppendedFeed("t", 0), 5)
-	c.advance(progress.AppendedFeed("t", 1), 2)
+	c.advance(progress.AppendedKey("t", 0), 5)
+	c.advance(progress.AppendedKey("t", 1), 2)
 	c.mask("quiet")
 	c.mask("b")
-	c.advance(progress.AppendedFeed("t", 1), 3)
+	c.advance(progress.AppendedKey("t", 1), 3)
 	c.mask("b")
-	c.advance(progress.AppendedFeed("t", 1), 4)
+	c.advance(progress.AppendedKey("t", 1), 4)
 	c.mask("late")
-	c.advance(progress.LateFeed("t", 0), 1)
-	c.advance(progress.LateFeed("t", 1), 2)
+	c.advance(progress.LateKey("t", 0), 1)
+	c.advance(progress.LateKey("t", 1), 2)
 
 	var got []string
 	for _, era := range c.mask("d").Eras {
@@ -87,27 +87,27 @@ func TestOnlyPropertiesWithRowsKeepTheirEra(t *testing.T) {
 
 func TestLossesOutliveTheirErasAndRepeatedRebuilds(t *testing.T) {
 	c := newChangingTable(t, "a")
-	var r Recipes
-	for i := range int64(maxRecipes + 1) {
-		c.advance(progress.AppendedFeed("t", 0), i+1)
+	var r TransformConfigs
+	for i := range int64(maxTransformConfigs + 1) {
+		c.advance(progress.AppendedKey("t", 0), i+1)
 		r = c.mask([]string{"b", "c", "d"}[i%3])
 	}
-	if len(r.Eras) != maxRecipes || !r.Eras[0].Unsure || len(r.Earlier) != 2 {
+	if len(r.Eras) != maxTransformConfigs || !r.Eras[0].Unsure || len(r.Earlier) != 2 {
 		t.Fatalf("the recipes are %s", r)
 	}
 
 	for range 2 {
 		rebuilt := newChangingTable(t, "c")
 		c.must(editProperties(t.Context(), rebuilt.Table, func(s *delta.Snapshot, properties map[string]string) (err error) {
-			properties[PropRecipes], err = recipesAfterCopy(s, c.Cached())
+			properties[PropTransformConfigs], err = transformConfigsAfterCopy(s, c.Cached())
 			return err
 		}))
 		c = rebuilt
 
 		r = c.mask("c")
 		lost := map[string]bool{}
-		for _, recipe := range r.Earlier {
-			lost[recipe.Masks[0]] = true
+		for _, transforms := range r.Earlier {
+			lost[transforms.Masks[0]] = true
 		}
 		if fmt.Sprint(slices.Sorted(maps.Keys(lost)), r.Imported.Masks) != "[a b d] [c]" {
 			t.Errorf("after a rebuild, the recipes are %s", r)

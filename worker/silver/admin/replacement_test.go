@@ -32,7 +32,7 @@ func TestOnlyTheCurrentRebuildChangesItsTable(t *testing.T) {
 	expect.Equal(t, expect.Must(MigrationOf(ctx, lake, "s/"+current)), &Migration{Topic: "t"})
 
 	// Its copy is of other files than the table has now.
-	options.Progress = []delta.Txn{{AppID: "sluice/c/" + progress.CopyFilesFeed, Version: FilesDigest(old.Cached()) ^ 1}}
+	options.Progress = []delta.Txn{{AppID: "sluice/c/" + progress.CopyFilesKey, Version: FilesDigest(old.Cached()) ^ 1}}
 	expect.Must(delta.Create(ctx, lake, "s/"+current, options))
 	expect.Equal(t, expect.Must(TakePlace(ctx, lake, "s", current, "c", slog.Default())), false)
 
@@ -70,7 +70,7 @@ func TestARebuildThatIsBehindItsTableDoesNotReplaceIt(t *testing.T) {
 	rebuilt := expect.Must(delta.Create(ctx, old.Bucket(), "s/"+folder, delta.CreateOptions{Schema: old.Cached().Schema()}))
 	for merged, version := range map[*delta.Table]int64{old: 5, rebuilt: 4} {
 		done, c := progress.New("c"), merged.NewCommit(expect.Must(merged.Snapshot(ctx)))
-		done.Turn("bronze/t", "id", nil, version)
+		done.Bind("bronze/t", "id", nil, version)
 		done.Put(c, map[string]int64{"bronze/t": version})
 		expect.NoError(t, c.Do(ctx).Err)
 	}

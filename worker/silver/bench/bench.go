@@ -102,11 +102,11 @@ type Startup struct {
 
 // RoundResults holds the cost and output of the rounds. Each slice has one element per round.
 type RoundResults struct {
-	Seconds, CPU  []float64
-	Bytes         []int64  // bytes written
-	Versions      []int64  // the table version committed
-	Parts         []string // the data file written
-	UpkeepSeconds float64  // total over all rounds
+	Seconds, CPU       []float64
+	Bytes              []int64  // bytes written
+	Versions           []int64  // the table version committed
+	Parts              []string // the data file written
+	MaintenanceSeconds float64  // total over all rounds
 }
 
 // Footprint is the size of the table, its index and the process after the last round.
@@ -172,7 +172,7 @@ func (o *Options) Measure(ctx context.Context) (string, error) {
 		compared, k := "-", min(o.TheirRounds, len(ours.Parts))
 		fmt.Fprintf(&b, "%11d | %9.3f %9.3f %9.3f %9.1f %8.2f %8.0f |", n, median(ours.Seconds), slices.Max(ours.Seconds),
 			median(ours.CPU), median(mb(ours.Bytes)),
-			ours.UpkeepSeconds, ours.RSS)
+			ours.MaintenanceSeconds, ours.RSS)
 
 		for _, p := range peers {
 			t, err := o.theirs(ctx, p, dir, ours.Parts[:k])

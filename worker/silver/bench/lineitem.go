@@ -238,7 +238,7 @@ func lineMerges(ctx context.Context, dir string, rows int64, changes, rounds int
 			in = lineEvents(rows, changes, round)
 		}
 
-		batches := packBatches(m.Progress(feed)+1, in)
+		batches := packBatches(m.Progress(progressKey)+1, in)
 		bytes := c.n.Load()
 		cpu0, _ := usage()
 		began := time.Now()

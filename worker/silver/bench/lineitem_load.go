@@ -36,7 +36,7 @@ func loadLines(ctx context.Context, dir string, rows int64) error {
 		in = append(in, lineChange(n, n, 0))
 	}
 
-	if _, err := m.Merge(ctx, []silver.Batch{{Feed: feed, Changes: in}}); err != nil {
+	if _, err := m.Merge(ctx, []silver.Batch{{ProgressKey: progressKey, Changes: in}}); err != nil {
 		return err
 	}
 	if err := m.Close(ctx); err != nil {

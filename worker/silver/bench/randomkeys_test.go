@@ -87,12 +87,12 @@ func tableOptions(tb testing.TB, lake objstore.Bucket, path string, properties m
 	must(tb, err)
 
 	return silver.Options{
-		Bucket:    lake,
-		Path:      path,
-		Connector: conf.Name,
-		DataDir:   tb.TempDir(),
-		Config:    conf,
-		Upkeep:    compact.Options{Manual: true},
+		Bucket:      lake,
+		Path:        path,
+		Connector:   conf.Name,
+		DataDir:     tb.TempDir(),
+		Config:      conf,
+		Maintenance: compact.Options{Manual: true},
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			return fmt.Errorf("%d dead letters: %s", len(l), l[0].Reason)
 		},
@@ -112,7 +112,7 @@ func loadBacklog(tb testing.TB, o silver.Options, total, perCommit int64, change
 		for i := range changes {
 			changes[i] = change(first + int64(i))
 		}
-		_, err := m.Merge(ctx, packBatches(m.Progress(feed)+1, changes))
+		_, err := m.Merge(ctx, packBatches(m.Progress(progressKey)+1, changes))
 		must(tb, err)
 	}
 

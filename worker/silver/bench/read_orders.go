@@ -131,7 +131,7 @@ func (o *ReadOptions) age(ctx context.Context, s *shop, copied func() error) (wr
 
 	// A worker finishes its maintenance whenever no changes are waiting.
 	merge := func(changes []connectors.Change, thenIdle bool) error {
-		batches := packBatches(m.Progress(feed)+1, changes)
+		batches := packBatches(m.Progress(progressKey)+1, changes)
 		before, _ := usage()
 		_, err := m.Merge(ctx, batches)
 		if err == nil && thenIdle {

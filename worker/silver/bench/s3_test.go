@@ -44,7 +44,7 @@ func BenchmarkMergeOnS3(b *testing.B) {
 
 	var events, version int64
 	merge := func(changes int64, op connectors.Op, key func() int64) (merging time.Duration) {
-		batch := silver.Batch{Feed: feed, Version: version}
+		batch := silver.Batch{ProgressKey: progressKey, Version: version}
 		for range changes {
 			batch.Changes = append(batch.Changes, change(events, key(), op))
 			events++

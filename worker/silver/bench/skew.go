@@ -115,7 +115,7 @@ func (s *skewRun) phase(name string, f func() error) error {
 }
 
 func (s *skewRun) merge(ctx context.Context, in []connectors.Change) error {
-	_, err := s.m.Merge(ctx, []silver.Batch{{Feed: feed, Version: s.version, Changes: in}})
+	_, err := s.m.Merge(ctx, []silver.Batch{{ProgressKey: progressKey, Version: s.version, Changes: in}})
 	s.version++
 	st := s.m.Stats()
 	s.out.IndexMB, s.out.OnDiskMB = max(s.out.IndexMB, float64(st.IndexBytes)/(1<<20)), max(s.out.OnDiskMB, float64(st.IndexDisk)/(1<<20))

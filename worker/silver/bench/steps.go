@@ -42,8 +42,8 @@ var (
 )
 
 const (
-	feed    = "bronze/orders"
-	started = int64(1_790_000_000_000)
+	progressKey = "bronze/orders"
+	started     = int64(1_790_000_000_000)
 )
 
 // change makes the n-th event of the stream, for a key.
@@ -128,7 +128,7 @@ func mergerOptions(b objstore.Bucket, dir string, maintenance compact.Options, s
 		Connector:   "bench",
 		DataDir:     filepath.Join(dir, "cache"),
 		IndexMemory: indexMemory(),
-		Upkeep:      maintenance,
+		Maintenance: maintenance,
 		Config:      conf,
 		DeadLetters: func(_ context.Context, l []connectors.DeadLetter) error {
 			return fmt.Errorf("%d dead letters: %s", len(l), l[0].Reason)
@@ -234,7 +234,7 @@ func load(ctx context.Context, dir string, rows int) error {
 		for ; at < rows && len(in) < batch; at++ {
 			in = append(in, change(int64(at), int64(at)+1, connectors.Insert))
 		}
-		if _, err := m.Merge(ctx, []silver.Batch{{Feed: feed, Version: version, Changes: in}}); err != nil {
+		if _, err := m.Merge(ctx, []silver.Batch{{ProgressKey: progressKey, Version: version, Changes: in}}); err != nil {
 			return err
 		}
 		version++
@@ -323,7 +323,7 @@ func rounds(ctx context.Context, dir string, rows, n, count int, profile string)
 
 	cpu1, _ := usage()
 	out.OpenSeconds, out.OpenCPU = time.Since(began).Seconds(), cpu1-cpu0
-	version := m.Progress(feed)
+	version := m.Progress(progressKey)
 	stop, err := profileTo(profile)
 	if err != nil {
 		return out, err
@@ -368,7 +368,7 @@ func rounds(ctx context.Context, dir string, rows, n, count int, profile string)
 		if err != nil {
 			return out, err
 		}
-		out.UpkeepSeconds += took.Seconds()
+		out.MaintenanceSeconds += took.Seconds()
 	}
 
 	if len(out.Parts) != count {
@@ -426,7 +426,7 @@ func takeOver(ctx context.Context, dir string, rows, n, round int, profile strin
 
 	cpu1, _ := usage()
 	out.OpenSeconds, out.OpenCPU = time.Since(began).Seconds(), cpu1-cpu0
-	if _, err := m.Merge(ctx, []silver.Batch{{Feed: feed, Version: m.Progress(feed) + 1, Changes: in}}); err != nil {
+	if _, err := m.Merge(ctx, []silver.Batch{{ProgressKey: progressKey, Version: m.Progress(progressKey) + 1, Changes: in}}); err != nil {
 		return out, err
 	}
 
@@ -441,7 +441,7 @@ func takeOver(ctx context.Context, dir string, rows, n, round int, profile strin
 // packBatches packs changes, as a partition task does before their merge begins.
 func packBatches(version int64, changes []connectors.Change) (batches []silver.Batch) {
 	for _, p := range packed.Of(changes) {
-		batches = append(batches, silver.Batch{Feed: feed, Version: version, Pack: p})
+		batches = append(batches, silver.Batch{ProgressKey: progressKey, Version: version, Pack: p})
 	}
 	return batches
 }

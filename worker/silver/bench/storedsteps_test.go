@@ -95,7 +95,7 @@ func (s storedStep) load(ctx context.Context, m *silver.Merger) error {
 		for n := from; n < min(from+batch, s.Rows); n++ {
 			changes = append(changes, s.change(int64(n), int64(n)+1, connectors.Insert))
 		}
-		if _, err := m.Merge(ctx, packBatches(m.Progress(feed)+1, changes)); err != nil {
+		if _, err := m.Merge(ctx, packBatches(m.Progress(progressKey)+1, changes)); err != nil {
 			return err
 		}
 	}
@@ -125,7 +125,7 @@ func (s storedStep) merge(ctx context.Context, m *silver.Merger, reads *readCoun
 			return err
 		}
 
-		batches := packBatches(m.Progress(feed)+1, s.updates(events, count))
+		batches := packBatches(m.Progress(progressKey)+1, s.updates(events, count))
 		events += int64(count)
 
 		reads.bytes.Store(0)

@@ -36,14 +36,14 @@ type SustainedOptions struct {
 
 // Window holds the measurements of one period of the stream.
 type Window struct {
-	Second        int
-	P99, Slowest  float64 // freshness, seconds
-	RSS           float64 // MB
-	Files         int
-	Batch, Upkeep float64 // largest batch, in changes; longest upkeep after a commit, seconds
-	CPU           float64 // cores
-	Compactions   int64
-	IndexMB       float64
+	Second             int
+	P99, Slowest       float64 // freshness, seconds
+	RSS                float64 // MB
+	Files              int
+	Batch, Maintenance float64 // largest batch, in changes; longest upkeep after a commit, seconds
+	CPU                float64 // cores
+	Compactions        int64
+	IndexMB            float64
 }
 
 // SustainedResult holds the measurements of the whole stream.
@@ -58,9 +58,9 @@ type SustainedResult struct {
 type Latencies struct {
 	// P50, P99 and Slowest measure freshness: the time from a change's arrival to its commit.
 	P50, P99, Slowest float64
-	// Merge is the duration of a merge including its index update, Upkeep that of the upkeep after it, and Index that of the
+	// Merge is the duration of a merge including its index update, Maintenance that of the upkeep after it, and Index that of the
 	// index update alone. Each holds p50, p99 and the maximum.
-	Merge, Upkeep, Index [3]float64
+	Merge, Maintenance, Index [3]float64
 }
 
 // Totals holds the work done and the resources used during a stream.
@@ -137,11 +137,11 @@ func (o *SustainedOptions) Measure(ctx context.Context) (string, error) {
 		"compactions", "cores", "index MB")
 
 	for _, w := range r.Windows {
-		fmt.Fprintf(&b, "%8d | %7.2f %7.2f | %9.0f %9.2f | %7.0f %6d %11d | %7.2f %8.0f\n", w.Second, w.P99, w.Slowest, w.Batch, w.Upkeep,
+		fmt.Fprintf(&b, "%8d | %7.2f %7.2f | %9.0f %9.2f | %7.0f %6d %11d | %7.2f %8.0f\n", w.Second, w.P99, w.Slowest, w.Batch, w.Maintenance,
 			w.RSS, w.Files, w.Compactions, w.CPU, w.IndexMB)
 	}
 
-	fmt.Fprintf(&b, "\np50, p99, longest: merge %.2f s, upkeep after it %.2f s, index %.2f s\n", r.Merge, r.Upkeep, r.Index)
+	fmt.Fprintf(&b, "\np50, p99, longest: merge %.2f s, upkeep after it %.2f s, index %.2f s\n", r.Merge, r.Maintenance, r.Index)
 	fmt.Fprintf(&b, "freshness p50 %.2f s, p99 %.2f s, max %.2f s; %d changes in %d commits, %.0f MB written, %.2f cores with the "+
 		"generator; peak memory %.0f MB; %d compactions\n",
 		r.P50, r.P99, r.Slowest, r.Changes, r.Commits, float64(r.Bytes)/(1<<20), r.CPU/r.Seconds, r.RSS, r.Compactions)
@@ -284,7 +284,7 @@ func stream(ctx context.Context, dir string, keys, rate, seconds int, interval t
 			continue
 		}
 
-		res, err := m.Merge(ctx, []silver.Batch{{Feed: feed, Version: m.Progress(feed) + 1, Changes: in}})
+		res, err := m.Merge(ctx, []silver.Batch{{ProgressKey: progressKey, Version: m.Progress(progressKey) + 1, Changes: in}})
 		if err != nil {
 			return out, err
 		}
@@ -293,14 +293,14 @@ func stream(ctx context.Context, dir string, keys, rate, seconds int, interval t
 		}
 
 		now := time.Since(began)
-		merges = append(merges, (res.Took.Total() - res.Took.Upkeep).Seconds())
-		maintenances, indexes = append(maintenances, res.Took.Upkeep.Seconds()), append(indexes, res.Took.Index.Seconds())
-		at := (now - res.Took.Upkeep).Seconds()
+		merges = append(merges, (res.Took.Total() - res.Took.Maintenance).Seconds())
+		maintenances, indexes = append(maintenances, res.Took.Maintenance.Seconds()), append(indexes, res.Took.Index.Seconds())
+		at := (now - res.Took.Maintenance).Seconds()
 		oldest, youngest := at-float64(out.Changes)/float64(rate), at-float64(arrived)/float64(rate)
 		window.add(arrived-out.Changes, youngest, oldest)
 		w.Slowest = max(w.Slowest, oldest)
 		w.Batch = max(w.Batch, float64(len(in)))
-		w.Upkeep = max(w.Upkeep, res.Took.Upkeep.Seconds())
+		w.Maintenance = max(w.Maintenance, res.Took.Maintenance.Seconds())
 		out.Changes = arrived
 		out.Commits++
 
@@ -328,7 +328,7 @@ func stream(ctx context.Context, dir string, keys, rate, seconds int, interval t
 	out.RSS = rss
 	out.Seconds = time.Since(began).Seconds()
 	out.Merge = spread(merges)
-	out.Upkeep = spread(maintenances)
+	out.Maintenance = spread(maintenances)
 	out.Index = spread(indexes)
 	out.Bytes = c.n.Load() - written
 	out.Compactions = m.Stats().Compactions

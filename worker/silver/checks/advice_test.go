@@ -187,11 +187,11 @@ func TestASnapshotClearsOnlyTheNoticesOfItsTable(t *testing.T) {
 	wt := watcherWith(t, "")
 	other := notice.Key{Kind: kindChanged, Table: "other", Subject: subjectAdded + "a"}
 	for _, key := range []notice.Key{other, wt.changeKey(subjectAdded + "a"), wt.changeKey(subjectRetyped + "a")} {
-		wt.board.Raise(notice.Notice{Key: key})
+		wt.reporter.Raise(notice.Notice{Key: key})
 	}
 
 	wt.clearFilled(nil, &connectors.Shape{Names: []string{"a"}})
-	expect.Equal(t, wt.board.Keys(kindChanged), []notice.Key{other})
+	expect.Equal(t, wt.reporter.Keys(kindChanged), []notice.Key{other})
 }
 
 func TestAnAppendedTableIsNeverAdvisedASnapshot(t *testing.T) {

@@ -67,8 +67,8 @@ func (wt *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
 	}
 
 	if c.Kind == drift.Dropped { // its older values do not matter any more
-		wt.board.Clear(wt.changeKey(subjectAdded + c.Column))
-		wt.board.Clear(wt.changeKey(subjectRetyped + c.Column))
+		wt.reporter.Clear(wt.changeKey(subjectAdded + c.Column))
+		wt.reporter.Clear(wt.changeKey(subjectRetyped + c.Column))
 		wt.forgetAlterations(w, c.Column)
 	}
 
@@ -95,7 +95,7 @@ func (wt *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
 	if needsSnapshot {
 		wt.noteAlteration(w, c, n)
 	}
-	wt.board.Raise(n)
+	wt.reporter.Raise(n)
 }
 
 // altersSilently reports whether rows come from a database whose migrations change rows without events. Sluice's own sources copy such
@@ -106,7 +106,7 @@ func altersSilently(s gather.Sighting) bool {
 
 // clearFilled ends the notices about the changes of columns that a complete snapshot with a shape already reflects.
 func (wt *Watcher) clearFilled(w *decide.Work, shape *connectors.Shape) {
-	notice.ClearIf(wt.board, kindChanged, func(k notice.Key) bool {
+	notice.ClearIf(wt.reporter, kindChanged, func(k notice.Key) bool {
 		if k.Table != wt.path || k.Subject == "" {
 			return false
 		}

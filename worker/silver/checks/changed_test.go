@@ -38,7 +38,7 @@ func TestAFullTableReportsChangesOnlyOfItsOwnColumns(t *testing.T) {
 	for limit, want := range map[int]string{2: "[+a b]", 3: "[+a +new b]"} {
 		wt := watcherWith(t, "")
 		wt.table.Columns.SetLimit(limit)
-		wt.board.Raise(notice.Notice{Key: wt.changeKey(subjectRetyped + "b")})
+		wt.reporter.Raise(notice.Notice{Key: wt.changeKey(subjectRetyped + "b")})
 		wt.Changed(workOn(wt), Drift{Changes: []drift.Change{
 			{Kind: drift.Added, Column: "a"}, {Kind: drift.Added, Column: "new"},
 			{Kind: drift.Added, Column: "b"}, {Kind: drift.Dropped, Column: "b"},
@@ -128,7 +128,7 @@ func TestASnapshotIsAdvisedOnlyWhereItReplacesOlderRows(t *testing.T) {
 	} {
 		wt := watcherWith(t, c.settings)
 		wt.raiseChanged(sighting(wt, c.connector, c.hasKey), drift.Change{Kind: drift.Added, Column: "a"}, explanation{outdated: true})
-		expect.Contains(t, wt.board.(*notice.List).All()[0].Repair, c.want, c)
+		expect.Contains(t, wt.reporter.(*notice.List).All()[0].Repair, c.want, c)
 	}
 }
 
@@ -137,9 +137,9 @@ func TestASnapshotClearsTheNoticeOfARetypedColumnThatItLacks(t *testing.T) {
 
 	for subject, left := range map[string]int{subjectRetyped + "a": 1, subjectRetyped + "b": 0, "": 1} {
 		wt := watcherWith(t, "")
-		wt.board.Raise(notice.Notice{Key: wt.changeKey(subject), Text: "Changed."})
+		wt.reporter.Raise(notice.Notice{Key: wt.changeKey(subject), Text: "Changed."})
 		wt.clearFilled(workOn(wt), &connectors.Shape{Names: []string{"a"}, Types: []schema.Type{typeOf("date")}})
-		expect.Equal(t, len(wt.board.(*notice.List).All()), left, subject)
+		expect.Equal(t, len(wt.reporter.(*notice.List).All()), left, subject)
 	}
 }
 

@@ -58,7 +58,7 @@ func (wt *Watcher) checkCopy(w *decide.Work) {
 // checkAddedSnapshot notes that a table without a key has received a second snapshot from Debezium's connector for PostgreSQL. Its
 // positions do not show which rows are older, so it removes none.
 func (wt *Watcher) checkAddedSnapshot(w *decide.Work) {
-	if !wt.table.Bag() || w.SeveralSources() {
+	if !wt.table.IsKeyless() || w.SeveralSources() {
 		return
 	}
 

@@ -98,5 +98,5 @@ func (wt *Watcher) describeLostRows(f mergestate.Finding) (text, repair string) 
 func (wt *Watcher) ReportLostRows(cause string) {
 	text, repair := wt.describeLostRows(LostRows(cause))
 	key := notice.Key{Kind: kindLostRows, Table: wt.path}
-	wt.board.Raise(notice.Notice{Key: key, Text: text, Repair: repair, Standing: true, Reopens: true})
+	wt.reporter.Raise(notice.Notice{Key: key, Text: text, Repair: repair, Standing: true, Reopens: true})
 }

@@ -37,13 +37,13 @@ func TestLostRowsAreReportedUntilAllAreFetchedAgainEvenAfterARebuild(t *testing.
 		expect.Equal(t, InheritLosses(&wt.table.State.Findings, old), true)
 	}
 
-	for _, step := range []struct{ feed, want string }{
-		{progress.AppendedFeed("t", 0), "missing 100 of its rows: FSCK."},
-		{progress.RefetchedFeed("t"), "missing 40 of its rows"},
-		{progress.RefetchedFeed("t"), "[]"},
+	for _, step := range []struct{ progressKey, want string }{
+		{progress.AppendedKey("t", 0), "missing 100 of its rows: FSCK."},
+		{progress.RefetchedKey("t"), "missing 40 of its rows"},
+		{progress.RefetchedKey("t"), "[]"},
 	} {
 		w := workOn(wt, "a")
-		w.Feeds = map[string]int64{step.feed: 1}
+		w.Progress = map[string]int64{step.progressKey: 1}
 		w.Winners = make([]decide.Winner, 60)
 		wt.Look(t.Context(), w)
 		commit(w)
@@ -58,7 +58,7 @@ func TestATableThatWasSetBackHasItsNoticeAtOnce(t *testing.T) {
 	wt.ReportLostRows("a RESTORE")
 	wt.ReportLostRows("a RESTORE")
 
-	n := wt.board.(*notice.List).All()[0]
+	n := wt.reporter.(*notice.List).All()[0]
 	expect.Equal(t, n.Key, notice.Key{Kind: kindLostRows, Table: "s"})
 	expect.Equal(t, []any{n.Text, expect.WithoutAdvice(n.Repair), n.Reopens, n.Count}, []any{LostRows("a RESTORE").Text, wt.rebuild(), true,
 		int64(1)})

@@ -111,7 +111,7 @@ func (wt *Watcher) reportLayout() {
 		})
 	}
 
-	wt.shownLayout.Sync(wt.board, notice.Where(kindChanged, func(k notice.Key) bool { return k == key }), open...)
+	wt.shownLayout.Sync(wt.reporter, notice.Where(kindChanged, func(k notice.Key) bool { return k == key }), open...)
 }
 
 func (wt *Watcher) layoutChanges() (changes []string) {

@@ -139,7 +139,7 @@ func (wt *Watcher) followAlterations(w *decide.Work, shown bool) {
 		hasChanged = hasChanged || a.Rows != before.Rows || !slices.Equal(a.Since, before.Since)
 
 		if shown && a.isOpen() && !before.isOpen() && a.Text != "" {
-			wt.board.Raise(notice.Notice{Key: wt.changeKey(a.Subject), Reopens: true, Text: a.Text, Repair: a.Repair})
+			wt.reporter.Raise(notice.Notice{Key: wt.changeKey(a.Subject), Reopens: true, Text: a.Text, Repair: a.Repair})
 		}
 	}
 
@@ -213,7 +213,7 @@ func (wt *Watcher) settleAlterations(ctx context.Context) error {
 
 	for i, a := range all {
 		if a.Rows == rowsResent {
-			wt.board.Clear(wt.changeKey(a.Subject))
+			wt.reporter.Clear(wt.changeKey(a.Subject))
 		}
 		if a.Rows != rowsMayRemain {
 			continue
@@ -225,7 +225,7 @@ func (wt *Watcher) settleAlterations(ctx context.Context) error {
 		}
 		if !remain {
 			all[i].Rows = rowsGone
-			wt.board.Clear(wt.changeKey(a.Subject))
+			wt.reporter.Clear(wt.changeKey(a.Subject))
 		}
 	}
 

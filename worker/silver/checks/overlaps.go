@@ -37,7 +37,7 @@ type keylessSnapshot struct {
 
 // checkOverlap notes whether one of Debezium's snapshots may have doubled rows of a table without a key.
 func (wt *Watcher) checkOverlap(w *decide.Work) {
-	if !wt.table.Bag() || wt.table.Sequenced() || gather.Keeps(wt.table.Config) != "" || len(w.State.Topics) != 1 {
+	if !wt.table.IsKeyless() || wt.table.Sequenced() || gather.Keeps(wt.table.Config) != "" || len(w.State.Topics) != 1 {
 		return
 	}
 

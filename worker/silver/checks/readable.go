@@ -113,7 +113,7 @@ func Reveals(m *known.Table, column string, v connectors.Value) bool {
 // coverOf returns how the configuration hides a column, or nil.
 func coverOf(m *known.Table, column string) cover {
 	c := m.Config
-	identifies := m.Bag() || slices.Contains(m.Keys, column)
+	identifies := m.IsKeyless() || slices.Contains(m.Keys, column)
 	namesColumn := func(t config.Transform) bool { return m.Columns.Lists(hiding.ByTransform(t), column, nil) }
 	switch {
 	case !identifies && unlisted(m, column):
@@ -182,7 +182,7 @@ func omits(m *known.Table, list []string, column string) bool {
 // keptAsIdentity returns the columns that a table without a key goes on storing although a list leaves them out, because they identify
 // its rows. They need no sample, since the next row may bring a value.
 func keptAsIdentity(m *known.Table) (columns []string) {
-	if !m.Bag() || !Hides(m.Config) {
+	if !m.IsKeyless() || !Hides(m.Config) {
 		return nil
 	}
 	for _, col := range m.Columns.Source {

@@ -70,7 +70,7 @@ func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []strin
 				note(w, mergestate.Finding{Kind: kindRenamed, Subject: c.From, Values: []string{c.Column, tableOf(w)}})
 				wt.noteAlteration(w, c, notice.Notice{Key: wt.changeKey(subjectReplaced + c.From)})
 			} else if shown {
-				wt.board.Raise(notice.Notice{
+				wt.reporter.Raise(notice.Notice{
 					Key:         wt.changeKey(c.From),
 					Reopens:     true,
 					Information: true,
@@ -111,7 +111,7 @@ func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []strin
 			name := m.Columns.Source[k].Source
 			leavesNull := img.At(k).State != connectors.Present || m.Columns.Source[k].JSON != nil
 			if _, noted := w.State.Findings.Get(kindRescued, name); !noted && leavesNull {
-				wt.board.Clear(wt.changeKey(name)) // the finding says more about a new type, and ends with the rebuild that applies it
+				wt.reporter.Clear(wt.changeKey(name)) // the finding says more about a new type, and ends with the rebuild that applies it
 				note(w, mergestate.Finding{
 					Kind:    kindRescued,
 					Subject: name,

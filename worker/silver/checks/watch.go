@@ -44,11 +44,11 @@ const (
 
 // Watcher watches one table. It belongs to the goroutine that merges the table.
 type Watcher struct {
-	table  *known.Table
-	board  notice.Board
-	path   string // of the table in the lake
-	bucket objstore.Bucket
-	now    func() time.Time
+	table    *known.Table
+	reporter notice.Reporter
+	path     string // of the table in the lake
+	bucket   objstore.Bucket
+	now      func() time.Time
 	// spent is the time until which the checks have used up their share.
 	spent time.Time
 	// shown has the notices of the checks, shownSweeps that of the sweeps, and shownLayout that of reportLayout.
@@ -65,8 +65,8 @@ type Watcher struct {
 }
 
 // New returns a Watcher of the table at a path of a lake.
-func New(t *known.Table, board notice.Board, lake objstore.Bucket, path string, now func() time.Time) *Watcher {
-	return &Watcher{table: t, board: board, path: path, bucket: lake, now: now, erased: map[string][]*bans.ColumnBan{}}
+func New(t *known.Table, reporter notice.Reporter, lake objstore.Bucket, path string, now func() time.Time) *Watcher {
+	return &Watcher{table: t, reporter: reporter, path: path, bucket: lake, now: now, erased: map[string][]*bans.ColumnBan{}}
 }
 
 // Look checks a merge that is decided and not yet committed. A check that cannot read the table is skipped.
@@ -136,10 +136,10 @@ func (wt *Watcher) Report(audited []notice.Notice) {
 		}
 	}
 
-	wt.shown.Sync(wt.board, notice.OfTable(wt.path, checkedKinds...), open...)
+	wt.shown.Sync(wt.reporter, notice.OfTable(wt.path, checkedKinds...), open...)
 	wt.reportLayout()
 	if !wt.table.Unsaved { // The commands that answer a sweep look for it in the stored state.
-		wt.shownSweeps.Sync(wt.board, notice.OfTable(wt.path, kindSweep), wt.sweepNotices()...)
+		wt.shownSweeps.Sync(wt.reporter, notice.OfTable(wt.path, kindSweep), wt.sweepNotices()...)
 	}
 }
 

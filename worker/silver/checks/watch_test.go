@@ -50,7 +50,7 @@ func commit(w *decide.Work) {
 // shown returns the notices after a report.
 func shown(wt *Watcher, audited ...notice.Notice) []notice.Notice {
 	wt.Report(audited)
-	return wt.board.(*notice.List).All()
+	return wt.reporter.(*notice.List).All()
 }
 
 // wantParts checks that a text has some parts, which are separated by |. It must lack those that begin with !.

@@ -14,8 +14,8 @@ type Lake interface {
 	EndedBelow(e Entry, f func(Entry) bool)
 	// All calls f for the current rows that are not in memory and, if the table has no key, for the tombstones.
 	All(f func(*Entry) bool)
-	// Grave returns the tombstone of an entry that LakeTombstone has made.
-	Grave(e Entry) Grave
+	// Tombstone returns the tombstone of an entry that LakeTombstone has made.
+	Tombstone(e Entry) Tombstone
 	// DropFile is called before the ordinal of a file is freed.
 	DropFile(ordinal uint32)
 	// Count returns the number of live rows, including ended versions, and of stored tombstones that are not in memory.
@@ -62,18 +62,18 @@ func (idx *Index) Expired() int64 { return idx.expired }
 func (idx *Index) Retain(keep func(*Entry) bool) {
 	idx.Table.retain(keep, func(e Entry) {
 		if e.Gone() {
-			idx.Raise(e)
+			idx.FreeTombstone(e)
 		}
 	})
 	if idx.dead == 0 {
-		idx.graves = nil
+		idx.tombstones = nil
 	}
 }
 
 // SwapEntries exchanges the entries in memory, with their tombstones, for those of another index. Both keep their files.
 func (idx *Index) SwapEntries(other *Index) {
 	idx.Table, other.Table = other.Table, idx.Table
-	idx.graves, other.graves = other.graves, idx.graves
+	idx.tombstones, other.tombstones = other.tombstones, idx.tombstones
 	idx.dead, other.dead = other.dead, idx.dead
 }
 

@@ -104,15 +104,15 @@ func TestATableStaysIncompleteThroughARebuild(t *testing.T) {
 }
 
 func TestNoticesFollowTheState(t *testing.T) {
-	var board notice.List
+	var reporter notice.List
 	var s State
 	table := Table{Lake: "mem://lake", Path: "silver/orders", Connector: "c"}
 	after := func(e Event, want ...string) {
 		t.Helper()
 		s, _ = Next(s, e, Supervised)
-		s.Report(&board, table, Supervised)
+		s.Report(&reporter, table, Supervised)
 		var got []string
-		for _, n := range board.All() {
+		for _, n := range reporter.All() {
 			got = append(got, n.Kind)
 		}
 
@@ -121,7 +121,7 @@ func TestNoticesFollowTheState(t *testing.T) {
 		}
 	}
 
-	board.Raise(BronzeIncomplete{}.Notice(table))
+	reporter.Raise(BronzeIncomplete{}.Notice(table))
 	after(Opened{}, apitypes.KindRebuildAbandoned)
 	after(SourceMigrated{migration}, apitypes.KindRebuildRunning)
 	after(MigrationConflict{}, apitypes.KindRebuildNeeded)

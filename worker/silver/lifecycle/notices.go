@@ -80,11 +80,11 @@ func (e UndoFailed) Notice(t Table) notice.Notice {
 }
 
 // Report raises the notice of the table's phase, if that has one, and clears those that the state rules out.
-func (s State) Report(board notice.Board, t Table, p Policy) {
+func (s State) Report(reporter notice.Reporter, t Table, p Policy) {
 	switch s.Phase {
 	case Live, Filling:
 		if s.Undo != NoUndo {
-			board.Raise(t.standing(apitypes.KindRebuildRunning,
+			reporter.Raise(t.standing(apitypes.KindRebuildRunning,
 				"The last change of "+t.Path+" is being undone. The table has its old rows again, and "+
 					"the newer records are being fetched.", "# That waits while any table of the topic has the notice rebuild-needed."))
 		}
@@ -98,23 +98,23 @@ func (s State) Report(board notice.Board, t Table, p Policy) {
 		if s.MayTakeRows {
 			changes = ""
 		}
-		board.Raise(t.standing(apitypes.KindRebuildRunning, t.Path+" is being rebuilt. Readers see the old table"+changes+
+		reporter.Raise(t.standing(apitypes.KindRebuildRunning, t.Path+" is being rebuilt. Readers see the old table"+changes+
 			" until the new one replaces it.", repair))
 	case AwaitingCopy:
-		board.Raise(t.standing(apitypes.KindRebuildRunning,
+		reporter.Raise(t.standing(apitypes.KindRebuildRunning,
 			t.Path+" is being recreated from a new snapshot, because the columns or the key of its "+
 				"source table have changed, or because that has no key. Readers see the old table, without new changes, until the new one is "+
 				"complete.", "# No action is needed. The source's status shows the progress."))
 	case Blocked:
-		board.Raise(s.Blocker.notice(t))
+		reporter.Raise(s.Blocker.notice(t))
 	}
 
 	if s.Replacing() {
-		board.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, t.Path))
+		reporter.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, t.Path))
 	} else if s.Undo == NoUndo {
-		board.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, t.Path))
+		reporter.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, t.Path))
 	}
 	if s.opened && s.Phase != Blocked { // Until then, the conflict that an earlier run has found may still exist.
-		board.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, t.Path))
+		reporter.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, t.Path))
 	}
 }

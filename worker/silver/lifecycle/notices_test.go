@@ -18,9 +18,9 @@ func TestTheNoticeOfARebuildSaysWhatReadersSee(t *testing.T) {
 		{Phase: Rebuilding}:                    "the old table, without new changes, until",
 		{Phase: Rebuilding, MayTakeRows: true}: "the old table until",
 	} {
-		var board notice.List
-		state.Report(&board, Table{Path: "t"}, Supervised)
-		expect.Contains(t, cmp.Or(board.All()...).Text, want, state)
+		var reporter notice.List
+		state.Report(&reporter, Table{Path: "t"}, Supervised)
+		expect.Contains(t, cmp.Or(reporter.All()...).Text, want, state)
 	}
 
 	refusal := BronzeIncomplete{}.Notice(Table{Path: "t"})

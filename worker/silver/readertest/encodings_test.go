@@ -167,7 +167,7 @@ func TestCompactionReplacesWhatSparkMisreads(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPipeline(t, mem.New("lake"), "silver.partition.by=id") // There are more files than one step examines.
-			p.keepers = nil
+			p.maintainers = nil
 			p.sendRows(0)
 			before := p.snapshot(silverPath)
 
@@ -191,7 +191,7 @@ func TestGoldReplacesWhatSparkMisreads(t *testing.T) {
 		k, err := gold.New(gold.Options{Connector: "g", Lake: p.lake, Path: path, Query: "SELECT id, site FROM silver.t"})
 		p.must(err)
 		t.Cleanup(k.Close)
-		p.keepers = []*gold.Keeper{k}
+		p.maintainers = []*gold.Maintainer{k}
 	}
 
 	start()

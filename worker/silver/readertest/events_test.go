@@ -41,14 +41,14 @@ func newEvents(t *testing.T, lake objstore.Bucket, settings ...string) *events {
 
 func (e *events) openAs(role silver.Role, writer string) *silver.Merger {
 	merger, err := silver.Open(e.t.Context(), silver.Options{
-		Bucket:    e.lake,
-		Path:      silverPath,
-		Connector: "c",
-		Config:    e.config(),
-		Role:      role,
-		Writer:    writer,
-		Upkeep:    compact.Options{Manual: role != silver.SoleWriter},
-		Now:       func() time.Time { return e.now },
+		Bucket:      e.lake,
+		Path:        silverPath,
+		Connector:   "c",
+		Config:      e.config(),
+		Role:        role,
+		Writer:      writer,
+		Maintenance: compact.Options{Manual: role != silver.SoleWriter},
+		Now:         func() time.Time { return e.now },
 	})
 
 	e.must(err)
@@ -71,14 +71,14 @@ func (e *events) next(partition int32) []connectors.Change {
 // mergeFromBronze commits one event.
 func (e *events) mergeFromBronze(merger *silver.Merger) {
 	changes := e.next(0)
-	_, err := merger.Merge(e.t.Context(), []silver.Batch{{Feed: "bronze/t", Version: e.offset, Changes: changes}})
+	_, err := merger.Merge(e.t.Context(), []silver.Batch{{ProgressKey: "bronze/t", Version: e.offset, Changes: changes}})
 	e.must(err)
 }
 
 // appendWithoutBronze lets two writers take turns, and the owner compact their files. A last file stays as its writer has encoded it.
 func (e *events) appendWithoutBronze() {
 	e.set("bronze.enabled=false")
-	keeper := e.openAs(silver.Keeper, "keeper")
+	maintainer := e.openAs(silver.Maintainer, "keeper")
 	writers := []*silver.Merger{e.openAs(silver.Contributor, "a"), e.openAs(silver.Contributor, "b")}
 	// The first commit changes the table's properties, so the rows that were encoded before it are read again.
 	first := e.offset
@@ -92,18 +92,18 @@ func (e *events) appendWithoutBronze() {
 		e.must(e.appendChunk(writers[round%2], int32(round%2)))
 	}
 
-	_, err := keeper.Refresh(e.t.Context())
+	_, err := maintainer.Refresh(e.t.Context())
 	e.must(err)
 	for isBusy := true; isBusy; {
-		isBusy, err = keeper.Maintain(e.t.Context())
+		isBusy, err = maintainer.Maintain(e.t.Context())
 		e.must(err)
 	}
-	if keeper.Stats().Compactions == 0 {
+	if maintainer.Stats().Compactions == 0 {
 		e.t.Error("the owner has not compacted the files of the writers")
 	}
 
 	e.must(e.appendChunk(writers[0], 0))
-	for _, merger := range append(writers, keeper) {
+	for _, merger := range append(writers, maintainer) {
 		e.must(merger.Close(e.t.Context()))
 	}
 }
@@ -114,17 +114,17 @@ func (e *events) appendChunk(writer *silver.Merger, partition int32) error {
 	_, err := writer.Refresh(ctx)
 	e.must(err)
 
-	var sheets []*silver.Sheet
+	var rowEncoders []*silver.RowEncoder
 	if layout := writer.Layout("t"); layout != nil {
-		sheets = append(sheets, layout.NewSheet(partition))
+		rowEncoders = append(rowEncoders, layout.NewRowEncoder(partition))
 	}
 
-	batch := silver.Batch{Feed: progress.AppendedFeed("t", partition)}
+	batch := silver.Batch{ProgressKey: progress.AppendedKey("t", partition)}
 	for range 200 {
 		changes := e.next(partition)
 		needsMerge := true
-		for _, sheet := range sheets {
-			needsMerge, err = sheet.Add(changes)
+		for _, encoder := range rowEncoders {
+			needsMerge, err = encoder.Add(changes)
 			e.must(err)
 		}
 		if needsMerge {
@@ -134,7 +134,7 @@ func (e *events) appendChunk(writer *silver.Merger, partition int32) error {
 
 	batch.Version = e.offset + 1
 
-	files, err := silver.Encode(ctx, sheets)
+	files, err := silver.Encode(ctx, rowEncoders)
 	e.must(err)
 	e.must(files.Upload(ctx))
 	_, err = writer.Append(ctx, []silver.Batch{batch}, files)

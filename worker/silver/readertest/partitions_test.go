@@ -18,7 +18,7 @@ import (
 // partitionedHistory lets each writer of silver write files of a partitioned table, and calls check after each of them.
 func partitionedHistory(t *testing.T, newLake func() objstore.Bucket, check func(p *pipeline, column string)) {
 	p := newPipeline(t, newLake(), "silver.partition.by=site")
-	p.keepers = nil
+	p.maintainers = nil
 	for id := range 8 {
 		p.send(p.upsert(id), p.upsert(id+100), p.upsert(id+200), p.upsert(0))
 	}

@@ -33,11 +33,11 @@ var goldQueries = map[string]string{
 
 // pipeline runs the real writers of a silver table and two gold tables, all with a change data feed.
 type pipeline struct {
-	t        *testing.T
-	lake     objstore.Bucket
-	settings map[string]string
-	merger   *silver.Merger
-	keepers  []*gold.Keeper
+	t           *testing.T
+	lake        objstore.Bucket
+	settings    map[string]string
+	merger      *silver.Merger
+	maintainers []*gold.Maintainer
 
 	bronze  [][]*connectors.Record // by version
 	offset  int64
@@ -62,9 +62,9 @@ func newPipeline(t *testing.T, lake objstore.Bucket, settings ...string) *pipeli
 	p.set(settings...)
 	p.open(silverPath)
 	for _, path := range slices.Sorted(maps.Keys(goldQueries)) {
-		k, err := gold.New(gold.Options{Connector: path, Lake: lake, Path: path, Query: goldQueries[path], Feed: true})
+		k, err := gold.New(gold.Options{Connector: path, Lake: lake, Path: path, Query: goldQueries[path], ChangeDataFeed: true})
 		p.must(err)
-		p.keepers = append(p.keepers, k)
+		p.maintainers = append(p.maintainers, k)
 		t.Cleanup(k.Close)
 	}
 
@@ -95,11 +95,11 @@ func (p *pipeline) config() *config.Sink {
 func (p *pipeline) open(path string) {
 	var err error
 	p.merger, err = silver.Open(p.t.Context(), silver.Options{
-		Bucket:    p.lake,
-		Path:      path,
-		Connector: "c",
-		Config:    p.config(),
-		Upkeep:    compact.Options{SmallFiles: 6, DeadShare: 100},
+		Bucket:      p.lake,
+		Path:        path,
+		Connector:   "c",
+		Config:      p.config(),
+		Maintenance: compact.Options{SmallFiles: 6, DeadShare: 100},
 	}) // files keep their vectors until they are empty, or small ones are joined
 
 	p.must(err)
@@ -161,12 +161,12 @@ func (p *pipeline) merge(version int) {
 		p.must(err)
 	}
 
-	_, err = p.merger.Merge(p.t.Context(), []silver.Batch{{Feed: "bronze/t", Version: int64(version), Changes: changes}})
+	_, err = p.merger.Merge(p.t.Context(), []silver.Batch{{ProgressKey: "bronze/t", Version: int64(version), Changes: changes}})
 	p.must(err)
 }
 
 func (p *pipeline) updateGold() {
-	for _, k := range p.keepers {
+	for _, k := range p.maintainers {
 		_, err := k.Step(p.t.Context())
 		p.must(err)
 	}

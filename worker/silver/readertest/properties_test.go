@@ -85,7 +85,7 @@ func TestEveryWriterOfSilverHonorsTableProperties(t *testing.T) {
 		t.Run(setting, func(t *testing.T) {
 			p := newPipeline(t, mem.New("lake"), setting,
 				"table.properties=delta.parquet.compression.codec=gzip,delta.dataSkippingStatsColumns=price,missing")
-			p.keepers = nil
+			p.maintainers = nil
 			for id := range 8 {
 				p.send(p.upsert(id), p.upsert(id+100), p.upsert(0))
 			}
@@ -156,17 +156,17 @@ func TestGoldHonorsTableProperties(t *testing.T) {
 	since := int64(0)
 	for _, codec := range []string{"zstd", "gzip"} { // first for a new table, and then for an existing one
 		k, err := gold.New(gold.Options{
-			Connector:  "g",
-			Lake:       p.lake,
-			Path:       path,
-			Query:      goldQueries[path],
-			Feed:       true,
-			Properties: map[string]string{delta.PropCompressionCodec: codec, delta.PropStatsColumns: "1"},
+			Connector:      "g",
+			Lake:           p.lake,
+			Path:           path,
+			Query:          goldQueries[path],
+			ChangeDataFeed: true,
+			Properties:     map[string]string{delta.PropCompressionCodec: codec, delta.PropStatsColumns: "1"},
 		})
 
 		p.must(err)
 		t.Cleanup(k.Close)
-		p.keepers = []*gold.Keeper{k}
+		p.maintainers = []*gold.Maintainer{k}
 		for id := range 4 {
 			p.send(p.upsert(id))
 		}

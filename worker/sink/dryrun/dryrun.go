@@ -41,7 +41,7 @@ type Options struct {
 	Kafka   *kafka.Client
 	Lake    objstore.Bucket
 	// Notices are those of the sink, or nil if it is new.
-	Notices notice.Board
+	Notices notice.Reporter
 }
 
 // Verdict says what becomes of one record.
@@ -138,7 +138,7 @@ func newRehearsal(o Options) (*rehearsal, error) {
 		return nil, err
 	}
 
-	guarding := bans.OptionsOf(o.Config, o.Topic.Name, newScratchLake(o.Lake, ""), o.Formats, readOnlyBoard{notice.Or(o.Notices)})
+	guarding := bans.OptionsOf(o.Config, o.Topic.Name, newScratchLake(o.Lake, ""), o.Formats, readOnlyReporter{notice.Or(o.Notices)})
 	guarding.Partitions = o.Topic.Partitions
 	guarding.IsDirect = pipe.For(o.Kafka, o.Topic) != nil
 

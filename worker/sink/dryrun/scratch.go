@@ -67,8 +67,8 @@ func (l *scratchLake) List(ctx context.Context, prefix, after string) iter.Seq2[
 	}
 }
 
-// readOnlyBoard shows the notices of a connector, and ignores changes to them.
-type readOnlyBoard struct{ notice.Board }
+// readOnlyReporter shows the notices of a connector, and ignores changes to them.
+type readOnlyReporter struct{ notice.Reporter }
 
-func (readOnlyBoard) Raise(notice.Notice) {}
-func (readOnlyBoard) Clear(notice.Key)    {}
+func (readOnlyReporter) Raise(notice.Notice) {}
+func (readOnlyReporter) Clear(notice.Key)    {}

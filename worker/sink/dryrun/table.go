@@ -95,7 +95,7 @@ func (r *rehearsal) openMerger(ctx context.Context, table *Table, findings merge
 		Connector:   cfg.Name,
 		Config:      cfg,
 		Spares:      r.spares,
-		Upkeep:      compact.Options{Manual: true},
+		Maintenance: compact.Options{Manual: true},
 		DeadLetters: table.keepLetters,
 	})
 	if err != nil {
@@ -129,7 +129,7 @@ func (t *Table) merge(ctx context.Context, changes []connectors.Change) (silver.
 	}
 
 	t.merges++
-	batches := []silver.Batch{{Feed: "sample", Version: t.merges, Changes: changes}}
+	batches := []silver.Batch{{ProgressKey: "sample", Version: t.merges, Changes: changes}}
 	result, err := t.merger.Merge(ctx, batches)
 
 	// After a migration in one of Sluice's sources, a new table replaces the old one.

@@ -42,7 +42,7 @@ func kindOfFormat(format string) topicKind {
 const sampleTimeout = 10 * time.Second
 
 // kindOfTopic returns the kind of the pump's topic, or unknownKind if the first records of its partition are to decide.
-func (p *pump) kindOfTopic(ctx context.Context) (topicKind, error) {
+func (p *partitionReader) kindOfTopic(ctx context.Context) (topicKind, error) {
 	if kind := kindOfFormat(p.cfg.Format); kind != unknownKind {
 		return kind, nil
 	}
@@ -74,7 +74,7 @@ func (p *pump) kindOfTopic(ctx context.Context) (topicKind, error) {
 }
 
 // kindOfPartition returns what the records of a partition from an offset on say about the topic.
-func (p *pump) kindOfPartition(ctx context.Context, id int32, from int64) (topicKind, error) {
+func (p *partitionReader) kindOfPartition(ctx context.Context, id int32, from int64) (topicKind, error) {
 	limited, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
 	reader := p.client.Read(p.topic.Name, id, from, p.topic.ID)
@@ -100,7 +100,7 @@ func (p *pump) kindOfPartition(ctx context.Context, id int32, from int64) (topic
 }
 
 // isChangeLog reports whether the first records of a partition are changes of a database's rows.
-func (p *pump) isChangeLog(ctx context.Context, records []connectors.Record) (bool, error) {
+func (p *partitionReader) isChangeLog(ctx context.Context, records []connectors.Record) (bool, error) {
 	dec, err := p.env.Decoder(p.cfg)
 	if err != nil {
 		return false, err
@@ -115,7 +115,7 @@ func (p *pump) isChangeLog(ctx context.Context, records []connectors.Record) (bo
 }
 
 // isChangeOfRow reports whether a record is a change of a database's row. One that cannot be read may be.
-func (p *pump) isChangeOfRow(ctx context.Context, dec connectors.Decoder, rec *connectors.Record) (bool, error) {
+func (p *partitionReader) isChangeOfRow(ctx context.Context, dec connectors.Decoder, rec *connectors.Record) (bool, error) {
 	rec.JoinValue()
 	found := cdc.Detect(rec)
 	if p.cfg.Format == cdc.AutoName && found.Format != "" {

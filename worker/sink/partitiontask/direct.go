@@ -11,7 +11,7 @@ import (
 )
 
 // readPipe is read for the topic of a direct source. Its records have no offsets yet, so they get those that follow the table's end.
-func (p *pump) readPipe(ctx context.Context, hub *pipe.Hub, writer *bronze.Partition) error {
+func (p *partitionReader) readPipe(ctx context.Context, hub *pipe.Hub, writer *bronze.Partition) error {
 	lake, err := p.env.Runner.Host.Lake(ctx, p.cfg.LakeURL)
 	if err != nil {
 		return err
@@ -57,7 +57,7 @@ func (p *pump) readPipe(ctx context.Context, hub *pipe.Hub, writer *bronze.Parti
 }
 
 // acknowledge commits all records before a barrier, and then tells the source.
-func (p *pump) acknowledge(ctx context.Context, writer *bronze.Partition, reader *pipe.Reader, barrier *pipe.Barrier) error {
+func (p *partitionReader) acknowledge(ctx context.Context, writer *bronze.Partition, reader *pipe.Reader, barrier *pipe.Barrier) error {
 	p.group.Barrier.Store(time.Now().UnixNano())
 	defer p.group.Barrier.Store(0)
 
@@ -66,7 +66,7 @@ func (p *pump) acknowledge(ctx context.Context, writer *bronze.Partition, reader
 		return err
 	}
 	if t := p.env.Runner.Tables.Opened(p.group.Lake, p.group.Path); barrier.Mark && t != nil {
-		p.group.Feed.Marked.Store(t.Cached())
+		p.group.ChangeCache.Marked.Store(t.Cached())
 	}
 	reader.Acknowledge(barrier, table, end, writer.Base())
 	return nil
@@ -76,8 +76,8 @@ func (p *pump) acknowledge(ctx context.Context, writer *bronze.Partition, reader
 
 // lettersEnd returns the offset after the last dead letter of the pump's topic. It is beyond bronze's end if the table has stopped at a
 // record, or was deleted or restored. A new letter at such an offset would be taken for the old one, and not be stored.
-func (p *pump) lettersEnd(ctx context.Context, lake objstore.Bucket) (int64, error) {
-	l, err := p.env.Runner.Letters.Books.Of(lake).Read(ctx, p.cfg.Name, time.Now())
+func (p *partitionReader) lettersEnd(ctx context.Context, lake objstore.Bucket) (int64, error) {
+	l, err := p.env.Runner.Letters.Indexes.Of(lake).Read(ctx, p.cfg.Name, time.Now())
 	if err != nil && !sinktask.IsUnusable(err) { // a damaged table of letters must not keep good records back
 		return 0, err
 	}

@@ -54,7 +54,7 @@ func TestTheRecordsOfADirectSourceAreCommittedWhenItAsks(t *testing.T) {
 		r.wantHealthy("")
 		expect.Equal(t, r.task.Report().Worked > 0, true)
 
-		marked := &r.node.Feeds.Get(r.Lake.URL(), "bronze/t", r.Config.Digest("t")).Marked
+		marked := &r.node.ChangeCaches.Get(r.Lake.URL(), "bronze/t", r.Config.Digest("t")).Marked
 		expect.Equal(t, marked.Load(), nil)
 		r.pipe(source, "a2")
 		expect.Must(source.Mark("c", []string{"t"}))
@@ -84,10 +84,10 @@ func TestADismissedRecordOfADirectSourceIsRecognizedAtItsNewOffset(t *testing.T)
 
 func TestADirectSourceWaitsWhileSilverIsNewerThanBronze(t *testing.T) {
 	withDirectSource(t, "", func(_ *testing.T, r *rig, _ *pipe.Writer) {
-		feed := expect.Must(layout.Of(r.Config, "t").CreateProgress(r.ctx, r.Lake)).Cached()
-		table := expect.Must(delta.Create(r.ctx, r.Lake, "s/a", delta.CreateOptions{Schema: feed.Schema()}))
+		bronzeTable := expect.Must(layout.Of(r.Config, "t").CreateProgress(r.ctx, r.Lake)).Cached()
+		table := expect.Must(delta.Create(r.ctx, r.Lake, "s/a", delta.CreateOptions{Schema: bronzeTable.Schema()}))
 		c, merged := table.NewCommit(table.Cached()), progress.New("c")
-		merged.Turn("bronze/t", feed.Metadata.ID, nil, 1)
+		merged.Bind("bronze/t", bronzeTable.Metadata.ID, nil, 1)
 		merged.Put(c, map[string]int64{"bronze/t": 1})
 		r.Must(c.Do(r.ctx).Err)
 

@@ -16,16 +16,16 @@ import (
 // table of a direct source takes no records until its silver tables have started over.
 
 // awaitSilver waits while a silver table is ahead of the pump's bronze table.
-func (p *pump) awaitSilver(ctx context.Context, lake objstore.Bucket) error {
-	feed := p.env.Runner.Tables.Opened(lake, p.cfg.BronzeTable(p.topic.Name))
-	if feed == nil {
+func (p *partitionReader) awaitSilver(ctx context.Context, lake objstore.Bucket) error {
+	bronzeTable := p.env.Runner.Tables.Opened(lake, p.cfg.BronzeTable(p.topic.Name))
+	if bronzeTable == nil {
 		return nil
 	}
 	defer p.awaited.Store(nil)
 
-	for _, path := range layout.Of(p.cfg, p.topic.Name).TablesIn(feed.Cached()) {
+	for _, path := range layout.Of(p.cfg, p.topic.Name).TablesIn(bronzeTable.Cached()) {
 		for first := true; ; first = false {
-			ahead, err := sinktask.IsAhead(ctx, lake, p.cfg.Name, path, feed)
+			ahead, err := sinktask.IsAhead(ctx, lake, p.cfg.Name, path, bronzeTable)
 			if err != nil {
 				return err
 			}

@@ -34,7 +34,7 @@ import (
 //
 // If there is a gap, or if the start is late on purpose, it commits that offset at once, so that a restart cannot choose another one. It
 // then returns bronze.ErrReseek, which makes the pump continue from the table.
-func (p *pump) chooseStart(ctx context.Context, writer *bronze.Partition) (int64, error) {
+func (p *partitionReader) chooseStart(ctx context.Context, writer *bronze.Partition) (int64, error) {
 	from, err := p.client.Begin(ctx, p.topic.Name, p.partition)
 	if err != nil {
 		return 0, err
@@ -62,7 +62,7 @@ func (p *pump) chooseStart(ctx context.Context, writer *bronze.Partition) (int64
 }
 
 // beginAfterGap stores that the partition begins after a gap, and returns bronze.ErrReseek.
-func (p *pump) beginAfterGap(ctx context.Context, writer *bronze.Partition, from int64) error {
+func (p *partitionReader) beginAfterGap(ctx context.Context, writer *bronze.Partition, from int64) error {
 	if err := writer.BeginAfterGap(ctx, from); err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (p *pump) beginAfterGap(ctx context.Context, writer *bronze.Partition, from
 }
 
 // add adds a batch to the partition. If its records are the first, and show that the start leaves a gap, it stores the gap instead.
-func (p *pump) add(ctx context.Context, writer *bronze.Partition, batch kafka.Batch) error {
+func (p *partitionReader) add(ctx context.Context, writer *bronze.Partition, batch kafka.Batch) error {
 	if p.unverifiedStart > 0 && len(batch.Records) > 0 {
 		missing, err := p.isChangeLog(ctx, batch.Records)
 		if err != nil {
@@ -96,7 +96,7 @@ const (
 )
 
 // classifyStart returns the kind of a start at one of Kafka's offsets.
-func (p *pump) classifyStart(ctx context.Context, from int64) (startKind, error) {
+func (p *partitionReader) classifyStart(ctx context.Context, from int64) (startKind, error) {
 	// Only sinks track gaps. An event store has its own notice for deleted records.
 	if from == 0 || !sinktask.TracksGaps(p.cfg) {
 		return noGap, nil
@@ -138,7 +138,7 @@ func (p *pump) classifyStart(ctx context.Context, from int64) (startKind, error)
 
 // hasReadBefore reports whether the connector has read the partition into a table that is gone. The offset of its group alone does not
 // tell, since a deleted connector of the same name may have left it.
-func (p *pump) hasReadBefore(ctx context.Context) bool {
+func (p *partitionReader) hasReadBefore(ctx context.Context) bool {
 	if p.hadProgress {
 		return true
 	}
@@ -155,7 +155,7 @@ func (p *pump) hasReadBefore(ctx context.Context) bool {
 }
 
 // reportGaps raises the notices about the gaps that the bronze table had when this node last read it.
-func (p *pump) reportGaps(ctx context.Context) {
+func (p *partitionReader) reportGaps(ctx context.Context) {
 	if !sinktask.TracksGaps(p.cfg) {
 		return
 	}
@@ -171,7 +171,7 @@ func (p *pump) reportGaps(ctx context.Context) {
 
 // extendGap handles the error of a reader. If Kafka has deleted the records that directly follow an open gap, there is nothing new for an
 // operator to decide: the gap grows, and the result is bronze.ErrReseek. Any other error is returned as it is.
-func (p *pump) extendGap(ctx context.Context, writer *bronze.Partition, readErr error) error {
+func (p *partitionReader) extendGap(ctx context.Context, writer *bronze.Partition, readErr error) error {
 	loss, ok := errors.AsType[*kafka.PartitionError](readErr)
 	if !ok || !errors.Is(readErr, kafka.ErrRetentionLoss) {
 		return readErr
@@ -231,5 +231,5 @@ func watchGaps(env *sinktask.TaskRun, cfg *config.Sink, lake objstore.Bucket) {
 	}
 
 	gaps.Start(env.Polls)
-	gaps.WatchLetters(env.Polls, env.Runner.Letters.Books.Of(lake))
+	gaps.WatchLetters(env.Polls, env.Runner.Letters.Indexes.Of(lake))
 }

@@ -164,8 +164,8 @@ func TestTheNoticeOfAClosedGapEndsAtTheNextPoll(t *testing.T) {
 			r.start()
 			r.wantGap("0:0-1")
 
-			feed := r.Snapshot("bronze/t")
-			r.Must(bronze.CoverGaps(r.ctx, feed.Table(), bronze.OpenGaps(feed, "t")))
+			bronzeTable := r.Snapshot("bronze/t")
+			r.Must(bronze.CoverGaps(r.ctx, bronzeTable.Table(), bronze.OpenGaps(bronzeTable, "t")))
 			sinktest.Pass(within / 2)
 			r.WantNotices("bronze-gap:t")
 			sinktest.Pass(within)
@@ -185,9 +185,9 @@ func TestARecreatedTopicContinuesAboveAllEarlierOffsets(t *testing.T) {
 		expect.Error(t, r.task.Report().Err, "bronze/t contains the records of a topic with a different ID")
 		expect.Error(t, r.task.Report().Err, notice.ContinueAdvice("c"))
 
-		feed, topic := r.Snapshot("bronze/t").Table(), expect.Must(r.client().Topics(r.ctx, "t"))[0]
-		expect.Must(bronze.BeginGeneration(r.ctx, feed, bronze.Continuation{Connector: "c", Topic: topic, Lossless: true}))
-		base := bronze.CurrentBase(feed.Cached(), "t")
+		bronzeTable, topic := r.Snapshot("bronze/t").Table(), expect.Must(r.client().Topics(r.ctx, "t"))[0]
+		expect.Must(bronze.BeginGeneration(r.ctx, bronzeTable, bronze.Continuation{Connector: "c", Topic: topic, Lossless: true}))
+		base := bronze.CurrentBase(bronzeTable.Cached(), "t")
 		r.start(1)
 		r.wantHealthy("")
 		r.wantStored(fmt.Sprintf("1:0 1:1 1:%d 1:2", base))
@@ -205,7 +205,7 @@ func TestABaseMovesAllOffsetsOfABatch(t *testing.T) {
 
 func TestAnEventStoreHasNoGapsAndIsNotAdvisedToSkip(t *testing.T) {
 	cfg := &config.Sink{OfEventStore: true}
-	expect.Equal(t, expect.Must((&pump{cfg: cfg}).classifyStart(t.Context(), 5)), noGap)
+	expect.Equal(t, expect.Must((&partitionReader{cfg: cfg}).classifyStart(t.Context(), 5)), noGap)
 
 	loss := &kafka.PartitionError{Err: kafka.ErrRetentionLoss}
 	expect.Equal[error](t, withSkipAdvice(cfg, loss), loss)
@@ -213,14 +213,14 @@ func TestAnEventStoreHasNoGapsAndIsNotAdvisedToSkip(t *testing.T) {
 
 func TestOnlyTheRetentionLossOfAPartitionExtendsAGap(t *testing.T) {
 	for _, cause := range []error{kafka.ErrRetentionLoss, &kafka.PartitionError{Topic: "t", Offset: 2, Start: 5}} {
-		expect.Equal(t, new(pump).extendGap(t.Context(), nil, cause), cause)
+		expect.Equal(t, new(partitionReader).extendGap(t.Context(), nil, cause), cause)
 		expect.Equal(t, withSkipAdvice(&config.Sink{}, cause), cause)
 	}
 }
 
 func TestABatchWithoutRecordsDoesNotDecideAboutAGap(t *testing.T) {
 	simulate(t, "", func(t *testing.T, r *rig) {
-		p := r.joinPumps()[0]
+		p := r.joinReaders()[0]
 		p.unverifiedStart = 5
 		p.writer.Load().Begin(5)
 
@@ -230,14 +230,14 @@ func TestABatchWithoutRecordsDoesNotDecideAboutAGap(t *testing.T) {
 	})
 }
 
-func TestALateStartIsStoredByThePumpIfItsTaskHasNotDoneSo(t *testing.T) {
+func TestALateStartIsStoredByTheReaderIfItsTaskHasNotDoneSo(t *testing.T) {
 	simulate(t, latest, func(t *testing.T, r *rig) {
 		r.Produce("t", 1, "a1 a2")
 		client, release, err := r.node.Host.Kafka(r.ctx, r.Config.ConsumerOverride)
 		r.Must(err)
 		defer release()
 
-		p := r.joinPumps()[1]
+		p := r.joinReaders()[1]
 		p.client = client
 		_, err = p.chooseStart(r.ctx, p.writer.Load())
 		expect.Error(t, err, bronze.ErrReseek.Error())
@@ -251,11 +251,11 @@ func TestANewPartitionOfARecreatedTopicBeginsAtItsBase(t *testing.T) {
 		r.start(1)
 		r.task.Stop()
 		r.recreateTopic(nil)
-		feed, topic := r.Snapshot("bronze/t").Table(), expect.Must(r.client().Topics(r.ctx, "t"))[0]
-		expect.Must(bronze.BeginGeneration(r.ctx, feed, bronze.Continuation{Connector: "c", Topic: topic, Lossless: true}))
-		base := bronze.CurrentBase(feed.Cached(), "t")
+		bronzeTable, topic := r.Snapshot("bronze/t").Table(), expect.Must(r.client().Topics(r.ctx, "t"))[0]
+		expect.Must(bronze.BeginGeneration(r.ctx, bronzeTable, bronze.Continuation{Connector: "c", Topic: topic, Lossless: true}))
+		base := bronze.CurrentBase(bronzeTable.Cached(), "t")
 
-		p := r.joinPumps()[2]
+		p := r.joinReaders()[2]
 		expect.Equal(t, expect.Must(p.chooseStart(r.ctx, p.writer.Load())), base)
 	})
 }

@@ -28,7 +28,7 @@ func toBronzeOffsets(batch kafka.Batch, base int64) kafka.Batch {
 }
 
 // trackLag makes the statistics follow a reader. They count in the offsets of bronze, since those are what silver reports.
-func (p *pump) trackLag(writer *bronze.Partition, reader interface{ HighWater() int64 }, base int64) {
+func (p *partitionReader) trackLag(writer *bronze.Partition, reader interface{ HighWater() int64 }, base int64) {
 	seen := p.env.Runner.Statistics.Partition(p.env.Task.ID.Connector, p.topic.Name, p.partition)
 	if base > 0 {
 		seen.Show(base) // the offsets that a generation jumps over are not lag

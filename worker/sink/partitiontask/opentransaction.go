@@ -18,7 +18,7 @@ type transactionWatch struct {
 }
 
 // watchTransaction keeps a notice while a producer's open transaction blocks the partition. The task is healthy, so it does not stall.
-func (p *pump) watchTransaction() {
+func (p *partitionReader) watchTransaction() {
 	reader := p.reader.Load()
 	if reader == nil || reader.HighWater() < 0 { // the broker has not answered yet
 		return

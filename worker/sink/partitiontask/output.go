@@ -29,26 +29,26 @@ func recheckInterval(lake objstore.Bucket) time.Duration {
 }
 
 // handOver waits until the topic's progress is in the table that the setting of bronze.enabled calls for.
-func handOver(ctx context.Context, pumps []*pump) error {
-	if len(pumps) == 0 {
+func handOver(ctx context.Context, readers []*partitionReader) error {
+	if len(readers) == 0 {
 		return nil
 	}
 
-	p := pumps[0]
-	_, err := waitWhile(ctx, pumps, func() (string, error) {
+	p := readers[0]
+	_, err := waitWhile(ctx, readers, func() (string, error) {
 		return p.env.Runner.HandOver(ctx, p.group.Lake, p.cfg, p.topic.Name)
 	})
 	return err
 }
 
 // awaitTables waits while a silver table cannot take the rows of a topic without bronze. If it has waited, it returns bronze.ErrReseek.
-func (p *pump) awaitTables(ctx context.Context) error {
+func (p *partitionReader) awaitTables(ctx context.Context) error {
 	if p.group.Output == nil {
 		return nil
 	}
 
 	var measuredAt time.Time
-	waited, err := waitWhile(ctx, []*pump{p}, func() (string, error) {
+	waited, err := waitWhile(ctx, []*partitionReader{p}, func() (string, error) {
 		reason, err := p.group.Output.Obstacle(ctx, recheckInterval(p.group.Lake))
 		if reason != "" && time.Since(measuredAt) >= lagInterval {
 			measuredAt = time.Now()
@@ -72,7 +72,7 @@ type knownEnd int64
 func (e knownEnd) HighWater() int64 { return int64(e) }
 
 // measureLag updates the lag of a pump that has no reader. It shows how many records depend on Kafka's retention.
-func (p *pump) measureLag(ctx context.Context) {
+func (p *partitionReader) measureLag(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	offsets, err := p.client.Offsets(ctx, p.topic.Name, p.partition)
@@ -87,9 +87,9 @@ func (p *pump) measureLag(ctx context.Context) {
 }
 
 // waitWhile lets some pumps wait for as long as there is a reason, which their task shows. That is no stall.
-func waitWhile(ctx context.Context, pumps []*pump, whyWait func() (string, error)) (waited bool, err error) {
+func waitWhile(ctx context.Context, readers []*partitionReader, whyWait func() (string, error)) (waited bool, err error) {
 	defer func() {
-		for _, p := range pumps {
+		for _, p := range readers {
 			p.awaited.Store(nil)
 		}
 	}()
@@ -104,8 +104,8 @@ func waitWhile(ctx context.Context, pumps []*pump, whyWait func() (string, error
 		}
 
 		waited = true
-		for until := time.Now().Add(recheckInterval(pumps[0].group.Lake)); time.Now().Before(until); {
-			for _, p := range pumps {
+		for until := time.Now().Add(recheckInterval(readers[0].group.Lake)); time.Now().Before(until); {
+			for _, p := range readers {
 				p.awaited.Store(&reason)
 				p.searched.Store(true)
 				p.env.Watchdog.Hold(strconv.Itoa(int(p.partition)), time.Now())

@@ -38,13 +38,13 @@ func TestRecordsWaitInKafkaWhileTheirTableTakesNoRows(t *testing.T) {
 	})
 }
 
-func TestRecordsThatATableHasRefusedDoNotWaitForAnotherTurn(t *testing.T) {
+func TestRecordsThatATableHasRefusedDoNotWaitForAnotherInterval(t *testing.T) {
 	simulate(t, sinktest.NoBronze+sinktest.Billed+"commit.interval.ms= commit.cost.limit=1000", func(t *testing.T, r *rig) {
 		r.Produce("t", 1, "a1")
 		r.start()
 		r.StopWriters("s/a")
 		r.send(1, "a2")
-		expect.Equal(t, r.task.Watchdog.Progress().Turn > time.Minute, true, "the cost limit applies")
+		expect.Equal(t, r.task.Watchdog.Progress().Interval > time.Minute, true, "the cost limit applies")
 		for began := time.Now(); r.task.Report().Waiting == "" && time.Since(began) < time.Hour; {
 			sinktest.Pass(time.Second)
 		}
@@ -55,7 +55,7 @@ func TestRecordsThatATableHasRefusedDoNotWaitForAnotherTurn(t *testing.T) {
 	})
 }
 
-func TestNoPumpLeavesBronzeBeforeSilverHasMergedIt(t *testing.T) {
+func TestNoReaderLeavesBronzeBeforeSilverHasMergedIt(t *testing.T) {
 	simulate(t, sinktest.Appended, func(t *testing.T, r *rig) {
 		r.Produce("t", 1, "a1")
 		r.start()
@@ -102,18 +102,18 @@ func TestNamesAreCheckedEverySecondWithoutRecords(t *testing.T) {
 	})
 }
 
-func TestAllPumpsWaitTogetherAndAskObjectStorageRarely(t *testing.T) {
+func TestAllReadersWaitTogetherAndAskObjectStorageRarely(t *testing.T) {
 	simulate(t, sinktest.Billed, func(t *testing.T, r *rig) {
 		env, group := r.node.NewRun(sinktest.PartitionTask("t", 0, 1)).TaskRun, &sinktask.AppenderGroup{Lake: r.Lake}
-		pumps, began := []*pump{{env: env, group: group}, {env: env, group: group, partition: 1}}, time.Now()
+		readers, began := []*partitionReader{{env: env, group: group}, {env: env, group: group, partition: 1}}, time.Now()
 
-		waited := expect.Must(waitWhile(r.ctx, pumps, func() (string, error) {
+		waited := expect.Must(waitWhile(r.ctx, readers, func() (string, error) {
 			if time.Now().After(began) {
 				return "", nil
 			}
 			return "a reason", nil
 		}))
 		expect.Equal(t, []any{waited, time.Since(began), len(env.Watchdog.Progress().Held)}, []any{true, sinktask.RestingPoll / 4, 2})
-		expect.Equal(t, pumps[1].awaited.Load(), nil)
+		expect.Equal(t, readers[1].awaited.Load(), nil)
 	})
 }

@@ -76,7 +76,7 @@ func runOnce(env *sinktask.TaskRun, cfg *config.Sink) error {
 		releaseOffsets(ctx)
 	}()
 
-	err = runPumps(env, cfg, group, client, topic)
+	err = runReaders(env, cfg, group, client, topic)
 
 	// Lost records fail the task once. Writing the offset again removes its leader epoch, so the task continues when an operator restarts it.
 	if loss, ok := errors.AsType[*kafka.PartitionError](err); ok && errors.Is(err, kafka.ErrTruncated) {
@@ -99,8 +99,8 @@ func abortIfStalled(env *sinktask.TaskRun, group *sinktask.AppenderGroup) {
 	})
 }
 
-// pump is the goroutine that reads one partition from Kafka, and adds its records to the Appender of the topic.
-type pump struct {
+// partitionReader is the goroutine that reads one partition from Kafka, and adds its records to the Appender of the topic.
+type partitionReader struct {
 	// env is what the node gives to every run: its task, its contexts, its log, and the resources that all tasks share.
 	env       *sinktask.TaskRun
 	cfg       *config.Sink
@@ -109,7 +109,7 @@ type pump struct {
 	topic     kafka.Topic
 	partition int32
 
-	pumpProgress // what the watchdog sees of the pump
+	readerProgress // what the watchdog sees of the pump
 
 	// interrupt ends the current call of read with a cause. It is nil before the first.
 	interrupt atomic.Pointer[context.CancelCauseFunc]
@@ -124,7 +124,7 @@ type pump struct {
 }
 
 // run pumps until ctx ends, and then commits what it has added.
-func (p *pump) run(ctx context.Context) error {
+func (p *partitionReader) run(ctx context.Context) error {
 	writer, err := p.group.Appender.Join(ctx, p.partition, p.env.Epoch)
 	if err != nil {
 		return class.BrokerError(err)
@@ -167,7 +167,7 @@ func (p *pump) run(ctx context.Context) error {
 }
 
 // leave commits the records that the pump has added. If that takes too long, they are dropped, and the next owner reads them again.
-func (p *pump) leave(writer *bronze.Partition) {
+func (p *partitionReader) leave(writer *bronze.Partition) {
 	ctx, cancel := context.WithTimeout(p.env.Hard, p.env.Runner.Options.Grace)
 	defer cancel()
 
@@ -178,7 +178,7 @@ func (p *pump) leave(writer *bronze.Partition) {
 }
 
 // read adds the records from the partition's next offset on, and returns the error that has ended that.
-func (p *pump) read(ctx context.Context, writer *bronze.Partition) error {
+func (p *partitionReader) read(ctx context.Context, writer *bronze.Partition) error {
 	// The Appender interrupts the pump through the partition's context, for example when the table has refused a commit.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -207,7 +207,7 @@ func (p *pump) read(ctx context.Context, writer *bronze.Partition) error {
 }
 
 // readKafka is read for the usual case.
-func (p *pump) readKafka(ctx context.Context, writer *bronze.Partition) error {
+func (p *partitionReader) readKafka(ctx context.Context, writer *bronze.Partition) error {
 	from := writer.Next()
 	if from < 0 { // the table has no offset for this partition
 		var err error

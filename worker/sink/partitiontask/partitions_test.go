@@ -203,7 +203,7 @@ func TestALargeBatchThatFindsNoMemoryIsFetchedAgainOnceThereIsSome(t *testing.T)
 	})
 }
 
-func TestTheBacklogOfAPartitionThatStartsLateWaitsForNoTurn(t *testing.T) {
+func TestTheBacklogOfAPartitionThatStartsLateWaitsForNoInterval(t *testing.T) {
 	simulate(t, sinktest.Billed+"commit.cost.limit=1000", func(t *testing.T, r *rig) {
 		r.send(0, "a1")
 		r.send(1, "a2")

@@ -14,7 +14,7 @@ import (
 const seekDistance = 1000
 
 // refetch carries out the reset of the pump's partition, and then returns bronze.ErrReseek.
-func (p *pump) refetch(ctx context.Context, writer *bronze.Partition) error {
+func (p *partitionReader) refetch(ctx context.Context, writer *bronze.Partition) error {
 	p.refetching.Store(true)
 	defer p.refetching.Store(false)
 
@@ -58,7 +58,7 @@ func (p *pump) refetch(ctx context.Context, writer *bronze.Partition) error {
 
 // refetchStart returns Kafka's offset below which a reset fetches nothing. If the offset was removed, auto.offset.reset decides,
 // except for latest: a reset never skips records, so that would leave it without an effect.
-func (p *pump) refetchStart(ctx context.Context, r *bronze.Refetch) (int64, error) {
+func (p *partitionReader) refetchStart(ctx context.Context, r *bronze.Refetch) (int64, error) {
 	if r.AwaitsStart() && !p.client.BeginsAtLatest() {
 		return p.client.Begin(ctx, p.topic.Name, p.partition)
 	}
@@ -67,7 +67,7 @@ func (p *pump) refetchStart(ctx context.Context, r *bronze.Refetch) (int64, erro
 }
 
 // refetchFrom reads from an offset of bronze on, until no further missing offset is near.
-func (p *pump) refetchFrom(ctx context.Context, r *bronze.Refetch, from, base int64) error {
+func (p *partitionReader) refetchFrom(ctx context.Context, r *bronze.Refetch, from, base int64) error {
 	reader := p.client.Read(p.topic.Name, p.partition, from-base, p.topic.ID)
 	p.reader.Store(reader)
 	defer reader.Close()

@@ -30,7 +30,7 @@ func TestAResetFetchesTheMissingRecordsThatKafkaStillHas(t *testing.T) {
 		r.start()
 		progress := r.task.Watchdog.Progress()
 		expect.Prints(t, slices.Sorted(maps.Keys(progress.Held)), "[1 2]", "new records wait on purpose")
-		expect.Equal(t, progress.Turn, 0)
+		expect.Equal(t, progress.Interval, 0)
 
 		release()
 		r.wantHealthy("")
@@ -41,7 +41,7 @@ func TestAResetFetchesTheMissingRecordsThatKafkaStillHas(t *testing.T) {
 	})
 }
 
-func TestRunningPumpsCarryOutTheResetOfAnUndo(t *testing.T) {
+func TestRunningReadersCarryOutTheResetOfAnUndo(t *testing.T) {
 	simulate(t, latest+sinktest.NoBronze+sinktest.ManyAppended, func(_ *testing.T, r *rig) {
 		r.Produce("t", 2, "a1 a2")
 		r.start()
@@ -59,23 +59,23 @@ func TestRunningPumpsCarryOutTheResetOfAnUndo(t *testing.T) {
 	})
 }
 
-func TestAResetInterruptsOnlyThePumpsThatDoNotKnowOfIt(t *testing.T) {
+func TestAResetInterruptsOnlyTheReadersThatDoNotKnowOfIt(t *testing.T) {
 	simulate(t, sinktest.NoBronze+sinktest.ManyAppended, func(t *testing.T, r *rig) {
 		for partition := range int32(sinktest.Partitions) {
 			r.node.Append("t", partition, "a1 a2")
 		}
 		r.Reset("t", map[int32]int64{0: 1})
-		pumps := r.joinPumps()
+		readers := r.joinReaders()
 		r.Reset("t", map[int32]int64{2: 1})
-		interruptIfReset(r.ctx, pumps) // None has begun to read.
+		interruptIfReset(r.ctx, readers) // None has begun to read.
 
-		causes := make([]error, len(pumps))
-		for i, p := range pumps {
+		causes := make([]error, len(readers))
+		for i, p := range readers {
 			interrupt := context.CancelCauseFunc(func(cause error) { causes[i] = cause })
 			p.interrupt.Store(&interrupt)
 		}
 
-		interruptIfReset(r.ctx, pumps)
+		interruptIfReset(r.ctx, readers)
 		expect.Equal(t, causes, []error{nil, nil, errWasReset})
 	})
 }
@@ -85,25 +85,25 @@ func TestTheGroupOffsetOfAPartitionIsNotCorrectedDuringItsReset(t *testing.T) {
 		r.node.Append("t", 0, "a1 a2")
 		r.node.Append("t", 2, "a3 a4 a5")
 		r.Reset("t", map[int32]int64{0: 1})
-		pumps := r.joinPumps()
+		readers := r.joinReaders()
 
-		release := r.node.GroupOffsets.Own(pumps[0].client, "connect-c", "t", []int32{0, 1, 2})
-		completeOffsets(r.ctx, pumps)
+		release := r.node.GroupOffsets.Own(readers[0].client, "connect-c", "t", []int32{0, 1, 2})
+		completeOffsets(r.ctx, readers)
 		release(r.ctx)
 		r.wantGroupOffsets("map[2:3]")
 	})
 }
 
-func TestATaskAwaitsNoTurnWhileOneOfItsPumpsCarriesOutAReset(t *testing.T) {
+func TestATaskAwaitsNoCommitWhileOneOfItsReadersCarriesOutAReset(t *testing.T) {
 	simulate(t, "commit.interval.ms=60000", func(t *testing.T, r *rig) {
 		r.node.Append("t", 0, "a1")
-		pumps := r.joinPumps()
+		readers := r.joinReaders()
 		batch := kafka.Batch{Next: 2, Records: []connectors.Record{{Topic: "t", Offset: 1}}}
-		r.Must(pumps[0].writer.Load().Add(r.ctx, batch))
+		r.Must(readers[0].writer.Load().Add(r.ctx, batch))
 		sinktest.Pass(time.Millisecond)
-		expect.Equal(t, awaitedTurn(pumps[0].group, pumps) > 0, true)
+		expect.Equal(t, awaitedInterval(readers[0].group, readers) > 0, true)
 
-		pumps[2].refetching.Store(true)
-		expect.Equal(t, awaitedTurn(pumps[0].group, pumps), 0)
+		readers[2].refetching.Store(true)
+		expect.Equal(t, awaitedInterval(readers[0].group, readers), 0)
 	})
 }

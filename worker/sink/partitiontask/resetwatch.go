@@ -17,25 +17,25 @@ var errWasReset = errors.New("the offset of the partition was moved back")
 
 // watchResets makes the pumps of a topic without bronze carry out the reset that the undo of a rebuild stores while they run. It sends no
 // requests unless one of the topic's tables has the notice of a rebuild.
-func watchResets(pumps []*pump) {
-	if len(pumps) == 0 || pumps[0].group.Output == nil {
+func watchResets(readers []*partitionReader) {
+	if len(readers) == 0 || readers[0].group.Output == nil {
 		return
 	}
 
-	first := pumps[0]
+	first := readers[0]
 	env, interval := first.env, max(recheckInterval(first.group.Lake), time.Second)
 	isOfTopic := func(k notice.Key) bool { return config.PathMatches(first.cfg.SilverTable(first.topic.Name), k.Table) }
 	env.Polls.Repeat(interval, func(ctx context.Context) (time.Duration, error) {
 		if slices.ContainsFunc(env.Notices.Keys(apitypes.KindRebuildRunning), isOfTopic) {
-			interruptIfReset(ctx, pumps)
+			interruptIfReset(ctx, readers)
 		}
 		return interval, nil
 	})
 }
 
 // interruptIfReset interrupts the pumps that do not know of the pending reset of their partition.
-func interruptIfReset(ctx context.Context, pumps []*pump) {
-	first := pumps[0]
+func interruptIfReset(ctx context.Context, readers []*partitionReader) {
+	first := readers[0]
 	connector, topic := first.cfg.Name, first.topic.Name
 	t, err := first.env.Runner.Tables.Open(ctx, first.group.Lake, first.cfg.OffsetsTable(topic))
 	if err != nil {
@@ -45,7 +45,7 @@ func interruptIfReset(ctx context.Context, pumps []*pump) {
 
 	offsets := t.Cached()
 	cursors, ends := bronze.Cursors(offsets, connector, topic), bronze.KafkaOffsets(offsets, connector, topic)
-	for _, p := range pumps {
+	for _, p := range readers {
 		interrupt := p.interrupt.Load()
 		if interrupt != nil && cursors[p.partition] < ends[p.partition] && !p.writer.Load().IsBeingReset() {
 			(*interrupt)(errWasReset)

@@ -104,8 +104,8 @@ func (r *rig) wantStalled(doing activity) {
 	expect.Equal(r.T, []any{verdict.Stalled, verdict.Doing}, []any{true, activityTexts[doing]})
 }
 
-// joinPumps returns a pump for each partition. They have joined the Appender, but read nothing.
-func (r *rig) joinPumps() (pumps []*pump) {
+// joinReaders returns a pump for each partition. They have joined the Appender, but read nothing.
+func (r *rig) joinReaders() (readers []*partitionReader) {
 	client := r.client()
 	topic := expect.Must(client.Topics(r.ctx, "t"))[0]
 	run := r.node.NewRun(sinktest.PartitionTask("t", 0, 1, 2))
@@ -116,10 +116,10 @@ func (r *rig) joinPumps() (pumps []*pump) {
 		writer := expect.Must(group.Appender.Join(run.Ctx, partition, run.Epoch))
 		r.T.Cleanup(writer.Drop)
 
-		p := &pump{env: run.TaskRun, cfg: run.Config, group: group, client: client, topic: topic, partition: partition}
+		p := &partitionReader{env: run.TaskRun, cfg: run.Config, group: group, client: client, topic: topic, partition: partition}
 		p.writer.Store(writer)
-		pumps = append(pumps, p)
+		readers = append(readers, p)
 	}
 
-	return pumps
+	return readers
 }

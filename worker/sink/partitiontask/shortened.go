@@ -21,7 +21,7 @@ import (
 const storeShortenedPause = time.Second
 
 // runUnlessShortened is run, but fails if a topic without an ID has ever been found without records that had been read from it.
-func (p *pump) runUnlessShortened(ctx context.Context) error {
+func (p *partitionReader) runUnlessShortened(ctx context.Context) error {
 	if p.topic.ID != "" || !canContinue(p.cfg) {
 		return p.run(ctx)
 	}
@@ -42,11 +42,11 @@ func (p *pump) runUnlessShortened(ctx context.Context) error {
 	return p.shortenedError(err)
 }
 
-func (p *pump) openProgress(ctx context.Context) (*delta.Table, error) {
+func (p *partitionReader) openProgress(ctx context.Context) (*delta.Table, error) {
 	return p.env.Runner.Tables.Open(ctx, p.group.Lake, p.cfg.ProgressTable(p.topic.Name))
 }
 
-func (p *pump) checkNotShortened(ctx context.Context) error {
+func (p *partitionReader) checkNotShortened(ctx context.Context) error {
 	table, err := p.openProgress(ctx)
 	if errors.Is(err, delta.ErrNotTable) {
 		return nil
@@ -66,7 +66,7 @@ func (p *pump) checkNotShortened(ctx context.Context) error {
 }
 
 // storeShortened stores the failure. It tries until the run ends, since no later run may be able to notice it.
-func (p *pump) storeShortened(ctx context.Context, base int64) {
+func (p *partitionReader) storeShortened(ctx context.Context, base int64) {
 	for {
 		table, err := p.openProgress(ctx)
 		if err == nil {
@@ -79,7 +79,7 @@ func (p *pump) storeShortened(ctx context.Context, base int64) {
 	}
 }
 
-func (p *pump) shortenedError(cause error) error {
+func (p *partitionReader) shortenedError(cause error) error {
 	text := fmt.Sprintf("%s: a partition was found to end before the offset that was already reached, so the topic was probably recreated. "+
 		"The broker has no topic IDs that could prove it. If it is still the same topic, stop the connector, and confirm the current offset "+
 		"of one partition with `sluice connector offsets set`. %s", p.topic.Name, continueAdvice(p.cfg))

@@ -8,38 +8,38 @@ import (
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
-// pumpsWait returns what the records of a task's partitions wait for, and until when if that is known. The oldest records are the furthest
+// readersWait returns what the records of a task's partitions wait for, and until when if that is known. The oldest records are the furthest
 // on their way, so it asks the last stage first. The Appender's blocker is the store, memory or a registry.
-func pumpsWait(group *sinktask.AppenderGroup, pumps []*pump) (watchdog.Cause, time.Time) {
+func readersWait(group *sinktask.AppenderGroup, readers []*partitionReader) (watchdog.Cause, time.Time) {
 	var unknown time.Time
-	anyPump := func(is func(*pump) bool) bool { return slices.ContainsFunc(pumps, is) }
+	anyReader := func(is func(*partitionReader) bool) bool { return slices.ContainsFunc(readers, is) }
 	blocker := group.Requests.Blocker()
 
 	switch {
-	case anyPump(func(p *pump) bool { return p.refetching.Load() }):
+	case anyReader(func(p *partitionReader) bool { return p.refetching.Load() }):
 		return watchdog.Reset, unknown
 	case blocker != "":
 		return blocker, unknown
-	case anyPump(func(p *pump) bool { return p.awaited.Load() != nil && p.writer.Load() != nil }): // it is in awaitTables
+	case anyReader(func(p *partitionReader) bool { return p.awaited.Load() != nil && p.writer.Load() != nil }): // it is in awaitTables
 		return watchdog.Rebuild, unknown
-	case anyPump(func(p *pump) bool { return p.awaited.Load() != nil }), group.Appender.Trouble() != "":
+	case anyReader(func(p *partitionReader) bool { return p.awaited.Load() != nil }), group.Appender.Trouble() != "":
 		return watchdog.Task, unknown
-	case anyPump(func(p *pump) bool { return p.writer.Load() == nil }): // it reads its offset from the table
+	case anyReader(func(p *partitionReader) bool { return p.writer.Load() == nil }): // it reads its offset from the table
 		return watchdog.Store, unknown
-	case anyPump(func(p *pump) bool { return !p.idle.Load() }):
+	case anyReader(func(p *partitionReader) bool { return !p.idle.Load() }):
 		return watchdog.CPU, unknown
-	case anyPump(func(p *pump) bool { return p.writer.Load().Pending() && !p.hasBacklog() }):
+	case anyReader(func(p *partitionReader) bool { return p.writer.Load().Pending() && !p.hasBacklog() }):
 		return paceWait(group.Pace())
-	case anyPump(func(p *pump) bool { return p.activity() == awaitingMemory }):
+	case anyReader(func(p *partitionReader) bool { return p.activity() == awaitingMemory }):
 		return watchdog.Memory, unknown
-	case anyPump((*pump).isPacedByRounds):
+	case anyReader((*partitionReader).isPacedByRounds):
 		return watchdog.Source, unknown
 	}
 
 	return watchdog.Kafka, unknown
 }
 
-// paceWait is pumpsWait for rows that are buffered.
+// paceWait is readersWait for rows that are buffered.
 func paceWait(pace sinktask.Pace) (watchdog.Cause, time.Time) {
 	if time.Now().After(pace.Until) { // The commit is due and has no open request, so it is being encoded.
 		return watchdog.CPU, time.Time{}
@@ -61,12 +61,12 @@ func paceWait(pace sinktask.Pace) (watchdog.Cause, time.Time) {
 const backlogRecords = 10_000
 
 // hasBacklog reports whether a pump that has joined its Appender is far behind the end of its partition.
-func (p *pump) hasBacklog() bool {
+func (p *partitionReader) hasBacklog() bool {
 	writer, reader := p.writer.Load(), p.reader.Load()
 	return reader != nil && writer.Base()+reader.HighWater()-writer.Next() >= backlogRecords
 }
 
 // isPacedByRounds reports whether a conductor decides when the pump reads on.
-func (p *pump) isPacedByRounds() bool {
+func (p *partitionReader) isPacedByRounds() bool {
 	return p.cfg.TransactionsSource != "" && p.env.Runner.Rounds.Paces(p.cfg.Name, p.topic.Name)
 }

@@ -90,7 +90,7 @@ func (sc *scope) cancelTable(ctx context.Context, n class.Node, named *plan, to 
 		answer = tooLate(path)
 	case stored.Rebuilds():
 		answer.Message = "The rebuild of " + path + " is cancelled, and the table keeps its rows."
-	case slices.Contains(s.board(n).Keys(apitypes.KindRebuildAbandoned), apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, path)):
+	case slices.Contains(s.reporter(n).Keys(apitypes.KindRebuildAbandoned), apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, path)):
 		answer.Message = "The notice about the abandoned rebuild of " + path + " is cleared, and the table keeps its rows."
 	default:
 		answer = apitypes.RebuildAnswer{Message: "No rebuild of " + path + " is under way.", FoundNone: true}
@@ -145,8 +145,8 @@ func (sc *scope) forgetReversal(ctx context.Context, reverted map[string]string)
 
 func (s *Sink) clearNotices(n class.Node, paths ...string) {
 	for _, path := range paths {
-		s.board(n).Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, path))
-		s.board(n).Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, path))
+		s.reporter(n).Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, path))
+		s.reporter(n).Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, path))
 	}
 }
 
@@ -155,7 +155,7 @@ func (s *Sink) clearNotices(n class.Node, paths ...string) {
 func (p *plan) reportUnreverted(n class.Node, cause error) error {
 	s := p.connector
 	unreverted := lifecycle.BronzeIncomplete{Reason: "the rebuild was cancelled, but its properties could not be reverted"}
-	s.board(n).Raise(unreverted.Notice(lifecycle.Table{Lake: p.lake().URL(), Path: p.path, Connector: s.Name}))
+	s.reporter(n).Raise(unreverted.Notice(lifecycle.Table{Lake: p.lake().URL(), Path: p.path, Connector: s.Name}))
 	return fmt.Errorf("no rebuild of %s is under way any more, but its settings were not reverted: %w", p.path, cause)
 }
 
@@ -222,9 +222,9 @@ func (sc *scope) refuseToReveal(ctx context.Context, n class.Node, named *plan) 
 
 // planCancel returns the retreat from the unfinished rebuild. If the tables cannot return to the point, it reverts only the rebuild's own
 // properties, unless a table has been replaced with them.
-func (sc *scope) planCancel(ctx context.Context, n class.Node, named *plan) (*retreat, error) {
+func (sc *scope) planCancel(ctx context.Context, n class.Node, named *plan) (*undoPlan, error) {
 	rebuild := sc.unfinished()
-	u, err := sc.toPoints(ctx, named, sc.openPoints(), rebuild.Changes)
+	u, err := sc.toRestorePoints(ctx, named, sc.openRestorePoints(), rebuild.Changes)
 	if err == nil {
 		err = u.checkTables(ctx, n)
 	}
@@ -233,7 +233,7 @@ func (sc *scope) planCancel(ctx context.Context, n class.Node, named *plan) (*re
 	}
 
 	obstacle := err
-	u, err = sc.newRetreat(ctx, named, named.connector.inForce(rebuild.Changes).Revert())
+	u, err = sc.newUndoPlan(ctx, named, named.connector.inForce(rebuild.Changes).Revert())
 	if err == nil {
 		u.named.warnf("Any rows that have already got the new properties keep them, because %v.", obstacle)
 	}

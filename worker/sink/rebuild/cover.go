@@ -75,7 +75,7 @@ func (p *plan) fits(own *config.Sink) bool { return silver.Fits(p.table, p.path,
 // isAffected reports whether the properties that a table will have differ from those of some of its rows.
 func (j *job) isAffected(p *plan) bool {
 	props := apitypes.Patched(p.connector.Agreed.Config, p.patch)
-	open := j.openPoints()
+	open := j.openRestorePoints()
 
 	return slices.ContainsFunc(j.topics, func(topic *restorepoint.Status) bool {
 		if !slices.Contains(j.feeders[p.path], topic.Name) {
@@ -106,11 +106,11 @@ func (j *job) covers(ctx context.Context, p *plan) (bool, error) {
 	}
 
 	restore := p.restore(nil)
-	feeds, err := restore.readableFeeds(ctx)
+	inputs, err := restore.readableInputs(ctx)
 	if IsRefusal(err) { // The check of the table reports it.
 		return true, nil
 	}
-	return len(feeds) == 0 || !restore.hasAllRecords(progress.Of(p.table, ""), feeds), err
+	return len(inputs) == 0 || !restore.hasAllRecords(progress.Of(p.table, ""), inputs), err
 }
 
 // planRecord sets j.rebuild, and the deferred changes of the tables.
@@ -133,7 +133,7 @@ func (j *job) planRecord(ctx context.Context) error {
 		defers := p.mayDefer() && (wasWaiting || !j.rebuild.HasReplaced)
 
 		j.rebuild.Waiting[p.path] = restorepoint.Waiting{Identity: restorepoint.IdentityOf(p.table), Defers: defers}
-		p.needsPoint = true
+		p.needsRestorePoint = true
 		if defers {
 			p.deferred = changes
 		}
@@ -155,7 +155,7 @@ func (j *job) changes(ctx context.Context) (rebuildlog.Changes, error) {
 
 	// A change that has stopped the tables, such as new partitions in a file, has reached no row. They can go on without it.
 	if slices.ContainsFunc(j.tables, func(p *plan) bool { return !p.fits(p.presentConfig()) }) {
-		for name, before := range j.revertingPatch(j.named, j.expectedPoints(), nil) {
+		for name, before := range j.revertingPatch(j.named, j.expectedRestorePoints(), nil) {
 			if _, isKnown := changes[name]; !isKnown && deferral.CanWait(name) {
 				changes[name] = rebuildlog.Change{Before: before, After: valueOf(s.Agreed.Config, name)}
 			}

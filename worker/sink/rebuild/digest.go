@@ -20,7 +20,7 @@ func ConfigDigest(own *config.Sink) string {
 		return isSecret(name, &value) || !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 	})
 
-	facts := []any{properties, own.Recipe(), own.SaltFingerprint(), own.SilverKeys, own.BronzePath}
+	facts := []any{properties, own.TransformConfig(), own.SaltFingerprint(), own.SilverKeys, own.BronzePath}
 	text, _ := json.Marshal(facts) // plain data cannot fail
 	return fmt.Sprintf("%.8x", sha256.Sum256(text))
 }

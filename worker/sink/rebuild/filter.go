@@ -18,26 +18,26 @@ import (
 
 // This file has the checks and the advice for a rebuild that changes the filter of an appended table.
 
-// filterShortfalls returns what the rows that have passed one filter lack for another. A Recipe lists the properties by which records have
+// filterMissingInputs returns what the rows that have passed one filter lack for another. A Recipe lists the properties by which records have
 // become rows, and a Shortfall is a difference between two recipes that only the records could make up.
-func filterShortfalls(had, now string) []smt.Shortfall {
-	return smt.Recipe{Filter: strings.TrimSpace(had)}.Shortfalls(smt.Recipe{Filter: strings.TrimSpace(now)})
+func filterMissingInputs(had, now string) []smt.MissingInput {
+	return smt.TransformConfig{Filter: strings.TrimSpace(had)}.MissingInputs(smt.TransformConfig{Filter: strings.TrimSpace(now)})
 }
 
-func isFilterShortfall(s smt.Shortfall) bool {
-	return slices.Contains(filterShortfalls("false", ""), s)
+func isFilterMissingInput(s smt.MissingInput) bool {
+	return slices.Contains(filterMissingInputs("false", ""), s)
 }
 
 // hasRefetchedDrops reports whether a reset has brought back the events that former filters have dropped. The recipes of the table still
 // have those filters, but its notice has ended.
 func (p *plan) hasRefetchedDrops(n class.Node) bool {
 	s, merged := p.connector, progress.Of(p.table, "")
-	wasRefetched := func(topic string) bool { return merged.At(progress.RefetchedFeed(topic)) > 0 }
+	wasRefetched := func(topic string) bool { return merged.At(progress.RefetchedKey(topic)) > 0 }
 	if !slices.ContainsFunc(p.topics, wasRefetched) {
 		return false
 	}
 
-	losses := n.Cluster.Board(s.Name, s.Agreed.Version).Keys("rows-lost")
+	losses := n.Cluster.Reporter(s.Name, s.Agreed.Version).Keys("rows-lost")
 	return !slices.ContainsFunc(losses, func(k notice.Key) bool { return k.Table == p.path })
 }
 
@@ -49,8 +49,8 @@ func filtersIn(patch apitypes.ConfigPatch) apitypes.ConfigPatch {
 }
 
 // filterAdvice says how the table itself gets back the events that a filter has dropped, if it lacks any. Each sentence ends with a space.
-func (p *plan) filterAdvice(ctx context.Context, n class.Node, unmet []smt.Shortfall) (text string) {
-	if !slices.ContainsFunc(unmet, isFilterShortfall) {
+func (p *plan) filterAdvice(ctx context.Context, n class.Node, unmet []smt.MissingInput) (text string) {
+	if !slices.ContainsFunc(unmet, isFilterMissingInput) {
 		return ""
 	}
 

@@ -119,7 +119,7 @@ func (t *Task) isLatecomer(table *delta.Snapshot, requestedMs int64, topics []st
 			return false
 		}
 	}
-	return restorepoint.HasHadOtherRecipe(table, own.Recipe()) || silver.Fits(table, table.Table().Path(), own) != nil
+	return restorepoint.HasHadOtherTransformConfig(table, own.TransformConfig()) || silver.Fits(table, table.Table().Path(), own) != nil
 }
 
 func isCreatedAround(table *delta.Snapshot, ms int64) bool {
@@ -171,7 +171,7 @@ func (t *Task) requestLateUndo(ctx context.Context, table *delta.Snapshot, undo 
 }
 
 // planLatecomers sets what the task needs for the latecomers of a return to some points. template may be nil.
-func (u *retreat) planLatecomers(to points, template *restoration) {
+func (u *undoPlan) planLatecomers(to restorePoints, template *restoration) {
 	late := &restorepoint.Latecomers{Settings: map[string]restorepoint.Settings{}, To: rebuildlog.Target{Offsets: rebuildlog.Offsets{}}}
 	if template != nil {
 		late.To.Template = template.path

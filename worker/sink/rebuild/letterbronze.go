@@ -31,7 +31,7 @@ func NotInBronze(ctx context.Context, lake objstore.Bucket, cfg *config.Sink, am
 		if err != nil {
 			return nil, err
 		}
-		if err := records.add(ctx, feed{Snapshot: t.Cached(), path: path, topics: topics}, false); err != nil {
+		if err := records.add(ctx, input{Snapshot: t.Cached(), path: path, topics: topics}, false); err != nil {
 			return nil, err
 		}
 	}

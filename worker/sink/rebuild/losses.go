@@ -38,7 +38,7 @@ func (p *plan) checkLosses(ctx context.Context, restore Restore, source *storedr
 	}
 
 	// A rebuild without new properties takes the place of the table's origin, but leaves the point of its topic.
-	receipt, endsUndo := apitypes.RebuildReceiptIn(rebuildlog.Of(p.table)), p.needsPoint || rebuildlog.Of(p.table).Origin() != nil
+	receipt, endsUndo := apitypes.RebuildReceiptIn(rebuildlog.Of(p.table)), p.needsRestorePoint || rebuildlog.Of(p.table).Origin() != nil
 	if p.usesOwnRows && endsUndo && receipt != nil && time.Now().Before(receipt.UndoUntil) {
 		p.warnf("This starts from the result of the last rebuild, which --undo can then no longer take back.")
 	}
@@ -165,12 +165,12 @@ func MissingFiles(ctx context.Context, s *delta.Snapshot) (files []*delta.Add, e
 
 // recordsWithoutRows counts the records in bronze that have no readable row. Only they can stand in for the rows of a missing file.
 func (r Restore) recordsWithoutRows(ctx context.Context) (n int64, err error) {
-	feeds, err := r.readableFeeds(ctx)
+	inputs, err := r.readableInputs(ctx)
 	if err != nil {
 		return 0, err
 	}
 
-	inBronze, err := recordsInBronze(ctx, progress.Of(r.Table, ""), feeds)
+	inBronze, err := recordsInBronze(ctx, progress.Of(r.Table, ""), inputs)
 	if err != nil {
 		return 0, err
 	}

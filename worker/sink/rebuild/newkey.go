@@ -30,7 +30,7 @@ func (r Restore) CheckNewKey(ctx context.Context, cfg *config.Sink, newDecoder f
 
 	changes := map[string]*keyChange{} // by topic
 	ignored := recordSet{}
-	for feed, topics := range r.Feeds {
+	for input, topics := range r.Inputs {
 		for _, topic := range topics {
 			dec, err := newDecoder(cfg.For(topic))
 			if err != nil {
@@ -38,8 +38,8 @@ func (r Restore) CheckNewKey(ctx context.Context, cfg *config.Sink, newDecoder f
 			}
 
 			change := newKeyChange(cfg)
-			if err := change.read(ctx, r.Table.Table(), feed, topic, dec); err != nil {
-				return fmt.Errorf("look for a snapshot in %s: %w", feed, err)
+			if err := change.read(ctx, r.Table.Table(), input, topic, dec); err != nil {
+				return fmt.Errorf("look for a snapshot in %s: %w", input, err)
 			}
 			changes[topic] = change
 			ignored[topic] = &change.ignored
@@ -109,8 +109,8 @@ func newKeyChange(cfg *config.Sink) *keyChange {
 }
 
 // read adds the changes that a topic in the bronze table at the path feed has for a silver table.
-func (k *keyChange) read(ctx context.Context, table *delta.Table, feed, topic string, dec connectors.Decoder) error {
-	t, err := layout.In(ctx, table.Bucket())(feed)
+func (k *keyChange) read(ctx context.Context, table *delta.Table, input, topic string, dec connectors.Decoder) error {
+	t, err := layout.In(ctx, table.Bucket())(input)
 	if t == nil {
 		return err
 	}

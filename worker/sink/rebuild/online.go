@@ -21,7 +21,7 @@ import (
 // WhyWritersWait returns why a table without bronze can take no rows while it is copied, or "". former is its configuration without the
 // deferred changes, or nil.
 func (r Restore) WhyWritersWait(former *config.Sink) (string, error) {
-	if len(r.Feeds) > 0 {
+	if len(r.Inputs) > 0 {
 		return "some topics of the table have bronze", nil
 	}
 
@@ -67,7 +67,7 @@ func (p *plan) whyWritersWait(n class.Node, restore Restore) (string, error) {
 		reason = "it also turns bronze off"
 	}
 
-	blocked := n.Cluster.Board(s.Name, s.Agreed.Version).Keys(apitypes.KindRebuildNeeded)
+	blocked := n.Cluster.Reporter(s.Name, s.Agreed.Version).Keys(apitypes.KindRebuildNeeded)
 	if reason == "" && p.fits(p.presentConfig()) && slices.Contains(blocked, apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, p.path)) {
 		reason = "the table conflicts with its records or properties"
 	}

@@ -111,7 +111,7 @@ func (j *job) record(ctx context.Context, n class.Node) error {
 
 	// An earlier change whose records Kafka has deleted must not keep this one from being undone.
 	isOutOfReach := false
-	if open := j.openPoints(); len(open) > 0 && j.unfinished() == nil {
+	if open := j.openRestorePoints(); len(open) > 0 && j.unfinished() == nil {
 		isOutOfReach = IsRefusal(j.reach(ctx, n, named, open))
 	}
 
@@ -191,7 +191,7 @@ func (j *job) withdraw(ctx context.Context, earlier *restorepoint.Rebuild) error
 func (p *plan) storeOrder(ctx context.Context, isAppended bool) error {
 	present, next := p.presentConfig(), p.nextConfig()
 	if len(p.patch) > 0 && storedrows.CanRebuild(p.table, present) {
-		if err := admin.RecordRecipes(ctx, p.table.Table(), present.Recipe()); err != nil {
+		if err := admin.RecordTransformConfigs(ctx, p.table.Table(), present.TransformConfig()); err != nil {
 			return err
 		}
 	}
@@ -239,7 +239,7 @@ func (p *plan) newOrder(ctx context.Context, isRebuilding bool) (order rebuildlo
 	order.StoredMs = p.requestedMs
 
 	switch {
-	case p.needsPoint || len(p.connector.effectOf(p.patch)) > 0:
+	case p.needsRestorePoint || len(p.connector.effectOf(p.patch)) > 0:
 		order.Origin = nil
 	case order.Origin == nil:
 		order.Origin, err = p.origin(ctx)

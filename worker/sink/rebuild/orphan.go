@@ -33,7 +33,7 @@ func (t *Task) Orphan(ctx context.Context, path, dir string) (*delta.Snapshot, e
 	if lifecycle.IsDamage(err) { // Somebody is deleting the whole directory.
 		return nil, nil
 	}
-	if orphan == nil || progress.Of(orphan, "").At(progress.CopyRowsFeed) <= 0 {
+	if orphan == nil || progress.Of(orphan, "").At(progress.CopyRowsKey) <= 0 {
 		return nil, err
 	}
 	return orphan, nil
@@ -42,7 +42,7 @@ func (t *Task) Orphan(ctx context.Context, path, dir string) (*delta.Snapshot, e
 // TopicsMissingFrom returns the topics without bronze of whose rows an orphan may lack some. The loss of expired records of other topics is
 // reported when the table begins to read bronze.
 func (t *Task) TopicsMissingFrom(ctx context.Context, path string, orphan *delta.Snapshot) (topics []string, err error) {
-	if progress.Of(orphan, "").At(progress.CopyPositionFeed) == storedrows.End {
+	if progress.Of(orphan, "").At(progress.CopyPositionKey) == storedrows.End {
 		return nil, nil
 	}
 

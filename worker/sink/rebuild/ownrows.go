@@ -47,7 +47,7 @@ func (r Restore) OwnRows(ctx context.Context) (*storedrows.Source, error) {
 
 // ownRowsAfter is OwnRows for a table that has had another configuration until now.
 func (r Restore) ownRowsAfter(ctx context.Context, before *config.Sink) (*storedrows.Source, error) {
-	feeds, err := r.readableFeeds(ctx)
+	inputs, err := r.readableInputs(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -58,23 +58,23 @@ func (r Restore) ownRowsAfter(ctx context.Context, before *config.Sink) (*stored
 
 	merged := progress.Of(r.Table, "")
 	// Leaving source.InBronze nil means that bronze has the records of all rows.
-	if len(feeds) > 0 && r.hasAllRecords(merged, feeds) {
+	if len(inputs) > 0 && r.hasAllRecords(merged, inputs) {
 		return source, nil
 	}
 
-	records, err := recordsInBronze(ctx, merged, feeds)
+	records, err := recordsInBronze(ctx, merged, inputs)
 	if err != nil {
 		return nil, err
 	}
 	source.InBronze = records.has
-	source.MayBeComplete = r.hasAlwaysKeptRecords(feeds)
+	source.MayBeComplete = r.hasAlwaysKeptRecords(inputs)
 	return source, nil
 }
 
 // hasAlwaysKeptRecords reports whether the table has always had bronze, from which nothing has expired.
-func (r Restore) hasAlwaysKeptRecords(feeds []feed) bool {
-	hasExpired := func(f feed) bool { return bronze.DescribeBegins(f.Snapshot) != "" }
-	return len(feeds) > 0 && !silver.WithoutBronze(r.Table) && !slices.ContainsFunc(feeds, hasExpired)
+func (r Restore) hasAlwaysKeptRecords(inputs []input) bool {
+	hasExpired := func(f input) bool { return bronze.DescribeBegins(f.Snapshot) != "" }
+	return len(inputs) > 0 && !silver.WithoutBronze(r.Table) && !slices.ContainsFunc(inputs, hasExpired)
 }
 
 // OwnRowsDigest returns a number that changes with anything but the rows on which the result of copying OwnRows depends: the table's
@@ -93,10 +93,10 @@ func (r Restore) OwnRowsDigest(ctx context.Context) (int64, error) {
 
 	merged := progress.Of(r.Table, "")
 	for _, topic := range r.topics {
-		facts = append(facts, merged.At(progress.RefetchedFeed(topic)))
+		facts = append(facts, merged.At(progress.RefetchedKey(topic)))
 	}
 
-	for _, path := range slices.Sorted(maps.Keys(r.Feeds)) {
+	for _, path := range slices.Sorted(maps.Keys(r.Inputs)) {
 		t, err := delta.Open(ctx, r.Table.Table().Bucket(), path)
 		if errors.Is(err, delta.ErrNotTable) {
 			continue
@@ -105,7 +105,7 @@ func (r Restore) OwnRowsDigest(ctx context.Context) (int64, error) {
 			return 0, err
 		}
 
-		for _, topic := range r.Feeds[path] {
+		for _, topic := range r.Inputs[path] {
 			facts = append(facts, t.Cached().Metadata.ID, topic, bronze.Begins(t.Cached(), topic))
 		}
 	}
@@ -139,18 +139,18 @@ func (r Restore) checkOwnRows(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	all, err := source.Shortfalls(ctx, r.Config)
+	all, err := source.MissingInputs(ctx, r.Config)
 	if err != nil {
 		return err
 	}
 
-	if i := slices.IndexFunc(all, func(x smt.Shortfall) bool { return x.Fatal }); i >= 0 {
-		return refusef("%s. `sluice table rebuild --dry-run` with the same properties shows what Kafka still has", describeShortfalls(all[i:i+1]))
+	if i := slices.IndexFunc(all, func(x smt.MissingInput) bool { return x.Fatal }); i >= 0 {
+		return refusef("%s. `sluice table rebuild --dry-run` with the same properties shows what Kafka still has", describeMissingInputs(all[i:i+1]))
 	}
 	return nil
 }
 
-func describeShortfalls(all []smt.Shortfall) string {
+func describeMissingInputs(all []smt.MissingInput) string {
 	var texts []string
 	for _, x := range all {
 		if !slices.Contains(texts, x.Text) {
@@ -175,52 +175,52 @@ func (p *plan) checkOwnRows(ctx context.Context, n class.Node, restore Restore) 
 		}
 	}
 
-	if err := p.checkShortfalls(ctx, n, source, before); err != nil {
+	if err := p.checkMissingInputs(ctx, n, source, before); err != nil {
 		return err
 	}
 	return p.checkLosses(ctx, restore, source)
 }
 
-// checkShortfalls refuses a request for something that only the records could give, such as the values behind a mask. If such a change was
+// checkMissingInputs refuses a request for something that only the records could give, such as the values behind a mask. If such a change was
 // made earlier, and the rebuild has another purpose, the plan only gets a warning.
-func (p *plan) checkShortfalls(ctx context.Context, n class.Node, source *storedrows.Source, before *config.Sink) error {
+func (p *plan) checkMissingInputs(ctx context.Context, n class.Node, source *storedrows.Source, before *config.Sink) error {
 	s := p.connector
-	all, err := source.Shortfalls(ctx, source.Config)
+	all, err := source.MissingInputs(ctx, source.Config)
 	if err != nil {
 		return err
 	}
 
-	wider := filterShortfalls(before.SilverFilter, source.Config.SilverFilter)
+	wider := filterMissingInputs(before.SilverFilter, source.Config.SilverFilter)
 	if len(wider) == 0 && p.hasRefetchedDrops(n) {
-		all = slices.DeleteFunc(all, isFilterShortfall)
+		all = slices.DeleteFunc(all, isFilterMissingInput)
 	}
 	if receipt := apitypes.RebuildReceiptIn(rebuildlog.Of(p.table)); receipt != nil && receipt.Rows.Filtered > 0 {
 		all = append(all, wider...) // The filter may have left no row that shows it.
 	}
 
-	all = slices.DeleteFunc(all, func(x smt.Shortfall) bool {
+	all = slices.DeleteFunc(all, func(x smt.MissingInput) bool {
 		return !x.Fatal && x.Column != "" && s.Columns.HasNeverMatched(ctx, p.table.Table().Bucket(), x.Column, p.topics...)
 	})
 	if len(all) == 0 {
 		return nil
 	}
 
-	earlier, err := source.Shortfalls(ctx, before)
+	earlier, err := source.MissingInputs(ctx, before)
 	if err != nil {
 		return err
 	}
 
 	// All filters have the same Shortfall, so one that was removed earlier must not excuse the removal of the present one.
-	earlier = slices.DeleteFunc(earlier, func(x smt.Shortfall) bool { return slices.Contains(wider, x) })
+	earlier = slices.DeleteFunc(earlier, func(x smt.MissingInput) bool { return slices.Contains(wider, x) })
 
 	hasPurpose := !p.isRequested || len(p.patch) > 0 || source.IsStale() || silver.Fits(p.table, p.path, source.Config) != nil
-	unmet := slices.DeleteFunc(slices.Clone(all), func(x smt.Shortfall) bool { return hasPurpose && !x.Fatal && slices.Contains(earlier, x) })
+	unmet := slices.DeleteFunc(slices.Clone(all), func(x smt.MissingInput) bool { return hasPurpose && !x.Fatal && slices.Contains(earlier, x) })
 	if len(unmet) > 0 {
-		return refusef("this rebuild needs the raw records, but %s. %s", describeShortfalls(unmet),
+		return refusef("this rebuild needs the raw records, but %s. %s", describeMissingInputs(unmet),
 			p.filterAdvice(ctx, n, unmet)+s.refillAdvice(ctx, n, p))
 	}
 
-	p.warnings = append(p.warnings, "The rebuild does not undo earlier properties: "+describeShortfalls(all)+".")
+	p.warnings = append(p.warnings, "The rebuild does not undo earlier properties: "+describeMissingInputs(all)+".")
 	return nil
 }
 

@@ -53,8 +53,8 @@ type plan struct {
 	tablesOf map[string][]string
 	// deferred are the changes that the table gets only with its replacement.
 	deferred rebuildlog.Changes
-	// needsPoint reports whether the topic records the rebuild.
-	needsPoint bool
+	// needsRestorePoint reports whether the topic records the rebuild.
+	needsRestorePoint bool
 
 	// isSubmitted reports whether the plan has left a new request, and awaitsConfig whether its order makes the task wait for cfg.
 	isSubmitted, awaitsConfig bool
@@ -148,9 +148,9 @@ func (s *Sink) existingTopics(n class.Node, cfg *config.Sink, table *delta.Snaps
 
 	topics = slices.Concat(topics, cfg.Topics, cfg.Overridden())
 	before, after, _ := strings.Cut(config.ResolvePath(cfg.BronzePath, "TOPIC", nil, s.Name), "TOPIC")
-	_, feeds, _ := silver.Feeds(table) // the caller has checked that it is a silver table
-	for feed := range feeds {
-		if topic := strings.TrimSuffix(strings.TrimPrefix(feed, before), after); cfg.BronzeTable(topic) == feed {
+	_, inputs, _ := silver.MergedVersions(table) // the caller has checked that it is a silver table
+	for input := range inputs {
+		if topic := strings.TrimSuffix(strings.TrimPrefix(input, before), after); cfg.BronzeTable(topic) == input {
 			topics = append(topics, topic)
 		}
 	}
@@ -162,11 +162,11 @@ func (s *Sink) existingTopics(n class.Node, cfg *config.Sink, table *delta.Snaps
 // depends on rows; then those count that have fed the table, if there are any.
 func TopicsOf(cfg *config.Sink, table *delta.Snapshot, among []string) []string {
 	path := table.Table().Path()
-	_, feeds, _ := silver.Feeds(table) // any other table has none
+	_, inputs, _ := silver.MergedVersions(table) // any other table has none
 	var exact, fed, possible []string
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(among))) {
 		template := cfg.SilverTable(topic)
-		_, merged := feeds[cfg.BronzeTable(topic)]
+		_, merged := inputs[cfg.BronzeTable(topic)]
 		switch {
 		case !cfg.Reads(topic), !config.PathMatches(template, path):
 		case !layout.Of(cfg, topic).HasManyTables():

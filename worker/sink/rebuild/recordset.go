@@ -55,9 +55,9 @@ func (set recordSet) countBeyond(others deadletter.Set) (n int64) {
 }
 
 // recordsInBronze reads which records a rebuild would get from some feeds.
-func recordsInBronze(ctx context.Context, merged *progress.Progress, feeds []feed) (recordSet, error) {
+func recordsInBronze(ctx context.Context, merged *progress.Progress, inputs []input) (recordSet, error) {
 	set := recordSet{}
-	for _, f := range feeds {
+	for _, f := range inputs {
 		if err := set.add(ctx, f, merged.HadOtherTopics(f.path, bronze.TopicNumbers(f.Snapshot))); err != nil {
 			return nil, fmt.Errorf("read the offsets in %s: %w", f.Table().URL(), err)
 		}
@@ -68,7 +68,7 @@ func recordsInBronze(ctx context.Context, merged *progress.Progress, feeds []fee
 // compressEvery is the number of rows after which ranges of offsets are compressed.
 const compressEvery = 1 << 20
 
-func (set recordSet) add(ctx context.Context, f feed, recreated bool) error {
+func (set recordSet) add(ctx context.Context, f input, recreated bool) error {
 	if f.NumFiles() == 0 {
 		return nil
 	}

@@ -79,7 +79,7 @@ func (p *plan) check(ctx context.Context, n class.Node, r apitypes.RebuildReques
 		return nil
 	}
 
-	if p.isRequested || p.needsPoint {
+	if p.isRequested || p.needsRestorePoint {
 		if err := p.checkAwaitedUndo(ctx, n, r); err != nil {
 			return err
 		}
@@ -164,8 +164,8 @@ func Start(ctx context.Context, n class.Node, c cluster.Connector, table *delta.
 // announce updates the notices of a table whose rebuild was submitted, and returns a sentence about what will happen.
 func announce(n class.Node, c cluster.Connector, table *delta.Snapshot) string {
 	path := table.Table().Path()
-	board := n.Cluster.Board(c.Name, c.Version)
-	board.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, path))
+	reporter := n.Cluster.Reporter(c.Name, c.Version)
+	reporter.Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, path))
 
 	source := "The table will be rebuilt from all records in bronze"
 	if advice.IsOnlyCopy(table) {
@@ -178,7 +178,7 @@ func announce(n class.Node, c cluster.Connector, table *delta.Snapshot) string {
 	}
 
 	text := source + " when the connector runs. Until then readers see the old table."
-	board.Raise(notice.Notice{
+	reporter.Raise(notice.Notice{
 		Key:      apitypes.RebuildNoticeKey(apitypes.KindRebuildRunning, path),
 		Standing: true,
 		Text:     text,

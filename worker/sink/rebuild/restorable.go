@@ -51,8 +51,8 @@ type Restore struct {
 	Table *delta.Snapshot
 	// Root is the directory of the lake in the table's bucket.
 	Root string
-	// Feeds has the topics that the rebuild reads, by the path of their bronze table. Nil stands for all topics of that table.
-	Feeds map[string][]string
+	// Inputs has the topics that the rebuild reads, by the path of their bronze table. Nil stands for all topics of that table.
+	Inputs map[string][]string
 	// Connectors is called only to word a refusal.
 	Connectors func() []cluster.Connector
 	// Config has the properties with which the table is rebuilt, or is nil if they are not known.
@@ -67,13 +67,13 @@ type Restore struct {
 func RestoreFrom(table *delta.Snapshot, cfg *config.Sink, topics []string, connectors func() []cluster.Connector) Restore {
 	path := table.Table().Path()
 	own := takeover.Inherit(configOfRows(cfg, table, topics), path, table).At(path)
-	r := Restore{Table: table, Feeds: map[string][]string{}, Connectors: connectors, Config: own, topics: topics}
+	r := Restore{Table: table, Inputs: map[string][]string{}, Connectors: connectors, Config: own, topics: topics}
 	for _, topic := range topics {
 		if !layout.Of(cfg, topic).HasRawRecords() && r.UsesOwnRows() { // The task may have stopped reading a former bronze table.
 			continue
 		}
-		feed := cfg.BronzeTable(topic)
-		r.Feeds[feed] = append(r.Feeds[feed], topic)
+		input := cfg.BronzeTable(topic)
+		r.Inputs[input] = append(r.Inputs[input], topic)
 	}
 
 	return r
@@ -100,16 +100,16 @@ func fedBy(cfg *config.Sink, table *delta.Snapshot, topics []string) []string {
 
 // RestoreAsBuilt returns the Restore of a table from the bronze tables that it has merged.
 func RestoreAsBuilt(table *delta.Snapshot, root string, connectors func() []cluster.Connector) (Restore, error) {
-	_, merged, err := silver.Feeds(table)
-	r := Restore{Table: table, Root: root, Feeds: map[string][]string{}, Connectors: connectors}
-	for feed := range merged {
-		r.Feeds[feed] = nil
+	_, merged, err := silver.MergedVersions(table)
+	r := Restore{Table: table, Root: root, Inputs: map[string][]string{}, Connectors: connectors}
+	for input := range merged {
+		r.Inputs[input] = nil
 	}
 	return r, err
 }
 
-// feed is an existing bronze table of a Restore.
-type feed struct {
+// input is an existing bronze table of a Restore.
+type input struct {
 	*delta.Snapshot
 	path   string
 	topics []string // that the rebuild reads
@@ -121,22 +121,22 @@ func (r Restore) Check(ctx context.Context) error {
 		return r.checkOwnRows(ctx)
 	}
 
-	feeds, err := r.readableFeeds(ctx)
+	inputs, err := r.readableInputs(ctx)
 	if err != nil {
 		return err
 	}
-	return r.checkRows(ctx, feeds)
+	return r.checkRows(ctx, inputs)
 }
 
 // CheckFiles is the part of Check that finds damaged bronze. It is enough for topics that keep all their records.
 func (r Restore) CheckFiles(ctx context.Context) error {
-	_, err := r.readableFeeds(ctx)
+	_, err := r.readableInputs(ctx)
 	return err
 }
 
-// readableFeeds opens the bronze tables that exist, and refuses one that has lost a file.
-func (r Restore) readableFeeds(ctx context.Context) (feeds []feed, err error) {
-	for _, name := range slices.Sorted(maps.Keys(r.Feeds)) {
+// readableInputs opens the bronze tables that exist, and refuses one that has lost a file.
+func (r Restore) readableInputs(ctx context.Context) (inputs []input, err error) {
+	for _, name := range slices.Sorted(maps.Keys(r.Inputs)) {
 		t, err := r.Recent.Open(ctx, r.Table.Table().Bucket(), path.Join(r.Root, name))
 		if errors.Is(err, delta.ErrNotTable) {
 			continue
@@ -145,7 +145,7 @@ func (r Restore) readableFeeds(ctx context.Context) (feeds []feed, err error) {
 			return nil, err
 		}
 
-		f := feed{Snapshot: t.Cached(), path: name, topics: r.Feeds[name]}
+		f := input{Snapshot: t.Cached(), path: name, topics: r.Inputs[name]}
 		if f.topics == nil {
 			f.topics = bronze.Topics(f.Snapshot)
 		}
@@ -159,10 +159,10 @@ func (r Restore) readableFeeds(ctx context.Context) (feeds []feed, err error) {
 				"backup. Without one, move %s out of the lake and restart the connector's tasks: they read the topic again from the oldest record "+
 				"that Kafka retains, and this table keeps its rows. Then repeat the rebuild", name, len(lost), lost[0], t.URL())
 		}
-		feeds = append(feeds, f)
+		inputs = append(inputs, f)
 	}
 
-	return feeds, nil
+	return inputs, nil
 }
 
 // unseenFiles returns the data files of a version that do not exist, or not with the size that its log records, by their keys.
@@ -218,7 +218,7 @@ func lostFiles(ctx context.Context, s *delta.Snapshot) ([]string, error) {
 }
 
 // checkRows refuses a rebuild unless the event of every row is in one of the feeds. It reads data only if the logs leave a doubt.
-func (r Restore) checkRows(ctx context.Context, feeds []feed) error {
+func (r Restore) checkRows(ctx context.Context, inputs []input) error {
 	merged := progress.Of(r.Table, "")
 	if r.Table.NumFiles() == 0 {
 		return nil
@@ -226,11 +226,11 @@ func (r Restore) checkRows(ctx context.Context, feeds []feed) error {
 	if admin.HasImportedRows(r.Table) {
 		return refusef("a rebuild would lose the rows that were imported from another writer's table. %s", keepAppending)
 	}
-	if r.hasAllRecords(merged, feeds) {
+	if r.hasAllRecords(merged, inputs) {
 		return nil
 	}
 
-	inBronze, err := recordsInBronze(ctx, merged, feeds)
+	inBronze, err := recordsInBronze(ctx, merged, inputs)
 	if err != nil {
 		return err
 	}
@@ -242,25 +242,25 @@ func (r Restore) checkRows(ctx context.Context, feeds []feed) error {
 	if r.Config != nil && !r.Config.Appends() && r.Table.PropertyIs(table.PropAppend) {
 		return refusef("a rebuild would lose rows, since bronze does not have all their records. %s", keepAppending)
 	}
-	return r.refuseLosses(losses, feeds)
+	return r.refuseLosses(losses, inputs)
 }
 
 // keepAppending is the advice for an appended table that would become one of changes.
 const keepAppending = "Only a table that stays appended is rebuilt from its own rows. For another cdc.format, change silver.path"
 
 // hasAllRecords reports whether the logs prove that the feeds have the record of every row that Sluice has written.
-func (r Restore) hasAllRecords(merged *progress.Progress, feeds []feed) bool {
-	return !silver.WithoutBronze(r.Table) && allWhole(merged, feeds)
+func (r Restore) hasAllRecords(merged *progress.Progress, inputs []input) bool {
+	return !silver.WithoutBronze(r.Table) && allWhole(merged, inputs)
 }
 
 // allWhole reports whether the logs prove that the feeds have every record that a table has merged.
-func allWhole(merged *progress.Progress, feeds []feed) bool {
+func allWhole(merged *progress.Progress, inputs []input) bool {
 	for name, version := range merged.Bronze() {
-		i := slices.IndexFunc(feeds, func(f feed) bool { return f.path == name })
+		i := slices.IndexFunc(inputs, func(f input) bool { return f.path == name })
 		if i < 0 {
 			return false
 		}
-		f := feeds[i]
+		f := inputs[i]
 		same := merged.Follows(name, f.Metadata.ID) && !merged.Restarted(name) && version <= f.Version
 		if !same || !f.hasEveryOffset() {
 			return false
@@ -271,7 +271,7 @@ func allWhole(merged *progress.Progress, feeds []feed) bool {
 }
 
 // hasEveryOffset reports whether the rebuild reads a row for each offset, from 0 on, that the bronze table has passed.
-func (f feed) hasEveryOffset() bool {
+func (f input) hasEveryOffset() bool {
 	offsets := int64(0)
 	for _, topic := range f.topics {
 		for _, next := range bronze.Offsets(f.Snapshot, "", topic) {
@@ -283,15 +283,15 @@ func (f feed) hasEveryOffset() bool {
 }
 
 // refuseLosses words the refusal of a rebuild that would lose rows.
-func (r Restore) refuseLosses(losses map[string]admin.Loss, feeds []feed) error {
+func (r Restore) refuseLosses(losses map[string]admin.Loss, inputs []input) error {
 	var total admin.Loss
 	for _, loss := range losses {
 		total.Rows += loss.Rows
 		total.Past += loss.Past
 	}
 
-	read := slices.Concat(slices.Collect(maps.Values(r.Feeds))...)
-	for _, f := range feeds {
+	read := slices.Concat(slices.Collect(maps.Values(r.Inputs))...)
+	for _, f := range inputs {
 		read = append(read, f.topics...)
 	}
 	slices.Sort(read)
@@ -299,7 +299,7 @@ func (r Restore) refuseLosses(losses map[string]admin.Loss, feeds []feed) error 
 
 	lost := slices.Sorted(maps.Keys(losses))
 	unread := slices.DeleteFunc(slices.Clone(lost), func(topic string) bool { return slices.Contains(read, topic) })
-	expired := slices.ContainsFunc(feeds, func(f feed) bool { return len(bronze.Begins(f.Snapshot, lost[0])) > 0 })
+	expired := slices.ContainsFunc(inputs, func(f input) bool { return len(bronze.Begins(f.Snapshot, lost[0])) > 0 })
 	var cause, when string
 
 	renew := lost // the topics that need a snapshot

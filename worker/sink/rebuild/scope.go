@@ -134,11 +134,11 @@ func (sc *scope) unfinished() *restorepoint.Rebuild {
 }
 
 // points has a point for some topics, by name.
-type points map[string]*restorepoint.Point
+type restorePoints map[string]*restorepoint.Point
 
-// openPoints returns the points before the changes that no rebuild has completed.
-func (sc *scope) openPoints() points {
-	open := points{}
+// openRestorePoints returns the points before the changes that no rebuild has completed.
+func (sc *scope) openRestorePoints() restorePoints {
+	open := restorePoints{}
 	for _, topic := range sc.topics {
 		if topic.Rebuild != nil || (topic.HasOpenChange() && !topic.Open.HasExpired(time.Now())) {
 			open[topic.Name] = topic.Open
@@ -147,9 +147,9 @@ func (sc *scope) openPoints() points {
 	return open
 }
 
-// expectedPoints is like openPoints, but includes a change that no writer has seen yet. Its point has only the former properties.
-func (sc *scope) expectedPoints() points {
-	open := sc.openPoints()
+// expectedRestorePoints is like openRestorePoints, but includes a change that no writer has seen yet. Its point has only the former properties.
+func (sc *scope) expectedRestorePoints() restorePoints {
+	open := sc.openRestorePoints()
 	for _, topic := range sc.topics {
 		if open[topic.Name] == nil && topic.Settings != nil && topic.MayBeOnlyCopy() && len(topic.Settings.Differences(topic.Wanted)) > 0 {
 			open[topic.Name] = &restorepoint.Point{Former: topic.Settings}
@@ -158,13 +158,13 @@ func (sc *scope) expectedPoints() points {
 	return open
 }
 
-// rebuiltPoints returns the points of the last rebuild, and one of them. That is nil if there is none.
-func (sc *scope) rebuiltPoints() (all points, last *restorepoint.Point) {
+// rebuiltRestorePoints returns the points of the last rebuild, and one of them. That is nil if there is none.
+func (sc *scope) rebuiltRestorePoints() (all restorePoints, last *restorepoint.Point) {
 	for _, topic := range sc.topics {
 		switch p := topic.Rebuilt; {
 		case p == nil:
 		case last == nil || p.Rebuild.RequestedMs > last.Rebuild.RequestedMs:
-			all = points{topic.Name: p}
+			all = restorePoints{topic.Name: p}
 			last = p
 		case p.Rebuild.RequestedMs == last.Rebuild.RequestedMs:
 			all[topic.Name] = p

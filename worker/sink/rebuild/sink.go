@@ -46,7 +46,9 @@ func (s *Sink) topic(lake objstore.Bucket, name string) restorepoint.Topic {
 	return restorepoint.Topic{Name: name, Config: s.Sink, Props: s.Agreed.Config, Lake: lake}
 }
 
-func (s *Sink) board(n class.Node) notice.Board { return n.Cluster.Board(s.Name, s.Agreed.Version) }
+func (s *Sink) reporter(n class.Node) notice.Reporter {
+	return n.Cluster.Reporter(s.Name, s.Agreed.Version)
+}
 
 // effectOf returns the part of a patch that changes the configuration.
 func (s *Sink) effectOf(patch apitypes.ConfigPatch) apitypes.ConfigPatch {

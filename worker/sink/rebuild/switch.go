@@ -34,7 +34,7 @@ func (t *Task) PrepareSwitch(ctx context.Context, old, replacement *delta.Table,
 	dropped := rebuildlog.Of(final)[delta.PropHistoryDropped]
 
 	for _, topic := range topics {
-		if err := t.change(ctx, topic.Name, func(status *restorepoint.Status) error { return t.advancePoint(ctx, status) }); err != nil {
+		if err := t.change(ctx, topic.Name, func(status *restorepoint.Status) error { return t.advanceRestorePoint(ctx, status) }); err != nil {
 			return err
 		}
 	}
@@ -70,9 +70,9 @@ func (t *Task) PrepareSwitch(ctx context.Context, old, replacement *delta.Table,
 	})
 }
 
-// advancePoint moves the point of a topic to the last version of its only table, if the writers have used none of the new properties. An
+// advanceRestorePoint moves the point of a topic to the last version of its only table, if the writers have used none of the new properties. An
 // undo then does not depend on Kafka for the records that have arrived during the copy.
-func (t *Task) advancePoint(ctx context.Context, topic *restorepoint.Status) error {
+func (t *Task) advanceRestorePoint(ctx context.Context, topic *restorepoint.Status) error {
 	if of := layout.Of(t.Config, topic.Name); of.HasRawRecords() || of.HasManyTables() {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (t *Task) advancePoint(ctx context.Context, topic *restorepoint.Status) err
 	})
 }
 
-// isOriginMovable is the condition of advancePoint for a table with an origin.
+// isOriginMovable is the condition of advanceRestorePoint for a table with an origin.
 func (t *Task) isOriginMovable(origin *rebuildlog.Origin, old *delta.Snapshot) bool {
 	own := t.ownConfig(t.Config, old)
 	_, isKept := t.deferred[old.Table().Path()]

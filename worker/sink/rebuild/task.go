@@ -43,7 +43,7 @@ type Task struct {
 	// Kafka returns a client, and the function that releases it.
 	Kafka   func(context.Context) (*kafka.Client, func(), error)
 	Letters *deadletter.Index
-	Notices notice.Board
+	Notices notice.Reporter
 
 	// loaded is nil until Load has succeeded. Readers need no lock, since writers replace a Status instead of modifying it.
 	loaded   atomic.Pointer[[]*restorepoint.Status]
@@ -209,17 +209,17 @@ func (t *Task) Conflict(table *delta.Snapshot, used *config.Sink) lifecycle.Even
 		return nil
 	}
 
-	var had smt.Recipe
+	var had smt.TransformConfig
 	var kept rebuildlog.Retention
 	if before, err := config.Parse(apitypes.Patched(t.Props, topics[0].Rebuild.Changes.InForce(t.Props).Revert()), t.Defaults); err == nil {
-		had = t.ownConfig(before, table).Recipe()
+		had = t.ownConfig(before, table).TransformConfig()
 		kept = rebuildlog.RetentionOf(t.ownConfig(before, table))
 	}
 	if recorded, isRecorded := rebuildlog.Of(table).Retention(); isRecorded {
 		kept = recorded
 	}
 
-	switch now, retention := used.Recipe(), rebuildlog.RetentionOf(used); {
+	switch now, retention := used.TransformConfig(), rebuildlog.RetentionOf(used); {
 	case now.Filter != "" && now.Filter != had.Filter:
 		return lifecycle.SettingsConflict{Setting: "silver.filter", Fact: "has not taken the filter of an unfinished rebuild"}
 	case now.Types != "" && now.Types != had.Types:
@@ -252,7 +252,7 @@ func (t *Task) KeepOldTable(ctx context.Context, table *delta.Table) error {
 
 		if !t.IsAwaited(table.Path()) { // Release 0.8 may have begun it, and then only the table can remember.
 			properties.RefuseFilter(own.SilverFilter)
-			properties.RefuseTypes(own.Recipe().Types)
+			properties.RefuseTypes(own.TransformConfig().Types)
 			properties.RefuseRetention(rebuildlog.RetentionOf(own))
 		}
 		properties.SetOrder(rebuildlog.Order{})

@@ -22,7 +22,7 @@ import (
 // This file tells the user what an undo does, above all which columns it reveals.
 
 // describe returns the answer for a retreat that has been checked.
-func (u *retreat) describe() apitypes.RebuildAnswer {
+func (u *undoPlan) describe() apitypes.RebuildAnswer {
 	s := u.named.connector
 	answer := apitypes.RebuildAnswer{
 		Topics:       u.named.topics,
@@ -86,7 +86,7 @@ func (p *plan) emptiedInBronze() []string {
 }
 
 // reveals returns the sorted columns and members that the reverted properties show, and that the present ones or stored rows hide.
-func (u *retreat) reveals() []string {
+func (u *undoPlan) reveals() []string {
 	columns := u.named.unhidden(nil)
 	for _, p := range u.all {
 		columns = append(columns, p.unhidden(nil)...)
@@ -112,51 +112,51 @@ func (p *plan) unhidden(old *delta.Snapshot) (columns []string) {
 			}
 		}
 	}
-	return append(columns, lacking(p.presentConfig().Recipe(), p.nextConfig().Recipe(), nil)...)
+	return append(columns, lacking(p.presentConfig().TransformConfig(), p.nextConfig().TransformConfig(), nil)...)
 }
 
 // hiddenInRows returns the columns that the rows since the old version hide. The configuration may no longer show that.
 func (t *restoration) hiddenInRows() (columns []string) {
-	next := t.nextConfig().Recipe()
-	recipesIn := func(s *delta.Snapshot) (all []smt.Recipe) {
-		recipes, _ := admin.RecipesOf(s, next) // The table's task reports a damaged property.
-		for _, era := range recipes.Eras {
-			all = append(all, era.Recipe)
+	next := t.nextConfig().TransformConfig()
+	transformConfigsIn := func(s *delta.Snapshot) (all []smt.TransformConfig) {
+		configs, _ := admin.TransformConfigsOf(s, next) // The table's task reports a damaged property.
+		for _, era := range configs.Eras {
+			all = append(all, era.TransformConfig)
 		}
-		return append(all, recipes.Earlier...)
+		return append(all, configs.Earlier...)
 	}
 
-	since, restored := recipesIn(t.table), []smt.Recipe{next}
+	since, restored := transformConfigsIn(t.table), []smt.TransformConfig{next}
 	if t.old != nil && admin.Rebuilds(t.old) == admin.Rebuilds(t.table) { // The earlier rows stay as they are.
-		for _, earlier := range recipesIn(t.old) {
-			if i := slices.IndexFunc(since, func(r smt.Recipe) bool { return reflect.DeepEqual(r, earlier) }); i >= 0 {
+		for _, earlier := range transformConfigsIn(t.old) {
+			if i := slices.IndexFunc(since, func(r smt.TransformConfig) bool { return reflect.DeepEqual(r, earlier) }); i >= 0 {
 				since = slices.Delete(since, i, i+1)
 			}
 		}
 	} else if t.old != nil { // The rebuild may have applied an earlier put's mask to them.
-		restored = append(restored, recipesIn(t.old)...)
+		restored = append(restored, transformConfigsIn(t.old)...)
 	}
 
 	for _, had := range since {
-		for _, recipe := range restored {
-			columns = append(columns, lacking(had, recipe, sourceColumns(t.old))...)
+		for _, transforms := range restored {
+			columns = append(columns, lacking(had, transforms, sourceColumns(t.old))...)
 		}
 	}
 	return columns
 }
 
 // lacking returns the columns that one recipe hides and the next one shows. known are the columns that a list of included ones may omit.
-func lacking(had, next smt.Recipe, known []string) (columns []string) {
-	hidden := smt.Recipe{Masks: had.Masks, Excluded: slices.Clone(had.Excluded), Computed: had.Computed}
+func lacking(had, next smt.TransformConfig, known []string) (columns []string) {
+	hidden := smt.TransformConfig{Masks: had.Masks, Excluded: slices.Clone(had.Excluded), Computed: had.Computed}
 	for _, column := range known {
 		if len(had.Included) > 0 && !spelling.Covers(had.Included, column) {
 			hidden.Excluded = append(hidden.Excluded, column)
 		}
 	}
 
-	for _, shortfall := range hidden.Shortfalls(next) {
-		if shortfall.Column != "" && !shortfall.Fatal {
-			columns = append(columns, shortfall.Column)
+	for _, missing := range hidden.MissingInputs(next) {
+		if missing.Column != "" && !missing.Fatal {
+			columns = append(columns, missing.Column)
 		}
 	}
 	return columns
@@ -180,7 +180,7 @@ func sourceColumns(s *delta.Snapshot) (names []string) {
 func (s *Sink) isFromFile() bool { return s.Agreed.Origin.File != "" }
 
 // fileAdvice says how to undo a change of a connector from a file.
-func (u *retreat) fileAdvice() string {
+func (u *undoPlan) fileAdvice() string {
 	s := u.named.connector
 	text := fmt.Sprintf("Connector %s is defined by the file %s in connectors.dir, so set its former properties there (an empty value "+
 		"stands for none): %s.", s.Name, s.Agreed.Origin.File, notice.Command(patchWords(u.patch)...))

@@ -119,7 +119,7 @@ func (r Reversal) firstMissing(ctx context.Context, old *delta.Snapshot) (rebuil
 	// undo had yet to fetch it, it starts at 120.
 	from := rebuildlog.Offsets{}
 	for _, topic := range r.Topics {
-		if _, hasPoint := r.To.Offsets[topic]; !hasPoint && !slices.Contains(topics, topic) {
+		if _, hasRestorePoint := r.To.Offsets[topic]; !hasRestorePoint && !slices.Contains(topics, topic) {
 			continue
 		}
 
@@ -246,7 +246,7 @@ func newerRecords(ctx context.Context, other, s *delta.Snapshot) (deadletter.Set
 func (r Reversal) checkBronze(ctx context.Context, old *delta.Snapshot, topic string, from map[int32]int64) error {
 	restore := RestoreFrom(r.Table, r.Config, []string{topic}, nil)
 	restore.Recent = r.recent
-	feeds, err := restore.readableFeeds(ctx)
+	inputs, err := restore.readableInputs(ctx)
 	if err != nil {
 		return err
 	}
@@ -256,11 +256,11 @@ func (r Reversal) checkBronze(ctx context.Context, old *delta.Snapshot, topic st
 	if progress.Of(r.Table, "").At(path) < 0 {
 		return nil
 	}
-	if len(feeds) == 0 || !silver.Follows(old, path, feeds[0].Metadata.ID) {
+	if len(inputs) == 0 || !silver.Follows(old, path, inputs[0].Metadata.ID) {
 		return refusef("%s was deleted or replaced, so it may lack the newer records", path)
 	}
 
-	for partition, begin := range bronze.Begins(feeds[0].Snapshot, topic) {
+	for partition, begin := range bronze.Begins(inputs[0].Snapshot, topic) {
 		if begin > from[partition] {
 			return refusef("newer records have expired from bronze: offsets %d to %d of %s partition %d", from[partition], begin-1, topic, partition)
 		}

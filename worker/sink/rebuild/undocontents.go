@@ -86,7 +86,7 @@ func (t *Task) emptiedMetadata(ctx context.Context, now *delta.Snapshot, to rebu
 	}
 
 	delete(properties, delta.PropStatsColumnNames)
-	properties[admin.PropRecipes] = admin.NewRecipes(own.Recipe()).String()
+	properties[admin.PropTransformConfigs] = admin.NewTransformConfigs(own.TransformConfig()).String()
 	properties.ForgetRebuilds()
 	return m, nil
 }
@@ -110,10 +110,10 @@ func (t *Task) restoredProgress(ctx context.Context, old, now *delta.Snapshot) (
 			had = progress.Of(old, t.Config.Name).Merged
 		}
 
-		has.Turn(path, records.Metadata.ID, bronze.TopicNumbers(records), -1)
-		for feed, version := range had {
-			if of, _, _ := strings.Cut(feed, "#"); of == path && has.At(feed) < 0 {
-				has.Merged[feed] = version
+		has.Bind(path, records.Metadata.ID, bronze.TopicNumbers(records), -1)
+		for input, version := range had {
+			if of, _, _ := strings.Cut(input, "#"); of == path && has.At(input) < 0 {
+				has.Merged[input] = version
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func refuseGone(cause string) error {
 }
 
 // offerRebuild adds that rebuild to a refusal for missing files. It returns any other error as it is.
-func (u *retreat) offerRebuild(ctx context.Context, err error) error {
+func (u *undoPlan) offerRebuild(ctx context.Context, err error) error {
 	refusal, ok := errors.AsType[*Refusal](err)
 	if !ok || !refusal.lacksFiles {
 		return err
@@ -60,19 +60,19 @@ func (u *retreat) offerRebuild(ctx context.Context, err error) error {
 // checkBronzeIsComplete returns a *Refusal unless bronze has the records of all rows, including those that a filter has dropped.
 func (t *restoration) checkBronzeIsComplete(ctx context.Context) error {
 	restore := t.restore(func() []cluster.Connector { return nil })
-	feeds, err := restore.readableFeeds(ctx)
+	inputs, err := restore.readableInputs(ctx)
 	if err != nil {
 		return err
 	}
 
-	if !layout.AllHaveRawRecords(t.cfg, t.topics) || !restore.hasAlwaysKeptRecords(feeds) {
+	if !layout.AllHaveRawRecords(t.cfg, t.topics) || !restore.hasAlwaysKeptRecords(inputs) {
 		return refusef("bronze is missing records")
 	}
-	return restore.checkRows(ctx, feeds)
+	return restore.checkRows(ctx, inputs)
 }
 
 // rebuildAdvice returns the sentence with the commands. A rebuild can only set overrides, so other properties need a put before it.
-func (u *retreat) rebuildAdvice() string {
+func (u *undoPlan) rebuildAdvice() string {
 	s, patch := u.named.connector, notice.Command(patchWords(u.patch)...)
 	if s.isFromFile() && len(u.patch) > 0 {
 		return fmt.Sprintf("Set %s in the file %s (an empty value stands for none). When it is applied, run `%s`", patch, s.Agreed.Origin.File,
@@ -93,7 +93,7 @@ func (u *retreat) rebuildAdvice() string {
 }
 
 // rebuilds returns the command line that rebuilds all tables. The first one stores the settings.
-func (u *retreat) rebuilds(settings []string) string {
+func (u *undoPlan) rebuilds(settings []string) string {
 	var commands []string
 	for _, t := range u.tables {
 		commands = append(commands, notice.Rebuild(t.lake().URL(), t.path, t.connector.Name))

@@ -77,7 +77,7 @@ func higherOffsets(a, b map[int32]int64) map[int32]int64 {
 }
 
 // toOrigin plans the return of the named table to its origin.
-func (sc *scope) toOrigin(ctx context.Context, named *plan) (*retreat, error) {
+func (sc *scope) toOrigin(ctx context.Context, named *plan) (*undoPlan, error) {
 	origin := rebuildlog.Of(named.table).Origin()
 	if err := sc.checkOriginSettings(ctx, named); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (sc *scope) toOrigin(ctx context.Context, named *plan) (*retreat, error) {
 		maps.Copy(patch, rebuildlog.Of(p.table).Origin().Revert)
 	}
 
-	u, err := sc.newRetreat(ctx, named, patch)
+	u, err := sc.newUndoPlan(ctx, named, patch)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func (sc *scope) toOrigin(ctx context.Context, named *plan) (*retreat, error) {
 	}
 
 	// Properties that were changed after the rebuild, and set back, have reached the siblings too.
-	later := sc.openPoints()
+	later := sc.openRestorePoints()
 	maps.DeleteFunc(later, func(_ string, p *restorepoint.Point) bool { return p.Ended != "" || p.TakenMs < origin.RequestedMs })
 	if len(later) == 0 {
 		return u, nil
@@ -164,7 +164,7 @@ func (sc *scope) checkOriginSettings(ctx context.Context, p *plan) error {
 	if undo := rebuildlog.Of(p.table).Undo(); undo != nil && undo.Config == ConfigDigest(p.presentConfig()) { // The request is repeated.
 		return nil
 	}
-	for topic, before := range sc.openPoints() {
+	for topic, before := range sc.openRestorePoints() {
 		if err := refuseChanged(before.Former.Differences(restorepoint.SettingsOf(s.Agreed.Config, topic))); err != nil {
 			return err
 		}

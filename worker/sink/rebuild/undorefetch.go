@@ -29,8 +29,8 @@ import (
 // Refetch resets a topic without bronze to the records that some restored tables lack, once. It reports whether the pumps are done.
 func (t *Task) Refetch(ctx context.Context, offsets *delta.Table, topic string, restored []*delta.Snapshot) (isDone bool, err error) {
 	restored = slices.DeleteFunc(slices.Clone(restored), func(table *delta.Snapshot) bool {
-		_, feeds := rebuildlog.Of(table).Undo().From[topic]
-		return !feeds
+		_, inputs := rebuildlog.Of(table).Undo().From[topic]
+		return !inputs
 	})
 	if len(restored) == 0 {
 		return true, nil
@@ -204,7 +204,7 @@ func (t *Task) addRecords(ctx context.Context, to *storedRecords, topic, path st
 		return err
 	}
 	to.places.AddAll(has)
-	to.mayHaveDropped = to.mayHaveDropped || mayDropMore(before, now, t.ownConfig(t.Config, now).Recipe())
+	to.mayHaveDropped = to.mayHaveDropped || mayDropMore(before, now, t.ownConfig(t.Config, now).TransformConfig())
 
 	for partition := range undo.Until[topic] {
 		if first, isKnown := to.from[partition]; !isKnown || undo.From[topic][partition] < first {
@@ -215,22 +215,22 @@ func (t *Task) addRecords(ctx context.Context, to *storedRecords, topic, path st
 }
 
 // mayDropMore reports whether the version before an undo had another key, retention, filter or transform than the restored table.
-func mayDropMore(before, restored *delta.Snapshot, present smt.Recipe) bool {
+func mayDropMore(before, restored *delta.Snapshot, present smt.TransformConfig) bool {
 	for _, name := range []string{lakeformat.PropKeys, lakeformat.PropRetention} {
 		if rebuildlog.Of(before)[name] != rebuildlog.Of(restored)[name] {
 			return true
 		}
 	}
 
-	recipes, err := admin.RecipesOf(before, present)
+	configs, err := admin.TransformConfigsOf(before, present)
 	if err != nil {
 		return true // Opening the table reports a damaged property.
 	}
 
-	for _, era := range recipes.Eras {
-		recipes.Earlier = append(recipes.Earlier, era.Recipe)
+	for _, era := range configs.Eras {
+		configs.Earlier = append(configs.Earlier, era.TransformConfig)
 	}
-	return slices.ContainsFunc(recipes.Earlier, func(r smt.Recipe) bool {
+	return slices.ContainsFunc(configs.Earlier, func(r smt.TransformConfig) bool {
 		return r.Decoding != present.Decoding || (r.Filter != "" && r.Filter != present.Filter)
 	})
 }

@@ -28,7 +28,7 @@ import (
 // Regainer is an open table that takes rows back.
 type Regainer struct {
 	// Progress and Merge are those of its Merger.
-	Progress func(feed string) int64
+	Progress func(input string) int64
 	Merge    func(context.Context, []silver.Batch) error
 	// Budget limits the bytes of one merge.
 	Budget int64
@@ -77,9 +77,9 @@ func (t *Task) regain(ctx context.Context, table *delta.Table, into Regainer) (i
 		return !missing.Has(apitypes.RecordPlace{Topic: e.Topic, Partition: e.Partition, Offset: e.Offset})
 	}
 
-	reader, feed := storedrows.NewReader(source, into.Log), fmt.Sprint(lakeformat.FeedRegained, undo.Restored)
-	for into.Progress(feed) != storedrows.End {
-		batches, err := reader.NextMissing(ctx, feed, into.Progress(feed), into.Budget)
+	reader, input := storedrows.NewReader(source, into.Log), fmt.Sprint(lakeformat.ProgressRegained, undo.Restored)
+	for into.Progress(input) != storedrows.End {
+		batches, err := reader.NextMissing(ctx, input, into.Progress(input), into.Budget)
 		if err := cmp.Or(t.checkNotErased(ctx, before), err); err != nil {
 			return 0, err
 		}
@@ -108,16 +108,16 @@ func (t *Task) markIncomplete(ctx context.Context, table *delta.Table) (undo *re
 			return false, err
 		}
 
-		present := t.ownConfig(t.Config, now).Recipe()
-		had, errHad := admin.RecipesOf(before, present)
-		recipes, errHas := admin.RecipesOf(now, present)
+		present := t.ownConfig(t.Config, now).TransformConfig()
+		had, errHad := admin.TransformConfigsOf(before, present)
+		configs, errHas := admin.TransformConfigsOf(now, present)
 		for _, era := range had.Eras {
-			recipes.Earlier = append(recipes.Earlier, era.Recipe)
+			configs.Earlier = append(configs.Earlier, era.TransformConfig)
 		}
 
 		undo.Incomplete = now.Version
 		metadata := now.Metadata.Clone()
-		metadata.Configuration[admin.PropRecipes] = recipes.String()
+		metadata.Configuration[admin.PropTransformConfigs] = configs.String()
 		rebuildlog.Properties(metadata.Configuration).SetUndo(undo)
 
 		c.SetMetadata(metadata)

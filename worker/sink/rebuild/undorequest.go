@@ -24,8 +24,8 @@ import (
 
 // An undo begins here. The request decides what each table returns to, and leaves that for the tables' task, so that it survives a crash.
 
-// retreat is the plan of an undo.
-type retreat struct {
+// undoPlan is the plan of an undo.
+type undoPlan struct {
 	*scope
 	// named has the configuration with the patch, which reverts the properties.
 	named  *plan
@@ -53,15 +53,15 @@ type restoration struct {
 	old *delta.Snapshot
 }
 
-// newRetreat returns a retreat that restores no table yet.
-func (sc *scope) newRetreat(ctx context.Context, named *plan, patch apitypes.ConfigPatch) (*retreat, error) {
+// newUndoPlan returns a retreat that restores no table yet.
+func (sc *scope) newUndoPlan(ctx context.Context, named *plan, patch apitypes.ConfigPatch) (*undoPlan, error) {
 	s := named.connector
 	cfg, err := config.Parse(apitypes.Patched(s.Agreed.Config, patch), s.Defaults)
 	if err != nil {
 		return nil, refusef("the former properties do not fit the connector's others: %v", err)
 	}
 
-	u := &retreat{scope: sc, named: named.forSibling(named.table, named.topics), patch: s.effectOf(patch)}
+	u := &undoPlan{scope: sc, named: named.forSibling(named.table, named.topics), patch: s.effectOf(patch)}
 	u.named.cfg = cfg
 	u.named.patch = u.patch
 	u.all, err = sc.plans(ctx, u.named)
@@ -94,7 +94,7 @@ func (s *Sink) Undo(ctx context.Context, n class.Node, table *delta.Snapshot, r 
 }
 
 // checkIsMeant refuses a second undo that reveals columns, unless the request names its rebuild. The command may only have been repeated.
-func (u *retreat) checkIsMeant(requested string) error {
+func (u *undoPlan) checkIsMeant(requested string) error {
 	name, command := time.UnixMilli(u.rebuiltMs).UTC().Format(time.RFC3339Nano), undoCommand(u.named.path)
 	isAfterRebuild := func(t *restorepoint.Status) bool {
 		return t.Undo.HasBegun && t.Undo.Table != "" && t.Undo.RequestedMs > u.rebuiltMs
@@ -123,7 +123,7 @@ type needlessUndo struct{ apitypes.RebuildAnswer }
 func (e *needlessUndo) Error() string { return e.Message }
 
 // planUndo returns a retreat that has passed all checks, or a *Refusal.
-func (s *Sink) planUndo(ctx context.Context, n class.Node, table *delta.Snapshot) (*retreat, error) {
+func (s *Sink) planUndo(ctx context.Context, n class.Node, table *delta.Snapshot) (*undoPlan, error) {
 	if !table.PropertyIs(silvertable.PropAppend) {
 		command := notice.Command("sluice", "table", "rebuild", table.Table().Path(), "--yes", "PROPERTY=VALUE")
 		return nil, refusef("the table is not appended (cdc.format=append). Instead, run `%s` with the former value of each property "+
@@ -149,7 +149,7 @@ func (s *Sink) planUndo(ctx context.Context, n class.Node, table *delta.Snapshot
 		return nil, err
 	}
 
-	u, err := sc.chooseRetreat(ctx, named)
+	u, err := sc.chooseUndoPlan(ctx, named)
 	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.isForLaterChange {
 		u, err = sc.toLaterChange(ctx, n, named, refusal)
 	}
@@ -185,11 +185,11 @@ func (sc *scope) runningUndo(ctx context.Context, named *plan) error {
 	return &needlessUndo{answer}
 }
 
-// chooseRetreat decides what an undo takes back.
-func (sc *scope) chooseRetreat(ctx context.Context, named *plan) (*retreat, error) {
-	s, now, open := named.connector, time.Now(), sc.openPoints()
+// chooseUndoPlan decides what an undo takes back.
+func (sc *scope) chooseUndoPlan(ctx context.Context, named *plan) (*undoPlan, error) {
+	s, now, open := named.connector, time.Now(), sc.openRestorePoints()
 	origin := rebuildlog.Of(named.table).Origin()
-	rebuilt, last := sc.rebuiltPoints()
+	rebuilt, last := sc.rebuiltRestorePoints()
 
 	// If the properties are those from before the topic's rebuild, a later rebuild of this table alone goes with it.
 	if slices.ContainsFunc(sc.topics, func(topic *restorepoint.Status) bool { return len(topic.SetBack()) > 0 }) {
@@ -213,14 +213,14 @@ func (sc *scope) chooseRetreat(ctx context.Context, named *plan) (*retreat, erro
 	case last == nil && len(open) == 0:
 		return nil, sc.nothingToUndo(named)
 	case last == nil:
-		return sc.toPoints(ctx, named, open, nil)
+		return sc.toRestorePoints(ctx, named, open, nil)
 	}
 
 	if err := s.checkLaterChanges(rebuilt); err != nil && last.Ended == "" {
 		return nil, err
 	}
 
-	u, err := sc.toPoints(ctx, named, rebuilt, last.Rebuild.Changes)
+	u, err := sc.toRestorePoints(ctx, named, rebuilt, last.Rebuild.Changes)
 	if err != nil {
 		return nil, err
 	}
@@ -254,7 +254,7 @@ func (p *plan) checkIdle(ctx context.Context) error {
 }
 
 // check returns a *Refusal unless all tables can be restored now.
-func (u *retreat) check(ctx context.Context, n class.Node) error {
+func (u *undoPlan) check(ctx context.Context, n class.Node) error {
 	if err := forEach(u.tables, func(t *restoration) error { return u.blame(t, t.checkIdle(ctx)) }); err != nil {
 		return err
 	}
@@ -262,7 +262,7 @@ func (u *retreat) check(ctx context.Context, n class.Node) error {
 }
 
 // checkTables is the part of check that concerns files and records.
-func (u *retreat) checkTables(ctx context.Context, n class.Node) error {
+func (u *undoPlan) checkTables(ctx context.Context, n class.Node) error {
 	connect := func() (*kafka.Client, error) { return n.Kafka(ctx, u.named.connector.ConsumerOverride) }
 
 	return forEach(u.tables, func(t *restoration) (err error) {
@@ -284,7 +284,7 @@ func (t *restoration) misfit() *silver.Misfit {
 }
 
 // blame adds the name of a sibling to its refusal.
-func (u *retreat) blame(t *restoration, err error) error {
+func (u *undoPlan) blame(t *restoration, err error) error {
 	if refusal, ok := errors.AsType[*Refusal](err); ok && t.path != u.named.path {
 		return &Refusal{text: fmt.Sprintf("%s must be restored too, and there %v", t.path, err), lacksFiles: refusal.lacksFiles}
 	}
@@ -292,13 +292,13 @@ func (u *retreat) blame(t *restoration, err error) error {
 }
 
 // submit stores the undo. Nothing happens until all steps have succeeded, so a request that has failed can be repeated.
-func (u *retreat) submit(ctx context.Context, n class.Node, to apitypes.Configurer) error {
+func (u *undoPlan) submit(ctx context.Context, n class.Node, to apitypes.Configurer) error {
 	s := u.named.connector
 
 	var plans []*plan
 	for _, t := range u.tables {
 		plans = append(plans, t.plan)
-		s.board(n).Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, t.path))
+		s.reporter(n).Clear(apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, t.path))
 	}
 
 	if err := u.store(ctx, to); err != nil {
@@ -312,7 +312,7 @@ func (u *retreat) submit(ctx context.Context, n class.Node, to apitypes.Configur
 }
 
 // store leaves a request in each table, confirms them all with one commit, and reverts the configuration.
-func (u *retreat) store(ctx context.Context, to apitypes.Configurer) error {
+func (u *undoPlan) store(ctx context.Context, to apitypes.Configurer) error {
 	s := u.named.connector
 	u.requestedMs = time.Now().UnixMilli()
 	var topics []string

@@ -79,11 +79,11 @@ func (t *Task) Restore(ctx context.Context, table *delta.Table) (lifecycle.Event
 
 // refused returns the event for a table that cannot be restored.
 func (t *Task) refused(table *delta.Snapshot, cause error) lifecycle.Event {
-	own := t.ownConfig(t.Config, table).Recipe()
-	recipes, _ := admin.RecipesOf(table, own) // Opening the table reports a damaged property.
+	own := t.ownConfig(t.Config, table).TransformConfig()
+	configs, _ := admin.TransformConfigsOf(table, own) // Opening the table reports a damaged property.
 	var shown []string
-	for _, era := range recipes.Eras {
-		shown = append(shown, lacking(era.Recipe, own, nil)...)
+	for _, era := range configs.Eras {
+		shown = append(shown, lacking(era.TransformConfig, own, nil)...)
 	}
 
 	effect := ""

@@ -43,7 +43,7 @@ type Options struct {
 	DiskFull func() bool
 	// Turn has a capacity of one, and lets one table of the node be tidied at a time.
 	Turn    chan struct{}
-	Notices notice.Board
+	Notices notice.Reporter
 	Log     *slog.Logger
 }
 

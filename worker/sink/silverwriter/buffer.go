@@ -12,8 +12,8 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-// maxSheets limits the tables for which one buffer encodes rows itself. The rows of further tables go through their Mergers.
-const maxSheets = 32
+// maxEncoders limits the tables for which one buffer encodes rows itself. The rows of further tables go through their Mergers.
+const maxEncoders = 32
 
 // Until a table exists, all its rows take a merge, which costs twice as much. So the first chunk of a backlog ends at hurryBytes of packed
 // changes, and the pumps wait for its commit. A buffer without the layout looks for it again after every retryBytes.
@@ -31,7 +31,7 @@ type buffer struct {
 	// isLate means that the records are read a second time after a reset of the offsets, so the tables may already have some of them.
 	isLate   bool
 	bytes    int64
-	sheets   int
+	encoders int
 	isUrgent bool
 	parts    map[string]*part // by path
 	only     *part            // of the topic's only table, or nil
@@ -50,8 +50,8 @@ type route struct {
 
 // part is what a buffer has for one table.
 type part struct {
-	path  string
-	sheet *silver.Sheet // nil if all changes must be merged
+	path    string
+	encoder *silver.RowEncoder // nil if all changes must be merged
 	// retryAt is the size of the packs at which a part without a sheet tries again to get one.
 	retryAt int64
 	packer  packed.Packer
@@ -138,14 +138,14 @@ func (b *buffer) reportsDrop(c *connectors.Change) bool {
 
 // addTo adds the changes that one record has for a table.
 func (b *buffer) addTo(p *part, changes []connectors.Change) (err error) {
-	if p.sheet == nil && p.packer.Bytes() >= p.retryAt {
-		b.beginSheet(p)
+	if p.encoder == nil && p.packer.Bytes() >= p.retryAt {
+		b.beginEncoder(p)
 	}
 
 	before := p.bytes()
 	needsMerge := true
-	if p.sheet != nil {
-		needsMerge, err = p.sheet.Add(changes)
+	if p.encoder != nil {
+		needsMerge, err = p.encoder.Add(changes)
 	}
 	if needsMerge {
 		p.packer.Add(changes)
@@ -155,27 +155,27 @@ func (b *buffer) addTo(p *part, changes []connectors.Change) (err error) {
 	return err
 }
 
-// beginSheet gives a part a sheet, if its table has a layout.
-func (b *buffer) beginSheet(p *part) {
+// beginEncoder gives a part a sheet, if its table has a layout.
+func (b *buffer) beginEncoder(p *part) {
 	p.retryAt = p.packer.Bytes() + retryBytes
-	if b.isLate || b.sheets == maxSheets {
+	if b.isLate || b.encoders == maxEncoders {
 		return
 	}
 
 	// Without a layout, ask for an early commit, which creates the table. A Writer does that only once.
 	if layout := b.writer.layout(p.path); layout != nil {
-		p.sheet = layout.NewSheet(b.partition)
-		b.sheets++
+		p.encoder = layout.NewRowEncoder(b.partition)
+		b.encoders++
 	} else if b.bytes >= hurryBytes && !b.writer.hasHurried.Swap(true) {
 		b.isUrgent = true
 	}
 }
 
 func (p *part) bytes() int64 {
-	if p.sheet == nil {
+	if p.encoder == nil {
 		return p.packer.Bytes()
 	}
-	return p.packer.Bytes() + p.sheet.Bytes()
+	return p.packer.Bytes() + p.encoder.Bytes()
 }
 
 // partOf returns the part for the table of a change, or nil if that table would exceed MaxFieldTables.

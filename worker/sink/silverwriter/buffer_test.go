@@ -77,16 +77,16 @@ func TestOnlyTheFirstBacklogOfANewTableAsksForAnEarlyCommit(t *testing.T) {
 
 func TestABufferEncodesForALimitedNumberOfTables(t *testing.T) {
 	n := newNode(t, mem.New("lake"), byKind)
-	for partition, want := range []int{0, maxSheets} { // The first chunk creates the tables.
+	for partition, want := range []int{0, maxEncoders} { // The first chunk creates the tables.
 		b := n.NewBuffer(int32(partition), false)
-		for offset := range int64(maxSheets + 1) {
+		for offset := range int64(maxEncoders + 1) {
 			n.add(b, n.decode(int32(partition), offset, fmt.Sprintf(`{"kind":"k%d"}`, offset)))
 		}
 
-		if sheets := b.(*buffer).sheets; sheets != want {
-			t.Errorf("the buffer has %d sheets, want %d", sheets, want)
+		if encoders := b.(*buffer).encoders; encoders != want {
+			t.Errorf("the buffer has %d sheets, want %d", encoders, want)
 		}
-		n.commit(n.uploadBuffers([]bronze.OutputBuffer{b}, maxSheets+1))
+		n.commit(n.uploadBuffers([]bronze.OutputBuffer{b}, maxEncoders+1))
 	}
 }
 

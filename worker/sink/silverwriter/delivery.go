@@ -42,10 +42,10 @@ type load struct {
 	batches []silver.Batch
 	// late has the changes of records that a reset has read again. mergeLate sets their Feed and Version.
 	late []silver.Batch
-	// sheets have the rows that need no merge, until Encode has joined them to the files in encoded.
-	sheets  []*silver.Sheet
-	times   []silver.TimeRun
-	encoded *silver.Encoded
+	// encoders have the rows that need no merge, until Encode has joined them to the files in encoded.
+	encoders []*silver.RowEncoder
+	times    []silver.TimeRun
+	encoded  *silver.Encoded
 	// written is the number of bytes that the last Commit has added to the table, and exists reports whether there was one afterwards.
 	written int64
 	exists  bool
@@ -75,11 +75,11 @@ func (w *Writer) Encode(ctx context.Context, buffers []bronze.OutputBuffer, ends
 	d := &delivery{writer: w}
 	for _, path := range slices.Sorted(maps.Keys(loads)) {
 		l := loads[path]
-		encoded, err := silver.Encode(ctx, l.sheets)
+		encoded, err := silver.Encode(ctx, l.encoders)
 		if err != nil {
 			return nil, err
 		}
-		l.encoded, l.sheets = encoded, nil
+		l.encoded, l.encoders = encoded, nil
 		d.loads = append(d.loads, l)
 	}
 
@@ -96,16 +96,16 @@ func (l *load) add(b *buffer, p *part, end int64) {
 	}
 
 	// A feed is a named counter that the table commits together with the rows. Here it is the partition's next offset.
-	batch := silver.Batch{Feed: progress.AppendedFeed(b.writer.opts.Topic, b.partition), Version: end}
+	batch := silver.Batch{ProgressKey: progress.AppendedKey(b.writer.opts.Topic, b.partition), Version: end}
 	l.batches = append(l.batches, batch) // it moves the offset even if there is no pack
 	for _, pack := range p.packer.Take() {
 		batch.Pack = pack
 		l.batches = append(l.batches, batch)
 	}
 
-	if p.sheet != nil {
-		l.sheets = append(l.sheets, p.sheet)
-		l.times = append(l.times, p.sheet.Times()...)
+	if p.encoder != nil {
+		l.encoders = append(l.encoders, p.encoder)
+		l.times = append(l.times, p.encoder.Times()...)
 	}
 }
 
@@ -295,7 +295,7 @@ func (w *Writer) identify(t *silverTable, l *load) ([]silver.Batch, error) {
 		return nil, tableio.Permanent(fmt.Errorf("%s has the offsets of another topic with the name %s, which was deleted or is in another "+
 			"Kafka cluster: give the connector another silver.path, or drop the table with `sluice table drop`", l.path, topic))
 	}
-	return []silver.Batch{{Feed: progress.IdentityFeed(topic, l.base), Version: number}}, nil
+	return []silver.Batch{{ProgressKey: progress.IdentityKey(topic, l.base), Version: number}}, nil
 }
 
 // mergeLate adds those of some records below the table's offsets that it lacks, which the Merger finds out from its rows.
@@ -303,10 +303,10 @@ func (w *Writer) identify(t *silverTable, l *load) ([]silver.Batch, error) {
 // Their commit moves no offset, so it moves a counter instead. Without that, two owners could both find a record missing and add it (D2).
 // If another node has moved the counter, the merge takes the batches for merged, and is repeated with the next value.
 func (w *Writer) mergeLate(ctx context.Context, t *silverTable, batches []silver.Batch) error {
-	feed := progress.RefetchedFeed(w.opts.Topic)
+	progressKey := progress.RefetchedKey(w.opts.Topic)
 	for len(batches) > 0 {
 		for i := range batches {
-			batches[i].Feed, batches[i].Version = feed, max(t.Progress(feed), 0)+1
+			batches[i].ProgressKey, batches[i].Version = progressKey, max(t.Progress(progressKey), 0)+1
 		}
 
 		result, err := t.Append(ctx, batches, nil)

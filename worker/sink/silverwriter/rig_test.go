@@ -107,13 +107,13 @@ func (n *node) noteMerge(_ context.Context, merge Merge) {
 
 func (n *node) openMerger(ctx context.Context, path string) (*silver.Merger, error) {
 	return silver.Open(ctx, silver.Options{
-		Bucket:    n.lake,
-		Path:      path,
-		Connector: "c",
-		Config:    n.opts.Config.At(path),
-		Role:      silver.Contributor,
-		Writer:    fmt.Sprintf("%p", n),
-		Upkeep:    compact.Options{Manual: true},
+		Bucket:      n.lake,
+		Path:        path,
+		Connector:   "c",
+		Config:      n.opts.Config.At(path),
+		Role:        silver.Contributor,
+		Writer:      fmt.Sprintf("%p", n),
+		Maintenance: compact.Options{Manual: true},
 	})
 }
 

@@ -48,11 +48,11 @@ type groupKey struct {
 
 // AppenderGroup is an Appender and the partition tasks that use it. It has nothing to do with a consumer group.
 type AppenderGroup struct {
-	key      groupKey
-	Lake     objstore.Bucket
-	Path     string // of the bronze table, or of the offsets table
-	Appender *bronze.Appender
-	Feed     *Feed
+	key         groupKey
+	Lake        objstore.Bucket
+	Path        string // of the bronze table, or of the offsets table
+	Appender    *bronze.Appender
+	ChangeCache *ChangeCache
 	// Deferred has the tables that are written with their former properties.
 	Deferred deferral.Tables
 	// Output and CheckNames are nil unless the topic has no bronze.
@@ -65,7 +65,7 @@ type AppenderGroup struct {
 	done  chan struct{} // closed when the Appender has ended
 
 	Due      atomic.Int64 // when the next commit is due, in Unix ns
-	Turn     atomic.Int64 // Pace.Turn, in ns
+	Interval atomic.Int64 // Pace.Turn, in ns
 	pace     atomic.Pointer[Pace]
 	Barrier  atomic.Int64    // since when a direct source has been waiting for a commit, in Unix ns; 0 if it is not
 	Requests *watchdog.Watch // knows which of the Appender's requests the lake has not answered
@@ -113,15 +113,15 @@ func (groups *appenderGroups) Join(env *TaskRun, cfg *config.Sink, client *kafka
 
 	path := cfg.ProgressTable(topic.Name)
 	group := &AppenderGroup{
-		key:      key,
-		Lake:     lake,
-		Path:     path,
-		Deferred: deferred,
-		Feed:     groups.runner.Feeds.Get(lake.URL(), path, key.digest),
-		Requests: watchdog.New(groups.runner.Options.StallAfter),
-		schedule: groups.runner.schedule(cfg, lake, topic.Name, path),
-		users:    1,
-		done:     make(chan struct{}),
+		key:         key,
+		Lake:        lake,
+		Path:        path,
+		Deferred:    deferred,
+		ChangeCache: groups.runner.ChangeCaches.Get(lake.URL(), path, key.digest),
+		Requests:    watchdog.New(groups.runner.Options.StallAfter),
+		schedule:    groups.runner.schedule(cfg, lake, topic.Name, path),
+		users:       1,
+		done:        make(chan struct{}),
 	}
 
 	if !layout.Of(cfg, topic.Name).HasRawRecords() {
@@ -172,7 +172,7 @@ func (groups *appenderGroups) appenderOptions(group *AppenderGroup, env *TaskRun
 		FailOnPoison: cfg.ErrorsTolerance == "none",
 		Skips:        groups.skipCheck(group.Lake, cfg.Name, hub != nil),
 		DeadLetters:  runner.Letters.Box(group.Lake, cfg, "", env.Notices),
-		Feed:         group.Feed,
+		ChangeCache:  group.ChangeCache,
 		Unpacked:     MergesUnpacked(cfg),
 
 		Memory:       runner.Pools.chunks,
@@ -185,7 +185,7 @@ func (groups *appenderGroups) appenderOptions(group *AppenderGroup, env *TaskRun
 	}
 
 	if group.Output != nil {
-		options.Output, options.OutputPath, options.Feed = group.Output, cfg.SilverTable(topic.Name), nil
+		options.Output, options.OutputPath, options.ChangeCache = group.Output, cfg.SilverTable(topic.Name), nil
 	}
 	if hub != nil {
 		options.Process = hub.ID()
@@ -201,7 +201,7 @@ func (groups *appenderGroups) skipCheck(lake objstore.Bucket, connector string,
 	skipped := &skippedRecords{lake: lake, connector: connector}
 
 	return func(ctx context.Context, record *connectors.Record) (bool, error) {
-		deadLetters, err := groups.runner.Letters.Books.Of(lake).Read(ctx, connector, time.Now())
+		deadLetters, err := groups.runner.Letters.Indexes.Of(lake).Read(ctx, connector, time.Now())
 		if err != nil {
 			return false, err
 		}
@@ -246,7 +246,7 @@ func (g *AppenderGroup) cutTime(first time.Time, isDirect bool) time.Time {
 	}
 
 	g.pace.Store(&pace)
-	g.Turn.Store(int64(pace.Turn))
+	g.Interval.Store(int64(pace.Interval))
 	g.Due.Store(pace.Until.UnixNano())
 	return g.schedule.nextCheck(pace)
 }

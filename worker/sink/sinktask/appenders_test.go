@@ -148,11 +148,11 @@ func TestDeadLettersAreCopiedToTheirTopicWithTheirHeaders(t *testing.T) {
 	})
 }
 
-func TestTheFirstTurnOfASinkWithoutBronzeIsShorter(t *testing.T) {
+func TestTheFirstIntervalOfASinkWithoutBronzeIsShorter(t *testing.T) {
 	for layout, want := range map[string]time.Duration{"": 5 * time.Second, sinktest.NoBronze: 2 * time.Second} {
 		onNode(t, layout+sinktest.Billed+"commit.cost.limit=86400", func(t *testing.T, c *sinktest.Cluster, n *sinktest.Node) {
 			n.Append("t", 0, "a1")
-			expect.Equal(t, n.PromisedTurn(c.Config, "t"), want)
+			expect.Equal(t, n.PromisedInterval(c.Config, "t"), want)
 		})
 	}
 }

@@ -60,9 +60,9 @@ func (r *Runner) takeSurvey(started []cluster.Task) {
 		connectors[t.ID.Connector] = true
 	}
 
-	for connector := range r.boards.Range {
+	for connector := range r.reporters.Range {
 		if !connectors[connector.(string)] {
-			r.boards.Delete(connector)
+			r.reporters.Delete(connector)
 		}
 	}
 

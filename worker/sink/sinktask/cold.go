@@ -20,8 +20,8 @@ type coldRoom struct {
 	budget *kafka.Budget
 	turn   chan struct{} // its holder is admitted next, so that small requests do not overtake a large one forever
 	queue  sync.Map      // of the *watchdog.Watch of those who wait
-	// fromFeeds is the part of the budget that TakeOver has reserved.
-	fromFeeds atomic.Int64
+	// fromCaches is the part of the budget that TakeOver has reserved.
+	fromCaches atomic.Int64
 	// Decoding limits the goroutines that help table tasks to decode their versions.
 	Decoding chan struct{}
 }
@@ -83,7 +83,7 @@ type ColdShare struct {
 	last  int64   // the part of held that is an estimate for the files that are being read
 	ratio float64 // decoded bytes for one of a file, as seen last
 
-	fromFeeds int64 // the part of held that TakeOver has reserved
+	fromCaches int64 // the part of held that TakeOver has reserved
 }
 
 // firstRatio is the assumed ratio of changes to file size before a table has read any file.
@@ -164,10 +164,10 @@ func (s *ColdShare) Pass(n int64, to *ColdShare) {
 
 // TakeOver moves the versions that a task is about to merge from the memory of a feed to the share, if that has room and it is worthwhile.
 // A merge on object storage takes almost as long for one version as for three, so the next ones must be able to gather meanwhile.
-func (s *ColdShare) TakeOver(feed *Feed, subscriber *Subscriber, upTo int64) {
-	bytes := feed.takeOut(subscriber, upTo, s.Keep)
-	s.fromFeeds += bytes
-	s.room.fromFeeds.Add(bytes)
+func (s *ColdShare) TakeOver(cache *ChangeCache, subscriber *Subscriber, upTo int64) {
+	bytes := cache.takeOut(subscriber, upTo, s.Keep)
+	s.fromCaches += bytes
+	s.room.fromCaches.Add(bytes)
 }
 
 // settle replaces the last estimate with the bytes that are really used.
@@ -193,9 +193,9 @@ func (s *ColdShare) CorrectPart(reserved, files, changes int64) {
 
 // Release frees everything.
 func (s *ColdShare) Release() {
-	s.room.fromFeeds.Add(-s.fromFeeds)
+	s.room.fromCaches.Add(-s.fromCaches)
 	s.room.budget.Add(-s.held)
-	s.fromFeeds = 0
+	s.fromCaches = 0
 	s.held = 0
 	s.last = 0
 }

@@ -13,17 +13,17 @@ import (
 
 // This file connects the ledger of a sink to the Appenders of this node, and to the other nodes.
 
-// PromisedTurn returns the time between two commits of a topic that the manual promises: its turn under commit.cost.limit, or its commit
+// PromisedInterval returns the time between two commits of a topic that the manual promises: its turn under commit.cost.limit, or its commit
 // interval if that is longer. It does not apply while a conductor or a direct source times the commits.
-func (r *Runner) PromisedTurn(cfg *config.Sink, topic string) time.Duration {
+func (r *Runner) PromisedInterval(cfg *config.Sink, topic string) time.Duration {
 	cfg = cfg.For(topic)
 	bill := r.Bills.Of(cfg.Name)
 	if !class.Costs(cfg.LakeURL) || !bill.limited(cfg, nil) {
 		return cfg.CommitInterval
 	}
 
-	turn, _ := bill.pace(barrier.LimitOf(cfg))
-	return max(turn, cfg.CommitInterval)
+	interval, _ := bill.pace(barrier.LimitOf(cfg))
+	return max(interval, cfg.CommitInterval)
 }
 
 // HasGrownLimit reports whether a sink on object storage has so many busy tables that their grants set its turn.
@@ -59,10 +59,10 @@ func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
 }
 
 // pace returns the sink's turn, and the pause that an Appender must make now.
-func (a *account) pace(limit barrier.CommitLimit) (turn, pause time.Duration) {
+func (a *account) pace(limit barrier.CommitLimit) (interval, pause time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return limit.Turn(a.ledger.load()), a.ledger.pause(limit)
+	return limit.Interval(a.costBalance.load()), a.costBalance.pause(limit)
 }
 
 // SetSink takes the current configuration of the sink.
@@ -90,10 +90,10 @@ func (a *account) load(now time.Time) barrier.CommitLoad {
 	switch {
 	case limit.WritesADay == 0, a.keepsOldPace.Load():
 		return barrier.CommitLoad{}
-	case now.Sub(a.roundAt) < 2*limit.Turn(a.roundLoad):
+	case now.Sub(a.roundAt) < 2*limit.Interval(a.roundLoad):
 		return a.roundLoad
 	}
-	return a.ledger.load()
+	return a.costBalance.load()
 }
 
 // describePace returns cluster.TaskFigures.Pace.
@@ -112,7 +112,7 @@ func (a *account) describePace(now time.Time) string {
 func (a *account) expectPrice(writes float64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.ledger.expected = writes
+	a.costBalance.expected = writes
 }
 
 // demand describes how often an Appender has something to commit.
@@ -122,12 +122,12 @@ type demand struct {
 }
 
 // busy returns the part of the turns in which the Appender commits. With a turn of 20 s and a record every 200 s, that is a tenth.
-func (d demand) busy(turn time.Duration, now time.Time) float64 {
+func (d demand) busy(interval time.Duration, now time.Time) float64 {
 	quiet := max(d.gap, now.Sub(d.seenAt))
-	if quiet <= turn {
+	if quiet <= interval {
 		return 1
 	}
-	return float64(turn) / float64(quiet)
+	return float64(interval) / float64(quiet)
 }
 
 func (a *account) setDemand(of *schedule, d demand) {
@@ -159,18 +159,18 @@ func (a *account) spending(now time.Time) barrier.Spending {
 
 	report := barrier.Spending{
 		Counters:    a.spent,
-		Price:       a.ledger.commitPrice(),
-		Tables:      a.ledger.price.Tables,
-		VectorPrice: a.ledger.price.VectorWrites,
-		Balance:     a.ledger.balance,
+		Price:       a.costBalance.commitPrice(),
+		Tables:      a.costBalance.price.Tables,
+		VectorPrice: a.costBalance.price.VectorWrites,
+		Balance:     a.costBalance.balance,
 	}
-	if !a.ledger.began.IsZero() {
-		report.SinceMs = a.ledger.began.UnixMilli()
+	if !a.costBalance.began.IsZero() {
+		report.SinceMs = a.costBalance.began.UnixMilli()
 	}
 
-	turn := a.limit().Turn(a.ledger.load())
+	interval := a.limit().Interval(a.costBalance.load())
 	for _, d := range a.demands {
-		report.Busy += d.busy(turn, now)
+		report.Busy += d.busy(interval, now)
 	}
 	return report
 }
@@ -182,21 +182,21 @@ func (a *account) Observe(others []string, answers map[string]barrier.Spending, 
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.ledger.update(others, answers, a.limit(), now)
+	a.costBalance.update(others, answers, a.limit(), now)
 }
 
 // Written returns the writes on all nodes that the sink's rounds must pay for, since this node began to observe them.
 func (a *account) Written() int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return int64(a.ledger.written)
+	return int64(a.costBalance.written)
 }
 
 // Spent returns what all nodes have done under the limit, since this node began to observe them.
 func (a *account) Spent() barrier.Counters {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.ledger.total
+	return a.costBalance.total
 }
 
 // OwnWrites returns all writes of the connector on this node.

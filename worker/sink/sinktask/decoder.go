@@ -28,17 +28,17 @@ func (u *TaskRun) Decoder(cfg *config.Sink) (connectors.Decoder, error) {
 }
 
 // Decoder returns such a decoder for a run that raises its notices on a board.
-func (r *Runner) Decoder(cfg *config.Sink, board notice.Board) (connectors.Decoder, error) {
+func (r *Runner) Decoder(cfg *config.Sink, reporter notice.Reporter) (connectors.Decoder, error) {
 	chain, err := cfg.Chain()
 	if err != nil {
 		return nil, err
 	}
-	return r.DecoderWith(cfg, chain, board)
+	return r.DecoderWith(cfg, chain, reporter)
 }
 
 // DecoderWith is like Decoder, with a chain of transforms that the caller has made.
-func (r *Runner) DecoderWith(cfg *config.Sink, chain *smt.Chain, board notice.Board) (connectors.Decoder, error) {
-	return r.newDecoder(cfg, chain, r.decoderOptions(cfg, board))
+func (r *Runner) DecoderWith(cfg *config.Sink, chain *smt.Chain, reporter notice.Reporter) (connectors.Decoder, error) {
+	return r.newDecoder(cfg, chain, r.decoderOptions(cfg, reporter))
 }
 
 func (r *Runner) newDecoder(cfg *config.Sink, chain *smt.Chain, o cdc.Options) (connectors.Decoder, error) {
@@ -49,9 +49,9 @@ func (r *Runner) newDecoder(cfg *config.Sink, chain *smt.Chain, o cdc.Options) (
 	return keycopy.Watch(d, r.Options.Formats, cfg, notice.Or(o.Notices))
 }
 
-func (r *Runner) decoderOptions(cfg *config.Sink, board notice.Board) cdc.Options {
+func (r *Runner) decoderOptions(cfg *config.Sink, reporter notice.Reporter) cdc.Options {
 	o := cdc.OptionsOf(cfg)
-	o.Notices = board
+	o.Notices = reporter
 	if cfg.EventKeys != nil {
 		o.Keys = r.Host.Keys(cfg.EventKeys)
 	}

@@ -19,7 +19,7 @@ func (u *TaskRun) WithPolls(names []string, work func(context.Context) error) (e
 	for _, name := range names { // The reason why this task starts may concern the other tasks of its topics.
 		u.Runner.Polls.Wake(name)
 	}
-	u.Runner.boards.Store(u.Task.ID.Connector, u.Notices)
+	u.Runner.reporters.Store(u.Task.ID.Connector, u.Notices)
 	polls, ctx := u.Runner.Polls.NewGroup(u.Ctx, names...)
 	u.Polls = polls
 	defer func() { err = cmp.Or(polls.Close(), err) }()
@@ -42,12 +42,12 @@ func (u *TaskRun) DecodersIdleAfter() time.Duration {
 
 // wakeNoticed wakes the tasks that must act on a notice. That is how requests and findings of other nodes reach them.
 func (r *Runner) wakeNoticed() {
-	for _, value := range r.boards.Range {
-		board := value.(notice.Board)
-		for _, key := range slices.Concat(board.Keys(deadletter.KindRetry), board.Keys(filecheck.KindMissing)) {
+	for _, value := range r.reporters.Range {
+		reporter := value.(notice.Reporter)
+		for _, key := range slices.Concat(reporter.Keys(deadletter.KindRetry), reporter.Keys(filecheck.KindMissing)) {
 			r.Polls.Wake(key.Table)
 		}
-		for _, key := range sink.GapNotices(board) {
+		for _, key := range sink.GapNotices(reporter) {
 			r.Polls.Wake(sink.GapTopic(key))
 		}
 	}

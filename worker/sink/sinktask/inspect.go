@@ -15,9 +15,9 @@ func (r *Runner) ColdVersions() int64 { return r.Statistics.Cold.Load() }
 
 // WantsHot reports whether some table task takes changes from memory.
 func (r *Runner) WantsHot() bool {
-	r.Feeds.mu.Lock()
-	defer r.Feeds.mu.Unlock()
-	for _, f := range r.Feeds.byKey {
+	r.ChangeCaches.mu.Lock()
+	defer r.ChangeCaches.mu.Unlock()
+	for _, f := range r.ChangeCaches.byKey {
 		if f.Wanted() {
 			return true
 		}
@@ -27,10 +27,10 @@ func (r *Runner) WantsHot() bool {
 
 // CountHot returns the number of changes in the feeds that match.
 func (r *Runner) CountHot(match func(*connectors.Change) bool) (n int) {
-	r.Feeds.mu.Lock()
-	defer r.Feeds.mu.Unlock()
+	r.ChangeCaches.mu.Lock()
+	defer r.ChangeCaches.mu.Unlock()
 
-	for _, f := range r.Feeds.byKey {
+	for _, f := range r.ChangeCaches.byKey {
 		f.mu.Lock()
 		for _, v := range f.versions {
 			for _, p := range v.Packs {

@@ -22,20 +22,20 @@ import (
 
 // letterBoxes holds the dead-letter boxes of connectors.
 type letterBoxes struct {
-	rt     *Runner
-	health *healths
-	Books  deadletter.Indexes
+	rt      *Runner
+	health  *healths
+	Indexes deadletter.Indexes
 }
 
 func newLetterBoxes(rt *Runner) *letterBoxes { return &letterBoxes{rt: rt, health: newHealths()} }
 
 // Box returns the box for records that cannot be applied to a table. If table is empty, it is the one for records that
 // cannot be decoded.
-func (l *letterBoxes) Box(lake objstore.Bucket, cfg *config.Sink, table string, board notice.Board) *deadletter.Box {
+func (l *letterBoxes) Box(lake objstore.Bucket, cfg *config.Sink, table string, reporter notice.Reporter) *deadletter.Box {
 	return deadletter.New(deadletter.Options{
 		Kept: func(kept []connectors.DeadLetter) {
 			l.health.kept(l.rt.Statistics.merger(cfg.Name, table), kept)
-			raiseLetters(board, cfg, table, kept)
+			raiseLetters(reporter, cfg, table, kept)
 		},
 		Connector:   cfg.Name,
 		Scope:       table,
@@ -52,7 +52,7 @@ func (l *letterBoxes) Box(lake objstore.Bucket, cfg *config.Sink, table string, 
 }
 
 // raiseLetters raises the notice that records are missing in a table, or in the tables of their topics if table is empty.
-func raiseLetters(board notice.Board, cfg *config.Sink, table string, kept []connectors.DeadLetter) {
+func raiseLetters(reporter notice.Reporter, cfg *config.Sink, table string, kept []connectors.DeadLetter) {
 	by := map[string]deadletter.Set{}
 	isWithheld := map[string]bool{}
 	for i := range kept {
@@ -73,7 +73,7 @@ func raiseLetters(board notice.Board, cfg *config.Sink, table string, kept []con
 			n.Text = strings.TrimSuffix(n.Text, apitypes.GeneralDeadLetterAdvice) +
 				"Kafka has the only copy of those that may contain erased or excluded data, so retry before Kafka deletes them."
 		}
-		board.Raise(n)
+		reporter.Raise(n)
 	}
 }
 
@@ -108,9 +108,9 @@ func (r *Runner) Assess(id cluster.TaskID, log *slog.Logger) string {
 }
 
 func (r *Runner) mayHaveOpenLetters(connector string) bool {
-	stored, _ := r.boards.Load(connector)
-	board, isKnown := stored.(notice.Board)
-	return !isKnown || len(board.Keys(deadletter.KindOpen)) > 0
+	stored, _ := r.reporters.Load(connector)
+	reporter, isKnown := stored.(notice.Reporter)
+	return !isKnown || len(reporter.Keys(deadletter.KindOpen)) > 0
 }
 
 // dlqProducer writes to the dead-letter topic, which it creates if necessary.

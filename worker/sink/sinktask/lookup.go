@@ -153,9 +153,9 @@ func (s *sharedMerger) Merge(ctx context.Context, batches []silver.Batch) (silve
 }
 
 // Follow implements TableMerger.
-func (s *sharedMerger) Follow(ctx context.Context, feed, table string, topics []int64, newest int64) error {
+func (s *sharedMerger) Follow(ctx context.Context, progressKey, table string, topics []int64, newest int64) error {
 	defer s.take()()
-	return s.TableMerger.Follow(ctx, feed, table, topics, newest)
+	return s.TableMerger.Follow(ctx, progressKey, table, topics, newest)
 }
 
 // Stats implements TableMerger.
@@ -213,8 +213,8 @@ func (s *sharedMerger) FitIndex(ctx context.Context) {
 
 // TableMerger is the part of silver.Merger that a table task needs.
 type TableMerger interface {
-	Progress(feed string) int64
-	Follow(ctx context.Context, feed, table string, topics []int64, newest int64) error
+	Progress(progressKey string) int64
+	Follow(ctx context.Context, progressKey, table string, topics []int64, newest int64) error
 	Merge(ctx context.Context, batches []silver.Batch) (silver.Result, error)
 	Stats() silver.Stats
 	Copy() mergestate.Copy

@@ -23,14 +23,14 @@ func TestTheDefaultLimitGrowsWithTheBusyTables(t *testing.T) {
 		turn                        float64
 		status                      string
 	}{
-		"a small sink":          {10, 1, 3, 0, manualTurn(10, 5), "every 22 seconds"},
+		"a small sink":          {10, 1, 3, 0, manualInterval(10, 5), "every 22 seconds"},
 		"30 topics":             {30, 1, 3, 0, 60, "every 60 seconds"},
 		"300 topics":            {300, 1, 3, 0, 60, "set commit.interval.ms=30000"},
 		"only bronze":           {300, 0, 0, 0, 60, "every 60 seconds"},
 		"routes":                {3, 100, 200, 0, 60, "every 60 seconds"},
 		"thousands of routes":   {1, 4000, 8000, 0, 120, "4000 tables are busy"},
 		"many partitions":       {30, 1, 22, 0, 180, "many partitions"},
-		"few tables, as in 0.9": {1, 1, 198, 0, manualTurn(1, 200), "many partitions"},
+		"few tables, as in 0.9": {1, 1, 198, 0, manualInterval(1, 200), "many partitions"},
 		"large vectors":         {30, 1, 3, 10e6, 118, "deletion vectors"},
 	} {
 		m := newPerTableModel(t)
@@ -91,7 +91,7 @@ func TestManyTopicsCommitAtDifferentMoments(t *testing.T) {
 	}
 }
 
-func TestAnExpensiveFirstLapSetsNoLongTurn(t *testing.T) {
+func TestAnExpensiveFirstLapSetsNoLongInterval(t *testing.T) {
 	t.Parallel()
 	m := newSinkModel(t, defaultLimit)
 	topic := m.addTopics(1, time.Second)[0]
@@ -101,7 +101,7 @@ func TestAnExpensiveFirstLapSetsNoLongTurn(t *testing.T) {
 
 	m.write("n1", 500, committing)
 	m.pass(5 * time.Minute)
-	wantBetween(t, "the longest wait in turns", m.longestWait()/manualTurn(1, 5), 1, 2)
+	wantBetween(t, "the longest wait in turns", m.longestWait()/manualInterval(1, 5), 1, 2)
 }
 
 func TestTheStatusShowsThePaceOfRoundsUntilTheyEnd(t *testing.T) {

@@ -103,7 +103,7 @@ func (o *output) open(ctx context.Context, path string) (*silver.Merger, error) 
 	runner, cfg := o.env.Runner, o.deferred.ConfigOf(path, o.cfg).At(path)
 	options := runner.SilverOptions(o.lake, path, cfg)
 	// As a Contributor, the Merger only adds the rows of this node's partitions. The table task does the maintenance.
-	options.Role, options.Upkeep.Manual = silver.Contributor, true
+	options.Role, options.Maintenance.Manual = silver.Contributor, true
 	options.Epoch, options.Writer = o.env.Epoch, runner.Writer+rand.Text() // Two Mergers of a node may have the same input (D4).
 	options.DeadLetters = o.deadLetterWriter(path)
 	merger, err := silver.Open(ctx, options)
@@ -130,7 +130,7 @@ func (o *output) deadLetterWriter(path string) func(context.Context, []connector
 			return nil
 		}
 
-		known, err := boxes.Books.Of(o.lake).Read(ctx, o.cfg.Name, time.Now())
+		known, err := boxes.Indexes.Of(o.lake).Read(ctx, o.cfg.Name, time.Now())
 		if err != nil {
 			return err
 		}

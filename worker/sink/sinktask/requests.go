@@ -40,11 +40,11 @@ type account struct {
 	// early is set if a table is of a release before commits were spaced, and keepsOldPace if the default limit therefore does not apply.
 	early, keepsOldPace atomic.Bool
 
-	mu      sync.Mutex
-	spent   barrier.Counters // by this node
-	demands map[*schedule]demand
-	ledger  ledger
-	samples []sample
+	mu          sync.Mutex
+	spent       barrier.Counters // by this node
+	demands     map[*schedule]demand
+	costBalance costBalance
+	samples     []sample
 
 	roundLoad barrier.CommitLoad // of the latest round
 	roundAt   time.Time
@@ -77,7 +77,7 @@ func (a *account) measure(now time.Time) {
 		writes:        a.writes.Load() + a.Published.Load(),
 		reads:         a.reads.Load(),
 		spent:         a.spent,
-		spentByAll:    a.ledger.total,
+		spentByAll:    a.costBalance.total,
 		vectorDollars: a.vectorDollars,
 	})
 	a.samples = a.samples[max(0, len(a.samples)-sampleCount-1):]
@@ -112,7 +112,7 @@ func (a *account) Bill() class.Bill {
 // burstADay returns Requests.BurstADay and Requests.CostLimit. The time since the first sample fits into a day some times. What lasts are
 // the writes of commits and their compaction, as far as the limit covers them on all nodes together. The caller holds a.mu.
 func (a *account) burstADay(first sample, times float64, load barrier.CommitLoad) (burst, costLimit int64) {
-	own, all := a.spent.Minus(first.spent), a.ledger.total.Minus(first.spentByAll)
+	own, all := a.spent.Minus(first.spent), a.costBalance.total.Minus(first.spentByAll)
 	if own.Writes == 0 || load.Writes == 0 {
 		return 0, 0
 	}

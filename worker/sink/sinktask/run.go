@@ -37,7 +37,7 @@ type TaskRun struct {
 	Log        *slog.Logger
 	Status     class.Status
 	Watchdog   *watchdog.Watch
-	Notices    notice.Board
+	Notices    notice.Reporter
 	Port       cluster.Coordinator
 	AwaitTopic func(c *kafka.Client, name string, partitions []int32) (kafka.Topic, error)
 	Ctx, Hard  context.Context

@@ -83,7 +83,7 @@ type Runner struct {
 	Rounds       *rounds
 	Tables       *tableio.Tables
 	Groups       *appenderGroups
-	Feeds        *feedSet
+	ChangeCaches *cacheSet
 	GroupOffsets *groupOffsets
 	Letters      *letterBoxes
 	Statistics   *statistics
@@ -97,10 +97,10 @@ type Runner struct {
 	// NewNameCheck is tabletask.NewNameCheck, and is set like CorrectLags.
 	NewNameCheck func(env *TaskRun, cfg *config.Sink, lake objstore.Bucket) (NameCheck, error)
 
-	Polls  idle.Scheduler
-	boards sync.Map // a notice.Board for each connector that has tasks here, by its name
-	survey survey
-	views  lakeview.Views
+	Polls     idle.Scheduler
+	reporters sync.Map // a notice.Reporter for each connector that has tasks here, by its name
+	survey    survey
+	views     lakeview.Views
 
 	Pools    pools
 	RowCache *rowcache.Cache // may be nil
@@ -133,7 +133,7 @@ func New(hard context.Context, host Host, o Options) *Runner {
 	r.Indexes, r.standbys = newIndexes(), newStandbys(r)
 	r.IndexBudget = newIndexBudget(o.MemoryLimit, r.Indexes)
 	r.Groups = newGroups(r)
-	r.Feeds = newFeeds(memshare.Hot.Of(o.MemoryLimit))
+	r.ChangeCaches = newCacheSet(memshare.Hot.Of(o.MemoryLimit))
 	r.GroupOffsets = newGroupOffsets(o.Logger)
 	r.Letters = newLetterBoxes(r)
 	r.Statistics = newStatistics(r)

@@ -12,7 +12,7 @@ import (
 )
 
 // This file decides when a topic's buffered rows are cut into a chunk, which becomes one commit. A chunk waits for its commit interval, for
-// the node's processors (pace.go), and on object storage for its turn under the connector's cost limit (ledger.go).
+// the node's processors (pace.go), and on object storage for its turn under the connector's cost limit (costbalance.go).
 
 // PaceCause is what decides the time of an Appender's next commit.
 type PaceCause int
@@ -30,8 +30,8 @@ type Pace struct {
 	Cause PaceCause
 	// Until is when their commit is due. With AwaitsRound, it is only the latest time.
 	Until time.Time
-	// Turn is the time between two commits that the manual promises, or 0 with AwaitsRound.
-	Turn time.Duration
+	// Interval is the time between two commits that the manual promises, or 0 with AwaitsRound.
+	Interval time.Duration
 }
 
 // schedule decides when the chunks of a topic are cut. It belongs to the cutter of an Appender.
@@ -130,11 +130,11 @@ func (s *schedule) due(first time.Time) Pace {
 		s.processed = s.paces.work.take(s.now())
 	}
 
-	turn, paid := s.costTurn()
+	interval, paid := s.costInterval()
 	ready := later(s.processed, paid)
 	s.at = s.cutTime(ready)
 
-	pace := Pace{Until: s.at, Turn: max(turn, s.cfg.CommitInterval)}
+	pace := Pace{Until: s.at, Interval: max(interval, s.cfg.CommitInterval)}
 	switch {
 	case !ready.After(s.cutTime(first)):
 		pace.Cause = AwaitsInterval
@@ -147,20 +147,20 @@ func (s *schedule) due(first time.Time) Pace {
 	return pace
 }
 
-// costTurn returns the sink's turn, and the time from which the cost limit lets the current chunk commit. Both are zero without a limit.
+// costInterval returns the sink's turn, and the time from which the cost limit lets the current chunk commit. Both are zero without a limit.
 // It also tells the account that the topic has records waiting.
-func (s *schedule) costTurn() (turn time.Duration, paid time.Time) {
+func (s *schedule) costInterval() (interval time.Duration, paid time.Time) {
 	if s.bill == nil || !s.bill.limited(s.cfg, s.table()) {
 		return 0, time.Time{}
 	}
 
-	turn, pause := s.bill.pace(barrier.LimitOf(s.cfg))
+	interval, pause := s.bill.pace(barrier.LimitOf(s.cfg))
 	if s.isStarting() {
-		return turn, time.Time{}
+		return interval, time.Time{}
 	}
 
 	s.bill.setDemand(s, demand{gap: s.first.Sub(s.written), seenAt: s.now()})
-	return turn, s.endOfPause(pause)
+	return interval, s.endOfPause(pause)
 }
 
 // endOfPause returns when a pause ends. It counts from the previous cut, so that records do not wait for a slow upload and a whole turn.

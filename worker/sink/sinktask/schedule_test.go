@@ -14,18 +14,18 @@ import (
 
 func TestWhatAChunkWaitsFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const turn = 5 * time.Second
+		const interval = 5 * time.Second
 		cfg := &config.Sink{Name: "c", LakeURL: "s3://bucket", CommitInterval: time.Second, CommitCostLimit: 86_400, TransactionsSource: "db"}
 		r := newRunner(t)
 		s := r.schedule(cfg, storetest.Wrap(mem.New("lake")).WithURL(cfg.LakeURL), "t", "bronze/t")
-		expect.Equal(t, r.PromisedTurn(cfg, "t"), turn)
+		expect.Equal(t, r.PromisedInterval(cfg, "t"), interval)
 
 		var uploadTime time.Duration
 		commit := func(cause PaceCause, wait, nextCheck time.Duration) {
 			t.Helper()
 			now := time.Now()
 			pace := s.due(now)
-			expect.Equal(t, pace, Pace{Cause: cause, Until: now.Add(wait), Turn: turn})
+			expect.Equal(t, pace, Pace{Cause: cause, Until: now.Add(wait), Interval: interval})
 			expect.Equal(t, s.nextCheck(pace), now.Add(nextCheck))
 			time.Sleep(wait)
 			s.due(now)
@@ -34,13 +34,13 @@ func TestWhatAChunkWaitsFor(t *testing.T) {
 		}
 
 		commit(AwaitsInterval, time.Second/2, time.Second/2)
-		commit(AwaitsCostLimit, turn, turnRecheck)
+		commit(AwaitsCostLimit, interval, turnRecheck)
 		s.refused()
 		commit(AwaitsInterval, time.Second, time.Second)
-		commit(AwaitsCostLimit, turn, turnRecheck)
+		commit(AwaitsCostLimit, interval, turnRecheck)
 
 		uploadTime = time.Minute
-		commit(AwaitsCostLimit, turn, turnRecheck)
+		commit(AwaitsCostLimit, interval, turnRecheck)
 		commit(AwaitsInterval, time.Second, time.Second)
 
 		r.Paces.work.setPrice(time.Minute)

@@ -15,7 +15,7 @@ import (
 	silverprogress "sluice.io/sluice/worker/silver/table/progress"
 )
 
-func TestAFeedKeepsOnlyWhatFitsAndIsOfItsTable(t *testing.T) {
+func TestACacheKeepsOnlyWhatFitsAndIsOfItsTable(t *testing.T) {
 	t.Parallel()
 
 	for name, c := range map[string]struct {
@@ -26,7 +26,7 @@ func TestAFeedKeepsOnlyWhatFitsAndIsOfItsTable(t *testing.T) {
 		"a byte more":      {"id", 7, 4},
 		"a former table":   {"former", 6, 4},
 	} {
-		f := &Feed{all: &feedSet{limit: 10, used: 4, freed: make(chan struct{})}, tableID: "id", versions: map[int64]HotVersion{}}
+		f := &ChangeCache{all: &cacheSet{limit: 10, used: 4, freed: make(chan struct{})}, tableID: "id", versions: map[int64]HotVersion{}}
 		f.subscribers = map[*Subscriber]struct{}{{}: {}}
 		f.cache(c.table, 1, HotVersion{Bytes: c.bytes}, 0)
 		expect.Equal(t, f.all.used, c.wantUsed, name)
@@ -42,7 +42,7 @@ func TestEverySubscriberLearnsThatAVersionWillNotCome(t *testing.T) {
 	t.Parallel()
 
 	wake := make(chan struct{}, 2)
-	f := &Feed{expected: map[*expectedVersion]struct{}{}, subscribers: map[*Subscriber]struct{}{{Wake: wake}: {}, {Wake: wake}: {}}}
+	f := &ChangeCache{expected: map[*expectedVersion]struct{}{}, subscribers: map[*Subscriber]struct{}{{Wake: wake}: {}, {Wake: wake}: {}}}
 	f.Expect("id", 1, time.Hour)()
 	expect.Equal(t, len(wake), 2)
 }
@@ -60,7 +60,7 @@ func TestSilverIsAheadOnlyOfTheNewestVersionOfItsOwnBronze(t *testing.T) {
 		expect.NoError(t, bronze.RaiseOffsets(ctx, expect.Must(delta.Open(ctx, lake, "bronze/t")), "c", "t", map[int32]int64{0: 1}))
 
 		merged := silverprogress.New("c")
-		merged.Turn("bronze/t", cmp.Or(c.otherID, outdated.Cached().Metadata.ID), nil, c.merged)
+		merged.Bind("bronze/t", cmp.Or(c.otherID, outdated.Cached().Metadata.ID), nil, c.merged)
 		target := expect.Must(delta.Create(ctx, lake, "s", bronze.TableOptions("t")))
 		first := target.NewCommit(target.Cached())
 		first.Progress(merged.StateID(), -1, 1)

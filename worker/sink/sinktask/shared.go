@@ -81,7 +81,7 @@ func (r *Runner) Reserved() (names []string) {
 	for name, free := range map[string]bool{
 		"fetched records":        r.Host.Fetched() == 0,
 		"chunks":                 r.Pools.chunks.Used() == 0,
-		"feeds":                  r.Feeds.bytes() == 0,
+		"feeds":                  r.ChangeCaches.bytes() == 0,
 		"changes from bronze":    r.Pools.BronzeReads.budget.Used() == 0,
 		"stored rows":            isFree(r.Pools.storedRows),
 		"large rows":             isFree(r.Pools.largeRows),

@@ -14,7 +14,7 @@ import (
 // not, since its own task reports that.
 //
 // That happens if bronze is restored from an older backup. Silver may then have merged version 90 of a table that ends at 70.
-func IsAhead(ctx context.Context, lake objstore.Bucket, connector, path string, feed *delta.Table) (bool, error) {
+func IsAhead(ctx context.Context, lake objstore.Bucket, connector, path string, bronzeTable *delta.Table) (bool, error) {
 	table, err := delta.Open(ctx, lake, path)
 	if err != nil {
 		if IsUnusable(err) {
@@ -23,11 +23,11 @@ func IsAhead(ctx context.Context, lake objstore.Bucket, connector, path string, 
 		return false, err
 	}
 
-	merged := silver.Merged(table.Cached(), connector, feed.Path())
-	if merged <= feed.Cached().Version || !silver.Follows(table.Cached(), feed.Path(), feed.Cached().Metadata.ID) {
+	merged := silver.Merged(table.Cached(), connector, bronzeTable.Path())
+	if merged <= bronzeTable.Cached().Version || !silver.Follows(table.Cached(), bronzeTable.Path(), bronzeTable.Cached().Metadata.ID) {
 		return false, nil
 	}
-	s, err := feed.Snapshot(ctx) // another writer may have committed since
+	s, err := bronzeTable.Snapshot(ctx) // another writer may have committed since
 	return err == nil && merged > s.Version, err
 }
 

@@ -17,8 +17,8 @@ import (
 func TestSilverIsAheadOnlyOfABronzeTableThatWasSetBack(t *testing.T) {
 	onNode(t, "", func(t *testing.T, c *sinktest.Cluster, n *sinktest.Node) {
 		n.Append("t", 0, "a1")
-		feed := expect.Must(delta.Open(t.Context(), n.Requests, "bronze/t"))
-		isAhead := func() (bool, error) { return sinktask.IsAhead(t.Context(), n.Requests, "c", "s/a", feed) }
+		bronzeTable := expect.Must(delta.Open(t.Context(), n.Requests, "bronze/t"))
+		isAhead := func() (bool, error) { return sinktask.IsAhead(t.Context(), n.Requests, "c", "s/a", bronzeTable) }
 		expect.Equal(t, expect.Must(isAhead()), false, "there is no silver table")
 
 		n.Append("t", 0, "a2")

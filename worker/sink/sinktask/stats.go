@@ -432,7 +432,7 @@ func (r *Runner) ownStats() Stats {
 		Memory: MemoryStats{
 			Fetched: r.Host.Fetched(),
 			Rows:    r.Pools.chunks.Used(),
-			Hot:     r.Feeds.bytes(),
+			Hot:     r.ChangeCaches.bytes(),
 			Cold:    r.Pools.BronzeReads.budget.Used(),
 		},
 	}

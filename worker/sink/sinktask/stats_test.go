@@ -126,7 +126,7 @@ func TestTheStatsOfATableAddUpItsMerges(t *testing.T) {
 func TestTheStatsShowEachShareOfMemory(t *testing.T) {
 	r := newRunner(t)
 	r.Pools.chunks.Add(1)
-	r.Feeds.reserve(2, 0)
+	r.ChangeCaches.reserve(2, 0)
 	r.Pools.BronzeReads.more(3)
 	expect.Equal(t, r.Stats().Memory, MemoryStats{Fetched: 7, Rows: 1, Hot: 2, Cold: 3})
 }
@@ -169,11 +169,11 @@ func TestFreshnessWithoutBronzeCountsEachRowThatHasATimestamp(t *testing.T) {
 }
 
 func TestAConflictWithoutBronzeHasTheNoticeOfABlockedTable(t *testing.T) {
-	var board notice.List
-	o := output{env: &TaskRun{Notices: &board}, cfg: &config.Sink{Name: "c"}, lake: mem.New("lake")}
+	var reporter notice.List
+	o := output{env: &TaskRun{Notices: &reporter}, cfg: &config.Sink{Name: "c"}, lake: mem.New("lake")}
 	o.blocked("s", &gather.Conflict{Text: "the cause", Repair: "the fix"})
 
-	n := board.All()[0]
+	n := reporter.All()[0]
 	expect.Equal(t, n.Key, apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, "s"))
 	expect.Contains(t, n.Text, "the cause")
 	expect.Contains(t, n.Repair, "the fix")

@@ -64,17 +64,17 @@ func (l *Loop) obey(ctx context.Context, names []string) (string, error) {
 	}
 
 	// A signal without an answer would hold up the new one for ever, so the command repeats it.
-	for _, e := range l.book.in(signalled) {
+	for _, e := range l.registry.in(signalled) {
 		if l.isUnanswered(e) {
-			l.book.enqueue(e.target)
+			l.registry.enqueue(e.target)
 		}
 	}
 
 	var saved []string
 	for _, t := range tables {
 		saved = append(saved, t.Name)
-		if e := l.book.find(t.Name); e.Phase != signalled || l.hasAnswer(e) { // A snapshot that has yet to begin serves this command too.
-			l.book.enqueue(t)
+		if e := l.registry.find(t.Name); e.Phase != signalled || l.hasAnswer(e) { // A snapshot that has yet to begin serves this command too.
+			l.registry.enqueue(t)
 		}
 	}
 
@@ -83,7 +83,7 @@ func (l *Loop) obey(ctx context.Context, names []string) (string, error) {
 	if l.debezium.IsMySQL {
 		remarks = append(remarks, "Do not alter any table until the snapshot is complete, since that can break Debezium.")
 	}
-	return strings.Join(append([]string{summary}, remarks...), "\n"), l.book.save(ctx)
+	return strings.Join(append([]string{summary}, remarks...), "\n"), l.registry.save(ctx)
 }
 
 // choose returns the tables of a command, and sentences about them.
@@ -147,14 +147,14 @@ func (l *Loop) resolve(ctx context.Context, names []string) ([]target, error) {
 // outstanding returns the tables that need a snapshot which is not on its way, by name.
 func (l *Loop) outstanding() map[string]target {
 	tables := map[string]target{}
-	for _, e := range l.book.Tables {
+	for _, e := range l.registry.Tables {
 		if e.Phase == failed || l.isUnanswered(e) || l.lacksRows(e) {
 			tables[e.Name] = e.target
 		}
 	}
 
 	for name, d := range l.due {
-		e := l.book.find(name)
+		e := l.registry.find(name)
 		wasCopied := e.Failure == "" && e.Attempt.Ms >= d.sinceMs // Its notice may only be waiting for the next comparison.
 		if !e.isActive() && !wasCopied {
 			tables[name] = d.target

@@ -138,7 +138,7 @@ func (l *Loop) isGone(t target) bool { return l.gone[t.Topic] || l.gone[t.Path] 
 // unanswered returns the due tables that follow migrations, and have had no request since their newest cause. They are sorted by name.
 func (l *Loop) unanswered() (tables []*dueTable) {
 	for _, name := range slices.Sorted(maps.Keys(l.due)) {
-		d, e := l.due[name], l.book.find(name)
+		d, e := l.due[name], l.registry.find(name)
 		// After a failure, an operator decides. A snapshot that breaks off raises notices itself, which would lead to further repeats.
 		if l.Sink.For(d.Topic).Debezium.Follows() && e.Phase == idle && d.sinceMs > e.Attempt.Ms {
 			tables = append(tables, d)
@@ -154,7 +154,7 @@ const freeRequests = 3
 // notBefore returns the earliest time for an automatic request. The first pause lets the notices of the last snapshot end. The longer ones
 // protect the database from a cause that returns after every snapshot.
 func (l *Loop) notBefore(d *dueTable) time.Time {
-	e := l.book.find(d.Name)
+	e := l.registry.find(d.Name)
 	pause := 2 * l.Sink.For(d.Topic).Debezium.Delay
 	for range len(withinADay(e.AutomaticMs)) - freeRequests + 1 {
 		pause = min(4*pause, day)

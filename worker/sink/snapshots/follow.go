@@ -211,7 +211,7 @@ func (l *Loop) awaitReplacement(ctx context.Context, e *entry) error {
 
 // restartTables makes the tasks of tables find their new offers. A task with many tables restarts once for all of them.
 func (l *Loop) restartTables(ctx context.Context) error {
-	offers := slices.DeleteFunc(l.book.in(replacing), func(e *entry) bool { return l.restarted[e.Name] })
+	offers := slices.DeleteFunc(l.registry.in(replacing), func(e *entry) bool { return l.restarted[e.Name] })
 	if len(offers) == 0 {
 		return nil
 	}

@@ -19,14 +19,14 @@ func TestTheRequestsOfVersion1(t *testing.T) {
 
 	ctx, lake := t.Context(), mem.New("lake")
 	expect.NoError(t, lake.Put(ctx, key, []byte(golden)))
-	b := expect.Must(loadBook(ctx, lake, "lake"))
+	b := expect.Must(loadRegistry(ctx, lake, "lake"))
 	b.in(counting)[0].retry("why")
 	expect.NoError(t, b.save(ctx))
 	expect.Equal(t, string(expect.Must(lake.Get(ctx, key))), strings.Replace(golden, "counting", "queued", 1))
 
 	for text, want := range map[string]string{`{"version":2}`: "upgrade this node", `{"ver`: "delete it from the lake"} {
 		expect.NoError(t, lake.Put(ctx, key, []byte(text)))
-		_, err := loadBook(ctx, lake, "lake")
+		_, err := loadRegistry(ctx, lake, "lake")
 		expect.Error(t, err, want)
 	}
 }

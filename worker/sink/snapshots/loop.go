@@ -62,7 +62,7 @@ type Options struct {
 	Formats  *cdc.Registry
 	Cluster  Cluster
 	Database Database
-	Notices  notice.Board
+	Notices  notice.Reporter
 	Status   class.Status
 	Log      *slog.Logger
 }
@@ -75,7 +75,7 @@ type Loop struct {
 	commands  chan *command
 	stopped   chan struct{}
 
-	book *book
+	registry *registry
 	exchange
 	stepCache
 	counters map[string]*counter
@@ -109,7 +109,7 @@ type stepCache struct {
 
 // Open reads the stored requests of a sink that has the properties for signals.
 func Open(ctx context.Context, o Options) (*Loop, error) {
-	book, err := loadBook(ctx, o.Lake, o.Sink.Name)
+	registry, err := loadRegistry(ctx, o.Lake, o.Sink.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func Open(ctx context.Context, o Options) (*Loop, error) {
 		converter: converter,
 		commands:  make(chan *command),
 		stopped:   make(chan struct{}),
-		book:      book,
+		registry:  registry,
 		exchange:  exchange{nextSignals: offsets{}, nextNotifications: offsets{}},
 		counters:  map[string]*counter{},
 		restarted: map[string]bool{},
@@ -196,13 +196,13 @@ func (l *Loop) step(ctx context.Context) error {
 	}
 
 	automatic, err := l.findAutomatic(ctx)
-	if len(automatic) > 0 || slices.ContainsFunc(l.book.Tables, (*entry).isActive) {
+	if len(automatic) > 0 || slices.ContainsFunc(l.registry.Tables, (*entry).isActive) {
 		err = errors.Join(err, l.advance(ctx, automatic))
 	} else {
 		l.ends = nil
 	}
 
-	return errors.Join(err, l.book.save(ctx))
+	return errors.Join(err, l.registry.save(ctx))
 }
 
 // refresh begins a step or a command. It finds the due tables, and forgets the requests that nobody waits for.
@@ -220,17 +220,17 @@ func (l *Loop) refresh(ctx context.Context) error {
 		return err
 	}
 
-	for _, e := range l.book.in(failed) {
+	for _, e := range l.registry.in(failed) {
 		isDismissed := func(n notice.Notice) bool { return n.Dismissed && n.Key == keyOf(e.target, subjectFailed) }
 		if l.isGone(e.target) || slices.ContainsFunc(status.Notices, isDismissed) {
 			e.Phase = idle
 		}
 	}
 
-	l.book.Tables = slices.DeleteFunc(l.book.Tables, func(e *entry) bool {
+	l.registry.Tables = slices.DeleteFunc(l.registry.Tables, func(e *entry) bool {
 		return !l.Sink.Reads(e.Topic) || (e.Phase == idle && l.due[e.Name] == nil && since(e.EndedMs) > entryLifetime)
 	})
-	maps.DeleteFunc(l.counters, func(name string, _ *counter) bool { return l.book.find(name).Phase != counting })
+	maps.DeleteFunc(l.counters, func(name string, _ *counter) bool { return l.registry.find(name).Phase != counting })
 	return nil
 }
 
@@ -262,7 +262,7 @@ func (l *Loop) advance(ctx context.Context, automatic []*dueTable) error {
 	}
 
 	var errs []error
-	for _, e := range l.book.Tables {
+	for _, e := range l.registry.Tables {
 		err := l.advanceTable(ctx, e)
 		if errors.Is(err, errTimeIsUp) {
 			l.hasUncounted = true

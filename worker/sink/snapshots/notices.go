@@ -26,7 +26,7 @@ func keyOf(t target, subject string) notice.Key {
 // report gives each table that waits for a snapshot one notice.
 func (l *Loop) report() {
 	open := map[string]notice.Notice{}
-	for _, e := range l.book.Tables {
+	for _, e := range l.registry.Tables {
 		if e.Phase != idle {
 			open[e.Name] = l.describeRequest(e)
 		}

@@ -42,7 +42,7 @@ type facts struct {
 }
 
 func (l *Loop) review(ctx context.Context, t target) (*review, error) {
-	f := facts{rows: l.book.find(t.Name).Scan.Rows}
+	f := facts{rows: l.registry.find(t.Name).Scan.Rows}
 	for _, gather := range []func(context.Context, target, *facts) error{l.askSilver, l.askKafka, l.askErasures} {
 		if err := gather(ctx, t, &f); err != nil {
 			return nil, fmt.Errorf("examine %s: %w", t.Name, err)

@@ -25,7 +25,7 @@ const (
 
 // sendIfReady sends one signal for the tables that wait. Otherwise it sets l.waitsFor.
 func (l *Loop) sendIfReady(ctx context.Context, automatic []*dueTable) (err error) {
-	waiting := l.book.in(queued)
+	waiting := l.registry.in(queued)
 	if len(waiting) == 0 && len(automatic) == 0 {
 		l.ends = nil
 		return nil
@@ -65,7 +65,7 @@ func (l *Loop) whyBusy() string {
 		return "the topic " + l.debezium.SignalTopic + " does not exist. Create it with one partition"
 	case l.notifications.isRunning():
 		return "Debezium has not finished another snapshot"
-	case len(l.book.in(signalled)) > 0:
+	case len(l.registry.in(signalled)) > 0:
 		return "Debezium has not answered an earlier signal"
 	}
 	return ""
@@ -203,7 +203,7 @@ func (l *Loop) send(ctx context.Context, waiting []*entry, automatic []*dueTable
 	if len(batch) == 0 {
 		return err
 	}
-	if err := l.book.save(ctx); err != nil {
+	if err := l.registry.save(ctx); err != nil {
 		return err
 	}
 	if now.IsSent {
@@ -243,9 +243,9 @@ func (l *Loop) begin(ctx context.Context, tables []target, now attempt) (batch [
 	}
 
 	for i, t := range tables {
-		e := l.book.find(t.Name)
+		e := l.registry.find(t.Name)
 		if e.Phase != queued {
-			e = l.book.enqueue(t)
+			e = l.registry.enqueue(t)
 			e.AutomaticMs = append(withinADay(e.AutomaticMs), now.Ms)
 		}
 

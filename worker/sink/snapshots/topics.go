@@ -225,6 +225,6 @@ func (l *Loop) waitingSignal() (s signal, ok bool) {
 	}
 
 	s = l.signals[len(l.signals)-1]
-	isOwn := slices.ContainsFunc(l.book.Tables, func(e *entry) bool { return e.Attempt.ID == s.ID })
+	isOwn := slices.ContainsFunc(l.registry.Tables, func(e *entry) bool { return e.Attempt.ID == s.ID })
 	return s, !isOwn && s.kafkaMs > l.notifications.last(started).kafkaMs && since(s.kafkaMs) < l.answerTimeout()
 }

@@ -20,10 +20,10 @@ func (table *silverTable) dropMergedRecords(ctx context.Context, batches []silve
 
 	for _, input := range table.run.inputs {
 		for i, b := range batches {
-			if b.Pack.Len() == 0 || !isRowsFeed(b.Feed, input.path) { // A retry of dead letters must get through.
+			if b.Pack.Len() == 0 || !isRowsKey(b.ProgressKey, input.path) { // A retry of dead letters must get through.
 				continue
 			}
-			known, err := table.knownIn(ctx, input, b.Feed)
+			known, err := table.knownIn(ctx, input, b.ProgressKey)
 			if err != nil {
 				return nil, err
 			}
@@ -48,8 +48,8 @@ func (table *silverTable) knownIn(ctx context.Context, input *bronzeInput, backl
 	}
 
 	newest := input.table.Cached()
-	cursor := table.run.storedCursor(input.path, newest, func(feed string) int64 {
-		if passed, ok := progress.PassedFeed(feed); ok {
+	cursor := table.run.storedCursor(input.path, newest, func(progressKey string) int64 {
+		if passed, ok := progress.PassedKey(progressKey); ok {
 			return m.Progress(passed)
 		}
 		return -1
@@ -68,34 +68,34 @@ func (table *silverTable) knownIn(ctx context.Context, input *bronzeInput, backl
 func (r *pathRouter) shareOffsets(batches []silver.Batch, parts map[string][]silver.Batch) {
 	offsets := map[string][]silver.Batch{} // by bronze table
 	for _, b := range batches {
-		if passed, ok := progress.PassedFeed(b.Feed); ok {
-			path := bronzeOf(b.Feed)
-			offsets[path] = append(offsets[path], silver.Batch{Feed: passed, Version: b.Version, Lag: b.Lag})
+		if passed, ok := progress.PassedKey(b.ProgressKey); ok {
+			path := bronzeOf(b.ProgressKey)
+			offsets[path] = append(offsets[path], silver.Batch{ProgressKey: passed, Version: b.Version, Lag: b.Lag})
 		}
 	}
 
-	feeds := map[string][]string{} // by silver table
+	inputs := map[string][]string{} // by silver table
 	for path, part := range parts {
-		feeds[path] = bronzePathsOf(part)
+		inputs[path] = bronzePathsOf(part)
 	}
 
 	for table := range r.run.tables.opened() {
-		for _, feed := range table.bronzePaths {
-			if table.merger.hasTable && r.endsBacklog(batches, feed) && !slices.Contains(feeds[table.path], feed) {
-				feeds[table.path] = append(feeds[table.path], feed)
+		for _, bronzePath := range table.bronzePaths {
+			if table.merger.hasTable && r.endsBacklog(batches, bronzePath) && !slices.Contains(inputs[table.path], bronzePath) {
+				inputs[table.path] = append(inputs[table.path], bronzePath)
 			}
 		}
 	}
 
-	for path := range feeds {
-		for _, feed := range feeds[path] {
-			parts[path] = append(parts[path], offsets[feed]...)
+	for path := range inputs {
+		for _, bronzePath := range inputs[path] {
+			parts[path] = append(parts[path], offsets[bronzePath]...)
 		}
 	}
 }
 
 // endsBacklog reports whether some batches are the last of a backlog of a bronze table.
 func (r *pathRouter) endsBacklog(batches []silver.Batch, path string) bool {
-	upto := r.progress(filesFeed(path))
-	return slices.ContainsFunc(batches, func(b silver.Batch) bool { return b.Feed == path && b.Version == upto })
+	upto := r.progress(filesKey(path))
+	return slices.ContainsFunc(batches, func(b silver.Batch) bool { return b.ProgressKey == path && b.Version == upto })
 }

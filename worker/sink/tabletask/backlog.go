@@ -36,19 +36,19 @@ const backlogThreshold = 256
 type backlog struct {
 	rows     *bronze.Backlog
 	cursor   *bronze.Cursor
-	feed     string
+	progressKey     string
 	begun    bool // the silver table has recorded which version is read
 	outdated bool // a file of that version was compacted and deleted
 
 	idleLanes []*lane
 }
 
-func filesFeed(path string) string               { return path + lakeformat.FeedFiles }
-func rowsFeed(path string, version int64) string { return path + "#" + strconv.FormatInt(version, 10) }
+func filesKey(path string) string               { return path + lakeformat.ProgressFiles }
+func rowsKey(path string, version int64) string { return path + "#" + strconv.FormatInt(version, 10) }
 
-// isRowsFeed reports whether a feed is that of the rows of a backlog of a bronze table.
-func isRowsFeed(feed, path string) bool {
-	version, found := strings.CutPrefix(feed, path+"#")
+// isRowsKey reports whether a feed is that of the rows of a backlog of a bronze table.
+func isRowsKey(progressKey, path string) bool {
+	version, found := strings.CutPrefix(progressKey, path+"#")
 	_, err := strconv.ParseInt(version, 10, 64)
 	return found && err == nil
 }
@@ -78,9 +78,9 @@ func (run *tableRun) openBacklog(ctx context.Context, input *bronzeInput) error 
 		input.closeBacklog()
 	} else {
 		o.Cursor = run.storedCursor(input.path, newest, run.router.progress)
-		if begun := run.router.progress(filesFeed(input.path)); begun > o.After {
+		if begun := run.router.progress(filesKey(input.path)); begun > o.After {
 			o.Upto = begun
-			o.Row = max(0, run.router.progress(rowsFeed(input.path, begun)))
+			o.Row = max(0, run.router.progress(rowsKey(input.path, begun)))
 		}
 	}
 
@@ -96,7 +96,7 @@ func (run *tableRun) openBacklog(ctx context.Context, input *bronzeInput) error 
 
 	run.env.Log.Info("the table is far behind, so it reads the current files of the bronze table instead of each version",
 		"table", input.path, "merged", o.After, "newest", o.Upto, "from row", o.Row)
-	input.backlog = &backlog{rows: rows, cursor: o.Cursor, feed: rowsFeed(input.path, o.Upto)}
+	input.backlog = &backlog{rows: rows, cursor: o.Cursor, progressKey: rowsKey(input.path, o.Upto)}
 	return nil
 }
 
@@ -122,9 +122,9 @@ func (run *tableRun) nextFromBacklog(ctx context.Context, input *bronzeInput, bu
 		b.begun = true
 		out := run.cursorBatches(input.path, b.cursor)
 		if !b.rows.Expired() && !run.offsetsCurrent(input) {
-			out = append(out, silver.Batch{Feed: progress.OffsetsVersionFeed(input.path), Version: input.Merged.Load()})
+			out = append(out, silver.Batch{ProgressKey: progress.OffsetsVersionKey(input.path), Version: input.Merged.Load()})
 		}
-		return append(out, silver.Batch{Feed: filesFeed(input.path), Version: b.rows.Upto()}), 0, nil
+		return append(out, silver.Batch{ProgressKey: filesKey(input.path), Version: b.rows.Upto()}), 0, nil
 	}
 
 	out, bytes, err := run.readBacklog(ctx, input, budget, more)

@@ -194,14 +194,14 @@ func TestTablesThatAreAheadSkipTheirRecordsInABacklog(t *testing.T) {
 	})
 }
 
-func TestWhichInputsAndFeedsBelongToABacklog(t *testing.T) {
+func TestWhichInputsAndProgressKeysBelongToABacklog(t *testing.T) {
 	expect.Equal(t, (&bronzeInput{newest: backlogThreshold}).readsBacklog(), false)
 	expect.Equal(t, (&bronzeInput{newest: backlogThreshold + 1}).readsBacklog(), true)
 	expect.Equal(t, (&bronzeInput{backlog: &backlog{}}).readsBacklog(), true)
 	expect.Equal(t, (&bronzeInput{backlog: &backlog{}}).isBeforeGoal(), true)
 
-	for feed, want := range map[string]bool{rowsFeed("b", 9): true, rowsFeed("c", 9): false, filesFeed("b"): false, "b": false, "9": false} {
-		expect.Equal(t, isRowsFeed(feed, "b"), want, feed)
+	for progressKey, want := range map[string]bool{rowsKey("b", 9): true, rowsKey("c", 9): false, filesKey("b"): false, "b": false, "9": false} {
+		expect.Equal(t, isRowsKey(progressKey, "b"), want, progressKey)
 	}
 }
 
@@ -230,7 +230,7 @@ func TestATableLearnsAtTheEndOfABacklogWhichRecordsItHasPassed(t *testing.T) {
 		r.Must(r.stepUntilIdle())
 		r.stop()
 
-		passed, _ := progress.PassedFeed(progress.OffsetFeed("bronze/t", "t", 1))
+		passed, _ := progress.PassedKey(progress.OffsetKey("bronze/t", "t", 1))
 		expect.Equal(t, progress.Of(r.Snapshot("s/b"), "c").At(passed), 1)
 	})
 }

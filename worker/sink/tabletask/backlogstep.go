@@ -67,8 +67,8 @@ func (run *tableRun) readBacklog(ctx context.Context, input *bronzeInput, budget
 	if ended {
 		upto := s.backlog.rows.Upto()
 		input.closeBacklog()
-		s.batches = append(s.batches, silver.Batch{Feed: progress.OffsetsVersionFeed(input.path), Version: upto})
-		s.batches = append(s.batches, silver.Batch{Feed: input.path, Version: upto})
+		s.batches = append(s.batches, silver.Batch{ProgressKey: progress.OffsetsVersionKey(input.path), Version: upto})
+		s.batches = append(s.batches, silver.Batch{ProgressKey: input.path, Version: upto})
 	} else if len(s.batches) == 0 {
 		s.backlog.dropBuffers() // This step has reserved no memory for that.
 	}
@@ -262,7 +262,7 @@ func (s *backlogStep) collect(ctx context.Context) error {
 
 	run.decodeMemory.CorrectPart(l.size.reserved, l.size.inFiles, bytes)
 	s.bytes += bytes - l.size.reserved
-	s.batches = append(s.batches, batchesOf(s.backlog.feed, l.row, packs)...)
+	s.batches = append(s.batches, batchesOf(s.backlog.progressKey, l.row, packs)...)
 	s.backlog.idleLanes = append(s.backlog.idleLanes, l)
 	return nil
 }

@@ -30,7 +30,7 @@ var errNoMemory = errors.New("no room to read another version")
 // not wait, and gets errNoMemory instead. The versions up to last may be downloaded together with this one.
 func (run *tableRun) readVersion(ctx context.Context, input *bronzeInput, version, last int64,
 	holdsMemory bool) ([]silver.Batch, int64, error) {
-	cached, isCached := input.feed.Cached(input.identity.id, version)
+	cached, isCached := input.cache.Cached(input.identity.id, version)
 	if isCached && !run.containsErasedRows(cached) {
 		return batchesOf(input.path, version, run.ownPacks(cached.Packs)), cached.Bytes, nil
 	}
@@ -152,14 +152,14 @@ func (run *tableRun) mergesUnpacked() bool {
 
 // batchesOf returns a batch for each pack of a version. Without packs it returns one empty batch, so that the progress moves nevertheless.
 // feed is the name under which silver stores that progress, which is usually the path of the bronze table.
-func batchesOf(feed string, version int64, packs []*packed.Pack) []silver.Batch {
+func batchesOf(progressKey string, version int64, packs []*packed.Pack) []silver.Batch {
 	if len(packs) == 0 {
-		return []silver.Batch{{Feed: feed, Version: version}}
+		return []silver.Batch{{ProgressKey: progressKey, Version: version}}
 	}
 
 	batches := make([]silver.Batch, len(packs))
 	for i, pack := range packs {
-		batches[i] = silver.Batch{Feed: feed, Version: version, Pack: pack}
+		batches[i] = silver.Batch{ProgressKey: progressKey, Version: version, Pack: pack}
 	}
 	return batches
 }

@@ -66,7 +66,7 @@ func (n *columnNames) reportIf(ctx context.Context, isChosen func(*columnName) b
 
 		switch {
 		case err == nil:
-			n.board.Clear(x.key())
+			n.reporter.Clear(x.key())
 		case x.found, !errors.Is(err, objstore.ErrNotFound):
 		case time.Now().Before(x.graceEnds):
 			x.due = x.graceEnds

@@ -35,9 +35,9 @@ const (
 // columnNames is the hook that finds the names in a connector's settings that match no column.
 // It costs nothing once each has matched.
 type columnNames struct {
-	run   *tableRun
-	board notice.Board
-	open  []*columnName
+	run      *tableRun
+	reporter notice.Reporter
+	open     []*columnName
 	// table and topic are those of the change that is being checked.
 	table, topic string
 	keys         []string // the columns of its key
@@ -79,7 +79,7 @@ type columnName struct {
 }
 
 func (run *tableRun) columnNames() (*columnNames, error) {
-	n := &columnNames{run: run, board: notice.Or(run.env.Notices), shapes: map[topicShapes]bool{}}
+	n := &columnNames{run: run, reporter: notice.Or(run.env.Notices), shapes: map[topicShapes]bool{}}
 	n.recallAt = time.Now().Add(otherTablesGrace)
 	chain, err := run.cfg.Chain()
 	if err != nil {
@@ -178,7 +178,7 @@ func (n *columnNames) add(c *config.Sink, topics ...string) {
 
 // resume takes over the notices of earlier runs, and ends those about names that the configuration does not have.
 func (n *columnNames) resume() {
-	notice.ClearIf(n.board, kindUnknownName, func(k notice.Key) bool {
+	notice.ClearIf(n.reporter, kindUnknownName, func(k notice.Key) bool {
 		if i := slices.IndexFunc(n.open, func(x *columnName) bool { return x.key() == k }); i >= 0 {
 			n.open[i].missed = true
 			return false
@@ -338,7 +338,7 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 	if x.hides() && x.removedTopic != "" && len(corrections[x.Column]) == 0 { // A similar column may have the same values.
 		text := fmt.Sprintf("%s refers to the column %q, which only the removed topic %s has had. Keep the name if that topic may return.",
 			x.written(), x.Column, x.removedTopic)
-		n.board.Raise(notice.Notice{Key: x.key(), Standing: true, Information: true, Text: text})
+		n.reporter.Raise(notice.Notice{Key: x.key(), Standing: true, Information: true, Text: text})
 		return nil
 	}
 
@@ -415,7 +415,7 @@ func (n *columnNames) raise(ctx context.Context, x *columnName) error {
 		text += " The columns include " + strings.Join(among[:min(len(among), 60)], ", ") + "."
 	}
 	repair := notice.Advise(n.repair(x, corrections, tables), advice)
-	n.board.Raise(notice.Notice{Key: x.key(), Standing: true, Text: text, Repair: repair})
+	n.reporter.Raise(notice.Notice{Key: x.key(), Standing: true, Text: text, Repair: repair})
 	return nil
 }
 

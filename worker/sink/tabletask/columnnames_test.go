@@ -25,7 +25,7 @@ import (
 )
 
 // checkNames runs the check of a task whose topic has one row, or is quiet if that is "{}".
-func checkNames(t *testing.T, cfg *config.Sink, lake objstore.Bucket, board notice.Board, topic, table, row string) {
+func checkNames(t *testing.T, cfg *config.Sink, lake objstore.Bucket, reporter notice.Reporter, topic, table, row string) {
 	t.Helper()
 	runner := &sinktask.Runner{Options: sinktask.Options{Formats: formats.Default()}}
 	run := &tableRun{env: &sinktask.TaskRun{Runner: runner, Log: slog.New(slog.DiscardHandler)}, cfg: cfg, lake: lake}
@@ -35,7 +35,7 @@ func checkNames(t *testing.T, cfg *config.Sink, lake objstore.Bucket, board noti
 		t.Fatal(err)
 	}
 
-	names.board = board
+	names.reporter = reporter
 	names.resume()
 	dec, err := run.env.Decoder(cfg)
 	if err != nil {
@@ -86,28 +86,28 @@ func TestNamesThatMatchNoColumn(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	lake, board := mem.New("lake"), &notice.List{}
-	task := func(table, row string) { checkNames(t, cfg, lake, board, "a", table, row) }
+	lake, reporter := mem.New("lake"), &notice.List{}
+	task := func(table, row string) { checkNames(t, cfg, lake, reporter, "a", table, row) }
 	want := func(subjects string) {
 		t.Helper()
 		var got []string
-		for _, n := range board.All() {
+		for _, n := range reporter.All() {
 			got = append(got, n.Subject)
 		}
 		if strings.Join(got, " ") != subjects {
-			t.Fatalf("notices %v, want %s", board.All(), subjects)
+			t.Fatalf("notices %v, want %s", reporter.All(), subjects)
 		}
 	}
 
 	task("silver/a", `{"id":1,"card":"x","note":"y"}`)
-	if n := board.All()[1]; strings.Count("\n"+n.Repair, "\n#") != strings.Count(n.Repair, "\n")+1 {
+	if n := reporter.All()[1]; strings.Count("\n"+n.Repair, "\n#") != strings.Count(n.Repair, "\n")+1 {
 		t.Errorf("a repair with a placeholder can be run: %s", n.Repair)
 	}
 
 	task("silver/b", `{"id":1,"email":"z"}`)
 	task("silver/a", `{"id":1,"card":"x","note":"y"}`)
 	want("silver.columns.exclude=phone silver.columns.mask=emial transforms.slim.exclude=secret")
-	if n := board.All()[1]; expect.WithoutAdvice(n.Repair) != "sluice connector put c --patch silver.columns.mask=CARD,email\n"+
+	if n := reporter.All()[1]; expect.WithoutAdvice(n.Repair) != "sluice connector put c --patch silver.columns.mask=CARD,email\n"+
 		"sluice table rebuild mem://lake/silver/b --connector c --yes" ||
 		!strings.Contains(n.Text, "nothing is masked") {
 		t.Errorf("%+v", n)
@@ -127,8 +127,8 @@ func TestNamesThatMatchNoColumn(t *testing.T) {
 
 		task("silver/a", "{}")
 		want(step[1])
-		if step[1] != "" && !strings.Contains(board.All()[0].Repair, "mask=email\n") {
-			t.Errorf("the repair undoes the new configuration: %s", board.All()[0].Repair)
+		if step[1] != "" && !strings.Contains(reporter.All()[0].Repair, "mask=email\n") {
+			t.Errorf("the repair undoes the new configuration: %s", reporter.All()[0].Repair)
 		}
 	}
 }
@@ -143,10 +143,10 @@ func TestAnOverrideMayRepeatTheNamesOfOtherTables(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	lake, board := mem.New("lake"), &notice.List{}
-	checkNames(t, cfg.ForTopics("a"), lake, board, "a", "silver/a", `{"id":1,"email":"x","mail":"y"}`)
-	checkNames(t, cfg.ForTopics("b"), lake, board, "b", "silver/b", `{"id":1,"card":"x"}`)
-	if all := board.All(); len(all) != 1 || all[0].Subject != "topic.override.a.silver.columns.exclude=phnoe" {
+	lake, reporter := mem.New("lake"), &notice.List{}
+	checkNames(t, cfg.ForTopics("a"), lake, reporter, "a", "silver/a", `{"id":1,"email":"x","mail":"y"}`)
+	checkNames(t, cfg.ForTopics("b"), lake, reporter, "b", "silver/b", `{"id":1,"card":"x"}`)
+	if all := reporter.All(); len(all) != 1 || all[0].Subject != "topic.override.a.silver.columns.exclude=phnoe" {
 		t.Errorf("the notices are %v", all)
 	}
 }
@@ -165,13 +165,13 @@ func TestGuessesForAnUnknownName(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		board := &notice.List{}
-		checkNames(t, cfg, mem.New("lake"), board, "a", "silver/a", `{"id":1,"user_id":2,"pan":3,"email":"x","phone":"y"}`)
-		if len(board.All()) != len(strings.Split(mask, ",")) {
-			t.Errorf("%s: the notices are %v", mask, board.All())
+		reporter := &notice.List{}
+		checkNames(t, cfg, mem.New("lake"), reporter, "a", "silver/a", `{"id":1,"user_id":2,"pan":3,"email":"x","phone":"y"}`)
+		if len(reporter.All()) != len(strings.Split(mask, ",")) {
+			t.Errorf("%s: the notices are %v", mask, reporter.All())
 		}
 
-		for _, n := range board.All() {
+		for _, n := range reporter.All() {
 			if !strings.Contains(n.Repair, "silver.columns.mask="+want+"\n") {
 				t.Errorf("%s: the repair is %s", mask, n.Repair)
 			}
@@ -190,14 +190,14 @@ func TestANameOfARemovedTopicNeedsAttentionOnlyBesideASimilarColumn(t *testing.T
 	}
 
 	for column, isHarmless := range map[string]bool{"total": true, "passwords": false} {
-		lake, board := mem.New("lake"), &notice.List{}
-		checkNames(t, reading("a,b"), lake, board, "a", "silver/a", `{"id":1,"password":"x"}`)
-		checkNames(t, reading("b"), lake, board, "b", "silver/b", `{"id":1,"`+column+`":"x"}`)
-		if all := board.All(); len(all) != 1 || all[0].Information != isHarmless || (all[0].Repair == "") != isHarmless {
+		lake, reporter := mem.New("lake"), &notice.List{}
+		checkNames(t, reading("a,b"), lake, reporter, "a", "silver/a", `{"id":1,"password":"x"}`)
+		checkNames(t, reading("b"), lake, reporter, "b", "silver/b", `{"id":1,"`+column+`":"x"}`)
+		if all := reporter.All(); len(all) != 1 || all[0].Information != isHarmless || (all[0].Repair == "") != isHarmless {
 			t.Fatalf("beside %s, the notices are %v", column, all)
 		}
 
-		n := board.All()[0]
+		n := reporter.All()[0]
 		expect.Equal(t, []any{n.Subject, n.Standing}, []any{"silver.columns.exclude=password", true})
 		expect.Equal(t, strings.Contains(n.Text, "only the removed topic a"), isHarmless)
 	}
@@ -435,14 +435,14 @@ func TestANameStaysKnownWhenItsExclusionBecomesAMask(t *testing.T) {
 	t.Parallel()
 
 	for mask, notices := range map[string]int{config.MaskKey: 0, config.OverrideKey("b", config.MaskKey): 1} {
-		lake, board := mem.New("lake"), &notice.List{}
+		lake, reporter := mem.New("lake"), &notice.List{}
 		check := func(property, topic, row string) {
 			c := connector("c", "name", "c", "topics", "a,b", config.SaltKey, "s", property, "mail")
-			checkNames(t, expect.Must(config.Parse(c.Config, config.Defaults{})).ForTopics(topic), lake, board, topic, "silver/"+topic, row)
+			checkNames(t, expect.Must(config.Parse(c.Config, config.Defaults{})).ForTopics(topic), lake, reporter, topic, "silver/"+topic, row)
 		}
 
 		check(config.ExcludeKey, "a", `{"id":1,"mail":"x"}`)
 		check(mask, "b", `{"id":1}`)
-		expect.Equal(t, len(board.All()), notices, mask)
+		expect.Equal(t, len(reporter.All()), notices, mask)
 	}
 }

@@ -90,7 +90,7 @@ func (run *tableRun) download(ctx context.Context, input *bronzeInput, first, la
 func (run *tableRun) listVersions(ctx context.Context, input *bronzeInput, first, last int64) (versions []*listedVersion) {
 	for id := (versionID{input.table, first}); id.version <= last && len(versions) < maxDownloads; id.version++ {
 		version := cmp.Or(run.downloads[id], &listedVersion{id: id})
-		if _, isCached := input.feed.Cached(input.identity.id, id.version); !isCached && version.reserved == 0 {
+		if _, isCached := input.cache.Cached(input.identity.id, id.version); !isCached && version.reserved == 0 {
 			versions = append(versions, version)
 		}
 	}

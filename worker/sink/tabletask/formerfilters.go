@@ -11,7 +11,7 @@ import (
 
 // Only an open table reports that a former filter has left out its rows, and a quiet one is not opened. So the ledger has an entry for
 // each filter that has dropped a change. 1 is the version of this format.
-const filterPrefix = lakeformat.FeedFiltered
+const filterPrefix = lakeformat.ProgressFiltered
 
 // filterSuffix returns the suffix of the ledger's entry for the filters of a topic.
 func filterSuffix(cfg *config.Sink) string {
@@ -19,9 +19,9 @@ func filterSuffix(cfg *config.Sink) string {
 }
 
 // hadOtherFilter reports whether changes of a bronze table were dropped under other filters than the present ones.
-func (r *pathRouter) hadOtherFilter(feed string) bool {
-	for suffix := range r.ledgers[feed].at {
-		if strings.HasPrefix(suffix, filterPrefix) && suffix != filterSuffix(r.run.cfg.ForTopics(r.topicsOf([]string{feed})...)) {
+func (r *pathRouter) hadOtherFilter(bronzePath string) bool {
+	for suffix := range r.progressByPath[bronzePath].at {
+		if strings.HasPrefix(suffix, filterPrefix) && suffix != filterSuffix(r.run.cfg.ForTopics(r.topicsOf([]string{bronzePath})...)) {
 			return true
 		}
 	}

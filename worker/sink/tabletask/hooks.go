@@ -37,7 +37,7 @@ func newHooks(ctx context.Context, run *tableRun) (hooks, error) {
 	}
 
 	return append(all, run.letterStates, &fileChecks{run: run}, bronzeChecks{run}, newVacuums(ctx, run), names, run.router,
-		newJoinedTopics(run), newSaltCheck(run), &undos{run: run}, &upkeep{span: upkeepSpan}, run.memory), nil
+		newJoinedTopics(run), newSaltCheck(run), &undos{run: run}, &maintenance{span: maintenanceSpan}, run.memory), nil
 }
 
 type (
@@ -74,7 +74,7 @@ var (
 	_ = []stepHook{(*sharedTables)(nil), (*latecomers)(nil), (*overdueStops)(nil), (*undos)(nil), (*saltCheck)(nil)}
 	_ = []caughtUpHook{(*forgetful)(nil), (*undos)(nil)}
 	_ = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}, (*memoryHook)(nil)}
-	_ = []idleHook{(*columnNames)(nil), (*pathRouter)(nil), (*upkeep)(nil), (*unroutedRecords)(nil)}
+	_ = []idleHook{(*columnNames)(nil), (*pathRouter)(nil), (*maintenance)(nil), (*unroutedRecords)(nil)}
 )
 
 // callHooks calls the hooks that implement H, until one fails.

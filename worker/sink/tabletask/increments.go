@@ -84,20 +84,20 @@ func (table *silverTable) isCopiedOnline() bool {
 
 // storedIncrement returns the increment of the replacement's last merge, or the zero value.
 func (table *silverTable) storedIncrement(ctx context.Context, old *delta.Table) (increment storedrows.Increment, err error) {
-	increment.Since, err = table.storedVersion(ctx, old, rebuildlog.SinceFeed)
+	increment.Since, err = table.storedVersion(ctx, old, rebuildlog.SinceKey)
 	if err != nil {
 		return increment, err
 	}
 
-	increment.Until, err = table.storedVersion(ctx, old, rebuildlog.UntilFeed)
+	increment.Until, err = table.storedVersion(ctx, old, rebuildlog.UntilKey)
 	increment.IsLast = increment.Until != nil && table.isFinal(increment.Until)
 	return increment, err
 }
 
 // storedVersion returns the version of the old table that a feed of the replacement names, or nil. The replacement is the new table, and a
 // feed is a named number that it commits together with its rows.
-func (table *silverTable) storedVersion(ctx context.Context, old *delta.Table, feed string) (*delta.Snapshot, error) {
-	version := table.merger.Progress(feed)
+func (table *silverTable) storedVersion(ctx context.Context, old *delta.Table, progressKey string) (*delta.Snapshot, error) {
+	version := table.merger.Progress(progressKey)
 	if version < 0 {
 		return nil, nil
 	}
@@ -114,7 +114,7 @@ func (table *silverTable) storedVersion(ctx context.Context, old *delta.Table, f
 func (table *silverTable) advanceIncrement(ctx context.Context) error {
 	state := &table.copy
 	done := state.increment
-	if done.Until != nil && table.merger.Progress(progress.CopyPositionFeed) < done.End() {
+	if done.Until != nil && table.merger.Progress(progress.CopyPositionKey) < done.End() {
 		return nil
 	}
 
@@ -173,15 +173,15 @@ func (p *switchPace) rests(now time.Time) bool { return now.Before(p.until) }
 // incrementBatches returns the batches that store what the rows of a merge were copied from (D1).
 func (c *rowCopy) incrementBatches() []silver.Batch {
 	batches := []silver.Batch{
-		{Feed: progress.CopyInputFeed, Version: c.input},
-		{Feed: rebuildlog.UntilFeed, Version: c.increment.Until.Version},
+		{ProgressKey: progress.CopyInputKey, Version: c.input},
+		{ProgressKey: rebuildlog.UntilKey, Version: c.increment.Until.Version},
 	}
 
 	if c.increment.Since != nil {
-		batches = append(batches, silver.Batch{Feed: rebuildlog.SinceFeed, Version: c.increment.Since.Version})
+		batches = append(batches, silver.Batch{ProgressKey: rebuildlog.SinceKey, Version: c.increment.Since.Version})
 	}
 	if c.increment.IsLast {
-		batches = append(batches, silver.Batch{Feed: progress.CopyFilesFeed, Version: admin.FilesDigest(c.increment.Until)})
+		batches = append(batches, silver.Batch{ProgressKey: progress.CopyFilesKey, Version: admin.FilesDigest(c.increment.Until)})
 	}
 	return batches
 }

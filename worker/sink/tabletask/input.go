@@ -28,8 +28,8 @@ type bronzeInput struct {
 	firstTopic string
 	cfg        *config.Sink
 
-	// feed caches the changes of the versions that this node has appended.
-	feed *sinktask.Feed
+	// cache caches the changes of the versions that this node has appended.
+	cache *sinktask.ChangeCache
 	// table is nil until the bronze table exists and has rows.
 	table    *delta.Table
 	identity bronzeIdentity
@@ -101,20 +101,20 @@ func (input *bronzeInput) isBehind() bool {
 
 // newestKnown returns the newest version that is known without a request to the lake.
 func (input *bronzeInput) newestKnown() int64 {
-	return max(input.newest, input.feed.NewestVersion(input.identity.id))
+	return max(input.newest, input.cache.NewestVersion(input.identity.id))
 }
 
 // advance records that some batches are merged. It ignores those that are not versions of this table.
 func (input *bronzeInput) advance(merged []silver.Batch) {
 	for _, batch := range merged {
 		// Unlike input.feed, a batch's Feed is not a cache, but the name under which silver stores its progress.
-		if batch.Feed == input.path {
+		if batch.ProgressKey == input.path {
 			input.Merged.Store(max(input.Merged.Load(), batch.Version))
 			input.needsBacklog = false
 		}
 	}
 
-	input.feed.Trim()
+	input.cache.Trim()
 }
 
 // bronzePaths returns the paths of the task's bronze tables.
@@ -191,7 +191,7 @@ func (run *tableRun) findVersions(ctx context.Context, input *bronzeInput) error
 	if snapshot.Version == input.Merged.Load() {
 		offsetsInBronze.Merged()
 	}
-	input.newest = max(input.newest, input.feed.ReadyVersion(input.identity.id, snapshot.Version))
+	input.newest = max(input.newest, input.cache.ReadyVersion(input.identity.id, snapshot.Version))
 	return nil
 }
 
@@ -199,7 +199,7 @@ func (run *tableRun) findVersions(ctx context.Context, input *bronzeInput) error
 // table does not exist or has no rows yet. If it is not the table that silver has merged before, all of it is merged.
 func (run *tableRun) openBronze(ctx context.Context, input *bronzeInput) (exists bool, err error) {
 	if input.table != nil {
-		if input.feed.BelongsTo(input.identity.id) {
+		if input.cache.BelongsTo(input.identity.id) {
 			return true, nil
 		}
 

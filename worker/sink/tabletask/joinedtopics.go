@@ -86,15 +86,15 @@ func (h *joinedTopics) checkOf(table *silverTable, s *delta.Snapshot) *topicsChe
 
 // topicsToCheck returns those topics of the run that have fed a table, unless the table has only ever had one.
 func (h *joinedTopics) topicsToCheck(s *delta.Snapshot, m *merger) (topics []string) {
-	feeds, offsets := progress.Of(s, "").Bronze(), silver.AppendedOffsets(s)
-	if len(feeds)+len(offsets) <= 1 {
+	inputs, offsets := progress.Of(s, "").Bronze(), silver.AppendedOffsets(s)
+	if len(inputs)+len(offsets) <= 1 {
 		return nil
 	}
 
 	for _, topic := range h.run.env.Task.Topics {
 		// Progress alone proves nothing, since a rebuild by an earlier release gave one of many tables that of all topics of its task.
-		_, isFeed := feeds[h.run.cfg.BronzeTable(topic)]
-		if (isFeed || len(offsets[topic]) > 0) && m.hasRecordsOf(topic) {
+		_, isInput := inputs[h.run.cfg.BronzeTable(topic)]
+		if (isInput || len(offsets[topic]) > 0) && m.hasRecordsOf(topic) {
 			topics = append(topics, topic)
 		}
 	}

@@ -84,7 +84,7 @@ func (s *letterStates) retryFromLetters(ctx context.Context, gate *readmit.Gate,
 // isWanted reports whether a letter is among some, and is the connector's own or inherited. Another one may read another Kafka.
 func (s *letterStates) isWanted(l connectors.DeadLetter, wanted deadletter.Set) bool {
 	// The book stores the states of dead letters, including the connectors from which this one has taken them over.
-	former := s.book().Known(s.run.cfg.Name).State.Inherited[l.Record.Topic].From
+	former := s.index().Known(s.run.cfg.Name).State.Inherited[l.Record.Topic].From
 	return wanted.Has(deadletter.PlaceOf(l.Record)) && (l.Connector == s.run.cfg.Name || slices.Contains(former, l.Connector))
 }
 
@@ -112,8 +112,8 @@ func (s *letterStates) mergeLate(ctx context.Context, topic string, packs []*pac
 		}
 
 		// A retry moves no offset, so its commit moves a counter of its own, which only one owner can advance from a given value (D2).
-		feed := lettersFeed("")
-		if err := table.merge(ctx, batchesOf(feed, nextRetryVersion(table.merger.Progress(feed)), parts[path])); err != nil {
+		progressKey := lettersKey("")
+		if err := table.merge(ctx, batchesOf(progressKey, nextRetryVersion(table.merger.Progress(progressKey)), parts[path])); err != nil {
 			return err
 		}
 	}

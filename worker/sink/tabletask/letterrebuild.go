@@ -17,7 +17,7 @@ func (m *trackedMerger) announce(ctx context.Context, met deadletter.Set) error 
 		return nil
 	}
 
-	_, err := s.book().Update(ctx, m.t.cfg.Name, func(_ *deadletter.Letters, state *deadletter.State) error {
+	_, err := s.index().Update(ctx, m.t.cfg.Name, func(_ *deadletter.Letters, state *deadletter.State) error {
 		rebuild := state.Rebuilds[m.path]
 		if rebuild.Folder != m.folder {
 			rebuild = deadletter.Rebuild{Folder: m.folder}

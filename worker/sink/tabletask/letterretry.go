@@ -45,9 +45,9 @@ type letterRetry struct {
 	newest map[recordKey]newestChange
 }
 
-// lettersFeed returns the feed of retried records. Its progress is the time of the last merge, and only serves to fence it (D2). A feed is
+// lettersKey returns the feed of retried records. Its progress is the time of the last merge, and only serves to fence it (D2). A feed is
 // a named number that silver commits with its rows. A commit fails if another owner has moved it meanwhile.
-func lettersFeed(bronze string) string { return bronze + lakeformat.FeedLetters }
+func lettersKey(bronze string) string { return bronze + lakeformat.ProgressLetters }
 
 // nextRetryVersion returns the version of the next batches in such a feed.
 func nextRetryVersion(progress int64) int64 { return max(time.Now().UnixMicro(), progress+1) }
@@ -69,7 +69,7 @@ func (s *letterStates) findRetry(ctx context.Context) error {
 		return err
 	}
 
-	asked, ok := s.book().Known(s.run.cfg.Name).State.Retries[s.run.env.Task.ID.Table]
+	asked, ok := s.index().Known(s.run.cfg.Name).State.Retries[s.run.env.Task.ID.Table]
 	if !ok || asked.Outcome != nil {
 		s.run.env.Notices.Clear(key)
 		return nil
@@ -119,7 +119,7 @@ func (s *letterStates) doRetry(ctx context.Context) error {
 	r.refusals = deadletter.Refusals{}
 	defer func() { s.retry = nil }() // after an error it is found again
 
-	wanted := r.Wanted.Without(s.book().Known(s.run.cfg.Name).Resolved)
+	wanted := r.Wanted.Without(s.index().Known(s.run.cfg.Name).Resolved)
 	for _, topic := range wanted.Topics() {
 		if err := s.retryTopic(ctx, topic, wanted.Of(topic)); err != nil {
 			return err
@@ -236,7 +236,7 @@ func (s *letterStates) retryFromBronze(ctx context.Context, input *bronzeInput, 
 		return err
 	}
 
-	feed := lettersFeed(input.path)
+	progressKey := lettersKey(input.path)
 	merge := s.newRetryMerge(func(ctx context.Context, packs []*packed.Pack) error {
 		tombstones, err := s.laterTombstones(ctx, s.retry.bronze[input], topic, packs)
 		if err != nil {
@@ -246,7 +246,7 @@ func (s *letterStates) retryFromBronze(ctx context.Context, input *bronzeInput, 
 		packer := packed.Packer{Unpacked: s.run.mergesUnpacked()}
 		packer.Add(tombstones)
 		packs = append(packs, packer.Take()...)
-		return s.run.tables.merge(ctx, batchesOf(feed, nextRetryVersion(s.run.router.progress(feed)), packs))
+		return s.run.tables.merge(ctx, batchesOf(progressKey, nextRetryVersion(s.run.router.progress(progressKey)), packs))
 	})
 
 	for found, err := range bronze.Pick(ctx, amended, dec, pickOptions(topic, wanted, s.retry.found)) {
@@ -336,7 +336,7 @@ func (s *letterStates) endRetry(ctx context.Context, r *letterRetry, out *apityp
 		return err
 	}
 
-	_, err := s.book().Update(ctx, s.run.cfg.Name, func(_ *deadletter.Letters, state *deadletter.State) error {
+	_, err := s.index().Update(ctx, s.run.cfg.Name, func(_ *deadletter.Letters, state *deadletter.State) error {
 		if len(harmless) > 0 {
 			state.Resolved[table] = state.Resolved[table].With(harmless)
 		}
@@ -351,7 +351,7 @@ func (s *letterStates) endRetry(ctx context.Context, r *letterRetry, out *apityp
 		return err
 	}
 
-	_, err = s.book().Update(ctx, s.run.cfg.Name, func(l *deadletter.Letters, state *deadletter.State) error {
+	_, err = s.index().Update(ctx, s.run.cfg.Name, func(l *deadletter.Letters, state *deadletter.State) error {
 		state.ReplaceReasons(l, r.found, r.refusals)
 		if state.Retries[table].ID == r.ID { // otherwise a newer retry includes this one
 			out.Resolved = r.Wanted.Among(l.Resolved).Len()

@@ -317,7 +317,7 @@ func TestARetryFindsTheLaterTombstonesOfEachPartition(t *testing.T) {
 	})
 }
 
-func TestARetryMovesItsFeedAlthoughAFormerOwnersClockWasAhead(t *testing.T) {
+func TestARetryMovesItsProgressAlthoughAFormerOwnersClockWasAhead(t *testing.T) {
 	ahead := time.Now().AddDate(1, 0, 0).UnixMicro()
 	expect.Equal(t, nextRetryVersion(ahead), ahead+1)
 }

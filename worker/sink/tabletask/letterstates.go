@@ -59,7 +59,9 @@ type trackedMerger struct {
 // Intervals at which a task looks at its notices, and reads the letters while some are open.
 const lookLettersEvery, readLettersEvery = 250 * time.Millisecond, 30 * time.Second
 
-func (s *letterStates) book() *deadletter.Index { return s.run.env.Runner.Letters.Books.Of(s.run.lake) }
+func (s *letterStates) index() *deadletter.Index {
+	return s.run.env.Runner.Letters.Indexes.Of(s.run.lake)
+}
 
 // track makes the merges of a table that was just opened resolve dead letters. m is its Merger.
 func (s *letterStates) track(ctx context.Context, table *silverTable, m *silver.Merger) error {
@@ -97,7 +99,7 @@ func (s *letterStates) track(ctx context.Context, table *silverTable, m *silver.
 }
 
 func (s *letterStates) read(ctx context.Context, since time.Time) error {
-	l, err := s.book().Read(ctx, s.run.cfg.Name, since)
+	l, err := s.index().Read(ctx, s.run.cfg.Name, since)
 	s.known, s.readAt = l.All.Of(s.run.env.Task.Topics...), time.Now()
 	return err
 }
@@ -153,7 +155,7 @@ func (m *trackedMerger) Merge(ctx context.Context, batches []silver.Batch) (silv
 
 	met := deadletter.Set{}
 	for _, b := range batches {
-		if b.Version <= m.Progress(b.Feed) {
+		if b.Version <= m.Progress(b.ProgressKey) {
 			continue
 		}
 		for c := range s.known.Find(b.Pack) {
@@ -209,7 +211,7 @@ func (s *letterStates) save(ctx context.Context) error {
 
 	notices := s.run.env.Notices.Keys(deadletter.KindOpen) // before the letters are read, so that those of newer letters stay
 	var resolved deadletter.Set
-	l, err := s.book().Update(ctx, s.run.cfg.Name, func(before *deadletter.Letters, state *deadletter.State) error {
+	l, err := s.index().Update(ctx, s.run.cfg.Name, func(before *deadletter.Letters, state *deadletter.State) error {
 		resolved = before.Resolved.Of(s.run.env.Task.Topics...)
 		for _, path := range slices.Sorted(maps.Keys(s.tables)) {
 			if err := s.tables[path].save(ctx, state); err != nil {

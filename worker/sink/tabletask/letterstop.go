@@ -14,7 +14,7 @@ import (
 
 // stopAt returns the error for the first of some stored letters that is not dismissed, or nil.
 func (s *letterStates) stopAt(ctx context.Context, list []connectors.DeadLetter) error {
-	l, err := s.book().Read(ctx, s.run.cfg.Name, time.Now())
+	l, err := s.index().Read(ctx, s.run.cfg.Name, time.Now())
 	if err != nil {
 		return err
 	}

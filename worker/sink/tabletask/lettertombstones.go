@@ -80,7 +80,7 @@ func (s *letterStates) laterTombstones(ctx context.Context, in *delta.Snapshot, 
 		return places.Has(apitypes.RecordPlace{Topic: topic, Partition: partition, Offset: offset})
 	}
 
-	unresolved := s.known.Without(s.book().Known(s.run.cfg.Name).Resolved)
+	unresolved := s.known.Without(s.index().Known(s.run.cfg.Name).Resolved)
 	var tombstones []connectors.Change
 	deletes := map[recordKey][]int64{}
 	for found, err := range bronze.Pick(ctx, in, dec, o) {

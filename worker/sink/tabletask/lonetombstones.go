@@ -49,9 +49,9 @@ const maxNotedSources = 4096
 
 // deleteRecord is the record of a delete, whether or not a table has got it.
 type deleteRecord struct {
-	ledger *ledger
-	offset int64
-	key    []byte
+	tableProgress *tableProgress
+	offset        int64
+	key           []byte
 }
 
 func newLoneTombstones(run *tableRun) *loneTombstones {
@@ -66,12 +66,12 @@ func newLoneTombstones(run *tableRun) *loneTombstones {
 
 // deleteSuffix returns the suffix of the ledger's entry with the offset of a partition's last delete. 1 is the version of this format.
 func deleteSuffix(k partitionKey) string {
-	return fmt.Sprintf("%s%s:%d", lakeformat.FeedDeleted, k.topic, k.partition)
+	return fmt.Sprintf("%s%s:%d", lakeformat.ProgressDeleted, k.topic, k.partition)
 }
 
 // sourcesSuffix returns the suffix of the ledger's entry that counts the source tables of a topic up to two. Each of those has an entry
 // whose suffix also has a hash of its name. 1 is the version of this format.
-func sourcesSuffix(topic string) string { return lakeformat.FeedSources + topic }
+func sourcesSuffix(topic string) string { return lakeformat.ProgressSources + topic }
 
 func (t *loneTombstones) beginStep() {
 	clear(t.inStep)
@@ -83,16 +83,16 @@ func (t *loneTombstones) finishStep() {
 	maps.Copy(t.merged, t.inStep)
 	for k, last := range t.inStep {
 		suffix := deleteSuffix(k)
-		last.ledger.at[suffix] = max(last.ledger.at[suffix], last.offset)
+		last.tableProgress.at[suffix] = max(last.tableProgress.at[suffix], last.offset)
 	}
 }
 
 // note sees each change whose record has a value, with the ledger of its bronze table.
-func (t *loneTombstones) note(l *ledger, c *connectors.Change) {
+func (t *loneTombstones) note(l *tableProgress, c *connectors.Change) {
 	r := c.Record
 	k := partitionKey{r.Topic, r.Partition}
 	if c.Op == connectors.Delete {
-		t.inStep[k] = deleteRecord{ledger: l, offset: r.Offset, key: append(t.inStep[k].key[:0], r.Key...)}
+		t.inStep[k] = deleteRecord{tableProgress: l, offset: r.Offset, key: append(t.inStep[k].key[:0], r.Key...)}
 	}
 	// After routing, Source names the destination, and its Origin is the table in the database.
 	if c.Source != nil && c.Source.Origin != nil {
@@ -101,7 +101,7 @@ func (t *loneTombstones) note(l *ledger, c *connectors.Change) {
 }
 
 // countSource adds a source table to the ledger.
-func (t *loneTombstones) countSource(l *ledger, seen topicSource) {
+func (t *loneTombstones) countSource(l *tableProgress, seen topicSource) {
 	if t.noted[seen] {
 		return
 	}
@@ -118,11 +118,11 @@ func (t *loneTombstones) countSource(l *ledger, seen topicSource) {
 	}
 }
 
-func hasSeveralSources(l *ledger, topic string) bool { return l.at[sourcesSuffix(topic)] > 1 }
+func hasSeveralSources(l *tableProgress, topic string) bool { return l.at[sourcesSuffix(topic)] > 1 }
 
 // judge reports whether a tombstone goes to the tables. One with a source stands for a delete without a route, which gets a dead letter
 // in place of the notice.
-func (t *loneTombstones) judge(l *ledger, c *connectors.Change) (deletes bool, letters []connectors.DeadLetter) {
+func (t *loneTombstones) judge(l *tableProgress, c *connectors.Change) (deletes bool, letters []connectors.DeadLetter) {
 	if c.Source == nil {
 		return t.deletesRow(l, c.Record), nil
 	}
@@ -145,7 +145,7 @@ func (t *loneTombstones) judge(l *ledger, c *connectors.Change) (deletes bool, l
 }
 
 // deletesRow reports whether a tombstone goes to the tables. It raises a notice for one that should delete a row but cannot.
-func (t *loneTombstones) deletesRow(l *ledger, tombstone *connectors.Record) bool {
+func (t *loneTombstones) deletesRow(l *tableProgress, tombstone *connectors.Record) bool {
 	ignoresDeletes := t.run.cfg.For(tombstone.Topic).SilverDeleteMode == "ignore"
 	if ignoresDeletes || t.reported[tombstone.Topic] || t.followsDelete(l, tombstone) {
 		return false
@@ -165,7 +165,7 @@ func (t *loneTombstones) deletesRow(l *ledger, tombstone *connectors.Record) boo
 	return false
 }
 
-func (t *loneTombstones) followsDelete(l *ledger, tombstone *connectors.Record) bool {
+func (t *loneTombstones) followsDelete(l *tableProgress, tombstone *connectors.Record) bool {
 	k := partitionKey{tombstone.Topic, tombstone.Partition}
 	last, known := t.inStep[k]
 	if !known {

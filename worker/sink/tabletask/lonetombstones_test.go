@@ -21,7 +21,7 @@ func TestGoldenTombstoneEntries(t *testing.T) {
 		"#sources1:shop:5c6c797496ffa502": 0,
 	}
 
-	written := &ledger{at: map[string]int64{}}
+	written := &tableProgress{at: map[string]int64{}}
 	lone := newLoneTombstones(nil)
 	for offset, table := range []string{"a", "b", "c"} {
 		lone.note(written, &connectors.Change{
@@ -36,7 +36,7 @@ func TestGoldenTombstoneEntries(t *testing.T) {
 		t.Errorf("the entries are %v", written.at)
 	}
 
-	stored := &ledger{at: golden}
+	stored := &tableProgress{at: golden}
 	tombstone := &connectors.Record{Topic: "shop", Partition: 3, Offset: 3}
 	if !hasSeveralSources(stored, "shop") || !newLoneTombstones(nil).followsDelete(stored, tombstone) {
 		t.Error("the next run does not understand the entries")
@@ -48,7 +48,7 @@ func TestATombstoneFollowsOnlyTheLastDeleteOfItsPartition(t *testing.T) {
 		return &connectors.Record{Topic: "shop", Partition: partition, Offset: offset, Key: []byte(key)}
 	}
 
-	entries := &ledger{at: map[string]int64{}}
+	entries := &tableProgress{at: map[string]int64{}}
 	lone := newLoneTombstones(nil)
 	step := func(deletes ...*connectors.Record) {
 		lone.beginStep()
@@ -107,7 +107,7 @@ func TestATombstoneDeletesNothingInATopicWithSeveralSources(t *testing.T) {
 	} {
 		run := runOfTwoTopics()
 		run.cfg.SilverDeleteMode = c.mode
-		lone, entries := newLoneTombstones(run), &ledger{at: map[string]int64{}}
+		lone, entries := newLoneTombstones(run), &tableProgress{at: map[string]int64{}}
 		record := &connectors.Record{Topic: "t", Key: []byte("k")}
 
 		var deletes bool
@@ -118,18 +118,18 @@ func TestATombstoneDeletesNothingInATopicWithSeveralSources(t *testing.T) {
 		}
 		expect.Equal(t, []bool{deletes, len(refused) > 0}, []bool{c.deletes, c.isAmbiguous}, name)
 
-		board := run.env.Notices.(*notice.List)
+		reporter := run.env.Notices.(*notice.List)
 		key := notice.Key{Kind: gather.KindTombstonesIgnored, Table: "t"}
 		for range 2 {
-			board.Clear(key)
+			reporter.Clear(key)
 			lone.beginStep()
 			deletes, _ = lone.judge(entries, &connectors.Change{Record: record})
-			expect.Equal(t, []bool{deletes, len(board.All()) > 0}, []bool{c.deletes, c.isAmbiguous}, name)
+			expect.Equal(t, []bool{deletes, len(reporter.All()) > 0}, []bool{c.deletes, c.isAmbiguous}, name)
 		}
 
 		if c.isAmbiguous {
 			wantApplyLetter(t, refused[0], routed.RefusedDelete(run.cfg, routed.SeveralSources))
-			n := board.All()[0]
+			n := reporter.All()[0]
 			expect.Equal(t, []any{n.Key, n.Text, n.Reopens}, []any{key, gather.AmbiguousTombstone(record), true})
 		}
 	}

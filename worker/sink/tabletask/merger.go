@@ -141,12 +141,12 @@ func (table *silverTable) resumeMerger(ctx context.Context, kept *indexcache.Ind
 
 	// Without bronze, the partition tasks add the rows, and this Merger maintains the table as its Keeper.
 	if run.isShared() && !table.state.Replacing() {
-		opts.Role = silver.Keeper
+		opts.Role = silver.Maintainer
 	}
 
 	opts.Building = run.env.Watchdog.Moved
 	// The Merger may search bronze for earlier changes, to correct values that an update has omitted.
-	opts.Past = &past{lake: run.lake, cfg: table.cfg, table: table.path, decoder: run.env.Decoder, feeds: run.bronzePaths()}
+	opts.Past = &past{lake: run.lake, cfg: table.cfg, table: table.path, decoder: run.env.Decoder, bronzePaths: run.bronzePaths()}
 	opts.Searches = run.env.Runner.Pools.Searches
 
 	endTurn, err := m.awaitTurnToOpen(ctx)
@@ -223,7 +223,7 @@ func (table *silverTable) merge(ctx context.Context, batches []silver.Batch) err
 	}
 
 	// A batch's Feed is the name under which the table stores its progress, usually the path of a bronze table.
-	isMerged := func(batch silver.Batch) bool { return batch.Version <= table.merger.Progress(batch.Feed) }
+	isMerged := func(batch silver.Batch) bool { return batch.Version <= table.merger.Progress(batch.ProgressKey) }
 	batches = slices.DeleteFunc(slices.Clone(batches), isMerged)
 	if len(batches) == 0 {
 		// A merge that reported an error may have committed them (D3), in which case the metrics are out of date.

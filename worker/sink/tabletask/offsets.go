@@ -12,27 +12,27 @@ import (
 	silverprogress "sluice.io/sluice/worker/silver/table/progress"
 )
 
-// These feeds store the rest of a bronze.Cursor, whose merged offsets are in silverprogress.OffsetFeed. They move only during a backlog.
-func settledFeed(path string) string { return path + lakeformat.FeedSettled }
-func readFeed(path string, p bronze.TopicPartition) string {
-	return path + lakeformat.FeedRead + p.Topic + ":" + strconv.Itoa(int(p.Partition))
+// These feeds store the rest of a bronze.Cursor, whose merged offsets are in silverprogress.OffsetKey. They move only during a backlog.
+func settledKey(path string) string { return path + lakeformat.ProgressSettled }
+func readKey(path string, p bronze.TopicPartition) string {
+	return path + lakeformat.ProgressRead + p.Topic + ":" + strconv.Itoa(int(p.Partition))
 }
 
 func (run *tableRun) hasTopic(topic string) bool { return run.topics[topic] }
 
 // storedCursor returns the position in a bronze table that the task or a table has stored. s is a version that has all its partitions.
-func (run *tableRun) storedCursor(path string, s *delta.Snapshot, progress func(feed string) int64) *bronze.Cursor {
+func (run *tableRun) storedCursor(path string, s *delta.Snapshot, progress func(progressKey string) int64) *bronze.Cursor {
 	c := bronze.NewCursor(run.cfg.Name, run.env.Task.Topics)
-	c.Counted = max(0, progress(silverprogress.CountedFeed(path)))
-	c.Settled = max(0, progress(settledFeed(path)))
+	c.Counted = max(0, progress(silverprogress.CountedKey(path)))
+	c.Settled = max(0, progress(settledKey(path)))
 
 	for topic := range run.topics {
 		for partition := range bronze.Offsets(s, run.cfg.Name, topic) {
 			p := bronze.TopicPartition{Topic: topic, Partition: partition}
-			if next := progress(silverprogress.OffsetFeed(path, topic, partition)); next > 0 {
+			if next := progress(silverprogress.OffsetKey(path, topic, partition)); next > 0 {
 				c.Merged[p] = next
 			}
-			if next := progress(readFeed(path, p)); next > 0 {
+			if next := progress(readKey(path, p)); next > 0 {
 				c.Read[p] = next
 			}
 		}
@@ -44,29 +44,29 @@ func (run *tableRun) storedCursor(path string, s *delta.Snapshot, progress func(
 // cursorBatches returns the batches that store a cursor. They leave out what has not moved, so a commit names only the partitions that
 // it has records of.
 func (run *tableRun) cursorBatches(path string, c *bronze.Cursor) (batches []silver.Batch) {
-	add := func(feed string, value int64) {
-		if value > max(0, run.router.progress(feed)) {
-			batches = append(batches, silver.Batch{Feed: feed, Version: value})
+	add := func(progressKey string, value int64) {
+		if value > max(0, run.router.progress(progressKey)) {
+			batches = append(batches, silver.Batch{ProgressKey: progressKey, Version: value})
 		}
 	}
 
 	for p, next := range c.Merged {
-		add(silverprogress.OffsetFeed(path, p.Topic, p.Partition), next)
+		add(silverprogress.OffsetKey(path, p.Topic, p.Partition), next)
 	}
 	for p, next := range c.Read {
 		if next > c.Merged[p] {
-			add(readFeed(path, p), next)
+			add(readKey(path, p), next)
 		}
 	}
 
-	add(silverprogress.CountedFeed(path), c.Counted)
-	add(settledFeed(path), c.Settled)
+	add(silverprogress.CountedKey(path), c.Counted)
+	add(settledKey(path), c.Settled)
 	return batches
 }
 
 // offsetsCurrent reports whether the stored offsets describe the version that an input has merged.
 func (run *tableRun) offsetsCurrent(input *bronzeInput) bool {
-	return run.router.progress(silverprogress.OffsetsVersionFeed(input.path)) >= input.Merged.Load()
+	return run.router.progress(silverprogress.OffsetsVersionKey(input.path)) >= input.Merged.Load()
 }
 
 // withOffsets puts the batches that store the merged offsets before those of a step, so that one commit has both (D1).
@@ -104,7 +104,7 @@ func (run *tableRun) offsetBatches(ctx context.Context, input *bronzeInput, batc
 	}
 
 	for _, b := range batches {
-		if b.Feed != input.path {
+		if b.ProgressKey != input.path {
 			continue
 		}
 		version = max(version, b.Version)
@@ -115,11 +115,11 @@ func (run *tableRun) offsetBatches(ctx context.Context, input *bronzeInput, batc
 	}
 
 	if len(c.Merged) > 0 {
-		c.Settled = run.router.progress(silverprogress.CountedFeed(input.path))
+		c.Settled = run.router.progress(silverprogress.CountedKey(input.path))
 	}
 	out := run.cursorBatches(input.path, c)
-	if feed := silverprogress.OffsetsVersionFeed(input.path); current && version > run.router.progress(feed) {
-		out = append(out, silver.Batch{Feed: feed, Version: version})
+	if progressKey := silverprogress.OffsetsVersionKey(input.path); current && version > run.router.progress(progressKey) {
+		out = append(out, silver.Batch{ProgressKey: progressKey, Version: version})
 	}
 	return out, nil
 }

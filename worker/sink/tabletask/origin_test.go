@@ -55,11 +55,11 @@ func TestDeletingATableThatHasOutlivedItsBronzeLeavesAGap(t *testing.T) {
 		simulate(t, oneTable, func(_ *testing.T, r *rig) {
 			r.send("t", 0, "a1 a2")
 			r.Commit("bronze/t", bronze.Gap{Topic: "t", End: 1}.Steps(r.Snapshot("bronze/t"), time.Now())...)
-			feed := r.Snapshot("bronze/t").Table()
-			r.Must(bronze.AcceptGaps(r.ctx, feed, bronze.OpenGaps(feed.Cached(), "t")))
+			bronzeTable := r.Snapshot("bronze/t").Table()
+			r.Must(bronze.AcceptGaps(r.ctx, bronzeTable, bronze.OpenGaps(bronzeTable.Cached(), "t")))
 			r.mergeAll("")
 			if hasOutlived {
-				r.Must(bronze.RecordSurvivor(r.ctx, feed, "s/a"))
+				r.Must(bronze.RecordSurvivor(r.ctx, bronzeTable, "s/a"))
 			}
 
 			r.mergeAll("")

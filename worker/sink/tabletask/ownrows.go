@@ -20,7 +20,7 @@ import (
 // The rebuild of an appended table first copies the rows whose records bronze does not have, and then reads bronze like any other.
 // ../rebuild/DESIGN.md says why no row is lost or doubled.
 //
-// The replacement stores the state of the copy in feeds. CopyPositionFeed has the next row, and CopyInputFeed a digest of what the copy
+// The replacement stores the state of the copy in feeds. CopyPositionKey has the next row, and CopyInputKey a digest of what the copy
 // depends on besides rows. An increment copies the files that the old table has gained since the previous one.
 
 // rowCopy is what a run knows about the copy for one table.
@@ -30,7 +30,7 @@ type rowCopy struct {
 	isNeedless bool
 	// written is the old table from the moment at which the run decides about its writers, which precedes the checks for old.
 	written *delta.Table
-	// input is the value of CopyInputFeed.
+	// input is the value of CopyInputKey.
 	input int64
 	// increment is the zero value before the first one.
 	increment storedrows.Increment
@@ -49,7 +49,7 @@ func (table *silverTable) needsOwnRows() bool {
 
 // isCopied reports whether the replacement is open, and its copy has reached the end.
 func (table *silverTable) isCopied() bool {
-	return table.merger != nil && table.merger.Progress(progress.CopyPositionFeed) == storedrows.End
+	return table.merger != nil && table.merger.Progress(progress.CopyPositionKey) == storedrows.End
 }
 
 // hasOwnRows reports whether the table that gets the changes has all the rows that it needs from the old one.
@@ -98,7 +98,7 @@ func (table *silverTable) beginCopy(ctx context.Context) error {
 	}
 
 	// A run that has ended just after creating the replacement has stored no digest, but its properties have chosen the columns.
-	if table.merger.hadTable && table.merger.Progress(progress.CopyInputFeed) != input {
+	if table.merger.hadTable && table.merger.Progress(progress.CopyInputKey) != input {
 		return table.startOver(ctx, old.Cached())
 	}
 

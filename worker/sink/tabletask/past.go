@@ -31,8 +31,8 @@ type past struct {
 	table string // path of the silver table
 	asked string // takes the place of table if its changes are not selected by their path
 	// decoder returns a new decoder, since that of the task is in use by its merges.
-	decoder func(*config.Sink) (connectors.Decoder, error)
-	feeds   []string // paths of the bronze tables
+	decoder     func(*config.Sink) (connectors.Decoder, error)
+	bronzePaths []string // paths of the bronze tables
 	// keys is the decoder of KeyOf. Only Why sets it.
 	keys connectors.Decoder
 }
@@ -55,7 +55,7 @@ func (p *past) Changes(ctx context.Context, want func(connectors.Row) bool) iter
 			}
 		}
 
-		for _, path := range p.feeds {
+		for _, path := range p.bronzePaths {
 			t, err := delta.Open(ctx, p.lake, path)
 			if errors.Is(err, delta.ErrNotTable) {
 				continue // it was deleted since
@@ -148,13 +148,13 @@ func Why(ctx context.Context, o sinktask.WhyOptions, q silver.Question) (*silver
 	if err != nil {
 		return nil, err
 	}
-	_, feeds, err := silver.Feeds(t.Cached())
+	_, inputs, err := silver.MergedVersions(t.Cached())
 	if err != nil {
 		return nil, err
 	}
 
-	o.Config = o.Config.ForTable(o.Table, slices.Collect(maps.Keys(feeds))...)
-	p := &past{lake: o.Lake, cfg: o.Config, asked: o.Table, feeds: slices.Sorted(maps.Keys(feeds))}
+	o.Config = o.Config.ForTable(o.Table, slices.Collect(maps.Keys(inputs))...)
+	p := &past{lake: o.Lake, cfg: o.Config, asked: o.Table, bronzePaths: slices.Sorted(maps.Keys(inputs))}
 	p.decoder = decoderOf(ctx, o.Formats, o.Lake)
 	if !o.Anywhere {
 		p.table = o.Table
@@ -177,7 +177,7 @@ func decoderOf(ctx context.Context, formats *cdc.Registry, lake objstore.Bucket)
 // Begins says where the bronze tables begin, if retention has deleted records.
 func (p *past) Begins(ctx context.Context) (string, error) {
 	var all []string
-	for _, path := range p.feeds {
+	for _, path := range p.bronzePaths {
 		t, err := delta.Open(ctx, p.lake, path)
 		if errors.Is(err, delta.ErrNotTable) {
 			continue

@@ -36,10 +36,10 @@ import (
 // The bronze table also records which tables there are. If one was deleted, so that it must be built again, the next
 // owner notices that and reads everything again. The same happens when the views of an event store change.
 type pathRouter struct {
-	run     *tableRun
-	ledgers map[string]*ledger // by the path of the bronze table
-	savedAt time.Time
-	last    map[partitionKey]lastDelete
+	run            *tableRun
+	progressByPath map[string]*tableProgress // by the path of the bronze table
+	savedAt        time.Time
+	last           map[partitionKey]lastDelete
 	// lone is used instead of last under the Iceberg sink's upserts.
 	lone *loneTombstones
 	// confirmedAt is when the tables that are not open were last looked for.
@@ -62,49 +62,49 @@ type lastDelete struct {
 func newPathRouter(run *tableRun) *pathRouter {
 	now := time.Now()
 	return &pathRouter{
-		run:         run,
-		ledgers:     map[string]*ledger{},
-		last:        map[partitionKey]lastDelete{},
-		lone:        newLoneTombstones(run),
-		savedAt:     now,
-		confirmedAt: now,
-		sawDropped:  map[string]bool{},
+		run:            run,
+		progressByPath: map[string]*tableProgress{},
+		last:           map[partitionKey]lastDelete{},
+		lone:           newLoneTombstones(run),
+		savedAt:        now,
+		confirmedAt:    now,
+		sawDropped:     map[string]bool{},
 	}
 }
 
 // start adds the tables that bronze has recorded. The task has passed no change of any other, so those can be added at any time.
 func (r *pathRouter) start(ctx context.Context) error {
-	feeds := map[string][]string{} // by silver table
+	inputs := map[string][]string{} // by silver table
 	for _, input := range r.run.inputs {
-		l, err := readLedger(ctx, r.run, input)
+		l, err := readTableProgress(ctx, r.run, input)
 		if err != nil {
 			return err
 		}
-		r.ledgers[input.path] = l
+		r.progressByPath[input.path] = l
 		for _, path := range l.tables() {
-			feeds[path] = append(feeds[path], input.path)
+			inputs[path] = append(inputs[path], input.path)
 		}
 	}
 
-	paths := slices.Sorted(maps.Keys(feeds))
+	paths := slices.Sorted(maps.Keys(inputs))
 	gone, err := r.missing(ctx, paths)
 	if err != nil {
 		return err
 	}
 
 	for _, input := range r.run.inputs {
-		if err := r.ledgers[input.path].rewindIfOutdated(ctx, gone); err != nil {
+		if err := r.progressByPath[input.path].rewindIfOutdated(ctx, gone); err != nil {
 			return err
 		}
 	}
 
 	for _, path := range paths {
-		table, err := r.run.tables.add(ctx, path, feeds[path])
+		table, err := r.run.tables.add(ctx, path, inputs[path])
 		if err != nil {
 			return err
 		}
 		table.openWhenCaughtUp = slices.Contains(gone, path) || checks.Hides(table.cfg) || table.cfg.SilverRetention > 0 || table.mayMisfit(ctx)
-		table.openWhenCaughtUp = table.openWhenCaughtUp || slices.ContainsFunc(feeds[path], r.hadOtherFilter) || r.mayAuditWait(table)
+		table.openWhenCaughtUp = table.openWhenCaughtUp || slices.ContainsFunc(inputs[path], r.hadOtherFilter) || r.mayAuditWait(table)
 		if table.openWhenCaughtUp {
 			continue
 		}
@@ -185,9 +185,9 @@ func (table *silverTable) mayMisfit(ctx context.Context) bool {
 
 func (*pathRouter) singleTable() *silverTable { return nil }
 
-func (r *pathRouter) topicsOf(feeds []string) (topics []string) {
+func (r *pathRouter) topicsOf(inputs []string) (topics []string) {
 	for _, input := range r.run.inputs {
-		if input.topic != "" && slices.Contains(feeds, input.path) {
+		if input.topic != "" && slices.Contains(inputs, input.path) {
 			topics = append(topics, input.topic)
 		}
 	}
@@ -197,14 +197,14 @@ func (r *pathRouter) topicsOf(feeds []string) (topics []string) {
 // registerBronze makes the task open the tables that are ahead of a direct source's bronze table, since no change arrives until then.
 func (r *pathRouter) registerBronze(ctx context.Context, input *bronzeInput) error {
 	run := r.run
-	feed := run.env.Runner.Tables.Opened(run.lake, input.path)
-	isDirectTopic := func(topic string) bool { return isDirect(feed.Cached(), run.cfg.Name, topic) }
-	if feed == nil || !slices.ContainsFunc(run.env.Task.Topics, isDirectTopic) {
+	bronzeTable := run.env.Runner.Tables.Opened(run.lake, input.path)
+	isDirectTopic := func(topic string) bool { return isDirect(bronzeTable.Cached(), run.cfg.Name, topic) }
+	if bronzeTable == nil || !slices.ContainsFunc(run.env.Task.Topics, isDirectTopic) {
 		return nil
 	}
 
-	for _, path := range layout.Of(run.cfg, input.topic).TablesIn(feed.Cached()) {
-		ahead, err := sinktask.IsAhead(ctx, run.lake, run.cfg.Name, path, feed)
+	for _, path := range layout.Of(run.cfg, input.topic).TablesIn(bronzeTable.Cached()) {
+		ahead, err := sinktask.IsAhead(ctx, run.lake, run.cfg.Name, path, bronzeTable)
 		if err != nil {
 			return err
 		}
@@ -246,17 +246,17 @@ func (r *pathRouter) split(batches []silver.Batch) (map[string][]silver.Batch, [
 	parts := make([]batchParts, len(batches))
 	for n, b := range batches {
 		by, dropped := map[string][]int{}, map[string]int{}
-		parts[n] = batchParts{bronze: bronzeOf(b.Feed), changes: by, dropped: dropped}
+		parts[n] = batchParts{bronze: bronzeOf(b.ProgressKey), changes: by, dropped: dropped}
 
 		isFiltered := false
 		for i, c := range b.Pack.All() {
 			if c.Filtered && !isFiltered {
 				isFiltered = true
-				r.ledgers[parts[n].bronze].at[filterSuffix(r.run.cfg.For(c.Record.Topic))] = 0
+				r.progressByPath[parts[n].bronze].at[filterSuffix(r.run.cfg.For(c.Record.Topic))] = 0
 			}
 
 			if routesUpserts && c.Kind == connectors.Tombstone {
-				deletes, letters := r.lone.judge(r.ledgers[parts[n].bronze], c)
+				deletes, letters := r.lone.judge(r.progressByPath[parts[n].bronze], c)
 				if deletes {
 					parts[n].tombstones = append(parts[n].tombstones, i)
 				} else {
@@ -267,7 +267,7 @@ func (r *pathRouter) split(batches []silver.Batch) (map[string][]silver.Batch, [
 			}
 
 			if routesUpserts {
-				r.lone.note(r.ledgers[parts[n].bronze], c)
+				r.lone.note(r.progressByPath[parts[n].bronze], c)
 			}
 
 			k := partitionKey{c.Record.Topic, c.Record.Partition}
@@ -327,7 +327,7 @@ func (r *pathRouter) split(batches []silver.Batch) (map[string][]silver.Batch, [
 	r.addDropped(parts)
 	for n, b := range batches {
 		for path, at := range parts[n].changes {
-			out[path] = append(out[path], silver.Batch{Feed: b.Feed, Version: b.Version, Pack: b.Pack.Part(at), Lag: b.Lag})
+			out[path] = append(out[path], silver.Batch{ProgressKey: b.ProgressKey, Version: b.Version, Pack: b.Pack.Part(at), Lag: b.Lag})
 		}
 	}
 	r.shareOffsets(batches, out)
@@ -413,13 +413,13 @@ func (r *pathRouter) tablesFedBy(bronze string, parts []batchParts) map[string]b
 }
 
 // entry returns the ledger that has the progress of a feed, and the feed's name in it.
-func (r *pathRouter) entry(feed string) (l *ledger, suffix string) {
-	path := bronzeOf(feed)
-	return r.ledgers[path], feed[len(path):]
+func (r *pathRouter) entry(progressKey string) (l *tableProgress, suffix string) {
+	path := bronzeOf(progressKey)
+	return r.progressByPath[path], progressKey[len(path):]
 }
 
-func (r *pathRouter) progress(feed string) int64 {
-	l, suffix := r.entry(feed)
+func (r *pathRouter) progress(progressKey string) int64 {
+	l, suffix := r.entry(progressKey)
 	return versionOf(l.at, suffix)
 }
 
@@ -434,17 +434,17 @@ func (r *pathRouter) advance(ctx context.Context, batches []silver.Batch, tables
 		if !table.isBlocked() && !table.state.Replacing() && !table.merger.hasTable {
 			continue // only dead letters so far
 		}
-		for _, feed := range table.bronzePaths {
-			r.ledgers[feed].record(table.path)
-			urgent = urgent || !r.ledgers[feed].has(table.path) // lists of tables show only those that bronze has recorded
+		for _, bronzePath := range table.bronzePaths {
+			r.progressByPath[bronzePath].record(table.path)
+			urgent = urgent || !r.progressByPath[bronzePath].has(table.path) // lists of tables show only those that bronze has recorded
 		}
 	}
 
 	for _, b := range batches {
-		l, suffix := r.entry(b.Feed)
+		l, suffix := r.entry(b.ProgressKey)
 		l.at[suffix] = max(l.at[suffix], b.Version)
-		urgent = urgent || suffix == filesFeed("")                    // which files are read must be known before their rows are merged
-		urgent = urgent || b.Version == r.progress(filesFeed(b.Feed)) // the tables could not skip a backlog that is read again
+		urgent = urgent || suffix == filesKey("")                           // which files are read must be known before their rows are merged
+		urgent = urgent || b.Version == r.progress(filesKey(b.ProgressKey)) // the tables could not skip a backlog that is read again
 	}
 
 	if urgent || time.Since(r.savedAt) > lazyProgress {
@@ -462,7 +462,7 @@ func (r *pathRouter) saveProgress(ctx context.Context) error {
 			continue
 		}
 
-		r.ledgers[input.path].noteRebuild(slices.ContainsFunc(r.run.tables.all, func(table *silverTable) bool {
+		r.progressByPath[input.path].noteRebuild(slices.ContainsFunc(r.run.tables.all, func(table *silverTable) bool {
 			return table.isReplacing() && slices.Contains(table.bronzePaths, input.path)
 		}))
 
@@ -471,14 +471,14 @@ func (r *pathRouter) saveProgress(ctx context.Context) error {
 			return table.isBlocked() && slices.Contains(table.bronzePaths, input.path)
 		}
 		held := slices.ContainsFunc(r.run.tables.all, holdsInput)
-		steps := r.ledgers[input.path].unsaved(held)
+		steps := r.progressByPath[input.path].unsaved(held)
 		if len(steps) == 0 {
 			continue
 		}
 		if err := r.run.tables.flush(ctx); err != nil {
 			return err
 		}
-		if err := r.ledgers[input.path].save(ctx, input.table, steps); err != nil {
+		if err := r.progressByPath[input.path].save(ctx, input.table, steps); err != nil {
 			return err
 		}
 	}
@@ -488,7 +488,7 @@ func (r *pathRouter) saveProgress(ctx context.Context) error {
 
 func (r *pathRouter) rewind(ctx context.Context, path string) error {
 	for _, input := range r.run.inputs {
-		if l := r.ledgers[input.path]; l.has(path) || r.mayHaveLettersFor(ctx, input, path) {
+		if l := r.progressByPath[input.path]; l.has(path) || r.mayHaveLettersFor(ctx, input, path) {
 			if err := l.rewind(ctx, l.tables()); err != nil {
 				return err
 			}
@@ -501,20 +501,20 @@ func (r *pathRouter) rewind(ctx context.Context, path string) error {
 // them again shows their tables. A topic whose settings differ from the table's cannot feed it.
 func (r *pathRouter) mayHaveLettersFor(ctx context.Context, input *bronzeInput, path string) bool {
 	run := r.run
-	if r.ledgers[input.path].bronze == nil {
+	if r.progressByPath[input.path].bronze == nil {
 		return false
 	}
 
 	topics := slices.DeleteFunc(slices.Clone(run.env.Task.Topics), func(topic string) bool { return run.cfg.BronzeTable(topic) != input.path })
 
 	// If the letters cannot be read, reading too much of bronze is better than failing, since a cancellation also comes here.
-	stored, err := run.letterStates.book().Read(ctx, run.cfg.Name, run.env.Began)
+	stored, err := run.letterStates.index().Read(ctx, run.cfg.Name, run.env.Began)
 	if err == nil && stored.Open.Of(topics...).Len()+stored.State.Resolved[path].Of(topics...).Len() == 0 {
 		return false
 	}
 
 	return !slices.ContainsFunc(run.inputs, func(other *bronzeInput) bool {
-		if !r.ledgers[other.path].has(path) {
+		if !r.progressByPath[other.path].has(path) {
 			return false
 		}
 		_, differ := run.cfg.Disagreement(path, other.firstTopic, input.firstTopic)
@@ -545,7 +545,7 @@ func (r *pathRouter) confirm(ctx context.Context, tables []*silverTable) error {
 	r.confirmedAt = time.Now()
 	var closed []string
 	for _, table := range tables {
-		if table.merger == nil && slices.ContainsFunc(table.bronzePaths, func(feed string) bool { return r.ledgers[feed].has(table.path) }) {
+		if table.merger == nil && slices.ContainsFunc(table.bronzePaths, func(bronzePath string) bool { return r.progressByPath[bronzePath].has(table.path) }) {
 			closed = append(closed, table.path)
 		}
 	}

@@ -27,7 +27,7 @@ func TestEachOfManyTablesLearnsTheLag(t *testing.T) {
 	}
 
 	router := newPathRouter(&tableRun{cfg: &config.Sink{SilverPath: "silver/${table}"}})
-	parts, _ := router.split([]silver.Batch{{Feed: "bronze/all", Version: 1, Pack: packer.Take()[0], Lag: 7}})
+	parts, _ := router.split([]silver.Batch{{ProgressKey: "bronze/all", Version: 1, Pack: packer.Take()[0], Lag: 7}})
 	for _, path := range []string{"silver/a", "silver/b"} {
 		if got := parts[path]; len(got) != 1 || got[0].Pack.Len() != 1 || got[0].Lag != 7 {
 			t.Errorf("%s gets %+v", path, got)
@@ -152,7 +152,7 @@ func TestATableThatAFilterHasPreventedGetsItsEarlierEvents(t *testing.T) {
 		r.mergeAll("silver.filter=after.id==1")
 		r.WantRows("s/b", "")
 
-		expect.Equal(t, r.open("").router.(*pathRouter).ledgers["bronze/u"].tables(), []string{"s/a"})
+		expect.Equal(t, r.open("").router.(*pathRouter).progressByPath["bronze/u"].tables(), []string{"s/a"})
 		r.Must(r.stepUntilIdle())
 		r.WantRows("s/a", "1")
 		r.WantRows("s/b", "2")

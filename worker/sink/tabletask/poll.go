@@ -27,7 +27,7 @@ func (run *tableRun) pollIntervals() (poll, ask time.Duration) {
 
 	ask = sinktask.RestingPoll
 	for _, topic := range run.env.Task.Topics {
-		ask = min(ask, run.env.Runner.PromisedTurn(run.cfg, topic)/asksPerTurn)
+		ask = min(ask, run.env.Runner.PromisedInterval(run.cfg, topic)/asksPerTurn)
 	}
 	return run.pollInterval, ask
 }

@@ -26,7 +26,7 @@ func TestSilverWaitsForARound(t *testing.T) {
 	} {
 		env := &sinktask.TaskRun{}
 		env.Task.Topics = []string{"t"}
-		input := &bronzeInput{feed: &sinktask.Feed{}, newest: 10 + c.waiting}
+		input := &bronzeInput{cache: &sinktask.ChangeCache{}, newest: 10 + c.waiting}
 		input.Merged.Store(10)
 		merged := time.Unix(1_000_000, 0)
 		r := &tableRun{env: env, cfg: &config.Sink{Name: "c"}, inputs: []*bronzeInput{input}, nextMergeAt: merged.Add(time.Second)}

@@ -40,7 +40,7 @@ type previewRun struct {
 
 // Preview builds a silver table from bronze as a rebuild would. It writes nothing outside of o.Into.
 func Preview(ctx context.Context, o sinktask.PreviewOptions) (_ sinktask.Previewed, err error) {
-	_, versions, err := silver.Feeds(o.Present)
+	_, versions, err := silver.MergedVersions(o.Present)
 	if err != nil {
 		return sinktask.Previewed{}, err
 	}
@@ -66,7 +66,7 @@ func Preview(ctx context.Context, o sinktask.PreviewOptions) (_ sinktask.Preview
 
 		rows, _ := t.Cached().NumRecords()
 		inputs = append(inputs, t.Cached())
-		p.past.feeds = append(p.past.feeds, t.Path())
+		p.past.bronzePaths = append(p.past.bronzePaths, t.Path())
 		p.total = p.total + rows
 	}
 
@@ -119,7 +119,7 @@ func (p *previewRun) copyOwnRows(ctx context.Context, restore rebuild.Restore) e
 	defer func() { p.isCopying = false }()
 
 	reader := storedrows.NewReader(source, slog.New(slog.DiscardHandler))
-	for p.merger.Progress(progress.CopyPositionFeed) != storedrows.End {
+	for p.merger.Progress(progress.CopyPositionKey) != storedrows.End {
 		batches, err := reader.Next(ctx, p.merger.Progress, previewBatch)
 		if err != nil {
 			return err
@@ -154,12 +154,12 @@ func (p *previewRun) count(letters []connectors.DeadLetter) {
 
 // merge merges the rows of a bronze table.
 func (p *previewRun) merge(ctx context.Context, s *delta.Snapshot) error {
-	feed := s.Table().Path()
+	bronzePath := s.Table().Path()
 	dec, err := p.past.decoder(p.Config)
 	if err != nil {
 		return err
 	}
-	if err := p.merger.Follow(ctx, feed, s.Metadata.ID, bronze.TopicNumbers(s), s.Version); err != nil {
+	if err := p.merger.Follow(ctx, bronzePath, s.Metadata.ID, bronze.TopicNumbers(s), s.Version); err != nil {
 		return err
 	}
 
@@ -179,7 +179,7 @@ func (p *previewRun) merge(ctx context.Context, s *delta.Snapshot) error {
 	for before, bytes := p.done, int64(0); ; {
 		changes, refused, row, err := rows.Next()
 		if errors.Is(err, io.EOF) {
-			_, err := p.merger.Merge(ctx, append(batches, silver.Batch{Feed: feed, Version: s.Version}))
+			_, err := p.merger.Merge(ctx, append(batches, silver.Batch{ProgressKey: bronzePath, Version: s.Version}))
 			return err
 		}
 		if err != nil {
@@ -190,7 +190,7 @@ func (p *previewRun) merge(ctx context.Context, s *delta.Snapshot) error {
 		changes = slices.DeleteFunc(changes, func(c connectors.Change) bool { return !p.merged(c.Record) || p.past.elsewhere(c) })
 		packer.Add(changes)
 		bytes += packer.Bytes()
-		batches = append(batches, batchesOf(rowsFeed(feed, s.Version), row, packer.Take())...)
+		batches = append(batches, batchesOf(rowsKey(bronzePath, s.Version), row, packer.Take())...)
 
 		if bytes >= previewBatch {
 			if _, err := p.merger.Merge(ctx, batches); err != nil {

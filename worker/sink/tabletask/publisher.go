@@ -23,7 +23,7 @@ func (input *bronzeInput) chooseTarget() int64 {
 	}
 
 	input.target = input.table.Cached()
-	mark := input.feed.Marked.Load()
+	mark := input.cache.Marked.Load()
 	if mark != nil && mark.Metadata.ID == input.identity.id && input.Merged.Load() < mark.Version && mark.Version <= input.newest {
 		input.target = mark
 		return mark.Version

@@ -32,7 +32,7 @@ func TestATableAnswersOnlyForWhatItHasMergedCompletely(t *testing.T) {
 		path:     "bronze/orders",
 		table:    table,
 		identity: bronzeIdentity{id: table.Cached().Metadata.ID},
-		feed:     &sinktask.Feed{},
+		cache:    &sinktask.ChangeCache{},
 	}
 
 	r := &tableRun{
@@ -61,14 +61,14 @@ func TestATableAnswersOnlyForWhatItHasMergedCompletely(t *testing.T) {
 	}
 	step := func() { input.Merged.Store(input.chooseTarget()) }
 
-	input.feed.Marked.Store(appendUpTo(3))
+	input.cache.Marked.Store(appendUpTo(3))
 	appendUpTo(5)
 	step()
 	expect("before a version of which a former owner may have merged a part", nil)
 	step()
 	expect("at the newest version", barrier.Offsets{"orders": {0: 5}})
 
-	input.feed.Marked.Store(appendUpTo(8))
+	input.cache.Marked.Store(appendUpTo(8))
 	appendUpTo(9)
 	step()
 	expect("at the mark of a direct source", barrier.Offsets{"orders": {0: 8}})
@@ -105,7 +105,7 @@ func TestATableHurriesToAnswerARound(t *testing.T) {
 // sendAroundMark sends the row 2 before a mark of the topic u, and the row 3 after it.
 func (r *rig) sendAroundMark() {
 	r.send("u", 0, "a2")
-	r.run.inputs[1].feed.Marked.Store(r.Snapshot("bronze/u"))
+	r.run.inputs[1].cache.Marked.Store(r.Snapshot("bronze/u"))
 	r.send("u", 0, "a3")
 }
 

@@ -59,7 +59,7 @@ func (run *tableRun) mergeAndPrefetch(ctx context.Context, merge func() error) (
 	}
 
 	input := run.inputs[i]
-	table, feed, id, cfg := input.table, input.feed, input.identity.id, input.cfg
+	table, cache, id, cfg := input.table, input.cache, input.identity.id, input.cfg
 	first, last := input.readUpTo+1, input.newest
 
 	// The goroutine gets its own share of the node's memory for decoding, which the next step takes over.
@@ -84,7 +84,7 @@ func (run *tableRun) mergeAndPrefetch(ctx context.Context, merge func() error) (
 			if v > first && merged.Load() {
 				return nil
 			}
-			if cached, isCached := feed.Cached(id, v); isCached {
+			if cached, isCached := cache.Cached(id, v); isCached {
 				bytes += cached.Bytes
 				continue
 			}

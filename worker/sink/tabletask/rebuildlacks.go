@@ -11,7 +11,7 @@ import (
 // missingRecords raises the notice that a rebuild has left records out. The dead letters have most of them already, so storing them
 // raises nothing. It is safe for concurrent use.
 type missingRecords struct {
-	board     notice.Board
+	reporter  notice.Reporter
 	connector string
 	topics    []string // of the task
 	tables    sync.Map // paths of the tables that are being rebuilt
@@ -31,7 +31,7 @@ func (l *missingRecords) watch(table string, rebuilding bool) {
 }
 
 // forget ends the notice of a table's last rebuild, because the next one begins.
-func (l *missingRecords) forget(table string) { notice.Or(l.board).Clear(LacksKey(table)) }
+func (l *missingRecords) forget(table string) { notice.Or(l.reporter).Clear(LacksKey(table)) }
 
 // countForAll counts records that no table gets.
 func (l *missingRecords) countForAll(records int) { l.countFor("", records) }
@@ -44,7 +44,7 @@ func (l *missingRecords) countFor(table string, records int) {
 			continue
 		}
 
-		l.board.Raise(notice.Notice{
+		l.reporter.Raise(notice.Notice{
 			Key:     LacksKey(of),
 			Count:   int64(records),
 			Reopens: true,

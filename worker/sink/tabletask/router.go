@@ -16,14 +16,14 @@ type router interface {
 	// singleTable returns the table that gets all changes, or nil if they may be for several.
 	singleTable() *silverTable
 	// topicsOf returns the topics whose settings apply to a table that some bronze tables feed.
-	topicsOf(feeds []string) []string
+	topicsOf(inputs []string) []string
 	// registerBronze announces a bronze table that an input has opened.
 	registerBronze(ctx context.Context, input *bronzeInput) error
 	// split groups changes by the path of their table. lost are those whose table cannot be determined.
 	split(batches []silver.Batch) (parts map[string][]silver.Batch, lost []connectors.DeadLetter)
 
 	// progress returns the last version of a feed that is completely merged, or -1.
-	progress(feed string) int64
+	progress(progressKey string) int64
 	// advance moves the progress past batches that some tables have merged.
 	advance(ctx context.Context, batches []silver.Batch, tables []*silverTable) error
 	// saveProgress stores the progress that advance has only noted.
@@ -61,11 +61,11 @@ func (r *fixedRouter) split(batches []silver.Batch) (map[string][]silver.Batch, 
 	return map[string][]silver.Batch{r.table.path: batches}, nil
 }
 
-func (r *fixedRouter) progress(feed string) int64 {
+func (r *fixedRouter) progress(progressKey string) int64 {
 	if r.table.isBlocked() {
 		return -1
 	}
-	return r.table.merger.Progress(feed)
+	return r.table.merger.Progress(progressKey)
 }
 
 func (r *fixedRouter) singleTable() *silverTable                                   { return r.table }

@@ -124,7 +124,7 @@ func (table *silverTable) deadLettersIn(ctx context.Context, s *requested.Snapsh
 	if err := states.save(ctx); err != nil {
 		return 0, err
 	}
-	all, err := states.book().Read(ctx, table.cfg.Name, time.Now())
+	all, err := states.index().Read(ctx, table.cfg.Name, time.Now())
 	if err != nil {
 		return 0, err
 	}

@@ -174,7 +174,7 @@ func (run *tableRun) mergeNext(ctx context.Context) (stepResult, error) {
 	}
 
 	for _, input := range run.inputs {
-		run.decodeMemory.TakeOver(input.feed, &input.Subscriber, input.readUpTo)
+		run.decodeMemory.TakeOver(input.cache, &input.Subscriber, input.readUpTo)
 	}
 
 	run.env.Watchdog.Doing("merging")

@@ -40,8 +40,8 @@ func TestATableCatchesUpAlthoughBronzeStaysAhead(t *testing.T) {
 	simulate(t, oneTable, func(t *testing.T, r *rig) {
 		input := r.open("").inputs[0]
 		r.run.mergeBudget = 2
-		input.feed.Subscribe(&input.Subscriber)
-		defer input.feed.Unsubscribe(&input.Subscriber)
+		input.cache.Subscribe(&input.Subscriber)
+		defer input.cache.Unsubscribe(&input.Subscriber)
 
 		r.owner.Append("t", 0, "a1")
 		r.owner.Append("t", 0, "a2")

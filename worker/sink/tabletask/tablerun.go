@@ -118,7 +118,7 @@ func newTableRun(env *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Polic
 		mergeBudget:    memshare.Merge.Of(env.Runner.Options.MemoryLimit),
 		decodeMemory:   env.Runner.Pools.BronzeReads.Share(),
 		downloads:      downloads{},
-		missingRecords: missingRecords{board: env.Notices, connector: cfg.Name, topics: env.Task.Topics},
+		missingRecords: missingRecords{reporter: env.Notices, connector: cfg.Name, topics: env.Task.Topics},
 	}
 
 	run.tables.run = run
@@ -180,7 +180,7 @@ func (run *tableRun) addTopic(topic string) error {
 		topic:      topic,
 		firstTopic: topic,
 		cfg:        run.cfg.For(topic),
-		feed:       run.env.Runner.Feeds.Get(run.lake.URL(), path, run.env.Digest(run.cfg, topic)),
+		cache:      run.env.Runner.ChangeCaches.Get(run.lake.URL(), path, run.env.Digest(run.cfg, topic)),
 		newest:     -1,
 	})
 	return nil
@@ -249,8 +249,8 @@ func (run *tableRun) mergeLoop(ctx context.Context) error {
 	for _, input := range run.inputs {
 		input.Merged.Store(run.router.progress(input.path))
 		run.env.Watchdog.Reach(input.path, input.Merged.Load())
-		input.feed.Subscribe(&input.Subscriber)
-		defer input.feed.Unsubscribe(&input.Subscriber)
+		input.cache.Subscribe(&input.Subscriber)
+		defer input.cache.Unsubscribe(&input.Subscriber)
 		defer input.closeBacklog()
 	}
 

@@ -63,17 +63,17 @@ func searchTables(tables []*silverTable, path string) (int, bool) {
 
 // add returns the table at a path, and notes which bronze tables feed it. For a table that is new to the run, it reads from the lake
 // whether that is being rebuilt.
-func (s *tableSet) add(ctx context.Context, path string, feeds []string) (*silverTable, error) {
-	return s.addWith(ctx, path, feeds, s.run.cfg.ForTopics(s.run.router.topicsOf(feeds)...))
+func (s *tableSet) add(ctx context.Context, path string, inputs []string) (*silverTable, error) {
+	return s.addWith(ctx, path, inputs, s.run.cfg.ForTopics(s.run.router.topicsOf(inputs)...))
 }
 
 // addWith is add with the settings of the table's topics.
-func (s *tableSet) addWith(ctx context.Context, path string, feeds []string, cfg *config.Sink) (*silverTable, error) {
+func (s *tableSet) addWith(ctx context.Context, path string, inputs []string, cfg *config.Sink) (*silverTable, error) {
 	if i, known := searchTables(s.all, path); known {
-		return s.all[i], s.all[i].addBronzePaths(feeds)
+		return s.all[i], s.all[i].addBronzePaths(inputs)
 	}
 
-	table := &silverTable{run: s.run, path: path, bronzePaths: feeds, cfg: cfg.At(path)}
+	table := &silverTable{run: s.run, path: path, bronzePaths: inputs, cfg: cfg.At(path)}
 	if err := table.start(ctx); err != nil {
 		return nil, err
 	}
@@ -119,12 +119,12 @@ func (s *tableSet) insert(table *silverTable) {
 }
 
 // addBronzePaths notes that some bronze tables feed the table.
-func (table *silverTable) addBronzePaths(feeds []string) error {
-	for _, feed := range feeds {
-		if slices.Contains(table.bronzePaths, feed) {
+func (table *silverTable) addBronzePaths(inputs []string) error {
+	for _, bronzePath := range inputs {
+		if slices.Contains(table.bronzePaths, bronzePath) {
 			continue
 		}
-		all := append(slices.Clip(table.bronzePaths), feed)
+		all := append(slices.Clip(table.bronzePaths), bronzePath)
 		if err := table.checkSettings(all); err != nil {
 			return err
 		}
@@ -201,19 +201,19 @@ func (s *tableSet) merge(ctx context.Context, batches []silver.Batch) error {
 
 // bronzeOf returns the path of the bronze table that a feed belongs to. A feed is a name under which silver stores progress. It is the path
 // itself, or has a suffix as in "bronze/orders#offsets". Paths contain no #.
-func bronzeOf(feed string) string {
-	path, _, _ := strings.Cut(feed, "#")
+func bronzeOf(progressKey string) string {
+	path, _, _ := strings.Cut(progressKey, "#")
 	return path
 }
 
 // bronzePathsOf returns the paths of the bronze tables that some batches come from.
-func bronzePathsOf(batches []silver.Batch) (feeds []string) {
+func bronzePathsOf(batches []silver.Batch) (inputs []string) {
 	for _, b := range batches {
-		if path := bronzeOf(b.Feed); !slices.Contains(feeds, path) {
-			feeds = append(feeds, path)
+		if path := bronzeOf(b.ProgressKey); !slices.Contains(inputs, path) {
+			inputs = append(inputs, path)
 		}
 	}
-	return feeds
+	return inputs
 }
 
 // reportCaughtUp tells each table that it has merged the versions of bronze that the run set out to reach. A table that is being rebuilt
@@ -269,8 +269,8 @@ func (s *tableSet) close(ctx context.Context) error {
 
 // checkSettings returns an error if the topics in some bronze tables have different settings for the table. Validation cannot foresee
 // all topics of a table.
-func (table *silverTable) checkSettings(feeds []string) error {
-	topics := table.run.router.topicsOf(feeds)
+func (table *silverTable) checkSettings(inputs []string) error {
+	topics := table.run.router.topicsOf(inputs)
 	for _, topic := range topics {
 		if p, differ := table.run.cfg.Disagreement(table.path, topics[0], topic); differ {
 			return tableio.Permanent(errors.New(p.Reason))

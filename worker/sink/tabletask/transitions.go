@@ -283,20 +283,20 @@ func (table *silverTable) lastBatches(ctx context.Context) (ends []silver.Batch,
 	run := table.run
 	isOther := func(input *bronzeInput) bool { return !slices.Contains(table.bronzePaths, input.path) }
 
-	var oldFeeds map[string]int64
+	var oldInputs map[string]int64
 	if slices.ContainsFunc(run.inputs, isOther) {
 		old, err := layout.In(ctx, run.lake)(table.path)
 		if err != nil {
 			return nil, err
 		}
 		if old != nil {
-			oldFeeds = progress.Of(old, run.cfg.Name).Bronze()
+			oldInputs = progress.Of(old, run.cfg.Name).Bronze()
 		}
 	}
 
 	for _, input := range run.inputs {
-		if _, hasFedOld := oldFeeds[input.path]; hasFedOld || !isOther(input) {
-			ends = append(ends, silver.Batch{Feed: input.path, Version: run.router.progress(input.path)})
+		if _, hasFedOld := oldInputs[input.path]; hasFedOld || !isOther(input) {
+			ends = append(ends, silver.Batch{ProgressKey: input.path, Version: run.router.progress(input.path)})
 		}
 	}
 	return ends, nil

@@ -41,7 +41,7 @@ func runOfTwoTopics(settings ...string) *tableRun {
 func addMergedInputs(t *testing.T, run *tableRun) {
 	for i, topic := range run.cfg.Topics {
 		s := tableWithTxns(t, run.lake, "bronze/"+topic, map[string]int64{bronze.AppID("c", topic, 0): int64(5 + i)})
-		input := &bronzeInput{path: "bronze/" + topic, topic: topic, table: s.Table(), feed: &sinktask.Feed{}, newest: s.Version}
+		input := &bronzeInput{path: "bronze/" + topic, topic: topic, table: s.Table(), cache: &sinktask.ChangeCache{}, newest: s.Version}
 		input.identity.id = s.Metadata.ID
 		input.Merged.Store(s.Version)
 		run.inputs = append(run.inputs, input)
@@ -78,7 +78,7 @@ func TestAStepEndsOnlyAtAMarkWithinItsVersions(t *testing.T) {
 		{Metadata: own, Version: 4}:               3,
 		{Metadata: &delta.Metadata{}, Version: 2}: 3,
 	} {
-		input.feed.Marked.Store(mark)
+		input.cache.Marked.Store(mark)
 		expect.Equal(t, input.chooseTarget(), want, mark.Version)
 	}
 }
@@ -143,22 +143,22 @@ func TestAQuietTableIsOpenedIfItsHoldsMayHaveEnded(t *testing.T) {
 func TestNoticesAreRaisedForEachTopicAndOnlyTheirOwnTable(t *testing.T) {
 	t.Parallel()
 
-	var board notice.List
-	(&unroutedRecords{board: &board, unreported: map[string]unrouted{"t": {count: 1}, "u": {count: 2}}}).reportIfDue()
-	expect.Equal(t, len(board.All()), 2)
+	var reporter notice.List
+	(&unroutedRecords{reporter: &reporter, unreported: map[string]unrouted{"t": {count: 1}, "u": {count: 2}}}).reportIfDue()
+	expect.Equal(t, len(reporter.All()), 2)
 
-	missing := &missingRecords{board: &board, topics: []string{"t"}}
+	missing := &missingRecords{reporter: &reporter, topics: []string{"t"}}
 	missing.tables.Store("a", true)
 	missing.tables.Store("b", true)
 	missing.countFor("b", 1)
-	expect.Equal(t, board.Keys(LacksKey("b").Kind), []notice.Key{LacksKey("b")})
+	expect.Equal(t, reporter.Keys(LacksKey("b").Kind), []notice.Key{LacksKey("b")})
 }
 
 func TestAPreviewWithoutBronzeIsMadeOfTheTablesRows(t *testing.T) {
 	t.Parallel()
 
 	ctx, run := t.Context(), runOfTwoTopics("bronze.enabled", "false")
-	batch := silver.Batch{Feed: "bronze/t", Version: 1}
+	batch := silver.Batch{ProgressKey: "bronze/t", Version: 1}
 	for i, topic := range []string{"t", "u", "t"} {
 		r := &connectors.Record{Topic: topic, Offset: int64(i), Value: fmt.Appendf(nil, `{"n":%d}`, i)}
 		batch.Changes = expect.Must(expect.Must(run.env.Decoder(run.cfg)).Decode(batch.Changes, r))

@@ -29,7 +29,7 @@ func (run *tableRun) newRebuilds() *rebuild.Task {
 		Bronze:  run.bronzePaths(),
 		Began:   run.env.Began,
 		Fence:   run.configFence,
-		Letters: run.letterStates.book(),
+		Letters: run.letterStates.index(),
 		Notices: run.env.Notices,
 		Kafka: func(ctx context.Context) (*kafka.Client, func(), error) {
 			return run.env.Runner.Host.Kafka(ctx, run.cfg.ConsumerOverride)

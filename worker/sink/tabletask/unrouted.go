@@ -19,7 +19,7 @@ const (
 // unroutedRecords is the hook that counts the records that match no route of the Iceberg sink. Skipping them is often intended, so the
 // notice is information.
 type unroutedRecords struct {
-	board notice.Board
+	reporter notice.Reporter
 	// unreported has the records that the notices do not count yet, by topic.
 	unreported map[string]unrouted
 	reportedAt time.Time
@@ -31,8 +31,8 @@ type unrouted struct {
 	last  connectors.Record
 }
 
-func newUnroutedRecords(board notice.Board) *unroutedRecords {
-	return &unroutedRecords{board: notice.Or(board), unreported: map[string]unrouted{}}
+func newUnroutedRecords(reporter notice.Reporter) *unroutedRecords {
+	return &unroutedRecords{reporter: notice.Or(reporter), unreported: map[string]unrouted{}}
 }
 
 func (u *unroutedRecords) afterMerge(_ context.Context, batches []silver.Batch) error {
@@ -62,7 +62,7 @@ func (u *unroutedRecords) reportIfDue() {
 	}
 
 	for topic, records := range u.unreported {
-		u.board.Raise(notice.Notice{
+		u.reporter.Raise(notice.Notice{
 			Key:            notice.Key{Kind: kindUnrouted, Table: topic},
 			Count:          records.count,
 			Information:    true,

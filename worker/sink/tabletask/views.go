@@ -14,11 +14,11 @@ import (
 	"sluice.io/sluice/worker/silver"
 )
 
-const viewsPrefix = lakeformat.FeedViews
+const viewsPrefix = lakeformat.ProgressViews
 
-// viewsFeed returns the suffix of a feed that identifies the views of an event store, or "" if it has none. It is
+// viewsKey returns the suffix of a feed that identifies the views of an event store, or "" if it has none. It is
 // committed with the progress of the task (D1), which is not valid for other views: a new one needs all earlier events.
-func viewsFeed(cfg *config.Sink) string {
+func viewsKey(cfg *config.Sink) string {
 	if len(cfg.Views) == 0 {
 		return ""
 	}
@@ -29,9 +29,9 @@ func viewsFeed(cfg *config.Sink) string {
 	return fmt.Sprintf("%s%x", viewsPrefix, sum.Sum(nil)[:8])
 }
 
-// routesFeed is viewsFeed for the bronze table of a topic. It also identifies the renames of its tables and the Iceberg sink's routes,
+// routesKey is viewsKey for the bronze table of a topic. It also identifies the renames of its tables and the Iceberg sink's routes,
 // since a table that begins to get some changes needs the earlier ones too.
-func routesFeed(cfg *config.Sink, topic string) string {
+func routesKey(cfg *config.Sink, topic string) string {
 	own := cfg.For(topic)
 	routes := own.Raw[smt.TableRenamesKey] + own.Routes()
 	if own.Raw[smt.TableFieldKey] != "" { // A filter may have kept a table from being created.
@@ -41,7 +41,7 @@ func routesFeed(cfg *config.Sink, topic string) string {
 	if routes != "" {
 		return fmt.Sprintf("%s%.8x", viewsPrefix, sha256.Sum256([]byte(routes)))
 	}
-	return viewsFeed(cfg)
+	return viewsKey(cfg)
 }
 
 // mergeOpenViews merges side by side into the views that are open and exist. They then skip these batches, as in a repeated step.
@@ -71,10 +71,10 @@ func (table *silverTable) isViewReadyFor(batches []silver.Batch) bool {
 	}
 
 	needsPreparation := func(b silver.Batch) bool {
-		path := bronzeOf(b.Feed)
-		return isRowsFeed(b.Feed, path) || !slices.Contains(table.bronzePaths, path)
+		path := bronzeOf(b.ProgressKey)
+		return isRowsKey(b.ProgressKey, path) || !slices.Contains(table.bronzePaths, path)
 	}
-	return batches[0].Version > table.merger.Progress(batches[0].Feed) && !slices.ContainsFunc(batches, needsPreparation)
+	return batches[0].Version > table.merger.Progress(batches[0].ProgressKey) && !slices.ContainsFunc(batches, needsPreparation)
 }
 
 // viewsFirst returns the paths of tables in the order of their commits. Not every event changes a view, so a query that

@@ -19,7 +19,7 @@ type missingTable struct {
 
 // noteMissing records the tables that are not in the state which has just been published. A table that no state has had yet keeps no reader
 // at an old one, so it counts only if nothing else explains its absence.
-func (c *Conductor) noteMissing(missing map[string]barrier.Omission) {
+func (c *Coordinator) noteMissing(missing map[string]barrier.Omission) {
 	before := c.missing
 	c.missing = map[string]missingTable{}
 	for path, why := range missing {
@@ -36,7 +36,7 @@ func (c *Conductor) noteMissing(missing map[string]barrier.Omission) {
 }
 
 // report keeps the notices of the sink in line with its states.
-func (c *Conductor) report(now time.Time) {
+func (c *Coordinator) report(now time.Time) {
 	c.mu.Lock()
 	confirmed := c.confirmed
 	c.mu.Unlock()
@@ -67,7 +67,7 @@ func (c *Conductor) report(now time.Time) {
 }
 
 // noStates returns the notice for a sink that gets no new states at all.
-func (c *Conductor) noStates() notice.Notice {
+func (c *Coordinator) noStates() notice.Notice {
 	source := c.Sink.TransactionsSource
 	cause := "source " + source + " is disconnected, is catching up after a restart, or is reading a very large transaction"
 	status := source

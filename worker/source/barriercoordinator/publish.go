@@ -16,13 +16,13 @@ import (
 // errOutdated means that another conductor has written a state from later in the log than this one's mark.
 var errOutdated = errors.New("another node has written a newer state")
 
-func (c *Conductor) store(ctx context.Context) (consistent.Store, error) {
+func (c *Coordinator) store(ctx context.Context) (consistent.Store, error) {
 	lake, err := c.Lake(ctx)
 	return consistent.Store{Lake: lake, Connector: c.Sink.Name}, err
 }
 
 // publish writes the state of the current mark, unless the newest state is the same.
-func (c *Conductor) publish(ctx context.Context) {
+func (c *Coordinator) publish(ctx context.Context) {
 	mark := c.tally.mark
 	// The session is checked after the tables have answered. Had the next one sent a record that they have merged, the number would differ.
 	if !mark.Whole || c.Source.Session() != mark.Session || ctx.Err() != nil {
@@ -45,7 +45,7 @@ func (c *Conductor) publish(ctx context.Context) {
 	c.age = mark.Time
 }
 
-func (c *Conductor) noteFailure(ctx context.Context, err error) {
+func (c *Coordinator) noteFailure(ctx context.Context, err error) {
 	c.newest = nil
 	if errors.Is(err, consistent.ErrSuperseded) {
 		c.contested = true
@@ -57,7 +57,7 @@ func (c *Conductor) noteFailure(ctx context.Context, err error) {
 	}
 }
 
-func (c *Conductor) write(ctx context.Context, state consistent.State, missing map[string]barrier.Omission) error {
+func (c *Coordinator) write(ctx context.Context, state consistent.State, missing map[string]barrier.Omission) error {
 	s, err := c.store(ctx)
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func (c *Conductor) write(ctx context.Context, state consistent.State, missing m
 	return nil
 }
 
-func (c *Conductor) readNewest(ctx context.Context, s consistent.Store) (err error) {
+func (c *Coordinator) readNewest(ctx context.Context, s consistent.Store) (err error) {
 	if c.newest != nil {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (c *Conductor) readNewest(ctx context.Context, s consistent.Store) (err err
 }
 
 // expire deletes old states until ctx ends. It sends no requests once only the newest can be left.
-func (c *Conductor) expire(ctx context.Context) error {
+func (c *Coordinator) expire(ctx context.Context) error {
 	var expired time.Time
 	for delay.Sleep(ctx, expireEvery) {
 		c.mu.Lock()
@@ -147,7 +147,7 @@ func (c *Conductor) expire(ctx context.Context) error {
 }
 
 // Remove deletes all states of the sink, so that readers take the newest versions. Run must not be writing any.
-func (c *Conductor) Remove(ctx context.Context) error {
+func (c *Coordinator) Remove(ctx context.Context) error {
 	s, err := c.store(ctx)
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func (c *Conductor) Remove(ctx context.Context) error {
 }
 
 // retire ends the states of a source that has finished. Its tables get no more changes, so their newest versions belong together.
-func (c *Conductor) retire(ctx context.Context) {
+func (c *Coordinator) retire(ctx context.Context) {
 	for err := c.Remove(ctx); err != nil; err = c.Remove(ctx) {
 		if !delay.Sleep(ctx, answerWithin) {
 			return

@@ -52,7 +52,7 @@ type Schedule struct {
 	Source  Source
 	Options *capture.Options
 	Config  config.Verification
-	Notices notice.Board
+	Notices notice.Reporter
 	Log     *slog.Logger
 
 	// Only Run uses these. repairedLast means that a pending repair had the last turn.

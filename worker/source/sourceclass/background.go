@@ -25,7 +25,7 @@ func (r *run) newSchedule() *reverify.Schedule {
 		Source:  background{r},
 		Options: r.Options,
 		Config:  config.VerificationOf(r.props),
-		Notices: discreetBoard{r.task.Notices, r.connector},
+		Notices: discreetReporter{r.task.Notices, r.connector},
 		Log:     r.task.Log,
 	}
 }

@@ -51,10 +51,10 @@ func (r *run) Metrics() []prometheus.Metric {
 }
 
 // Idle implements class.DatabaseReader.
-func (c *connector) Idle(ctx context.Context, n class.Node, notices notice.Board) ([]prometheus.Metric, error) {
+func (c *connector) Idle(ctx context.Context, n class.Node, notices notice.Reporter) ([]prometheus.Metric, error) {
 	cl, _ := n.Kafka(ctx, c.Kafka) // the database fills its disk whether or not Kafka answers
 	cfg := c.config(cl)
-	cfg.Notices = discreetBoard{notices, c}
+	cfg.Notices = discreetReporter{notices, c}
 	kept, err := source.Retained(ctx, cfg)
 	if err != nil {
 		return nil, c.discreet(err)

@@ -29,7 +29,7 @@ type run struct {
 	loop     *source.Source
 	requests *reverify.Requests
 	schedule *reverify.Schedule
-	rounds   *conductors
+	rounds   *barrierCoordinators
 }
 
 // Run implements class.Connector.
@@ -45,12 +45,12 @@ func (c *connector) Run(ctx context.Context, t *class.Task) error {
 	}
 
 	cfg := c.config(cl)
-	cfg.Notices = discreetBoard{t.Notices, c}
+	cfg.Notices = discreetReporter{t.Notices, c}
 	cfg.Watch = discreetStatus{t.Status, c}
 	cfg.Log = t.Log
 	cfg.MaxRecord = memshare.Record.Of(t.MemoryLimit)
 	r := &run{connector: c, task: t, requests: reverify.NewRequests()}
-	r.rounds = &conductors{run: r, watch: watchdog.From(ctx), checked: map[string]uint64{}, active: map[string]*activeConductor{}}
+	r.rounds = &barrierCoordinators{run: r, watch: watchdog.From(ctx), checked: map[string]uint64{}, active: map[string]*activeCoordinator{}}
 	cfg.LastRound = r.rounds.lastRound
 	cfg.Sinks = background{r}.Sinks
 	cfg.UnreadableSinks = func() []string { return c.unreadableSinks(t.Connectors()) }
@@ -157,14 +157,14 @@ type discreetError struct {
 func (e discreetError) Error() string { return e.text }
 func (e discreetError) Unwrap() error { return e.cause }
 
-// discreetStatus and discreetBoard keep the values of references out of what everybody sees.
+// discreetStatus and discreetReporter keep the values of references out of what everybody sees.
 type (
 	discreetStatus struct {
 		class.Status
 		c *connector
 	}
-	discreetBoard struct {
-		notice.Board
+	discreetReporter struct {
+		notice.Reporter
 		c *connector
 	}
 )
@@ -172,7 +172,7 @@ type (
 func (s discreetStatus) Fail(reason string)    { s.Status.Fail(s.c.Scrub(reason)) }
 func (s discreetStatus) Waiting(reason string) { s.Status.Waiting(s.c.Scrub(reason)) }
 
-func (b discreetBoard) Raise(n notice.Notice) {
+func (b discreetReporter) Raise(n notice.Notice) {
 	n.Text, n.Repair = b.c.Scrub(n.Text), b.c.Scrub(n.Repair)
-	b.Board.Raise(n)
+	b.Reporter.Raise(n)
 }

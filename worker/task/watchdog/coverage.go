@@ -21,8 +21,8 @@ type Coverage struct {
 	SetBack bool `json:"set_back,omitempty"`
 	// Resumed reports that the run has found offsets of an earlier one.
 	Resumed bool `json:"resumed,omitempty"`
-	// Turns has the times between the commits that the run sets, by the name of a sink, or by "" for all its output.
-	Turns map[string]time.Duration `json:"turns,omitempty"`
+	// Intervals has the times between the commits that the run sets, by the name of a sink, or by "" for all its output.
+	Intervals map[string]time.Duration `json:"turns,omitempty"`
 	// Began is when the run began.
 	Began Age `json:"began,omitempty"`
 }
@@ -65,11 +65,11 @@ func (w *Watch) CurrentAt(at time.Time, omitted ...string) {
 }
 
 // Promise sets an entry of Coverage.Turns. w may be nil.
-func (w *Watch) Promise(sink string, turn time.Duration) {
+func (w *Watch) Promise(sink string, interval time.Duration) {
 	w.Cover(func(c *Coverage) {
-		turns := map[string]time.Duration{}
-		maps.Copy(turns, c.Turns)
-		turns[sink] = turn
-		c.Turns = turns
+		intervals := map[string]time.Duration{}
+		maps.Copy(intervals, c.Intervals)
+		intervals[sink] = interval
+		c.Intervals = intervals
 	})
 }

@@ -16,9 +16,9 @@ type Progress struct {
 	Due time.Duration `json:"due,omitempty"`
 	// Held is like Due for single inputs. It omits those whose time has long passed.
 	Held map[string]time.Duration `json:"held,omitempty"`
-	// Turn is the promised time between commits while the run's batch waits for one, or 0. A new run begins a new wait, so Held
+	// Interval is the promised time between commits while the run's batch waits for one, or 0. A new run begins a new wait, so Held
 	// alone would excuse a table that is moved again and again, and never commits.
-	Turn time.Duration `json:"turn,omitempty"`
+	Interval time.Duration `json:"turn,omitempty"`
 	// Slack is how much longer than the usual limit the run may take for a step, because its steps are slow.
 	Slack time.Duration `json:"slack,omitempty"`
 	// SinceStep is the time since the task has completed a step or ended its rest. It is Never if the task has not done so since it was
@@ -73,11 +73,11 @@ func (w *Watch) Hold(input string, until time.Time) {
 	w.held[input] = until
 }
 
-// AwaitTurn sets Progress.Turn.
-func (w *Watch) AwaitTurn(wait time.Duration) {
+// AwaitCommit sets Progress.Turn.
+func (w *Watch) AwaitCommit(wait time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.turn = wait
+	w.interval = wait
 }
 
 // Progress returns the progress of the current run. Unlike Check it changes nothing.
@@ -93,12 +93,12 @@ func (w *Watch) Progress() Progress {
 
 	limit := w.limit()
 	p := Progress{
-		Reached: maps.Clone(w.reached),
-		Due:     max(time.Until(due), -limit),
-		Turn:    w.turn,
-		Slack:   limit - w.least,
-		Stuck:   time.Since(later(stepBegan, w.moved)) > limit,
-		Wait:    w.wait(),
+		Reached:  maps.Clone(w.reached),
+		Due:      max(time.Until(due), -limit),
+		Interval: w.interval,
+		Slack:    limit - w.least,
+		Stuck:    time.Since(later(stepBegan, w.moved)) > limit,
+		Wait:     w.wait(),
 	}
 
 	p.Coverage = new(w.coverage)

@@ -54,10 +54,10 @@ type Watch struct {
 	isPatient  bool
 	lateAnswer time.Time
 
-	reached map[string]int64     // Progress.Reached
-	due     time.Time            // as reported to Due
-	held    map[string]time.Time // as reported to Hold
-	turn    time.Duration        // as reported to AwaitTurn
+	reached  map[string]int64     // Progress.Reached
+	due      time.Time            // as reported to Due
+	held     map[string]time.Time // as reported to Hold
+	interval time.Duration        // as reported to AwaitCommit
 
 	coverage Coverage
 	current  time.Time // as reported to CurrentAt
@@ -99,7 +99,7 @@ func (w *Watch) Begin() {
 	w.began, w.doing = time.Now(), "starting"
 	w.reached, w.held = nil, nil
 	w.due = time.Time{}
-	w.turn = 0
+	w.interval = 0
 	w.coverage = Coverage{}
 	w.current = time.Time{}
 	w.cause = ""

@@ -116,14 +116,14 @@ func TestStacksOfATask(t *testing.T) {
 	}
 }
 
-func TestATurnLastsOnlyForItsRun(t *testing.T) {
+func TestAnIntervalLastsOnlyForItsRun(t *testing.T) {
 	t.Parallel()
 
 	w := New(time.Minute)
-	w.AwaitTurn(time.Hour)
-	expect.Equal(t, w.Progress().Turn, time.Hour)
+	w.AwaitCommit(time.Hour)
+	expect.Equal(t, w.Progress().Interval, time.Hour)
 	w.Begin()
-	expect.Equal(t, w.Progress().Turn, 0)
+	expect.Equal(t, w.Progress().Interval, 0)
 }
 
 func TestTheTimeSinceAStepLeavesOutRestsAndOutlastsARun(t *testing.T) {

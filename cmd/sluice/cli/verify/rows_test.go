@@ -89,9 +89,9 @@ func TestEveryOffsetOfAnAppendedTableNeedsARowOrADeadLetter(t *testing.T) {
 	origin := lakeformat.Takeover{Topics: map[string]lakeformat.TakeoverTopic{"a": {Offsets: map[int32]int64{1: 1}}}}
 	txns := map[string]int64{
 		"sluice/c/state": 0,
-		"sluice/c/" + progress.AppendedFeed("a", 0): 6,
-		"sluice/c/" + progress.AppendedFeed("a", 1): 4,
-		"sluice/c/" + progress.AppendedFeed("b", 2): 103,
+		"sluice/c/" + progress.AppendedKey("a", 0): 6,
+		"sluice/c/" + progress.AppendedKey("a", 1): 4,
+		"sluice/c/" + progress.AppendedKey("b", 2): 103,
 	}
 
 	table := Appended{
@@ -117,7 +117,7 @@ func TestEveryOffsetOfAnAppendedTableNeedsARowOrADeadLetter(t *testing.T) {
 func TestAnAppendedTableWithoutRowsLacksAllItsOffsets(t *testing.T) {
 	t.Parallel()
 
-	txns := map[string]int64{"sluice/c/state": 0, "sluice/c/" + progress.AppendedFeed("a", 0): 2}
+	txns := map[string]int64{"sluice/c/state": 0, "sluice/c/" + progress.AppendedKey("a", 0): 2}
 	table := Appended{Table: commitRows(t, nil, txns), Splits: func(string) bool { return false }}
 	wantReport(t, expect.Must(table.Offsets(t.Context(), nil)), Partition{Topic: "a", Next: 2, Missing: []Range{{0, 2}}})
 }
@@ -151,7 +151,7 @@ func TestSkippedCopiesOfAMirroredTopicAreNotMissing(t *testing.T) {
 	for partition, copiesEnd := range []int64{105, 103} {
 		txns[fmt.Sprintf("sluice-begin/a/%d/gap1-copies", partition)] = copiesEnd
 		txns[fmt.Sprint("sluice/c/a/", partition)] = 106
-		txns["sluice/c/"+progress.AppendedFeed("a", int32(partition))] = 106
+		txns["sluice/c/"+progress.AppendedKey("a", int32(partition))] = 106
 	}
 
 	table := commitRows(t, nil, txns, "a-0-0 a-0-105 a-1-0 a-1-2 a-1-105")

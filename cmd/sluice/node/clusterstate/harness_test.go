@@ -175,10 +175,10 @@ func (c *testCluster) tables() map[string][]string {
 	return tables
 }
 
-func (c *testCluster) ClusterID() string                 { return c.id }
-func (c *testCluster) Dashboards() []cluster.Dashboard   { return nil }
-func (c *testCluster) Board(string, uint64) notice.Board { return &c.notices }
-func (c *testCluster) Sync(context.Context) error        { return nil }
+func (c *testCluster) ClusterID() string                       { return c.id }
+func (c *testCluster) Dashboards() []cluster.Dashboard         { return nil }
+func (c *testCluster) Reporter(string, uint64) notice.Reporter { return &c.notices }
+func (c *testCluster) Sync(context.Context) error              { return nil }
 
 func (c *testCluster) FirstVersion() uint32 {
 	if c.isUpgraded {

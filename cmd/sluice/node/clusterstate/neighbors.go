@@ -253,7 +253,7 @@ func (rec *Recorder) reportConflicts(own Record) {
 		}
 
 		decided := notice.Where(kindTwoClusters, func(key notice.Key) bool { return !undecided[key] })
-		notice.Sync(rec.Cluster.Board(c.Name, versions[c.Name]), decided, open...)
+		notice.Sync(rec.Cluster.Reporter(c.Name, versions[c.Name]), decided, open...)
 	}
 }
 

@@ -212,7 +212,7 @@ func TestEachClusterThatWritesTheSameTablesHasItsOwnNotice(t *testing.T) {
 
 	reported := func() (clusters []string) {
 		rec.reportConflicts(shopRecord("c", Node{}, "a b"))
-		for _, key := range rec.Cluster.Board("shop", 0).Keys(kindTwoClusters) {
+		for _, key := range rec.Cluster.Reporter("shop", 0).Keys(kindTwoClusters) {
 			clusters = append(clusters, key.Subject)
 		}
 		return slices.Sorted(slices.Values(clusters))

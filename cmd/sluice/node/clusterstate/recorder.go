@@ -39,7 +39,7 @@ type Cluster interface {
 	Members() []cluster.Member
 	Connectors() []cluster.Connector
 	Dashboards() []cluster.Dashboard
-	Board(connector string, version uint64) notice.Board
+	Reporter(connector string, version uint64) notice.Reporter
 	Sync(ctx context.Context) error
 	// Ask passes a request to Recorder.Answer on another node.
 	Ask(ctx context.Context, node string, body []byte) ([]byte, error)

@@ -109,7 +109,7 @@ func (rec *Recorder) reportMissing() {
 				Text: "The connector waits, because " + err.Error() + ".",
 			}.Shortened())
 		}
-		notice.Sync(rec.Cluster.Board(c.Name, c.Version), notice.OfKinds(kindLakeMissing), open...)
+		notice.Sync(rec.Cluster.Reporter(c.Name, c.Version), notice.OfKinds(kindLakeMissing), open...)
 	}
 }
 

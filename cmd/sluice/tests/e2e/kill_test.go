@@ -268,7 +268,7 @@ func (n *node) doubts(tb testing.TB, path string) int {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return len(st.Doubts)
+	return len(st.Unresolved)
 }
 
 // TestKill repeatedly kills the process under load, at random moments and at each phase of a commit. At the end it

@@ -243,7 +243,7 @@ func (l *large) preload() {
 			changes[i] = c
 		}
 
-		_, err := m.Merge(ctx, []silver.Batch{{Feed: "preload", Version: int64(from / batch), Changes: changes}})
+		_, err := m.Merge(ctx, []silver.Batch{{ProgressKey: "preload", Version: int64(from / batch), Changes: changes}})
 		l.check(err)
 	}
 

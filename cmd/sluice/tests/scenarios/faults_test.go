@@ -36,7 +36,7 @@ var moments = map[string]moment{
 	"copy":   {storetest.PutIfAbsent, `[^/]+/_delta_log/`, `{"add":`},
 	"switch": {storetest.PutIfAbsent, `_delta_log/`, `"operation":"REBUILD"`},
 	"append": {storetest.PutIfAbsent, `_delta_log/`, `{"add":`},
-	"list":   {storetest.PutIfAbsent, "", lakeformat.FeedTable},
+	"list":   {storetest.PutIfAbsent, "", lakeformat.ProgressTable},
 	"read":   {storetest.Read, `.*\.parquet$`, ""},
 	"any":    {storetest.Any, "", ""},
 	"write":  {storetest.Write, "", ""},

@@ -53,12 +53,12 @@ func (c *simCluster) databasePaths() []string { return slices.Collect(maps.Keys(
 
 // okLimit returns the age up to which the manual lets a table be ok.
 func (c *simCluster) okLimit(path string) time.Duration {
-	turn := 4 * time.Second // the longest commit interval of the sinks
+	interval := 4 * time.Second // the longest commit interval of the sinks
 	if c.billed {
-		turn = time.Minute
+		interval = time.Minute
 	}
 
-	limit := time.Minute + 2*turn
+	limit := time.Minute + 2*interval
 	if path == goldPath {
 		return 2 * limit
 	}

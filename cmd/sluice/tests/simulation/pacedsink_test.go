@@ -18,10 +18,10 @@ import (
 
 const (
 	// These are the figures of docs/sizing.md.
-	defaultCostLimit = 200_000
-	turnOfOneTable   = 2 * time.Second
-	longestTurn      = time.Minute
-	longestWait      = 75 * time.Second
+	defaultCostLimit   = 200_000
+	intervalOfOneTable = 2 * time.Second
+	longestInterval    = time.Minute
+	longestWait        = 75 * time.Second
 	// never is the interval of a topic without further records.
 	never = 1000 * time.Hour
 )
@@ -154,23 +154,23 @@ func (p *pacedSink) record(topic *pacedTopic, op string, key int) *kgo.Record {
 	}
 }
 
-// manualTurn returns the turn by docs/node-reference.md, where a topic with records in only some turns counts as that part of a busy one.
-func (p *pacedSink) manualTurn() time.Duration {
-	turn := turnOfOneTable
+// manualInterval returns the turn by docs/node-reference.md, where a topic with records in only some turns counts as that part of a busy one.
+func (p *pacedSink) manualInterval() time.Duration {
+	interval := intervalOfOneTable
 	for range 100 {
 		busy := 0.0
 		for _, topic := range p.topics {
-			busy += min(1, float64(turn)/float64(topic.every))
+			busy += min(1, float64(interval)/float64(topic.every))
 		}
-		turn = min(time.Duration(max(busy, 1)*float64(turnOfOneTable)), longestTurn)
+		interval = min(time.Duration(max(busy, 1)*float64(intervalOfOneTable)), longestInterval)
 	}
-	return turn.Round(time.Second)
+	return interval.Round(time.Second)
 }
 
 // keepPace lets time pass, and fails if a record waits for more than two turns, or much more than a minute.
 func (p *pacedSink) keepPace(d time.Duration) {
 	p.t.Helper()
-	p.waitWithin(d, min(2*p.manualTurn(), longestWait))
+	p.waitWithin(d, min(2*p.manualInterval(), longestWait))
 }
 
 // waitWithin lets time pass, and fails if a record waits for longer than a limit.
@@ -183,13 +183,13 @@ func (p *pacedSink) waitWithin(d, limit time.Duration) {
 		for _, topic := range p.topics {
 			wait := p.oldestWait(topic)
 			if wait > limit {
-				p.fatal("record %d of %s has waited for %v, with a turn of %v", topic.shown, topic.name(), wait, p.manualTurn())
+				p.fatal("record %d of %s has waited for %v, with a turn of %v", topic.shown, topic.name(), wait, p.manualInterval())
 			}
 			longest = max(longest, wait)
 		}
 	}
 
-	p.t.Logf("the longest wait in %v was %v, with a turn of %v", d, longest, p.manualTurn())
+	p.t.Logf("the longest wait in %v was %v, with a turn of %v", d, longest, p.manualInterval())
 }
 
 // findWithin is the time that the cluster gets to find a new topic.

@@ -16,8 +16,8 @@ const (
 	calmFor, incidentsFor = 40 * time.Second, 50 * time.Second
 	// longestIncident covers a freeze, and the time in which the cluster replaces a node.
 	longestIncident = 5 * time.Second
-	// leastTurn is less than the time between two turns of a table, and more than its commit interval.
-	leastTurn = 5 * time.Second
+	// leastInterval is less than the time between two turns of a table, and more than its commit interval.
+	leastInterval = 5 * time.Second
 )
 
 // shortIncidents move tasks, or make them drop their batches, but keep no task from running for more than a moment.
@@ -79,7 +79,7 @@ func runPacedSeed(t *testing.T, port int, seed uint64) {
 // commitsAreSpaced returns an error while a table still commits from what the cost limit has saved up at the start.
 func (c *simCluster) commitsAreSpaced() error {
 	for path, pause := range c.longestPauses(time.Now().Add(-calmFor)) {
-		if pause < leastTurn {
+		if pause < leastInterval {
 			return fmt.Errorf("%s commits every %v", path, pause)
 		}
 	}

@@ -110,13 +110,13 @@ func TestRowsArriveAlthoughTheExpiryIsRefused(t *testing.T) {
 			w.target.InStates = i%2 == 0
 			w.refuseRemovals(status)
 
-			var board notice.List
+			var reporter notice.List
 			orders, items := w.create("silver/orders"), w.create("silver/items")
 			change := func() {
 				w.writeState(orders.add(2), items.add(1))
 				w.settle()
 				w.wantProblem("")
-				Status{Complete: true, Remarks: w.observations().remarks}.Post("shop", &board)
+				Status{Complete: true, Remarks: w.observations().remarks}.Post("shop", &reporter)
 			}
 
 			change()
@@ -127,8 +127,8 @@ func TestRowsArriveAlthoughTheExpiryIsRefused(t *testing.T) {
 			w.pass(2 * time.Hour)
 			orders.wantCurrent(3)
 			items.wantCurrent(1)
-			expect.Contains(t, fmt.Sprint(board.All()), "old snapshots of 1 of this connector's tables, such as silver.orders")
-			expect.Equal(t, board.All()[0].NeedsAttention(), true)
+			expect.Contains(t, fmt.Sprint(reporter.All()), "old snapshots of 1 of this connector's tables, such as silver.orders")
+			expect.Equal(t, reporter.All()[0].NeedsAttention(), true)
 
 			if !w.target.InStates {
 				expect.Equal(t, orders.eraseFirstFile().KeepsSnapshots, true)
@@ -139,7 +139,7 @@ func TestRowsArriveAlthoughTheExpiryIsRefused(t *testing.T) {
 			w.catalog.Inject(nil)
 			change()
 			orders.wantCurrent(1)
-			expect.Equal(t, len(board.All()), 0)
+			expect.Equal(t, len(reporter.All()), 0)
 		})
 	}
 }

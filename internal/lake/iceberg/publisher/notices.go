@@ -61,28 +61,28 @@ func (t Trouble) notice() notice.Notice {
 }
 
 // Post raises and clears the notices of a connector. They are Standing, so raising one again with the same text changes nothing.
-func (s Status) Post(connector string, board notice.Board) {
+func (s Status) Post(connector string, reporter notice.Reporter) {
 	if trouble, ok := s.Problems[connector]; ok {
-		board.Raise(trouble.notice())
+		reporter.Raise(trouble.notice())
 	} else if s.Complete {
-		board.Clear(unpublishedKey)
+		reporter.Clear(unpublishedKey)
 	}
 
 	short := notice.Key{Kind: shortHistoryKind}
 	if text, ok := s.Histories[connector]; ok {
-		board.Raise(notice.Notice{Key: short, Standing: true, Information: true, Text: text})
+		reporter.Raise(notice.Notice{Key: short, Standing: true, Information: true, Text: text})
 	} else if s.Complete {
-		board.Clear(short)
+		reporter.Clear(short)
 	}
 
 	credentials := notice.Key{Kind: credentialsKind}
 	if text, ok := s.Unvended[connector]; ok {
-		board.Raise(notice.Notice{Key: credentials, Standing: true, Text: text, Repair: "sluice doctor"}.Shortened())
+		reporter.Raise(notice.Notice{Key: credentials, Standing: true, Text: text, Repair: "sluice doctor"}.Shortened())
 	} else if s.Complete && !s.Checking {
-		board.Clear(credentials)
+		reporter.Clear(credentials)
 	}
 
-	s.postRemarks(connector, board)
+	s.postRemarks(connector, reporter)
 }
 
 // describeUnvended returns a text for each connector. It omits the catalog's answer, which may differ each time.

@@ -20,12 +20,12 @@ func TestNoticesEndOnlyWhenAllTablesHaveBeenTried(t *testing.T) {
 		Unvended:  map[string]string{"c": "refused"},
 	}
 
-	var board notice.List
-	troubled.Post("c", &board)
-	Status{}.Post("c", &board)
+	var reporter notice.List
+	troubled.Post("c", &reporter)
+	Status{}.Post("c", &reporter)
 
 	got := map[notice.Key]string{}
-	for _, n := range board.All() {
+	for _, n := range reporter.All() {
 		got[n.Key] = fmt.Sprintf("%s, %s, standing: %t, information: %t", n.Text, n.Repair, n.Standing, n.Information)
 	}
 	expect.Equal(t, got, map[notice.Key]string{
@@ -34,8 +34,8 @@ func TestNoticesEndOnlyWhenAllTablesHaveBeenTried(t *testing.T) {
 		{Kind: "catalog-credentials"}:                    "refused, sluice doctor, standing: true, information: false",
 	})
 
-	troubled.Post("other", &board)
-	expect.Equal(t, len(board.All()), 0)
+	troubled.Post("other", &reporter)
+	expect.Equal(t, len(reporter.All()), 0)
 }
 
 func TestAnUndoneChangeIsReportedEachTimeForItsTable(t *testing.T) {

@@ -26,13 +26,13 @@ type remark struct {
 	Text      string `json:"text"`
 }
 
-func (s Status) postRemarks(connector string, board notice.Board) {
+func (s Status) postRemarks(connector string, reporter notice.Reporter) {
 	for _, subject := range []string{firstCopySubject, storageSubject, versionSubject, expirySubject} {
 		key := notice.Key{Kind: incompleteKind, Subject: subject}
 		if i := slices.IndexFunc(s.Remarks, func(r remark) bool { return r.Connector == connector && r.Subject == subject }); i >= 0 {
-			board.Raise(notice.Notice{Key: key, Standing: true, Information: subject != expirySubject, Text: s.Remarks[i].Text}.Shortened())
+			reporter.Raise(notice.Notice{Key: key, Standing: true, Information: subject != expirySubject, Text: s.Remarks[i].Text}.Shortened())
 		} else if s.Complete {
-			board.Clear(key)
+			reporter.Clear(key)
 		}
 	}
 }

@@ -38,7 +38,7 @@ type Auditor struct {
 	topics upstream.Topics
 	now    func() time.Time
 	filter filter
-	cache  ledgerCache
+	cache  stateCache
 
 	mutedUntil   map[symptom]time.Time
 	explainAfter time.Time
@@ -54,7 +54,7 @@ func New(t *known.Table, topics upstream.Topics, now func() time.Time) *Auditor 
 }
 
 // remind asks for the table to be opened after a restart, if a ledger has suspects that wait.
-func (a *Auditor) remind(l ledger) {
+func (a *Auditor) remind(l auditState) {
 	if reminder, ok := a.topics.(upstream.Reminder); ok && l.hasUndecided() {
 		reminder.Remind()
 	}
@@ -63,9 +63,9 @@ func (a *Auditor) remind(l ledger) {
 // check is the audit of one merge.
 type check struct {
 	*Auditor
-	w      *decide.Work
-	ledger ledger
-	hidden hiddenPast
+	w          *decide.Work
+	auditState auditState
+	hidden     hiddenPast
 }
 
 // Check audits a merge that is decided and not yet committed. It never changes rows, and skips what it cannot read.
@@ -73,7 +73,7 @@ func (a *Auditor) Check(ctx context.Context, w *decide.Work) {
 	if a == nil || w.Partial { // the last part has all events again
 		return
 	}
-	x := check{Auditor: a, w: w, ledger: a.cache.load(w.State.Findings)}
+	x := check{Auditor: a, w: w, auditState: a.cache.load(w.State.Findings)}
 	x.trackFilters()
 	x.trackHidden()
 
@@ -88,8 +88,8 @@ func (a *Auditor) Check(ctx context.Context, w *decide.Work) {
 		x.dropExplained()
 	}
 
-	a.remind(x.ledger)
-	w.StateChanged = a.cache.store(&w.State.Findings, x.ledger) || w.StateChanged
+	a.remind(x.auditState)
+	w.StateChanged = a.cache.store(&w.State.Findings, x.auditState) || w.StateChanged
 }
 
 // wants reports whether further suspects with a symptom are of use.
@@ -97,7 +97,7 @@ func (x *check) wants(s symptom) bool {
 	if s != unknownRow && routed.GetsSomeRows(x.table.Config) {
 		return false
 	}
-	return x.ledger.count(s) < maxSuspects && !x.now().Before(x.mutedUntil[s]) && !x.filterExplains(s)
+	return x.auditState.count(s) < maxSuspects && !x.now().Before(x.mutedUntil[s]) && !x.filterExplains(s)
 }
 
 // suspectOf returns an event as a suspect.
@@ -119,8 +119,8 @@ func (x *check) suspectOf(s symptom, e *gather.Event) suspect {
 
 // dropExplained removes the suspects that a snapshot or a late event of this merge makes up for.
 func (x *check) dropExplained() {
-	x.ledger.Suspects = slices.DeleteFunc(x.ledger.Suspects, func(s suspect) bool {
-		return x.ledger.Sources[s.Source].covers(s) || x.hasMissingEvent(s)
+	x.auditState.Suspects = slices.DeleteFunc(x.auditState.Suspects, func(s suspect) bool {
+		return x.auditState.Sources[s.Source].covers(s) || x.hasMissingEvent(s)
 	})
 }
 
@@ -181,7 +181,7 @@ func (a *Auditor) isDue(s suspect, backlog bool) bool {
 }
 
 // decide confirms or removes the suspect with an index.
-func (a *Auditor) decide(ctx context.Context, l *ledger, i int) error {
+func (a *Auditor) decide(ctx context.Context, l *auditState, i int) error {
 	s := l.Suspects[i]
 	explanation, err := a.explain(ctx, l, s)
 	if err != nil {
@@ -201,7 +201,7 @@ func (a *Auditor) decide(ctx context.Context, l *ledger, i int) error {
 	return nil
 }
 
-func (a *Auditor) explain(ctx context.Context, l *ledger, s suspect) (upstream.Explanation, error) {
+func (a *Auditor) explain(ctx context.Context, l *auditState, s suspect) (upstream.Explanation, error) {
 	sinceMs := max(l.Sources[s.Source].WholeMs, s.AfterUs/1000)
 	if l.EditedMs > sinceMs {
 		return upstream.NormalForTopic, nil
@@ -218,7 +218,7 @@ func (a *Auditor) explain(ctx context.Context, l *ledger, s suspect) (upstream.E
 
 // NoteEdit records that another writer has deleted or changed rows on purpose, so that the table is expected to differ from its source.
 func NoteEdit(t *known.Table, now time.Time) {
-	var cache ledgerCache
+	var cache stateCache
 	l := cache.load(t.State.Findings)
 	l.EditedMs = now.UnixMilli()
 	t.Unsaved = cache.store(&t.State.Findings, l) || t.Unsaved

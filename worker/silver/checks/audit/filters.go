@@ -59,7 +59,7 @@ func conditionDigest(text string) string { return fmt.Sprintf("%.6x", sha256.Sum
 
 // InheritDrops gives a replacement what the findings of the old table say about the changes that a silver.filter has dropped.
 func InheritDrops(t *known.Table, old mergestate.Findings, expression string) {
-	var cache, oldCache ledgerCache
+	var cache, oldCache stateCache
 	l, dropped := cache.load(t.State.Findings), oldCache.load(old).Drops
 	for _, text := range conjuncts(expression) {
 		d := drop{Condition: conditionDigest(text)}
@@ -107,7 +107,7 @@ func (f filter) lacks(d drop) bool { return !slices.Contains(f.conditions, d.Con
 // trackFilters records the conditions under which the merge has dropped changes, and forgets those whose rows a snapshot or a reset
 // has brought back.
 func (x *check) trackFilters() {
-	l := &x.ledger
+	l := &x.auditState
 	for i := range l.Drops {
 		d := &l.Drops[i]
 		if !x.filter.lacks(*d) {
@@ -134,7 +134,7 @@ func (x *check) trackFilters() {
 
 // filterExplains reports whether a present or former filter can cause a symptom.
 func (x *check) filterExplains(s symptom) bool {
-	if x.filter.transforms || slices.ContainsFunc(x.ledger.Drops, x.filter.lacks) {
+	if x.filter.transforms || slices.ContainsFunc(x.auditState.Drops, x.filter.lacks) {
 		return true
 	}
 	return s == unknownRow && len(x.filter.conditions) > 0 // the tombstone of a filtered row expires
@@ -142,8 +142,8 @@ func (x *check) filterExplains(s symptom) bool {
 
 // Refetches reports whether a merge has the records that a reset has read again for a table without bronze.
 func Refetches(w *decide.Work) bool {
-	for feed := range w.Feeds {
-		if strings.HasPrefix(feed, progress.RefetchedFeed("")) {
+	for progressKey := range w.Progress {
+		if strings.HasPrefix(progressKey, progress.RefetchedKey("")) {
 			return true
 		}
 	}

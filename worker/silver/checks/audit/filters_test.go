@@ -21,11 +21,11 @@ func TestAReplacementInheritsTheConditionsThatHaveDroppedChanges(t *testing.T) {
 	t.Parallel()
 
 	var old mergestate.Findings
-	new(ledgerCache).store(&old, ledger{Drops: dropsOf("a", "c", "d")})
+	new(stateCache).store(&old, auditState{Drops: dropsOf("a", "c", "d")})
 	m := checkWith(t, "", nil).table
 	for range 2 {
 		InheritDrops(m, old, "a && b && c")
-		expect.Equal(t, new(ledgerCache).load(m.State.Findings).Drops, dropsOf("a", "c"))
+		expect.Equal(t, new(stateCache).load(m.State.Findings).Drops, dropsOf("a", "c"))
 		expect.Equal(t, m.Unsaved, true)
 	}
 }
@@ -35,20 +35,20 @@ func TestOnlyRefetchedRowsMakeUpForAFormerFilter(t *testing.T) {
 
 	both := dropsOf("after.a>1", "after.b>1")
 	for name, c := range map[string]struct {
-		feed string
-		rows int
-		want []drop
+		progressKey string
+		rows        int
+		want        []drop
 	}{
-		"a reset":              {progress.RefetchedFeed("t"), 1, both[1:]},
-		"a reset without rows": {progress.RefetchedFeed("t"), 0, both},
-		"new rows":             {progress.AppendedFeed("t", 1), 1, both},
+		"a reset":              {progress.RefetchedKey("t"), 1, both[1:]},
+		"a reset without rows": {progress.RefetchedKey("t"), 0, both},
+		"new rows":             {progress.AppendedKey("t", 1), 1, both},
 	} {
 		merge := checkWith(t, noBronze+"silver.filter=after.b>1", nil)
-		merge.ledger.Drops = slices.Clone(both)
-		merge.w.Feeds = map[string]int64{progress.AppendedFeed("t", 0): 5, c.feed: 1}
+		merge.auditState.Drops = slices.Clone(both)
+		merge.w.Progress = map[string]int64{progress.AppendedKey("t", 0): 5, c.progressKey: 1}
 		merge.w.Winners = make([]decide.Winner, c.rows)
 		merge.trackFilters()
-		expect.Equal(t, merge.ledger.Drops, c.want, name)
+		expect.Equal(t, merge.auditState.Drops, c.want, name)
 	}
 
 	for settings, want := range map[string]string{"": "sluice table rebuild", noBronze: "sluice connector stop c"} {

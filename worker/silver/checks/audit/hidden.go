@@ -241,8 +241,8 @@ func LastHidden(m *known.Table, columns []string) []string {
 	last := loadHidden(m.State.Findings).Last
 
 	// The rows of an appended table may have taken no merge, so only its recipe is sure to have the lists.
-	if recipes, err := admin.RecipesOf(m.Snap, smt.Recipe{}); err == nil {
-		era := recipes.Eras[len(recipes.Eras)-1]
+	if configs, err := admin.TransformConfigsOf(m.Snap, smt.TransformConfig{}); err == nil {
+		era := configs.Eras[len(configs.Eras)-1]
 		last.Hashed = append(last.Hashed, era.Masks...)
 		last.Omitted = append(last.Omitted, era.Excluded...)
 		last.Included = append(last.Included, era.Included)

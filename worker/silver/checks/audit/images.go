@@ -55,7 +55,7 @@ func (x *check) findContradiction(e *gather.Event, row, next *fold.Image) {
 		case blanked && isEmpty(now) && routed.InDatabase(c.Source).Connector == "oracle":
 			s := x.suspectAfter(unlogged, e, row, column.Name)
 			s.Confirmed = slices.ContainsFunc(c.Before.Values, isEmptyText) // Oracle has none, so Debezium has made it up
-			x.ledger.add(s)
+			x.auditState.add(s)
 			return
 		case blanked && (c.BeforeQuality != connectors.BeforeFull || !distinct(stored, now)):
 			return // the image has placeholders, which can also be the defaults of columns
@@ -65,7 +65,7 @@ func (x *check) findContradiction(e *gather.Event, row, next *fold.Image) {
 	}
 
 	if differing != "" {
-		x.ledger.add(x.suspectAfter(contradiction, e, row, differing))
+		x.auditState.add(x.suspectAfter(contradiction, e, row, differing))
 	}
 }
 

@@ -75,7 +75,7 @@ func (x *check) findCollision(e *gather.Event, row, next *fold.Image) bool {
 		return differs
 	}
 
-	l, s := &x.ledger, x.suspectAfter(collision, e, row, strings.Join(key, ","))
+	l, s := &x.auditState, x.suspectAfter(collision, e, row, strings.Join(key, ","))
 	switch {
 	case e.Op != connectors.Read && x.wants(collision):
 		l.add(s)

@@ -64,9 +64,9 @@ func (x *check) findUnknownRows() {
 			continue
 		}
 		if _, known, _ := x.table.Index.Get(e.Hash); !known {
-			x.ledger.add(x.suspectOf(unknownRow, e))
+			x.auditState.add(x.suspectOf(unknownRow, e))
 		}
-		if x.ledger.count(unknownRow) == maxSuspects {
+		if x.auditState.count(unknownRow) == maxSuspects {
 			return
 		}
 	}
@@ -150,7 +150,7 @@ func (x *check) compareKeys(ctx context.Context, keys []fold.Hash) error {
 		case !known:
 			x.compareEvents(h, nil, fold.Stamp{})
 		case entry.Gone():
-			x.compareEvents(h, nil, m.Index.Grave(entry).Stamp)
+			x.compareEvents(h, nil, m.Index.Tombstone(entry).Stamp)
 		case !truncated && (len(files) < maxFiles || files[entry.File]):
 			large := m.Index.File(entry.File).Size >= largeFile
 			if large && hasLarge {

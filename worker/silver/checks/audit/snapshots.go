@@ -79,7 +79,7 @@ func (n snapshots) isOpen() bool { return n.Began != "" && n.NeedsEnd && n.Cover
 
 // trackSnapshots adds the snapshots and truncates of the merge to the ledger.
 func (x *check) trackSnapshots() {
-	l := &x.ledger
+	l := &x.auditState
 	for _, m := range x.w.Marks {
 		source := x.sourceOf(m.Change)
 		n, known := l.Sources[source]
@@ -112,13 +112,13 @@ func (x *check) trackSnapshots() {
 // takes a snapshot.
 func (x *check) findUnfinished() {
 	open := map[string]position{}
-	for source, n := range x.ledger.Sources {
+	for source, n := range x.auditState.Sources {
 		if n.isOpen() {
 			open[source] = n.Began
 		}
 	}
 
-	for _, s := range x.ledger.Suspects {
+	for _, s := range x.auditState.Suspects {
 		if s.Symptom == unfinished {
 			delete(open, s.Source)
 		}
@@ -135,7 +135,7 @@ func (x *check) findUnfinished() {
 		}
 		source := x.sourceOf(e.Prototype())
 		if began, ok := open[source]; ok && positionOf(e.Stamp) > began {
-			x.ledger.add(x.suspectOf(unfinished, e))
+			x.auditState.add(x.suspectOf(unfinished, e))
 			delete(open, source)
 		}
 	}

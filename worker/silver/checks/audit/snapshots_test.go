@@ -32,7 +32,7 @@ func TestSnapshotsAreTrackedForALimitedNumberOfRelationalTables(t *testing.T) {
 	merge.w.Marks = append(merge.w.Marks, surplus, again)
 
 	merge.trackSnapshots()
-	sources := merge.ledger.Sources
+	sources := merge.auditState.Sources
 	expect.Equal(t, len(sources), maxSources)
 	expect.Equal(t, sources[merge.sourceOf(documents.Change)], snapshots{})
 	expect.Equal(t, sources[merge.sourceOf(again.Change)].Covered, positionOf(again.Stamp))
@@ -62,6 +62,6 @@ func TestTheMissingEndOfASnapshotMayHaveAnyKey(t *testing.T) {
 
 	topics := &askedTopics{}
 	a := New(checkWith(t, "", nil).table, topics, time.Now)
-	expect.Must(a.explain(t.Context(), &ledger{}, suspect{Symptom: unfinished, Topic: "t"}))
+	expect.Must(a.explain(t.Context(), &auditState{}, suspect{Symptom: unfinished, Topic: "t"}))
 	expect.Equal(t, topics.missing, upstream.Missing{Topic: "t", AnyKey: true})
 }

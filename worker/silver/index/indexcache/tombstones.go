@@ -27,7 +27,7 @@ func (m Indexed) LoadTombs(ctx context.Context, x *index.Index, st *mergestate.S
 	err := m.Store.Tombs(ctx, st, func(tombs []mergestate.Tomb) error {
 		for i := range tombs {
 			t := &tombs[i]
-			g, err := parseGrave(t)
+			g, err := parseTombstone(t)
 			if err != nil {
 				return fmt.Errorf("tombstone: %w", err)
 			}
@@ -50,8 +50,8 @@ func (m Indexed) LoadTombs(ctx context.Context, x *index.Index, st *mergestate.S
 	return l.Done()
 }
 
-// parseGrave converts a stored tombstone for the index.
-func parseGrave(t *mergestate.Tomb) (g index.Grave, err error) {
+// parseTombstone converts a stored tombstone for the index.
+func parseTombstone(t *mergestate.Tomb) (g index.Tombstone, err error) {
 	g.AtMs = t.AtMs
 	g.Stamp, err = fold.Parse(string(t.Seq))
 	if err == nil && t.Add != "" {

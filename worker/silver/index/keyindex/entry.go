@@ -53,7 +53,7 @@ func entryOf(e *runs.Entry) index.Entry {
 		return out.WithFlags(e.Class == runs.BareRow || e.Class == runs.BareEnded, e.Carried)
 	}
 
-	return out.LakeTombstone(uint32(xxh3.HashString(e.Grave)))
+	return out.LakeTombstone(uint32(xxh3.HashString(e.Tombstone)))
 }
 
 // rowEntry returns the entry of a row.
@@ -65,14 +65,14 @@ func rowEntry(k *record.Key, source uint32) runs.Entry {
 	return runs.Entry{Key: keyOf(marked), Source: source, Row: uint32(k.Row), Carried: k.Carried}
 }
 
-// appendTombstone appends the entries of a stored tombstone. Without a key they are those of keyless.Bury.
+// appendTombstone appends the entries of a stored tombstone. Without a key they are those of keyless.AddTombstone.
 func appendTombstone(list []runs.Entry, t *mergestate.Tomb, keyed bool, source uint32) (_ []runs.Entry, err error) {
 	add := func(kind uint32, seq, insert fold.Seq) {
 		stamp, parseErr := fold.Parse(string(seq))
 		if parseErr != nil {
 			err = fmt.Errorf("tombstone: %w", parseErr)
 		}
-		list = append(list, runs.Entry{Key: keyOf(index.Marked(t.Hash, kind, stamp)), Source: source, Grave: encodeGrave(t.AtMs, seq, insert)})
+		list = append(list, runs.Entry{Key: keyOf(index.Marked(t.Hash, kind, stamp)), Source: source, Tombstone: encodeTombstone(t.AtMs, seq, insert)})
 	}
 
 	switch {
@@ -89,23 +89,23 @@ func appendTombstone(list []runs.Entry, t *mergestate.Tomb, keyed bool, source u
 }
 
 // A stored grave is its time in 8 bytes, the length of its sequence in 4, that sequence, and the sequence of the cancelled insert.
-const graveHead = 12
+const tombstoneHead = 12
 
-func encodeGrave(atMs int64, seq, insert fold.Seq) string {
-	b := binary.BigEndian.AppendUint64(make([]byte, 0, graveHead+len(seq)+len(insert)), uint64(atMs))
+func encodeTombstone(atMs int64, seq, insert fold.Seq) string {
+	b := binary.BigEndian.AppendUint64(make([]byte, 0, tombstoneHead+len(seq)+len(insert)), uint64(atMs))
 	b = binary.BigEndian.AppendUint32(b, uint32(len(seq)))
 	b = append(b, seq...)
 	return string(append(b, insert...))
 }
 
-func graveTime(grave string) int64 { return int64(binary.BigEndian.Uint64([]byte(grave[:8]))) }
+func tombstoneTime(tomb string) int64 { return int64(binary.BigEndian.Uint64([]byte(tomb[:8]))) }
 
-func decodeGrave(grave string) (g index.Grave, err error) {
-	end := graveHead + binary.BigEndian.Uint32([]byte(grave[8:graveHead]))
-	g.AtMs = graveTime(grave)
-	g.Stamp, err = fold.Parse(grave[graveHead:end])
+func decodeTombstone(tomb string) (g index.Tombstone, err error) {
+	end := tombstoneHead + binary.BigEndian.Uint32([]byte(tomb[8:tombstoneHead]))
+	g.AtMs = tombstoneTime(tomb)
+	g.Stamp, err = fold.Parse(tomb[tombstoneHead:end])
 	if err == nil {
-		g.Add, err = fold.Parse(grave[end:])
+		g.Add, err = fold.Parse(tomb[end:])
 	}
 	return g, err
 }

@@ -32,7 +32,7 @@ func TestStoredEntries(t *testing.T) {
 
 	var got []string
 	for _, e := range entries {
-		got = append(got, fmt.Sprintf("%d %x %x %d %t %x", e.Class, e.Prefix, e.SeqHash, e.Row, e.Carried, e.Grave))
+		got = append(got, fmt.Sprintf("%d %x %x %d %t %x", e.Class, e.Prefix, e.SeqHash, e.Row, e.Carried, e.Tombstone))
 	}
 
 	const seq, insert = "0000000101020304050607080901000000020000000000000003", "00000001000000020000000000000004"

@@ -33,7 +33,7 @@ type lake struct {
 	err error
 	prefetched
 	spare [][]runs.Cursor // for reuse; lookups may be nested
-	last  graveOf
+	last  tombstoneOf
 }
 
 // serving is a run with the ordinal of each source that is a cold file, and coldSegment or unused for the others.
@@ -47,10 +47,10 @@ const (
 	coldSegment = unused - 1
 )
 
-// graveOf is a tombstone of a run, as it is stored.
-type graveOf struct {
+// tombstoneOf is a tombstone of a run, as it is stored.
+type tombstoneOf struct {
 	entry index.Entry
-	grave string
+	tomb  string
 }
 
 func newLake(rows *index.Index, ended *index.Past) *lake {
@@ -164,7 +164,7 @@ func (l *lake) resolve(s *serving, e *runs.Entry) bool {
 // counts reports whether the row of a resolved entry is live, or its tombstone has not expired.
 func (l *lake) counts(e *runs.Entry) bool {
 	if e.Class.Tombstone() {
-		return graveTime(e.Grave) >= l.rows.Expired()
+		return tombstoneTime(e.Tombstone) >= l.rows.Expired()
 	}
 	return !l.rows.File(e.Source).Gone(int64(e.Row))
 }
@@ -225,25 +225,25 @@ func (l *lake) walk(from runs.Key, down bool, last runs.Class, f func(index.Entr
 func (l *lake) convert(e *runs.Entry) index.Entry {
 	out := entryOf(e)
 	if out.Gone() {
-		l.last = graveOf{out, e.Grave}
+		l.last = tombstoneOf{out, e.Tombstone}
 	}
 	return out
 }
 
-var errNoGrave = errors.New("the runs of the key index lack a tombstone that they have just returned")
+var errNoTombstone = errors.New("the runs of the key index lack a tombstone that they have just returned")
 
-// Grave implements index.Lake.
-func (l *lake) Grave(e index.Entry) index.Grave {
+// Tombstone implements index.Lake.
+func (l *lake) Tombstone(e index.Entry) index.Tombstone {
 	// An index.Entry has no room for its grave. Callers nearly always ask for that of the entry they have just got, which convert has kept.
 	if l.last.entry != e {
 		l.walk(keyOf(e), false, runs.Dead, func(c index.Entry) bool { return c != e && c.SameMark(e) })
 	}
 	if l.last.entry != e {
-		l.fail(errNoGrave)
-		return index.Grave{}
+		l.fail(errNoTombstone)
+		return index.Tombstone{}
 	}
 
-	g, err := decodeGrave(l.last.grave)
+	g, err := decodeTombstone(l.last.tomb)
 	l.fail(err)
 	return g
 }

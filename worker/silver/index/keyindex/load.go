@@ -82,7 +82,7 @@ func (m *memoryTables) enterEnded(e index.Entry) {
 func (m *memoryTables) enterCurrent(e index.Entry) {
 	if m.keyed {
 		if old, ok, _ := m.rows.Table.Get(e.Hash); ok && old.Gone() {
-			m.rows.Raise(old)
+			m.rows.FreeTombstone(old)
 			m.rows.Table.Remove(old)
 		} else if ok {
 			*m.duplicates = append(*m.duplicates, e.Hash)
@@ -92,12 +92,12 @@ func (m *memoryTables) enterCurrent(e index.Entry) {
 }
 
 // PutTombstone adds a tombstone to the index, unless memory has a row of the key or a tombstone that is at least as new.
-func PutTombstone(x *index.Index, h fold.Hash, g index.Grave) {
+func PutTombstone(x *index.Index, h fold.Hash, g index.Tombstone) {
 	switch e, ok, _ := x.Table.Get(h); {
 	case !ok:
-		x.Insert(x.Bury(h, g))
-	case e.File == index.Dead && fold.Compare(x.Grave(e).TimedStamp(), g.TimedStamp()) < 0:
-		x.Rebury(e, g)
+		x.Insert(x.AddTombstone(h, g))
+	case e.File == index.Dead && fold.Compare(x.Tombstone(e).TimedStamp(), g.TimedStamp()) < 0:
+		x.ReplaceTombstone(e, g)
 	}
 }
 
@@ -211,7 +211,7 @@ func (l *loading) add(e *runs.Entry) error {
 		l.enter(e)
 		return nil
 	}
-	g, err := decodeGrave(e.Grave)
+	g, err := decodeTombstone(e.Tombstone)
 	if err == nil {
 		PutTombstone(l.rows, e.Hash, g)
 	}
@@ -236,7 +236,7 @@ func (l *loading) eachEntry(ctx context.Context, f func(*runs.Entry) error) erro
 	err := runs.Walk(cursors, &runs.Key{}, false, func(i int, e *runs.Entry) bool {
 		e.Source = l.serving[i].ordinals[e.Source]
 		isLiveRow := e.Source < coldSegment && !deleted[e.Source].has(int64(e.Row))
-		isTombstone := e.Source == coldSegment && l.keyed && graveTime(e.Grave) >= l.expired
+		isTombstone := e.Source == coldSegment && l.keyed && tombstoneTime(e.Tombstone) >= l.expired
 		if isLiveRow || isTombstone {
 			failed = f(e)
 		}
@@ -271,7 +271,7 @@ func (k *Index) takeLoaded(ctx context.Context, l *loading) error {
 	k.Rows.Reserve(k.Rows.Table.Len() + l.rows.Table.Len() + len(hot))
 	l.rows.Table.All(func(e *index.Entry) bool {
 		if e.Gone() {
-			PutTombstone(k.Rows, e.Hash, *l.rows.Grave(*e))
+			PutTombstone(k.Rows, e.Hash, *l.rows.Tombstone(*e))
 		} else {
 			memory.enterCurrent(*e)
 		}
@@ -290,22 +290,22 @@ func (k *Index) takeLoaded(ctx context.Context, l *loading) error {
 		return k.enterTombstones(ctx, k.segments(), func(runs.SourceID) bool { return false })
 	}
 	for _, t := range hot {
-		PutTombstone(k.Rows, t.hash, t.grave)
+		PutTombstone(k.Rows, t.hash, t.tomb)
 	}
 	k.lake.segments = stillCold
 	return nil
 }
 
 type tombstone struct {
-	hash  fold.Hash
-	grave index.Grave
+	hash fold.Hash
+	tomb index.Tombstone
 }
 
 // tombstonesOf returns the tombstones that x has in memory.
 func tombstonesOf(x *index.Index) (list []tombstone) {
 	x.Table.All(func(e *index.Entry) bool {
 		if e.Gone() {
-			list = append(list, tombstone{e.Hash, *x.Grave(*e)})
+			list = append(list, tombstone{e.Hash, *x.Tombstone(*e)})
 		}
 		return true
 	})

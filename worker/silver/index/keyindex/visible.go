@@ -28,7 +28,7 @@ func (l *lake) Each(h fold.Hash, f func(index.Entry) bool) {
 		if !e.Gone() {
 			hasRow, goOn = true, f(e)
 		} else if !hasRow {
-			if g := l.rows.Grave(e); !newest.Gone() || fold.Compare(stamp, g.TimedStamp()) < 0 {
+			if g := l.rows.Tombstone(e); !newest.Gone() || fold.Compare(stamp, g.TimedStamp()) < 0 {
 				newest, stamp = e, g.TimedStamp()
 			}
 		}
@@ -106,7 +106,7 @@ func (v *removals) hidden(e index.Entry) bool {
 		v.pending = v.pendingOf(e.Hash)
 	}
 
-	seq, dead := v.rows.Grave(e).Stamp.Seq(), e
+	seq, dead := v.rows.Tombstone(e).Stamp.Seq(), e
 	dead.File = index.Dead
 	switch {
 	case !e.InLake(): // It waits in memory, but a run knows that it has found its row.
@@ -157,7 +157,7 @@ func (l *lake) inRuns(like index.Entry, seq fold.Seq) (found bool) {
 // seek returns a function that looks through the tombstones with the kind and the mark of like, and sets found if one has a sequence.
 func (l *lake) seek(like index.Entry, seq fold.Seq, found *bool) func(index.Entry) bool {
 	return func(e index.Entry) bool {
-		*found = e.SameMark(like) && l.rows.Grave(e).Stamp.Seq() == seq
+		*found = e.SameMark(like) && l.rows.Tombstone(e).Stamp.Seq() == seq
 		return e.SameMark(like) && !*found
 	}
 }

@@ -50,8 +50,8 @@ type Entry struct {
 	Source  uint32
 	Row     uint32
 	Carried bool
-	// Grave is the content of a tombstone, which this package does not interpret.
-	Grave string
+	// Tombstone is the content of a tombstone, which this package does not interpret.
+	Tombstone string
 }
 
 // A block is a count of 2 bytes, that many records, the graves of its tombstones, and a checksum. A record is a key and two numbers of
@@ -114,9 +114,9 @@ func (b block) entry(i int, e *Entry) {
 		e.Row, e.Carried = number&^carriedBit, number&carriedBit != 0
 		return
 	}
-	grave := b[countSize+b.count()*recordSize+int(number):]
-	length, n := binary.Uvarint(grave)
-	e.Grave = string(grave[n:][:length])
+	tombstone := b[countSize+b.count()*recordSize+int(number):]
+	length, n := binary.Uvarint(tombstone)
+	e.Tombstone = string(tombstone[n:][:length])
 }
 
 // below returns the number of records whose keys are below k.

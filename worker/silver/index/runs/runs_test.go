@@ -58,7 +58,7 @@ func randomEntries(rng *rand.Rand, n int, sources uint32) []Entry {
 		e := &entries[i]
 		e.Key, e.Source = randomKey(rng), rng.Uint32N(sources)
 		if e.Class.Tombstone() {
-			e.Grave = strings.Repeat("g", rng.IntN(200))
+			e.Tombstone = strings.Repeat("g", rng.IntN(200))
 		} else {
 			e.Row, e.Carried = rng.Uint32N(1<<29), rng.IntN(2) == 0
 		}
@@ -250,7 +250,7 @@ func described(t *testing.T, f Folder, list ...Descriptor) (lines []string) {
 			t.Fatalf("run %s is not sorted", d.ID)
 		}
 		for _, e := range entries {
-			lines = append(lines, fmt.Sprint(d.Sources[e.Source].Name, e.Key, e.Row, e.Carried, e.Grave))
+			lines = append(lines, fmt.Sprint(d.Sources[e.Source].Name, e.Key, e.Row, e.Carried, e.Tombstone))
 		}
 	}
 
@@ -355,7 +355,7 @@ func TestFormat1(t *testing.T) {
 	for i := range uint32(20) {
 		e := Entry{Key: Key{Hash: fold.Hash{Lo: uint64(i/7) << 40, Hi: 9}, Class: Class(i % 7), Prefix: uint64(i) << 33, SeqHash: i}}
 		if e.Class.Tombstone() {
-			e.Source, e.Grave = 1, fmt.Sprint("grave ", i)
+			e.Source, e.Tombstone = 1, fmt.Sprint("grave ", i)
 		} else {
 			e.Row, e.Carried = 1000*i, i%2 == 0
 		}

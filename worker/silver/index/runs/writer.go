@@ -28,7 +28,7 @@ type Writer struct {
 	out    *bufio.Writer
 
 	leaf, branch, root level
-	graves             []byte // of the current leaf
+	tombstones         []byte // of the current leaf
 	seed               uint32 // of the current part
 	offset             int64  // in the current part
 	buf                []byte
@@ -68,9 +68,9 @@ func (f Folder) newWriter(id string, sources []Source, s shape) (*Writer, error)
 func (w *Writer) Add(e *Entry) error {
 	number := e.Row
 	if e.Class.Tombstone() {
-		number = uint32(len(w.graves))
-		w.graves = binary.AppendUvarint(w.graves, uint64(len(e.Grave)))
-		w.graves = append(w.graves, e.Grave...)
+		number = uint32(len(w.tombstones))
+		w.tombstones = binary.AppendUvarint(w.tombstones, uint64(len(e.Tombstone)))
+		w.tombstones = append(w.tombstones, e.Tombstone...)
 	} else if e.Carried {
 		number |= carriedBit
 	}
@@ -108,13 +108,13 @@ func (w *Writer) endBlock(l, above *level) {
 func (w *Writer) write(l *level) Extent {
 	b := binary.BigEndian.AppendUint16(w.buf[:0], uint16(l.count()))
 	b = append(b, l.records...)
-	b = append(b, w.graves...)
+	b = append(b, w.tombstones...)
 	at := Extent{Offset: w.offset, Length: int64(len(b) + crc32.Size)}
 	w.buf = binary.BigEndian.AppendUint32(b, checksum(w.seed, w.offset, b))
 	_, _ = w.out.Write(w.buf)
 	w.offset += at.Length
 	l.records = l.records[:0]
-	w.graves = w.graves[:0]
+	w.tombstones = w.tombstones[:0]
 	return at
 }
 

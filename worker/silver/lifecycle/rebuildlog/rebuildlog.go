@@ -21,19 +21,19 @@ import (
 // These feeds of a replacement count what has become of the old rows. They are committed with the position of the copy, so a restart counts
 // no row twice (D1). The Merger moves the first two, and package storedrows the others.
 const (
-	CopiedFeed       = lakeformat.FeedCopyKept
-	RepeatedKeyFeed  = lakeformat.FeedCopyRepeated
-	InBronzeFeed     = lakeformat.FeedCopyInBronze
-	FilteredFeed     = lakeformat.FeedCopyFiltered
-	ExpiredFeed      = lakeformat.FeedCopyExpired
-	NewRetentionFeed = lakeformat.FeedCopyNewRetention
-	MissingFeed      = lakeformat.FeedCopyMissing
+	CopiedKey       = lakeformat.ProgressCopyKept
+	RepeatsKey      = lakeformat.ProgressCopyRepeated
+	InBronzeKey     = lakeformat.ProgressCopyInBronze
+	FilteredKey     = lakeformat.ProgressCopyFiltered
+	ExpiredKey      = lakeformat.ProgressCopyExpired
+	NewRetentionKey = lakeformat.ProgressCopyNewRetention
+	MissingKey      = lakeformat.ProgressCopyMissing
 )
 
 // These feeds of a replacement have the versions of the old table between which it copies the new files (storedrows.Increment).
 const (
-	SinceFeed = lakeformat.FeedCopySince
-	UntilFeed = lakeformat.FeedCopyUntil
+	SinceKey = lakeformat.ProgressCopySince
+	UntilKey = lakeformat.ProgressCopyUntil
 )
 
 // Properties are those of a table.
@@ -70,6 +70,6 @@ func Edit(ctx context.Context, t *delta.Table, edit func(Properties)) error {
 }
 
 // HasCopiedRows reports whether the batches of a feed contain stored rows, and not the changes of records.
-func HasCopiedRows(feed string) bool {
-	return feed == lakeformat.FeedCopyPosition || strings.HasPrefix(feed, lakeformat.FeedRegained)
+func HasCopiedRows(progressKey string) bool {
+	return progressKey == lakeformat.ProgressCopyPosition || strings.HasPrefix(progressKey, lakeformat.ProgressRegained)
 }

@@ -9,8 +9,8 @@ import (
 
 // Tables have txns with these names, so they must not change.
 func TestStoredNamesOfTxns(t *testing.T) {
-	expect.Prints(t, []string{ReplacedApp, fencedApp, SinceFeed, UntilFeed}, "[sluice-anew/ sluice-rebuild1-fenced/ #copy:since #copy:until]")
-	expect.Prints(t, []string{CopiedFeed, RepeatedKeyFeed, InBronzeFeed, FilteredFeed, ExpiredFeed, NewRetentionFeed, MissingFeed},
+	expect.Prints(t, []string{ReplacedApp, fencedApp, SinceKey, UntilKey}, "[sluice-anew/ sluice-rebuild1-fenced/ #copy:since #copy:until]")
+	expect.Prints(t, []string{CopiedKey, RepeatsKey, InBronzeKey, FilteredKey, ExpiredKey, NewRetentionKey, MissingKey},
 		"[#copy:kept #copy:repeated #copy:in-bronze #copy:filtered #copy:expired #copy:new-retention #copy:missing]")
 }
 

@@ -1,7 +1,7 @@
 // Package bulk writes the data files for rows that a rebuild copies from the old table, without a merge.
 //
 // Most columns of such rows *pass*: they go from the old file to the new one as whole arrays. Only the others are converted row by row, and
-// a gather.Sieve checks that a row is *ordinary*: a merge would store it without changing the columns or rescuing a value. If a rebuild
+// a gather.FastPathCheck checks that a row is *ordinary*: a merge would store it without changing the columns or rescuing a value. If a rebuild
 // gives the column "at" the type timestamp, for example, a Writer gets changes that have only this column. It refuses the row with
 // "yesterday", since only a merge can rescue that value.
 package bulk
@@ -31,7 +31,7 @@ type Writer struct {
 	origins []int
 
 	// These see a table that has only the columns that do not pass.
-	sieve     *gather.Sieve
+	check     *gather.FastPathCheck
 	rowWriter *record.RowWriter
 	converted *columnar.Builder
 	row       [1]record.Row
@@ -56,7 +56,7 @@ func NewWriter(t *known.Table, policy evolve.Policy, origin Origin) *Writer {
 	// Sealed marks the columns as those of an existing table, so the policy for schema changes applies to any further one.
 	t.Columns = evolve.New(remaining, policy)
 	t.Columns.Sealed()
-	w.sieve = gather.NewSieve(t, t.Writer.Now().UnixMilli())
+	w.check = gather.NewFastPathCheck(t, t.Writer.Now().UnixMilli())
 	w.rowWriter = record.NewRowWriter(t.RowWriter())
 	w.converted = columnar.NewBuilder(remaining)
 	w.output = newOutput(t.Files(), t.Columns)
@@ -66,7 +66,7 @@ func NewWriter(t *known.Table, policy evolve.Policy, origin Origin) *Writer {
 // Add takes row i of the current batch, unless it needs a merge. The change has the values that do not pass, and is not kept.
 func (w *Writer) Add(c *connectors.Change, i int) (isTaken bool, err error) {
 	row := &w.row[0]
-	if isOrdinary, _ := w.sieve.Row(c, row); !isOrdinary {
+	if isOrdinary, _ := w.check.Row(c, row); !isOrdinary {
 		return false, nil
 	}
 

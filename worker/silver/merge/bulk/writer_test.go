@@ -43,7 +43,7 @@ func writerOf(t *testing.T, partitionBy string) (w *bulk.Writer, decode func(eve
 
 	m := expect.Must(silver.Open(t.Context(), silver.Options{Bucket: mem.New("lake"), Path: "t", Connector: "c", Config: cfg}))
 	t.Cleanup(func() { expect.NoError(t, m.Close(context.Background())) })
-	expect.Must(m.Merge(t.Context(), []silver.Batch{{Feed: "b", Changes: []connectors.Change{*decode(`{"a":"-","id":0,"b":"-"}`)}}}))
+	expect.Must(m.Merge(t.Context(), []silver.Batch{{ProgressKey: "b", Changes: []connectors.Change{*decode(`{"a":"-","id":0,"b":"-"}`)}}}))
 	return m.Layout("t").NewBulk(func(column *schema.Field) int { return passing.Index(column.Name) }), decode
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // DecideAppends is Decide for cdc.format=append. It only adds rows. merged returns the progress of a feed.
-func (w *Work) DecideAppends(ctx context.Context, merged func(feed string) int64) error {
+func (w *Work) DecideAppends(ctx context.Context, merged func(progressKey string) int64) error {
 	w.dropUnwanted()
 	if err := w.dropRepeats(ctx, merged); err != nil {
 		return err
@@ -55,7 +55,7 @@ func (w *Work) addRow(i int) {
 }
 
 // dropRepeats drops the events that the table has already, and moves the offsets that it has appended.
-func (w *Work) dropRepeats(ctx context.Context, merged func(feed string) int64) error {
+func (w *Work) dropRepeats(ctx context.Context, merged func(progressKey string) int64) error {
 	if w.Table.Keyed() {
 		if err := w.dropKnownKeys(ctx); err != nil {
 			return err
@@ -160,8 +160,8 @@ func (w *Work) dropRepeatedRecords(ctx context.Context, doubtful map[recordID]bo
 	for i := range w.Events {
 		e := &w.Events[i]
 		id := w.recordOf(e)
-		stored, isDoubtful := doubtful[id]
-		if e.Drop || !isDoubtful {
+		stored, isUnresolved := doubtful[id]
+		if e.Drop || !isUnresolved {
 			continue
 		}
 
@@ -178,7 +178,7 @@ func (w *Work) dropRepeatedRecords(ctx context.Context, doubtful map[recordID]bo
 
 // advanceOffsets adds the highest offset of each partition to the progress of the merge. It returns the records that are not above all
 // earlier ones, each mapped to false.
-func (w *Work) advanceOffsets(merged func(feed string) int64) (doubtful map[recordID]bool) {
+func (w *Work) advanceOffsets(merged func(progressKey string) int64) (doubtful map[recordID]bool) {
 	doubtful = map[recordID]bool{}
 	nextOffsets := map[fold.PartKey]*int64{}
 	var next *int64
@@ -194,7 +194,7 @@ func (w *Work) advanceOffsets(merged func(feed string) int64) (doubtful map[reco
 		id := w.recordOf(e)
 		if previous == nil || id.PartKey != previousID.PartKey {
 			if nextOffsets[id.PartKey] == nil {
-				nextOffsets[id.PartKey] = new(merged(progress.AppendedFeed(id.Topic, id.Partition)))
+				nextOffsets[id.PartKey] = new(merged(progress.AppendedKey(id.Topic, id.Partition)))
 			}
 			next = nextOffsets[id.PartKey]
 		}
@@ -209,8 +209,8 @@ func (w *Work) advanceOffsets(merged func(feed string) int64) (doubtful map[reco
 	}
 
 	for partition, next := range nextOffsets {
-		if feed := progress.AppendedFeed(partition.Topic, partition.Partition); *next > merged(feed) {
-			w.Feeds[feed] = max(*next, w.Feeds[feed]) // a batch may move it beyond its last row
+		if progressKey := progress.AppendedKey(partition.Topic, partition.Partition); *next > merged(progressKey) {
+			w.Progress[progressKey] = max(*next, w.Progress[progressKey]) // a batch may move it beyond its last row
 		}
 	}
 	return doubtful

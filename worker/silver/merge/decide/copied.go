@@ -17,8 +17,8 @@ import (
 
 // copiesRows reports whether the events are rows of the table that is rebuilt, or of an earlier version.
 func (w *Work) copiesRows() bool {
-	for feed := range w.Feeds {
-		if rebuildlog.HasCopiedRows(feed) {
+	for progressKey := range w.Progress {
+		if rebuildlog.HasCopiedRows(progressKey) {
 			return true
 		}
 	}
@@ -26,10 +26,10 @@ func (w *Work) copiesRows() bool {
 }
 
 // countCopies adds what has become of the copied rows to the progress of the merge.
-func (w *Work) countCopies(merged func(feed string) int64) {
-	for feed, n := range map[string]int{rebuildlog.CopiedFeed: len(w.Winners), rebuildlog.RepeatedKeyFeed: w.Counts.Duplicates} {
+func (w *Work) countCopies(merged func(progressKey string) int64) {
+	for progressKey, n := range map[string]int{rebuildlog.CopiedKey: len(w.Winners), rebuildlog.RepeatsKey: w.Counts.Duplicates} {
 		if n > 0 {
-			w.Feeds[feed] = max(merged(feed), 0) + int64(n)
+			w.Progress[progressKey] = max(merged(progressKey), 0) + int64(n)
 		}
 	}
 }
@@ -78,9 +78,9 @@ func (w *Work) importedStamp() fold.Stamp {
 	return fold.Stamp{}
 }
 
-// countLateRecords moves the progress.LateFeed of each partition from which one of some records becomes a row.
+// countLateRecords moves the progress.LateKey of each partition from which one of some records becomes a row.
 // A record is late if the table has already passed its offset, as after a reset.
-func (w *Work) countLateRecords(late map[recordID]bool, merged func(feed string) int64) {
+func (w *Work) countLateRecords(late map[recordID]bool, merged func(progressKey string) int64) {
 	if len(late) == 0 {
 		return
 	}
@@ -88,8 +88,8 @@ func (w *Work) countLateRecords(late map[recordID]bool, merged func(feed string)
 	for i := range w.Events {
 		id := w.recordOf(&w.Events[i])
 		if _, isLate := late[id]; isLate && !w.Events[i].Drop {
-			feed := progress.LateFeed(id.Topic, id.Partition)
-			w.Feeds[feed] = max(merged(feed), 0) + 1
+			progressKey := progress.LateKey(id.Topic, id.Partition)
+			w.Progress[progressKey] = max(merged(progressKey), 0) + 1
 		}
 	}
 }

@@ -22,11 +22,11 @@ func TestAPartitionCountsTheMergesInWhichALateRecordBecomesARow(t *testing.T) {
 	}
 
 	w.Events[1].Drop = true
-	w.Feeds = map[string]int64{}
+	w.Progress = map[string]int64{}
 
-	first, again := progress.LateFeed("t", 2), progress.LateFeed("t", 3)
-	w.countLateRecords(late, func(feed string) int64 { return map[string]int64{first: -1, again: 4}[feed] })
-	expect.Equal(t, w.Feeds, map[string]int64{first: 1, again: 5})
+	first, again := progress.LateKey("t", 2), progress.LateKey("t", 3)
+	w.countLateRecords(late, func(progressKey string) int64 { return map[string]int64{first: -1, again: 4}[progressKey] })
+	expect.Equal(t, w.Progress, map[string]int64{first: 1, again: 5})
 }
 
 func TestAnImportedRowKeepsItsMetadataInARebuild(t *testing.T) {

@@ -75,7 +75,7 @@ func (w *Work) replayCurrent(ctx context.Context) error {
 	for i := range w.Replayed {
 		w.settle(&w.Replayed[i], came)
 	}
-	w.NoteDoubts()
+	w.NoteUnresolved()
 	return nil
 }
 
@@ -114,10 +114,10 @@ func (w *Work) loadBases(ctx context.Context) error {
 	for i := range w.Replayed {
 		c := &w.Replayed[i]
 		if c.has && c.entry.File == index.Dead {
-			grave := w.Table.Index.Grave(c.entry)
-			c.base = &fold.Base{Stamp: grave.Stamp}
+			tombstone := w.Table.Index.Tombstone(c.entry)
+			c.base = &fold.Base{Stamp: tombstone.Stamp}
 			if first := w.Groups[c.group].head; first >= 0 {
-				c.base.Stamp = w.GraveStamp(grave, &w.Events[first])
+				c.base.Stamp = w.TombstoneStamp(tombstone, &w.Events[first])
 			}
 			continue
 		}
@@ -226,7 +226,7 @@ func (w *Work) settle(c *currentKey, came halves) {
 			w.UpsertImage(c.h, img, c.entry, c.has)
 		}
 	case l.Seen && (c.base == nil || c.base.Image != nil || fold.Compare(l.Stamp, c.base.Stamp) != 0):
-		w.delete(Deletion{Hash: c.h, Grave: index.Grave{Stamp: l.Stamp, Add: w.replayedRemovedStamp(c), AtMs: atMs}, old: c.entry, hasOld: c.has})
+		w.delete(Deletion{Hash: c.h, Tombstone: index.Tombstone{Stamp: l.Stamp, Add: w.replayedRemovedStamp(c), AtMs: atMs}, old: c.entry, hasOld: c.has})
 	}
 }
 

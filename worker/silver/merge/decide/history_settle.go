@@ -66,7 +66,7 @@ func (w *Work) truncateHistory(ctx context.Context) error {
 func (w *Work) deferEvents() {
 	// This commit must not record progress, nor what gathering has learned about epochs: the next attempt gathers the same batches again, and
 	// has to give their events the same stamps.
-	w.Feeds = map[string]int64{}
+	w.Progress = map[string]int64{}
 	for i := range w.Groups {
 		w.Groups[i].head, w.Groups[i].count = -1, 0
 	}

@@ -36,16 +36,16 @@ func (w *Work) decideKeyless(ctx context.Context) error {
 	}
 
 	for _, r := range out.Removals {
-		w.Dels = append(w.Dels, Deletion{Hash: r.Hash, Grave: r.Grave, old: r.Old, hasOld: r.Replaces})
+		w.Dels = append(w.Dels, Deletion{Hash: r.Hash, Tombstone: r.Tombstone, old: r.Old, hasOld: r.Replaces})
 	}
 	return nil
 }
 
-// Bury adds the tombstone of a deletion to the index.
-func (w *Work) Bury(d *Deletion) {
-	bury := (*index.Index).Bury
+// AddTombstone adds the tombstone of a deletion to the index.
+func (w *Work) AddTombstone(d *Deletion) {
+	addTombstone := (*index.Index).AddTombstone
 	if !w.Table.Keyed() {
-		bury = keyless.Bury
+		addTombstone = keyless.AddTombstone
 	}
-	w.Table.PutEntry(bury(w.Table.Index, d.Hash, d.Grave), d.old, d.hasOld)
+	w.Table.PutEntry(addTombstone(w.Table.Index, d.Hash, d.Tombstone), d.old, d.hasOld)
 }

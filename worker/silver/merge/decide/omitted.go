@@ -53,7 +53,7 @@ func (w *Work) combine(groupIndex int32, entry index.Entry, found bool) bool {
 	live := found && entry.File != index.Dead
 	var floor fold.Stamp // No event that is older than this may supply an omitted value.
 	if found && !live {
-		floor = w.GraveStamp(w.Table.Index.Grave(entry), &w.Events[order[0]])
+		floor = w.TombstoneStamp(w.Table.Index.Tombstone(entry), &w.Events[order[0]])
 	}
 
 	// Search backwards for the event with which the values of the row begin. Nothing before a delete, an insert or a whole row can supply

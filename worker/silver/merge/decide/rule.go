@@ -16,7 +16,7 @@ import (
 // the Stream together with a number that rises when the topic is recreated.
 //
 // The events of one key form a Group, a linked list that begins at head, which is -1 if it is empty. The table's index has an Entry for
-// each key: the file and position of its row, or index.Dead for a deleted key, which then has a tombstone (index.Grave).
+// each key: the file and position of its row, or index.Dead for a deleted key, which then has a tombstone (index.Tombstone).
 //
 // Two rows can share a key for a moment, as when a transaction swaps the keys of two rows under a deferred constraint. Events that wait for
 // the rest of such a change are pending. D5 and D7 are rules in ARCHITECTURE.md.
@@ -39,10 +39,10 @@ type Winner struct {
 
 // Deletion is a key to be deleted.
 type Deletion struct {
-	Hash   fold.Hash
-	Grave  index.Grave // the tombstone that takes the place of the row
-	old    index.Entry
-	hasOld bool
+	Hash      fold.Hash
+	Tombstone index.Tombstone // the tombstone that takes the place of the row
+	old       index.Entry
+	hasOld    bool
 }
 
 // cancelCheckInterval is the number of keys that are decided between two checks of the context.
@@ -143,9 +143,9 @@ func (w *Work) applyRule(groupIndex int32) bool {
 		if !ok {
 			return false
 		}
-		tombstone := index.Grave{Stamp: event.Stamp, Add: removed, AtMs: event.TimestampMs()}
+		tombstone := index.Tombstone{Stamp: event.Stamp, Add: removed, AtMs: event.TimestampMs()}
 		w.Counts.Stale += superseded
-		w.delete(Deletion{Hash: group.hash, Grave: tombstone, old: entry, hasOld: found})
+		w.delete(Deletion{Hash: group.hash, Tombstone: tombstone, old: entry, hasOld: found})
 		return true
 	}
 
@@ -238,7 +238,7 @@ func (w *Work) compareWithStored(entry index.Entry, stamp fold.Stamp) index.Verd
 
 	// A tombstone has the position and the offset of its delete, but not its time. The replay decides if the order depends on that time, or
 	// on whether the event is a repeat.
-	tombstone := w.Table.Index.Grave(entry).Stamp
+	tombstone := w.Table.Index.Tombstone(entry).Stamp
 	if tombstone.Pos == "" && tombstone.Stream() != stamp.Stream() {
 		return index.Unsure // their times decide
 	}
@@ -322,8 +322,8 @@ func (w *Work) UpsertImage(h fold.Hash, img *fold.Image, old index.Entry, replac
 
 func (w *Work) delete(d Deletion) {
 	// A tombstone lives for days. Without copies of its own, it would keep the positions of all changes of its pack in memory.
-	d.Grave.Stamp.Pos = strings.Clone(d.Grave.Stamp.Pos)
-	d.Grave.Add.Pos = strings.Clone(d.Grave.Add.Pos)
+	d.Tombstone.Stamp.Pos = strings.Clone(d.Tombstone.Stamp.Pos)
+	d.Tombstone.Add.Pos = strings.Clone(d.Tombstone.Add.Pos)
 
 	w.Dels = append(w.Dels, d)
 	if d.hasOld && d.old.File != index.Dead {

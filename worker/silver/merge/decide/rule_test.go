@@ -75,14 +75,14 @@ func workOn(stored, events string) *Work {
 
 	for row, word := range strings.Fields(stored) {
 		e := eventOf(word, 0)
-		grave := index.Grave{Stamp: e.Stamp}
+		tombstone := index.Tombstone{Stamp: e.Stamp}
 		if !e.Change.Before.IsZero() {
-			grave.Add = fold.Stamp{Epoch: 1, Pos: position(22)}
+			tombstone.Add = fold.Stamp{Epoch: 1, Pos: position(22)}
 		}
 
 		entry := index.At(onlyKey, e.Stamp, 0, int64(row), strings.Contains(word, "partial"))
 		if e.Op == connectors.Delete {
-			entry = table.Index.Bury(onlyKey, grave)
+			entry = table.Index.AddTombstone(onlyKey, tombstone)
 		}
 		table.Index.Insert(entry)
 	}
@@ -114,7 +114,7 @@ func (w *Work) ruling() string {
 	}
 
 	for _, d := range w.Dels {
-		parts = append(parts, fmt.Sprint("tombstone ", d.Grave.AtMs))
+		parts = append(parts, fmt.Sprint("tombstone ", d.Tombstone.AtMs))
 	}
 
 	names := []string{"deleted", "duplicate", "stale", "to fill", "unfilled"}
@@ -239,10 +239,10 @@ func TestATombstoneRecordsWhichRowItsDeleteHasRemoved(t *testing.T) {
 	} {
 		w := workOn(c.stored, c.events)
 		expect.Contains(t, w.ruling(), "tombstone", c)
-		expect.Equal(t, w.Dels[0].Grave.Add.Pos, c.want, c)
+		expect.Equal(t, w.Dels[0].Tombstone.Add.Pos, c.want, c)
 
 		stored, _, _ := w.lookUp(onlyKey)
-		expect.Equal(t, []any{w.Dels[0].Hash, w.Dels[0].old, w.Dels[0].Grave.Stamp.Off}, []any{onlyKey, stored, w.Dels[0].Grave.AtMs}, c)
+		expect.Equal(t, []any{w.Dels[0].Hash, w.Dels[0].old, w.Dels[0].Tombstone.Stamp.Off}, []any{onlyKey, stored, w.Dels[0].Tombstone.AtMs}, c)
 	}
 }
 

@@ -64,7 +64,7 @@ func (w *Work) removedStamp(g *Group, e *gather.Event, entry index.Entry, live b
 
 // removedRow returns the stamp of the row that the delete of a tombstone has removed. If removedStamp knew only its mark, that is the
 // newest stamp which the row can have had. Tombstones from before release 0.9 have no mark.
-func removedRow(g *index.Grave, txLen int) fold.Stamp {
+func removedRow(g *index.Tombstone, txLen int) fold.Stamp {
 	if len(g.Add.Pos) != txLen || g.Add.Off == 0 {
 		return g.Add
 	}
@@ -93,7 +93,7 @@ func sameTx(a, b fold.Stamp, txLen int) bool {
 
 // mayChangeRemoval reports whether e sorts between the delete of a tombstone and the row that it has removed, and may show that the delete
 // was meant for another row.
-func mayChangeRemoval(e *gather.Event, g *index.Grave) bool {
+func mayChangeRemoval(e *gather.Event, g *index.Tombstone) bool {
 	n := fold.TxLen(e.Prototype().Source)
 	if n == 0 || len(e.Stamp.Pos) < n || len(g.Stamp.Pos) < n || fold.Compare(e.Stamp, g.Stamp) >= 0 {
 		return false
@@ -105,19 +105,19 @@ func mayChangeRemoval(e *gather.Event, g *index.Grave) bool {
 	return g.Add.Pos != "" && fold.Compare(e.Stamp, removedRow(g, n)) > 0
 }
 
-// graveOf returns the tombstone of a key. The last image of a soft-deleted row counts as one.
-func (w *Work) graveOf(entry index.Entry, found bool, base *fold.Base) (g index.Grave, ok bool) {
+// tombstoneOf returns the tombstone of a key. The last image of a soft-deleted row counts as one.
+func (w *Work) tombstoneOf(entry index.Entry, found bool, base *fold.Base) (g index.Tombstone, ok bool) {
 	switch {
 	case !found || !w.Table.Keyed():
 		return g, false
 	case entry.File == index.Dead:
-		g = *w.Table.Index.Grave(entry)
+		g = *w.Table.Index.Tombstone(entry)
 		return g, g.Add.Pos != ""
 	case base == nil || base.Image == nil || !base.Image.Deleted:
 		return g, false
 	}
 
-	g = index.Grave{Stamp: base.Stamp, Add: base.Image.Took}
+	g = index.Tombstone{Stamp: base.Stamp, Add: base.Image.Took}
 	if g.Add == (fold.Stamp{}) {
 		g.Add.Epoch = g.Stamp.Epoch // older than the transaction
 	}
@@ -126,13 +126,13 @@ func (w *Work) graveOf(entry index.Entry, found bool, base *fold.Base) (g index.
 
 // lateEventOfSharedKey returns an event of the group that mayChangeRemoval of a row that is already deleted, or nil if there is none.
 func (w *Work) lateEventOfSharedKey(groupIndex int32, entry index.Entry, found bool, base *fold.Base) *gather.Event {
-	grave, ok := w.graveOf(entry, found, base)
+	tombstone, ok := w.tombstoneOf(entry, found, base)
 	if !ok {
 		return nil
 	}
 
 	for i := w.Groups[groupIndex].head; i >= 0; i = w.Events[i].Next {
-		if e := &w.Events[i]; mayChangeRemoval(e, &grave) {
+		if e := &w.Events[i]; mayChangeRemoval(e, &tombstone) {
 			return e
 		}
 	}
@@ -151,23 +151,23 @@ func (w *Work) beforeDelete(c *currentKey, add func(replay.Kind, fold.Event)) bo
 		return false
 	}
 
-	grave, _ := w.graveOf(c.entry, c.has, c.base)
+	tombstone, _ := w.tombstoneOf(c.entry, c.has, c.base)
 	change := late.Unpack()
 	txLen := fold.TxLen(change.Source)
-	begin := fold.Stamp{Epoch: grave.Stamp.Epoch, Pos: grave.Stamp.Pos[:txLen]}
+	begin := fold.Stamp{Epoch: tombstone.Stamp.Epoch, Pos: tombstone.Stamp.Pos[:txLen]}
 	row := &fold.Image{Vals: make([]connectors.Value, len(w.Table.Columns.Source)), Stamp: begin}
 
 	// An older row may have been gone before the transaction, by a late delete or truncate. To find that out, the placeholder needs the
 	// row's stamp, topic and source table. Its time is unknown, and must not make a complete snapshot take a row that it has spared.
-	if removed := removedRow(&grave, txLen); removed.Pos != "" && fold.Compare(removed, begin) < 0 {
+	if removed := removedRow(&tombstone, txLen); removed.Pos != "" && fold.Compare(removed, begin) < 0 {
 		row.Stamp = removed
 		row.Meta.TsUs = gather.Micros(change)
 		row.Meta.EventID = change.Record.EventID()
 		row.Table = w.SourceOf(change)
 	}
 
-	gone := fold.Event{Stamp: grave.Stamp, Op: connectors.Delete, Tx: begin.Pos}
-	if sameTx(late.Stamp, grave.Stamp, txLen) {
+	gone := fold.Event{Stamp: tombstone.Stamp, Op: connectors.Delete, Tx: begin.Pos}
+	if sameTx(late.Stamp, tombstone.Stamp, txLen) {
 		gone.Tx = fold.TxKey(change)
 	}
 	if last := c.base.Image; last != nil {

@@ -20,13 +20,13 @@ func TestStoredMarkOfARemovedRow(t *testing.T) {
 
 	w := workOn("update@30", "delete@45,full")
 	expect.Contains(t, w.ruling(), "tombstone")
-	grave := w.Dels[0].Grave
-	expect.Equal(t, hex.EncodeToString(grave.Add.Append(nil)), goldenRemoval)
+	tombstone := w.Dels[0].Tombstone
+	expect.Equal(t, hex.EncodeToString(tombstone.Add.Append(nil)), goldenRemoval)
 
 	for stored, hasMark := range map[string]bool{goldenRemoval: true, goldenRemovalOf08: false} {
-		grave.Add = expect.Must(fold.Parse(string(expect.Must(hex.DecodeString(stored)))))
+		tombstone.Add = expect.Must(fold.Parse(string(expect.Must(hex.DecodeString(stored)))))
 		for late, want := range map[string]bool{"delete@20": false, "delete@35": hasMark, "insert@41": true} {
-			expect.Equal(t, mayChangeRemoval(new(eventOf(late, 9)), &grave), want, stored, late)
+			expect.Equal(t, mayChangeRemoval(new(eventOf(late, 9)), &tombstone), want, stored, late)
 		}
 	}
 }

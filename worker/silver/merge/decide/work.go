@@ -277,8 +277,8 @@ type Work struct {
 	historyWork
 	truncateWork
 	decisions
-	// Feeds holds the newest version of each bronze table that the merge includes, by path.
-	Feeds map[string]int64
+	// Progress holds the newest version of each bronze table that the merge includes, by path.
+	Progress map[string]int64
 	// Gone holds the stored rows to remove.
 	Gone rowSet
 }

@@ -44,7 +44,7 @@ type place struct {
 // newChangeData starts the change data feed of a commit. It returns nil if the feed is disabled or readers can derive the changes without
 // it: when the commit only adds rows, or only removes rows without rewriting a file or removing one that has a deletion vector.
 func (d *Draft) newChangeData(ctx context.Context) (*changeData, error) {
-	if !d.Feed || len(d.Gone) == 0 || (d.Rows == 0 && !d.CopyOnWrite && !d.removesVector()) {
+	if !d.ChangeDataFeed || len(d.Gone) == 0 || (d.Rows == 0 && !d.CopyOnWrite && !d.removesVector()) {
 		return nil, nil
 	}
 	f := &changeData{d: d, ctx: ctx, sch: d.rowWriter.Columns.Schema, replaced: map[place]bool{}, files: map[string]*table.Writer{}}

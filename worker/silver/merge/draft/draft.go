@@ -36,12 +36,12 @@ type Change struct {
 	Input []byte
 	// CopyOnWrite removes rows by rewriting their files instead of with deletion vectors.
 	CopyOnWrite bool
-	// Feed enables the change data feed.
-	Feed bool
+	// ChangeDataFeed enables the change data feed.
+	ChangeDataFeed bool
 	// Memory, if not nil, limits the removed rows that are read in advance for the feed.
 	Memory *memshare.Pool
-	// Upkeep limits the size of rewritten files.
-	Upkeep *compact.Options
+	// Maintenance limits the size of rewritten files.
+	Maintenance *compact.Options
 }
 
 // Draft is a commit being prepared: its new files and its changes to existing ones. The files belong to no version until the
@@ -177,8 +177,8 @@ func (d *Draft) WriteRest(ctx context.Context) error {
 			Files:       toRewrite,
 			Deleted:     d.Next,
 			To:          d.rowWriter.Columns.Schema,
-			TargetRows:  d.Upkeep.TargetRows,
-			TargetBytes: d.Upkeep.TargetBytes,
+			TargetRows:  d.Maintenance.TargetRows,
+			TargetBytes: d.Maintenance.TargetBytes,
 			Layout:      compact.Layout{Apart: true},
 		})
 		if err := rewrite.All(d.ctx); err != nil {

@@ -26,9 +26,9 @@ type Image struct {
 	From map[int]Stamp
 	// Floors is the same for the columns that the table does not have yet. It is nil in a full image.
 	Floors *Floors
-	// Doubt is set if only all events of the row can show that its carried values are right: one turned out to belong to another row,
+	// Unresolved is set if only all events of the row can show that its carried values are right: one turned out to belong to another row,
 	// or was taken from a snapshot's row at the new key. It passes on with the values.
-	Doubt bool
+	Unresolved bool
 	// Origin identifies the key change that moved the row to its key. It is kept as long as columns are carried over.
 	Origin string
 
@@ -93,7 +93,7 @@ func (m *Image) Take(col int, o *Image, from Stamp) {
 		m.SetRescue(col, raw)
 	}
 	m.SetFrom(col, from)
-	m.Doubt = m.Doubt || o.Doubt
+	m.Unresolved = m.Unresolved || o.Unresolved
 }
 
 // Forget sets a column to NULL. No event older than from may fill it.
@@ -118,13 +118,13 @@ func (m *Image) Tidy() {
 	if since {
 		m.Origin = ""
 	}
-	m.Doubt = m.Doubt && len(m.From) > 0
+	m.Unresolved = m.Unresolved && len(m.From) > 0
 }
 
 // MarkGuessed marks the values that the row took along from its old key as guesses. The first release stores a flag for the whole
 // row instead.
 func (m *Image) MarkGuessed() {
-	m.Doubt = len(m.From) > 0
+	m.Unresolved = len(m.From) > 0
 	for col, from := range m.From {
 		if m.Origin == "" || !SinceOrigin(m.Origin, from) {
 			m.From[col] = Stamp{}
@@ -132,10 +132,10 @@ func (m *Image) MarkGuessed() {
 	}
 }
 
-// Doubtful reports whether a carried value may be wrong: Doubt is set, or the row changed its key and a value is guessed or unknown.
-func (m *Image) Doubtful() bool {
+// HasUnresolved reports whether a carried value may be wrong: Doubt is set, or the row changed its key and a value is guessed or unknown.
+func (m *Image) HasUnresolved() bool {
 	for _, from := range m.From {
-		if m.Doubt || (m.Origin != "" && !from.Set()) {
+		if m.Unresolved || (m.Origin != "" && !from.Set()) {
 			return !m.Deleted
 		}
 	}
@@ -308,7 +308,7 @@ func SameRow(a, b *Image) bool {
 	if !sameEvent {
 		return false
 	}
-	sameNotes := a.Origin == b.Origin && a.Doubt == b.Doubt && len(a.From) == len(b.From) && len(a.Rescue) == len(b.Rescue)
+	sameNotes := a.Origin == b.Origin && a.Unresolved == b.Unresolved && len(a.From) == len(b.From) && len(a.Rescue) == len(b.Rescue)
 	if !sameNotes || !sameFloors(a, b) || !maps.Equal(a.Surplus, b.Surplus) {
 		return false
 	}

@@ -237,7 +237,7 @@ func (g *Gatherer) Image(c *connectors.Change, row, key connectors.Row) *fold.Im
 // identify a row are not converted, because stored hashes depend on them. Nor are those of documents, in which 5 and "5" differ.
 func (g *Gatherer) convertExactly(v connectors.Value, of *connectors.Shape, col int) (connectors.Value, bool) {
 	m := g.Table
-	if m.Bag() || m.IsKeyCol(col) || cdc.IsDocument(of) {
+	if m.IsKeyless() || m.IsKeyCol(col) || cdc.IsDocument(of) {
 		return v, false
 	}
 
@@ -341,12 +341,12 @@ func (g *Gatherer) ToRow(img *fold.Image, omittable bool) *mergestate.Row {
 
 	omittable = omittable && !g.Table.Compressed && !g.Table.Columns.CarriesAbsent()
 	r := &mergestate.Row{
-		Stamp:   img.Stamp,
-		Meta:    img.Meta,
-		Table:   g.ExplicitTableOf(img),
-		Origin:  img.Origin,
-		Deleted: img.Deleted,
-		Doubt:   img.Doubt,
+		Stamp:      img.Stamp,
+		Meta:       img.Meta,
+		Table:      g.ExplicitTableOf(img),
+		Origin:     img.Origin,
+		Deleted:    img.Deleted,
+		Unresolved: img.Unresolved,
 	}
 
 	n := len(img.Vals)
@@ -395,7 +395,7 @@ func (g *Gatherer) putRescued(img *fold.Image, col int, raw string) {
 		return
 	}
 
-	identifies := m.Bag() || m.IsKeyCol(col) || m.PartitionedBy(col)
+	identifies := m.IsKeyless() || m.IsKeyCol(col) || m.PartitionedBy(col)
 	isText := strings.HasPrefix(raw, `"`) || t.Kind == schema.String
 	if v, fits := evolve.Restore(raw, t); fits && !identifies && !isText {
 		img.Vals[col] = v
@@ -411,13 +411,13 @@ func (g *Gatherer) FromRow(r *mergestate.Row) *fold.Image {
 	}
 
 	img := &fold.Image{
-		Vals:    make([]connectors.Value, len(g.Table.Columns.Source)),
-		Stamp:   r.Stamp,
-		Meta:    r.Meta,
-		Origin:  r.Origin,
-		Deleted: r.Deleted,
-		Doubt:   r.Doubt,
-		Table:   record.Topics(g.Table.State.Topics).TableOf(record.EventTopic(r.Meta.EventID), r.Table),
+		Vals:       make([]connectors.Value, len(g.Table.Columns.Source)),
+		Stamp:      r.Stamp,
+		Meta:       r.Meta,
+		Origin:     r.Origin,
+		Deleted:    r.Deleted,
+		Unresolved: r.Unresolved,
+		Table:      record.Topics(g.Table.State.Topics).TableOf(record.EventTopic(r.Meta.EventID), r.Table),
 	}
 
 	var surplus evolve.Rescue

@@ -40,16 +40,16 @@ func TestAnImageSurvivesTheState(t *testing.T) {
 	m := mergesWith("")
 	m.next(insert("id=1", "text=a n=2"))
 	img := &fold.Image{
-		Vals:    rowOf("id=1 text=a n=null").Values,
-		Rescue:  map[int]string{2: `"x"`},
-		Surplus: map[string]string{evolve.EscapeName("a b"): "1", "c": "2"},
-		From:    map[int]fold.Stamp{1: {Epoch: 1, Off: 4}},
-		Meta:    fold.Meta{Op: 'u', TsUs: 6, EventID: "t-0-5"},
-		Stamp:   fold.Stamp{Epoch: 1, Off: 5},
-		Origin:  "origin",
-		Table:   "other",
-		Deleted: true,
-		Doubt:   true,
+		Vals:       rowOf("id=1 text=a n=null").Values,
+		Rescue:     map[int]string{2: `"x"`},
+		Surplus:    map[string]string{evolve.EscapeName("a b"): "1", "c": "2"},
+		From:       map[int]fold.Stamp{1: {Epoch: 1, Off: 4}},
+		Meta:       fold.Meta{Op: 'u', TsUs: 6, EventID: "t-0-5"},
+		Stamp:      fold.Stamp{Epoch: 1, Off: 5},
+		Origin:     "origin",
+		Table:      "other",
+		Deleted:    true,
+		Unresolved: true,
 	}
 
 	expect.Equal(t, m.FromRow(m.ToRow(img, false)), img)

@@ -27,7 +27,7 @@ func TestAMergeSeesEachFieldOfEventsButNotEachCombination(t *testing.T) {
 	m.next(insert("", "n=1 s=a", fromApplication))
 	m.next()
 
-	s := NewSieve(m.Table, 2000)
+	s := NewFastPathCheck(m.Table, 2000)
 	isNovel := func(row string, options ...option) bool {
 		c := insert("", row, append(options, fromApplication)...)
 		isOrdinary, isNovel := s.Row(&c, &record.Row{})
@@ -35,7 +35,7 @@ func TestAMergeSeesEachFieldOfEventsButNotEachCombination(t *testing.T) {
 		return isNovel
 	}
 
-	for i := range 2 * maxSieveShapes {
+	for i := range 2 * maxFastPathShapes {
 		expect.Equal(t, isNovel([]string{"n=1", "s=a", "s=a n=1"}[i%3]), i < firstSamples, i)
 	}
 
@@ -97,8 +97,8 @@ func TestAnIntegerAmongDoublesIsWrittenAsItsImageWouldBe(t *testing.T) {
 	})
 }
 
-func TestAnIntegerAmongDoublesPassesTheSieveWithoutAllocating(t *testing.T) {
-	s, c := sieveOf(t, "", columnOf("x", schema.Double)), insert("", "x=12")
+func TestAnIntegerAmongDoublesPassesTheFastPathCheckWithoutAllocating(t *testing.T) {
+	s, c := fastPathCheckOf(t, "", columnOf("x", schema.Double)), insert("", "x=12")
 	var row record.Row
 	isOrdinary := false
 	expect.Equal(t, testing.AllocsPerRun(100, func() { isOrdinary, _ = s.Row(&c, &row) }), 0)

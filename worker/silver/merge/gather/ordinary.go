@@ -13,17 +13,17 @@ import (
 // A value's *kind* is its basic type, such as long or string. Examining a row is slow, so the Sieve keeps a *verdict* for each shape, with
 // the kinds that have fitted so far. Further rows with those kinds pass at once.
 
-// maxSieveShapes limits the shapes that a Sieve remembers, and maxVerdicts those for which it learns the kinds of values.
-const maxSieveShapes, maxVerdicts = 4096, 256
+// maxFastPathShapes limits the shapes that a Sieve remembers, and maxVerdicts those for which it learns the kinds of values.
+const maxFastPathShapes, maxVerdicts = 4096, 256
 
 // Events with optional fields hardly ever repeat a shape. After firstSamples shapes, a merge sees only those that bring a name. The Sieve
 // remembers maxSampledNames of these.
 const firstSamples, maxSampledNames = 16, 4096
 
-// Sieve finds the ordinary events of an appended table without a key: those that a merge would store without changing the columns,
+// FastPathCheck finds the ordinary events of an appended table without a key: those that a merge would store without changing the columns,
 // rescuing a value, or dropping the event. It works on a table of its own, so that the reader of a Kafka partition can use it while the
 // real one is merged.
-type Sieve struct {
+type FastPathCheck struct {
 	gatherer  Gatherer
 	retention known.Retention
 	// generation is the count of schema changes (Columns.Gen) at the start. No row is ordinary once the Sieve's columns have changed.
@@ -37,9 +37,9 @@ type Sieve struct {
 	lastTable string                         // the source table of that row
 }
 
-// NewSieve returns a Sieve that becomes the only user of the table's columns.
-func NewSieve(t *known.Table, nowMs int64) *Sieve {
-	return &Sieve{
+// NewFastPathCheck returns a Sieve that becomes the only user of the table's columns.
+func NewFastPathCheck(t *known.Table, nowMs int64) *FastPathCheck {
+	return &FastPathCheck{
 		gatherer:    Gatherer{Table: t, State: t.State, NowMs: nowMs},
 		retention:   t.Retention(nowMs),
 		generation:  t.Columns.Gen,
@@ -51,36 +51,36 @@ func NewSieve(t *known.Table, nowMs int64) *Sieve {
 
 // Row sets r to the row of an ordinary change, except for its stamp (_cdc_sequence). isNovel reports that its shape or its source table is
 // new, so that a merge should see the change too.
-func (s *Sieve) Row(c *connectors.Change, r *record.Row) (isOrdinary, isNovel bool) {
-	if !isPlainInsert(c) || s.gatherer.Table.Columns.Gen != s.generation {
+func (check *FastPathCheck) Row(c *connectors.Change, r *record.Row) (isOrdinary, isNovel bool) {
+	if !isPlainInsert(c) || check.gatherer.Table.Columns.Gen != check.generation {
 		return false, false
 	}
 
-	v := s.last
+	v := check.last
 	if v == nil || v.shape != c.After.Shape {
-		v = s.taken[c.After.Shape]
+		v = check.taken[c.After.Shape]
 	}
-	if v == nil || v.kinds == nil || v.origin != originOfRow(c) || v.table != s.lastTable || !v.kinds.cover(c.After.Values) {
-		return s.examine(c, r, v)
+	if v == nil || v.kinds == nil || v.origin != originOfRow(c) || v.table != check.lastTable || !v.kinds.cover(c.After.Values) {
+		return check.examine(c, r, v)
 	}
 
-	s.last = v
+	check.last = v
 	setChange(r, c)
 	r.Source = v.sourceText
-	return s.retention.KeepsChange(c), false
+	return check.retention.KeepsChange(c), false
 }
 
 // examine is Row for a plain insert about which nothing is known yet. v is nil if no row of its shape was ordinary.
-func (s *Sieve) examine(c *connectors.Change, r *record.Row, v *verdict) (isOrdinary, isNovel bool) {
-	g, shape := &s.gatherer, c.After.Shape
+func (check *FastPathCheck) examine(c *connectors.Change, r *record.Row, v *verdict) (isOrdinary, isNovel bool) {
+	g, shape := &check.gatherer, c.After.Shape
 	isKnown := v != nil
-	if !isKnown && !s.admits(shape) {
+	if !isKnown && !check.admits(shape) {
 		return false, false
 	}
 
 	c = g.typed(c)
 	takes, jsonFits := g.Table.Columns.Takes(c.After, isKnown)
-	if !takes || g.Table.Columns.Gen != s.generation || !s.retention.KeepsChange(c) {
+	if !takes || g.Table.Columns.Gen != check.generation || !check.retention.KeepsChange(c) {
 		return false, false
 	}
 
@@ -90,43 +90,43 @@ func (s *Sieve) examine(c *connectors.Change, r *record.Row, v *verdict) (isOrdi
 		r.Change, r.Image = nil, g.Image(c, c.After, c.Key)
 	}
 	table := g.SourceOf(c)
-	if !storesAll(r.Image) || !s.setSource(r, c.Record.Topic, table) {
+	if !storesAll(r.Image) || !check.setSource(r, c.Record.Topic, table) {
 		return false, false
 	}
 
-	isNovel = table != s.lastTable
+	isNovel = table != check.lastTable
 	if !isKnown {
-		isNovel = s.addShape(c) || isNovel
-	} else if r.Image == nil && s.kindsDecide(shape, jsonFits) {
+		isNovel = check.addShape(c) || isNovel
+	} else if r.Image == nil && check.kindsDecide(shape, jsonFits) {
 		v.learn(c, table, r.Source)
 	}
 
-	s.last, s.lastTable = v, table
+	check.last, check.lastTable = v, table
 	return true, isNovel
 }
 
 // addShape notes the unknown shape of an ordinary change, and reports whether a merge must see it.
-func (s *Sieve) addShape(c *connectors.Change) (isNovel bool) {
+func (check *FastPathCheck) addShape(c *connectors.Change) (isNovel bool) {
 	shape := c.After.Shape
 	// In an application's event without a schema, it means nothing which fields occur together.
 	onlyNamesMatter := shape.Types == nil && c.Omitted == connectors.OmittedNull && c.Source != nil &&
 		c.Source.Connector == config.AppendFormat
-	if !onlyNamesMatter || len(s.taken) < maxVerdicts {
-		s.taken[shape] = &verdict{shape: shape}
+	if !onlyNamesMatter || len(check.taken) < maxVerdicts {
+		check.taken[shape] = &verdict{shape: shape}
 	}
 
-	return !onlyNamesMatter || s.addNames(shape) || len(s.taken) <= firstSamples
+	return !onlyNamesMatter || check.addNames(shape) || len(check.taken) <= firstSamples
 }
 
 // addNames reports whether a shape has a name that no earlier one has had. Declared also shows what the settings have removed.
-func (s *Sieve) addNames(shape *connectors.Shape) (hasNew bool) {
+func (c *FastPathCheck) addNames(shape *connectors.Shape) (hasNew bool) {
 	add := func(name string) {
-		if s.sampled[name] {
+		if c.sampled[name] {
 			return
 		}
 		hasNew = true
-		if len(s.sampled) < maxSampledNames {
-			s.sampled[name] = true
+		if len(c.sampled) < maxSampledNames {
+			c.sampled[name] = true
 		}
 	}
 
@@ -145,8 +145,8 @@ func (s *Sieve) addNames(shape *connectors.Shape) (hasNew bool) {
 
 // kindsDecide reports whether a whole row would have been ordinary with any other values of the same kinds. jsonFits is the result of
 // Takes, which sets it for a row without types only if each value has a column of its kind or needs none.
-func (s *Sieve) kindsDecide(shape *connectors.Shape, jsonFits bool) bool {
-	return !s.readsValues && len(s.taken) <= maxVerdicts && s.gatherer.Table.Columns.AsSent(shape) && (jsonFits || shape.Types != nil)
+func (c *FastPathCheck) kindsDecide(shape *connectors.Shape, jsonFits bool) bool {
+	return !c.readsValues && len(c.taken) <= maxVerdicts && c.gatherer.Table.Columns.AsSent(shape) && (jsonFits || shape.Types != nil)
 }
 
 func setChange(r *record.Row, c *connectors.Change) {
@@ -162,9 +162,9 @@ func isPlainInsert(c *connectors.Change) bool {
 }
 
 // admits reports whether a shape names the columns as the table does, and lacks none whose default a merge would fill in.
-func (s *Sieve) admits(shape *connectors.Shape) bool {
-	columns := s.gatherer.Table.Columns
-	if len(s.taken) >= maxSieveShapes || cdc.IsDocument(shape) {
+func (c *FastPathCheck) admits(shape *connectors.Shape) bool {
+	columns := c.gatherer.Table.Columns
+	if len(c.taken) >= maxFastPathShapes || cdc.IsDocument(shape) {
 		return false
 	}
 
@@ -183,8 +183,8 @@ func storesAll(image *fold.Image) bool {
 }
 
 // setSource makes a row name its source table unless its topic implies that. It reports false if the table has no column for it yet.
-func (s *Sieve) setSource(r *record.Row, topic, table string) bool {
-	g := &s.gatherer
+func (c *FastPathCheck) setSource(r *record.Row, topic, table string) bool {
+	g := &c.gatherer
 	explicit := g.ExplicitTable(topic, table)
 	if explicit == "" {
 		return true

@@ -15,14 +15,14 @@ import (
 	"sluice.io/sluice/worker/silver/table/record"
 )
 
-// sieveOf returns the Sieve of a table with the columns n and s and some others, whose rows expire after a second.
-func sieveOf(t *testing.T, settings string, others ...schema.Field) *Sieve {
+// fastPathCheckOf returns the Sieve of a table with the columns n and s and some others, whose rows expire after a second.
+func fastPathCheckOf(t *testing.T, settings string, others ...schema.Field) *FastPathCheck {
 	m := mergesWith("cdc.format=append " + settings)
 	m.store(t, append(others, columnOf("n", schema.Long), columnOf("s", schema.String))...)
 	m.next(insert("", "n=1 s=a"))
 	m.next()
 	m.Table.Config.SilverRetention = time.Second
-	return NewSieve(m.Table, 2000)
+	return NewFastPathCheck(m.Table, 2000)
 }
 
 func TestUnusualEventsNeedAMergeHoweverManyOrdinaryOnesPrecedeThem(t *testing.T) {
@@ -47,7 +47,7 @@ func TestUnusualEventsNeedAMergeHoweverManyOrdinaryOnesPrecedeThem(t *testing.T)
 		"another table":  func(c *connectors.Change) { c.Source = &connectors.Source{Table: "other"} },
 	} {
 		for _, earlier := range []int{0, 3} {
-			s, c, r := sieveOf(t, ""), insert("", "n=1 s=a"), record.Row{Image: &fold.Image{}}
+			s, c, r := fastPathCheckOf(t, ""), insert("", "n=1 s=a"), record.Row{Image: &fold.Image{}}
 			for i := range earlier {
 				isOrdinary, isNovel := s.Row(&c, &r)
 				expect.Equal(t, []bool{isOrdinary, isNovel}, []bool{true, i == 0}, name)
@@ -65,7 +65,7 @@ func TestSomeValuesOfTheRightKindNeedAMerge(t *testing.T) {
 	t.Parallel()
 
 	list := evolve.Fix(schema.Schema{Fields: []schema.Field{{Name: "l", Type: schema.ArrayOf(schema.Of(schema.Long))}}}, nil).Fields[0]
-	for usual, s := range map[string]*Sieve{"s=a n=1": sieveOf(t, "silver.partition.by=s"), "l=[1] s=a n=1": sieveOf(t, "", list)} {
+	for usual, s := range map[string]*FastPathCheck{"s=a n=1": fastPathCheckOf(t, "silver.partition.by=s"), "l=[1] s=a n=1": fastPathCheckOf(t, "", list)} {
 		c := insert("", usual)
 		for _, want := range []bool{true, true, true, false} {
 			if !want {
@@ -80,7 +80,7 @@ func TestSomeValuesOfTheRightKindNeedAMerge(t *testing.T) {
 func TestOnlyAMergeFillsInADefault(t *testing.T) {
 	t.Parallel()
 
-	s := sieveOf(t, "")
+	s := fastPathCheckOf(t, "")
 	s.gatherer.Table.Columns.Source[0].Backfill = &evolve.Backfill{}
 	for row, want := range map[string]bool{"n=1": true, "s=a": false} {
 		isOrdinary, _ := s.Row(new(insert("", row)), &record.Row{})
@@ -91,7 +91,7 @@ func TestOnlyAMergeFillsInADefault(t *testing.T) {
 func TestTheMergeSeesEachNewShapeAndEachChangeOfTheSourceTable(t *testing.T) {
 	t.Parallel()
 
-	s := sieveOf(t, "", columnOf(lakeformat.ColSource, schema.String))
+	s := fastPathCheckOf(t, "", columnOf(lakeformat.ColSource, schema.String))
 	events := map[rune]*connectors.Change{'a': new(insert("", "n=1 s=a")), 'b': new(insert("", "s=a n=1")), 'o': new(insert("", "n=1 s=a"))}
 	events['o'].Source.Table = "other"
 
@@ -104,10 +104,10 @@ func TestTheMergeSeesEachNewShapeAndEachChangeOfTheSourceTable(t *testing.T) {
 	}
 }
 
-func TestASieveServesOnlyTheColumnsWithWhichItBegan(t *testing.T) {
+func TestAFastPathCheckServesOnlyTheColumnsWithWhichItBegan(t *testing.T) {
 	t.Parallel()
 
-	s, c := sieveOf(t, ""), insert("", "n=1 s=a")
+	s, c := fastPathCheckOf(t, ""), insert("", "n=1 s=a")
 	isOrdinary := func() bool {
 		is, _ := s.Row(&c, &record.Row{})
 		return is
@@ -119,6 +119,6 @@ func TestASieveServesOnlyTheColumnsWithWhichItBegan(t *testing.T) {
 	table := s.gatherer.Table
 	table.Columns.Observe(rowOf("new=1"), false)
 	expect.Equal(t, isOrdinary(), false)
-	s = NewSieve(table, 2000)
+	s = NewFastPathCheck(table, 2000)
 	expect.Equal(t, isOrdinary(), true)
 }

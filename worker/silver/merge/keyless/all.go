@@ -59,7 +59,7 @@ func (c *content) load(m *merge) {
 				c.rows = append(c.rows, row{old: true, entry: e})
 			}
 		case index.Undone:
-			c.undone = append(c.undone, x.Grave(e).Stamp)
+			c.undone = append(c.undone, x.Tombstone(e).Stamp)
 		default:
 			c.removals = append(c.removals, indexedRemoval(x, e, us))
 		}

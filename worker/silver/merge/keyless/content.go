@@ -135,7 +135,7 @@ func (c *content) newestRemoval(x *index.Index) (newest fold.Stamp, found bool) 
 		if index.Kind(e) != index.Dead || (found && e.Prefix != prefix) {
 			return false // older by its mark
 		}
-		if at := x.Grave(e).Stamp; !found || fold.Compare(newest, at) < 0 {
+		if at := x.Tombstone(e).Stamp; !found || fold.Compare(newest, at) < 0 {
 			newest = at
 		}
 		prefix, found = e.Prefix, true

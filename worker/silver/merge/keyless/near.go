@@ -86,13 +86,13 @@ func (c *content) near(m *merge) {
 		}
 	}
 
-	grave := func(s *seen) func(index.Entry) {
-		return func(e index.Entry) { s.put(seenEvent{x.Grave(e).Stamp, earlier}) }
+	tombstone := func(s *seen) func(index.Entry) {
+		return func(e index.Entry) { s.put(seenEvent{x.Tombstone(e).Stamp, earlier}) }
 	}
 	c.marked(x, 0, adds, live)
-	c.marked(x, index.Undone, adds, grave(&c.added))
-	c.marked(x, index.Dead, removals, grave(&c.removed))
-	c.marked(x, index.Waiting, removals, grave(&c.removed))
+	c.marked(x, index.Undone, adds, tombstone(&c.added))
+	c.marked(x, index.Dead, removals, tombstone(&c.removed))
+	c.marked(x, index.Waiting, removals, tombstone(&c.removed))
 	c.nearest(0, removals, -1, x.Below, live)
 	c.rows = distinct(c.rows)
 	us := c.waitingUs(m)
@@ -129,7 +129,7 @@ func distinct(rows []row) []row {
 
 // indexedRemoval returns the removal for an index entry.
 func indexedRemoval(x *index.Index, e index.Entry, us map[fold.Seq]int64) removal {
-	g := x.Grave(e)
+	g := x.Tombstone(e)
 	return removal{at: g.Stamp, us: us[g.Stamp.Seq()], atMs: g.AtMs, matched: index.Kind(e) == index.Dead, old: true, entry: e}
 }
 

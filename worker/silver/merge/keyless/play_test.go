@@ -13,7 +13,7 @@ import (
 
 // Each case is a series of events on equal rows: A adds one, R removes one, T truncates, and the number is the position.
 // The result must not depend on the order in which the events are passed.
-func TestBagRules(t *testing.T) {
+func TestKeylessRules(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
 	for story, want := range map[string]string{
 		"A1":                "1-",

@@ -8,14 +8,14 @@ import (
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
-// Bury returns the tombstone of a removal for the caller to insert. It also adds one for the insert that the removal undid, so that
+// AddTombstone returns the tombstone of a removal for the caller to insert. It also adds one for the insert that the removal undid, so that
 // neither is merged again.
-func Bury(x *index.Index, h fold.Hash, g index.Grave) index.Entry {
+func AddTombstone(x *index.Index, h fold.Hash, g index.Tombstone) index.Entry {
 	if !g.Add.Set() {
-		return x.BuryAs(index.Waiting, h, g)
+		return x.AddTombstoneAs(index.Waiting, h, g)
 	}
-	x.Insert(x.BuryAs(index.Undone, h, index.Grave{Stamp: g.Add, AtMs: g.AtMs}))
-	return x.Bury(h, index.Grave{Stamp: g.Stamp, AtMs: g.AtMs})
+	x.Insert(x.AddTombstoneAs(index.Undone, h, index.Tombstone{Stamp: g.Add, AtMs: g.AtMs}))
+	return x.AddTombstone(h, index.Tombstone{Stamp: g.Stamp, AtMs: g.AtMs})
 }
 
 // Knows reports whether the index has a removal.
@@ -37,7 +37,7 @@ func find(x *index.Index, h fold.Hash, kind uint32, seq fold.Seq) (found index.E
 
 	mark := index.Marked(h, kind, at)
 	x.From(mark, func(e index.Entry) bool {
-		ok = e.SameMark(mark) && x.Grave(e).Stamp.Seq() == seq
+		ok = e.SameMark(mark) && x.Tombstone(e).Stamp.Seq() == seq
 		if ok {
 			found = e
 		}
@@ -79,7 +79,7 @@ func NewLoader(x *index.Index, st *mergestate.State) *Loader {
 }
 
 // Load adds one record of a removal. g is its parsed form.
-func (l *Loader) Load(t *mergestate.Tomb, g index.Grave) error {
+func (l *Loader) Load(t *mergestate.Tomb, g index.Tombstone) error {
 	k := removalKey{t.Hash, t.Seq}
 	released := l.released[k]
 	if t.Add != "" && !released {
@@ -90,7 +90,7 @@ func (l *Loader) Load(t *mergestate.Tomb, g index.Grave) error {
 	}
 
 	if t.Add != "" { // the record names a row that the removal matched at another time
-		l.index.Insert(l.index.BuryAs(index.Undone, t.Hash, index.Grave{Stamp: g.Add, AtMs: g.AtMs}))
+		l.index.Insert(l.index.AddTombstoneAs(index.Undone, t.Hash, index.Tombstone{Stamp: g.Add, AtMs: g.AtMs}))
 		if !released {
 			return nil
 		}
@@ -104,15 +104,15 @@ func (l *Loader) Load(t *mergestate.Tomb, g index.Grave) error {
 }
 
 // took adds a matched removal to the index.
-func (l *Loader) took(k removalKey, g index.Grave) {
+func (l *Loader) took(k removalKey, g index.Tombstone) {
 	delete(l.waiting, k)
 	if l.entered {
 		if e, ok := find(l.index, k.h, index.Waiting, k.seq); ok {
-			l.index.Raise(e)
+			l.index.FreeTombstone(e)
 			l.index.Remove(e)
 		}
 	}
-	l.index.Insert(Bury(l.index, k.h, g))
+	l.index.Insert(AddTombstone(l.index, k.h, g))
 }
 
 // Done adds the removals that still wait to the index.
@@ -126,11 +126,11 @@ func (l *Loader) Done() error {
 			continue
 		}
 
-		g := index.Grave{Stamp: at, AtMs: ms}
+		g := index.Tombstone{Stamp: at, AtMs: ms}
 		if e, ok := find(l.index, k.h, index.Waiting, k.seq); ok {
-			l.index.Rebury(e, g)
+			l.index.ReplaceTombstone(e, g)
 		} else {
-			l.index.Insert(Bury(l.index, k.h, g))
+			l.index.Insert(AddTombstone(l.index, k.h, g))
 		}
 	}
 

@@ -68,7 +68,7 @@ func TestRemovalsAreBounded(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			g := index.Grave{Stamp: st, AtMs: w.AtMs}
+			g := index.Tombstone{Stamp: st, AtMs: w.AtMs}
 
 			if w.Add != "" {
 				g.Add, err = fold.Parse(string(w.Add))
@@ -97,7 +97,7 @@ func TestRemovalsAreBounded(t *testing.T) {
 				return true
 			})
 			for _, e := range entries {
-				g := x.Grave(e)
+				g := x.Tombstone(e)
 				got = append(got, fmt.Sprintf("%x %x %d", index.Kind(e), g.Stamp.Seq(), g.AtMs))
 			}
 		}

@@ -74,8 +74,8 @@ func (m *merge) remember(c *content, out *Outcome) {
 			continue
 		}
 
-		grave := index.Grave{Stamp: g.at, Add: g.add, AtMs: g.atMs}
-		out.Removals = append(out.Removals, Removal{Hash: c.hash, Grave: grave, Replaces: g.old, Old: g.entry})
+		tombstone := index.Tombstone{Stamp: g.at, Add: g.add, AtMs: g.atMs}
+		out.Removals = append(out.Removals, Removal{Hash: c.hash, Tombstone: tombstone, Replaces: g.old, Old: g.entry})
 		if g.old && g.matched {
 			m.Counts.Stale++ // its insert came late
 		}
@@ -89,7 +89,7 @@ func (m *merge) remember(c *content, out *Outcome) {
 	}
 	changed := map[fold.Seq]bool{}
 	for _, r := range out.Removals[first:] {
-		changed[r.Grave.Stamp.Seq()] = true
+		changed[r.Tombstone.Stamp.Seq()] = true
 	}
 	rest := slices.DeleteFunc(m.State.Pending.Of(c.hash), func(e mergestate.Event) bool { return changed[e.Stamp.Seq()] })
 	m.SetPending(c.hash, append(rest, waiting...))

@@ -84,7 +84,7 @@ func (m *merge) release() {
 	x.All(func(e *index.Entry) bool {
 		if e.File == index.Dead && slices.ContainsFunc(m.Truncates, func(t gather.Truncate) bool {
 			prefix, _ := index.Mark(t.Stamp)
-			return t.Stamp.Pos != "" && e.Prefix >= prefix && fold.Compare(x.Grave(*e).Stamp, t.Stamp) > 0
+			return t.Stamp.Pos != "" && e.Prefix >= prefix && fold.Compare(x.Tombstone(*e).Stamp, t.Stamp) > 0
 		}) {
 			contents = append(contents, e.Hash)
 		}

@@ -27,7 +27,7 @@ func (p *player) inherit(l *Line, e *Event, img, snapshot *fold.Image, insert bo
 		}
 		src, sure := from, !guess
 		if snapshot != nil && snapshot.FromSnapshot(i) {
-			src, sure, img.Doubt = snapshot, true, true
+			src, sure, img.Unresolved = snapshot, true, true
 		}
 
 		switch {
@@ -267,7 +267,7 @@ func (d *Departure) correct(img *fold.Image) (learned bool) {
 			img.Take(i, d.Row, fold.Stamp{}) // another guess
 		case img.At(i).State == connectors.Present && (d.final || (other && !img.FromSnapshot(i))):
 			img.Forget(i, fold.Stamp{}) // the row left with an unknown value
-			img.Doubt = true
+			img.Unresolved = true
 		default:
 			continue
 		}
@@ -295,7 +295,7 @@ func (l *Line) correct(img *fold.Image) (since fold.Stamp, learned bool) {
 		ok = ok && (same || fold.SinceOrigin(img.Origin, at))
 		switch {
 		case other && fold.Compare(stamp, s.since) < 0:
-			img.Doubt = img.Doubt || !ok
+			img.Unresolved = img.Unresolved || !ok
 			if ok {
 				img.Take(i, row, at)
 			} else if s.origin == "" {

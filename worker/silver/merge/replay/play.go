@@ -438,7 +438,7 @@ func fillFromLast(img, last *fold.Image) {
 // tidy drops the notes that the rows no longer need. If sure is set, no more events could be read, and no value is in doubt.
 func (l *Line) tidy(sure bool) {
 	for _, r := range l.Rows {
-		r.Image.Doubt = r.Image.Doubt && !sure
+		r.Image.Unresolved = r.Image.Unresolved && !sure
 		r.Image.Tidy()
 	}
 	if l.Last != nil {

@@ -27,7 +27,7 @@ type KeyPlan struct {
 
 // KeyMask describes how the columns that identify rows are masked, and how their values are hashed.
 func (m *Rows) KeyMask() string {
-	if m.Decided && m.Bag() {
+	if m.Decided && m.IsKeyless() {
 		return m.Config.KeyMask(m.Lists().Masked) // all columns identify a row
 	}
 	return m.Config.KeyMask(m.Keys) + m.Salting.Mark()
@@ -36,8 +36,8 @@ func (m *Rows) KeyMask() string {
 // Keyed reports whether the table has a key.
 func (x *Rows) Keyed() bool { return len(x.Keys) > 0 }
 
-// Bag reports whether all columns together identify a row, because rows may change and have no key.
-func (m *Rows) Bag() bool { return !m.Keyed() && !m.Config.Appends() }
+// IsKeyless reports whether all columns together identify a row, because rows may change and have no key.
+func (m *Rows) IsKeyless() bool { return !m.Keyed() && !m.Config.Appends() }
 
 // Unindexed reports whether nothing identifies a row, because rows are appended and have no key.
 func (m *Rows) Unindexed() bool { return !m.Keyed() && m.Config.Appends() }
@@ -115,7 +115,7 @@ func (m *Rows) SaltFingerprint() string {
 // Describe adds the key, its mask, the fingerprint of the salt and whether rows are appended to the table properties.
 func (m *Rows) Describe(properties map[string]string) {
 	properties[table.PropKeys], properties[table.PropMask] = m.KeysText(), m.KeyMask()
-	if masks := m.Lists().Masked; m.Decided && m.Bag() && len(masks) > 0 {
+	if masks := m.Lists().Masked; m.Decided && m.IsKeyless() && len(masks) > 0 {
 		properties[lakeformat.PropKeyMaskList] = m.KeyMask() + "," + strings.Join(masks, ",")
 	}
 

@@ -216,7 +216,7 @@ func (x *Indexes) SetIndex(k *keyindex.Index) { x.Runs, x.Index, x.Ended = k, k.
 // PutEntry adds e to the index, in place of old if replaces is set.
 func (x *Indexes) PutEntry(e, old index.Entry, replaces bool) {
 	if replaces && old.Gone() {
-		x.Index.Raise(old)
+		x.Index.FreeTombstone(old)
 	}
 	if !replaces || !x.Index.Replace(old, e) {
 		x.Index.Insert(e)

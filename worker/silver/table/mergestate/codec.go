@@ -49,7 +49,7 @@ const (
 	sectionSnapshots         = 18 // the complete snapshots in State.Truncates
 	sectionSnapshotPositions = 19 // positions of the snapshots seen in each partition
 	sectionWaits             = 20 // State.Waits
-	sectionDoubts            = 21 // State.Doubts
+	sectionUnresolved        = 21 // State.Doubts
 	sectionPendingSegments   = 22 // the segments of pending events
 	sectionSettled           = 23 // keys whose pending events in those segments are gone
 	sectionSweeps            = 24 // State.Sweeps
@@ -170,8 +170,8 @@ func (s *State) Encode() []byte {
 
 	section(sectionSnapshotPositions, func(e *enc) { encodeSnapshots(e, s.Lineages) })
 	section(sectionWaits, func(e *enc) { encodeWaits(e, s.Waits) })
-	section(sectionDoubts, func(e *enc) {
-		for _, h := range s.Doubts {
+	section(sectionUnresolved, func(e *enc) {
+		for _, h := range s.Unresolved {
 			e.hash(h)
 		}
 	})
@@ -268,8 +268,8 @@ func (s *State) item(in *dec, id uint64, pending map[fold.Hash][]Event) {
 		s.Sweeps = append(s.Sweeps, Sweep{decodeWait(in), in.i(), in.i()})
 	case sectionFindings:
 		s.Findings = append(s.Findings, decodeFinding(in))
-	case sectionDoubts:
-		s.Doubts = append(s.Doubts, in.hash())
+	case sectionUnresolved:
+		s.Unresolved = append(s.Unresolved, in.hash())
 	case sectionPendingSegments:
 		s.Pending.segments = append(s.Pending.segments, pendingSegment{Segment: in.segment()})
 	case sectionSettled:

@@ -23,8 +23,8 @@ type State struct {
 	// Deletes are the newest few deletes of each partition whose tombstone record has not been seen.
 	Deletes []Delete
 	Pending Pending
-	// Doubts are the keys whose carried values must be checked against bronze.
-	Doubts []fold.Hash
+	// Unresolved are the keys whose carried values must be checked against bronze.
+	Unresolved []fold.Hash
 	// Watermarks are the highest merged Kafka timestamps by partition, in ms. A change to them alone does not cause a write.
 	Watermarks map[fold.PartKey]int64
 	// Segments and Tombs together hold the tombstones: Segments in separate objects, Tombs inline.
@@ -45,7 +45,7 @@ func (s *State) Clone() *State {
 	c.Sweeps = slices.Clone(s.Sweeps)
 	c.Deletes = slices.Clone(s.Deletes)
 	c.Pending = s.Pending.clone()
-	c.Doubts = slices.Clone(s.Doubts)
+	c.Unresolved = slices.Clone(s.Unresolved)
 	c.Segments = slices.Clone(s.Segments)
 	c.Tombs = slices.Clip(s.Tombs) // appended to, never changed
 	return &c
@@ -127,8 +127,8 @@ type Row struct {
 	// Table names the source table, or is "" if the topic implies it.
 	Table string
 	// Origin, Deleted and Doubt are as in fold.Image. Only the first release sets Guess: see fold.Image.MarkGuessed.
-	Origin                string
-	Deleted, Guess, Doubt bool
+	Origin                     string
+	Deleted, Guess, Unresolved bool
 }
 
 // Tomb records that a key was deleted or, in a keyless table, that a row was removed.

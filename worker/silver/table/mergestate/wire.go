@@ -177,8 +177,8 @@ func (e *enc) flag(b bool) {
 
 // Kinds of row. Older readers treat any value other than rowDeleted as 0.
 const (
-	rowDeleted = 1
-	rowDoubt   = 2
+	rowDeleted    = 1
+	rowUnresolved = 2
 )
 
 func (e *enc) row(r *Row) {
@@ -198,8 +198,8 @@ func (e *enc) row(r *Row) {
 	e.str(r.Meta.EventID)
 	e.str(r.Origin)
 
-	if r.Doubt && !r.Deleted {
-		e.u(rowDoubt)
+	if r.Unresolved && !r.Deleted {
+		e.u(rowUnresolved)
 	} else {
 		e.flag(r.Deleted)
 	}
@@ -236,7 +236,7 @@ func (d *dec) row() *Row {
 	r.Origin = d.str()
 	is := d.u()
 	r.Deleted = is == rowDeleted
-	r.Doubt = is == rowDoubt
+	r.Unresolved = is == rowUnresolved
 	r.Guess = d.u() == 1
 	n := d.n()
 	r.Names = slices.Grow(r.Names, n)

@@ -7,33 +7,33 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 )
 
-const appendedMark = lakeformat.FeedAppended // #appended:<topic>:<partition>
+const appendedMark = lakeformat.ProgressAppended // #appended:<topic>:<partition>
 
-// AppendedFeed returns the feed whose progress is the offset after the highest record of a partition that has ever become a row of an
-// appended table. Unlike OffsetFeed it belongs to no bronze table, so it outlasts one that is replaced. Without bronze, it
+// AppendedKey returns the feed whose progress is the offset after the highest record of a partition that has ever become a row of an
+// appended table. Unlike OffsetKey it belongs to no bronze table, so it outlasts one that is replaced. Without bronze, it
 // also moves past the records that have not become rows.
-func AppendedFeed(topic string, partition int32) string {
+func AppendedKey(topic string, partition int32) string {
 	return appendedMark + topic + ":" + strconv.Itoa(int(partition))
 }
 
 // takeAppended adopts the appended offsets of another table.
 func (p *Progress) takeAppended(from *Progress) {
-	for feed, offset := range from.Merged {
-		if isAppended(feed) {
-			p.Merged[feed] = max(offset, p.At(feed))
+	for key, offset := range from.Merged {
+		if isAppended(key) {
+			p.Merged[key] = max(offset, p.At(key))
 		}
 	}
 }
 
-func isAppended(feed string) bool { return strings.HasPrefix(feed, appendedMark) }
+func isAppended(key string) bool { return strings.HasPrefix(key, appendedMark) }
 
-// Appended returns the progress of all feeds of AppendedFeed, by topic and partition.
+// Appended returns the progress of all feeds of AppendedKey, by topic and partition.
 func (p *Progress) Appended() map[string]map[int32]int64 {
 	offsets := map[string]map[int32]int64{}
-	for feed, next := range p.Merged {
-		name, number, _ := strings.Cut(strings.TrimPrefix(feed, appendedMark), ":")
+	for key, next := range p.Merged {
+		name, number, _ := strings.Cut(strings.TrimPrefix(key, appendedMark), ":")
 		partition, err := strconv.ParseInt(number, 10, 32)
-		if !isAppended(feed) || err != nil {
+		if !isAppended(key) || err != nil {
 			continue
 		}
 
@@ -46,10 +46,10 @@ func (p *Progress) Appended() map[string]map[int32]int64 {
 	return offsets
 }
 
-const identityMark = lakeformat.FeedAppendedID // #appended-id:<topic>:<base>
+const identityMark = lakeformat.ProgressAppendedID // #appended-id:<topic>:<base>
 
-// IdentityFeed returns the feed whose progress is the number of the Kafka topic whose offsets a table without bronze counts from a base on.
-func IdentityFeed(topic string, base int64) string {
+// IdentityKey returns the feed whose progress is the number of the Kafka topic whose offsets a table without bronze counts from a base on.
+func IdentityKey(topic string, base int64) string {
 	return identityMark + topic + ":" + strconv.FormatInt(base, 10)
 }
 
@@ -57,8 +57,8 @@ func IdentityFeed(topic string, base int64) string {
 // bronze is the path of the topic's former bronze table.
 func (p *Progress) IsOfOtherTopic(bronze, topic string, base, number int64) bool {
 	hasIdentity := false
-	for feed, stored := range p.Merged {
-		text, ok := strings.CutPrefix(feed, identityMark+topic+":")
+	for key, stored := range p.Merged {
+		text, ok := strings.CutPrefix(key, identityMark+topic+":")
 		storedBase, err := strconv.ParseInt(text, 10, 64)
 		if !ok || err != nil {
 			continue
@@ -73,5 +73,5 @@ func (p *Progress) IsOfOtherTopic(bronze, topic string, base, number int64) bool
 	return !hasIdentity && base == 0 && p.OtherTopics(bronze, []int64{number})
 }
 
-// RefetchedFeed returns the feed that counts the commits by which resets have added records of a topic to a table without bronze.
-func RefetchedFeed(topic string) string { return lakeformat.FeedRefetched + topic }
+// RefetchedKey returns the feed that counts the commits by which resets have added records of a topic to a table without bronze.
+func RefetchedKey(topic string) string { return lakeformat.ProgressRefetched + topic }

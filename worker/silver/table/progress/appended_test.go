@@ -15,12 +15,12 @@ func TestAppendedOffsetsAreListedByTopicAndPartition(t *testing.T) {
 
 	p := New("c")
 	p.Merged = map[string]int64{
-		AppendedFeed("a", 0): 5,
-		AppendedFeed("a", 2): 7,
-		AppendedFeed("b", 1): 9,
-		LateFeed("a", 0):     1,
-		LateFeed("b", 1):     2,
-		"bronze/t:1":         4,
+		AppendedKey("a", 0): 5,
+		AppendedKey("a", 2): 7,
+		AppendedKey("b", 1): 9,
+		LateKey("a", 0):     1,
+		LateKey("b", 1):     2,
+		"bronze/t:1":        4,
 	}
 
 	expect.Equal(t, p.Appended(), map[string]map[int32]int64{"a": {0: 5, 2: 7}, "b": {1: 9}})
@@ -30,20 +30,20 @@ func TestAppendedOffsetsAreListedByTopicAndPartition(t *testing.T) {
 func TestOffsetsOfARecreatedTopicAreRecognized(t *testing.T) {
 	t.Parallel()
 
-	type feeds = map[string]int64
+	type keys = map[string]int64
 	const number, formerBronze = 7, "bronze" + topicMark + "6"
 	for name, c := range map[string]struct {
-		stored feeds
+		stored keys
 		base   int64
 		want   bool
 	}{
-		"a new table":             {feeds{}, 0, false},
-		"the same topic":          {feeds{IdentityFeed("t", 0): number, IdentityFeed("u", 9): 3, "5": 1, formerBronze: 1}, 0, false},
-		"another topic":           {feeds{IdentityFeed("t", 0): 5, IdentityFeed("t", 100): 6, "bronze": 1}, 100, true},
-		"a new base":              {feeds{IdentityFeed("t", 0): 6}, 100, false},
-		"an outdated base":        {feeds{IdentityFeed("t", 0): number, IdentityFeed("t", 100): number, "bronze": 1}, 0, true},
-		"another topic in bronze": {feeds{formerBronze: 1}, 0, true},
-		"a new base after bronze": {feeds{formerBronze: 1}, 100, false},
+		"a new table":             {keys{}, 0, false},
+		"the same topic":          {keys{IdentityKey("t", 0): number, IdentityKey("u", 9): 3, "5": 1, formerBronze: 1}, 0, false},
+		"another topic":           {keys{IdentityKey("t", 0): 5, IdentityKey("t", 100): 6, "bronze": 1}, 100, true},
+		"a new base":              {keys{IdentityKey("t", 0): 6}, 100, false},
+		"an outdated base":        {keys{IdentityKey("t", 0): number, IdentityKey("t", 100): number, "bronze": 1}, 0, true},
+		"another topic in bronze": {keys{formerBronze: 1}, 0, true},
+		"a new base after bronze": {keys{formerBronze: 1}, 100, false},
 	} {
 		expect.Equal(t, (&Progress{Merged: c.stored}).IsOfOtherTopic("bronze", "t", c.base, number), c.want, name)
 	}
@@ -52,7 +52,7 @@ func TestOffsetsOfARecreatedTopicAreRecognized(t *testing.T) {
 func TestATableHasBegunWithItsFirstVersionOrRecord(t *testing.T) {
 	t.Parallel()
 
-	p := &Progress{Merged: map[string]int64{"version": 0, CountedFeed("record"): 1, CountedFeed("none"): 0}}
+	p := &Progress{Merged: map[string]int64{"version": 0, CountedKey("record"): 1, CountedKey("none"): 0}}
 	for bronze, want := range map[string]bool{"version": true, "record": true, "none": false} {
 		expect.Equal(t, p.HasBegun(bronze), want, bronze)
 	}
@@ -70,14 +70,14 @@ func versionWith(t *testing.T, txns map[string]int64) *delta.Snapshot {
 func TestOnlyVersionsAndAppendedOffsetsChooseTheWriter(t *testing.T) {
 	t.Parallel()
 
-	for feed, want := range map[string]string{"bronze": "other", AppendedFeed("t", 0): "other", CopyRowsFeed: "c", stateName: "c"} {
-		s := versionWith(t, map[string]int64{"other/state": 5, "other/" + feed: 9})
-		expect.Equal(t, Of(s, "c").Writer, want, feed)
-		expect.Equal(t, Of(s, "").Writer, "other", feed)
+	for key, want := range map[string]string{"bronze": "other", AppendedKey("t", 0): "other", CopyRowsKey: "c", stateName: "c"} {
+		s := versionWith(t, map[string]int64{"other/state": 5, "other/" + key: 9})
+		expect.Equal(t, Of(s, "c").Writer, want, key)
+		expect.Equal(t, Of(s, "").Writer, "other", key)
 	}
 }
 
-func TestACommitIsFoundOnlyIfAllItsFeedsHaveMoved(t *testing.T) {
+func TestACommitIsFoundOnlyIfAllItsKeysHaveMoved(t *testing.T) {
 	t.Parallel()
 
 	p := Of(versionWith(t, map[string]int64{"c/a": 3, "c/b": 5}), "c")

@@ -11,34 +11,34 @@ import (
 // The merged version of a bronze table may expire. The merged offsets are therefore stored too, as feeds of their own. Their names have no
 // slash after the path, so that they are never taken for the progress of a partition in bronze.
 const (
-	offsetMark  = lakeformat.FeedOffset  // <feed>#offset:<topic>:<partition>
-	passedMark  = lakeformat.FeedPassed  // <feed>#passed:<topic>:<partition>
-	offsetsMark = lakeformat.FeedOffsets // <feed>#offsets
+	offsetMark  = lakeformat.ProgressOffset  // <feed>#offset:<topic>:<partition>
+	passedMark  = lakeformat.ProgressPassed  // <feed>#passed:<topic>:<partition>
+	offsetsMark = lakeformat.ProgressOffsets // <feed>#offsets
 )
 
-// OffsetFeed returns the feed whose progress is an offset below which all records of a partition are merged. The offset includes the
+// OffsetKey returns the feed whose progress is an offset below which all records of a partition are merged. The offset includes the
 // base of the topic's generation.
-func OffsetFeed(bronze, topic string, partition int32) string {
+func OffsetKey(bronze, topic string, partition int32) string {
 	return bronze + offsetMark + topic + ":" + strconv.Itoa(int(partition))
 }
 
-// PassedFeed returns the name under which one of many tables stores an OffsetFeed of its task. That moves only when the table gets changes,
+// PassedKey returns the name under which one of many tables stores an OffsetKey of its task. That moves only when the table gets changes,
 // so it does not show what the table lacks. ok is false for other feeds.
-func PassedFeed(offsetFeed string) (feed string, ok bool) {
-	bronze, partition, ok := strings.Cut(offsetFeed, offsetMark)
+func PassedKey(offsetKey string) (key string, ok bool) {
+	bronze, partition, ok := strings.Cut(offsetKey, offsetMark)
 	return bronze + passedMark + partition, ok
 }
 
-// OffsetsVersionFeed returns the feed whose progress is the version of bronze that the stored offsets describe. It is behind the merged
+// OffsetsVersionKey returns the feed whose progress is the version of bronze that the stored offsets describe. It is behind the merged
 // version if an earlier release has merged since. The offsets are then only lower bounds.
-func OffsetsVersionFeed(bronze string) string { return bronze + offsetsMark }
+func OffsetsVersionKey(bronze string) string { return bronze + offsetsMark }
 
 // Offsets returns the offsets below which all records of a topic are merged, by partition.
 func (p *Progress) Offsets(bronze, topic string) map[int32]int64 {
 	offsets := map[int32]int64{}
 	prefix := bronze + offsetMark + topic + ":"
-	for feed, offset := range p.Merged {
-		number, ok := strings.CutPrefix(feed, prefix)
+	for key, offset := range p.Merged {
+		number, ok := strings.CutPrefix(key, prefix)
 		if !ok {
 			continue
 		}
@@ -52,22 +52,22 @@ func (p *Progress) Offsets(bronze, topic string) map[int32]int64 {
 
 // HasBegun reports whether anything of a bronze table is merged, be it only a part of its first backlog.
 func (p *Progress) HasBegun(bronze string) bool {
-	return p.At(bronze) >= 0 || p.At(CountedFeed(bronze)) > 0
+	return p.At(bronze) >= 0 || p.At(CountedKey(bronze)) > 0
 }
 
-// CountedFeed returns the feed that counts the rows which were read from the backlogs of a bronze table.
-func CountedFeed(bronze string) string { return bronze + lakeformat.FeedCounted }
+// CountedKey returns the feed that counts the rows which were read from the backlogs of a bronze table.
+func CountedKey(bronze string) string { return bronze + lakeformat.ProgressCounted }
 
 // OffsetsCurrent reports whether the stored offsets describe the merged version of a bronze table.
 func (p *Progress) OffsetsCurrent(bronze string) bool {
-	return p.At(OffsetsVersionFeed(bronze)) >= p.At(bronze)
+	return p.At(OffsetsVersionKey(bronze)) >= p.At(bronze)
 }
 
 // takeOffsets adopts the offsets that another table has stored for the same bronze table.
 func (p *Progress) takeOffsets(from *Progress, bronze string) {
-	for feed, v := range from.Merged {
-		if strings.HasPrefix(feed, bronze+offsetMark) || strings.HasPrefix(feed, bronze+passedMark) || feed == OffsetsVersionFeed(bronze) {
-			p.Merged[feed] = max(v, p.At(feed))
+	for key, v := range from.Merged {
+		if strings.HasPrefix(key, bronze+offsetMark) || strings.HasPrefix(key, bronze+passedMark) || key == OffsetsVersionKey(bronze) {
+			p.Merged[key] = max(v, p.At(key))
 		}
 	}
 }

@@ -21,9 +21,9 @@ import (
 
 const (
 	appPrefix = lakeformat.TxnProgress
-	fromMark  = lakeformat.FeedFrom  // <feed>#from/<bronze table id> holds that table's lap
-	topicMark = lakeformat.FeedTopic // <feed>#topic/<number of a Kafka topic> holds the last lap fed by that topic
-	lapMark   = lakeformat.FeedAgain // <feed>#again<lap> holds the progress, from lap 2 on
+	fromMark  = lakeformat.ProgressFrom  // <feed>#from/<bronze table id> holds that table's lap
+	topicMark = lakeformat.ProgressTopic // <feed>#topic/<number of a Kafka topic> holds the last lap fed by that topic
+	lapMark   = lakeformat.ProgressAgain // <feed>#again<lap> holds the progress, from lap 2 on
 )
 
 // Progress is how far a table has merged its feeds.
@@ -46,18 +46,18 @@ func Of(s *delta.Snapshot, connector string) *Progress {
 	p := New(writerOf(s, connector))
 	recorded := map[string]int64{}
 	for t := range s.Txns() {
-		feed, ok := strings.CutPrefix(t.AppID, p.prefix())
-		if !ok || feed == stateName {
+		key, ok := strings.CutPrefix(t.AppID, p.prefix())
+		if !ok || key == stateName {
 			continue
 		}
-		recorded[feed] = t.Version
-		if base, way := cutFeed(feed); strings.HasPrefix(way, fromMark) {
+		recorded[key] = t.Version
+		if base, way := cutKey(key); strings.HasPrefix(way, fromMark) {
 			p.laps[base] = max(p.laps[base], t.Version)
 		}
 	}
 
-	for feed, v := range recorded {
-		base, way := cutFeed(feed)
+	for key, v := range recorded {
+		base, way := cutKey(key)
 		if r := p.laps[base]; r > 1 && !isMark(way) {
 			rest, ok := strings.CutPrefix(way, lapMark+strconv.FormatInt(r, 10))
 			if !ok || (rest != "" && rest[0] != '#') {
@@ -90,7 +90,7 @@ func writerOf(s *delta.Snapshot, connector string) string {
 		}
 		merged := int64(-1)
 		for t := range s.Txns() {
-			if feed, ok := strings.CutPrefix(t.AppID, appPrefix+name+"/"); ok && countsForWriter(feed) {
+			if key, ok := strings.CutPrefix(t.AppID, appPrefix+name+"/"); ok && countsForWriter(key) {
 				merged += t.Version + 1
 			}
 		}
@@ -104,8 +104,8 @@ func writerOf(s *delta.Snapshot, connector string) string {
 }
 
 // countsForWriter reports whether the progress of a feed shows how much a connector has written.
-func countsForWriter(feed string) bool {
-	return isAppended(feed) || (feed != stateName && !strings.Contains(feed, "#"))
+func countsForWriter(key string) bool {
+	return isAppended(key) || (key != stateName && !strings.Contains(key, "#"))
 }
 
 // Writers returns the connectors that have merged into a table.
@@ -127,20 +127,20 @@ const stateName = "state"
 func (p *Progress) StateID() string { return p.prefix() + stateName }
 
 // appID returns the name of the txn that holds the progress of a feed.
-func (p *Progress) appID(feed string) string {
-	base, way := cutFeed(feed)
+func (p *Progress) appID(key string) string {
+	base, way := cutKey(key)
 	if r := p.laps[base]; r > 1 && !isMark(way) {
 		base += lapMark + strconv.FormatInt(r, 10)
 	}
 	return p.prefix() + base + way
 }
 
-// cutFeed splits feed into the path of the bronze table and the suffix that starts with '#', if any.
-func cutFeed(feed string) (base, way string) {
-	if i := strings.IndexByte(feed, '#'); i >= 0 {
-		return feed[:i], feed[i:]
+// cutKey splits feed into the path of the bronze table and the suffix that starts with '#', if any.
+func cutKey(key string) (base, way string) {
+	if i := strings.IndexByte(key, '#'); i >= 0 {
+		return key[:i], key[i:]
 	}
-	return feed, ""
+	return key, ""
 }
 
 func isMark(way string) bool {
@@ -148,13 +148,13 @@ func isMark(way string) bool {
 }
 
 // At returns the last bronze version of a feed that was merged, -1 for none.
-func (p *Progress) At(feed string) int64 { return at(p.Merged, feed) }
+func (p *Progress) At(key string) int64 { return at(p.Merged, key) }
 
 // DurableAt is like At, but returns the committed progress.
-func (p *Progress) DurableAt(feed string) int64 { return at(p.Durable, feed) }
+func (p *Progress) DurableAt(key string) int64 { return at(p.Durable, key) }
 
-func at(versions map[string]int64, feed string) int64 {
-	if v, ok := versions[feed]; ok {
+func at(versions map[string]int64, key string) int64 {
+	if v, ok := versions[key]; ok {
 		return v
 	}
 	return -1
@@ -163,9 +163,9 @@ func at(versions map[string]int64, feed string) int64 {
 // Bronze returns the last fully merged version of each bronze table.
 func (p *Progress) Bronze() map[string]int64 {
 	out := map[string]int64{}
-	for feed, v := range p.Merged {
-		if _, way := cutFeed(feed); way == "" {
-			out[feed] = v
+	for key, v := range p.Merged {
+		if _, way := cutKey(key); way == "" {
+			out[key] = v
 		}
 	}
 	return out
@@ -175,22 +175,22 @@ func (p *Progress) Bronze() map[string]int64 {
 func (p *Progress) Waits() bool { return !maps.Equal(p.Durable, p.Merged) }
 
 // Next returns the progress to commit with a merge of feeds, including that of earlier merges that wrote nothing.
-func (p *Progress) Next(feeds map[string]int64) map[string]int64 {
+func (p *Progress) Next(keys map[string]int64) map[string]int64 {
 	next := map[string]int64{}
-	for feed, v := range p.Merged {
-		if v > p.DurableAt(feed) {
-			next[feed] = v
+	for key, v := range p.Merged {
+		if v > p.DurableAt(key) {
+			next[key] = v
 		}
 	}
-	maps.Copy(next, feeds)
+	maps.Copy(next, keys)
 	return next
 }
 
 // Put adds the result of Next to c (D2).
-func (p *Progress) Put(c *delta.Commit, feeds map[string]int64) {
-	next := p.Next(feeds)
-	for _, feed := range slices.Sorted(maps.Keys(next)) {
-		c.Progress(p.appID(feed), p.DurableAt(feed), next[feed])
+func (p *Progress) Put(c *delta.Commit, keys map[string]int64) {
+	next := p.Next(keys)
+	for _, key := range slices.Sorted(maps.Keys(next)) {
+		c.Progress(p.appID(key), p.DurableAt(key), next[key])
 	}
 }
 
@@ -199,20 +199,20 @@ func (p *Progress) Settle() { p.Durable = maps.Clone(p.Merged) }
 
 // In compares s with the committed progress. some reports whether s is ahead of it in any of feeds, and all whether s has also
 // reached the given version of every feed.
-func (p *Progress) In(s *delta.Snapshot, feeds map[string]int64) (all, some bool) {
-	all = len(feeds) > 0
-	for feed, want := range feeds {
-		v, ok := s.Txn(p.appID(feed))
-		all, some = all && ok && v >= want, some || (ok && v > p.DurableAt(feed))
+func (p *Progress) In(s *delta.Snapshot, keys map[string]int64) (all, some bool) {
+	all = len(keys) > 0
+	for key, want := range keys {
+		v, ok := s.Txn(p.appID(key))
+		all, some = all && ok && v >= want, some || (ok && v > p.DurableAt(key))
 	}
 	return all && some, some
 }
 
 // Lost returns a feed in which p is ahead of now, the progress read from the table later, or "" if there is none.
 func (p *Progress) Lost(now *Progress) string {
-	for feed, v := range p.Merged {
-		if _, way := cutFeed(feed); !isMark(way) && v > now.At(feed) {
-			return feed
+	for key, v := range p.Merged {
+		if _, way := cutKey(key); !isMark(way) && v > now.At(key) {
+			return key
 		}
 	}
 	return ""

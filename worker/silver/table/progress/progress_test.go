@@ -35,7 +35,7 @@ func (l *lake) snap() *delta.Snapshot {
 }
 
 // merge commits the progress of a merge.
-func (l *lake) merge(p *progress.Progress, feeds map[string]int64) {
+func (l *lake) merge(p *progress.Progress, keys map[string]int64) {
 	l.t.Helper()
 	s := l.snap()
 	c := l.tab.NewCommit(s)
@@ -43,12 +43,12 @@ func (l *lake) merge(p *progress.Progress, feeds map[string]int64) {
 		c.Progress(p.StateID(), -1, 0)
 	}
 
-	p.Put(c, feeds)
+	p.Put(c, keys)
 	if out := c.Do(context.Background()); out.Kind != delta.Committed {
 		l.t.Fatal(out.Err)
 	}
-	for feed, v := range feeds {
-		p.Merged[feed] = v
+	for key, v := range keys {
+		p.Merged[key] = v
 	}
 	p.Settle()
 }
@@ -76,31 +76,31 @@ func TestWriterStays(t *testing.T) {
 
 // A recreated bronze table restarts its versions at 0. All of them are merged, and the log records the progress.
 func TestBronzeRecreated(t *testing.T) {
-	const feed = "bronze/t"
+	const key = "bronze/t"
 	l := newLake(t)
 	p := progress.New("c")
-	if p.Turn(feed, "first", []int64{1}, 9) {
+	if p.Bind(key, "first", []int64{1}, 9) {
 		t.Error("the first bronze table counts as a replacement")
 	}
-	l.merge(p, map[string]int64{feed: 9})
+	l.merge(p, map[string]int64{key: 9})
 
 	for _, next := range []string{"second", "third"} {
 		p = progress.Of(l.snap(), "c")
-		if p.Turn(feed, next, []int64{2}, 3) != true || p.At(feed) != -1 || p.DurableAt(feed) != -1 {
-			t.Fatalf("%s: version %d is merged, want none", next, p.At(feed))
+		if p.Bind(key, next, []int64{2}, 3) != true || p.At(key) != -1 || p.DurableAt(key) != -1 {
+			t.Fatalf("%s: version %d is merged, want none", next, p.At(key))
 		}
 
-		l.merge(p, map[string]int64{feed: 2})
+		l.merge(p, map[string]int64{key: 2})
 		p = progress.Of(l.snap(), "c")
-		if p.At(feed) != 2 || p.Bronze()[feed] != 2 || len(p.Bronze()) != 1 {
+		if p.At(key) != 2 || p.Bronze()[key] != 2 || len(p.Bronze()) != 1 {
 			t.Fatalf("%s: %v", next, p.Bronze())
 		}
-		if p.Turn(feed, next, []int64{2}, 3) {
+		if p.Bind(key, next, []int64{2}, 3) {
 			t.Errorf("%s starts over twice", next)
 		}
 	}
 
-	if p.OtherTopics(feed, []int64{2, 5}) || !p.OtherTopics(feed, []int64{6}) {
+	if p.OtherTopics(key, []int64{2, 5}) || !p.OtherTopics(key, []int64{6}) {
 		t.Error("the topics of the feed are 1 and 2")
 	}
 }

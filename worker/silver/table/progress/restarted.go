@@ -7,12 +7,12 @@ import (
 )
 
 // Restarted reports whether a feed has had more than one bronze table, so that rows may come from one that no longer exists.
-func (p *Progress) Restarted(feed string) bool { return p.laps[feed] > 1 }
+func (p *Progress) Restarted(key string) bool { return p.laps[key] > 1 }
 
 // HadOtherTopics reports whether a feed has ever had a Kafka topic whose number is not in the non-empty list topics.
-func (p *Progress) HadOtherTopics(feed string, topics []int64) bool {
+func (p *Progress) HadOtherTopics(key string, topics []int64) bool {
 	for name := range p.Merged {
-		text, ok := strings.CutPrefix(name, feed+topicMark)
+		text, ok := strings.CutPrefix(name, key+topicMark)
 		if !ok {
 			continue
 		}

@@ -19,9 +19,9 @@ type carried struct {
 	Origin []byte `json:"origin,omitempty"`
 	// Guess is only read: see fold.Image.MarkGuessed.
 	Guess bool `json:"guess,omitempty"`
-	// Doubt and Took are as in fold.Image.
-	Doubt bool   `json:"doubt,omitempty"`
-	Took  []byte `json:"took,omitempty"`
+	// Unresolved and Took are as in fold.Image.
+	Unresolved bool   `json:"doubt,omitempty"`
+	Took       []byte `json:"took,omitempty"`
 	// Columns holds, by column, the sequence of the event that supplied the value.
 	Columns map[string][]byte `json:"columns"`
 	// Late is described in floors.go.
@@ -35,7 +35,7 @@ func carriedJSON(cols *evolve.Columns, img *fold.Image) string {
 	if img.Origin != "" {
 		b = appendSequence(b, "origin", []byte(img.Origin))
 	}
-	if img.Doubt {
+	if img.Unresolved {
 		b = append(b, `"doubt":true,`...)
 	}
 
@@ -108,7 +108,7 @@ func readCarried(cols *evolve.Columns, img *fold.Image, text string) error {
 		return fmt.Errorf("%s: %w", lakeformat.ColCarried, err)
 	}
 
-	img.Origin, img.Doubt = string(x.Origin), x.Doubt
+	img.Origin, img.Unresolved = string(x.Origin), x.Unresolved
 	if len(x.Took) > 0 {
 		s, err := fold.Parse(string(x.Took))
 		if err != nil {

@@ -25,10 +25,10 @@ func TestCarriedText(t *testing.T) {
 	for _, img := range []*fold.Image{
 		{From: map[int]fold.Stamp{1: at}},
 		{From: map[int]fold.Stamp{0: {}, 1: at, 2: at, 3: at}},
-		{From: map[int]fold.Stamp{1: at}, Origin: "origin", Doubt: true},
+		{From: map[int]fold.Stamp{1: at}, Origin: "origin", Unresolved: true},
 		{Took: at},
 	} {
-		want := carried{Columns: map[string][]byte{}, Doubt: img.Doubt, Origin: []byte(img.Origin)}
+		want := carried{Columns: map[string][]byte{}, Unresolved: img.Unresolved, Origin: []byte(img.Origin)}
 		if img.Took != (fold.Stamp{}) {
 			want.Took = img.Took.Append(nil)
 		}
@@ -48,7 +48,7 @@ func TestCarriedText(t *testing.T) {
 
 		var back fold.Image
 		err = readCarried(cols, &back, text)
-		same := maps.Equal(back.From, img.From) && back.Origin == img.Origin && back.Doubt == img.Doubt && back.Took == img.Took
+		same := maps.Equal(back.From, img.From) && back.Origin == img.Origin && back.Unresolved == img.Unresolved && back.Took == img.Took
 		if err != nil || !same {
 			t.Errorf("%s is read as %+v, %v", text, back, err)
 		}
@@ -72,7 +72,7 @@ func TestGuessOfTheFirstRelease(t *testing.T) {
 	if err == nil {
 		err = readCarried(cols, &img, string(text))
 	}
-	if want := (map[int]fold.Stamp{0: {}, 1: at("3")}); err != nil || !maps.Equal(img.From, want) || !img.Doubtful() {
+	if want := (map[int]fold.Stamp{0: {}, 1: at("3")}); err != nil || !maps.Equal(img.From, want) || !img.HasUnresolved() {
 		t.Errorf("%s is read as %+v, %v", text, img, err)
 	}
 }

@@ -77,7 +77,7 @@ func TestImagesComeBack(t *testing.T) {
 	topics := record.Topics{{Name: "t", Table: "first"}}
 	for name, img := range map[string]*fold.Image{
 		"plain":     {},
-		"carried":   {From: map[int]fold.Stamp{1: at}, Origin: "a key change", Doubt: true},
+		"carried":   {From: map[int]fold.Stamp{1: at}, Origin: "a key change", Unresolved: true},
 		"rescued":   {Rescue: map[int]string{2: `"high"`}},
 		"deleted":   {Deleted: true},
 		"elsewhere": {Table: "server\x00db\x00schema\x00other"},
@@ -101,7 +101,7 @@ func TestImagesComeBack(t *testing.T) {
 		same := slices.EqualFunc(got.Vals, img.Vals, func(a, b connectors.Value) bool { return a.Equal(b) }) &&
 			maps.Equal(got.Rescue, img.Rescue) && maps.Equal(got.From, img.From) && got.Meta == img.Meta &&
 			fold.Compare(got.Stamp, img.Stamp) == 0
-		if !same || got.Table != img.Table || got.Origin != img.Origin || got.Doubt != img.Doubt || got.Deleted != img.Deleted {
+		if !same || got.Table != img.Table || got.Origin != img.Origin || got.Unresolved != img.Unresolved || got.Deleted != img.Deleted {
 			t.Errorf("%s: got %+v\nwant %+v", name, got, img)
 		}
 	}

@@ -42,7 +42,7 @@ type Options struct {
 	Formats *cdc.Registry
 	// NewDecoder returns a decoder for the format and the transforms of some settings. It must raise no notices.
 	NewDecoder func(*config.Sink) (connectors.Decoder, error)
-	Notices    notice.Board
+	Notices    notice.Reporter
 	Log        *slog.Logger
 	// TempDir takes the hashes of large tables. If it is empty, the system's directory does.
 	TempDir string

@@ -35,7 +35,7 @@ func TestANewColumnNeedsNoSnapshotIfItIsNullAndNothingElseDiffers(t *testing.T) 
 				w.edit(func() { change(w.tables["b"]) })
 				minutes(2)
 				w.want("differs:a differs:b", "b")
-				expect.Equal(w.T, w.board.All()[0].NeedsAttention(), false)
+				expect.Equal(w.T, w.reporter.All()[0].NeedsAttention(), false)
 
 				w.write("a", 1, 11)
 				w.send()

@@ -27,9 +27,9 @@ const (
 )
 
 // ClearNotices ends the notices of a sink that no longer has an account.
-func ClearNotices(board notice.Board) { syncNotices(board, nil) }
+func ClearNotices(reporter notice.Reporter) { syncNotices(reporter, nil) }
 
-func syncNotices(board notice.Board, open []notice.Notice) {
+func syncNotices(reporter notice.Reporter, open []notice.Notice) {
 	byKind := map[string][]notice.Notice{}
 	for _, n := range open {
 		byKind[n.Kind] = append(byKind[n.Kind], n)
@@ -37,7 +37,7 @@ func syncNotices(board notice.Board, open []notice.Notice) {
 
 	isOurs := func(k notice.Key) bool { return k.Subject == subject }
 	for _, kind := range []string{kindUnchecked, kindSkipped, reverify.KindDiffers, kindStale, lineage.KindSourceTableGone} {
-		notice.Sync(board, notice.Where(kind, isOurs), byKind[kind]...)
+		notice.Sync(reporter, notice.Where(kind, isOurs), byKind[kind]...)
 	}
 }
 

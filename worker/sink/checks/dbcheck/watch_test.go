@@ -62,7 +62,7 @@ func TestAnUnpublishedTableIsDueOnlyAfterItIsPublished(t *testing.T) {
 		w.edit(func() { w.tables["new"].Problem = nil })
 		for range 90 {
 			sinktest.Pass(time.Second)
-			expect.Equal(w.T, len(w.board.All()), 1, "notices")
+			expect.Equal(w.T, len(w.reporter.All()), 1, "notices")
 		}
 		w.want("differs:new", "new")
 
@@ -85,7 +85,7 @@ func TestFewScriptsPublishManyTables(t *testing.T) {
 		minutes(1)
 
 		var repairs []string
-		for _, n := range w.board.All() {
+		for _, n := range w.reporter.All() {
 			repairs = append(repairs, expect.WithoutAdvice(n.Repair))
 		}
 		both := statement("a") + "\n" + statement("b")
@@ -398,7 +398,7 @@ func TestAnEmptyTableReportsItsOldColumnsUntilARowArrives(t *testing.T) {
 		minutes(5)
 		w.want("differs:a", "")
 		expect.Contains(w.T, w.noticeText(), "the table is empty")
-		expect.Equal(w.T, w.board.All()[0].NeedsAttention(), false)
+		expect.Equal(w.T, w.reporter.All()[0].NeedsAttention(), false)
 
 		w.write("a", 1, 1)
 		w.send()

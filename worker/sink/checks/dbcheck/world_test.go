@@ -49,7 +49,7 @@ type world struct {
 	node     *sinktest.Node
 	checker  *dbcheck.Checker
 	stop     func()
-	board    notice.List
+	reporter notice.List
 	requests *storetest.Bucket
 
 	mu     sync.Mutex
@@ -148,7 +148,7 @@ func (w *world) start() {
 		Kafka:      client,
 		Formats:    formats.Default(),
 		NewDecoder: w.newDecoder,
-		Notices:    &w.board,
+		Notices:    &w.reporter,
 		Log:        slog.New(slog.DiscardHandler),
 	})
 
@@ -286,16 +286,16 @@ func (w *world) want(notices, due string) {
 	w.T.Helper()
 
 	var kinds, tables []string
-	for _, n := range w.board.All() {
+	for _, n := range w.reporter.All() {
 		kinds = append(kinds, strings.TrimPrefix(n.Kind, "source-table-")+":"+strings.TrimPrefix(n.Table, "s.p."))
 	}
 	for _, d := range w.checker.Due() {
 		tables = append(tables, strings.TrimPrefix(d.Table, "p."))
 	}
-	expect.Equal(w.T, []string{strings.Join(kinds, " "), strings.Join(tables, " ")}, []string{notices, due}, w.board.All())
+	expect.Equal(w.T, []string{strings.Join(kinds, " "), strings.Join(tables, " ")}, []string{notices, due}, w.reporter.All())
 }
 
-func (w *world) noticeText() string { return fmt.Sprint(w.board.All()) }
+func (w *world) noticeText() string { return fmt.Sprint(w.reporter.All()) }
 
 // takeReads returns how often the rows of a table were read since the last call.
 func (w *world) takeReads(name string) (n int) {

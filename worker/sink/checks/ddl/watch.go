@@ -46,7 +46,7 @@ type Watch struct {
 	Tables  *tableio.Tables
 	// Topics returns all topics of the sink.
 	Topics  func() []cluster.Topic
-	Notices notice.Board
+	Notices notice.Reporter
 	Log     *slog.Logger
 
 	history     History

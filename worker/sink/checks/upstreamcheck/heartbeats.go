@@ -44,7 +44,7 @@ type Rhythm struct {
 type Heartbeats struct {
 	Name    string
 	Topic   HeartbeatTopic
-	Notices notice.Board
+	Notices notice.Reporter
 	// MinSilence is the shortest silence that is reported. It leaves a connector the time to restart.
 	MinSilence time.Duration
 	Log        *slog.Logger

@@ -26,8 +26,8 @@ func (p *pulse) ChangesEnd(context.Context, string) (int64, error) { return p.ch
 func TestHeartbeats(t *testing.T) {
 	for _, interval := range []time.Duration{10 * time.Second, 5 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
-			topic, board := &pulse{}, &notice.List{}
-			fresh := Heartbeats{Name: "beats", Topic: topic, Notices: board, MinSilence: time.Minute, Log: slog.New(slog.DiscardHandler)}
+			topic, reporter := &pulse{}, &notice.List{}
+			fresh := Heartbeats{Name: "beats", Topic: topic, Notices: reporter, MinSilence: time.Minute, Log: slog.New(slog.DiscardHandler)}
 			watch := fresh
 			after := func(d time.Duration, what string, notices int) {
 				t.Helper()
@@ -35,8 +35,8 @@ func TestHeartbeats(t *testing.T) {
 					pause, _ := watch.Poll(t.Context())
 					time.Sleep(pause)
 				}
-				if len(board.All()) != notices {
-					t.Fatalf("every %v, %s: the notices are %v", interval, what, board.All())
+				if len(reporter.All()) != notices {
+					t.Fatalf("every %v, %s: the notices are %v", interval, what, reporter.All())
 				}
 			}
 
@@ -64,7 +64,7 @@ func TestHeartbeats(t *testing.T) {
 			after(limit, "after the connector has stopped", 1)
 			watch = fresh
 			after(10*time.Second, "after another restart of the sink", 1)
-			board.Clear(watch.key())
+			reporter.Clear(watch.key())
 			after(limit/2, "after the notice was lost", 1)
 			beat()
 			after(interval, "after the next heartbeat", 0)

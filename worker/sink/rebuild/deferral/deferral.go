@@ -83,8 +83,8 @@ func (s Sink) revert(changes rebuildlog.Changes) *Sink {
 func canStandIn(former, present *config.Sink, topics []string) bool {
 	// A recipe lists the properties that turn records into rows. A shortfall is what rows of one recipe lack for another, such as the
 	// events that a filter has dropped.
-	had, now := former.Recipe(), present.Recipe()
-	if len(had.Shortfalls(now)) > 0 || storedrows.HidesMore(had, now) {
+	had, now := former.TransformConfig(), present.TransformConfig()
+	if len(had.MissingInputs(now)) > 0 || storedrows.HidesMore(had, now) {
 		return false
 	}
 	if hiding.Any(present) && had.Renames != now.Renames { // A list may have only the new name of a column.

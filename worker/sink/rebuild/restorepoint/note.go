@@ -253,13 +253,13 @@ func (r *Record) Know(own *config.Sink) {
 }
 
 func fingerprintsOf(own *config.Sink) fingerprints {
-	return fingerprints{digest(own.Recipe()), digest(rebuildlog.RetentionOf(own))}
+	return fingerprints{digest(own.TransformConfig()), digest(rebuildlog.RetentionOf(own))}
 }
 
 // fingerprintsIn returns those of a table's newest rows. One that the table has not recorded is empty.
 func fingerprintsIn(table *delta.Snapshot) (shown fingerprints) {
-	if recipes, err := admin.RecipesOf(table, smt.Recipe{}); err == nil {
-		shown[0] = digest(recipes.Eras[len(recipes.Eras)-1].Recipe)
+	if configs, err := admin.TransformConfigsOf(table, smt.TransformConfig{}); err == nil {
+		shown[0] = digest(configs.Eras[len(configs.Eras)-1].TransformConfig)
 	}
 	if retention, isRecorded := rebuildlog.Of(table).Retention(); isRecorded {
 		shown[1] = digest(retention)
@@ -267,12 +267,12 @@ func fingerprintsIn(table *delta.Snapshot) (shown fingerprints) {
 	return shown
 }
 
-// HasHadOtherRecipe reports whether a table records another recipe than the present one for some of its rows.
-func HasHadOtherRecipe(table *delta.Snapshot, present smt.Recipe) bool {
-	recipes, _ := admin.RecipesOf(table, present) // Opening the table reports a damaged property.
-	return slices.ContainsFunc(recipes.Eras, func(era admin.Era) bool {
+// HasHadOtherTransformConfig reports whether a table records another recipe than the present one for some of its rows.
+func HasHadOtherTransformConfig(table *delta.Snapshot, present smt.TransformConfig) bool {
+	configs, _ := admin.TransformConfigsOf(table, present) // Opening the table reports a damaged property.
+	return slices.ContainsFunc(configs.Eras, func(era admin.Era) bool {
 		era.Unsure = false
-		return digest(era.Recipe) != digest(present)
+		return digest(era.TransformConfig) != digest(present)
 	})
 }
 

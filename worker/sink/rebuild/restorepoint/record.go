@@ -125,7 +125,7 @@ func IdentityOf(s *delta.Snapshot) string {
 
 // RecordIn returns the Record in a version of an offsets table, or the zero value.
 func RecordIn(offsets *delta.Snapshot) Record {
-	return decode(offsets.Metadata.Configuration[lakeformat.PropPoint])
+	return decode(offsets.Metadata.Configuration[lakeformat.PropRestorePoint])
 }
 
 // decode parses a Record. Its properties may return into the configuration, and others can write to the lake, so it keeps only those that

@@ -92,11 +92,11 @@ func (s *Status) Edit(ctx context.Context, edit func(*Record) error) error {
 		}
 
 		metadata := newest.Metadata.Clone()
-		metadata.Configuration[lakeformat.PropPoint] = record.encode()
+		metadata.Configuration[lakeformat.PropRestorePoint] = record.encode()
 		c.SetMetadata(metadata)
 		c.Rearrange() // so that it does not lose to the commits of offsets
 		c.Info(delta.CommitInfo{Operation: "SET TBLPROPERTIES"})
-		return metadata.Configuration[lakeformat.PropPoint] != before, nil
+		return metadata.Configuration[lakeformat.PropRestorePoint] != before, nil
 	})
 	if err != nil {
 		return fmt.Errorf("store the properties of the topic %s: %w", s.Name, err)
@@ -115,7 +115,7 @@ func (s *Status) create(ctx context.Context) (err error) {
 	first := Record{Settings: s.Wanted}
 	first.Know(s.Config.For(s.Name))
 	options, path := bronze.OffsetsTableOptions(s.Name), s.Config.OffsetsTable(s.Name)
-	options.Configuration[lakeformat.PropPoint] = first.encode()
+	options.Configuration[lakeformat.PropRestorePoint] = first.encode()
 
 	s.Log, err = delta.Create(ctx, s.Lake, path, options)
 	if errors.Is(err, delta.ErrTableExists) {

@@ -36,15 +36,15 @@ type Audit struct {
 // if nothing was overlooked. It reads the event IDs of both tables if the replacement has more than the copied rows.
 func (a Audit) Account(ctx context.Context) (apitypes.RebuildAccount, error) {
 	merged := progress.Of(a.New, "")
-	count := func(feed string) int64 { return max(merged.At(feed), 0) }
+	count := func(progressKey string) int64 { return max(merged.At(progressKey), 0) }
 	account := apitypes.RebuildAccount{
-		Copied:       count(rebuildlog.CopiedFeed),
-		Filtered:     count(rebuildlog.FilteredFeed),
-		RepeatedKey:  count(rebuildlog.RepeatedKeyFeed),
-		Expired:      count(rebuildlog.ExpiredFeed),
-		OnlyInBronze: count(rebuildlog.InBronzeFeed),
-		NewRetention: count(rebuildlog.NewRetentionFeed),
-		MissingFiles: count(rebuildlog.MissingFeed),
+		Copied:       count(rebuildlog.CopiedKey),
+		Filtered:     count(rebuildlog.FilteredKey),
+		RepeatedKey:  count(rebuildlog.RepeatsKey),
+		Expired:      count(rebuildlog.ExpiredKey),
+		OnlyInBronze: count(rebuildlog.InBronzeKey),
+		NewRetention: count(rebuildlog.NewRetentionKey),
+		MissingFiles: count(rebuildlog.MissingKey),
 	}
 
 	var err error

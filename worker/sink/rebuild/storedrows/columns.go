@@ -39,7 +39,7 @@ type rowMapping struct {
 }
 
 // newLayout returns the layout for a table whose rows were made by some recipes, and get another.
-func newLayout(s schema.Schema, had []smt.Recipe, now smt.Recipe) *rowMapping {
+func newLayout(s schema.Schema, had []smt.TransformConfig, now smt.TransformConfig) *rowMapping {
 	l := &rowMapping{
 		columns:   evolve.New(s, evolve.Policy{}),
 		operation: s.Index(lakeformat.ColOperation),
@@ -53,7 +53,7 @@ func newLayout(s schema.Schema, had []smt.Recipe, now smt.Recipe) *rowMapping {
 
 	hasSchema := len(smt.TypeMapOf(now.Types)) > 0 || slices.ContainsFunc(l.columns.Source, needsSchema)
 	// Rows from before structs were enabled have their JSON as text. An Unsure recipe may have such older rows too.
-	beginsStructs := now.Structs && slices.ContainsFunc(had, func(r smt.Recipe) bool { return !r.Structs || r.Unsure })
+	beginsStructs := now.Structs && slices.ContainsFunc(had, func(r smt.TransformConfig) bool { return !r.Structs || r.Unsure })
 	for i, col := range l.columns.Source {
 		name, declared := nameOf(col)
 		t := evolve.SourceType(col.Type)
@@ -133,8 +133,8 @@ func nameOf(col evolve.Column) (string, connectors.Declaration) {
 }
 
 // keepsType reports whether the properties that choose the type of a nested column are those that all rows have had.
-func keepsType(column string, had []smt.Recipe, now smt.Recipe) bool {
-	about := func(r smt.Recipe) (entries []string) {
+func keepsType(column string, had []smt.TransformConfig, now smt.TransformConfig) bool {
+	about := func(r smt.TransformConfig) (entries []string) {
 		types, _ := smt.ParseTypes(r.Types)
 		var typed []string
 		for _, t := range append(types, smt.UnionEntries(r.Types)...) {
@@ -152,7 +152,9 @@ func keepsType(column string, had []smt.Recipe, now smt.Recipe) bool {
 		return entries
 	}
 
-	return !slices.ContainsFunc(had, func(r smt.Recipe) bool { return (r.Structs && !now.Structs) || !slices.Equal(about(r), about(now)) })
+	return !slices.ContainsFunc(had, func(r smt.TransformConfig) bool {
+		return (r.Structs && !now.Structs) || !slices.Equal(about(r), about(now))
+	})
 }
 
 // row returns the row of an event. values has those of the source columns, which it changes, and rescued is _rescued_data.

@@ -59,14 +59,14 @@ func emptyTable(t *testing.T) *delta.Snapshot {
 	return table.Cached()
 }
 
-func TestWhichRowsAreCopiedWithWhichRecipe(t *testing.T) {
+func TestWhichRowsAreCopiedWithWhichTransformConfig(t *testing.T) {
 	t.Parallel()
 	const notCopied, imported = -1, 3
 	s := &Source{
 		Topics:     []string{"t"},
 		InBronze:   func(e admin.Event) bool { return e.Offset >= 100 },
 		partitions: map[admin.Event]string{},
-		recipes: admin.Recipes{Eras: []admin.Era{
+		configs: admin.TransformConfigs{Eras: []admin.Era{
 			{Until: map[string]int64{"t:0": 10}},
 			{Until: map[string]int64{"t:0": 20, "t:1": 5, "a-b:0": 7}},
 			{},
@@ -136,7 +136,7 @@ func TestWhatAChangeOfPropertiesMeansForStoredRows(t *testing.T) {
 		{now: "columns.include=n", final: "include", isStale: true},
 		{had: "format.append.metadata=key", now: "format.append.metadata=key"},
 	} {
-		s := &Source{Table: emptyTable(t), Config: sinkWith(t, c.now), recipes: admin.NewRecipes(sinkWith(t, c.had).Recipe())}
+		s := &Source{Table: emptyTable(t), Config: sinkWith(t, c.now), configs: admin.NewTransformConfigs(sinkWith(t, c.had).TransformConfig())}
 		check := func(what, want string, got []string) {
 			if text := strings.Join(got, "; "); !strings.Contains(text, want) || (want == "" && text != "") {
 				t.Errorf("from %q to %q, the %s are %q, want %q", c.had, c.now, what, text, want)
@@ -144,11 +144,11 @@ func TestWhatAChangeOfPropertiesMeansForStoredRows(t *testing.T) {
 		}
 
 		var lacks []string
-		for _, shortfall := range s.shortfallsOf(0, s.Config) {
-			lacks = append(lacks, shortfall.Text)
+		for _, missing := range s.missingInputsOf(0, s.Config) {
+			lacks = append(lacks, missing.Text)
 		}
 		check("shortfalls", c.lacks, lacks)
-		check("final changes", c.final, finalChanges(storedColumns, "", s.recipesOfRows(), s.Config.Recipe()))
+		check("final changes", c.final, finalChanges(storedColumns, "", s.transformConfigsOfRows(), s.Config.TransformConfig()))
 		if s.IsStale() != c.isStale {
 			t.Errorf("from %q to %q, IsStale is %t", c.had, c.now, !c.isStale)
 		}
@@ -202,7 +202,7 @@ func TestRescuedValuesReturnToTheirColumns(t *testing.T) {
 		`{"more":"x"}`:                        {"more", "x", false},
 		`{"n":12345678901234567890123456789}`: {"n", "", true},
 	} {
-		row := newLayout(storedColumns, nil, smt.Recipe{}).row(slices.Repeat([]connectors.Value{connectors.NullValue()}, 3), rescued)
+		row := newLayout(storedColumns, nil, smt.TransformConfig{}).row(slices.Repeat([]connectors.Value{connectors.NullValue()}, 3), rescued)
 		got := row.Values[row.Shape.Index(want.column)]
 		if got.State != connectors.Present || got.Str != want.text || (len(row.Rescued()) > 0) != want.isStillRescued {
 			t.Errorf("%s becomes %+v, beside the rescued values %v", rescued, got, row.Rescued())

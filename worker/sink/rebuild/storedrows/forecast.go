@@ -54,9 +54,9 @@ func (f Forecast) DescribeUnfit() string {
 //
 // If the user has confirmed the rebuild already, and it drops no rows, the result can only become a warning. A sample suffices for that.
 func (s *Source) Forecast(ctx context.Context, isConfirmed bool) (Forecast, error) {
-	now := s.Config.Recipe()
+	now := s.Config.TransformConfig()
 	mayDropRows, hasNewTypes := s.Config.SilverRetention > 0, false
-	for _, had := range s.recipesOfRows() {
+	for _, had := range s.transformConfigsOfRows() {
 		isNew := func(before, after string) bool { return after != "" && (before != after || had.Unsure) }
 		mayDropRows = mayDropRows || isNew(had.Filter, now.Filter)
 		hasNewTypes = hasNewTypes || isNew(had.Types, now.Types)
@@ -110,7 +110,7 @@ func FilterColumns(filter string) (names []string) {
 
 // UnknownFilterColumn returns a column that the filter reads, but that the table lacks and no property can have added, or else "".
 func (s *Source) UnknownFilterColumn() string {
-	now := s.Config.Recipe()
+	now := s.Config.TransformConfig()
 	columns := evolve.New(s.Table.Schema(), evolve.Policy{})
 	adding := fmt.Sprintln(now.Computed, now.Renames, now.Metadata, s.Config.SilverPartitionBy)
 	for _, name := range FilterColumns(now.Filter) {
@@ -135,8 +135,8 @@ func (s *Source) Retentions() (old, next rebuildlog.Retention) {
 
 // FinalChanges returns the changes of copied rows that no later rebuild can reverse. Each is a clause about the rows.
 func (s *Source) FinalChanges(ctx context.Context) ([]string, error) {
-	changes := finalChanges(s.Table.Schema(), namedSource(s.Config, s.Topics, s.Table.Table().Path()).Table, s.recipesOfRows(),
-		s.Config.Recipe())
+	changes := finalChanges(s.Table.Schema(), namedSource(s.Config, s.Topics, s.Table.Table().Path()).Table, s.transformConfigsOfRows(),
+		s.Config.TransformConfig())
 	if s.HasNewKey() {
 		changes = append(changes, "lack the events that repeat a key")
 	}
@@ -158,9 +158,9 @@ func (s *Source) HasNewKey() bool {
 }
 
 // finalChanges is FinalChanges for rows that were made by some recipes. table is their name in entries such as orders/price:long.
-func finalChanges(stored schema.Schema, table string, had []smt.Recipe, now smt.Recipe) []string {
+func finalChanges(stored schema.Schema, table string, had []smt.TransformConfig, now smt.TransformConfig) []string {
 	changes := conversions(stored, table, had, now)
-	if now.Filter != "" && slices.ContainsFunc(had, func(r smt.Recipe) bool { return r.Filter != now.Filter }) {
+	if now.Filter != "" && slices.ContainsFunc(had, func(r smt.TransformConfig) bool { return r.Filter != now.Filter }) {
 		changes = append(changes, "lack the events that silver.filter drops")
 	}
 	return append(changes, hiddenValues(had, now)...)
@@ -168,18 +168,18 @@ func finalChanges(stored schema.Schema, table string, had []smt.Recipe, now smt.
 
 // NewConversions returns a clause for each type that the next configuration of a table adds, and that loses something of the values.
 func NewConversions(s *delta.Snapshot, before, next *config.Sink, topics []string) []string {
-	table, had := namedSource(next, topics, s.Table().Path()).Table, []smt.Recipe{before.Recipe()}
-	earlier := conversions(s.Schema(), table, had, before.Recipe())
-	return slices.DeleteFunc(conversions(s.Schema(), table, had, next.Recipe()), func(c string) bool { return slices.Contains(earlier, c) })
+	table, had := namedSource(next, topics, s.Table().Path()).Table, []smt.TransformConfig{before.TransformConfig()}
+	earlier := conversions(s.Schema(), table, had, before.TransformConfig())
+	return slices.DeleteFunc(conversions(s.Schema(), table, had, next.TransformConfig()), func(c string) bool { return slices.Contains(earlier, c) })
 }
 
 // conversions is the part of finalChanges that concerns types.
-func conversions(stored schema.Schema, table string, had []smt.Recipe, now smt.Recipe) (changes []string) {
+func conversions(stored schema.Schema, table string, had []smt.TransformConfig, now smt.TransformConfig) (changes []string) {
 	columns := evolve.New(stored, evolve.Policy{})
 	types, _ := smt.ParseTypes(now.Types) // The configuration is valid.
 	for _, entry := range types {
 		name := strings.TrimPrefix(entry.Column, table+"/")
-		isNew := slices.ContainsFunc(had, func(r smt.Recipe) bool { return r.Unsure || !hasTypeEntry(r, entry) })
+		isNew := slices.ContainsFunc(had, func(r smt.TransformConfig) bool { return r.Unsure || !hasTypeEntry(r, entry) })
 		isMemberOrType := !strings.Contains(name, "/") && strings.ContainsAny(name, ".(")
 
 		switch i := columns.Meant(name); {
@@ -197,17 +197,21 @@ func conversions(stored schema.Schema, table string, had []smt.Recipe, now smt.R
 }
 
 // HiddenValues returns clauses about the values that the rows show, and that the new configuration hides or overwrites.
-func (s *Source) HiddenValues() []string { return hiddenValues(s.recipesOfRows(), s.Config.Recipe()) }
+func (s *Source) HiddenValues() []string {
+	return hiddenValues(s.transformConfigsOfRows(), s.Config.TransformConfig())
+}
 
 // HidesMore reports whether a recipe hides or overwrites values that rows with an earlier one show.
-func HidesMore(had, now smt.Recipe) bool { return len(hiddenValues([]smt.Recipe{had}, now)) > 0 }
+func HidesMore(had, now smt.TransformConfig) bool {
+	return len(hiddenValues([]smt.TransformConfig{had}, now)) > 0
+}
 
 // hiddenValues returns what rows with a new recipe would lack for their old ones.
-func hiddenValues(had []smt.Recipe, now smt.Recipe) (changes []string) {
-	for _, recipe := range had {
-		hiding := smt.Recipe{Renames: now.Renames, Masks: now.Masks, Excluded: now.Excluded, Included: now.Included, Computed: now.Computed}
-		recipe.Metadata = ""
-		for _, lack := range hiding.Shortfalls(recipe) {
+func hiddenValues(had []smt.TransformConfig, now smt.TransformConfig) (changes []string) {
+	for _, transforms := range had {
+		hiding := smt.TransformConfig{Renames: now.Renames, Masks: now.Masks, Excluded: now.Excluded, Included: now.Included, Computed: now.Computed}
+		transforms.Metadata = ""
+		for _, lack := range hiding.MissingInputs(transforms) {
 			if !lack.Fatal && !slices.Contains(changes, lack.Text) {
 				changes = append(changes, lack.Text)
 			}
@@ -217,7 +221,7 @@ func hiddenValues(had []smt.Recipe, now smt.Recipe) (changes []string) {
 	return changes
 }
 
-func hasTypeEntry(r smt.Recipe, entry smt.ColumnType) bool {
+func hasTypeEntry(r smt.TransformConfig, entry smt.ColumnType) bool {
 	types, _ := smt.ParseTypes(r.Types) // It was valid when it was recorded.
 	return slices.ContainsFunc(types, func(t smt.ColumnType) bool { return t.Text == entry.Text })
 }

@@ -48,7 +48,7 @@ func TestAForecastReadsTheTableOnlyIfAPropertyIsNewToSomeRows(t *testing.T) {
 	o.spoil("unreachable")
 
 	for _, settings := range []string{"filter=after.n>1", "columns.types=zip:long"} {
-		same := admin.Era{Recipe: sinkWith(t, settings).Recipe()}
+		same := admin.Era{TransformConfig: sinkWith(t, settings).TransformConfig()}
 		unsure := same
 		unsure.Unsure = true
 
@@ -63,7 +63,7 @@ func TestAForecastReadsTheTableOnlyIfAPropertyIsNewToSomeRows(t *testing.T) {
 			"some may be older":      {[]admin.Era{unsure}, settings, "unreachable"},
 		} {
 			s := o.sourceWith(c.now)
-			s.recipes.Eras = c.eras
+			s.configs.Eras = c.eras
 			got, err := s.Forecast(t.Context(), false)
 			expect.Error(t, err, c.failure, settings, name)
 			expect.Equal(t, got.IsPartial, err != nil, settings, name)
@@ -100,7 +100,7 @@ func TestAFilterNamesColumnsOnlyOutsideOfItsTexts(t *testing.T) {
 	}
 }
 
-func TestOnlyCopiedRowsHaveFinalChangesAndShortfalls(t *testing.T) {
+func TestOnlyCopiedRowsHaveFinalChangesAndMissingInputs(t *testing.T) {
 	t.Parallel()
 
 	for name, c := range map[string]struct {
@@ -119,9 +119,9 @@ func TestOnlyCopiedRowsHaveFinalChangesAndShortfalls(t *testing.T) {
 		s := o.sourceWith("columns.mask=zip")
 		s.InBronze = func(e admin.Event) bool { return e.Topic != c.copiedTopic || e.Us == 0 }
 
-		shortfalls, err := s.Shortfalls(t.Context(), s.Config)
+		missing, err := s.MissingInputs(t.Context(), s.Config)
 		expect.Error(t, err, c.failure, name)
-		expect.Equal(t, len(shortfalls), c.want, name)
+		expect.Equal(t, len(missing), c.want, name)
 
 		changes, err := s.FinalChanges(t.Context())
 		expect.Error(t, err, c.failure, name)
@@ -131,7 +131,7 @@ func TestOnlyCopiedRowsHaveFinalChangesAndShortfalls(t *testing.T) {
 		same := o.sourceWith("columns.exclude=secret")
 		same.InBronze = s.InBronze
 		expect.Equal(t, len(expect.Must(same.FinalChanges(t.Context()))), 0, name)
-		expect.Equal(t, len(expect.Must(same.Shortfalls(t.Context(), same.Config))), 0, name)
+		expect.Equal(t, len(expect.Must(same.MissingInputs(t.Context(), same.Config))), 0, name)
 	}
 }
 
@@ -148,6 +148,6 @@ func TestAKeyIsNewUnlessTheTableHasIt(t *testing.T) {
 func TestOnlyTheConvertedMembersOfThisTableAreFinalChanges(t *testing.T) {
 	t.Parallel()
 
-	changes := finalChanges(storedColumns, "t", []smt.Recipe{{}}, smt.Recipe{Types: "other/a.b:long,t/a.c:long"})
+	changes := finalChanges(storedColumns, "t", []smt.TransformConfig{{}}, smt.TransformConfig{Types: "other/a.b:long,t/a.c:long"})
 	expect.Equal(t, changes, []string{"have a.c converted to long (its original form is lost)"})
 }

@@ -22,13 +22,13 @@ func TestAnIncrementCopiesOnlyNewFilesWhateverTheirTimes(t *testing.T) {
 
 	first := Increment{Until: o.old}
 	expect.Equal(t, read(first), "columns:t t-0-0 t-1-0 t-0-1")
-	expect.Equal(t, merged[progress.CopyPositionFeed], 1<<rowBits)
+	expect.Equal(t, merged[progress.CopyPositionKey], 1<<rowBits)
 
 	o.addFile(-1, secondFile[2:])
 	o.addFile(-2, secondFile[:2])
 	last := Increment{Since: first.Until, Until: o.old, IsLast: true}
 	expect.Equal(t, read(last), "u-0-5 t-1-7 t-1-2")
-	expect.Equal(t, merged[progress.CopyPositionFeed], End)
+	expect.Equal(t, merged[progress.CopyPositionKey], End)
 
 	expect.Equal(t, first.Work()/rowsPerFile, 1)
 	expect.Equal(t, last.Work()/rowsPerFile, 2)

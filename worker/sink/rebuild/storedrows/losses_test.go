@@ -23,7 +23,7 @@ func TestWhichRecordsCanHaveBeenInALostFile(t *testing.T) {
 	table := emptyTable(t).Table()
 	commit, merged := table.NewCommit(table.Cached()), progress.New("c")
 	commit.Progress(merged.StateID(), -1, 1)
-	merged.Put(commit, map[string]int64{progress.AppendedFeed("t", 0): 9, progress.AppendedFeed("t", 1): 3})
+	merged.Put(commit, map[string]int64{progress.AppendedKey("t", 0): 9, progress.AppendedKey("t", 1): 3})
 	if err := commit.Do(t.Context()).Err; err != nil {
 		t.Fatal(err)
 	}
@@ -59,18 +59,18 @@ func TestWhichRecordsCanHaveBeenInALostFile(t *testing.T) {
 
 func TestAChangeIsFinalIfItIsNewToAnyOfTheRows(t *testing.T) {
 	t.Parallel()
-	now := smt.Recipe{Types: "user.id:long", Masks: []string{"zip"}}
+	now := smt.TransformConfig{Types: "user.id:long", Masks: []string{"zip"}}
 	unsure := now
 	unsure.Unsure = true
 
 	for name, c := range map[string]struct {
-		had  []smt.Recipe
+		had  []smt.TransformConfig
 		want int
 	}{
-		"all have had it":        {[]smt.Recipe{now, now}, 0},
-		"some may be older":      {[]smt.Recipe{now, unsure}, 1},
-		"some have another type": {[]smt.Recipe{{Types: "user.id:double", Masks: now.Masks}, now}, 1},
-		"two eras lack both":     {[]smt.Recipe{now, {}, {}}, 2},
+		"all have had it":        {[]smt.TransformConfig{now, now}, 0},
+		"some may be older":      {[]smt.TransformConfig{now, unsure}, 1},
+		"some have another type": {[]smt.TransformConfig{{Types: "user.id:double", Masks: now.Masks}, now}, 1},
+		"two eras lack both":     {[]smt.TransformConfig{now, {}, {}}, 2},
 	} {
 		if got := finalChanges(storedColumns, "", c.had, now); len(got) != c.want {
 			t.Errorf("%s: the final changes are %q, want %d", name, got, c.want)
@@ -85,7 +85,7 @@ func TestALostFileCoversAllOfItsLastMillisecond(t *testing.T) {
 	table := emptyTable(t).Table()
 	commit, merged := table.NewCommit(table.Cached()), progress.New("c")
 	commit.Progress(merged.StateID(), -1, 1)
-	merged.Put(commit, map[string]int64{progress.AppendedFeed("t", 0): 9})
+	merged.Put(commit, map[string]int64{progress.AppendedKey("t", 0): 9})
 	expect.NoError(t, commit.Do(t.Context()).Err)
 
 	lost := &delta.Add{Stats: fmt.Sprintf(`{"numRecords":2,"maxValues":{%q:"1970-01-01T00:00:00.005Z"}}`, lakeformat.ColTimestamp)}
@@ -104,13 +104,13 @@ func TestAnAccountHasEachCountOfTheCopy(t *testing.T) {
 
 	next := newOldTable(t, "", importedFile[:1])
 	next.setProgress(map[string]int64{
-		rebuildlog.CopiedFeed:       1,
-		rebuildlog.FilteredFeed:     2,
-		rebuildlog.RepeatedKeyFeed:  3,
-		rebuildlog.ExpiredFeed:      4,
-		rebuildlog.InBronzeFeed:     5,
-		rebuildlog.NewRetentionFeed: 6,
-		rebuildlog.MissingFeed:      8,
+		rebuildlog.CopiedKey:       1,
+		rebuildlog.FilteredKey:     2,
+		rebuildlog.RepeatsKey:      3,
+		rebuildlog.ExpiredKey:      4,
+		rebuildlog.InBronzeKey:     5,
+		rebuildlog.NewRetentionKey: 6,
+		rebuildlog.MissingKey:      8,
 	})
 
 	old := newOldTable(t, "", firstFile, secondFile)
@@ -134,11 +134,11 @@ func TestAnAccountFindsOldRowsByTheirRecords(t *testing.T) {
 
 	added := []oldRow{{id: "u-1-0", age: 2}, {id: "t-2-0", age: 2}, {id: "t-0-4", age: 9}}
 	next := newOldTable(t, "", importedFile, firstFile, secondFile[1:], added)
-	next.setProgress(map[string]int64{rebuildlog.CopiedFeed: 2, rebuildlog.InBronzeFeed: 3, rebuildlog.MissingFeed: 4})
+	next.setProgress(map[string]int64{rebuildlog.CopiedKey: 2, rebuildlog.InBronzeKey: 3, rebuildlog.MissingKey: 4})
 
 	for fault, failure := range map[string]string{"missing": "", "damaged": "", "unreachable": "read the event IDs in mem://lake/silver/t"} {
 		old := newOldTable(t, "", firstFile, secondFile, importedFile)
-		old.setProgress(map[string]int64{progress.AppendedFeed("t", 0): 10, progress.AppendedFeed("t", 1): 8, progress.AppendedFeed("u", 0): 6})
+		old.setProgress(map[string]int64{progress.AppendedKey("t", 0): 10, progress.AppendedKey("t", 1): 8, progress.AppendedKey("u", 0): 6})
 		old.spoil(fault)
 
 		filesRead := 0

@@ -61,7 +61,7 @@ func newOldTable(t *testing.T, had string, files ...[]oldRow) *oldTable {
 		{Name: lakeformat.ColSequence, Type: schema.Of(schema.Binary), Nullable: true},
 	})
 
-	properties := rebuildlog.Properties{admin.PropRecipes: admin.NewRecipes(o.had.Recipe()).String()}
+	properties := rebuildlog.Properties{admin.PropTransformConfigs: admin.NewTransformConfigs(o.had.TransformConfig()).String()}
 	properties.SetRetention(rebuildlog.RetentionOf(o.had))
 	if slices.Contains(slices.Concat(files...), importedFile[0]) {
 		properties[lakeformat.PropContinued] = lakeformat.Takeover{LastWriteMs: daysAgo(20).UnixMilli()}.Encode()

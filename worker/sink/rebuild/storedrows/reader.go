@@ -105,7 +105,7 @@ func NewReader(s *Source, log *slog.Logger) *Reader {
 		end:       End,
 		log:       log,
 		files:     slices.SortedFunc(s.Table.Files(), byAge),
-		layout:    newLayout(s.Table.Schema(), s.recipesOfRows(), s.Config.Recipe()),
+		layout:    newLayout(s.Table.Schema(), s.transformConfigsOfRows(), s.Config.TransformConfig()),
 		chains:    map[int]*smt.Stored{},
 		routes:    map[string]route{},
 		named:     namedSource(s.Config, s.Topics, s.Table.Table().Path()),
@@ -159,11 +159,11 @@ func (p *piece) isFull(budget int64) bool {
 }
 
 // Next returns the batches with the next rows, which take about budget bytes. merged returns the progress of the new table, which says
-// where to continue. The batches move progress.CopyPositionFeed, the last of them to End, or to the end of the Increment.
-func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budget int64) ([]silver.Batch, error) {
-	p := &piece{next: max(0, merged(progress.CopyPositionFeed))}
+// where to continue. The batches move progress.CopyPositionKey, the last of them to End, or to the end of the Increment.
+func (r *Reader) Next(ctx context.Context, merged func(progressKey string) int64, budget int64) ([]silver.Batch, error) {
+	p := &piece{next: max(0, merged(progress.CopyPositionKey))}
 	// A negative position means that this is the first piece.
-	if merged(progress.CopyPositionFeed) < 0 {
+	if merged(progress.CopyPositionKey) < 0 {
 		keeps, err := r.keepsColumns(ctx)
 		if err != nil {
 			return nil, err
@@ -175,7 +175,7 @@ func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budge
 
 	if r.mayTakeShortcut() {
 		p.shortcut = r.newShortcut(merged)
-		if merged(progress.CopyPositionFeed) < 0 {
+		if merged(progress.CopyPositionKey) < 0 {
 			p.maxRows = firstRows
 		}
 	}
@@ -191,9 +191,9 @@ func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budge
 		p.packer.Add([]connectors.Change{marker})
 	}
 
-	batches := append(p.counts(merged), silver.Batch{Feed: progress.CopyPositionFeed, Version: p.next})
+	batches := append(p.counts(merged), silver.Batch{ProgressKey: progress.CopyPositionKey, Version: p.next})
 	for _, pack := range p.packer.Take() {
-		batches = append(batches, silver.Batch{Feed: progress.CopyPositionFeed, Version: p.next, Pack: pack})
+		batches = append(batches, silver.Batch{ProgressKey: progress.CopyPositionKey, Version: p.next, Pack: pack})
 	}
 
 	written, err := p.shortcut.batches(ctx, p.next)
@@ -202,30 +202,30 @@ func (r *Reader) Next(ctx context.Context, merged func(feed string) int64, budge
 
 // NextMissing is like Next for a table that has all rows but those of some records. The batches move a feed of the caller's from a
 // position, which is negative at first.
-func (r *Reader) NextMissing(ctx context.Context, feed string, position, budget int64) ([]silver.Batch, error) {
+func (r *Reader) NextMissing(ctx context.Context, progressKey string, position, budget int64) ([]silver.Batch, error) {
 	p := &piece{next: max(0, position), skipsImported: true}
 	if err := r.fill(ctx, p, budget); err != nil {
 		return nil, err
 	}
 
-	batches := []silver.Batch{{Feed: feed, Version: p.next}}
+	batches := []silver.Batch{{ProgressKey: progressKey, Version: p.next}}
 	for _, pack := range p.packer.Take() {
-		batches = append(batches, silver.Batch{Feed: feed, Version: p.next, Pack: pack})
+		batches = append(batches, silver.Batch{ProgressKey: progressKey, Version: p.next, Pack: pack})
 	}
 	return batches, nil
 }
 
 // counts returns the batches that add the numbers of a piece to those of the new table.
-func (p *piece) counts(merged func(feed string) int64) (batches []silver.Batch) {
-	for feed, n := range map[string]int64{
-		progress.CopyRowsFeed:       p.rows,
-		rebuildlog.InBronzeFeed:     p.inBronze,
-		rebuildlog.FilteredFeed:     p.filtered,
-		rebuildlog.ExpiredFeed:      p.expired,
-		rebuildlog.NewRetentionFeed: p.newRetention,
-		rebuildlog.MissingFeed:      p.missing,
+func (p *piece) counts(merged func(progressKey string) int64) (batches []silver.Batch) {
+	for progressKey, n := range map[string]int64{
+		progress.CopyRowsKey:       p.rows,
+		rebuildlog.InBronzeKey:     p.inBronze,
+		rebuildlog.FilteredKey:     p.filtered,
+		rebuildlog.ExpiredKey:      p.expired,
+		rebuildlog.NewRetentionKey: p.newRetention,
+		rebuildlog.MissingKey:      p.missing,
 	} {
-		batches = append(batches, silver.Batch{Feed: feed, Version: max(0, merged(feed)) + n})
+		batches = append(batches, silver.Batch{ProgressKey: progressKey, Version: max(0, merged(progressKey)) + n})
 	}
 
 	return batches
@@ -334,7 +334,7 @@ func (r *Reader) routeOf(topic string) route {
 // written with the same properties. Groups are numbered from the oldest, and imported rows come last.
 func (r *Reader) chainOf(group int) (*smt.Stored, error) {
 	if r.chains[group] == nil {
-		chain, err := r.Config.StoredChain(r.recipeOf(group), r.mayBeMasked(group))
+		chain, err := r.Config.StoredChain(r.transformConfigOf(group), r.mayBeMasked(group))
 		if err != nil {
 			return nil, err
 		}

@@ -20,8 +20,8 @@ import (
 // counters stands for the progress of a new table.
 type counters map[string]int64
 
-func (c counters) at(feed string) int64 {
-	if n, ok := c[feed]; ok {
+func (c counters) at(progressKey string) int64 {
+	if n, ok := c[progressKey]; ok {
 		return n
 	}
 	return -1
@@ -31,7 +31,7 @@ func (c counters) at(feed string) int64 {
 func (c counters) read(ctx context.Context, r *Reader, budget int64) (changes []*connectors.Change, err error) {
 	batches, err := r.Next(ctx, c.at, budget)
 	for _, b := range batches {
-		c[b.Feed] = b.Version
+		c[b.ProgressKey] = b.Version
 		if b.Pack != nil {
 			for _, change := range b.Pack.All() {
 				changes = append(changes, change.Own())
@@ -39,7 +39,7 @@ func (c counters) read(ctx context.Context, r *Reader, budget int64) (changes []
 		}
 	}
 
-	maps.DeleteFunc(c, func(feed string, n int64) bool { return n == 0 && feed != progress.CopyPositionFeed })
+	maps.DeleteFunc(c, func(progressKey string, n int64) bool { return n == 0 && progressKey != progress.CopyPositionKey })
 	return changes, err
 }
 
@@ -73,7 +73,7 @@ func TestEachRowIsCopiedOnceOrCountedByItsReason(t *testing.T) {
 		s := newOldTable(t, thirtyDays, firstFile, secondFile, importedFile).sourceWith(tenDaysByAt)
 		var changes []*connectors.Change
 		merged := counters{}
-		for merged.at(progress.CopyPositionFeed) != End {
+		for merged.at(progress.CopyPositionKey) != End {
 			piece := expect.Must(merged.read(t.Context(), quietReader(s), budget)) // Each piece has a new owner.
 			changes = append(changes, piece...)
 			expect.Equal(t, len(piece) > 1, budget > 1, budget)
@@ -81,11 +81,11 @@ func TestEachRowIsCopiedOnceOrCountedByItsReason(t *testing.T) {
 
 		expect.Equal(t, outline(changes), "columns:t t-0-0 t-1-7 t-1-2 imported:t imported:t", budget)
 		expect.Equal(t, merged, counters{
-			progress.CopyPositionFeed:   End,
-			progress.CopyRowsFeed:       8,
-			rebuildlog.InBronzeFeed:     1,
-			rebuildlog.ExpiredFeed:      1,
-			rebuildlog.NewRetentionFeed: 2,
+			progress.CopyPositionKey:   End,
+			progress.CopyRowsKey:       8,
+			rebuildlog.InBronzeKey:     1,
+			rebuildlog.ExpiredKey:      1,
+			rebuildlog.NewRetentionKey: 2,
 		}, budget)
 	}
 }
@@ -100,7 +100,7 @@ func TestTheNewTableLearnsOfAFilterWithItsRows(t *testing.T) {
 	merged := counters{}
 	expect.Equal(t, outline(expect.Must(merged.read(t.Context(), r, 1))), "columns:t")
 	expect.Equal(t, outline(expect.Must(merged.read(t.Context(), r, 1<<20))), "t-1-0 filtered:t")
-	expect.Equal(t, merged[rebuildlog.FilteredFeed], 2)
+	expect.Equal(t, merged[rebuildlog.FilteredKey], 2)
 	expect.Equal(t, hasMoved, true)
 }
 
@@ -140,7 +140,7 @@ func TestAnUnreadableFileIsSkippedOnlyIfItsRowsAreGoneOrInBronze(t *testing.T) {
 		changes, err := merged.read(t.Context(), quietReader(s), 1<<20)
 		expect.Error(t, err, c.failure, name)
 		expect.Equal(t, outline(changes), c.changes, name)
-		expect.Equal(t, []int64{merged[rebuildlog.InBronzeFeed], merged[rebuildlog.MissingFeed]}, []int64{c.inBronze, c.missing}, name)
+		expect.Equal(t, []int64{merged[rebuildlog.InBronzeKey], merged[rebuildlog.MissingKey]}, []int64{c.inBronze, c.missing}, name)
 		expect.Equal(t, expect.Must(s.RowsAtRisk(t.Context(), []*delta.Add{o.file("b")})), c.atRisk, name)
 	}
 }

@@ -23,36 +23,36 @@ import (
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 )
 
-func layoutOfOne(column schema.Type, had, now smt.Recipe) *rowMapping {
-	return newLayout(schema.Schema{Fields: []schema.Field{{Name: "a", Type: column}}}, []smt.Recipe{had}, now)
+func layoutOfOne(column schema.Type, had, now smt.TransformConfig) *rowMapping {
+	return newLayout(schema.Schema{Fields: []schema.Field{{Name: "a", Type: column}}}, []smt.TransformConfig{had}, now)
 }
 
 func TestOldTextBecomesJSONOnlyWhenStructsBegin(t *testing.T) {
 	t.Parallel()
 
-	structs := smt.Recipe{Structs: true}
+	structs := smt.TransformConfig{Structs: true}
 	for _, c := range []struct {
-		had, now smt.Recipe
+		had, now smt.TransformConfig
 		text     string
 		want     bool
 	}{
-		{smt.Recipe{}, structs, `{"n":1}`, true},
-		{smt.Recipe{}, structs, `[1]`, true},
-		{smt.Recipe{}, structs, `[1] and more`, false},
-		{smt.Recipe{}, structs, `1`, false},
-		{smt.Recipe{}, structs, ``, false},
-		{smt.Recipe{}, smt.Recipe{}, `[1]`, false},
+		{smt.TransformConfig{}, structs, `{"n":1}`, true},
+		{smt.TransformConfig{}, structs, `[1]`, true},
+		{smt.TransformConfig{}, structs, `[1] and more`, false},
+		{smt.TransformConfig{}, structs, `1`, false},
+		{smt.TransformConfig{}, structs, ``, false},
+		{smt.TransformConfig{}, smt.TransformConfig{}, `[1]`, false},
 		{structs, structs, `[1]`, false},
-		{smt.Recipe{Structs: true, Unsure: true}, structs, `[1]`, true},
+		{smt.TransformConfig{Structs: true, Unsure: true}, structs, `[1]`, true},
 	} {
 		got := layoutOfOne(schema.Of(schema.String), c.had, c.now).row([]connectors.Value{connectors.Text(c.text)}, "")
 		expect.Equal(t, got.Values[0].IsJSON(), c.want, c)
 	}
 
-	expect.Equal(t, keepsType("a", []smt.Recipe{structs}, smt.Recipe{}), false)
-	expect.Equal(t, keepsType("user", []smt.Recipe{{}}, smt.Recipe{Types: "n:long,user.id:long"}), false)
-	expect.Equal(t, keepsType("user", []smt.Recipe{{}}, smt.Recipe{Types: "n:long"}), true)
-	expect.Equal(t, keepsType("value", []smt.Recipe{{}}, smt.Recipe{Masks: []string{"mail"}}), false)
+	expect.Equal(t, keepsType("a", []smt.TransformConfig{structs}, smt.TransformConfig{}), false)
+	expect.Equal(t, keepsType("user", []smt.TransformConfig{{}}, smt.TransformConfig{Types: "n:long,user.id:long"}), false)
+	expect.Equal(t, keepsType("user", []smt.TransformConfig{{}}, smt.TransformConfig{Types: "n:long"}), true)
+	expect.Equal(t, keepsType("value", []smt.TransformConfig{{}}, smt.TransformConfig{Masks: []string{"mail"}}), false)
 }
 
 func TestADoubleKeepsTheTextOfItsEvent(t *testing.T) {
@@ -60,7 +60,7 @@ func TestADoubleKeepsTheTextOfItsEvent(t *testing.T) {
 
 	double := schema.Of(schema.Double)
 	for f, want := range map[float64]string{999999: "", -1e6: "-1000000", 1e6 + 0.5: "", 1 << 53: "9007199254740992", 1e16: ""} {
-		got := layoutOfOne(double, smt.Recipe{}, smt.Recipe{}).row([]connectors.Value{connectors.Float(f)}, "")
+		got := layoutOfOne(double, smt.TransformConfig{}, smt.TransformConfig{}).row([]connectors.Value{connectors.Float(f)}, "")
 		expect.Equal(t, got.Values[0].Str, want, f)
 	}
 
@@ -71,7 +71,7 @@ func TestADoubleKeepsTheTextOfItsEvent(t *testing.T) {
 func TestEveryRescuedValueReturnsToItsRow(t *testing.T) {
 	t.Parallel()
 
-	l := layoutOfOne(schema.ArrayOf(schema.Of(schema.Long)), smt.Recipe{}, smt.Recipe{})
+	l := layoutOfOne(schema.ArrayOf(schema.Of(schema.Long)), smt.TransformConfig{}, smt.TransformConfig{})
 	nearest := connectors.Nested(schema.Array, nil)
 
 	got := l.row([]connectors.Value{nearest}, `{"a":"text","b":true,"c":false}`)
@@ -102,14 +102,14 @@ func TestOnlyAConversionThatCannotBeReversedIsALoss(t *testing.T) {
 func sourceOfEras(t *testing.T, now string, eras ...string) *Source {
 	ctx, lake, cfg := t.Context(), mem.New("lake"), sinkWith(t, "")
 	decoder := expect.Must(formats.Default().New(cfg.Format, cdc.Options{Config: cfg.Raw}))
-	batch := silver.Batch{Feed: "bronze/t", Version: 1}
+	batch := silver.Batch{ProgressKey: "bronze/t", Version: 1}
 
-	var recipes admin.Recipes
+	var configs admin.TransformConfigs
 	for i, settings := range eras {
 		r := &connectors.Record{Topic: "t", Offset: int64(i), TimestampMs: 1, Value: []byte(`{"at":"2001-02-03T04:05:06Z","a":1,"b":2}`)}
 		batch.Changes = expect.Must(decoder.Decode(batch.Changes, r))
 		until := map[string]int64{"t:0": r.Offset + 1}
-		recipes.Eras = append(recipes.Eras, admin.Era{Recipe: sinkWith(t, settings).Recipe(), Until: until})
+		configs.Eras = append(configs.Eras, admin.Era{TransformConfig: sinkWith(t, settings).TransformConfig(), Until: until})
 	}
 
 	m := expect.Must(silver.Open(ctx, silver.Options{Bucket: lake, Path: "silver/t", Connector: "c", Config: cfg}))
@@ -117,30 +117,30 @@ func sourceOfEras(t *testing.T, now string, eras ...string) *Source {
 	expect.NoError(t, m.Close(ctx))
 
 	s := expect.Must(NewSource(expect.Must(delta.Open(ctx, lake, "silver/t")).Cached(), cfg, sinkWith(t, now), []string{"t"}))
-	s.recipes = recipes
+	s.configs = configs
 	s.InBronze = func(admin.Event) bool { return false }
 	return s
 }
 
-func TestEveryEraAndEarlierRecipeHasItsShortfalls(t *testing.T) {
+func TestEveryEraAndEarlierTransformConfigHasItsMissingInputs(t *testing.T) {
 	t.Parallel()
 
 	s := sourceOfEras(t, "", "columns.mask=a", "columns.mask=b", "columns.mask=c")
-	s.recipes.Earlier = []smt.Recipe{{Masks: []string{"d"}}, {Masks: []string{"e"}}}
+	s.configs.Earlier = []smt.TransformConfig{{Masks: []string{"d"}}, {Masks: []string{"e"}}}
 
 	var columns []string
-	for _, shortfall := range expect.Must(s.Shortfalls(t.Context(), s.Config)) {
-		columns = append(columns, shortfall.Column)
+	for _, missing := range expect.Must(s.MissingInputs(t.Context(), s.Config)) {
+		columns = append(columns, missing.Column)
 	}
 	expect.Prints(t, columns, "[a d e b c]")
 	expect.Prints(t, s.mayBeMasked(0), "[d e]")
 
 	// Records of the first era have arrived during the later ones.
-	s.recipes.Eras[0].Late = -1
-	s.recipes.Eras[0].Unsure = true
+	s.configs.Eras[0].Late = -1
+	s.configs.Eras[0].Unsure = true
 	s.Config = sinkWith(t, "columns.mask=f")
 	expect.Prints(t, s.mayBeMasked(0), "[d e b c f]")
-	expect.Equal(t, len(s.lateShortfalls(0, sinkWith(t, "filter=after.b==1&&after.c==1").Recipe())), 2)
+	expect.Equal(t, len(s.lateMissingInputs(0, sinkWith(t, "filter=after.b==1&&after.c==1").TransformConfig())), 2)
 }
 
 func TestRowsAreStaleUnderANarrowerIncludeListOrStructs(t *testing.T) {
@@ -224,7 +224,7 @@ func TestAnEventDeclaresWhatItsColumnsHaveLearnt(t *testing.T) {
 		{Name: "day", Type: schema.Of(schema.Date), Metadata: map[string]json.RawMessage{evolve.MetaForm: quoted(connectors.FormDays)}},
 	}}
 
-	plain := newLayout(schema.Schema{Fields: columns.Fields[:1]}, []smt.Recipe{{}}, smt.Recipe{Structs: true})
+	plain := newLayout(schema.Schema{Fields: columns.Fields[:1]}, []smt.TransformConfig{{}}, smt.TransformConfig{Structs: true})
 	row := plain.row([]connectors.Value{connectors.NullValue()}, `{"more":12345678901234567890123}`)
 	expect.Prints(t, row.Shape.Names, "[c more]")
 	expect.Equal(t, row.Shape.Declared, map[string]connectors.Declaration{"c": {Type: long, Aliases: []string{"a", "b"}}})
@@ -233,9 +233,9 @@ func TestAnEventDeclaresWhatItsColumnsHaveLearnt(t *testing.T) {
 
 	double := schema.Schema{Fields: []schema.Field{{Name: "a", Type: schema.Of(schema.Double), Nullable: true}}}
 	columns.Fields[0].Metadata[evolve.MetaWiden] = quoted(fmt.Sprintf(`{"type":%q}`, double.String()))
-	expect.Prints(t, newLayout(columns, nil, smt.Recipe{}).shape.Types, "[double date]", "a column waits for a wider type")
+	expect.Prints(t, newLayout(columns, nil, smt.TransformConfig{}).shape.Types, "[double date]", "a column waits for a wider type")
 
-	typed := newLayout(columns, nil, smt.Recipe{}).only([]bool{false, true})
+	typed := newLayout(columns, nil, smt.TransformConfig{}).only([]bool{false, true})
 	shape := typed.row([]connectors.Value{connectors.NullValue()}, `{"day":"soon","more":1}`).Shape
 	expect.Prints(t, []any{shape.Names, shape.Types, len(shape.Declared)}, "[[day more] [date long] 2]")
 	expect.Equal(t, shape.Forms, []string{connectors.FormDays, ""})
@@ -258,7 +258,7 @@ func TestRescuedJSONBecomesNestedIfItFitsItsNewType(t *testing.T) {
 func TestAPartOfALayoutHasItsOwnShapesAndJSONColumns(t *testing.T) {
 	t.Parallel()
 
-	whole := newLayout(storedColumns, []smt.Recipe{{}}, smt.Recipe{Structs: true})
+	whole := newLayout(storedColumns, []smt.TransformConfig{{}}, smt.TransformConfig{Structs: true})
 	expect.Prints(t, whole.row(make([]connectors.Value, 3), `{"more":1}`).Shape.Names, "[zip n at more]")
 
 	part := whole.only([]bool{false, true, false})
@@ -271,7 +271,7 @@ func TestARescuedObjectReplacesThePartOfItThatWasStored(t *testing.T) {
 
 	c := evolve.New(schema.Schema{}, evolve.Policy{InfersStructs: true})
 	c.Observe(connectors.Row{Shape: &connectors.Shape{Names: []string{"a"}}, Values: []connectors.Value{connectors.JSON(`[{"n":1}]`)}}, false)
-	l := newLayout(c.Schema, nil, smt.Recipe{Structs: true})
+	l := newLayout(c.Schema, nil, smt.TransformConfig{Structs: true})
 	stored, _ := c.ReadJSON(0, `[{"n":1},7]`)
 
 	for rescued, want := range map[string]string{"": `[{"n":1},null]`, `{"a":[{"n":1},7]}`: `[{"n":1},7]`} {

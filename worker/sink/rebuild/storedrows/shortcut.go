@@ -37,7 +37,7 @@ type shortcut struct {
 	*bulk.Writer
 	// layout has the columns that do not pass.
 	layout *rowMapping
-	merged func(feed string) int64
+	merged func(progressKey string) int64
 	// offsets has the Kafka partitions that the piece has met, and last is that of the previous row.
 	offsets map[fold.PartKey]*nextOffset
 	last    *nextOffset
@@ -56,7 +56,7 @@ func (r *Reader) mayTakeShortcut() bool {
 }
 
 // newShortcut returns nil unless the new table can take rows without a merge at the moment.
-func (r *Reader) newShortcut(merged func(feed string) int64) *shortcut {
+func (r *Reader) newShortcut(merged func(progressKey string) int64) *shortcut {
 	var target *silver.Layout
 	for i := 0; i < len(r.Topics) && target == nil; i++ {
 		target = r.Layout(r.Topics[i])
@@ -95,13 +95,13 @@ func hasSameType(old, next *schema.Field) bool {
 // that the column's name is a part of one in the properties: day(user.created) touches user, but also a column named eat.
 func (r *Reader) touchedColumns() []bool {
 	// A recipe lists the properties that turn records into rows. Both the new one and those of the stored rows count.
-	now := r.Config.Recipe()
+	now := r.Config.TransformConfig()
 	named := []string{r.Config.SilverRetentionColumn}
 	touchesAll := false
-	for _, recipe := range append(r.recipesOfRows(), now) {
-		names, isComplete := namedColumns(recipe)
+	for _, transforms := range append(r.transformConfigsOfRows(), now) {
+		names, isComplete := namedColumns(transforms)
 		named = append(named, names...)
-		touchesAll = touchesAll || !isComplete || recipe.Metadata != now.Metadata
+		touchesAll = touchesAll || !isComplete || transforms.Metadata != now.Metadata
 	}
 
 	text := spelling.Fold(strings.Join(slices.Concat(named, r.Config.SilverPartitionBy), "\n"))
@@ -117,24 +117,24 @@ func (r *Reader) touchedColumns() []bool {
 
 // namedColumns returns the columns and paths in the types and partitions of a recipe. isComplete is false if it has other steps, such as a
 // mask or an expression, which may reach any column.
-func namedColumns(recipe smt.Recipe) (names []string, isComplete bool) {
-	names = slices.Concat(recipe.Lifted, period.Columns(recipe.Partitions))
-	types, _ := smt.ParseTypes(recipe.Types) // It was valid when it was recorded.
-	for _, entry := range append(types, smt.UnionEntries(recipe.Types)...) {
+func namedColumns(transforms smt.TransformConfig) (names []string, isComplete bool) {
+	names = slices.Concat(transforms.Lifted, period.Columns(transforms.Partitions))
+	types, _ := smt.ParseTypes(transforms.Types) // It was valid when it was recorded.
+	for _, entry := range append(types, smt.UnionEntries(transforms.Types)...) {
 		names = append(names, entry.Column)
 	}
 
 	// This lists what is harmless, so that a future kind of step counts as one that reaches any column.
-	harmless := smt.Recipe{
-		Decoding:   recipe.Decoding,
-		Metadata:   recipe.Metadata,
-		Types:      recipe.Types,
-		Partitions: recipe.Partitions,
-		Lifted:     recipe.Lifted,
-		Structs:    recipe.Structs,
-		Unsure:     recipe.Unsure,
+	harmless := smt.TransformConfig{
+		Decoding:   transforms.Decoding,
+		Metadata:   transforms.Metadata,
+		Types:      transforms.Types,
+		Partitions: transforms.Partitions,
+		Lifted:     transforms.Lifted,
+		Structs:    transforms.Structs,
+		Unsure:     transforms.Unsure,
 	}
-	return names, reflect.DeepEqual(recipe, harmless) && len(smt.TypeMapOf(recipe.Types)) == 0
+	return names, reflect.DeepEqual(transforms, harmless) && len(smt.TypeMapOf(transforms.Types)) == 0
 }
 
 // takeShortcut copies or counts a row if it needs no merge, and reports whether it has.
@@ -185,7 +185,7 @@ func (s *shortcut) knowsPartition(e admin.Event) bool {
 	}
 
 	key.Topic = strings.Clone(key.Topic) // The memory of the batch is reused.
-	s.last = &nextOffset{PartKey: key, offset: s.merged(progress.AppendedFeed(key.Topic, key.Partition))}
+	s.last = &nextOffset{PartKey: key, offset: s.merged(progress.AppendedKey(key.Topic, key.Partition))}
 	s.offsets[key] = s.last
 	return s.last.offset >= 0
 }
@@ -201,9 +201,9 @@ func (s *shortcut) batches(ctx context.Context, position int64) ([]silver.Batch,
 		return nil, err
 	}
 
-	batches := []silver.Batch{{Feed: progress.CopyPositionFeed, Version: position, Bulk: files}}
+	batches := []silver.Batch{{ProgressKey: progress.CopyPositionKey, Version: position, Bulk: files}}
 	for key, next := range s.offsets {
-		batches = append(batches, silver.Batch{Feed: progress.AppendedFeed(key.Topic, key.Partition), Version: next.offset})
+		batches = append(batches, silver.Batch{ProgressKey: progress.AppendedKey(key.Topic, key.Partition), Version: next.offset})
 	}
 	return batches, nil
 }

@@ -107,7 +107,7 @@ func (r *copyRig) fill(events int, random *rand.Rand, event func(*rand.Rand, int
 		changes = append(changes, *decoded[0].Own())
 
 		if len(changes) == events/2 {
-			_, err := m.Merge(r.Context(), []silver.Batch{{Feed: "bronze/t", Version: int64(i), Changes: changes}})
+			_, err := m.Merge(r.Context(), []silver.Batch{{ProgressKey: "bronze/t", Version: int64(i), Changes: changes}})
 			r.must(err)
 			changes = nil
 			time.Sleep(time.Millisecond) // Files are copied in the order of their times.
@@ -144,7 +144,7 @@ func (r *copyRig) copy(s *Source, budget int64, hasShortcut bool) (c copied) {
 		reader.Layout = m.Layout
 	}
 
-	for m.Progress(progress.CopyPositionFeed) != End {
+	for m.Progress(progress.CopyPositionKey) != End {
 		size := budget
 		if hasShortcut && m.Snap == nil {
 			size = min(budget, firstBudget)
@@ -348,12 +348,12 @@ func TestOnlyAConfirmedChangeOfTypesIsForecastFromASample(t *testing.T) {
 func TestTheShortcutKeepsAnOffsetForEachPartitionThatAMergeHasSeen(t *testing.T) {
 	t.Parallel()
 
-	merged := counters{progress.AppendedFeed("t", 0): 0, progress.AppendedFeed("t", 1): 7, progress.AppendedFeed("u", 1): -1}
+	merged := counters{progress.AppendedKey("t", 0): 0, progress.AppendedKey("t", 1): 7, progress.AppendedKey("u", 1): -1}
 	s := &shortcut{merged: merged.at, offsets: map[fold.PartKey]*nextOffset{}}
 	for increment := range 2 {
 		for _, key := range []fold.PartKey{{Topic: "t"}, {Topic: "t", Partition: 1}, {Topic: "u", Partition: 1}} {
 			expect.Equal(t, s.knowsPartition(admin.Event{Topic: key.Topic, Partition: key.Partition}), key.Topic == "t" || increment > 0, key)
-			expect.Equal(t, *s.last, nextOffset{key, merged.at(progress.AppendedFeed(key.Topic, key.Partition))})
+			expect.Equal(t, *s.last, nextOffset{key, merged.at(progress.AppendedKey(key.Topic, key.Partition))})
 		}
 	}
 }

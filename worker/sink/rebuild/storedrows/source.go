@@ -3,7 +3,7 @@
 //
 // A row goes through three steps. It becomes the event that it was, as far as the table shows that: rescued values return to their
 // columns, and structs become JSON again (columns.go). It then gets those steps of the present configuration that it has not had, which the
-// table's admin.Recipes tell (smt.Stored). Finally the new table's Merger takes it like any event, but keeps its metadata.
+// table's admin.TransformConfigs tell (smt.Stored). Finally the new table's Merger takes it like any event, but keeps its metadata.
 // Ordinary rows get the same result without a merge (shortcut.go).
 //
 // Each row that is not copied is counted by its reason, and an Audit compares these numbers with the logs of both tables (account.go).
@@ -51,7 +51,7 @@ type Source struct {
 	// MayBeComplete means that bronze may only be missing offsets without records, such as the markers of transactions.
 	MayBeComplete bool
 
-	recipes admin.Recipes
+	configs admin.TransformConfigs
 	// retention is the one that the rows have had.
 	retention rebuildlog.Retention
 	// partitions caches the results of partitionName.
@@ -63,7 +63,7 @@ type Source struct {
 
 // NewSource returns the Source of a table that had the configuration before, as far as it has not recorded its recipes.
 func NewSource(s *delta.Snapshot, before, after *config.Sink, topics []string) (*Source, error) {
-	recipes, err := admin.RecipesOf(s, before.Recipe())
+	configs, err := admin.TransformConfigsOf(s, before.TransformConfig())
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func NewSource(s *delta.Snapshot, before, after *config.Sink, topics []string) (
 		Table:      s,
 		Config:     after,
 		Topics:     topics,
-		recipes:    recipes,
+		configs:    configs,
 		retention:  PastRetention(s, before),
 		partitions: map[admin.Event]string{},
 		unread:     slices.Collect(s.Files()),
@@ -81,22 +81,22 @@ func NewSource(s *delta.Snapshot, before, after *config.Sink, topics []string) (
 
 // The rows of a table fall into groups by their recipes. The group of an era is its index, and the imported rows come last.
 
-func (s *Source) importedGroup() int { return len(s.recipes.Eras) }
+func (s *Source) importedGroup() int { return len(s.configs.Eras) }
 
-func (s *Source) recipeOf(group int) smt.Recipe {
+func (s *Source) transformConfigOf(group int) smt.TransformConfig {
 	if group == s.importedGroup() {
-		return s.recipes.Imported
+		return s.configs.Imported
 	}
-	return s.recipes.Eras[group].Recipe
+	return s.configs.Eras[group].TransformConfig
 }
 
-// recipesOfRows returns the recipes of all groups that may have rows.
-func (s *Source) recipesOfRows() (had []smt.Recipe) {
-	for _, era := range s.recipes.Eras {
-		had = append(had, era.Recipe)
+// transformConfigsOfRows returns the recipes of all groups that may have rows.
+func (s *Source) transformConfigsOfRows() (had []smt.TransformConfig) {
+	for _, era := range s.configs.Eras {
+		had = append(had, era.TransformConfig)
 	}
 	if admin.HasImportedRows(s.Table) {
-		had = append(had, s.recipes.Imported)
+		had = append(had, s.configs.Imported)
 	}
 	return had
 }
@@ -114,8 +114,8 @@ func (s *Source) locate(eventID string, us int64) (e admin.Event, group int, isC
 		return e, 0, false
 	}
 
-	last := len(s.recipes.Eras) - 1
-	for group < last && offset >= s.recipes.Eras[group].Until[s.partitionName(topic, partition)] {
+	last := len(s.configs.Eras) - 1
+	for group < last && offset >= s.configs.Eras[group].Until[s.partitionName(topic, partition)] {
 		group++
 	}
 	return e, group, true
@@ -142,16 +142,16 @@ func (s *Source) wanted() rows.Predicate {
 
 // mayBeMasked returns the columns that some rows of a group may have as hashes, although its recipe does not mask them.
 func (s *Source) mayBeMasked(group int) (columns []string) {
-	for _, recipe := range s.recipes.Earlier {
-		columns = append(columns, recipe.Masks...)
+	for _, transforms := range s.configs.Earlier {
+		columns = append(columns, transforms.Masks...)
 	}
 
 	for _, era := range s.laterEras(group) {
 		columns = append(columns, era.Masks...)
 	}
 	// Unsure means that some rows may be older than their recipe, so their masks are unknown.
-	if s.recipeOf(group).Unsure {
-		columns = append(columns, s.Config.Recipe().Masks...)
+	if s.transformConfigOf(group).Unsure {
+		columns = append(columns, s.Config.TransformConfig().Masks...)
 	}
 	return columns
 }
@@ -159,60 +159,62 @@ func (s *Source) mayBeMasked(group int) (columns []string) {
 // laterEras returns the eras whose recipes some rows of a group may have instead of its own. A dead letter that is retried, for example,
 // has the offset of one era and the recipe of a later one.
 func (s *Source) laterEras(group int) []admin.Era {
-	if group == s.importedGroup() || progress.Of(s.Table, "").LateMerges() <= s.recipes.Eras[group].Late {
+	if group == s.importedGroup() || progress.Of(s.Table, "").LateMerges() <= s.configs.Eras[group].Late {
 		return nil
 	}
-	return s.recipes.Eras[group+1:]
+	return s.configs.Eras[group+1:]
 }
 
-// lateShortfalls returns the reasons why the expressions of a recipe cannot run on a group, if some of its rows may have had them.
-func (s *Source) lateShortfalls(group int, now smt.Recipe) (all []smt.Shortfall) {
-	had := s.recipeOf(group)
-	overwritten := func(r smt.Recipe) []smt.Shortfall { return smt.Recipe{Computed: r.Computed}.Shortfalls(smt.Recipe{}) }
+// lateMissingInputs returns the reasons why the expressions of a recipe cannot run on a group, if some of its rows may have had them.
+func (s *Source) lateMissingInputs(group int, now smt.TransformConfig) (all []smt.MissingInput) {
+	had := s.transformConfigOf(group)
+	overwritten := func(r smt.TransformConfig) []smt.MissingInput {
+		return smt.TransformConfig{Computed: r.Computed}.MissingInputs(smt.TransformConfig{})
+	}
 
 	for _, era := range s.laterEras(group) {
-		for _, x := range overwritten(era.Recipe) {
+		for _, x := range overwritten(era.TransformConfig) {
 			if !slices.Contains(overwritten(had), x) && slices.Contains(overwritten(now), x) {
-				all = append(all, smt.Shortfall{Fatal: true, Text: "do not show whether " + x.Column + " has been computed, since some arrived late"})
+				all = append(all, smt.MissingInput{Fatal: true, Text: "do not show whether " + x.Column + " has been computed, since some arrived late"})
 			}
 		}
 
-		hidden := era.Recipe // with the expressions that the group has had
+		hidden := era.TransformConfig // with the expressions that the group has had
 		hidden.Computed = had.Computed
 		hidden.Filter = had.Filter
-		all = append(all, slices.DeleteFunc(hidden.Shortfalls(now), func(x smt.Shortfall) bool { return !x.Fatal })...)
+		all = append(all, slices.DeleteFunc(hidden.MissingInputs(now), func(x smt.MissingInput) bool { return !x.Fatal })...)
 	}
 
 	return all
 }
 
-// shortfallsOf returns what the rows of a group lack for a configuration.
-func (s *Source) shortfallsOf(group int, cfg *config.Sink) []smt.Shortfall {
-	had, now := s.recipeOf(group), cfg.Recipe()
-	all := append(had.Shortfalls(now), s.lateShortfalls(group, now)...)
+// missingInputsOf returns what the rows of a group lack for a configuration.
+func (s *Source) missingInputsOf(group int, cfg *config.Sink) []smt.MissingInput {
+	had, now := s.transformConfigOf(group), cfg.TransformConfig()
+	all := append(had.MissingInputs(now), s.lateMissingInputs(group, now)...)
 
 	salt, isKnown := s.Table.Property(table.PropSalt)
 	if len(had.Masks) > 0 && len(now.Masks) > 0 && isKnown && salt != cfg.SaltFingerprint() {
-		all = append(all, smt.Shortfall{Fatal: true, Text: "have hashes with another silver.columns.mask.salt"})
+		all = append(all, smt.MissingInput{Fatal: true, Text: "have hashes with another silver.columns.mask.salt"})
 	}
 
 	if group == s.importedGroup() && admin.Rebuilds(s.Table) == 0 { // Nothing has been taken from these rows yet.
-		return slices.DeleteFunc(all, func(x smt.Shortfall) bool { return !x.Fatal })
+		return slices.DeleteFunc(all, func(x smt.MissingInput) bool { return !x.Fatal })
 	}
 
-	for _, recipe := range s.recipes.Earlier {
-		all = append(all, slices.DeleteFunc(recipe.Shortfalls(now), func(x smt.Shortfall) bool { return x.Fatal })...)
+	for _, transforms := range s.configs.Earlier {
+		all = append(all, slices.DeleteFunc(transforms.MissingInputs(now), func(x smt.MissingInput) bool { return x.Fatal })...)
 	}
 	return all
 }
 
-// Shortfalls returns what the copied rows lack for a configuration. It reads the table only if some of its rows may lack anything. If ctx
+// MissingInputs returns what the copied rows lack for a configuration. It reads the table only if some of its rows may lack anything. If ctx
 // ends after it has found something, it returns that.
-func (s *Source) Shortfalls(ctx context.Context, cfg *config.Sink) (all []smt.Shortfall, err error) {
+func (s *Source) MissingInputs(ctx context.Context, cfg *config.Sink) (all []smt.MissingInput, err error) {
 	var failure error
 	for group := range s.importedGroup() + 1 {
-		found := s.shortfallsOf(group, cfg)
-		found = slices.DeleteFunc(found, func(x smt.Shortfall) bool { return slices.Contains(all, x) })
+		found := s.missingInputsOf(group, cfg)
+		found = slices.DeleteFunc(found, func(x smt.MissingInput) bool { return slices.Contains(all, x) })
 		if len(found) == 0 {
 			continue
 		}
@@ -303,15 +305,15 @@ func (s *Source) isLost(ctx context.Context, f *delta.Add, reading error) bool {
 
 // IsStale reports whether some rows would get a mask, an exclusion, a filter, a type or a computed column that they have not had.
 func (s *Source) IsStale() bool {
-	now := s.Config.Recipe()
+	now := s.Config.TransformConfig()
 	adds := func(before, after []string) bool {
 		return slices.ContainsFunc(after, func(name string) bool { return !slices.Contains(before, name) })
 	}
 
-	return slices.ContainsFunc(s.recipes.Eras, func(era admin.Era) bool {
+	return slices.ContainsFunc(s.configs.Eras, func(era admin.Era) bool {
 		includesLess := len(now.Included) > 0 && (len(era.Included) == 0 || adds(now.Included, era.Included))
 		hides := adds(era.Masks, now.Masks) || adds(era.Excluded, now.Excluded) || includesLess
-		narrows := era.Filter != now.Filter && len(smt.Recipe{Filter: era.Filter}.Shortfalls(smt.Recipe{Filter: now.Filter})) == 0
+		narrows := era.Filter != now.Filter && len(smt.TransformConfig{Filter: era.Filter}.MissingInputs(smt.TransformConfig{Filter: now.Filter})) == 0
 		reshapes := era.Types != now.Types || era.Structs != now.Structs || (now.Computed != "" && era.Computed != now.Computed)
 		return hides || narrows || reshapes
 	})

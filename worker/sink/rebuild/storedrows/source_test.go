@@ -23,9 +23,9 @@ func TestOnlyAnAppendedTableThatStaysSoIsRebuiltFromItsRows(t *testing.T) {
 	expect.Equal(t, CanRebuild(emptyTable(t), s.Config), false)
 }
 
-func fatalTexts(shortfalls []smt.Shortfall) string {
+func fatalTexts(missing []smt.MissingInput) string {
 	var texts []string
-	for _, s := range shortfalls {
+	for _, s := range missing {
 		if s.Fatal {
 			texts = append(texts, s.Text)
 		}
@@ -45,7 +45,7 @@ func TestHashesWithTwoSaltsAreNeverMixed(t *testing.T) {
 	} {
 		s := newOldTable(t, settings[0]).sourceWith(settings[1])
 		s.Table.Metadata.Configuration[table.PropSalt] = sinkWith(t, pepper).SaltFingerprint()
-		expect.Contains(t, fatalTexts(s.shortfallsOf(0, s.Config)), want, settings)
+		expect.Contains(t, fatalTexts(s.missingInputsOf(0, s.Config)), want, settings)
 	}
 }
 
@@ -61,8 +61,8 @@ func TestAColumnIsNotComputedAgainIfLateRowsMayHaveHadThat(t *testing.T) {
 		"a filter needs a late mask": {"", filtered, filtered, "filter needs"},
 	} {
 		s := sourceOfEras(t, c.now, c.had, c.later)
-		s.recipes.Eras[0].Late = -1
-		expect.Contains(t, fatalTexts(s.shortfallsOf(0, s.Config)), c.want, name)
+		s.configs.Eras[0].Late = -1
+		expect.Contains(t, fatalTexts(s.missingInputsOf(0, s.Config)), c.want, name)
 	}
 }
 
@@ -70,22 +70,22 @@ func TestImportedRowsLackNothingBeforeTheFirstRebuild(t *testing.T) {
 	t.Parallel()
 
 	s := newOldTable(t, "", importedFile).sourceWith("format.append.metadata=key columns.mask=zip")
-	expect.Equal(t, len(expect.Must(s.Shortfalls(t.Context(), s.Config))), 0)
+	expect.Equal(t, len(expect.Must(s.MissingInputs(t.Context(), s.Config))), 0)
 	expect.Equal(t, len(s.mayBeMasked(s.importedGroup())), 0)
 
 	rebuilt := newOldTable(t, "", importedFile)
 	rebuilt.commit(func(c *delta.Commit) { c.Progress(rebuildlog.ReplacedApp+"anew-1", -1, 1) })
-	expect.Equal(t, len(expect.Must(rebuilt.source(s.Config).Shortfalls(t.Context(), s.Config))), 1)
+	expect.Equal(t, len(expect.Must(rebuilt.source(s.Config).MissingInputs(t.Context(), s.Config))), 1)
 }
 
-func TestAnEraWithoutShortfallsHidesNoLaterOne(t *testing.T) {
+func TestAnEraWithoutMissingInputsHidesNoLaterOne(t *testing.T) {
 	t.Parallel()
 
 	s := sourceOfEras(t, "", "", "columns.mask=b")
-	expect.Equal(t, len(expect.Must(s.Shortfalls(t.Context(), s.Config))), 1)
+	expect.Equal(t, len(expect.Must(s.MissingInputs(t.Context(), s.Config))), 1)
 }
 
-func TestASearchThatRunsOutOfTimeReturnsTheShortfallsThatItHasFound(t *testing.T) {
+func TestASearchThatRunsOutOfTimeReturnsTheMissingInputsThatItHasFound(t *testing.T) {
 	t.Parallel()
 
 	for name, c := range map[string]struct {
@@ -100,14 +100,14 @@ func TestASearchThatRunsOutOfTimeReturnsTheShortfallsThatItHasFound(t *testing.T
 		old := newOldTable(t, "columns.mask=zip", firstFile, secondFile)
 		old.spoil("unreachable")
 		s := old.sourceWith("")
-		s.recipes.Eras = append(s.recipes.Eras, admin.Era{Recipe: smt.Recipe{Masks: []string{"n"}}})
+		s.configs.Eras = append(s.configs.Eras, admin.Era{TransformConfig: smt.TransformConfig{Masks: []string{"n"}}})
 		s.groups, s.unread = c.found, []*delta.Add{old.file("b")}
 		ctx, cancel := context.WithCancel(t.Context())
 		if c.isLate {
 			cancel()
 		}
 
-		all, err := s.Shortfalls(ctx, s.Config)
+		all, err := s.MissingInputs(ctx, s.Config)
 		cancel()
 		expect.Error(t, err, c.want, name)
 		expect.Equal(t, len(all), len(c.found), name)
@@ -119,6 +119,6 @@ func TestAnExpressionThatOnlyLateRowsHaveHadCannotReadTheirHashes(t *testing.T) 
 
 	const later = "columns.computed={'c':int(after.b)} columns.mask=b"
 	s := sourceOfEras(t, later, "", later)
-	s.recipes.Eras[0].Late = -1
-	expect.Contains(t, fatalTexts(s.shortfallsOf(0, s.Config)), "needs")
+	s.configs.Eras[0].Late = -1
+	expect.Contains(t, fatalTexts(s.missingInputsOf(0, s.Config)), "needs")
 }
