@@ -92,9 +92,10 @@ func (a *app) connectorLetters(client clientFunc) *cobra.Command {
 	var state string
 	var limit int
 	c := &cobra.Command{
-		Use:   "letters NAME",
-		Short: "List, retry or dismiss a connector's dead letters (failed records)",
-		Args:  cobra.ExactArgs(1),
+		Use:     "letters NAME",
+		Aliases: []string{"dead-letters"},
+		Short:   "List, retry or dismiss a connector's dead letters (failed records)",
+		Args:    cobra.ExactArgs(1),
 		Long: "A dead letter is a record that could not be applied. It stays open until a retry or a rebuild applies it, or until you\n" +
 			"dismiss it.\n" +
 			"--retry applies dead letters with the connector's current configuration, and reports when a rebuild is required\n" +

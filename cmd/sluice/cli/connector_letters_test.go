@@ -16,3 +16,14 @@ func TestARetryNamesItsTablesByAPatternAndTheRecordsThatAreGone(t *testing.T) {
 	n := newScriptedNode(script{"POST /sluice/v1/connectors/shop/letters/retry": {retry}})
 	wantParts(t, n.run(t, exitFound, "connector letters shop --retry"), "silver/*/*: 2 resolved 1 not in the lake")
 }
+
+func TestConnectorCommandsHaveTheUsualTermsAsAliases(t *testing.T) {
+	t.Parallel()
+
+	for alias, want := range map[string]string{"dead-letters": "letters", "confirm-deletes": "sweep"} {
+		c, _, err := (&app{}).root().Find([]string{"connector", alias})
+		if err != nil || c.Name() != want {
+			t.Errorf("connector %s is the command %s, want %s: %v", alias, c.Name(), want, err)
+		}
+	}
+}

@@ -13,9 +13,10 @@ func (a *app) connectorSweep(client clientFunc) *cobra.Command {
 	var confirm, reject bool
 	var snapshot string
 	c := &cobra.Command{
-		Use:   "sweep NAME TABLE",
-		Short: "Confirm or reject a snapshot that would delete most rows of a table",
-		Args:  cobra.ExactArgs(2),
+		Use:     "sweep NAME TABLE",
+		Aliases: []string{"confirm-deletes"},
+		Short:   "Confirm or reject a snapshot that would delete most rows of a table",
+		Args:    cobra.ExactArgs(2),
 		Long: "If most rows of a table are missing from a snapshot, the snapshot may have been filtered. Sluice therefore keeps those\n" +
 			"rows until you confirm or reject the deletion.\n" +
 			"TABLE is the table's path in the lake. The connector's notices list the tables that are waiting for a decision.",
