@@ -59,7 +59,7 @@ type taskRun struct {
 
 func (r taskRun) precedes(other taskRun) bool { return r.task == other.task && r.epoch < other.epoch }
 
-// Reporter returns the board for tasks that run a version of a connector's configuration.
+// Reporter returns the notice.Reporter for tasks that run a version of a connector's configuration.
 func (c *Coordinator) Reporter(connector string, version uint64) notice.Reporter {
 	return reporter{c: c, connector: connector, version: version}
 }
@@ -71,16 +71,16 @@ type reporter struct {
 	run       taskRun
 }
 
-// OfTask returns the board for a task under one assignment. A node that was cut off delivers its notices late, when the task's next owner
-// may have ended their cause already, and nothing would clear them. So the cluster ignores standing notices of earlier assignments. It
-// also ignores their clears, which would end a notice that the next owner has found to be true.
+// OfTask returns the reporter for a task under one assignment. A node that was cut off delivers its notices late, when the task's next
+// owner may have ended their cause already, and nothing would clear them. So the cluster ignores standing notices of earlier assignments.
+// It also ignores their clears, which would end a notice that the next owner has found to be true.
 func (b reporter) OfTask(id cluster.TaskID, epoch uint64) notice.Reporter {
 	b.run = taskRun{id, epoch}
 	return b
 }
 
-// heir returns the assignment under which this node continues the work of the board's run, or that run if there is none. A restart on the
-// same node keeps the order of changes. The partition tasks of a topic share an Appender, which outlasts the one that has started it.
+// heir returns the assignment under which this node continues the work of the reporter's run, or that run if there is none. A restart on
+// the same node keeps the order of changes. The partition tasks of a topic share an Appender, which outlasts the one that has started it.
 func (b reporter) heir() taskRun {
 	id, self := b.run.task, b.c.opts.NodeID
 	return view(b.c.m, func(s *state.State) taskRun {

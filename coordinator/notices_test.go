@@ -213,7 +213,7 @@ func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 		return there
 	}
 
-	// An Appender keeps the board of the run that has started it, also after that run was restarted.
+	// An Appender keeps the reporter of the run that has started it, also after that run was restarted.
 	appender := owner.Reporter("shop", shop.Version).(reporter).OfTask(now.Task.ID, now.Epoch-1)
 	appender.Raise(standing("holds"))
 	appender.Raise(notice.Notice{Key: notice.Key{Kind: "harmless"}, Standing: true, Information: true})

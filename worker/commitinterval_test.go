@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 )
 
-// costInterval is about how long a table waits for its turn with the limit of startLimitedNode.
+// costInterval is about how long a table waits for its next commit with the limit of startLimitedNode.
 const costInterval = 100 * time.Second
 
 // startLimitedNode returns a node on object storage whose only table has used up what the budget had saved, and has just committed.
@@ -22,7 +22,7 @@ func startLimitedNode(t *testing.T) *observedNode {
 	return n
 }
 
-// A run that loses its task drops its batch. The next one must not wait behind the turns of those batches.
+// A run that loses its task drops its batch. The next one must not wait behind the commit intervals of those batches.
 func TestMovesCostNoCommitIntervals(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -64,7 +64,7 @@ func TestATableThatMissesItsCommitsIsNotOK(t *testing.T) {
 			}
 		}
 
-		// Usually the table has missed its turns. It is stalled instead if the Observer has met a run that had no batch yet.
+		// Usually the table has missed its commits. It is stalled instead if the Observer has met a run that had no batch yet.
 		if trace := n.traces()[n.tasks[0].ID]; !strings.Contains(trace, "records are waiting") {
 			t.Errorf("a table that never gets to commit has the trace %q", trace)
 		}

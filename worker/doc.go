@@ -8,9 +8,9 @@
 //
 // # Goroutines
 //
-// The Runtime's loop owns the states of all tasks. Each run of a task has a goroutine, and another one for each partition (its
-// pump). Each Appender has two, and each Kafka client one for each broker. A reporter sends statuses, and a mirror moves group
-// offsets. Run returns when all of them have ended.
+// The Runtime's loop owns the states of all tasks. Each run of a task has a goroutine, and another one for each partition (its reader).
+// Each Appender has two, and each Kafka client one for each broker. A reporter sends statuses, and a mirror moves group offsets. Run
+// returns when all of them have ended.
 //
 // The package does not know coordinator or api. The table decides at the commit whether a task may write (D2), not what this
 // node believes it owns.

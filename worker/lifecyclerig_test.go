@@ -399,7 +399,7 @@ func (r *lifeRig) checkReaders() {
 	r.seenRows = rowsIn(s)
 }
 
-// published returns the id of the table with which the task would answer a conductor that asks for all records, or "".
+// published returns the id of the table with which the task would answer a barrier coordinator that asks for all records, or "".
 func (r *lifeRig) published() string {
 	limits := barrier.Ends{}
 	r.source.mu.Lock()

@@ -8,8 +8,9 @@ import (
 	"sluice.io/sluice/internal/notice"
 )
 
-// currentReporter is the board of a run. The cluster ignores standing notices from earlier configurations, so a run that outlasts a change of
-// the configuration gets the new one's board. That happens a moment after the change, and what the run raises meanwhile is raised again.
+// currentReporter is the notice.Reporter of a run. The cluster ignores standing notices from earlier configurations, so a run that outlasts
+// a change of the configuration gets the new one's reporter. That happens a moment after the change, and what the run raises meanwhile is
+// raised again.
 type currentReporter struct {
 	mu      sync.Mutex
 	to      notice.Reporter
@@ -19,15 +20,15 @@ type currentReporter struct {
 // maxIgnored limits currentReporter.ignored. A connector cannot have more notices anyway.
 const maxIgnored = 2000
 
-// versionedReporter is a board that knows whether its connector has a newer configuration.
+// versionedReporter is a reporter that knows whether its connector has a newer configuration.
 type versionedReporter interface{ Outdated() bool }
 
-// fencedReporter is a board that ignores the standing notices and the clears of a task's earlier owners.
+// fencedReporter is a reporter that ignores the standing notices and the clears of a task's earlier owners.
 type fencedReporter interface {
 	OfTask(id cluster.TaskID, epoch uint64) notice.Reporter
 }
 
-// reporterOf returns the board on which the run reports under a configuration of its connector.
+// reporterOf returns the reporter through which the run reports under a configuration of its connector.
 func (run *taskRun) reporterOf(c cluster.Connector) notice.Reporter {
 	noticeReporter := run.runtime.opts.Notices(c.Name, c.Version)
 	if fenced, ok := noticeReporter.(fencedReporter); ok {

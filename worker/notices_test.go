@@ -29,7 +29,7 @@ func TestANoticeThatIsRaisedDuringAReconfigurationIsNotLost(t *testing.T) {
 	}
 }
 
-// fencingReporter returns the same board for every task.
+// fencingReporter returns the same reporter for every task.
 type fencingReporter struct{ notice.Reporter }
 
 func (fencingReporter) OfTask(cluster.TaskID, uint64) notice.Reporter { return notice.Discard }

@@ -63,7 +63,7 @@ type Options struct {
 	// MissingFile is called when a task misses a file of a table, as described for rows.OnMissing; may be nil.
 	MissingFile func(t *delta.Table, file string)
 	Logger      *slog.Logger
-	// Notices returns the board for the tasks of a version of a connector; nil: notices are discarded.
+	// Notices returns the notice.Reporter for the tasks of a version of a connector; nil: notices are discarded.
 	Notices func(connector string, version uint64) notice.Reporter
 	// ErasureDue is called when a task has left work for Erasures; may be nil.
 	ErasureDue func()

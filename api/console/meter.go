@@ -9,8 +9,8 @@ import (
 // rateWindow is the time over which a rate is averaged.
 const rateWindow = 10 * time.Second
 
-// A table that commits once a minute would seem idle in most windows. So if two increases are between shortestInterval and longestInterval apart,
-// the rate is averaged over that time.
+// A table that commits once a minute would seem idle in most windows. So if two increases are between shortestInterval and longestInterval
+// apart, the rate is averaged over that time.
 const shortestInterval, longestInterval = 15 * time.Second, 75 * time.Second
 
 // Meter derives rates and waiting times from counters that are read now and then. The zero value is ready, and it is safe for

@@ -34,7 +34,7 @@ type Written interface {
 // Noticing is a Converter that may have something to tell the operator.
 type Noticing interface {
 	Converter
-	// Notify makes the converter raise its notices on a board. config is that of the connector.
+	// Notify makes the converter raise its notices through a reporter. config is that of the connector.
 	Notify(reporter notice.Reporter, config map[string]string)
 }
 

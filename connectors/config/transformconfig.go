@@ -10,7 +10,7 @@ import (
 // TransformConfig returns the properties by which the records of an appended table become its rows.
 func (s *Sink) TransformConfig() smt.TransformConfig { return smt.TransformConfigOf(s.tableStages()) }
 
-// StoredChain returns the chain that gives the present properties to rows that were made by another Recipe. See smt.NewStored.
+// StoredChain returns the chain that gives the present properties to rows that were made by another TransformConfig. See smt.NewStored.
 func (s *Sink) StoredChain(had smt.TransformConfig, mayBeMasked []string) (*smt.Stored, error) {
 	return smt.NewStored(s.tableStages(), had, mayBeMasked)
 }

@@ -208,7 +208,8 @@ func rebuilt(had TransformConfig, now string, stored ...connectors.Row) (results
 func TestRescuedTextsOfStoredRowsFollowTheirColumns(t *testing.T) {
 	t.Parallel()
 
-	got := rebuilt(TransformConfig{Computed: "{'c': 1}"}, "", plainRow(t, `{"n":1,"c":1e997,"a":1e998,"b":1e999}`), plainRow(t, `{"c":1,"n":2}`))
+	got := rebuilt(TransformConfig{Computed: "{'c': 1}"}, "", plainRow(t, `{"n":1,"c":1e997,"a":1e998,"b":1e999}`),
+		plainRow(t, `{"c":1,"n":2}`))
 	expect.Equal(t, got[0].Rescued(), []connectors.Rescued{{Column: 1, Text: "1e998"}, {Column: 2, Text: "1e999"}})
 	expect.Equal(t, shown(got[1]), "n=2")
 }

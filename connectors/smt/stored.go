@@ -14,8 +14,8 @@ import (
 	"sluice.io/sluice/internal/lakeformat/period"
 )
 
-// A rebuild without bronze applies the present configuration to a table's own rows. Their Recipe tells which steps must not run a second
-// time.
+// A rebuild without bronze applies the present configuration to a table's own rows. Their TransformConfig tells which steps must not run a
+// second time.
 
 // keepsMasksKey is set in the configuration of the masks for values that may be hashes already. It is not a property of connectors.
 const keepsMasksKey = "keeps masks"
@@ -42,7 +42,8 @@ type Stored struct {
 	found                               []byte
 }
 
-// NewStored compiles a configuration for rows that were made by a Recipe. mayBeMasked has further columns whose values may be hashes.
+// NewStored compiles a configuration for rows that were made by a TransformConfig. mayBeMasked has further columns whose values may be
+// hashes.
 func NewStored(config map[string]string, had TransformConfig, mayBeMasked []string) (*Stored, error) {
 	now := TransformConfigOf(config)
 	todo := had.stepsTo(now)

@@ -22,9 +22,10 @@ var storedParts = map[props.MetadataPart]schema.Kind{
 	props.MetadataOffset:    schema.Long,
 }
 
-// metadataBeyond returns the columns of format.append.metadata that r has and another Recipe lacks.
+// metadataBeyond returns the columns of format.append.metadata that r has and another TransformConfig lacks.
 //
-// A Recipe has the properties with which rows are written, so comparing the old one with the new one gives the added or removed columns.
+// A TransformConfig has the properties with which rows are written, so comparing the old one with the new one gives the added or removed
+// columns.
 func (r TransformConfig) metadataBeyond(other TransformConfig) []props.MetadataColumn {
 	own, _ := props.ParseMetadata(r.Metadata) // Validation has accepted both.
 	others, _ := props.ParseMetadata(other.Metadata)

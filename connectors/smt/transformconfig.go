@@ -13,8 +13,8 @@ import (
 // A table without bronze can only be rebuilt from its own rows, which have already been filtered, masked and converted. This file compares
 // the properties that made them (r or had) with the present ones (now), to find what remains to be done and what is no longer possible.
 
-// TransformConfig lists the properties by which appended records have become rows. A table stores it as JSON, so that its rows can later be given
-// other properties without their records (see Stored). It contains no salt.
+// TransformConfig lists the properties by which appended records have become rows. A table stores it as JSON, so that its rows can later be
+// given other properties without their records (see Stored). It contains no salt.
 type TransformConfig struct {
 	// Decoding is a digest of the transforms and the other properties that only records can be given. It is empty if they are unknown.
 	Decoding string `json:"decoding,omitempty"`
@@ -39,7 +39,7 @@ type TransformConfig struct {
 	Unsure bool `json:"unsure,omitempty"`
 }
 
-// TransformConfigOf returns the Recipe of a configuration that New accepts.
+// TransformConfigOf returns the TransformConfig of a configuration that New accepts.
 func TransformConfigOf(config map[string]string) TransformConfig {
 	types, _ := ParseTypes(config[TypesKey])
 	needed := slices.Concat(list(config[keysKey]), list(config[expiryKey]), PartitionSources(list(config[partitionKey])))
@@ -73,17 +73,17 @@ func decodingDigest(config map[string]string) string {
 	return fmt.Sprintf("%.6x", digest.Sum(nil))
 }
 
-// MissingInput is a difference between stored rows and a Recipe that only the records of the rows could make up.
+// MissingInput is a difference between stored rows and a TransformConfig that only the records of the rows could make up.
 type MissingInput struct {
-	// Column is the column or member that the rows do not show, if the Shortfall is about one.
+	// Column is the column or member that the rows do not show, if the MissingInput is about one.
 	Column string
 	// Text describes the rows, as in "have only hashes of email".
 	Text string
-	// Fatal means that the rows cannot be given the Recipe at all. Otherwise they would merely stay as they are in this respect.
+	// Fatal means that the rows cannot be given the TransformConfig at all. Otherwise they would merely stay as they are in this respect.
 	Fatal bool
 }
 
-// MissingInputs returns what rows that were made by r lack for another Recipe.
+// MissingInputs returns what rows that were made by r lack for another TransformConfig.
 //
 // For example, rows that were stored with the filter after.n > 5 lack nothing for after.n > 10, but lack events for after.n > 0. A column
 // can be masked later, but not unmasked.
@@ -202,7 +202,7 @@ type steps struct {
 	missing         []MissingInput
 }
 
-// stepsTo compares the expressions and periods of r with those of another Recipe.
+// stepsTo compares the expressions and periods of r with those of another TransformConfig.
 //
 // What the rows have had is not repeated. The column {'cents': after.cents * 100} would change each time, and the condition
 // after.email.endsWith('.org') would drop all rows if email is masked.

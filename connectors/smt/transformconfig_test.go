@@ -42,7 +42,7 @@ func TestMissingInputs(t *testing.T) {
 	masks := []string{"email", "user.phone"}
 	for _, c := range []struct {
 		had, now TransformConfig
-		want     string // a part of the only shortfall, or empty
+		want     string // a part of the only missing input, or empty
 		isFatal  bool
 	}{
 		{had: TransformConfig{Masks: masks}, now: TransformConfig{Masks: masks[1:]}, want: "hashes of email"},
@@ -56,12 +56,32 @@ func TestMissingInputs(t *testing.T) {
 		{had: TransformConfig{Excluded: masks}, now: TransformConfig{Excluded: masks[:1]}, want: "excluded column user.phone"},
 		{had: TransformConfig{Included: masks}, want: "silver.columns.include"},
 		{had: TransformConfig{Included: []string{"email", "user"}}, now: TransformConfig{Included: masks}},
-		{had: TransformConfig{Included: masks}, now: TransformConfig{Included: masks, Filter: "after.email != '' && after.n > 1"}, want: "of n", isFatal: true},
-		{had: TransformConfig{Included: masks[:1]}, now: TransformConfig{Included: []string{"mail"}, Renames: "email:mail", Filter: "after.mail != ''"}},
-		{had: TransformConfig{Masks: masks, Filter: "after.email != ''", Unsure: true}, now: TransformConfig{Masks: masks, Filter: "after.email != ''"}},
+		{
+			had:     TransformConfig{Included: masks},
+			now:     TransformConfig{Included: masks, Filter: "after.email != '' && after.n > 1"},
+			want:    "of n",
+			isFatal: true,
+		},
+		{
+			had: TransformConfig{Included: masks[:1]},
+			now: TransformConfig{Included: []string{"mail"}, Renames: "email:mail", Filter: "after.mail != ''"},
+		},
+		{
+			had: TransformConfig{Masks: masks, Filter: "after.email != ''", Unsure: true},
+			now: TransformConfig{Masks: masks, Filter: "after.email != ''"},
+		},
 		{had: TransformConfig{Masks: masks}, now: TransformConfig{Masks: masks, Partitions: masks[:1]}},
-		{had: TransformConfig{Masks: masks}, now: TransformConfig{Masks: masks, Partitions: []string{"id", "day(email)"}}, want: "of email", isFatal: true},
-		{had: TransformConfig{Types: "a:timestamp(s),b:timestamp(ms)"}, now: TransformConfig{Types: "b:timestamp(s),a:timestamp(s)"}, want: "b as timestamp(ms)"},
+		{
+			had:     TransformConfig{Masks: masks},
+			now:     TransformConfig{Masks: masks, Partitions: []string{"id", "day(email)"}},
+			want:    "of email",
+			isFatal: true,
+		},
+		{
+			had:  TransformConfig{Types: "a:timestamp(s),b:timestamp(ms)"},
+			now:  TransformConfig{Types: "b:timestamp(s),a:timestamp(s)"},
+			want: "b as timestamp(ms)",
+		},
 		{now: TransformConfig{Decoding: "b"}},
 		{had: TransformConfig{Decoding: "a"}, now: TransformConfig{Decoding: "b"}, want: "other transforms"},
 		{now: TransformConfig{Metadata: "timestamp,offset"}},
@@ -69,12 +89,32 @@ func TestMissingInputs(t *testing.T) {
 		{had: TransformConfig{Filter: "after.n > 1"}, want: "earlier silver.filter"},
 		{had: TransformConfig{Types: "at:timestamp(s)"}, now: TransformConfig{Types: "at:timestamp(ms)"}, want: "timestamp(s)"},
 		{had: TransformConfig{Computed: "{'n': int(after.n) * 2}"}, want: "computed values of n"},
-		{had: TransformConfig{Computed: "{'n': int(after.n) * 2}"}, now: TransformConfig{Computed: "{'n': int(after.n) * 3}"}, want: "values of n", isFatal: true},
+		{
+			had:     TransformConfig{Computed: "{'n': int(after.n) * 2}"},
+			now:     TransformConfig{Computed: "{'n': int(after.n) * 3}"},
+			want:    "values of n",
+			isFatal: true,
+		},
 		{had: TransformConfig{Masks: masks}, now: TransformConfig{Masks: masks, Filter: "after.user.name == 'a' && after.?n.orValue(0) > 1"}},
-		{had: TransformConfig{Masks: masks}, now: TransformConfig{Masks: masks, Filter: "after['user'].phone == 'a'"}, want: "user.phone", isFatal: true},
-		{had: TransformConfig{Masks: masks}, now: TransformConfig{Masks: masks, Filter: "after.l.exists(x, x == after.email)"}, want: "email", isFatal: true},
+		{
+			had:     TransformConfig{Masks: masks},
+			now:     TransformConfig{Masks: masks, Filter: "after['user'].phone == 'a'"},
+			want:    "user.phone",
+			isFatal: true,
+		},
+		{
+			had:     TransformConfig{Masks: masks},
+			now:     TransformConfig{Masks: masks, Filter: "after.l.exists(x, x == after.email)"},
+			want:    "email",
+			isFatal: true,
+		},
 		{now: TransformConfig{Filter: "headers.kind == 'a'"}, want: "variable headers", isFatal: true},
-		{had: TransformConfig{Excluded: masks}, now: TransformConfig{Excluded: masks, Partitions: []string{"day(email)"}}, want: "of email", isFatal: true},
+		{
+			had:     TransformConfig{Excluded: masks},
+			now:     TransformConfig{Excluded: masks, Partitions: []string{"day(email)"}},
+			want:    "of email",
+			isFatal: true,
+		},
 	} {
 		got := c.had.MissingInputs(c.now)
 		isExpected := len(got) == 1 && c.want != "" && strings.Contains(got[0].Text, c.want) && got[0].Fatal == c.isFatal
@@ -85,8 +125,20 @@ func TestMissingInputs(t *testing.T) {
 }
 
 func TestNoMissingInputHidesAnother(t *testing.T) {
-	had := TransformConfig{Decoding: "a", Filter: "after.n > 1", Masks: []string{"a", "b"}, Excluded: []string{"c", "d"}, Types: "at:timestamp(s)"}
-	now := TransformConfig{Metadata: "key", Types: "at:timestamp(ms)", Computed: "{'e': after.a, 'f': after.c}", Partitions: []string{"day(d)"}}
+	had := TransformConfig{
+		Decoding: "a",
+		Filter:   "after.n > 1",
+		Masks:    []string{"a", "b"},
+		Excluded: []string{"c", "d"},
+		Types:    "at:timestamp(s)",
+	}
+
+	now := TransformConfig{
+		Metadata:   "key",
+		Types:      "at:timestamp(ms)",
+		Computed:   "{'e': after.a, 'f': after.c}",
+		Partitions: []string{"day(d)"},
+	}
 	if got := had.MissingInputs(now); len(got) != 11 {
 		t.Errorf("%d shortfalls, want 11: %+v", len(got), got)
 	}

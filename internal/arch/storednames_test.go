@@ -12,7 +12,7 @@ import (
 
 const lakeNames = "internal/lakeformat"
 
-// storedName matches the Go literals that look like the name of a property, a tag, a txn or a feed.
+// storedName matches the Go literals that look like the name of a property, a tag, a txn or a progress key.
 var storedName = regexp.MustCompile("^[\"`](sluice[./-]|#[a-z]{2})")
 
 // otherNames lists the places whose literals look like stored names, but are not in the metadata of tables.

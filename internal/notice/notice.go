@@ -63,7 +63,7 @@ type Notice struct {
 	// Information marks a harmless case of a kind that otherwise lowers health.
 	Information bool
 
-	// FirstMs and LastMs are when it was raised, in milliseconds since 1970. The Board sets them.
+	// FirstMs and LastMs are when it was raised, in milliseconds since 1970. The Reporter sets them.
 	FirstMs, LastMs int64
 	// Dismissed reports whether an operator has dismissed it, or it has expired.
 	Dismissed bool
@@ -121,7 +121,7 @@ func ClearIf(b Reporter, kind string, ended func(Key) bool) {
 	}
 }
 
-// Discard is a Board for callers that only read or validate.
+// Discard is a Reporter for callers that only read or validate.
 var Discard Reporter = discard{}
 
 type discard struct{}
@@ -138,13 +138,13 @@ func Or(b Reporter) Reporter {
 	return b
 }
 
-// List is a Board in memory. The zero value is empty.
+// List is a Reporter in memory. The zero value is empty.
 type List struct {
 	mu   sync.Mutex
 	open map[Key]Notice
 }
 
-// Raise implements Board.
+// Raise implements Reporter.
 func (l *List) Raise(n Notice) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -160,14 +160,14 @@ func (l *List) Raise(n Notice) {
 	l.open[n.Key] = l.open[n.Key].Add(n)
 }
 
-// Clear implements Board.
+// Clear implements Reporter.
 func (l *List) Clear(k Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.open, k)
 }
 
-// Keys implements Board.
+// Keys implements Reporter.
 func (l *List) Keys(kind string) (out []Key) {
 	for _, n := range l.All() {
 		if n.Kind == kind {

@@ -2,7 +2,7 @@ package notice
 
 import "slices"
 
-// Scope is the part of a board that one check is responsible for.
+// Scope is the part of a Reporter's notices that one check is responsible for.
 type Scope struct {
 	kinds []string
 	// owns narrows the scope within its kinds, unless it is nil.
@@ -43,7 +43,7 @@ type Synced struct {
 	known bool
 }
 
-// Sync is like the function Sync, but leaves the board alone if the notices are those of the last call.
+// Sync is like the function Sync, but does not call the Reporter if the notices are those of the last call.
 func (s *Synced) Sync(b Reporter, scope Scope, open ...Notice) {
 	if s.known && slices.Equal(open, s.open) {
 		return

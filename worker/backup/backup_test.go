@@ -577,7 +577,8 @@ func TestACutNoticesANewTableWhoseRecordsItsOffsetsHavePassed(t *testing.T) {
 		lake, options := mem.New("lake"), bronze.OffsetsTableOptions("t")
 		options.Progress = []delta.Txn{{AppID: bronze.AppID("c", "t", 0), Version: 5}}
 		if strings.HasPrefix(path, lakeformat.Offsets) {
-			options.Progress = append(options.Progress, delta.Txn{AppID: layout.TableProgressApp("c", "silver/${table}") + layout.TableMark + "silver/t"})
+			options.Progress = append(options.Progress,
+				delta.Txn{AppID: layout.TableProgressApp("c", "silver/${table}") + layout.TableMark + "silver/t"})
 		}
 
 		offsets := &table{path: path, Snapshot: expect.Must(delta.Create(t.Context(), lake, path, options)).Cached()}

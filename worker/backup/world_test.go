@@ -183,7 +183,8 @@ func (w *world) merge() {
 
 	decoder, err := w.decoder()
 	w.must(err)
-	backlog, err := bronze.OpenBacklog(w.ctx, source.Table(), decoder, bronze.BacklogOptions{After: m.Progress(bronzePath), Upto: source.Version})
+	backlog, err := bronze.OpenBacklog(w.ctx, source.Table(), decoder,
+		bronze.BacklogOptions{After: m.Progress(bronzePath), Upto: source.Version})
 	w.must(err)
 	defer backlog.Close()
 

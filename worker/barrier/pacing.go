@@ -2,9 +2,9 @@ package barrier
 
 import "time"
 
-// This file has the rule by which a sink on object storage trades delay for requests. Each busy topic commits once in a *turn*:
+// This file has the rule by which a sink on object storage trades delay for requests. Each busy topic commits once in each commit interval:
 //
-//	turn = writes of all those commits × one day / commit.cost.limit
+//	commit interval = writes of all those commits × one day / commit.cost.limit
 //
 // With commit.cost.mode=per-table, each pause also has a *ceiling*. That is a minute, as long as the limit or a fixed *grant* of writes
 // for each busy table pays for it. Beyond that, the ceiling rises in proportion to the writes.
@@ -28,7 +28,7 @@ const (
 
 const day = 24 * time.Hour
 
-// CommitLoad is what a sink commits in one turn. Nodes exchange it, so members are only added.
+// CommitLoad is what a sink commits in one commit interval. Nodes exchange it, so members are only added.
 type CommitLoad struct {
 	// Tables counts the busy tables, once for each node that commits records for them.
 	Tables float64 `json:"tables"`
@@ -69,7 +69,7 @@ func (l CommitLimit) Cap(pause time.Duration, load CommitLoad) time.Duration {
 	return min(pause, ceiling)
 }
 
-// HasGrown reports whether the grants set the turn, so that the sink writes more than WritesADay.
+// HasGrown reports whether the grants set the commit interval, so that the sink writes more than WritesADay.
 func (l CommitLimit) HasGrown(load CommitLoad) bool {
 	return l.Interval(load) < load.PaidIn(l.WritesADay)
 }

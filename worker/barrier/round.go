@@ -1,5 +1,5 @@
-// Package barrier has what sources, conductors and the tasks of sinks tell each other so that readers see only whole transactions.
-// worker/source/barriercoordinator/DESIGN.md describes a round.
+// Package barrier has what sources, barrier coordinators and the tasks of sinks tell each other so that readers see only whole
+// transactions. worker/source/barriercoordinator/DESIGN.md describes a round.
 package barrier
 
 import (
@@ -11,7 +11,8 @@ import (
 	"sluice.io/sluice/internal/lake/consistent"
 )
 
-// LimitsLast is how long a node obeys the limits of a Request. So bronze never waits long for a conductor or a source that is down.
+// LimitsLast is how long a node obeys the limits of a Request. So bronze never waits long for a barrier coordinator or a source that is
+// down.
 const LimitsLast = 5 * time.Second
 
 // Ends has the offsets of partitions, by topic, as Kafka counts them.
@@ -47,7 +48,7 @@ const NotRunning = "its task is not running"
 // ErrFinished means that a source has nothing more to read, and gives no more marks.
 var ErrFinished = errors.New("the source has finished")
 
-// Request is what a conductor sends to each node that has tasks of its sink.
+// Request is what a barrier coordinator sends to each node that has tasks of its sink.
 type Request struct {
 	Sink string `json:"round"`
 	// Limits has the offsets up to which topics are read. Other topics run freely.

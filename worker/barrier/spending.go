@@ -36,7 +36,7 @@ func (c Counters) add(other Counters, sign int64) Counters {
 // Spending is what a node reports about a sink's commit.cost.limit. Its Counters begin at the start of the node.
 type Spending struct {
 	Counters
-	// Busy is the number of topics that the node commits in each turn.
+	// Busy is the number of topics that the node commits in each commit interval.
 	Busy float64 `json:"busy,omitempty"`
 
 	// Price is the number of writes of a commit, and Balance the unused part of the limit. Both are of the whole sink, which the node has

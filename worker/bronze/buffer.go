@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/worker/tableio"
 )
 
-// This file adds a partition's records to its buffer. The Appender's cutter later takes the buffers of all partitions as a chunk. The
+// This file adds a partition's records to its buffer. The Appender's flusher later takes the buffers of all partitions as a chunk. The
 // *overdraft* is the permission, which one partition has at a time, to exceed the memory limit.
 
 // buffer has the records that one partition contributes to a chunk. It remembers the state from which it has begun, because it must be
@@ -101,7 +101,7 @@ func (p *Partition) newBuffer() *buffer {
 	}
 
 	opts := &p.appender.opts
-	// With bronze.enabled=false, an Output takes the rows for silver. Otherwise the Feed may want the decoded changes in a compact form
+	// With bronze.enabled=false, an Output takes the rows for silver. Otherwise the ChangeCache may want the decoded changes in a compact form
 	// (packed), which spares a table task on this node from reading the file.
 	if opts.Output != nil {
 		buf.output = opts.Output.NewBuffer(p.id, p.progress.beingReset)
@@ -148,7 +148,8 @@ func (p *Partition) fillBuffer(records []connectors.Record) (int, error) {
 	return len(records), nil
 }
 
-// reportGrowth charges the new bytes of p.buf to the Appender, and wakes the cutter if that may change when it cuts. The caller holds p.mu.
+// reportGrowth charges the new bytes of p.buf to the Appender, and wakes the flusher if that may change when it cuts. The caller holds
+// p.mu.
 func (p *Partition) reportGrowth(bytes int64) {
 	a := p.appender
 	// A direct source sends its records without Kafka. Its chunks may fill for longer while it sends a snapshot.

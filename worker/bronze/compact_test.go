@@ -40,7 +40,7 @@ func TestTheFilesOfABacklogAreAllCompacted(t *testing.T) {
 	}
 }
 
-// The keys recur only after more bytes than a page of the pump has, so those pages must be joined to become as small.
+// The keys recur only after more bytes than a page of the partition reader has, so those pages must be joined to become as small.
 func TestRecompressedFilesEqualDecodedOnes(t *testing.T) {
 	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake, func(o *Options) { o.MaxBytes = 64 << 20 })

@@ -5,11 +5,11 @@
 // and a Backlog reads what a table has received since a version, whatever file it is in by then. An Eraser empties the rows of
 // some records, Bans keep their repeats out, and Expire deletes the oldest rows.
 //
-// The package does not read from brokers (a pump passes it batches), does not know the cluster, and never waits for silver.
+// The package does not read from brokers (a partition reader passes it batches), does not know the cluster, and never waits for silver.
 //
 // # Key types
 //
-// An Appender writes one topic to one table for this node. Each partition that joins it gets a Partition, in which its pump
+// An Appender writes one topic to one table for this node. Each partition that joins it gets a Partition, in which its reader
 // decodes records, encodes their rows and packs their changes.
 // When the interval or the size is reached, the Appender cuts a chunk: the rows of all partitions,
 // sorted by partition and offset, become one Parquet file and one commit with a txn for each partition. While a chunk is
@@ -22,14 +22,14 @@
 //
 // # Goroutines
 //
-// Run starts two for each Appender: the cutter, which starts and awaits a goroutine for each upload, and the committer, which writes
-// dead letters and then commits, in order. Pumps belong to the caller.
+// Run starts two for each Appender: the flusher, which starts and awaits a goroutine for each upload, and the committer, which writes
+// dead letters and then commits, in order. Partition readers belong to the caller.
 //
 // # Errors
 //
-// While the store fails, the Appender tries the same chunk again with growing pauses and reports that in Trouble; pumps block
+// While the store fails, the Appender tries the same chunk again with growing pauses and reports that in Trouble; partition readers block
 // because the buffers are full. If another node has moved a txn (D2), all chunks in flight are dropped, and each Partition
-// tells its pump to continue from the table (ErrReseek). If the outcome of a commit is unknown (D3), the table is read until
+// tells its reader to continue from the table (ErrReseek). If the outcome of a commit is unknown (D3), the table is read until
 // it is known, and no file is deleted. After a permanent refusal, such as a missing permission or a table that was not written
 // by Sluice, the Appender ends with the error.
 package bronze

@@ -150,7 +150,7 @@ func LastGapMs(s *delta.Snapshot, topic string) (ms int64) {
 }
 
 // BeginAfterGap is Begin for a partition whose earlier records are missing. It commits the offset together with the gap, and creates the
-// table if necessary. The pump must then call Reseek.
+// table if necessary. The partition reader must then call Reseek.
 func (p *Partition) BeginAfterGap(ctx context.Context, offset int64) error {
 	a := p.appender
 	t, err := a.opts.Tables.OpenOrCreate(ctx, a.opts.Bucket, a.opts.Path, a.createOptions())
@@ -173,7 +173,7 @@ func (p *Partition) BeginAfterGap(ctx context.Context, offset int64) error {
 }
 
 // ExtendGap moves the end of the partition's open gap, and the progress with it, if both are at the offset from. It reports whether they
-// were. The pump must then call Reseek.
+// were. The partition reader must then call Reseek.
 func (p *Partition) ExtendGap(ctx context.Context, from, to int64) (extended bool, err error) {
 	a := p.appender
 	t := a.opts.Tables.Opened(a.opts.Bucket, a.opts.Path)

@@ -6,7 +6,7 @@ import (
 	"sluice.io/sluice/internal/lake/columnar"
 )
 
-// A pump encodes its rows as soon as it has this many rows or bytes, while they are still in the processor's cache.
+// A partition reader encodes its rows as soon as it has this many rows or bytes, while they are still in the processor's cache.
 const (
 	encodeRows  = 512
 	encodeBytes = 1 << 20
@@ -18,7 +18,7 @@ const (
 	pageBytes = 64 << 10
 )
 
-// encodedRows is the rows of a busy partition that its pump has encoded. They become row groups of the chunk's file. The rows of quiet
+// encodedRows is the rows of a busy partition that its reader has encoded. They become row groups of the chunk's file. The rows of quiet
 // partitions are encoded together when the chunk is cut.
 type encodedRows struct {
 	w         *columnar.Writer

@@ -36,14 +36,14 @@ func ReadVersion(ctx context.Context, t *delta.Table, version int64, dec connect
 	return out, r.letters, nil
 }
 
-// follower is like Feed, but gets unpacked changes.
+// follower is like ChangeCache, but gets unpacked changes.
 type follower interface {
 	Wanted() bool
 	Offer(table string, version int64, changes [][]connectors.Change, bytes int64, wait time.Duration)
 	Skip(table string, version int64)
 }
 
-// unpackingCache is the Feed for a follower.
+// unpackingCache is the ChangeCache for a follower.
 type unpackingCache struct{ follower }
 
 func (unpackingCache) Expect(string, int64, time.Duration) func() { return func() {} }

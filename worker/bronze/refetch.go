@@ -22,7 +22,7 @@ const (
 const compressEvery = 1 << 20
 
 // Refetch carries out the reset of a partition: it stores the records below the partition's progress that the table has never had.
-// The pump calls Begin, then Add for as long as Next returns an offset, and then End. Afterwards, and after ErrReseek, it calls
+// The partition reader calls Begin, then Add for as long as Next returns an offset, and then End. Afterwards, and after ErrReseek, it calls
 // Partition.Reseek. All offsets include Partition.Base.
 //
 // The table's rows show which records it has. They are read in the same version as the reset's cursor, and each commit moves that cursor

@@ -24,7 +24,7 @@ const (
 	resetCursor = "cursor"
 	// resetUnset exists if the reset has removed the offset, so that auto.offset.reset decides where it starts.
 	resetUnset = "unset"
-	// resetFrom is the offset from which Kafka still had the records. It is missing until a pump has begun to fetch.
+	// resetFrom is the offset from which Kafka still had the records. It is missing until a partition reader has begun to fetch.
 	resetFrom = "from"
 	// resetStored is followed by an offset. Its value is the end of the range of refetched records that begins there.
 	resetStored = "stored-"

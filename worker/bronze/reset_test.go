@@ -41,7 +41,7 @@ func skipTo(t *testing.T, lake objstore.Bucket, partition int32, to int64) {
 	})
 }
 
-// refetch does what a pump does for a reset. log has the records of the partition in Kafka. It commits after every third one.
+// refetch does what a partition reader does for a reset. log has the records of the partition in Kafka. It commits after every third one.
 func (n *node) refetch(partition int32, log []connectors.Record) error {
 	ctx := n.t.Context()
 	pass(time.Second)

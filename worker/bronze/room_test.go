@@ -154,7 +154,7 @@ func TestAPartitionDoesNotKeepItsLastBatchInMemory(t *testing.T) {
 	})
 }
 
-// The cutter is woken because memory is short, but it is free again by the time that the cutter looks.
+// The flusher is woken because memory is short, but it is free again by the time that the flusher looks.
 func TestAPartitionContinuesIfMemoryIsFreedWithoutACut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

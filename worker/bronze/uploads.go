@@ -29,7 +29,7 @@ type upload struct {
 	chunk *chunk
 	done  chan struct{}
 	err   error
-	// isReady reports that the cutter has seen the upload succeed.
+	// isReady reports that the flusher has seen the upload succeed.
 	isReady bool
 }
 

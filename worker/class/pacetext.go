@@ -196,8 +196,8 @@ func (p plan) advice(offersFaster bool) (lines []string) {
 	return lines
 }
 
-// faster returns the setting that halves the turn. That is not the limit unless the sink has set it: the default may have grown with the
-// busy tables, so a value above the documented one can still delay readers.
+// faster returns the setting that halves the commit interval. That is not the limit unless the sink has set it: the default may have grown
+// with the busy tables, so a value above the documented one can still delay readers.
 func (p plan) faster() string {
 	interval := max((p.interval() / 2).Round(time.Second), p.sink.CommitInterval)
 	setting := fmt.Sprint("commit.interval.ms=", interval.Milliseconds())

@@ -115,7 +115,7 @@ type Host interface {
 	// Only the difference between two calls has a meaning.
 	Written(sink *config.Sink) int64
 	barrier.Accounts
-	// Reporter returns the board for the notices of another connector.
+	// Reporter returns the notice.Reporter for the notices of another connector.
 	Reporter(c cluster.Connector) notice.Reporter
 
 	// Keys returns the keys of personal data.

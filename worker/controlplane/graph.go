@@ -233,7 +233,7 @@ func isFedBy(s *delta.Snapshot, inputs []lineage.Place) bool {
 
 	appended := silver.AppendedOffsets(s)
 	return len(feeds) == 0 || slices.ContainsFunc(inputs, func(input lineage.Place) bool {
-		if input.IsTopic() { // Once bronze is turned off, the table's feeds are no inputs any more.
+		if input.IsTopic() { // Once bronze is turned off, the table's bronze tables are no inputs any more.
 			return len(appended[input.Path]) > 0
 		}
 		_, merged := feeds[input.Path]

@@ -13,7 +13,8 @@ import (
 	"sluice.io/sluice/worker/deadletter"
 )
 
-// inherit gives a connector the letters that were stored for its bronze tables under other names. The book must have been read.
+// inherit gives a connector the letters that were stored for its bronze tables under other names. The dead-letter index must have been
+// read.
 //
 // Nobody else appends to these tables while the connector has them, so it opens them only if its configuration has changed, or the
 // connectors that have letters of its topics.
@@ -65,7 +66,8 @@ func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, index *d
 }
 
 // read returns the letters of a connector as they are at some time after since, including those that it inherits.
-func (d *DeadLetters) read(ctx context.Context, c cluster.Connector, index *deadletter.Index, since time.Time) (*deadletter.Letters, error) {
+func (d *DeadLetters) read(ctx context.Context, c cluster.Connector, index *deadletter.Index, since time.Time) (*deadletter.Letters,
+	error) {
 	_, err := index.Read(ctx, c.Name, since)
 	if err == nil && !index.Empty() {
 		err = d.inherit(ctx, c, index)

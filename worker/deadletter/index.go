@@ -28,13 +28,13 @@ func stateKey(number int64) string {
 	return Path + "/" + lakeformat.Letters + strconv.FormatInt(number, 10) + ".json"
 }
 
-// maxAttempts limits how often a Book starts over because others have changed the table.
+// maxAttempts limits how often an Index starts over because others have changed the table.
 const maxAttempts = 20
 
-// Indexes has a Book for each lake. The zero value is ready for use.
+// Indexes has an Index for each lake. The zero value is ready for use.
 type Indexes struct{ m sync.Map }
 
-// Of returns the Book of a lake.
+// Of returns the Index of a lake.
 func (bs *Indexes) Of(lake objstore.Bucket) *Index {
 	b, ok := bs.m.Load(lake)
 	if !ok {

@@ -97,7 +97,7 @@ func (sr *search) hasOriginalBronze() bool {
 		if i < 0 {
 			return false
 		}
-		// The progress numbers the tables that have been at the path of a feed, from 1.
+		// The progress numbers the tables that have been at the path of a bronze table, from 1.
 		id := sr.sc.bronze[i].Cached().Metadata.ID
 		if !silver.Follows(own, input, id) || progress.Of(own, "").Merged[input+lakeformat.ProgressFrom+id] > 1 {
 			return false

@@ -121,8 +121,8 @@ func findOtherNames(ctx context.Context, lake objstore.Bucket, all map[string]*d
 	return names, nil
 }
 
-// madeOf returns the topics whose changes a silver table has merged, or nil if they are not known. Its feeds do not tell: with variables
-// in its path, a table may have progress in all topics of its task.
+// madeOf returns the topics whose changes a silver table has merged, or nil if they are not known. Its progress keys do not tell: with
+// variables in its path, a table may have progress in all topics of its task.
 func madeOf(ctx context.Context, t *delta.Table) (names []string, err error) {
 	topics, err := topicsOf(ctx, t)
 	for _, topic := range topics {

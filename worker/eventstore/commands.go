@@ -110,8 +110,8 @@ func (c *connector) producer(partition int32) string {
 	return fmt.Sprintf("sluice/%s/%d", c.Topic, partition)
 }
 
-// snapshots returns the saved aggregates of a partition. They are valid only if each aggregate is still in the same partition. Otherwise the
-// whole log is read, which also finds misplaced ones. Brokers before 2.8 do not have topic ids.
+// snapshots returns the saved aggregates of a partition. They are valid only if each aggregate is still in the same partition. Otherwise
+// the whole log is read, which also finds misplaced ones. Brokers before 2.8 do not have topic ids.
 func (c *connector) snapshots(lake objstore.Bucket, topicID string, partition int32, log *slog.Logger) *snapshotstore.Store {
 	origin := fmt.Sprintf("%s %d %s", cmp.Or(topicID, c.Topic), c.Partitions, c.agreed.Config["events.route"])
 	return snapshotstore.New(lake, fmt.Sprintf("%s/%s/%d", c.Path, aggregatesFolder, partition), origin, log)

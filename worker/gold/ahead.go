@@ -2,7 +2,7 @@ package gold
 
 import "sluice.io/sluice/internal/lake/delta"
 
-// WithoutSources returns the metadata of a gold table that does not know which versions it reflects. A Keeper then accepts earlier
+// WithoutSources returns the metadata of a gold table that does not know which versions it reflects. A Maintainer then accepts earlier
 // versions of the sources than before, as it does for sources that were created again.
 func WithoutSources(m *delta.Metadata) *delta.Metadata {
 	m = m.Clone()

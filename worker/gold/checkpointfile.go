@@ -75,7 +75,7 @@ func decodeCheckpoint(data []byte, table *delta.Snapshot) (c checkpoint, err err
 	return c, nil
 }
 
-// DiscardCheckpoint makes sure that the next Keeper of a table computes all rows, whatever the present one still writes.
+// DiscardCheckpoint makes sure that the next Maintainer of a table computes all rows, whatever the present one still writes.
 func DiscardCheckpoint(ctx context.Context, t *delta.Table) error {
 	_, err := tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
 		moveTxn(c, s, lakeformat.TxnGoldDiscards, generationOf(s).Discards+1)

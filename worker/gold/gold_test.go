@@ -310,7 +310,7 @@ func (l *life) tick() {
 	l.change(gone, add...)
 }
 
-// TestExactlyOnce: random changes, with the keeper killed at each phase of its commits, a second one that was thought dead,
+// TestExactlyOnce: random changes, with the maintainer killed at each phase of its commits, a second one that was thought dead,
 // compactions of the source, and restarts: after each step the table is the query over the versions that it names, and at the end that
 // is the newest.
 func TestExactlyOnce(t *testing.T) {

@@ -55,7 +55,7 @@ func AppID(connector, source string) string { return lakeformat.TxnProgress + co
 // clockID returns the name of the txn with the value of now() that a gold table reflects, in seconds. No source has such a path.
 func clockID(connector string) string { return AppID(connector, "/clock") }
 
-// Options configure a Keeper.
+// Options configure a Maintainer.
 type Options struct {
 	// Connector names the writer in the table's txn.
 	Connector string
@@ -135,7 +135,7 @@ type failure struct {
 	when     time.Time
 }
 
-// New returns a Keeper. It reads nothing yet.
+// New returns a Maintainer. It reads nothing yet.
 func New(o Options) (*Maintainer, error) {
 	if err := sql.CheckKept(o.Query); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrQuery, err)

@@ -163,7 +163,7 @@ type trial struct {
 	options gold.Options
 	now     time.Time
 	lastID  int
-	killAt  string // the phase of a commit at which the next keeper dies
+	killAt  string // the phase of a commit at which the next maintainer dies
 	story   []string
 }
 
@@ -258,7 +258,7 @@ func (x *trial) disturb() {
 	}
 }
 
-// step is Step, which returns errKilled if the keeper dies.
+// step is Step, which returns errKilled if the maintainer dies.
 func (x *trial) step(k *gold.Maintainer) (result gold.Result, err error) {
 	defer func() {
 		if p := recover(); p == errKilled {
@@ -292,7 +292,7 @@ func (x *trial) live() error {
 	defer zombie.Close()
 	defer func() { k.Close() }()
 
-	steady := false // the keeper knows the table, and nobody else has written it
+	steady := false // the maintainer knows the table, and nobody else has written it
 	for range 12 {
 		switch x.IntN(14) {
 		case 0, 1:

@@ -189,7 +189,7 @@ func randomEvents(t *testing.T, seed uint64) {
 	}
 }
 
-// endOwner stops a Keeper, or ends it during a step, as a kill or a panic would.
+// endOwner stops a Maintainer, or ends it during a step, as a kill or a panic would.
 func endOwner(t *testing.T, r *rand.Rand, k *Maintainer) {
 	fatal := []string{"", "gold-read", "gold-written", "gold-committed", "gold-checkpoint"}[r.IntN(5)]
 	k.Crash = func(phase string) {

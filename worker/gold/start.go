@@ -130,7 +130,7 @@ func (m *Maintainer) bind(ctx context.Context, base *delta.Snapshot) (*sql.Query
 	return query, err
 }
 
-// follow gives the Keeper a follower without rows.
+// follow gives the Maintainer a follower without rows.
 func (m *Maintainer) follow(base *delta.Snapshot) *follower {
 	space := spill.NewSpace(cmp.Or(m.Budget, spill.NewBudget(m.memory())), cmp.Or(m.Spill, os.TempDir()))
 	m.follower = newFollower(m.query, space, m.recomputeGroups, base)

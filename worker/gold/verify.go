@@ -17,7 +17,7 @@ import (
 	"sluice.io/sluice/internal/sql/vec"
 )
 
-// ErrNoGold means that a table was not created by a Keeper.
+// ErrNoGold means that a table was not created by a Maintainer.
 var ErrNoGold = errors.New("this is not a gold table")
 
 // Verified is the result of Verify.

@@ -106,7 +106,7 @@ func inFull(query string) string {
 	})
 }
 
-// keep returns a Keeper for the table gold/g0, and then for gold/g1 and so on.
+// keep returns a Maintainer for the table gold/g0, and then for gold/g1 and so on.
 func (s *shop) keep(query string) *Maintainer {
 	s.t.Helper()
 	name := fmt.Sprint("g", s.maintainers)

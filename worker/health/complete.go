@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
-// A table is behind when its time is older than behindAfter plus two turns.
+// A table is behind when its time is older than behindAfter plus two commit intervals.
 const behindAfter = time.Minute
 
 // completeness has the time as of which a task's table is complete. DESIGN.md explains why that is never too late.
@@ -182,7 +182,7 @@ func (w *watch) noteCompleteness(s *survey, isYoung bool) {
 		c.pursue(next, c.bronze)
 	}
 
-	// The turn shrinks when other tables become quiet, which must not make a record late that has been queued behind them.
+	// The commit interval shrinks when other tables become quiet, which must not make a record late that has been queued behind them.
 	interval := max(w.stage.Interval, w.interval, run.Interval, coverageOf(run).Intervals[""], from.interval)
 	if c.proven.After(before) || interval > c.interval {
 		c.interval = interval
@@ -193,7 +193,8 @@ func (w *watch) noteCompleteness(s *survey, isYoung bool) {
 	}
 }
 
-// inheritance is what a task takes from its inputs: their oldest time, their longest turn, and for gold their largest limit instead.
+// inheritance is what a task takes from its inputs: their oldest time, their longest commit interval, and for gold their largest limit
+// instead.
 type inheritance struct {
 	asOf            time.Time
 	interval, limit time.Duration

@@ -50,8 +50,8 @@ func (w *watch) needsExamination(now time.Time, suspectAfter time.Duration) bool
 		lag, _ := w.storedLag()
 		return lag != 0 && now.Sub(w.stored.examined) >= suspectAfter
 	case w.running && w.awaitsCommit && class.Costs(w.stage.Lake):
-		// Such a task is a little overdue in every turn, and each node would list its table, outside of commit.cost.limit. So the examinations
-		// begin only shortly before a verdict is due.
+		// Such a task is a little overdue in every commit interval, and each node would list its table, outside of commit.cost.limit. So the
+		// examinations begin only shortly before a verdict is due.
 		return w.overdue(now) >= suspectFraction*suspectAfter-suspectAfter/2
 	case w.running:
 		return w.overdue(now) >= suspectAfter

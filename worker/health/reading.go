@@ -198,7 +198,7 @@ func (r reader) compareVersions() {
 	}
 }
 
-// compareOffsets finds out how far a table shows a topic, and whether the bronze table feed has more of it.
+// compareOffsets finds out how far a table shows a topic, and whether progressTable has more of it.
 func (r reader) compareOffsets(ctx context.Context, topic string, progressTable *delta.Snapshot) error {
 	if progressTable == nil {
 		return nil
@@ -225,7 +225,7 @@ func (r reader) compareOffsets(ctx context.Context, topic string, progressTable 
 	return nil
 }
 
-// shownOffsets returns the offsets of the bronze table feed below which the stage's table shows all records of a topic.
+// shownOffsets returns the offsets of progressTable below which the stage's table shows all records of a topic.
 func (r reader) shownOffsets(ctx context.Context, topic string, progressTable *delta.Snapshot) (map[int32]int64, error) {
 	connector, path := r.stage.Task.Connector, progressTable.Table().Path()
 	var done *progress.Progress

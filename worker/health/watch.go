@@ -70,11 +70,11 @@ type watch struct {
 	// blockedAt is when its table was last seen to wait for an operator. After a move or a restart, the new run must find the cause again.
 	blockedAt time.Time
 
-	// awaitsCommit reports that its run waits for a turn to commit. intervalsEnd is when the task has waited for two such turns: its own, and one
-	// that a move may have cost. No later turn explains the wait.
+	// awaitsCommit reports that its run waits for its next commit. intervalsEnd is when the task has waited for two commit intervals: its own,
+	// and one that a move may have cost. No later interval explains the wait.
 	awaitsCommit bool
 	intervalsEnd time.Time
-	// heldAt is when its partitions last waited for a rebuild or a reset. The turns count from then.
+	// heldAt is when its partitions last waited for a rebuild or a reset. The commit intervals count from then.
 	heldAt time.Time
 
 	run        watchdog.Progress // as reported in this round, or the zero value
@@ -259,7 +259,7 @@ func (w *watch) noteDue(now time.Time, run watchdog.Progress) {
 	}
 }
 
-// noteInterval limits the time that waiting for turns explains, so that the task is overdue by limit at intervalsEnd.
+// noteInterval limits the time that waiting for commits explains, so that the task is overdue by limit at intervalsEnd.
 func (w *watch) noteInterval(interval, limit time.Duration) {
 	w.awaitsCommit = interval > 0
 	if !w.awaitsCommit {
@@ -278,8 +278,8 @@ func (w *watch) noteInterval(interval, limit time.Duration) {
 	}
 }
 
-// forgetFormerInterval drops the turn of an earlier run, whose properties may have been different. The run of a quiet table reports none that
-// would replace it.
+// forgetFormerInterval drops the commit interval of an earlier run, whose properties may have been different. The run of a quiet table
+// reports none that would replace it.
 func (w *watch) forgetFormerInterval(now time.Time, run watchdog.Progress) {
 	if run.Interval > 0 {
 		w.intervalAt = now

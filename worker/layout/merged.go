@@ -14,7 +14,7 @@ import (
 // its progress as a version of that bronze table, so the offsets are looked up at that version. No offsets means that all records are still
 // needed.
 
-// MergedOffsets returns the offsets below which silver does not need the topic's records in the bronze table feed any more.
+// MergedOffsets returns the offsets below which silver does not need the topic's records in progressTable any more.
 func (t Topic) MergedOffsets(ctx context.Context, progressTable *delta.Snapshot) (map[int32]int64, error) {
 	if t.Path() == "" {
 		return bronze.Offsets(progressTable, t.sink.Name, t.name), nil
@@ -32,8 +32,10 @@ func (t Topic) MergedOffsets(ctx context.Context, progressTable *delta.Snapshot)
 	return t.OffsetsMergedWith(ctx, progressTable, min(done.At(path), progressTable.Version), done.Offsets(path, t.name))
 }
 
-// OffsetsMergedWith is MergedOffsets for a table that has merged a version of feed. If that version has expired, it returns stored.
-func (t Topic) OffsetsMergedWith(ctx context.Context, progressTable *delta.Snapshot, merged int64, stored map[int32]int64) (map[int32]int64, error) {
+// OffsetsMergedWith is MergedOffsets for a table that has merged a version of progressTable. If that version has expired, it returns
+// stored.
+func (t Topic) OffsetsMergedWith(ctx context.Context, progressTable *delta.Snapshot, merged int64, stored map[int32]int64) (map[int32]int64,
+	error) {
 	// After a reset of the offsets, a later version may have lower offsets than the merged one, and silver lacks those records.
 	isRefetched, err := bronze.RefetchedAfter(ctx, progressTable, merged)
 	if err != nil {
@@ -45,7 +47,7 @@ func (t Topic) OffsetsMergedWith(ctx context.Context, progressTable *delta.Snaps
 	return bronze.OffsetsAt(ctx, progressTable.Table(), merged, t.sink.Name, t.name, stored)
 }
 
-// SilverProgress returns how far silver has merged the topic from the bronze table feed, or nil if it needs all of it.
+// SilverProgress returns how far silver has merged the topic from progressTable, or nil if it needs all of it.
 func (t Topic) SilverProgress(ctx context.Context, progressTable *delta.Snapshot) (*progress.Progress, error) {
 	needsAll, err := t.rebuildNeedsAll(ctx, progressTable)
 	if err != nil {
@@ -69,7 +71,7 @@ func (t Topic) SilverProgress(ctx context.Context, progressTable *delta.Snapshot
 	return progress.Of(table, t.sink.Name), nil
 }
 
-// TaskProgress returns the progress that the topic's task has stored in the bronze table feed, or nil if the task has only one table,
+// TaskProgress returns the progress that the topic's task has stored in progressTable, or nil if the task has only one table,
 // which stores the progress itself.
 func (t Topic) TaskProgress(progressTable *delta.Snapshot) *progress.Progress {
 	if !t.HasManyTables() {

@@ -80,7 +80,8 @@ func TestWhichRecordsOfBronzeSilverNoLongerNeeds(t *testing.T) {
 	} {
 		lake, topic := mem.New("lake"), Of(sinkWith(t, c.settings), "t")
 		withTxns(t, lake, "bronze/t", map[string]int64{bronze.AppID("c", "t", 0): 4, topic.Mark("s/a"): 0, topic.Mark("s/b"): 0})
-		progressTable := withTxns(t, lake, "bronze/t", map[string]int64{bronze.AppID("c", "t", 1): 7, TableProgressApp("c", "s/${table}"): c.merged})
+		progressTable := withTxns(t, lake, "bronze/t",
+			map[string]int64{bronze.AppID("c", "t", 1): 7, TableProgressApp("c", "s/${table}"): c.merged})
 		if c.isRefetched {
 			progressTable = withTxns(t, lake, "bronze/t", map[string]int64{"sluice-reset1/t/0/1/stored-0": 3, "sluice-reset1/t/0/1/done": 3})
 		}

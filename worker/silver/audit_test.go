@@ -57,7 +57,7 @@ func (x *audited) Explain(context.Context, upstream.Missing) (upstream.Explanati
 	return x.explanation, x.failure
 }
 
-// restart opens the table again with an empty board.
+// restart opens the table again with no notices.
 func (x *audited) restart() {
 	x.reporter = notice.List{}
 	x.open("silver/t")

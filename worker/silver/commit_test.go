@@ -122,7 +122,8 @@ func TestAMergeThatStartsOverStoresItsLettersOnceAndAccountsForAllPhases(t *test
 	expect.Equal(t, []int{result.Attempts, result.DeadLetters, len(x.letters)}, []int{2, 2, 2})
 	took := result.Took
 	took.Rewrite = x.merge(rec(cOp, 5, 5, "a", connectors.Float(0.5))).Took.Rewrite
-	if min(took.Gather, took.Fold, took.Emit, took.Rewrite, took.Commit, took.Index, took.Maintenance, took.Load, took.Letters, took.Again) == 0 {
+	if min(took.Gather, took.Fold, took.Emit, took.Rewrite, took.Commit, took.Index, took.Maintenance, took.Load, took.Letters,
+		took.Again) == 0 {
 		t.Errorf("a phase is missing in %+v", took)
 	}
 }

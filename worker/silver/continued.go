@@ -61,8 +61,9 @@ func Continue(ctx context.Context, o Options, old OldTable) error {
 		create.Configuration = derivedid.Keep(create.Configuration, old.Columns)
 	}
 
-	// A recipe records the settings with which rows were made. Origin.Entry is set only if the old table is an Iceberg table.
-	if create.Configuration[admin.PropTransformConfigs] != "" && old.Origin.Entry != "" { // A rebuild then drops the periods that it does not need.
+	// Origin.Entry is set only if the old table is an Iceberg table.
+	// A rebuild then drops the periods that it does not need.
+	if create.Configuration[admin.PropTransformConfigs] != "" && old.Origin.Entry != "" {
 		configs := admin.NewTransformConfigs(m.Config.TransformConfig())
 		configs.Imported.Partitions = m.Config.PartitionEntries()
 		create.Configuration[admin.PropTransformConfigs] = configs.String()

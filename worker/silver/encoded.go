@@ -17,9 +17,9 @@ import (
 	"sluice.io/sluice/worker/silver/table/progress"
 )
 
-// Without bronze, the reader of each Kafka partition encodes the rows that need no merge into a *sheet*, which has a *section* for each
-// partition of the table. It follows a Layout: the table's columns and properties, frozen at a recent version. This file joins sheets to
-// data files, and checks before their commit that they still fit the table.
+// Without bronze, the reader of each Kafka partition encodes the rows that need no merge with a RowEncoder, which has a *section* for each
+// partition of the table. It follows a Layout: the table's columns and properties, frozen at a recent version. This file joins the rows of
+// encoders to data files, and checks before their commit that they still fit the table.
 
 // ErrOutdated reports that encoded rows cannot be committed, because the table has changed its columns or has got some of their records
 // from another writer. The records must be read again.
@@ -28,7 +28,7 @@ var ErrOutdated = errors.New("the table has changed since the rows were encoded"
 // uploadsAtOnce limits the concurrent uploads of Encoded.Upload.
 const uploadsAtOnce = 8
 
-// Encoded has the data files that were made of the sheets of one topic.
+// Encoded has the data files that were made from the encoders of one topic.
 type Encoded struct {
 	topic   string
 	layouts []*Layout
@@ -53,7 +53,8 @@ type fileSections struct {
 	rows     int64
 }
 
-// Encode joins sheets of one topic and table to one file for each partition of the table. The sheets must not be used afterwards.
+// Encode joins the encoded rows of one topic and table to one file for each partition of the table. The encoders must not be used
+// afterwards.
 func Encode(ctx context.Context, rowEncoders []*RowEncoder) (*Encoded, error) {
 	e := &Encoded{firsts: map[int32]int64{}, samples: map[sample]bool{}}
 	var files []*fileSections

@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/worker/silver/table/progress"
 )
 
-// encodeTogether is like encode for the next records of several partitions on the node c. It also returns their sheets.
+// encodeTogether is like encode for the next records of several partitions on the node c. It also returns their encoders.
 func (c *contributor) encodeTogether(partitions ...[]string) (ch chunk, rowEncoders []*silver.RowEncoder) {
 	expect.Must(c.merger.Refresh(c.t.Context()))
 	for i, values := range partitions {

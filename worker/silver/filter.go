@@ -48,8 +48,8 @@ func (m *Merger) withoutRefused(properties map[string]string) (map[string]string
 
 // inheritDrops keeps the notice about the events that former filters have dropped, unless the present one would drop them too.
 func (m *Merger) inheritDrops(old oldTable) error {
-	// A recipe lists the settings with which rows were made, and an era is a period with one recipe. Shortfalls returns what such rows lack
-	// under another: those that were filtered with after.n > 5 lack events for after.n > 0, but none for after.n > 10.
+	// An era is a period with one transform config. MissingInputs returns
+	// what such rows lack under another: those that were filtered with after.n > 5 lack events for after.n > 0, but none for after.n > 10.
 	present := m.Config.TransformConfig()
 	configs, err := admin.TransformConfigsOf(old.snap, present)
 	if err != nil {

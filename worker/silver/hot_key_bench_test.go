@@ -92,7 +92,8 @@ func BenchmarkHotKey(b *testing.B) {
 						m := openSilver(b, mem.New("lake"), conf, "silver/orders")
 						in := &benchMoves{rng: rand.New(rand.NewPCG(1, 2))}
 						merge := func(version int64) {
-							if _, err := m.Merge(context.Background(), []silver.Batch{{ProgressKey: "bronze/orders", Version: version, Changes: in.out}}); err != nil {
+							if _, err := m.Merge(context.Background(),
+								[]silver.Batch{{ProgressKey: "bronze/orders", Version: version, Changes: in.out}}); err != nil {
 								b.Fatal(err)
 							}
 							in.out = nil

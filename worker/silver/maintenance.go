@@ -29,13 +29,13 @@ const (
 	confirmEvery = time.Minute
 )
 
-// maintenanceState records when each upkeep task last ran.
+// maintenanceState records when each maintenance task last ran.
 type maintenanceState struct {
 	checkpoint  int64 // version from which the next checkpoint is counted
 	cleaned     int64 // merges at the last clean-up
 	expired     int64 // expiry bound of the last pass
 	inspected   bool
-	rested      int64 // 1 + the last version that needed no upkeep
+	rested      int64 // 1 + the last version that needed no maintenance
 	scrubbedAt  time.Time
 	confirmedAt time.Time
 	expiry      expiryState
@@ -62,7 +62,8 @@ type compaction struct {
 }
 
 // Idle should be called when there is nothing to merge. It ends snapshots that have waited long enough, commits pending progress, looks
-// up doubtful values and does one step of upkeep. A table at rest costs one request a minute, which finds out whether it is still there.
+// up unresolved values and does one step of maintenance. A table at rest costs one request a minute, which finds out whether it is still
+// there.
 func (m *Merger) Idle(ctx context.Context) error {
 	if now := m.now(); m.confirmedAt.IsZero() {
 		m.confirmedAt = now
@@ -130,7 +131,7 @@ func (m *Merger) loadForRewrite(ctx context.Context) error {
 	return m.verifyRebuilt(ctx)
 }
 
-// Maintain does at most one bounded piece of upkeep, such as a compaction step, a checkpoint or expiring state, and reports whether it
+// Maintain does at most one bounded piece of maintenance, such as a compaction step, a checkpoint or expiring state, and reports whether it
 // did. Call it between merges; it cannot conflict with them.
 func (m *Merger) Maintain(ctx context.Context) (bool, error) {
 	return m.maintain(ctx, false, m.options.Maintenance.PieceTime)
@@ -213,7 +214,7 @@ func (m *Merger) maintain(ctx context.Context, catchingUp bool, patience time.Du
 		m.scrubbedAt = now
 	} else if now.Sub(m.scrubbedAt) >= scrubEvery {
 		m.scrubbedAt = now
-		// The next Merge repairs or reports a mismatch. It is not a failure of upkeep.
+		// The next Merge repairs or reports a mismatch. It is not a failure of maintenance.
 		if err := m.Scrub(ctx, scrubRows); err != nil && !errors.Is(err, ErrIndex) {
 			return true, fmt.Errorf("compare the key index of %s with the table: %w", m.options.Path, err)
 		}
@@ -313,7 +314,7 @@ func (m *Merger) compact(ctx context.Context, catchingUp bool, patience time.Dur
 	return true, m.commitRewrite(ctx, "compact", j.Rewrite)
 }
 
-// A compaction gets a goroutine if its files have more than one in inlineShare of Upkeep.PieceBytes. Less takes only milliseconds.
+// A compaction gets a goroutine if its files have more than one in inlineShare of Maintenance.PieceBytes. Less takes only milliseconds.
 const inlineShare = 16
 
 // copyInBackground lets a goroutine write the files of a compaction, if that is worthwhile and the node has memory for it (D9). The

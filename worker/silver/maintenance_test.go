@@ -37,7 +37,8 @@ func newStepper(t *testing.T, u compact.Options) *stepper {
 
 func (x *stepper) open(u compact.Options) *silver.Merger {
 	x.t.Helper()
-	m, err := silver.Open(context.Background(), silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: sinkConfig(), Maintenance: u})
+	m, err := silver.Open(context.Background(),
+		silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: sinkConfig(), Maintenance: u})
 	if err != nil {
 		x.t.Fatal(err)
 	}
@@ -306,7 +307,7 @@ func TestCompactionOfDeadRows(t *testing.T) {
 	x.check()
 }
 
-// When changes stop, the remaining upkeep is done in steps, and then the table is idle.
+// When changes stop, the remaining maintenance is done in steps, and then the table is idle.
 func TestMaintenanceContinuesWithoutChanges(t *testing.T) {
 	t.Parallel()
 	x := newStepper(t, compact.Options{SmallFiles: 4, PieceBytes: 1})

@@ -71,7 +71,14 @@ func mergeEvents(b *testing.B, props map[string]string, events [][]byte) {
 	must(err)
 	decoder = smt.Wrap(decoder, chain)
 
-	options := silver.Options{Bucket: mem.New("lake"), Path: "silver/t", Connector: "c", Config: conf, Maintenance: compact.Options{Manual: true}}
+	options := silver.Options{
+		Bucket:      mem.New("lake"),
+		Path:        "silver/t",
+		Connector:   "c",
+		Config:      conf,
+		Maintenance: compact.Options{Manual: true},
+	}
+
 	m, err := silver.Open(b.Context(), options)
 	must(err)
 	defer m.Abandon()

@@ -23,13 +23,13 @@ import (
 	"sluice.io/sluice/worker/silver/table/progress"
 )
 
-// Notify makes the Merger raise its notices on board.
+// Notify makes the Merger raise its notices through a reporter.
 func (m *Merger) Notify(reporter notice.Reporter) {
 	m.watcher = checks.New(&m.Table, reporter, m.options.Bucket, admin.Home(m.options.Path), m.now)
 	m.sorts.reporter = notice.Or(reporter)
 }
 
-// Audit makes the Merger look for evidence that the table lacks changes of its source, and raise notices on the board of Notify.
+// Audit makes the Merger look for evidence that the table lacks changes of its source, and raise notices through the reporter of Notify.
 // A new table is also compared with the connector's others.
 func (m *Merger) Audit(topics upstream.Topics) {
 	m.topics = topics
@@ -39,7 +39,7 @@ func (m *Merger) Audit(topics upstream.Topics) {
 // rebuilding reports whether the table is being built beside the one that readers see.
 func (m *Merger) rebuilding() bool { return admin.Home(m.options.Path) != m.options.Path }
 
-// reports says whether the Merger can look after the notices now. A Contributor only stores what it finds, and the Keeper raises that.
+// reports says whether the Merger can look after the notices now. A Contributor only stores what it finds, and the Maintainer raises that.
 func (m *Merger) reports() bool {
 	return m.watcher != nil && m.knowsVersion() && m.options.Role != Contributor
 }

@@ -130,7 +130,8 @@ func TestARepeatAmongTiesKeepsItsFirstRecord(t *testing.T) {
 
 		for cut := range changes {
 			lake := mem.New("lake")
-			mergeEach(t, lake, sinkConfig(), []silver.Batch{{ProgressKey: "f", Changes: changes[:cut]}, {ProgressKey: "f", Version: 1, Changes: changes[cut:]}})
+			mergeEach(t, lake, sinkConfig(),
+				[]silver.Batch{{ProgressKey: "f", Changes: changes[:cut]}, {ProgressKey: "f", Version: 1, Changes: changes[cut:]}})
 			expect.Contains(t, canonicalRows(t, lake, "silver/t")[0], want, values, cut)
 		}
 	}
@@ -162,7 +163,8 @@ func TestResentTiesAddNoVersions(t *testing.T) {
 
 		for cut := range changes {
 			lake := mem.New("lake")
-			mergeEach(t, lake, conf, []silver.Batch{{ProgressKey: "f", Changes: changes[:cut]}, {ProgressKey: "f", Version: 1, Changes: changes[cut:]}})
+			mergeEach(t, lake, conf,
+				[]silver.Batch{{ProgressKey: "f", Changes: changes[:cut]}, {ProgressKey: "f", Version: 1, Changes: changes[cut:]}})
 			if rows := canonicalRows(t, lake, "silver/t"); len(rows) != versions {
 				t.Errorf("%s, cut at %d: the history has %d versions, want %d", sent, cut, len(rows), versions)
 			}

@@ -164,7 +164,7 @@ func BenchmarkPending(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/keys=%d", kind.name, keys), func(b *testing.B) {
 				l := newPendingLoad(b, kind.scd)
 				kind.fill(l, keys)
-				for range 3 { // the upkeep after the load
+				for range 3 { // the maintenance after the load
 					l.small()
 				}
 				b.ReportAllocs()

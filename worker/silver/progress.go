@@ -5,15 +5,15 @@ import (
 	"fmt"
 )
 
-// Progress returns the last bronze version of a feed that was merged, -1 for none.
+// Progress returns the last bronze version that was merged under a progress key, -1 for none.
 func (m *Merger) Progress(progressKey string) int64 { return m.progress.At(progressKey) }
 
 // Durable is like Progress, but counts only committed progress. A new owner resumes from there.
 func (m *Merger) Durable(progressKey string) int64 { return m.progress.DurableAt(progressKey) }
 
-// Follow declares the current identity of a feed: the bronze table's id, the numbers of its Kafka topics, and its newest version. If that
-// is a different table from the one merged so far, or an older copy, Progress is reset so that all its versions are merged. Existing rows
-// stay and repeated events change nothing. Events from a different topic are newer than every row, whatever their offsets.
+// Follow binds a progress key to a bronze table, given its id, the numbers of its Kafka topics, and its newest version. If
+// that is a different table from the one merged so far, or an older copy, Progress is reset so that all its versions are merged. Existing
+// rows stay and repeated events change nothing. Events from a different topic are newer than every row, whatever their offsets.
 func (m *Merger) Follow(ctx context.Context, progressKey, table string, topics []int64, newest int64) error {
 	if !m.ready {
 		if err := m.load(ctx); err != nil {

@@ -380,7 +380,7 @@ func TestLaws(t *testing.T) {
 					t.Fatalf("%+v: %d rows, want %d:\n%s%s", mode, len(got), len(want), d, history(in, d))
 				}
 
-				// Replay: everything once more, as another feed would bring it.
+				// Replay: everything once more, as another bronze table would bring it.
 				if !tableThere(r.b) || mode.window {
 					// Either no row has defined the partition columns yet, or intermediate large values were not all sent
 					// (docs/cdc-formats.md).

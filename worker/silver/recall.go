@@ -15,12 +15,12 @@ import (
 	"sluice.io/sluice/worker/silver/table/record"
 )
 
-// A merge sees only rows and pending events, so a carried value can be unknown or doubtful (fold.Image.Doubtful). Bronze has all
-// events, but finding those of a key takes as long as reading all of its keys. So the state lists the doubtful keys, and a goroutine
+// A merge sees only rows and pending events, so a carried value can be unknown or only a guess (fold.Image.HasUnresolved). Bronze has all
+// events, but finding those of a key takes as long as reading all of its keys. So the state lists the unresolved keys, and a goroutine
 // replays their events from bronze while merges continue. Only carried values are corrected.
 
-// recallAfter holds the ages at which a doubt is looked up. There are several, because events may yet arrive through a partition
-// that lags. A table that is not idle skips the first, since its next merges resolve most doubts.
+// recallAfter holds the ages at which an unresolved key is looked up. There are several, because events may yet arrive through a partition
+// that lags. A table that is not idle skips the first, since its next merges resolve most values.
 var recallAfter = []time.Duration{0, time.Minute, time.Hour}
 
 const (
@@ -38,7 +38,7 @@ type recallState struct {
 	most       int       // replaces recallKeys after a search that was too large
 }
 
-// unresolvedKey records when a key became doubtful, and how many of recallAfter have been used.
+// unresolvedKey records when a key became unresolved, and how many of recallAfter have been used.
 type unresolvedKey struct {
 	since time.Time
 	tries int
@@ -146,7 +146,7 @@ func (s *search) run(ctx context.Context, merged map[string]int64) error {
 	}
 	defer func(began time.Time) { s.took = time.Since(began) }(time.Now())
 
-	// A row whose events exceed this keeps its doubtful value, so there must be room for several of the largest records.
+	// A row whose events exceed this keeps its unresolved value, so there must be room for several of the largest records.
 	maxBytes := cmp.Or(min(8*s.view.RowMemory.Size(), recallBytes), recallBytes)
 	c, err := s.view.chronicle(ctx, past, maxBytes, s.keys...)
 	if err != nil {
@@ -186,7 +186,7 @@ func (r *recallState) stop() {
 	}
 }
 
-// finishSearch commits the values that a search found, and drops the doubts that have had their last try.
+// finishSearch commits the values that a search found, and drops the keys that have had their last try.
 func (m *Merger) finishSearch(ctx context.Context, s *search) error {
 	r := &m.recalls
 	switch {
@@ -228,7 +228,7 @@ func (m *Merger) finishSearch(ctx context.Context, s *search) error {
 		for d.tries < len(recallAfter) && recallAfter[d.tries] <= s.began.Sub(d.since) {
 			d.tries++
 		}
-		if !present[h] { // nothing is left to correct, and the doubt would keep the table out of all states
+		if !present[h] { // nothing is left to correct, and the unresolved key would keep the table out of all states
 			d.tries = len(recallAfter)
 		}
 		r.unresolved[h] = d

@@ -27,7 +27,7 @@ import (
 // reasonRetention marks the commits that delete expired rows.
 const reasonRetention = "retention"
 
-// timeBytes is what the time of one row counts towards Upkeep.PieceBytes, which limits a step of a pass.
+// timeBytes is what the time of one row counts towards Maintenance.PieceBytes, which limits a step of a pass.
 const timeBytes = 8
 
 // expiryState is what the Merger remembers between passes.

@@ -18,11 +18,11 @@ import (
 	"sluice.io/sluice/worker/silver/table/record"
 )
 
-// Without bronze, most rows need no merge: if each value has a column of its type, the pump that has decoded a record can encode its row
-// at once. It does so in a Sheet, by the Layout that the table had a moment ago. Encode joins the sheets of a node to files, and
-// Merger.Append commits those together with the remaining changes, if they still fit the table.
+// Without bronze, most rows need no merge: if each value has a column of its type, the partition reader that has decoded a record can
+// encode its row at once. It does so with a RowEncoder, by the Layout that the table had a moment ago. Encode joins the rows of the
+// encoders of a node to files, and Merger.Append commits those together with the remaining changes, if they still fit the table.
 
-// Layout is what a pump must know of an appended table to encode rows for it. It never changes.
+// Layout is what a partition reader must know of an appended table to encode rows for it. It never changes.
 type Layout struct {
 	// frozen is a Merger that stays at one version and is only read.
 	frozen *Merger
@@ -46,7 +46,7 @@ func (m *Merger) Layout(topic string) *Layout {
 
 	frozen := newMerger(m.options)
 	frozen.Snap, frozen.State, frozen.Decided = m.Snap, m.State.Clone(), true
-	frozen.Owner.StreamFrom = math.MaxInt // the rows are in memory anyway, and a pump must not wait for the store
+	frozen.Owner.StreamFrom = math.MaxInt // the rows are in memory anyway, and a partition reader must not wait for the store
 	frozen.Writer.LoadedMs = m.nextLoadTime()
 	return &Layout{frozen: frozen, topic: topic, offsets: m.progress.Appended()[topic]}
 }
@@ -77,12 +77,12 @@ const (
 	blockBytes = 1 << 20
 	// A section measures its size once in measureRows, and after each record with measureBytes.
 	measureRows, measureBytes = 16, 4 << 10
-	// maxSections limits the partitions of the table for which a Sheet takes rows, and so bounds its memory (D9).
+	// maxSections limits the partitions of the table for which a RowEncoder takes rows, and so bounds its memory (D9).
 	maxSections = 16
 )
 
-// RowEncoder encodes the ordinary rows of one Kafka partition: those that a merge would store without changing the columns, rescuing a value or
-// dropping the event. It belongs to one goroutine at a time.
+// RowEncoder encodes the ordinary rows of one Kafka partition: those that a merge would store without changing the columns, rescuing a
+// value or dropping the event. It belongs to one goroutine at a time.
 type RowEncoder struct {
 	layout    *Layout
 	partition int32
@@ -94,7 +94,7 @@ type RowEncoder struct {
 	sections         []*section
 	last             *section // of the previous row
 
-	// floor is the lowest offset that the sheet takes, and first the lowest that it has, or -1.
+	// floor is the lowest offset that the encoder takes, and first the lowest that it has, or -1.
 	floor, first int64
 	// samples are the offsets of the records that are also given to the merge.
 	samples []int64
@@ -112,19 +112,19 @@ type RowEncoder struct {
 // TimeRun says how many consecutive rows have one Kafka timestamp.
 type TimeRun struct{ Ms, Rows int64 }
 
-// section has the rows of a sheet for one partition of the table. If that is partitioned by day, a sheet with events from before and after
-// midnight has two sections, since a data file belongs to one partition.
+// section has the rows of an encoder for one partition of the table. If that is partitioned by day, an encoder with events from before and
+// after midnight has two sections, since a data file belongs to one partition.
 type section struct {
 	values    []connectors.Value
 	partition delta.Partition
 	builder   *columnar.Builder
 	group     *table.Group // the earlier rows, or nil
 	rows      int64
-	// builderBytes and groupBytes are what the two count in Sheet.Bytes.
+	// builderBytes and groupBytes are what the two count in RowEncoder.Bytes.
 	builderBytes, groupBytes int64
 }
 
-// NewRowEncoder returns an empty sheet for a Kafka partition.
+// NewRowEncoder returns an empty encoder for a Kafka partition.
 func (l *Layout) NewRowEncoder(partition int32) *RowEncoder {
 	frozen := l.frozen
 	own := frozen.Table
@@ -132,7 +132,7 @@ func (l *Layout) NewRowEncoder(partition int32) *RowEncoder {
 	own.Columns.Sealed()
 	own.Writer = &record.Writer{Now: frozen.now}
 
-	// The sheet checks the values of partition columns itself, once for each section and not for each row.
+	// The encoder checks the values of partition columns itself, once for each section and not for each row.
 	settings := *own.Config
 	settings.SilverPartitionBy = nil
 	own.Config = &settings
@@ -153,7 +153,7 @@ func (l *Layout) NewRowEncoder(partition int32) *RowEncoder {
 	return s
 }
 
-// Bytes returns about how much memory the sheet takes.
+// Bytes returns about how much memory the encoder takes.
 func (e *RowEncoder) Bytes() int64 { return e.bytes }
 
 // Times returns the Kafka timestamps of the rows that are not also given to the merge.
@@ -162,7 +162,7 @@ func (e *RowEncoder) Times() []TimeRun { return e.times }
 // Add takes the changes of one record if all of them are ordinary, and keeps no reference to them. It reports whether the caller must
 // give them to the merge.
 //
-// That is also so for the first record with each list of columns, although the sheet has its rows. The merge looks at such a sample as at
+// That is also so for the first record with each list of columns, although the encoder has its rows. The merge looks at such a sample as at
 // any change, for a renamed column or a new version of a schema for example, but does not store it again.
 func (e *RowEncoder) Add(changes []connectors.Change) (needsMerge bool, err error) {
 	defer func() { clear(e.rows) }()
@@ -171,7 +171,7 @@ func (e *RowEncoder) Add(changes []connectors.Change) (needsMerge bool, err erro
 		return true, nil
 	}
 
-	// Check all changes before adding any. The merge gets whole records, so it would store a second time what the sheet had taken.
+	// Check all changes before adding any. The merge gets whole records, so it would store a second time what the encoder had taken.
 	e.rows = slices.Grow(e.rows[:0], len(changes))[:len(changes)]
 	e.targets = e.targets[:0]
 	isSample := false
@@ -199,7 +199,7 @@ func (e *RowEncoder) Add(changes []connectors.Change) (needsMerge bool, err erro
 	return isSample, nil
 }
 
-// note records that the sheet has the rows of a record.
+// note records that the encoder has the rows of a record.
 func (e *RowEncoder) note(from *connectors.Record, rows int64, isSample bool) {
 	if e.first < 0 {
 		e.first = from.Offset

@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/mem"
 )
 
-// A sheet remembers which kinds of values fit each shape. Two bytes of choices select an event, in which one member may be unusual.
+// An encoder remembers which kinds of values fit each shape. Two bytes of choices select an event, in which one member may be unusual.
 func FuzzWhatARowEncoderHasLearnt(f *testing.F) {
 	settings := []string{
 		"",
@@ -54,7 +54,7 @@ func FuzzWhatARowEncoderHasLearnt(f *testing.F) {
 			value := changedView(choices[i-1], choices[i])
 			changes := c.decode(value)[0]
 
-			// A new sheet passes its first row on as a sample, and examines the second.
+			// A new encoder passes its first row on as a sample, and examines the second.
 			fresh := layout.NewRowEncoder(0)
 			_, err := fresh.Add(changes)
 			c.must(err)

@@ -25,7 +25,7 @@ const (
 	SoleWriter Role = iota
 	// Maintainer maintains a table to which Contributors add rows, and raises its notices.
 	Maintainer
-	// Contributor adds the rows of some partitions. Options.Upkeep must be manual, since compaction is left to the Keeper.
+	// Contributor adds the rows of some partitions. Options.Maintenance must be manual, since compaction is left to the Maintainer.
 	Contributor
 )
 
@@ -217,13 +217,13 @@ func (m *Merger) completeWideningAlone(ctx context.Context) error {
 	return m.completeWidening(ctx)
 }
 
-// The metrics of a commit that only a shared table has. From them and the usual ones, its Keeper counts the work of the Contributors.
+// The metrics of a commit that only a shared table has. From them and the usual ones, its Maintainer counts the work of the Contributors.
 const (
 	metricExpired     = "numExpiredRows"
 	metricDeadLetters = "numDeadLetters"
 )
 
-// countContributions adds the merges up to snap that the Keeper has not loaded yet to its statistics.
+// countContributions adds the merges up to snap that the Maintainer has not loaded yet to its statistics.
 func (m *Merger) countContributions(ctx context.Context, snap *delta.Snapshot) error {
 	from := int64(0)
 	if m.Snap != nil {
@@ -265,7 +265,7 @@ func (s *Stats) addContribution(metrics map[string]string) {
 	s.Contributed.DeadLetters += count(metricDeadLetters)
 }
 
-// Contributions counts what a Keeper has seen the Contributors do.
+// Contributions counts what a Maintainer has seen the Contributors do.
 type Contributions struct{ Events, Expired, DeadLetters int64 }
 
 // Discard frees a Merger like Close, but commits nothing.

@@ -57,7 +57,8 @@ func TestAMergeThatCommitsContinuesTheTraceOfItsNewestBatch(t *testing.T) {
 	x.withRival(0)
 	spans := spansOf(t, func() {
 		x.merge()
-		expect.Must(x.m.Merge(t.Context(), []silver.Batch{{ProgressKey: "a"}, {ProgressKey: "b", Version: 7, Changes: []connectors.Change{rec(cOp, 1, 1)}}}))
+		expect.Must(x.m.Merge(t.Context(),
+			[]silver.Batch{{ProgressKey: "a"}, {ProgressKey: "b", Version: 7, Changes: []connectors.Change{rec(cOp, 1, 1)}}}))
 	})
 	if len(spans) < 2 {
 		t.Fatalf("want a merge and its phases, got %+v", spans)

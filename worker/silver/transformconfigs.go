@@ -6,7 +6,8 @@ import (
 	"sluice.io/sluice/worker/silver/admin"
 )
 
-// withTransformConfigs returns the properties of the table with those by which its next rows are made, and reports whether that is a change.
+// withTransformConfigs returns the properties of the table with those by which its next rows are made, and reports whether that is a
+// change.
 func (m *Merger) withTransformConfigs(properties map[string]string) (map[string]string, bool, error) {
 	if !m.Config.Appends() {
 		return properties, false, nil

@@ -149,7 +149,7 @@ func (w *letterWatch) read(ctx context.Context, table *delta.Snapshot) (err erro
 }
 
 // merged reports whether silver has merged the snapshot, and has deleted the rows that it lacks.
-// feed is the newest version of bronze.
+// bronzeTable is the newest version of bronze.
 func (w *letterWatch) merged(ctx context.Context, bronzeTable *delta.Snapshot) (bool, error) {
 	// One of many tables records only the versions that have changes for it, so it may never reach the covering one.
 	hasTaskPassed, err := w.hasTaskPassed(ctx, bronzeTable)

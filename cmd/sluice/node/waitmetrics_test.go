@@ -29,7 +29,7 @@ import (
 const monitoringDir = "../../../deploy/helm/sluice/monitoring/"
 
 // TestAlertsFireInPrometheus has three new sinks on object storage. One gets only dead letters, one never commits because its registry is
-// down, and one waits just as long for a turn that its cost limit promises.
+// down, and one waits just as long for a commit interval that its cost limit promises.
 func TestAlertsFireInPrometheus(t *testing.T) {
 	binary := os.Getenv("SLUICE_PROMETHEUS")
 	if binary == "" {

@@ -26,7 +26,7 @@ type noticer struct {
 	config    map[string]string
 }
 
-// Notify makes the converter raise its notices on a board. config is that of the connector.
+// Notify makes the converter raise its notices through a reporter. config is that of the connector.
 func (c *Converter) Notify(reporter notice.Reporter, config map[string]string) {
 	c.notices = &noticer{reporter: reporter, connector: config["name"], config: config}
 	for name := range strings.SplitSeq(config["silver.columns.exclude"], ",") {

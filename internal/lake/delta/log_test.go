@@ -583,7 +583,7 @@ func TestParseInterval(t *testing.T) {
 	}
 }
 
-// MaintenanceOptions select the work of Upkeep.
+// MaintenanceOptions select the work of Maintain.
 type MaintenanceOptions struct {
 	Checksum    bool // write <v>.crc
 	TxnID       string

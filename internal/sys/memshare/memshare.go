@@ -42,11 +42,11 @@ const (
 )
 
 // IndexLimit returns the bytes of memory that the key index of a table may use at the moment. Tests give tables a tiny one with package
-// standin, so that their indexes consist of many runs.
+// testhook, so that their indexes consist of many runs.
 type IndexLimit func() int64
 
 // CloseAtOnce makes a node close each table as soon as it can, as if it had no memory for it, and is called each time. Tests set it with
-// package standin.
+// package testhook.
 type CloseAtOnce func()
 
 // Query is the part of Queries that a single query may use.

@@ -90,7 +90,8 @@ func (r *repair) bronzeHasAll(t *table) bool {
 			offsets += bronze.Offsets(bronzeTable.Snapshot, "", topic)[0]
 		}
 		rows, _ := bronzeTable.NumRecords()
-		if rows != offsets || r.damaged(bronzeTable) || merged.Restarted(bronzeTable.path) || !merged.Follows(bronzeTable.path, bronzeTable.Metadata.ID) {
+		if rows != offsets || r.damaged(bronzeTable) || merged.Restarted(bronzeTable.path) ||
+			!merged.Follows(bronzeTable.path, bronzeTable.Metadata.ID) {
 			return false
 		}
 	}

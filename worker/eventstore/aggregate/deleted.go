@@ -34,7 +34,7 @@ func (p *Partition) unreadable(err error) error {
 		RestoreAdvice(p.o.Store))
 }
 
-// Save has the owner put what it knows on the shelf soon, since the next one could not read it from the log. It does not wait.
+// Save has the owner save what it knows in a snapshot soon, since the next one could not read it from the log. It does not wait.
 func (p *Partition) Save() {
 	select {
 	case p.hurry <- struct{}{}:

@@ -20,9 +20,9 @@
 //
 // # Memory
 //
-// Recently used aggregates are in memory, within the partition's share of Memory. The others are on the Shelf (package shelf),
+// Recently used aggregates are in memory, within the partition's share of Memory. The others are in the snapshot (package snapshotstore),
 // which is written whenever there are Options.Behind newer events, so that the next owner reads no more than these. A request
-// for an aggregate that is not in memory returns to its caller, who looks the aggregate up on the Shelf and sends the request
+// for an aggregate that is not in memory returns to its caller, who looks the aggregate up in the snapshot and sends the request
 // again. So the loop never waits for the store.
 //
 // # Personal data
@@ -30,17 +30,17 @@
 // Fields that the model marks as personal are encrypted with a key of its aggregate (package keys). A key is durable before
 // an event that it has encrypted is appended.
 // To erase, the erasure event is appended first, then the key is deleted, then the client gets its answer.
-// An owner that takes over after a crash finds the event in the log, before the shelf covers it, and deletes the key.
+// An owner that takes over after a crash finds the event in the log, before the snapshot covers it, and deletes the key.
 //
 // # Goroutines
 //
-// Each partition has the goroutine that calls Run, which alone uses the state, and one that writes the shelf, for which Run
-// waits. The owner of partition 0 also runs eventkeys.Ring.Stir. Callers of Do wait for the loop, and read the shelf and
+// Each partition has the goroutine that calls Run, which alone uses the state, and one that writes the snapshot, for which Run
+// waits. The owner of partition 0 also runs eventkeys.Ring.Stir. Callers of Do wait for the loop, and read the snapshot and
 // earlier events themselves.
 //
 // # Errors
 //
 // If a broker fails, requests wait as long as their callers do, and Trouble gives the reason. If the log has lost records or
 // contains records that are not events, Run ends with an error that names the offset. If the lake fails, aggregates in memory can be used
-// until there is no more room; then requests are refused, and nothing is lost. A damaged shelf is rebuilt from the log.
+// until there is no more room; then requests are refused, and nothing is lost. A damaged snapshot is rebuilt from the log.
 package aggregate

@@ -14,14 +14,14 @@ import (
 	"sluice.io/sluice/worker/eventstore/aggregate/snapshotstore"
 )
 
-// farBehind is the number of events that may be missing on the shelf while a long log is read. It is more than a client
+// farBehind is the number of events that may be missing from the snapshot while a long log is read. It is more than a client
 // would wait for.
 const farBehind = 500_000
 
 // Figures returns how many events this owner has written, and how many records it has to read before it can decide.
 func (p *Partition) Figures() (written, left int64) { return p.written.Load(), p.left.Load() }
 
-// portion are aggregates on their way to the shelf, as they were at an offset.
+// portion are aggregates on their way to the snapshot, as they were at an offset.
 type portion struct {
 	from     *snapshotstore.Set
 	upto     int64
@@ -34,7 +34,7 @@ type portion struct {
 	err error
 }
 
-// portion returns what is not on the shelf.
+// portion returns what is not in the snapshot.
 func (s *state) portion() *portion {
 	out := &portion{from: s.set, upto: s.next, list: make([]aggregate, len(s.fresh)), recent: s.lately(), receipts: maps.Clone(s.receipts)}
 	for i, key := range s.fresh {
@@ -67,7 +67,7 @@ func (s *state) kept(p *portion) {
 	}
 }
 
-// save puts a portion on the shelf.
+// save adds a portion to the snapshot.
 func (p *Partition) save(ctx context.Context, x *portion) {
 	entries := make([]*snapshotstore.Entry, len(x.list))
 	for i := range x.list {
@@ -113,7 +113,7 @@ func (p *Partition) save(ctx context.Context, x *portion) {
 	}
 }
 
-// tidy ensures that the shelf lacks few events and that there is room in memory. The shelf is written while the loop
+// tidy ensures that the snapshot lacks few events and that there is room in memory. The snapshot is written while the loop
 // continues.
 func (p *Partition) tidy(ctx context.Context) {
 	select {
@@ -189,7 +189,7 @@ func (p *Partition) catchUp(ctx context.Context) error {
 	}
 
 	if len(s.fresh) > 0 {
-		if err := p.bury(ctx); err != nil { // readers of the log after the shelf's offset do not see that it must be done
+		if err := p.bury(ctx); err != nil { // readers of the log after the snapshot's offset do not see that it must be done
 			p.owed = p.bury
 			return err
 		}

@@ -24,7 +24,7 @@ func TestAnAggregateWithoutItsKeyIsSavedWithoutARow(t *testing.T) {
 	state := &ask.Request{Type: "customer", ID: "C1"}
 	before := expect.Must(p.Do(t.Context(), state))
 
-	for range 2 { // The first owner reads the log, and the second the shelf.
+	for range 2 { // The first owner reads the log, and the second the snapshot.
 		expect.NoError(t, stop())
 		o := c.secret(c.options("t"))
 		o.Behind = 1

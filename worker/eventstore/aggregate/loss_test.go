@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
-// A loss must be found whether an owner has the aggregate from the log or from the shelf, and whichever model has saved it there.
+// A loss must be found whether an owner has the aggregate from the log or from the snapshot, and whichever model has saved it there.
 func TestALossOutlivesItsOwner(t *testing.T) {
 	const model = `card:
   commands: {Pay: {rules: [{check: "state.blocked != true", message: "it is blocked"}], events: "[{'type': 'Paid'}]"}}

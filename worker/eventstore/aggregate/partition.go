@@ -41,7 +41,7 @@ type Options struct {
 	Keys *eventkeys.Ring
 	// Snapshots has what is known of aggregates that are not in memory.
 	Snapshots *snapshotstore.Store
-	// Behind is the number of events that may be missing on the shelf, which the next owner has to read; 0: 20 000.
+	// Behind is the number of events that may be missing from the snapshot, which the next owner has to read; 0: 20 000.
 	Behind int
 	// Memory limits the aggregates in memory, over all Partitions that share it; nil: 256 MiB for this one.
 	Memory *Memory
@@ -70,7 +70,7 @@ type Partition struct {
 	owed  func(context.Context) error
 	short time.Time // since when the log has ended before a known offset; zero: it does not
 	most  int       // requests in a batch
-	// saving reports that a portion is being written to the shelf by a goroutine of helpers, which returns it through
+	// saving reports that a portion is being written to the snapshot by a goroutine of helpers, which returns it through
 	// saved.
 	saving    bool
 	saved     chan *portion
@@ -85,7 +85,7 @@ type Partition struct {
 	queue   chan *request
 	broken  chan broken
 	hurry   chan struct{} // see Save
-	finds   chan struct{} // limits concurrent reads of the shelf
+	finds   chan struct{} // limits concurrent reads of the snapshot
 	readers chan struct{} // as many as may read former events for their clients at a time
 	left    atomic.Int64  // records that the owner has to read before it can decide
 	written atomic.Int64  // events
@@ -172,7 +172,7 @@ func New(o Options) *Partition {
 	}
 }
 
-// maxFinds limits the requests that read the shelf at the same time, and those that read earlier events. Each of them
+// maxFinds limits the requests that read the snapshot at the same time, and those that read earlier events. Each of them
 // uses a connection to the broker.
 const maxFinds = 32
 
@@ -366,7 +366,7 @@ func (p *Partition) reads() string {
 		p.o.Partition)
 }
 
-// forget starts again from the log and from what can be read of the shelf.
+// forget starts again from the log and from what can be read of the snapshot.
 func (p *Partition) forget(ctx context.Context, b broken) {
 	if p.saving {
 		p.keep(<-p.saved)

@@ -260,7 +260,7 @@ func TestRequestsThatAreTooLarge(t *testing.T) {
 	}
 }
 
-// TestMemoryIsBounded checks that aggregates that do not fit into memory continue from the shelf, with their state,
+// TestMemoryIsBounded checks that aggregates that do not fit into memory continue from the snapshot, with their state,
 // versions and the results of their commands.
 func TestMemoryIsBounded(t *testing.T) {
 	c := start(t)
@@ -302,7 +302,7 @@ customer:
     Left: {delete: true}
 `
 
-// TestLogThatWasCut checks that a log that ends before the offset of the shelf is reported as having lost events, even
+// TestLogThatWasCut checks that a log that ends before the offset of the snapshot is reported as having lost events, even
 // to a new owner.
 func TestLogThatWasCut(t *testing.T) {
 	c := start(t)

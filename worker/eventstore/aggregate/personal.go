@@ -19,7 +19,7 @@ import (
 
 // The log has personal data only in encrypted form, with a key for each aggregate from the Ring. The order of writes
 // matters. A key is durable before the events that it encrypts. The event that records an erasure is durable before the
-// keys are deleted. And the keys are deleted before the caller gets an answer, and before the shelf hides that event
+// keys are deleted. And the keys are deleted before the caller gets an answer, and before the snapshot hides that event
 // from the next owner, which would finish the work.
 
 // open decrypts an event, except for erased data.
@@ -199,7 +199,7 @@ func (p *Partition) tryBury(ctx context.Context) {
 // key, and the row encrypted with that key.
 const personalRow = 2
 
-// keepRow writes the row of an aggregate for the shelf, as secret as its events are.
+// keepRow writes the row of an aggregate for the snapshot, as secret as its events are.
 func (p *Partition) keepRow(a *eventmodel.Aggregate) ([]byte, error) {
 	if a.Loss() != nil {
 		return nil, nil //nolint:nilerr // Whoever needs the row reads the events, and finds the loss again.

@@ -68,7 +68,7 @@ func (c *cluster) written(topic string) []byte {
 }
 
 // TestErasedThroughOwners checks that personal data can be read through changing owners, whether they have an aggregate
-// from memory, the shelf or the log. After the erasure none of them can read it, and nothing that was ever written
+// from memory, the snapshot or the log. After the erasure none of them can read it, and nothing that was ever written
 // contains it without a key.
 func TestErasedThroughOwners(t *testing.T) {
 	for _, behind := range []int{1, 20_000} {

@@ -180,7 +180,7 @@ func (p *Partition) read(ctx context.Context, a *aggregate, version int64, offse
 			if err == nil && (records[i].Offset != run[0] || e.Version != version || e.AggregateID != a.ID || e.AggregateType != a.Type) {
 				err = redact.Errorf("event %d of %s is expected at offset %d", version, redact.Value(eventmodel.Key(a.Type, a.ID)), run[0])
 			}
-			if err != nil { // the shelf has a wrong offset, or the log has changed; a caller that reads everything gets the error
+			if err != nil { // the snapshot has a wrong offset, or the log has changed; a caller that reads everything gets the error
 				return fmt.Errorf("%w: %s-%d at offset %d: %w", snapshotstore.ErrDamaged, p.o.Topic, p.o.Partition, records[i].Offset, err)
 			}
 

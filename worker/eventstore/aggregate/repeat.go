@@ -12,7 +12,7 @@ import (
 	"sluice.io/sluice/worker/eventstore/aggregate/snapshotstore"
 )
 
-// A request with a key from its client leaves a receipt, in memory and then on the shelf, by which a repeat finds its events. Their
+// A request with a key from its client leaves a receipt, in memory and then in the snapshot, by which a repeat finds its events. Their
 // records have the header eventmodel.HeaderAsked, which tells whether the repeat is the same request.
 
 // keysLast is how long a receipt is kept at least.
@@ -136,7 +136,7 @@ func (s *state) receive(a *aggregate, claim eventmodel.CommandID) {
 	s.bytes += int64(len(s.receipts)-before) * receiptBytes
 }
 
-// snapshotted drops the receipts that the shelf has.
+// snapshotted drops the receipts that the snapshot has.
 func (s *state) snapshotted(saved map[eventmodel.CommandID]receipt) {
 	for id, r := range saved {
 		if s.receipts[id].Did == r.Did {
@@ -146,7 +146,7 @@ func (s *state) snapshotted(saved map[eventmodel.CommandID]receipt) {
 	}
 }
 
-// unsure reports whether the shelf must be asked for the receipts of a request before it can be decided.
+// unsure reports whether the snapshot must be asked for the receipts of a request before it can be decided.
 func (s *state) unsure(a *aggregate, r *request) bool {
 	return r.digest != nil && a.Version > 0 && r.recalled != s.set && (s.set.HasReceipt(r.command.ID) || s.set.HasReceipt(r.claim))
 }

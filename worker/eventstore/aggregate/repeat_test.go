@@ -31,7 +31,7 @@ func keyed(key string, list ...*ask.Request) *ask.Request {
 	return &ask.Request{Store: "crm", Type: "customer", ID: list[0].ID, Key: key, Again: true, Together: list}
 }
 
-// TestKeysOutliveMemory checks that a key stands for one request: while its aggregate remembers it, and when only the shelf or the
+// TestKeysOutliveMemory checks that a key stands for one request: while its aggregate remembers it, and when only the snapshot or the
 // log behind it does, for the same owner and for the next.
 func TestKeysOutliveMemory(t *testing.T) {
 	c := start(t)

@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 )
 
-// kinds maps the kinds of model columns to their letters on the shelf.
+// kinds maps the kinds of model columns to their letters in the snapshot.
 var kinds = map[schema.Kind]byte{
 	schema.String:    's',
 	schema.Long:      'l',

@@ -21,11 +21,11 @@ import (
 // commands.
 type aggregate struct {
 	eventmodel.Aggregate
-	base int64   // the shelf has the events up to this version
+	base int64   // the snapshot has the events up to this version
 	at   []int64 // offsets of the newer events; that of version v is at[v-base-1]
 	last int64   // offset of the last event
 	did  []snapshotstore.Did
-	// part reports that there is more on the shelf, or that a key was missing. The row and the time of the first event are not known,
+	// part reports that there is more in the snapshot, or that a key was missing. The row and the time of the first event are not known,
 	// and only the last commands are.
 	part  bool
 	used  bool // used since the last search for aggregates to drop
@@ -33,7 +33,7 @@ type aggregate struct {
 }
 
 // Memory limits the aggregates of a node. Each partition has the same share, and the rest of its aggregates is on its
-// shelf.
+// snapshot.
 type Memory struct {
 	limit  int64
 	owners atomic.Int64
@@ -49,17 +49,16 @@ func (m *Memory) share() int64 {
 	return max(m.limit/max(m.owners.Load(), 1), min(m.limit, leastShare))
 }
 
-// state is what the owner knows of its partition up to the offset next: the aggregates in memory, and those on the
-// shelf.
+// state is what the owner knows of its partition up to the offset next: the aggregates in memory, and those in the snapshot.
 type state struct {
 	model  *eventmodel.Model
 	place  func(aggregateType, id string) (int32, error) // nil: all are here
 	next   int64
-	set    *snapshotstore.Set // nil: the shelf was not looked at yet
+	set    *snapshotstore.Set // nil: the snapshot was not looked at yet
 	all    map[string]*aggregate
 	bytes  int64 // approximate size of everything
 	memory *Memory
-	// fresh are the keys of aggregates with events that are neither on the shelf nor being written there. behind is the
+	// fresh are the keys of aggregates with events that are neither in the snapshot nor being written there. behind is the
 	// number of these events.
 	fresh  []string
 	behind int
@@ -75,7 +74,7 @@ type state struct {
 	recent map[eventmodel.CommandID]snapshotstore.Did
 	order  []eventmodel.CommandID // of recent, as a ring
 	oldest int
-	// receipts are those that are not on the shelf yet, by the id of the command and by its claim.
+	// receipts are those that are not in the snapshot yet, by the id of the command and by its claim.
 	receipts map[eventmodel.CommandID]receipt
 }
 
@@ -97,7 +96,7 @@ func newState(m *eventmodel.Model, place func(aggregateType, id string) (int32, 
 // release returns the share of a state that is no longer used.
 func (s *state) release() { s.memory.owners.Add(-1) }
 
-// begin starts with what is on the shelf.
+// begin starts with what is in the snapshot.
 func (s *state) begin(set *snapshotstore.Set) {
 	s.set, s.next = set, set.Upto
 	for _, d := range set.Recent {
@@ -105,7 +104,7 @@ func (s *state) begin(set *snapshotstore.Set) {
 	}
 }
 
-// found is what the shelf has of an aggregate, for a request that needs it.
+// found is what the snapshot has of an aggregate, for a request that needs it.
 type found struct {
 	*aggregate
 	set *snapshotstore.Set
@@ -339,12 +338,12 @@ func (s *state) done(a *aggregate, r *request) (snapshotstore.Did, bool) {
 func (s *state) crowded() bool { return s.bytes > s.memory.share() }
 func (s *state) full() bool    { return s.bytes > 2*s.memory.share() }
 
-// shrink drops aggregates that are on the shelf and were not used recently, until there is some room.
+// shrink drops aggregates that are in the snapshot and were not used recently, until there is some room.
 func (s *state) shrink() {
 	enough := s.memory.share() / 8 * 7
 	for range 2 {
 		if len(s.all) < 2*(len(s.fresh)+s.moving) {
-			return // most are not on the shelf yet
+			return // most are not in the snapshot yet
 		}
 
 		for key, a := range s.all {

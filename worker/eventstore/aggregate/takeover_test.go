@@ -81,7 +81,7 @@ func TestNextOwnerResumesFromSnapshot(t *testing.T) {
 	state(&ask.Request{ID: "7"}, 8, `{"name":null,"ordinal":1}`)
 }
 
-// TestDamagedSnapshot: an owner that finds its shelf damaged, or gone, reads the log again.
+// TestDamagedSnapshot: an owner that finds its snapshot damaged, or gone, reads the log again.
 func TestDamagedSnapshot(t *testing.T) {
 	c := start(t)
 	o := c.options("t")
@@ -118,7 +118,7 @@ func TestDamagedSnapshot(t *testing.T) {
 	}
 }
 
-// snapshotted waits until the shelf reaches an offset.
+// snapshotted waits until the snapshot reaches an offset.
 func (c *cluster) snapshotted(upto int64) {
 	c.t.Helper()
 	for {
@@ -168,8 +168,8 @@ func TestRepeatsOfCommandsThatASnapshotHasInPart(t *testing.T) {
 	}
 }
 
-// TestTwoTakeOvers checks that a log is not reported as truncated if another owner writes events, and saves them on the
-// shelf, while this one starts.
+// TestTwoTakeOvers checks that a log is not reported as truncated if another owner writes events, and saves them in the snapshot, while
+// this one starts.
 func TestTwoTakeOvers(t *testing.T) {
 	c := start(t)
 	o := c.options("t")
@@ -243,7 +243,7 @@ func TestOwnerWithoutALeaseContinuesButDoesNotDisplaceItsSuccessor(t *testing.T)
 	write(successor, 3)
 }
 
-// TestSnapshotThatCannotGrow checks that a shelf with a missing object is rebuilt, even if nobody reads it.
+// TestSnapshotThatCannotGrow checks that a snapshot with a missing object is rebuilt, even if nobody reads it.
 func TestSnapshotThatCannotGrow(t *testing.T) {
 	c := start(t)
 	o := c.options("t")
@@ -282,7 +282,7 @@ func TestSnapshotThatCannotGrow(t *testing.T) {
 	report(2)
 }
 
-// TestWrongPositions checks that a shelf with wrong offsets for an aggregate is rebuilt from the log.
+// TestWrongPositions checks that a snapshot with wrong offsets for an aggregate is rebuilt from the log.
 func TestWrongPositions(t *testing.T) {
 	c := start(t)
 	o := c.options("t")

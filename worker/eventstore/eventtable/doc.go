@@ -1,7 +1,7 @@
 // Package eventtable maintains the event table of an event store. It has every event exactly once, as a row that never changes,
 // and is partitioned by the type of the aggregate. It is the audit log of all aggregates.
 //
-// The table follows the bronze table of the store's topic. Keeper.Step reads what bronze has received since the last step, and
+// The table follows the bronze table of the store's topic. Maintainer.Step reads what bronze has received since the last step, and
 // commits files and progress together (D1). The progress is the offset of each partition below which the table has all events,
 // under the names that bronze uses. If another node has moved it, the commit has no effect (D2). Read models do not wait for this
 // table, so a step every ten seconds is enough, which results in a tenth of the versions that bronze has.

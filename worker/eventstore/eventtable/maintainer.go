@@ -16,7 +16,7 @@ import (
 	"sluice.io/sluice/worker/tableio"
 )
 
-// Options configure a Keeper.
+// Options configure a Maintainer.
 type Options struct {
 	// Connector is the store, Topic that of its events.
 	Connector, Topic string
@@ -44,7 +44,7 @@ type Maintainer struct {
 	version int64
 }
 
-// New returns a Keeper.
+// New returns a Maintainer.
 func New(o Options) (*Maintainer, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

@@ -60,7 +60,7 @@ type fieldSamples struct {
 	hasDiffered bool   // a value was not in the key
 }
 
-// New returns a Detector that raises its notices on a board.
+// New returns a Detector that raises its notices through a reporter.
 func New(sink *config.Sink, plain *scrub.Scrubber, reporter notice.Reporter) *Detector {
 	return &Detector{
 		sink:     sink,

@@ -75,7 +75,8 @@ func describeCopiedRows(m *delta.Metadata, rebuilt *progress.Progress, next, now
 		return nil
 	}
 
-	// The recipes record with which masks, filters and types the rows were made, so that the next rebuild applies none of them twice.
+	// The transform configs record with which masks, filters and types the rows were made, so that the next rebuild applies none of them
+	// twice.
 	configs, err := transformConfigsAfterCopy(next, now)
 	if configs != "" {
 		m.Configuration[PropTransformConfigs] = configs

@@ -50,7 +50,7 @@ func (c changingTable) advance(progressKey string, to int64) {
 	c.must(change.Do(c.t.Context()).Err)
 }
 
-// mask masks another column instead, and returns the recipes afterwards.
+// mask masks another column instead, and returns the transform configs afterwards.
 func (c changingTable) mask(column string) TransformConfigs {
 	c.must(editProperties(c.t.Context(), c.Table, func(s *delta.Snapshot, properties map[string]string) (err error) {
 		properties[PropTransformConfigs], err = NextTransformConfigs(s, masking(column))

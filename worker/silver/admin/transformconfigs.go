@@ -14,14 +14,15 @@ import (
 	"sluice.io/sluice/worker/silver/table/progress"
 )
 
-// A recipe is Unsure if some of its rows may be older than its properties.
+// A transform config is Unsure if some of its rows may be older than its properties.
 
-// PropTransformConfigs is the property in which an appended table stores its Recipes, as JSON.
+// PropTransformConfigs is the property in which an appended table stores its transform configs, as JSON.
 const PropTransformConfigs = lakeformat.PropTransformConfigs
 
 const (
 	transformConfigsVersion = 1
-	// maxTransformConfigs limits both the eras and the earlier recipes of a table, so that the property cannot grow without bound (D9).
+	// maxTransformConfigs limits both the eras and the earlier transform configs of a table, so that the property cannot grow without bound
+	// (D9).
 	maxTransformConfigs = 16
 )
 
@@ -33,9 +34,9 @@ type TransformConfigs struct {
 	Version int `json:"version"`
 	// Eras is never empty. The last one has not ended.
 	Eras []Era `json:"eras"`
-	// Imported is the recipe of the rows that no record has brought, because silver.continue took them from another writer's table.
+	// Imported is the transform config of the rows that no record has brought, because silver.continue took them from another writer's table.
 	Imported smt.TransformConfig `json:"imported"`
-	// Earlier has recipes that unknown rows were made with before that of their era, and whose losses remain.
+	// Earlier has transform configs that unknown rows were made with before that of their era, and whose losses remain.
 	Earlier []smt.TransformConfig `json:"earlier,omitempty"`
 }
 
@@ -49,14 +50,15 @@ type Era struct {
 	Late int64 `json:"late,omitempty"`
 }
 
-// NewTransformConfigs returns the Recipes of a table that is created with a recipe.
+// NewTransformConfigs returns the transform configs of a table that is created with a transform config.
 func NewTransformConfigs(first smt.TransformConfig) TransformConfigs {
 	// Another writer's rows have had none of the steps. But they are not dropped by the filter that the table began with.
 	imported := smt.TransformConfig{Filter: first.Filter}
 	return TransformConfigs{Version: transformConfigsVersion, Eras: []Era{{TransformConfig: first}}, Imported: imported}
 }
 
-// TransformConfigsOf returns the Recipes of a table. One of release 0.6 has none, and is assumed to have had the present recipe.
+// TransformConfigsOf returns the transform configs of a table. One of release 0.6 has none, and is assumed to have had the present
+// transform config.
 func TransformConfigsOf(s *delta.Snapshot, present smt.TransformConfig) (TransformConfigs, error) {
 	text, ok := s.Property(PropTransformConfigs)
 	if !ok {
@@ -80,7 +82,7 @@ func toJSON(v any) string {
 	return string(text)
 }
 
-// NextTransformConfigs returns the value that PropTransformConfigs must have before rows with a recipe are added to a table.
+// NextTransformConfigs returns the value that PropTransformConfigs must have before rows with a transform config are added to a table.
 func NextTransformConfigs(s *delta.Snapshot, present smt.TransformConfig) (string, error) {
 	r, err := TransformConfigsOf(s, present)
 	if err != nil {
@@ -102,7 +104,7 @@ func NextTransformConfigs(s *delta.Snapshot, present smt.TransformConfig) (strin
 	}
 	r.Eras = append(r.Eras, Era{TransformConfig: present})
 
-	// The rows of the oldest era join the next one, whose recipe is then no longer certain for all of its rows.
+	// The rows of the oldest era join the next one, whose transform config is then no longer certain for all of its rows.
 	if len(r.Eras) > maxTransformConfigs {
 		r.remember(r.Eras[0].TransformConfig)
 		r.Eras = r.Eras[1:]
@@ -111,7 +113,7 @@ func NextTransformConfigs(s *delta.Snapshot, present smt.TransformConfig) (strin
 	return r.String(), nil
 }
 
-// remember adds a recipe to Earlier.
+// remember adds a transform config to Earlier.
 func (r *TransformConfigs) remember(transforms smt.TransformConfig) {
 	isKnown := slices.ContainsFunc(r.Earlier, func(other smt.TransformConfig) bool { return toJSON(other) == toJSON(transforms) })
 	if !isKnown {
@@ -120,7 +122,8 @@ func (r *TransformConfigs) remember(transforms smt.TransformConfig) {
 	}
 }
 
-// RecordTransformConfigs stores the Recipes of a table of release 0.6, so that its present recipe is still known when that has been changed.
+// RecordTransformConfigs stores the transform configs of a table of release 0.6, so that its present transform config is still known when
+// that has been changed.
 func RecordTransformConfigs(ctx context.Context, t *delta.Table, present smt.TransformConfig) error {
 	return editProperties(ctx, t, func(s *delta.Snapshot, properties map[string]string) error {
 		r, err := TransformConfigsOf(s, present)
@@ -145,14 +148,16 @@ func transformConfigsAfterCopy(next, old *delta.Snapshot) (string, error) {
 		return "", err
 	}
 
-	// The copy has given imported rows the present recipe too, except for Decoding: the transforms, which only records can go through.
+	// The copy has given imported rows the present transform config too, except for Decoding: the transforms, which only records can go
+	// through.
 	r.Imported = present
 	r.Imported.Decoding = ""
 	for _, era := range before.Eras {
 		before.Earlier = append(before.Earlier, era.TransformConfig)
 	}
 
-	// A copy cannot undo a loss. If an earlier recipe has excluded email, the copied rows still lack it, so that recipe is remembered.
+	// A copy cannot undo a loss. If an earlier transform config has excluded email, the copied rows still lack it, so that transform config is
+	// remembered.
 	for _, transforms := range before.Earlier {
 		if len(transforms.MissingInputs(present)) > 0 {
 			r.remember(transforms)

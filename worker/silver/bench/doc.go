@@ -3,7 +3,7 @@
 //
 // For each size, the merge itself loads the table once. delta-rs gets a copy without deletion vectors, since it cannot write
 // tables that have them. A separate process then opens the table (the cold start: the time to build the key index) and merges
-// the rounds; upkeep runs between rounds and is timed separately. delta-rs merges the rows that each of these commits wrote,
+// the rounds; maintenance runs between rounds and is timed separately. delta-rs merges the rows that each of these commits wrote,
 // with matched-update-all and not-matched-insert-all. Finally a third process measures a takeover: it opens the table as a new
 // owner and merges one more round.
 //

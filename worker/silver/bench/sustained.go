@@ -40,7 +40,7 @@ type Window struct {
 	P99, Slowest       float64 // freshness, seconds
 	RSS                float64 // MB
 	Files              int
-	Batch, Maintenance float64 // largest batch, in changes; longest upkeep after a commit, seconds
+	Batch, Maintenance float64 // largest batch, in changes; longest maintenance after a commit, seconds
 	CPU                float64 // cores
 	Compactions        int64
 	IndexMB            float64
@@ -58,7 +58,7 @@ type SustainedResult struct {
 type Latencies struct {
 	// P50, P99 and Slowest measure freshness: the time from a change's arrival to its commit.
 	P50, P99, Slowest float64
-	// Merge is the duration of a merge including its index update, Maintenance that of the upkeep after it, and Index that of the
+	// Merge is the duration of a merge including its index update, Maintenance that of the work after it, and Index that of the
 	// index update alone. Each holds p50, p99 and the maximum.
 	Merge, Maintenance, Index [3]float64
 }
@@ -71,10 +71,10 @@ type Totals struct {
 	RSS                           float64 // peak, in MB
 }
 
-// Settling describes the upkeep that the owner finishes after the stream has ended.
+// Settling describes the maintenance that the owner finishes after the stream has ended.
 type Settling struct {
 	Version      int64   // the table version at the end of the stream
-	Settled      float64 // seconds until no upkeep was left
+	Settled      float64 // seconds until no maintenance was left
 	SettledBytes int64   // bytes written in that time
 }
 
@@ -239,7 +239,7 @@ func resident() float64 {
 }
 
 // stream merges a stream in which change i arrives i/rate seconds after the start. Each merge takes everything that has arrived
-// and starts at least interval after the previous one. Upkeep runs after the commits, as in a worker.
+// and starts at least interval after the previous one. Maintenance runs after the commits, as in a worker.
 func stream(ctx context.Context, dir string, keys, rate, seconds int, interval time.Duration, unpaced bool) (SustainedResult, error) {
 	var out SustainedResult
 	m, c, err := openWith(ctx, dir, compact.Options{})
@@ -344,10 +344,10 @@ func stream(ctx context.Context, dir string, keys, rate, seconds int, interval t
 	return out, m.Close(ctx)
 }
 
-// idleEvery is how often a worker with a one-second commit interval polls for changes. If there are none, it does a step of upkeep.
+// idleEvery is how often a worker with a one-second commit interval polls for changes. If there are none, it does a step of maintenance.
 const idleEvery = 500 * time.Millisecond
 
-// settle runs upkeep like an idle worker until none is left, and returns the seconds that took.
+// settle runs maintenance like an idle worker until none is left, and returns the seconds that took.
 func settle(ctx context.Context, m *silver.Merger) (float64, error) {
 	began := time.Now()
 	for {

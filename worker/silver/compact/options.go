@@ -31,7 +31,7 @@ type Options struct {
 	Checkpoint int64
 	// SnapshotWait is how long the end of a complete snapshot waits for lagging partitions: default 1 min.
 	SnapshotWait time.Duration
-	// Manual leaves upkeep to calls of Maintain, which also write the files of compactions themselves. Otherwise each Merge does at most
+	// Manual leaves maintenance to calls of Maintain, which also write the files of compactions themselves. Otherwise each Merge does at most
 	// one step after its commit.
 	Manual bool
 }

@@ -21,7 +21,7 @@ type item struct {
 }
 
 const (
-	bucketFrom = 9 // number of entries at which a hash gets a bag
+	bucketFrom = 9 // number of entries at which a hash gets a bucket
 	itemSize   = 24
 )
 
@@ -81,7 +81,7 @@ func (b *bucket) lower(e Entry) (block, at int) {
 	return block, at
 }
 
-// insert adds an item in front of those with its mark, and returns by how many bytes the bag has grown.
+// insert adds an item in front of those with its mark, and returns by how many bytes the bucket has grown.
 func (b *bucket) insert(e Entry) (grown int) {
 	b.n++
 	i, at := b.lower(e)

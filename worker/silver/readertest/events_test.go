@@ -108,7 +108,7 @@ func (e *events) appendWithoutBronze() {
 	}
 }
 
-// appendChunk encodes some events of a partition as its pump does, and commits them.
+// appendChunk encodes some events of a partition as its reader does, and commits them.
 func (e *events) appendChunk(writer *silver.Merger, partition int32) error {
 	ctx := e.t.Context()
 	_, err := writer.Refresh(ctx)

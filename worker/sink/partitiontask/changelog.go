@@ -41,7 +41,7 @@ func kindOfFormat(format string) topicKind {
 // sampleTimeout limits the wait for the records of another partition, which may have nothing but an open transaction.
 const sampleTimeout = 10 * time.Second
 
-// kindOfTopic returns the kind of the pump's topic, or unknownKind if the first records of its partition are to decide.
+// kindOfTopic returns the kind of the reader's topic, or unknownKind if the first records of its partition are to decide.
 func (p *partitionReader) kindOfTopic(ctx context.Context) (topicKind, error) {
 	if kind := kindOfFormat(p.cfg.Format); kind != unknownKind {
 		return kind, nil
@@ -82,7 +82,7 @@ func (p *partitionReader) kindOfPartition(ctx context.Context, id int32, from in
 
 	for {
 		batch, err := reader.Next(limited)
-		if err != nil { // the pump of that partition reports it
+		if err != nil { // the reader of that partition reports it
 			return unknownKind, ctx.Err()
 		}
 		if len(batch.Records) == 0 {

@@ -74,7 +74,7 @@ func (p *partitionReader) acknowledge(ctx context.Context, writer *bronze.Partit
 
 // Dead letters are known by their offsets, but a record of a direct source gets a new offset whenever it is sent again.
 
-// lettersEnd returns the offset after the last dead letter of the pump's topic. It is beyond bronze's end if the table has stopped at a
+// lettersEnd returns the offset after the last dead letter of the reader's topic. It is beyond bronze's end if the table has stopped at a
 // record, or was deleted or restored. A new letter at such an offset would be taken for the old one, and not be stored.
 func (p *partitionReader) lettersEnd(ctx context.Context, lake objstore.Bucket) (int64, error) {
 	l, err := p.env.Runner.Letters.Indexes.Of(lake).Read(ctx, p.cfg.Name, time.Now())

@@ -15,7 +15,7 @@ import (
 // again, but it can only tell as long as bronze has not written versions with those numbers. Afterwards it would skip them. So the bronze
 // table of a direct source takes no records until its silver tables have started over.
 
-// awaitSilver waits while a silver table is ahead of the pump's bronze table.
+// awaitSilver waits while a silver table is ahead of the reader's bronze table.
 func (p *partitionReader) awaitSilver(ctx context.Context, lake objstore.Bucket) error {
 	bronzeTable := p.env.Runner.Tables.Opened(lake, p.cfg.BronzeTable(p.topic.Name))
 	if bronzeTable == nil {

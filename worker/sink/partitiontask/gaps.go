@@ -33,7 +33,7 @@ import (
 // chooseStart starts a partition for which the table has no offset, and returns its first offset in bronze.
 //
 // If there is a gap, or if the start is late on purpose, it commits that offset at once, so that a restart cannot choose another one. It
-// then returns bronze.ErrReseek, which makes the pump continue from the table.
+// then returns bronze.ErrReseek, which makes the reader continue from the table.
 func (p *partitionReader) chooseStart(ctx context.Context, writer *bronze.Partition) (int64, error) {
 	from, err := p.client.Begin(ctx, p.topic.Name, p.partition)
 	if err != nil {

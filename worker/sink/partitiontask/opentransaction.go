@@ -10,7 +10,7 @@ import (
 
 const kindTransactionOpen = "transaction-open"
 
-// transactionWatch is what a pump's watcher knows of open transactions.
+// transactionWatch is what a reader's watcher knows of open transactions.
 type transactionWatch struct {
 	offset   int64 // of the last one
 	met      bool  // there has been one in this run

@@ -12,15 +12,15 @@ import (
 	"sluice.io/sluice/worker/sink/sinktask"
 )
 
-// Without bronze, records have no place to wait but Kafka. So the pumps do not read while a table cannot take their rows.
+// Without bronze, records have no place to wait but Kafka. So the partition readers do not read while a table cannot take their rows.
 //
-// The Output of a pump's group writes the rows to silver. The Output is nil if the topic has bronze. bronze.ErrReseek makes a pump continue
-// from the offset that is stored in the lake.
+// The Output of a reader's group writes the rows to silver. The Output is nil if the topic has bronze. bronze.ErrReseek makes a reader
+// continue from the offset that is stored in the lake.
 
-// waitTick is how often pumps that wait show that they are alive.
+// waitTick is how often readers that wait show that they are alive.
 const waitTick = 250 * time.Millisecond
 
-// recheckInterval returns how often a run asks the lake whether its pumps must still wait.
+// recheckInterval returns how often a run asks the lake whether its readers must still wait.
 func recheckInterval(lake objstore.Bucket) time.Duration {
 	if class.Costs(lake.URL()) {
 		return sinktask.RestingPoll / 4
@@ -62,7 +62,7 @@ func (p *partitionReader) awaitTables(ctx context.Context) error {
 	return err
 }
 
-// lagInterval is how often a pump that waits asks for the end of its partition, and lagTimeout limits that request.
+// lagInterval is how often a reader that waits asks for the end of its partition, and lagTimeout limits that request.
 const lagInterval, lagTimeout = time.Second, 5 * time.Second
 
 // knownEnd is the end of a partition that no reader follows.
@@ -71,7 +71,7 @@ type knownEnd int64
 // HighWater returns that end.
 func (e knownEnd) HighWater() int64 { return int64(e) }
 
-// measureLag updates the lag of a pump that has no reader. It shows how many records depend on Kafka's retention.
+// measureLag updates the lag of a partition that has no kafka.Reader. It shows how many records depend on Kafka's retention.
 func (p *partitionReader) measureLag(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
@@ -86,7 +86,7 @@ func (p *partitionReader) measureLag(ctx context.Context) {
 	p.env.Runner.Statistics.Partition(p.cfg.Name, p.topic.Name, p.partition).Show(writer.Committed())
 }
 
-// waitWhile lets some pumps wait for as long as there is a reason, which their task shows. That is no stall.
+// waitWhile lets some readers wait for as long as there is a reason, which their task shows. That is no stall.
 func waitWhile(ctx context.Context, readers []*partitionReader, whyWait func() (string, error)) (waited bool, err error) {
 	defer func() {
 		for _, p := range readers {

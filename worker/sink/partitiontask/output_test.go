@@ -60,7 +60,7 @@ func TestNoReaderLeavesBronzeBeforeSilverHasMergedIt(t *testing.T) {
 		r.Produce("t", 1, "a1")
 		r.start()
 		r.Configure(sinktest.NoBronze)
-		r.start(1) // Further pumps would wait for a mutex, during which no simulated time passes.
+		r.start(1) // Further readers would wait for a mutex, during which no simulated time passes.
 		r.wantHealthy("waiting until silver has merged the records in bronze/t")
 		expect.Equal(t, len(r.task.Watchdog.Progress().Held), 1)
 		r.WantRows("s/a", "")

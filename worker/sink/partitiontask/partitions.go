@@ -109,12 +109,12 @@ type partitionReader struct {
 	topic     kafka.Topic
 	partition int32
 
-	readerProgress // what the watchdog sees of the pump
+	readerProgress // what the watchdog sees of the reader
 
 	// interrupt ends the current call of read with a cause. It is nil before the first.
 	interrupt atomic.Pointer[context.CancelCauseFunc]
 
-	// hasAdded reports whether the pump has added records from Kafka.
+	// hasAdded reports whether the reader has added records from Kafka.
 	hasAdded bool
 	// hadProgress reports whether a table has had records of the partition during this run.
 	hadProgress bool
@@ -123,7 +123,7 @@ type partitionReader struct {
 	unverifiedStart int64
 }
 
-// run pumps until ctx ends, and then commits what it has added.
+// run reads until ctx ends, and then commits what it has added.
 func (p *partitionReader) run(ctx context.Context) error {
 	writer, err := p.group.Appender.Join(ctx, p.partition, p.env.Epoch)
 	if err != nil {
@@ -140,7 +140,7 @@ func (p *partitionReader) run(ctx context.Context) error {
 		err = p.extendGap(ctx, writer, err)
 
 		switch {
-		case ctx.Err() != nil: // the task was told to end, or another of its pumps has failed
+		case ctx.Err() != nil: // the task was told to end, or another of its readers has failed
 			p.leave(writer)
 			return nil
 
@@ -151,7 +151,7 @@ func (p *partitionReader) run(ctx context.Context) error {
 		case errors.Is(err, bronze.ErrNoRoom):
 			// The batch was dropped while memory was short. There is memory now, so it is fetched again.
 
-		case errors.Is(err, bronze.ErrReseek): // the offset in the table is not the one that this pump has continued
+		case errors.Is(err, bronze.ErrReseek): // the offset in the table is not the one that this reader has continued
 			p.unverifiedStart = 0
 			p.hadProgress = p.hadProgress || writer.Committed() > writer.Base()
 			if err := writer.Reseek(ctx); err != nil {
@@ -166,7 +166,7 @@ func (p *partitionReader) run(ctx context.Context) error {
 	}
 }
 
-// leave commits the records that the pump has added. If that takes too long, they are dropped, and the next owner reads them again.
+// leave commits the records that the reader has added. If that takes too long, they are dropped, and the next owner reads them again.
 func (p *partitionReader) leave(writer *bronze.Partition) {
 	ctx, cancel := context.WithTimeout(p.env.Hard, p.env.Runner.Options.Grace)
 	defer cancel()
@@ -179,7 +179,7 @@ func (p *partitionReader) leave(writer *bronze.Partition) {
 
 // read adds the records from the partition's next offset on, and returns the error that has ended that.
 func (p *partitionReader) read(ctx context.Context, writer *bronze.Partition) error {
-	// The Appender interrupts the pump through the partition's context, for example when the table has refused a commit.
+	// The Appender interrupts the reader through the partition's context, for example when the table has refused a commit.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	interruption := writer.Context()
@@ -189,7 +189,7 @@ func (p *partitionReader) read(ctx context.Context, writer *bronze.Partition) er
 
 	err := p.awaitTables(ctx)
 
-	// What blocks the pump from here on, such as memory or a registry, is a wait of the Appender.
+	// What blocks the reader from here on, such as memory or a registry, is a wait of the Appender.
 	ctx = watchdog.With(ctx, p.group.Requests)
 	hub := pipe.For(p.client, p.topic)
 	switch {

@@ -13,21 +13,29 @@ import (
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
-// This file starts the pumps of a task, and its *polls*, the periodic checks that run beside them.
+// This file starts the partition readers of a task, and its *polls*, the periodic checks that run beside them.
 
-// runReaders runs a pump for each partition of the task, and the maintenance of their table. An error of one partition ends all, since the
-// task is the unit that fails and is retried.
+// runReaders runs a partitionReader for each partition of the task, and the maintenance of their table. An error of one partition ends all,
+// since the task is the unit that fails and is retried.
 func runReaders(env *sinktask.TaskRun, cfg *config.Sink, group *sinktask.AppenderGroup, client *kafka.Client, topic kafka.Topic) error {
 	return env.WithPolls([]string{topic.Name, group.Path}, func(ctx context.Context) error {
-		// Progress is what the pumps commit, not what they request.
+		// Progress is what the readers commit, not what they request.
 		work, ctx := guard.WithContext(watchdog.With(ctx, nil))
 		var readers []*partitionReader
 		for _, id := range env.Task.Partitions {
-			p := &partitionReader{env: env, cfg: cfg, group: group, client: client, topic: topic, partition: id, readerProgress: readerProgress{committed: unseen}}
+			p := &partitionReader{
+				env:            env,
+				cfg:            cfg,
+				group:          group,
+				client:         client,
+				topic:          topic,
+				partition:      id,
+				readerProgress: readerProgress{committed: unseen},
+			}
 			readers = append(readers, p)
 		}
 
-		// Before any pump reads, the offsets move to the right table if bronze.enabled has changed. The starts that auto.offset.reset
+		// Before any partition is read, the offsets move to the right table if bronze.enabled has changed. The starts that auto.offset.reset
 		// chooses are stored too, so that a later owner cannot choose others.
 		prepare := sync.OnceValue(func() error {
 			if err := handOver(ctx, readers); err != nil {
@@ -62,7 +70,7 @@ func runReaders(env *sinktask.TaskRun, cfg *config.Sink, group *sinktask.Appende
 	})
 }
 
-// noteRecords reports that the pump has stopped waiting for records, and wakes the tasks of its topic.
+// noteRecords reports that the reader has stopped waiting for records, and wakes the tasks of its topic.
 func (p *partitionReader) noteRecords() {
 	p.idle.Store(false)
 	p.env.Runner.Polls.Wake(p.topic.Name)
@@ -124,8 +132,8 @@ func completeOffsets(ctx context.Context, readers []*partitionReader) {
 	}
 }
 
-// obeyLimits makes the Reader of a pump, which starts at an offset, obey the limits of its sink until leave is called. A sink with
-// transactions.source sets such limits so that all its partitions stop between the same two transactions.
+// obeyLimits makes the kafka.Reader of a partition, which starts at an offset, obey the limits of its sink until leave is called. A sink
+// with transactions.source sets such limits so that all its partitions stop between the same two transactions.
 func (p *partitionReader) obeyLimits(reader *kafka.Reader, offset int64) *sinktask.LimitedReader {
 	if p.cfg.TransactionsSource == "" {
 		return nil

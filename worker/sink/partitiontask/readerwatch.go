@@ -14,10 +14,10 @@ import (
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
-// watchInterval is how often the progress of pumps is examined.
+// watchInterval is how often the progress of readers is examined.
 const watchInterval = 500 * time.Millisecond
 
-// readerProgress is what a pump shows of itself.
+// readerProgress is what a reader shows of itself.
 type readerProgress struct {
 	writer atomic.Pointer[bronze.Partition] // nil until it has joined the Appender
 	reader atomic.Pointer[kafka.Reader]
@@ -30,11 +30,11 @@ type readerProgress struct {
 	advanced    bool  // since the run last reported progress; watch's
 	transaction transactionWatch
 
-	// awaited describes the silver table that the pump waits for, or is nil.
+	// awaited describes the silver table that the reader waits for, or is nil.
 	awaited atomic.Pointer[string]
 }
 
-// keepsUp reports whether the pump has committed records since the last call, or has no reason to. due is when the
+// keepsUp reports whether the reader has committed records since the last call, or has no reason to. due is when the
 // Appender will next commit.
 func (p *readerProgress) keepsUp(due time.Time) bool {
 	if p.searched.Swap(false) {
@@ -56,7 +56,7 @@ func (p *readerProgress) keepsUp(due time.Time) bool {
 	return p.idle.Load() && (reader == nil || reader.Current())
 }
 
-// activity is what a pump does. A task reports the highest one of its pumps that have not advanced.
+// activity is what a reader does. A task reports the highest one of its readers that have not advanced.
 type activity int
 
 const (
@@ -82,10 +82,10 @@ func (p *readerProgress) activity() activity {
 	return reading
 }
 
-// unseen is the offset of a pump that has not been examined yet.
+// unseen is the offset of a reader that has not been examined yet.
 const unseen = -2
 
-// watchProgress reports the progress of a partition task and what it waits for. The task has completed a step when each of its pumps has.
+// watchProgress reports the progress of a partition task and what it waits for. The task has completed a step when each of its readers has.
 func watchProgress(env *sinktask.TaskRun, group *sinktask.AppenderGroup, readers []*partitionReader) {
 	var tableCommits int64
 	env.Polls.Repeat(0, func(context.Context) (time.Duration, error) {
@@ -116,7 +116,7 @@ func watchProgress(env *sinktask.TaskRun, group *sinktask.AppenderGroup, readers
 		}
 
 		// The offsets of a topic with many tables move only after the last of them has committed. Other partitions cause commits too, so
-		// these excuse only a pump whose own records are waiting for them.
+		// these excuse only a reader whose own records are waiting for them.
 		if group.Output != nil && group.Output.Commits() > tableCommits && !slices.ContainsFunc(readers, (*partitionReader).lagsWithoutRecords) {
 			tableCommits = group.Output.Commits()
 			env.Watchdog.Moved()
@@ -144,7 +144,7 @@ func watchProgress(env *sinktask.TaskRun, group *sinktask.AppenderGroup, readers
 	})
 }
 
-// awaitedInterval returns watchdog.Progress.Turn for the pumps of a task.
+// awaitedInterval returns watchdog.Progress.Interval for the readers of a task.
 func awaitedInterval(group *sinktask.AppenderGroup, readers []*partitionReader) time.Duration {
 	pending := false
 	for _, p := range readers {
@@ -161,7 +161,7 @@ func awaitedInterval(group *sinktask.AppenderGroup, readers []*partitionReader) 
 	return time.Duration(group.Interval.Load())
 }
 
-// lagsWithoutRecords reports whether the pump has not advanced, although none of its records wait for a commit.
+// lagsWithoutRecords reports whether the reader has not advanced, although none of its records wait for a commit.
 func (p *partitionReader) lagsWithoutRecords() bool {
 	writer := p.writer.Load()
 	return !p.advanced && (writer == nil || !writer.Pending())
@@ -190,7 +190,7 @@ func (p *partitionReader) reportPosition() {
 		next = writer.Committed()
 		p.env.Watchdog.Hold(input, time.Unix(0, p.group.Due.Load()))
 	} else if p.isPacedByRounds() {
-		p.env.Watchdog.Hold(input, time.Now()) // the conductor decides when it reads on, and its limits expire if it fails
+		p.env.Watchdog.Hold(input, time.Now()) // the barrier coordinator decides when it reads on, and its limits expire if it fails
 	}
 
 	next = min(next, writer.Next()) // a refused commit may have dropped the records meanwhile
@@ -200,7 +200,7 @@ func (p *partitionReader) reportPosition() {
 	}
 }
 
-// reportVersion tells the observers that a version of bronze has the records up to the position that the pump reports next.
+// reportVersion tells the observers that a version of bronze has the records up to the position that the reader reports next.
 func (p *partitionReader) reportVersion(tableID string, version int64) {
 	p.env.Watchdog.Cover(func(c *watchdog.Coverage) {
 		if c.Bronze == nil {

@@ -13,7 +13,7 @@ import (
 // leave many small holes without records.
 const seekDistance = 1000
 
-// refetch carries out the reset of the pump's partition, and then returns bronze.ErrReseek.
+// refetch carries out the reset of the reader's partition, and then returns bronze.ErrReseek.
 func (p *partitionReader) refetch(ctx context.Context, writer *bronze.Partition) error {
 	p.refetching.Store(true)
 	defer p.refetching.Store(false)

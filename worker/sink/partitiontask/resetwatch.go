@@ -12,10 +12,10 @@ import (
 	"sluice.io/sluice/worker/bronze"
 )
 
-// errWasReset interrupts a pump whose partition was reset while it was reading.
+// errWasReset interrupts a reader whose partition was reset while it was reading.
 var errWasReset = errors.New("the offset of the partition was moved back")
 
-// watchResets makes the pumps of a topic without bronze carry out the reset that the undo of a rebuild stores while they run. It sends no
+// watchResets makes the readers of a topic without bronze carry out the reset that the undo of a rebuild stores while they run. It sends no
 // requests unless one of the topic's tables has the notice of a rebuild.
 func watchResets(readers []*partitionReader) {
 	if len(readers) == 0 || readers[0].group.Output == nil {
@@ -33,7 +33,7 @@ func watchResets(readers []*partitionReader) {
 	})
 }
 
-// interruptIfReset interrupts the pumps that do not know of the pending reset of their partition.
+// interruptIfReset interrupts the readers that do not know of the pending reset of their partition.
 func interruptIfReset(ctx context.Context, readers []*partitionReader) {
 	first := readers[0]
 	connector, topic := first.cfg.Name, first.topic.Name

@@ -104,7 +104,7 @@ func (r *rig) wantStalled(doing activity) {
 	expect.Equal(r.T, []any{verdict.Stalled, verdict.Doing}, []any{true, activityTexts[doing]})
 }
 
-// joinReaders returns a pump for each partition. They have joined the Appender, but read nothing.
+// joinReaders returns a partitionReader for each partition. They have joined the Appender, but read nothing.
 func (r *rig) joinReaders() (readers []*partitionReader) {
 	client := r.client()
 	topic := expect.Must(client.Topics(r.ctx, "t"))[0]

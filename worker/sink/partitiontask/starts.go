@@ -9,7 +9,7 @@ import (
 
 // storeLateStarts stores, in one commit, the starts that auto.offset.reset chooses for the partitions of a task. Such a start depends on
 // the time, so an owner that chose it again would skip the records that have arrived meanwhile. What is not stored here is left to
-// pump.chooseStart, which also reports the errors.
+// partitionReader.chooseStart, which also reports the errors.
 func storeLateStarts(ctx context.Context, readers []*partitionReader) {
 	if len(readers) == 0 {
 		return

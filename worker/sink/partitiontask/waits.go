@@ -8,8 +8,8 @@ import (
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
-// readersWait returns what the records of a task's partitions wait for, and until when if that is known. The oldest records are the furthest
-// on their way, so it asks the last stage first. The Appender's blocker is the store, memory or a registry.
+// readersWait returns what the records of a task's partitions wait for, and until when if that is known. The oldest records are the
+// furthest on their way, so it asks the last stage first. The Appender's blocker is the store, memory or a registry.
 func readersWait(group *sinktask.AppenderGroup, readers []*partitionReader) (watchdog.Cause, time.Time) {
 	var unknown time.Time
 	anyReader := func(is func(*partitionReader) bool) bool { return slices.ContainsFunc(readers, is) }
@@ -60,13 +60,13 @@ func paceWait(pace sinktask.Pace) (watchdog.Cause, time.Time) {
 // backlogRecords is the number of unread records from which fetching them takes longer than the wait for a commit.
 const backlogRecords = 10_000
 
-// hasBacklog reports whether a pump that has joined its Appender is far behind the end of its partition.
+// hasBacklog reports whether a reader that has joined its Appender is far behind the end of its partition.
 func (p *partitionReader) hasBacklog() bool {
 	writer, reader := p.writer.Load(), p.reader.Load()
 	return reader != nil && writer.Base()+reader.HighWater()-writer.Next() >= backlogRecords
 }
 
-// isPacedByRounds reports whether a conductor decides when the pump reads on.
+// isPacedByRounds reports whether a barrier coordinator decides when the reader reads on.
 func (p *partitionReader) isPacedByRounds() bool {
 	return p.cfg.TransactionsSource != "" && p.env.Runner.Rounds.Paces(p.cfg.Name, p.topic.Name)
 }

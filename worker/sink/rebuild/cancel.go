@@ -166,7 +166,7 @@ func describeReverted(patch apitypes.ConfigPatch) string {
 	return " These settings were restored to their previous values: " + strings.Join(slices.Sorted(maps.Keys(patch)), ", ") + "."
 }
 
-// cancelTopics stops all tables of the unfinished rebuild, and returns their topics to the point before it.
+// cancelTopics stops all tables of the unfinished rebuild, and returns their topics to the restore point before it.
 func (sc *scope) cancelTopics(ctx context.Context, n class.Node, named *plan, r apitypes.RebuildRequest) (apitypes.RebuildAnswer, error) {
 	s, waiting := named.connector, slices.Sorted(maps.Keys(sc.unfinished().Waiting))
 	if err := s.checkConsent(ctx, s.inForce(sc.unfinished().Changes), r.Config); err != nil {
@@ -220,8 +220,8 @@ func (sc *scope) refuseToReveal(ctx context.Context, n class.Node, named *plan) 
 	return nil
 }
 
-// planCancel returns the retreat from the unfinished rebuild. If the tables cannot return to the point, it reverts only the rebuild's own
-// properties, unless a table has been replaced with them.
+// planCancel returns the plan that takes back the unfinished rebuild. If the tables cannot return to the restore point, it reverts only the
+// rebuild's own properties, unless a table has been replaced with them.
 func (sc *scope) planCancel(ctx context.Context, n class.Node, named *plan) (*undoPlan, error) {
 	rebuild := sc.unfinished()
 	u, err := sc.toRestorePoints(ctx, named, sc.openRestorePoints(), rebuild.Changes)

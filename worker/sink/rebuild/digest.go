@@ -15,7 +15,8 @@ import (
 func ConfigDigest(own *config.Sink) string {
 	prefixes := []string{"silver.", "format.", "cdc.", "columns.", "schema.evolution.", "bronze.columns.", "bronze.enabled", "table."}
 	properties := maps.Clone(own.Raw)
-	delete(properties, "silver.partition.by") // The recipe has it. Here it is empty instead of missing if another table has partitions.
+	// The transform config has it. Here it is empty instead of missing if another table has partitions.
+	delete(properties, "silver.partition.by")
 	maps.DeleteFunc(properties, func(name, value string) bool {
 		return isSecret(name, &value) || !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 	})

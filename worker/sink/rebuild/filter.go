@@ -18,8 +18,7 @@ import (
 
 // This file has the checks and the advice for a rebuild that changes the filter of an appended table.
 
-// filterMissingInputs returns what the rows that have passed one filter lack for another. A Recipe lists the properties by which records have
-// become rows, and a Shortfall is a difference between two recipes that only the records could make up.
+// filterMissingInputs returns what the rows that have passed one filter lack for another.
 func filterMissingInputs(had, now string) []smt.MissingInput {
 	return smt.TransformConfig{Filter: strings.TrimSpace(had)}.MissingInputs(smt.TransformConfig{Filter: strings.TrimSpace(now)})
 }
@@ -28,8 +27,8 @@ func isFilterMissingInput(s smt.MissingInput) bool {
 	return slices.Contains(filterMissingInputs("false", ""), s)
 }
 
-// hasRefetchedDrops reports whether a reset has brought back the events that former filters have dropped. The recipes of the table still
-// have those filters, but its notice has ended.
+// hasRefetchedDrops reports whether a reset has brought back the events that former filters have dropped. The transform configs of the
+// table still have those filters, but its notice has ended.
 func (p *plan) hasRefetchedDrops(n class.Node) bool {
 	s, merged := p.connector, progress.Of(p.table, "")
 	wasRefetched := func(topic string) bool { return merged.At(progress.RefetchedKey(topic)) > 0 }

@@ -16,8 +16,8 @@ import (
 	"sluice.io/sluice/worker/sink/rebuild/restorepoint"
 )
 
-// formerSettingsObject lets a cancellation take back the properties of a rebuild that has no point: one of a table with changing rows, or
-// one that release 0.8 has begun. It is in the directory of the table.
+// formerSettingsObject lets a cancellation take back the properties of a rebuild that has no restore point: one of a table with changing
+// rows, or one that release 0.8 has begun. It is in the directory of the table.
 const (
 	formerSettingsObject = lakeformat.RebuildUndo
 )

@@ -157,7 +157,7 @@ func (t *Task) requestLateRebuild(ctx context.Context, table *delta.Snapshot) (b
 	return true, lifecycle.Repeat(ctx, t.Lake, path)
 }
 
-// requestLateUndo has a table emptied and filled again, like any other that is younger than the point.
+// requestLateUndo has a table emptied and filled again, like any other that is younger than the restore point.
 func (t *Task) requestLateUndo(ctx context.Context, table *delta.Snapshot, undo *restorepoint.Undo) error {
 	to := undo.Late.To
 	if to.Template == "" {
@@ -170,7 +170,7 @@ func (t *Task) requestLateUndo(ctx context.Context, table *delta.Snapshot, undo 
 	return late.storeRequest(ctx, request)
 }
 
-// planLatecomers sets what the task needs for the latecomers of a return to some points. template may be nil.
+// planLatecomers sets what the task needs for the latecomers of a return to some restore points. template may be nil.
 func (u *undoPlan) planLatecomers(to restorePoints, template *restoration) {
 	late := &restorepoint.Latecomers{Settings: map[string]restorepoint.Settings{}, To: rebuildlog.Target{Offsets: rebuildlog.Offsets{}}}
 	if template != nil {

@@ -37,7 +37,7 @@ func (p *plan) checkLosses(ctx context.Context, restore Restore, source *storedr
 		return err
 	}
 
-	// A rebuild without new properties takes the place of the table's origin, but leaves the point of its topic.
+	// A rebuild without new properties takes the place of the table's origin, but leaves the restore point of its topic.
 	receipt, endsUndo := apitypes.RebuildReceiptIn(rebuildlog.Of(p.table)), p.needsRestorePoint || rebuildlog.Of(p.table).Origin() != nil
 	if p.usesOwnRows && endsUndo && receipt != nil && time.Now().Before(receipt.UndoUntil) {
 		p.warnf("This starts from the result of the last rebuild, which --undo can then no longer take back.")

@@ -108,7 +108,7 @@ func newKeyChange(cfg *config.Sink) *keyChange {
 	}
 }
 
-// read adds the changes that a topic in the bronze table at the path feed has for a silver table.
+// read adds the changes that a topic in the bronze table at a path has for a silver table.
 func (k *keyChange) read(ctx context.Context, table *delta.Table, input, topic string, dec connectors.Decoder) error {
 	t, err := layout.In(ctx, table.Bucket())(input)
 	if t == nil {

@@ -104,7 +104,7 @@ func (p *plan) submit(ctx context.Context) error {
 	return lifecycle.Submit(ctx, p.lake(), p.path, lifecycle.Rebuild)
 }
 
-// record stores the rebuild in its topics, with a point.
+// record stores the rebuild in its topics, with a restore point.
 func (j *job) record(ctx context.Context, n class.Node) error {
 	named := j.named
 	before := apitypes.Patched(named.connector.Agreed.Config, j.rebuild.Changes.Revert())

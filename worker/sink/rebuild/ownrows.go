@@ -32,8 +32,8 @@ import (
 // An appended table loses no row in a rebuild, because its own rows stand in for the records that bronze does not have. This file finds
 // those rows, and refuses the changes for which they are not enough.
 //
-// A Restore is a silver table with the bronze tables from which it would be rebuilt. If a shortfall is fatal, the rebuild is impossible.
-// Otherwise the rows stay as they are in that respect.
+// A Restore is a silver table with the bronze tables from which it would be rebuilt. If a missing input is fatal, the rebuild is
+// impossible. Otherwise the rows stay as they are in that respect.
 
 // UsesOwnRows reports whether the rebuild takes the rows whose records bronze does not have from the table itself.
 func (r Restore) UsesOwnRows() bool {
@@ -145,7 +145,8 @@ func (r Restore) checkOwnRows(ctx context.Context) error {
 	}
 
 	if i := slices.IndexFunc(all, func(x smt.MissingInput) bool { return x.Fatal }); i >= 0 {
-		return refusef("%s. `sluice table rebuild --dry-run` with the same properties shows what Kafka still has", describeMissingInputs(all[i:i+1]))
+		return refusef("%s. `sluice table rebuild --dry-run` with the same properties shows what Kafka still has",
+			describeMissingInputs(all[i:i+1]))
 	}
 	return nil
 }
@@ -181,8 +182,8 @@ func (p *plan) checkOwnRows(ctx context.Context, n class.Node, restore Restore) 
 	return p.checkLosses(ctx, restore, source)
 }
 
-// checkMissingInputs refuses a request for something that only the records could give, such as the values behind a mask. If such a change was
-// made earlier, and the rebuild has another purpose, the plan only gets a warning.
+// checkMissingInputs refuses a request for something that only the records could give, such as the values behind a mask. If such a change
+// was made earlier, and the rebuild has another purpose, the plan only gets a warning.
 func (p *plan) checkMissingInputs(ctx context.Context, n class.Node, source *storedrows.Source, before *config.Sink) error {
 	s := p.connector
 	all, err := source.MissingInputs(ctx, source.Config)
@@ -210,11 +211,12 @@ func (p *plan) checkMissingInputs(ctx context.Context, n class.Node, source *sto
 		return err
 	}
 
-	// All filters have the same Shortfall, so one that was removed earlier must not excuse the removal of the present one.
+	// All filters have the same MissingInput, so one that was removed earlier must not excuse the removal of the present one.
 	earlier = slices.DeleteFunc(earlier, func(x smt.MissingInput) bool { return slices.Contains(wider, x) })
 
 	hasPurpose := !p.isRequested || len(p.patch) > 0 || source.IsStale() || silver.Fits(p.table, p.path, source.Config) != nil
-	unmet := slices.DeleteFunc(slices.Clone(all), func(x smt.MissingInput) bool { return hasPurpose && !x.Fatal && slices.Contains(earlier, x) })
+	unmet := slices.DeleteFunc(slices.Clone(all),
+		func(x smt.MissingInput) bool { return hasPurpose && !x.Fatal && slices.Contains(earlier, x) })
 	if len(unmet) > 0 {
 		return refusef("this rebuild needs the raw records, but %s. %s", describeMissingInputs(unmet),
 			p.filterAdvice(ctx, n, unmet)+s.refillAdvice(ctx, n, p))

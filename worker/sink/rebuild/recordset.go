@@ -54,7 +54,7 @@ func (set recordSet) countBeyond(others deadletter.Set) (n int64) {
 	return n
 }
 
-// recordsInBronze reads which records a rebuild would get from some feeds.
+// recordsInBronze reads which records a rebuild would get from some inputs.
 func recordsInBronze(ctx context.Context, merged *progress.Progress, inputs []input) (recordSet, error) {
 	set := recordSet{}
 	for _, f := range inputs {

@@ -217,7 +217,7 @@ func lostFiles(ctx context.Context, s *delta.Snapshot) ([]string, error) {
 	return lost, nil
 }
 
-// checkRows refuses a rebuild unless the event of every row is in one of the feeds. It reads data only if the logs leave a doubt.
+// checkRows refuses a rebuild unless the event of every row is in one of the inputs. It reads data only if the logs leave a doubt.
 func (r Restore) checkRows(ctx context.Context, inputs []input) error {
 	merged := progress.Of(r.Table, "")
 	if r.Table.NumFiles() == 0 {
@@ -248,12 +248,12 @@ func (r Restore) checkRows(ctx context.Context, inputs []input) error {
 // keepAppending is the advice for an appended table that would become one of changes.
 const keepAppending = "Only a table that stays appended is rebuilt from its own rows. For another cdc.format, change silver.path"
 
-// hasAllRecords reports whether the logs prove that the feeds have the record of every row that Sluice has written.
+// hasAllRecords reports whether the logs prove that the inputs have the record of every row that Sluice has written.
 func (r Restore) hasAllRecords(merged *progress.Progress, inputs []input) bool {
 	return !silver.WithoutBronze(r.Table) && allWhole(merged, inputs)
 }
 
-// allWhole reports whether the logs prove that the feeds have every record that a table has merged.
+// allWhole reports whether the logs prove that the inputs have every record that a table has merged.
 func allWhole(merged *progress.Progress, inputs []input) bool {
 	for name, version := range merged.Bronze() {
 		i := slices.IndexFunc(inputs, func(f input) bool { return f.path == name })

@@ -133,10 +133,10 @@ func (sc *scope) unfinished() *restorepoint.Rebuild {
 	return nil
 }
 
-// points has a point for some topics, by name.
+// restorePoints has a restore point for some topics, by name.
 type restorePoints map[string]*restorepoint.Point
 
-// openRestorePoints returns the points before the changes that no rebuild has completed.
+// openRestorePoints returns the restore points before the changes that no rebuild has completed.
 func (sc *scope) openRestorePoints() restorePoints {
 	open := restorePoints{}
 	for _, topic := range sc.topics {
@@ -147,7 +147,8 @@ func (sc *scope) openRestorePoints() restorePoints {
 	return open
 }
 
-// expectedRestorePoints is like openRestorePoints, but includes a change that no writer has seen yet. Its point has only the former properties.
+// expectedRestorePoints is like openRestorePoints, but includes a change that no writer has seen yet. Its restore point has only the former
+// properties.
 func (sc *scope) expectedRestorePoints() restorePoints {
 	open := sc.openRestorePoints()
 	for _, topic := range sc.topics {
@@ -158,7 +159,7 @@ func (sc *scope) expectedRestorePoints() restorePoints {
 	return open
 }
 
-// rebuiltRestorePoints returns the points of the last rebuild, and one of them. That is nil if there is none.
+// rebuiltRestorePoints returns the restore points of the last rebuild, and one of them. That is nil if there is none.
 func (sc *scope) rebuiltRestorePoints() (all restorePoints, last *restorepoint.Point) {
 	for _, topic := range sc.topics {
 		switch p := topic.Rebuilt; {

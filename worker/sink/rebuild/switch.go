@@ -70,8 +70,8 @@ func (t *Task) PrepareSwitch(ctx context.Context, old, replacement *delta.Table,
 	})
 }
 
-// advanceRestorePoint moves the point of a topic to the last version of its only table, if the writers have used none of the new properties. An
-// undo then does not depend on Kafka for the records that have arrived during the copy.
+// advanceRestorePoint moves the restore point of a topic to the last version of its only table, if the writers have used none of the new
+// properties. An undo then does not depend on Kafka for the records that have arrived during the copy.
 func (t *Task) advanceRestorePoint(ctx context.Context, topic *restorepoint.Status) error {
 	if of := layout.Of(t.Config, topic.Name); of.HasRawRecords() || of.HasManyTables() {
 		return nil

@@ -59,7 +59,7 @@ type Task struct {
 	scans scanTurns
 }
 
-// Load must precede the run's first change of an appended table. It records the points of the topics whose properties are new.
+// Load must precede the run's first change of an appended table. It records the restore points of the topics whose properties are new.
 func (t *Task) Load(ctx context.Context) error {
 	t.changing.Lock()
 	defer t.changing.Unlock()

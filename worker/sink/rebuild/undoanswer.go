@@ -21,7 +21,7 @@ import (
 
 // This file tells the user what an undo does, above all which columns it reveals.
 
-// describe returns the answer for a retreat that has been checked.
+// describe returns the answer for a plan that has been checked.
 func (u *undoPlan) describe() apitypes.RebuildAnswer {
 	s := u.named.connector
 	answer := apitypes.RebuildAnswer{
@@ -145,7 +145,8 @@ func (t *restoration) hiddenInRows() (columns []string) {
 	return columns
 }
 
-// lacking returns the columns that one recipe hides and the next one shows. known are the columns that a list of included ones may omit.
+// lacking returns the columns that one transform config hides and the next one shows. known are the columns that a list of included ones
+// may omit.
 func lacking(had, next smt.TransformConfig, known []string) (columns []string) {
 	hidden := smt.TransformConfig{Masks: had.Masks, Excluded: slices.Clone(had.Excluded), Computed: had.Computed}
 	for _, column := range known {

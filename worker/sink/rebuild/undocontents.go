@@ -45,8 +45,9 @@ func restoredMetadata(old, now *delta.Snapshot) *delta.Metadata {
 	return m
 }
 
-// emptiedMetadata returns the metadata for a table that was created after the point. Its columns have the types of the changed properties,
-// so it loses all that the records can add again. The others, and its key and partitions, are those that the template had at the point.
+// emptiedMetadata returns the metadata for a table that was created after the restore point. Its columns have the types of the changed
+// properties, so it loses all that the records can add again. The others, and its key and partitions, are those that the template had at
+// the restore point.
 func (t *Task) emptiedMetadata(ctx context.Context, now *delta.Snapshot, to rebuildlog.Target) (*delta.Metadata, error) {
 	sibling, err := delta.Open(ctx, t.Lake, to.Template)
 	if lifecycle.IsDamage(err) {
@@ -92,7 +93,7 @@ func (t *Task) emptiedMetadata(ctx context.Context, now *delta.Snapshot, to rebu
 }
 
 // restoredProgress makes the table continue each bronze table where the old version has left it. A txn never falls, so going back takes
-// one with a new name, which Turn begins. The highest appended Kafka offsets stay, which makes the Merger look up each of these records
+// one with a new name, which Bind begins. The highest appended Kafka offsets stay, which makes the Merger look up each of these records
 // before it adds a row.
 func (t *Task) restoredProgress(ctx context.Context, old, now *delta.Snapshot) (*progress.Progress, error) {
 	has := progress.Of(now, t.Config.Name)

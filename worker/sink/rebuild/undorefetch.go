@@ -24,9 +24,10 @@ import (
 )
 
 // Step 5 of an undo makes rows of the newer records again. With bronze, the task merges them by itself. Without it, they must come
-// from Kafka, so the undo stores a reset in the topic's offsets table, which the pumps carry out.
+// from Kafka, so the undo stores a reset in the topic's offsets table, which the partition readers carry out.
 
-// Refetch resets a topic without bronze to the records that some restored tables lack, once. It reports whether the pumps are done.
+// Refetch resets a topic without bronze to the records that some restored tables lack, once. It reports whether the partition readers are
+// done.
 func (t *Task) Refetch(ctx context.Context, offsets *delta.Table, topic string, restored []*delta.Snapshot) (isDone bool, err error) {
 	restored = slices.DeleteFunc(slices.Clone(restored), func(table *delta.Snapshot) bool {
 		_, inputs := rebuildlog.Of(table).Undo().From[topic]
@@ -47,7 +48,7 @@ func (t *Task) Refetch(ctx context.Context, offsets *delta.Table, topic string, 
 	}
 
 	// A reset ends at the offsets of the topic, which one of many tables may be ahead of. If the table is at 100 and the topic at 90, the
-	// table would skip the ten records in between. So the reset waits until the pumps have passed them.
+	// table would skip the ten records in between. So the reset waits until the partition readers have passed them.
 	if bronze.IsAhead(until, bronze.Offsets(offsets.Cached(), t.Config.Name, topic)) {
 		return false, nil
 	}
@@ -83,7 +84,7 @@ func (t *Task) addReset(c *delta.Commit, topic string, restored []*delta.Snapsho
 			first[partition] = min(first[partition], undo.From[topic][partition])
 		}
 
-		// A pump with the reverted filter must not carry out the reset.
+		// A partition reader with the reverted filter must not carry out the reset.
 		raiseFence(metadata.Configuration, cluster.ParseFence(rebuildlog.Of(table)[cluster.FenceProperty]))
 	}
 
@@ -235,7 +236,7 @@ func mayDropMore(before, restored *delta.Snapshot, present smt.TransformConfig) 
 	})
 }
 
-// IsComplete reports whether a restored table has got all its newer records, when the pumps are done.
+// IsComplete reports whether a restored table has got all its newer records, when the partition readers are done.
 func (t *Task) IsComplete(ctx context.Context, restored *delta.Snapshot) (bool, error) {
 	undo := rebuildlog.Of(restored).Undo()
 	if undo.Incomplete > 0 {
@@ -252,7 +253,7 @@ func (t *Task) IsComplete(ctx context.Context, restored *delta.Snapshot) (bool, 
 		}
 
 		err := reversal.checkKafka(ctx, topic, from)
-		if err == nil { // What Kafka still has, it had for the pumps.
+		if err == nil { // What Kafka still has, it had for the partition readers.
 			continue
 		}
 		if !IsRefusal(err) {
@@ -282,7 +283,8 @@ func (t *Task) IsComplete(ctx context.Context, restored *delta.Snapshot) (bool, 
 	return missing.Len() == 0, err
 }
 
-// ResolveLetters marks the dead letters of the reverted properties as resolved whose records the pumps have now made rows of a table.
+// ResolveLetters marks the dead letters of the reverted properties as resolved whose records the partition readers have now made rows of a
+// table.
 func (t *Task) ResolveLetters(ctx context.Context, table *delta.Table) error {
 	dead, err := t.Letters.Read(ctx, t.Config.Name, time.Now())
 	if err != nil {

@@ -52,7 +52,8 @@ func (t *Task) Regain(ctx context.Context, restored *delta.Snapshot, into Regain
 		"converted values, and events that the reverted properties had dropped stay missing.", text, records)}, nil
 }
 
-// regain copies the missing rows, and returns the number of their records. The next owner continues at the position in a feed (D1).
+// regain copies the missing rows, and returns the number of their records. The next owner continues at the position that is stored under a
+// progress key (D1).
 func (t *Task) regain(ctx context.Context, table *delta.Table, into Regainer) (int64, error) {
 	undo, err := t.markIncomplete(ctx, table)
 	if err != nil {
@@ -92,7 +93,7 @@ func (t *Task) regain(ctx context.Context, table *delta.Table, into Regainer) (i
 }
 
 // markIncomplete fixes the version from which rows are missing, unless an earlier run has done so, and returns the table's undo. It also
-// adds the recipes of these rows to those of the table, so that a later rebuild masks none of them twice.
+// adds the transform configs of these rows to those of the table, so that a later rebuild masks none of them twice.
 func (t *Task) markIncomplete(ctx context.Context, table *delta.Table) (undo *rebuildlog.Undo, err error) {
 	_, err = tableio.Update(ctx, table, func(now *delta.Snapshot, c *delta.Commit) (bool, error) {
 		undo = rebuildlog.Of(now).Undo()

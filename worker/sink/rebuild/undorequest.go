@@ -45,7 +45,7 @@ type undoPlan struct {
 	late *restorepoint.Latecomers
 }
 
-// restoration is one table of a retreat.
+// restoration is one table of an undoPlan.
 type restoration struct {
 	*plan
 	to rebuildlog.Target
@@ -53,7 +53,7 @@ type restoration struct {
 	old *delta.Snapshot
 }
 
-// newUndoPlan returns a retreat that restores no table yet.
+// newUndoPlan returns an undoPlan that restores no table yet.
 func (sc *scope) newUndoPlan(ctx context.Context, named *plan, patch apitypes.ConfigPatch) (*undoPlan, error) {
 	s := named.connector
 	cfg, err := config.Parse(apitypes.Patched(s.Agreed.Config, patch), s.Defaults)
@@ -122,7 +122,7 @@ type needlessUndo struct{ apitypes.RebuildAnswer }
 
 func (e *needlessUndo) Error() string { return e.Message }
 
-// planUndo returns a retreat that has passed all checks, or a *Refusal.
+// planUndo returns a plan that has passed all checks, or a *Refusal.
 func (s *Sink) planUndo(ctx context.Context, n class.Node, table *delta.Snapshot) (*undoPlan, error) {
 	if !table.PropertyIs(silvertable.PropAppend) {
 		command := notice.Command("sluice", "table", "rebuild", table.Table().Path(), "--yes", "PROPERTY=VALUE")

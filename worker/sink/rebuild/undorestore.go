@@ -191,7 +191,7 @@ func (t *Task) reversal(ctx context.Context, table *delta.Snapshot) (Reversal, f
 	return reversal, func() { release() }
 }
 
-// beginUndo ends the points of a request's topics. The commit to the first one competes with a cancellation.
+// beginUndo ends the restore points of a request's topics. The commit to the first one competes with a cancellation.
 func (t *Task) beginUndo(ctx context.Context, request *rebuildlog.Undo) error {
 	var undo restorepoint.Undo
 	for i, topic := range request.Topics {

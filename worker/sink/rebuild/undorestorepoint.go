@@ -16,10 +16,10 @@ import (
 	"sluice.io/sluice/worker/sink/rebuild/restorepoint"
 )
 
-// This file plans the return of some topics to their points: which properties are reverted, and which version each table gets.
+// This file plans the return of some topics to their restore points: which properties are reverted, and which version each table gets.
 
 // revertingPatch returns the patch that takes back the changes that a rebuild has set, and gives the topics the properties of their
-// points, as far as that is possible.
+// restore points, as far as that is possible.
 func (sc *scope) revertingPatch(named *plan, to restorePoints, set rebuildlog.Changes) apitypes.ConfigPatch {
 	s := named.connector
 	patch := s.inForce(set).Revert()
@@ -27,7 +27,7 @@ func (sc *scope) revertingPatch(named *plan, to restorePoints, set rebuildlog.Ch
 		return patch
 	}
 
-	// A topic that was created after the change has no point, but must agree with those whose tables it shares.
+	// A topic that was created after the change has no restore point, but must agree with those whose tables it shares.
 	first, former := slices.Min(slices.Collect(maps.Keys(to))), map[string]restorepoint.Settings{}
 	for _, topic := range sc.names() {
 		if before := to[topic]; before != nil {
@@ -44,7 +44,7 @@ func (sc *scope) revertingPatch(named *plan, to restorePoints, set rebuildlog.Ch
 	return s.effectOf(patch)
 }
 
-// sharesTable reports whether a topic feeds a table together with one that has a point.
+// sharesTable reports whether a topic feeds a table together with one that has a restore point.
 func (sc *scope) sharesTable(topic string, to restorePoints) bool {
 	for _, topics := range sc.feeders {
 		if slices.Contains(topics, topic) && slices.ContainsFunc(topics, func(other string) bool { return to[other] != nil }) {
@@ -54,7 +54,7 @@ func (sc *scope) sharesTable(topic string, to restorePoints) bool {
 	return false
 }
 
-// toRestorePoints plans the return to some points. set are the changes that a rebuild has made, which need not concern the rows.
+// toRestorePoints plans the return to some restore points. set are the changes that a rebuild has made, which need not concern the rows.
 func (sc *scope) toRestorePoints(ctx context.Context, named *plan, to restorePoints, set rebuildlog.Changes) (*undoPlan, error) {
 	s := named.connector
 	patch := sc.revertingPatch(named, to, set)
@@ -77,7 +77,7 @@ func (sc *scope) toRestorePoints(ctx context.Context, named *plan, to restorePoi
 	return u, u.addTables(ctx, to)
 }
 
-// reach returns a *Refusal if the tables could not return to some points, whatever their properties are.
+// reach returns a *Refusal if the tables could not return to some restore points, whatever their properties are.
 func (sc *scope) reach(ctx context.Context, n class.Node, named *plan, to restorePoints) error {
 	for topic, before := range to {
 		if err := named.connector.checkRestorePoint(topic, before); err != nil {
@@ -95,7 +95,7 @@ func (sc *scope) reach(ctx context.Context, n class.Node, named *plan, to restor
 	return u.checkTables(ctx, n)
 }
 
-// checkRestorePoint returns a *Refusal if a topic's point has ended.
+// checkRestorePoint returns a *Refusal if a topic's restore point has ended.
 func (s *Sink) checkRestorePoint(topic string, p *restorepoint.Point) error {
 	if p.Ended != "" {
 		return refusef("%s", p.Ended)
@@ -106,7 +106,8 @@ func (s *Sink) checkRestorePoint(topic string, p *restorepoint.Point) error {
 	return nil
 }
 
-// checkLaterChanges returns a *Refusal if a property has a value that it had neither before the rebuild of some points, nor after it.
+// checkLaterChanges returns a *Refusal if a property has a value that it had neither before the rebuild of some restore points, nor after
+// it.
 func (s *Sink) checkLaterChanges(rebuilt restorePoints) error {
 	for _, topic := range slices.Sorted(maps.Keys(rebuilt)) {
 		present := restorepoint.SettingsOf(s.Agreed.Config, topic)
@@ -132,7 +133,7 @@ func refuseChanged(keys []string) error {
 // columns, since the user's --yes may be meant for the rebuild.
 func (sc *scope) toLaterChange(ctx context.Context, n class.Node, named *plan, refusal error) (*undoPlan, error) {
 	open := sc.openRestorePoints()
-	if len(open) == 0 { // Bronze has the records, so the change has made no point.
+	if len(open) == 0 { // Bronze has the records, so the change has made no restore point.
 		return nil, refusef("%v. To take back only that later change, then rebuild the table instead of undoing it", refusal)
 	}
 
@@ -152,7 +153,8 @@ func (sc *scope) toLaterChange(ctx context.Context, n class.Node, named *plan, r
 	return u, nil
 }
 
-// addTables adds the tables that have changed since some points, or did not exist then. Those that the retreat has keep their targets.
+// addTables adds the tables that have changed since some restore points, or did not exist then. Those that are in the plan already keep
+// their targets.
 func (u *undoPlan) addTables(ctx context.Context, to restorePoints) error {
 	var template *restoration
 	var born []*restoration
@@ -186,7 +188,7 @@ func (u *undoPlan) addTables(ctx context.Context, to restorePoints) error {
 	return nil
 }
 
-// aimAt sets the target of a table from the points of its topics.
+// aimAt sets the target of a table from the restore points of its topics.
 func (t *restoration) aimAt(ctx context.Context, to restorePoints) (existed, isChanged bool, err error) {
 	id, dropped := t.table.Metadata.ID, rebuildlog.Of(t.table)[delta.PropHistoryDropped]
 	t.to = rebuildlog.Target{Offsets: rebuildlog.Offsets{}, HistoryDropped: dropped}
@@ -219,7 +221,7 @@ func (t *restoration) aimAt(ctx context.Context, to restorePoints) (existed, isC
 }
 
 // dropLaterOffsets handles a table whose topics have taken their points at different versions. It returns to the earliest one. If it got
-// rows of a partition between that and the point of their topic, the partition must continue at the table's own offset.
+// rows of a partition between that and the restore point of their topic, the partition must continue at the table's own offset.
 func (t *restoration) dropLaterOffsets(ctx context.Context, versions map[string]int64) error {
 	for topic, version := range versions {
 		if version == t.to.Version {

@@ -35,7 +35,8 @@ type Options struct {
 	Shared string
 	// Foreign reports whether a table is somebody else's, and must be left alone. It is nil if Tables returns only the task's own.
 	Foreign func(*delta.Snapshot) bool
-	// Spares, if not nil, reports whether versions.max must wait, because an undo may return the table at a path to the point of its topic.
+	// Spares, if not nil, reports whether versions.max must wait, because an undo may return the table at a path to the restore point of its
+	// topic.
 	Spares func(path string, now time.Time) bool
 	// Commits returns a number that grows with each commit to a table. It must not send requests.
 	Commits func(path string) int64

@@ -16,15 +16,15 @@ import (
 const maxEncoders = 32
 
 // Until a table exists, all its rows take a merge, which costs twice as much. So the first chunk of a backlog ends at hurryBytes of packed
-// changes, and the pumps wait for its commit. A buffer without the layout looks for it again after every retryBytes.
+// changes, and the partition readers wait for its commit. A buffer without the layout looks for it again after every retryBytes.
 const hurryBytes, retryBytes = 1 << 20, 64 << 10
 
 // buffer has the changes that one partition contributes to the next commit, by table. It belongs to the goroutine that reads the partition
-// (its pump) until it is passed to Encode.
+// (its reader) until it is passed to Encode.
 //
-// A change takes one of two ways. If it fits the table's last known columns (its layout), the pump encodes it at once in a sheet. Otherwise
-// it is copied to a pack, a compact list of changes that the table's Merger processes during the commit. In a table with the columns id and
-// name, {"id": 1, "name": "a"} goes to the sheet, and {"id": 2, "age": 30} to a pack, since it needs a new column.
+// A change takes one of two ways. If it fits the table's last known columns (its layout), the partition reader passes it at once to a row
+// encoder. Otherwise it is copied to a pack, a compact list of changes that the table's Merger processes during the commit. In a table with
+// the columns id and name, {"id": 1, "name": "a"} goes to the encoder, and {"id": 2, "age": 30} to a pack, since it needs a new column.
 type buffer struct {
 	writer    *Writer
 	partition int32
@@ -52,7 +52,7 @@ type route struct {
 type part struct {
 	path    string
 	encoder *silver.RowEncoder // nil if all changes must be merged
-	// retryAt is the size of the packs at which a part without a sheet tries again to get one.
+	// retryAt is the size of the packs at which a part without an encoder tries again to get one.
 	retryAt int64
 	packer  packed.Packer
 	// changes are those of the current record.
@@ -155,7 +155,7 @@ func (b *buffer) addTo(p *part, changes []connectors.Change) (err error) {
 	return err
 }
 
-// beginEncoder gives a part a sheet, if its table has a layout.
+// beginEncoder gives a part a row encoder, if its table has a layout.
 func (b *buffer) beginEncoder(p *part) {
 	p.retryAt = p.packer.Bytes() + retryBytes
 	if b.isLate || b.encoders == maxEncoders {

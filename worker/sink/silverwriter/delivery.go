@@ -40,7 +40,7 @@ type load struct {
 	base int64
 	// batches have the changes that need a merge, and the next offset of each partition.
 	batches []silver.Batch
-	// late has the changes of records that a reset has read again. mergeLate sets their Feed and Version.
+	// late has the changes of records that a reset has read again. mergeLate sets their ProgressKey and Version.
 	late []silver.Batch
 	// encoders have the rows that need no merge, until Encode has joined them to the files in encoded.
 	encoders []*silver.RowEncoder
@@ -95,7 +95,7 @@ func (l *load) add(b *buffer, p *part, end int64) {
 		return
 	}
 
-	// A feed is a named counter that the table commits together with the rows. Here it is the partition's next offset.
+	// The value of this progress key is the partition's next offset.
 	batch := silver.Batch{ProgressKey: progress.AppendedKey(b.writer.opts.Topic, b.partition), Version: end}
 	l.batches = append(l.batches, batch) // it moves the offset even if there is no pack
 	for _, pack := range p.packer.Take() {
@@ -324,7 +324,7 @@ func (w *Writer) mergeLate(ctx context.Context, t *silverTable, batches []silver
 	return nil
 }
 
-// publishLayout lets the pumps use the columns that a merge has left, and reports whether the table exists.
+// publishLayout lets the partition readers use the columns that a merge has left, and reports whether the table exists.
 func (w *Writer) publishLayout(ctx context.Context, path string, t *silverTable) (exists bool, err error) {
 	if layout := t.Layout(w.opts.Topic); layout != nil {
 		w.layouts.Store(path, layout)

@@ -16,7 +16,8 @@ func TooManyTables(field string) string {
 		field, MaxFieldTables, smt.TableFieldKey)
 }
 
-// tableLimit applies MaxFieldTables to the pumps of one node. Nodes do not see each other's new tables, so each may fill the limit once.
+// tableLimit applies MaxFieldTables to the partition readers of one node. Nodes do not see each other's new tables, so each may fill the
+// limit once.
 type tableLimit struct {
 	existing func() []string
 

@@ -3,7 +3,7 @@
 // Each node that reads partitions of the topic has a Writer, which is the bronze.Output of its Appender. For each table, the Writer has a
 // silver.Merger in the role of a Contributor, which adds the rows of this node's partitions while other nodes add theirs.
 //
-// A pump is the goroutine that reads one partition. It collects changes in a buffer (buffer.go). The buffers that are committed together
+// A partition reader collects changes in a buffer (buffer.go). The buffers that are committed together
 // are a chunk, which the Writer encodes, uploads and commits as a delivery (delivery.go).
 package silverwriter
 
@@ -69,7 +69,7 @@ type Writer struct {
 	opts Options
 	// only is the path of the topic's table, or empty if its records choose among several.
 	only string
-	// layouts has a *silver.Layout by the path of its table. The pumps read it while a commit holds mu.
+	// layouts has a *silver.Layout by the path of its table. The partition readers read it while a commit holds mu.
 	layouts sync.Map
 	limit   tableLimit
 	// hasHurried reports that a buffer has asked for an early commit.
@@ -238,8 +238,8 @@ func (w *Writer) refresh(ctx context.Context, path string) (*silverTable, error)
 	return t, nil
 }
 
-// layout returns the newest layout of a table, or nil. A layout has what a pump must know of the table to encode rows itself. Without one,
-// all rows need a merge.
+// layout returns the newest layout of a table, or nil. A layout has what a partition reader must know of the table to encode rows itself.
+// Without one, all rows need a merge.
 func (w *Writer) layout(path string) *silver.Layout {
 	stored, _ := w.layouts.Load(path)
 	layout, _ := stored.(*silver.Layout)

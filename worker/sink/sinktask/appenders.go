@@ -26,7 +26,7 @@ import (
 )
 
 // An Appender buffers the records of a topic, and commits them to bronze in chunks. A *direct source* sends it records without Kafka. A
-// *conductor* times the commits of a sink with transactions.source.
+// barrier coordinator times the commits of a sink with transactions.source.
 
 // appenderGroups holds the Appenders of this node. All partition tasks of a connector's topic share one. If a node reads twelve partitions
 // of a topic in twelve tasks, it still writes one file and makes one commit in each interval.
@@ -65,7 +65,7 @@ type AppenderGroup struct {
 	done  chan struct{} // closed when the Appender has ended
 
 	Due      atomic.Int64 // when the next commit is due, in Unix ns
-	Interval atomic.Int64 // Pace.Turn, in ns
+	Interval atomic.Int64 // Pace.Interval, in ns
 	pace     atomic.Pointer[Pace]
 	Barrier  atomic.Int64    // since when a direct source has been waiting for a commit, in Unix ns; 0 if it is not
 	Requests *watchdog.Watch // knows which of the Appender's requests the lake has not answered

@@ -12,8 +12,8 @@ import (
 	"sluice.io/sluice/worker/packed"
 )
 
-// A Feed passes the changes that this node has appended to bronze to the table tasks on the same node, so that they need not download and
-// decode the files again. It is only a cache. What it does not have is read from the files, so it may drop anything (D9).
+// A ChangeCache passes the changes that this node has appended to bronze to the table tasks on the same node, so that they need not
+// download and decode the files again. It is only a cache. What it does not have is read from the files, so it may drop anything (D9).
 //
 // For example, with a table task that has merged version 6:
 //
@@ -24,7 +24,7 @@ import (
 //	                                 merges them, and calls Trim, which frees them
 //	commits version 8, Skip(8)       is woken, finds nothing in the cache, and reads the files of version 8
 
-// cacheSet has all feeds of a node, and the memory limit that they share.
+// cacheSet has all change caches of a node, and the memory limit that they share.
 type cacheSet struct {
 	limit int64
 	mu    sync.Mutex
@@ -43,7 +43,7 @@ type cacheKey struct {
 // ChangeCache caches the changes of one bronze table. It implements bronze.ChangeCache.
 type ChangeCache struct {
 	all *cacheSet
-	// maxUnmerged is the size of unmerged changes from which the feed delays the next version, although the node has room for it.
+	// maxUnmerged is the size of unmerged changes from which the cache delays the next version, although the node has room for it.
 	maxUnmerged int64
 	isRemote    bool // the lake is in object storage
 	// Marked is the last version that a direct source has marked as ending between two of its transactions, or nil.
@@ -57,11 +57,11 @@ type ChangeCache struct {
 	subscribers map[*Subscriber]struct{}
 }
 
-// Subscriber is what a feed knows of a table task that reads from it.
+// Subscriber is what a change cache knows of a table task that reads from it.
 type Subscriber struct {
 	Merged atomic.Int64  // the last version that the task has merged
 	Wake   chan struct{} // gets a signal for each new version
-	taken  int64         // the last version that takeOut has given to the task; guarded by Feed.mu
+	taken  int64         // the last version that takeOut has given to the task; guarded by ChangeCache.mu
 }
 
 func (subscriber *Subscriber) wakeUp() {
@@ -87,7 +87,7 @@ func newCacheSet(limit int64) *cacheSet {
 	return &cacheSet{limit: limit, freed: make(chan struct{}), byKey: map[cacheKey]*ChangeCache{}}
 }
 
-// Get returns the Feed of a bronze table, for the digest of some settings.
+// Get returns the ChangeCache of a bronze table, for the digest of some settings.
 func (caches *cacheSet) Get(lake, path string, config uint64) *ChangeCache {
 	caches.mu.Lock()
 	defer caches.mu.Unlock()
@@ -111,7 +111,7 @@ func (caches *cacheSet) Get(lake, path string, config uint64) *ChangeCache {
 }
 
 // reserve takes n bytes of the limit, and reports false if they do not become free within wait. More than the limit is granted only while
-// all feeds are empty.
+// all change caches are empty.
 func (caches *cacheSet) reserve(n int64, wait time.Duration) bool {
 	return caches.waitUntil(wait, func() bool {
 		caches.mu.Lock()
@@ -163,7 +163,8 @@ func (caches *cacheSet) bytes() int64 {
 	return caches.used
 }
 
-// Wanted implements bronze.ChangeCache. It reports whether there is a subscriber that is not so far behind that it has to read files anyway.
+// Wanted implements bronze.ChangeCache. It reports whether there is a subscriber that is not so far behind that it has to read files
+// anyway.
 func (c *ChangeCache) Wanted() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -185,7 +186,7 @@ func (c *ChangeCache) BelongsTo(tableID string) bool {
 	return c.tableID == "" || c.tableID == tableID
 }
 
-// switchTo makes the feed that of a table, and drops the versions of any other one.
+// switchTo binds the cache to a table, and drops the versions of any other one.
 func (c *ChangeCache) switchTo(tableID string) {
 	c.mu.Lock()
 	if c.tableID == tableID {
@@ -205,8 +206,8 @@ func (c *ChangeCache) switchTo(tableID string) {
 	c.all.release(freed)
 }
 
-// These limits keep one table with a backlog from filling the memory of all feeds. The delay is short, so merges that take long still get
-// many versions. On object storage, each merge waits for several round trips, so it needs two or three full versions to keep up.
+// These limits keep one table with a backlog from filling the memory of all change caches. The delay is short, so merges that take long
+// still get many versions. On object storage, each merge waits for several round trips, so it needs two or three full versions to keep up.
 const maxUnmergedBytes, maxUnmergedRemotely = 16 << 20, 192 << 20
 
 func (caches *cacheSet) maxUnmerged(lake string) int64 {
@@ -216,7 +217,7 @@ func (caches *cacheSet) maxUnmerged(lake string) int64 {
 	return max(maxUnmergedBytes, min(maxUnmergedRemotely, caches.limit/2))
 }
 
-// bytes returns the size of the changes that the feed has.
+// bytes returns the size of the changes that the cache has.
 func (c *ChangeCache) bytes() (n int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -226,7 +227,8 @@ func (c *ChangeCache) bytes() (n int64) {
 	return n
 }
 
-// Offer implements bronze.ChangeCache. It waits a limited time for memory, because a subscriber would otherwise have to decode the version again.
+// Offer implements bronze.ChangeCache. It waits a limited time for memory, because a subscriber would otherwise have to decode the version
+// again.
 func (c *ChangeCache) Offer(tableID string, version int64, packs []*packed.Pack, bytes int64, wait time.Duration) {
 	c.switchTo(tableID)
 	if c.Wanted() {
@@ -315,7 +317,7 @@ func (c *ChangeCache) announce(tableID string, version int64) {
 	}
 }
 
-// Cached returns the changes of a version, if the feed has them.
+// Cached returns the changes of a version, if the cache has them.
 func (c *ChangeCache) Cached(tableID string, version int64) (HotVersion, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -353,7 +355,7 @@ func (c *ChangeCache) Trim() {
 }
 
 // takeOut drops the versions up to one that its only subscriber is merging, if reserve finds other room for them. It does that only if they
-// would keep a large part of the feed from filling for the next merge while this one waits for object storage.
+// would keep a large part of the cache from filling for the next merge while this one waits for object storage.
 func (c *ChangeCache) takeOut(subscriber *Subscriber, upTo int64, reserve func(bytes int64) bool) (bytes int64) {
 	defer func() { c.all.release(bytes) }()
 	c.mu.Lock()
@@ -375,7 +377,7 @@ func (c *ChangeCache) takeOut(subscriber *Subscriber, upTo int64, reserve func(b
 	return bytes
 }
 
-// Subscribe makes the Feed keep the versions that a Subscriber has not merged.
+// Subscribe makes the ChangeCache keep the versions that a Subscriber has not merged.
 func (c *ChangeCache) Subscribe(subscriber *Subscriber) {
 	c.mu.Lock()
 	c.subscribers[subscriber] = struct{}{}

@@ -162,8 +162,9 @@ func (s *ColdShare) Pass(n int64, to *ColdShare) {
 	to.held += n
 }
 
-// TakeOver moves the versions that a task is about to merge from the memory of a feed to the share, if that has room and it is worthwhile.
-// A merge on object storage takes almost as long for one version as for three, so the next ones must be able to gather meanwhile.
+// TakeOver moves the versions that a task is about to merge from the memory of a change cache to the share, if that has room and it is
+// worthwhile. A merge on object storage takes almost as long for one version as for three, so the next ones must be able to gather
+// meanwhile.
 func (s *ColdShare) TakeOver(cache *ChangeCache, subscriber *Subscriber, upTo int64) {
 	bytes := cache.takeOut(subscriber, upTo, s.Keep)
 	s.fromCaches += bytes

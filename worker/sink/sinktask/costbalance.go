@@ -9,14 +9,15 @@ import (
 	"sluice.io/sluice/worker/barrier"
 )
 
-// This file measures the load from which package pacing derives a sink's turn: its busy Appenders times the price of a commit.
+// This file measures the load from which package pacing derives a sink's commit interval: its busy Appenders times the price of a commit.
 //
-// All other writes, such as those of a start or a rebuild, do not change the turn. They only lower the sink's *balance*, which is what the
-// limit has allowed so far minus what was written. A positive balance shortens the pause between two commits, and a negative one lengthens
-// it, but by no more than a third of the turn, and never beyond the ceiling. What that cannot repay exceeds the limit.
+// All other writes, such as those of a start or a rebuild, do not change the commit interval. They only lower the sink's *balance*, which
+// is what the limit has allowed so far minus what was written. A positive balance shortens the pause between two commits, and a negative
+// one lengthens it, but by no more than a third of the commit interval, and never beyond the ceiling. What that cannot repay exceeds the
+// limit.
 
 const (
-	// maxSavings is the highest balance, as a part of the daily limit. With that balance, no commit waits for its turn.
+	// maxSavings is the highest balance, as a part of the daily limit. With that balance, no commit waits for the cost limit.
 	maxSavings = 0.01
 	// maxStretch is the longest pause between two commits, in turns.
 	maxStretch = 4.0 / 3
@@ -66,7 +67,7 @@ func (b *costBalance) update(others []string, answers map[string]barrier.Spendin
 
 // settle updates the balance.
 func (b *costBalance) settle(done barrier.Counters, limit barrier.CommitLimit, now time.Time) {
-	// A sink at its ceiling owes at most one turn, or it would be slow for a day after most of its tables have become quiet.
+	// A sink at its ceiling owes at most one commit interval, or it would be slow for a day after most of its tables have become quiet.
 	lowest := -maxDebt * limit.WritesADay
 	if interval := limit.Interval(b.load()); limit.PerTable && interval >= barrier.FreshnessGoal {
 		lowest = -limit.WritesADay * float64(interval) / float64(day)
@@ -108,8 +109,8 @@ func (b *costBalance) countBusy(others []string) {
 	}
 }
 
-// followOldest adopts the price and the balance of the node that has kept its ledger the longest. So all tables have the same pace, and a
-// node that joins or restarts continues where the sink is.
+// followOldest adopts the price and the balance of the node that has kept its cost balance the longest. So all tables have the same pace,
+// and a node that joins or restarts continues where the sink is.
 func (b *costBalance) followOldest(answers map[string]barrier.Spending) {
 	oldest := b.began.UnixMilli()
 	for _, answer := range answers {

@@ -18,7 +18,7 @@ func TestADayKeepsTheLimitAndThePace(t *testing.T) {
 	for name, c := range map[string]struct {
 		busy, writes, quiet int
 		quietEvery          time.Duration
-		interval                float64
+		interval            float64
 	}{
 		"one table":                  {busy: 1, writes: 5, interval: manualInterval(1, 5)},
 		"20 partitions":              {busy: 3, writes: 43, interval: manualInterval(3, 43)},

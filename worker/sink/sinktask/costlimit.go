@@ -11,10 +11,10 @@ import (
 	"sluice.io/sluice/worker/class"
 )
 
-// This file connects the ledger of a sink to the Appenders of this node, and to the other nodes.
+// This file connects the cost balance of a sink to the Appenders of this node, and to the other nodes.
 
-// PromisedInterval returns the time between two commits of a topic that the manual promises: its turn under commit.cost.limit, or its commit
-// interval if that is longer. It does not apply while a conductor or a direct source times the commits.
+// PromisedInterval returns the time between two commits of a topic that the manual promises: the interval under commit.cost.limit, or
+// commit.interval.ms if that is longer. It does not apply while a barrier coordinator or a direct source times the commits.
 func (r *Runner) PromisedInterval(cfg *config.Sink, topic string) time.Duration {
 	cfg = cfg.For(topic)
 	bill := r.Bills.Of(cfg.Name)
@@ -26,7 +26,7 @@ func (r *Runner) PromisedInterval(cfg *config.Sink, topic string) time.Duration 
 	return max(interval, cfg.CommitInterval)
 }
 
-// HasGrownLimit reports whether a sink on object storage has so many busy tables that their grants set its turn.
+// HasGrownLimit reports whether a sink on object storage has so many busy tables that their grants set its commit interval.
 func (r *Runner) HasGrownLimit(cfg *config.Sink) bool {
 	if !cfg.CommitCostPerTable || !class.Costs(cfg.LakeURL) {
 		return false
@@ -58,7 +58,7 @@ func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
 	return !keepsOldPace
 }
 
-// pace returns the sink's turn, and the pause that an Appender must make now.
+// pace returns the sink's commit interval, and the pause that an Appender must make now.
 func (a *account) pace(limit barrier.CommitLimit) (interval, pause time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -76,7 +76,7 @@ func (a *account) limit() barrier.CommitLimit {
 	return barrier.CommitLimit{}
 }
 
-// NoteRound takes the load of a round. The Appenders of such a sink take no turns, so the ledger does not know it.
+// NoteRound takes the load of a round. The Appenders of such a sink follow no commit interval, so the cost balance does not know it.
 func (a *account) NoteRound(load barrier.CommitLoad, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -84,7 +84,7 @@ func (a *account) NoteRound(load barrier.CommitLoad, now time.Time) {
 	a.roundAt = now
 }
 
-// load returns what the sink commits in a turn, or the zero value if no limit spaces its commits. The caller holds a.mu.
+// load returns what the sink commits in a commit interval, or the zero value if no limit spaces its commits. The caller holds a.mu.
 func (a *account) load(now time.Time) barrier.CommitLoad {
 	limit := a.limit()
 	switch {
@@ -121,7 +121,8 @@ type demand struct {
 	seenAt time.Time     // when records were last waiting
 }
 
-// busy returns the part of the turns in which the Appender commits. With a turn of 20 s and a record every 200 s, that is a tenth.
+// busy returns the share of the intervals in which the Appender commits. With an interval of 20 s and a record every 200 s, that is a
+// tenth.
 func (d demand) busy(interval time.Duration, now time.Time) float64 {
 	quiet := max(d.gap, now.Sub(d.seenAt))
 	if quiet <= interval {
@@ -175,7 +176,7 @@ func (a *account) spending(now time.Time) barrier.Spending {
 	return report
 }
 
-// Observe updates the ledger. others are the other nodes that have tasks of the sink. answers has the reports of those that have
+// Observe updates the cost balance. others are the other nodes that have tasks of the sink. answers has the reports of those that have
 // answered, and Observe takes over that map.
 func (a *account) Observe(others []string, answers map[string]barrier.Spending, now time.Time) {
 	answers[thisNode] = a.spending(now)

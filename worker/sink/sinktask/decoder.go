@@ -27,7 +27,7 @@ func (u *TaskRun) Decoder(cfg *config.Sink) (connectors.Decoder, error) {
 	return u.Runner.newDecoder(cfg, chain, o)
 }
 
-// Decoder returns such a decoder for a run that raises its notices on a board.
+// Decoder returns such a decoder for a run that raises its notices through a reporter.
 func (r *Runner) Decoder(cfg *config.Sink, reporter notice.Reporter) (connectors.Decoder, error) {
 	chain, err := cfg.Chain()
 	if err != nil {
@@ -64,7 +64,7 @@ func MergesUnpacked(cfg *config.Sink) bool {
 }
 
 // Digest identifies the settings by which the records of a topic are appended and transformed. Runs with the same digest share
-// Appenders and feeds, whichever version of the configuration they began with.
+// Appenders and change caches, whichever version of the configuration they began with.
 func (u *TaskRun) Digest(cfg *config.Sink, topic string) uint64 {
 	if cfg.OfEventStore { // its properties are not in cfg
 		return u.version

@@ -25,7 +25,7 @@ func (r *Runner) WantsHot() bool {
 	return false
 }
 
-// CountHot returns the number of changes in the feeds that match.
+// CountHot returns the number of changes in the change caches that match.
 func (r *Runner) CountHot(match func(*connectors.Change) bool) (n int) {
 	r.ChangeCaches.mu.Lock()
 	defer r.ChangeCaches.mu.Unlock()

@@ -71,7 +71,8 @@ func (g *AppenderGroup) newOutput(env *TaskRun, cfg *config.Sink) (err error) {
 	return nil
 }
 
-// existingTables returns the silver tables that the topic's offsets table lists. The pumps have opened it to read their offsets.
+// existingTables returns the silver tables that the topic's offsets table lists. The partition readers have opened it to read their
+// offsets.
 func (o *output) existingTables() []string {
 	offsets := o.env.Runner.Tables.Opened(o.lake, o.cfg.OffsetsTable(o.topic))
 	if offsets == nil {

@@ -14,8 +14,8 @@ import (
 	"sluice.io/sluice/worker/barrier"
 )
 
-// rounds is the part of a node in the rounds of sinks with transactions.source. It passes the limits of a conductor on to the pumps, and
-// answers with the versions that the table tasks have made. It is safe for concurrent use.
+// rounds is the part of a node in the rounds of sinks with transactions.source. It passes the limits of a barrier coordinator on to the
+// partition readers, and answers with the versions that the table tasks have made. It is safe for concurrent use.
 type rounds struct {
 	mu    sync.Mutex
 	sinks map[string]*sinkRound
@@ -52,7 +52,8 @@ func (rs *rounds) tidy(sink string) {
 	}
 }
 
-// Round applies the limits of a conductor, waits for the tables that it names, and reports on all tables of its sink on this node.
+// Round applies the limits of a barrier coordinator, waits for the tables that it names, and reports on all tables of its sink on this
+// node.
 func (r *Runner) Round(ctx context.Context, q barrier.Request) barrier.Report {
 	rs := r.Rounds
 	ctx, cancel := context.WithTimeout(ctx, q.Wait)
@@ -182,7 +183,7 @@ func (rs *rounds) Paces(sink, topic string) bool {
 	return s != nil && s.limits[topic] != nil
 }
 
-// LimitedReader is the Reader of a pump that obeys limits. A nil one does nothing.
+// LimitedReader is the Reader of a partition that obeys limits. A nil one does nothing.
 type LimitedReader struct {
 	rounds      *rounds
 	sink, topic string

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// recentVersions is how many versions a table can answer with. It may have merged more by the time the conductor asks.
+	// recentVersions is how many versions a table can answer with. It may have merged more by the time the barrier coordinator asks.
 	recentVersions = 8
 	// While a round waits for a table, its task asks the lake this often for the commits of other nodes to bronze.
 	hurriedPoll, hurriedBilledPoll = 25 * time.Millisecond, 200 * time.Millisecond

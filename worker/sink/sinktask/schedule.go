@@ -12,12 +12,12 @@ import (
 )
 
 // This file decides when a topic's buffered rows are cut into a chunk, which becomes one commit. A chunk waits for its commit interval, for
-// the node's processors (pace.go), and on object storage for its turn under the connector's cost limit (costbalance.go).
+// the node's processors (pace.go), and on object storage for the commit interval under the connector's cost limit (costbalance.go).
 
 // PaceCause is what decides the time of an Appender's next commit.
 type PaceCause int
 
-// The causes of a Pace. AwaitsRound means that a conductor or a direct source decides.
+// The causes of a Pace. AwaitsRound means that a barrier coordinator or a direct source decides.
 const (
 	AwaitsInterval PaceCause = iota
 	AwaitsProcessor
@@ -34,7 +34,7 @@ type Pace struct {
 	Interval time.Duration
 }
 
-// schedule decides when the chunks of a topic are cut. It belongs to the cutter of an Appender.
+// schedule decides when the chunks of a topic are cut. It belongs to the flusher of an Appender.
 type schedule struct {
 	paces       *paces
 	cfg         *config.Sink
@@ -42,13 +42,13 @@ type schedule struct {
 	bill        *account            // nil unless the lake is in an object store
 	table       func() *delta.Table // the bronze table, or nil
 	now         func() time.Time
-	inRounds    func() bool // reports whether a conductor paces the topic; may be nil
+	inRounds    func() bool // reports whether a barrier coordinator paces the topic; may be nil
 
 	// These describe the current chunk.
 	first     time.Time // when its first row arrived
 	processed time.Time // its turn at the node's processors
 	at        time.Time // when it is cut
-	askedAt   time.Time // the last call of due, which the cutter also makes just before it cuts
+	askedAt   time.Time // the last call of due, which the flusher also makes just before it cuts
 
 	// These describe the previous chunk, and are zero if there was none.
 	previousFirst time.Time
@@ -61,7 +61,7 @@ type schedule struct {
 	hasBacklog atomic.Bool               // the current chunk has records of a backlog
 }
 
-// turnRecheck is how often a chunk that waits for its turn or round checks whether that has changed, or memory is short.
+// turnRecheck is how often a chunk that waits for its commit interval or round checks whether that has changed, or memory is short.
 const turnRecheck = time.Second
 
 func (r *Runner) schedule(cfg *config.Sink, lake objstore.Bucket, topic, path string) *schedule {
@@ -104,7 +104,7 @@ func (s *schedule) uploaded() {
 func (s *schedule) refused() { s.refusedAt.Store(new(s.now())) }
 
 // isStarting reports whether the current chunk is the first of the Appender or of a resumed partition, or the first after a refusal.
-// Such a chunk waits for no turn, because its table is new, or its records have already waited, perhaps on another node.
+// Such a chunk waits for no commit interval, because its table is new, or its records have already waited, perhaps on another node.
 func (s *schedule) isStarting() bool {
 	if resumedAt := s.resumedAt.Load(); resumedAt != nil && !resumedAt.Before(s.previousCut) {
 		return true
@@ -116,8 +116,8 @@ func (s *schedule) isStarting() bool {
 
 // due returns when to cut the chunk whose first row arrived at the given time, and why not before. That may change while it waits.
 //
-// In the rounds of a sink with transactions.source, a chunk is cut when it reaches the mark that the conductor has chosen. It is due only
-// if that takes unusually long.
+// In the rounds of a sink with transactions.source, a chunk is cut when it reaches the mark that the barrier coordinator has chosen. It is
+// due only if that takes unusually long.
 func (s *schedule) due(first time.Time) Pace {
 	s.askedAt = s.now()
 	if s.inRounds != nil && s.inRounds() {
@@ -147,8 +147,8 @@ func (s *schedule) due(first time.Time) Pace {
 	return pace
 }
 
-// costInterval returns the sink's turn, and the time from which the cost limit lets the current chunk commit. Both are zero without a limit.
-// It also tells the account that the topic has records waiting.
+// costInterval returns the sink's commit interval, and the time from which the cost limit lets the current chunk commit. Both are zero
+// without a limit. It also tells the account that the topic has records waiting.
 func (s *schedule) costInterval() (interval time.Duration, paid time.Time) {
 	if s.bill == nil || !s.bill.limited(s.cfg, s.table()) {
 		return 0, time.Time{}
@@ -163,7 +163,8 @@ func (s *schedule) costInterval() (interval time.Duration, paid time.Time) {
 	return interval, s.endOfPause(pause)
 }
 
-// endOfPause returns when a pause ends. It counts from the previous cut, so that records do not wait for a slow upload and a whole turn.
+// endOfPause returns when a pause ends. It counts from the previous cut, so that records do not wait for a slow upload and a whole
+// interval.
 //
 // Hundreds of topics that have started together would also commit together in each minute, and queue for the node and the catalog. So
 // each has its own moment in the minute, which it reaches with one shorter pause.
@@ -212,7 +213,7 @@ func (s *schedule) close() {
 	}
 }
 
-// nextCheck returns when the cutter must ask again about a chunk.
+// nextCheck returns when the flusher must ask again about a chunk.
 func (s *schedule) nextCheck(pace Pace) time.Time {
 	recheck := s.now().Add(turnRecheck)
 	mayWaitLong := pace.Cause == AwaitsCostLimit || pace.Cause == AwaitsRound

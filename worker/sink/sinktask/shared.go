@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/worker/silver/checks/lakeview"
 )
 
-// The tasks of all classes share the node's figures, its signal for commits and its turns at upkeep with the tasks of sinks.
+// The tasks of all classes share the node's figures, its signal for commits and its turns at maintenance with the tasks of sinks.
 
 // Metrics returns the collector of the figures.
 func (r *Runner) Metrics() prometheus.Collector { return r.Statistics }

@@ -125,7 +125,7 @@ type topicFigures struct {
 	appender *bronze.Appender
 }
 
-// partitionFigures are the measurements of a partition. They come from its pump, or are the last ones after it has
+// partitionFigures are the measurements of a partition. They come from its reader, or are the last ones after it has
 // ended.
 type partitionFigures struct {
 	merged atomic.Int64
@@ -180,7 +180,7 @@ func (s *statistics) Partition(connector, topic string, partition int32) *partit
 	return p
 }
 
-// Follow takes the measurements from a pump.
+// Follow takes the measurements from a partition reader.
 func (p *partitionFigures) Follow(committed, end func() int64) {
 	p.mu.Lock()
 	p.commit, p.readEnd = committed, end

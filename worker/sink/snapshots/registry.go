@@ -115,7 +115,7 @@ func loadRegistry(ctx context.Context, lake objstore.Bucket, sink string) (*regi
 	return &b, err
 }
 
-// save stores the book if it has changed.
+// save stores the registry if it has changed.
 func (b *registry) save(ctx context.Context) error {
 	text, err := json.Marshal(b)
 	switch {
@@ -134,7 +134,7 @@ func (b *registry) save(ctx context.Context) error {
 	return nil
 }
 
-// find returns the entry of a table. If the book has none, the result is an idle one that is not in it.
+// find returns the entry of a table. If the registry has none, the result is an idle one that is not in it.
 func (b *registry) find(name string) *entry {
 	if i := slices.IndexFunc(b.Tables, func(e *entry) bool { return e.Name == name }); i >= 0 {
 		return b.Tables[i]

@@ -36,11 +36,11 @@ func (table *silverTable) dropMergedRecords(ctx context.Context, batches []silve
 
 // knownRecords are the records that a table had passed when it first got rows of a backlog.
 type knownRecords struct {
-	backlog string // the feed of its rows
+	backlog string // the progress key of its rows
 	has     func(*connectors.Record) bool
 }
 
-// knownIn returns the function that recognizes those records. backlog is the feed of a backlog of the input.
+// knownIn returns the function that recognizes those records. backlog is the progress key of a backlog of the input.
 func (table *silverTable) knownIn(ctx context.Context, input *bronzeInput, backlog string) (func(*connectors.Record) bool, error) {
 	m := table.merger
 	if known := m.known[input.path]; known.backlog == backlog {

@@ -8,7 +8,8 @@ import (
 )
 
 // The audit of a table waits some seconds before it reports a missing change. If the task restarts meanwhile, a quiet table is not opened
-// again, and would never report it. So the ledger has an entry for each table whose audit has waited. 1 is the version of this format.
+// again, and would never report it. So the table progress has an entry for each table whose audit has waited. 1 is the version of this
+// format.
 const auditPrefix = lakeformat.ProgressAudited
 
 // auditedTopics notes in a table that its audit waits.
@@ -36,5 +37,8 @@ func (r *pathRouter) recordAudits() {
 
 // mayAuditWait reports whether a table has such an entry.
 func (r *pathRouter) mayAuditWait(table *silverTable) bool {
-	return slices.ContainsFunc(table.bronzePaths, func(bronzePath string) bool { return versionOf(r.progressByPath[bronzePath].at, auditPrefix+table.path) >= 0 })
+	return slices.ContainsFunc(table.bronzePaths,
+		func(bronzePath string) bool {
+			return versionOf(r.progressByPath[bronzePath].at, auditPrefix+table.path) >= 0
+		})
 }

@@ -19,8 +19,8 @@ import (
 	"sluice.io/sluice/worker/tableio"
 )
 
-// If the feed bronze/t#files is 900 and bronze/t#900 is 50,000, the task has merged the first 50,000 rows of the backlog in the files of
-// version 900.
+// If the progress key bronze/t#files is 900 and bronze/t#900 is 50,000, the task has merged the first 50,000 rows of the backlog in the
+// files of version 900.
 
 // backlogThreshold is the number of versions of a bronze table up to which they are read one by one. An input that is
 // further behind reads the files that hold the rows now, which are far fewer, since the table is compacted.
@@ -28,17 +28,17 @@ const backlogThreshold = 256
 
 // backlog is the reading of a bronze table by an input that is far behind, starting after version after.
 //
-// Its progress is in the silver table, as that of two feeds of its own (D1): one is the version of bronze whose files
+// Its progress is in the silver table, under two progress keys of its own (D1): one is the version of bronze whose files
 // are read, and the other the number of their rows that are merged. The next owner continues there. When all rows are
 // merged, the progress of the bronze table itself moves to that version at once.
 //
 // Both versions may expire before that. The cursor, which is stored too, then shows where to continue in the newest one.
 type backlog struct {
-	rows     *bronze.Backlog
-	cursor   *bronze.Cursor
-	progressKey     string
-	begun    bool // the silver table has recorded which version is read
-	outdated bool // a file of that version was compacted and deleted
+	rows        *bronze.Backlog
+	cursor      *bronze.Cursor
+	progressKey string
+	begun       bool // the silver table has recorded which version is read
+	outdated    bool // a file of that version was compacted and deleted
 
 	idleLanes []*lane
 }
@@ -46,7 +46,7 @@ type backlog struct {
 func filesKey(path string) string               { return path + lakeformat.ProgressFiles }
 func rowsKey(path string, version int64) string { return path + "#" + strconv.FormatInt(version, 10) }
 
-// isRowsKey reports whether a feed is that of the rows of a backlog of a bronze table.
+// isRowsKey reports whether a progress key is that of the rows of a backlog of a bronze table.
 func isRowsKey(progressKey, path string) bool {
 	version, found := strings.CutPrefix(progressKey, path+"#")
 	_, err := strconv.ParseInt(version, 10, 64)

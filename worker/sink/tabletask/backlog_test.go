@@ -200,7 +200,13 @@ func TestWhichInputsAndProgressKeysBelongToABacklog(t *testing.T) {
 	expect.Equal(t, (&bronzeInput{backlog: &backlog{}}).readsBacklog(), true)
 	expect.Equal(t, (&bronzeInput{backlog: &backlog{}}).isBeforeGoal(), true)
 
-	for progressKey, want := range map[string]bool{rowsKey("b", 9): true, rowsKey("c", 9): false, filesKey("b"): false, "b": false, "9": false} {
+	for progressKey, want := range map[string]bool{
+		rowsKey("b", 9): true,
+		rowsKey("c", 9): false,
+		filesKey("b"):   false,
+		"b":             false,
+		"9":             false,
+	} {
 		expect.Equal(t, isRowsKey(progressKey, "b"), want, progressKey)
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // The changes of a version of bronze come from the first of three places that has them:
 //
-//  1. The feed, if this node has appended the version and still caches its decoded changes.
+//  1. The change cache, if this node has appended the version and still caches its decoded changes.
 //  2. The versions that were prefetched from their files during the previous merge.
 //  3. The Parquet files of the version, whose records are then decoded again.
 //
@@ -151,7 +151,7 @@ func (run *tableRun) mergesUnpacked() bool {
 }
 
 // batchesOf returns a batch for each pack of a version. Without packs it returns one empty batch, so that the progress moves nevertheless.
-// feed is the name under which silver stores that progress, which is usually the path of the bronze table.
+// progressKey is the name under which silver stores that progress, which is usually the path of the bronze table.
 func batchesOf(progressKey string, version int64, packs []*packed.Pack) []silver.Batch {
 	if len(packs) == 0 {
 		return []silver.Batch{{ProgressKey: progressKey, Version: version}}

@@ -9,11 +9,11 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 )
 
-// Only an open table reports that a former filter has left out its rows, and a quiet one is not opened. So the ledger has an entry for
-// each filter that has dropped a change. 1 is the version of this format.
+// Only an open table reports that a former filter has left out its rows, and a quiet one is not opened. So the table progress has an entry
+// for each filter that has dropped a change. 1 is the version of this format.
 const filterPrefix = lakeformat.ProgressFiltered
 
-// filterSuffix returns the suffix of the ledger's entry for the filters of a topic.
+// filterSuffix returns the suffix of the progress entry for the filters of a topic.
 func filterSuffix(cfg *config.Sink) string {
 	return fmt.Sprintf("%s%.6x", filterPrefix, sha256.Sum256(fmt.Append(nil, cfg.SilverFilter, cfg.Transforms, cfg.Predicates)))
 }

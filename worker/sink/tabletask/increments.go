@@ -94,8 +94,8 @@ func (table *silverTable) storedIncrement(ctx context.Context, old *delta.Table)
 	return increment, err
 }
 
-// storedVersion returns the version of the old table that a feed of the replacement names, or nil. The replacement is the new table, and a
-// feed is a named number that it commits together with its rows.
+// storedVersion returns the version of the old table that a progress key of the replacement names, or nil. The replacement is the new
+// table.
 func (table *silverTable) storedVersion(ctx context.Context, old *delta.Table, progressKey string) (*delta.Snapshot, error) {
 	version := table.merger.Progress(progressKey)
 	if version < 0 {

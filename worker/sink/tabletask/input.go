@@ -20,7 +20,7 @@ import (
 //	readUpTo  the last version that the current step has read
 //	newest    the last version that is known to exist
 type bronzeInput struct {
-	sinktask.Subscriber // has Merged, which tells the feed what it may drop
+	sinktask.Subscriber // has Merged, which tells the change cache what it may drop
 
 	path  string
 	topic string // empty if several topics share the table
@@ -107,7 +107,7 @@ func (input *bronzeInput) newestKnown() int64 {
 // advance records that some batches are merged. It ignores those that are not versions of this table.
 func (input *bronzeInput) advance(merged []silver.Batch) {
 	for _, batch := range merged {
-		// Unlike input.feed, a batch's Feed is not a cache, but the name under which silver stores its progress.
+		// A batch's ProgressKey is the name under which silver stores its progress.
 		if batch.ProgressKey == input.path {
 			input.Merged.Store(max(input.Merged.Load(), batch.Version))
 			input.needsBacklog = false

@@ -83,7 +83,7 @@ func (s *letterStates) retryFromLetters(ctx context.Context, gate *readmit.Gate,
 
 // isWanted reports whether a letter is among some, and is the connector's own or inherited. Another one may read another Kafka.
 func (s *letterStates) isWanted(l connectors.DeadLetter, wanted deadletter.Set) bool {
-	// The book stores the states of dead letters, including the connectors from which this one has taken them over.
+	// The dead-letter index stores the states of dead letters, including the connectors from which this one has taken them over.
 	former := s.index().Known(s.run.cfg.Name).State.Inherited[l.Record.Topic].From
 	return wanted.Has(deadletter.PlaceOf(l.Record)) && (l.Connector == s.run.cfg.Name || slices.Contains(former, l.Connector))
 }

@@ -22,7 +22,7 @@ import (
 )
 
 // A *dead letter* is a record that could not be applied. After correcting the configuration, the user can ask for a *retry*, which is
-// stored in the *book* of the letters' states and announced by a notice. This file merges those records again. Each is then resolved,
+// stored in the dead-letter index and announced by a notice. This file merges those records again. Each is then resolved,
 // refused again, missing, or left to a rebuild because the table cannot take it after newer events.
 
 // letterRetry is a retry that a table task has found. Its records are read from bronze, or else from the letters, and merged as late
@@ -45,11 +45,11 @@ type letterRetry struct {
 	newest map[recordKey]newestChange
 }
 
-// lettersKey returns the feed of retried records. Its progress is the time of the last merge, and only serves to fence it (D2). A feed is
-// a named number that silver commits with its rows. A commit fails if another owner has moved it meanwhile.
+// lettersKey returns the progress key of retried records. Its value is the time of the last merge, and only serves to fence it (D2). A
+// commit fails if another owner has moved it meanwhile.
 func lettersKey(bronze string) string { return bronze + lakeformat.ProgressLetters }
 
-// nextRetryVersion returns the version of the next batches in such a feed.
+// nextRetryVersion returns the version of the next batches under such a key.
 func nextRetryVersion(progress int64) int64 { return max(time.Now().UnixMicro(), progress+1) }
 
 // findRetry looks for a retry, if a notice says that there is one.

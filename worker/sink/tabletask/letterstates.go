@@ -28,7 +28,7 @@ type letterStates struct {
 	refused  deadletter.Set // since the last save
 	reason   string         // of the first of these
 	unsaved  bool
-	decoders func(topic string) (connectors.Decoder, error) // those of the feeds are in use by merges
+	decoders func(topic string) (connectors.Decoder, error) // those of the inputs are in use by merges
 	retry    *letterRetry                                   // nil: none is in progress
 
 	readAt, lookedAt time.Time

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/worker/silver/table/record"
 )
 
-// A *tombstone record* is a Kafka record with a key and no value. The *ledger* has the progress of a task with many tables, as named
+// A *tombstone record* is a Kafka record with a key and no value. A tableProgress has the progress of a task with many tables, as named
 // numbers that are stored in the bronze table.
 
 const routeFieldKey = "iceberg.tables.route-field"
@@ -26,7 +26,7 @@ const routeFieldKey = "iceberg.tables.route-field"
 //	is in a topic with the events of several sources     a notice, since the tables may have different rows with that key
 //	any other                                            it goes to all tables that its topic feeds
 //
-// What the next run must know for that is in the ledger, and is saved together with the progress. The ledger does not count the sources of
+// What the next run must know for that is saved with the table progress, which does not count the sources of
 // rows that release 0.6 has merged, so a table with such rows raises the notice itself (gather/upserts.go).
 type loneTombstones struct {
 	run *tableRun
@@ -35,7 +35,7 @@ type loneTombstones struct {
 	merged, inStep map[partitionKey]deleteRecord
 	// reported has the topics for which the current step has raised a notice.
 	reported map[string]bool
-	// noted has the sources that the ledgers are known to count.
+	// noted has the sources that the table progress is known to count.
 	noted map[topicSource]bool
 }
 
@@ -64,12 +64,12 @@ func newLoneTombstones(run *tableRun) *loneTombstones {
 	}
 }
 
-// deleteSuffix returns the suffix of the ledger's entry with the offset of a partition's last delete. 1 is the version of this format.
+// deleteSuffix returns the suffix of the progress entry with the offset of a partition's last delete. 1 is the version of this format.
 func deleteSuffix(k partitionKey) string {
 	return fmt.Sprintf("%s%s:%d", lakeformat.ProgressDeleted, k.topic, k.partition)
 }
 
-// sourcesSuffix returns the suffix of the ledger's entry that counts the source tables of a topic up to two. Each of those has an entry
+// sourcesSuffix returns the suffix of the progress entry that counts the source tables of a topic up to two. Each of those has an entry
 // whose suffix also has a hash of its name. 1 is the version of this format.
 func sourcesSuffix(topic string) string { return lakeformat.ProgressSources + topic }
 
@@ -87,7 +87,7 @@ func (t *loneTombstones) finishStep() {
 	}
 }
 
-// note sees each change whose record has a value, with the ledger of its bronze table.
+// note sees each change whose record has a value, with the table progress of its bronze table.
 func (t *loneTombstones) note(l *tableProgress, c *connectors.Change) {
 	r := c.Record
 	k := partitionKey{r.Topic, r.Partition}
@@ -100,7 +100,7 @@ func (t *loneTombstones) note(l *tableProgress, c *connectors.Change) {
 	}
 }
 
-// countSource adds a source table to the ledger.
+// countSource adds a source table to the table progress.
 func (t *loneTombstones) countSource(l *tableProgress, seen topicSource) {
 	if t.noted[seen] {
 		return
@@ -175,7 +175,7 @@ func (t *loneTombstones) followsDelete(l *tableProgress, tombstone *connectors.R
 		return last.offset == tombstone.Offset-1 && bytes.Equal(last.key, tombstone.Key)
 	}
 
-	// An earlier run has read the preceding record, and the ledger stores no keys.
+	// An earlier run has read the preceding record, and the table progress stores no keys.
 	offset, stored := l.at[deleteSuffix(k)]
 	return stored && offset == tombstone.Offset-1
 }

@@ -139,7 +139,7 @@ func (table *silverTable) resumeMerger(ctx context.Context, kept *indexcache.Ind
 	opts.Behind = run.isBehind
 	opts.RowCache = run.env.Runner.RowCache
 
-	// Without bronze, the partition tasks add the rows, and this Merger maintains the table as its Keeper.
+	// Without bronze, the partition tasks add the rows, and this Merger maintains the table as its Maintainer.
 	if run.isShared() && !table.state.Replacing() {
 		opts.Role = silver.Maintainer
 	}
@@ -222,7 +222,7 @@ func (table *silverTable) merge(ctx context.Context, batches []silver.Batch) err
 		return nil
 	}
 
-	// A batch's Feed is the name under which the table stores its progress, usually the path of a bronze table.
+	// A batch's ProgressKey is the name under which the table stores its progress, usually the path of a bronze table.
 	isMerged := func(batch silver.Batch) bool { return batch.Version <= table.merger.Progress(batch.ProgressKey) }
 	batches = slices.DeleteFunc(slices.Clone(batches), isMerged)
 	if len(batches) == 0 {

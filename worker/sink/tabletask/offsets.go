@@ -12,7 +12,8 @@ import (
 	silverprogress "sluice.io/sluice/worker/silver/table/progress"
 )
 
-// These feeds store the rest of a bronze.Cursor, whose merged offsets are in silverprogress.OffsetKey. They move only during a backlog.
+// These progress keys store the rest of a bronze.Cursor, whose merged offsets are in silverprogress.OffsetKey. They move only during a
+// backlog.
 func settledKey(path string) string { return path + lakeformat.ProgressSettled }
 func readKey(path string, p bronze.TopicPartition) string {
 	return path + lakeformat.ProgressRead + p.Topic + ":" + strconv.Itoa(int(p.Partition))

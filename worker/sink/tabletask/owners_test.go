@@ -48,7 +48,13 @@ func (r *rig) orderRebuild(path, settings string) {
 	r.Configure(settings)
 	origin.Config = r.digest(path)
 
-	order := rebuildlog.Order{Origin: origin, StoredMs: time.Now().UnixMilli(), Filter: r.Config.SilverFilter, Types: r.Config.TransformConfig().Types}
+	order := rebuildlog.Order{
+		Origin:   origin,
+		StoredMs: time.Now().UnixMilli(),
+		Filter:   r.Config.SilverFilter,
+		Types:    r.Config.TransformConfig().Types,
+	}
+
 	r.Edit(path, func(p rebuildlog.Properties) {
 		p.SetOrder(order)
 		p.SetRetention(retention)

@@ -20,8 +20,8 @@ import (
 // The rebuild of an appended table first copies the rows whose records bronze does not have, and then reads bronze like any other.
 // ../rebuild/DESIGN.md says why no row is lost or doubled.
 //
-// The replacement stores the state of the copy in feeds. CopyPositionKey has the next row, and CopyInputKey a digest of what the copy
-// depends on besides rows. An increment copies the files that the old table has gained since the previous one.
+// The replacement stores the state of the copy in progress keys. CopyPositionKey has the next row, and CopyInputKey a digest of what the
+// copy depends on besides rows. An increment copies the files that the old table has gained since the previous one.
 
 // rowCopy is what a run knows about the copy for one table.
 type rowCopy struct {

@@ -412,7 +412,7 @@ func (r *pathRouter) tablesFedBy(bronze string, parts []batchParts) map[string]b
 	return paths
 }
 
-// entry returns the ledger that has the progress of a feed, and the feed's name in it.
+// entry returns the tableProgress that has the value of a progress key, and the key's name in it.
 func (r *pathRouter) entry(progressKey string) (l *tableProgress, suffix string) {
 	path := bronzeOf(progressKey)
 	return r.progressByPath[path], progressKey[len(path):]
@@ -497,8 +497,8 @@ func (r *pathRouter) rewind(ctx context.Context, path string) error {
 	return nil
 }
 
-// mayHaveLettersFor reports whether the dead letters of an input may become rows of a table that its ledger does not list. Only decoding
-// them again shows their tables. A topic whose settings differ from the table's cannot feed it.
+// mayHaveLettersFor reports whether the dead letters of an input may become rows of a table that its tableProgress does not list. Only
+// decoding them again shows their tables. A topic whose settings differ from the table's cannot feed it.
 func (r *pathRouter) mayHaveLettersFor(ctx context.Context, input *bronzeInput, path string) bool {
 	run := r.run
 	if r.progressByPath[input.path].bronze == nil {
@@ -545,7 +545,8 @@ func (r *pathRouter) confirm(ctx context.Context, tables []*silverTable) error {
 	r.confirmedAt = time.Now()
 	var closed []string
 	for _, table := range tables {
-		if table.merger == nil && slices.ContainsFunc(table.bronzePaths, func(bronzePath string) bool { return r.progressByPath[bronzePath].has(table.path) }) {
+		if table.merger == nil &&
+			slices.ContainsFunc(table.bronzePaths, func(bronzePath string) bool { return r.progressByPath[bronzePath].has(table.path) }) {
 			closed = append(closed, table.path)
 		}
 	}

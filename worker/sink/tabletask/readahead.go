@@ -46,8 +46,8 @@ func (run *tableRun) decodeBudget() int64 {
 	return run.mergeBudget
 }
 
-// mayPrefetch is false if the conductor decides where a step ends, or if personal data may be erased between two steps. The conductor makes
-// the tables of a sink with transactions.source advance together in rounds.
+// mayPrefetch is false if the barrier coordinator decides where a step ends, or if personal data may be erased between two steps. The
+// barrier coordinator makes the tables of a sink with transactions.source advance together in rounds.
 func (run *tableRun) mayPrefetch() bool { return run.rounds == nil && run.personalKeys == nil }
 
 // mergeAndPrefetch calls merge, and meanwhile reads the versions that follow those of the step. It returns nil if there are none, or if

@@ -22,7 +22,7 @@ type router interface {
 	// split groups changes by the path of their table. lost are those whose table cannot be determined.
 	split(batches []silver.Batch) (parts map[string][]silver.Batch, lost []connectors.DeadLetter)
 
-	// progress returns the last version of a feed that is completely merged, or -1.
+	// progress returns the last version that is completely merged under a progress key, or -1.
 	progress(progressKey string) int64
 	// advance moves the progress past batches that some tables have merged.
 	advance(ctx context.Context, batches []silver.Batch, tables []*silverTable) error
@@ -42,8 +42,8 @@ func newRouter(run *tableRun) router {
 	return &fixedRouter{run: run}
 }
 
-// fixedRouter is the usual case: all topics of the task feed one table. The task's progress is that of the table's Merger, so there is
-// nothing to advance, save or rewind.
+// fixedRouter is the usual case: all topics of the task feed one table. The task's progress is that of the table's Merger, so there
+// is nothing to advance, save or rewind.
 type fixedRouter struct {
 	run   *tableRun
 	table *silverTable

@@ -15,11 +15,12 @@ import (
 	"sluice.io/sluice/worker/tableio"
 )
 
-// tableProgress is what a task with many tables stores in one bronze table: its progress there, and the silver tables that it has made of it.
+// tableProgress is what a task with many tables stores in one bronze table: its progress there, and the silver tables that it has made of
+// it.
 //
-// Each entry is a txn whose name is that of the ledger with a suffix. The suffix is empty for the merged version. Otherwise it is that of
-// another feed, or layout.TableMark and the path of a table, or switchSuffix, or the result of routesKey, or one of
-// those of loneTombstones.
+// Each entry is a txn whose name is that of the table progress with a suffix. The suffix is empty for the merged version. Otherwise it is
+// that of another progress key, or layout.TableMark and the path of a table, or switchSuffix, or the result of routesKey, or one of those
+// of loneTombstones.
 type tableProgress struct {
 	run    *tableRun
 	bronze *delta.Table // nil if it did not exist when the run began
@@ -75,7 +76,7 @@ func readTableProgress(ctx context.Context, run *tableRun, input *bronzeInput) (
 	return l, nil
 }
 
-// reset leaves the entries of a ledger in which nothing is merged.
+// reset leaves the entries of a tableProgress in which nothing is merged.
 func (p *tableProgress) reset() {
 	p.at = map[string]int64{}
 	p.saved = map[string]int64{}
@@ -88,7 +89,7 @@ func (p *tableProgress) lapApp() string {
 	return layout.TableProgressApp(p.run.cfg.Name, p.run.env.Task.ID.Table) + lapSuffix
 }
 
-// app returns the name of the ledger in its present lap.
+// app returns the name of the table progress in its present lap.
 func (p *tableProgress) app() string {
 	if p.lap < 0 {
 		return layout.TableProgressApp(p.run.cfg.Name, p.run.env.Task.ID.Table)
@@ -121,7 +122,7 @@ const switchSuffix = lakeformat.ProgressSwitch
 // awaitsSwitch reports whether the entries were made while a table was being rebuilt.
 func awaitsSwitch(entries map[string]int64) bool { return versionOf(entries, switchSuffix)%2 == 0 }
 
-// noteRebuild records whether one of the ledger's tables is being rebuilt.
+// noteRebuild records whether one of the listed tables is being rebuilt.
 func (p *tableProgress) noteRebuild(isRebuilding bool) {
 	if isRebuilding != awaitsSwitch(p.at) {
 		p.at[switchSuffix] = versionOf(p.at, switchSuffix) + 1
@@ -140,7 +141,8 @@ func (p *tableProgress) rewindIfOutdated(ctx context.Context, gone []string) err
 
 	rerouted := len(p.saved) > 0 && routes != p.routes
 	switch {
-	case rerouted && p.run.cfg.Routes() == "": // A table of the Iceberg sink stays in the ledger, since it keeps its rows under its name.
+	// A table of the Iceberg sink stays in the table progress, since it keeps its rows under its name.
+	case rerouted && p.run.cfg.Routes() == "":
 		return p.rewind(ctx, nil)
 	case rerouted, slices.ContainsFunc(gone, p.has), awaitsSwitch(p.saved):
 		return p.rewind(ctx, slices.DeleteFunc(p.tables(), func(path string) bool { return slices.Contains(gone, path) }))

@@ -245,7 +245,8 @@ const minBackoff, maxBackoff = 100 * time.Millisecond, 10 * time.Second
 
 // mergeLoop takes steps until ctx ends or the run is blocked. It repeats a step after a temporary error, and returns any other.
 func (run *tableRun) mergeLoop(ctx context.Context) error {
-	// Each input continues at the stored progress. Its feed passes on the versions that this node appends, which saves reading their files.
+	// Each input continues at the stored progress. Its change cache passes on the versions that this node appends, which saves reading their
+	// files.
 	for _, input := range run.inputs {
 		input.Merged.Store(run.router.progress(input.path))
 		run.env.Watchdog.Reach(input.path, input.Merged.Load())

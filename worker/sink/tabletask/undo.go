@@ -150,7 +150,7 @@ func (h *undos) afterStep(ctx context.Context, tables []*silverTable) error {
 	var restored []*delta.Snapshot
 	for _, table := range tables {
 		if table.state.Undo == lifecycle.Refetching && !table.isBlocked() && !table.state.Replacing() {
-			table.report() // The pumps look for the reset while a table has this notice.
+			table.report() // The partition readers look for the reset while a table has this notice.
 			waiting = append(waiting, table)
 			restored = append(restored, table.undone)
 		}

@@ -16,7 +16,7 @@ import (
 
 const viewsPrefix = lakeformat.ProgressViews
 
-// viewsKey returns the suffix of a feed that identifies the views of an event store, or "" if it has none. It is
+// viewsKey returns the suffix of a progress key that identifies the views of an event store, or "" if it has none. It is
 // committed with the progress of the task (D1), which is not valid for other views: a new one needs all earlier events.
 func viewsKey(cfg *config.Sink) string {
 	if len(cfg.Views) == 0 {

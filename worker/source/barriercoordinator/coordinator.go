@@ -35,14 +35,14 @@ const (
 	maxIdle      = barrier.LimitsLast - 2*time.Second
 )
 
-// Source is the part of a source.Source that a Conductor needs.
+// Source is the part of a source.Source that a Coordinator needs.
 type Source interface {
 	Mark(ctx context.Context, sink string, doubt bool) (barrier.Mark, error)
 	Session() int64
 	Sent() int64
 }
 
-// Options configure a Conductor.
+// Options configure a Coordinator.
 type Options struct {
 	Sink   *config.Sink
 	Source Source
@@ -54,7 +54,7 @@ type Options struct {
 	Written func(sink *config.Sink) int64
 	// Accounts may be nil.
 	Accounts barrier.Accounts
-	// Notices is the board of the sink.
+	// Notices is the notice.Reporter of the sink.
 	Notices notice.Reporter
 	Log     *slog.Logger
 	// Watch is that of the source's run. It may be nil.
@@ -84,7 +84,7 @@ type Coordinator struct {
 	written   time.Time // when a state was last written
 }
 
-// New returns a Conductor, which does nothing until Run is called.
+// New returns a Coordinator, which does nothing until Run is called.
 func New(o Options) *Coordinator {
 	now := time.Now()
 	c := &Coordinator{Options: o, finish: make(chan chan struct{}), began: now, confirmed: now, age: now, written: now}

@@ -180,7 +180,7 @@ func (m *model) ask(_ context.Context, q barrier.Request) []barrier.Report {
 	return reports
 }
 
-// start runs a Conductor until stop is called or the test ends.
+// start runs a Coordinator until stop is called or the test ends.
 func (m *model) start() (c *Coordinator, stop func()) {
 	sink, err := config.Parse(m.props, config.Defaults{})
 	if err != nil {
@@ -254,7 +254,8 @@ func (m *model) expectNotices(tables ...string) {
 	}
 }
 
-// Nodes ignore limits or do not answer, conductors die, and several run at once. That can cost states, but none may be false or go back.
+// Nodes ignore limits or do not answer, barrier coordinators die, and several run at once. That can cost states, but none may be false or
+// go back.
 func TestNoStateIsFalse(t *testing.T) {
 	for seed := range uint64(100) {
 		synctest.Test(t, func(t *testing.T) {

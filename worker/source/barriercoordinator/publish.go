@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/worker/barrier"
 )
 
-// errOutdated means that another conductor has written a state from later in the log than this one's mark.
+// errOutdated means that another barrier coordinator has written a state from later in the log than this one's mark.
 var errOutdated = errors.New("another node has written a newer state")
 
 func (c *Coordinator) store(ctx context.Context) (consistent.Store, error) {

@@ -27,7 +27,7 @@ const (
 var descStateAge = prometheus.NewDesc("sluice_state_age_seconds", "Age of the newest consistent state of a sink with transactions.source.",
 	[]string{"connector"}, nil)
 
-// barrierCoordinators runs a Conductor for each running sink that names the source in transactions.source.
+// barrierCoordinators runs a Coordinator for each running sink that names the source in transactions.source.
 type barrierCoordinators struct {
 	run     *run
 	watch   *watchdog.Watch
@@ -39,7 +39,7 @@ type barrierCoordinators struct {
 
 type activeCoordinator struct {
 	*barriercoordinator.Coordinator
-	ctx  context.Context // ends when the Conductor has ended
+	ctx  context.Context // ends when the Coordinator has ended
 	stop context.CancelFunc
 	done *guard.Group
 }
@@ -113,7 +113,7 @@ func (cs *barrierCoordinators) reconcile(ctx context.Context) error {
 	return nil
 }
 
-// start starts the Conductor of a sink.
+// start starts the Coordinator of a sink.
 func (cs *barrierCoordinators) start(ctx context.Context, c cluster.Connector, sink *config.Sink) {
 	r := cs.run
 	a := &activeCoordinator{done: guard.New()}
@@ -159,7 +159,7 @@ func (cs *barrierCoordinators) removeStates(ctx context.Context, a *activeCoordi
 	}
 }
 
-// lastRound returns when each Conductor has made one more round, or when ctx ends.
+// lastRound returns when each Coordinator has made one more round, or when ctx ends.
 func (cs *barrierCoordinators) lastRound(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, lastRoundWithin)
 	defer cancel()

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/worker/barrier"
 )
 
-// roundHost is a node that only notes whether a conductor has begun a round.
+// roundHost is a node that only notes whether a barrier coordinator has begun a round.
 type roundHost struct {
 	*fakeNode
 	asked *atomic.Bool

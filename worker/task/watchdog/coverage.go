@@ -64,7 +64,7 @@ func (w *Watch) CurrentAt(at time.Time, omitted ...string) {
 	})
 }
 
-// Promise sets an entry of Coverage.Turns. w may be nil.
+// Promise sets an entry of Coverage.Intervals. w may be nil.
 func (w *Watch) Promise(sink string, interval time.Duration) {
 	w.Cover(func(c *Coverage) {
 		intervals := map[string]time.Duration{}

@@ -73,7 +73,7 @@ func (w *Watch) Hold(input string, until time.Time) {
 	w.held[input] = until
 }
 
-// AwaitCommit sets Progress.Turn.
+// AwaitCommit sets Progress.Interval.
 func (w *Watch) AwaitCommit(wait time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

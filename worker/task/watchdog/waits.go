@@ -11,8 +11,8 @@ type Cause string
 // The causes of waits.
 const (
 	Interval  Cause = "interval"   // the configured time between commits
-	CostLimit Cause = "cost-limit" // a turn under commit.cost.limit
-	Source    Cause = "source"     // a source or a conductor, which times the commits
+	CostLimit Cause = "cost-limit" // a commit interval under commit.cost.limit
+	Source    Cause = "source"     // a source or a barrier coordinator, which times the commits
 	Kafka     Cause = "kafka"
 	CPU       Cause = "cpu"
 	Memory    Cause = "memory"

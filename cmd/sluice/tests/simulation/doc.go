@@ -28,11 +28,11 @@
 // seeds have a topic with several tables instead, whose properties change by a rebuild, a put or a file. After an undo or a cancellation,
 // every table must have exactly the events that were sent (return_test.go).
 //
-// TestClusterSeedsUnderACostLimit checks that short incidents cost no table more than one of its turns (pauses_test.go).
+// TestClusterSeedsUnderACostLimit checks that short incidents cost no table more than one of its commit intervals (pauses_test.go).
 //
 // TestPaceSeeds checks the law of progress: on a billed lake with default settings, with busy, quiet, empty and new topics and without
-// faults, no record waits for more than twice the manual's turn, nor for more than 75 seconds (pace_test.go). minute_test.go checks that
-// with hundreds of tables, and what they cost.
+// faults, no record waits for more than twice the manual's commit interval, nor for more than 75 seconds (pace_test.go). minute_test.go
+// checks that with hundreds of tables, and what they cost.
 //
 // CONTRIBUTING.md says how to run other seeds, and how to read a failure.
 package simulation

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 )
 
-// firstCommitWithin is the time that a table may take for its first rows, however long its turn is.
+// firstCommitWithin is the time that a table may take for its first rows, however long its commit interval is.
 const firstCommitWithin = 8 * time.Second
 
 func TestPaceSeeds(t *testing.T) {
@@ -45,7 +45,7 @@ func giveEqualColumns(topics []*pacedTopic) {
 	}
 }
 
-// wantFirstRows checks that some topics get their tables without waiting for a turn.
+// wantFirstRows checks that some topics get their tables without waiting for a commit interval.
 func (p *pacedSink) wantFirstRows(topics []*pacedTopic) {
 	p.keepPace(firstCommitWithin)
 	for _, topic := range topics {

@@ -154,7 +154,8 @@ func (p *pacedSink) record(topic *pacedTopic, op string, key int) *kgo.Record {
 	}
 }
 
-// manualInterval returns the turn by docs/node-reference.md, where a topic with records in only some turns counts as that part of a busy one.
+// manualInterval returns the commit interval by docs/node-reference.md, where a topic with records in only some commit intervals counts as
+// that part of a busy one.
 func (p *pacedSink) manualInterval() time.Duration {
 	interval := intervalOfOneTable
 	for range 100 {
@@ -167,7 +168,7 @@ func (p *pacedSink) manualInterval() time.Duration {
 	return interval.Round(time.Second)
 }
 
-// keepPace lets time pass, and fails if a record waits for more than two turns, or much more than a minute.
+// keepPace lets time pass, and fails if a record waits for more than two commit intervals, or much more than a minute.
 func (p *pacedSink) keepPace(d time.Duration) {
 	p.t.Helper()
 	p.waitWithin(d, min(2*p.manualInterval(), longestWait))

@@ -16,7 +16,7 @@ const (
 	calmFor, incidentsFor = 40 * time.Second, 50 * time.Second
 	// longestIncident covers a freeze, and the time in which the cluster replaces a node.
 	longestIncident = 5 * time.Second
-	// leastInterval is less than the time between two turns of a table, and more than its commit interval.
+	// leastInterval is less than the time between two commits of a table, and more than its commit.interval.ms.
 	leastInterval = 5 * time.Second
 )
 
@@ -28,7 +28,7 @@ var shortIncidents = []clusterStep{
 }
 
 // TestClusterSeedsUnderACostLimit runs a cluster on a lake that charges for requests, so that tables commit in turns. However often its
-// tasks move, no table may miss more than one turn.
+// tasks move, no table may miss more than one commit.
 func TestClusterSeedsUnderACostLimit(t *testing.T) {
 	port := ports.Consecutive(t, clusterPorts)
 	for _, seed := range simulated.Seeds(t, 2) {

@@ -94,7 +94,7 @@ func (s *siblings) leave(e excursion) {
 			request.Settings[config.OverrideKey(actionsTopic, change.property)] = change.value
 		}
 	} else {
-		for i := range s.changes { // A later change must keep the point of the first.
+		for i := range s.changes { // A later change must keep the restore point of the first.
 			s.disturb(e.faultAt == "change" && i == 0, func() { s.configure(s.changes[:i+1]...) })
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 )
 
-// ErrDamaged means that an object of the shelf differs from what was written.
+// ErrDamaged means that an object of the snapshot differs from what was written.
 var ErrDamaged = errors.New("the object is damaged")
 
 // info describes a segment in a manifest. The segment ends with the index of its blocks and the filter.

@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 )
 
-// Store is the shelf of one partition.
+// Store keeps the aggregate snapshots of one partition.
 type Store struct {
 	b      objstore.Bucket
 	dir    string
@@ -23,13 +23,13 @@ type Store struct {
 	log    *slog.Logger
 }
 
-// New returns the shelf in a folder of a lake. origin identifies the log: what was stored for a deleted topic does not
+// New returns the Store in a folder of a lake. origin identifies the log: what was stored for a deleted topic does not
 // apply to the next topic with the same name.
 func New(b objstore.Bucket, dir, origin string, log *slog.Logger) *Store {
 	return &Store{b: b, dir: strings.Trim(dir, "/") + "/", origin: origin, log: log}
 }
 
-// Set is a shelf as it was once. The zero Set is empty.
+// Set is one snapshot. The zero Set is empty.
 type Set struct {
 	// Upto is the offset below which the Set has all events.
 	Upto int64

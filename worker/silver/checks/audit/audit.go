@@ -1,8 +1,8 @@
 // Package audit finds evidence that a silver table lacks changes of its source: updates of rows that it never had, before images that
 // contradict it, a snapshot that never ended, rows that a former filter has dropped, and source rows that share one silver.keys.
 //
-// A merge records such an event as a suspect in the table's ledger. A suspect raises a notice once it is confirmed: no late event has
-// explained it in time, and nothing that is known about its topic does. A later snapshot removes it. The ledger is committed with the
+// A merge records such an event as a suspect in the table's audit state. A suspect raises a notice once it is confirmed: no late event has
+// explained it in time, and nothing that is known about its topic does. A later snapshot removes it. The audit state is committed with the
 // rows, so it survives restarts, and a rebuild starts a new one.
 package audit
 
@@ -53,7 +53,7 @@ func New(t *known.Table, topics upstream.Topics, now func() time.Time) *Auditor 
 	return a
 }
 
-// remind asks for the table to be opened after a restart, if a ledger has suspects that wait.
+// remind asks for the table to be opened after a restart, if an audit state has suspects that wait.
 func (a *Auditor) remind(l auditState) {
 	if reminder, ok := a.topics.(upstream.Reminder); ok && l.hasUndecided() {
 		reminder.Remind()

@@ -52,7 +52,8 @@ func TestATableAsksToBeOpenedUntilItsSuspectsAreDecided(t *testing.T) {
 	t.Parallel()
 
 	var findings mergestate.Findings
-	new(stateCache).store(&findings, auditState{Suspects: []suspect{{Symptom: unknownRow, Topic: "t", Partition: 2, Offset: 7, AfterUs: 5000}}})
+	new(stateCache).store(&findings,
+		auditState{Suspects: []suspect{{Symptom: unknownRow, Topic: "t", Partition: 2, Offset: 7, AfterUs: 5000}}})
 	m, topics := checkWith(t, "", findings).table, &askedTopics{}
 	for range 2 {
 		New(m, topics, time.Now).Confirm(t.Context(), nil)

@@ -16,7 +16,7 @@ import (
 	"sluice.io/sluice/worker/silver/table/progress"
 )
 
-// maxDrops limits the conditions that the ledger remembers (D9).
+// maxDrops limits the conditions that the audit state remembers (D9).
 const maxDrops = 64
 
 // filter describes the filters of a configuration.

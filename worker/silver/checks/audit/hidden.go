@@ -240,7 +240,7 @@ func describeHidden(m *known.Table) (text, repair string) {
 func LastHidden(m *known.Table, columns []string) []string {
 	last := loadHidden(m.State.Findings).Last
 
-	// The rows of an appended table may have taken no merge, so only its recipe is sure to have the lists.
+	// The rows of an appended table may have taken no merge, so only its transform config is sure to have the lists.
 	if configs, err := admin.TransformConfigsOf(m.Snap, smt.TransformConfig{}); err == nil {
 		era := configs.Eras[len(configs.Eras)-1]
 		last.Hashed = append(last.Hashed, era.Masks...)

@@ -35,7 +35,10 @@ func checkWith(t *testing.T, settings string, findings mergestate.Findings) *che
 	m := &known.Table{Rows: known.Rows{Connector: "c", Path: "s", Columns: evolve.New(options.Schema, evolve.Policy{})}}
 	m.Config = expect.Must(config.Parse(props, config.Defaults{LakeURL: "mem://lake"}))
 	if m.Config.SkipsBronze() {
-		options.Configuration = map[string]string{table.PropBronze: "false", admin.PropTransformConfigs: admin.NewTransformConfigs(m.Config.TransformConfig()).String()}
+		options.Configuration = map[string]string{
+			table.PropBronze:           "false",
+			admin.PropTransformConfigs: admin.NewTransformConfigs(m.Config.TransformConfig()).String(),
+		}
 	}
 
 	m.Snap = expect.Must(delta.Create(t.Context(), mem.New("lake"), "s", options)).Cached()

@@ -21,7 +21,7 @@ const (
 	kindCollide  = "keys-collide"
 )
 
-// Notices returns the notices that the table's ledger calls for.
+// Notices returns the notices that the table's audit state calls for.
 func (a *Auditor) Notices() (open []notice.Notice) {
 	if a == nil {
 		return nil

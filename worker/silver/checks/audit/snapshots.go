@@ -77,7 +77,7 @@ func (n snapshots) covers(s suspect) bool {
 
 func (n snapshots) isOpen() bool { return n.Began != "" && n.NeedsEnd && n.Covered == "" }
 
-// trackSnapshots adds the snapshots and truncates of the merge to the ledger.
+// trackSnapshots adds the snapshots and truncates of the merge to the audit state.
 func (x *check) trackSnapshots() {
 	l := &x.auditState
 	for _, m := range x.w.Marks {

@@ -92,10 +92,10 @@ func (state *auditState) add(s suspect) {
 	}
 }
 
-// stateCache holds the ledger that was parsed last, since every merge needs it.
+// stateCache holds the audit state that was parsed last, since every merge needs it.
 type stateCache struct{ memo.Cache[auditState] }
 
-// load returns a copy of the ledger in some findings.
+// load returns a copy of the audit state in some findings.
 func (c *stateCache) load(findings mergestate.Findings) auditState {
 	l := c.Get(findings, memo.Audit)
 	l.Suspects = slices.Clone(l.Suspects)
@@ -104,7 +104,7 @@ func (c *stateCache) load(findings mergestate.Findings) auditState {
 	return l
 }
 
-// store puts a ledger into the findings from which it was loaded, and reports whether that is a change.
+// store puts an audit state into the findings from which it was loaded, and reports whether that is a change.
 func (c *stateCache) store(findings *mergestate.Findings, l auditState) bool {
 	old := c.Get(*findings, memo.Audit)
 	if slices.Equal(l.Suspects, old.Suspects) && maps.Equal(l.Sources, old.Sources) && slices.Equal(l.Drops, old.Drops) &&

@@ -99,7 +99,7 @@ func (k *Index) Current(ctx context.Context, limit func() int64) (bool, error) {
 	return err == nil && s.Version == k.basis.Version && k.keys.Ready(limit), err
 }
 
-// Tend does for an index that is only followed what an owner's upkeep does: it drops old tombstones, and reports whether it is time to
+// Tend does for an index that is only followed what an owner's maintenance does: it drops old tombstones, and reports whether it is time to
 // compare a sample with the table.
 func (k *Index) Tend(m *known.Table, now time.Time, scrubEvery time.Duration) (scrub bool) {
 	if keep := m.Config.SilverTombstoneRetention.Milliseconds(); m.Expiry() > k.expired+keep/16 {

@@ -72,7 +72,11 @@ func appendTombstone(list []runs.Entry, t *mergestate.Tomb, keyed bool, source u
 		if parseErr != nil {
 			err = fmt.Errorf("tombstone: %w", parseErr)
 		}
-		list = append(list, runs.Entry{Key: keyOf(index.Marked(t.Hash, kind, stamp)), Source: source, Tombstone: encodeTombstone(t.AtMs, seq, insert)})
+		list = append(list, runs.Entry{
+			Key:       keyOf(index.Marked(t.Hash, kind, stamp)),
+			Source:    source,
+			Tombstone: encodeTombstone(t.AtMs, seq, insert),
+		})
 	}
 
 	switch {
@@ -88,7 +92,7 @@ func appendTombstone(list []runs.Entry, t *mergestate.Tomb, keyed bool, source u
 	return list, err
 }
 
-// A stored grave is its time in 8 bytes, the length of its sequence in 4, that sequence, and the sequence of the cancelled insert.
+// A stored tombstone is its time in 8 bytes, the length of its sequence in 4, that sequence, and the sequence of the cancelled insert.
 const tombstoneHead = 12
 
 func encodeTombstone(atMs int64, seq, insert fold.Seq) string {

@@ -221,7 +221,7 @@ func (l *lake) walk(from runs.Key, down bool, last runs.Class, f func(index.Entr
 	}
 }
 
-// convert returns the index.Entry of a resolved entry, and remembers its tombstone for Grave.
+// convert returns the index.Entry of a resolved entry, and remembers its tombstone for lake.Tombstone.
 func (l *lake) convert(e *runs.Entry) index.Entry {
 	out := entryOf(e)
 	if out.Gone() {
@@ -234,7 +234,8 @@ var errNoTombstone = errors.New("the runs of the key index lack a tombstone that
 
 // Tombstone implements index.Lake.
 func (l *lake) Tombstone(e index.Entry) index.Tombstone {
-	// An index.Entry has no room for its grave. Callers nearly always ask for that of the entry they have just got, which convert has kept.
+	// An index.Entry has no room for its tombstone. Callers nearly always ask for that of the entry they have just got, which convert has
+	// kept.
 	if l.last.entry != e {
 		l.walk(keyOf(e), false, runs.Dead, func(c index.Entry) bool { return c != e && c.SameMark(e) })
 	}

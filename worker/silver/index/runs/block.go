@@ -23,7 +23,7 @@ const (
 	Ended
 )
 
-// Tombstone reports whether entries of the class have a Grave instead of a Row.
+// Tombstone reports whether entries of the class have a Tombstone instead of a Row.
 func (c Class) Tombstone() bool { return c >= Undone && c <= Dead }
 
 // Key is what entries are sorted by. Prefix and SeqHash are the mark of a sequence (index.Mark).
@@ -54,9 +54,9 @@ type Entry struct {
 	Tombstone string
 }
 
-// A block is a count of 2 bytes, that many records, the graves of its tombstones, and a checksum. A record is a key and two numbers of
-// 3 and 4 bytes. In a leaf, they are the source and the row, or the offset of the grave after the records. In the levels above, they are
-// the length and the offset of the block that begins with the key. All numbers are big-endian.
+// A block is a count of 2 bytes, that many records, the data of its tombstones, and a checksum. A record is a key and two numbers of
+// 3 and 4 bytes. In a leaf, they are the source and the row, or the offset of the tombstone after the records. In the levels above, they
+// are the length and the offset of the block that begins with the key. All numbers are big-endian.
 type block []byte
 
 const (

@@ -15,11 +15,11 @@ import (
 	"sluice.io/sluice/worker/tableio"
 )
 
-// A rebuild may copy rows of the old table into its replacement. Most feeds have the merged version of a bronze table, but these
+// A rebuild may copy rows of the old table into its replacement. Most progress keys have the merged version of a bronze table, but these
 // describe the copy.
 
-// These feeds of a replacement count what has become of the old rows. They are committed with the position of the copy, so a restart counts
-// no row twice (D1). The Merger moves the first two, and package storedrows the others.
+// These progress keys of a replacement count what has become of the old rows. They are committed with the position of the copy, so a
+// restart counts no row twice (D1). The Merger moves the first two, and package storedrows the others.
 const (
 	CopiedKey       = lakeformat.ProgressCopyKept
 	RepeatsKey      = lakeformat.ProgressCopyRepeated
@@ -30,7 +30,7 @@ const (
 	MissingKey      = lakeformat.ProgressCopyMissing
 )
 
-// These feeds of a replacement have the versions of the old table between which it copies the new files (storedrows.Increment).
+// These progress keys of a replacement have the versions of the old table between which it copies the new files (storedrows.Increment).
 const (
 	SinceKey = lakeformat.ProgressCopySince
 	UntilKey = lakeformat.ProgressCopyUntil
@@ -69,7 +69,7 @@ func Edit(ctx context.Context, t *delta.Table, edit func(Properties)) error {
 	return nil
 }
 
-// HasCopiedRows reports whether the batches of a feed contain stored rows, and not the changes of records.
+// HasCopiedRows reports whether the batches of a progress key contain stored rows, and not the changes of records.
 func HasCopiedRows(progressKey string) bool {
 	return progressKey == lakeformat.ProgressCopyPosition || strings.HasPrefix(progressKey, lakeformat.ProgressRegained)
 }

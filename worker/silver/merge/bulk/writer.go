@@ -1,8 +1,8 @@
 // Package bulk writes the data files for rows that a rebuild copies from the old table, without a merge.
 //
 // Most columns of such rows *pass*: they go from the old file to the new one as whole arrays. Only the others are converted row by row, and
-// a gather.FastPathCheck checks that a row is *ordinary*: a merge would store it without changing the columns or rescuing a value. If a rebuild
-// gives the column "at" the type timestamp, for example, a Writer gets changes that have only this column. It refuses the row with
+// a gather.FastPathCheck checks that a row is *ordinary*: a merge would store it without changing the columns or rescuing a value. If a
+// rebuild gives the column "at" the type timestamp, for example, a Writer gets changes that have only this column. It refuses the row with
 // "yesterday", since only a merge can rescue that value.
 package bulk
 

@@ -13,7 +13,7 @@ import (
 	"sluice.io/sluice/worker/silver/table/progress"
 )
 
-// DecideAppends is Decide for cdc.format=append. It only adds rows. merged returns the progress of a feed.
+// DecideAppends is Decide for cdc.format=append. It only adds rows. merged returns the value of a progress key.
 func (w *Work) DecideAppends(ctx context.Context, merged func(progressKey string) int64) error {
 	w.dropUnwanted()
 	if err := w.dropRepeats(ctx, merged); err != nil {

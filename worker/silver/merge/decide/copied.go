@@ -13,7 +13,7 @@ import (
 // that no record has brought, because it was *imported* from another writer's table, has the offset -1, and its _event_id, if any, as
 // the record's value.
 //
-// w.Feeds has the new values of feeds, and merged returns the last one, or -1.
+// w.Progress has the new values of progress keys, and merged returns the last one, or -1.
 
 // copiesRows reports whether the events are rows of the table that is rebuilt, or of an earlier version.
 func (w *Work) copiesRows() bool {

@@ -226,7 +226,12 @@ func (w *Work) settle(c *currentKey, came halves) {
 			w.UpsertImage(c.h, img, c.entry, c.has)
 		}
 	case l.Seen && (c.base == nil || c.base.Image != nil || fold.Compare(l.Stamp, c.base.Stamp) != 0):
-		w.delete(Deletion{Hash: c.h, Tombstone: index.Tombstone{Stamp: l.Stamp, Add: w.replayedRemovedStamp(c), AtMs: atMs}, old: c.entry, hasOld: c.has})
+		w.delete(Deletion{
+			Hash:      c.h,
+			Tombstone: index.Tombstone{Stamp: l.Stamp, Add: w.replayedRemovedStamp(c), AtMs: atMs},
+			old:       c.entry,
+			hasOld:    c.has,
+		})
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"sluice.io/sluice/worker/silver/merge/keyless"
 )
 
-// decideKeyless decides the events of a keyless table with package bag.
+// decideKeyless decides the events of a keyless table with package keyless.
 func (w *Work) decideKeyless(ctx context.Context) error {
 	w.truncated.Row = w.isTruncated
 	out, err := keyless.Decide(ctx, &w.Gatherer, &w.truncated)

@@ -10,7 +10,7 @@ import (
 
 // A complete snapshot removes the current rows that it does not contain. Its end, a flag on its last row, arrives in one partition while
 // others may still have snapshot rows to deliver. The end therefore takes effect when all partitions have reached it, or after
-// Upkeep.SnapshotWait, because an idle partition never shows that it is done.
+// Maintenance.SnapshotWait, because an idle partition never shows that it is done.
 
 // endSnapshots applies the snapshot ends, new or waiting, that are due. The others wait in the state.
 func (w *Work) endSnapshots() {

@@ -7,13 +7,13 @@ import (
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
-// maxUnresolved limits the number of keys in State.Doubts.
+// maxUnresolved limits the number of keys in State.Unresolved.
 const maxUnresolved = 1 << 14
 
-// NoteUnresolved updates the list of keys whose rows may have a wrong value, which the Merger later checks against bronze. It adds the replayed
-// keys whose new rows are doubtful, and drops those that are now deleted or certain.
+// NoteUnresolved updates the list of keys whose rows may have a wrong value, which the Merger later checks against bronze. It adds the
+// replayed keys whose new rows have unresolved values, and drops those that are now deleted or certain.
 //
-// A doubt arises when a row changes its key, and the events omit a large value. The two keys may be in different partitions:
+// A value stays unresolved when a row changes its key, and the events omit a large value. The two keys may be in different partitions:
 //
 //	partition 0   insert@10 id=1 photo=p1                  update@20 id=1 photo=p2, delete@30 id=1
 //	partition 1                            insert@30 id=2 photo=<omitted>

@@ -10,7 +10,7 @@ import (
 
 var unresolvedRow = &fold.Image{Unresolved: true, From: map[int]fold.Stamp{1: {}}}
 
-// withUnresolved returns a merge of a table that has doubts about the keys 0 to n-1.
+// withUnresolved returns a merge of a table that has unresolved values for the keys 0 to n-1.
 func withUnresolved(n uint64) *Work {
 	w := workOn("", "")
 	w.Table.Recalls = true

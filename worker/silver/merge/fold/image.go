@@ -132,7 +132,8 @@ func (m *Image) MarkGuessed() {
 	}
 }
 
-// HasUnresolved reports whether a carried value may be wrong: Doubt is set, or the row changed its key and a value is guessed or unknown.
+// HasUnresolved reports whether a carried value may be wrong: Unresolved is set, or the row changed its key and a value is guessed or
+// unknown.
 func (m *Image) HasUnresolved() bool {
 	for _, from := range m.From {
 		if m.Unresolved || (m.Origin != "" && !from.Set()) {

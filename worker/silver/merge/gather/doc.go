@@ -2,7 +2,7 @@
 // be merged become dead letters.
 //
 // Gathering does not depend on stored rows; package decide determines which event wins. ReadEach reads stored rows
-// for it and for package bag.
+// for it and for package keyless.
 //
 // The main types are Gatherer and Event.
 package gather

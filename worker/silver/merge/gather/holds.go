@@ -198,7 +198,7 @@ func (g *Gatherer) HeldConflict() *Conflict {
 
 	holds := m.Held.Holds()
 	for _, col := range m.Columns.Source {
-		// A bag is a table whose rows change but have no key, so all columns together identify a row.
+		// A keyless table has rows that change but have no key, so all columns together identify a row.
 		isNeeded := m.IsKeyless() || slices.Contains(m.Keys, col.Source)
 		if !isNeeded || !(m.Columns.IsHeld(col.Source, nil) || m.Held.HasKey(col.Source)) {
 			continue

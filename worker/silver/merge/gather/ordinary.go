@@ -10,14 +10,14 @@ import (
 	"sluice.io/sluice/worker/silver/table/record"
 )
 
-// A value's *kind* is its basic type, such as long or string. Examining a row is slow, so the Sieve keeps a *verdict* for each shape, with
-// the kinds that have fitted so far. Further rows with those kinds pass at once.
+// A value's *kind* is its basic type, such as long or string. Examining a row is slow, so the FastPathCheck keeps a *verdict* for each
+// shape, with the kinds that have fitted so far. Further rows with those kinds pass at once.
 
-// maxFastPathShapes limits the shapes that a Sieve remembers, and maxVerdicts those for which it learns the kinds of values.
+// maxFastPathShapes limits the shapes that a FastPathCheck remembers, and maxVerdicts those for which it learns the kinds of values.
 const maxFastPathShapes, maxVerdicts = 4096, 256
 
-// Events with optional fields hardly ever repeat a shape. After firstSamples shapes, a merge sees only those that bring a name. The Sieve
-// remembers maxSampledNames of these.
+// Events with optional fields hardly ever repeat a shape. After firstSamples shapes, a merge sees only those that bring a name. The
+// FastPathCheck remembers maxSampledNames of these.
 const firstSamples, maxSampledNames = 16, 4096
 
 // FastPathCheck finds the ordinary events of an appended table without a key: those that a merge would store without changing the columns,
@@ -26,7 +26,7 @@ const firstSamples, maxSampledNames = 16, 4096
 type FastPathCheck struct {
 	gatherer  Gatherer
 	retention known.Retention
-	// generation is the count of schema changes (Columns.Gen) at the start. No row is ordinary once the Sieve's columns have changed.
+	// generation is the count of schema changes (Columns.Gen) at the start. No row is ordinary once the FastPathCheck's columns have changed.
 	generation int
 	// readsValues reports whether a value of the right kind may still not fit, as in a partition column or a nested column of JSON.
 	readsValues bool
@@ -37,7 +37,7 @@ type FastPathCheck struct {
 	lastTable string                         // the source table of that row
 }
 
-// NewFastPathCheck returns a Sieve that becomes the only user of the table's columns.
+// NewFastPathCheck returns a FastPathCheck that becomes the only user of the table's columns.
 func NewFastPathCheck(t *known.Table, nowMs int64) *FastPathCheck {
 	return &FastPathCheck{
 		gatherer:    Gatherer{Table: t, State: t.State, NowMs: nowMs},

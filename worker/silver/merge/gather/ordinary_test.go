@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/worker/silver/table/record"
 )
 
-// fastPathCheckOf returns the Sieve of a table with the columns n and s and some others, whose rows expire after a second.
+// fastPathCheckOf returns the FastPathCheck of a table with the columns n and s and some others, whose rows expire after a second.
 func fastPathCheckOf(t *testing.T, settings string, others ...schema.Field) *FastPathCheck {
 	m := mergesWith("cdc.format=append " + settings)
 	m.store(t, append(others, columnOf("n", schema.Long), columnOf("s", schema.String))...)
@@ -65,7 +65,10 @@ func TestSomeValuesOfTheRightKindNeedAMerge(t *testing.T) {
 	t.Parallel()
 
 	list := evolve.Fix(schema.Schema{Fields: []schema.Field{{Name: "l", Type: schema.ArrayOf(schema.Of(schema.Long))}}}, nil).Fields[0]
-	for usual, s := range map[string]*FastPathCheck{"s=a n=1": fastPathCheckOf(t, "silver.partition.by=s"), "l=[1] s=a n=1": fastPathCheckOf(t, "", list)} {
+	for usual, s := range map[string]*FastPathCheck{
+		"s=a n=1":       fastPathCheckOf(t, "silver.partition.by=s"),
+		"l=[1] s=a n=1": fastPathCheckOf(t, "", list),
+	} {
 		c := insert("", usual)
 		for _, want := range []bool{true, true, true, false} {
 			if !want {

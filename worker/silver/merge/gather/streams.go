@@ -71,8 +71,8 @@ func (g *Gatherer) Restamp(row *fold.Image) {
 	}
 }
 
-// TombstoneStamp returns the stamp of a tombstone for comparison with an event of its key. A tombstone has only its Kafka time. If the event
-// has a source time, the delete is assumed to have taken as long as the event to reach Kafka.
+// TombstoneStamp returns the stamp of a tombstone for comparison with an event of its key. A tombstone has only its Kafka time. If the
+// event has a source time, the delete is assumed to have taken as long as the event to reach Kafka.
 func (g *Gatherer) TombstoneStamp(tombstone *index.Tombstone, e *Event) fold.Stamp {
 	st := tombstone.TimedStamp()
 	if st.Ts != 0 {

@@ -5,8 +5,8 @@ import (
 	"sluice.io/sluice/connectors/schema"
 )
 
-// verdict is what Sieve.examine has found for the ordinary rows of a shape, which is a list of columns. A row is ordinary if it can be
-// stored without a merge. The verdict holds for further rows that come from the same place and have the same kinds of values.
+// verdict is what FastPathCheck.examine has found for the ordinary rows of a shape, which is a list of columns. A row is ordinary if it can
+// be stored without a merge. The verdict holds for further rows that come from the same place and have the same kinds of values.
 type verdict struct {
 	shape  *connectors.Shape
 	origin rowOrigin

@@ -1,6 +1,6 @@
 // Package keyless merges events into a table without a key.
 //
-// Such a table is a bag: it has each row as often as its source does. Equal rows share a content, and the events of a content are played
+// Such a table has each row as often as its source does. Equal rows share a content, and the events of a content are played
 // in order. These are all the rules:
 //
 //   - An insert adds a row.

@@ -435,7 +435,7 @@ func fillFromLast(img, last *fold.Image) {
 	}
 }
 
-// tidy drops the notes that the rows no longer need. If sure is set, no more events could be read, and no value is in doubt.
+// tidy drops the notes that the rows no longer need. If sure is set, no more events could be read, and no value is unresolved.
 func (l *Line) tidy(sure bool) {
 	for _, r := range l.Rows {
 		r.Image.Unresolved = r.Image.Unresolved && !sure

@@ -49,7 +49,7 @@ type Table struct {
 	FileOffsets FileOffsets
 	// SnapshotWait is how long the end of a complete snapshot waits for partitions that have not reached it.
 	SnapshotWait time.Duration
-	Recalls      bool   // whether doubtful values may be looked up in bronze
+	Recalls      bool   // whether unresolved values may be looked up in bronze
 	Touched      uint64 // keeps the compiler from eliminating prefetch reads
 }
 
@@ -262,8 +262,8 @@ func (m *Table) Due(x *mergestate.Wait, nowMs int64) bool {
 	return nowMs >= x.SinceMs+m.SnapshotWait.Milliseconds()
 }
 
-// MayRecall reports whether doubtful values can be looked up in bronze. Merged events must get their original stamps again, which requires
-// a single source ordered by its positions.
+// MayRecall reports whether unresolved values can be looked up in bronze. Merged events must get their original stamps again, which
+// requires a single source ordered by its positions.
 func (m *Table) MayRecall() bool {
 	return m.Recalls && m.Keyed() && !m.History() && !m.Sequenced() && !m.State.Lineages.Many() && !m.State.Lineages.Raised()
 }

@@ -65,7 +65,7 @@ const (
 
 // These kinds are the evidence from which a notice may follow later.
 const (
-	// Audit has the ledger of package audit. 1 is the version of that format.
+	// Audit has the state of package audit. 1 is the version of that format.
 	Audit JSON = "audit1"
 	// HiddenPast has the masks and exclusions with which rows were merged. 1 is the version of that format.
 	HiddenPast JSON = "hidden1"

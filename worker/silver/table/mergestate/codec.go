@@ -49,7 +49,7 @@ const (
 	sectionSnapshots         = 18 // the complete snapshots in State.Truncates
 	sectionSnapshotPositions = 19 // positions of the snapshots seen in each partition
 	sectionWaits             = 20 // State.Waits
-	sectionUnresolved        = 21 // State.Doubts
+	sectionUnresolved        = 21 // State.Unresolved
 	sectionPendingSegments   = 22 // the segments of pending events
 	sectionSettled           = 23 // keys whose pending events in those segments are gone
 	sectionSweeps            = 24 // State.Sweeps

@@ -126,7 +126,7 @@ type Row struct {
 	Meta  fold.Meta
 	// Table names the source table, or is "" if the topic implies it.
 	Table string
-	// Origin, Deleted and Doubt are as in fold.Image. Only the first release sets Guess: see fold.Image.MarkGuessed.
+	// Origin, Deleted and Unresolved are as in fold.Image. Only the first release sets Guess: see fold.Image.MarkGuessed.
 	Origin                     string
 	Deleted, Guess, Unresolved bool
 }

@@ -9,7 +9,7 @@ import (
 
 const appendedMark = lakeformat.ProgressAppended // #appended:<topic>:<partition>
 
-// AppendedKey returns the feed whose progress is the offset after the highest record of a partition that has ever become a row of an
+// AppendedKey returns the progress key whose value is the offset after the highest record of a partition that has ever become a row of an
 // appended table. Unlike OffsetKey it belongs to no bronze table, so it outlasts one that is replaced. Without bronze, it
 // also moves past the records that have not become rows.
 func AppendedKey(topic string, partition int32) string {
@@ -27,7 +27,7 @@ func (p *Progress) takeAppended(from *Progress) {
 
 func isAppended(key string) bool { return strings.HasPrefix(key, appendedMark) }
 
-// Appended returns the progress of all feeds of AppendedKey, by topic and partition.
+// Appended returns the values of all keys that AppendedKey makes, by topic and partition.
 func (p *Progress) Appended() map[string]map[int32]int64 {
 	offsets := map[string]map[int32]int64{}
 	for key, next := range p.Merged {
@@ -48,7 +48,8 @@ func (p *Progress) Appended() map[string]map[int32]int64 {
 
 const identityMark = lakeformat.ProgressAppendedID // #appended-id:<topic>:<base>
 
-// IdentityKey returns the feed whose progress is the number of the Kafka topic whose offsets a table without bronze counts from a base on.
+// IdentityKey returns the progress key whose value is the number of the Kafka topic whose offsets a table without bronze counts from a base
+// on.
 func IdentityKey(topic string, base int64) string {
 	return identityMark + topic + ":" + strconv.FormatInt(base, 10)
 }
@@ -73,5 +74,5 @@ func (p *Progress) IsOfOtherTopic(bronze, topic string, base, number int64) bool
 	return !hasIdentity && base == 0 && p.OtherTopics(bronze, []int64{number})
 }
 
-// RefetchedKey returns the feed that counts the commits by which resets have added records of a topic to a table without bronze.
+// RefetchedKey returns the progress key that counts the commits by which resets have added records of a topic to a table without bronze.
 func RefetchedKey(topic string) string { return lakeformat.ProgressRefetched + topic }

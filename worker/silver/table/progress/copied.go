@@ -7,13 +7,13 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 )
 
-// The rebuild of an appended table begins by copying the rows whose records bronze does not have. The new table stores these feeds for it.
-// They are not passed on when it replaces the old one.
+// The rebuild of an appended table begins by copying the rows whose records bronze does not have. The new table stores these progress keys
+// for it. They are not passed on when it replaces the old one.
 const (
 	// CopyInputKey has a digest of what the copy depends on besides rows, and CopyFilesKey one of the old table's final files.
 	CopyInputKey = lakeformat.ProgressCopyInput
 	CopyFilesKey = lakeformat.ProgressCopyFiles
-	// CopyPositionKey has the position of the next row in those files. The batches with rows have this feed.
+	// CopyPositionKey has the position of the next row in those files. The batches with rows have this progress key.
 	CopyPositionKey = lakeformat.ProgressCopyPosition
 	// CopyRowsKey counts the rows that were taken from the old table.
 	CopyRowsKey = lakeformat.ProgressCopyRows
@@ -21,7 +21,7 @@ const (
 
 const lateMark = lakeformat.ProgressLate // #late:<topic>:<partition>
 
-// LateKey returns the feed that counts the merges which have appended a record of a partition below its AppendedKey.
+// LateKey returns the progress key that counts the merges which have appended a record of a partition below its AppendedKey.
 func LateKey(topic string, partition int32) string {
 	return lateMark + topic + ":" + strconv.Itoa(int(partition))
 }

@@ -9,8 +9,8 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 )
 
-// Bind binds a feed to a bronze table, given the table's id, the numbers of its Kafka topics and its newest version. It reports
-// whether the feed's progress starts over because it belonged to another table, or to a newer copy of this one.
+// Bind binds a progress key to a bronze table, given the table's id, the numbers of its Kafka topics and its newest version. It reports
+// whether its progress starts over because it belonged to another table, or to a newer copy of this one.
 func (p *Progress) Bind(key, table string, topics []int64, newest int64) (restarted bool) {
 	lap, mark := p.laps[key], key+fromMark+table
 	at, known := p.Merged[mark]
@@ -37,7 +37,7 @@ func (p *Progress) Bind(key, table string, topics []int64, newest int64) (restar
 	return restarted
 }
 
-// OtherTopics reports whether the feed has recorded topics and none of them is in the non-empty list topics.
+// OtherTopics reports whether the progress key has recorded topics and none of them is in the non-empty list topics.
 func (p *Progress) OtherTopics(key string, topics []int64) bool {
 	known := false
 	for f := range p.Merged {
@@ -52,7 +52,7 @@ func (p *Progress) OtherTopics(key string, topics []int64) bool {
 	return known && len(topics) > 0
 }
 
-// bronzeOf returns the id and the topics of a feed's current bronze table.
+// bronzeOf returns the id and the topics of a progress key's current bronze table.
 func (p *Progress) bronzeOf(key string) (table string, topics []int64) {
 	for f, lap := range p.Merged {
 		if lap != p.laps[key] {

@@ -8,28 +8,28 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 )
 
-// The merged version of a bronze table may expire. The merged offsets are therefore stored too, as feeds of their own. Their names have no
-// slash after the path, so that they are never taken for the progress of a partition in bronze.
+// The merged version of a bronze table may expire. The merged offsets are therefore stored too, under progress keys of their own. Their
+// names have no slash after the path, so that they are never taken for the progress of a partition in bronze.
 const (
-	offsetMark  = lakeformat.ProgressOffset  // <feed>#offset:<topic>:<partition>
-	passedMark  = lakeformat.ProgressPassed  // <feed>#passed:<topic>:<partition>
-	offsetsMark = lakeformat.ProgressOffsets // <feed>#offsets
+	offsetMark  = lakeformat.ProgressOffset  // <key>#offset:<topic>:<partition>
+	passedMark  = lakeformat.ProgressPassed  // <key>#passed:<topic>:<partition>
+	offsetsMark = lakeformat.ProgressOffsets // <key>#offsets
 )
 
-// OffsetKey returns the feed whose progress is an offset below which all records of a partition are merged. The offset includes the
+// OffsetKey returns the progress key whose value is an offset below which all records of a partition are merged. The offset includes the
 // base of the topic's generation.
 func OffsetKey(bronze, topic string, partition int32) string {
 	return bronze + offsetMark + topic + ":" + strconv.Itoa(int(partition))
 }
 
 // PassedKey returns the name under which one of many tables stores an OffsetKey of its task. That moves only when the table gets changes,
-// so it does not show what the table lacks. ok is false for other feeds.
+// so it does not show what the table lacks. ok is false for other progress keys.
 func PassedKey(offsetKey string) (key string, ok bool) {
 	bronze, partition, ok := strings.Cut(offsetKey, offsetMark)
 	return bronze + passedMark + partition, ok
 }
 
-// OffsetsVersionKey returns the feed whose progress is the version of bronze that the stored offsets describe. It is behind the merged
+// OffsetsVersionKey returns the progress key whose value is the version of bronze that the stored offsets describe. It is behind the merged
 // version if an earlier release has merged since. The offsets are then only lower bounds.
 func OffsetsVersionKey(bronze string) string { return bronze + offsetsMark }
 
@@ -55,7 +55,7 @@ func (p *Progress) HasBegun(bronze string) bool {
 	return p.At(bronze) >= 0 || p.At(CountedKey(bronze)) > 0
 }
 
-// CountedKey returns the feed that counts the rows which were read from the backlogs of a bronze table.
+// CountedKey returns the progress key that counts the rows which were read from the backlogs of a bronze table.
 func CountedKey(bronze string) string { return bronze + lakeformat.ProgressCounted }
 
 // OffsetsCurrent reports whether the stored offsets describe the merged version of a bronze table.

@@ -1,11 +1,12 @@
 // Package progress tracks how far a silver table has merged its bronze tables, as recorded in the table's log (D1).
 //
-// Progress is stored in txn actions named after the connector and the feed, which is the path of a bronze table. Both can be replaced.
+// Progress is stored in txn actions named after the connector and the progress key, which is the path of a bronze table. Both can be
+// replaced.
 //
 // A connector that takes over the table under another name keeps using the existing txn names. That fences a previous connector
 // that is still writing (D2), and lets one that returns find its progress.
 //
-// The bronze table of a feed may be recreated, which restarts its versions at 0. A txn version never decreases, so progress
+// The bronze table of a progress key may be recreated, which restarts its versions at 0. A txn version never decreases, so progress
 // then continues in a new lap, under a new txn name. A separate txn maps each bronze table to its lap.
 package progress
 
@@ -21,19 +22,19 @@ import (
 
 const (
 	appPrefix = lakeformat.TxnProgress
-	fromMark  = lakeformat.ProgressFrom  // <feed>#from/<bronze table id> holds that table's lap
-	topicMark = lakeformat.ProgressTopic // <feed>#topic/<number of a Kafka topic> holds the last lap fed by that topic
-	lapMark   = lakeformat.ProgressAgain // <feed>#again<lap> holds the progress, from lap 2 on
+	fromMark  = lakeformat.ProgressFrom  // <key>#from/<bronze table id> holds that table's lap
+	topicMark = lakeformat.ProgressTopic // <key>#topic/<number of a Kafka topic> holds the last lap fed by that topic
+	lapMark   = lakeformat.ProgressAgain // <key>#again<lap> holds the progress, from lap 2 on
 )
 
-// Progress is how far a table has merged its feeds.
+// Progress is how far a table has merged, by progress key.
 type Progress struct {
 	// Writer is the connector name under which the progress is stored.
 	Writer string
 	// Durable is the committed progress. Merged is ahead of it by the batches that changed nothing.
 	Durable, Merged map[string]int64
 
-	laps map[string]int64 // by feed: how many bronze tables it has had; 0 if not recorded yet
+	laps map[string]int64 // by progress key: how many bronze tables it has had; 0 if not recorded yet
 }
 
 // New returns the progress of a table that does not exist yet.
@@ -82,7 +83,7 @@ func writerOf(s *delta.Snapshot, connector string) string {
 		}
 	}
 
-	slices.Sort(names[1:]) // a name sorts before the false names that extend it with a feed's path
+	slices.Sort(names[1:]) // a name sorts before the false names that extend it with the path of a bronze table
 	best, most := connector, int64(-1)
 	for i, name := range names {
 		if i > 0 && slices.ContainsFunc(names[:i], func(n string) bool { return strings.HasPrefix(name, n+"/") }) {
@@ -103,7 +104,7 @@ func writerOf(s *delta.Snapshot, connector string) string {
 	return best
 }
 
-// countsForWriter reports whether the progress of a feed shows how much a connector has written.
+// countsForWriter reports whether the value of a progress key shows how much a connector has written.
 func countsForWriter(key string) bool {
 	return isAppended(key) || (key != stateName && !strings.Contains(key, "#"))
 }
@@ -126,7 +127,7 @@ const stateName = "state"
 // StateID returns the name of the txn that holds the number of the valid state object.
 func (p *Progress) StateID() string { return p.prefix() + stateName }
 
-// appID returns the name of the txn that holds the progress of a feed.
+// appID returns the name of the txn that holds the value of a progress key.
 func (p *Progress) appID(key string) string {
 	base, way := cutKey(key)
 	if r := p.laps[base]; r > 1 && !isMark(way) {
@@ -135,7 +136,7 @@ func (p *Progress) appID(key string) string {
 	return p.prefix() + base + way
 }
 
-// cutKey splits feed into the path of the bronze table and the suffix that starts with '#', if any.
+// cutKey splits a progress key into the path of the bronze table and the suffix that starts with '#', if any.
 func cutKey(key string) (base, way string) {
 	if i := strings.IndexByte(key, '#'); i >= 0 {
 		return key[:i], key[i:]
@@ -147,7 +148,7 @@ func isMark(way string) bool {
 	return strings.HasPrefix(way, fromMark) || strings.HasPrefix(way, topicMark)
 }
 
-// At returns the last bronze version of a feed that was merged, -1 for none.
+// At returns the last bronze version that was merged under a progress key, -1 for none.
 func (p *Progress) At(key string) int64 { return at(p.Merged, key) }
 
 // DurableAt is like At, but returns the committed progress.
@@ -174,7 +175,7 @@ func (p *Progress) Bronze() map[string]int64 {
 // Waits reports whether some progress is not committed yet.
 func (p *Progress) Waits() bool { return !maps.Equal(p.Durable, p.Merged) }
 
-// Next returns the progress to commit with a merge of feeds, including that of earlier merges that wrote nothing.
+// Next returns the progress to commit with a merge that moves some keys, including that of earlier merges that wrote nothing.
 func (p *Progress) Next(keys map[string]int64) map[string]int64 {
 	next := map[string]int64{}
 	for key, v := range p.Merged {
@@ -197,8 +198,8 @@ func (p *Progress) Put(c *delta.Commit, keys map[string]int64) {
 // Settle records that all progress is committed.
 func (p *Progress) Settle() { p.Durable = maps.Clone(p.Merged) }
 
-// In compares s with the committed progress. some reports whether s is ahead of it in any of feeds, and all whether s has also
-// reached the given version of every feed.
+// In compares s with the committed progress. some reports whether s is ahead of it in any of the given keys, and all whether s has also
+// reached the given version of every progress key.
 func (p *Progress) In(s *delta.Snapshot, keys map[string]int64) (all, some bool) {
 	all = len(keys) > 0
 	for key, want := range keys {
@@ -208,7 +209,7 @@ func (p *Progress) In(s *delta.Snapshot, keys map[string]int64) (all, some bool)
 	return all && some, some
 }
 
-// Lost returns a feed in which p is ahead of now, the progress read from the table later, or "" if there is none.
+// Lost returns a progress key in which p is ahead of now, the progress read from the table later, or "" if there is none.
 func (p *Progress) Lost(now *Progress) string {
 	for key, v := range p.Merged {
 		if _, way := cutKey(key); !isMark(way) && v > now.At(key) {

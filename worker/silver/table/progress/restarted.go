@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// Restarted reports whether a feed has had more than one bronze table, so that rows may come from one that no longer exists.
+// Restarted reports whether a progress key has had more than one bronze table, so that rows may come from one that no longer exists.
 func (p *Progress) Restarted(key string) bool { return p.laps[key] > 1 }
 
-// HadOtherTopics reports whether a feed has ever had a Kafka topic whose number is not in the non-empty list topics.
+// HadOtherTopics reports whether a progress key has ever had a Kafka topic whose number is not in the non-empty list topics.
 func (p *Progress) HadOtherTopics(key string, topics []int64) bool {
 	for name := range p.Merged {
 		text, ok := strings.CutPrefix(name, key+topicMark)

@@ -81,8 +81,8 @@ func (s Sink) revert(changes rebuildlog.Changes) *Sink {
 
 // canStandIn reports whether rows with a former configuration have all that the present one needs, and show nothing that it hides.
 func canStandIn(former, present *config.Sink, topics []string) bool {
-	// A recipe lists the properties that turn records into rows. A shortfall is what rows of one recipe lack for another, such as the
-	// events that a filter has dropped.
+	// A transform config lists the properties that turn records into rows. A missing input is what rows of one transform config lack for
+	// another, such as the events that a filter has dropped.
 	had, now := former.TransformConfig(), present.TransformConfig()
 	if len(had.MissingInputs(now)) > 0 || storedrows.HidesMore(had, now) {
 		return false

@@ -41,7 +41,7 @@ type watch struct {
 	replaced atomic.Pointer[string]
 }
 
-// Find is Begin for a partition task, which needs no point if it only writes bronze.
+// Find is Begin for a partition task, which needs no restore point if it only writes bronze.
 func (s Sink) Find(ctx context.Context, lake objstore.Bucket, topic string) (Tables, error) {
 	if layout.Of(s.Config, topic).HasRawRecords() {
 		return Tables{}, nil
@@ -51,8 +51,8 @@ func (s Sink) Find(ctx context.Context, lake objstore.Bucket, topic string) (Tab
 	return tables, err
 }
 
-// Begin must precede a task's first change of the topic's silver tables. It records the point if the properties are new, and returns the
-// tables that do not get them yet.
+// Begin must precede a task's first change of the topic's silver tables. It records the restore point if the properties are new, and
+// returns the tables that do not get them yet.
 func (s Sink) Begin(ctx context.Context, lake objstore.Bucket, topic string) (*restorepoint.Status, Tables, error) {
 	status, err := s.Topic(lake, topic).Read(ctx)
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
-// This file takes the point. Every writer calls Note before its first row, and only one of them can commit a change of the Record. So the
-// versions that this one has read contain no changed row, although writers with the former properties may still be adding theirs.
+// This file takes the restore point. Every writer calls Note before its first row, and only one of them can commit a change of the Record.
+// So the versions that this one has read contain no changed row, although writers with the former properties may still be adding theirs.
 
 // Note records that a writer is about to use the wanted settings. kept has the settings of the tables that it gives others, by path.
 func (s *Status) Note(ctx context.Context, kept map[string]Settings) error {
@@ -57,7 +57,8 @@ func (s *Status) markAffected(r *Record, p *Point, kept map[string]Settings) {
 	}
 }
 
-// Advance brings a Record to the wanted settings. If they are new, it takes a point, unless that of an earlier change is still open.
+// Advance brings a Record to the wanted settings. If they are new, it takes a restore point, unless that of an earlier change is still
+// open.
 func (s *Status) Advance(ctx context.Context, r *Record) error {
 	r.expire(time.Now())
 	if r.Settings != nil && len(r.Settings.Differences(s.Wanted)) > 0 {
@@ -111,7 +112,7 @@ func (r *Record) expire(now time.Time) {
 	}
 }
 
-// endErased ends the points since which an erasure has reached a table, given the present state.
+// endErased ends the restore points since which an erasure has reached a table, given the present state.
 func (r *Record) endErased(present *Point) {
 	for _, p := range r.points() {
 		for path, now := range present.Tables {
@@ -122,7 +123,7 @@ func (r *Record) endErased(present *Point) {
 	}
 }
 
-// keepsOpen reports whether a further change keeps the open point.
+// keepsOpen reports whether a further change keeps the open restore point.
 func (r *Record) keepsOpen() bool {
 	if r.Rebuild != nil {
 		return true
@@ -130,12 +131,12 @@ func (r *Record) keepsOpen() bool {
 	return r.HasOpenChange() && r.Open.Ended == "" && (!r.Open.HasMax || r.Open.isRecent(time.Now()))
 }
 
-// HasOpenChange reports whether there is an open point, and not just one whose change was taken back before it had any effect.
+// HasOpenChange reports whether there is an open restore point, and not just one whose change was taken back before it had any effect.
 func (r *Record) HasOpenChange() bool {
 	return r.Open != nil && (r.Open.HasChangedTables() || len(r.Open.Former.Differences(r.Settings)) > 0)
 }
 
-// IsErased reports whether an erasure has reached a table since the point, given its present ID and delta.PropHistoryDropped.
+// IsErased reports whether an erasure has reached a table since the restore point, given its present ID and delta.PropHistoryDropped.
 func (p *Point) IsErased(path, id, historyDropped string) bool {
 	if then := p.Tables[path]; then != nil && then.ID == id {
 		return then.HistoryDropped != historyDropped
@@ -143,7 +144,7 @@ func (p *Point) IsErased(path, id, historyDropped string) bool {
 	return historyDropped != ""
 }
 
-// Take returns the present state of the topic as a point with some settings.
+// Take returns the present state of the topic as a restore point with some settings.
 func (s *Status) Take(ctx context.Context, former Settings) (*Point, error) {
 	p, _, err := s.survey(ctx, former, nil)
 	return p, err
@@ -235,8 +236,8 @@ func (t Topic) PassedOffsets(ctx context.Context) (map[int32]int64, error) {
 	return passed, err
 }
 
-// Release 0.8 does not keep the Record, but it stores the recipe and the retention in each table before it applies them. These two are the
-// fingerprints of a configuration.
+// Release 0.8 does not keep the Record, but it stores the transform config and the retention in each table before it applies them. These
+// two are the fingerprints of a configuration.
 type fingerprints [2]string
 
 // maxKnown limits Record.Known (D9).
@@ -267,7 +268,7 @@ func fingerprintsIn(table *delta.Snapshot) (shown fingerprints) {
 	return shown
 }
 
-// HasHadOtherTransformConfig reports whether a table records another recipe than the present one for some of its rows.
+// HasHadOtherTransformConfig reports whether a table records another transform config than the present one for some of its rows.
 func HasHadOtherTransformConfig(table *delta.Snapshot, present smt.TransformConfig) bool {
 	configs, _ := admin.TransformConfigsOf(table, present) // Opening the table reports a damaged property.
 	return slices.ContainsFunc(configs.Eras, func(era admin.Era) bool {

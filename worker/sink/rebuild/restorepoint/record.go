@@ -1,7 +1,7 @@
-// Package restorepoint keeps the one point to which a topic with appended tables can return after a change of its properties.
+// Package restorepoint keeps the one restore point to which a topic with appended tables can return after a change of its properties.
 //
-// The point is part of the topic's Record, a property of its offsets table, so concurrent changes of it conflict (D2). A topic with bronze
-// gets an offsets table for this alone. ../DESIGN.md describes who changes the Record when.
+// The restore point is part of the topic's Record, a property of its offsets table, so concurrent changes of it conflict (D2). A topic with
+// bronze gets an offsets table for this alone. ../DESIGN.md describes who changes the Record when.
 package restorepoint
 
 import (
@@ -48,14 +48,15 @@ type Point struct {
 	// UntilMs is when the first of these versions becomes too old to be kept. HasMax reports whether versions.max may delete it earlier.
 	UntilMs int64 `json:"until_ms"`
 	HasMax  bool  `json:"has_max,omitempty"`
-	// Ended is a clause that says why the topic cannot return to the point, or empty.
+	// Ended is a clause that says why the topic cannot return to the restore point, or empty.
 	Ended string `json:"ended,omitempty"`
 
 	// These describe the rebuild that has completed the change, and the settings that it has given the rows.
 	Rebuild   *Rebuild `json:"rebuild,omitempty"`
 	RebuiltMs int64    `json:"rebuilt_ms,omitempty"`
 	Result    Settings `json:"result,omitempty"`
-	// Earlier is the point of the rebuild before, if that has changed a table which this one has not. It returns when this one is undone.
+	// Earlier is the restore point of the rebuild before, if that has changed a table which this one has not. It returns when this one is
+	// undone.
 	Earlier *Point `json:"earlier,omitempty"`
 }
 
@@ -98,7 +99,7 @@ type Undo struct {
 	IsOfRebuild bool `json:"of_rebuild,omitempty"`
 	// HasBegun is set before the first table is restored. From then on, the others must follow.
 	HasBegun bool `json:"has_begun,omitempty"`
-	// Late is nil unless the undo returns to a point.
+	// Late is nil unless the undo returns to a restore point.
 	Late *Latecomers `json:"late,omitempty"`
 }
 
@@ -108,7 +109,7 @@ type Latecomers struct {
 	Seen []string `json:"seen,omitempty"`
 	// Settings has the reverted ones, by topic.
 	Settings map[string]Settings `json:"settings"`
-	// To has no Template if the point has no table.
+	// To has no Template if the restore point has no table.
 	To rebuildlog.Target `json:"to"`
 }
 
@@ -167,14 +168,14 @@ func (r *Record) Awaits(path string) (w Waiting, isWaiting bool) {
 	return w, isWaiting
 }
 
-// DropRebuild forgets the unfinished rebuild, if it is still the one that was requested at some time. Its point stays open.
+// DropRebuild forgets the unfinished rebuild, if it is still the one that was requested at some time. Its restore point stays open.
 func (r *Record) DropRebuild(requestedMs int64) {
 	if r.Rebuild != nil && r.Rebuild.RequestedMs == requestedMs {
 		r.Rebuild = nil
 	}
 }
 
-// BeginUndo records that an undo has used up its point, and that the rows are getting some settings again.
+// BeginUndo records that an undo has used up its restore point, and that the rows are getting some settings again.
 func (r *Record) BeginUndo(undo Undo, reverted Settings) {
 	undo.HasBegun = true
 	if r.Undo.HasBegun && r.Undo.RequestedMs == undo.RequestedMs {
@@ -204,7 +205,7 @@ func (r *Record) Spares(path string, now time.Time) bool {
 	})
 }
 
-// HasExpired reports whether the point is older than its tables keep their versions.
+// HasExpired reports whether the restore point is older than its tables keep their versions.
 func (p *Point) HasExpired(now time.Time) bool { return now.UnixMilli() > p.UntilMs }
 
 func (p *Point) isRecent(now time.Time) bool {
@@ -220,7 +221,7 @@ func (p *Point) UndoUntil(now time.Time) time.Time {
 	return time.UnixMilli(until).UTC().Truncate(time.Second)
 }
 
-// HasChangedTables reports whether any of the point's tables has had other properties since.
+// HasChangedTables reports whether any of the restore point's tables has had other properties since.
 func (p *Point) HasChangedTables() bool {
 	for _, table := range p.Tables {
 		if table.IsChanged {

@@ -58,7 +58,8 @@ func (t Topic) Read(ctx context.Context) (*Status, error) {
 	return s, nil
 }
 
-// MayBeOnlyCopy reports whether the topic's tables may have rows that bronze cannot restore. Otherwise only a rebuild makes a point.
+// MayBeOnlyCopy reports whether the topic's tables may have rows that bronze cannot restore. Otherwise only a rebuild makes a restore
+// point.
 func (s *Status) MayBeOnlyCopy() bool {
 	own := s.Config.For(s.Name)
 	hasSkippedBronze := false
@@ -159,7 +160,7 @@ func (r *Record) WaitingTables() []string {
 	return slices.Sorted(maps.Keys(r.Rebuild.Waiting))
 }
 
-// complete ends the rebuild, which has given the rows some settings. The next change makes a new point.
+// complete ends the rebuild, which has given the rows some settings. The next change makes a new restore point.
 func (r *Record) complete(result Settings) {
 	rebuilt := r.Open
 	rebuilt.Rebuild = r.Rebuild
@@ -172,7 +173,7 @@ func (r *Record) complete(result Settings) {
 // maxEarlier limits the chain of Point.Earlier (D9).
 const maxEarlier = 8
 
-// follow keeps the point of the previous rebuild, which may be nil, if that is still the last rebuild of some table.
+// follow keeps the restore point of the previous rebuild, which may be nil, if that is still the last rebuild of some table.
 func (p *Point) follow(previous *Point) {
 	for earlier, depth := previous, 1; earlier != nil; earlier, depth = earlier.Earlier, depth+1 {
 		for path, table := range p.Tables {

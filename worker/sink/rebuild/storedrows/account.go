@@ -21,7 +21,7 @@ import (
 )
 
 // This file checks that a rebuild loses no row unnoticed. The copy has stored a count for each fate of a row in the new table's progress,
-// under names that package rebuildlog calls feeds. The rows that it has left to bronze are found by their event IDs.
+// under the progress keys of package rebuildlog. The rows that it has left to bronze are found by their event IDs.
 
 // Audit compares a table with its complete replacement.
 type Audit struct {

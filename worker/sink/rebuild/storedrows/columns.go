@@ -38,7 +38,7 @@ type rowMapping struct {
 	wider map[string]*connectors.Shape
 }
 
-// newLayout returns the layout for a table whose rows were made by some recipes, and get another.
+// newLayout returns the layout for a table whose rows were made by some transform configs, and get another.
 func newLayout(s schema.Schema, had []smt.TransformConfig, now smt.TransformConfig) *rowMapping {
 	l := &rowMapping{
 		columns:   evolve.New(s, evolve.Policy{}),
@@ -52,7 +52,7 @@ func newLayout(s schema.Schema, had []smt.TransformConfig, now smt.TransformConf
 	}
 
 	hasSchema := len(smt.TypeMapOf(now.Types)) > 0 || slices.ContainsFunc(l.columns.Source, needsSchema)
-	// Rows from before structs were enabled have their JSON as text. An Unsure recipe may have such older rows too.
+	// Rows from before structs were enabled have their JSON as text. An Unsure transform config may have such older rows too.
 	beginsStructs := now.Structs && slices.ContainsFunc(had, func(r smt.TransformConfig) bool { return !r.Structs || r.Unsure })
 	for i, col := range l.columns.Source {
 		name, declared := nameOf(col)

@@ -100,7 +100,7 @@ func TestWhatAChangeOfPropertiesMeansForStoredRows(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		had, now string
-		// lacks is a part of the shortfalls, and final a part of the changes that cannot be reversed. Empty means that there are none.
+		// lacks is a part of the missing inputs, and final a part of the changes that cannot be reversed. Empty means that there are none.
 		lacks, final string
 		isStale      bool
 	}{

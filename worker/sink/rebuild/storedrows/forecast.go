@@ -157,7 +157,7 @@ func (s *Source) HasNewKey() bool {
 	return len(s.Config.SilverKeys) > 0 && stored != table.EncodeKeys(s.Config.SilverKeys)
 }
 
-// finalChanges is FinalChanges for rows that were made by some recipes. table is their name in entries such as orders/price:long.
+// finalChanges is FinalChanges for rows that were made by some transform configs. table is their name in entries such as orders/price:long.
 func finalChanges(stored schema.Schema, table string, had []smt.TransformConfig, now smt.TransformConfig) []string {
 	changes := conversions(stored, table, had, now)
 	if now.Filter != "" && slices.ContainsFunc(had, func(r smt.TransformConfig) bool { return r.Filter != now.Filter }) {
@@ -170,7 +170,8 @@ func finalChanges(stored schema.Schema, table string, had []smt.TransformConfig,
 func NewConversions(s *delta.Snapshot, before, next *config.Sink, topics []string) []string {
 	table, had := namedSource(next, topics, s.Table().Path()).Table, []smt.TransformConfig{before.TransformConfig()}
 	earlier := conversions(s.Schema(), table, had, before.TransformConfig())
-	return slices.DeleteFunc(conversions(s.Schema(), table, had, next.TransformConfig()), func(c string) bool { return slices.Contains(earlier, c) })
+	return slices.DeleteFunc(conversions(s.Schema(), table, had, next.TransformConfig()),
+		func(c string) bool { return slices.Contains(earlier, c) })
 }
 
 // conversions is the part of finalChanges that concerns types.
@@ -201,15 +202,22 @@ func (s *Source) HiddenValues() []string {
 	return hiddenValues(s.transformConfigsOfRows(), s.Config.TransformConfig())
 }
 
-// HidesMore reports whether a recipe hides or overwrites values that rows with an earlier one show.
+// HidesMore reports whether a transform config hides or overwrites values that rows with an earlier one show.
 func HidesMore(had, now smt.TransformConfig) bool {
 	return len(hiddenValues([]smt.TransformConfig{had}, now)) > 0
 }
 
-// hiddenValues returns what rows with a new recipe would lack for their old ones.
+// hiddenValues returns what rows with a new transform config would lack for their old ones.
 func hiddenValues(had []smt.TransformConfig, now smt.TransformConfig) (changes []string) {
 	for _, transforms := range had {
-		hiding := smt.TransformConfig{Renames: now.Renames, Masks: now.Masks, Excluded: now.Excluded, Included: now.Included, Computed: now.Computed}
+		hiding := smt.TransformConfig{
+			Renames:  now.Renames,
+			Masks:    now.Masks,
+			Excluded: now.Excluded,
+			Included: now.Included,
+			Computed: now.Computed,
+		}
+
 		transforms.Metadata = ""
 		for _, lack := range hiding.MissingInputs(transforms) {
 			if !lack.Fatal && !slices.Contains(changes, lack.Text) {

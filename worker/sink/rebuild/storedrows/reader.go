@@ -26,8 +26,8 @@ import (
 // This file reads the old table in *pieces*, each of which becomes one commit to the new table. That commit also has the position of the
 // next row and the counts of the rows' fates, so that a new owner continues exactly there (D1).
 //
-// Each of these numbers is a feed: a batch names it, and has its new value as the Version. A batch's rows are in a *pack*, a compact list
-// of changes.
+// Each of these numbers is a progress key: a batch names it, and has its new value as the Version. A batch's rows are in a *pack*, a
+// compact list of changes.
 
 // A position is the index of a file, shifted by rowBits, plus the number of a row in it. End follows all others.
 const (
@@ -200,7 +200,7 @@ func (r *Reader) Next(ctx context.Context, merged func(progressKey string) int64
 	return append(batches, written...), err
 }
 
-// NextMissing is like Next for a table that has all rows but those of some records. The batches move a feed of the caller's from a
+// NextMissing is like Next for a table that has all rows but those of some records. The batches move a progress key of the caller's from a
 // position, which is negative at first.
 func (r *Reader) NextMissing(ctx context.Context, progressKey string, position, budget int64) ([]silver.Batch, error) {
 	p := &piece{next: max(0, position), skipsImported: true}

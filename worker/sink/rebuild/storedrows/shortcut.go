@@ -32,7 +32,7 @@ const firstRows = 10_000
 var metadataColumns = []string{lakeformat.ColOperation, lakeformat.ColTimestamp, lakeformat.ColEventID, lakeformat.ColSequence}
 
 // shortcut has the rows of a piece that need no merge. A piece is one commit to the new table, and merged returns the named counters
-// (feeds) that this table has stored so far.
+// (progress keys) that this table has stored so far.
 type shortcut struct {
 	*bulk.Writer
 	// layout has the columns that do not pass.
@@ -94,7 +94,7 @@ func hasSameType(old, next *schema.Field) bool {
 // touchedColumns reports, for each column of the layout, whether a step may read or change it. A wrong yes only costs time, so it suffices
 // that the column's name is a part of one in the properties: day(user.created) touches user, but also a column named eat.
 func (r *Reader) touchedColumns() []bool {
-	// A recipe lists the properties that turn records into rows. Both the new one and those of the stored rows count.
+	// Both the new transform config and those of the stored rows count.
 	now := r.Config.TransformConfig()
 	named := []string{r.Config.SilverRetentionColumn}
 	touchesAll := false
@@ -115,8 +115,8 @@ func (r *Reader) touchedColumns() []bool {
 	return isTouched
 }
 
-// namedColumns returns the columns and paths in the types and partitions of a recipe. isComplete is false if it has other steps, such as a
-// mask or an expression, which may reach any column.
+// namedColumns returns the columns and paths in the types and partitions of a transform config. isComplete is false if it has other steps,
+// such as a mask or an expression, which may reach any column.
 func namedColumns(transforms smt.TransformConfig) (names []string, isComplete bool) {
 	names = slices.Concat(transforms.Lifted, period.Columns(transforms.Partitions))
 	types, _ := smt.ParseTypes(transforms.Types) // It was valid when it was recorded.

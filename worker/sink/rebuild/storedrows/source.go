@@ -32,8 +32,8 @@ import (
 	"sluice.io/sluice/worker/silver/table/record"
 )
 
-// An *era* is a range of offsets with one recipe. *Imported* rows come from another writer's table. A fatal shortfall prevents the
-// rebuild.
+// An *era* is a range of offsets with one transform config. *Imported* rows come from another writer's table. A fatal missing input
+// prevents the rebuild.
 
 // CanRebuild reports whether a table can be rebuilt from its own rows with a configuration. Rows that were merged do not show their events.
 func CanRebuild(s *delta.Snapshot, cfg *config.Sink) bool {
@@ -61,7 +61,7 @@ type Source struct {
 	unread []*delta.Add
 }
 
-// NewSource returns the Source of a table that had the configuration before, as far as it has not recorded its recipes.
+// NewSource returns the Source of a table that had the configuration before, as far as it has not recorded its transform configs.
 func NewSource(s *delta.Snapshot, before, after *config.Sink, topics []string) (*Source, error) {
 	configs, err := admin.TransformConfigsOf(s, before.TransformConfig())
 	if err != nil {
@@ -79,7 +79,7 @@ func NewSource(s *delta.Snapshot, before, after *config.Sink, topics []string) (
 	}, nil
 }
 
-// The rows of a table fall into groups by their recipes. The group of an era is its index, and the imported rows come last.
+// The rows of a table fall into groups by their transform configs. The group of an era is its index, and the imported rows come last.
 
 func (s *Source) importedGroup() int { return len(s.configs.Eras) }
 
@@ -90,7 +90,7 @@ func (s *Source) transformConfigOf(group int) smt.TransformConfig {
 	return s.configs.Eras[group].TransformConfig
 }
 
-// transformConfigsOfRows returns the recipes of all groups that may have rows.
+// transformConfigsOfRows returns the transform configs of all groups that may have rows.
 func (s *Source) transformConfigsOfRows() (had []smt.TransformConfig) {
 	for _, era := range s.configs.Eras {
 		had = append(had, era.TransformConfig)
@@ -140,7 +140,7 @@ func (s *Source) wanted() rows.Predicate {
 	return rows.Term{Column: lakeformat.ColEventID, Op: rows.IsNull}
 }
 
-// mayBeMasked returns the columns that some rows of a group may have as hashes, although its recipe does not mask them.
+// mayBeMasked returns the columns that some rows of a group may have as hashes, although its transform config does not mask them.
 func (s *Source) mayBeMasked(group int) (columns []string) {
 	for _, transforms := range s.configs.Earlier {
 		columns = append(columns, transforms.Masks...)
@@ -149,15 +149,15 @@ func (s *Source) mayBeMasked(group int) (columns []string) {
 	for _, era := range s.laterEras(group) {
 		columns = append(columns, era.Masks...)
 	}
-	// Unsure means that some rows may be older than their recipe, so their masks are unknown.
+	// Unsure means that some rows may be older than their transform config, so their masks are unknown.
 	if s.transformConfigOf(group).Unsure {
 		columns = append(columns, s.Config.TransformConfig().Masks...)
 	}
 	return columns
 }
 
-// laterEras returns the eras whose recipes some rows of a group may have instead of its own. A dead letter that is retried, for example,
-// has the offset of one era and the recipe of a later one.
+// laterEras returns the eras whose transform configs some rows of a group may have instead of its own. A dead letter that is retried, for
+// example, has the offset of one era and the transform config of a later one.
 func (s *Source) laterEras(group int) []admin.Era {
 	if group == s.importedGroup() || progress.Of(s.Table, "").LateMerges() <= s.configs.Eras[group].Late {
 		return nil
@@ -165,7 +165,8 @@ func (s *Source) laterEras(group int) []admin.Era {
 	return s.configs.Eras[group+1:]
 }
 
-// lateMissingInputs returns the reasons why the expressions of a recipe cannot run on a group, if some of its rows may have had them.
+// lateMissingInputs returns the reasons why the expressions of a transform config cannot run on a group, if some of its rows may have had
+// them.
 func (s *Source) lateMissingInputs(group int, now smt.TransformConfig) (all []smt.MissingInput) {
 	had := s.transformConfigOf(group)
 	overwritten := func(r smt.TransformConfig) []smt.MissingInput {
@@ -175,7 +176,10 @@ func (s *Source) lateMissingInputs(group int, now smt.TransformConfig) (all []sm
 	for _, era := range s.laterEras(group) {
 		for _, x := range overwritten(era.TransformConfig) {
 			if !slices.Contains(overwritten(had), x) && slices.Contains(overwritten(now), x) {
-				all = append(all, smt.MissingInput{Fatal: true, Text: "do not show whether " + x.Column + " has been computed, since some arrived late"})
+				all = append(all, smt.MissingInput{
+					Fatal: true,
+					Text:  "do not show whether " + x.Column + " has been computed, since some arrived late",
+				})
 			}
 		}
 
@@ -208,8 +212,8 @@ func (s *Source) missingInputsOf(group int, cfg *config.Sink) []smt.MissingInput
 	return all
 }
 
-// MissingInputs returns what the copied rows lack for a configuration. It reads the table only if some of its rows may lack anything. If ctx
-// ends after it has found something, it returns that.
+// MissingInputs returns what the copied rows lack for a configuration. It reads the table only if some of its rows may lack anything. If
+// ctx ends after it has found something, it returns that.
 func (s *Source) MissingInputs(ctx context.Context, cfg *config.Sink) (all []smt.MissingInput, err error) {
 	var failure error
 	for group := range s.importedGroup() + 1 {
@@ -313,7 +317,8 @@ func (s *Source) IsStale() bool {
 	return slices.ContainsFunc(s.configs.Eras, func(era admin.Era) bool {
 		includesLess := len(now.Included) > 0 && (len(era.Included) == 0 || adds(now.Included, era.Included))
 		hides := adds(era.Masks, now.Masks) || adds(era.Excluded, now.Excluded) || includesLess
-		narrows := era.Filter != now.Filter && len(smt.TransformConfig{Filter: era.Filter}.MissingInputs(smt.TransformConfig{Filter: now.Filter})) == 0
+		narrows := era.Filter != now.Filter &&
+			len(smt.TransformConfig{Filter: era.Filter}.MissingInputs(smt.TransformConfig{Filter: now.Filter})) == 0
 		reshapes := era.Types != now.Types || era.Structs != now.Structs || (now.Computed != "" && era.Computed != now.Computed)
 		return hides || narrows || reshapes
 	})
