@@ -283,7 +283,7 @@ func (r *lifeRig) restart(settings ...string) {
 		OpenLake: func(context.Context, string) (objstore.Bucket, error) {
 			return storetest.Wrap(r.lake).Before(storetest.Any, r.request), nil
 		},
-		Notices: func(string, uint64) notice.Board { return &r.notices },
+		Notices: func(string, uint64) notice.Reporter { return &r.notices },
 	})
 
 	r.must(err)
@@ -399,7 +399,7 @@ func (r *lifeRig) checkReaders() {
 	r.seenRows = rowsIn(s)
 }
 
-// published returns the id of the table with which the task would answer a conductor that asks for all records, or "".
+// published returns the id of the table with which the task would answer a barrier coordinator that asks for all records, or "".
 func (r *lifeRig) published() string {
 	limits := barrier.Ends{}
 	r.source.mu.Lock()

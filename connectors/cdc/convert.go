@@ -34,8 +34,8 @@ type Written interface {
 // Noticing is a Converter that may have something to tell the operator.
 type Noticing interface {
 	Converter
-	// Notify makes the converter raise its notices on a board. config is that of the connector.
-	Notify(board notice.Board, config map[string]string)
+	// Notify makes the converter raise its notices through a reporter. config is that of the connector.
+	Notify(reporter notice.Reporter, config map[string]string)
 }
 
 // NewConverter returns a converter for a configured class, or nil if records are read as they are. key reports whether

@@ -63,7 +63,7 @@ type Notice struct {
 	// Information marks a harmless case of a kind that otherwise lowers health.
 	Information bool
 
-	// FirstMs and LastMs are when it was raised, in milliseconds since 1970. The Board sets them.
+	// FirstMs and LastMs are when it was raised, in milliseconds since 1970. The Reporter sets them.
 	FirstMs, LastMs int64
 	// Dismissed reports whether an operator has dismissed it, or it has expired.
 	Dismissed bool
@@ -100,9 +100,9 @@ func (n Notice) Repeats(old Notice) bool {
 	return n.Standing && n.Text == old.Text && n.Repair == old.Repair && n.Information == old.Information
 }
 
-// Board takes the notices of one connector. Its methods are safe for concurrent use and never wait. They take a lock, so
+// Reporter takes the notices of one connector. Its methods are safe for concurrent use and never wait. They take a lock, so
 // callers use them once for a batch, not for each record.
-type Board interface {
+type Reporter interface {
 	// Raise adds a notice, or adds to the count of the one with its key and replaces its text and repair.
 	Raise(n Notice)
 	// Clear ends a notice because its cause has ended, also one that an earlier run or another node has raised. It costs
@@ -113,7 +113,7 @@ type Board interface {
 }
 
 // ClearIf clears the notices of a kind whose cause has ended.
-func ClearIf(b Board, kind string, ended func(Key) bool) {
+func ClearIf(b Reporter, kind string, ended func(Key) bool) {
 	for _, k := range b.Keys(kind) {
 		if ended(k) {
 			b.Clear(k)
@@ -121,8 +121,8 @@ func ClearIf(b Board, kind string, ended func(Key) bool) {
 	}
 }
 
-// Discard is a Board for callers that only read or validate.
-var Discard Board = discard{}
+// Discard is a Reporter for callers that only read or validate.
+var Discard Reporter = discard{}
 
 type discard struct{}
 
@@ -131,20 +131,20 @@ func (discard) Clear(Key)         {}
 func (discard) Keys(string) []Key { return nil }
 
 // Or returns b, or Discard if b is nil.
-func Or(b Board) Board {
+func Or(b Reporter) Reporter {
 	if b == nil {
 		return Discard
 	}
 	return b
 }
 
-// List is a Board in memory. The zero value is empty.
+// List is a Reporter in memory. The zero value is empty.
 type List struct {
 	mu   sync.Mutex
 	open map[Key]Notice
 }
 
-// Raise implements Board.
+// Raise implements Reporter.
 func (l *List) Raise(n Notice) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -160,14 +160,14 @@ func (l *List) Raise(n Notice) {
 	l.open[n.Key] = l.open[n.Key].Add(n)
 }
 
-// Clear implements Board.
+// Clear implements Reporter.
 func (l *List) Clear(k Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.open, k)
 }
 
-// Keys implements Board.
+// Keys implements Reporter.
 func (l *List) Keys(kind string) (out []Key) {
 	for _, n := range l.All() {
 		if n.Kind == kind {

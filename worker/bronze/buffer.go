@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/worker/tableio"
 )
 
-// This file adds a partition's records to its buffer. The Appender's cutter later takes the buffers of all partitions as a chunk. The
+// This file adds a partition's records to its buffer. The Appender's flusher later takes the buffers of all partitions as a chunk. The
 // *overdraft* is the permission, which one partition has at a time, to exceed the memory limit.
 
 // buffer has the records that one partition contributes to a chunk. It remembers the state from which it has begun, because it must be
@@ -101,11 +101,11 @@ func (p *Partition) newBuffer() *buffer {
 	}
 
 	opts := &p.appender.opts
-	// With bronze.enabled=false, an Output takes the rows for silver. Otherwise the Feed may want the decoded changes in a compact form
+	// With bronze.enabled=false, an Output takes the rows for silver. Otherwise the ChangeCache may want the decoded changes in a compact form
 	// (packed), which spares a table task on this node from reading the file.
 	if opts.Output != nil {
 		buf.output = opts.Output.NewBuffer(p.id, p.progress.beingReset)
-	} else if opts.Feed != nil && opts.Feed.Wanted() {
+	} else if opts.ChangeCache != nil && opts.ChangeCache.Wanted() {
 		buf.packer = &packed.Packer{Strip: true, Unpacked: opts.Unpacked}
 	}
 	return buf
@@ -148,27 +148,28 @@ func (p *Partition) fillBuffer(records []connectors.Record) (int, error) {
 	return len(records), nil
 }
 
-// reportGrowth charges the new bytes of p.buf to the Appender, and wakes the cutter if that may change when it cuts. The caller holds p.mu.
+// reportGrowth charges the new bytes of p.buf to the Appender, and wakes the flusher if that may change when it cuts. The caller holds
+// p.mu.
 func (p *Partition) reportGrowth(bytes int64) {
 	a := p.appender
 	// A direct source sends its records without Kafka. Its chunks may fill for longer while it sends a snapshot.
 	if a.isDirect() {
 		wasInSnapshot := a.inSnapshot.Swap(p.buf.inSnapshot)
 		if wasInSnapshot != p.buf.inSnapshot {
-			a.wakeCutter()
+			a.wakeFlusher()
 		}
 	}
 
 	a.opts.Memory.Add(bytes)
 	buffered := a.bufferedBytes.Add(bytes)
 	if buffered >= a.opts.MaxBytes {
-		a.wakeCutter()
+		a.wakeFlusher()
 	}
 
 	if p.buf.rowCount > 0 {
 		isFirstRow := a.firstRowAt.CompareAndSwap(0, a.opts.Now().UnixNano())
 		if isFirstRow {
-			a.wakeCutter()
+			a.wakeFlusher()
 		}
 	}
 }

@@ -36,19 +36,19 @@ func ReadVersion(ctx context.Context, t *delta.Table, version int64, dec connect
 	return out, r.letters, nil
 }
 
-// follower is like Feed, but gets unpacked changes.
+// follower is like ChangeCache, but gets unpacked changes.
 type follower interface {
 	Wanted() bool
 	Offer(table string, version int64, changes [][]connectors.Change, bytes int64, wait time.Duration)
 	Skip(table string, version int64)
 }
 
-// unpackingFeed is the Feed for a follower.
-type unpackingFeed struct{ follower }
+// unpackingCache is the ChangeCache for a follower.
+type unpackingCache struct{ follower }
 
-func (unpackingFeed) Expect(string, int64, time.Duration) func() { return func() {} }
+func (unpackingCache) Expect(string, int64, time.Duration) func() { return func() {} }
 
-func (f unpackingFeed) Offer(table string, version int64, packs []*packed.Pack, _ int64, wait time.Duration) {
+func (f unpackingCache) Offer(table string, version int64, packs []*packed.Pack, _ int64, wait time.Duration) {
 	var changes []connectors.Change
 	var bytes int64
 	for _, p := range packs {

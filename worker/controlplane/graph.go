@@ -226,14 +226,14 @@ func writerOf(g *lineage.Graph, place lineage.Place, s *delta.Snapshot) *lineage
 
 // isFedBy reports whether a table is a silver table that is merged from one of some places, or that has no progress yet.
 func isFedBy(s *delta.Snapshot, inputs []lineage.Place) bool {
-	_, feeds, err := silver.Feeds(s)
+	_, feeds, err := silver.MergedVersions(s)
 	if err != nil {
 		return false
 	}
 
 	appended := silver.AppendedOffsets(s)
 	return len(feeds) == 0 || slices.ContainsFunc(inputs, func(input lineage.Place) bool {
-		if input.IsTopic() { // Once bronze is turned off, the table's feeds are no inputs any more.
+		if input.IsTopic() { // Once bronze is turned off, the table's bronze tables are no inputs any more.
 			return len(appended[input.Path]) > 0
 		}
 		_, merged := feeds[input.Path]
@@ -303,7 +303,7 @@ func originOf(s *delta.Snapshot) (kind, connector string) {
 	if writer, ok := gold.Writer(s); ok {
 		return lineage.GoldClaim, writer
 	}
-	if writer, _, err := silver.Feeds(s); err == nil {
+	if writer, _, err := silver.MergedVersions(s); err == nil {
 		return lineage.SilverClaim, writer
 	}
 

@@ -62,7 +62,7 @@ func findOtherNames(ctx context.Context, lake objstore.Bucket, all map[string]*d
 	}
 
 	var ours, certain, related []string
-	for _, path := range feedsOf(own) {
+	for _, path := range inputsOf(own) {
 		if t := all[path]; t != nil {
 			ours = append(ours, bronze.Topics(t.Cached())...)
 		}
@@ -102,7 +102,7 @@ func findOtherNames(ctx context.Context, lake objstore.Bucket, all map[string]*d
 
 		name := otherName{bronze: all[path], topics: topics, followed: isSubset(topics, certain), partition: overlap(topics, relatives)}
 		for _, other := range paths {
-			if !slices.Contains(feedsOf(all[other]), path) {
+			if !slices.Contains(inputsOf(all[other]), path) {
 				continue
 			}
 
@@ -121,8 +121,8 @@ func findOtherNames(ctx context.Context, lake objstore.Bucket, all map[string]*d
 	return names, nil
 }
 
-// madeOf returns the topics whose changes a silver table has merged, or nil if they are not known. Its feeds do not tell: with variables
-// in its path, a table may have progress in all topics of its task.
+// madeOf returns the topics whose changes a silver table has merged, or nil if they are not known. Its progress keys do not tell: with
+// variables in its path, a table may have progress in all topics of its task.
 func madeOf(ctx context.Context, t *delta.Table) (names []string, err error) {
 	topics, err := topicsOf(ctx, t)
 	for _, topic := range topics {

@@ -163,7 +163,7 @@ type trial struct {
 	options gold.Options
 	now     time.Time
 	lastID  int
-	killAt  string // the phase of a commit at which the next keeper dies
+	killAt  string // the phase of a commit at which the next maintainer dies
 	story   []string
 }
 
@@ -172,12 +172,12 @@ var errKilled = errors.New("killed")
 func newTrial(t *testing.T, c randsql.Case, duck *randsql.DuckDB) *trial {
 	x := &trial{Case: c, Rand: rand.New(rand.NewPCG(c.Seed, 3)), ctx: t.Context(), duck: duck, lake: mem.New("lake"), now: randsql.Noon}
 	x.options = gold.Options{
-		Connector: "g",
-		Lake:      x.lake,
-		Path:      "gold/g",
-		Query:     c.Query,
-		Feed:      x.IntN(4) == 0,
-		Now:       func() time.Time { return x.now },
+		Connector:      "g",
+		Lake:           x.lake,
+		Path:           "gold/g",
+		Query:          c.Query,
+		ChangeDataFeed: x.IntN(4) == 0,
+		Now:            func() time.Time { return x.now },
 		Crash: func(phase string) {
 			if phase == x.killAt {
 				x.killAt = ""
@@ -258,8 +258,8 @@ func (x *trial) disturb() {
 	}
 }
 
-// step is Step, which returns errKilled if the keeper dies.
-func (x *trial) step(k *gold.Keeper) (result gold.Result, err error) {
+// step is Step, which returns errKilled if the maintainer dies.
+func (x *trial) step(k *gold.Maintainer) (result gold.Result, err error) {
 	defer func() {
 		if p := recover(); p == errKilled {
 			err = errKilled
@@ -292,7 +292,7 @@ func (x *trial) live() error {
 	defer zombie.Close()
 	defer func() { k.Close() }()
 
-	steady := false // the keeper knows the table, and nobody else has written it
+	steady := false // the maintainer knows the table, and nobody else has written it
 	for range 12 {
 		switch x.IntN(14) {
 		case 0, 1:

@@ -25,7 +25,7 @@ func (m *Merger) newIndex() *keyindex.Index {
 		Follower:   m.follows,
 		Folder:     runs.Folder{Bucket: m.options.Bucket, Table: m.options.Path, Dir: m.options.DataDir},
 		CatchingUp: func() bool { return m.inBacklog },
-		DeadShare:  m.options.Upkeep.DeadShare,
+		DeadShare:  m.options.Maintenance.DeadShare,
 		Progress:   m.reportBuild,
 		Log:        m.Log,
 		Now:        m.now,
@@ -198,7 +198,7 @@ func (m *Merger) verifyRebuilt(ctx context.Context) error {
 	return nil
 }
 
-// maintainIndex does the upkeep of the key index (keyindex.Index.Tend). If that fails, the next merge builds the index again.
+// maintainIndex compacts and stores the key index (keyindex.Index.Tend). If that fails, the next merge builds the index again.
 func (m *Merger) maintainIndex(ctx context.Context) error {
 	if !m.ready || m.Snap == nil {
 		return nil

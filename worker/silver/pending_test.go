@@ -48,7 +48,7 @@ func (l *pendingLoad) each(n int64, f func(key int64) []connectors.Change) {
 	for key := range n {
 		in = append(in, f(key)...)
 	}
-	if _, err := l.m.Merge(context.Background(), []silver.Batch{{Feed: "bronze/t", Version: l.version, Changes: in}}); err != nil {
+	if _, err := l.m.Merge(context.Background(), []silver.Batch{{ProgressKey: "bronze/t", Version: l.version, Changes: in}}); err != nil {
 		l.tb.Fatal(err)
 	}
 	l.version++
@@ -164,7 +164,7 @@ func BenchmarkPending(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/keys=%d", kind.name, keys), func(b *testing.B) {
 				l := newPendingLoad(b, kind.scd)
 				kind.fill(l, keys)
-				for range 3 { // the upkeep after the load
+				for range 3 { // the maintenance after the load
 					l.small()
 				}
 				b.ReportAllocs()

@@ -24,7 +24,7 @@ func TestAnAggregateWithoutItsKeyIsSavedWithoutARow(t *testing.T) {
 	state := &ask.Request{Type: "customer", ID: "C1"}
 	before := expect.Must(p.Do(t.Context(), state))
 
-	for range 2 { // The first owner reads the log, and the second the shelf.
+	for range 2 { // The first owner reads the log, and the second the snapshot.
 		expect.NoError(t, stop())
 		o := c.secret(c.options("t"))
 		o.Behind = 1
@@ -36,7 +36,7 @@ func TestAnAggregateWithoutItsKeyIsSavedWithoutARow(t *testing.T) {
 		t.Cleanup(o.Keys.Close)
 
 		p, stop = c.run(o)
-		c.shelved(expect.Must(p.Do(t.Context(), named("C2", "Bo"))).Offset + 1)
+		c.snapshotted(expect.Must(p.Do(t.Context(), named("C2", "Bo"))).Offset + 1)
 		_, err := p.Do(t.Context(), named("C1", "Eve"))
 		expect.Error(t, err, "no longer has key")
 	}

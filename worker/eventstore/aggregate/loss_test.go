@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
-// A loss must be found whether an owner has the aggregate from the log or from the shelf, and whichever model has saved it there.
+// A loss must be found whether an owner has the aggregate from the log or from the snapshot, and whichever model has saved it there.
 func TestALossOutlivesItsOwner(t *testing.T) {
 	const model = `card:
   commands: {Pay: {rules: [{check: "state.blocked != true", message: "it is blocked"}], events: "[{'type': 'Paid'}]"}}
@@ -35,7 +35,7 @@ func TestALossOutlivesItsOwner(t *testing.T) {
 		write := func(id, kind, data string) {
 			a := expect.Must(p.Do(t.Context(), &ask.Request{Type: "card", ID: id, Events: []eventmodel.Event{{Type: kind, Data: []byte(data)}}}))
 			if behind == 1 {
-				c.shelved(a.Offset + 1)
+				c.snapshotted(a.Offset + 1)
 			}
 		}
 		pay := func(id string) *ask.Request { return &ask.Request{Type: "card", ID: id, Command: "Pay"} }

@@ -46,11 +46,11 @@ func start(t *testing.T, options ...kfake.Opt) *cluster {
 // options are those of an owner.
 func (c *cluster) options(producer string) Options {
 	return Options{
-		Store:    "crm",
-		Client:   c.client,
-		Topic:    "events.crm",
-		Producer: producer,
-		Shelf:    snapshotstore.New(c.lake, "shelf", "topic", slog.New(slog.DiscardHandler)),
+		Store:     "crm",
+		Client:    c.client,
+		Topic:     "events.crm",
+		Producer:  producer,
+		Snapshots: snapshotstore.New(c.lake, "shelf", "topic", slog.New(slog.DiscardHandler)),
 	}
 }
 
@@ -260,7 +260,7 @@ func TestRequestsThatAreTooLarge(t *testing.T) {
 	}
 }
 
-// TestMemoryIsBounded checks that aggregates that do not fit into memory continue from the shelf, with their state,
+// TestMemoryIsBounded checks that aggregates that do not fit into memory continue from the snapshot, with their state,
 // versions and the results of their commands.
 func TestMemoryIsBounded(t *testing.T) {
 	c := start(t)
@@ -302,7 +302,7 @@ customer:
     Left: {delete: true}
 `
 
-// TestLogThatWasCut checks that a log that ends before the offset of the shelf is reported as having lost events, even
+// TestLogThatWasCut checks that a log that ends before the offset of the snapshot is reported as having lost events, even
 // to a new owner.
 func TestLogThatWasCut(t *testing.T) {
 	c := start(t)
@@ -310,7 +310,7 @@ func TestLogThatWasCut(t *testing.T) {
 	defer func(d time.Duration) { mostShort = d }(mostShort)
 
 	mostShort = time.Millisecond
-	if _, err := o.Shelf.Save(t.Context(), &snapshotstore.Set{}, nil, 2, nil); err != nil {
+	if _, err := o.Snapshots.Save(t.Context(), &snapshotstore.Set{}, nil, 2, nil); err != nil {
 		t.Fatal(err)
 	}
 

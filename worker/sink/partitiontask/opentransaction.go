@@ -10,7 +10,7 @@ import (
 
 const kindTransactionOpen = "transaction-open"
 
-// transactionWatch is what a pump's watcher knows of open transactions.
+// transactionWatch is what a reader's watcher knows of open transactions.
 type transactionWatch struct {
 	offset   int64 // of the last one
 	met      bool  // there has been one in this run
@@ -18,7 +18,7 @@ type transactionWatch struct {
 }
 
 // watchTransaction keeps a notice while a producer's open transaction blocks the partition. The task is healthy, so it does not stall.
-func (p *pump) watchTransaction() {
+func (p *partitionReader) watchTransaction() {
 	reader := p.reader.Load()
 	if reader == nil || reader.HighWater() < 0 { // the broker has not answered yet
 		return

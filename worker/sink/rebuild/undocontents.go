@@ -45,8 +45,9 @@ func restoredMetadata(old, now *delta.Snapshot) *delta.Metadata {
 	return m
 }
 
-// emptiedMetadata returns the metadata for a table that was created after the point. Its columns have the types of the changed properties,
-// so it loses all that the records can add again. The others, and its key and partitions, are those that the template had at the point.
+// emptiedMetadata returns the metadata for a table that was created after the restore point. Its columns have the types of the changed
+// properties, so it loses all that the records can add again. The others, and its key and partitions, are those that the template had at
+// the restore point.
 func (t *Task) emptiedMetadata(ctx context.Context, now *delta.Snapshot, to rebuildlog.Target) (*delta.Metadata, error) {
 	sibling, err := delta.Open(ctx, t.Lake, to.Template)
 	if lifecycle.IsDamage(err) {
@@ -86,13 +87,13 @@ func (t *Task) emptiedMetadata(ctx context.Context, now *delta.Snapshot, to rebu
 	}
 
 	delete(properties, delta.PropStatsColumnNames)
-	properties[admin.PropRecipes] = admin.NewRecipes(own.Recipe()).String()
+	properties[admin.PropTransformConfigs] = admin.NewTransformConfigs(own.TransformConfig()).String()
 	properties.ForgetRebuilds()
 	return m, nil
 }
 
 // restoredProgress makes the table continue each bronze table where the old version has left it. A txn never falls, so going back takes
-// one with a new name, which Turn begins. The highest appended Kafka offsets stay, which makes the Merger look up each of these records
+// one with a new name, which Bind begins. The highest appended Kafka offsets stay, which makes the Merger look up each of these records
 // before it adds a row.
 func (t *Task) restoredProgress(ctx context.Context, old, now *delta.Snapshot) (*progress.Progress, error) {
 	has := progress.Of(now, t.Config.Name)
@@ -110,10 +111,10 @@ func (t *Task) restoredProgress(ctx context.Context, old, now *delta.Snapshot) (
 			had = progress.Of(old, t.Config.Name).Merged
 		}
 
-		has.Turn(path, records.Metadata.ID, bronze.TopicNumbers(records), -1)
-		for feed, version := range had {
-			if of, _, _ := strings.Cut(feed, "#"); of == path && has.At(feed) < 0 {
-				has.Merged[feed] = version
+		has.Bind(path, records.Metadata.ID, bronze.TopicNumbers(records), -1)
+		for input, version := range had {
+			if of, _, _ := strings.Cut(input, "#"); of == path && has.At(input) < 0 {
+				has.Merged[input] = version
 			}
 		}
 	}

@@ -11,22 +11,22 @@ import (
 	"sluice.io/sluice/worker/class"
 )
 
-// This file connects the ledger of a sink to the Appenders of this node, and to the other nodes.
+// This file connects the cost balance of a sink to the Appenders of this node, and to the other nodes.
 
-// PromisedTurn returns the time between two commits of a topic that the manual promises: its turn under commit.cost.limit, or its commit
-// interval if that is longer. It does not apply while a conductor or a direct source times the commits.
-func (r *Runner) PromisedTurn(cfg *config.Sink, topic string) time.Duration {
+// PromisedInterval returns the time between two commits of a topic that the manual promises: the interval under commit.cost.limit, or
+// commit.interval.ms if that is longer. It does not apply while a barrier coordinator or a direct source times the commits.
+func (r *Runner) PromisedInterval(cfg *config.Sink, topic string) time.Duration {
 	cfg = cfg.For(topic)
 	bill := r.Bills.Of(cfg.Name)
 	if !class.Costs(cfg.LakeURL) || !bill.limited(cfg, nil) {
 		return cfg.CommitInterval
 	}
 
-	turn, _ := bill.pace(barrier.LimitOf(cfg))
-	return max(turn, cfg.CommitInterval)
+	interval, _ := bill.pace(barrier.LimitOf(cfg))
+	return max(interval, cfg.CommitInterval)
 }
 
-// HasGrownLimit reports whether a sink on object storage has so many busy tables that their grants set its turn.
+// HasGrownLimit reports whether a sink on object storage has so many busy tables that their grants set its commit interval.
 func (r *Runner) HasGrownLimit(cfg *config.Sink) bool {
 	if !cfg.CommitCostPerTable || !class.Costs(cfg.LakeURL) {
 		return false
@@ -58,11 +58,11 @@ func (a *account) limited(cfg *config.Sink, table *delta.Table) bool {
 	return !keepsOldPace
 }
 
-// pace returns the sink's turn, and the pause that an Appender must make now.
-func (a *account) pace(limit barrier.CommitLimit) (turn, pause time.Duration) {
+// pace returns the sink's commit interval, and the pause that an Appender must make now.
+func (a *account) pace(limit barrier.CommitLimit) (interval, pause time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return limit.Turn(a.ledger.load()), a.ledger.pause(limit)
+	return limit.Interval(a.costBalance.load()), a.costBalance.pause(limit)
 }
 
 // SetSink takes the current configuration of the sink.
@@ -76,7 +76,7 @@ func (a *account) limit() barrier.CommitLimit {
 	return barrier.CommitLimit{}
 }
 
-// NoteRound takes the load of a round. The Appenders of such a sink take no turns, so the ledger does not know it.
+// NoteRound takes the load of a round. The Appenders of such a sink follow no commit interval, so the cost balance does not know it.
 func (a *account) NoteRound(load barrier.CommitLoad, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -84,16 +84,16 @@ func (a *account) NoteRound(load barrier.CommitLoad, now time.Time) {
 	a.roundAt = now
 }
 
-// load returns what the sink commits in a turn, or the zero value if no limit spaces its commits. The caller holds a.mu.
+// load returns what the sink commits in a commit interval, or the zero value if no limit spaces its commits. The caller holds a.mu.
 func (a *account) load(now time.Time) barrier.CommitLoad {
 	limit := a.limit()
 	switch {
 	case limit.WritesADay == 0, a.keepsOldPace.Load():
 		return barrier.CommitLoad{}
-	case now.Sub(a.roundAt) < 2*limit.Turn(a.roundLoad):
+	case now.Sub(a.roundAt) < 2*limit.Interval(a.roundLoad):
 		return a.roundLoad
 	}
-	return a.ledger.load()
+	return a.costBalance.load()
 }
 
 // describePace returns cluster.TaskFigures.Pace.
@@ -112,7 +112,7 @@ func (a *account) describePace(now time.Time) string {
 func (a *account) expectPrice(writes float64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.ledger.expected = writes
+	a.costBalance.expected = writes
 }
 
 // demand describes how often an Appender has something to commit.
@@ -121,13 +121,14 @@ type demand struct {
 	seenAt time.Time     // when records were last waiting
 }
 
-// busy returns the part of the turns in which the Appender commits. With a turn of 20 s and a record every 200 s, that is a tenth.
-func (d demand) busy(turn time.Duration, now time.Time) float64 {
+// busy returns the share of the intervals in which the Appender commits. With an interval of 20 s and a record every 200 s, that is a
+// tenth.
+func (d demand) busy(interval time.Duration, now time.Time) float64 {
 	quiet := max(d.gap, now.Sub(d.seenAt))
-	if quiet <= turn {
+	if quiet <= interval {
 		return 1
 	}
-	return float64(turn) / float64(quiet)
+	return float64(interval) / float64(quiet)
 }
 
 func (a *account) setDemand(of *schedule, d demand) {
@@ -159,44 +160,44 @@ func (a *account) spending(now time.Time) barrier.Spending {
 
 	report := barrier.Spending{
 		Counters:    a.spent,
-		Price:       a.ledger.commitPrice(),
-		Tables:      a.ledger.price.Tables,
-		VectorPrice: a.ledger.price.VectorWrites,
-		Balance:     a.ledger.balance,
+		Price:       a.costBalance.commitPrice(),
+		Tables:      a.costBalance.price.Tables,
+		VectorPrice: a.costBalance.price.VectorWrites,
+		Balance:     a.costBalance.balance,
 	}
-	if !a.ledger.began.IsZero() {
-		report.SinceMs = a.ledger.began.UnixMilli()
+	if !a.costBalance.began.IsZero() {
+		report.SinceMs = a.costBalance.began.UnixMilli()
 	}
 
-	turn := a.limit().Turn(a.ledger.load())
+	interval := a.limit().Interval(a.costBalance.load())
 	for _, d := range a.demands {
-		report.Busy += d.busy(turn, now)
+		report.Busy += d.busy(interval, now)
 	}
 	return report
 }
 
-// Observe updates the ledger. others are the other nodes that have tasks of the sink. answers has the reports of those that have
+// Observe updates the cost balance. others are the other nodes that have tasks of the sink. answers has the reports of those that have
 // answered, and Observe takes over that map.
 func (a *account) Observe(others []string, answers map[string]barrier.Spending, now time.Time) {
 	answers[thisNode] = a.spending(now)
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.ledger.update(others, answers, a.limit(), now)
+	a.costBalance.update(others, answers, a.limit(), now)
 }
 
 // Written returns the writes on all nodes that the sink's rounds must pay for, since this node began to observe them.
 func (a *account) Written() int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return int64(a.ledger.written)
+	return int64(a.costBalance.written)
 }
 
 // Spent returns what all nodes have done under the limit, since this node began to observe them.
 func (a *account) Spent() barrier.Counters {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.ledger.total
+	return a.costBalance.total
 }
 
 // OwnWrites returns all writes of the connector on this node.

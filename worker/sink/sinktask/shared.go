@@ -11,7 +11,7 @@ import (
 	"sluice.io/sluice/worker/silver/checks/lakeview"
 )
 
-// The tasks of all classes share the node's figures, its signal for commits and its turns at upkeep with the tasks of sinks.
+// The tasks of all classes share the node's figures, its signal for commits and its turns at maintenance with the tasks of sinks.
 
 // Metrics returns the collector of the figures.
 func (r *Runner) Metrics() prometheus.Collector { return r.Statistics }
@@ -81,7 +81,7 @@ func (r *Runner) Reserved() (names []string) {
 	for name, free := range map[string]bool{
 		"fetched records":        r.Host.Fetched() == 0,
 		"chunks":                 r.Pools.chunks.Used() == 0,
-		"feeds":                  r.Feeds.bytes() == 0,
+		"feeds":                  r.ChangeCaches.bytes() == 0,
 		"changes from bronze":    r.Pools.BronzeReads.budget.Used() == 0,
 		"stored rows":            isFree(r.Pools.storedRows),
 		"large rows":             isFree(r.Pools.largeRows),

@@ -16,7 +16,7 @@ import (
 
 // The changes of a version of bronze come from the first of three places that has them:
 //
-//  1. The feed, if this node has appended the version and still caches its decoded changes.
+//  1. The change cache, if this node has appended the version and still caches its decoded changes.
 //  2. The versions that were prefetched from their files during the previous merge.
 //  3. The Parquet files of the version, whose records are then decoded again.
 //
@@ -30,7 +30,7 @@ var errNoMemory = errors.New("no room to read another version")
 // not wait, and gets errNoMemory instead. The versions up to last may be downloaded together with this one.
 func (run *tableRun) readVersion(ctx context.Context, input *bronzeInput, version, last int64,
 	holdsMemory bool) ([]silver.Batch, int64, error) {
-	cached, isCached := input.feed.Cached(input.identity.id, version)
+	cached, isCached := input.cache.Cached(input.identity.id, version)
 	if isCached && !run.containsErasedRows(cached) {
 		return batchesOf(input.path, version, run.ownPacks(cached.Packs)), cached.Bytes, nil
 	}
@@ -151,15 +151,15 @@ func (run *tableRun) mergesUnpacked() bool {
 }
 
 // batchesOf returns a batch for each pack of a version. Without packs it returns one empty batch, so that the progress moves nevertheless.
-// feed is the name under which silver stores that progress, which is usually the path of the bronze table.
-func batchesOf(feed string, version int64, packs []*packed.Pack) []silver.Batch {
+// progressKey is the name under which silver stores that progress, which is usually the path of the bronze table.
+func batchesOf(progressKey string, version int64, packs []*packed.Pack) []silver.Batch {
 	if len(packs) == 0 {
-		return []silver.Batch{{Feed: feed, Version: version}}
+		return []silver.Batch{{ProgressKey: progressKey, Version: version}}
 	}
 
 	batches := make([]silver.Batch, len(packs))
 	for i, pack := range packs {
-		batches[i] = silver.Batch{Feed: feed, Version: version, Pack: pack}
+		batches[i] = silver.Batch{ProgressKey: progressKey, Version: version, Pack: pack}
 	}
 	return batches
 }

@@ -14,7 +14,7 @@ import (
 	"sluice.io/sluice/worker/silver/table/record"
 )
 
-// A *tombstone record* is a Kafka record with a key and no value. The *ledger* has the progress of a task with many tables, as named
+// A *tombstone record* is a Kafka record with a key and no value. A tableProgress has the progress of a task with many tables, as named
 // numbers that are stored in the bronze table.
 
 const routeFieldKey = "iceberg.tables.route-field"
@@ -26,7 +26,7 @@ const routeFieldKey = "iceberg.tables.route-field"
 //	is in a topic with the events of several sources     a notice, since the tables may have different rows with that key
 //	any other                                            it goes to all tables that its topic feeds
 //
-// What the next run must know for that is in the ledger, and is saved together with the progress. The ledger does not count the sources of
+// What the next run must know for that is saved with the table progress, which does not count the sources of
 // rows that release 0.6 has merged, so a table with such rows raises the notice itself (gather/upserts.go).
 type loneTombstones struct {
 	run *tableRun
@@ -35,7 +35,7 @@ type loneTombstones struct {
 	merged, inStep map[partitionKey]deleteRecord
 	// reported has the topics for which the current step has raised a notice.
 	reported map[string]bool
-	// noted has the sources that the ledgers are known to count.
+	// noted has the sources that the table progress is known to count.
 	noted map[topicSource]bool
 }
 
@@ -49,9 +49,9 @@ const maxNotedSources = 4096
 
 // deleteRecord is the record of a delete, whether or not a table has got it.
 type deleteRecord struct {
-	ledger *ledger
-	offset int64
-	key    []byte
+	tableProgress *tableProgress
+	offset        int64
+	key           []byte
 }
 
 func newLoneTombstones(run *tableRun) *loneTombstones {
@@ -64,14 +64,14 @@ func newLoneTombstones(run *tableRun) *loneTombstones {
 	}
 }
 
-// deleteSuffix returns the suffix of the ledger's entry with the offset of a partition's last delete. 1 is the version of this format.
+// deleteSuffix returns the suffix of the progress entry with the offset of a partition's last delete. 1 is the version of this format.
 func deleteSuffix(k partitionKey) string {
-	return fmt.Sprintf("%s%s:%d", lakeformat.FeedDeleted, k.topic, k.partition)
+	return fmt.Sprintf("%s%s:%d", lakeformat.ProgressDeleted, k.topic, k.partition)
 }
 
-// sourcesSuffix returns the suffix of the ledger's entry that counts the source tables of a topic up to two. Each of those has an entry
+// sourcesSuffix returns the suffix of the progress entry that counts the source tables of a topic up to two. Each of those has an entry
 // whose suffix also has a hash of its name. 1 is the version of this format.
-func sourcesSuffix(topic string) string { return lakeformat.FeedSources + topic }
+func sourcesSuffix(topic string) string { return lakeformat.ProgressSources + topic }
 
 func (t *loneTombstones) beginStep() {
 	clear(t.inStep)
@@ -83,16 +83,16 @@ func (t *loneTombstones) finishStep() {
 	maps.Copy(t.merged, t.inStep)
 	for k, last := range t.inStep {
 		suffix := deleteSuffix(k)
-		last.ledger.at[suffix] = max(last.ledger.at[suffix], last.offset)
+		last.tableProgress.at[suffix] = max(last.tableProgress.at[suffix], last.offset)
 	}
 }
 
-// note sees each change whose record has a value, with the ledger of its bronze table.
-func (t *loneTombstones) note(l *ledger, c *connectors.Change) {
+// note sees each change whose record has a value, with the table progress of its bronze table.
+func (t *loneTombstones) note(l *tableProgress, c *connectors.Change) {
 	r := c.Record
 	k := partitionKey{r.Topic, r.Partition}
 	if c.Op == connectors.Delete {
-		t.inStep[k] = deleteRecord{ledger: l, offset: r.Offset, key: append(t.inStep[k].key[:0], r.Key...)}
+		t.inStep[k] = deleteRecord{tableProgress: l, offset: r.Offset, key: append(t.inStep[k].key[:0], r.Key...)}
 	}
 	// After routing, Source names the destination, and its Origin is the table in the database.
 	if c.Source != nil && c.Source.Origin != nil {
@@ -100,8 +100,8 @@ func (t *loneTombstones) note(l *ledger, c *connectors.Change) {
 	}
 }
 
-// countSource adds a source table to the ledger.
-func (t *loneTombstones) countSource(l *ledger, seen topicSource) {
+// countSource adds a source table to the table progress.
+func (t *loneTombstones) countSource(l *tableProgress, seen topicSource) {
 	if t.noted[seen] {
 		return
 	}
@@ -118,11 +118,11 @@ func (t *loneTombstones) countSource(l *ledger, seen topicSource) {
 	}
 }
 
-func hasSeveralSources(l *ledger, topic string) bool { return l.at[sourcesSuffix(topic)] > 1 }
+func hasSeveralSources(l *tableProgress, topic string) bool { return l.at[sourcesSuffix(topic)] > 1 }
 
 // judge reports whether a tombstone goes to the tables. One with a source stands for a delete without a route, which gets a dead letter
 // in place of the notice.
-func (t *loneTombstones) judge(l *ledger, c *connectors.Change) (deletes bool, letters []connectors.DeadLetter) {
+func (t *loneTombstones) judge(l *tableProgress, c *connectors.Change) (deletes bool, letters []connectors.DeadLetter) {
 	if c.Source == nil {
 		return t.deletesRow(l, c.Record), nil
 	}
@@ -145,7 +145,7 @@ func (t *loneTombstones) judge(l *ledger, c *connectors.Change) (deletes bool, l
 }
 
 // deletesRow reports whether a tombstone goes to the tables. It raises a notice for one that should delete a row but cannot.
-func (t *loneTombstones) deletesRow(l *ledger, tombstone *connectors.Record) bool {
+func (t *loneTombstones) deletesRow(l *tableProgress, tombstone *connectors.Record) bool {
 	ignoresDeletes := t.run.cfg.For(tombstone.Topic).SilverDeleteMode == "ignore"
 	if ignoresDeletes || t.reported[tombstone.Topic] || t.followsDelete(l, tombstone) {
 		return false
@@ -165,7 +165,7 @@ func (t *loneTombstones) deletesRow(l *ledger, tombstone *connectors.Record) boo
 	return false
 }
 
-func (t *loneTombstones) followsDelete(l *ledger, tombstone *connectors.Record) bool {
+func (t *loneTombstones) followsDelete(l *tableProgress, tombstone *connectors.Record) bool {
 	k := partitionKey{tombstone.Topic, tombstone.Partition}
 	last, known := t.inStep[k]
 	if !known {
@@ -175,7 +175,7 @@ func (t *loneTombstones) followsDelete(l *ledger, tombstone *connectors.Record) 
 		return last.offset == tombstone.Offset-1 && bytes.Equal(last.key, tombstone.Key)
 	}
 
-	// An earlier run has read the preceding record, and the ledger stores no keys.
+	// An earlier run has read the preceding record, and the table progress stores no keys.
 	offset, stored := l.at[deleteSuffix(k)]
 	return stored && offset == tombstone.Offset-1
 }

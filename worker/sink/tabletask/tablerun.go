@@ -118,7 +118,7 @@ func newTableRun(env *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Polic
 		mergeBudget:    memshare.Merge.Of(env.Runner.Options.MemoryLimit),
 		decodeMemory:   env.Runner.Pools.BronzeReads.Share(),
 		downloads:      downloads{},
-		missingRecords: missingRecords{board: env.Notices, connector: cfg.Name, topics: env.Task.Topics},
+		missingRecords: missingRecords{reporter: env.Notices, connector: cfg.Name, topics: env.Task.Topics},
 	}
 
 	run.tables.run = run
@@ -180,7 +180,7 @@ func (run *tableRun) addTopic(topic string) error {
 		topic:      topic,
 		firstTopic: topic,
 		cfg:        run.cfg.For(topic),
-		feed:       run.env.Runner.Feeds.Get(run.lake.URL(), path, run.env.Digest(run.cfg, topic)),
+		cache:      run.env.Runner.ChangeCaches.Get(run.lake.URL(), path, run.env.Digest(run.cfg, topic)),
 		newest:     -1,
 	})
 	return nil
@@ -245,12 +245,13 @@ const minBackoff, maxBackoff = 100 * time.Millisecond, 10 * time.Second
 
 // mergeLoop takes steps until ctx ends or the run is blocked. It repeats a step after a temporary error, and returns any other.
 func (run *tableRun) mergeLoop(ctx context.Context) error {
-	// Each input continues at the stored progress. Its feed passes on the versions that this node appends, which saves reading their files.
+	// Each input continues at the stored progress. Its change cache passes on the versions that this node appends, which saves reading their
+	// files.
 	for _, input := range run.inputs {
 		input.Merged.Store(run.router.progress(input.path))
 		run.env.Watchdog.Reach(input.path, input.Merged.Load())
-		input.feed.Subscribe(&input.Subscriber)
-		defer input.feed.Unsubscribe(&input.Subscriber)
+		input.cache.Subscribe(&input.Subscriber)
+		defer input.cache.Unsubscribe(&input.Subscriber)
 		defer input.closeBacklog()
 	}
 

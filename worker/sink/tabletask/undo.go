@@ -29,7 +29,7 @@ func (run *tableRun) newRebuilds() *rebuild.Task {
 		Bronze:  run.bronzePaths(),
 		Began:   run.env.Began,
 		Fence:   run.configFence,
-		Letters: run.letterStates.book(),
+		Letters: run.letterStates.index(),
 		Notices: run.env.Notices,
 		Kafka: func(ctx context.Context) (*kafka.Client, func(), error) {
 			return run.env.Runner.Host.Kafka(ctx, run.cfg.ConsumerOverride)
@@ -150,7 +150,7 @@ func (h *undos) afterStep(ctx context.Context, tables []*silverTable) error {
 	var restored []*delta.Snapshot
 	for _, table := range tables {
 		if table.state.Undo == lifecycle.Refetching && !table.isBlocked() && !table.state.Replacing() {
-			table.report() // The pumps look for the reset while a table has this notice.
+			table.report() // The partition readers look for the reset while a table has this notice.
 			waiting = append(waiting, table)
 			restored = append(restored, table.undone)
 		}
