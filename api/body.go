@@ -23,7 +23,7 @@ const maxBody = 16 << 20
 // readBody reads the body of a request.
 func readBody(r *http.Request) ([]byte, error) {
 	b, err := io.ReadAll(http.MaxBytesReader(nil, r.Body, maxBody))
-	if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, fail(http.StatusRequestEntityTooLarge, "the request body exceeds %d bytes", maxBody)
 	}
 	if err != nil {
@@ -45,7 +45,7 @@ func readBody(r *http.Request) ([]byte, error) {
 // member parses a member of a document that has been read. Errors call it by name.
 func member(raw json.RawMessage, name string, into any) error {
 	err := json.Unmarshal(raw, into)
-	if kind := (*json.UnmarshalTypeError)(nil); errors.As(err, &kind) {
+	if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		where := name
 		if kind.Field != "" {
 			where += "." + kind.Field

@@ -217,8 +217,7 @@ func Status(err error) int {
 }
 
 func fail(w http.ResponseWriter, err error) {
-	var fault *ask.Fault
-	if errors.As(err, &fault) && fault.Reason == ask.Version && fault.Version > 0 {
+	if fault, ok := errors.AsType[*ask.Fault](err); ok && fault.Reason == ask.Version && fault.Version > 0 {
 		w.Header().Set("ETag", tag(fault.Version))
 	}
 	WriteError(w, Status(err), err.Error())
@@ -307,7 +306,7 @@ func (c *call) body() ([]byte, error) {
 	}
 
 	b, err := io.ReadAll(http.MaxBytesReader(nil, c.Body, maxBody))
-	if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return nil, &refusal{http.StatusRequestEntityTooLarge, fmt.Sprintf("the body has more than %d bytes", maxBody)}
 	}
 	if err != nil {

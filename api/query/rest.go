@@ -77,7 +77,7 @@ func faultOf(err error) *fault {
 	var f *fault
 	var no *refusal
 	var place *syntax.Error
-	if of := (*sql.SourceError)(nil); errors.As(err, &of) && !errors.As(err, &no) { // a position in the query means nothing to the client
+	if of, ok := errors.AsType[*sql.SourceError](err); ok && !errors.As(err, &no) { // a position in the query means nothing to the client
 		err = of.Err
 	}
 

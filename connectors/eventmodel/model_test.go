@@ -316,8 +316,7 @@ func TestAppend(t *testing.T) {
 	} {
 		a.Type = test.aggregate
 		_, _, err := m.Append(a, &Command{Now: noon}, []Event{test.e})
-		var refused *Refused
-		if !errors.As(err, &refused) || refused.Reason != test.reason || !strings.Contains(refused.Text, test.want) {
+		if refused, ok := errors.AsType[*Refused](err); !ok || refused.Reason != test.reason || !strings.Contains(refused.Text, test.want) {
 			t.Errorf("got %v, want %s", err, test.want)
 		}
 	}

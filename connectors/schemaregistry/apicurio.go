@@ -71,7 +71,7 @@ func (c *client) content(kind serde.Kind) string {
 
 func (c *client) apicurioReferences(ctx context.Context, d *serde.Document, path string, seen map[string]bool) error {
 	body, _, _, err := c.ask(ctx, path+"/references")
-	if none := (*missing)(nil); errors.As(err, &none) { // older versions have no such route
+	if _, ok := errors.AsType[*missing](err); ok { // older versions have no such route
 		return nil
 	}
 	if err != nil {

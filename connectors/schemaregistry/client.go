@@ -164,7 +164,7 @@ func (c *client) fetch(ctx context.Context, ref serde.Ref) (serde.Document, erro
 
 	var a answer
 	err := c.get(ctx, path+"?subject="+url.QueryEscape(ref.Subject), &a)
-	if none := (*missing)(nil); errors.As(err, &none) { // it may be registered under another subject
+	if _, ok := errors.AsType[*missing](err); ok { // it may be registered under another subject
 		err = c.get(ctx, path, &a)
 	}
 	if err != nil {
@@ -332,7 +332,7 @@ func (c *client) check(ctx context.Context) error {
 		_, _, _, err = c.ask(ctx, "/schemas/ids/1")
 	}
 
-	if none := (*missing)(nil); errors.As(err, &none) {
+	if _, ok := errors.AsType[*missing](err); ok {
 		return nil
 	}
 	return err

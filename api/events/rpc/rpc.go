@@ -177,8 +177,7 @@ func failure(err error) error {
 	}
 
 	out := connect.NewError(codeOf(events.Status(err)), err)
-	var fault *ask.Fault
-	if errors.As(err, &fault) && fault.Version > 0 {
+	if fault, ok := errors.AsType[*ask.Fault](err); ok && fault.Version > 0 {
 		out.Meta().Set("Sluice-Version", strconv.FormatInt(fault.Version, 10))
 	}
 	return out

@@ -174,7 +174,7 @@ func (l *log) Next(ctx context.Context) (*capture.Event, error) {
 		}
 
 		if err != nil {
-			if f := (*capture.Finding)(nil); errors.As(err, &f) {
+			if f, ok := errors.AsType[*capture.Finding](err); ok {
 				return nil, f
 			}
 			return nil, fmt.Errorf("read the binary log at %s: %w", l.stream.at, err)

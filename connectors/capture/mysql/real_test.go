@@ -124,7 +124,7 @@ func busyTables(f *fixture) {
 	f.ok(blocker.exec(f.ctx, "BEGIN", "INSERT INTO t VALUES (2, 0)"))
 	_, err := f.db.Cut(f.ctx, []capture.TableID{f.id("t")}, 1, time.Second)
 	wantError[*capture.BusyError](f, err, f.schema+".t", "session "+must(blocker.one(f.ctx, "SELECT CONNECTION_ID()"))(f)[0])
-	if busy := (*capture.BusyError)(nil); errors.As(err, &busy) {
+	if busy, ok := errors.AsType[*capture.BusyError](err); ok {
 		f.exec(busy.Repair)
 	}
 

@@ -229,7 +229,7 @@ func (s *scan) Read(ctx context.Context, reader int, r capture.Range, each func(
 
 		return each(&row)
 	})
-	if server := (*gomysql.MyError)(nil); errors.As(err, &server) {
+	if _, ok := errors.AsType[*gomysql.MyError](err); ok {
 		return readError(s.table.ID, err)
 	}
 	return err

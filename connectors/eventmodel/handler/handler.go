@@ -127,8 +127,7 @@ func (h *Handlers) Do(ctx context.Context, m *eventmodel.Model, address string, 
 
 		write.Expected = &now.Version
 		a, err := store(ctx, &write)
-		var no *ask.Fault
-		if errors.As(err, &no) && no.Reason == ask.Version && try < tries {
+		if no, ok := errors.AsType[*ask.Fault](err); ok && no.Reason == ask.Version && try < tries {
 			continue // another command was faster, so the handler must decide again
 		}
 		return a, err

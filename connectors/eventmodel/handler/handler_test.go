@@ -152,8 +152,8 @@ func TestFaults(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			s, send := start(t, test.decide)
 			_, err := send("")
-			var no *ask.Fault
-			if !errors.As(err, &no) || no.Reason != test.reason || !strings.Contains(no.Text, test.want) || s.a.Version != 0 {
+			if no, ok := errors.AsType[*ask.Fault](err); !ok || no.Reason != test.reason || !strings.Contains(no.Text, test.want) ||
+				s.a.Version != 0 {
 				t.Errorf("got %v, want %s", err, test.want)
 			}
 		})

@@ -203,8 +203,8 @@ func TestCorruptLineIsNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := Open(ctx, b, "t")
-		var c *CorruptError
-		if !errors.As(err, &c) || c.Version != 2 || c.Line != 2 || c.Offset != int64(len(line)) || !strings.Contains(err.Error(), want) {
+		if c, ok := errors.AsType[*CorruptError](err); !ok || c.Version != 2 || c.Line != 2 || c.Offset != int64(len(line)) ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", bad, err)
 		}
 	}
@@ -310,8 +310,7 @@ func TestUnknownFeaturesAreNamed(t *testing.T) {
 		}
 
 		_, err := Open(ctx, b, "t")
-		var u *UnsupportedError
-		if !errors.As(err, &u) || !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), want) {
+		if _, ok := errors.AsType[*UnsupportedError](err); !ok || !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", proto, err)
 		}
 	}

@@ -19,8 +19,8 @@ func TestPanicBecomesAnError(t *testing.T) {
 	g, ctx := WithContext(context.Background())
 	g.Go(func() error { panic("here") })
 	err := g.Wait()
-	var p *PanicError
-	if !errors.As(err, &p) || !strings.Contains(err.Error(), "panic: here") || !strings.Contains(err.Error(), "guard_test.go") {
+	if _, ok := errors.AsType[*PanicError](err); !ok || !strings.Contains(err.Error(), "panic: here") ||
+		!strings.Contains(err.Error(), "guard_test.go") {
 		t.Fatalf("%v, want the panic and its place", err)
 	}
 	if ctx.Err() == nil {

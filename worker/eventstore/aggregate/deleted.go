@@ -10,8 +10,7 @@ import (
 
 // deletedBefore reports whether an error means that Kafka has deleted the start of the log, and returns where the log starts.
 func deletedBefore(err error) (start int64, is bool) {
-	var gone *kafka.PartitionError
-	if errors.As(err, &gone) && errors.Is(err, kafka.ErrRetentionLoss) {
+	if gone, ok := errors.AsType[*kafka.PartitionError](err); ok && errors.Is(err, kafka.ErrRetentionLoss) {
 		return gone.Start, true
 	}
 	return 0, false

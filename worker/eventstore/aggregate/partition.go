@@ -318,7 +318,7 @@ func (p *Partition) takeOver(ctx context.Context) error {
 	err = p.past.Read(ctx, from, barrier, func(records []connectors.Record) error {
 		for i := range records {
 			err := p.state.read(&records[i])
-			if secret := (*keyError)(nil); errors.As(err, &secret) {
+			if secret, ok := errors.AsType[*keyError](err); ok {
 				p.owed = func(context.Context) error { return secret.again() }
 				return err
 			}

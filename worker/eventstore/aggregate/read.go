@@ -33,8 +33,7 @@ func (p *Partition) answer(ctx context.Context, r *request, a reply) (*ask.Answe
 		}
 	}
 
-	var no *ask.Fault
-	if errors.As(a.fault, &no) && no.Reason == ask.Version {
+	if no, ok := errors.AsType[*ask.Fault](a.fault); ok && no.Reason == ask.Version {
 		list = r.written(list)
 		if len(list) > 0 {
 			a.fault, a.repeated = nil, true

@@ -190,8 +190,7 @@ func (s *Stores) Do(ctx context.Context, q *ask.Request) (*ask.Answer, error) {
 			return a, err
 		}
 
-		var no *ask.Fault
-		if errors.As(err, &no) && no.Reason == ask.Doubt {
+		if no, ok := errors.AsType[*ask.Fault](err); ok && no.Reason == ask.Doubt {
 			if q.Expected == nil || *q.Expected < 0 {
 				return nil, err
 			}

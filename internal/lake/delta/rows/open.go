@@ -164,8 +164,7 @@ func fileError(t *delta.Table, key string, err error) error {
 
 // atVersion adds the version of the table to the error for a corrupt file.
 func atVersion(err error, version int64) error {
-	var c *delta.CorruptError
-	if errors.As(err, &c) && c.Version < 0 {
+	if c, ok := errors.AsType[*delta.CorruptError](err); ok && c.Version < 0 {
 		c.Version = version
 	}
 	return err

@@ -292,8 +292,7 @@ func TestScanStopsEarlyAndOnErrors(t *testing.T) {
 		for _, err := range Scan(context.Background(), s, Options{Parallel: parallel}) {
 			last = err
 		}
-		var c *delta.CorruptError
-		if !errors.As(last, &c) || !strings.Contains(c.File, a.Path) {
+		if c, ok := errors.AsType[*delta.CorruptError](last); !ok || !strings.Contains(c.File, a.Path) {
 			t.Errorf("corrupt file: %v", last)
 		}
 	}
