@@ -32,7 +32,7 @@ func TestMovesCostNoCommitIntervals(t *testing.T) {
 
 		for began := time.Now(); w.tableRows(ordersTable) < int64(n.rows); pass(5 * time.Second) {
 			if waited := time.Since(began); waited > costInterval+10*time.Second {
-				t.Fatalf("the row has waited for %v, although a turn takes %v", waited, costInterval)
+				t.Fatalf("the row has waited for %v, although a commit interval takes %v", waited, costInterval)
 			}
 			n.run(n.tasks[0])
 			n.run()
@@ -51,7 +51,7 @@ func TestATableThatMissesItsCommitsIsNotOK(t *testing.T) {
 		w := world{t: t, lake: n.lake.Bucket}
 		for moves, missed := 0, 0; missed < 15; moves++ {
 			if moves > 500 {
-				t.Fatal("the table keeps committing, although its runs never last until their turn")
+				t.Fatal("the table keeps committing, although its runs never last until their next commit")
 			}
 
 			n.run(n.tasks[0])

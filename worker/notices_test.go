@@ -25,7 +25,7 @@ func TestANoticeThatIsRaisedDuringAReconfigurationIsNotLost(t *testing.T) {
 	run.set(&current)
 	run.set(&later)
 	if got := current.All(); len(got) != 1 || got[0].Key != waits || len(later.All()) > 0 {
-		t.Errorf("the current board has %v, and a later one %v", got, later.All())
+		t.Errorf("the current reporter has %v, and a later one %v", got, later.All())
 	}
 }
 
@@ -40,7 +40,7 @@ func TestTheReportersOfAllTasksAreFenced(t *testing.T) {
 	for _, kind := range []cluster.Kind{cluster.TableTask, cluster.PartitionTask} {
 		run := &taskRun{runtime: rt, task: cluster.Task{ID: cluster.TaskID{Kind: kind}}}
 		if _, unfenced := run.reporterOf(cluster.Connector{}).(fencingReporter); unfenced {
-			t.Errorf("the board of a task of the kind %v is not fenced", kind)
+			t.Errorf("the reporter of a task of the kind %v is not fenced", kind)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func TestAWaitingTableSaysWhy(t *testing.T) {
 		expect.Equal(t, []any{w.Property, w.Behind, w.UntilMs > time.Now().UnixMilli()}, []any{"commit.cost.limit", false, true}, w)
 	})
 
-	observe(t, "a quiet table forgets the turn of a former limit", func(t *testing.T) {
+	observe(t, "a quiet table forgets the commit interval of a former limit", func(t *testing.T) {
 		n := startObservedNode(t, storetest.Wrap(mem.New("lake")).WithURL("s3://lake"), "commit.cost.limit", "1000")
 		n.staysOK(4*time.Minute, func() { n.insert(1) })
 		n.set(func() {
@@ -122,7 +122,7 @@ func TestAWaitingTableSaysWhy(t *testing.T) {
 	})
 }
 
-// The run advances in every round and always expects its turn soon, but it takes only half of the records that arrive.
+// The run advances in every round and always expects to commit soon, but it takes only half of the records that arrive.
 func TestATableThatAdvancesTooSlowlyIsBehind(t *testing.T) {
 	t.Parallel()
 	for cause, isBehind := range map[watchdog.Cause]bool{watchdog.CostLimit: true, watchdog.Rebuild: false} {

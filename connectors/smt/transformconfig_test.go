@@ -140,7 +140,7 @@ func TestNoMissingInputHidesAnother(t *testing.T) {
 		Partitions: []string{"day(d)"},
 	}
 	if got := had.MissingInputs(now); len(got) != 11 {
-		t.Errorf("%d shortfalls, want 11: %+v", len(got), got)
+		t.Errorf("%d missing inputs, want 11: %+v", len(got), got)
 	}
 }
 

@@ -34,7 +34,7 @@ func TestSyncClearsOnlyItsScope(t *testing.T) {
 		}
 
 		if !slices.Equal(got, c.want) {
-			t.Errorf("%s: the board has %v, want %v", name, got, c.want)
+			t.Errorf("%s: the reporter has %v, want %v", name, got, c.want)
 		}
 	}
 }

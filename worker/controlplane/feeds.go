@@ -19,7 +19,7 @@ import (
 // WatchFeeds looks for new inputs every feedsPoll. While their flow has a problem, it reads them again after feedsAge.
 const feedsPoll, feedsAge = 2 * time.Second, 30 * time.Second
 
-// inputsOf returns the bronze tables and the topics that have fed a table.
+// feedsOf returns the bronze tables and the topics that have fed a table.
 func feedsOf(s *delta.Snapshot) []string {
 	_, merged, _ := silver.MergedVersions(s) // Only a silver table has any.
 	return slices.AppendSeq(slices.Collect(maps.Keys(merged)), maps.Keys(silver.AppendedOffsets(s)))

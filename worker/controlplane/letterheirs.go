@@ -66,8 +66,8 @@ func (d *DeadLetters) inherit(ctx context.Context, c cluster.Connector, index *d
 }
 
 // read returns the letters of a connector as they are at some time after since, including those that it inherits.
-func (d *DeadLetters) read(ctx context.Context, c cluster.Connector, index *deadletter.Index, since time.Time) (*deadletter.Letters,
-	error) {
+func (d *DeadLetters) read(ctx context.Context, c cluster.Connector, index *deadletter.Index,
+	since time.Time) (*deadletter.Letters, error) {
 	_, err := index.Read(ctx, c.Name, since)
 	if err == nil && !index.Empty() {
 		err = d.inherit(ctx, c, index)

@@ -34,8 +34,8 @@ func (t Topic) MergedOffsets(ctx context.Context, progressTable *delta.Snapshot)
 
 // OffsetsMergedWith is MergedOffsets for a table that has merged a version of progressTable. If that version has expired, it returns
 // stored.
-func (t Topic) OffsetsMergedWith(ctx context.Context, progressTable *delta.Snapshot, merged int64, stored map[int32]int64) (map[int32]int64,
-	error) {
+func (t Topic) OffsetsMergedWith(ctx context.Context, progressTable *delta.Snapshot, merged int64,
+	stored map[int32]int64) (map[int32]int64, error) {
 	// After a reset of the offsets, a later version may have lower offsets than the merged one, and silver lacks those records.
 	isRefetched, err := bronze.RefetchedAfter(ctx, progressTable, merged)
 	if err != nil {

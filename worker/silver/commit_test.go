@@ -196,12 +196,12 @@ func TestOnlyTheSameInputGivesAFileTheSameName(t *testing.T) {
 
 	first := nameOf("b", 1, rec(cOp, 2, 2))
 	for input, name := range map[string]string{
-		"the same":         nameOf("b", 1, rec(cOp, 2, 2)),
-		"another feed":     nameOf("c", 1, rec(cOp, 2, 2)),
-		"another version":  nameOf("b", 2, rec(cOp, 2, 2)),
-		"another position": nameOf("b", 1, rec(cOp, 3, 2)),
-		"another key":      nameOf("b", 1, rec(cOp, 2, 3)),
-		"another column":   nameOf("b", 1, rec(cOp, 2, 2, "a", long(1))),
+		"the same":             nameOf("b", 1, rec(cOp, 2, 2)),
+		"another bronze table": nameOf("c", 1, rec(cOp, 2, 2)),
+		"another version":      nameOf("b", 2, rec(cOp, 2, 2)),
+		"another position":     nameOf("b", 1, rec(cOp, 3, 2)),
+		"another key":          nameOf("b", 1, rec(cOp, 2, 3)),
+		"another column":       nameOf("b", 1, rec(cOp, 2, 2, "a", long(1))),
 	} {
 		expect.Equal(t, name == first, input == "the same", input)
 	}

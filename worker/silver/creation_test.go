@@ -87,12 +87,12 @@ func TestAnEmptyBatchCreatesTheTableOnlyIfItStandsForRecords(t *testing.T) {
 	t.Parallel()
 
 	for _, c := range []struct {
-		feed    string
-		version int64
-		want    bool
+		progressKey string
+		version     int64
+		want        bool
 	}{{"bronze/t", 0, false}, {"bronze/t", 1, true}, {progress.OffsetKey("bronze/t", "t", 0), 1, false}} {
 		x := newBench(t, nil)
-		expect.Must(x.m.Merge(t.Context(), []silver.Batch{{ProgressKey: c.feed, Version: c.version}}))
+		expect.Must(x.m.Merge(t.Context(), []silver.Batch{{ProgressKey: c.progressKey, Version: c.version}}))
 		x.close()
 		expect.Equal(t, tableThere(x.b), c.want, c)
 	}

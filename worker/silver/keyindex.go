@@ -198,7 +198,7 @@ func (m *Merger) verifyRebuilt(ctx context.Context) error {
 	return nil
 }
 
-// maintainIndex compacts and stores the key index (keyindex.Index.Tend). If that fails, the next merge builds the index again.
+// maintainIndex runs the background work of the key index (keyindex.Index.Tend). If that fails, the next merge builds the index again.
 func (m *Merger) maintainIndex(ctx context.Context) error {
 	if !m.ready || m.Snap == nil {
 		return nil

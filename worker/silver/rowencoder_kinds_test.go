@@ -78,7 +78,7 @@ func FuzzWhatARowEncoderHasLearnt(f *testing.F) {
 
 		write(ordinary)
 		if got, want := canonicalRows(t, lake, "silver/t"), canonicalRows(t, x.b, "silver/t"); !slices.Equal(got, want) {
-			t.Errorf("the sheet has stored\n%s\nand the merge\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+			t.Errorf("the encoder has stored\n%s\nand the merge\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	})
 }

@@ -22,8 +22,11 @@ func TestConnectorCommandsHaveTheUsualTermsAsAliases(t *testing.T) {
 
 	for alias, want := range map[string]string{"dead-letters": "letters", "confirm-deletes": "sweep"} {
 		c, _, err := (&app{}).root().Find([]string{"connector", alias})
-		if err != nil || c.Name() != want {
-			t.Errorf("connector %s is the command %s, want %s: %v", alias, c.Name(), want, err)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.Name() != want {
+			t.Errorf("connector %s is the command %s, want %s", alias, c.Name(), want)
 		}
 	}
 }

@@ -32,6 +32,6 @@ func (m *Mutex) Unlock() {
 	select {
 	case <-m.token():
 	default:
-		panic("unlock of an unlocked standin.Mutex")
+		panic("unlock of an unlocked testhook.Mutex")
 	}
 }

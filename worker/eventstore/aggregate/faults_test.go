@@ -30,7 +30,7 @@ var versions = porcupine.Model{
 // It runs once with aggregates in memory, and once with almost none.
 func TestOwnersUnderFaults(t *testing.T) {
 	t.Run("in memory", func(t *testing.T) { underFaults(t, func(*Options) {}) })
-	t.Run("on the shelf", func(t *testing.T) {
+	t.Run("in the snapshot", func(t *testing.T) {
 		underFaults(t, func(o *Options) { o.Behind, o.Memory = 3, NewMemory(2000) })
 	})
 }

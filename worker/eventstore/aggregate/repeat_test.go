@@ -101,7 +101,7 @@ func TestKeysOutliveMemory(t *testing.T) {
 	_ = stop()
 	o.Snapshots = start(t).options("t").Snapshots
 	p, _ = c.run(o)
-	check("without a shelf")
+	check("without a snapshot")
 }
 
 // TestRepeatInOneBatch checks that a repeat is recognised behind more commands than its aggregate remembers, before any is written.

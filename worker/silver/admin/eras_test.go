@@ -93,7 +93,7 @@ func TestLossesOutliveTheirErasAndRepeatedRebuilds(t *testing.T) {
 		r = c.mask([]string{"b", "c", "d"}[i%3])
 	}
 	if len(r.Eras) != maxTransformConfigs || !r.Eras[0].Unsure || len(r.Earlier) != 2 {
-		t.Fatalf("the recipes are %s", r)
+		t.Fatalf("the transform configs are %s", r)
 	}
 
 	for range 2 {
@@ -110,7 +110,7 @@ func TestLossesOutliveTheirErasAndRepeatedRebuilds(t *testing.T) {
 			lost[transforms.Masks[0]] = true
 		}
 		if fmt.Sprint(slices.Sorted(maps.Keys(lost)), r.Imported.Masks) != "[a b d] [c]" {
-			t.Errorf("after a rebuild, the recipes are %s", r)
+			t.Errorf("after a rebuild, the transform configs are %s", r)
 		}
 	}
 }

@@ -84,7 +84,7 @@ func TestABufferEncodesForALimitedNumberOfTables(t *testing.T) {
 		}
 
 		if encoders := b.(*buffer).encoders; encoders != want {
-			t.Errorf("the buffer has %d sheets, want %d", encoders, want)
+			t.Errorf("the buffer has %d encoders, want %d", encoders, want)
 		}
 		n.commit(n.uploadBuffers([]bronze.OutputBuffer{b}, maxEncoders+1))
 	}

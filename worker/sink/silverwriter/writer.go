@@ -3,8 +3,8 @@
 // Each node that reads partitions of the topic has a Writer, which is the bronze.Output of its Appender. For each table, the Writer has a
 // silver.Merger in the role of a Contributor, which adds the rows of this node's partitions while other nodes add theirs.
 //
-// A partition reader collects changes in a buffer (buffer.go). The buffers that are committed together
-// are a chunk, which the Writer encodes, uploads and commits as a delivery (delivery.go).
+// A partition reader collects changes in a buffer (buffer.go). The buffers that are committed together are a chunk, which the Writer
+// encodes, uploads and commits as a delivery (delivery.go).
 package silverwriter
 
 import (

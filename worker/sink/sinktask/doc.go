@@ -7,5 +7,5 @@
 // # The journey of a record
 //
 //	kafka.Reader.Next ─▶ bronze.Partition.Add ─▶ (decoder) ─▶ rows ─▶ Appender.cut ─▶ write ─▶ commit
-//	                                                     └─ changes ─▶ Offer ─▶ tableRun.collect ─▶ tableSet.merge ─▶ Merger.Merge
+//	                                                     └─ changes ─▶ ChangeCache ─▶ tableRun.collect ─▶ tableSet.merge ─▶ Merger.Merge
 package sinktask

@@ -87,7 +87,7 @@ func (r *Runner) turnsOf(lake string) *turns {
 // waitingEvery is how often a run that waits for its turn tells its watchdog.
 const waitingEvery = 500 * time.Millisecond
 
-// AwaitCommit waits until the run may use some memory for a merge into a lake, or for opening a table. The caller must call end afterwards.
+// AwaitTurn waits until the run may use some memory for a merge into a lake, or for opening a table. The caller must call end afterwards.
 // Waiting counts as progress, because every turn ends.
 func (u *TaskRun) AwaitTurn(ctx context.Context, lake string, bytes int64) (end func(), err error) {
 	waiting, stop := context.WithCancel(ctx)

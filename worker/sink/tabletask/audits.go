@@ -37,8 +37,7 @@ func (r *pathRouter) recordAudits() {
 
 // mayAuditWait reports whether a table has such an entry.
 func (r *pathRouter) mayAuditWait(table *silverTable) bool {
-	return slices.ContainsFunc(table.bronzePaths,
-		func(bronzePath string) bool {
-			return versionOf(r.progressByPath[bronzePath].at, auditPrefix+table.path) >= 0
-		})
+	return slices.ContainsFunc(table.bronzePaths, func(path string) bool {
+		return versionOf(r.progressByPath[path].at, auditPrefix+table.path) >= 0
+	})
 }

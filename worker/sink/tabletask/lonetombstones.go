@@ -26,8 +26,8 @@ const routeFieldKey = "iceberg.tables.route-field"
 //	is in a topic with the events of several sources     a notice, since the tables may have different rows with that key
 //	any other                                            it goes to all tables that its topic feeds
 //
-// What the next run must know for that is saved with the table progress, which does not count the sources of
-// rows that release 0.6 has merged, so a table with such rows raises the notice itself (gather/upserts.go).
+// What the next run must know for that is saved with the table progress, which does not count the sources of rows that release 0.6 has
+// merged, so a table with such rows raises the notice itself (gather/upserts.go).
 type loneTombstones struct {
 	run *tableRun
 	// merged has the last delete of each partition up to the progress. inStep has those of the current step, which may

@@ -199,8 +199,8 @@ func (s *tableSet) merge(ctx context.Context, batches []silver.Batch) error {
 	return run.router.advance(ctx, batches, merged)
 }
 
-// bronzeOf returns the path of the bronze table that a progress key belongs to. A progress key is a name under which silver stores
-// progress. It is the path itself, or has a suffix as in "bronze/orders#offsets". Paths contain no #.
+// bronzeOf returns the path of the bronze table that a progress key belongs to. The key is the path itself, or has a suffix as in
+// "bronze/orders#offsets". Paths contain no #.
 func bronzeOf(progressKey string) string {
 	path, _, _ := strings.Cut(progressKey, "#")
 	return path

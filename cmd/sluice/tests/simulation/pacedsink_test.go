@@ -184,13 +184,13 @@ func (p *pacedSink) waitWithin(d, limit time.Duration) {
 		for _, topic := range p.topics {
 			wait := p.oldestWait(topic)
 			if wait > limit {
-				p.fatal("record %d of %s has waited for %v, with a turn of %v", topic.shown, topic.name(), wait, p.manualInterval())
+				p.fatal("record %d of %s has waited for %v, with a commit interval of %v", topic.shown, topic.name(), wait, p.manualInterval())
 			}
 			longest = max(longest, wait)
 		}
 	}
 
-	p.t.Logf("the longest wait in %v was %v, with a turn of %v", d, longest, p.manualInterval())
+	p.t.Logf("the longest wait in %v was %v, with a commit interval of %v", d, longest, p.manualInterval())
 }
 
 // findWithin is the time that the cluster gets to find a new topic.

@@ -439,7 +439,7 @@ func justRead(t *testing.T, name, dir string, s *delta.Snapshot) outcome {
 	return outcome{"rows", rowsSentence(lines) + notes[name]}
 }
 
-// readKey returns the change rows of a table, without times.
+// readFeed returns the change rows of a table, without times.
 func readFeed(t *testing.T, name, dir string) outcome {
 	s, err := snapshot(dir, -1)
 	if err != nil {

@@ -147,7 +147,7 @@ func TestWhatAChangeOfPropertiesMeansForStoredRows(t *testing.T) {
 		for _, missing := range s.missingInputsOf(0, s.Config) {
 			lacks = append(lacks, missing.Text)
 		}
-		check("shortfalls", c.lacks, lacks)
+		check("missing inputs", c.lacks, lacks)
 		check("final changes", c.final, finalChanges(storedColumns, "", s.transformConfigsOfRows(), s.Config.TransformConfig()))
 		if s.IsStale() != c.isStale {
 			t.Errorf("from %q to %q, IsStale is %t", c.had, c.now, !c.isStale)
