@@ -16,12 +16,12 @@ import (
 func TestANoticeIsShownWithAllItsFields(t *testing.T) {
 	t.Parallel()
 
-	n := notice.Notice{Key: notice.Key{Kind: "k", Table: "t", Subject: "s"}, Text: "why", Repair: "fix", Count: 1, FirstMs: 2, LastMs: 3}
+	n := notice.Notice{Kind: "k", Table: "t", Subject: "s", Text: "why", Repair: "fix", Count: 1, FirstMs: 2, LastMs: 3}
 	n.Dismissed = true
 	expect.Equal(t, string(expect.Must(json.Marshal(showNotice(n)))),
 		`{"kind":"k","table":"t","subject":"s","text":"why","repair":"fix","count":1,"first_ms":2,"last_ms":3,"dismissed":true,`+
 			`"title":"k"}`)
-	expect.Equal(t, showNotice(notice.Notice{Key: notice.Key{Kind: "file-missing"}}).Title, "A file is missing")
+	expect.Equal(t, showNotice(notice.Notice{Kind: "file-missing"}).Title, "A file is missing")
 	expect.Equal(t, showNotice(notice.Notice{Information: true}).Information, true)
 }
 

@@ -160,7 +160,7 @@ func accepts(r *http.Request, kind, sub string) bool {
 	}
 
 	best, quality := -1, 0.0
-	for _, part := range strings.Split(accept, ",") {
+	for part := range strings.SplitSeq(accept, ",") {
 		media, params, err := mime.ParseMediaType(part)
 		if err != nil {
 			continue

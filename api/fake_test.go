@@ -14,7 +14,6 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/lake/delta"
 )
 
 // fakeCluster is a Cluster in memory that behaves as the real one does: writes are in force when they return, tasks
@@ -97,7 +96,7 @@ func (f *fakeCluster) settleOne(c *fakeConnector) {
 		groups = n
 	}
 
-	for _, topic := range strings.Split(c.Config["topics"], ",") {
+	for topic := range strings.SplitSeq(c.Config["topics"], ",") {
 		for g := range min(int32(groups), f.partitions[topic]) {
 			t := cluster.Task{ID: cluster.TaskID{Connector: c.Name, Kind: cluster.PartitionTask, Topic: topic, Group: g}}
 			for p := g; p < f.partitions[topic]; p += int32(groups) {
@@ -237,9 +236,9 @@ func (f *fakeCluster) Create(_ context.Context, name string, cfg map[string]stri
 func (f *fakeCluster) enter(name string, cfg map[string]string, initial cluster.TargetState) *fakeConnector {
 	f.version++
 	c := &fakeConnector{
-		Connector: cluster.Connector{Name: name, Config: cfg, Target: initial, Version: f.version, Generation: f.version},
-		state:     cluster.ConnectorStatus{Name: name, State: cluster.Unassigned},
-		dirty:     true,
+		Name: name, Config: cfg, Target: initial, Version: f.version, Generation: f.version,
+		state: cluster.ConnectorStatus{Name: name, State: cluster.Unassigned},
+		dirty: true,
 	}
 	if initial != cluster.TargetRunning {
 		c.state.State = cluster.State(initial)
@@ -469,7 +468,7 @@ func (l *fakeLake) Page(_ context.Context, lake, path string) (TablePage, error)
 	if lake != "" || path != "silver/<b>" {
 		return TablePage{}, fmt.Errorf("table %s of %q: %w", path, lake, cluster.ErrNotFound)
 	}
-	return TablePage{Path: path, Kind: "silver", Description: delta.Description{Rows: 3}}, nil
+	return TablePage{Path: path, Kind: "silver", Rows: 3}, nil
 }
 
 func (l *fakeLake) Rebuild(_ context.Context, c cluster.Connector, path string) (string, error) {

@@ -31,7 +31,7 @@ func guardOf(t *testing.T, names, rules string) (*access.Guard, func(names, rule
 	c := access.Config{Tokens: filepath.Join(t.TempDir(), "tokens"), Rules: filepath.Join(t.TempDir(), "rules"), LookAgain: time.Millisecond}
 	write := func(names, rules string) {
 		tokens := ""
-		for _, n := range strings.Fields(names) {
+		for n := range strings.FieldsSeq(names) {
 			tokens += n + ":" + access.HashToken(n) + "\n"
 		}
 		if err := errors.Join(os.WriteFile(c.Tokens, []byte(tokens), 0o600), os.WriteFile(c.Rules, []byte(rules), 0o600)); err != nil {

@@ -201,7 +201,7 @@ func TestWhenTheTopicsOfAConnectorAreRequestedAgain(t *testing.T) {
 
 			var connectors []*connectorRun
 			for _, name := range []string{"b", "a"} {
-				connectors = append(connectors, &connectorRun{Connector: cluster.Connector{Name: name}, run: step.run, failedTasks: step.failed})
+				connectors = append(connectors, &connectorRun{Name: name, run: step.run, failedTasks: step.failed})
 			}
 			d.startDue(t.Context(), connectors, func() {})
 			d.wait()
@@ -230,7 +230,7 @@ func TestANewLeaderOfManyConnectorsAsksEagerlyOnlyAboutNewOnes(t *testing.T) {
 		var asked []int
 		for _, added := range []int{60, 1, 0, 0, 0} {
 			for range added {
-				connectors = append(connectors, &connectorRun{Connector: cluster.Connector{Name: strings.Repeat("c", len(connectors)+1)}, run: 1})
+				connectors = append(connectors, &connectorRun{Name: strings.Repeat("c", len(connectors)+1), run: 1})
 			}
 
 			d.startDue(t.Context(), connectors, func() {})
@@ -259,7 +259,7 @@ func TestConnectorsOfAnyAgeShareTheirRounds(t *testing.T) {
 		d := newDiscoverer(&Coordinator{timing: Timing{Discover: 4 * time.Second}, opts: Options{Discovery: slow}})
 		var connectors []*connectorRun
 		for step := range 101 {
-			connectors = append(connectors, &connectorRun{Connector: cluster.Connector{Name: strings.Repeat("c", step+1)}, run: 1})
+			connectors = append(connectors, &connectorRun{Name: strings.Repeat("c", step+1), run: 1})
 			d.takeResults()
 			d.startDue(t.Context(), connectors, func() {})
 			time.Sleep(100 * time.Millisecond)

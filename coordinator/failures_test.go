@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -60,9 +61,7 @@ func TestKillAnyNode(t *testing.T) {
 		before := map[cluster.TaskID]uint64{}
 		for _, n := range k.nodes {
 			if n != victim {
-				for id, e := range n.tasks() {
-					before[id] = e
-				}
+				maps.Copy(before, n.tasks())
 			}
 		}
 

@@ -225,9 +225,7 @@ func (n *testNode) tasks() map[cluster.TaskID]uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	out := map[cluster.TaskID]uint64{}
-	for k, v := range n.running {
-		out[k] = v
-	}
+	maps.Copy(out, n.running)
 	return out
 }
 

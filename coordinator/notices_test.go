@@ -42,9 +42,9 @@ func TestLifeOfNotices(t *testing.T) {
 
 	first := put("1")
 	b := k.nodes[0].c.Board("shop", first)
-	lasting := notice.Notice{Key: notice.Key{Kind: "lasting", Table: "t"}, Text: "not UTF-8: \xff" + strings.Repeat("é", 1<<20)}
-	event := notice.Notice{Key: notice.Key{Kind: "event", Table: "t"}, Count: 5, Reopens: true}
-	setting := notice.Notice{Key: notice.Key{Kind: "setting", Table: "t"}, EndsWithConfig: true}
+	lasting := notice.Notice{Kind: "lasting", Table: "t", Text: "not UTF-8: \xff" + strings.Repeat("é", 1<<20)}
+	event := notice.Notice{Kind: "event", Table: "t", Count: 5, Reopens: true}
+	setting := notice.Notice{Kind: "setting", Table: "t", EndsWithConfig: true}
 	b.Raise(lasting)
 	b.Raise(lasting)
 	b.Raise(event)
@@ -77,7 +77,7 @@ func TestLifeOfNotices(t *testing.T) {
 	b.Raise(lasting)
 	has("lasting 1 false")
 	lasting.Standing = true
-	k.nodes[0].c.Board("shop", first).Raise(notice.Notice{Key: notice.Key{Kind: "outdated"}, Standing: true})
+	k.nodes[0].c.Board("shop", first).Raise(notice.Notice{Kind: "outdated", Standing: true})
 	b.Raise(lasting)
 	b.Raise(event)
 	has("event 5 false, lasting 1 false")
@@ -116,15 +116,15 @@ func TestInformationExpires(t *testing.T) {
 	}
 
 	b := c.Board("shop", shop.Version)
-	harmless := notice.Notice{Key: notice.Key{Kind: "a"}, Standing: true, Information: true}
+	harmless := notice.Notice{Kind: "a", Standing: true, Information: true}
 	b.Raise(harmless)
-	b.Raise(notice.Notice{Key: notice.Key{Kind: "b"}})
+	b.Raise(notice.Notice{Kind: "b"})
 	listed("a false, b true")
 	c.expireNotices(t.Context(), time.Now().Add(notice.InformationLifetime/2))
 	listed("a false, b true")
 	c.expireNotices(t.Context(), time.Now().Add(notice.InformationLifetime))
 	b.Raise(harmless)
-	b.Raise(notice.Notice{Key: notice.Key{Kind: "c"}})
+	b.Raise(notice.Notice{Kind: "c"})
 	listed("b true, c true")
 
 	harmless.Information = false
@@ -159,11 +159,11 @@ func TestLateNoticeOfAnEarlierOwnerIsIgnored(t *testing.T) {
 	now := all[len(all)-1] // the table task
 	earlier := c.Board("shop", shop.Version).(board).OfTask(now.Task.ID, now.Epoch-1)
 	current := c.Board("shop", shop.Version).(board).OfTask(now.Task.ID, now.Epoch)
-	standing := func(kind string) notice.Notice { return notice.Notice{Key: notice.Key{Kind: kind}, Standing: true} }
+	standing := func(kind string) notice.Notice { return notice.Notice{Kind: kind, Standing: true} }
 
 	earlier.Raise(standing("ended"))
 	earlier.Raise(standing("found again"))
-	earlier.Raise(notice.Notice{Key: notice.Key{Kind: "single event"}})
+	earlier.Raise(notice.Notice{Kind: "single event"})
 	current.Raise(standing("found again"))
 	var kinds []string
 	eventually(t, "the notices have arrived", func() bool {
@@ -207,7 +207,7 @@ func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 		owner, former = former, owner
 	}
 
-	standing := func(kind string) notice.Notice { return notice.Notice{Key: notice.Key{Kind: kind}, Standing: true} }
+	standing := func(kind string) notice.Notice { return notice.Notice{Kind: kind, Standing: true} }
 	has := func(kind string) bool {
 		_, there := board{c: former, connector: "shop"}.agreed(notice.Key{Kind: kind})
 		return there
@@ -216,14 +216,14 @@ func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 	// An Appender keeps the board of the run that has started it, also after that run was restarted.
 	appender := owner.Board("shop", shop.Version).(board).OfTask(now.Task.ID, now.Epoch-1)
 	appender.Raise(standing("holds"))
-	appender.Raise(notice.Notice{Key: notice.Key{Kind: "harmless"}, Standing: true, Information: true})
+	appender.Raise(notice.Notice{Kind: "harmless", Standing: true, Information: true})
 	eventually(t, "the owner's notices have arrived", func() bool { return has("holds") && has("harmless") })
 
 	late := former.Board("shop", shop.Version).(board).OfTask(now.Task.ID, now.Epoch-1)
 	late.Clear(notice.Key{Kind: "holds"})
 	late.Raise(standing("ended"))
 	late.Raise(standing("harmless"))
-	late.Raise(notice.Notice{Key: notice.Key{Kind: "single event"}})
+	late.Raise(notice.Notice{Kind: "single event"})
 	eventually(t, "the late changes have arrived", func() bool { return has("single event") })
 	if !has("holds") || has("ended") {
 		t.Errorf("the late clear has ended a notice: %t; the late notice stands: %t", !has("holds"), has("ended"))

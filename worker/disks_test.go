@@ -17,7 +17,7 @@ import (
 func TestNearlyFullDiskRaisesNotice(t *testing.T) {
 	t.Parallel()
 	var board notice.List
-	board.Raise(notice.Notice{Key: notice.Key{Kind: kindDiskFull, Subject: "data.dir of other"}, Text: "of another node"})
+	board.Raise(notice.Notice{Kind: kindDiskFull, Subject: "data.dir of other", Text: "of another node"})
 	disks := map[string]resource.DiskUsage{}
 	w := &diskWatch{
 		o: &Options{Node: "a", DataDir: "/data", Notices: func(string, uint64) notice.Board { return &board }},

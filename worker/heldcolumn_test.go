@@ -12,7 +12,6 @@ import (
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/privacy/bans"
-	"sluice.io/sluice/worker/privacy/scrub"
 )
 
 // A partition may wait for days until an operator decides about a column, and all readers of a node share the memory for fetched records.
@@ -23,7 +22,7 @@ func TestAPartitionWithAHeldColumnLeavesTheFetchMemoryToOthers(t *testing.T) {
 
 	const table = "d/public/orders"
 	ban := bans.ColumnBan{
-		Column:    scrub.Column{Names: []string{"note"}},
+		Names:     []string{"note"},
 		Layouts:   map[string][]string{table: {"id", "total", "note"}},
 		LayoutsMs: map[string]int64{table: 1},
 	}

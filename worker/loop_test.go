@@ -111,7 +111,7 @@ func TestOnlyARunThatContinuesRaisesItsNoticesUnderANewVersion(t *testing.T) {
 				n.c.conns[0].Version = 2
 				n.c.mine = own(epoch, tasks[1])
 			})
-			(<-runs).Notices.Raise(notice.Notice{Key: notice.Key{Kind: "rebuild-needed"}})
+			(<-runs).Notices.Raise(notice.Notice{Kind: "rebuild-needed"})
 			expect.Equal(t, len(boards[wantVersion].Keys("rebuild-needed")), 1, epoch)
 		})
 	}
@@ -219,7 +219,7 @@ func TestTheWritesOfASinkAreCountedOnAllItsNodes(t *testing.T) {
 			for _, sink := range request.SpendingOf {
 				asked = append(asked, node+" "+sink)
 				writes := seconds * perSecond[node+" "+sink]
-				report.Spending[sink] = barrier.Spending{Counters: barrier.Counters{Commits: seconds, Writes: writes, CommitWrites: writes}}
+				report.Spending[sink] = barrier.Spending{Commits: seconds, Writes: writes, CommitWrites: writes}
 			}
 			return json.Marshal(report)
 		}

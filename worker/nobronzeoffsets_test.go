@@ -36,7 +36,7 @@ func (s stoppedCluster) Connector(string) (cluster.Connector, error) {
 }
 
 func (c *eventCluster) controlPlane() *controlplane.Connectors {
-	return &controlplane.Connectors{Node: class.Node{
+	return &controlplane.Connectors{
 		Cluster: stoppedCluster{c: c},
 		Lake:    func(context.Context, string) (objstore.Bucket, error) { return c.lake, nil },
 		Kafka: func(ctx context.Context, overrides map[string]string) (*kafka.Client, error) {
@@ -45,8 +45,7 @@ func (c *eventCluster) controlPlane() *controlplane.Connectors {
 				c.Cleanup(release)
 			}
 			return client, err
-		},
-	}}
+		}}
 }
 
 func (c *eventCluster) offsetsAfter(rounds int64) (offsets []class.Offset) {

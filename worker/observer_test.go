@@ -591,11 +591,9 @@ func TestTheIdleTablesOfAMirrorAreObservedWithoutRequests(t *testing.T) {
 			StallAfter: n.rt.opts.StallAfter,
 			Defaults:   n.rt.opts.Defaults,
 			Ask:        func(context.Context, string) (health.Report, error) { return n.rt.Progress(), nil },
-			Node: class.Node{
-				Cluster: state,
-				Lake:    func(context.Context, string) (objstore.Bucket, error) { return seen, nil },
-				Kafka:   func(context.Context, map[string]string) (*kafka.Client, error) { return client, nil },
-			},
+			Cluster:    state,
+			Lake:       func(context.Context, string) (objstore.Bucket, error) { return seen, nil },
+			Kafka:      func(context.Context, map[string]string) (*kafka.Client, error) { return client, nil },
 		})
 
 		go func() { _ = ob.Run(t.Context()) }() // it returns nil, and synctest waits for it

@@ -102,11 +102,9 @@ func TestRestoreInSteps(t *testing.T) {
 
 			cs := &controlplane.Connectors{
 				Defaults: config.Defaults{},
-				Node: class.Node{
-					Cluster: idleCluster{},
-					Lake:    func(context.Context, string) (objstore.Bucket, error) { return w.lake, nil },
-					Kafka:   func(context.Context, map[string]string) (*kafka.Client, error) { return client, nil },
-				},
+				Cluster:  idleCluster{},
+				Lake:     func(context.Context, string) (objstore.Bucket, error) { return w.lake, nil },
+				Kafka:    func(context.Context, map[string]string) (*kafka.Client, error) { return client, nil },
 			}
 
 			stopped := c

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -31,9 +32,7 @@ func TestVersionsExpireInEveryClass(t *testing.T) {
 		conns[1].Config["gold.query"] = `SELECT id FROM silver."` + topic + `"`
 		for i := range conns {
 			conns[i].Version = epoch
-			for key, value := range settings {
-				conns[i].Config[key] = value
-			}
+			maps.Copy(conns[i].Config, settings)
 		}
 
 		w.c.set(func() {

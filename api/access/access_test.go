@@ -6,6 +6,7 @@ import (
 	"crypto/rsa"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -238,9 +239,7 @@ func TestTokensOfAProvider(t *testing.T) {
 			t.Fatal(err)
 		}
 		all := map[string]any{"iss": server.URL, "aud": "sluice", "sub": "u1", "groups": []string{"data"}, "exp": now.Add(time.Hour).Unix()}
-		for k, v := range claims {
-			all[k] = v
-		}
+		maps.Copy(all, claims)
 
 		text, err := json.Marshal(all)
 		if err != nil {

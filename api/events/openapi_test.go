@@ -59,7 +59,7 @@ customer:
 
 				if to, ok := x["$ref"].(string); ok {
 					at := doc
-					for _, name := range strings.Split(strings.TrimPrefix(to, "#/"), "/") {
+					for name := range strings.SplitSeq(strings.TrimPrefix(to, "#/"), "/") {
 						next, _ := at.(map[string]any)
 						at = next[name]
 					}

@@ -246,11 +246,12 @@ func (h *Handler) stream(w http.ResponseWriter, r *http.Request, a asked, q *req
 
 // versions names the versions that are read.
 func (q *request) versions() string {
-	out := "v"
+	var out strings.Builder
+	out.WriteString("v")
 	for _, n := range sortedKeys(q.tables) {
-		out += fmt.Sprintf(" %s@%s@%d", n, q.tables[n].snap.Metadata.ID, q.tables[n].snap.Version)
+		out.WriteString(fmt.Sprintf(" %s@%s@%d", n, q.tables[n].snap.Metadata.ID, q.tables[n].snap.Version))
 	}
-	return out
+	return out.String()
 }
 
 // respond writes an answer. GraphQL clients expect status 200 for every valid request.

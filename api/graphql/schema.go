@@ -56,7 +56,7 @@ func names(paths []string) map[string][]string {
 	})
 
 	out, taken := map[string][]string{}, map[string]bool{}
-	for _, n := range strings.Fields(ownNames) {
+	for n := range strings.FieldsSeq(ownNames) {
 		taken[n] = true
 	}
 	free := func(n string) bool {

@@ -117,7 +117,7 @@ func (c catalog) information(ctx context.Context, name string) (relation, error)
 		r.rows = [][]any{{"'" + c.user + "'@'%'", "def", "SELECT", "NO"}}
 	case "keywords":
 		r.columns = strings.Fields("WORD RESERVED#")
-		for _, w := range strings.Fields("AND AS ASC BETWEEN CASE DESC DISTINCT ELSE FROM GROUP HAVING IN IS JOIN LEFT LIKE LIMIT NOT NULL " +
+		for w := range strings.FieldsSeq("AND AS ASC BETWEEN CASE DESC DISTINCT ELSE FROM GROUP HAVING IN IS JOIN LEFT LIKE LIMIT NOT NULL " +
 			"ON OR ORDER SELECT WHERE") {
 			r.rows = append(r.rows, []any{w, 1})
 		}

@@ -422,14 +422,15 @@ func accepted(accept []string) (format.Kind, bool) {
 
 // tagOf is the same for the same answer: the query, its format and the versions that it reads.
 func tagOf(q question, kind format.Kind, tables []*delta.Snapshot) string {
-	text := fmt.Sprintf("%s\x00%q\x00%s", q.SQL, q.Params, kind)
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("%s\x00%q\x00%s", q.SQL, q.Params, kind))
 	if q.Dialect == sql.Postgres {
-		text += "\x00" + string(q.Dialect)
+		text.WriteString("\x00" + string(q.Dialect))
 	}
 	for _, t := range tables {
-		text += fmt.Sprintf("\x00%s\x00%s\x00%d", t.Table().URL(), t.Metadata.ID, t.Version)
+		text.WriteString(fmt.Sprintf("\x00%s\x00%s\x00%d", t.Table().URL(), t.Metadata.ID, t.Version))
 	}
-	return fmt.Sprintf("\"%x\"", xxh3.HashString128(text).Bytes())
+	return fmt.Sprintf("\"%x\"", xxh3.HashString128(text.String()).Bytes())
 }
 
 func matches(given []string, tag string) bool {

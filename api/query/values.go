@@ -46,21 +46,22 @@ func (s *request) column(text string) syntax.Node {
 			continue
 		}
 
-		path := "$"
+		var path strings.Builder
+		path.WriteString("$")
 		for _, p := range parts[n:] {
 			if i, err := strconv.Atoi(p); err != nil {
-				path += `."` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(p) + `"`
+				path.WriteString(`."` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(p) + `"`)
 			} else if i < 0 {
-				path += "[#" + p + "]"
+				path.WriteString("[#" + p + "]")
 			} else {
-				path += "[" + p + "]"
+				path.WriteString("[" + p + "]")
 			}
 		}
 
 		if strings.HasPrefix(text[strings.LastIndex(text, "->"):], "->>") {
-			return call("json_extract_string", &syntax.Name{Parts: parts[:n]}, literal(path))
+			return call("json_extract_string", &syntax.Name{Parts: parts[:n]}, literal(path.String()))
 		}
-		return call("json_extract", &syntax.Name{Parts: parts[:n]}, literal(path))
+		return call("json_extract", &syntax.Name{Parts: parts[:n]}, literal(path.String()))
 	}
 
 	return &syntax.Name{Parts: parts}

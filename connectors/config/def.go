@@ -95,7 +95,9 @@ type Definition struct {
 type check func(v value) string
 
 // text returns a default.
-func text(s string) *string { return &s }
+//
+//go:fix inline
+func text(s string) *string { return new(s) }
 
 // defs is a list of definitions in the order in which they are shown.
 type defs []Definition

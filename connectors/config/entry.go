@@ -196,7 +196,7 @@ func (e *evaluation) message(key, msg string) {
 
 func (e *evaluation) shownRaw(key string) *string {
 	if SecretName(key) {
-		return text(hidden)
+		return new(hidden)
 	}
 	return e.props[key]
 }

@@ -10,9 +10,9 @@ import (
 func (r *Registry) framework(p *Plugin, d Defaults) defs {
 	def := func(key, fallback string) *string {
 		if v, ok := p.Defaults[key]; ok {
-			return text(v)
+			return new(v)
 		}
-		return text(fallback)
+		return new(fallback)
 	}
 
 	kc, vc, hc := d.key(), d.value(), d.header()
@@ -28,7 +28,7 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 	dflt := func(v *string) func(*Definition) { return func(x *Definition) { x.Default = v } }
 	converter := func(class string, kind PluginKind, choices []string) func(*Definition) {
 		return func(x *Definition) {
-			x.Default = text(class)
+			x.Default = new(class)
 			x.recommend = choices
 			x.resolve = known
 			x.check = r.ofKind(kind)
@@ -38,7 +38,7 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 	pluginVersion := func(name string, order int, display, doc string, w Width, imp Importance, class string) Definition {
 		v := r.versionOf(class, version)
 		x := common(name, String, order, w, imp, display, doc)
-		x.Default, x.recommend = text(v), []string{v}
+		x.Default, x.recommend = new(v), []string{v}
 		x.check = r.versionCheck(class, v)
 		return x
 	}
@@ -55,13 +55,13 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 		pluginVersion("connector.plugin.version", 3, "Connector version", "Version of the connector.", WidthMedium, Medium, p.Class),
 		with(common("tasks.max", Int, 4, WidthShort, High, "Tasks max",
 			"Maximum number of partition tasks. Each table has a task of its own, which does not count."), func(x *Definition) {
-			x.Default, x.check = text("1"), atLeast(1)
+			x.Default, x.check = new("1"), atLeast(1)
 			if p.tasksByPartitions {
 				x.Default = nil // no default: one group for each partition
 			}
 		}),
 		with(common("tasks.max.enforce", Boolean, 5, WidthShort, Low, "Enforce tasks max",
-			"(Deprecated) Accepted for compatibility: tasks.max always limits the partition tasks."), dflt(text("true"))),
+			"(Deprecated) Accepted for compatibility: tasks.max always limits the partition tasks."), dflt(new("true"))),
 		with(common("key.converter", Class, 6, WidthShort, Low, "Key converter class",
 			"Converter of record keys. Class names of Kafka Connect's converters are accepted."),
 			converter(kc.Class, KindConverter, converters)),
@@ -85,7 +85,7 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 			Importance:  Low,
 			DisplayName: "Transforms",
 			Doc:         "Aliases for the transformations to be applied to records.",
-			Default:     text(""),
+			Default:     new(""),
 			check:       uniqueAliases,
 		},
 		{
@@ -97,39 +97,39 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 			Importance:  Low,
 			DisplayName: "Predicates",
 			Doc:         "Aliases for the predicates used by transformations.",
-			Default:     text(""),
+			Default:     new(""),
 			check:       uniqueAliases,
 		},
 		with(common("config.action.reload", String, 14, WidthMedium, Low, "Reload Action",
 			"Accepted for compatibility: ${file:…} and ${env:…} are read when a task starts. Restart the connector after a change."),
 			func(x *Definition) {
-				x.Default, x.check = text("restart"), oneOf("none", "restart")
+				x.Default, x.check = new("restart"), oneOf("none", "restart")
 			}),
 		errorsKey("errors.retry.timeout", Long, 1, WidthMedium, "Retry Timeout for Errors",
 			"Accepted for compatibility: temporary failures of the broker or the lake are retried indefinitely.",
-			text("0"), nil),
+			new("0"), nil),
 		errorsKey("errors.retry.delay.max.ms", Long, 2, WidthMedium, "Maximum Delay Between Retries for Errors",
-			"Accepted for compatibility: the delay between retries grows to at most ten seconds.", text("60000"), nil),
+			"Accepted for compatibility: the delay between retries grows to at most ten seconds.", new("60000"), nil),
 		errorsKey("errors.tolerance", String, 3, WidthShort, "Error Tolerance",
 			"What happens to a record that cannot be used. all: it becomes a dead letter, and the stream continues. none: it becomes a dead "+
 				"letter, too, and its task fails.", def("errors.tolerance", "none"), oneOf("none", "all")),
 		errorsKey("errors.log.enable", Boolean, 4, WidthShort, "Log Errors",
-			"Write the stage and the reason of each dead letter to the log. A reason may quote some bytes of the record.", text("false"), nil),
+			"Write the stage and the reason of each dead letter to the log. A reason may quote some bytes of the record.", new("false"), nil),
 		errorsKey("errors.log.include.messages", Boolean, 5, WidthShort, "Log Error Details",
-			"Add topic, partition, offset and timestamp to that line.", text("false"), nil),
+			"Add topic, partition, offset and timestamp to that line.", new("false"), nil),
 		with(common("topics", List, 4, WidthLong, High, "Topics", "List of topics to consume, separated by commas"), func(x *Definition) {
-			x.Default, x.check = text(""), topicNames
+			x.Default, x.check = new(""), topicNames
 		}),
 		with(common("topics.regex", String, 4, WidthLong, High, "Topics regex",
 			"Regular expression that whole topic names must match. Only one of topics or topics.regex should be specified."), func(x *Definition) {
-			x.Default, x.check = text(""), goRegex
+			x.Default, x.check = new(""), goRegex
 		}),
 		errorsKey("errors.deadletterqueue.topic.name", String, 6, WidthMedium, "Dead Letter Queue Topic Name",
-			"Kafka topic that gets a copy of each dead letter. The dead-letter table has them in any case.", text(""), nil),
+			"Kafka topic that gets a copy of each dead letter. The dead-letter table has them in any case.", new(""), nil),
 		errorsKey("errors.deadletterqueue.topic.replication.factor", Short, 7, WidthMedium, "Dead Letter Queue Topic Replication Factor",
-			"Replication factor of that topic if it has to be created.", text("3"), nil),
+			"Replication factor of that topic if it has to be created.", new("3"), nil),
 		errorsKey("errors.deadletterqueue.context.headers.enable", Boolean, 8, WidthMedium, "Enable Error Context Headers",
-			"Whether to add headers __connect.errors.… that describe the error.", text("false"), nil),
+			"Whether to add headers __connect.errors.… that describe the error.", new("false"), nil),
 	}
 	if p.own != nil {
 		all = append(all, ownFrameworkKeys()...)
@@ -160,13 +160,14 @@ func errorsKey(name string, t Type, order int, w Width, display, doc string, dfl
 
 // aliasSentence lists the names that select a connector.
 func aliasSentence(p *Plugin) string {
-	s := "It is " + p.Class
+	var s strings.Builder
+	s.WriteString("It is " + p.Class)
 	for i, a := range p.aliases() {
 		if i == 0 {
-			s += "; you can also write " + a
+			s.WriteString("; you can also write " + a)
 		} else {
-			s += " or " + a
+			s.WriteString(" or " + a)
 		}
 	}
-	return s + "."
+	return s.String() + "."
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -41,9 +42,7 @@ func TestGold(t *testing.T) {
 		{"connector.class", "LakehouseSink", "LakehouseGold only"},
 	} {
 		bad := map[string]string{}
-		for k, v := range good {
-			bad[k] = v
-		}
+		maps.Copy(bad, good)
 
 		bad[c.key] = c.value
 		if c.value == "" {

@@ -46,7 +46,7 @@ func (e *evaluation) translate() {
 		switch {
 		case !e.isTranslated(key):
 		case HasReference(unresolved[key]):
-			e.props[key] = text(unresolved[key])
+			e.props[key] = new(unresolved[key])
 		case origin != nil && HasReference(*origin):
 			e.props[key] = origin
 		}
@@ -84,7 +84,7 @@ func (e *evaluation) concealReferences() {
 	for i := range e.report.Entries {
 		entry := &e.report.Entries[i]
 		if entry.Value != nil && e.isTranslated(entry.Definition.Name) && !HasReference(*entry.Value) {
-			entry.Value = text(e.scrub(*entry.Value))
+			entry.Value = new(e.scrub(*entry.Value))
 		}
 	}
 

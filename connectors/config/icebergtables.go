@@ -262,11 +262,12 @@ func (t *translation) partitionEntries(key string, fields []string) (entries []s
 // nestedColumns turns on column mapping if an ID column or a partition field is nested. Such a member is copied into a column that is
 // named after its path, and PyIceberg cannot read a file that has this name both as a column and as the path of a member.
 func (t *translation) nestedColumns() {
-	names := t.props["silver.keys"] + t.props["silver.partition.by"]
+	var names strings.Builder
+	names.WriteString(t.props["silver.keys"] + t.props["silver.partition.by"])
 	for _, entries := range t.rules.Partitions {
-		names += strings.Join(entries, ",")
+		names.WriteString(strings.Join(entries, ","))
 	}
-	if strings.Contains(names, ".") {
+	if strings.Contains(names.String(), ".") {
 		t.set("silver.compatibility", "full", "")
 	}
 }

@@ -119,7 +119,7 @@ func (e *evaluation) topicOverrides() {
 
 func orNull(s *string) *string {
 	if s == nil {
-		return text("null")
+		return new("null")
 	}
 	return s
 }

@@ -11,7 +11,7 @@ import (
 
 func pairs(text string) map[string]string {
 	m := map[string]string{}
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		k, v, _ := strings.Cut(word, "=")
 		m[k] = v
 	}

@@ -75,7 +75,7 @@ func (e *evaluation) aliases(list string, kind PluginKind, group, title, word st
 		e.defs(defs{{
 			Name:        prefix + "plugin.version",
 			Type:        String,
-			Default:     text(version),
+			Default:     new(version),
 			Importance:  High,
 			Group:       g,
 			Order:       1,
@@ -118,7 +118,7 @@ func (e *evaluation) converter(name string, kind PluginKind) {
 	set := make(defs, 0, len(plugin.Definitions))
 	for _, d := range plugin.Definitions {
 		if d.Name == "converter.type" { // Kafka Connect sets it
-			d.Required, d.Default = false, text(strings.TrimSuffix(name, ".converter"))
+			d.Required, d.Default = false, new(strings.TrimSuffix(name, ".converter"))
 		}
 		d.Name = prefix + d.Name
 		set = append(set, d)

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -78,9 +79,9 @@ func (d *Definition) shown(v value) *string {
 	case v.null:
 		return nil
 	case d != nil && d.Type == Password:
-		return text(hidden)
+		return new(hidden)
 	default:
-		return text(v.text)
+		return new(v.text)
 	}
 }
 
@@ -170,10 +171,8 @@ func uniqueAliases(v value) string {
 
 // noEmptyMembers refuses "a,,b".
 func noEmptyMembers(v value) string {
-	for _, a := range v.list {
-		if a == "" {
-			return "a list element is empty; remove the extra comma"
-		}
+	if slices.Contains(v.list, "") {
+		return "a list element is empty; remove the extra comma"
 	}
 	return ""
 }

@@ -93,7 +93,7 @@ func Parse(model []byte) (*Model, error) {
 }
 
 func (p *page) aggregate(m *Model, of member) *aggregateType {
-	t := &aggregateType{table: table{name: of.name}, commands: map[string]*command{}, events: map[string]*eventType{}}
+	t := &aggregateType{name: of.name, commands: map[string]*command{}, events: map[string]*eventType{}}
 	var commands, events, examples, personal, views *yaml.Node
 	for _, x := range p.members(of.value, "the aggregate type "+of.name, "commands", "events", "tests", "personal", "views") {
 		switch x.name {

@@ -31,7 +31,7 @@ func (p *page) views(m *Model, t *aggregateType, n *yaml.Node) {
 }
 
 func (p *page) view(t *aggregateType, of member) *view {
-	v := &view{table: table{name: of.name, shape: &connectors.Shape{}}, events: map[string]*viewEvent{}}
+	v := &view{name: of.name, shape: &connectors.Shape{}, events: map[string]*viewEvent{}}
 	var events []member
 	for _, x := range p.members(of.value, "the view "+of.name, "key", "events") {
 		if x.name == "events" {

@@ -54,7 +54,7 @@ func TestLogWaitsForMissingBrokers(t *testing.T) {
 		resp := r.ResponseKind().(*kmsg.MetadataResponse)
 		resp.Brokers = own.Brokers
 		resp.Topics = []kmsg.MetadataResponseTopic{{
-			Topic:      kmsg.StringPtr("other"),
+			Topic:      new("other"),
 			Partitions: []kmsg.MetadataResponseTopicPartition{{Replicas: []int32{own.Brokers[0].NodeID, 11, 12}}},
 		}}
 		return resp, nil, true

@@ -324,13 +324,14 @@ func (r *propertyReader) offsetReset(s *settings) {
 func (r *propertyReader) brokers(s *settings) {
 	v, key := r.first("bootstrap.servers")
 	if v == "" {
-		problem := "list the brokers as host:port, separated by commas"
+		var problem strings.Builder
+		problem.WriteString("list the brokers as host:port, separated by commas")
 		for _, k := range r.p.Unknown() {
 			if Meant(k) == key {
-				problem += "; " + k + " is set, did you mean this one?"
+				problem.WriteString("; " + k + " is set, did you mean this one?")
 			}
 		}
-		r.fail(key, "%s", problem)
+		r.fail(key, "%s", problem.String())
 		return
 	}
 

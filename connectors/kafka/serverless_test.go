@@ -39,7 +39,7 @@ func TestSettingsThatTheProviderChooses(t *testing.T) {
 				if slices.Contains(test.refused, c.Name) {
 					topic.ErrorCode = kerr.InvalidConfig.Code
 					if !test.silent {
-						topic.ErrorMessage = kmsg.StringPtr("cannot set " + c.Name)
+						topic.ErrorMessage = new("cannot set " + c.Name)
 					}
 				}
 			}
@@ -100,7 +100,7 @@ func TestALongCompactionLagIsAFaultOnlyIfItCanBeChanged(t *testing.T) {
 		b.KeepControl()
 		resp := r.ResponseKind().(*kmsg.DescribeConfigsResponse)
 		resp.Resources = []kmsg.DescribeConfigsResponseResource{{Configs: []kmsg.DescribeConfigsResponseResourceConfig{
-			{Name: compactionLag, Value: kmsg.StringPtr("9223372036854775807")}}}}
+			{Name: compactionLag, Value: new("9223372036854775807")}}}}
 		return resp, nil, true
 	})
 

@@ -166,7 +166,7 @@ func TestMaskedFields(t *testing.T) {
 		// An earlier run has raised the notice, which must end if the field is hidden now.
 		var board notice.List
 		if c.property != "" {
-			board.Raise(notice.Notice{Key: notice.Key{Kind: "unmasked-fields", Table: "t", Subject: "ssn"}})
+			board.Raise(notice.Notice{Kind: "unmasked-fields", Table: "t", Subject: "ssn"})
 		}
 
 		_, err := decode(t, "debezium-flat", cdc.Options{

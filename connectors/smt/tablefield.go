@@ -25,7 +25,7 @@ type tableField struct {
 // addTableField compiles format.append.table.field.
 func (c *Chain) addTableField(config map[string]string) error {
 	if path := strings.TrimSpace(config[TableFieldKey]); path != "" {
-		c.tableField = &tableField{Named: Named{Setting: TableFieldKey, Column: path}, sources: map[string]*connectors.Source{}}
+		c.tableField = &tableField{Setting: TableFieldKey, Column: path, sources: map[string]*connectors.Source{}}
 	}
 	return nil
 }

@@ -151,9 +151,9 @@ func debeziumTransforms(nulls stage.Key) []transform {
 	}
 
 	return []transform{
-		{Class: stage.Class{Name: prefix + "ExtractNewRecordState", Keys: unwrap}, compile: newUnwrap},
+		{Name: prefix + "ExtractNewRecordState", Keys: unwrap, compile: newUnwrap},
 		{
-			Class:   stage.Class{Name: prefix + "TimezoneConverter", Keys: timezone},
+			Name: prefix + "TimezoneConverter", Keys: timezone,
 			compile: newTimezoneConverter,
 		},
 	}

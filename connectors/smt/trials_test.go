@@ -34,7 +34,7 @@ func conversionTrials() (out []trial) {
 		{"", "null"}, {`"type":"float"`, "0.1"}, {`"type":"int64"`, "5000000000"}, {`"type":"string"`, `"300"`}, {`"type":"bytes"`, `"AQI="`},
 		{`"type":"bytes",` + logical + `Decimal","parameters":{"scale":"2"}`, `"+y4="`}, {dateType, "20000"}, {timeType, "3723004"},
 		{timestampType, "1766300000123"}, {`"type":"array","items":{"type":"int32"}`, "[1]"}} {
-		for _, to := range strings.Fields("int8 int32 int64 float32 float64 boolean string") {
+		for to := range strings.FieldsSeq("int8 int32 int64 float32 float64 boolean string") {
 			x := s.on("Cast$Value", "spec", "v:"+to)
 			x.Lenient = strings.Contains(s.typ, logical) // Java casts times only to some types
 			out = append(out, x)
@@ -51,12 +51,12 @@ func conversionTrials() (out []trial) {
 	const plain = "yyyy-MM-dd HH:mm:ss"
 	for _, s := range []sample{{`"type":"int64"`, "1766300000123"}, {`"type":"int64"`, "-1500"}, {`"type":"string"`, `"2024-02-03 04:05:06"`},
 		{dateType, "20000"}, {timeType, "3723004"}, {timestampType, "1766300000123"}, {`"type":"int64"`, "null"}, {`"type":"double"`, "1.5"}} {
-		for _, target := range strings.Fields("string unix Date Time Timestamp") {
+		for target := range strings.FieldsSeq("string unix Date Time Timestamp") {
 			convert(s, target, "format", plain)
 		}
 	}
 
-	for _, unit := range strings.Fields("seconds milliseconds microseconds nanoseconds") {
+	for unit := range strings.FieldsSeq("seconds milliseconds microseconds nanoseconds") {
 		convert(sample{"", "1766300001"}, "Timestamp", "unix.precision", unit)
 		convert(sample{timestampType, "1766300000123"}, "unix", "unix.precision", unit)
 	}

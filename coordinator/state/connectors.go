@@ -48,19 +48,17 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 	config := ConfigFromProto(p.GetConfig())
 	if !exists {
 		c := &connector{
-			Connector: cluster.Connector{
-				Name:       name,
-				Config:     config,
-				Target:     TargetFromProto(p.GetInitial()),
-				Version:    a.index,
-				Generation: a.index,
-				Origin:     originFromProto(p.GetOrigin()),
-			},
-			run:    a.index,
-			topics: map[string]cluster.Topic{},
-			gone:   map[string]string{},
-			tasks:  map[cluster.TaskID]*task{},
-			active: map[string]struct{}{},
+			Name:       name,
+			Config:     config,
+			Target:     TargetFromProto(p.GetInitial()),
+			Version:    a.index,
+			Generation: a.index,
+			Origin:     originFromProto(p.GetOrigin()),
+			run:        a.index,
+			topics:     map[string]cluster.Topic{},
+			gone:       map[string]string{},
+			tasks:      map[cluster.TaskID]*task{},
+			active:     map[string]struct{}{},
 		}
 
 		c.state = idle(c.Target)

@@ -14,7 +14,7 @@ import (
 func (a *applier) registerMember(r *raftv1.RegisterMember) Result {
 	m, known := a.members[r.GetId()]
 	if !known {
-		m = &Member{Member: cluster.Member{ID: r.GetId()}}
+		m = &Member{ID: r.GetId()}
 		a.members[m.ID] = m
 	}
 

@@ -241,14 +241,12 @@ func (s *State) load(rec *snapshotv1.Record) error {
 		}
 
 		s.members[m.GetId()] = &Member{
-			Member: cluster.Member{
-				ID:          m.GetId(),
-				PeerAddress: m.GetPeerAddress(),
-				RESTAddress: m.GetRestAddress(),
-				Alive:       m.GetAlive(),
-				Draining:    m.GetDraining(),
-				Version:     v.GetBinary(),
-			},
+			ID:          m.GetId(),
+			PeerAddress: m.GetPeerAddress(),
+			RESTAddress: m.GetRestAddress(),
+			Alive:       m.GetAlive(),
+			Draining:    m.GetDraining(),
+			Version:     v.GetBinary(),
 			Incarnation: m.GetIncarnation(),
 			Leaving:     m.GetLeaving(),
 			Versions:    v,
@@ -282,22 +280,20 @@ func (s *State) load(rec *snapshotv1.Record) error {
 
 func (s *State) loadConnector(r *snapshotv1.Connector) {
 	c := &connector{
-		Connector: cluster.Connector{
-			Name:       r.GetName(),
-			Config:     ConfigFromProto(r.GetConfig()),
-			Target:     TargetFromProto(r.GetTarget()),
-			Version:    r.GetVersion(),
-			Generation: r.GetGeneration(),
-			Origin:     originFromProto(r.GetOrigin()),
-		},
-		run:    r.GetRun(),
-		state:  StateFromProto(r.GetState()),
-		node:   r.GetNode(),
-		trace:  r.GetTrace(),
-		topics: map[string]cluster.Topic{},
-		gone:   map[string]string{},
-		tasks:  map[cluster.TaskID]*task{},
-		active: map[string]struct{}{},
+		Name:       r.GetName(),
+		Config:     ConfigFromProto(r.GetConfig()),
+		Target:     TargetFromProto(r.GetTarget()),
+		Version:    r.GetVersion(),
+		Generation: r.GetGeneration(),
+		Origin:     originFromProto(r.GetOrigin()),
+		run:        r.GetRun(),
+		state:      StateFromProto(r.GetState()),
+		node:       r.GetNode(),
+		trace:      r.GetTrace(),
+		topics:     map[string]cluster.Topic{},
+		gone:       map[string]string{},
+		tasks:      map[cluster.TaskID]*task{},
+		active:     map[string]struct{}{},
 	}
 
 	for _, removal := range r.GetRemovals() {
@@ -338,9 +334,7 @@ func (s *State) Adopt(live *State) {
 	}
 
 	s.requests, s.order = map[string]Outcome{}, nil
-	for id, o := range live.requests {
-		s.requests[id] = o
-	}
+	maps.Copy(s.requests, live.requests)
 	s.order = append(s.order, live.order...)
 	s.assigned = map[cluster.TaskID]*cluster.Assignment{}
 	s.byNode = map[string]map[cluster.TaskID]*cluster.Assignment{}

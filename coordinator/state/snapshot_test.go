@@ -19,12 +19,12 @@ func filledState() *State {
 	s.index, s.feature, s.first = 90, 3, 2
 	s.clusterID = "cluster"
 	s.members["n1"] = &Member{
-		Member:      cluster.Member{ID: "n1", PeerAddress: "peer", RESTAddress: "rest", Alive: true, Version: "0.1"},
+		ID: "n1", PeerAddress: "peer", RESTAddress: "rest", Alive: true, Version: "0.1",
 		Incarnation: "life",
 		Leaving:     true,
 		Versions:    &raftv1.Versions{Binary: "0.1", Command: 4},
 	}
-	s.members["n2"] = &Member{Member: cluster.Member{ID: "n2", Draining: true, Alive: true}, Versions: &raftv1.Versions{}}
+	s.members["n2"] = &Member{ID: "n2", Draining: true, Alive: true, Versions: &raftv1.Versions{}}
 
 	s.requests["request"] = Outcome{Index: 5, Code: "conflict", Message: "taken", Created: true}
 	s.order = []string{"request"}
@@ -49,17 +49,15 @@ func filledState() *State {
 
 func filledConnector() *connector {
 	c := &connector{
-		Connector: cluster.Connector{
-			Name:       "shop",
-			Config:     map[string]string{"v": "3"},
-			Target:     cluster.TargetPaused,
-			Version:    11,
-			Generation: 12,
-			Origin:     cluster.Origin{File: "shop.yaml", State: cluster.TargetStopped},
-			Removals: []cluster.Removal{
-				{Config: map[string]string{"v": "1"}, Topics: []string{"a", "b"}, Finishing: []string{"b"}},
-				{Config: map[string]string{"v": "2"}, Topics: []string{"c"}},
-			},
+		Name:       "shop",
+		Config:     map[string]string{"v": "3"},
+		Target:     cluster.TargetPaused,
+		Version:    11,
+		Generation: 12,
+		Origin:     cluster.Origin{File: "shop.yaml", State: cluster.TargetStopped},
+		Removals: []cluster.Removal{
+			{Config: map[string]string{"v": "1"}, Topics: []string{"a", "b"}, Finishing: []string{"b"}},
+			{Config: map[string]string{"v": "2"}, Topics: []string{"c"}},
 		},
 		run:    13,
 		state:  cluster.Failed,
@@ -72,10 +70,10 @@ func filledConnector() *connector {
 	}
 
 	for _, n := range []notice.Notice{
-		{Key: notice.Key{Kind: "a", Table: "t", Subject: "s"}, Text: "text", Repair: "fix", Count: 1, FirstMs: 2, LastMs: 3, Reopens: true},
-		{Key: notice.Key{Kind: "b"}, EndsWithConfig: true},
-		{Key: notice.Key{Kind: "c"}, Dismissed: true},
-		{Key: notice.Key{Kind: "d"}, Information: true},
+		{Kind: "a", Table: "t", Subject: "s", Text: "text", Repair: "fix", Count: 1, FirstMs: 2, LastMs: 3, Reopens: true},
+		{Kind: "b", EndsWithConfig: true},
+		{Kind: "c", Dismissed: true},
+		{Kind: "d", Information: true},
 	} {
 		c.setNotice(n)
 	}

@@ -43,7 +43,7 @@ func TestProofsExist(t *testing.T) {
 
 	name := regexp.MustCompile("`([a-z0-9/]+)\\.(Test[A-Za-z0-9_]+)(?:/([^`]+))?`")
 	rows := map[string]int{}
-	for _, line := range strings.Split(string(text), "\n") {
+	for line := range strings.SplitSeq(string(text), "\n") {
 		cells := strings.Split(line, "|")
 		if len(cells) != 5 || strings.Trim(cells[1], " -") == "" {
 			continue

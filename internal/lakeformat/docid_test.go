@@ -65,7 +65,7 @@ func TestStoredBytes(t *testing.T) {
 func TestDifferentIDsStayDifferent(t *testing.T) {
 	for _, form := range []string{"id:other", "id:text", "id:hex"} {
 		ids := []string{"1", "-1", "2.5", "1e+21", hex, "123456789012345678901234", "true", "false", "null", "{}", `{"a":1}`, `"a"`, `""`}
-		for i := 0; i < 200; i++ {
+		for i := range 200 {
 			for _, text := range []string{ids[i], lakeformat.StoredDocumentID(ids[i], form)} {
 				quoted, _ := json.Marshal(text) // A string cannot fail.
 				ids = append(ids, string(quoted))

@@ -32,14 +32,15 @@ func IsPublishedManifest(key string) bool {
 // CatalogLocation returns the location of the entry that shows the table at a path. It ends with a hash of the path, which tells it from
 // the locations of the user's own tables in the same namespace.
 func CatalogLocation(namespace []string, table, path string) string {
-	location := CatalogFolder
+	var location strings.Builder
+	location.WriteString(CatalogFolder)
 	for _, level := range namespace {
 		if !validLevel.MatchString(level) {
 			level = plain(level)
 		}
-		location += level + "/"
+		location.WriteString(level + "/")
 	}
-	return location + plain(table) + locationSuffix(path)
+	return location.String() + plain(table) + locationSuffix(path)
 }
 
 // validLevel matches the namespaces whose directory can have exactly their name, as Polaris requires.

@@ -41,7 +41,7 @@ func TestSyncClearsOnlyItsScope(t *testing.T) {
 
 func TestTheFirstSyncClearsTheNoticesOfAnEarlierRun(t *testing.T) {
 	var board List
-	board.Raise(Notice{Key: Key{Kind: "a"}})
+	board.Raise(Notice{Kind: "a"})
 
 	new(Synced).Sync(&board, OfKinds("a"))
 	if open := board.All(); len(open) > 0 {

@@ -92,37 +92,37 @@ var infixes = map[expr.Op]string{
 // sketches returns short texts for expressions, in which f stands for any function.
 func sketches(es []*expr.Expr, between string) string {
 	const longest = 200
-	text := ""
+	var text strings.Builder
 	for i, e := range es {
 		if i > 0 {
-			text += between
+			text.WriteString(between)
 		}
 
 		switch {
 		case e.Const != nil && e.Const.IsNull(0):
-			text += "NULL"
+			text.WriteString("NULL")
 		case e.Const != nil:
-			text += expr.Format(e.Const, 0)
+			text.WriteString(expr.Format(e.Const, 0))
 		case e.Op == expr.Column:
-			text += e.Path
+			text.WriteString(e.Path)
 		case e.Op == expr.Or:
-			text += "(" + sketches(e.Args, " OR ") + ")"
+			text.WriteString("(" + sketches(e.Args, " OR ") + ")")
 		case infixes[e.Op] != "":
-			text += sketches(e.Args, infixes[e.Op])
+			text.WriteString(sketches(e.Args, infixes[e.Op]))
 		case e.Op == expr.IsNull:
-			text += sketches(e.Args, "") + " IS NULL"
+			text.WriteString(sketches(e.Args, "") + " IS NULL")
 		case e.Op == expr.In:
-			text += sketches(e.Args, "") + " IN (…)"
+			text.WriteString(sketches(e.Args, "") + " IN (…)")
 		case e.Op == expr.Not:
-			text += "NOT (" + sketches(e.Args, "") + ")"
+			text.WriteString("NOT (" + sketches(e.Args, "") + ")")
 		default:
-			text += "f(" + sketches(e.Args, ", ") + ")"
+			text.WriteString("f(" + sketches(e.Args, ", ") + ")")
 		}
 
-		if len(text) > longest {
-			return strings.ToValidUTF8(text[:longest], "") + "…"
+		if len(text.String()) > longest {
+			return strings.ToValidUTF8(text.String()[:longest], "") + "…"
 		}
 	}
 
-	return text
+	return text.String()
 }

@@ -2,6 +2,7 @@ package sql
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"math/big"
 	"math/rand/v2"
@@ -436,13 +437,9 @@ func joined(a, b []row, keepA, keepB bool, on part) []row {
 		found := false
 		for j, y := range b {
 			r := row{}
-			for k, v := range x {
-				r[k] = v
-			}
+			maps.Copy(r, x)
 
-			for k, v := range y {
-				r[k] = v
-			}
+			maps.Copy(r, y)
 			if x["a.k"] != nil && x["a.k"] == y["b.k"] && on.eval(r) == true {
 				out, found, used[j] = append(out, r), true, true
 			}

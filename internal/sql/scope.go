@@ -123,16 +123,17 @@ func (s *tables) memberHint(n *syntax.Name) string {
 			return ". " + column + " is a list: to read a field of its first element, write " + column + "[1]." + strings.Join(n.Parts[end:], ".")
 		}
 
-		path := column
+		var path strings.Builder
+		path.WriteString(column)
 		for i := end; i < len(n.Parts); i++ {
 			operator := "->"
 			if i == len(n.Parts)-1 {
 				operator = "->>"
 			}
-			path += operator + "'" + strings.ReplaceAll(n.Parts[i], "'", "''") + "'"
+			path.WriteString(operator + "'" + strings.ReplaceAll(n.Parts[i], "'", "''") + "'")
 		}
 
-		return ". " + column + " is text: to read a field of its JSON, write " + path
+		return ". " + column + " is text: to read a field of its JSON, write " + path.String()
 	}
 
 	return ""

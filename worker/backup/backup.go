@@ -386,15 +386,13 @@ func (t *table) group() int {
 // finishJournals writes the journals for the lake's own objects and for the deletions, and returns the new backup.
 func (r *replicator) finishJournals(ctx context.Context, c *cut, plans []*plan) (*staged, error) {
 	next := &staged{
-		cut: c,
-		manifest: manifest{
-			Version:  lakejson.Backup.Version,
-			Lake:     r.lake.URL(),
-			Time:     c.time,
-			Tables:   map[string]tableVersion{},
-			Objects:  map[string]string{},
-			Journals: make([][]string, groupCount),
-		},
+		cut:      c,
+		Version:  lakejson.Backup.Version,
+		Lake:     r.lake.URL(),
+		Time:     c.time,
+		Tables:   map[string]tableVersion{},
+		Objects:  map[string]string{},
+		Journals: make([][]string, groupCount),
 	}
 	if r.original != nil {
 		next.Origin = r.original.origin()

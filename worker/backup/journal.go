@@ -108,7 +108,7 @@ func readJournal(ctx context.Context, b objstore.Bucket, name string, visit func
 		if (action(verb) != putObject && action(verb) != deleteObject) || !fs.ValidPath(key) {
 			return fmt.Errorf("%s is damaged: it contains the entry %q", info.Key, header.Name)
 		}
-		content := location{Info: objstore.Info{Key: key, Size: header.Size, ModTime: info.ModTime}, journal: info.Key, offset: object.position()}
+		content := location{Key: key, Size: header.Size, ModTime: info.ModTime, journal: info.Key, offset: object.position()}
 		if err := visit(change{action: action(verb), key: key}, content, archive); err != nil {
 			return err
 		}

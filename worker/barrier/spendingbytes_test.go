@@ -23,7 +23,7 @@ func TestBytesOfSpending(t *testing.T) {
 	expect.Equal(t, string(expect.Must(json.Marshal(spending))), detailed)
 
 	const withTables = `{"commits":0,"writes":0,"merges":6,"tables":3,"vector_price":0.25}`
-	spending = Spending{Counters: Counters{Merges: 6}, Tables: 3, VectorPrice: 0.25}
+	spending = Spending{Merges: 6, Tables: 3, VectorPrice: 0.25}
 	expect.Equal(t, string(expect.Must(json.Marshal(spending))), withTables)
 
 	expect.NoError(t, json.Unmarshal([]byte(`{"load":{"tables":2,"writes":14,"vector_writes":1}}`), &request))

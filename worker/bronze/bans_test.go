@@ -75,7 +75,7 @@ func TestAnErasedRecordLeavesOnlyItsPlace(t *testing.T) {
 
 		// A reset also leaves out the rows that silver has erased.
 		n := startNode(t, lake, decodingWith(decoderFunc(func(dst []connectors.Change, r *connectors.Record) ([]connectors.Change, error) {
-			for _, row := range strings.Fields(string(r.Value)) {
+			for row := range strings.FieldsSeq(string(r.Value)) {
 				raw := connectors.Raw{After: row, Complete: true}
 				dst = append(dst, connectors.Change{Kind: connectors.RowChange, Record: r, OpText: "c", Raw: raw})
 			}

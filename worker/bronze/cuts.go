@@ -3,6 +3,7 @@ package bronze
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 
 	"sluice.io/sluice/connectors/schema"
@@ -71,9 +72,7 @@ func (b *Backlog) Cuts(ctx context.Context, topic string, bytes int64) ([]Cut, e
 	least := map[int32]int64{}
 	for i := len(b.files) - 1; i >= 0; i-- {
 		later[i] = map[int32]int64{}
-		for p, at := range least {
-			later[i][p] = at
-		}
+		maps.Copy(later[i], least)
 		for p, s := range spans[i] {
 			if at, ok := least[p]; !ok || s.least < at {
 				least[p] = s.least

@@ -25,7 +25,7 @@ func TestAPartitionThatPassesAHeldRecordNoLongerReportsAWait(t *testing.T) {
 	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		p := n.join(0)
-		held := notice.Notice{Key: notice.Key{Kind: "column-held", Table: "db", Subject: "pin"}}
+		held := notice.Notice{Kind: "column-held", Table: "db", Subject: "pin"}
 		if err := p.beginHold(&bans.Undecided{Notices: []notice.Notice{held}}, 0); !errors.Is(err, ErrHeld) {
 			t.Fatal(err)
 		}
@@ -75,7 +75,7 @@ func TestOnlyRecordsFromKafkaWaitForADecision(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			lake, board := mem.New("lake"), &notice.List{}
-			ban := bans.ColumnBan{Column: scrub.Column{Names: []string{"pin"}}, Layouts: map[string][]string{"d/s/t": {"id", "pin"}}}
+			ban := bans.ColumnBan{Names: []string{"pin"}, Layouts: map[string][]string{"d/s/t": {"id", "pin"}}}
 			must(t, ban.Save(t.Context(), lake, testTopic, "e"))
 
 			n := startNode(t, lake, readingDebezium(board, map[string]string{"columns.approved": c.approved}),

@@ -19,7 +19,7 @@ func TestAHoldAtAnotherOffsetClearsAllEarlierNotices(t *testing.T) {
 	var board notice.List
 	p := &Partition{appender: &Appender{opts: Options{Notices: &board, Now: time.Now}, log: slog.New(slog.DiscardHandler)}}
 	about := func(column string) notice.Notice {
-		return notice.Notice{Key: notice.Key{Kind: "column-held", Subject: column}}
+		return notice.Notice{Kind: "column-held", Subject: column}
 	}
 
 	expect.Equal(t, p.beginHold(&bans.Undecided{Notices: []notice.Notice{about("a"), about("b")}}, 1), ErrHeld)

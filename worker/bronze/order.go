@@ -62,7 +62,7 @@ type spanCutter struct {
 }
 
 func (c *spanCutter) cutFile(ctx context.Context, s *delta.Snapshot, f span) error {
-	current := cutSpan{span: span{file: f.file}}
+	current := cutSpan{file: f.file}
 	var within Range // of the current span if its records are refetched, and otherwise zero
 	endAt := func(row int64) {
 		current.rows = row - current.first
@@ -81,7 +81,7 @@ func (c *spanCutter) cutFile(ctx context.Context, s *delta.Snapshot, f span) err
 		followsLate := its == Range{} && c.place(p, offset)
 		if its != within || followsLate {
 			endAt(row)
-			current = cutSpan{span: span{file: f.file, first: row}, followsLate: followsLate, partition: p, offset: offset}
+			current = cutSpan{file: f.file, first: row, followsLate: followsLate, partition: p, offset: offset}
 			within = its
 		}
 	})

@@ -227,7 +227,7 @@ func (l *tableList) addAbandoned(ctx context.Context, connectors []cluster.Conne
 func (l *tableList) add(ctx context.Context, place lineage.Place, claimant, kind string) error {
 	if l.down[place.Lake] != nil {
 		if claimant != "" && l.graph.Writer(place) == nil { // Its connector has not found its topics yet.
-			l.addIfUnreachable(ctx, &lineage.Writer{Connector: claimant, Flow: lineage.Flow{Output: place, Kind: kind}})
+			l.addIfUnreachable(ctx, &lineage.Writer{Connector: claimant, Output: place, Kind: kind})
 		}
 		return nil
 	}

@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/controlplane/controlplanetest"
 	"sluice.io/sluice/worker/privacy/bans"
-	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/source"
 )
 
@@ -36,8 +35,8 @@ func TestTheColumnsOfASinkComeFromEveryStage(t *testing.T) {
 	cfg := l.sink("s", "silver.columns.exclude=note,pin,home.zip bronze.columns.exclude=ssn", "t", "empty")
 	l.append(cfg, "t", slices.Concat([]string{`{"too_old":1}`, `{"note":1}`}, slices.Repeat([]string{`{"ssn":1,"pin":2}`}, 99))...)
 	l.merge(cfg, "t", `{"note":1,"home":{"city":2}}`)
-	expect.NoError(t, (&bans.ColumnBan{Column: scrub.Column{Names: []string{"pin"}}}).Save(t.Context(), l.lake, "t", "e"))
-	l.Boards["s"].Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "t", Subject: "code"}})
+	expect.NoError(t, (&bans.ColumnBan{Names: []string{"pin"}}).Save(t.Context(), l.lake, "t", "e"))
+	l.Boards["s"].Raise(notice.Notice{Kind: "column-held", Table: "t", Subject: "code"})
 
 	l.wantColumns("s",
 		"s t note stored excluded silver.columns.exclude",
@@ -108,7 +107,7 @@ func TestAColumnThatSilverHoldsIsListedWithItsReason(t *testing.T) {
 	cfg := l.sink("s", "cdc.format=debezium silver.keys=id silver.columns.mask=email silver.columns.mask.salt=s", "t")
 	l.merge(cfg, "t", fmt.Sprintf(insert, "email", 1), fmt.Sprintf(insert, "mail", 2))
 	l.sink("other", "silver.path=other/${topic}", "u")
-	l.Boards["other"].Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "u", Subject: "code"}})
+	l.Boards["other"].Raise(notice.Notice{Kind: "column-held", Table: "u", Subject: "code"})
 
 	columns := expect.Must(l.Answers.Columns(t.Context(), formats.Default(), l.All[0]))
 	fates := map[string]string{}

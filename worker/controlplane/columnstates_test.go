@@ -9,14 +9,13 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/hiding"
-	"sluice.io/sluice/worker/privacy/scrub"
 )
 
 func TestWhatTheListOfColumnsSaysAboutAStoredColumn(t *testing.T) {
 	t.Parallel()
 
 	const masks = "silver.columns.mask=a silver.columns.mask.salt=s "
-	erased := []*bans.ColumnBan{{Column: scrub.Column{Names: []string{"a"}}}}
+	erased := []*bans.ColumnBan{{Names: []string{"a"}}}
 	inherited := []*bans.ColumnBan{{Column: erased[0].Column, Inherited: "old"}}
 	renamed := map[string][]string{"a": {"first", "second", "third"}}
 

@@ -50,7 +50,7 @@ func (cs *Connectors) noteGoneTopics(g *lineage.Graph, c cluster.Connector, conn
 
 	for _, topic := range gone {
 		board.Raise(notice.Notice{
-			Key: notice.Key{Kind: kindTopicGone, Table: topic},
+			Kind: kindTopicGone, Table: topic,
 			Text: fmt.Sprintf("The broker no longer lists the topic %s, so its tables are not being updated. If Sluice's user has lost the "+
 				"Describe and Read permissions on the topic, grant them to resume reading.", topic),
 			Repair: "# if it was deleted on purpose:\n# " +
@@ -90,7 +90,7 @@ func (cs *Connectors) noteAbandonedInputs(ctx context.Context, g *lineage.Graph,
 		}
 
 		open = append(open, notice.Notice{
-			Key:  notice.Key{Kind: kindInputAbandoned, Table: input.Path},
+			Kind: kindInputAbandoned, Table: input.Path,
 			Text: "An input is not being updated: " + reason + ". " + fix + ", or read a different table.",
 			Repair: "# to keep its last rows as they are:\n# " +
 				notice.Command("sluice", "connector", "notices", c.Name, "--dismiss", kindInputAbandoned, "--table", input.Path),
@@ -147,7 +147,7 @@ func (cs *Connectors) Change(name string, change func() error) error {
 			}
 
 			cs.Cluster.Board(reader.Name, reader.Version).Raise(notice.Notice{
-				Key:     notice.Key{Kind: kindSourceDeleted, Table: topic},
+				Kind: kindSourceDeleted, Table: topic,
 				Reopens: true,
 				Text: fmt.Sprintf("The connector %s, which wrote the topic %s, %s, so the tables of that topic are not being updated. "+
 					"Create the source again, or dismiss this notice if another program writes the topic now.", name, topic, fate),

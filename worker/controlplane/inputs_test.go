@@ -40,8 +40,8 @@ func withTask(state cluster.State, trace string) func(*cluster.ConnectorStatus, 
 func withNotice(kind, suffix string, dismissed bool) func(*cluster.ConnectorStatus, string) {
 	return func(s *cluster.ConnectorStatus, table string) {
 		s.Notices = []notice.Notice{
-			{Key: notice.Key{Kind: "catalog-incomplete", Table: table}},
-			{Key: notice.Key{Kind: kind, Table: table + suffix}, Dismissed: dismissed},
+			{Kind: "catalog-incomplete", Table: table},
+			{Kind: kind, Table: table + suffix, Dismissed: dismissed},
 		}
 	}
 }
@@ -222,7 +222,7 @@ func TestATableThatItsSourceNoLongerReadsIsAbandoned(t *testing.T) {
 	}
 
 	source := p.Statuses["shop"]
-	source.Notices = []notice.Notice{{Key: notice.Key{Kind: "source-table-gone", Table: "shop.orders"}}}
+	source.Notices = []notice.Notice{{Kind: "source-table-gone", Table: "shop.orders"}}
 	p.Plan()
 	p.Want("shop")
 	p.Want("sink")
@@ -248,7 +248,7 @@ func TestEffectOfEachKindOfNotice(t *testing.T) {
 	t.Parallel()
 	p := shopPipeline(t)
 	for _, kind := range append(notice.Kinds(), notice.Kind{Name: "from-a-newer-release", Effect: notice.Rows}) {
-		n := notice.Notice{Key: notice.Key{Kind: kind.Name, Table: "silver/shop.orders"}, Text: kind.Name}
+		n := notice.Notice{Kind: kind.Name, Table: "silver/shop.orders", Text: kind.Name}
 		want := func(connector string, alarmed bool) {
 			t.Helper()
 			if alarmed {

@@ -189,7 +189,7 @@ func TestASampleLacksWhatWasErased(t *testing.T) {
 	expect.NoError(t, rows.Save(t.Context(), l.lake, "t", "row"))
 
 	layouts := map[string][]string{scrub.TableName(&connectors.Source{DB: "d", Table: "t"}): {"id", "name", "pin"}}
-	column := &bans.ColumnBan{Column: scrub.Column{Names: []string{"pin"}}, Layouts: layouts}
+	column := &bans.ColumnBan{Names: []string{"pin"}, Layouts: layouts}
 	expect.NoError(t, column.Save(t.Context(), l.lake, "t", "column"))
 
 	cfg := l.sink("s", "cdc.format=debezium", "t")

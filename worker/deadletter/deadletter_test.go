@@ -104,13 +104,11 @@ func TestRepeatedWritesAreDeduplicated(t *testing.T) {
 
 			var wg sync.WaitGroup
 			for _, box := range boxes[:rapid.IntRange(1, 2).Draw(t, "writers")] {
-				wg.Add(1)
-				go func() {
-					defer wg.Done()
+				wg.Go(func() {
 					if err := box.Write(context.Background(), ls, nil); err != nil {
 						t.Errorf("write: %v", err)
 					}
-				}()
+				})
 			}
 
 			wg.Wait()

@@ -185,7 +185,7 @@ func (s *copySearch) inUnmergedTopics(ctx context.Context) error {
 
 // firstTableIn returns the source table of the first row that bronze has of a topic, or nil.
 func (s *copySearch) firstTableIn(ctx context.Context, topic string) (*sourceTable, error) {
-	t := &sourceTable{fedTable: fedTable{bronze: s.sc.allTopics[topic]}, topics: []string{topic}}
+	t := &sourceTable{bronze: s.sc.allTopics[topic], topics: []string{topic}}
 	o := bronze.SearchOptions{Topics: func(name string) bool { return name == topic }}
 	for piece, err := range bronze.Search(ctx, t.bronze[0].Cached(), s.scrubber.Decoder(), o) {
 		if err != nil {

@@ -32,8 +32,8 @@ func TestFormerKeys(t *testing.T) {
 
 		for i, text := range strings.Fields(c.events) {
 			e := event{
-				place:       place{offset: int64(i)},
-				moment:      moment{position: connectors.Position(text[1:])},
+				offset:      int64(i),
+				position:    connectors.Position(text[1:]),
 				deletes:     text[0] == 'd',
 				tombstone:   text == "t",
 				fingerprint: uint64(text[len(text)-1]),
@@ -62,7 +62,7 @@ func TestFormerKeyWithoutPositions(t *testing.T) {
 	m.next()
 
 	for i := range int64(6) { // three rows, each with an insert and a delete
-		m.note(key, event{place: place{offset: i}, moment: moment{us: i + 1}, deletes: i%2 == 1})
+		m.note(key, event{offset: i, us: i + 1, deletes: i%2 == 1})
 	}
 	if got := m.settle(); len(got) != 2 || got[0].offset != 2 || got[1].offset != 3 {
 		t.Errorf("got %+v, want the events of the second row", got)

@@ -194,7 +194,7 @@ func (w *world) addTask(id cluster.TaskID, start func(context.Context) (run, err
 		if missing != nil {
 			w.connectors = append(w.connectors, cluster.Connector{Name: id.Connector, Target: cluster.TargetRunning})
 		}
-		w.tasks = append(w.tasks, &task{TaskStatus: cluster.TaskStatus{ID: id, Node: "n1", Epoch: 1, State: cluster.Running}, start: start})
+		w.tasks = append(w.tasks, &task{ID: id, Node: "n1", Epoch: 1, State: cluster.Running, start: start})
 	})
 }
 

@@ -90,7 +90,7 @@ func (c *connector) PlanRestore(ctx context.Context, n class.Node) (class.Restor
 }
 
 func (c *connector) planRestore(ctx context.Context, n class.Node) (_ *restore, err error) {
-	r := &restore{Restore: class.Restore{Topic: c.Topic}, note: restoreNote{Version: restoreVersion}}
+	r := &restore{Topic: c.Topic, note: restoreNote{Version: restoreVersion}}
 	r.lake, err = n.Lake(ctx, c.LakeURL)
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ const kindQueryFails = "query-fails"
 // The text reaches every table that is made of this one, so it leaves the error, which may quote rows, to a command.
 func (g connector) noteFailure(t *class.Task, k *Keeper, err error) {
 	status := notice.Command("sluice", "connector", "status", k.Connector)
-	n := notice.Notice{Key: notice.Key{Kind: kindQueryFails, Table: k.Path}, Standing: true, EndsWithConfig: true, Repair: status}
+	n := notice.Notice{Kind: kindQueryFails, Table: k.Path, Standing: true, EndsWithConfig: true, Repair: status}
 	switch {
 	case err == nil:
 		t.Notices.Clear(n.Key)

@@ -16,7 +16,7 @@ import (
 // sluice sql has another memory limit than the task, so running the query there may show no error.
 func TestAQueryThatLacksMemoryPointsToTheStatus(t *testing.T) {
 	var board notice.List
-	k := &Keeper{Options: Options{Connector: "g", Path: "gold/g"}}
+	k := &Keeper{Connector: "g", Path: "gold/g"}
 	connector{}.noteFailure(&class.Task{Notices: &board}, k, fmt.Errorf("%w: %w", ErrQuery, expr.ErrMemory))
 	if all := board.All(); len(all) != 1 || !strings.HasPrefix(all[0].Repair, "sluice connector status g\n") ||
 		!strings.Contains(all[0].Repair, "memory.limit") {
@@ -27,7 +27,7 @@ func TestAQueryThatLacksMemoryPointsToTheStatus(t *testing.T) {
 func TestAFailingQueryHasANoticeUntilItsNextGoodStep(t *testing.T) {
 	var board notice.List
 	g, task := connector{Gold: &config.Gold{}}, &class.Task{Notices: &board}
-	k := &Keeper{Options: Options{Connector: "g", Path: "gold/g"}}
+	k := &Keeper{Connector: "g", Path: "gold/g"}
 
 	g.noteFailure(task, k, ErrQuery)
 	g.noteFailure(task, k, io.EOF)

@@ -47,7 +47,7 @@ func newShop(t *testing.T) *shop {
 
 	table := func(path, columns string) *source {
 		var sc schema.Schema
-		for _, name := range strings.Fields(columns) {
+		for name := range strings.FieldsSeq(columns) {
 			f := schema.Field{Name: name, Type: schema.Of(schema.Long), Nullable: true}
 			if t, ok := types[name]; ok {
 				f.Type = t

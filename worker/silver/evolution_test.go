@@ -88,7 +88,7 @@ func TestEvolutionCells(t *testing.T) {
 						k.SilverSCDType = scd
 						k.SilverCompatibility = compatibility
 
-						for _, s := range strings.Split(c.set, ",") {
+						for s := range strings.SplitSeq(c.set, ",") {
 							kind, policy, _ := strings.Cut(s, "=")
 							switch kind {
 							case "add":

@@ -438,7 +438,7 @@ func TestIdleTableIsDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	other := notice.Notice{Key: notice.Key{Kind: "keys-collide", Table: "silver/other"}}
+	other := notice.Notice{Kind: "keys-collide", Table: "silver/other"}
 	x.board.Raise(other)
 	x.open("silver/t")
 	x.merge(x.from("a.x", "c", 10, 1)...)

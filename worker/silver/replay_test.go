@@ -70,14 +70,12 @@ func (p *player) add(changes ...connectors.Change) {
 
 		epoch, _ := p.source.Assign(part, &c)
 		e := &replay.Event{
-			Key: simHash(c.Key),
-			Event: fold.Event{
-				Stamp: fold.StampOf(&c, epoch, 1),
-				Op:    c.Op,
-				TsUs:  c.SourceTsNs / 1000,
-				From:  simHash(c.OldKey()),
-				To:    simHash(c.NewKey()),
-			},
+			Key:   simHash(c.Key),
+			Stamp: fold.StampOf(&c, epoch, 1),
+			Op:    c.Op,
+			TsUs:  c.SourceTsNs / 1000,
+			From:  simHash(c.OldKey()),
+			To:    simHash(c.NewKey()),
 		}
 		if c.Op != connectors.Read && c.PosQuality != connectors.OffsetOnly {
 			e.Tx = fold.TxKey(&c)

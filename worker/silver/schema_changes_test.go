@@ -92,7 +92,7 @@ func (x *watched) notice(kind string) notice.Notice {
 
 // settingsIn returns the settings in a repair.
 func settingsIn(repair string) (out []string) {
-	for _, word := range strings.Fields(repair) {
+	for word := range strings.FieldsSeq(repair) {
 		word = strings.Trim(word, "'")
 		if strings.Contains(word, "=") {
 			out = append(out, strings.Replace(word, admin.OtherTypes, "", 1))

@@ -405,7 +405,7 @@ func (s *source) ids() []int64 {
 	for id := range s.rows {
 		ids = append(ids, id)
 	}
-	sort.Slice(ids, func(i, j int) bool { return ids[i] < ids[j] })
+	slices.Sort(ids)
 	return ids
 }
 

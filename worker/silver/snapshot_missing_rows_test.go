@@ -31,9 +31,9 @@ func TestGhostsOfPostgresInAnyBatch(t *testing.T) {
 				}
 
 				parts := map[string][]connectors.Change{"ghost": ghost, "snapshot": snap, "after": after}
-				for _, batch := range strings.Split(order, "|") {
+				for batch := range strings.SplitSeq(order, "|") {
 					var in []connectors.Change
-					for _, name := range strings.Fields(batch) {
+					for name := range strings.FieldsSeq(batch) {
 						in = append(in, parts[name]...)
 					}
 					x.merge(in...)

@@ -73,7 +73,7 @@ func (m *Merger) reportSort() {
 	var open []notice.Notice
 	m.noteSortProgress()
 	if s.progress != "" {
-		open = append(open, notice.Notice{Key: notice.Key{Kind: sortorder.KindRunning, Table: m.Path}, Text: s.progress})
+		open = append(open, notice.Notice{Kind: sortorder.KindRunning, Table: m.Path, Text: s.progress})
 	}
 	if blocked := m.sortBlocked(); blocked.Text != "" {
 		open = append(open, blocked)

@@ -144,7 +144,7 @@ func TestOnlyAFullDiskShrinksTheRuns(t *testing.T) {
 		}
 		expect.NoError(t, m.planSort())
 		failed := startBackground(t.Context(), func(context.Context) error { return cause })
-		m.sorts.job = &sortJob{Job: sorting.Job{Files: *m.Files()}, background: failed}
+		m.sorts.job = &sortJob{Files: *m.Files(), background: failed}
 		<-m.sorts.job.done
 
 		expect.Error(t, m.finishSort(t.Context()), cause.Error())

@@ -46,7 +46,7 @@ func TestTheSettingsOfATableThatASourceHoldsBackAreNotUnused(t *testing.T) {
 	}
 
 	source, sink := &notice.List{}, &notice.List{}
-	source.Raise(notice.Notice{Key: notice.Key{Kind: kindSkippedTable, Table: "waiting"}})
+	source.Raise(notice.Notice{Kind: kindSkippedTable, Table: "waiting"})
 	node := class.Node{Cluster: boards{byName: map[string]*notice.List{"shop": source, "lake": sink}}}
 	(&connector{Sink: cfg}).noteUnusedOverrides(node, []cluster.Topic{{Name: "orders"}})
 	if all := sink.All(); len(all) != 1 || all[0].Subject != "wrong" {

@@ -35,7 +35,7 @@ func (s *connector) ignoredNotice(subject, text string, keys ...string) notice.N
 	}
 
 	return notice.Notice{
-		Key:    notice.Key{Kind: kindIgnoredProperties, Subject: subject},
+		Kind: kindIgnoredProperties, Subject: subject,
 		Text:   text,
 		Repair: notice.Command(remove...),
 	}

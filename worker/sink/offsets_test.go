@@ -48,7 +48,7 @@ func TestOnlyTheFirstOffsetOfAContinuedTableLeavesNoGap(t *testing.T) {
 			expect.NoError(t, s.sink.Move(t.Context(), s.node, []class.Offset{{Topic: "u", Partition: 1, Next: next}}))
 		}
 
-		s.board.Raise(notice.Notice{Key: notice.Key{Kind: kindGap, Table: "t"}})
+		s.board.Raise(notice.Notice{Kind: kindGap, Table: "t"})
 		for _, topic := range s.sink.Topics {
 			EndClosedGap(&s.board, s.sink.Sink, s.progressOf(topic).Cached(), topic)
 		}

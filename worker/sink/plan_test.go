@@ -110,8 +110,8 @@ func TestAPlanKeepsTheNoticesOfItsConfigurationUpToDate(t *testing.T) {
 		"transactions.source=\n# To keep **")
 	check("topics= topics.regex=[tx] "+unused+"900", "override-unused x standing: ** "+fix+unused+"\n# If the name is wrong**")
 
-	s.board.Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "s"}})
-	s.board.Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "u", Subject: "a"}})
+	s.board.Raise(notice.Notice{Kind: "column-held", Table: "s"})
+	s.board.Raise(notice.Notice{Kind: "column-held", Table: "u", Subject: "a"})
 	check("", "column-held s: *\ncolumn-held u a: *")
 }
 

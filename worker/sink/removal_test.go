@@ -155,7 +155,7 @@ var removalCauses = map[string]func(*removalScene){
 	"hides more":      func(s *removalScene) { s.added += " silver.columns.exclude=pin,mail" },
 	"new filter":      func(s *removalScene) { s.added += " silver.filter=after.id>1" },
 	"dismissed": func(s *removalScene) {
-		s.dismissed = []notice.Notice{{}, {Key: notice.Key{Kind: "topic-unfinished", Table: "gone"}, Dismissed: true}}
+		s.dismissed = []notice.Notice{{}, {Kind: "topic-unfinished", Table: "gone", Dismissed: true}}
 	},
 	"taken over": func(s *removalScene) {
 		s.input.Writers = []lineage.Claimant{{

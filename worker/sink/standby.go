@@ -72,7 +72,7 @@ func (s *connector) standbyNotices(want, nodes int) []notice.Notice {
 	}
 
 	return []notice.Notice{{
-		Key:    notice.Key{Kind: kindStandbyMissing},
+		Kind:   kindStandbyMissing,
 		Repair: notice.Command(repair...),
 		Text: fmt.Sprintf("%s=%d needs %d nodes, and the cluster has %d. Add nodes, or lower the value.",
 			config.StandbyKey, want, want+1, nodes),

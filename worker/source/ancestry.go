@@ -190,7 +190,7 @@ func (r *session) traceCopies(entries []capture.Entry) {
 	for _, e := range entries {
 		a := r.traced[e.ID]
 		if r.protected[e.ID] || slices.ContainsFunc(a.Former, func(f formerName) bool { return r.protected[f.Table] }) {
-			originals = append(originals, &table{id: e.ID, tableState: tableState{Topic: r.Options.Topic(e.ID), ancestry: a}})
+			originals = append(originals, &table{id: e.ID, Topic: r.Options.Topic(e.ID), ancestry: a})
 		}
 	}
 

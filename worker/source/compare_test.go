@@ -46,7 +46,7 @@ func values(all ...any) (row valueRow) {
 	return row
 }
 
-func plain(row valueRow) rowdiff.Row { return rowdiff.Row{ViewRow: silver.ViewRow{Values: row}} }
+func plain(row valueRow) rowdiff.Row { return rowdiff.Row{Values: row} }
 
 // rescuedRow returns the row with the id 1, whose column n is NULL, since its value is rescued. In the database that value is unfit.
 func rescuedRow(side int, raw string) rowdiff.Source {

@@ -21,7 +21,7 @@ func TestTablesAreChosenForACut(t *testing.T) {
 	}
 
 	queued := func(name, cursor string, owed int) *table {
-		t := &table{id: simID(name), tableState: tableState{Copy: "why", Cursor: cursor}, refs: map[string]struct{}{}}
+		t := &table{id: simID(name), Copy: "why", Cursor: cursor, refs: map[string]struct{}{}}
 		for i := range owed {
 			t.refs[strconv.Itoa(i)] = struct{}{}
 		}

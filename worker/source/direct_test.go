@@ -264,10 +264,10 @@ func TestAWaitForASinkHasANoticeFromTenSecondsOnUntilTheSourceRunsFreely(t *test
 	t.Parallel()
 
 	synctest.Test(t, func(t *testing.T) {
-		s, blocked := sessionWith(t), &pipe.BlockedError{Target: pipe.Target{Sink: "lake", Topic: "t"}}
+		s, blocked := sessionWith(t), &pipe.BlockedError{Sink: "lake", Topic: "t"}
 		s.head.Finished = true // It needs no tables.
 		board := s.Notices.(*notice.List)
-		board.Raise(notice.Notice{Key: notice.Key{Kind: kindHeldUp}, Text: "from an earlier run"})
+		board.Raise(notice.Notice{Kind: kindHeldUp, Text: "from an earlier run"})
 		s.endSinkWait(time.Now())
 
 		for range 2 {

@@ -10,7 +10,6 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/privacy/bans"
-	"sluice.io/sluice/worker/privacy/scrub"
 )
 
 // runWithLake runs a source whose sink hides nothing.
@@ -24,7 +23,7 @@ func (r *rig) runWithLake(connector string) {
 
 // eraseColumn stores the ban of a column of a table.
 func (r *rig) eraseColumn(table, column string) {
-	ban := bans.ColumnBan{Column: scrub.Column{Names: []string{column}}, Finished: true}
+	ban := bans.ColumnBan{Names: []string{column}, Finished: true}
 	r.must(ban.Save(context.Background(), r.lake, "db.public."+table, "1"))
 }
 

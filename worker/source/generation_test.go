@@ -93,8 +93,8 @@ func TestGenerations(t *testing.T) {
 
 func TestGenerationsKeepTheirStoredForm(t *testing.T) {
 	state := tableState{
-		Topic:           "t",
-		generationState: generationState{Layout: "a,b", LayoutAt: "1-5-2", Generation: "1-3-0", Incomplete: true, Inspect: true},
+		Topic:  "t",
+		Layout: "a,b", LayoutAt: "1-5-2", Generation: "1-3-0", Incomplete: true, Inspect: true,
 	}
 	const want = `{"topic":"t","layout":"a,b","layout_at":"1-5-2","generation":"1-3-0","incomplete":true,"inspect":true}`
 	if got := tableRecord(simID("a"), &state).Value; string(got) != want {
@@ -193,12 +193,12 @@ func TestATableWithoutAGenerationBeginsOneWithItsNextCopy(t *testing.T) {
 	t.Parallel()
 
 	for table, want := range map[*table]bool{
-		{}:                                    false,
-		{unlisted: true}:                      true,
-		{tableState: tableState{Copy: "new"}}: true,
-		{tableState: tableState{Copy: "new", Cursor: "7"}}: false,
-		{tableState: tableState{Gone: true}}:               true,
-		{tableState: tableState{Gone: true, To: 1}}:        false,
+		{}:                         false,
+		{unlisted: true}:           true,
+		{Copy: "new"}:              true,
+		{Copy: "new", Cursor: "7"}: false,
+		{Gone: true}:               true,
+		{Gone: true, To: 1}:        false,
 	} {
 		expect.Equal(t, table.outgrows((&capture.Table{Columns: []capture.Column{{Name: "id"}}}).Layout()), want, table.tableState)
 	}

@@ -215,9 +215,9 @@ func sessionWith(t *testing.T, sinks ...string) *session {
 
 // tableWith returns the table b. A column that ends in ? may be the excluded column old, and one that ends in ! may have been erased.
 func tableWith(columns string, former ...formerName) *table {
-	t := &table{id: simID("b"), tableState: tableState{Topic: "db.public.b", Key: []string{"id"}, ancestry: ancestry{Former: former}}}
+	t := &table{id: simID("b"), Topic: "db.public.b", Key: []string{"id"}, Former: former}
 	for name := range strings.FieldsSeq(columns) {
-		c := column{EntryColumn: capture.EntryColumn{Name: strings.TrimRight(name, "?!")}}
+		c := column{Name: strings.TrimRight(name, "?!")}
 		if strings.HasSuffix(name, "?") {
 			c = column{EntryColumn: c.EntryColumn, Guessed: true, ExcludedAs: "public.a.old", Former: []string{"old"}}
 		}
@@ -286,8 +286,8 @@ func TestEachSinkThatGuessesIsAskedToHoldWhatItHidesInALookalike(t *testing.T) {
 	}
 
 	s.tables[b.id] = b
-	s.tables[simID("c")] = &table{tableState: tableState{Topic: "c"}, holds: b.holds}
-	s.tables[simID("d")] = &table{tableState: tableState{Topic: "d"}}
+	s.tables[simID("c")] = &table{Topic: "c", holds: b.holds}
+	s.tables[simID("d")] = &table{Topic: "d"}
 	s.publishHolds()
 	expect.Prints(t, slices.Sorted(maps.Keys(*s.heldHeaders.Load())), "[c db.public.b]")
 }

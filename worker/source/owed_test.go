@@ -114,7 +114,7 @@ func TestACopyStartsAgainRatherThanHoldThePositionForLong(t *testing.T) {
 	})
 
 	t.Run("too many rows are owed", func(t *testing.T) {
-		a := &table{tableState: tableState{Copy: "why", Cursor: "7"}}
+		a := &table{Copy: "why", Cursor: "7"}
 		r := &session{dirty: map[capture.TableID]bool{}}
 		for i := range maxRefs {
 			r.remember(a, strconv.AppendInt(nil, int64(i), 10))

@@ -133,7 +133,7 @@ func (r *session) protectEntry(ctx context.Context, e *capture.Entry) {
 	switch { // what a table has inherited must be stored even if it is skipped
 	case len(a.Former)+len(a.heldColumns()) == 0:
 	case t == nil:
-		t = &table{id: e.ID, tableState: tableState{Topic: r.topicFor(e.ID, ""), Reset: true, Unsent: true}}
+		t = &table{id: e.ID, Topic: r.topicFor(e.ID, ""), Reset: true, Unsent: true}
 		t.Blank = len(a.Former) == 0 && !r.head.Adopt
 		r.tables[e.ID] = t
 	case t.unlisted:

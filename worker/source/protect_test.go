@@ -257,12 +257,12 @@ func TestStoredAncestry(t *testing.T) {
 		`{"topic":"v","table":{"Schema":"s","Name":"v"},"excluded":true,"inherited":true}],"erased":["e"],"unchecked":true}`
 
 	a := ancestry{"7", []column{{
-		EntryColumn: capture.EntryColumn{Name: "c", Number: 2},
-		ExcludedAs:  "s.t.b",
-		Guessed:     true,
-		ListedAs:    "s.t.c",
-		Former:      []string{"m"},
-		Omitted:     true,
+		Name: "c", Number: 2,
+		ExcludedAs: "s.t.b",
+		Guessed:    true,
+		ListedAs:   "s.t.c",
+		Former:     []string{"m"},
+		Omitted:    true,
 	}}, true, []string{"d"}, []string{"8"}, []string{"p"},
 		[]formerName{{"u", true, true, []string{"b"}, []string{"c"}, true, capture.TableID{}, false, false},
 			{Topic: "v", Table: capture.TableID{Schema: "s", Name: "v"}, Excluded: true, Inherited: true}}, []string{"e"}, true, nil}

@@ -16,7 +16,6 @@ import (
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/privacy/bans"
-	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -66,7 +65,7 @@ func TestLateExclusionIsReportedUntilTheColumnIsErased(t *testing.T) {
 			r.storeInBronze(topic, `{"id":1,"big":"x"}`)
 			r.runWithoutBig("postgresql")
 			r.expectText(r.awaitNotice(kindRemains).Repair, "sluice table erase mem://lake/silver/db.public.a --column big")
-			ban := bans.ColumnBan{Column: scrub.Column{Names: []string{"big"}}}
+			ban := bans.ColumnBan{Names: []string{"big"}}
 			r.must(ban.Save(context.Background(), r.lake, topic, "1"))
 			r.killAndStart()
 			r.settle()

@@ -310,7 +310,7 @@ func TestOnlyCertaintyReplacesTheReasonOfASuspicion(t *testing.T) {
 func TestAKeyOfSeveralRowsIsReportedAsShared(t *testing.T) {
 	t.Parallel()
 
-	p := &patch{plan: plan{hasher: rowdiff.Hasher{Key: []int{0}}, upserts: map[uint64]upsert{}}}
+	p := &patch{hasher: rowdiff.Hasher{Key: []int{0}}, upserts: map[uint64]upsert{}}
 	for i, rows := range []int64{1, 2, 1} {
 		p.planKey(uint64(i), [2]rowdiff.Tally{rowdiff.InDatabase: {Rows: rows}})
 		expect.Equal(t, p.found.SharedKeys, i > 0, i)

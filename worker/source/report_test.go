@@ -127,7 +127,7 @@ func TestANewOwnerEndsTheNoticesWhoseCausesHaveEnded(t *testing.T) {
 	simulate(t, func(r *rig) {
 		for _, kind := range []string{"source-table-skipped", "source-table-stale", "source-table-gone", "source-table-incomplete",
 			"source-value-changed", "source-copy-blocked", "source-log-lost", "source-log-retained", "source-no-tables", "of-another"} {
-			r.notices.Raise(notice.Notice{Key: notice.Key{Kind: kind}})
+			r.notices.Raise(notice.Notice{Kind: kind})
 		}
 		r.run()
 		r.expect("the notices", r.kinds(), []string{"of-another"})

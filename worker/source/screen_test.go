@@ -9,7 +9,7 @@ import (
 )
 
 func TestARestrictedShapeShowsOnlyTheColumnsThatTheCatalogHasListed(t *testing.T) {
-	a := ancestry{Columns: []column{{EntryColumn: capture.EntryColumn{Name: "id"}}}}
+	a := ancestry{Columns: []column{{Name: "id"}}}
 	for _, restricted := range []bool{false, true} {
 		got, _ := a.screen(&capture.Table{Columns: []capture.Column{{Name: "id"}, {Name: "salary"}}, Restricted: restricted})
 		if got.Columns[0].Hidden || got.Columns[1].Hidden != restricted {
@@ -27,9 +27,9 @@ func TestAColumnThatTheLogTakesForUngrantedIsNoticed(t *testing.T) {
 		return s
 	}
 
-	r := &session{Source: &Source{Config: Config{Options: &capture.Options{}}}}
+	r := &session{Source: &Source{Options: &capture.Options{}}}
 	renamed, dropped := &table{}, &table{}
-	renamed.Columns = []column{{EntryColumn: capture.EntryColumn{Name: "email"}, Former: []string{"mail"}}}
+	renamed.Columns = []column{{Name: "email", Former: []string{"mail"}}}
 	dropped.Layout = shape("salary").Layout()
 	for name, table := range map[string]*table{"mail": renamed, "fax": dropped} {
 		if r.mistakenForUngranted(table, shape("salary")) || !r.mistakenForUngranted(table, shape("salary", name)) {

@@ -446,7 +446,7 @@ func (r *session) send(ctx context.Context, ev *capture.Event) error {
 	t := r.tables[id]
 	if t == nil {
 		// The table is newer than the last look at the catalogue, or is gone already.
-		t = &table{id: id, tableState: tableState{Topic: r.topicFor(id, "")}, unlisted: true}
+		t = &table{id: id, Topic: r.topicFor(id, ""), unlisted: true}
 		r.tables[id] = t
 		r.refreshNext()
 	}

@@ -3,6 +3,7 @@ package source_test
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -59,9 +60,7 @@ func startSink(t *testing.T, servers, topic string, keys map[string]string) sour
 		"cdc.format":         "debezium",
 	}
 
-	for k, v := range keys {
-		props[k] = v
-	}
+	maps.Copy(props, keys)
 
 	sink, err := config.Parse(props, config.Defaults{})
 	must(err)

@@ -90,7 +90,7 @@ func (s *Source) showSinkWait(on pipe.Target, since time.Time) {
 	}
 
 	s.Notices.Raise(notice.Notice{
-		Key:      notice.Key{Kind: kindHeldUp},
+		Kind:     kindHeldUp,
 		Standing: true,
 		Repair:   notice.Advise(repair, "The source continues once every sink that reads it is running or has been deleted.", advice),
 		Text:     fmt.Sprintf("the source is waiting because %s. None of its tables is being updated, and %s", cause, retainedText(retained)),

@@ -94,7 +94,7 @@ func (r *session) statementLogged(ev *capture.Event) {
 	}
 
 	n := notice.Notice{
-		Key:         notice.Key{Kind: kindStatement},
+		Kind:        kindStatement,
 		Reopens:     true,
 		Information: r.repairsAll,
 		Text:        "a session has logged a statement instead of its changes to a table that is not captured. " + reconnectAdvice,
@@ -132,7 +132,7 @@ func (r *session) missedRows(t *table, ev *capture.Event, text string) notice.No
 		r.dirty[t.id] = true
 	}
 
-	n := notice.Notice{Key: notice.Key{Kind: kindStatement, Subject: t.id.String()}, Reopens: true, Text: text + ". " + firstStep(t)}
+	n := notice.Notice{Kind: kindStatement, Subject: t.id.String(), Reopens: true, Text: text + ". " + firstStep(t)}
 	if !r.repairable(t) {
 		n.Repair = notice.Command("sluice", "source", "snapshot", r.Options.Name, t.id.String()) + "\n"
 	}

@@ -310,7 +310,7 @@ func (r *session) update(e capture.Entry, otherFormat bool) {
 	t := r.tables[e.ID]
 	isNew := t == nil || t.unlisted || t.Reset
 	if t == nil {
-		t = &table{id: e.ID, tableState: tableState{ancestry: r.traced[e.ID], Blank: !r.head.Adopt}}
+		t = &table{id: e.ID, ancestry: r.traced[e.ID], Blank: !r.head.Adopt}
 		r.tables[e.ID] = t
 	}
 

@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/privacy/bans"
-	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/source/rowdiff"
 )
 
@@ -222,7 +221,7 @@ func TestVerifyExpectsNULLOnlyInAColumnThatIsErasedForCertain(t *testing.T) {
 	r.expect("equal without a ban", verdict.Equal(), true)
 
 	for _, isConfirmed := range []bool{false, true} {
-		ban := bans.ColumnBan{Column: scrub.Column{Names: []string{"big"}}, Inherited: "pin", Confirmed: isConfirmed}
+		ban := bans.ColumnBan{Names: []string{"big"}, Inherited: "pin", Confirmed: isConfirmed}
 		r.must(ban.Save(r.ctx(), to.Lake, r.options.Topic(simID("a")), "erasure"))
 		verdict = r.verify(to)
 		r.expect("equal", verdict.Equal(), !isConfirmed)

@@ -88,9 +88,7 @@ func TestManyWriters(t *testing.T) {
 	for node := range 3 {
 		ts := NewTables(nil)
 		for part := range 3 {
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 
 				table, err := ts.OpenOrCreate(ctx, bucket, "t", options)
 				if err != nil {
@@ -113,7 +111,7 @@ func TestManyWriters(t *testing.T) {
 						t.Error(err)
 					}
 				}
-			}()
+			})
 		}
 
 		t.Cleanup(ts.Wait)

@@ -98,7 +98,7 @@ customer:
 
 	open := func(*http.Request, string) error { return nil }
 	server := httptest.NewUnstartedServer(New(Options{
-		Options: events.Options{Store: &small{m: m}, May: open},
+		Store: &small{m: m}, May: open,
 		MayWrite: func(_ *http.Request,
 			store string) error {
 			if store != "crm" {

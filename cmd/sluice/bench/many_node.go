@@ -230,7 +230,7 @@ type totals struct {
 }
 
 func taken(n *node.Node) totals {
-	t := totals{at: time.Now(), part: part{CPU: cpuSeconds(), Goroutines: runtime.NumGoroutine()}}
+	t := totals{at: time.Now(), CPU: cpuSeconds(), Goroutines: runtime.NumGoroutine()}
 	t.RSS, t.Peak = resident()
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)

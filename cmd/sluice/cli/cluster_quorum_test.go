@@ -142,7 +142,7 @@ func TestTheStatusOfAClusterNamesTheConnectorsThatAreStuck(t *testing.T) {
 	} {
 		var all []overview
 		for i, word := range strings.Fields(healths) {
-			all = append(all, overview{Name: fmt.Sprint("c", i), health: health{Health: word}})
+			all = append(all, overview{Name: fmt.Sprint("c", i), Health: word})
 		}
 
 		n := newScriptedNode(script{

@@ -50,7 +50,7 @@ func TestADecisionReachesEveryListOfTheOnlySink(t *testing.T) {
 		{"db", nil, "damaged", ""},
 		{"a", nil, "", patched},
 	} {
-		a, patches := &app{Streams: Streams{Out: io.Discard, Err: io.Discard}}, make(chan string, 1)
+		a, patches := &app{Out: io.Discard, Err: io.Discard}, make(chan string, 1)
 		err := a.decideColumns(t.Context(), columnsNode(t, c.columns, patches), c.connector, columnDecisions{mask: []string{"m", "n"}})
 		close(patches)
 
@@ -64,7 +64,7 @@ func TestTheListOfColumnsNamesSinksAndHiddenMembers(t *testing.T) {
 
 	var out strings.Builder
 	columns := []apitypes.Column{{Sink: "a", Topic: "t", Silver: "shown", Members: []string{"u.m", "u.n"}}, {Sink: "b", Topic: "t"}}
-	expect.NoError(t, (&app{Streams: Streams{Out: &out}}).printSinkColumns(t.Context(), columnsNode(t, columns, nil), "db"))
+	expect.NoError(t, (&app{Out: &out}).printSinkColumns(t.Context(), columnsNode(t, columns, nil), "db"))
 
 	for _, part := range []string{"t in a", "t in b", "shown, except u.m, u.n"} {
 		expect.Contains(t, out.String(), part)

@@ -8,13 +8,12 @@ import (
 	"unicode/utf8"
 
 	"sluice.io/sluice/cmd/sluice/node/connectorfile"
-	"sluice.io/sluice/connectors/config"
 )
 
 // readConfig reads one connector's configuration: a file in any of the shapes of readDefinitions, "-" for the input, and key=value
 // arguments over it.
 func (a *app) readConfig(file string, sets []string) (connectorfile.Definition, error) {
-	d := connectorfile.Definition{Document: config.Document{Config: map[string]string{}}}
+	d := connectorfile.Definition{Config: map[string]string{}}
 	if file != "" {
 		all, err := a.readDefinitions(file)
 		if err != nil {

@@ -78,13 +78,14 @@ func alikeNoticeLines(alike []apitypes.Notice, width int) []string {
 	for _, group := range groupBy(alike, func(n apitypes.Notice) string { return n.Repair }) {
 		var lines []string
 		for _, n := range group {
-			about := cmp.Or(strings.TrimSpace(n.Table+" "+n.Subject), "the connector")
+			var about strings.Builder
+			about.WriteString(cmp.Or(strings.TrimSpace(n.Table+" "+n.Subject), "the connector"))
 			if n.Text != text {
 				for _, event := range namedEvent.FindAllString(n.Text, -1) {
-					about += ", " + event
+					about.WriteString(", " + event)
 				}
 			}
-			lines = append(lines, live.Wrap("  - "+about+" ("+noticeTimes(n)+")", "    ", width)...)
+			lines = append(lines, live.Wrap("  - "+about.String()+" ("+noticeTimes(n)+")", "    ", width)...)
 		}
 
 		if group[0].Repair == "" {

@@ -16,11 +16,11 @@ func TestTheListExplainsTheHealthUnlessATaskOrANoticeDoes(t *testing.T) {
 	attention := health{Health: "attention", Why: "reason"}
 	for o, want := range map[overview]string{
 		{health: attention}: ": reason",
-		{health: health{Health: "ok"}, Trouble: "trace", Harmless: true}: "!trace",
-		{health: attention, Trouble: "trace"}:                            ": trace",
-		{health: attention, Trouble: "trace", Harmless: true}:            ": reason",
-		{health: health{Health: "attention", Why: "reason", Notices: 1}}: "!reason",
-		{health: health{Health: "stalled", Why: "reason", Notices: 1}}:   ": reason",
+		{Health: "ok", Trouble: "trace", Harmless: true}:      "!trace",
+		{health: attention, Trouble: "trace"}:                 ": trace",
+		{health: attention, Trouble: "trace", Harmless: true}: ": reason",
+		{Health: "attention", Why: "reason", Notices: 1}:      "!reason",
+		{Health: "stalled", Why: "reason", Notices: 1}:        ": reason",
 	} {
 		wantParts(t, strings.Join(listLines([]overview{o}, 100), " "), want)
 	}

@@ -20,7 +20,7 @@ func (a *app) diagnoseMirror(cmd *cobra.Command, given settings.Sources) ([]node
 	if err != nil {
 		return nil, usageError{err}
 	}
-	m := &mirror.Mirror{Options: mirror.Options{Settings: s}}
+	m := &mirror.Mirror{Settings: s}
 	if err := a.describeMirror(cmd, m, nil); err != nil {
 		return nil, err
 	}

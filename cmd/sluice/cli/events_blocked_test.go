@@ -20,7 +20,7 @@ func TestAnExportOfEventsFailsWithTheReasonOfABlockedStream(t *testing.T) {
 
 	var out strings.Builder
 	f := follower{
-		a:    &app{Streams: Streams{Out: &out, Err: io.Discard}},
+		a:    &app{Out: &out, Err: io.Discard},
 		r:    &restClient{base: node.URL, http: node.Client()},
 		path: "/events",
 		last: map[string]string{},

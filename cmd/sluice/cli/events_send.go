@@ -89,11 +89,12 @@ func dataOf(args []string) (json.RawMessage, error) {
 
 // aggregatePath returns the path of an aggregate, followed by tail.
 func aggregatePath(names []string, tail ...string) string {
-	path := "/sluice/v1/events"
+	var path strings.Builder
+	path.WriteString("/sluice/v1/events")
 	for _, name := range slices.Concat(names, tail) {
-		path += "/" + url.PathEscape(name)
+		path.WriteString("/" + url.PathEscape(name))
 	}
-	return path
+	return path.String()
 }
 
 // written is the answer to a write.

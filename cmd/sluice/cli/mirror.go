@@ -40,7 +40,7 @@ func mirrorData(m *mirror.Mirror, flag string) (string, error) {
 }
 
 func (a *app) mirrorCommand() *cobra.Command {
-	m := mirror.Mirror{Options: mirror.Options{Program: os.Args[0]}}
+	m := mirror.Mirror{Program: os.Args[0]}
 	var data string
 	var drop bool
 	c := &cobra.Command{

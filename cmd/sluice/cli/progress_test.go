@@ -24,7 +24,7 @@ func TestProgressLine(t *testing.T) {
 	}
 
 	var out bytes.Buffer
-	a := app{Streams: Streams{Err: &out}}
+	a := app{Err: &out}
 	q := a.progress("x", countText)
 	q.next = time.Time{}
 	q.set(1, 2)

@@ -92,7 +92,7 @@ func (n *scriptedNode) run(t *testing.T, code int, line string) string {
 // printingApp returns an app that prints both of its streams into out.
 func printingApp(format string) (a *app, out *strings.Builder) {
 	out = &strings.Builder{}
-	return &app{Streams: Streams{Out: out, Err: out}, output: format}, out
+	return &app{Out: out, Err: out, output: format}, out
 }
 
 // wantParts fails unless a text contains some parts, and lacks those that begin with "!". A space stands for any white space.

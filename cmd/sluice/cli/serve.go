@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 
@@ -91,12 +92,7 @@ func (a *app) settingSources(c *cobra.Command, defaults map[string]string, skip 
 }
 
 func contains(list []string, s string) bool {
-	for _, x := range list {
-		if x == s {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(list, s)
 }
 
 // logHandler returns a handler for the format in log.format. It accepts every level, since the loggers filter.

@@ -108,7 +108,7 @@ func (a *app) sqlCommand() *cobra.Command {
 		for _, p := range params {
 			o.Params = append(o.Params, syntax.Literal{Kind: syntax.String, Text: p})
 		}
-		tables := &queryTables{tableFinder: tableFinder{isForQuery: true, a: a, lake: a.givenLake()}}
+		tables := &queryTables{isForQuery: true, a: a, lake: a.givenLake()}
 		defer tables.close()
 
 		if !latest {

@@ -17,7 +17,7 @@ func TestSuggestedTableIsWrittenAsSQL(t *testing.T) {
 	}))
 	defer node.Close()
 
-	q := &queryTables{tableFinder: tableFinder{a: &app{url: node.URL}}}
+	q := &queryTables{a: &app{url: node.URL}}
 	_, err := q.Table(t.Context(), []string{"bronze", "events_sink_events"})
 	if want := `did you mean bronze."events-sink/events"?`; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("the error is %v, want %s", err, want)

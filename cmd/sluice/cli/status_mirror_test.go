@@ -7,7 +7,7 @@ import (
 
 func TestAMirrorIsOneEntryOfTheStatus(t *testing.T) {
 	all := []overview{
-		{Name: "shop", State: "RUNNING", Tasks: 1, Running: 1, health: health{Health: "ok", MirrorSink: "shop-lake"}},
+		{Name: "shop", State: "RUNNING", Tasks: 1, Running: 1, Health: "ok", MirrorSink: "shop-lake"},
 		{
 			Name:    "shop-lake",
 			State:   "RUNNING",
@@ -16,9 +16,9 @@ func TestAMirrorIsOneEntryOfTheStatus(t *testing.T) {
 			Failed:  1,
 			Lag:     new(int64(7)),
 			Trouble: "the disk is full",
-			health:  health{Health: "failed", Notices: 1},
+			Health:  "failed", Notices: 1,
 		},
-		{Name: "totals", State: "RUNNING", health: health{Health: "ok"}},
+		{Name: "totals", State: "RUNNING", Health: "ok"},
 	}
 
 	text := strings.Join(strings.Fields(strings.Join((&status{Connectors: all}).lines(0), " ")), " ")

@@ -175,15 +175,15 @@ func withLineFeeds(text string) string {
 // separatorOf returns the separator that a header uses outside of quotes. Names contain commas more often than tabs or semicolons. Lines of
 // the form column=value are always separated by commas, since their values may contain anything else.
 func separatorOf(header string) rune {
-	var unquoted string
+	var unquoted strings.Builder
 	for i, part := range strings.Split(header, `"`) {
 		if i%2 == 0 {
-			unquoted += part
+			unquoted.WriteString(part)
 		}
 	}
 
 	for _, separator := range "\t;" {
-		if before, _, found := strings.Cut(unquoted, string(separator)); found && !strings.Contains(before, "=") {
+		if before, _, found := strings.Cut(unquoted.String(), string(separator)); found && !strings.Contains(before, "=") {
 			return separator
 		}
 	}

@@ -38,7 +38,7 @@ type advisor struct {
 
 // advise returns the advice that follows from the properties alone.
 func advise(props properties) *advisor {
-	a := &advisor{Config: debeziumprops.Config{Props: maps.Clone(props)}}
+	a := &advisor{Props: maps.Clone(props)}
 	a.IsMySQL = a.Database() == "mysql" || a.Database() == "mariadb"
 	a.TopicPrefix = a.Get("topic.prefix")
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/debeziumprops"
 )
@@ -158,7 +157,7 @@ func (a *advisor) describeSink() {
 	}
 
 	a.Steps = append(a.Steps, Step{
-		Finding:   capture.Finding{Warning: true, Text: text, Repair: propertyLines(sink)},
+		Warning: true, Text: text, Repair: propertyLines(sink),
 		Place:     inSink,
 		Consumers: "get all rows of a table again, with op=r, whenever the sink requests a snapshot. All changes wait meanwhile",
 	})

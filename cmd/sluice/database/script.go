@@ -48,20 +48,21 @@ func (r Report) stepText() string {
 		return ""
 	}
 
-	text := "Take these steps in order, and fill in the values in angle brackets. Lines that begin with # apply only if the text says so.\n" +
+	var text strings.Builder
+	text.WriteString("Take these steps in order, and fill in the values in angle brackets. Lines that begin with # apply only if the text says so.\n" +
 		"Each change restarts Debezium's task, so you may want to combine its steps.\n" +
-		"Backslashes are doubled, as in properties and JSON files. In YAML, put such values in double quotes.\n\n"
+		"Backslashes are doubled, as in properties and JSON files. In YAML, put such values in double quotes.\n\n")
 
 	for i, s := range r.Steps {
 		label := ""
 		if !s.Ready() {
 			label = " (fixes a problem)"
 		}
-		text += fmt.Sprintf("Step %d, in %s%s: %s\n", i+1, s.Place, label, s.Text)
-		text += fmt.Sprintf("Other consumers %s.\n\n%s\n", s.Consumers, prefixLines("    ", s.Repair))
+		text.WriteString(fmt.Sprintf("Step %d, in %s%s: %s\n", i+1, s.Place, label, s.Text))
+		text.WriteString(fmt.Sprintf("Other consumers %s.\n\n%s\n", s.Consumers, prefixLines("    ", s.Repair)))
 	}
 
-	return text
+	return text.String()
 }
 
 // Print writes a line for each finding, and then one script with the statements that fix them. A fix that is not SQL, such as a change

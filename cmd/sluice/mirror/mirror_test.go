@@ -21,7 +21,7 @@ func TestFolderContinuesOnlyItsMirror(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := &settings.Settings{DataDir: filepath.Join(dir, "node"), LakeURL: "file://" + lake}
-		m := &Mirror{Options: Options{Data: dir, Settings: s}, Name: "shop", Databases: []*Database{{Source: source, Findings: found}}}
+		m := &Mirror{Data: dir, Settings: s, Name: "shop", Databases: []*Database{{Source: source, Findings: found}}}
 		err = m.claimFolder(t.Context(), embedded)
 		got = m.folder
 		return err

@@ -86,17 +86,15 @@ func (l *shopLake) run() {
 	sink := map[string]string{"commit.interval.ms": fmt.Sprint(interval.Milliseconds()), "commit.cost.limit": "0"}
 	sink["versions.retention.ms"] = "1"
 	m := &Mirror{
-		Name:      "postgres",
-		Databases: []*Database{{Source: source, Sink: sink, PasswordVariable: "SLUICE_SOAK_PASSWORD"}},
-		Options: Options{
-			Data:            l.data,
-			Settings:        node,
-			Out:             out,
-			Every:           time.Hour,
-			Settle:          time.Millisecond,
-			keepVersionsFor: 8 * interval,
-			Log:             slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}),
-		},
+		Name:            "postgres",
+		Databases:       []*Database{{Source: source, Sink: sink, PasswordVariable: "SLUICE_SOAK_PASSWORD"}},
+		Data:            l.data,
+		Settings:        node,
+		Out:             out,
+		Every:           time.Hour,
+		Settle:          time.Millisecond,
+		keepVersionsFor: 8 * interval,
+		Log:             slog.NewTextHandler(out, &slog.HandlerOptions{Level: slog.LevelWarn}),
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())

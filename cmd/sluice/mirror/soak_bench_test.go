@@ -125,16 +125,14 @@ func (s *soak) start() {
 	s.must(err)
 	sink := s.limited(map[string]string{"commit.interval.ms": "5", "silver.tombstone.retention.ms": "5000"})
 	m := &Mirror{
-		Name:      "postgres",
-		Databases: []*Database{{Source: source, Sink: sink, PasswordVariable: "SLUICE_SOAK_PASSWORD"}},
-		Options: Options{
-			Data:            s.data,
-			Settings:        node,
-			Out:             io.Discard,
-			Every:           time.Hour,
-			keepVersionsFor: soakFloor,
-			Log:             slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}),
-		},
+		Name:            "postgres",
+		Databases:       []*Database{{Source: source, Sink: sink, PasswordVariable: "SLUICE_SOAK_PASSWORD"}},
+		Data:            s.data,
+		Settings:        node,
+		Out:             io.Discard,
+		Every:           time.Hour,
+		keepVersionsFor: soakFloor,
+		Log:             slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}),
 	}
 
 	ctx, stop := context.WithCancel(context.Background())

@@ -81,7 +81,7 @@ func TestFollowResumes(t *testing.T) {
 
 	send(5, "") // before anybody listens
 	lines, from, hangUp := n.listen("follow=true&after=now")
-	for _, p := range strings.Split(from, ", ") {
+	for p := range strings.SplitSeq(from, ", ") {
 		part, _, _ := strings.Cut(p, "@")
 		last[part] = p
 	}

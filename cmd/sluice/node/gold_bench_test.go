@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -152,9 +153,7 @@ func (s *shopRate) ages(b *testing.B, lake string) (out []time.Duration) {
 			}
 
 			seen := map[string]int64{}
-			for k, v := range now {
-				seen[k] = v
-			}
+			maps.Copy(seen, now)
 			txns, at = append(txns, seen), append(at, c.Timestamp)
 		}
 

@@ -37,7 +37,7 @@ func TestStoppedInputsNeedAttention(t *testing.T) {
 	of("sink").awaitHealth("ok")
 
 	gone := kmsg.NewPtrDeleteTopicsRequest()
-	gone.TopicNames, gone.Topics = []string{"r2"}, []kmsg.DeleteTopicsRequestTopic{{Topic: kmsg.StringPtr("r2")}}
+	gone.TopicNames, gone.Topics = []string{"r2"}, []kmsg.DeleteTopicsRequestTopic{{Topic: new("r2")}}
 	if _, err := gone.RequestWith(t.Context(), br.Client()); err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func newCertificate(f *fixture, name string, issuer *certificate, addresses ...n
 		BasicConstraintsValid: true,
 	}
 	if issuer == nil {
-		issuer = &certificate{Certificate: tls.Certificate{Leaf: template, PrivateKey: key}}
+		issuer = &certificate{Leaf: template, PrivateKey: key}
 	}
 
 	der := must(x509.CreateCertificate(rand.Reader, template, issuer.Leaf, key.Public(), issuer.PrivateKey))(f)

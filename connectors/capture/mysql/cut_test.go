@@ -57,7 +57,7 @@ func rangesOfAllKeys(f *fixture) {
 		values := keys[typ]
 		index := map[bool]string{true: "(4)"}[typ == "text"]
 		f.exec("CREATE TABLE t (n int, k " + typ + " NOT NULL, PRIMARY KEY (k" + index + ", n DESC))")
-		for _, v := range strings.Split(values, ", ") {
+		for v := range strings.SplitSeq(values, ", ") {
 			f.exec(fmt.Sprintf("INSERT INTO t VALUES (1, %s), (2, %[1]s)", v))
 		}
 

@@ -62,7 +62,7 @@ func TestTheAdviceKeepsToGrantsOnColumns(t *testing.T) {
 	} {
 		table := &tableInfo{id: capture.TableID{Schema: "d", Name: "t"}, primary: []string{"id"}}
 		for _, name := range []string{"id", "pin"} {
-			table.columns = append(table.columns, columnInfo{column: column{name: name}, readable: name == readable})
+			table.columns = append(table.columns, columnInfo{name: name, readable: name == readable})
 		}
 		if _, got := d.judge(table); got == nil || got.Repair != want[0] || !strings.Contains(got.Text, want[1]) {
 			t.Errorf("with a privilege on %q: got %v, want %q", readable, got, want)

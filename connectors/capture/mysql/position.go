@@ -82,7 +82,7 @@ func (g *gtid) appendTo(b []byte, mariaDB bool) []byte {
 		b = append(strconv.AppendUint(b, uint64(g.domain), 10), '-')
 		b = append(strconv.AppendUint(b, uint64(g.server), 10), '-')
 	default:
-		b, _ = (&field{column: column{kind: kindUUID}}).print(b, g.uuid[:])
+		b, _ = (&field{kind: kindUUID}).print(b, g.uuid[:])
 		b = append(b, ':')
 		if g.tag.String() != "" {
 			b = append(append(b, g.tag.String()...), ':')

@@ -195,7 +195,7 @@ func (l *log) describe(ctx context.Context, id capture.TableID) (*tableInfo, boo
 }
 
 func (l *log) startRows(ctx context.Context, typ replication.EventType, body []byte) (err error) {
-	r := rows{reader: reader{rest: body}, kind: rowKinds[typ]}
+	r := rows{rest: body, kind: rowKinds[typ]}
 	r.shape = l.mapped[r.fixed(6)]
 	r.take(2)
 	compressed := typ >= replication.MARIADB_WRITE_ROWS_COMPRESSED_EVENT_V1

@@ -27,8 +27,8 @@ func TestStoredFormats(t *testing.T) {
 		}
 	}
 
-	table := tableInfo{columns: []columnInfo{{column: column{name: "id", kind: kindInteger, size: 4}, declared: "int(11)"},
-		{column: column{name: "v", nullable: true}, declared: "varchar(300)", charset: "latin1"}}}
+	table := tableInfo{columns: []columnInfo{{name: "id", kind: kindInteger, size: 4, declared: "int(11)"},
+		{name: "v", nullable: true, declared: "varchar(300)", charset: "latin1"}}}
 	table.primary = []string{table.columns[0].name}
 	if got, want := table.stamp(&emptyColumns{}), "1:UGc5v5na0oIAAAKEO2RrX0Bq7iwBAQ"; got != want {
 		t.Errorf("the stamp is %s, want %s", got, want)

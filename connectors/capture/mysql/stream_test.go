@@ -245,7 +245,7 @@ func TestValuesWithoutLiterals(t *testing.T) {
 		{kindPoint, "", "null"},
 		{kindVector, "\x00\x00\xc0\x7f\x00\x00\x80\x7f\x00\x00\x80\xff", `["NaN","Infinity","-Infinity"]`},
 	} {
-		column := field{column: column{kind: test.kind}}
+		column := field{kind: test.kind}
 		_, encode := column.encoding(capture.Modes{})
 		f.equal(string(must(encode(nil, must(column.print(nil, []byte(test.raw)))(f)))(f)), test.want)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -178,8 +179,8 @@ func scientific(buf []byte, f float64, bits int) (digits []byte, exponent int) {
 func appendBits(dst, raw []byte) []byte {
 	var room [8]byte
 	out := room[:0]
-	for i := len(raw) - 1; i >= 0; i-- {
-		out = append(out, raw[i])
+	for _, r := range slices.Backward(raw) {
+		out = append(out, r)
 	}
 	return capture.AppendBase64(dst, out)
 }

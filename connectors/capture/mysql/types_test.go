@@ -50,7 +50,7 @@ func valuesAgree(f *fixture) {
 		&texts: "char(5);char(255);varchar(10);varchar(400);tinytext;text;mediumtext;longtext;binary(4);varbinary(300);tinyblob;longblob;" +
 			"varchar(20) COLLATE " + f.either("utf8mb4_uca1400_ai_ci;text COMPRESSED;varchar(400) COMPRESSED;blob COMPRESSED", "utf8mb4_0900_bin"),
 	} {
-		for _, t := range strings.Split(types, ";") {
+		for t := range strings.SplitSeq(types, ";") {
 			columns[t] = *values
 		}
 	}

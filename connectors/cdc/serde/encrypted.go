@@ -48,7 +48,7 @@ func (n *noticer) encrypted(topic, side string, e *Encryption) {
 
 	raise := func(subject, text, advice string) {
 		n.board.Raise(notice.Notice{
-			Key:      notice.Key{Kind: NoticeEncrypted, Table: topic, Subject: subject},
+			Kind: NoticeEncrypted, Table: topic, Subject: subject,
 			Text:     text,
 			Standing: true,
 			Repair:   notice.Advise(notice.Command("sluice", "connector", "notices", n.connector, "--dismiss", NoticeEncrypted), advice),

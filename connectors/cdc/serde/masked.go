@@ -77,7 +77,7 @@ func (n *noticer) masked(topic string, fields []string) {
 
 		excluded := strings.Join(append(approval.Entries(n.config["silver.columns.exclude"]), field), ",")
 		n.board.Raise(notice.Notice{
-			Key: notice.Key{Kind: noticeUnmasked, Table: topic, Subject: field},
+			Kind: noticeUnmasked, Table: topic, Subject: field,
 			Text: "The schema's data contract masks the field " + field + " on reading. Sluice does not run such rules, so tables have the " +
 				"original values.",
 			Repair: "# To leave it out of silver: " +

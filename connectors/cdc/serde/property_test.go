@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math"
 	"reflect"
 	"strconv"
@@ -152,9 +153,7 @@ func drawType(t *rapid.T, depth int, serial *int) typ {
 		return x
 	}
 	c := object{"optional": true}
-	for k, v := range x.connect {
-		c[k] = v
-	}
+	maps.Copy(c, x.connect)
 
 	branches := []any{x.avro, x.avro}
 	branches[where] = "null"
@@ -206,9 +205,7 @@ func drawStruct(t *rapid.T, depth int, serial *int) typ {
 		x := drawType(t, depth, serial)
 		column := fmt.Sprint("c", i)
 		f := object{"field": column}
-		for k, v := range x.connect {
-			f[k] = v
-		}
+		maps.Copy(f, x.connect)
 		columns = append(columns, x)
 		fields = append(fields, f)
 		avro = append(avro, object{"name": column, "type": x.avro})
@@ -237,9 +234,7 @@ func TestSameAsJSON(t *testing.T) {
 		row := drawStruct(rt, 2, &serial)
 		source := object{"type": "struct", "field": "source", "fields": []any{object{"type": "string", "field": "connector"}}}
 		after := object{"field": "after"}
-		for k, v := range row.connect {
-			after[k] = v
-		}
+		maps.Copy(after, row.connect)
 
 		envelope, _ := json.Marshal(object{"type": "struct", "fields": []any{after, source, object{"type": "string", "field": "op"}}})
 		avro, _ := json.Marshal(object{

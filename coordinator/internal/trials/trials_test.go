@@ -39,7 +39,7 @@ func newCluster(owners string) *testCluster {
 
 	for i, owner := range owners {
 		id := cluster.TaskID{Connector: "sink", Kind: cluster.TableTask, Table: string(rune('t' + i))}
-		c.tasks = append(c.tasks, Task{Assignment: cluster.Assignment{Task: cluster.Task{ID: id}, Node: string(owner), Epoch: 1}})
+		c.tasks = append(c.tasks, Task{Task: cluster.Task{ID: id}, Node: string(owner), Epoch: 1})
 	}
 	return c
 }

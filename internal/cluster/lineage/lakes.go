@@ -37,11 +37,11 @@ func canonical(lake string) string {
 		return folder(u.Opaque + u.Path)
 	}
 
-	service := ""
+	var service strings.Builder
 	for _, name := range []string{"endpoint", "storage_account", "domain", "universe_domain"} {
-		service += strings.TrimRight(u.Query().Get(name), "/") + " "
+		service.WriteString(strings.TrimRight(u.Query().Get(name), "/") + " ")
 	}
-	return service + u.Scheme + "://" + u.Opaque + u.Host + path.Clean("/"+u.Path)
+	return service.String() + u.Scheme + "://" + u.Opaque + u.Host + path.Clean("/"+u.Path)
 }
 
 // folder returns a path without symbolic links, as far as it exists on this node.

@@ -56,7 +56,7 @@ func TestOneRule(t *testing.T) {
 	trace := func(task int, text string) func(*status) { return func(st *status) { st.Tasks[task].Trace = text } }
 	raise := func(kind, about string, dismissed bool) func(*status) {
 		return func(st *status) {
-			st.Notices = []notice.Notice{{Key: notice.Key{Kind: kind, Table: about}, Text: "text", Dismissed: dismissed}}
+			st.Notices = []notice.Notice{{Kind: kind, Table: about, Text: "text", Dismissed: dismissed}}
 		}
 	}
 
@@ -218,7 +218,7 @@ func BenchmarkThousandTables(b *testing.B) {
 
 func TestOwnProblemDoesNotHideThatOfAnInput(t *testing.T) {
 	gold := running("gold", flow(table("gold/a"), table("silver/a")))
-	gold.Status.Notices = []notice.Notice{{Key: notice.Key{Kind: "input-abandoned"}, Text: "An input is abandoned."}}
+	gold.Status.Notices = []notice.Notice{{Kind: "input-abandoned", Text: "An input is abandoned."}}
 	g := New([]Connector{gold, paused(running("sink", flow(table("silver/a"), Topic("a"))))})
 	reason := g.Condition(table("gold/a")).Reason()
 	for _, want := range []string{"input-abandoned", "connector sink, which writes silver/a, is paused"} {
@@ -230,8 +230,8 @@ func TestOwnProblemDoesNotHideThatOfAnInput(t *testing.T) {
 
 func TestASinkCanAbandonItsOwnTables(t *testing.T) {
 	connectors := pipeline()[:5] // Debezium writes the topics.
-	connectors[3].Status.Notices = []notice.Notice{{Key: notice.Key{Kind: KindSourceTableGone, Table: "shop.a"}, Dismissed: true}}
-	connectors[4].Status.Notices = []notice.Notice{{Key: notice.Key{Kind: KindSourceTableGone, Table: "many/beds"}}}
+	connectors[3].Status.Notices = []notice.Notice{{Kind: KindSourceTableGone, Table: "shop.a", Dismissed: true}}
+	connectors[4].Status.Notices = []notice.Notice{{Kind: KindSourceTableGone, Table: "many/beds"}}
 
 	g := New(connectors)
 	for path, want := range map[string]bool{"bronze/a": true, "silver/a": true, "many/beds": true, "silver/b": false, "many/rooms": false} {

@@ -355,16 +355,14 @@ func (w *groupWork) start() {
 		// Large enough for all passes that may wait, so that sending never blocks.
 		todo, done := make(chan *pass, ahead+1), make(chan part, ahead+1)
 		w.todo, w.done = append(w.todo, todo), append(w.done, done)
-		w.wg.Add(1)
-		go func() {
-			defer w.wg.Done()
+		w.wg.Go(func() {
 			for ps := range todo {
 				w.slots <- struct{}{}
 				out := l.pass(ps)
 				<-w.slots
 				done <- out
 			}
-		}()
+		})
 	}
 }
 

@@ -62,10 +62,10 @@ func TestStoredFormat(t *testing.T) {
 // next returns the Object after o. Each letter is a table, and those in missing are not in its state.
 func next(o *Object, present, missing string, released ...string) *Object {
 	s, reasons := State{Tables: map[string]Table{}}, map[string]string{}
-	for _, name := range strings.Split(present, "") {
+	for name := range strings.SplitSeq(present, "") {
 		s.Tables[name] = Table{ID: name, Version: o.Number}
 	}
-	for _, name := range strings.Split(missing, "") {
+	for name := range strings.SplitSeq(missing, "") {
 		reasons[name] = "it is late"
 	}
 	return o.Next(s, reasons, released...)
@@ -97,7 +97,7 @@ func TestAQueryGetsTheNewestStateThatHasItsTables(t *testing.T) {
 	expect(next(o, "ac", "d"), 0, map[string]int64{"ab": 0})
 	expect(next(o, "ac", "bd", "b"), 0, map[string]int64{"ab": 0})
 	const all = "abcdefghij"
-	for _, name := range strings.Split(all, "") {
+	for name := range strings.SplitSeq(all, "") {
 		o = next(o, name, strings.ReplaceAll(all, name, ""))
 	}
 	expect(o, maxEarlier, map[string]int64{"j": 14, "c": 7, "b": 0})

@@ -1,6 +1,7 @@
 package delta
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -47,9 +48,7 @@ func (m *Metadata) Clone() *Metadata {
 	c := *m
 	c.PartitionColumns = slices.Clone(m.PartitionColumns)
 	c.Configuration = make(map[string]string, len(m.Configuration))
-	for k, v := range m.Configuration {
-		c.Configuration[k] = v
-	}
+	maps.Copy(c.Configuration, m.Configuration)
 	return &c
 }
 

@@ -198,7 +198,7 @@ func statsColumns(m *Metadata, fields []schema.Field) []statsColumn {
 
 	if v, ok := m.Configuration[PropStatsColumnNames]; ok {
 		left = -1
-		for _, n := range strings.Split(v, ",") {
+		for n := range strings.SplitSeq(v, ",") {
 			names = append(names, strings.Trim(strings.TrimSpace(n), "`"))
 		}
 	}

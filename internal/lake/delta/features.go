@@ -254,9 +254,9 @@ func writable(p *Protocol, m *Metadata, s schema.Schema) error {
 	// Features that only matter when they are used, and then need SQL.
 	if p.Has(FeatureCheckConstraints) {
 		for k := range m.Configuration {
-			if strings.HasPrefix(k, propConstraintPrefix) {
+			if after, ok := strings.CutPrefix(k, propConstraintPrefix); ok {
 				return refuse("it has the check constraint %s, which Sluice cannot evaluate; drop it in Spark: "+
-					"ALTER TABLE … DROP CONSTRAINT %[1]s", strings.TrimPrefix(k, propConstraintPrefix))
+					"ALTER TABLE … DROP CONSTRAINT %[1]s", after)
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package agg
 import (
 	"math"
 	"math/big"
+	"slices"
 
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/sql/vec"
@@ -113,8 +114,8 @@ func (e *Exact) Float64() float64 {
 func (e *Exact) big() *big.Float {
 	n := new(big.Int)
 	d := new(big.Int)
-	for i := len(e.digits) - 1; i >= 0; i-- {
-		n.Lsh(n, 32).Add(n, d.SetInt64(e.digits[i]))
+	for _, v := range slices.Backward(e.digits) {
+		n.Lsh(n, 32).Add(n, d.SetInt64(v))
 	}
 	f := new(big.Float).SetInt(n) // as many bits as n has
 	return f.SetMantExp(f, int(e.base)*32-1074)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -141,9 +142,7 @@ func (p *HTTP) Hit() map[string]int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out := map[string]int{}
-	for k, n := range p.hit {
-		out[k] = n
-	}
+	maps.Copy(out, p.hit)
 	return out
 }
 
@@ -227,9 +226,7 @@ func (p *HTTP) serve(w http.ResponseWriter, r *http.Request) {
 			panic(http.ErrAbortHandler)
 		}
 
-		for k, v := range kept.header {
-			w.Header()[k] = v
-		}
+		maps.Copy(w.Header(), kept.header)
 		w.WriteHeader(kept.status)
 		_, _ = w.Write(kept.body.Bytes())
 	default:

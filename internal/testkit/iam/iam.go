@@ -120,16 +120,16 @@ func Signer(r *http.Request, service string) (key string, err error) {
 		return "", errors.New("the security token is invalid")
 	}
 
-	headers := ""
+	var headers strings.Builder
 	for name := range strings.SplitSeq(names, ";") {
 		value := r.Header.Get(name)
 		if name == "host" {
 			value = r.Host
 		}
-		headers += name + ":" + value + "\n"
+		headers.WriteString(name + ":" + value + "\n")
 	}
 
-	canonical := fmt.Sprintf("%s\n%s\n%s\n%s\n%s\n%x", r.Method, r.URL.EscapedPath(), strings.ReplaceAll(query.Encode(), "+", "%20"), headers,
+	canonical := fmt.Sprintf("%s\n%s\n%s\n%s\n%s\n%x", r.Method, r.URL.EscapedPath(), strings.ReplaceAll(query.Encode(), "+", "%20"), headers.String(),
 		names, sha256.Sum256(body))
 	scope := []string{at.Format("20060102"), Region, service, "aws4_request"}
 	text := fmt.Sprintf("AWS4-HMAC-SHA256\n%s\n%s\n%x", get("X-Amz-Date"), strings.Join(scope, "/"), sha256.Sum256([]byte(canonical)))

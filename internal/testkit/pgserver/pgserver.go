@@ -73,13 +73,14 @@ func Version(tb testing.TB) (major int) {
 // configure writes settings that ALTER SYSTEM can override.
 func (s *Server) configure(tb testing.TB, settings []string) {
 	tb.Helper()
-	text := "listen_addresses='127.0.0.1'\nunix_socket_directories=''\nwal_level=logical\nfsync=off\nmax_replication_slots=40\n" +
-		"max_wal_senders=40\ndynamic_shared_memory_type=mmap\n"
+	var text strings.Builder
+	text.WriteString("listen_addresses='127.0.0.1'\nunix_socket_directories=''\nwal_level=logical\nfsync=off\nmax_replication_slots=40\n" +
+		"max_wal_senders=40\ndynamic_shared_memory_type=mmap\n")
 	for _, setting := range settings {
 		name, value, _ := strings.Cut(setting, "=")
-		text += name + "='" + value + "'\n"
+		text.WriteString(name + "='" + value + "'\n")
 	}
-	s.WriteFile(tb, "postgresql.conf", text)
+	s.WriteFile(tb, "postgresql.conf", text.String())
 }
 
 func prepare(tb testing.TB) *Server {

@@ -204,11 +204,12 @@ func frame(message string) []byte {
 }
 
 func startupRequest(m *pgproto3.StartupMessage) string {
-	text := "startup"
+	var text strings.Builder
+	text.WriteString("startup")
 	for _, name := range slices.Sorted(maps.Keys(m.Parameters)) {
-		text += " " + name + "=" + m.Parameters[name]
+		text.WriteString(" " + name + "=" + m.Parameters[name])
 	}
-	return text
+	return text.String()
 }
 
 // randomName matches the names of the temporary slots of snapshots, which differ in each run.

@@ -21,7 +21,7 @@ func startSeaweedFS(tb testing.TB, bin, dir, addr string) *proc.Process {
 	args := []string{"server", "-dir=" + dir, "-ip=" + host, "-ip.bind=" + host, "-master.telemetry=false", "-master.peers=none",
 		"-master.volumeSizeLimitMB=256", "-volume.max=20", "-volume.minFreeSpace=0", "-s3", "-s3.port.iceberg=0"}
 	portOf := map[string]string{"s3.port": s3Port}
-	for _, flag := range strings.Fields("master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc s3.port.grpc") {
+	for flag := range strings.FieldsSeq("master.port master.port.grpc volume.port volume.port.grpc filer.port filer.port.grpc s3.port.grpc") {
 		portOf[flag] = fmt.Sprint(ports.Free(tb))
 	}
 

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-func ptr(s string) *string { return &s }
+//go:fix inline
+func ptr(s string) *string { return new(s) }
 
 func TestCompareReportsDifferences(t *testing.T) {
 	t.Parallel()
@@ -16,14 +17,14 @@ func TestCompareReportsDifferences(t *testing.T) {
 			{"tags", "text[]"}},
 		Rows: []map[string]*string{
 			{
-				"id":   ptr("1"),
-				"at":   ptr("2026-01-31 23:59:59.5+00"),
-				"n":    ptr("1.50"),
-				"day":  ptr("2026-01-31"),
-				"raw":  ptr("00ff"),
-				"tags": ptr(`{a,NULL,"b,c"}`),
+				"id":   new("1"),
+				"at":   new("2026-01-31 23:59:59.5+00"),
+				"n":    new("1.50"),
+				"day":  new("2026-01-31"),
+				"raw":  new("00ff"),
+				"tags": new(`{a,NULL,"b,c"}`),
 			},
-			{"id": ptr("2"), "at": ptr("infinity"), "n": nil, "day": nil, "raw": nil, "tags": nil},
+			{"id": new("2"), "at": new("infinity"), "n": nil, "day": nil, "raw": nil, "tags": nil},
 		},
 	}
 
@@ -54,7 +55,7 @@ func TestCompareWithoutKeyIsAMultiset(t *testing.T) {
 	table := &Table{
 		Database: "mariadb",
 		Columns:  []Column{{"a", "int(11)"}, {"b", "varchar(20)"}},
-		Rows:     []map[string]*string{{"a": ptr("1"), "b": ptr("x")}, {"a": ptr("1"), "b": ptr("x")}},
+		Rows:     []map[string]*string{{"a": new("1"), "b": new("x")}, {"a": new("1"), "b": new("x")}},
 	}
 	if d := table.Compare([]string{`{"a":1,"b":"x"}`, `{"a":1,"b":"x"}`}); len(d) > 0 {
 		t.Error(d)

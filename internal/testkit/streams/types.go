@@ -8,6 +8,7 @@ import (
 	"math/big"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -149,8 +150,8 @@ func sameBits(db, got, want string) bool {
 	}
 
 	big1 := new(big.Int)
-	for i := len(little) - 1; i >= 0; i-- {
-		big1.Lsh(big1, 8).Or(big1, big.NewInt(int64(little[i])))
+	for _, l := range slices.Backward(little) {
+		big1.Lsh(big1, 8).Or(big1, big.NewInt(int64(l)))
 	}
 	return big1.Cmp(w) == 0
 }
@@ -160,7 +161,7 @@ func ClockMicros(s string) int64 {
 	neg := strings.HasPrefix(s, "-")
 	hms, frac, _ := strings.Cut(strings.TrimPrefix(s, "-"), ".")
 	var n int64
-	for _, p := range strings.Split(hms, ":") {
+	for p := range strings.SplitSeq(hms, ":") {
 		x, _ := strconv.ParseInt(p, 10, 64)
 		n = n*60 + x
 	}

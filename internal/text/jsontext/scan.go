@@ -106,7 +106,7 @@ func String(s string, i int) (end int, escaped bool) {
 // Hex4 returns the value of the four hexadecimal digits of a \u escape, or -1.
 func Hex4(s string) rune {
 	var r rune
-	for i := 0; i < 4; i++ {
+	for i := range 4 {
 		c := s[i]
 		switch {
 		case c >= '0' && c <= '9':

@@ -97,7 +97,7 @@ func Generate(ctx context.Context, root string) (map[string][]byte, error) {
 	}
 	req := &pluginpb.CodeGeneratorRequest{
 		FileToGenerate: names,
-		Parameter:      proto.String("module=sluice.io/sluice"),
+		Parameter:      new("module=sluice.io/sluice"),
 	}
 
 	seen := map[string]bool{}

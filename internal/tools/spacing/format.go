@@ -10,6 +10,7 @@ import (
 	"go/token"
 	"reflect"
 	"slices"
+	"strings"
 )
 
 var (
@@ -132,13 +133,14 @@ func outline(root ast.Node) []string {
 // describe returns the type of a node, and those of its fields that are names, values or operators.
 func describe(node ast.Node) string {
 	value := reflect.ValueOf(node).Elem()
-	text := value.Type().Name()
+	var text strings.Builder
+	text.WriteString(value.Type().Name())
 
 	for _, field := range value.Fields() {
 		switch detail := field.Interface().(type) {
 		case string, bool, token.Token, ast.ChanDir:
-			text += fmt.Sprint(" ", detail)
+			text.WriteString(fmt.Sprint(" ", detail))
 		}
 	}
-	return text
+	return text.String()
 }

@@ -126,7 +126,7 @@ func (s *state) get(kind, id string, f *found) *aggregate {
 		}
 		return f.aggregate
 	case a == nil && !s.set.Has(key):
-		return &aggregate{Aggregate: eventmodel.Aggregate{Type: kind, ID: id}}
+		return &aggregate{Type: kind, ID: id}
 	}
 
 	return nil
@@ -134,7 +134,7 @@ func (s *state) get(kind, id string, f *found) *aggregate {
 
 // unknown asks for the aggregate of a request to be found.
 func (s *state) unknown(r *request) reply {
-	a := reply{aggregate: aggregate{Aggregate: eventmodel.Aggregate{Type: r.Type, ID: r.ID}}, find: true}
+	a := reply{Type: r.Type, ID: r.ID, find: true}
 	if part := s.all[eventmodel.Key(r.Type, r.ID)]; part != nil {
 		a.aggregate = *part
 	}
@@ -208,7 +208,7 @@ func (s *state) read(r *connectors.Record) error {
 
 	a := s.all[key]
 	if a == nil {
-		a = &aggregate{Aggregate: eventmodel.Aggregate{Type: e.AggregateType, ID: e.AggregateID}}
+		a = &aggregate{Type: e.AggregateType, ID: e.AggregateID}
 		if e.Version > 1 && s.set.Has(key) {
 			a.Version, a.base, a.part = e.Version-1, e.Version-1, true
 		}

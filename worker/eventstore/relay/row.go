@@ -108,8 +108,8 @@ func (cs *columns) take(names ...string) column {
 func (r *relay) rowOf(c *connectors.Change) (row, *badRow) {
 	rest := columnsOf(c.After)
 	id, of := rest.take("id", "eventid"), rest.take("aggregateid", "key")
-	one := row{offset: c.Record.Offset, event: rest.take("eventtype", "type").text, data: []byte(rest.take("payload", "eventdata").text)}
-	one.identity = identity{aggregate: rest.take("aggregatetype").text, of: of.text, id: id.text}
+	one := row{offset: c.Record.Offset, event: rest.take("eventtype", "type").text, data: []byte(rest.take("payload", "eventdata").text),
+		identity: identity{aggregate: rest.take("aggregatetype").text, of: of.text, id: id.text}}
 	if id.value.Kind == schema.Binary {
 		one.alias = id.value.Str
 	}

@@ -13,7 +13,7 @@ import (
 func TestTheEndOfAnErasureKeepsTheColumnListsThatPartitionsHaveStored(t *testing.T) {
 	lake := mem.New("lake")
 	withColumns := func(names ...string) *ColumnBan {
-		return &ColumnBan{Column: scrub.Column{Names: []string{"pin"}}, Layouts: map[string][]string{"t": names}}
+		return &ColumnBan{Names: []string{"pin"}, Layouts: map[string][]string{"t": names}}
 	}
 	if err := withColumns("id").Save(t.Context(), lake, "db", "e"); err != nil {
 		t.Fatal(err)

@@ -33,7 +33,7 @@ func TestEventsAfterAnErasureAreDecodedOnce(t *testing.T) {
 }
 
 func TestAlternatingShapesAreDecodedOnce(t *testing.T) {
-	w := newColumnWatch(&Options{}, &Bans{columns: []*ColumnBan{{Column: scrub.Column{Names: []string{"pin"}}}}}, &scrub.Scrubber{})
+	w := newColumnWatch(&Options{}, &Bans{columns: []*ColumnBan{{Names: []string{"pin"}}}}, &scrub.Scrubber{})
 	shapes := []*connectors.Shape{{Names: []string{"a"}}, {Names: []string{"b"}}}
 	for _, shape := range shapes {
 		w.sightings[rowKind{shape: shape}] = &sighting{names: shape.Names}

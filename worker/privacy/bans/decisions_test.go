@@ -18,7 +18,7 @@ import (
 	"sluice.io/sluice/worker/privacy/scrub"
 )
 
-func banOf(names ...string) *ColumnBan { return &ColumnBan{Column: scrub.Column{Names: names}} }
+func banOf(names ...string) *ColumnBan { return &ColumnBan{Names: names} }
 
 func TestAKeyIsBannedInEachTableUntilItsOwnTime(t *testing.T) {
 	t.Parallel()
@@ -178,7 +178,7 @@ func TestAllHeldColumnsOfATopicAreListed(t *testing.T) {
 
 	var board notice.List
 	for column, topic := range map[string]string{"a": "t", "b": "t", "": "t", "c": "u"} {
-		board.Raise(notice.Notice{Key: notice.Key{Kind: kindColumnHeld, Table: topic, Subject: column}})
+		board.Raise(notice.Notice{Kind: kindColumnHeld, Table: topic, Subject: column})
 	}
 	expect.Equal(t, HeldIn(&board, "t"), []string{"a", "b"})
 }

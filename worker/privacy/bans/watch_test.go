@@ -200,7 +200,7 @@ func TestOnlyTheNoticesWhoseCauseHasEndedAreCleared(t *testing.T) {
 		{"table-renamed", "t", "a", true},
 	} {
 		var board notice.List
-		board.Raise(notice.Notice{Key: notice.Key{Kind: c.kind, Table: c.topic, Subject: c.subject}})
+		board.Raise(notice.Notice{Kind: c.kind, Table: c.topic, Subject: c.subject})
 		clearSettled(&Options{Topic: "t", Notices: &board}, []*ColumnBan{held, banOf("erased")})
 		expect.Equal(t, len(board.All()) == 1, c.stays, c)
 	}

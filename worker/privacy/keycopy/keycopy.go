@@ -208,7 +208,7 @@ func (d *Detector) raiseCopies(c *connectors.Change, field string, copies []stri
 	masks := strings.Join(slices.Concat(hiding.ListsOf(d.sink).Masked, copies), ",")
 
 	d.board.Raise(notice.Notice{
-		Key: notice.Key{Kind: kindReadable, Table: topic, Subject: subjectPrefix + field + "," + strings.Join(copies, ",")},
+		Kind: kindReadable, Table: topic, Subject: subjectPrefix + field + "," + strings.Join(copies, ","),
 		Text: fmt.Sprintf("The configuration hides %s, but the record keys of %s contain its values, so %s shows them in %s. Add that to %s.",
 			field, topic, path, strings.Join(copies, ", "), config.MaskKey),
 		Repair:   hiding.SaltedRebuild(d.sink, notice.Rebuild(d.sink.LakeURL, path, d.sink.Name), config.MaskKey+"="+masks),
@@ -218,7 +218,7 @@ func (d *Detector) raiseCopies(c *connectors.Change, field string, copies []stri
 
 func (d *Detector) raiseInBronze(topic, field string) {
 	d.board.Raise(notice.Notice{
-		Key: notice.Key{Kind: kindReadable, Table: topic, Subject: subjectPrefix + field + "," + inBronze},
+		Kind: kindReadable, Table: topic, Subject: subjectPrefix + field + "," + inBronze,
 		Text: fmt.Sprintf("%s lists %s, but the record keys of %s contain its values, and bronze must keep those keys.",
 			config.BronzeExcludeKey, field, topic),
 		Repair:   "# Have the producer use another key, and let the earlier records expire with bronze.retention.ms. Then dismiss this notice.",

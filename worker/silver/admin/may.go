@@ -29,7 +29,7 @@ func HasKeys(s *delta.Snapshot, keys string) error {
 		return nil
 	}
 
-	for _, name := range strings.Split(keys, ",") {
+	for name := range strings.SplitSeq(keys, ",") {
 		name = strings.TrimSpace(name)
 		has := func(f schema.Field) bool { return strings.EqualFold(columnar.SourceName(&f), name) }
 		if name != "" && !slices.ContainsFunc(s.Schema().Fields, has) {

@@ -62,7 +62,7 @@ func Run(ctx context.Context, args []string) error {
 		return err
 	}
 
-	for _, s := range strings.Split(sizes, ",") {
+	for s := range strings.SplitSeq(sizes, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(s))
 		if err != nil || n < 1 {
 			return fmt.Errorf("-rows: %q is not a number of rows", s)

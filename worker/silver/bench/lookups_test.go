@@ -185,7 +185,7 @@ func (l *lookupLake) report(b *testing.B, title string, conditions map[string]in
 	}
 
 	line("size", func(table string) int64 { return l.snapshot(b, table).SizeBytes() })
-	for _, engine := range strings.Fields(cmp.Or(os.Getenv("SLUICE_BENCH_ENGINES"), "sluice duckdb spark spark_exact")) {
+	for engine := range strings.FieldsSeq(cmp.Or(os.Getenv("SLUICE_BENCH_ENGINES"), "sluice duckdb spark spark_exact")) {
 		line(engine, func(table string) int64 {
 			l.proxy.DataBytes.Store(0)
 			for condition, want := range conditions {

@@ -306,7 +306,7 @@ func runSkew(ctx context.Context, args []string) error {
 		text string
 		to   *[]int
 	}{{rows, &o.Rows}, {truncated, &o.Truncated}} {
-		for _, s := range strings.Split(l.text, ",") {
+		for s := range strings.SplitSeq(l.text, ",") {
 			n, err := strconv.Atoi(strings.TrimSpace(s))
 			if err != nil || n < 1 {
 				return fmt.Errorf("%q is not a number of rows", s)

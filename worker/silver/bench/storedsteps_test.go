@@ -65,7 +65,7 @@ func runStoredStep(ctx context.Context, description string) error {
 		return err
 	}
 
-	reads := &readCounter{Wrapper: middleware.Wrapper{Bucket: disk}, remote: step.Remote}
+	reads := &readCounter{Bucket: disk, remote: step.Remote}
 	if step.Remote {
 		reads.Bucket = struct{ objstore.Bucket }{disk} // This hides ReadInto.
 	}

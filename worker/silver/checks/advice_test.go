@@ -35,7 +35,7 @@ func watcherWith(t *testing.T, settings string) *Watcher {
 	lake, text := mem.New("lake"), schema.Of(schema.String)
 	options := delta.CreateOptions{Schema: schema.Schema{Fields: []schema.Field{{Name: "a", Type: text}, {Name: "b", Type: text}}}}
 
-	m := &known.Table{Rows: known.Rows{Connector: "c", Path: "s", Columns: evolve.New(options.Schema, evolve.Policy{})}}
+	m := &known.Table{Connector: "c", Path: "s", Columns: evolve.New(options.Schema, evolve.Policy{})}
 	m.Config = expect.Must(config.Parse(props, config.Defaults{LakeURL: "mem://lake"})).For("t")
 	options.Configuration = map[string]string{table.PropBronze: strconv.FormatBool(m.Config.HasBronze("t"))}
 	m.Snap = expect.Must(delta.Create(t.Context(), lake, "s", options)).Cached()
@@ -207,7 +207,7 @@ func TestAnAppendedTableIsNeverAdvisedASnapshot(t *testing.T) {
 func TestOnlyLostRowsExplainAnIncompleteTable(t *testing.T) {
 	t.Parallel()
 
-	of := func(kind string) notice.Notice { return notice.Notice{Key: notice.Key{Kind: kind}} }
+	of := func(kind string) notice.Notice { return notice.Notice{Kind: kind} }
 	expect.Equal(t, explains(of(kindLostRows), of(audit.KindIncomplete)), true)
 	expect.Equal(t, explains(of(kindTableRenamed), of(audit.KindIncomplete)), false)
 	expect.Equal(t, explains(of(kindLostRows), of(kindCollide)), false)

@@ -14,7 +14,6 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/hiding"
-	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/silver/evolve/drift"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/memo"
@@ -24,7 +23,7 @@ import (
 
 // erase records that a column was erased from some source tables of a topic, or from all.
 func erase(t *testing.T, wt *Watcher, topic, column string, tables ...string) {
-	ban := &bans.ColumnBan{Column: scrub.Column{Names: []string{column}, Tables: tables}}
+	ban := &bans.ColumnBan{Names: []string{column}, Tables: tables}
 	expect.NoError(t, ban.Save(t.Context(), wt.bucket, topic, column))
 }
 

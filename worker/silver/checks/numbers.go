@@ -109,7 +109,7 @@ func (wt *Watcher) suspects(w *decide.Work) map[string]*textField {
 				}
 				isSuspect := jsonNumber.MatchString(raw) || col.IsMixed() || (!hasModel && isQuotedAmount(path, raw))
 				if isSuspect && !m.HasOwnType(path) && !m.Columns.Lists(exempt, path, nil) {
-					fields[path] = &textField{tally: tally{Column: col.Source}, column: col, isNew: true}
+					fields[path] = &textField{Column: col.Source, column: col, isNew: true}
 				}
 			})
 		}

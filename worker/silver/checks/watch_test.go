@@ -152,7 +152,7 @@ func TestAnAuditReportsOnlyWhatNoCheckExplains(t *testing.T) {
 	wt.table.State.Findings.Put(LostRows("a RESTORE"))
 	var audited []notice.Notice
 	for _, kind := range []string{kindLostRows, audit.KindIncomplete, kindCollide} {
-		audited = append(audited, notice.Notice{Key: notice.Key{Kind: kind, Table: "s"}, Text: "audited " + kind})
+		audited = append(audited, notice.Notice{Kind: kind, Table: "s", Text: "audited " + kind})
 	}
 	wantParts(t, fmt.Sprint(shown(wt, audited...)), "a RESTORE|audited keys-collide|!audited rows-lost|!incomplete")
 }

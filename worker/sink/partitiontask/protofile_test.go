@@ -10,7 +10,6 @@ import (
 	"sluice.io/sluice/connectors/cdc/serde"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/privacy/bans"
-	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/sink/sinktest"
 )
 
@@ -31,7 +30,7 @@ func TestTasksReadNewProtobufFieldsOnlyInRecordsThatNoErasureConcerns(t *testing
 		r.Must(bans.New().Save(r.ctx, r.Lake, "t", "rows"))
 		expect.Equal(t, []bool{hasCents("t", before), hasCents("t", after), hasCents("u", before)}, []bool{false, true, true})
 
-		ban := bans.ColumnBan{Column: scrub.Column{Names: []string{"cents"}}}
+		ban := bans.ColumnBan{Names: []string{"cents"}}
 		r.Must(ban.Save(r.ctx, r.Lake, "u", "column"))
 		expect.Equal(t, []bool{hasCents("u", before), hasCents("u", after)}, []bool{false, false})
 

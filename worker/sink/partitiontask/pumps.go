@@ -23,7 +23,7 @@ func runPumps(env *sinktask.TaskRun, cfg *config.Sink, group *sinktask.AppenderG
 		work, ctx := guard.WithContext(watchdog.With(ctx, nil))
 		var pumps []*pump
 		for _, id := range env.Task.Partitions {
-			p := &pump{env: env, cfg: cfg, group: group, client: client, topic: topic, partition: id, pumpProgress: pumpProgress{committed: unseen}}
+			p := &pump{env: env, cfg: cfg, group: group, client: client, topic: topic, partition: id, committed: unseen}
 			pumps = append(pumps, p)
 		}
 

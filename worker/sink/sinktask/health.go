@@ -111,10 +111,8 @@ func (hs *healths) reader(l *connectors.DeadLetter) *health {
 			h.task.ID.Topic != l.Record.Topic {
 			continue
 		}
-		for _, p := range h.task.Partitions {
-			if p == l.Record.Partition {
-				return h
-			}
+		if slices.Contains(h.task.Partitions, l.Record.Partition) {
+			return h
 		}
 	}
 

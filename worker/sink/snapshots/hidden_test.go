@@ -64,7 +64,7 @@ func TestOnlyARenamedOrNewTableMayHaveHadAnotherName(t *testing.T) {
 		"topics.regex":    ".*",
 		"lake.url":        "file:///unused",
 	}, config.Defaults{}))
-	l := &Loop{Options: Options{Sink: sink, Cluster: renamedTables{}, Database: renamedTables{}}}
+	l := &Loop{Sink: sink, Cluster: renamedTables{}, Database: renamedTables{}}
 
 	l.targets = map[string][]target{"new": {{Name: "p.new", Topic: "new"}}}
 	for _, name := range []string{"gone", "kept", "moved", "partial"} {

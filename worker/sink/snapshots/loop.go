@@ -119,13 +119,13 @@ func Open(ctx context.Context, o Options) (*Loop, error) {
 	}
 
 	l := &Loop{
-		Options:   o,
-		debezium:  o.Sink.Debezium,
-		converter: converter,
-		commands:  make(chan *command),
-		stopped:   make(chan struct{}),
-		book:      book,
-		exchange:  exchange{nextSignals: offsets{}, nextNotifications: offsets{}},
+		Options:     o,
+		debezium:    o.Sink.Debezium,
+		converter:   converter,
+		commands:    make(chan *command),
+		stopped:     make(chan struct{}),
+		book:        book,
+		nextSignals: offsets{}, nextNotifications: offsets{},
 		counters:  map[string]*counter{},
 		restarted: map[string]bool{},
 		causes:    map[cause][]target{},

@@ -46,7 +46,7 @@ func (l *Loop) report() {
 			"partition, let the sink read and write it, and give Debezium the properties that `sluice source check FILE` prints."
 	}
 	if setup != "" {
-		all = append(all, notice.Notice{Key: notice.Key{Kind: KindDue, Table: l.debezium.SignalTopic}, Text: setup})
+		all = append(all, notice.Notice{Kind: KindDue, Table: l.debezium.SignalTopic, Text: setup})
 	}
 	notice.Sync(l.Notices, notice.OfKinds(KindDue), all...)
 }

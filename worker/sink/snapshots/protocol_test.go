@@ -120,7 +120,7 @@ func TestWhichRowsASignalRequests(t *testing.T) {
 }
 
 func TestOnlyARequestForABlockingSnapshotIsASignal(t *testing.T) {
-	own := string(expect.Must(encodeSignal("1", []*entry{{target: target{Name: "p.a"}}, {target: target{Name: "p.b"}}})))
+	own := string(expect.Must(encodeSignal("1", []*entry{{Name: "p.a"}, {Name: "p.b"}})))
 	expect.Equal(t, own, `{"id":"1","type":"execute-snapshot","data":{"type":"blocking","data-collections":["\\Qp.a\\E","\\Qp.b\\E"]}}`)
 
 	for _, text := range []string{own, strings.Replace(own, "blocking", "incremental", 1), strings.Replace(own, "execute", "stop", 1), "{"} {

@@ -96,17 +96,15 @@ func (run *tableRun) decodeVersion(ctx context.Context, id versionID, cfg *confi
 	var decoded decodedVersion
 	var reserved int64 // for files that are downloaded already
 	options := bronze.PackOptions{
-		ReadOptions: bronze.ReadOptions{
-			Topics:  run.hasTopic,
-			Omitted: func(records int) { decoded.omitted += records },
-			Admit: func(fileBytes int64) error {
-				decoded.fileBytes = fileBytes
-				return reservationError(memory.Admit(ctx, fileBytes, holdsMemory))
-			},
-			AdmitDecoded: func(bytes int64) error { return reservationError(memory.Raise(ctx, bytes-reserved, holdsMemory)) },
+		Topics:  run.hasTopic,
+		Omitted: func(records int) { decoded.omitted += records },
+		Admit: func(fileBytes int64) error {
+			decoded.fileBytes = fileBytes
+			return reservationError(memory.Admit(ctx, fileBytes, holdsMemory))
 		},
-		Slots:      run.env.Runner.Pools.BronzeReads.Decoding,
-		NewDecoder: func() (connectors.Decoder, error) { return run.env.Decoder(cfg) },
+		AdmitDecoded: func(bytes int64) error { return reservationError(memory.Raise(ctx, bytes-reserved, holdsMemory)) },
+		Slots:        run.env.Runner.Pools.BronzeReads.Decoding,
+		NewDecoder:   func() (connectors.Decoder, error) { return run.env.Decoder(cfg) },
 	}
 
 	if files := run.downloads[id]; files != nil {

@@ -165,7 +165,7 @@ func (n *columnNames) add(c *config.Sink, topics ...string) {
 
 		for _, column := range columns {
 			origin := originOf(c, setting, column)
-			x := &columnName{Named: smt.Named{Setting: setting, Column: column}, cfg: origin, name: origin.KeyName(setting)}
+			x := &columnName{Setting: setting, Column: column, cfg: origin, name: origin.KeyName(setting)}
 			if i := slices.IndexFunc(n.open, func(o *columnName) bool { return o.key() == x.key() }); i >= 0 {
 				x = n.open[i]
 			} else {

@@ -10,7 +10,6 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/formats"
 	"sluice.io/sluice/connectors/config"
-	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
@@ -349,7 +348,7 @@ func TestAHeldColumnIsAMatchForAListThatHides(t *testing.T) {
 
 func TestTheFixForAMisspeltSortColumnKeepsItsDirection(t *testing.T) {
 	run := runOfTwoTopics(sortorder.Key, "id,kinds desc")
-	name := &columnName{Named: smt.Named{Setting: sortorder.Key, Column: "kinds"}, cfg: run.cfg, name: sortorder.Key}
+	name := &columnName{Setting: sortorder.Key, Column: "kinds", cfg: run.cfg, name: sortorder.Key}
 	expect.Contains(t, (&columnNames{run: run}).repair(name, map[string][]string{"kinds": {"kind"}}, nil), "silver.sort.by=id,kind desc")
 }
 

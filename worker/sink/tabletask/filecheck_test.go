@@ -60,7 +60,7 @@ func TestTheNoticeOfABronzeTableEndsWhenAllItsFilesAreFoundOrItIsGone(t *testing
 			r.send("t", 0, "a1")
 		}
 		for _, path := range []string{"bronze/t", "bronze/u"} {
-			r.Notices.Raise(notice.Notice{Key: notice.Key{Kind: filecheck.KindMissing, Table: path}})
+			r.Notices.Raise(notice.Notice{Kind: filecheck.KindMissing, Table: path})
 		}
 
 		r.open("")

@@ -157,7 +157,7 @@ func (t *loneTombstones) deletesRow(l *ledger, tombstone *connectors.Record) boo
 
 	t.reported[tombstone.Topic] = true
 	notice.Or(t.run.env.Notices).Raise(notice.Notice{
-		Key:     notice.Key{Kind: gather.KindTombstonesIgnored, Table: tombstone.Topic},
+		Kind: gather.KindTombstonesIgnored, Table: tombstone.Topic,
 		Text:    gather.AmbiguousTombstone(tombstone),
 		Repair:  "# If a filter drops the events of such rows, let it drop their tombstones too. Then dismiss this notice.",
 		Reopens: true,

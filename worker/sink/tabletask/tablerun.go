@@ -175,7 +175,7 @@ func (run *tableRun) addTopic(topic string) error {
 	}
 
 	run.inputs = append(run.inputs, &bronzeInput{
-		Subscriber: sinktask.Subscriber{Wake: run.wake},
+		Wake:       run.wake,
 		path:       path,
 		topic:      topic,
 		firstTopic: topic,

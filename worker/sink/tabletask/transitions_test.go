@@ -236,7 +236,7 @@ func TestOnlyAMigrationEndsTheNoticeOfChangedColumns(t *testing.T) {
 		simulate(t, oneTable, func(_ *testing.T, r *rig) {
 			r.beginRebuild("")
 			for _, path := range []string{"s/a", "s/b"} {
-				r.Notices.Raise(notice.Notice{Key: notice.Key{Kind: "schema-changed", Table: path}})
+				r.Notices.Raise(notice.Notice{Kind: "schema-changed", Table: path})
 			}
 
 			r.run.tables.all[0].state.Migration = migration

@@ -135,7 +135,7 @@ func TestAQuietTableIsOpenedIfItsHoldsMayHaveEnded(t *testing.T) {
 		want             bool
 	}{{"", "other", false}, {"", "s", true}, {"t.a", "other", true}} {
 		run := runOfTwoTopics(approval.ApprovedKey, c.approved)
-		run.env.Notices.Raise(notice.Notice{Key: notice.Key{Kind: known.KindHeld, Table: c.heldIn}})
+		run.env.Notices.Raise(notice.Notice{Kind: known.KindHeld, Table: c.heldIn})
 		expect.Equal(t, (&silverTable{run: run, path: "s", cfg: run.cfg}).mayMisfit(t.Context()), c.want, c)
 	}
 }

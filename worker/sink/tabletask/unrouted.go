@@ -63,7 +63,7 @@ func (u *unroutedRecords) reportIfDue() {
 
 	for topic, records := range u.unreported {
 		u.board.Raise(notice.Notice{
-			Key:            notice.Key{Kind: kindUnrouted, Table: topic},
+			Kind: kindUnrouted, Table: topic,
 			Count:          records.count,
 			Information:    true,
 			EndsWithConfig: true,

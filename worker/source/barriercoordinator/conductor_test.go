@@ -227,7 +227,7 @@ func (m *model) newest() *consistent.Object {
 func (m *model) expectBehind(tables string, least, most int) {
 	m.t.Helper()
 	var paths []string
-	for _, topic := range strings.Split(tables, "") {
+	for topic := range strings.SplitSeq(tables, "") {
 		paths = append(paths, "silver/"+topic)
 	}
 

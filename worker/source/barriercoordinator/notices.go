@@ -49,7 +49,7 @@ func (c *Conductor) report(now time.Time) {
 	for path, m := range c.missing {
 		if now.Sub(m.since) > behindAfter {
 			open = append(open, notice.Notice{
-				Key: notice.Key{Kind: barrier.KindBehind, Table: path},
+				Kind: barrier.KindBehind, Table: path,
 				Text: fmt.Sprintf("Table %s has been missing from the consistent states of the lake for more than %v, because %s. Queries and "+
 					"gold tables that use it read the last state that contains it, or parts of transactions once that state has expired or been "+
 					"erased.", path, behindAfter, m.reason),
@@ -77,7 +77,7 @@ func (c *Conductor) noStates() notice.Notice {
 	}
 
 	return notice.Notice{
-		Key: notice.Key{Kind: barrier.KindBehind},
+		Kind: barrier.KindBehind,
 		Text: fmt.Sprintf("The lake has had no new consistent state for more than %v, because %s. Queries and gold tables keep reading the "+
 			"last state.", behindAfter, cause),
 		Repair: notice.Command("sluice", "connector", "status", status),

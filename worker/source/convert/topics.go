@@ -76,7 +76,7 @@ func (c *Conversion) survey(ctx context.Context) error {
 
 	for name, ours := range stored {
 		if ours && !slices.ContainsFunc(inBroker, func(t kafka.Topic) bool { return t.Name == name }) {
-			topics[name] = &topic{Topic: kafka.Topic{Name: name}, read: map[string]bool{}}
+			topics[name] = &topic{Name: name, read: map[string]bool{}}
 		}
 	}
 	c.topics = topics
@@ -104,7 +104,7 @@ func (c *Conversion) scan(ctx context.Context, described kafka.Topic) (*topic, e
 			return nil
 		})
 		if err != nil && errors.Is(context.Cause(ctx), errSilent) {
-			return &topic{Topic: kafka.Topic{Name: t.Name}, positioned: t.positioned, read: t.read}, nil // it counts as lost
+			return &topic{Name: t.Name, positioned: t.positioned, read: t.read}, nil // it counts as lost
 		}
 		if err != nil {
 			return nil, err

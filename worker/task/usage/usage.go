@@ -113,7 +113,7 @@ func (m *Meter) Add(elapsed, cpu time.Duration, estimates map[cluster.TaskID]tim
 	for id, estimate := range estimates {
 		s := before[id]
 		if s == nil {
-			s = &taskSeries{series: series{count: -skipped}}
+			s = &taskSeries{count: -skipped}
 			changed = true
 		}
 		s.add(estimate, elapsed)

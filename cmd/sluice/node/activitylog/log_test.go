@@ -219,7 +219,7 @@ func TestANewLeaderContinuesTheOpenNotices(t *testing.T) {
 		defer r.start()()
 		opened := fmt.Sprintf("The notice %q (dead-letters) opened for ", notice.Title("dead-letters"))
 		raise := func(table string) notice.Notice {
-			return notice.Notice{Key: notice.Key{Kind: "dead-letters", Table: table}, FirstMs: time.Now().UnixMilli(), Count: 1}
+			return notice.Notice{Kind: "dead-letters", Table: table, FirstMs: time.Now().UnixMilli(), Count: 1}
 		}
 
 		first, second := raise("t1"), raise("t2")

@@ -105,7 +105,7 @@ func (rec *Recorder) reportMissing() {
 		var open []notice.Notice
 		if allWait && rec.NeedsLake(c) {
 			open = append(open, notice.Notice{
-				Key:  notice.Key{Kind: kindLakeMissing},
+				Kind: kindLakeMissing,
 				Text: "The connector waits, because " + err.Error() + ".",
 			}.Shortened())
 		}

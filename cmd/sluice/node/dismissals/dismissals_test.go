@@ -59,8 +59,8 @@ func (c *fakeCluster) has(open int, notices ...notice.Notice) {
 }
 
 var (
-	skipped = notice.Notice{Key: notice.Key{Kind: "source-table-skipped", Table: "t", Subject: "s"}}
-	lost    = notice.Notice{Key: notice.Key{Kind: "rows-lost"}, Text: "one loss", Count: 1, Reopens: true}
+	skipped = notice.Notice{Kind: "source-table-skipped", Table: "t", Subject: "s"}
+	lost    = notice.Notice{Kind: "rows-lost", Text: "one loss", Count: 1, Reopens: true}
 )
 
 // lakeOfLostCluster returns a lake in which both notices are dismissed.

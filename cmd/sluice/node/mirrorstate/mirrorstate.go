@@ -103,7 +103,7 @@ func (c Connector) Check() error {
 
 // Save replaces the state of a mirror. It leaves out literal secrets.
 func Save(ctx context.Context, lake objstore.Bucket, mirror string, s State) error {
-	d := document{Version: lakejson.Mirror.Version, State: State{Writer: s.Writer, Connectors: []Connector{}, Dashboards: []Dashboard{}}}
+	d := document{Version: lakejson.Mirror.Version, Writer: s.Writer, Connectors: []Connector{}, Dashboards: []Dashboard{}}
 	d.VersionsMax = s.VersionsMax
 	for _, c := range s.Connectors {
 		c.Config = WithoutSecrets(c.Config)

@@ -195,7 +195,7 @@ func rulesOf(properties map[string]string) map[string]rule {
 		}
 	}
 
-	routers := ""
+	var routers strings.Builder
 	var renames, hidden []string // hidden has the renames to a name that is hidden afterwards
 
 	// These have the renames that apply to all records and to some, by their side: Key or Value.
@@ -207,15 +207,15 @@ func rulesOf(properties map[string]string) map[string]rule {
 		class = class[strings.LastIndexByte(class, '.')+1:]
 		kind, side, _ := strings.Cut(class, "$")
 		if kind == "RegexRouter" {
-			routers += " after routing " + properties[prefix+"regex"] + " to " + properties[prefix+"replacement"] +
-				predicateOf(properties, prefix, "")
+			routers.WriteString(" after routing " + properties[prefix+"regex"] + " to " + properties[prefix+"replacement"] +
+				predicateOf(properties, prefix, ""))
 		}
 		if kind == "Filter" {
-			rules[transformRule+"Filter"+predicateOf(properties, prefix, routers)] = rule{config.HidesListed, "the dropped records"}
+			rules[transformRule+"Filter"+predicateOf(properties, prefix, routers.String())] = rule{config.HidesListed, "the dropped records"}
 		}
 
 		for option, current := range hidingOptions[kind] {
-			name := fmt.Sprintf(transformRule+"%s%s (%s)", class, predicateOf(properties, prefix, routers), current)
+			name := fmt.Sprintf(transformRule+"%s%s (%s)", class, predicateOf(properties, prefix, routers.String()), current)
 			fields, how := props.ListEntries(properties[prefix+option]), config.HidesOtherColumns
 			if current != "include" {
 				fields, how = withoutRenamed(fields, renamedIn[side]), config.HidesListed

@@ -148,7 +148,7 @@ func (m *Monitor) noteFailure(w *write, began time.Time, err error) {
 		if len(m.failures) >= maxFailures {
 			return
 		}
-		f = &failure{TableWrites: cluster.TableWrites{Table: table, First: began}, largest: w}
+		f = &failure{Table: table, First: began, largest: w}
 		m.failures[table] = f
 	}
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -135,9 +136,7 @@ func (w *wide) note() {
 	e := ends{}
 	for topic, parts := range w.ends {
 		e[topic] = map[int32]int64{}
-		for p, end := range parts {
-			e[topic][p] = end
-		}
+		maps.Copy(e[topic], parts)
 	}
 
 	w.c.load.mu.Lock()

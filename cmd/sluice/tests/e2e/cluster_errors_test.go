@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -33,9 +34,7 @@ func (n *node) like(tb testing.TB, others map[string]string) *node {
 		"peer.advertised": peer,
 	}
 
-	for k, v := range others {
-		set[k] = v
-	}
+	maps.Copy(set, others)
 
 	var lines []string
 	for line := range strings.Lines(string(conf)) {

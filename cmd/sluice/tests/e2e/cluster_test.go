@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -91,9 +92,7 @@ func (c *cluster) shop(tb testing.TB, seed uint64, extra map[string]string) {
 func (c *cluster) config(extra map[string]string) map[string]string {
 	conf := shopConfig(c.load.Shop)
 	conf["commit.interval.ms"] = "200"
-	for k, v := range extra {
-		conf[k] = v
-	}
+	maps.Copy(conf, extra)
 	return conf
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -56,9 +57,7 @@ func TestSecureBroker(t *testing.T) {
 
 	with := func(p map[string]string, more ...string) map[string]string {
 		out := map[string]string{}
-		for k, v := range p {
-			out[k] = v
-		}
+		maps.Copy(out, p)
 		for i := 0; i < len(more); i += 2 {
 			out[more[i]] = more[i+1]
 		}

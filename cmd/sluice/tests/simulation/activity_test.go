@@ -43,7 +43,7 @@ func (c *simCluster) awaitActivity(texts ...string) {
 }
 
 func TestTheActivityTellsOfABadNight(t *testing.T) {
-	s := clusterSetup{setup: setup{kinds: []kind{plain}}, founders: 3, latency: time.Millisecond}
+	s := clusterSetup{kinds: []kind{plain}, founders: 3, latency: time.Millisecond}
 	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *simCluster) {
 		var told []string
 		tells := func(texts ...string) {
@@ -100,7 +100,7 @@ func TestTheActivityTellsOfABadNight(t *testing.T) {
 }
 
 func TestTheActivityTellsThatANodeIsBack(t *testing.T) {
-	s := clusterSetup{setup: setup{kinds: []kind{plain}}, founders: 3, latency: time.Millisecond}
+	s := clusterSetup{kinds: []kind{plain}, founders: 3, latency: time.Millisecond}
 	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *simCluster) {
 		c.recover()
 

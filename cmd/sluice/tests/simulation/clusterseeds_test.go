@@ -188,7 +188,7 @@ func TestClusterStories(t *testing.T) {
 	} {
 		t.Run(story.steps, func(t *testing.T) {
 			s := clusterSetup{
-				setup:    setup{kinds: []kind{plain}, uploadTime: 200 * time.Millisecond},
+				kinds: []kind{plain}, uploadTime: 200 * time.Millisecond,
 				founders: story.nodes,
 				latency:  20 * time.Millisecond,
 			}

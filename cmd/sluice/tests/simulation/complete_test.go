@@ -143,14 +143,14 @@ func TestATableThatCatchesUpIsNotOK(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := clusterSetup{setup: setup{kinds: []kind{plain}, variablePath: true, uploadTime: sampleEvery + time.Second}, founders: 3}
+			s := clusterSetup{kinds: []kind{plain}, variablePath: true, uploadTime: sampleEvery + time.Second, founders: 3}
 			simulateCluster(t, port, 1, s, interrupt)
 		})
 	}
 }
 
 func TestARollingRestartKeepsTheTimesAndRaisesNoAlarm(t *testing.T) {
-	s := clusterSetup{setup: setup{kinds: []kind{plain, quiet}}, founders: 3}
+	s := clusterSetup{kinds: []kind{plain, quiet}, founders: 3}
 	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *simCluster) {
 		c.wait(2 * time.Minute) // No table is new any more, and the quiet one has been idle for longer than its limit.
 		for _, m := range c.shuffled() {

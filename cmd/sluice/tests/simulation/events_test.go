@@ -260,7 +260,7 @@ func (a *application) ownerIn(sink, topic string) (m *machine) {
 }
 
 func TestEventsAreAppendedOnceWhileTheirOwnersFail(t *testing.T) {
-	s := clusterSetup{setup: setup{kinds: []kind{plain}, uploadTime: 1100 * time.Millisecond}, founders: 3, latency: 2 * time.Millisecond}
+	s := clusterSetup{kinds: []kind{plain}, uploadTime: 1100 * time.Millisecond, founders: 3, latency: 2 * time.Millisecond}
 	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *simCluster) {
 		c.withEvents(1, func(a *application) {
 			for _, topic := range bronzeTopics {

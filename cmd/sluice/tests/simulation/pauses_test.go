@@ -39,16 +39,14 @@ func TestClusterSeedsUnderACostLimit(t *testing.T) {
 func runPacedSeed(t *testing.T, port int, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 4))
 	s := clusterSetup{
-		setup: setup{
-			kinds:        []kind{plain, history, keyless},
-			billed:       true,
-			variablePath: seed%3 != 0, // Otherwise the tables commit in rounds.
-			sink:         map[string]string{"commit.cost.limit": pick(r, "70000", "100000"), "commit.interval.ms": "1000"},
-			rowTime:      time.Millisecond,
-			uploadTime:   pick(r, time.Millisecond, 200*time.Millisecond),
-		},
-		founders: pick(r, 3, 3, 4),
-		latency:  2 * time.Millisecond,
+		kinds:        []kind{plain, history, keyless},
+		billed:       true,
+		variablePath: seed%3 != 0, // Otherwise the tables commit in rounds.
+		sink:         map[string]string{"commit.cost.limit": pick(r, "70000", "100000"), "commit.interval.ms": "1000"},
+		rowTime:      time.Millisecond,
+		uploadTime:   pick(r, time.Millisecond, 200*time.Millisecond),
+		founders:     pick(r, 3, 3, 4),
+		latency:      2 * time.Millisecond,
 	}
 
 	simulateCluster(t, port, seed, s, func(c *simCluster) {

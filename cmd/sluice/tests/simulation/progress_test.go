@@ -76,7 +76,7 @@ func (c *simCluster) busyTables() map[string]func() (*transaction, error) {
 
 // A task that is restarted or moved gets its full time to find Kafka again. Only the observers know for how long the table has stood still.
 func TestRestartsDoNotHideAnOutageOfKafka(t *testing.T) {
-	s := clusterSetup{setup: setup{kinds: []kind{plain}}, founders: 3}
+	s := clusterSetup{kinds: []kind{plain}, founders: 3}
 	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *simCluster) {
 		until := c.loseKafkaEverywhere(2 * okWhileStill)
 		for time.Now().Before(until) {
@@ -90,7 +90,7 @@ func TestRestartsDoNotHideAnOutageOfKafka(t *testing.T) {
 
 // No node has watched the tables for long enough to call them stalled, but none has a reason to call them ok either.
 func TestNewNodesCallNoTableOKDuringAnOutageOfKafka(t *testing.T) {
-	s := clusterSetup{setup: setup{kinds: []kind{plain}}, founders: 3}
+	s := clusterSetup{kinds: []kind{plain}, founders: 3}
 	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *simCluster) {
 		c.loseKafkaEverywhere(2 * okWhileStill)
 		c.restartInTurn(plain)

@@ -217,7 +217,7 @@ func TestTheBacklogOfARemovedTopic(t *testing.T) {
 		{"ends with its table", "${topic}", 1, (*removal).dropFirst},
 	} {
 		t.Run(story.name, func(t *testing.T) {
-			s := clusterSetup{setup: setup{kinds: []kind{plain}}, founders: story.nodes, tinyLimits: true}
+			s := clusterSetup{kinds: []kind{plain}, founders: story.nodes, tinyLimits: true}
 			simulateCluster(t, port, 1, s, func(c *simCluster) {
 				r := &removal{simCluster: c, producer: c.newProducer(), path: deniedTables + story.path, table: deniedTables + removedTopic}
 				defer r.producer.Close()

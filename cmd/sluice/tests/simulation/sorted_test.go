@@ -70,7 +70,7 @@ func (a *application) hasSortedRows(topic string, least int) error {
 }
 
 func TestEventsAreSortedWhileTheirOwnersFail(t *testing.T) {
-	s := clusterSetup{setup: setup{kinds: []kind{plain}, uploadTime: 1100 * time.Millisecond}, founders: 3, latency: 2 * time.Millisecond}
+	s := clusterSetup{kinds: []kind{plain}, uploadTime: 1100 * time.Millisecond, founders: 3, latency: 2 * time.Millisecond}
 	simulateCluster(t, ports.Consecutive(t, clusterPorts), 1, s, func(c *simCluster) {
 		c.withEvents(1, func(a *application) {
 			a.awaitSorted(1)

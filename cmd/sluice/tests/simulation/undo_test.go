@@ -196,7 +196,7 @@ func TestRebuildSeeds(t *testing.T) {
 // runViewsSeed erases from a topic's only table, rebuilds it and undoes that.
 func runViewsSeed(t *testing.T, port int, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 6))
-	s := clusterSetup{setup: setup{kinds: []kind{plain}, uploadTime: pick(r, 0, 1100*time.Millisecond)}, founders: 3}
+	s := clusterSetup{kinds: []kind{plain}, uploadTime: pick(r, 0, 1100*time.Millisecond), founders: 3}
 	s.latency = pick(r, 0, 2*time.Millisecond, 20*time.Millisecond)
 	simulateCluster(t, port, seed, s, func(c *simCluster) {
 		c.withEvents(seed, func(a *application) { a.rebuildAndUndo(r) })

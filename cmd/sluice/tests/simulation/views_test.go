@@ -117,7 +117,7 @@ func TestViewsAreAppendedOnceWhileTheirWritersFail(t *testing.T) {
 		"erased while frozen":  func(a *application) { a.eraseVisitor((*simCluster).freezeAtNextWrite) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := clusterSetup{setup: setup{kinds: []kind{plain}, uploadTime: 1100 * time.Millisecond}, founders: 3, latency: 2 * time.Millisecond}
+			s := clusterSetup{kinds: []kind{plain}, uploadTime: 1100 * time.Millisecond, founders: 3, latency: 2 * time.Millisecond}
 			simulateCluster(t, port, 1, s, func(c *simCluster) { c.withEvents(1, fail) })
 		})
 	}

@@ -78,9 +78,9 @@ func (f Fields) Get(name string) string {
 
 // Find returns the text of a member and reports whether it is there.
 func (f Fields) Find(name string) (string, bool) {
-	for i := len(f) - 1; i >= 0; i-- {
-		if f[i].Name == name {
-			return f[i].Text, true
+	for _, v := range slices.Backward(f) {
+		if v.Name == name {
+			return v.Text, true
 		}
 	}
 	return "", false

@@ -95,12 +95,7 @@ func (p *Placeholder) IsText(s string) bool {
 	if len(s) < p.minText || len(s) > p.maxText {
 		return false
 	}
-	for _, t := range p.texts {
-		if s == t {
-			return true
-		}
-	}
-	return false
+	return slices.Contains(p.texts, s)
 }
 
 // IsNested reports whether the text of a JSON array or object is a form of the placeholder.

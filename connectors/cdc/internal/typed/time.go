@@ -206,7 +206,7 @@ func digits(s string, i, n int) (int64, bool) {
 	}
 
 	var v int64
-	for k := 0; k < n; k++ {
+	for k := range n {
 		c := s[i+k] - '0'
 		if c > 9 {
 			return 0, false

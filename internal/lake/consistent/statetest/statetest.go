@@ -23,7 +23,7 @@ type Sink struct {
 
 // New returns a Sink that has not written a state yet.
 func New(tb testing.TB, lake objstore.Bucket, connector string) *Sink {
-	return &Sink{Store: consistent.Store{Lake: lake, Connector: connector}, tb: tb, last: &consistent.Object{Connector: connector}}
+	return &Sink{Lake: lake, Connector: connector, tb: tb, last: &consistent.Object{Connector: connector}}
 }
 
 // Stores is the argument of sql.NewStates for a lake with only this sink.

@@ -40,7 +40,7 @@ func writeShop(t *testing.T, b objstore.Bucket) *consistent.Object {
 		state.Tables[k.tab.Path()] = consistent.Table{ID: k.s.Metadata.ID, Version: k.s.Version}
 	}
 
-	before := &consistent.Object{Connector: "shop-lake", State: consistent.State{Number: 41}}
+	before := &consistent.Object{Connector: "shop-lake", Number: 41}
 	object := before.Next(state, nil)
 	orders.must(consistent.Store{Lake: b, Connector: "shop-lake"}.Write(t.Context(), object))
 	orders.del(4, 1, 1)

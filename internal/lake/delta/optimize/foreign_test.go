@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 
@@ -32,9 +33,7 @@ func TestTablesWithConstraints(t *testing.T) {
 	}
 
 	conf := map[string]string{"delta.constraints.positive": "id >= 0"}
-	for k, v := range meta.Configuration {
-		conf[k] = v
-	}
+	maps.Copy(conf, meta.Configuration)
 
 	foreign := slices.Concat(
 		line(map[string]any{"protocol": map[string]any{

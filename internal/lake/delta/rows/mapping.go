@@ -2,6 +2,7 @@ package rows
 
 import (
 	"encoding/json"
+	"maps"
 	"strconv"
 
 	"sluice.io/sluice/connectors/schema"
@@ -22,9 +23,7 @@ func MapColumns(s schema.Schema, maxID int, name func(f *schema.Field, id int) s
 		out := make([]schema.Field, len(fields))
 		for i, f := range fields {
 			meta := make(map[string]json.RawMessage, len(f.Metadata)+2)
-			for k, v := range f.Metadata {
-				meta[k] = v
-			}
+			maps.Copy(meta, f.Metadata)
 
 			id, ok := columnar.ColumnID(&f)
 			if !ok {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,9 +50,7 @@ var testSchema = schema.Schema{Fields: []schema.Field{
 func create(t fatal, sc schema.Schema, parts []string, conf map[string]string) *delta.Table {
 	t.Helper()
 	c := map[string]string{delta.PropEnableDVs: "true"}
-	for k, v := range conf {
-		c[k] = v
-	}
+	maps.Copy(c, conf)
 
 	tab, err := delta.Create(context.Background(), mem.New("lake"), "t",
 		delta.CreateOptions{Schema: sc, PartitionColumns: parts, Configuration: c})

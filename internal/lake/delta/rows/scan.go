@@ -222,9 +222,7 @@ func (sc *scanner) run(ctx context.Context, files iter.Seq[*delta.Add], yield fu
 	units := make(chan chan item, sc.opts.Parallel)
 	slots := make(chan struct{}, sc.opts.Parallel)
 
-	wg.Add(1)
-	go func() { // opens files in advance
-		defer wg.Done()
+	wg.Go(func() { // opens files in advance
 		defer close(opening)
 
 		for f := range sc.wantedFiles(ctx, files) {
@@ -235,21 +233,17 @@ func (sc *scanner) run(ctx context.Context, files iter.Seq[*delta.Add], yield fu
 				return
 			}
 
-			wg.Add(1)
-			go func() {
-				defer wg.Done()
+			wg.Go(func() {
 				var o *opened
 				if err := guard.Do(func() error { o = sc.open(ctx, f); return nil }); err != nil {
 					o = &opened{err: sc.place(err)}
 				}
 				ready <- o
-			}()
+			})
 		}
-	}()
+	})
 
-	wg.Add(1)
-	go func() { // splits them into units
-		defer wg.Done()
+	wg.Go(func() { // splits them into units
 		defer close(units)
 
 		for ready := range opening {
@@ -262,9 +256,7 @@ func (sc *scanner) run(ctx context.Context, files iter.Seq[*delta.Add], yield fu
 					return
 				}
 
-				wg.Add(1)
-				go func() {
-					defer wg.Done()
+				wg.Go(func() {
 					defer func() { <-slots }()
 					defer close(out)
 
@@ -279,7 +271,7 @@ func (sc *scanner) run(ctx context.Context, files iter.Seq[*delta.Add], yield fu
 					if err := guard.Do(func() error { sc.decode(ctx, o, groups, emit); return nil }); err != nil {
 						emit(item{err: sc.place(err)})
 					}
-				}()
+				})
 
 				select {
 				case units <- out:
@@ -288,7 +280,7 @@ func (sc *scanner) run(ctx context.Context, files iter.Seq[*delta.Add], yield fu
 				}
 			}
 		}
-	}()
+	})
 
 	for out := range units {
 		for i := range out {

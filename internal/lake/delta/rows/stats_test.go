@@ -3,6 +3,7 @@ package rows
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"regexp"
 	"strconv"
 	"strings"
@@ -201,9 +202,7 @@ func TestColumnsWithStatistics(t *testing.T) {
 	} {
 		mapped, top := MapColumns(sc, 0, func(f *schema.Field, _ int) string { return "p-" + f.Name })
 		conf := map[string]string{delta.PropColumnMappingMode: "name", delta.PropMaxColumnID: strconv.Itoa(top)}
-		for k, v := range c.conf {
-			conf[k] = v
-		}
+		maps.Copy(conf, c.conf)
 
 		s := create(t, mapped, nil, conf).Cached()
 		if c.cluster != "" {

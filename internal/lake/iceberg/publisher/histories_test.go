@@ -5,13 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"sluice.io/sluice/internal/lake/iceberg/export"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestEachConnectorIsToldOfItsShortestHistoryInSilver(t *testing.T) {
 	history := func(connector, path string, kept time.Duration) shortHistory {
-		return shortHistory{connector: connector, path: path, isSilver: strings.HasPrefix(path, "silver/"), Reach: export.Reach{Kept: kept}}
+		return shortHistory{connector: connector, path: path, isSilver: strings.HasPrefix(path, "silver/"), Kept: kept}
 	}
 
 	texts := describeHistories([]shortHistory{
@@ -25,7 +24,7 @@ func TestEachConnectorIsToldOfItsShortestHistoryInSilver(t *testing.T) {
 
 func TestTheLengthOfAHistoryIsRoundedDown(t *testing.T) {
 	for minutes, want := range map[int]string{9: "9 minutes", 59: "50 minutes", 119: "60 minutes", 150: "2 hours"} {
-		history := shortHistory{connector: "c", Reach: export.Reach{Kept: time.Duration(minutes) * time.Minute}}
+		history := shortHistory{connector: "c", Kept: time.Duration(minutes) * time.Minute}
 		expect.Contains(t, describeHistories([]shortHistory{history})["c"], "about "+want+" back")
 	}
 }

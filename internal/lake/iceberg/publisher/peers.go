@@ -213,7 +213,7 @@ func (p *Peers) collectChanges(ctx context.Context, leads bool) {
 		asking.Go(func() {
 			if p.ask(ctx, node, q, &answers[i]) != nil {
 				// An incomplete report tells the publisher that any table may have changed.
-				answers[i] = changesAnswer{Report: Report{Incomplete: true, Next: *q.After}}
+				answers[i] = changesAnswer{Incomplete: true, Next: *q.After}
 			}
 		})
 	}

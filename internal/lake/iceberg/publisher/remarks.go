@@ -108,7 +108,7 @@ func recopied(t *table) notice.Notice {
 	}
 
 	n := notice.Notice{
-		Key:     notice.Key{Kind: overwrittenKind, Table: t.Path, Subject: "copies"},
+		Kind: overwrittenKind, Table: t.Path, Subject: "copies",
 		Reopens: true,
 		Text:    text + " Turn off the platform's compaction for this table, since each round can leave a whole copy that you pay for.",
 		Repair:  t.compactionCommand(),

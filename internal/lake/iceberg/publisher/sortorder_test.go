@@ -19,7 +19,7 @@ func TestEntryFollowsTheOrderOfASortedTable(t *testing.T) {
 		clicks := &source{w, table}
 
 		byID := sortorder.Column{Path: []string{"id"}}
-		byUser := sortorder.Column{Path: []string{"user", "id"}, Direction: sortorder.Direction{Descending: true, NullsLast: true}}
+		byUser := sortorder.Column{Path: []string{"user", "id"}, Descending: true, NullsLast: true}
 		for _, step := range []struct {
 			order sortorder.Order
 			want  string

@@ -370,7 +370,7 @@ func (w *worker) route() {
 		}
 
 		if t == nil || t.Name.String() != target.Name.String() || t.target.InStates != target.InStates {
-			t = &table{Publication: export.Publication{Path: path, Name: target.Name}, changedAt: time.Now()}
+			t = &table{Path: path, Name: target.Name, changedAt: time.Now()}
 		}
 		if t.target.Connector == "" && target.Connector != "" { // It may have no entry yet.
 			t.isWithheld = false
@@ -439,8 +439,8 @@ func (o *observations) add(t *table) {
 // report updates the status.
 func (w *worker) report(afterRound bool) {
 	now := time.Now()
-	s := status{tables: make(map[string]timing, len(w.tables)), purges: map[string]purging{}, failing: w.outage.failures > 1}
-	s.remarks = remarksOn(w.tables)
+	s := status{tables: make(map[string]timing, len(w.tables)), purges: map[string]purging{}, failing: w.outage.failures > 1,
+		remarks: remarksOn(w.tables)}
 
 	undecided := w.outage.failures == 1 || w.isResuming
 	for path, t := range w.tables {

@@ -84,7 +84,7 @@ func azureClient(parameters url.Values, name string, timeout time.Duration) (*co
 
 	pingIdle(t, timeout)
 	client := watched{(&http.Client{Transport: t}).Do, timeout}
-	o := &container.ClientOptions{ClientOptions: azcore.ClientOptions{Transport: client, PerCallPolicies: []policy.Policy{startFrom{}}}}
+	o := &container.ClientOptions{Transport: client, PerCallPolicies: []policy.Policy{startFrom{}}}
 	containerURL := at.JoinPath(name).String()
 	account, key := os.Getenv("AZURE_STORAGE_ACCOUNT"), os.Getenv("AZURE_STORAGE_KEY")
 
@@ -103,7 +103,7 @@ func azureClient(parameters url.Values, name string, timeout time.Duration) (*co
 	}
 
 	found, err := azidentity.NewDefaultAzureCredential(&azidentity.DefaultAzureCredentialOptions{
-		ClientOptions: azcore.ClientOptions{Transport: client}})
+		Transport: client})
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +125,7 @@ func (startFrom) Do(r *policy.Request) (*http.Response, error) {
 // azureService is a container of Azure Blob Storage.
 type azureService struct{ client *container.Client }
 
-var azureHeaders = &azblob.HTTPHeaders{BlobContentType: to.Ptr(contentType)}
+var azureHeaders = &azblob.HTTPHeaders{BlobContentType: new(contentType)}
 
 func (s azureService) read(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
 	r, err := s.client.NewBlobClient(name).DownloadStream(ctx,

@@ -14,7 +14,7 @@ import (
 // Guard returns b with a check before the first conditional write: none is sent to a store that ignores the condition
 // (objstore.ErrOverwrites), since a lake may have moved after its settings were checked.
 func Guard(b objstore.Bucket) objstore.Bucket {
-	return &guarded{Wrapper: middleware.Wrapper{Bucket: b}, turn: make(chan struct{}, 1)}
+	return &guarded{Bucket: b, turn: make(chan struct{}, 1)}
 }
 
 type guarded struct {

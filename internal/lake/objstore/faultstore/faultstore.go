@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -60,9 +61,7 @@ func (b *Bucket) Faults() map[string]int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	out := map[string]int{}
-	for k, n := range b.faults {
-		out[k] = n
-	}
+	maps.Copy(out, b.faults)
 	return out
 }
 

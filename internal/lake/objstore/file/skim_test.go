@@ -16,7 +16,7 @@ func TestSkimReturnsOneObjectOfEachFolder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, key := range strings.Fields("a/log/1 a/log/2 a/x a/y a/nested/1 b/1 b/2") {
+	for key := range strings.FieldsSeq("a/log/1 a/log/2 a/x a/y a/nested/1 b/1 b/2") {
 		if err := b.Put(t.Context(), key, nil); err != nil {
 			t.Fatal(err)
 		}

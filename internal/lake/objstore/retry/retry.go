@@ -33,7 +33,7 @@ func Wrap(b objstore.Bucket, o Options) objstore.Bucket {
 	if o.Most <= 0 {
 		o.Most = 3 * time.Second
 	}
-	return &bucket{Wrapper: middleware.Wrapper{Bucket: b}, o: o}
+	return &bucket{Bucket: b, o: o}
 }
 
 type bucket struct {

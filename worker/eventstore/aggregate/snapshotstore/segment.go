@@ -61,7 +61,7 @@ func writeSegment(ctx context.Context, b objstore.Bucket, dir, name string, most
 		return nil, err
 	}
 
-	s := &segment{info: info{Name: name}, b: b, dir: dir, filter: newFilter(most)}
+	s := &segment{Name: name, b: b, dir: dir, filter: newFilter(most)}
 	w := bufio.NewWriterSize(object, 256<<10)
 	err = s.write(w, entries)
 	if err == nil {

@@ -32,7 +32,7 @@ func checkWith(t *testing.T, settings string, findings mergestate.Findings) *che
 	text := schema.Of(schema.String)
 	columns := []schema.Field{{Name: "a", Type: text}, {Name: "b", Type: text}, {Name: "c", Type: text}}
 	options := delta.CreateOptions{Schema: schema.Schema{Fields: columns}}
-	m := &known.Table{Rows: known.Rows{Connector: "c", Path: "s", Columns: evolve.New(options.Schema, evolve.Policy{})}}
+	m := &known.Table{Connector: "c", Path: "s", Columns: evolve.New(options.Schema, evolve.Policy{})}
 	m.Config = expect.Must(config.Parse(props, config.Defaults{LakeURL: "mem://lake"}))
 	if m.Config.SkipsBronze() {
 		options.Configuration = map[string]string{table.PropBronze: "false", admin.PropRecipes: admin.NewRecipes(m.Config.Recipe()).String()}
@@ -42,7 +42,7 @@ func checkWith(t *testing.T, settings string, findings mergestate.Findings) *che
 	m.State = mergestate.New()
 	m.State.Findings = findings
 
-	w := &decide.Work{Gatherer: gather.Gatherer{Table: m, State: m.State}}
+	w := &decide.Work{Table: m, State: m.State}
 	w.Events = []gather.Event{{Op: connectors.Insert, Change: &connectors.Change{Record: &connectors.Record{Topic: "t"}}}}
 	return &check{Auditor: New(m, nil, time.Now), w: w}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/apache/arrow/go/v17/arrow/array"
 	"github.com/apache/arrow/go/v17/arrow/memory"
 
-	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -96,7 +95,7 @@ func TestRowsOfAllTypesAreSortedStablyWithinTheirMemory(t *testing.T) {
 	}
 
 	keyOf := func(column int) Key {
-		k := Key{Path: []int{column}, Direction: sortorder.Direction{Descending: r.IntN(2) == 0, NullsLast: r.IntN(2) == 0}}
+		k := Key{Path: []int{column}, Descending: r.IntN(2) == 0, NullsLast: r.IntN(2) == 0}
 		if column == 0 {
 			k.Path = append(k.Path, 0)
 		}

@@ -77,7 +77,7 @@ type Index struct {
 
 // New returns an empty Index. The caller must close it.
 func New(o Options) *Index {
-	k := &Index{opt: o, catalog: catalog{rejected: map[string]bool{}, unchecked: map[string]bool{}}}
+	k := &Index{opt: o, rejected: map[string]bool{}, unchecked: map[string]bool{}}
 	k.Reset()
 	return k
 }

@@ -7,7 +7,6 @@ import (
 
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/silver/index"
-	"sluice.io/sluice/worker/silver/index/runs"
 )
 
 func TestAFileThatAwaitsCompactionNeedsNoRun(t *testing.T) {
@@ -27,7 +26,7 @@ func TestAFileThatAwaitsCompactionNeedsNoRun(t *testing.T) {
 	} {
 		k := New(Options{DeadShare: c.share, Limit: func() int64 { return c.memory }})
 		k.loading = &loading{bytes: c.used}
-		sources := []source{{SourceID: runs.SourceID{Name: "segment", Count: 100}}}
+		sources := []source{{Name: "segment", Count: 100}}
 		for i, deleted := range []uint64{50, 49, 99} {
 			file := index.File{Path: string(rune('a' + i)), Rows: 100, Deleted: roaring64.New()}
 			file.Deleted.AddRange(0, deleted)

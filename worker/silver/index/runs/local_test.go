@@ -121,7 +121,7 @@ func TestFiltersPassEveryHashOfTheRunAndFewOthers(t *testing.T) {
 	must(t, err)
 	for i, h := range present {
 		for row := range uint32(1 + i%5) { // so that some hashes span parts
-			must(t, w.Add(&Entry{Key: Key{Hash: h}, Row: row}))
+			must(t, w.Add(&Entry{Hash: h, Row: row}))
 		}
 	}
 

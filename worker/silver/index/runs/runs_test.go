@@ -37,7 +37,7 @@ func must(t *testing.T, err error) {
 
 func sourcesNamed(names ...string) (sources []Source) {
 	for _, name := range names {
-		sources = append(sources, Source{SourceID: SourceID{Name: name, Count: 1}})
+		sources = append(sources, Source{Name: name, Count: 1})
 	}
 	return sources
 }
@@ -353,7 +353,7 @@ func TestFormat1(t *testing.T) {
 	f := newFolder(t)
 	var entries []Entry
 	for i := range uint32(20) {
-		e := Entry{Key: Key{Hash: fold.Hash{Lo: uint64(i/7) << 40, Hi: 9}, Class: Class(i % 7), Prefix: uint64(i) << 33, SeqHash: i}}
+		e := Entry{Hash: fold.Hash{Lo: uint64(i/7) << 40, Hi: 9}, Class: Class(i % 7), Prefix: uint64(i) << 33, SeqHash: i}
 		if e.Class.Tombstone() {
 			e.Source, e.Grave = 1, fmt.Sprint("grave ", i)
 		} else {

@@ -38,7 +38,7 @@ func (w *Work) markReplayed(h fold.Hash) *currentKey {
 	g := &w.Groups[groupIndex]
 	if g.replayed < 0 {
 		g.replayed = int32(len(w.Replayed))
-		w.Replayed = append(w.Replayed, currentKey{replayedKey: replayedKey{h: h, group: groupIndex}})
+		w.Replayed = append(w.Replayed, currentKey{h: h, group: groupIndex})
 	}
 	return &w.Replayed[g.replayed]
 }

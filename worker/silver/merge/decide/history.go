@@ -77,7 +77,7 @@ func (w *Work) markHistory(h fold.Hash) *historyKey {
 	g := &w.Groups[groupIndex]
 	if g.replayed < 0 {
 		g.replayed = int32(len(w.historyKeys))
-		w.historyKeys = append(w.historyKeys, historyKey{replayedKey: replayedKey{h: h, group: groupIndex}, left: w.left(h)})
+		w.historyKeys = append(w.historyKeys, historyKey{h: h, group: groupIndex, left: w.left(h)})
 	}
 
 	if key := &w.historyKeys[g.replayed]; key.appends { // Another key depends on it.

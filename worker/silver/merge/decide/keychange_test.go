@@ -80,7 +80,7 @@ func TestARowThatLeavesItsKeyIsKeptWhileTheNewKeyMayNeedIt(t *testing.T) {
 		"its row carries values":   {"update@30,partial", true, false},
 	} {
 		row := &fold.Image{Vals: []connectors.Value{connectors.Text("old"), connectors.Text("a")}, Origin: "birth"}
-		d := &replay.Departure{To: onlyKey, Change: "move", Row: row, By: &replay.Event{Event: fold.Event{Stamp: stampAt(20)}}}
+		d := &replay.Departure{To: onlyKey, Change: "move", Row: row, By: &replay.Event{Stamp: stampAt(20)}}
 		got, keeps := workOn(c.atNewKey, "").newlyLeft(d, nil, 7)
 		expect.Equal(t, []bool{keeps, got.Image != nil}, []bool{c.keeps, c.withImage}, name)
 

@@ -54,17 +54,15 @@ func (w *Work) restore(h fold.Hash, i int) *replay.Event {
 		Ref:    i,
 		Change: p.Change,
 		Born:   p.Born,
-		Event: fold.Event{
-			Stamp:  p.Stamp,
-			Sub:    p.Sub,
-			Op:     p.Op,
-			TsUs:   p.TsUs,
-			Tx:     p.Tx,
-			From:   p.From,
-			To:     p.To,
-			Image:  w.FromRow(p.Image),
-			Before: w.FromRow(p.Before),
-		},
+		Stamp:  p.Stamp,
+		Sub:    p.Sub,
+		Op:     p.Op,
+		TsUs:   p.TsUs,
+		Tx:     p.Tx,
+		From:   p.From,
+		To:     p.To,
+		Image:  w.FromRow(p.Image),
+		Before: w.FromRow(p.Before),
 	}
 
 	switch p.Kind {

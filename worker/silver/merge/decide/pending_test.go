@@ -6,7 +6,6 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/internal/testkit/expect"
-	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/replay"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
@@ -18,11 +17,11 @@ func TestTheEventsOfASharedKeyComeBackInTheNextMerge(t *testing.T) {
 	line := &replay.Line{
 		Shared: true,
 		Events: []*replay.Event{
-			{Kind: replay.New, Event: fold.Event{Stamp: stampAt(10), Op: connectors.Insert, Tx: "a", From: keyNumber(1)}},
-			{Kind: replay.New, Event: fold.Event{Stamp: stampAt(20), Op: connectors.Delete, Tx: "b", To: keyNumber(2), Sub: 3}},
+			{Kind: replay.New, Stamp: stampAt(10), Op: connectors.Insert, Tx: "a", From: keyNumber(1)},
+			{Kind: replay.New, Stamp: stampAt(20), Op: connectors.Delete, Tx: "b", To: keyNumber(2), Sub: 3},
 		},
 	}
-	w.Table.State.Pending.Set(onlyKey, w.sharedEvents(&currentKey{replayedKey: replayedKey{line: line}}, 7))
+	w.Table.State.Pending.Set(onlyKey, w.sharedEvents(&currentKey{line: line}, 7))
 
 	for i, e := range line.Events {
 		expect.Equal(t, *w.restore(onlyKey, i), replay.Event{Key: onlyKey, Kind: replay.Stored, Ref: i, Event: e.Event})

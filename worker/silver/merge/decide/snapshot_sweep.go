@@ -126,7 +126,7 @@ const maxElsewhere = 1 << 14
 
 // ghostEnd returns the delete for a ghost row.
 func (w *Work) ghostEnd(s *mergestate.Truncate) *replay.Event {
-	gone := &replay.Event{Event: fold.Event{Stamp: s.Stamp, Op: connectors.Delete}}
+	gone := &replay.Event{Stamp: s.Stamp, Op: connectors.Delete}
 	if s.Loose && w.elsewhere < maxElsewhere {
 		gone.To = fold.Elsewhere
 		w.elsewhere++

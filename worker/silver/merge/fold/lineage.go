@@ -458,9 +458,9 @@ func (s *SourceLineage) epochAt(ts int64) uint32 {
 		return e - 1
 	}
 
-	for i := len(s.Starts) - 1; i >= 0; i-- {
-		e = s.Starts[i].Epoch
-		if ts >= s.Starts[i].Ts {
+	for _, v := range slices.Backward(s.Starts) {
+		e = v.Epoch
+		if ts >= v.Ts {
 			return e
 		}
 		e--

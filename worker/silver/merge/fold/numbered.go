@@ -51,9 +51,9 @@ func (s *SourceLineage) assignNumbered(p *PartLineage, c *connectors.Change) uin
 
 // numberedEpoch returns the epoch that a numbered log was given last.
 func (s *SourceLineage) numberedEpoch(name string) (epoch uint32, known bool) {
-	for i := len(s.Names) - 1; i >= 0; i-- {
-		if s.Names[i].Name == name {
-			return s.Names[i].Epoch, true
+	for _, v := range slices.Backward(s.Names) {
+		if v.Name == name {
+			return v.Epoch, true
 		}
 	}
 	return 0, false

@@ -44,7 +44,7 @@ func mergesWith(settings string) *merges {
 		props[key] = value
 	}
 
-	m := &known.Table{Rows: known.Rows{Connector: "c", Path: "s", Log: slog.New(slog.DiscardHandler), Writer: &record.Writer{Now: time.Now}}}
+	m := &known.Table{Connector: "c", Path: "s", Log: slog.New(slog.DiscardHandler), Writer: &record.Writer{Now: time.Now}}
 	m.Config = expect.Must(config.Parse(props, config.Defaults{LakeURL: "file:///lake"}))
 	m.Columns = evolve.New(schema.Schema{}, evolve.Policy{})
 	m.KeyPlans = map[*connectors.Shape]*known.KeyPlan{}

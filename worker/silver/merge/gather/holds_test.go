@@ -25,7 +25,7 @@ func gathererWith(settings string) *Gatherer {
 		props[key] = value
 	}
 
-	m := &known.Table{Rows: known.Rows{Connector: "c", Decided: true, Keys: []string{"id"}}}
+	m := &known.Table{Connector: "c", Decided: true, Keys: []string{"id"}}
 	m.Config = expect.Must(config.Parse(props, config.Defaults{LakeURL: "mem://lake"}))
 	m.Columns = evolve.New(schema.Schema{Fields: []schema.Field{{Name: "a", Type: schema.Of(schema.Long)}}}, evolve.Policy{})
 	m.State = mergestate.New()

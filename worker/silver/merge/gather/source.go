@@ -230,7 +230,7 @@ func (g *Gatherer) timeTruncates() {
 
 // TruncateEvent returns the replay event for a truncate or a complete snapshot.
 func (g *Gatherer) TruncateEvent(t *mergestate.Truncate) *replay.Event {
-	e := &replay.Event{Event: fold.Event{Stamp: t.Stamp, Op: connectors.Truncate, TsUs: t.Us}, Snapshot: t.Snapshot}
+	e := &replay.Event{Stamp: t.Stamp, Op: connectors.Truncate, TsUs: t.Us, Snapshot: t.Snapshot}
 	e.Takes = func(row *fold.Image) bool { return g.OfRow(t, row) && t.Takes(row.Stamp, row.Meta.TsUs) }
 	return e
 }

@@ -56,7 +56,7 @@ func (r *row) changed() bool {
 }
 
 func (r *row) written(h fold.Hash) Row {
-	out := Row{Hash: h, Replaces: r.old, HadEnded: r.was != nil, Old: r.entry, Version: fold.Version{Image: r.image, FromUs: r.fromUs}}
+	out := Row{Hash: h, Replaces: r.old, HadEnded: r.was != nil, Old: r.entry, Image: r.image, FromUs: r.fromUs}
 	if r.end != nil {
 		out.Ended, out.End, out.EndUs = true, r.end.at, r.end.us
 	}

@@ -170,7 +170,7 @@ func lawMerge(batches [][]fold.Event) string {
 		if !l.Seen {
 			continue
 		}
-		base = &Event{Kind: Base, Event: fold.Event{Stamp: parsed(l.Stamp), Op: connectors.Delete}}
+		base = &Event{Kind: Base, Stamp: parsed(l.Stamp), Op: connectors.Delete}
 		if l.Row != nil {
 			img := l.Row.Image.Clone()
 			img.Stamp = parsed(l.Stamp)

@@ -14,9 +14,9 @@ func TestADeleteMayKnowItsTransactionByItsNameOrByItsPosition(t *testing.T) {
 
 	for tx, survives := range map[string]bool{"second": true, "b": true, "c": false, "": false} {
 		line := &replay.Line{Events: []*replay.Event{
-			{Event: fold.Event{Stamp: fold.Stamp{Pos: "a1"}, Op: connectors.Insert, Tx: "first", Image: &fold.Image{}}},
-			{Event: fold.Event{Stamp: fold.Stamp{Pos: "b1"}, Op: connectors.Insert, Tx: "second", Image: &fold.Image{}}},
-			{Event: fold.Event{Stamp: fold.Stamp{Pos: "b2"}, Op: connectors.Delete, Tx: tx}},
+			{Stamp: fold.Stamp{Pos: "a1"}, Op: connectors.Insert, Tx: "first", Image: &fold.Image{}},
+			{Stamp: fold.Stamp{Pos: "b1"}, Op: connectors.Insert, Tx: "second", Image: &fold.Image{}},
+			{Stamp: fold.Stamp{Pos: "b2"}, Op: connectors.Delete, Tx: tx},
 		}}
 		replay.Play([]*replay.Line{line}, replay.Rules{})
 		expect.Equal(t, line.Row != nil, survives, tx)

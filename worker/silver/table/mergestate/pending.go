@@ -77,8 +77,8 @@ func (p *Pending) record(h fold.Hash) string {
 }
 
 func findRecord(segments []pendingSegment, h fold.Hash) string {
-	for i := len(segments) - 1; i >= 0; i-- {
-		if r, ok := segments[i].records[h]; ok {
+	for _, segment := range slices.Backward(segments) {
+		if r, ok := segment.records[h]; ok {
 			return r
 		}
 	}

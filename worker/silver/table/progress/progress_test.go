@@ -2,6 +2,7 @@ package progress_test
 
 import (
 	"context"
+	"maps"
 	"testing"
 
 	"sluice.io/sluice/connectors/schema"
@@ -47,9 +48,7 @@ func (l *lake) merge(p *progress.Progress, feeds map[string]int64) {
 	if out := c.Do(context.Background()); out.Kind != delta.Committed {
 		l.t.Fatal(out.Err)
 	}
-	for feed, v := range feeds {
-		p.Merged[feed] = v
-	}
+	maps.Copy(p.Merged, feeds)
 	p.Settle()
 }
 

@@ -42,7 +42,7 @@ func syncNotices(board notice.Board, open []notice.Notice) {
 }
 
 func newNotice(kind, topic, text, repair string) notice.Notice {
-	return notice.Notice{Key: notice.Key{Kind: kind, Table: topic, Subject: subject}, Text: text, Repair: repair}
+	return notice.Notice{Kind: kind, Table: topic, Subject: subject, Text: text, Repair: repair}
 }
 
 // report keeps the notices about the tables open, beside some others.

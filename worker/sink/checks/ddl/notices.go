@@ -36,7 +36,7 @@ func (s silverTable) notices(ctx context.Context) ([]notice.Notice, error) {
 }
 
 func (s silverTable) goneNotice() notice.Notice {
-	n := notice.Notice{Key: notice.Key{Kind: lineage.KindSourceTableGone, Table: s.topic, Subject: s.source.subject()}}
+	n := notice.Notice{Kind: lineage.KindSourceTableGone, Table: s.topic, Subject: s.source.subject()}
 	if layout.Of(s.config, s.topic).HasManyTables() {
 		n.Table = s.Table().Path()
 	}
@@ -78,7 +78,7 @@ func (s silverTable) changeNotices(ctx context.Context) ([]notice.Notice, error)
 
 	name := nameOf(s.source.source)
 	n := notice.Notice{
-		Key:         notice.Key{Kind: kindChanged, Table: s.Table().Path(), Subject: s.source.subject()},
+		Kind: kindChanged, Table: s.Table().Path(), Subject: s.source.subject(),
 		Text:        fmt.Sprintf("Debezium has announced a migration of %s: %s.", name, strings.Join(missed, "; ")),
 		Information: !isOutdated,
 		Reopens:     true,

@@ -254,24 +254,25 @@ func (l *rowMapping) shapeWith(fields []string, values []connectors.Value) *conn
 	}
 
 	shape := &connectors.Shape{Names: slices.Concat(l.shape.Names, fields), Declared: l.shape.Declared}
-	key := strings.Join(fields, "\x00")
+	var key strings.Builder
+	key.WriteString(strings.Join(fields, "\x00"))
 
 	if l.shape.Types != nil {
 		shape.Types = slices.Clone(l.shape.Types)
 		shape.Forms = slices.Concat(l.shape.Forms, make([]string, len(fields)))
 		for _, v := range values {
 			shape.Types = append(shape.Types, evolve.TypeOf(v))
-			key += "\x00" + v.Kind.String()
+			key.WriteString("\x00" + v.Kind.String())
 		}
 	}
 
-	if l.wider[key] == nil {
+	if l.wider[key.String()] == nil {
 		if len(l.wider) >= maxShapes {
 			clear(l.wider)
 		}
-		l.wider[key] = shape
+		l.wider[key.String()] = shape
 	}
-	return l.wider[key]
+	return l.wider[key.String()]
 }
 
 // appendJSON appends a value of a nested column. Unlike columnar.AppendTypedJSON, it leaves out the members that are NULL, which the event

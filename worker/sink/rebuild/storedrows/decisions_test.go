@@ -31,7 +31,7 @@ func sinkWith(t *testing.T, settings string) *config.Sink {
 	properties := map[string]string{"name": "c", "connector.class": config.LakehouseClass, "topics": "t", "lake.url": "mem://lake"}
 	properties["cdc.format"] = config.AppendFormat
 
-	for _, setting := range strings.Fields(settings) {
+	for setting := range strings.FieldsSeq(settings) {
 		key, value, _ := strings.Cut(setting, "=")
 		if !strings.HasPrefix(key, "format.") {
 			key = "silver." + key

@@ -53,7 +53,7 @@ var startOfTests = time.Now().UTC().Truncate(time.Second).Add(7 * time.Microseco
 
 func newOldTable(t *testing.T, had string, files ...[]oldRow) *oldTable {
 	bucket := storetest.Wrap(mem.New("lake"))
-	o := &oldTable{copyRig: copyRig{T: t, lake: bucket, had: sinkWith(t, had)}, bucket: bucket}
+	o := &oldTable{T: t, lake: bucket, had: sinkWith(t, had), bucket: bucket}
 
 	fields := slices.Concat(storedColumns.Fields, []schema.Field{
 		{Name: lakeformat.ColEventID, Type: schema.Of(schema.String), Nullable: true},

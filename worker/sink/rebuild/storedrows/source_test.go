@@ -100,7 +100,7 @@ func TestASearchThatRunsOutOfTimeReturnsTheShortfallsThatItHasFound(t *testing.T
 		old := newOldTable(t, "columns.mask=zip", firstFile, secondFile)
 		old.spoil("unreachable")
 		s := old.sourceWith("")
-		s.recipes.Eras = append(s.recipes.Eras, admin.Era{Recipe: smt.Recipe{Masks: []string{"n"}}})
+		s.recipes.Eras = append(s.recipes.Eras, admin.Era{Masks: []string{"n"}})
 		s.groups, s.unread = c.found, []*delta.Add{old.file("b")}
 		ctx, cancel := context.WithCancel(t.Context())
 		if c.isLate {
