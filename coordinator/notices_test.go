@@ -118,13 +118,13 @@ func TestInformationExpires(t *testing.T) {
 	b := c.Reporter("shop", shop.Version)
 	harmless := notice.Notice{Key: notice.Key{Kind: "a"}, Standing: true, Information: true}
 	b.Raise(harmless)
-	b.Raise(notice.Notice{Key: notice.Key{Kind: "b"}})
+	b.Raise(notice.Notice{Kind: "b"})
 	listed("a false, b true")
 	c.expireNotices(t.Context(), time.Now().Add(notice.InformationLifetime/2))
 	listed("a false, b true")
 	c.expireNotices(t.Context(), time.Now().Add(notice.InformationLifetime))
 	b.Raise(harmless)
-	b.Raise(notice.Notice{Key: notice.Key{Kind: "c"}})
+	b.Raise(notice.Notice{Kind: "c"})
 	listed("b true, c true")
 
 	harmless.Information = false
@@ -163,7 +163,7 @@ func TestLateNoticeOfAnEarlierOwnerIsIgnored(t *testing.T) {
 
 	earlier.Raise(standing("ended"))
 	earlier.Raise(standing("found again"))
-	earlier.Raise(notice.Notice{Key: notice.Key{Kind: "single event"}})
+	earlier.Raise(notice.Notice{Kind: "single event"})
 	current.Raise(standing("found again"))
 	var kinds []string
 	eventually(t, "the notices have arrived", func() bool {
@@ -207,7 +207,7 @@ func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 		owner, former = former, owner
 	}
 
-	standing := func(kind string) notice.Notice { return notice.Notice{Key: notice.Key{Kind: kind}, Standing: true} }
+	standing := func(kind string) notice.Notice { return notice.Notice{Kind: kind, Standing: true} }
 	has := func(kind string) bool {
 		_, there := reporter{c: former, connector: "shop"}.agreed(notice.Key{Kind: kind})
 		return there
@@ -216,14 +216,14 @@ func TestLateChangesOfAFormerOwnerAreIgnored(t *testing.T) {
 	// An Appender keeps the reporter of the run that has started it, also after that run was restarted.
 	appender := owner.Reporter("shop", shop.Version).(reporter).OfTask(now.Task.ID, now.Epoch-1)
 	appender.Raise(standing("holds"))
-	appender.Raise(notice.Notice{Key: notice.Key{Kind: "harmless"}, Standing: true, Information: true})
+	appender.Raise(notice.Notice{Kind: "harmless", Standing: true, Information: true})
 	eventually(t, "the owner's notices have arrived", func() bool { return has("holds") && has("harmless") })
 
 	late := former.Reporter("shop", shop.Version).(reporter).OfTask(now.Task.ID, now.Epoch-1)
 	late.Clear(notice.Key{Kind: "holds"})
 	late.Raise(standing("ended"))
 	late.Raise(standing("harmless"))
-	late.Raise(notice.Notice{Key: notice.Key{Kind: "single event"}})
+	late.Raise(notice.Notice{Kind: "single event"})
 	eventually(t, "the late changes have arrived", func() bool { return has("single event") })
 	if !has("holds") || has("ended") {
 		t.Errorf("the late clear has ended a notice: %t; the late notice stands: %t", !has("holds"), has("ended"))

@@ -221,7 +221,7 @@ func TestTheWritesOfASinkAreCountedOnAllItsNodes(t *testing.T) {
 			for _, sink := range request.SpendingOf {
 				asked = append(asked, node+" "+sink)
 				writes := seconds * perSecond[node+" "+sink]
-				report.Spending[sink] = barrier.Spending{Counters: barrier.Counters{Commits: seconds, Writes: writes, CommitWrites: writes}}
+				report.Spending[sink] = barrier.Spending{Commits: seconds, Writes: writes, CommitWrites: writes}
 			}
 			return json.Marshal(report)
 		}

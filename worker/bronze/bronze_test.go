@@ -343,7 +343,7 @@ func live(o Options, l *log, size, limit int, epoch uint64) bool {
 			mu.Lock()
 			complete = complete && ok
 			mu.Unlock()
-		}()
+		})
 	}
 
 	wg.Wait()
@@ -464,7 +464,7 @@ func TestStoreDown(t *testing.T) {
 			if !addAll(ctx, a, l, p, 50, 1<<30, 1) {
 				t.Errorf("partition %d was not finished", p)
 			}
-		}()
+		})
 	}
 
 	poll(t, "trouble", func() bool {

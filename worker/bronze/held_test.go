@@ -25,7 +25,7 @@ func TestAPartitionThatPassesAHeldRecordNoLongerReportsAWait(t *testing.T) {
 	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		n := startNode(t, lake)
 		p := n.join(0)
-		held := notice.Notice{Key: notice.Key{Kind: "column-held", Table: "db", Subject: "pin"}}
+		held := notice.Notice{Kind: "column-held", Table: "db", Subject: "pin"}
 		if err := p.beginHold(&bans.Undecided{Notices: []notice.Notice{held}}, 0); !errors.Is(err, ErrHeld) {
 			t.Fatal(err)
 		}

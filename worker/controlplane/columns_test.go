@@ -13,7 +13,6 @@ import (
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/controlplane/controlplanetest"
 	"sluice.io/sluice/worker/privacy/bans"
-	"sluice.io/sluice/worker/privacy/scrub"
 	"sluice.io/sluice/worker/source"
 )
 

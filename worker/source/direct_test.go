@@ -264,7 +264,7 @@ func TestAWaitForASinkHasANoticeFromTenSecondsOnUntilTheSourceRunsFreely(t *test
 	t.Parallel()
 
 	synctest.Test(t, func(t *testing.T) {
-		s, blocked := sessionWith(t), &pipe.BlockedError{Target: pipe.Target{Sink: "lake", Topic: "t"}}
+		s, blocked := sessionWith(t), &pipe.BlockedError{Sink: "lake", Topic: "t"}
 		s.head.Finished = true // It needs no tables.
 		reporter := s.Notices.(*notice.List)
 		reporter.Raise(notice.Notice{Key: notice.Key{Kind: kindHeldUp}, Text: "from an earlier run"})

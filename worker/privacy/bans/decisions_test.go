@@ -18,7 +18,7 @@ import (
 	"sluice.io/sluice/worker/privacy/scrub"
 )
 
-func banOf(names ...string) *ColumnBan { return &ColumnBan{Column: scrub.Column{Names: names}} }
+func banOf(names ...string) *ColumnBan { return &ColumnBan{Names: names} }
 
 func TestAKeyIsBannedInEachTableUntilItsOwnTime(t *testing.T) {
 	t.Parallel()

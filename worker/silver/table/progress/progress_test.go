@@ -2,6 +2,7 @@ package progress_test
 
 import (
 	"context"
+	"maps"
 	"testing"
 
 	"sluice.io/sluice/connectors/schema"
