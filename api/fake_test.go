@@ -236,9 +236,13 @@ func (f *fakeCluster) Create(_ context.Context, name string, cfg map[string]stri
 func (f *fakeCluster) enter(name string, cfg map[string]string, initial cluster.TargetState) *fakeConnector {
 	f.version++
 	c := &fakeConnector{
-		Name: name, Config: cfg, Target: initial, Version: f.version, Generation: f.version,
-		state: cluster.ConnectorStatus{Name: name, State: cluster.Unassigned},
-		dirty: true,
+		Name:       name,
+		Config:     cfg,
+		Target:     initial,
+		Version:    f.version,
+		Generation: f.version,
+		state:      cluster.ConnectorStatus{Name: name, State: cluster.Unassigned},
+		dirty:      true,
 	}
 	if initial != cluster.TargetRunning {
 		c.state.State = cluster.State(initial)

@@ -144,7 +144,8 @@ func (w *diskWatch) notice(d directory, u resource.DiskUsage) notice.Notice {
 	}
 
 	return notice.Notice{
-		Kind: kindDiskFull, Subject: d.setting + " of " + w.o.Node,
+		Kind:    kindDiskFull,
+		Subject: d.setting + " of " + w.o.Node,
 		Text: fmt.Sprintf("The disk of %s (%s) on node %s is running out of %s. Writes will fail when it is full.",
 			d.setting, d.label().path, w.o.Node, resource),
 		Repair: notice.Advise(repair, advice),

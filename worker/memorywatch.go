@@ -82,7 +82,8 @@ func (w *memoryWatch) measure() (changed bool) {
 // report raises or clears this node's notices. They contain no amounts, since the whole cluster agrees on each change of a text.
 func (w *memoryWatch) report() {
 	exceeded := notice.Notice{
-		Kind: kindMemoryExceeded, Subject: "memory.limit of " + w.o.Node,
+		Kind:    kindMemoryExceeded,
+		Subject: "memory.limit of " + w.o.Node,
 		Text: fmt.Sprintf("Node %s needs more memory than its memory.limit of %d MiB, so it is slow and may be killed. It has too many "+
 			"tables or partitions for that limit, or its records are too large.", w.o.Node, w.o.MemoryLimit>>20),
 		Repair: "# Raise memory.limit and restart the node, or add nodes.",

@@ -45,7 +45,8 @@ func (c *eventCluster) controlPlane() *controlplane.Connectors {
 				c.Cleanup(release)
 			}
 			return client, err
-		}}
+		},
+	}
 }
 
 func (c *eventCluster) offsetsAfter(rounds int64) (offsets []class.Offset) {

@@ -249,7 +249,7 @@ func (q *request) versions() string {
 	var out strings.Builder
 	out.WriteString("v")
 	for _, n := range sortedKeys(q.tables) {
-		out.WriteString(fmt.Sprintf(" %s@%s@%d", n, q.tables[n].snap.Metadata.ID, q.tables[n].snap.Version))
+		fmt.Fprintf(&out, " %s@%s@%d", n, q.tables[n].snap.Metadata.ID, q.tables[n].snap.Version)
 	}
 	return out.String()
 }

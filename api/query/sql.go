@@ -423,12 +423,12 @@ func accepted(accept []string) (format.Kind, bool) {
 // tagOf is the same for the same answer: the query, its format and the versions that it reads.
 func tagOf(q question, kind format.Kind, tables []*delta.Snapshot) string {
 	var text strings.Builder
-	text.WriteString(fmt.Sprintf("%s\x00%q\x00%s", q.SQL, q.Params, kind))
+	fmt.Fprintf(&text, "%s\x00%q\x00%s", q.SQL, q.Params, kind)
 	if q.Dialect == sql.Postgres {
 		text.WriteString("\x00" + string(q.Dialect))
 	}
 	for _, t := range tables {
-		text.WriteString(fmt.Sprintf("\x00%s\x00%s\x00%d", t.Table().URL(), t.Metadata.ID, t.Version))
+		fmt.Fprintf(&text, "\x00%s\x00%s\x00%d", t.Table().URL(), t.Metadata.ID, t.Version)
 	}
 	return fmt.Sprintf("\"%x\"", xxh3.HashString128(text.String()).Bytes())
 }

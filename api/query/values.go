@@ -48,6 +48,7 @@ func (s *request) column(text string) syntax.Node {
 
 		var path strings.Builder
 		path.WriteString("$")
+
 		for _, p := range parts[n:] {
 			if i, err := strconv.Atoi(p); err != nil {
 				path.WriteString(`."` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(p) + `"`)

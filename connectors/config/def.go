@@ -94,11 +94,6 @@ type Definition struct {
 // null default. The result is the reason why the value is refused, or "".
 type check func(v value) string
 
-// text returns a default.
-//
-//go:fix inline
-func text(s string) *string { return new(s) }
-
 // defs is a list of definitions in the order in which they are shown.
 type defs []Definition
 

@@ -169,5 +169,6 @@ func aliasSentence(p *Plugin) string {
 			s.WriteString(" or " + a)
 		}
 	}
+
 	return s.String() + "."
 }

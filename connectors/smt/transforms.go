@@ -153,7 +153,8 @@ func debeziumTransforms(nulls stage.Key) []transform {
 	return []transform{
 		{Name: prefix + "ExtractNewRecordState", Keys: unwrap, compile: newUnwrap},
 		{
-			Name: prefix + "TimezoneConverter", Keys: timezone,
+			Name:    prefix + "TimezoneConverter",
+			Keys:    timezone,
 			compile: newTimezoneConverter,
 		},
 	}

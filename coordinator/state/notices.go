@@ -148,7 +148,9 @@ func NoticeToProto(n notice.Notice) *raftv1.Notice {
 
 func noticeFromProto(p *raftv1.Notice) notice.Notice {
 	return notice.Notice{
-		Kind: p.GetKind(), Table: p.GetTable(), Subject: p.GetSubject(),
+		Kind:           p.GetKind(),
+		Table:          p.GetTable(),
+		Subject:        p.GetSubject(),
 		Text:           p.GetText(),
 		Repair:         p.GetRepair(),
 		Count:          p.GetCount(),

@@ -19,7 +19,11 @@ func filledState() *State {
 	s.index, s.feature, s.first = 90, 3, 2
 	s.clusterID = "cluster"
 	s.members["n1"] = &Member{
-		ID: "n1", PeerAddress: "peer", RESTAddress: "rest", Alive: true, Version: "0.1",
+		ID:          "n1",
+		PeerAddress: "peer",
+		RESTAddress: "rest",
+		Alive:       true,
+		Version:     "0.1",
 		Incarnation: "life",
 		Leaving:     true,
 		Versions:    &raftv1.Versions{Binary: "0.1", Command: 4},

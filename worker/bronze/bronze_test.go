@@ -336,9 +336,7 @@ func live(o Options, l *log, size, limit int, epoch uint64) bool {
 
 	complete := true
 	for _, p := range slices.Sorted(maps.Keys(l.parts)) {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			ok := addAll(ctx, a, l, p, size, limit, epoch)
 			mu.Lock()
 			complete = complete && ok
@@ -458,9 +456,7 @@ func TestStoreDown(t *testing.T) {
 
 	var wg sync.WaitGroup
 	for p := range l.parts {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			if !addAll(ctx, a, l, p, 50, 1<<30, 1) {
 				t.Errorf("partition %d was not finished", p)
 			}

@@ -35,7 +35,7 @@ func TestTheColumnsOfASinkComeFromEveryStage(t *testing.T) {
 	cfg := l.sink("s", "silver.columns.exclude=note,pin,home.zip bronze.columns.exclude=ssn", "t", "empty")
 	l.append(cfg, "t", slices.Concat([]string{`{"too_old":1}`, `{"note":1}`}, slices.Repeat([]string{`{"ssn":1,"pin":2}`}, 99))...)
 	l.merge(cfg, "t", `{"note":1,"home":{"city":2}}`)
-	expect.NoError(t, (&bans.ColumnBan{Column: scrub.Column{Names: []string{"pin"}}}).Save(t.Context(), l.lake, "t", "e"))
+	expect.NoError(t, (&bans.ColumnBan{Names: []string{"pin"}}).Save(t.Context(), l.lake, "t", "e"))
 	l.Reporters["s"].Raise(notice.Notice{Key: notice.Key{Kind: "column-held", Table: "t", Subject: "code"}})
 
 	l.wantColumns("s",

@@ -90,8 +90,9 @@ func (cs *Connectors) noteAbandonedInputs(ctx context.Context, g *lineage.Graph,
 		}
 
 		open = append(open, notice.Notice{
-			Kind: kindInputAbandoned, Table: input.Path,
-			Text: "An input is not being updated: " + reason + ". " + fix + ", or read a different table.",
+			Kind:  kindInputAbandoned,
+			Table: input.Path,
+			Text:  "An input is not being updated: " + reason + ". " + fix + ", or read a different table.",
 			Repair: "# to keep its last rows as they are:\n# " +
 				notice.Command("sluice", "connector", "notices", c.Name, "--dismiss", kindInputAbandoned, "--table", input.Path),
 		})

@@ -19,7 +19,8 @@ const (
 // OpenNotice returns the notice that count records of some topics are missing in a table. of is its path, or the topic.
 func OpenNotice(connector, of string, topics []string, count int64) notice.Notice {
 	return notice.Notice{
-		Kind: KindOpen, Table: of,
+		Kind:    KindOpen,
+		Table:   of,
 		Count:   count,
 		Reopens: true,
 		Repair:  Repair(connector, topics),
@@ -76,7 +77,8 @@ func listCommand(connector string, topics []string) string {
 // RetryNotice returns the notice that a retry waits for a table task.
 func RetryNotice(connector, table string) notice.Notice {
 	return notice.Notice{
-		Kind: KindRetry, Table: table,
+		Kind:     KindRetry,
+		Table:    table,
 		Standing: true,
 		Repair:   notice.Command("sluice", "connector", "status", connector),
 		Text: fmt.Sprintf("Dead letters are being retried for %s. If this notice remains, check that the task is running and that its node "+

@@ -67,7 +67,8 @@ func (s *NewTopicSearch) reportMissedBy(ctx context.Context, r *Receipt) error {
 		}
 
 		s.Notices.Raise(notice.Notice{
-			Kind: kindIncomplete, Subject: "topic " + topic + " in " + s.Table,
+			Kind:     kindIncomplete,
+			Subject:  "topic " + topic + " in " + s.Table,
 			Standing: true,
 			Repair: notice.Advise(notice.Command("sluice", "table", "erasures"),
 				"If it contains such copies, repeat the erasures of this table once the sink has caught up.",

@@ -51,7 +51,9 @@ func noteLostColumns(ctx context.Context, t *class.Task, k *Maintainer, checked 
 			}
 
 			open = append(open, notice.Notice{
-				Kind: kindColumnLost, Table: path, Subject: column,
+				Kind:    kindColumnLost,
+				Table:   path,
+				Subject: column,
 				Text: fmt.Sprintf("The query uses the column %s of %s, which its source has dropped or renamed. Rows that have changed since "+
 					"then have NULL in it, so this table and those that read it may be wrong.", column, path),
 				Repair: "# Change gold.query, or restore the column. If NULL is right for these rows:\n# " +

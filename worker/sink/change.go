@@ -313,8 +313,9 @@ func (s *connector) noteUnusedOverrides(n class.Node, found []cluster.Topic) {
 		}
 
 		open = append(open, notice.Notice{
-			Kind: kindUnusedOverride, Subject: topic,
-			Text: text,
+			Kind:    kindUnusedOverride,
+			Subject: topic,
+			Text:    text,
 			Repair: notice.Advise(notice.Command(remove...),
 				"If the name is wrong, remove these properties and set them for the correct topic. This notice is cleared when the topic exists."),
 		})

@@ -35,8 +35,9 @@ func (s *connector) ignoredNotice(subject, text string, keys ...string) notice.N
 	}
 
 	return notice.Notice{
-		Kind: kindIgnoredProperties, Subject: subject,
-		Text:   text,
-		Repair: notice.Command(remove...),
+		Kind:    kindIgnoredProperties,
+		Subject: subject,
+		Text:    text,
+		Repair:  notice.Command(remove...),
 	}
 }

@@ -147,7 +147,9 @@ func (r *session) generatedNotices(t *table) (notices []notice.Notice) {
 	for _, c := range t.Columns {
 		if c.Input != "" && !c.hidden() && !t.Gone {
 			notices = append(notices, notice.Notice{
-				Kind: kindRemains, Table: t.Topic, Subject: c.Name + " from " + c.Input,
+				Kind:     kindRemains,
+				Table:    t.Topic,
+				Subject:  c.Name + " from " + c.Input,
 				Text:     describeGenerated(t.id, c.Name, c.Input) + ", and the lake stores it",
 				Repair:   r.generatedRepair(t.id, t.Topic, c.Name),
 				Standing: true,

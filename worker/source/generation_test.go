@@ -93,9 +93,14 @@ func TestGenerations(t *testing.T) {
 
 func TestGenerationsKeepTheirStoredForm(t *testing.T) {
 	state := tableState{
-		Topic:  "t",
-		Layout: "a,b", LayoutAt: "1-5-2", Generation: "1-3-0", Incomplete: true, Inspect: true,
+		Topic:      "t",
+		Layout:     "a,b",
+		LayoutAt:   "1-5-2",
+		Generation: "1-3-0",
+		Incomplete: true,
+		Inspect:    true,
 	}
+
 	const want = `{"topic":"t","layout":"a,b","layout_at":"1-5-2","generation":"1-3-0","incomplete":true,"inspect":true}`
 	if got := tableRecord(simID("a"), &state).Value; string(got) != want {
 		t.Errorf("wrote %s, want %s", got, want)

@@ -211,8 +211,10 @@ func (r *session) heldNotices(t *table) (notices []notice.Notice) {
 		}
 
 		notices = append(notices, notice.Notice{
-			Kind: kindColumnHeld, Table: t.Topic, Subject: c.Name,
-			Text: fmt.Sprintf("table %s is captured without a column: %s", t.id, doubtAbout(c, r.Options)),
+			Kind:    kindColumnHeld,
+			Table:   t.Topic,
+			Subject: c.Name,
+			Text:    fmt.Sprintf("table %s is captured without a column: %s", t.id, doubtAbout(c, r.Options)),
 			Repair: notice.Advise(repair, "An approval copies the table again. In its pattern, * stands for any text, so that one can cover all "+
 				"tenants or months."),
 		})

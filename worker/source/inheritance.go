@@ -113,7 +113,9 @@ func (r *session) unmaskedChildNotices(t *table) (notices []notice.Notice) {
 		for _, sink := range r.sinks {
 			if settings := t.lostMasks(sink, f); len(settings) > 0 && !t.holds.cover(sink, f) {
 				notices = append(notices, notice.Notice{
-					Kind: kindRemains, Table: t.Topic, Subject: f.Topic + " in " + sink.Name,
+					Kind:     kindRemains,
+					Table:    t.Topic,
+					Subject:  f.Topic + " in " + sink.Name,
 					Text:     fmt.Sprintf("table %s inherits from %s, but connector %s shows columns that it hides there", t.id, f.Table, sink.Name),
 					Repair:   setCommand(sink.Name, settings...),
 					Standing: true,

@@ -257,7 +257,8 @@ func TestStoredAncestry(t *testing.T) {
 		`{"topic":"v","table":{"Schema":"s","Name":"v"},"excluded":true,"inherited":true}],"erased":["e"],"unchecked":true}`
 
 	a := ancestry{"7", []column{{
-		Name: "c", Number: 2,
+		Name:       "c",
+		Number:     2,
 		ExcludedAs: "s.t.b",
 		Guessed:    true,
 		ListedAs:   "s.t.c",

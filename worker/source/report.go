@@ -176,7 +176,9 @@ func (r *session) showTables() {
 func stillExcludedNotice(t *table, c column) notice.Notice {
 	name := fullName(t.id, c.Name)
 	return notice.Notice{
-		Kind: kindUnmatched, Table: t.Topic, Subject: name,
+		Kind:        kindUnmatched,
+		Table:       t.Topic,
+		Subject:     name,
 		Information: true,
 		Text: fmt.Sprintf("column %s stays excluded, because column.exclude.list has %s, which may be its former name. To store its "+
 			"values, remove that name from the list too", name, c.ExcludedAs),

@@ -98,7 +98,8 @@ customer:
 
 	open := func(*http.Request, string) error { return nil }
 	server := httptest.NewUnstartedServer(New(Options{
-		Store: &small{m: m}, May: open,
+		Store: &small{m: m},
+		May:   open,
 		MayWrite: func(_ *http.Request,
 			store string) error {
 			if store != "crm" {

@@ -16,7 +16,8 @@ func TestAMirrorIsOneEntryOfTheStatus(t *testing.T) {
 			Failed:  1,
 			Lag:     new(int64(7)),
 			Trouble: "the disk is full",
-			Health:  "failed", Notices: 1,
+			Health:  "failed",
+			Notices: 1,
 		},
 		{Name: "totals", State: "RUNNING", Health: "ok"},
 	}

@@ -157,7 +157,9 @@ func (a *advisor) describeSink() {
 	}
 
 	a.Steps = append(a.Steps, Step{
-		Warning: true, Text: text, Repair: propertyLines(sink),
+		Warning:   true,
+		Text:      text,
+		Repair:    propertyLines(sink),
 		Place:     inSink,
 		Consumers: "get all rows of a table again, with op=r, whenever the sink requests a snapshot. All changes wait meanwhile",
 	})

@@ -49,7 +49,8 @@ func (r Report) stepText() string {
 	}
 
 	var text strings.Builder
-	text.WriteString("Take these steps in order, and fill in the values in angle brackets. Lines that begin with # apply only if the text says so.\n" +
+	text.WriteString("Take these steps in order, and fill in the values in angle brackets. " +
+		"Lines that begin with # apply only if the text says so.\n" +
 		"Each change restarts Debezium's task, so you may want to combine its steps.\n" +
 		"Backslashes are doubled, as in properties and JSON files. In YAML, put such values in double quotes.\n\n")
 
@@ -58,8 +59,8 @@ func (r Report) stepText() string {
 		if !s.Ready() {
 			label = " (fixes a problem)"
 		}
-		text.WriteString(fmt.Sprintf("Step %d, in %s%s: %s\n", i+1, s.Place, label, s.Text))
-		text.WriteString(fmt.Sprintf("Other consumers %s.\n\n%s\n", s.Consumers, prefixLines("    ", s.Repair)))
+		fmt.Fprintf(&text, "Step %d, in %s%s: %s\n", i+1, s.Place, label, s.Text)
+		fmt.Fprintf(&text, "Other consumers %s.\n\n%s\n", s.Consumers, prefixLines("    ", s.Repair))
 	}
 
 	return text.String()

@@ -41,7 +41,8 @@ func (n *Node) noteStrays(c cluster.Connector, d config.Defaults) {
 	for _, s := range strays {
 		hosts := append(slices.Clone(n.o.Settings.CredentialHosts), cmp.Or(strings.Join(s.Hosts, ","), "HOST"))
 		open = append(open, notice.Notice{
-			Kind: strayKind, Subject: s.Key,
+			Kind:           strayKind,
+			Subject:        s.Key,
 			EndsWithConfig: true,
 			Repair:         fmt.Sprintf("access.credentials.hosts: %q", strings.Join(hosts, ",")),
 			Text: fmt.Sprintf("%s sends %s to an address that is not in the node's settings. The connector keeps running, but its "+

@@ -15,7 +15,8 @@ func (n *Node) noteUnknownReferences(c cluster.Connector) {
 	var open []notice.Notice
 	for _, u := range config.UnknownReferences(c.Named().Config, n.connectors.Defaults) {
 		open = append(open, notice.Notice{
-			Kind: kindUnknownProvider, Subject: u.Key,
+			Kind:           kindUnknownProvider,
+			Subject:        u.Key,
 			EndsWithConfig: true,
 			Text: fmt.Sprintf("%s refers to ${%s:…}, but Sluice has no such provider, so it uses the text of the reference and not the secret. "+
 				"The connector keeps running.", u.Key, u.Provider),

@@ -116,7 +116,9 @@ const columnFacts = "COLUMN_NAME, DATA_TYPE, COLUMN_TYPE, IS_NULLABLE, NUMERIC_P
 // parseColumn reads columnFacts.
 func parseColumn(row []string, mariaDB bool) columnInfo {
 	c := columnInfo{
-		name: row[0], kind: kinds[row[1]], nullable: row[3] == "YES",
+		name:       row[0],
+		kind:       kinds[row[1]],
+		nullable:   row[3] == "YES",
 		declared:   row[2],
 		charset:    row[6],
 		collation:  row[7],

@@ -48,7 +48,9 @@ func (d *Decoder) noteUnknown(topic string, e *eventmodel.Event) {
 
 	d.unknown[name] = true
 	d.notices.Raise(notice.Notice{
-		Kind: kindUnknown, Table: topic, Subject: name,
+		Kind:     kindUnknown,
+		Table:    topic,
+		Subject:  name,
 		Standing: true,
 		Text: fmt.Sprintf("The event store contains events %s of %s that the model does not define, so they have no effect on the state that "+
 			"commands and read models see.", e.Type, e.AggregateType),
@@ -93,7 +95,9 @@ func (d *Decoder) noteGap(rec *connectors.Record, e *eventmodel.Event, gap event
 	}
 
 	d.notices.Raise(notice.Notice{
-		Kind: kindGap, Table: rec.Topic, Subject: gap.Table + "/" + e.Type + "/" + gap.Column + d.gapSuffix(gap.Table),
+		Kind:     kindGap,
+		Table:    rec.Topic,
+		Subject:  gap.Table + "/" + e.Type + "/" + gap.Column + d.gapSuffix(gap.Table),
 		Standing: true,
 		Text:     text,
 		Repair: "# put the former " + ModelKey + " back, or read both forms of the event: has(data.new) ? data.new : data.old\n" +

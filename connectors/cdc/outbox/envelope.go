@@ -73,7 +73,8 @@ func (d *Decoder) guessed(topic string, envelopes bool) {
 	}
 
 	notice.Or(d.Options.Notices).Raise(notice.Notice{
-		Kind: kindUnclear, Table: topic,
+		Kind:     kindUnclear,
+		Table:    topic,
 		Standing: true,
 		Text: "The topic's values start with a field named payload, so they may be envelopes of the router or the application's own " +
 			"JSON. " + as + ".",

@@ -10,8 +10,9 @@ import (
 
 func roundOf(trials map[cluster.TaskID]*trial) *round {
 	return &round{
-		Judge: &Judge{trials: trials, nodes: map[string]*history{"a": {}, "b": {}}},
-		Now:   time.Unix(9000, 0), Wait: time.Second,
+		Judge:  &Judge{trials: trials, nodes: map[string]*history{"a": {}, "b": {}}},
+		Now:    time.Unix(9000, 0),
+		Wait:   time.Second,
 		Closed: map[string]bool{},
 	}
 }

@@ -50,8 +50,10 @@ var entrySyntax = regexp.MustCompile(`(?is)^(.*?)(?:\s+(asc|desc))?(?:\s+nulls\s
 // ParseEntry parses an entry such as "customer" or "at desc nulls first". By default NULL is the smallest value, as in Spark and Iceberg.
 func ParseEntry(text string) Entry {
 	match := entrySyntax.FindStringSubmatch(strings.TrimSpace(text))
-	e := Entry{Name: match[1],
-		Descending: strings.EqualFold(match[2], "desc")}
+	e := Entry{
+		Name:       match[1],
+		Descending: strings.EqualFold(match[2], "desc"),
+	}
 	e.NullsLast = strings.EqualFold(match[3], "last") || (e.Descending && match[3] == "")
 	return e
 }

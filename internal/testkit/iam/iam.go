@@ -129,7 +129,8 @@ func Signer(r *http.Request, service string) (key string, err error) {
 		headers.WriteString(name + ":" + value + "\n")
 	}
 
-	canonical := fmt.Sprintf("%s\n%s\n%s\n%s\n%s\n%x", r.Method, r.URL.EscapedPath(), strings.ReplaceAll(query.Encode(), "+", "%20"), headers.String(),
+	canonical := fmt.Sprintf("%s\n%s\n%s\n%s\n%s\n%x", r.Method, r.URL.EscapedPath(), strings.ReplaceAll(query.Encode(), "+", "%20"),
+		headers.String(),
 		names, sha256.Sum256(body))
 	scope := []string{at.Format("20060102"), Region, service, "aws4_request"}
 	text := fmt.Sprintf("AWS4-HMAC-SHA256\n%s\n%s\n%x", get("X-Amz-Date"), strings.Join(scope, "/"), sha256.Sum256([]byte(canonical)))

@@ -108,11 +108,16 @@ func (cs *columns) take(names ...string) column {
 func (r *relay) rowOf(c *connectors.Change) (row, *badRow) {
 	rest := columnsOf(c.After)
 	id, of := rest.take("id", "eventid"), rest.take("aggregateid", "key")
-	one := row{offset: c.Record.Offset, event: rest.take("eventtype", "type").text, data: []byte(rest.take("payload", "eventdata").text),
-		identity: identity{aggregate: rest.take("aggregatetype").text, of: of.text, id: id.text}}
+	one := row{
+		offset:   c.Record.Offset,
+		event:    rest.take("eventtype", "type").text,
+		data:     []byte(rest.take("payload", "eventdata").text),
+		identity: identity{aggregate: rest.take("aggregatetype").text, of: of.text, id: id.text},
+	}
 	if id.value.Kind == schema.Binary {
 		one.alias = id.value.Str
 	}
+
 	if i := rest.find("eventid"); i >= 0 && strings.Trim(rest[i].text, "0123456789") != "" { // a number may be the id of another row
 		one.alias = rest[i].text
 	}

@@ -85,9 +85,11 @@ func (r *relay) lost(from, to int64) {
 // tell raises a notice about the past, which only the operator can end.
 func (r *relay) tell(kind, subject string, count int64, text string) {
 	r.Notices.Raise(notice.Notice{
-		Kind: kind, Table: r.Topic, Subject: subject,
-		Count:  count,
-		Text:   text,
-		Repair: notice.Command("sluice", "connector", "notices", r.Store, "--dismiss", kind),
+		Kind:    kind,
+		Table:   r.Topic,
+		Subject: subject,
+		Count:   count,
+		Text:    text,
+		Repair:  notice.Command("sluice", "connector", "notices", r.Store, "--dismiss", kind),
 	})
 }

@@ -79,7 +79,8 @@ const users = "shop/public/users"
 
 func banInUsers(column string) *ColumnBan {
 	return &ColumnBan{
-		Names: []string{column}, Tables: []string{users},
+		Names:     []string{column},
+		Tables:    []string{users},
 		Table:     "silver/users",
 		Layouts:   map[string][]string{users: {"id", "mail", "ssn", "pin"}},
 		LayoutsMs: map[string]int64{users: 100},

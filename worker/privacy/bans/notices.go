@@ -33,7 +33,9 @@ func decision(o *Options, flag, value string) string {
 func heldNotice(o *Options, ban *ColumnBan, column, consequence, advice string) notice.Notice {
 	pattern := approval.Pattern(o.Topic, column)
 	return notice.Notice{
-		Kind: kindColumnHeld, Table: o.Topic, Subject: column,
+		Kind:    kindColumnHeld,
+		Table:   o.Topic,
+		Subject: column,
 		Text: fmt.Sprintf("The column %s of %s may have values that were erased from %s, because %s. %s",
 			column, o.Topic, ban.Table, ban.suspicion(), consequence),
 		Repair: notice.Advise("",
@@ -175,7 +177,9 @@ func (w *columnWatch) reportEmptied(ban *ColumnBan, names []string) {
 
 	w.emptied[ban.object] = true
 	notice.Or(w.o.Notices).Raise(notice.Notice{
-		Kind: kindColumnErased, Table: w.o.Topic, Subject: ban.Names[0],
+		Kind:    kindColumnErased,
+		Table:   w.o.Topic,
+		Subject: ban.Names[0],
 		Reopens: true,
 		Text:    fmt.Sprintf("The column %s is NULL in all new records of %s, because of an erasure.", ban.Names[0], w.o.Topic),
 		Repair:  notice.Advise("", "To store its values again: "+liftingCommand(w.o, ban), existing),

@@ -171,7 +171,9 @@ func (b *ColumnBan) forTable(topic, table, from string, l columnList) *ColumnBan
 	erasure, _, _ := strings.Cut(path.Base(b.object), ".")
 	hash := xxh3.HashString(table + "\x00" + strings.Join(b.Names, "\x00"))
 	return &ColumnBan{
-		Names: b.Names, Separator: b.Separator, Tables: []string{table},
+		Names:     b.Names,
+		Separator: b.Separator,
+		Tables:    []string{table},
 		Table:     b.Table,
 		Layouts:   map[string][]string{table: l.Names},
 		LayoutsMs: map[string]int64{table: l.Ms},

@@ -94,8 +94,9 @@ func (wt *Watcher) heldNotices() []notice.Notice {
 
 	text, repair := hiding.Advice(wt.table.Config, wt.path, wt.table.Keys, holds)
 	return []notice.Notice{{
-		Kind: known.KindHeld, Table: wt.path,
-		Text: text + " The other columns are being updated.",
+		Kind:  known.KindHeld,
+		Table: wt.path,
+		Text:  text + " The other columns are being updated.",
 		Repair: notice.Advise(repair, "Bronze keeps the omitted values until its records expire, and they are filled in after your review.",
 			"To leave a column out for good, exclude it. If you only dismiss this notice, the next one lists it again."),
 		Reopens: true,
@@ -120,7 +121,9 @@ func (wt *Watcher) lapseNotices() (notices []notice.Notice) {
 		}
 
 		notices = append(notices, notice.Notice{
-			Kind: kindLapse, Table: wt.path, Subject: key,
+			Kind:    kindLapse,
+			Table:   wt.path,
+			Subject: key,
 			Text: fmt.Sprintf("The connector lists %s in %s, but this table shows the values, because %s replaces that list. If that is "+
 				"intended, dismiss this notice.", strings.Join(shown, ", "), key, m.Config.KeyName(key)),
 			Repair:  wt.setAndRebuild(key, hiding.ByProperty(m.Config)[key], shown),

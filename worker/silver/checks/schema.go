@@ -433,7 +433,8 @@ func (wt *Watcher) typeNotices() []notice.Notice {
 	}
 
 	return []notice.Notice{{
-		Kind: kindType, Table: wt.path,
+		Kind:   kindType,
+		Table:  wt.path,
 		Repair: wt.rebuild(),
 		Text: fmt.Sprintf("The table was created before %s was set: %s. New values that do not fit go to %s until it is rebuilt.",
 			smt.TypesKey, strings.Join(others, "; "), lakeformat.ColRescued),

@@ -128,7 +128,9 @@ func (wt *Watcher) unionNotices() []notice.Notice {
 	}
 
 	return []notice.Notice{{
-		Kind: kindType, Table: wt.path, Subject: "unions",
+		Kind:    kindType,
+		Table:   wt.path,
+		Subject: "unions",
 		Text: fmt.Sprintf("Some events have a single type for %s and others a union, which has a field for each type, so a query finds "+
 			"only a part of the values. The suggested fix stores them all as unions.", strings.Join(paths, ", ")),
 		Repair: wt.table.Rebuild(smt.TypesKey, admin.OtherTypes+strings.Join(entries, ",")),

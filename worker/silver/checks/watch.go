@@ -189,7 +189,8 @@ func (wt *Watcher) sweepNotices() []notice.Notice {
 	}
 
 	return []notice.Notice{{
-		Kind: kindSweep, Table: wt.path,
+		Kind:  kindSweep,
+		Table: wt.path,
 		Text: "A " + strings.Join(texts, ", and a ") + ". The rows are kept until you run one of the two commands, and other changes are " +
 			"still merged.",
 		Repair: strings.Join(repairs, "\n"),

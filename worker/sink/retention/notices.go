@@ -47,7 +47,8 @@ func (o *Options) report(path string, s *delta.Snapshot, u vacuum.Usage) {
 
 func (o *Options) expiredNotice(path string) notice.Notice {
 	return notice.Notice{
-		Kind: kindVersionsExpired, Table: path,
+		Kind:    kindVersionsExpired,
+		Table:   path,
 		Reopens: true,
 		Repair:  o.setLimit() + "\n# To keep more versions, enlarge the disk and dismiss this notice instead.",
 		Text: fmt.Sprintf("The disk of the lake was nearly full, so Sluice deleted old versions of %s. No current row was deleted, but time "+

@@ -89,8 +89,17 @@ func sentBefore(ages ...int64) silver.Batch {
 
 func TestTheStatsOfATableAddUpItsMerges(t *testing.T) {
 	r := newRunner(t)
-	size := silver.Stats{Rows: 11, Version: 12, Upserted: 13, Deleted: 14, IndexBytes: 15, IndexDisk: 16, Suspensions: 18,
-		Mismatches: 17}
+	size := silver.Stats{
+		Rows:        11,
+		Version:     12,
+		Upserted:    13,
+		Deleted:     14,
+		IndexBytes:  15,
+		IndexDisk:   16,
+		Suspensions: 18,
+		Mismatches:  17,
+	}
+
 	result := silver.Result{Committed: true, Events: 10, Expired: 3, DeadLetters: 4}
 	for _, age := range []int64{5, 9} {
 		r.Statistics.Table("s", taskOfTwoTopics).Merged(size, result, []silver.Batch{sentBefore(age)}, someTime, false)

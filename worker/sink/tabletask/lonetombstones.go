@@ -157,7 +157,8 @@ func (t *loneTombstones) deletesRow(l *tableProgress, tombstone *connectors.Reco
 
 	t.reported[tombstone.Topic] = true
 	notice.Or(t.run.env.Notices).Raise(notice.Notice{
-		Kind: gather.KindTombstonesIgnored, Table: tombstone.Topic,
+		Kind:    gather.KindTombstonesIgnored,
+		Table:   tombstone.Topic,
 		Text:    gather.AmbiguousTombstone(tombstone),
 		Repair:  "# If a filter drops the events of such rows, let it drop their tombstones too. Then dismiss this notice.",
 		Reopens: true,

@@ -49,7 +49,8 @@ func (c *Coordinator) report(now time.Time) {
 	for path, m := range c.missing {
 		if now.Sub(m.since) > behindAfter {
 			open = append(open, notice.Notice{
-				Kind: barrier.KindBehind, Table: path,
+				Kind:  barrier.KindBehind,
+				Table: path,
 				Text: fmt.Sprintf("Table %s has been missing from the consistent states of the lake for more than %v, because %s. Queries and "+
 					"gold tables that use it read the last state that contains it, or parts of transactions once that state has expired or been "+
 					"erased.", path, behindAfter, m.reason),

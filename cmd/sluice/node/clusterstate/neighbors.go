@@ -269,7 +269,8 @@ func (n neighbor) conflict(c Connector) (notice.Notice, bool) {
 		}
 
 		return notice.Notice{
-			Kind: kindTwoClusters, Subject: n.Cluster,
+			Kind:    kindTwoClusters,
+			Subject: n.Cluster,
 			Text: fmt.Sprintf("Another cluster writes the same tables (%s), so the commits conflict and rows may be wrong. It is cluster %s "+
 				"(%s), with its connector %s.",
 				someOf(shared), n.Cluster, someOf(nodes), theirs.Name),

@@ -188,9 +188,10 @@ func TestClusterStories(t *testing.T) {
 	} {
 		t.Run(story.steps, func(t *testing.T) {
 			s := clusterSetup{
-				kinds: []kind{plain}, uploadTime: 200 * time.Millisecond,
-				founders: story.nodes,
-				latency:  20 * time.Millisecond,
+				kinds:      []kind{plain},
+				uploadTime: 200 * time.Millisecond,
+				founders:   story.nodes,
+				latency:    20 * time.Millisecond,
 			}
 
 			simulateCluster(t, port, 1, s, func(c *simCluster) {

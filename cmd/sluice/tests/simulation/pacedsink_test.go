@@ -62,7 +62,10 @@ func (t *pacedTopic) path() string { return "silver/" + t.name() }
 
 func withPacedSink(t *testing.T, seed uint64, nodes int, run func(*pacedSink)) {
 	s := clusterSetup{
-		kinds: []kind{plain}, billed: true, unchecked: true, uploadTime: 70 * time.Millisecond,
+		kinds:             []kind{plain},
+		billed:            true,
+		unchecked:         true,
+		uploadTime:        70 * time.Millisecond,
 		founders:          nodes,
 		latency:           2 * time.Millisecond,
 		withoutConnectors: true,

@@ -141,7 +141,12 @@ func (w *world) runMirror(ctx context.Context, p *process, s *settings.Settings,
 	m := mirror.Mirror{
 		Name:      sourceName,
 		Databases: []*mirror.Database{db},
-		Data:      p.dir, Settings: s, Out: io.Discard, Log: w.logOf(p), Every: time.Hour, Settle: time.Millisecond,
+		Data:      p.dir,
+		Settings:  s,
+		Out:       io.Discard,
+		Log:       w.logOf(p),
+		Every:     time.Hour,
+		Settle:    time.Millisecond,
 	}
 	return m.Run(ctx)
 }

@@ -47,7 +47,9 @@ func runExcursion(t *testing.T, port int, seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 7))
 	e := randomExcursion(r)
 	options := clusterSetup{
-		kinds: []kind{masked}, unchecked: true, uploadTime: pick(r, 0, 300*time.Millisecond),
+		kinds:             []kind{masked},
+		unchecked:         true,
+		uploadTime:        pick(r, 0, 300*time.Millisecond),
 		founders:          3,
 		latency:           pick(r, 0, 2*time.Millisecond, 20*time.Millisecond),
 		withoutConnectors: true,

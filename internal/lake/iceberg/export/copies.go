@@ -194,7 +194,9 @@ func (a *attempt) openStorage(ctx context.Context) error {
 	prefix := a.base.copyPrefix()
 	a.CopiesAt = root
 	a.copies = &copies{
-		Bucket: bucket, root: root, probe: "metadata/" + prefix + "0/probe.avro",
+		Bucket:      bucket,
+		root:        root,
+		probe:       "metadata/" + prefix + "0/probe.avro",
 		prefix:      prefix,
 		transfers:   map[string]*transfer{},
 		doubts:      1,

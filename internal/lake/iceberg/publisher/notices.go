@@ -151,7 +151,8 @@ func inWords(d time.Duration) string {
 // Overwritten returns the notice that another engine's change to the entry of a table was undone.
 func Overwritten(path string, name catalog.Identifier) notice.Notice {
 	return notice.Notice{
-		Kind: overwrittenKind, Table: path,
+		Kind:    overwrittenKind,
+		Table:   path,
 		Reopens: true,
 		Text: fmt.Sprintf("Another engine has changed the files or columns of %s in the Iceberg catalog, and Sluice has undone that. The "+
 			"Delta table is not affected.", name),
@@ -163,7 +164,9 @@ func Overwritten(path string, name catalog.Identifier) notice.Notice {
 // vanished returns the notice that a table's entry was missing, and has been created again.
 func vanished(path string, name catalog.Identifier) notice.Notice {
 	return notice.Notice{
-		Kind: disturbedKind, Table: path, Subject: "vanished",
+		Kind:    disturbedKind,
+		Table:   path,
+		Subject: "vanished",
 		Reopens: true,
 		Text: fmt.Sprintf("The Iceberg catalog no longer had %s, so Sluice has created it again, without its grants. If the earlier entry was "+
 			"renamed, it is not being updated.", name),
@@ -175,7 +178,9 @@ func vanished(path string, name catalog.Identifier) notice.Notice {
 // TagsRemoved returns the notice that some tags or branches of a table's entry have gone with their snapshots.
 func TagsRemoved(path string, name catalog.Identifier, tags []string) notice.Notice {
 	return notice.Notice{
-		Kind: overwrittenKind, Table: path, Subject: "tags",
+		Kind:    overwrittenKind,
+		Table:   path,
+		Subject: "tags",
 		Reopens: true,
 		Text: fmt.Sprintf("Sluice has removed old snapshots of %s from the Iceberg catalog, and with them these tags or branches: %.500s. A tag "+
 			"cannot keep a snapshot, because its files belong to the Delta table.", name, strings.Join(slices.Sorted(slices.Values(tags)), ", ")),

@@ -108,7 +108,9 @@ func recopied(t *table) notice.Notice {
 	}
 
 	n := notice.Notice{
-		Kind: overwrittenKind, Table: t.Path, Subject: "copies",
+		Kind:    overwrittenKind,
+		Table:   t.Path,
+		Subject: "copies",
 		Reopens: true,
 		Text:    text + " Turn off the platform's compaction for this table, since each round can leave a whole copy that you pay for.",
 		Repair:  t.compactionCommand(),

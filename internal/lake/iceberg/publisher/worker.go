@@ -439,8 +439,12 @@ func (o *observations) add(t *table) {
 // report updates the status.
 func (w *worker) report(afterRound bool) {
 	now := time.Now()
-	s := status{tables: make(map[string]timing, len(w.tables)), purges: map[string]purging{}, failing: w.outage.failures > 1,
-		remarks: remarksOn(w.tables)}
+	s := status{
+		tables:  make(map[string]timing, len(w.tables)),
+		purges:  map[string]purging{},
+		failing: w.outage.failures > 1,
+		remarks: remarksOn(w.tables),
+	}
 
 	undecided := w.outage.failures == 1 || w.isResuming
 	for path, t := range w.tables {

@@ -33,7 +33,8 @@ func Notice(t *delta.Table, connector string) notice.Notice {
 
 	lake := t.Bucket().URL()
 	return notice.Notice{
-		Kind: KindMissing, Table: t.Path(),
+		Kind:     KindMissing,
+		Table:    t.Path(),
 		Standing: true,
 		Repair:   notice.Rebuild(lake, t.Path(), connector),
 		Text: fmt.Sprintf("A data file or deletion vector of %s was deleted, so queries of the table fail. Rebuild the table from bronze, or "+
@@ -46,7 +47,8 @@ func onlyCopyNotice(s *delta.Snapshot, connector string) notice.Notice {
 	t := s.Table()
 	dropFiles := notice.Command("sluice", "table", "fsck", t.URL(), "--quick", "--repair", "--drop-rows")
 	return notice.Notice{
-		Kind: KindMissing, Table: t.Path(),
+		Kind:     KindMissing,
+		Table:    t.Path(),
 		Standing: true,
 		Repair: notice.Advise(dropFiles+" && "+advice.Refetch(connector, s), advice.Fetches, advice.Backup(s),
 			"Make sure that no cleanup job or lifecycle rule deletes files in the lake."),
@@ -74,7 +76,8 @@ func Pace(lake objstore.Bucket) (every time.Duration, files int) {
 // BronzeNotice is Notice for a bronze table.
 func BronzeNotice(t *delta.Table, connector string) notice.Notice {
 	return notice.Notice{
-		Kind: KindMissing, Table: t.Path(),
+		Kind:     KindMissing,
+		Table:    t.Path(),
 		Standing: true,
 		Repair: notice.Command("sluice", "table", "fsck", t.URL()) +
 			"\n# Without a backup, move the table out of the lake and read again what Kafka retains. Silver keeps its rows:\n# " +

@@ -2,7 +2,6 @@ package progress_test
 
 import (
 	"context"
-	"maps"
 	"testing"
 
 	"sluice.io/sluice/connectors/schema"

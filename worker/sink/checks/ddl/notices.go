@@ -78,7 +78,9 @@ func (s silverTable) changeNotices(ctx context.Context) ([]notice.Notice, error)
 
 	name := nameOf(s.source.source)
 	n := notice.Notice{
-		Kind: kindChanged, Table: s.Table().Path(), Subject: s.source.subject(),
+		Kind:        kindChanged,
+		Table:       s.Table().Path(),
+		Subject:     s.source.subject(),
 		Text:        fmt.Sprintf("Debezium has announced a migration of %s: %s.", name, strings.Join(missed, "; ")),
 		Information: !isOutdated,
 		Reopens:     true,

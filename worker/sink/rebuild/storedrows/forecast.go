@@ -77,10 +77,12 @@ func (s *Source) Forecast(ctx context.Context, isConfirmed bool) (Forecast, erro
 
 	err := r.fill(ctx, p, math.MaxInt64)
 	return Forecast{
-		Filtered: p.filtered, Expired: p.expired, NewRetention: p.newRetention,
-		FiltersAll: p.rows > 0 && p.filtered == p.rows,
-		Unfit:      p.unfit,
-		IsPartial:  p.next != End,
+		Filtered:     p.filtered,
+		Expired:      p.expired,
+		NewRetention: p.newRetention,
+		FiltersAll:   p.rows > 0 && p.filtered == p.rows,
+		Unfit:        p.unfit,
+		IsPartial:    p.next != End,
 	}, err
 }
 
