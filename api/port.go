@@ -18,7 +18,7 @@ import (
 )
 
 // Cluster is what the cluster has agreed on. Reads answer at once from this node's copy. Writes return when they are in
-// force, and from then on this node's reads show them. Errors are those of package ownership: ErrNotFound, ErrExists,
+// force, and from then on this node's reads show them. Errors are those of package cluster: ErrNotFound, ErrExists,
 // ErrConflict, ErrInvalid, ErrNoLeader, ErrTimeout, ErrStopped. All methods are safe for concurrent use.
 type Cluster interface {
 	// ClusterID names the cluster of these nodes.

@@ -15,7 +15,7 @@ import (
 	"sluice.io/sluice/internal/cluster/activity"
 )
 
-// Sources answers for connectors that read databases. Errors that wrap those of package ownership are the caller's.
+// Sources answers for connectors that read databases. Errors that wrap those of package cluster are the caller's.
 type Sources interface {
 	// CheckSource returns what is missing in the database and in Kafka.
 	CheckSource(ctx context.Context, c cluster.Connector) ([]capture.Finding, error)

@@ -22,7 +22,7 @@ import (
 	"sluice.io/sluice/internal/sql"
 )
 
-// Cluster stores dashboards. Its errors are those of package ownership.
+// Cluster stores dashboards. Its errors are those of package cluster.
 type Cluster interface {
 	Dashboards() []cluster.Dashboard
 	Dashboard(name string) (cluster.Dashboard, error)

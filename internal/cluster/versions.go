@@ -6,7 +6,7 @@ package cluster
 // store. So each node reports the newest version that it knows, and a feature depends on a version in one of two ways:
 //
 //   - It waits until all members know the version. That is enough if an older node which returns later can do no harm.
-//   - It requires the version. The leader records that in the Raft log, and older nodes can never join again. Package rollback warns first.
+//   - It requires the version. The leader records that in the Raft log, and older nodes can never join again. RollbackWindow warns first.
 //
 // The numbers are stored, so they never change. A feature names its own constant after one of these, and gives its reason there.
 

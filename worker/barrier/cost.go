@@ -8,7 +8,7 @@ import (
 
 // commit.cost.limit is a number of writes to object storage per day. A sink whose tables commit together, in rounds, keeps to it by waiting
 // between them. With a limit of 86,400, a write takes a second to pay for, so a round that commits to three tables is followed by at least
-// 19 s. With commit.cost.mode=per-table, that wait ends at the ceiling that package pacing describes.
+// 19 s. With commit.cost.mode=per-table, that wait ends at the ceiling that package barrier describes.
 
 const (
 	// WritesPerCommit is the usual cost of a commit to bronze: two requests, about three for silver, and one for maintenance.

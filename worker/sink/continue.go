@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/worker/takeover"
 )
 
-// This file has the checks for a sink that continues another writer's table (silver.continue). Package continuation does the work.
+// This file has the checks for a sink that continues another writer's table (silver.continue). Package takeover does the work.
 
 func (s *connector) continuation() takeover.Sink {
 	return takeover.Sink{Config: s.Sink, Defaults: s.defaults}

@@ -1,7 +1,7 @@
 // Package iceberg serves the tables of a lake as a read-only Iceberg REST catalog. A table's metadata is derived when a client loads it
 // (package export), so a table that nobody loads costs nothing.
 //
-// A table that is in the states of a sink (package lakestate) is served at its newest state. Clients load tables one by one, so for joins
+// A table that is in the states of a sink (package consistent) is served at its newest state. Clients load tables one by one, so for joins
 // there is a further catalog for each state, which stays at it.
 package iceberg
 

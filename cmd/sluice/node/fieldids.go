@@ -17,7 +17,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 )
 
-// Files get field IDs in bronze (package bronzeids), in published tables (package derivedid), and in tables with column mapping.
+// Files get field IDs in bronze (package lakeformat), in published tables (package derivedid), and in tables with column mapping.
 
 // fieldIDs says which files of a table have field IDs.
 type fieldIDs int

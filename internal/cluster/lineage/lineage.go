@@ -1,7 +1,7 @@
 // Package lineage answers three questions about a table or a topic: who writes it, what is it made of, and can it be trusted?
 //
 // A Graph is a function of the state that the cluster has agreed on, and of Feeds, so every node gives the same answers. The package
-// starts no goroutines and sends no requests. It compares lakes as package claim does.
+// starts no goroutines and sends no requests. It compares lakes by their LakeRoot.
 package lineage
 
 import (

@@ -27,7 +27,7 @@
 //
 // # Personal data
 //
-// Fields that the model marks as personal are encrypted with a key of its aggregate (package keys). A key is durable before
+// Fields that the model marks as personal are encrypted with a key of its aggregate (package eventkeys). A key is durable before
 // an event that it has encrypted is appended.
 // To erase, the erasure event is appended first, then the key is deleted, then the client gets its answer.
 // An owner that takes over after a crash finds the event in the log, before the snapshot covers it, and deletes the key.

@@ -36,7 +36,7 @@ type delivery struct {
 // load is what a chunk has for one table.
 type load struct {
 	path string
-	// base is added to Kafka's offsets, so that the stored ones keep growing if the topic is recreated (see package generation).
+	// base is added to Kafka's offsets, so that the stored ones keep growing if the topic is recreated (see package lakeformat).
 	base int64
 	// batches have the changes that need a merge, and the next offset of each partition.
 	batches []silver.Batch

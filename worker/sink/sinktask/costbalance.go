@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/worker/barrier"
 )
 
-// This file measures the load from which package pacing derives a sink's commit interval: its busy Appenders times the price of a commit.
+// This file measures the load from which package barrier derives a sink's commit interval: its busy Appenders times the price of a commit.
 //
 // All other writes, such as those of a start or a rebuild, do not change the commit interval. They only lower the sink's *balance*, which
 // is what the limit has allowed so far minus what was written. A positive balance shortens the pause between two commits, and a negative

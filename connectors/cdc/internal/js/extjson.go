@@ -87,7 +87,7 @@ func memberText(s string, i int, name string) (text string, ok bool) {
 }
 
 // DocumentID returns the text that identifies a document by its _id. An ObjectId becomes 24 hex digits; anything else
-// becomes relaxed extended JSON. Strings keep their quotes, since "1004" and 1004 are two ids. Package docid has the forms
+// becomes relaxed extended JSON. Strings keep their quotes, since "1004" and 1004 are two ids. Package lakeformat has the forms
 // in which a table may store this text.
 func (r *Reader) DocumentID(ext string) string {
 	i := Space(ext, 0)

@@ -6,7 +6,7 @@
 // PutIfAbsent is the store's own conditional write (If-None-Match on S3 and Azure, ifGenerationMatch=0 on GCS). A store
 // that accepts the condition and ignores it would lose commits, so Guard refuses it.
 //
-// Only this package and store/stores import cloud SDKs.
+// Only this package and objstore/stores import cloud SDKs.
 package blob
 
 import (
@@ -100,7 +100,7 @@ func httpStatus(err error) int {
 	return 0
 }
 
-// plain converts errors of the SDKs to the sentinels of package store.
+// plain converts errors of the SDKs to the sentinels of package objstore.
 func plain(err error) error {
 	if err == nil {
 		return nil

@@ -74,7 +74,7 @@ func (b *Bucket) path(key string) (string, error) {
 	return filepath.Join(b.root, filepath.FromSlash(key)), nil
 }
 
-// plain converts errors of the operating system to the sentinels of package store, and keeps the cause in the text.
+// plain converts errors of the operating system to the sentinels of package objstore, and keeps the cause in the text.
 func plain(err error) error {
 	switch {
 	case err == nil:

@@ -128,7 +128,7 @@ func be32(s string) uint32 {
 //   - If both have a position, it decides, and a lifted change follows the one it borrows from. Unless one is exact, ties go by
 //     generation, partition and offset (D5).
 //   - If neither has one, the offset decides within a partition. Across partitions (a key moves when their number changes) a recreated
-//     topic follows the former one (package generation). Otherwise, and across topics, the time decides, then generation and stream.
+//     topic follows the former one (package lakeformat). Otherwise, and across topics, the time decides, then generation and stream.
 //   - If only one has, a snapshot row without a position is the older. Other changes compare as if neither had one.
 func Compare(a, b Stamp) int {
 	if a.Epoch != b.Epoch {

@@ -3,7 +3,7 @@
 //
 // The subject of a finding is the column or topic that it is about, for example, or empty.
 //
-// The kind "generation" has its accessors in package state, and the findings that become notices are listed in package watch.
+// The kind "generation" has its accessors in package mergestate, and the findings that become notices are listed in package checks.
 package memo
 
 // These kinds describe the source's columns and events.
