@@ -355,7 +355,7 @@ func (d *database) Tables(ctx context.Context) ([]capture.Entry, error) {
 	}
 
 	entries := make([]capture.Entry, len(tables))
-	d.stamped = map[string][]string{}
+	d.stamped = map[string]*tableInfo{}
 	for i, t := range tables {
 		e := t.entry(&d.empty)
 		e.Key, e.Problem = d.judge(t)
@@ -367,7 +367,7 @@ func (d *database) Tables(ctx context.Context) ([]capture.Entry, error) {
 			}
 		}
 
-		entries[i], d.stamped[e.Stamp] = e, t.names()
+		entries[i], d.stamped[e.Stamp] = e, t
 		p.created[t.id] = t.created
 	}
 

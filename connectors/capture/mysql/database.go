@@ -28,8 +28,8 @@ type database struct {
 	account string
 	// foldsNames reports whether the names of tables are compared without their case.
 	foldsNames bool
-	// stamped has the names of the columns for each stamp of the last call of Tables.
-	stamped map[string][]string
+	// stamped has a table for each stamp of the last call of Tables.
+	stamped map[string]*tableInfo
 	// excluded has the tables that the exclude lists have left out of the last call of selected.
 	excluded []capture.Excluded
 	// inventory has all names that the same call has found.

@@ -25,7 +25,7 @@ func (d *database) Survey(ctx context.Context) ([]capture.Observed, error) {
 	}
 
 	tables := make([]capture.Observed, len(selected))
-	d.stamped = map[string][]string{}
+	d.stamped = map[string]*tableInfo{}
 	for i, t := range selected {
 		o := capture.Observed{Entry: t.entry(&d.empty), Created: t.created, Parents: keys.parentsOf(t.id)}
 		o.Key, o.Unreadable = d.judge(t)
@@ -43,7 +43,7 @@ func (d *database) Survey(ctx context.Context) ([]capture.Observed, error) {
 			}
 		}
 		tables[i] = o
-		d.stamped[o.Stamp] = t.names()
+		d.stamped[o.Stamp] = t
 	}
 
 	return tables, nil

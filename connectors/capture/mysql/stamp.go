@@ -54,11 +54,39 @@ func (t *tableInfo) stamp(empty *emptyColumns) string {
 		}
 
 		b = binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE([]byte(c.name)))
-		b = binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE([]byte(declared+" "+c.charset+" "+c.generated)))
+		b = binary.LittleEndian.AppendUint32(b, c.typeHash(0, declared))
 		b = append(binary.LittleEndian.AppendUint16(b, uint16(length)), flags)
 	}
 
 	return stampVersion + base64.RawStdEncoding.EncodeToString(b)
+}
+
+// typeHash returns the hash of the column's type in its mark. start is the checksum of the declaration up to rest, or 0 if rest is all of
+// it.
+func (c *columnInfo) typeHash(start uint32, rest string) uint32 {
+	return crc32.Update(start, crc32.IEEETable, []byte(rest+" "+c.charset+" "+c.generated))
+}
+
+// extendsEnum reports whether the column is an enum that had the type of a mark before labels were added at its end, which changes no row.
+func (c *columnInfo) extendsEnum(old mark) bool {
+	if c.kind != kindEnum {
+		return false
+	}
+
+	declared := []byte(c.declared)
+	var start uint32
+	isQuoted := false // A quote within a label is doubled.
+	for i, char := range declared {
+		if char == '\'' {
+			isQuoted = !isQuoted
+		}
+		if char == ',' && !isQuoted && uint64(c.typeHash(start, ")")) == old.typ {
+			return true
+		}
+		start = crc32.Update(start, crc32.IEEETable, declared[i:i+1])
+	}
+
+	return false
 }
 
 func parseStamp(stamp string) (marks []mark, ok bool) {
@@ -84,8 +112,10 @@ func (d *database) Changed(old, now string) string {
 	dropped := slices.ContainsFunc(before, func(m mark) bool { return find(after, m) < 0 })
 	for i, m := range after {
 		column := "column " + strconv.Itoa(i+1)
-		if names := d.stamped[now]; i < len(names) {
-			column = "column " + names[i]
+		var info columnInfo
+		if t := d.stamped[now]; t != nil {
+			info = t.columns[i]
+			column = "column " + info.name
 		}
 
 		switch k := find(before, m); {
@@ -95,7 +125,7 @@ func (d *database) Changed(old, now string) string {
 		case k < 0 && m.flags&markFilled != 0:
 			return column + " was added with a default"
 		case k < 0:
-		case m.typ != before[k].typ || m.length < before[k].length:
+		case (m.typ != before[k].typ && !info.extendsEnum(before[k])) || m.length < before[k].length:
 			return column + " has another type"
 		case before[k].flags&^m.flags&markNullable != 0:
 			return column + " was made NOT NULL"

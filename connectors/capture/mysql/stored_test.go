@@ -39,3 +39,33 @@ func TestStoredFormats(t *testing.T) {
 		t.Errorf("the cursor is %s, want %s", got, want)
 	}
 }
+
+func TestOnlyLabelsAtTheEndOfAnEnumNeedNoCopy(t *testing.T) {
+	d := &database{stamped: map[string]*tableInfo{}}
+	stamp := func(declared, charset string) string {
+		e := columnInfo{column: column{name: "e", kind: kindEnum}, declared: declared, charset: charset}
+		table := &tableInfo{columns: []columnInfo{{column: column{name: "id", kind: kindInteger, size: 4}}, e}}
+		text := table.stamp(&emptyColumns{})
+		d.stamped[text] = table
+		return text
+	}
+
+	const retyped = "column e has another type"
+	for _, c := range []struct{ old, now, charset, want string }{
+		{`enum('a','b')`, `enum('a','b','c')`, "latin1", ""},
+		{`enum('a')`, `enum('a','b','c','')`, "latin1", ""},
+		{`enum('a,b','it''s','\\')`, `enum('a,b','it''s','\\',')')`, "latin1", ""},
+		{`enum('a','b')`, `enum('a','b','c')`, "utf8mb4", retyped},
+		{`enum('a','b')`, `enum('a','x','c')`, "latin1", retyped},
+		{`enum('a','b')`, `enum('a','bc')`, "latin1", retyped},
+		{`enum('a','b')`, `enum('a','b'',''c')`, "latin1", retyped},
+		{`enum('a','b')`, `enum('b','a','c')`, "latin1", retyped},
+		{`enum('a','b')`, `enum('a','c','b')`, "latin1", retyped},
+		{`enum('a','b')`, `enum('a')`, "latin1", retyped},
+		{`set('a','b')`, `enum('a','b','c')`, "latin1", retyped},
+	} {
+		if got := d.Changed(stamp(c.old, "latin1"), stamp(c.now, c.charset)); got != c.want {
+			t.Errorf("from %s to %s in %s: got %q, want %q", c.old, c.now, c.charset, got, c.want)
+		}
+	}
+}
