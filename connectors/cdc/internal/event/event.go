@@ -145,7 +145,7 @@ func (e *Reader) Split(s string) (Fields, error) {
 	for more {
 		name, escaped, at := js.Member(s, i)
 		if at < 0 {
-			return nil, malformed(s, i)
+			return nil, js.NotJSON(s, i)
 		}
 		if escaped {
 			name, _ = e.R.Unescape(name)
@@ -153,23 +153,19 @@ func (e *Reader) Split(s string) (Fields, error) {
 
 		i = js.Skip(s, at)
 		if i < 0 {
-			return nil, malformed(s, at)
+			return nil, js.NotJSON(s, at)
 		}
 		f = append(f, Field{Name: name, Text: s[at:i]})
 		i, more = js.Next(s, i, '}')
 		if i < 0 {
-			return nil, malformed(s, at)
+			return nil, js.NotJSON(s, at)
 		}
 	}
 
 	if js.Space(s, i) != len(s) {
-		return nil, malformed(s, i)
+		return nil, js.NotJSON(s, i)
 	}
 	return f, nil
-}
-
-func malformed(s string, i int) error {
-	return connectors.Poison(connectors.ClassMalformed, "not JSON near %q", js.Excerpt(s, i))
 }
 
 // Items returns the elements of the array s.
@@ -184,13 +180,13 @@ func (e *Reader) Items(s string) ([]string, error) {
 		at := i
 		i = js.Skip(s, at)
 		if i < 0 {
-			return nil, malformed(s, at)
+			return nil, js.NotJSON(s, at)
 		}
 
 		out = append(out, s[at:i])
 		i, more = js.Next(s, i, ']')
 		if i < 0 {
-			return nil, malformed(s, at)
+			return nil, js.NotJSON(s, at)
 		}
 	}
 

@@ -1,0 +1,35 @@
+package formats
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestJSONThatIsTooDeepIsReportedAsSuch(t *testing.T) {
+	t.Parallel()
+
+	const envelope = `{"op":"c","after":{"id":1,"v":%s},"source":{"connector":"postgresql","lsn":1}}`
+	for _, c := range []struct{ format, value string }{
+		{"append", `{"id":1,"v":%s}`},
+		{"debezium-flat", `{"id":1,"v":%s}`},
+		{"debezium", envelope},
+		{"auto", envelope},
+		{"maxwell", `{"database":"d","table":"t","type":"insert","ts":1,"data":{"id":1,"v":%s}}`},
+	} {
+		decode := func(field string) string {
+			d := expect.Must(Default().New(c.format, cdc.Options{Config: map[string]string{"cdc.format": c.format}}))
+			_, err := d.Decode(nil, &connectors.Record{Topic: "t", Key: []byte(`{"id":1}`), Value: fmt.Appendf(nil, c.value, field)})
+			return fmt.Sprint(err)
+		}
+		nested := func(levels int) string { return strings.Repeat("[", levels) + strings.Repeat("]", levels) }
+
+		expect.Equal(t, decode(nested(250)), "<nil>", c.format)
+		expect.Contains(t, decode(nested(257)), "more than 256 levels")
+		expect.Contains(t, decode(`["`+strings.Repeat("[", 300)+`",]`), "not JSON")
+	}
+}
