@@ -2,6 +2,7 @@ package bronze
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -175,18 +176,15 @@ func TopicNumbers(s *delta.Snapshot) []int64 {
 // requests.
 func (a *Appender) Notice() {
 	a.mu.Lock()
-	parts := a.partitions()
+	tableIDs := slices.Collect(maps.Keys(a.tableIDs))
 	a.mu.Unlock()
 
-	for _, p := range parts {
-		p.mu.Lock()
-		table := p.tableID
-		p.mu.Unlock()
+	for _, table := range tableIDs {
 		if table == "" {
 			continue
 		}
 
-		// Not before: the partition's first commit may have created the table while its lock was awaited.
+		// The table is looked up after the IDs, since a first commit may have created it just now.
 		if t := a.opts.Tables.Opened(a.opts.Bucket, a.opts.Path); t == nil || t.Cached().Metadata.ID != table {
 			a.reseekAll()
 			return

@@ -104,7 +104,7 @@ func TestNewTableIsNotAReplacement(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p.tableID = table.Cached().Metadata.ID
+	p.setTableID(table.Cached().Metadata.ID)
 	p.mu.Unlock()
 	<-noticed
 	if err := context.Cause(p.Context()); err != nil {
