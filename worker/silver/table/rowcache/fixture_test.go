@@ -20,8 +20,8 @@ import (
 	"sluice.io/sluice/internal/lake/columnar/schematest"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
-	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -54,9 +54,9 @@ func newNode(t *testing.T, change func(*Options)) *node {
 
 func (n *node) freeBytes() int64 { return diskBytes - n.otherBytes.Load() - n.Stats().Bytes }
 
-// stallingLake can leave reads of parts of data files unanswered.
+// stallingLake can leave reads of parts of data files unanswered. Its Bucket can fail any request.
 type stallingLake struct {
-	objstore.Bucket
+	*storetest.Bucket
 	isStalled atomic.Bool
 }
 
@@ -77,7 +77,7 @@ type testTable struct {
 }
 
 func (n *node) newTable(o delta.CreateOptions) *testTable {
-	tab := &testTable{t: n.t, lake: &stallingLake{Bucket: mem.New("lake")}}
+	tab := &testTable{t: n.t, lake: &stallingLake{Bucket: storetest.Wrap(mem.New("lake"))}}
 	tab.Table = n.NewTable(n.t.Context(), slog.New(slog.NewTextHandler(&n.log, nil)))
 	n.t.Cleanup(tab.Close)
 	tab.snap = expect.Must(delta.Create(n.t.Context(), tab.lake, "t", o)).Cached()

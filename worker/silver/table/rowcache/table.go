@@ -24,6 +24,8 @@ const (
 	busyWithin = 5 * time.Minute
 	// A copy is dropped at most two checkEvery and one checkTimeout after its file has left the table.
 	checkEvery, checkTimeout = 20 * time.Second, 15 * time.Second
+	// checkRetry is the pause after a failed read of the log. All attempts share one checkTimeout.
+	checkRetry = 2 * time.Second
 	// copyTimeout keeps a lake that does not answer from holding up the copies of other lakes.
 	copyTimeout = 5 * time.Minute
 	// logEvery limits the log messages of a table.
@@ -380,16 +382,20 @@ func (t *Table) nextCheck() (_ *delta.Table, hasCopies bool) {
 	return t.table, hasCopies
 }
 
-// newest returns the newest version of a table, or nil if it cannot be read.
+// newest returns the newest version of a table, or nil if it is gone or cannot be read within checkTimeout.
 func (t *Table) newest(table *delta.Table) *delta.Snapshot {
 	ctx, cancel := context.WithTimeout(t.ctx, checkTimeout)
 	defer cancel()
 
-	snap, err := table.Snapshot(ctx)
-	if err != nil {
-		return nil
+	for {
+		snap, err := table.Snapshot(ctx)
+		if err == nil {
+			return snap
+		}
+		if errors.Is(err, delta.ErrNotTable) || !delay.Sleep(ctx, checkRetry) {
+			return nil
+		}
 	}
-	return snap
 }
 
 // dropIf forgets some files, and deletes their copies. It calls isDropped with cache.mu held.

@@ -1,10 +1,13 @@
 package rowcache
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +15,7 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/internal/testkit/expect"
 )
@@ -245,6 +249,48 @@ func TestACopyEndsWithinAMinuteAfterItsFileHasLeftAnIdleTable(t *testing.T) {
 		expect.Equal(t, n.Stats().Bytes, remaining)
 		expect.Equal(t, tab.isCopied("1"), true)
 	})
+}
+
+// failUntil makes all requests to the lake fail until a time, and returns the number of those that have failed.
+func (tab *testTable) failUntil(end time.Time) *atomic.Int64 {
+	var failures atomic.Int64
+	tab.lake.Around(storetest.Any, func(_ context.Context, _ storetest.Request, do func() error) error {
+		if time.Now().After(end) {
+			return do()
+		}
+		failures.Add(1)
+		return errors.New("503 Slow Down")
+	})
+	return &failures
+}
+
+func TestCopiesSurviveAFailedReadOfTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tab := newNode(t, nil).notesTable(2000)
+		expect.Equal(t, tab.warm("0"), true)
+
+		failures := tab.failUntil(time.Now().Add(2*checkEvery + time.Second))
+		time.Sleep(5 * time.Minute)
+		expect.Equal(t, failures.Load() > 0, true)
+		expect.Equal(t, tab.isCopied("0"), true)
+	})
+}
+
+func TestCopiesEndWithinAMinuteWhileTheLogCannotBeRead(t *testing.T) {
+	for start := time.Duration(0); start <= 3*checkEvery; start += checkEvery / 2 {
+		simulate(t, start.String(), func(t *testing.T) {
+			n := newNode(t, nil)
+			tab := n.notesTable(2000)
+			expect.Equal(t, tab.warm("0"), true)
+			time.Sleep(start)
+			synctest.Wait()
+
+			failures := tab.failUntil(time.Now().Add(time.Hour))
+			time.Sleep(time.Minute - time.Second)
+			expect.Equal(t, n.Stats().Bytes, 0)
+			expect.Equal(t, failures.Load() < 20, true, failures.Load())
+		})
+	}
 }
 
 func TestCloseDeletesFinishedAndUnfinishedCopies(t *testing.T) {
