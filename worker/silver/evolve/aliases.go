@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
@@ -47,6 +48,11 @@ type spelled struct {
 	shapes map[*connectors.Shape]*connectors.Shape
 	// documents is set by ExpectDocuments.
 	documents bool
+	// folded has the source names and former names of the first foldedColumns columns, as foldCase returns them.
+	folded        map[string]bool
+	foldedColumns int
+	// searches counts the names for which all columns were searched.
+	searches int
 }
 
 // Spell returns sh with the source names of the table's columns: sh itself, unless it has an alias of one or its name in another case.
@@ -106,6 +112,11 @@ func (c *Columns) sourceOf(name string, aliases []string, sh *connectors.Shape) 
 		return name, true
 	}
 
+	if len(aliases) == 0 && !c.hasNameInAnyCase(name) {
+		return name, false
+	}
+
+	c.spelled.searches++
 	find := func(is func(string) bool) int {
 		return slices.IndexFunc(c.Source, func(col Column) bool {
 			return (is(col.Source) || slices.ContainsFunc(col.Names, is)) && sh.Index(col.Source) < 0 &&
@@ -126,6 +137,36 @@ func (c *Columns) sourceOf(name string, aliases []string, sh *connectors.Shape) 
 		return c.Source[k].Source, false
 	}
 	return name, false
+}
+
+// hasNameInAnyCase reports whether a column has or has had a name, regardless of case. Beyond the limit of columns, each event may bring a
+// new name, which is too often to search all columns.
+func (c *Columns) hasNameInAnyCase(name string) bool {
+	s := &c.spelled
+	if s.folded == nil {
+		s.folded = make(map[string]bool, len(c.Source))
+		s.foldedColumns = 0
+	}
+
+	for ; s.foldedColumns < len(c.Source); s.foldedColumns++ {
+		col := &c.Source[s.foldedColumns]
+		s.folded[foldCase(col.Source)] = true
+		for _, former := range col.Names {
+			s.folded[foldCase(former)] = true
+		}
+	}
+
+	return s.folded[foldCase(name)]
+}
+
+// foldCase returns the same text for all names that strings.EqualFold considers equal.
+func foldCase(name string) string {
+	return strings.Map(func(r rune) rune {
+		for unicode.SimpleFold(r) > r { // This finds the case of the letter that has the highest code.
+			r = unicode.SimpleFold(r)
+		}
+		return r
+	}, name)
 }
 
 // ExpectDocuments records that the rows are documents of MongoDB. Each has its own fields, so a name in another case is a further field
@@ -175,6 +216,7 @@ func (c *Columns) learn(k int, name string, aliases []string, sh *connectors.Sha
 	}
 	if len(names) > had {
 		col.Names = names
+		c.spelled.folded = nil
 		setMeta(&c.Schema.Fields[col.At], MetaNames, names)
 		c.Gen++
 	}

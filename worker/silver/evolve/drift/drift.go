@@ -252,6 +252,23 @@ type follower struct {
 	creates bool // the merge brings the first rows
 	several bool // several source tables feed the table
 	changes []Change
+
+	// at has the index in Columns of each name, and inShape says which columns the shape has. Both cover the columns of earlier shapes.
+	at      map[string]int
+	inShape []bool
+}
+
+// beginShape prepares at and inShape for the next shape. It indexes only the new columns, since almost every event may have its own shape.
+func (f *follower) beginShape() {
+	if f.at == nil {
+		f.at = make(map[string]int, len(f.Columns))
+	}
+
+	clear(f.inShape)
+	for k := len(f.inShape); k < len(f.Columns); k++ {
+		f.at[f.Columns[k].Name] = k
+		f.inShape = append(f.inShape, false)
+	}
 }
 
 // whole reports whether the row of c has all columns that the table's source has.
@@ -283,17 +300,17 @@ func (f *follower) compare(x gather.Sighting) {
 	first := len(f.Columns) == 0
 	newer := x.FirstUs >= f.Us
 	f.shape = shape
-	at := make(map[string]int, len(f.Columns))
-	for i := range f.Columns {
-		at[f.Columns[i].Name] = i
-	}
+	f.beginShape()
 
 	var came, went []int // indexes in f.Columns
 	count := len(f.changes)
 
 	for i, name := range shape.Names {
-		k, known := at[name]
-		delete(at, name)
+		k, known := f.at[name]
+		known = known && !f.inShape[k]
+		if known {
+			f.inShape[k] = true
+		}
 		if f.own(name) || (!known && len(f.Columns) >= maxColumns) {
 			continue
 		}
@@ -332,13 +349,12 @@ func (f *follower) compare(x gather.Sighting) {
 		}
 	}
 
-	for _, k := range at {
-		if c := &f.Columns[k]; !c.Gone && !f.own(c.Name) {
+	for k, isInShape := range f.inShape {
+		if c := &f.Columns[k]; !isInShape && !c.Gone && f.at[c.Name] == k && !f.own(c.Name) {
 			went = append(went, k)
 		}
 	}
 
-	slices.Sort(went)
 	if !first {
 		f.explain(x, shape, came, went)
 	}

@@ -172,3 +172,14 @@ func TestBeyondTheLimitOnlyKnownColumnsAreFollowed(t *testing.T) {
 	got := followerWith(nil).changesIn(rowsAt(10, many+" a"), rowsAt(20, many+" last surplus #a"))
 	expect.Equal(t, got, "retyped a string long, added last")
 }
+
+// The test is not parallel, since it counts the allocations of the process.
+func TestANewNameDoesNotIndexTheKnownNamesAgain(t *testing.T) {
+	f := followerWith(nil)
+	for i := range maxColumns {
+		f.Columns = append(f.Columns, column{Name: fmt.Sprint("pod", i), Gone: true})
+	}
+
+	rows := rowsAt(10, "another")
+	expect.Equal(t, testing.AllocsPerRun(100, func() { f.compare(rows) }), 0)
+}
