@@ -472,3 +472,36 @@ func TestAuditContinuesAfterABackfill(t *testing.T) {
 	x.merge(x.decode(pg("u", 3, 3, `"plan":"paid"`, planField))...)
 	x.expect("after a skipped insert", 3, "never had")
 }
+
+func TestTheEventsOfAHotKeyAreListedOnlyAFewTimes(t *testing.T) {
+	t.Parallel()
+	const updates = 500
+	for _, mode := range []string{"silver.scd.type=1", "silver.scd.type=2"} {
+		for _, c := range []struct {
+			name       string
+			id         int
+			before     string
+			isReversed bool
+		}{
+			{"a stored row", 1, "", false},
+			{"a stored row with late events", 1, "", true},
+			{"an unknown row", 9, "", false},
+			{"wrong before images", 1, `"lost"`, false},
+		} {
+			x := newAudited(t, mode)
+			x.merge(x.readAll()...)
+
+			var changes []connectors.Change
+			for i := range updates {
+				changes = append(changes, x.change("u", c.id, c.before, fmt.Sprintf(`"%d"`, i))...)
+			}
+			if c.isReversed {
+				slices.Reverse(changes)
+			}
+
+			if listed := x.merge(changes...).Listed; listed > 5*updates {
+				t.Errorf("%s, %s: the merge has listed %d events for %d updates", mode, c.name, listed, updates)
+			}
+		}
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/internal/lakeformat/logpos"
 	"sluice.io/sluice/worker/silver/checks/upstream"
 	"sluice.io/sluice/worker/silver/merge/decide"
+	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/merge/routed"
 	"sluice.io/sluice/worker/silver/table/known"
@@ -66,6 +67,14 @@ type check struct {
 	w      *decide.Work
 	ledger ledger
 	hidden hiddenPast
+	// placed caches placedEvents, since all suspects may have the same key, and that may have most of the events.
+	placed map[fold.Hash][]placedEvent
+}
+
+// placedEvent is an event with its position.
+type placedEvent struct {
+	event *gather.Event
+	at    position
 }
 
 // Check audits a merge that is decided and not yet committed. It never changes rows, and skips what it cannot read.
@@ -130,15 +139,33 @@ func (x *check) hasMissingEvent(s suspect) bool {
 		return false
 	}
 
-	return slices.ContainsFunc(x.w.EventsOf(s.Key), func(i int32) bool {
-		e := &x.w.Events[i]
-		at := positionOf(e.Stamp)
+	return slices.ContainsFunc(x.placedEvents(s.Key), func(placed placedEvent) bool {
+		e, at := placed.event, placed.at
 		if s.Symptom == collision { // within a transaction, a row may take a key before the previous row has left it
 			return e.Op == connectors.Delete && at >= s.After && (at <= s.At || gather.Micros(x.w.Peek(e)) == s.Us)
 		}
 		isReadAgain := e.Op == connectors.Read && at >= s.At && routed.GetsSomeRows(x.table.Config) // The snapshot may end in another table.
 		return isReadAgain || (at > s.After && at < s.At)
 	})
+}
+
+// placedEvents returns the events of a key in stamp order.
+func (ck *check) placedEvents(key fold.Hash) []placedEvent {
+	events, isCached := ck.placed[key]
+	if isCached {
+		return events
+	}
+
+	for _, i := range ck.w.EventsOf(key) {
+		e := &ck.w.Events[i]
+		events = append(events, placedEvent{e, positionOf(e.Stamp)})
+	}
+
+	if ck.placed == nil {
+		ck.placed = map[fold.Hash][]placedEvent{}
+	}
+	ck.placed[key] = events
+	return events
 }
 
 // Confirm decides on the suspects that have waited long enough. Call it between merges. behind, which may be nil, reports whether more

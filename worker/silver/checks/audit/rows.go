@@ -37,6 +37,10 @@ func (b *budget) spend(from, to time.Time) {
 	b.spentUntil = b.spentUntil.Add(max(to.Sub(from), minCost) * share)
 }
 
+// manyEvents is the number of events from which the first one of a key is remembered. A history has a row for each of them, and listing
+// them all for each row would take quadratic time.
+const manyEvents = 8
+
 // findUnknownRows looks for keys whose first event is an update.
 func (x *check) findUnknownRows() {
 	w := x.w
@@ -44,17 +48,27 @@ func (x *check) findUnknownRows() {
 		return
 	}
 
+	firstEvents := map[fold.Hash]int32{}
 	for i := range w.Winners {
 		row := &w.Winners[i]
 		if row.Replaces || (row.Event >= 0 && w.Events[row.Event].Op != connectors.Update) {
 			continue
 		}
-		events := w.EventsOf(row.Hash)
-		if len(events) == 0 {
-			continue
+
+		first, isRemembered := firstEvents[row.Hash]
+		if !isRemembered {
+			events := w.EventsOf(row.Hash)
+			if len(events) == 0 {
+				continue
+			}
+
+			first = events[0]
+			if len(events) >= manyEvents {
+				firstEvents[row.Hash] = first
+			}
 		}
 
-		e := &w.Events[events[0]]
+		e := &w.Events[first]
 		if e.Op != connectors.Update || !fromDebezium(e.Prototype()) || !x.isNew(e) {
 			continue
 		}

@@ -282,6 +282,8 @@ func (w *Work) inOrder(group *Group) []int32 {
 	for i := group.head; i >= 0; i = w.Events[i].Next {
 		w.order = append(w.order, i)
 	}
+	w.Listed += len(w.order)
+
 	if group.flags&needsSorting != 0 {
 		slices.SortStableFunc(w.order, func(a, b int32) int { return fold.Compare(w.Events[a].Stamp, w.Events[b].Stamp) })
 	}

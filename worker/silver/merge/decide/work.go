@@ -288,6 +288,8 @@ type grouping struct {
 	Groups []Group
 	Slots  []int32 // indexes into Groups plus 1, so that 0 is a free slot; at most half are used, so that every probe ends
 	order  []int32 // buffer for inOrder
+	// Listed counts the events that inOrder has returned, which shows whether a key with many events is examined again and again.
+	Listed int
 }
 
 // ghosts tracks the removal of ghost rows. A ghost row is older than a complete snapshot of the source that does not contain it, so it was
