@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/access"
+	"sluice.io/sluice/internal/sys/localuser"
 )
 
 type callerKey struct{}
@@ -54,6 +55,13 @@ func (s *Server) admit(r *http.Request, need access.Right) (*http.Request, error
 	if err := s.checkBrowser(r, need); err != nil {
 		return r, err
 	}
+	if err := s.checkLocalUser(r, need); err != nil {
+		if recorded { // The result is kept for the connection, so a user who has joined the group needs a new one.
+			rec.Header().Set("Connection", "close")
+		}
+		return r, err
+	}
+
 	if s.access == nil || need == access.Public {
 		return r, nil
 	}
@@ -93,6 +101,20 @@ func (s *Server) admit(r *http.Request, need access.Right) (*http.Request, error
 		r = s.watched(r, rec, c, need)
 	}
 	return r.WithContext(context.WithValue(r.Context(), callerKey{}, c)), nil
+}
+
+// checkLocalUser refuses the users of this machine whom a port without authentication does not serve.
+func (s *Server) checkLocalUser(r *http.Request, need access.Right) error {
+	path := r.URL.EscapedPath()
+	isMonitoring := path == "/health" || path == "/metrics"
+	if need == access.Public || isMonitoring || (need.Data && s.EverybodyReads) {
+		return nil
+	}
+
+	if err := localuser.CheckContext(r.Context()); err != nil {
+		return forbid(r.Context(), "%s", err)
+	}
+	return nil
 }
 
 // watched returns a stream's request with a context that ends when its caller loses the credentials, or a right that it has used.

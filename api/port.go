@@ -248,6 +248,8 @@ type Options struct {
 
 	// Node names this node; Version is the version of the binary.
 	Node, Version, Commit string
+	// EverybodyReads exempts the requests that read rows from the check of the local user.
+	EverybodyReads bool
 	// Metrics serves /metrics; nil: 404.
 	Metrics http.Handler
 	// Conditions asks all nodes for their condition; nil: there are none.

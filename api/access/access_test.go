@@ -95,6 +95,7 @@ func TestPasswordsAndTokens(t *testing.T) {
 	g, err := New(Config{
 		Users:  write(t, "users", "# people\r\nana:"+hash(t, "correct horse")+"\r\n\r\n"),
 		Tokens: write(t, "tokens", "\ufeffci:"+HashToken("slc_1")+"\n"),
+		Rules:  everybody(t),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -258,7 +259,7 @@ func TestTokensOfAProvider(t *testing.T) {
 		return out
 	}
 
-	g, err := New(Config{OIDC: OIDC{Issuer: server.URL, Audience: "sluice"}, Now: func() time.Time { return now }})
+	g, err := New(Config{OIDC: OIDC{Issuer: server.URL, Audience: "sluice"}, Rules: everybody(t), Now: func() time.Time { return now }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -31,21 +32,34 @@ type Config struct {
 	LookAgain time.Duration
 }
 
+// Authenticates reports whether there is any way to identify callers.
+func (c Config) Authenticates() bool {
+	return c.Users != "" || c.Tokens != "" || c.OIDC.Issuer != "" || c.Certificates
+}
+
 // Guard identifies callers and knows their rights. Its methods are safe for concurrent use. A nil Guard permits
 // everything.
 type Guard struct {
 	c      Config
-	users  *file[map[string]string]
+	users  *file[map[string][]string]
 	tokens *file[map[string]string]
 	rules  *file[*Rules]
 	oidc   *provider
+	// ofSoleAccount are the rules if there is no file of them.
+	ofSoleAccount *Rules
 
 	throttle throttle
 	hashing  chan struct{} // limits the processors that checking passwords may use
 
 	mu     sync.Mutex
-	secret [32]byte          // of this process, for proven
-	proven map[string]string // name to a sum of hash and password that were found to match, since bcrypt takes 50 ms of CPU
+	secret [32]byte        // of this process, for proven
+	proven map[line]string // sums of hash and password that were found to match, since bcrypt takes 50 ms of CPU
+}
+
+// line identifies one of the passwords of a user.
+type line struct {
+	name  string
+	index int
 }
 
 // New reads the files. Without users, tokens, provider and certificates it returns nil.
@@ -57,7 +71,7 @@ func New(c Config) (*Guard, error) {
 		c.Now = time.Now
 	}
 
-	if c.Users == "" && c.Tokens == "" && c.OIDC.Issuer == "" && !c.Certificates {
+	if !c.Authenticates() {
 		if c.Rules != "" {
 			return nil, errors.New("access.rules is set, but authentication is not configured: also set access.users, access.tokens, " +
 				"access.oidc.issuer or rest.tls.client.ca")
@@ -65,7 +79,7 @@ func New(c Config) (*Guard, error) {
 		return nil, nil
 	}
 
-	g := &Guard{c: c, hashing: make(chan struct{}, 1), proven: map[string]string{}}
+	g := &Guard{c: c, hashing: make(chan struct{}, 1), proven: map[line]string{}}
 	if _, err := rand.Read(g.secret[:]); err != nil {
 		return nil, err
 	}
@@ -97,6 +111,13 @@ func New(c Config) (*Guard, error) {
 			return nil, errors.New("access.oidc.issuer is set without access.oidc.audience: tokens for any other service would be accepted")
 		}
 		g.oidc = newProvider(c.OIDC)
+	}
+
+	if c.Rules == "" {
+		g.ofSoleAccount, err = g.soleAccountRules()
+		if err != nil {
+			return nil, err
+		}
 	}
 	return g, nil
 }
@@ -173,19 +194,19 @@ func (g *Guard) byPassword(r *http.Request, name, password string) (Caller, erro
 		return Caller{}, unknown("this node does not accept passwords; use "+g.asks(), "user "+name)
 	}
 
-	hash, known := g.users.current()[name]
-	caller := Caller{Name: name, By: "password", proof: hash}
+	hashes, known := g.users.current()[name]
+	caller := Caller{Name: name, By: "password", proof: g.provenHash(name, hashes, password)}
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
 	key := name + "\x00" + host
 	// A quick answer would tell somebody who guesses that the password is right, and the lack of one that it is wrong.
-	if g.throttle.skips(key, g.wasRight(name, hash, password) && known, g.c.Now()) {
+	if g.throttle.skips(key, caller.proof != "", g.c.Now()) {
 		return caller, nil
 	}
 	if err := sleep(r.Context(), g.throttle.delay(key, g.c.Now())); err != nil {
 		return Caller{}, err
 	}
 	if !known {
-		hash = nobodysHash
+		hashes = []string{nobodysHash}
 	}
 
 	select {
@@ -194,16 +215,17 @@ func (g *Guard) byPassword(r *http.Request, name, password string) (Caller, erro
 		return Caller{}, r.Context().Err()
 	}
 
-	err := bcrypt.CompareHashAndPassword([]byte(hash), []byte(password))
+	i := slices.IndexFunc(hashes, func(hash string) bool { return bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil })
 	<-g.hashing
-	right := err == nil && known
+	right := i >= 0 && known
 	g.throttle.note(key, right, g.c.Now())
 	if !right {
 		return Caller{}, wrong
 	}
 
+	caller.proof = hashes[i]
 	g.mu.Lock()
-	g.proven[name] = g.sum(hash, password)
+	g.proven[line{name, i}] = g.sum(caller.proof, password)
 	g.mu.Unlock()
 	return caller, nil
 }
@@ -214,12 +236,19 @@ func (g *Guard) sum(hash, password string) string {
 	return string(m.Sum(nil))
 }
 
-// wasRight reports whether the password was compared with this hash before, and fitted.
-func (g *Guard) wasRight(name, hash, password string) bool {
-	sum := g.sum(hash, password)
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return hmac.Equal([]byte(g.proven[name]), []byte(sum))
+// provenHash returns the hash of a user that the password was found to match before, or "".
+func (g *Guard) provenHash(name string, hashes []string, password string) string {
+	for i, hash := range hashes {
+		g.mu.Lock()
+		proven := g.proven[line{name, i}]
+		g.mu.Unlock()
+
+		if hmac.Equal([]byte(proven), []byte(g.sum(hash, password))) {
+			return hash
+		}
+	}
+
+	return ""
 }
 
 // byStaticToken looks a token up in the file of tokens.
@@ -256,9 +285,10 @@ func (g *Guard) byToken(ctx context.Context, token string) (Caller, error) {
 	return c, nil
 }
 
-func (g *Guard) now() *Rules {
+// Rules returns the rules that are in force.
+func (g *Guard) Rules() *Rules {
 	if g.rules == nil {
-		return Everything
+		return g.ofSoleAccount
 	}
 	return g.rules.current()
 }
@@ -270,7 +300,14 @@ func (g *Guard) Can(c Caller, need Right) error {
 		return nil
 	}
 
-	if has := g.now().Role(c); has < need.Role {
+	if g.rules == nil && g.Rules().Role(c) < need.Role {
+		return &Refusal{
+			Status: http.StatusForbidden,
+			Reason: c.Name + " has no permissions, because the account was added while the node was running: set access.rules, and restart it",
+		}
+	}
+
+	if has := g.Rules().Role(c); has < need.Role {
 		return &Refusal{
 			Status: http.StatusForbidden,
 			Reason: fmt.Sprintf("%s has the role %s, but this request requires the role %s",
@@ -286,12 +323,12 @@ func (g *Guard) Role(c Caller) Role {
 	if g == nil || c.self {
 		return Admin
 	}
-	return g.now().Role(c)
+	return g.Rules().Role(c)
 }
 
 // Reads returns nil if a caller may read a table's rows, and otherwise a *Refusal.
 func (g *Guard) Reads(c Caller, table string) error {
-	if g == nil || c.self || g.now().Reads(c, table) {
+	if g == nil || c.self || g.Rules().Reads(c, table) {
 		return nil
 	}
 	return &Refusal{Status: http.StatusForbidden, Reason: fmt.Sprintf("%s may not read the table %s", c.Name, table)}
@@ -299,7 +336,7 @@ func (g *Guard) Reads(c Caller, table string) error {
 
 // Commands returns nil if a caller may send commands to an event store, and otherwise a *Refusal.
 func (g *Guard) Commands(c Caller, store string) error {
-	if g == nil || c.self || g.now().Commands(c, store) {
+	if g == nil || c.self || g.Rules().Commands(c, store) {
 		return nil
 	}
 	return &Refusal{Status: http.StatusForbidden, Reason: fmt.Sprintf("%s may not send commands to the event store %s", c.Name, store)}

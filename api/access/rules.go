@@ -30,8 +30,10 @@ type grant struct {
 	who     []string
 }
 
-// Everything are the rules if none are configured: every identified caller may do everything.
-var Everything = &Rules{roles: [Admin + 1][]string{Admin: {"*"}}, data: []grant{{"*", []string{"*"}}}}
+// GrantAll returns the rules under which these callers may do everything, and others nothing.
+func GrantAll(who ...string) *Rules {
+	return &Rules{roles: [Admin + 1][]string{Admin: who}, data: []grant{{"*", who}}}
+}
 
 // ParseRules parses rules. Errors name the line and what is allowed there.
 func ParseRules(text []byte) (*Rules, error) {

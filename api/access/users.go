@@ -10,9 +10,12 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// entries parses lines of the form name:rest. It skips blank lines and those that begin with #.
-func entries(text []byte, check func(rest string) error) (map[string]string, error) {
-	out := map[string]string{}
+// maxLines limits the lines of one name, since a wrong password is compared with each of them.
+const maxLines = 4
+
+// entries parses lines of the form name:rest. It skips blank lines and those that begin with #. A name may have several lines.
+func entries(text []byte, check func(rest string) error) (map[string][]string, error) {
+	out := map[string][]string{}
 	n := 0
 	for line := range strings.Lines(string(text)) {
 		n++
@@ -25,20 +28,20 @@ func entries(text []byte, check func(rest string) error) (map[string]string, err
 		if !found || name == "" {
 			return nil, fmt.Errorf("line %d: expected name:hash", n)
 		}
-		if _, twice := out[name]; twice {
-			return nil, fmt.Errorf("line %d: %s appears twice", n, name)
+		if len(out[name]) == maxLines {
+			return nil, fmt.Errorf("line %d: %s has more than %d lines; remove those that are no longer used", n, name, maxLines)
 		}
 		if err := check(rest); err != nil {
 			return nil, fmt.Errorf("line %d: %s: %w", n, name, err)
 		}
-		out[name] = rest
+		out[name] = append(out[name], rest)
 	}
 
 	return out, nil
 }
 
 // ParseUsers reads names with the bcrypt hashes of their passwords, as `htpasswd -B` and `sluice auth user` write them.
-func ParseUsers(text []byte) (map[string]string, error) {
+func ParseUsers(text []byte) (map[string][]string, error) {
 	return entries(text, func(hash string) error {
 		if _, err := bcrypt.Cost([]byte(hash)); err != nil {
 			return errors.New("the password is not hashed with bcrypt; create the line with `sluice auth user NAME` or `htpasswd -B`")
@@ -57,8 +60,10 @@ func ParseTokens(text []byte) (map[string]string, error) {
 	})
 
 	out := make(map[string]string, len(byName))
-	for name, hash := range byName {
-		out[strings.ToLower(hash)] = name
+	for name, hashes := range byName {
+		for _, hash := range hashes {
+			out[strings.ToLower(hash)] = name
+		}
 	}
 	return out, err
 }

@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 )
 
@@ -10,7 +11,7 @@ import (
 func (g *Guard) Still(ctx context.Context, c Caller) error {
 	switch c.By {
 	case "password":
-		if g.users.current()[c.Name] != c.proof {
+		if !slices.Contains(g.users.current()[c.Name], c.proof) {
 			return unknown("the user was removed, or the password was changed", "user "+c.Name)
 		}
 	case "token":

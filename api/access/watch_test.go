@@ -19,7 +19,7 @@ import (
 func TestRemovedCallersAreNoticed(t *testing.T) {
 	t.Parallel()
 	users, tokens := write(t, "users", "ana:"+hash(t, "a")+"\nbob:"+hash(t, "b")), write(t, "tokens", "ci:"+HashToken("slc_1"))
-	g, err := New(Config{Users: users, Tokens: tokens, LookAgain: time.Millisecond})
+	g, err := New(Config{Users: users, Tokens: tokens, Rules: everybody(t), LookAgain: time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,11 @@ func TestKeysOfAProviderChange(t *testing.T) {
 		return token, &jose.JSONWebKey{Key: public}
 	}
 
-	g, err := New(Config{OIDC: OIDC{Issuer: "id", Audience: "sluice", Keys: server.URL}, Now: func() time.Time { return now }})
+	g, err := New(Config{
+		OIDC:  OIDC{Issuer: "id", Audience: "sluice", Keys: server.URL},
+		Rules: everybody(t),
+		Now:   func() time.Time { return now },
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

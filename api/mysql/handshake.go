@@ -87,6 +87,12 @@ func (c *session) enter(ctx context.Context) error {
 	}
 	login.User = c.user
 
+	if c.server.CheckConn != nil {
+		if err := c.server.CheckConn(c.conn); err != nil {
+			return c.refuse(failure(1045, "28000", "%s", err))
+		}
+	}
+
 	if c.server.Enter != nil {
 		if len(answer) > 1 { // up to one byte means that there is no password; a certificate may be sufficient
 			login.Password, err = c.password(plugin, nonce, login.TLS != nil)

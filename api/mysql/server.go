@@ -42,6 +42,8 @@ type Options struct {
 	// Enter authenticates a client. If it is nil clients are not authenticated and may read everything, which is only
 	// for addresses that other machines cannot reach.
 	Enter func(context.Context, Login) (Caller, error)
+	// CheckConn returns the reason why a connection is refused before its login. If it is nil, none is.
+	CheckConn func(net.Conn) error
 	// TLS is offered to clients unless it is nil.
 	TLS *tls.Config
 	// Version is the version of Sluice. Clients see it after that of MySQL.

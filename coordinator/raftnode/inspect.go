@@ -14,7 +14,7 @@ import (
 type Extent struct {
 	// LastIndex and LastTerm are those of the last entry, or of the snapshot that replaced it.
 	LastIndex, LastTerm uint64
-	// Servers is the last configuration that a snapshot holds; empty before the first snapshot.
+	// Servers is the latest configuration.
 	Servers []Server
 }
 
@@ -47,9 +47,7 @@ func inspect(dir string, st *stores) (x Extent, err error) {
 
 	if len(snaps) > 0 {
 		x.LastIndex, x.LastTerm = snaps[0].Index, snaps[0].Term
-		for _, s := range snaps[0].Configuration.Servers {
-			x.Servers = append(x.Servers, Server{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
-		}
+		x.Servers = serversOf(snaps[0].Configuration)
 	}
 
 	last, err := st.log.LastIndex()
@@ -57,12 +55,20 @@ func inspect(dir string, st *stores) (x Extent, err error) {
 		return x, fmt.Errorf("read last index: %w", err)
 	}
 
-	if last > x.LastIndex {
+	covered := x.LastIndex
+	for index := last; index > covered; index-- {
 		var l raft.Log
-		if err := st.log.GetLog(last, &l); err != nil {
-			return x, fmt.Errorf("read entry %d: %w", last, err)
+		if err := st.log.GetLog(index, &l); err != nil {
+			return x, fmt.Errorf("read entry %d: %w", index, err)
 		}
-		x.LastIndex, x.LastTerm = l.Index, l.Term
+
+		if index == last {
+			x.LastIndex, x.LastTerm = l.Index, l.Term
+		}
+		if l.Type == raft.LogConfiguration {
+			x.Servers = serversOf(raft.DecodeConfiguration(l.Data))
+			break
+		}
 	}
 
 	return x, nil

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/topdir"
 )
 
 const (
@@ -28,7 +29,7 @@ func restrictAccess(lake, destination objstore.Bucket) error {
 	}
 	_, err := os.Stat(dir)
 	isNew := errors.Is(err, fs.ErrNotExist)
-	if err := os.MkdirAll(dir, 0o777); err != nil {
+	if err := topdir.Create(dir); err != nil {
 		return nil // The first write reports it.
 	}
 

@@ -152,8 +152,8 @@ func (a *app) authCan() *cobra.Command {
 			return err
 		}
 
-		rules := access.Everything
-		why := "access.rules is not set: every authenticated caller has all permissions"
+		rules := access.GrantAll("*")
+		why := "access.rules is not set, so the only account has all permissions"
 
 		if s.Access.Rules != "" {
 			text, err := os.ReadFile(s.Access.Rules)
@@ -165,6 +165,12 @@ func (a *app) authCan() *cobra.Command {
 				return fmt.Errorf("%s: %w", s.Access.Rules, err)
 			}
 			why = ""
+		} else if s.Access.Authenticates() {
+			guard, err := access.New(s.Access)
+			if err != nil {
+				return err
+			}
+			rules = guard.Rules()
 		}
 
 		who := access.Caller{Name: args[0]}

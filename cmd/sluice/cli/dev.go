@@ -38,12 +38,7 @@ func (a *app) devCommand() *cobra.Command {
 			"connector for that topic.",
 	}
 
-	sources := a.settingSources(c, map[string]string{
-		"rest.listen": a.sampleListen(),
-		"peer.listen": "127.0.0.1:8093",
-		"node.id":     "dev",
-		"log.level":   "warn",
-	}, append(setByDemo, "cluster.join")...)
+	sources := a.settingSources(c, a.sampleDefaults(), append(setByDemo, "cluster.join")...)
 
 	referToServe(c, "rest-listen")
 	c.Flags().IntVar(&nodes, "nodes", 0, "run a cluster of this many node processes")
@@ -78,6 +73,10 @@ func (a *app) devCommand() *cobra.Command {
 		}
 
 		if err := a.warnOfIgnoredSettings(src); err != nil {
+			return usageError{err}
+		}
+
+		if err := node.CheckBrokerListen(s, o.BrokerListen); err != nil {
 			return usageError{err}
 		}
 

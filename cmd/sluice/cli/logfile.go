@@ -3,6 +3,8 @@ package cli
 import (
 	"os"
 	"path/filepath"
+
+	"sluice.io/sluice/internal/sys/topdir"
 )
 
 // maxLog is the size from which a log file is put aside when the next process begins one.
@@ -11,7 +13,7 @@ const maxLog = 64 << 20
 // openLog opens the file to which a node's lines go while a view has the terminal. A large one becomes sluice.log.old, in the place of
 // the one before.
 func openLog(dir string) (*os.File, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := topdir.Create(dir); err != nil {
 		return nil, err
 	}
 

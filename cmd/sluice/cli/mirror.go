@@ -80,6 +80,10 @@ func (a *app) mirrorCommand() *cobra.Command {
 			return usagef("--broker-listen applies to the embedded broker, so it cannot be combined with --kafka-bootstrap-servers")
 		}
 
+		if err := node.CheckBrokerListen(m.Settings, m.BrokerListen); err != nil {
+			return usageError{err}
+		}
+
 		m.Data, err = mirrorData(&m, data)
 		if err != nil {
 			return err
@@ -87,7 +91,7 @@ func (a *app) mirrorCommand() *cobra.Command {
 		m.Version, m.Out = a.version, a.Out
 		m.LoadStored(cmd.Context())
 		if !drop {
-			a.warnOfUnpublishedMirror(m.Settings)
+			a.warnOfUnpublishedPort(m.Settings)
 		}
 
 		for _, d := range m.Databases {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -49,13 +50,7 @@ func (a *app) settingSources(c *cobra.Command, defaults map[string]string, skip 
 
 		v := new(string)
 		values[d.Name] = v
-		def := d.Default
-		if x, ok := defaults[d.Name]; ok {
-			def = x
-		}
-		if d.DefaultText != "" {
-			def = d.DefaultText
-		}
+		def := cmp.Or(defaults[d.Name], d.DefaultText, d.Default)
 
 		help := d.Help
 		if def != "" {
@@ -162,6 +157,7 @@ func (a *app) serveCommand() *cobra.Command {
 			return err
 		}
 
+		a.warnOfUnpublishedPort(s)
 		s.FitMemory()
 		node.Prepare(s.MemoryLimit)
 		log, view, done, err := a.terminalLog(s)

@@ -66,6 +66,7 @@ func (o Options) planNodes() ([]*clusterNode, error) {
 			"log.level":        "warn", // at info, the requests of the view would fill the log
 			"log.format":       "text",
 			"lake.check":       "false",
+			"access.required":  strconv.FormatBool(o.Settings.AccessRequired), // the sample has another default in the image
 		}
 
 		maps.Copy(n.settings, o.Cluster.given)

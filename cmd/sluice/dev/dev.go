@@ -99,11 +99,17 @@ func Run(ctx context.Context, o Options) error {
 	}
 	o.Settings.LakeURL = "file://" + filepath.ToSlash(filepath.Join(o.Data, "lake"))
 
-	s.broker, err = devbroker.Open(devbroker.Options{Dir: filepath.Join(o.Data, "broker"), Listen: o.BrokerListen, Log: o.Log})
+	s.broker, err = devbroker.Open(devbroker.Options{
+		Dir:         filepath.Join(o.Data, "broker"),
+		Listen:      o.BrokerListen,
+		ChecksUsers: o.Settings.AccessRequired,
+		Log:         o.Log,
+	})
 	if err != nil {
 		return o.explain(err)
 	}
 	defer s.broker.Close()
+
 	o.Settings.Kafka["bootstrap.servers"] = s.broker.Addr()
 
 	s.lake, err = stores.Open(ctx, o.Settings.LakeURL)

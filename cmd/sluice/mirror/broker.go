@@ -16,6 +16,7 @@ import (
 func (m *Mirror) newBroker() *devbroker.OnDemand {
 	listen := cmp.Or(m.BrokerListen, "127.0.0.1:0")
 	o := devbroker.Options{Dir: filepath.Join(m.Data, "broker"), Listen: listen, Durable: true, Log: m.Log}
+	o.ChecksUsers = m.Settings.AccessRequired
 	return &devbroker.OnDemand{Options: o}
 }
 

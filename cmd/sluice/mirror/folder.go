@@ -12,6 +12,7 @@ import (
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/sys/topdir"
 	"sluice.io/sluice/worker"
 )
 
@@ -101,7 +102,7 @@ func (m *Mirror) newFolder(ctx context.Context, lake string, local bool) error {
 	}
 
 	if local {
-		if err := os.MkdirAll(lake, 0o755); err != nil {
+		if err := topdir.Create(lake); err != nil {
 			return fmt.Errorf("prepare %s: %w", m.Data, err)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -20,6 +19,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/topdir"
 	"sluice.io/sluice/worker/source/pipe"
 )
 
@@ -62,7 +62,7 @@ func (m *Mirror) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(m.Data, 0o755); err != nil {
+	if err := topdir.Create(m.Data); err != nil {
 		return fmt.Errorf("--data is %s, but the directory cannot be created: %w", m.Data, err)
 	}
 

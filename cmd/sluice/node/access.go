@@ -2,7 +2,6 @@ package node
 
 import (
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -23,7 +22,7 @@ import (
 func Openness(s *settings.Settings) string {
 	if closedToCallers(s) && !closedToPeers(s) && s.PeerTLSOptional {
 		return "anyone who can reach peer.listen " + s.PeerListen + " may join the cluster while peer.tls.optional is set. Remove that " +
-			"setting when all nodes use TLS, and leave access.required off until then"
+			"setting when all nodes use TLS"
 	}
 
 	var open []string
@@ -37,8 +36,8 @@ func Openness(s *settings.Settings) string {
 		return ""
 	}
 
-	return strings.Join(open, ", and ") + ". To secure the node, set access.users: FILE (sluice auth user NAME prints its lines), " +
-		"cluster.secret: TEXT (the same on all nodes), and access.required: true"
+	return strings.Join(open, ", and ") + ". To secure the node, set access.users: FILE (sluice auth user NAME prints its lines) " +
+		"and cluster.secret: TEXT (the same on all nodes), and remove access.required: false"
 }
 
 // closedText returns what protects a node that Openness has nothing to say about.
@@ -50,15 +49,8 @@ func closedText(s *settings.Settings) string {
 	if !asksPeers(s) {
 		nodes = "only this machine reaches peer.listen"
 	}
-	if s.AccessRequired && !asksCallers(s) {
-		return callers + ", and " + nodes + "; " + unaskedCallers
-	}
 	return callers + ", and " + nodes
 }
-
-// unaskedCallers is the warning for a node that meets access.required only because it listens on a loopback address.
-const unaskedCallers = "access.required is true, but authentication is not configured, so anyone who can reach a proxy on this machine " +
-	"may change connectors and the cluster: set access.users"
 
 // ownNames returns the host names of the node besides localhost.
 func ownNames(s *settings.Settings) []string {
@@ -71,14 +63,14 @@ func ownNames(s *settings.Settings) []string {
 
 func closedToCallers(s *settings.Settings) bool { return asksCallers(s) || loopback(s.RESTListen) }
 
-func asksCallers(s *settings.Settings) bool {
-	return s.Access.Users != "" || s.Access.Tokens != "" || s.Access.OIDC.Issuer != "" || s.Access.Certificates
-}
+func asksCallers(s *settings.Settings) bool { return s.Access.Authenticates() }
 
 func closedToPeers(s *settings.Settings) bool { return asksPeers(s) || loopback(s.PeerListen) }
 
-func asksPeers(s *settings.Settings) bool {
-	return !s.PeerTLSOptional && (s.ClusterSecret != "" || s.PeerTLS != (peer.TLSFiles{}))
+func asksPeers(s *settings.Settings) bool { return hasPeerTLS(s) && !s.PeerTLSOptional }
+
+func hasPeerTLS(s *settings.Settings) bool {
+	return s.ClusterSecret != "" || s.PeerTLS != (peer.TLSFiles{})
 }
 
 func loopback(address string) bool {
@@ -98,13 +90,10 @@ func checkAccess(s *settings.Settings, log *slog.Logger) (*access.Guard, error) 
 	if err != nil {
 		return nil, err
 	}
-	if open := Openness(s); open != "" && s.AccessRequired {
-		return nil, errors.New("access.required is true, but " + open)
+	if err := checkMySQL(s); err != nil {
+		return nil, err
 	}
-	if s.AccessRequired && g == nil {
-		log.Warn(unaskedCallers)
-	}
-	return g, nil
+	return g, checkExposure(s)
 }
 
 // restTLS returns the TLS configuration of REST; nil: plain HTTP. Files are read again for each connection, so renewed

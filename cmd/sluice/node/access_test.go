@@ -106,7 +106,7 @@ func TestOpenness(t *testing.T) {
 		}
 
 		c.s.AccessRequired = true
-		if _, err := checkAccess(&c.s, slog.New(slog.DiscardHandler)); (err == nil) != (c.want == nil) {
+		if _, err := checkAccess(&c.s, slog.New(slog.DiscardHandler)); (err == nil) != (c.want == nil || c.s.PeerTLSOptional) {
 			t.Errorf("access.required with %+v: %v", c.s, err)
 		}
 	}

@@ -26,6 +26,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/file"
 	"sluice.io/sluice/internal/lake/objstore/middleware"
 	"sluice.io/sluice/internal/lake/objstore/stores"
+	"sluice.io/sluice/internal/sys/topdir"
 )
 
 // checkProperties returns what is wrong with the settings under kafka., without connecting.
@@ -330,7 +331,7 @@ func probeFolder(path string) string {
 	if info, err := os.Stat(path); err == nil && !info.IsDir() {
 		return fmt.Sprintf("%s is a file, but a lake must be a directory", path)
 	}
-	if err := os.MkdirAll(path, 0o755); err != nil {
+	if err := topdir.Create(path); err != nil {
 		return fmt.Sprintf("cannot create the directory: %v", err)
 	}
 

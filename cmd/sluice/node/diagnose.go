@@ -111,6 +111,9 @@ func diagnose(ctx context.Context, s *settings.Settings, running *Holder, direct
 		lock, err := LockDir(s.DataDir, "--data-dir (data.dir)")
 		add("data.dir", s.DataDir, err)
 		if lock != nil {
+			if err := checkMembers(s); err != nil {
+				add("members", "", err)
+			}
 			lock.Close()
 		}
 	}

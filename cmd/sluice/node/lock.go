@@ -9,12 +9,13 @@ import (
 	"path/filepath"
 
 	"sluice.io/sluice/cmd/sluice/settings"
+	"sluice.io/sluice/internal/sys/topdir"
 )
 
 // LockDir locks a data folder until the returned file is closed. flag is the name of the flag that selects the folder.
 // Errors say which folder it is, who holds the lock and how to choose another one.
 func LockDir(dir, flag string) (*os.File, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := topdir.Create(dir); err != nil {
 		return nil, fmt.Errorf("the data directory %s cannot be created: %w; %s", dir, err, directoryAdvice(err, flag))
 	}
 	path := filepath.Join(dir, "lock")

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/api/mysql"
 	"sluice.io/sluice/api/query"
 	"sluice.io/sluice/cmd/sluice/settings"
+	"sluice.io/sluice/internal/sys/localuser"
 )
 
 // mysqlEndpoint serves the lake to clients with the MySQL protocol.
@@ -50,8 +51,11 @@ func (n *Node) listenMySQL(tables query.Options, guard *access.Guard, conf *tls.
 		Version: n.o.Version,
 		Logger:  log,
 	}
+
 	if guard != nil {
 		o.Enter = enter(guard, audit)
+	} else if s.AccessRequired && s.Queries != "true" {
+		o.CheckConn = localuser.Check
 	}
 
 	ln, err := net.Listen("tcp", s.MySQLListen)

@@ -112,6 +112,8 @@ type Node struct {
 	running    atomic.Pointer[worker.Runtime]        // the worker, once it exists: other nodes may send requests before
 
 	files atomic.Pointer[connectordir.Syncer] // nil: the node has no connectors.dir
+	// checksUsers reports whether the REST port serves only the users whom package localuser admits.
+	checksUsers bool
 	// backupChecked reports whether the lake is known not to be a backup that waits to be restored.
 	backupChecked atomic.Bool
 }
@@ -204,6 +206,10 @@ func (n *Node) Run(ctx context.Context) error {
 
 	server := newServer(traced(n.api), headerTime, slog.NewLogLogger(n.loggers.Handler(), slog.LevelDebug))
 	server.BaseContext = func(net.Listener) context.Context { return context.WithoutCancel(ctx) }
+	if n.checksUsers {
+		checkUsers(server)
+	}
+
 	coordDone := part("coordinator", n.recording(coordHard), n.coord.Run)
 	restDone := part("rest", hard, func(context.Context) error {
 		if err := server.Serve(n.ln); !errors.Is(err, http.ErrServerClosed) {
@@ -370,6 +376,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 		Dismiss:        n.dismiss,
 		Hosts:          ownNames(n.o.Settings),
 		MirrorSinks:    n.mirrorSinks(),
+		EverybodyReads: n.o.Settings.Queries == "true",
 	}
 }
 

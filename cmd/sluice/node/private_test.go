@@ -2,7 +2,6 @@ package node
 
 import (
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"sluice.io/sluice/api/access"
-	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
@@ -144,16 +142,6 @@ func TestEventsAreOffWithQueries(t *testing.T) {
 		if got := ask("ops", "GET", "/sluice/v1/events/crm/"+path, ""); !strings.Contains(got, "query.enabled is false") {
 			t.Errorf("%s: %s", path, got)
 		}
-	}
-}
-
-func TestRequiredAccessOnLoopbackWarns(t *testing.T) {
-	t.Parallel()
-	var log strings.Builder
-	s := &settings.Settings{RESTListen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", AccessRequired: true}
-	_, err := checkAccess(s, slog.New(slog.NewTextHandler(&log, nil)))
-	if err != nil || !strings.Contains(log.String(), "proxy") || !strings.Contains(closedText(s), "proxy") {
-		t.Errorf("%v, %q, %q", err, &log, closedText(s))
 	}
 }
 

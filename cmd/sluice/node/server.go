@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/internal/sys/localuser"
 	"sluice.io/sluice/internal/sys/sendbuf"
 )
 
@@ -41,4 +42,10 @@ func newServer(h http.Handler, timeout time.Duration, errors *log.Logger) *http.
 			h.ServeHTTP(w, r)
 		}),
 	}
+}
+
+// checkUsers lets the API find out whether the user of a connection is admitted.
+func checkUsers(server *http.Server) {
+	prepare := server.ConnContext
+	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return localuser.WithConn(prepare(ctx, c), c) }
 }

@@ -95,7 +95,7 @@ func TestAStartLogsEachWarningAtTheConfiguredLevel(t *testing.T) {
 	t.Parallel()
 
 	for level, want := range map[slog.Level]int{slog.LevelWarn: 1, slog.LevelError: 0} {
-		s := expect.Must(settings.Load(settings.Sources{Flags: map[string]string{"memory.limit": "512MiB"}}))
+		s := expect.Must(settings.Load(settings.Sources{Flags: map[string]string{"memory.limit": "512MiB", "access.required": "false"}}))
 		s.Warnings = []string{"first typo", "second typo"}
 		s.LogLevel = level
 

@@ -174,11 +174,11 @@ var definitions = []Definition{
 		set:         asList(func(s *Settings) *[]string { return &s.EventHandlers }),
 	},
 	{
-		Name:    "rest.listen",
-		Kind:    Address,
-		Default: ":8083",
-		Help:    "address on which the REST API listens",
-		set:     asText(func(s *Settings) *string { return &s.RESTListen }),
+		Name:        "rest.listen",
+		Kind:        Address,
+		DefaultText: "127.0.0.1:8083, or :8083 with authentication or access.required=false",
+		Help:        "address on which the REST API listens",
+		set:         asText(func(s *Settings) *string { return &s.RESTListen }),
 	},
 	{
 		Name:        "rest.advertised",
@@ -296,9 +296,9 @@ var definitions = []Definition{
 		},
 	},
 	{
-		Name:    "peer.listen",
-		Kind:    Address,
-		Default: ":8093",
+		Name:        "peer.listen",
+		Kind:        Address,
+		DefaultText: "127.0.0.1:8093, or :8093 with cluster.secret, peer.tls.cert or access.required=false",
 		Help: "address on which this node listens for Raft traffic and requests from " +
 			"other nodes",
 		set: asText(func(s *Settings) *string { return &s.PeerListen }),
@@ -359,7 +359,7 @@ var definitions = []Definition{
 	{
 		Name:        "cluster.secret",
 		Kind:        Text,
-		DefaultText: "empty: anyone who can reach peer.listen may join",
+		DefaultText: "empty",
 		Help:        "shared secret of at least 16 characters; when it is set, nodes communicate over TLS and cannot join without it",
 		set:         as(clusterSecret, func(s *Settings) *string { return &s.ClusterSecret }),
 		secret:      true,
@@ -411,8 +411,8 @@ var definitions = []Definition{
 	{
 		Name:        "access.rules",
 		Kind:        Text,
-		DefaultText: "empty: every authenticated caller has all permissions",
-		Help:        "YAML file with the access rules that grant permissions to callers",
+		DefaultText: "empty: the only account has all permissions",
+		Help:        "YAML file with the access rules that grant permissions to callers; it is required if there is more than one account",
 		set:         asText(func(s *Settings) *string { return &s.Access.Rules }),
 	},
 	{
@@ -478,9 +478,10 @@ var definitions = []Definition{
 	{
 		Name:    "access.required",
 		Kind:    Switch,
-		Default: "false",
-		Help:    "refuse to start if clients or joining nodes on other machines could connect without authentication",
-		set:     as(boolean, func(s *Settings) *bool { return &s.AccessRequired }),
+		Default: "true",
+		Help: "keep each port that has no authentication on loopback, where Linux nodes serve only their own user, their group and root; " +
+			"false opens such ports to everybody",
+		set: as(boolean, func(s *Settings) *bool { return &s.AccessRequired }),
 	},
 	{
 		Name:        "audit.log",

@@ -74,9 +74,11 @@ type Settings struct {
 	RESTTLS RESTTLS
 	// Access has the rules for callers. The node sets its Logger.
 	Access access.Config
-	// AccessRequired refuses to start a node that is open.
+	// AccessRequired keeps the ports that have no authentication closed to other machines and users.
 	AccessRequired bool
-	AuditLog       string
+	// RESTConfined and PeerConfined report whether the port is on loopback only because it has no authentication.
+	RESTConfined, PeerConfined bool
+	AuditLog                   string
 	// CredentialHosts are further hosts to which connectors may send the node's credentials.
 	CredentialHosts []string
 	// AllowOrigin has the sites whose pages may use REST from a browser, separated by commas, and AllowMethods the
@@ -193,9 +195,25 @@ func (s *Settings) complete() error {
 	}
 
 	s.Access.Certificates = s.RESTTLS.ClientCA != ""
+	if s.RESTListen == "" {
+		s.RESTConfined = s.AccessRequired && !s.Access.Authenticates()
+		s.RESTListen = defaultListen("8083", s.RESTConfined)
+	}
+	if s.PeerListen == "" {
+		s.PeerConfined = s.AccessRequired && !hasPeerTLS
+		s.PeerListen = defaultListen("8093", s.PeerConfined)
+	}
+
 	s.RESTAdvertised = cmp.Or(s.RESTAdvertised, Advertise(s.RESTListen, host))
 	s.PeerAdvertised = cmp.Or(s.PeerAdvertised, Advertise(s.PeerListen, host))
 	return nil
+}
+
+func defaultListen(port string, confined bool) string {
+	if confined {
+		return "127.0.0.1:" + port
+	}
+	return ":" + port
 }
 
 // Advertise returns the address for others to reach a listener: its own host if it names one.

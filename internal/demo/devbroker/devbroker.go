@@ -16,6 +16,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"sluice.io/sluice/internal/sys/localuser"
 )
 
 // Options configure the broker.
@@ -24,6 +26,8 @@ type Options struct {
 	Dir string
 	// Listen is host:port; port 0 selects a free one. Empty: 127.0.0.1:0.
 	Listen string
+	// ChecksUsers restricts a loopback port to the users whom package localuser admits.
+	ChecksUsers bool
 	// Durable is for records that exist nowhere else: each write is synced before it is acknowledged, records do not expire, and
 	// they may have 64 MB. The owner deletes them with Trim.
 	Durable bool
@@ -104,6 +108,10 @@ func Open(o Options) (*Broker, error) {
 			return nil, fmt.Errorf("the embedded broker can't listen on %s: %w", o.Listen, ErrPortTaken)
 		}
 		return nil, fmt.Errorf("the embedded broker can't listen on %s: %w", o.Listen, err)
+	}
+
+	if o.ChecksUsers {
+		ln = localuser.Restrict(ln, log)
 	}
 
 	opts = append(opts, kfake.ListenFn(func(string, string) (net.Listener, error) { return checkedListener{ln, log}, nil }))

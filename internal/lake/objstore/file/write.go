@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/topdir"
 )
 
 // tempPrefix starts the names of files that are being written. Readers of tables ignore hidden files, and List omits
@@ -52,14 +53,19 @@ func (b *Bucket) mkdir(dir string) error {
 		made = append(made, d)
 	}
 
+	if err := topdir.Create(b.root); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
 	}
+
 	for _, d := range made {
 		if err := syncDir(filepath.Dir(d)); err != nil {
 			return err
 		}
 	}
+
 	return nil
 }
 

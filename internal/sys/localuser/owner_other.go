@@ -1,0 +1,7 @@
+//go:build !linux
+
+package localuser
+
+import "errors"
+
+func owner(_, _ string) (int, error) { return 0, errors.ErrUnsupported }
