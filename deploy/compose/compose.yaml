@@ -30,7 +30,6 @@ x-env: &env
   SLUICE_LAKE_URL: s3://lake/?endpoint=http://seaweedfs:8333&region=us-east-1&use_path_style=true
   SLUICE_CLUSTER_JOIN: node-1:8093,node-2:8093,node-3:8093
   SLUICE_ACCESS_USERS: /etc/sluice/users
-  SLUICE_ACCESS_REQUIRED: "true"
   SLUICE_CLUSTER_SECRET: sluice-secret-of-all-nodes
   SHOP_PASSWORD: shop-secret
   AWS_ACCESS_KEY_ID: sluice

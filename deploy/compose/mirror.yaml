@@ -24,7 +24,6 @@ services:
       SLUICE_LAKE_URL: file:///var/lib/sluice/lake
       SLUICE_REST_LISTEN: ":8083"
       SLUICE_ACCESS_USERS: /etc/sluice/users
-      SLUICE_ACCESS_REQUIRED: "true"
     configs: [{ source: users, target: /etc/sluice/users }]
     volumes: ["data:/var/lib/sluice"]
     ports: ["127.0.0.1:8083:8083"]

@@ -6,6 +6,8 @@ data.dir: /var/lib/sluice
 lake.url: file:///var/lib/sluice/lake
 kafka:
   bootstrap.servers: localhost:9092
+# Other addresses need access.users and cluster.secret (docs/access.md). Without them, the ports serve only root and the group sluice, which
+# you join with sudo usermod -aG sluice $USER.
 rest:
   listen: 127.0.0.1:8083
 peer:

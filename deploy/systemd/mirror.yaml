@@ -7,5 +7,6 @@ mirror:
 # A directory that the user sluice may write to, or a bucket: s3://bucket/prefix?region=eu-central-1
 # With a bucket, mirror.data is only a cache.
 lake.url: file:///var/lib/sluice-mirror/lake
-# Set access.users or access.tokens before you listen on another address.
+# Another address needs access.users or access.tokens. Without them, the port serves only root and the group sluice, which you join with
+# sudo usermod -aG sluice $USER.
 rest.listen: 127.0.0.1:8083

@@ -16,7 +16,6 @@ peer:
   advertised: lake-1:8093
 # The node listens on all addresses, so callers and other nodes must identify themselves. `sluice auth user NAME` prints a line for the
 # file of users. Put the same SLUICE_CLUSTER_SECRET=… into /etc/sluice/sluice.env (mode 0600) on every node.
-access.required: true
 access.users: /etc/sluice/users
 # The same list on every node; a node may find itself in it. Left out: a cluster of one.
 cluster.join: lake-1:8093,lake-2:8093,lake-3:8093

@@ -135,8 +135,8 @@ restTLS:
 
 # Callers and joining nodes must identify themselves. The chart creates a secret for that, with a token that has all rights:
 #   kubectl get secret NAME-access -o jsonpath='{.data.token}' | base64 -d
-# Further users, an OpenID provider and rules are settings (access.users, access.oidc.issuer, access.rules …). A release that was installed without
-# access remains open until you upgrade it with peerTLS.alsoAccept=plain.
+# Further users and an OpenID provider are settings (access.users, access.oidc.issuer …). They need access.rules, in which that token's name,
+# admin, keeps the role admin. A release that was installed without access remains open until you upgrade it with peerTLS.alsoAccept=plain.
 access:
   enabled: true
   # Your own secret instead, with the keys token, tokens (lines of `sluice auth token`) and cluster-secret. It is required if the chart
@@ -153,7 +153,7 @@ monitoring:
   alerts: false      # a PrometheusRule, and a PodMonitor that scrapes /metrics
   dashboards: false  # a ConfigMap with the label grafana_dashboard
   labels: {}         # labels that the operator selects, such as release: prometheus
-  # The token for reading /metrics. The default is that of access, which has all rights; the role reader is sufficient.
+  # The token for reading /metrics. The default is that of access, which has all rights; the role reader in access.rules is sufficient.
   token: { secretName: "", key: token }
   # How Prometheus verifies a REST API with TLS. The default expects the name NAME.NAMESPACE.svc, and ca.crt in the secret of restTLS.
   tlsConfig: {}

@@ -183,5 +183,9 @@ volumeMounts:
 - name: SLUICE_CLUSTER_SECRET_PREVIOUS
   valueFrom: { secretKeyRef: { name: {{ include "sluice.accessSecret" . }}, key: cluster-secret } }
 {{- end }}
+{{- else if not (include "sluice.setting" (list . "access.required")) }}
+# Without this, the ports would stay on loopback, where neither the services nor the other pods reach them.
+- name: SLUICE_ACCESS_REQUIRED
+  value: "false"
 {{- end }}
 {{- end -}}
