@@ -18,7 +18,9 @@ func TestEachSettingHasItsOwnPlace(t *testing.T) {
 		names = append(names, p.Name+"x")
 	}
 
-	empty := func() *Settings { return &Settings{Kafka: map[string]string{}, Converters: map[string]string{}} }
+	empty := func() *Settings {
+		return &Settings{Kafka: map[string]string{}, Converters: map[string]string{}, AccessRequired: true}
+	}
 	seen := map[string]string{fmt.Sprintf("%+v", empty()): "no setting"}
 	for _, name := range names {
 		d, _ := find(name)

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func connect(t testing.TB, address string) (client, server net.Conn) {
@@ -38,9 +40,8 @@ func TestTheOwnerOfAConnectionIsFound(t *testing.T) {
 
 	for _, address := range addresses {
 		_, server := connect(t, address)
-		if uid, err := owner(server.LocalAddr().String(), server.RemoteAddr().String()); uid != os.Geteuid() || err != nil {
-			t.Errorf("%s: user %d, %v", address, uid, err)
-		}
+		uid := expect.Must(owner(server.LocalAddr().String(), server.RemoteAddr().String()))
+		expect.Equal(t, uid, os.Geteuid(), address)
 	}
 }
 
