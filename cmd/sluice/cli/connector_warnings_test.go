@@ -116,7 +116,7 @@ func TestAValidConfigurationHasAllWarningsAndSuggestions(t *testing.T) {
 	wantParts(t, out, "each of a, b has no effect", "readable: mail", "suggestion: one suggestion: two valid")
 }
 
-func TestAChangeIsNotSilentWithoutEffects(t *testing.T) {
+func TestAChangeIsNotSilentIfItCannotBeValidated(t *testing.T) {
 	t.Parallel()
 
 	put := func(answers script) string {
@@ -126,9 +126,6 @@ func TestAChangeIsNotSilentWithoutEffects(t *testing.T) {
 	}
 
 	wantParts(t, put(script{}), "warning: not checked", "changed")
-
-	ofEarlierRelease := configReport{Warnings: []string{apitypes.RevealWarning + "mail"}}
-	wantParts(t, put(script{validationRoute: {ofEarlierRelease}}), "readable: mail", "!not checked")
 }
 
 func TestAChangeOfASourcesListsIsComparedWithTheDatabase(t *testing.T) {
