@@ -118,7 +118,7 @@ func TestChangesDuringRebuild(t *testing.T) {
 	})
 
 	lake.Before(storetest.PutIfAbsent, func(_ context.Context, r storetest.Request) error {
-		if strings.Contains(r.Key, "/anew-") {
+		if strings.Contains(r.Key, "/_rebuild-") {
 			moreArrives()
 		}
 		return nil

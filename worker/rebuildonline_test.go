@@ -31,7 +31,7 @@ type gatedCopy struct {
 }
 
 func (g *gatedCopy) PutIfAbsent(ctx context.Context, key string, data []byte) error {
-	if strings.Contains(key, lakeformat.VisibleRebuild) && strings.Contains(string(data), rebuildlog.CopiedKey) {
+	if strings.Contains(key, lakeformat.HiddenRebuild) && strings.Contains(string(data), rebuildlog.CopiedKey) {
 		g.arrivals.Add(1)
 		select {
 		case <-g.permits:

@@ -6,7 +6,7 @@ import "strings"
 const (
 	// HiddenRebuild begins with an underscore, so the VACUUM of other programs leaves the directory alone.
 	HiddenRebuild = "_rebuild-"
-	// VisibleRebuild is used while a cluster has nodes that do not know HiddenRebuild.
+	// VisibleRebuild is that of a rebuild which an earlier release has begun.
 	VisibleRebuild = "anew-"
 )
 

@@ -431,7 +431,7 @@ func TestErasureKeepsARebuildThatBeganAfterBronzeWasCleaned(t *testing.T) {
 		})
 
 		w.erase("silver/db", "id=7")
-		if len(w.filesWith("silver/db/anew-", "rebuilt")) != 1 {
+		if len(w.filesWith("silver/db/_rebuild-", "rebuilt")) != 1 {
 			t.Error("the rebuild has lost its file")
 		}
 		if s, err := lifecycle.Read(t.Context(), w.lake, "silver/db"); s.Pending == lifecycle.Rebuild || err != nil {

@@ -80,7 +80,7 @@ func renewReadModels(ctx context.Context, t *class.Task, s *config.EventStore, c
 				return tableio.Permanent(fmt.Errorf("%w and restart the event store", err))
 			}
 
-			if _, err := admin.BeginHiddenRebuild(ctx, lake, path, nil); err != nil {
+			if _, err := admin.BeginRebuild(ctx, lake, path, nil); err != nil {
 				return err
 			}
 			t.Log.Info("the model has changed: rebuilding the read model", "table", path)

@@ -125,7 +125,7 @@ func write(ctx context.Context, lake objstore.Bucket, path string, s *State, a A
 	case DropRequest:
 		return remove(lakeformat.RebuildRequest)
 	case BeginRebuild:
-		s.Dir, err = admin.BeginHiddenRebuild(ctx, lake, path, s.Migration)
+		s.Dir, err = admin.BeginRebuild(ctx, lake, path, s.Migration)
 		return err
 	case RecordDropped:
 		return admin.AbandonMigration(ctx, lake, path)
