@@ -263,6 +263,9 @@ func tlsConfig(o *capture.Options) (*tls.Config, error) {
 	if t.Mode == "disable" {
 		return nil, nil
 	}
+	if t.Mode == "verify-ca" && t.RootCert == "" { // The system's authorities sign for anybody, so only the name identifies the server.
+		t.Mode = "verify-full"
+	}
 	conf := &tls.Config{ServerName: o.Host, MinVersion: tls.VersionTLS12, InsecureSkipVerify: t.Mode != "verify-full"}
 
 	if t.RootCert != "" {

@@ -87,6 +87,7 @@ func TestTLSModes(t *testing.T) {
 		"required, other root":  {&fakeServer{tls: with(named)}, capture.TLS{Mode: "require", RootCert: stranger.file}, unverified},
 		"authority":             {&fakeServer{tls: with(misnamed)}, capture.TLS{Mode: "verify-ca", RootCert: root.file}, secure},
 		"other authority":       {&fakeServer{tls: with(named)}, capture.TLS{Mode: "verify-ca", RootCert: stranger.file}, unverified},
+		"any authority":         {&fakeServer{tls: with(misnamed)}, capture.TLS{Mode: "verify-ca"}, "is valid for ::1, not 127.0.0.1"},
 		"full":                  {&fakeServer{tls: with(named)}, capture.TLS{Mode: "verify-full", RootCert: root.file}, secure},
 		"full, other name":      {&fakeServer{tls: with(misnamed)}, capture.TLS{Mode: "verify-full", RootCert: root.file}, unverified},
 		"full, no offer":        {&fakeServer{}, capture.TLS{Mode: "verify-full", RootCert: root.file}, "offers no TLS"},

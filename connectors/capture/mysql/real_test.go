@@ -198,7 +198,7 @@ func authentication(f *fixture) {
 	}
 
 	authority := filepath.Join(f.server.Dir, "data", "ca.pem")
-	refused(func(o *capture.Options) { o.TLS.Mode = "verify-ca" }, "database.sslrootcert")
+	refused(func(o *capture.Options) { o.TLS.Mode = "verify-ca" }, "database.sslrootcert", "certificate for 127.0.0.1")
 	refused(func(o *capture.Options) { o.TLS = capture.TLS{Mode: "verify-full", RootCert: authority} }, "database.hostname")
 	f.exec("ALTER USER " + reader.User + "@'127.0.0.1' REQUIRE X509")
 
