@@ -206,6 +206,9 @@ func (r *replicator) update(ctx context.Context, l *lock) (Result, error) {
 	if err := r.check(ctx, next.cut); err != nil {
 		return Result{}, fmt.Errorf("the backup in %s has failed its check: %w. Take a new one in an empty location", r.destination.URL(), err)
 	}
+	if len(next.vanished) > 0 {
+		return Result{}, r.vanishedError(next.vanished)
+	}
 	return r.result(next.cut), nil
 }
 
@@ -214,6 +217,8 @@ type staged struct {
 	manifest
 	cut     *cut
 	changes int64 // in all journals
+	// vanished are the tables that are kept from the previous backup, because the lake has lost them.
+	vanished []string
 }
 
 func (r *replicator) stageWithRetries(ctx context.Context) (*staged, error) {
@@ -386,7 +391,8 @@ func (t *table) group() int {
 // finishJournals writes the journals for the lake's own objects and for the deletions, and returns the new backup.
 func (r *replicator) finishJournals(ctx context.Context, c *cut, plans []*plan) (*staged, error) {
 	next := &staged{
-		cut: c,
+		cut:      c,
+		vanished: r.vanished(c),
 		manifest: manifest{
 			Version:  lakejson.Backup.Version,
 			Lake:     r.lake.URL(),
@@ -418,6 +424,8 @@ func (r *replicator) finishJournals(ctx context.Context, c *cut, plans []*plan) 
 		next.Objects[key] = hashOf(data)
 		delete(obsolete, key)
 	}
+	r.keepVanished(next, obsolete)
+
 	journals := r.deletionJournals(obsolete)
 	if changes := r.changed(c.objects); len(changes) > 0 {
 		journals[objectGroup] = [][]change{changes}

@@ -25,6 +25,9 @@ import (
 
 // savedConnectors is the part of the record of a cluster or a mirror that names tables.
 type savedConnectors struct {
+	Cluster string `json:"cluster"`
+	// Replaced has the clusters whose connectors this one has taken over.
+	Replaced   map[string]int64 `json:"replaced"`
 	Connectors []struct {
 		Name   string            `json:"name"`
 		Config map[string]string `json:"config"`

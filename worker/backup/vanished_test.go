@@ -1,0 +1,71 @@
+package backup
+
+import (
+	"maps"
+	"testing"
+
+	"sluice.io/sluice/internal/lakeformat"
+)
+
+func TestAVanishedTableStaysWhileAConnectorWritesIt(t *testing.T) {
+	const (
+		cluster = `{"cluster":"c","connectors":[{"tables":["bronze/db","silver/db"]}]}`
+		mirror  = `{"connectors":[{"name":"sink","config":{"connector.class":"LakehouseSink","topics.regex":"d.*",
+			"silver.columns.mask":"id","silver.columns.mask.salt":"${env:SLUICE_SECRET_WAS_NOT_SAVED}"}}]}`
+		clusterKey, mirrorKey = lakeformat.Clusters + "c.json", lakeformat.Mirrors + "m.json"
+		progressKey           = lakeformat.Sources + "shop/00000000000000000001.json"
+		read, ended           = `{"records":{"t":{"topic":"db"}}}`, `{"records":{"t":{"topic":"db","gone":true}}}`
+	)
+
+	inWorld(t, func(t *testing.T, original, _ *world) {
+		original.remove(lakeformat.Sources)
+		for name, c := range map[string]struct {
+			objects map[string]string
+			kept    bool
+		}{
+			"a cluster":           {map[string]string{clusterKey: cluster}, true},
+			"a replaced cluster":  {map[string]string{clusterKey: cluster, lakeformat.Clusters + "d.json": `{"replaced":{"c":1}}`}, false},
+			"a mirror":            {map[string]string{mirrorKey: mirror, progressKey: read}, true},
+			"a mirror on Kafka":   {map[string]string{mirrorKey: mirror}, true},
+			"a table that ended":  {map[string]string{mirrorKey: mirror, progressKey: ended}, false},
+			"an adopted mirror":   {map[string]string{mirrorKey: mirror, lakeformat.Adopted + "m.json": "{}"}, false},
+			"a deleted connector": {map[string]string{clusterKey: "{}"}, false},
+		} {
+			t.Log(name)
+			lake, destination := original.clone(), newWorld(t, "destination")
+			for key, text := range c.objects {
+				lake.must(lake.Put(lake.ctx, key, []byte(text)))
+			}
+			destination.backUp(lake)
+			want := destination.contents(silverPath)
+
+			lake.remove(bronzePath)
+			lake.remove(silverPath)
+			lake.create("gold/new")
+			if !c.kept {
+				if destination.backUp(lake); len(destination.contents(silverPath)) > 0 {
+					t.Error("a dropped table stays in the backup")
+				}
+				continue
+			}
+
+			for range 2 {
+				_, err := Run(t.Context(), lake, destination, nil)
+				lake.wantError(err, "the lake is missing bronze/db, silver/db")
+			}
+			destination.open("gold/new")
+			if !maps.Equal(want, destination.contents(silverPath)) {
+				t.Error("the only copy has changed")
+			}
+
+			// Both fixes in the message work.
+			givenUp := newWorld(t, "given-up").replace("", destination)
+			givenUp.remove(bronzePath)
+			givenUp.remove(silverPath)
+			givenUp.backUp(lake)
+
+			destination.backUp(lake.replace(bronzePath, destination).replace(silverPath, destination))
+			destination.wantRows(3, 3, 3)
+		}
+	})
+}
