@@ -30,6 +30,7 @@ func TestACopyOfARunningNodeIsRefused(t *testing.T) {
 	select {
 	case err := <-copied.done:
 		expect.Error(t, err, "node.id n1 is in use by the node at "+address)
+		expect.Error(t, err, "/raft and give this node another node.id")
 	case <-time.After(waitTimeout):
 		t.Fatalf("the copy is still running: %s", copied.c.Stage())
 	}

@@ -166,6 +166,6 @@ type FolderError struct {
 // Error implements error.
 func (e *FolderError) Error() string {
 	return fmt.Sprintf("%s is the Raft directory of node %s, but node.id is now %s: set node.id to %s or leave it unset, "+
-		"or give this node an empty data.dir of its own",
+		"or delete only that directory if it is a copy or its node is gone",
 		e.Dir, e.Was, e.Node, e.Was)
 }

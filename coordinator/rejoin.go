@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -70,7 +71,8 @@ func (c *Coordinator) peersAmong(answers []seed) (peers []seed, err error) {
 		case s.status.GetNodeId() == c.opts.NodeID:
 			if !s.self && !c.isReady() && s.status.GetClusterId() == c.ClusterID() {
 				return nil, cluster.Errorf(cluster.ErrConflict, "node.id %s is in use by the node at %s, so this data.dir is probably a copy "+
-					"of that node's: stop that node first, or give this one an empty data.dir", c.opts.NodeID, s.address)
+					"of that node's: stop that node first, or delete only the directory %s and give this node another node.id", c.opts.NodeID,
+					s.address, filepath.Join(c.opts.DataDir, "raft"))
 			}
 		case !c.isForeign(s.status.GetClusterId()):
 			c.addresses.note(s.status.GetNodeId(), s.address)

@@ -385,6 +385,9 @@ func TestFolderOfAnotherNode(t *testing.T) {
 	if !ok || another.Was != "n1" || another.Node != "n2" || !strings.Contains(err.Error(), "set node.id to n1") {
 		t.Errorf("another name: %v", err)
 	}
+	if !strings.Contains(err.Error(), "delete only that directory") { // data.dir may contain the lake
+		t.Errorf("the advice is: %v", err)
+	}
 
 	o.PeerAdvertised = o.PeerListen
 	if err := Recover(o); !strings.Contains(fmt.Sprint(err), "set node.id to n1") {

@@ -65,7 +65,7 @@ func (m *Mirror) claimFolder(ctx context.Context, embedded bool) error {
 	}
 
 	m.folder = was
-	const wayOut = "choose another directory with --data, or delete this one to copy the database again"
+	const wayOut = "choose another directory with --data"
 	switch _, lakeErr := os.Stat(lake); {
 	case err != nil:
 		return fmt.Errorf("%s cannot be read: %w; %s", path, err, wayOut)

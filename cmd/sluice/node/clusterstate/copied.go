@@ -1,6 +1,9 @@
 package clusterstate
 
-import "fmt"
+import (
+	"fmt"
+	"path/filepath"
+)
 
 // checkNotCopy returns an error, which also ends Run, if this node was started from a copy of the data directory of a node that still
 // runs. stored and last are what the lake contains now.
@@ -22,7 +25,8 @@ func (rec *Recorder) checkNotCopy(stored Record, last heartbeat) error {
 	}
 
 	err := fmt.Errorf("node.id %s is in use by a node on the host %s, so this data.dir is probably a copy of that node's: stop that node "+
-		"first, or give this one an empty data.dir", other.ID, other.Host)
+		"first, or delete only the directory %s and give this node another node.id", other.ID, other.Host,
+		filepath.Join(rec.Self.DataDir, "raft"))
 	rec.fatal.Store(&err)
 	return err
 }

@@ -42,6 +42,7 @@ func TestACopyOfASingleNodeRunsOnlyWithoutTheOriginal(t *testing.T) {
 
 		for range 2 { // The original outlasts the first copy.
 			expect.Error(t, runCopy(), "node.id n1 is in use by a node on the host old-n1")
+			expect.Error(t, runCopy(), "raft and give this node another node.id")
 		}
 
 		original.stopAll()
