@@ -20,6 +20,14 @@ type Own struct {
 	Kafka map[string]string
 	// Hosts are further places to which they may go: host, host:port or *.domain.
 	Hosts []string
+	// Lakes are the URLs of the lakes in the node's settings, whose endpoints may get its cloud credentials.
+	Lakes []string
+	// IdentityFiles are the files and directories with the node's cloud credentials and the tokens of its service account.
+	IdentityFiles []string
+	// DefaultPaths replace an empty Secrets.Paths for the secrets that a request adds.
+	DefaultPaths []string
+	// Declared are the configurations that a mirror's settings give to its connectors.
+	Declared []map[string]string
 }
 
 // Stray is a key of a connector that sends credentials of the node to an address that is not the node's.

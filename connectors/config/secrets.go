@@ -75,10 +75,15 @@ func (s Secrets) resolve(v string, seen map[string]string) (string, error) {
 	return out, first
 }
 
-// resolve replaces the references in the value of a property. A reserved variable is not read at all, since validation already connects
+// resolve replaces the references in the value of a property. A refused secret is not read at all, since validation already connects
 // to the addresses in a configuration.
 func (e *evaluation) resolve(key, value string) (string, error) {
 	s := e.defaults.Secrets
+	for _, ref := range reference.FindAllStringSubmatch(value, -1) {
+		if err := e.checkReference(ref[0], ref[1], ref[2]); err != nil {
+			return "", fmt.Errorf("%s: %w", ref[0], err)
+		}
+	}
 	if s.Reserved == nil || e.defaults.accepted {
 		return s.resolve(value, e.secrets)
 	}
@@ -129,19 +134,10 @@ func (s Secrets) lookup(provider, arg string) (string, error) {
 		}
 	}
 
-	i := strings.LastIndexByte(arg, ':')
-	if i <= 0 || i == len(arg)-1 {
-		return "", fmt.Errorf("a path and a key are needed: ${%s:/path:key}", provider)
+	path, err := referencedFile(provider, arg)
+	if err != nil {
+		return "", err
 	}
-	path, key := filepath.Clean(arg[:i]), arg[i+1:]
-
-	if provider == "directory" {
-		if strings.ContainsAny(key, `/\`) || key == ".." {
-			return "", fmt.Errorf("the key must be the name of a file in %s", path)
-		}
-		path = filepath.Join(path, key)
-	}
-
 	if s.closed(path) {
 		return "", fmt.Errorf("%s belongs to the node, and connectors may not read it: keep their secrets in a separate file", path)
 	}
@@ -151,6 +147,8 @@ func (s Secrets) lookup(provider, arg string) (string, error) {
 	if provider == "directory" {
 		return s.secretFile(path)
 	}
+
+	_, key, _ := strings.CutLast(arg, ":")
 	return s.property(path, key)
 }
 

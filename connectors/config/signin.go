@@ -73,6 +73,10 @@ func (e *evaluation) tokenFiles() {
 		case !e.defaults.Secrets.allowed(path):
 			e.message(key, "The node's settings do not allow the token file to be read: put it in "+
 				strings.Join(e.defaults.Secrets.Paths, " or ")+".")
+		default:
+			if err := e.checkSecretFile(*e.props[key], path); err != nil {
+				e.fail(key, err.Error())
+			}
 		}
 	}
 }

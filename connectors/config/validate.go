@@ -229,13 +229,15 @@ type evaluation struct {
 	// props are as submitted; resolved has the references replaced, and is never shown.
 	props    map[string]*string
 	resolved map[string]*string
-	bad      map[string]string // key → why its reference cannot be resolved
-	secrets  map[string]string // value of a reference → the reference
-	report   Report
-	values   map[string]value
-	known    []string
-	ignored  []IgnoredProperty
-	chain    *smt.Chain // the compiled programs
+	// submitted is props without those that a translation adds.
+	submitted map[string]*string
+	bad       map[string]string // key → why its reference cannot be resolved
+	secrets   map[string]string // value of a reference → the reference
+	report    Report
+	values    map[string]value
+	known     []string
+	ignored   []IgnoredProperty
+	chain     *smt.Chain // the compiled programs
 
 	// translation is nil unless the plugin has translate. props then include its result.
 	translation *translation
@@ -250,13 +252,14 @@ type evaluation struct {
 
 func evaluate(p *Plugin, props map[string]*string, d Defaults) *evaluation {
 	e := &evaluation{
-		plugin:   p,
-		defaults: d,
-		registry: d.registry(),
-		props:    props,
-		resolved: make(map[string]*string, len(props)),
-		bad:      map[string]string{},
-		secrets:  map[string]string{},
+		plugin:    p,
+		defaults:  d,
+		registry:  d.registry(),
+		props:     props,
+		submitted: props,
+		resolved:  make(map[string]*string, len(props)),
+		bad:       map[string]string{},
+		secrets:   map[string]string{},
 	}
 
 	for k := range props {
@@ -303,6 +306,7 @@ func evaluate(p *Plugin, props map[string]*string, d Defaults) *evaluation {
 	e.tokenFiles()
 	e.schemaFiles()
 	e.keepOwn()
+	e.checkLakeEndpoint()
 	if p.compile != nil {
 		p.compile(e)
 	}

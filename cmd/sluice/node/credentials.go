@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -18,7 +20,42 @@ func ownCredentials(s *settings.Settings) *config.Own {
 	if !asksCallers(s) {
 		return nil
 	}
-	return &config.Own{Kafka: s.Kafka, Hosts: s.CredentialHosts}
+
+	lakes := append([]string{s.LakeURL}, s.LakeAllowed...)
+	for _, variable := range []string{"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"} {
+		lakes = append(lakes, "s3://?endpoint="+os.Getenv(variable))
+	}
+
+	// The chart lists its extraVolumeMounts in this variable. Setting config.providers.file.paths would also restrict stored connectors.
+	mounts := filepath.SplitList(os.Getenv("EXTRA_VOLUME_MOUNTS"))
+	return &config.Own{
+		Kafka:         s.Kafka,
+		Hosts:         s.CredentialHosts,
+		Lakes:         lakes,
+		IdentityFiles: identityFiles(),
+		DefaultPaths:  append([]string{"/etc/sluice", "/run/secrets"}, mounts...),
+		Declared:      slices.Concat(s.Mirror.Sources, s.Mirror.Sinks),
+	}
+}
+
+// identityFiles returns the places where the packages, Kubernetes and the clients of the clouds keep the node's credentials.
+func identityFiles() []string {
+	files := []string{"/etc/sluice/sluice.env", "/etc/sluice/mirror.env"}
+	for _, name := range []string{"kubernetes.io", "eks.amazonaws.com", "pods.eks.amazonaws.com", "azure"} {
+		files = append(files, "/run/secrets/"+name, "/var/run/secrets/"+name)
+	}
+	if home, err := os.UserHomeDir(); err == nil {
+		files = append(files, filepath.Join(home, ".aws"), filepath.Join(home, ".azure"), filepath.Join(home, ".config", "gcloud"))
+	}
+
+	for _, variable := range []string{"AWS_SHARED_CREDENTIALS_FILE", "AWS_CONFIG_FILE", "AWS_WEB_IDENTITY_TOKEN_FILE",
+		"AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", "GOOGLE_APPLICATION_CREDENTIALS", "AZURE_FEDERATED_TOKEN_FILE",
+		"AZURE_CLIENT_CERTIFICATE_PATH"} {
+		if path := os.Getenv(variable); path != "" {
+			files = append(files, path)
+		}
+	}
+	return files
 }
 
 const strayKind = "credentials-sent-elsewhere"

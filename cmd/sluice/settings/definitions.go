@@ -155,7 +155,7 @@ var definitions = []Definition{
 	{
 		Name:        "config.providers.file.paths",
 		Kind:        List,
-		DefaultText: "empty: any file",
+		DefaultText: "empty: any file; with access control, /etc/sluice and /run/secrets for new references",
 		Help:        "directories that ${file:…} and ${directory:…} references in connectors may read",
 		set:         asList(func(s *Settings) *[]string { return &s.SecretPaths }),
 	},

@@ -27,8 +27,8 @@ type Mirror struct {
 
 	// The remaining fields are not settings. A mirror sets them to keep its passwords from the other connectors of its node.
 
-	// Sources are the configurations of the mirror's own sources.
-	Sources []map[string]string
+	// Sources and Sinks are the configurations of the mirror's own connectors.
+	Sources, Sinks []map[string]string
 	// PasswordVariables are environment variables of database clients, such as PGPASSWORD, that contain one of the passwords.
 	PasswordVariables []string
 	// PasswordFile is the password file of PostgreSQL's clients.

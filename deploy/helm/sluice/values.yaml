@@ -70,7 +70,7 @@ serviceAccount:
 podLabels: {}
 podAnnotations: {}
 
-# Volumes for the files that settings name, such as access.users or a database's certificate authority, in the syntax of a pod.
+# Volumes for the files that settings and connectors name, such as access.users or a database's certificate authority, in the syntax of a pod.
 extraVolumes: []
 extraVolumeMounts: []
 

@@ -155,6 +155,13 @@ volumeMounts:
 - name: SLUICE_CONNECTORS_DIR
   value: /etc/sluice-chart-connectors
 {{- end }}
+{{- with .Values.extraVolumeMounts }}
+{{- $paths := list }}
+{{- range . }}{{ $paths = append $paths .mountPath }}{{ end }}
+# The node adds these directories to the default of config.providers.file.paths.
+- name: EXTRA_VOLUME_MOUNTS
+  value: {{ join ":" $paths | quote }}
+{{- end }}
 {{- $alsoAccept := include "sluice.alsoAccept" . }}
 {{- if eq $alsoAccept "plain" }}
 - name: SLUICE_PEER_TLS_OPTIONAL
