@@ -21,6 +21,8 @@ type Finding struct {
 	Urgent bool
 	// SlotInUse means that a process reads the source's replication slot.
 	SlotInUse bool
+	// PasswordWithheld means that the source has refused to send its password, so another one would not help.
+	PasswordWithheld bool `json:"-"`
 	// SparesDebezium means that only Sluice's own source needs the change.
 	SparesDebezium bool `json:"-"`
 	// ServerTooOld means that the check has ended at the version of the server, which only Debezium can read.

@@ -42,7 +42,8 @@ type Options struct {
 	// the Number of its column. The source sets it, and it may be nil.
 	FollowsExclusion func(identity string, number int) bool
 	// IsCaptured reports whether the source already captures the table with this name or Identity. Such a table goes on although it
-	// inherits from an excluded one. The source sets it. If it is nil, all such tables go on, as they do in Debezium.
+	// inherits from an excluded one, or is in a schema of the provider. The source sets it. If it is nil, all such tables go on, as they do
+	// in Debezium.
 	IsCaptured func(id TableID, identity string) bool
 	// ExcludedFields has the entries of MongoDB's field.exclude.list.
 	ExcludedFields []string
@@ -78,7 +79,8 @@ type Options struct {
 
 // TLS says how connections to the database are secured.
 type TLS struct {
-	// Mode has PostgreSQL's words for all databases: "disable", "allow", "prefer", "require", "verify-ca" or "verify-full".
+	// Mode has PostgreSQL's words for all databases: "disable", "allow", "prefer", "require", "verify-ca" or "verify-full". It is empty
+	// if the user has not chosen one. That means "prefer", but PostgreSQL on another machine then gets no plain password without TLS.
 	Mode string
 	// RootCert, Cert and Key are paths of PEM files, or empty.
 	RootCert, Cert, Key string

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 const (
@@ -194,4 +195,11 @@ func TestDriftsEndWithTheirRepairs(t *testing.T) {
 		}
 		mustSource(t, class, repairs...)
 	}
+}
+
+func TestOnlyTheUserChoosesTheTLSModeOfPostgreSQL(t *testing.T) {
+	props := pairs("name=s connector.class=PostgresSource topic.prefix=s database.hostname=db database.user=u database.dbname=d")
+	expect.Equal(t, expect.Must(ParseSource(props, Defaults{})).Options.TLS.Mode, "")
+	props["database.sslmode"] = "prefer"
+	expect.Equal(t, expect.Must(ParseSource(props, Defaults{})).Options.TLS.Mode, "prefer")
 }

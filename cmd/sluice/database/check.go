@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/connectors/capture/postgres"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/worker/controlplane"
@@ -91,6 +92,18 @@ func Drop(ctx context.Context, props map[string]string) ([]string, error) {
 	return new(controlplane.Connectors).DropSource(ctx, connector(props))
 }
 
+// HasSlot reports whether a source reads PostgreSQL, and its replication slot exists.
+func HasSlot(ctx context.Context, props map[string]string) (bool, error) {
+	source, err := config.ParseSource(props, config.Defaults{}.ForTasks())
+	if err != nil {
+		return false, err
+	}
+	if source.Kind != config.Postgres {
+		return false, nil
+	}
+	return postgres.HasSlot(ctx, source.Options)
+}
+
 // Blocks reports whether a finding keeps the whole source from running.
 func Blocks(f capture.Finding) bool { return !f.Warning && f.Table == capture.TableID{} }
 
@@ -98,7 +111,9 @@ var aboutPassword = regexp.MustCompile(`(?i)password|access denied|authenticat`)
 
 // WantsPassword reports whether the database has refused to let a source in.
 func WantsPassword(found []capture.Finding) bool {
-	return slices.ContainsFunc(found, func(f capture.Finding) bool { return Blocks(f) && aboutPassword.MatchString(f.Text) })
+	return slices.ContainsFunc(found, func(f capture.Finding) bool {
+		return Blocks(f) && !f.PasswordWithheld && aboutPassword.MatchString(f.Text)
+	})
 }
 
 // SlotInUse reports whether a finding says that another process reads the source's slot.

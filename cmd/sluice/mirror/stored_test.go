@@ -104,6 +104,7 @@ func TestOnlyAStrictTLSModeOutlivesItsURL(t *testing.T) {
 	for url, stays := range map[string]bool{
 		"postgres://app@db/shop?sslmode=disable":         false,
 		"postgres://app@db/shop?sslmode=allow":           false,
+		"postgres://app@db/shop?sslmode=prefer":          false,
 		"postgres://app@db/shop?channel_binding=disable": false,
 		"mysql://app@db/shop?ssl-mode=DISABLED":          false,
 		"postgres://app@db/shop?sslmode=verify-full":     true,

@@ -218,7 +218,15 @@ func loadCatalogue(ctx context.Context, c *conn, o *capture.Options, ids ...capt
 
 		cat.names[n.OID] = n
 		_, excluded := cat.excludedAs(n)
-		if namedInLog && !excluded && selects(o, id) && (len(ids) == 0 || slices.Contains(ids, id)) {
+		if !namedInLog || excluded || !selects(o, id) || (len(ids) > 0 && !slices.Contains(ids, id)) {
+			continue
+		}
+
+		leftOut, err := c.leavesToProvider(ctx, o, id, n.OID)
+		if err != nil {
+			return nil, err
+		}
+		if !leftOut {
 			wanted = append(wanted, n.OID)
 		}
 	}

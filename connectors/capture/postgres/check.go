@@ -87,10 +87,6 @@ func (d *database) checkServer(s *server) (findings []capture.Finding) {
 		add(false, s.allowReplication(o.User), "user %s does not have the replication privilege", ident(o.User))
 	}
 
-	if s.Provider == capture.Supabase && len(o.Schemas.Include)+len(o.Schemas.Exclude)+len(o.Tables.Include) == 0 {
-		add(true, "schema.include.list=public", "all schemas are selected, including those of Supabase itself, such as auth with the "+
-			"password hashes of your users")
-	}
 	if s.KeepSize == "-1" && s.Provider != capture.Neon { // Neon removes inactive slots itself
 		add(true, s.limitSlots(),
 			"max_slot_wal_keep_size sets no limit, so slot %s can fill the database's disk while the source is not running", o.Slot)

@@ -55,6 +55,8 @@ type conn struct {
 	types map[uint32]*pgType
 	// anyBytes means that the database's encoding is SQL_ASCII, so that its texts may not be UTF-8.
 	anyBytes bool
+	// provider is the managed service that runs the server. It is nil until leavesToProvider has needed it.
+	provider *capture.Provider
 }
 
 func address(o *capture.Options) string { return net.JoinHostPort(o.Host, strconv.Itoa(o.Port)) }
@@ -89,7 +91,11 @@ func configure(o *capture.Options, replication bool) (*pgconn.Config, error) {
 	if o.TLS.ChannelBinding != "" && o.TLS.ChannelBinding != "prefer" { // the default does not weaken PGCHANNELBINDING
 		config.ChannelBinding = o.TLS.ChannelBinding
 	}
+
 	config.RequireAuth = cmp.Or(o.TLS.RequireAuth, config.RequireAuth)
+	if o.TLS.Mode == "" && config.RequireAuth == "" {
+		config.AfterNetConnect = refusePlainPassword
+	}
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		return pgproto3.NewFrontend(bufio.NewReaderSize(r, 128<<10), w)
 	}
@@ -111,6 +117,21 @@ func configure(o *capture.Options, replication bool) (*pgconn.Config, error) {
 		config.RuntimeParams["replication"] = "database"
 	}
 	return config, nil
+}
+
+// noPlainPassword is the value of require_auth that allows every method except sending the password itself.
+const noPlainPassword = "!password"
+
+// refusePlainPassword keeps the password from crossing a network without TLS. Anybody on the way could refuse TLS, and then ask for it.
+func refusePlainPassword(_ context.Context, config *pgconn.Config, socket net.Conn) (net.Conn, error) {
+	_, encrypted := socket.(*tls.Conn)
+	server, isTCP := socket.RemoteAddr().(*net.TCPAddr)
+
+	config.RequireAuth = "" // An earlier attempt may have set it.
+	if !encrypted && isTCP && !server.IP.IsLoopback() {
+		config.RequireAuth = noPlainPassword
+	}
+	return socket, nil
 }
 
 // connect opens a session for queries, or one for the commands of replication.
@@ -200,6 +221,12 @@ func explainConnect(o *capture.Options, replication bool, err error) error {
 	case strings.Contains(cause, "channel binding"):
 		return &capture.Finding{Text: fmt.Sprintf("%s does not offer the channel binding that is required (%s): enable TLS and "+
 			"scram-sha-256 in the server, or remove channel_binding from the URL (database.channelBinding)", at, cause)}
+	case o.TLS.RequireAuth == "" && strings.Contains(cause, strconv.Quote(noPlainPassword)):
+		return &capture.Finding{
+			PasswordWithheld: true,
+			Text: fmt.Sprintf("%s asks for a plain password without TLS, so it was not sent: set ssl=on in the server, or use scram-sha-256 in "+
+				"pg_hba.conf. To send it anyway, add sslmode=prefer to the URL (database.sslmode)", at),
+		}
 	case strings.Contains(cause, "require_auth"):
 		return &capture.Finding{Text: fmt.Sprintf("%s does not use a required authentication method (%s): change the method in pg_hba.conf, or "+
 			"correct require_auth in the URL (database.requireAuth)", at, cause)}

@@ -18,6 +18,7 @@ import (
 
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/internal/sys/guard"
+	"sluice.io/sluice/internal/testkit/pgserver"
 	"sluice.io/sluice/internal/testkit/ports"
 	"sluice.io/sluice/internal/testkit/proc"
 )
@@ -160,5 +161,62 @@ func TestOldestVersion(t *testing.T) {
 		if err := errors.Join(listener.Close(), server.Wait()); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// distantSocket is a connection to this machine that claims to lead to another one.
+type distantSocket struct{ net.Conn }
+
+func (distantSocket) RemoteAddr() net.Addr {
+	return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 5432}
+}
+
+func TestAPlainPasswordCrossesNoNetworkWithoutTLS(t *testing.T) {
+	server := pgserver.Start(t)
+	server.Exec(t, "postgres", "CREATE ROLE plain LOGIN PASSWORD 'right'; CREATE ROLE scram LOGIN PASSWORD 'right'")
+	server.WriteFile(t, "pg_hba.conf", "host all plain all password\nhost all scram all scram-sha-256\nhost all all all trust\n")
+	server.Stop(t)
+	server.Restart(t)
+
+	connects := func(user, mode string, distant bool) bool {
+		t.Helper()
+		o := optionsFor(server.Port, "postgres")
+		o.User = user
+		o.Password = "right"
+		o.TLS.Mode = mode
+		config := must(configure(o, false))
+
+		if distant {
+			config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+				socket, err := new(net.Dialer).DialContext(ctx, network, address)
+				return distantSocket{socket}, err
+			}
+		}
+
+		pg, err := pgconn.ConnectConfig(t.Context(), config)
+		if err == nil {
+			return pg.Close(t.Context()) == nil
+		}
+		if f, ok := errors.AsType[*capture.Finding](explainConnect(o, false, err)); !ok || !f.PasswordWithheld {
+			t.Errorf("got the error %v", err)
+		}
+		return false
+	}
+
+	if connects("plain", "", true) {
+		t.Error("another machine has got the password without TLS")
+	}
+	if !connects("plain", "prefer", true) || !connects("plain", "", false) || !connects("scram", "", true) {
+		t.Error("a chosen mode, this machine or SCRAM is refused")
+	}
+
+	_, cert, key := proc.NewAuthority(t, "authority").Issue(t, "server", nil)
+	server.WriteFile(t, "server.crt", string(must(os.ReadFile(cert))))
+	server.WriteFile(t, "server.key", string(must(os.ReadFile(key))))
+	server.Exec(t, "postgres", "ALTER SYSTEM SET ssl = on")
+	server.Stop(t)
+	server.Restart(t)
+	if !connects("plain", "", true) {
+		t.Error("the password is refused with TLS")
 	}
 }

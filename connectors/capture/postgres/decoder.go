@@ -290,6 +290,14 @@ func (d *decoder) resolve(ctx context.Context, r *described) (err error) {
 		return nil
 	}
 
+	leftOut, err := d.catalogue.leavesToProvider(ctx, d.options, id, cmp.Or(now.OID, r.OID))
+	if err != nil {
+		return err
+	}
+	if leftOut { // A publication that the source does not manage may have the table.
+		return nil
+	}
+
 	key, columns := d.keyAt(r.relation, now, id), slices.Clone(r.Columns)
 	for i := range columns {
 		a := &columns[i]

@@ -100,6 +100,18 @@ func (d *database) loadSlot(ctx context.Context) (*slot, error) {
 	return s, nil
 }
 
+// HasSlot reports whether the server has the slot that the options name.
+func HasSlot(ctx context.Context, o *capture.Options) (bool, error) {
+	db, err := capture.OpenPrimary(Open)(ctx, o)
+	if err != nil {
+		return false, err
+	}
+	defer db.Close()
+
+	s, err := db.(*database).loadSlot(ctx)
+	return s != nil, err
+}
+
 func otherSlot(o *capture.Options) string { return o.Slot[:min(len(o.Slot), 61)] + "_2" }
 
 func (d *database) inUse(s *slot) *capture.Finding {
