@@ -97,6 +97,9 @@ func (a *app) mirrorCommand() *cobra.Command {
 			}
 		}
 
+		if err := m.FindSlots(cmd.Context(), drop); err != nil {
+			return err
+		}
 		if drop {
 			return m.Drop(cmd.Context())
 		}

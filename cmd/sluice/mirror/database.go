@@ -30,6 +30,8 @@ type Database struct {
 
 	// storedSource and storedSink are the properties from earlier starts. LoadStored sets them.
 	storedSource, storedSink map[string]string
+	// hasSlot reports whether the source's replication slot existed before this run. FindSlots sets it.
+	hasSlot bool
 }
 
 func (d *Database) name() string     { return d.Source.Config["name"] }
@@ -153,6 +155,7 @@ func (m *Mirror) declare(embedded bool) ([]declaration, error) {
 			return nil, fmt.Errorf("%s%w", m.label(d.name()), err)
 		}
 		m.Settings.Mirror.Sources = append(m.Settings.Mirror.Sources, source.config)
+		m.Settings.Mirror.Sinks = append(m.Settings.Mirror.Sinks, sink.config)
 		all = append(all, source, sink)
 	}
 

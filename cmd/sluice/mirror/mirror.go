@@ -72,6 +72,9 @@ func (m *Mirror) Run(ctx context.Context) error {
 	}
 	defer lock.Close()
 
+	if err := m.checkSlotsOwn(ctx, false); err != nil {
+		return err
+	}
 	if err := m.claimFolder(ctx, embedded); err != nil {
 		return err
 	}

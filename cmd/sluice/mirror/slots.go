@@ -70,9 +70,14 @@ func (d *Database) inheritKeys(connectors []cluster.Connector, lastDeclared []st
 	d.Source.Config = effective
 }
 
+// shownLake returns the location of the lake for messages.
+func (m *Mirror) shownLake() string {
+	return strings.TrimPrefix(config.Hide("lake.url", m.Settings.LakeURL), "file://")
+}
+
 // farewell says where the tables are, and what stays in the databases.
 func (m *Mirror) farewell(connectors []cluster.Connector) {
-	lake := strings.TrimPrefix(config.Hide("lake.url", m.Settings.LakeURL), "file://")
+	lake := m.shownLake()
 	m.say("\nThe tables are in %s. Run the same command again to continue. To list the tables:\n\n    %s", lake,
 		notice.Command(m.Program, "table", "list", lake))
 	var sources []sourceConfig
@@ -147,6 +152,10 @@ func (m *Mirror) Drop(ctx context.Context) error {
 		defer lock.Close()
 	}
 
+	if err := m.checkSlotsOwn(ctx, true); err != nil {
+		return fmt.Errorf("nothing was dropped: %w", err)
+	}
+
 	stored, err := m.loadSources(ctx)
 	if errors.Is(err, mirrorstate.ErrAdopted) {
 		return err
@@ -168,7 +177,11 @@ func (m *Mirror) Drop(ctx context.Context) error {
 	}
 
 	for _, d := range m.Databases {
-		if err := m.dropSource(ctx, d.Source.Config); err != nil {
+		err := m.dropSource(ctx, d.Source.Config)
+		if err == nil {
+			err = m.noteDropped(ctx, d.Source.Config)
+		}
+		if err != nil {
 			errs = append(errs, fmt.Errorf("%s%w", m.label(d.name()), err))
 		}
 	}
@@ -279,10 +292,8 @@ func (m *Mirror) connectorsInNode() ([]cluster.Connector, error) {
 
 // stateInLake returns what the mirror has saved, or nil. outdated reports whether a start would replace the Raft log with it.
 func (m *Mirror) stateInLake(ctx context.Context) (state *mirrorstate.State, outdated bool, err error) {
-	if dir, local := strings.CutPrefix(m.Settings.LakeURL, "file://"); local {
-		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-			return nil, false, nil // opening the lake would create it
-		}
+	if m.lacksLake() {
+		return nil, false, nil
 	}
 
 	saved, err := m.openBackup(ctx)
@@ -293,4 +304,11 @@ func (m *Mirror) stateInLake(ctx context.Context) (state *mirrorstate.State, out
 
 	writer, _ := os.ReadFile(saved.writerFile()) // without the file, the lake counts
 	return saved.loaded, saved.loaded != nil && saved.loaded.Writer != string(writer), nil
+}
+
+// lacksLake reports whether the lake is a directory that does not exist. Opening the lake would create it.
+func (m *Mirror) lacksLake() bool {
+	dir, local := strings.CutPrefix(m.Settings.LakeURL, "file://")
+	_, err := os.Stat(dir)
+	return local && errors.Is(err, fs.ErrNotExist)
 }

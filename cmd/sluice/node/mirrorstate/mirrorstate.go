@@ -49,6 +49,8 @@ type Connector struct {
 	Hidden map[string]string `json:"hidden,omitempty"`
 	// Origin is set if it comes from a file in connectors.dir. Earlier releases omit it.
 	Origin cluster.Origin `json:"origin,omitzero"`
+	// SlotDropped means that the mirror has dropped the replication slot of this source, and has not started since.
+	SlotDropped bool `json:"slot_dropped,omitempty"`
 }
 
 // Dashboard is a saved dashboard.

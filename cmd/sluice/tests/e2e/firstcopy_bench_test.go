@@ -124,6 +124,7 @@ func (d *benchDatabase) firstCopy(b *testing.B, rows int64) copyCost {
 	defer bucket.Close()
 
 	n := &node{args: []string{"mirror", d.url, "--data", dir, "--rest-listen", rest, "--peer-listen", ports.Address(b)}}
+	n.args = append(n.args, "slot.name=sluice_shop") // An earlier round has left this slot.
 	began := time.Now()
 	n.start(b)
 	defer n.Kill()

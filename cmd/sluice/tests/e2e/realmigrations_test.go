@@ -77,7 +77,7 @@ func playMigrations(t *testing.T, s *sqlServer, db string, steps []migrationStep
 	defer func() { // the server has few replication slots
 		if n.Process != nil {
 			n.Kill()
-			sluice(t, "mirror", url, "--drop")
+			sluice(t, "mirror", url, "--data", n.dir, "--drop")
 		}
 	}()
 

@@ -129,7 +129,7 @@ func testMirror(t *testing.T, s server) {
 		t.Errorf("%s has the password", path)
 	}
 
-	mustSluice(t, "mirror", url, "--drop")
+	mustSluice(t, "mirror", url, "--data", dir, "--drop")
 	if pg, ok := s.(*sqlServer); ok && pg.scheme == "postgres" {
 		if left := pg.exec(t, db, "SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication"); left != "" {
 			t.Errorf("--drop has left %s", left)
