@@ -58,9 +58,7 @@ func TestARequestGetsNeitherTheNodesCloudCredentialsNorItsFiles(t *testing.T) {
 			s := &settings.Settings{DataDir: t.TempDir(), LakeURL: "s3://lake?endpoint=https://own.test", CredentialHosts: []string{"listed.test"}}
 			parse := func(props, current map[string]string, refused string) {
 				t.Helper()
-				d := (&Node{o: Options{Settings: s}}).defaults()
-				d.Secrets.Reserved = nil // It needs a cluster.
-				d.Current = current
+				d := config.Defaults{LakeURL: s.LakeURL, Current: current, Secrets: config.Secrets{Own: ownCredentials(s)}}
 				if _, err := config.Parse(props, d); refused == "" {
 					expect.NoError(t, err)
 				} else {
