@@ -206,6 +206,9 @@ func (r *replicator) update(ctx context.Context, l *lock) (Result, error) {
 	if err := r.check(ctx, next.cut); err != nil {
 		return Result{}, fmt.Errorf("the backup in %s has failed its check: %w. Take a new one in an empty location", r.destination.URL(), err)
 	}
+	if len(next.vanished) > 0 {
+		return Result{}, r.vanishedError(next.vanished)
+	}
 	return r.result(next.cut), nil
 }
 
@@ -214,6 +217,8 @@ type staged struct {
 	manifest
 	cut     *cut
 	changes int64 // in all journals
+	// vanished are the tables that are kept from the previous backup, because the lake has lost them.
+	vanished []string
 }
 
 func (r *replicator) stageWithRetries(ctx context.Context) (*staged, error) {
@@ -387,6 +392,7 @@ func (t *table) group() int {
 func (r *replicator) finishJournals(ctx context.Context, c *cut, plans []*plan) (*staged, error) {
 	next := &staged{
 		cut:      c,
+		vanished: r.vanished(c),
 		Version:  lakejson.Backup.Version,
 		Lake:     r.lake.URL(),
 		Time:     c.time,
@@ -416,6 +422,8 @@ func (r *replicator) finishJournals(ctx context.Context, c *cut, plans []*plan) 
 		next.Objects[key] = hashOf(data)
 		delete(obsolete, key)
 	}
+	r.keepVanished(next, obsolete)
+
 	journals := r.deletionJournals(obsolete)
 	if changes := r.changed(c.objects); len(changes) > 0 {
 		journals[objectGroup] = [][]change{changes}
