@@ -7,8 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"mime"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -248,7 +250,7 @@ func (h *Handler) stream(w http.ResponseWriter, r *http.Request, a asked, q *req
 func (q *request) versions() string {
 	var out strings.Builder
 	out.WriteString("v")
-	for _, n := range sortedKeys(q.tables) {
+	for _, n := range slices.Sorted(maps.Keys(q.tables)) {
 		fmt.Fprintf(&out, " %s@%s@%d", n, q.tables[n].snap.Metadata.ID, q.tables[n].snap.Version)
 	}
 	return out.String()

@@ -2,6 +2,8 @@ package graphql
 
 import (
 	"encoding/json"
+	"maps"
+	"slices"
 
 	"github.com/vektah/gqlparser/v2/ast"
 )
@@ -68,7 +70,7 @@ func schemaObject(s *ast.Schema) object {
 			return "__Schema"
 		case "types":
 			var out []object
-			for _, n := range sortedKeys(s.Types) {
+			for _, n := range slices.Sorted(maps.Keys(s.Types)) {
 				out = append(out, typeObject(s, s.Types[n]))
 			}
 			return out
@@ -78,7 +80,7 @@ func schemaObject(s *ast.Schema) object {
 			return typeObject(s, s.Subscription)
 		case "directives":
 			out := []object{}
-			for _, n := range sortedKeys(s.Directives) {
+			for _, n := range slices.Sorted(maps.Keys(s.Directives)) {
 				out = append(out, directiveObject(s, s.Directives[n]))
 			}
 			return out

@@ -2,6 +2,7 @@ package graphql
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -157,7 +158,7 @@ func describe(tables map[string]*table) string {
 		b.WriteString(" }\n")
 	}
 
-	for _, name := range sortedKeys(tables) {
+	for _, name := range slices.Sorted(maps.Keys(tables)) {
 		tables[name].describe(&b, &roots)
 	}
 	if roots.Len() == 0 {
@@ -221,13 +222,4 @@ func (t *table) describe(b, roots *strings.Builder) {
 func (t *table) column(name string) column {
 	i := slices.IndexFunc(t.columns, func(c column) bool { return c.name == name })
 	return t.columns[i] // the schema has no others
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	var out []string
-	for k := range m {
-		out = append(out, k)
-	}
-	slices.Sort(out)
-	return out
 }

@@ -2,6 +2,7 @@ package graphql
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -29,7 +30,7 @@ func (h *Handler) tables(r *http.Request, roots []string) (map[string]*table, sq
 		return nil, sql.Choice{}, err
 	}
 
-	read := slices.DeleteFunc(sortedKeys(tables), func(name string) bool { return !reads(roots, name) })
+	read := slices.DeleteFunc(slices.Sorted(maps.Keys(tables)), func(name string) bool { return !reads(roots, name) })
 	var newest []*delta.Snapshot
 	for _, name := range read {
 		newest = append(newest, tables[name].snap)

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/vektah/gqlparser/v2/ast"
@@ -60,7 +62,7 @@ func ordered(v any) any {
 		return out
 	case map[string]any:
 		out := []member{}
-		for _, k := range sortedKeys(v) {
+		for _, k := range slices.Sorted(maps.Keys(v)) {
 			out = append(out, member{k, ordered(v[k])})
 		}
 		return out

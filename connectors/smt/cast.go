@@ -88,7 +88,7 @@ func cast(v connectors.Value, to schema.Kind, timeOfDay bool) (connectors.Value,
 	case from == schema.Date:
 		v = connectors.Int(schema.Integer, v.Int)
 	case timeLike(from) || timeOfDay:
-		v = connectors.Int(schema.Long, floorDiv(v.Int, 1000))
+		v = connectors.Int(schema.Long, schema.FloorDiv(v.Int, 1000))
 	}
 
 	var n int64

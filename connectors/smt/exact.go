@@ -50,7 +50,7 @@ func exactTime(text string, k schema.Kind) (connectors.Value, bool) {
 	us := t.UnixMicro()
 	ok = ok && inYears(us) && t.Nanosecond()%1000 == 0 && (offset == 0 || k == schema.Timestamp)
 	if k == schema.Date {
-		return connectors.Int(k, floorDiv(us, dayUs)), ok && us%dayUs == 0
+		return connectors.Int(k, schema.FloorDiv(us, dayUs)), ok && us%dayUs == 0
 	}
 	return connectors.Int(k, us), ok
 }

@@ -75,7 +75,7 @@ func readAs(kind schema.Kind, layout, text string) (connectors.Value, error) {
 		return connectors.Text(text), nil
 	case schema.Date:
 		start, err := time.Parse(layout, text)
-		return connectors.Int(kind, floorDiv(start.UnixMicro(), dayUs)), err
+		return connectors.Int(kind, schema.FloorDiv(start.UnixMicro(), dayUs)), err
 	case schema.Timestamp, schema.TimestampNTZ:
 		start, err := time.Parse(layout, text)
 		return connectors.Int(kind, start.UnixMicro()), err

@@ -19,13 +19,6 @@ const (
 	minDay, maxDay = -719162, 2932896
 )
 
-func floorDiv(a, b int64) int64 {
-	if a%b < 0 {
-		return a/b - 1
-	}
-	return a / b
-}
-
 func inYears(us int64) bool { return us >= minDay*dayUs && us < (maxDay+1)*dayUs }
 
 // asDate returns a value as days since 1970. A small number is that already; a time must be a midnight where it was written.
@@ -34,7 +27,7 @@ func asDate(v connectors.Value) (int64, bool) {
 		if t, ok := timetext.Parse(v.Str); ok {
 			_, offset := t.Zone()
 			us := t.UnixMicro() + int64(offset)*1e6
-			return floorDiv(us, dayUs), us%dayUs == 0 && inYears(us)
+			return schema.FloorDiv(us, dayUs), us%dayUs == 0 && inYears(us)
 		}
 
 		n, err := strconv.ParseInt(v.Str, 10, 64)
@@ -49,12 +42,12 @@ func asDate(v connectors.Value) (int64, bool) {
 	}
 	if integral(v.Kind) && v.Int < 1e8 {
 		if t, ok := timetext.Parse(strconv.FormatInt(v.Int, 10)); ok {
-			return floorDiv(t.UnixMicro(), dayUs), true
+			return schema.FloorDiv(t.UnixMicro(), dayUs), true
 		}
 	}
 
 	us, ok := asTime(v, 0)
-	return floorDiv(us, dayUs), ok && us%dayUs == 0
+	return schema.FloorDiv(us, dayUs), ok && us%dayUs == 0
 }
 
 // asTime returns a value as microseconds since 1970. unit is that of numbers, or 0 if their size decides.
@@ -100,7 +93,7 @@ func asTime(v connectors.Value, unit time.Duration) (int64, bool) {
 // scaled returns n units in microseconds, and reports whether a column can hold that time.
 func scaled(n int64, unit time.Duration) (int64, bool) {
 	if unit == time.Nanosecond {
-		return floorDiv(n, 1000), true
+		return schema.FloorDiv(n, 1000), true
 	}
 	us := n * unit.Microseconds()
 	return us, us/unit.Microseconds() == n && inYears(us)
@@ -110,7 +103,7 @@ func scaled(n int64, unit time.Duration) (int64, bool) {
 // calendar, which often mean "always" and "never", are recognised too.
 func unitOf(n int64) time.Duration {
 	for _, unit := range []time.Duration{time.Second, time.Millisecond, time.Microsecond} {
-		if day := floorDiv(n, int64(24*time.Hour/unit)); day == maxDay || (day <= minDay && day >= minDay-2) {
+		if day := schema.FloorDiv(n, int64(24*time.Hour/unit)); day == maxDay || (day <= minDay && day >= minDay-2) {
 			return unit
 		}
 	}

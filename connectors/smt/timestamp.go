@@ -88,7 +88,7 @@ func (x *timestampConverter) read(v connectors.Value) (int64, error) {
 	case v.Kind == schema.Date:
 		return v.Int * (dayUs / 1000), nil
 	case timeLike(v.Kind):
-		return floorDiv(v.Int, 1000), nil
+		return schema.FloorDiv(v.Int, 1000), nil
 	case v.Kind == schema.Long && x.unit == time.Second:
 		return min(max(v.Int, -1e15), 1e15) * 1000, nil
 	case v.Kind == schema.Long:
@@ -107,7 +107,7 @@ func (x *timestampConverter) read(v connectors.Value) (int64, error) {
 }
 
 func (x *timestampConverter) write(ms int64) connectors.Value {
-	days := floorDiv(ms, dayUs/1000)
+	days := schema.FloorDiv(ms, dayUs/1000)
 	switch x.target {
 	case "string":
 		return connectors.Text(x.format.format(time.UnixMilli(ms).UTC()))

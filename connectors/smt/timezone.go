@@ -193,7 +193,7 @@ func (z *timezoneConverter) convertedSource(scope zoneScope, fields []schema.Fie
 		if unit == 0 || values[i].Kind != schema.Long || !scope.hasOfSource(fields[i].Name) {
 			continue
 		}
-		seconds := floorDiv(values[i].Int, int64(time.Second/unit))
+		seconds := schema.FloorDiv(values[i].Int, int64(time.Second/unit))
 		values[i].Int += int64(z.offsetAt(time.Unix(seconds, 0)) / unit)
 	}
 

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -164,16 +165,13 @@ func TestForbiddenCalls(t *testing.T) {
 			}
 
 			for _, f := range forbiddenCalls {
-				if f.pkg != local[id.Name] || !under(s.pkg, f.in) {
+				contains := func(folder string) bool { return under(s.pkg, folder) }
+				if f.pkg != local[id.Name] || !slices.ContainsFunc(f.in, contains) || slices.ContainsFunc(f.except, contains) {
 					continue
-				}
-				excepted := false
-				for _, e := range f.except {
-					excepted = excepted || under(s.pkg, e)
 				}
 
 				for _, name := range f.names {
-					if !excepted && sel.Sel.Name == name {
+					if sel.Sel.Name == name {
 						t.Errorf("%s uses %s.%s: %s.", s.path, f.pkg, name, f.why)
 					}
 				}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -73,7 +74,7 @@ func (a *app) contextNames(context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sortedKeys(cs.Contexts), nil
+	return slices.Sorted(maps.Keys(cs.Contexts)), nil
 }
 
 // pluginNames returns the classes of all plugins without their packages.

@@ -88,7 +88,7 @@ func (cs *contexts) save() error {
 // find returns a context by name. The error for an unknown name lists the existing ones.
 func (cs *contexts) find(name string) (savedContext, error) {
 	c, ok := cs.Contexts[name]
-	if near := nearest(name, sortedKeys(cs.Contexts)); !ok && near != "" {
+	if near := nearest(name, slices.Sorted(maps.Keys(cs.Contexts))); !ok && near != "" {
 		return c, usagef("there is no context %q; did you mean %s?", name, near)
 	}
 	if !ok {

@@ -45,7 +45,7 @@ func (a *app) settingSources(c *cobra.Command, defaults map[string]string, skip 
 	c.Flags().StringArrayVar(&sets, "set", nil, "any setting as name=value, such as kafka.security.protocol=SSL; may be repeated")
 
 	for _, d := range settings.Definitions() {
-		if contains(skip, d.Name) || d.OfMirror() {
+		if slices.Contains(skip, d.Name) || d.OfMirror() {
 			continue
 		}
 
@@ -84,10 +84,6 @@ func (a *app) settingSources(c *cobra.Command, defaults map[string]string, skip 
 		}
 		return src, nil
 	}
-}
-
-func contains(list []string, s string) bool {
-	return slices.Contains(list, s)
 }
 
 // logHandler returns a handler for the format in log.format. It accepts every level, since the loggers filter.

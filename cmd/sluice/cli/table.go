@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -282,7 +283,7 @@ func (a *app) printInfo(ctx context.Context, s *delta.Snapshot, txns bool) error
 		lines = append(lines, []string{"partitions", strings.Join(info.PartitionColumns, ", ")})
 	}
 
-	for _, k := range sortedKeys(info.Configuration) {
+	for _, k := range slices.Sorted(maps.Keys(info.Configuration)) {
 		lines = append(lines, []string{"property", k + " = " + info.Configuration[k]})
 	}
 	if err := a.columns(nil, lines); err != nil {
@@ -306,7 +307,7 @@ func (a *app) printInfo(ctx context.Context, s *delta.Snapshot, txns bool) error
 	if len(info.Progress) > 0 {
 		fmt.Fprintln(a.Out)
 		var p [][]string
-		for _, k := range sortedKeys(info.Progress) {
+		for _, k := range slices.Sorted(maps.Keys(info.Progress)) {
 			p = append(p, []string{k, strconv.FormatInt(info.Progress[k], 10)})
 		}
 		return a.columns([]string{"PROGRESS OF", "NEXT"}, p)
@@ -320,15 +321,6 @@ func featureText(f []string) string {
 		return ""
 	}
 	return " (" + strings.Join(f, ", ") + ")"
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	out := make([]string, 0, len(m))
-	for k := range m {
-		out = append(out, k)
-	}
-	slices.Sort(out)
-	return out
 }
 
 func (a *app) tableHistory() *cobra.Command {

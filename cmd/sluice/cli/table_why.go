@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	pathpkg "path"
 	"slices"
 	"strings"
@@ -148,7 +149,7 @@ func lakeRoot(ctx context.Context, b objstore.Bucket, table string, feeds map[st
 		}
 
 		if dir == "" {
-			return "", fmt.Errorf("%w: there is no bronze table %s", errNoBronze, strings.Join(sortedKeys(feeds), ", "))
+			return "", fmt.Errorf("%w: there is no bronze table %s", errNoBronze, strings.Join(slices.Sorted(maps.Keys(feeds)), ", "))
 		}
 	}
 }
@@ -213,7 +214,7 @@ func (a *app) printStory(s *silver.Story) error {
 	}
 
 	fmt.Fprintf(a.Out, "THE TABLE DIFFERS: %s\n", rowOf(s.InTable))
-	for _, name := range sortedKeys(s.Differs) {
+	for _, name := range slices.Sorted(maps.Keys(s.Differs)) {
 		fmt.Fprintf(a.Out, "  %s is %s by the events, and %s in the table\n", name, s.Differs[name].Events, s.Differs[name].Table)
 	}
 	_, err := fmt.Fprintln(a.Out, s.Note)
@@ -250,7 +251,7 @@ func didText(e silver.StoryEvent) string {
 		text += "; went to key " + string(e.ToKey)
 	}
 
-	for _, column := range sortedKeys(e.Carried) {
+	for _, column := range slices.Sorted(maps.Keys(e.Carried)) {
 		if from := e.Carried[column]; from != "" {
 			text += "; " + column + " carried from " + from
 		} else {

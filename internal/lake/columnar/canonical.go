@@ -89,7 +89,7 @@ func appendCanonical(dst []byte, t schema.Type, a arrow.Array, row int) ([]byte,
 		return append(dst, '"'), nil
 	case *array.Timestamp:
 		us := int64(a.Value(row))
-		days := floorDiv(us, 86_400_000_000)
+		days := schema.FloorDiv(us, 86_400_000_000)
 		dst = append(dst, '"')
 		dst = appendDate(dst, days)
 		dst = append(dst, 'T')
@@ -194,19 +194,10 @@ func decimalExp(abs float64, size int) bool {
 	return abs < 1e-6 || abs >= 1e21
 }
 
-// floorDiv returns a/b rounded down, for b > 0.
-func floorDiv(a, b int64) int64 {
-	q := a / b
-	if a%b < 0 {
-		q--
-	}
-	return q
-}
-
 // civil returns the proleptic Gregorian date of a day since the epoch, for any year.
 func civil(days int64) (year int64, month, day int) {
 	z := days + 719468
-	era := floorDiv(z, 146097)
+	era := schema.FloorDiv(z, 146097)
 	doe := z - era*146097
 	yoe := (doe - doe/1460 + doe/36524 - doe/146096) / 365
 	doy := doe - (365*yoe + yoe/4 - yoe/100)
@@ -270,7 +261,7 @@ func FormatValue(v connectors.Value, t schema.Type) string {
 	case schema.Date:
 		return string(appendDate(nil, v.Int))
 	case schema.Timestamp, schema.TimestampNTZ:
-		days := floorDiv(v.Int, 86_400_000_000)
+		days := schema.FloorDiv(v.Int, 86_400_000_000)
 		b := append(appendDate(nil, days), 'T')
 		b = appendClock(b, v.Int-days*86_400_000_000, 6)
 		if t.Kind == schema.Timestamp {

@@ -165,7 +165,7 @@ func timeConverter(n *parquet.Node, t schema.Type, refuse error) (converter, err
 		return func(v *parquet.Vector) (dense, error) {
 			out := make([]uint64, len(v.W8))
 			for i, x := range v.W8 {
-				out[i] = uint64(floorDiv(int64(x), 1000))
+				out[i] = uint64(schema.FloorDiv(int64(x), 1000))
 			}
 			return dense{w8: out}, nil
 		}, nil

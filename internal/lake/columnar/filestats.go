@@ -280,8 +280,8 @@ func AppendStat(b []byte, v connectors.Value, t schema.Type, upper bool) (_ []by
 		b = appendDate(b, v.Int)
 		return append(b, '"'), true
 	case schema.Timestamp, schema.TimestampNTZ:
-		ms := floorDiv(v.Int, 1000)
-		days := floorDiv(ms, 86_400_000)
+		ms := schema.FloorDiv(v.Int, 1000)
+		days := schema.FloorDiv(ms, 86_400_000)
 		if y, _, _ := civil(days); y < 0 || y > 9999 {
 			return b, false
 		}

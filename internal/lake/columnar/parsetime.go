@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"sluice.io/sluice/connectors/schema"
 )
 
 // ParseDate parses a date of the Delta log, [+-]YYYY…-MM-DD, and returns days since the epoch.
@@ -37,7 +39,7 @@ func ParseDate(s string) (days int64, ok bool) {
 	if t.Day() != d {
 		return 0, false
 	}
-	return floorDiv(t.Unix(), 86400), true
+	return schema.FloorDiv(t.Unix(), 86400), true
 }
 
 // maxDays is the largest number of days from the epoch that microseconds can express, minus one.

@@ -91,7 +91,7 @@ func (b *Binder) align(s *buckets, n syntax.Node) error {
 func (s *buckets) begin(us int64) int64 {
 	us = addMonths(us, -s.shift.Months) - s.shift.Micros
 	if s.zone == time.UTC && s.months == 0 {
-		us = s.origin + floorDiv(us-s.origin, s.micros)*s.micros
+		us = s.origin + schema.FloorDiv(us-s.origin, s.micros)*s.micros
 		return addMonths(us, s.shift.Months) + s.shift.Micros
 	}
 
@@ -100,14 +100,14 @@ func (s *buckets) begin(us int64) int64 {
 	switch {
 	case s.months > 0:
 		months := int64(t.Year()-year)*12 + int64(t.Month()-month)
-		us = time.Date(year, month+time.Month(floorDiv(months, s.months)*s.months), 1, 0, 0, 0, 0, s.zone).UnixMicro()
+		us = time.Date(year, month+time.Month(schema.FloorDiv(months, s.months)*s.months), 1, 0, 0, 0, 0, s.zone).UnixMicro()
 	case s.micros%dayMicros == 0: // days of the calendar, which may have 23 hours
 		_, offset := t.Zone()
-		days := floorDiv(us+int64(offset)*1e6-s.origin, s.micros) * (s.micros / dayMicros)
+		days := schema.FloorDiv(us+int64(offset)*1e6-s.origin, s.micros) * (s.micros / dayMicros)
 		us = time.Date(year, month, day+int(days), 0, 0, 0, 0, s.zone).UnixMicro()
 	default:
 		first := time.Date(year, month, day, 0, 0, 0, 0, s.zone).UnixMicro()
-		us = first + floorDiv(us-first, s.micros)*s.micros
+		us = first + schema.FloorDiv(us-first, s.micros)*s.micros
 	}
 
 	return addMonths(us, s.shift.Months) + s.shift.Micros

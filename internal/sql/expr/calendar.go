@@ -362,7 +362,7 @@ func dateParse(args []*Expr) (*Expr, error) {
 				continue
 			}
 			if t.Kind == schema.Date {
-				us = floorDiv(us, dayMicros)
+				us = schema.FloorDiv(us, dayMicros)
 			}
 			out.Ints[i] = us
 		}

@@ -220,7 +220,7 @@ func caster(from, to schema.Type) func(v *vec.Vec, i int, out *vec.Vec) bool {
 				out.Ints[i] = x * dayMicros
 				return max(x, -x) < math.MaxInt64/dayMicros
 			case to.Kind == schema.Date:
-				x = floorDiv(x, dayMicros)
+				x = schema.FloorDiv(x, dayMicros)
 			}
 
 			out.Ints[i] = x
@@ -355,12 +355,4 @@ func Format(v *vec.Vec, i int) string {
 	}
 
 	return columnar.FormatValue(v.Value(i), v.Type)
-}
-
-func floorDiv(a, b int64) int64 {
-	q := a / b
-	if a%b < 0 {
-		q--
-	}
-	return q
 }

@@ -302,7 +302,7 @@ func (b *Binder) now(n *syntax.Call, name string) (*Expr, error) {
 
 	t, us := schema.Of(schema.Timestamp), b.Now.UnixMicro()
 	if name == "current_date" {
-		t, us = schema.Of(schema.Date), floorDiv(us, dayMicros)
+		t, us = schema.Of(schema.Date), schema.FloorDiv(us, dayMicros)
 	}
 	v := vec.New(t, 1)
 	v.Ints[0] = us

@@ -124,7 +124,7 @@ func (b *Binder) age(n *syntax.Call, args []*Expr) (*Expr, error) {
 func calendarSpan(early, late int64) span {
 	fields := func(us int64) span {
 		t := time.UnixMicro(us).UTC()
-		return span{int64(t.Year())*12 + int64(t.Month()), int64(t.Day()), us - floorDiv(us, dayMicros)*dayMicros}
+		return span{int64(t.Year())*12 + int64(t.Month()), int64(t.Day()), us - schema.FloorDiv(us, dayMicros)*dayMicros}
 	}
 	s := fields(late).plus(fields(early), -1)
 	if s.micros < 0 {

@@ -50,13 +50,13 @@ func fraction(us int64, digits int) string {
 	if digits == 0 {
 		return ""
 	}
-	return fmt.Sprintf(".%06d", us-floorDiv(us, 1e6)*1e6)[:1+digits]
+	return fmt.Sprintf(".%06d", us-schema.FloorDiv(us, 1e6)*1e6)[:1+digits]
 }
 
 // withDigits cuts a time off after some digits of its second.
 func withDigits(x *Expr, digits int) (*Expr, error) {
 	unit := tenTo(6 - digits).Int64()
-	e, err := overInts(fmt.Sprint("digits ", digits), x.Type, x, func(us int64) int64 { return floorDiv(us, unit) * unit })
+	e, err := overInts(fmt.Sprint("digits ", digits), x.Type, x, func(us int64) int64 { return schema.FloorDiv(us, unit) * unit })
 	if err == nil {
 		e.digits = digits + 1
 	}

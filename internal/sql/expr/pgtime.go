@@ -65,7 +65,7 @@ func (b *Binder) pgTimeCaster(from, to schema.Type) (func(v *vec.Vec, i int, out
 		case from.Kind == schema.TimestampNTZ:
 			out.Ints[i] = instantIn(x, zone)
 		case to.Kind == schema.Date:
-			out.Ints[i] = floorDiv(wallClockIn(x, zone), dayMicros)
+			out.Ints[i] = schema.FloorDiv(wallClockIn(x, zone), dayMicros)
 		default:
 			out.Ints[i] = wallClockIn(x, zone)
 		}
@@ -107,7 +107,7 @@ func pgParseTime(s string, t schema.Type, zone *time.Location) (value int64, ok 
 	case err != nil || wall.Year() == 0:
 		return 0, false
 	case t.Kind == schema.Date:
-		return floorDiv(us, dayMicros), true
+		return schema.FloorDiv(us, dayMicros), true
 	case t.Kind == schema.TimestampNTZ || m[5] == "Z" || m[5] == "UTC":
 		return us, true
 	case m[5] == "":
@@ -236,7 +236,7 @@ func (b *Binder) pgPart(extract bool, args []*Expr) (*Expr, error) {
 		e, err = converted("exact "+unit, x, schema.DecimalOf(19, 6), false, func(v *vec.Vec, i int, out *vec.Vec) bool {
 			us := v.Ints[i]
 			if unit == "second" {
-				us -= floorDiv(us, 60e6) * 60e6
+				us -= schema.FloorDiv(us, 60e6) * 60e6
 			}
 			out.Decs[i] = decimal128.FromI64(us)
 			return true

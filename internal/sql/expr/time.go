@@ -60,7 +60,7 @@ func (b *Binder) shift(n, of syntax.Node, iv *syntax.Interval, back bool) (*Expr
 				continue
 			}
 			if x.Type.Kind == schema.Date {
-				out.Ints[i] = floorDiv(addMonths(t*dayMicros, months), dayMicros) + micros/dayMicros
+				out.Ints[i] = schema.FloorDiv(addMonths(t*dayMicros, months), dayMicros) + micros/dayMicros
 				continue
 			}
 
@@ -100,7 +100,7 @@ func unitOf(name string) string {
 // truncate returns the function that truncates a time to a unit in a time zone, or nil if there is no such unit.
 func truncate(unit string, zone *time.Location) func(us int64) int64 {
 	if n, ok := fixedUnits[unit]; ok && (zone == time.UTC || n < 60e6) {
-		return func(us int64) int64 { return floorDiv(us, n) * n }
+		return func(us int64) int64 { return schema.FloorDiv(us, n) * n }
 	}
 
 	begin := map[string]func(t time.Time) time.Time{
@@ -154,7 +154,7 @@ func part(unit string) func(us int64) int64 {
 	case "second":
 		return of(time.Time.Second)
 	case "epoch":
-		return func(us int64) int64 { return floorDiv(us, 1e6) }
+		return func(us int64) int64 { return schema.FloorDiv(us, 1e6) }
 	}
 
 	return nil
@@ -258,10 +258,10 @@ func dateDiff(args []*Expr) (*Expr, error) {
 
 	at := func(us int64) int64 {
 		if size > 0 {
-			return floorDiv(us, size)
+			return schema.FloorDiv(us, size)
 		}
 		t := time.UnixMicro(us).UTC()
-		return floorDiv(int64(t.Year())*12+int64(t.Month())-1, months)
+		return schema.FloorDiv(int64(t.Year())*12+int64(t.Month())-1, months)
 	}
 
 	var xs [2]*Expr

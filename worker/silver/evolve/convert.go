@@ -65,7 +65,7 @@ func Convert(v connectors.Value, t schema.Type) (connectors.Value, bool) {
 		return asDecimal(v, t)
 	case schema.Date:
 		if v.Kind == schema.Timestamp || v.Kind == schema.TimestampNTZ {
-			d := floorDiv(v.Int, microsPerDay)
+			d := schema.FloorDiv(v.Int, microsPerDay)
 			return connectors.Int(schema.Date, d), d*microsPerDay == v.Int
 		}
 	case schema.Timestamp, schema.TimestampNTZ:
@@ -285,14 +285,6 @@ func asDecimal(v connectors.Value, t schema.Type) (connectors.Value, bool) {
 }
 
 func pow10(n int) *big.Int { return new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(n)), nil) }
-
-func floorDiv(a, b int64) int64 {
-	q := a / b
-	if a%b < 0 {
-		q--
-	}
-	return q
-}
 
 // TypeOf infers the narrowest type of an untyped value. What has no type, such as the elements of an empty array, is void.
 func TypeOf(v connectors.Value) schema.Type {

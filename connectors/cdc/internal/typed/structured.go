@@ -69,7 +69,7 @@ func (t *Type) structuredValue(r *js.Reader, s string, i int, v *connectors.Valu
 	y, m, d := get("year"), get("month"), get("day")
 	switch {
 	case t.T.Kind == schema.Long:
-		*v = connectors.Int(schema.Long, floorDiv(nanos, 1000))
+		*v = connectors.Int(schema.Long, schema.FloorDiv(nanos, 1000))
 		return i
 	case m < 1 || m > 12 || d < 1 || d > monthDays[m]: // MySQL allows dates that do not exist
 		b := append2(append(append2(append(appendYear(nil, y), '-'), m), '-'), d)
@@ -92,7 +92,7 @@ func (t *Type) structuredValue(r *js.Reader, s string, i int, v *connectors.Valu
 	if secs < MinDay*86400 || secs >= (MaxDay+1)*86400 {
 		return rescue(string(appendClock(append(appendDate(nil, days), 'T'), nanos)))
 	}
-	*v = connectors.Int(t.T.Kind, secs*1000000+floorDiv(nanos, 1000))
+	*v = connectors.Int(t.T.Kind, secs*1000000+schema.FloorDiv(nanos, 1000))
 	return i
 }
 

@@ -40,14 +40,6 @@ func infiniteStamp(n int64) string {
 	return ""
 }
 
-func floorDiv(a, b int64) int64 {
-	q := a / b
-	if a%b < 0 {
-		q--
-	}
-	return q
-}
-
 func (t *Type) temporalValue(r *js.Reader, s string, i int, v *connectors.Value, col int) int {
 	if s[i] == '"' { // keys in headers have logical types as strings
 		return t.bad(r, s, i)
@@ -80,7 +72,7 @@ func (t *Type) temporalValue(r *js.Reader, s string, i int, v *connectors.Value,
 		}
 		n *= 1000
 	case convTimeNano:
-		n = floorDiv(n, 1000)
+		n = schema.FloorDiv(n, 1000)
 	case convTsMilli: // checked before multiplying, since infinity overflows
 		if n < minMicros/1000 || n > maxMicros/1000 {
 			rescued = stampText(n, 1000)
@@ -94,7 +86,7 @@ func (t *Type) temporalValue(r *js.Reader, s string, i int, v *connectors.Value,
 	case convTsNano:
 		rescued = infiniteStamp(n)
 		if rescued == "" {
-			n = floorDiv(n, 1000)
+			n = schema.FloorDiv(n, 1000)
 		}
 	}
 
@@ -114,8 +106,8 @@ func stampText(n, unit int64) string {
 		return inf
 	}
 
-	secs := floorDiv(n, unit)
-	days := floorDiv(secs, 86400)
+	secs := schema.FloorDiv(n, unit)
+	days := schema.FloorDiv(secs, 86400)
 	rest := secs - days*86400
 	b := appendDate(nil, days)
 	b = append(b, 'T')
@@ -163,7 +155,7 @@ func appendYear(b []byte, y int64) []byte {
 // civil converts days since 1970-01-01 to a date of the proleptic Gregorian calendar (H. Hinnant's algorithm).
 func civil(days int64) (y, m, d int64) {
 	z := days + 719468
-	era := floorDiv(z, 146097)
+	era := schema.FloorDiv(z, 146097)
 	doe := z - era*146097
 	yoe := (doe - doe/1460 + doe/36524 - doe/146096) / 365
 	doy := doe - (365*yoe + yoe/4 - yoe/100)
@@ -187,7 +179,7 @@ func DaysOf(y, m, d int64) int64 {
 		y--
 	}
 
-	era := floorDiv(y, 400)
+	era := schema.FloorDiv(y, 400)
 	yoe := y - era*400
 	mp := m - 3
 	if m <= 2 {
