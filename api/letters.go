@@ -34,7 +34,7 @@ func (s *Server) withLetters(h func(request, cluster.Connector, apitypes.DeadLet
 
 		q := r.URL.Query()
 		for name := range q { // a misspelt one would select all letters
-			if !slices.Contains([]string{"state", "topic", "record", "limit", "id"}, name) {
+			if !slices.Contains([]string{"state", "topic", "record", "limit", "id", "count"}, name) {
 				return answer{}, fail(http.StatusBadRequest, "Unknown parameter %q: filter dead letters with state, topic and record", name)
 			}
 		}
@@ -83,6 +83,14 @@ func (s *Server) listLetters(r request, c cluster.Connector, selected apitypes.D
 }
 
 func (s *Server) dismissLetters(r request, c cluster.Connector, selected apitypes.DeadLetterSelection) (answer, error) {
+	if q := r.URL.Query(); q.Has("count") {
+		count, err := strconv.ParseInt(q.Get("count"), 10, 64)
+		if err != nil {
+			return answer{}, fail(http.StatusBadRequest, "The count is %q: use the number of open dead letters", q.Get("count"))
+		}
+		selected.Count = &count
+	}
+
 	n, err := s.Lake.DismissLetters(r.Context(), c, selected)
 	if err != nil {
 		return answer{}, err

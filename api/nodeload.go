@@ -13,8 +13,10 @@ type shownNode struct {
 	apitypes.Member
 	Zone string `json:"zone,omitempty"`
 	// Unfit says what the node cannot reach.
-	Unfit string     `json:"unfit,omitempty"`
-	Load  *shownLoad `json:"load,omitempty"`
+	Unfit string `json:"unfit,omitempty"`
+	// Problem says why a node that is away does not answer, or why the disk of another one keeps it from voting.
+	Problem string     `json:"problem,omitempty"`
+	Load    *shownLoad `json:"load,omitempty"`
 }
 
 // shownLoad is how busy a node is. The figures are rounded, so that the board changes less often.
@@ -41,7 +43,11 @@ func (s *Server) shownNodes(ctx context.Context) (out []shownNode) {
 
 	for _, m := range s.members() {
 		c := conditions[m.ID]
-		out = append(out, shownNode{Member: m, Zone: c.Zone, Unfit: c.Fitness.Problem(), Load: loadOf(c.Usage)})
+		problem := c.DiskProblem
+		if !m.Alive {
+			problem = c.Problem
+		}
+		out = append(out, shownNode{Member: m, Zone: c.Zone, Unfit: c.Fitness.Problem(), Problem: problem, Load: loadOf(c.Usage)})
 	}
 	return out
 }

@@ -827,6 +827,10 @@ paths:
         - {$ref: '#/components/parameters/letterState'}
         - {$ref: '#/components/parameters/letterTopic'}
         - {$ref: '#/components/parameters/letterRecord'}
+        - name: count
+          in: query
+          description: Rejects the request unless exactly this many of the selected dead letters are open.
+          schema: {type: integer, format: int64}
       responses:
         '200':
           description: The result.
@@ -1658,6 +1662,10 @@ paths:
         - {$ref: '#/components/parameters/position'}
         - {$ref: '#/components/parameters/latest'}
         - {$ref: '#/components/parameters/cached'}
+        - name: Sluice-Error-Marker
+          in: header
+          description: If the query fails after the response has begun, the response ends with this text and the error, and is not aborted.
+          schema: {type: string}
       requestBody:
         description: The query, at most 2 MiB.
         required: true

@@ -117,6 +117,11 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		return
 	}
+	if marker := r.Header.Get(errorMarkerHeader); out.sent && marker != "" {
+		if _, failure := out.send(fmt.Appendf(nil, "%s%.1000s", marker, err)); failure == nil {
+			return
+		}
+	}
 	if out.sent {
 		panic(http.ErrAbortHandler) // the client must see that the rest is missing
 	}
@@ -148,6 +153,10 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // the client is gone
 }
+
+// errorMarkerHeader has a text that ends an incomplete answer, followed by the error. A browser cannot read trailers, and drops what it
+// has received if the connection is closed instead.
+const errorMarkerHeader = "Sluice-Error-Marker"
 
 // question is the body of a POST.
 type question struct {

@@ -44,6 +44,8 @@ type DeadLetterSelection struct {
 	State   string
 	Topics  []string
 	Records []RecordPlace
+	// Count is the number of open letters that a dismissal expects. It is refused if it would dismiss more or fewer.
+	Count *int64
 }
 
 // DeadLetterReport describes the letters of a connector. A record counts once, however many stages have refused it.

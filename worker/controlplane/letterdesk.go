@@ -172,6 +172,11 @@ func (d *DeadLetters) DismissLetters(ctx context.Context, c cluster.Connector, s
 	l, err := book.Update(ctx, c.Name, func(l *deadletter.Letters, state *deadletter.State) error {
 		selected = l.Select(s)
 		open := selected.Among(l.Open)
+		if s.Count != nil && *s.Count != open.Len() {
+			return class.Invalidf("nothing was dismissed, because connector %s now has %d such dead letters instead of %d: look at them, "+
+				"and try again", c.Name, open.Len(), *s.Count)
+		}
+
 		n, state.Dismissed = open.Len(), state.Dismissed.With(open)
 		if len(s.Records) > 0 && stopsAtLetters(c) { // a rebuild may have stopped at a letter that the old table has resolved
 			state.Dismissed = state.Dismissed.With(selected)

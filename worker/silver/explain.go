@@ -140,7 +140,7 @@ func Explain(ctx context.Context, o Options, past Past, q Question) (*Story, err
 		return nil, fmt.Errorf("read the events of %s: %w", m.options.Path, err)
 	}
 
-	s := &Story{Table: m.options.Path, Version: m.Snap.Version, Key: jsonRow(m.Keys, key), Events: []StoryEvent{}, At: q.At}
+	s := &Story{Table: m.options.Path, Version: m.Snap.Version, Key: m.jsonRow(nil, m.Keys, key), Events: []StoryEvent{}, At: q.At}
 	t := &explainer{m: m, c: c, h: h, past: past, silverOnly: q.SilverOnly, merged: past.Merged(ctx, m.progress.Bronze())}
 	there, event, err := m.stored(ctx, key, h)
 	if err != nil {
@@ -370,13 +370,15 @@ var operations = map[string]string{"c": "insert", "u": "update", "d": "delete", 
 func (t *explainer) event(c *connectors.Change) StoryEvent {
 	x := StoryEvent{Event: c.Record.EventID(), Operation: cmp.Or(operations[c.OpText], c.OpText), Time: time.UnixMicro(gather.Micros(c)).UTC()}
 	if k := c.OldKey(); k.Shape != nil && c.Op != connectors.Delete {
-		x.FromKey = jsonRow(k.Shape.Names, k.Values)
+		x.FromKey = t.m.jsonRow(k.Shape, k.Shape.Names, k.Values)
 	}
 	if k := c.NewKey(); k.Shape != nil && c.Op == connectors.Delete {
-		x.ToKey = jsonRow(k.Shape.Names, k.Values)
+		x.ToKey = t.m.jsonRow(k.Shape, k.Shape.Names, k.Values)
 	}
+
 	if !c.After.IsZero() && c.Op != connectors.Delete {
-		x.Values = jsonRow(t.shown(c.After))
+		names, values := t.shown(c.After)
+		x.Values = t.m.jsonRow(c.After.Shape, names, values)
 	}
 	if c.Filtered {
 		x.Reason = "filtered out by silver.filter"
@@ -461,12 +463,27 @@ func (m *Merger) jsonOf(row []connectors.Value) json.RawMessage {
 	return append(b, '}')
 }
 
-// jsonRow encodes named values as JSON, skipping omitted ones.
-func jsonRow(names []string, values []connectors.Value) json.RawMessage {
+// typeOf returns the type of a column, which has the names of a struct's members. It prefers the type of an event's shape, which may be
+// nil, since the table may have gained members.
+func (m *Merger) typeOf(shape *connectors.Shape, name string) schema.Type {
+	if shape != nil && shape.Types != nil {
+		return shape.Types[slices.Index(shape.Names, name)]
+	}
+
+	for i := range m.Columns.Source {
+		if m.Columns.Source[i].Name == name {
+			return m.Columns.Source[i].Type
+		}
+	}
+	return schema.Type{}
+}
+
+// jsonRow encodes named values of a shape as JSON, skipping omitted ones.
+func (m *Merger) jsonRow(shape *connectors.Shape, names []string, values []connectors.Value) json.RawMessage {
 	b := []byte{'{'}
 	for i, v := range values {
 		if !fold.Unknown(&v) {
-			b = appendMember(b, names[i], v, schema.Type{})
+			b = appendMember(b, names[i], v, m.typeOf(shape, names[i]))
 		}
 	}
 	return append(b, '}')

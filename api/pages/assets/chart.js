@@ -8,6 +8,7 @@ import {colour, compact, h, number, show} from "./ui.js";
  * @property {string[]} names of the series
  * @property {(number|null)[][]} series a height for each place
  * @property {boolean[]} [right] which series have their own axis, on the right
+ * @property {string} zone follows each time: " UTC", or "" for dates and for times without a zone
  */
 
 /**
@@ -46,7 +47,7 @@ export function chart(into, what) {
 }
 
 // shape is what the options of a plot depend on.
-const shape = ({x, names, right}) => JSON.stringify([names, right, typeof x[0] === "string" ? x : x.length === 1]);
+const shape = ({x, names, right, zone}) => JSON.stringify([names, right, zone, typeof x[0] === "string" ? x : x.length === 1]);
 const positions = (x) => (typeof x[0] === "string" ? x.map((_, i) => i) : x);
 
 function options({kind, time, unit}, data, into) {
@@ -63,6 +64,7 @@ function options({kind, time, unit}, data, into) {
     width: into.clientWidth, height: into.clientHeight, padding: [8, two ? 0 : names || kind === "bar" ? 8 : 28, 0, 0],
     cursor: {y: false, drag: {x: false, y: false}, points: {size: 7}},
     legend: {show: false},
+    tzDate: (seconds) => uPlot.tzDate(new Date(seconds * 1000), "Etc/UTC"),
     scales: {
       x: {time: !!time && !names, range: kind === "bar" ? bars : undefined},
       y: scale, right: scale,
@@ -70,7 +72,7 @@ function options({kind, time, unit}, data, into) {
     axes: [
       {
         ...axis, grid: {show: false}, size: time && !names ? 42 : 26, space: names ? 30 : 72,
-        ...(time && {values: (_, at, __, ___, step) => times(at, step)}),
+        ...(time && {values: (_, at, __, ___, step) => times(at, step, data.zone)}),
         ...(names && {splits: () => names.map((_, i) => i), values: (u, at) => labels(names, at, u.bbox.width / devicePixelRatio)}),
       },
       {...side, stroke: tint(false)},
@@ -85,7 +87,7 @@ function options({kind, time, unit}, data, into) {
         paths: kind === "bar" ? column(i, groups) : undefined,
       };
     })],
-    plugins: [reader({names, time, unit})],
+    plugins: [reader({names, time, unit, zone: data.zone})],
   };
 }
 
@@ -141,7 +143,7 @@ function labels(names, at, width) {
 }
 
 // reader shows the values at the pointer.
-function reader({names, time, unit}) {
+function reader({names, time, unit, zone}) {
   const tip = h("div", {class: "tip", hidden: true});
   return {hooks: {
     init: (u) => { u.over.append(tip); u.over.addEventListener("mouseleave", () => { tip.hidden = true; }); },
@@ -149,7 +151,7 @@ function reader({names, time, unit}) {
       const i = u.cursor.idx;
       tip.hidden = i == null || u.cursor.left < 0;
       if (tip.hidden) return;
-      const at = names ? names[i] : time ? moment(u.data[0][i]) : number(u.data[0][i]);
+      const at = names ? names[i] : time ? moment(u.data[0][i], zone) : number(u.data[0][i]);
       const rows = u.series.slice(1).map((s, k) => [s, u.data[k + 1][i], k]).filter(([, v]) => v != null).sort((a, b) => b[1] - a[1]);
       const key = ([s, v, k]) => h("span", {class: "key series-" + ((k % 8) + 1)}, s.label, " ", h("b", {}, withUnit(v, unit)));
       show(tip, h("b", {}, at), rows.slice(0, 8).map(key), rows.length > 8 && h("span", {class: "muted"}, `and ${rows.length - 8} more`));
@@ -167,34 +169,31 @@ export function withUnit(v, unit) {
   return /^[\p{Sc}]$/u.test(unit) ? unit + "\u202f" + text : unit === "%" ? text + "%" : text + "\u202f" + unit;
 }
 
-const date = (d, parts) => d.toLocaleDateString("en", parts);
+const date = (d, parts) => d.toLocaleDateString("en", {...parts, timeZone: "UTC"});
 
 // clock formats a time of day, with seconds only if the steps are that small.
-function clock(seconds, step) {
-  const d = new Date(seconds * 1000), two = (n) => String(n).padStart(2, "0");
-  return two(d.getHours()) + ":" + two(d.getMinutes()) + (step < 60 ? ":" + two(d.getSeconds()) : "");
-}
+const clock = (seconds, step) => new Date(seconds * 1000).toISOString().slice(-13, step < 60 ? -5 : -8);
 
 /**
  * times returns the labels of a time axis. A second line has the year, or the whole date below times of day. It is on the first label, and
  * wherever it changes.
- * @param {number[]} at in seconds since 1970 @param {number} step the seconds between them
+ * @param {number[]} at in seconds since 1970 @param {number} step the seconds between them @param {string} zone see Data
  */
-export function times(at, step) {
+export function times(at, step, zone = "") {
   const days = step / 86400;
   let before = "";
   return at.map((seconds) => {
-    const d = new Date(seconds * 1000), year = String(d.getFullYear());
+    const d = new Date(seconds * 1000), year = String(d.getUTCFullYear());
     if (days >= 300) return year;
     const label = days >= 28 ? date(d, {month: "short"}) : days >= 1 ? date(d, {day: "numeric", month: "short"}) : clock(seconds, step);
     const context = days >= 1 ? year : date(d, {year: "numeric", month: "short", day: "numeric"}), repeated = context === before;
     before = context;
-    return repeated ? label : label + "\n" + context;
+    return repeated ? label : label + (days < 1 ? zone : "") + "\n" + context;
   });
 }
 
-function moment(seconds) {
-  const d = new Date(seconds * 1000);
-  const day = d.toLocaleDateString("en", {year: "numeric", month: "short", day: "numeric"});
-  return d.getHours() + d.getMinutes() + d.getSeconds() === 0 ? day : day + ", " + clock(seconds, 1);
+/** moment returns the name of a place on a time axis. */
+export function moment(/** @type {number} */ seconds, /** @type {string} */ zone) {
+  const day = date(new Date(seconds * 1000), {year: "numeric", month: "short", day: "numeric"});
+  return (seconds % 86400 === 0 ? day : day + ", " + clock(seconds, 1)) + zone;
 }

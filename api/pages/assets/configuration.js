@@ -1,10 +1,14 @@
 // The configuration of a connector: a form, and a difference that is shown before saving.
 import {ask, h, notice, show, toast} from "./ui.js";
-import {at, button, curl, dialog, failed, how, sluice} from "./kit.js";
+import {at, button, concealed, curl, dialog, failed, how, may, sluice} from "./kit.js";
 import {form} from "./form.js";
 import {remake} from "./anew.js";
 
-const shown = (key, value) => (value === undefined ? "–" : /password|secret|token|jaas|credential/i.test(key) && !value.startsWith("${") ? "••••••" : value);
+const shown = (key, value) => (value === undefined ? "–" : concealed(key, value));
+
+const table = (headings, lines) => h("div", {class: "scroll"}, h("table", {},
+  h("thead", {}, h("tr", {}, headings.map((heading) => h("th", {scope: "col"}, heading)))),
+  h("tbody", {}, lines.map(([key, ...cells]) => h("tr", {}, h("td", {}, h("code", {}, key)), cells)))));
 
 // configuration fills a section. It returns a function that asks before unsaved changes are lost.
 export function configuration(section, name) {
@@ -16,8 +20,16 @@ export function configuration(section, name) {
   };
   const after = h("div"), count = h("span", {class: "muted", role: "status"});
 
+  const read = () => ask(rest + "/config?secrets=hidden");
+
   async function load() {
-    before = await ask(rest + "/config?secrets=hidden");
+    before = await read();
+    if (!may("operator")) {
+      const lines = Object.keys(before).sort().map((k) => [k, h("td", {class: "stored"}, before[k])]);
+      show(section, h("div", {class: "panel flush"}, table(["Key", "Value"], lines)));
+      return;
+    }
+
     const {name: _, "connector.class": kind, ...values} = before;
     f = form({values, connector: name, about: () => ({name, class: kind}), changed: (problems) => {
       const n = changes().length;
@@ -27,20 +39,40 @@ export function configuration(section, name) {
       button("Review and save…", "operator", save, {class: "primary"})));
   }
 
+  // catchUp takes over what others have changed in the keys that the user has not, and returns the present configuration.
+  async function catchUp() {
+    const now = await read(), mine = changes();
+    for (const k of Object.keys({...before, ...now})) {
+      if (now[k] === before[k] || k === "connector.class" || mine.includes(k) && now[k] !== f.values[k]) continue;
+      if (k in now) f.values[k] = before[k] = now[k];
+      else for (const config of [before, f.values]) delete config[k];
+    }
+    f.refresh();
+    return now;
+  }
+
   async function save() {
-    const keys = changes();
+    await f.settle();
+    const now = await catchUp(), keys = changes(), conflicts = keys.filter((k) => now[k] !== before[k]);
     if (keys.length === 0) { toast("Nothing was changed."); return; }
     if (!await f.check()) { toast("Please correct this first: " + f.problems().map(([k, e]) => `${k}: ${e}`).slice(0, 3).join(" "), "bad"); return; }
     const patch = Object.fromEntries(keys.map((k) => [k, f.values[k] ?? null]));
     const said = Object.fromEntries(keys.map((k) => [k, k in f.values ? shown(k, f.values[k]) : null]));
     const command = keys.every((k) => k in f.values) ? sluice("connector", "put", name, "--patch", ...keys.map((k) => `${k}=${said[k]}`)) : curl("PATCH", rest + "/config", JSON.stringify(said));
     const yes = await dialog(`Change ${name}`, (done) => [
-      h("div", {class: "scroll"}, h("table", {}, h("thead", {}, h("tr", {}, ["Key", "Now", "Then"].map((t) => h("th", {scope: "col"}, t)))),
-        h("tbody", {}, keys.map((k) => h("tr", {}, h("td", {}, h("code", {}, k)), h("td", {class: "before"}, shown(k, before[k])), h("td", {class: "after"}, shown(k, f.values[k]))))))),
+      conflicts.map((k) => notice(`Somebody else has changed ${k} from ${shown(k, before[k])} to ${shown(k, now[k])} ` +
+        "since you opened this form. Saving replaces their change.", "bad")),
+      table(["Key", "Now", "Then"], keys.map((k) =>
+        [k, h("td", {class: "before stored"}, shown(k, now[k])), h("td", {class: "after stored"}, shown(k, f.values[k]))])),
       f.effects().map((effect) => notice(effect, "wait")),
       h("p", {class: "muted"}, "The tasks restart with it, and continue where they are."), how(command),
-      h("div", {class: "actions"}, h("button", {type: "button", onclick: () => done(false)}, "Continue editing"), h("button", {type: "button", class: "primary", onclick: () => done(true)}, "Save"))], true);
+      h("div", {class: "actions"}, h("button", {type: "button", onclick: () => done(false)}, "Continue editing"),
+        h("button", {type: "button", class: conflicts.length > 0 ? "danger" : "primary", onclick: () => done(true)},
+          conflicts.length > 0 ? "Replace their change" : "Save"))], true);
     if (!yes) return;
+
+    const latest = await read();
+    if (keys.some((k) => latest[k] !== now[k])) return save(); // It was changed while the dialog was open.
     await ask(rest + "/config", {method: "PATCH", body: patch});
     await load();
     show(after, h("div", {class: "notice"}, h("p", {}, "Saved. This applies to new records. To apply it to earlier records and to dead letters, rebuild their table from bronze."),
@@ -49,10 +81,11 @@ export function configuration(section, name) {
   }
 
   load().catch((e) => failed(section, e));
-  const leaving = (e) => { if (changes().length) e.preventDefault(); };
+  const isEdited = () => changes().length > 0 || f?.hasUnreadText();
+  const leaving = (e) => { if (isEdited()) e.preventDefault(); };
   addEventListener("beforeunload", leaving);
   return () => {
-    if (changes().length && !window.confirm("Leave without saving your changes?")) return false;
+    if (isEdited() && !window.confirm("Leave without saving your changes?")) return false;
     removeEventListener("beforeunload", leaving);
     return true;
   };

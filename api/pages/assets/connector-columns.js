@@ -1,11 +1,28 @@
 // The columns of a sink: whether bronze stores each, what silver does with it, and which property has decided that.
-import {ask, badge, h, show, toast} from "./ui.js";
+import {ask, badge, confirm, h, show, toast} from "./ui.js";
 import {at, button, failed, how, matcher, sluice} from "./kit.js";
-import {hideColumn} from "./hide-column.js";
+import {entriesOf, hideColumn} from "./hide-column.js";
+import {pattern} from "./pick.js";
 import {paging} from "./paging.js";
 
 // The properties separate names by commas, so they cannot list a name that contains one.
 const canHide = (c) => (c.silver === "shown" || c.silver === "held") && !c.column.includes(",");
+
+// With these characters, an entry of columns.approved would also approve other columns.
+const canApprove = (c) => c.silver === "held" && !/[,\\*]|\s$/.test(c.column);
+
+// approve resolves to true if it has added a held column to columns.approved.
+async function approve({sink, topic, column, reason}) {
+  if (!await confirm({title: `Approve ${column}?`, action: "Approve", danger: !!reason,
+    text: `Everybody who may read the tables of ${topic} will see its values.` + (reason ? ` It is held because ${reason}.` : "")})) return false;
+
+  const route = at("connectors", sink, "config"), name = `${topic}.${column}`;
+  const entries = entriesOf((await ask(route + "?secrets=hidden"))["columns.approved"]);
+  // If hidden values may have moved into a column since its approval, only an entry with :moved releases it.
+  const hasMoved = reason && entries.some((entry) => new RegExp(`^${entry.split("*").map(pattern).join(".*")}$`).test(name));
+  await ask(route, {method: "PATCH", body: {"columns.approved": [...new Set([...entries, name + (hasMoved ? ":moved" : "")])].join(",")}});
+  return true;
+}
 
 /** columnList fills a section with the columns of a sink or a source, held ones first. @param {HTMLElement} section @param {string} name */
 export function columnList(section, name) {
@@ -22,7 +39,7 @@ export function columnList(section, name) {
     how(sluice("connector", "columns", name), sluice("connector", "columns", name, "--approve", "TOPIC.COLUMN")));
 
   const action = (way, c) => button(way + "…", "operator", async () => {
-    if (!await hideColumn(way, c)) return;
+    if (!await (way === "Approve" ? approve(c) : hideColumn(way, c))) return;
 
     toast(c.silver === "shown" ? "Saved. Rebuild the table to apply this to its earlier rows." : "Saved.");
     await load();
@@ -39,7 +56,7 @@ export function columnList(section, name) {
     const found = columns.filter((c) => matches([topic(c), c.column, c.bronze, c.silver, c.hidden_members, c.decided_by].join(" ")));
     show(body, pages.current(found).map((c) => h("tr", {},
       [topic(c), c.column, c.bronze, silver(c), c.decided_by ?? "–"].map((cell) => h("td", {}, cell)),
-      h("td", {class: "number"}, canHide(c) && [action("Mask", c), action("Exclude", c)]))));
+      h("td", {class: "number"}, canApprove(c) && action("Approve", c), canHide(c) && [action("Mask", c), action("Exclude", c)]))));
   }
 
   async function load() {

@@ -1,6 +1,6 @@
 // A new connector: what it reads, its name and its settings, or an existing configuration as text.
 import {ask, h, show, toast} from "./ui.js";
-import {at, button, dialog, failed, how, limits, main, sluice, text} from "./kit.js";
+import {at, button, concealed, dialog, failed, how, limits, main, sluice, text} from "./kit.js";
 import {form, versionLimit} from "./form.js";
 import {databasePicker, obstacles} from "./database.js";
 import {topicPicker} from "./pick.js";
@@ -57,16 +57,21 @@ async function loadNames() {
   showStatus();
 }
 
+function nameFault() {
+  if (/^\.\.?$/.test(name.value.trim())) return "An address cannot contain the names . and .., so choose another name.";
+  return takenName() ? `The connector ${takenName()} exists already. Choose another name.` : "";
+}
+
 function showStatus() {
-  text(nameError, takenName() ? `The connector ${takenName()} exists already. Choose another name.` : "");
-  name.setAttribute("aria-invalid", String(!!takenName()));
+  text(nameError, nameFault());
+  name.setAttribute("aria-invalid", String(!!nameFault()));
   versionsField.hidden = !mirror.checked;
   text(count, status(checked, topics?.verdict() ?? {}));
 }
 
 function status({problems, report}, sample) {
-  if (takenName()) return "The name is taken";
-  if (!report) return "";
+  if (nameFault()) return takenName() ? "The name is taken" : "The name is not allowed";
+  if (!report) return problems?.length > 0 ? "The text has a mistake" : "";
   if (readsDatabase() && Object.keys(values).length === 0) return "Enter the URL of the database";
   if (problems.length > 0) return problems.length > 1 ? `${problems.length} things are missing or wrong` : "One thing is missing or wrong";
   if (!report.reached || sample.pending) return "Checking…";
@@ -77,9 +82,8 @@ function status({problems, report}, sample) {
 const draft = {
   config: () => ({...values, "connector.class": kind, ...(name.value.trim() && {name: name.value.trim()})}),
   set(key, value) {
-    if (value) values[key] = value; else delete values[key];
     if (key === "topics" && (name.value === "" || name.value === proposed)) name.value = proposed = value.split(/[.,]/)[0];
-    f.look();
+    f.set({[key]: value});
   },
 };
 
@@ -102,14 +106,14 @@ function adoptURL({name: suggested, "connector.class": c, ...config}, before) {
   for (const i of choices.querySelectorAll("input")) i.checked = i.value === c;
   if (name.value === "" || name.value === proposed) name.value = proposed = suggested;
   Object.assign(values, config, {"topic.prefix": prefixed = name.value.trim()});
-  f.look();
+  f.refresh();
 }
 
 let prefixed = null; // the topic prefix follows the name until somebody types one
 
 function renamed() {
   if (values["topic.prefix"] === prefixed) values["topic.prefix"] = prefixed = name.value.trim();
-  f.look();
+  f.refresh();
   say();
 }
 
@@ -117,7 +121,7 @@ let shown = "";
 
 // say shows the command that creates the same connector.
 function say() {
-  const words = ["connector", "create", name.value || "NAME", "connector.class=" + kind, ...Object.entries(values).map(([k, v]) => `${k}=${/password|secret|token|jaas/i.test(k) ? "…" : v}`)];
+  const words = ["connector", "create", name.value || "NAME", "connector.class=" + kind, ...Object.entries(values).map(([k, v]) => `${k}=${concealed(k, v)}`)];
   if (words.join("\0") === shown) return;
   shown = words.join("\0");
   const open = command.querySelector("details")?.open;
@@ -132,10 +136,11 @@ show(main, h("div", {class: "head"}, h("h1", {}, h("a", {class: "crumb", href: "
   h("div", {class: "actions stick"}, count, h("label", {class: "row"}, stopped, "Create it stopped"), button("Create", "operator", create, {class: "primary"})));
 
 async function create() {
+  await f.settle();
   await database?.settle();
   if (!name.value.trim()) { name.setAttribute("aria-invalid", "true"); name.focus(); toast("Enter a name.", "bad"); return; }
   await loadNames();
-  if (takenName()) { name.focus(); toast(nameError.textContent, "bad"); return; }
+  if (nameFault()) { name.focus(); toast(nameError.textContent, "bad"); return; }
   if (versions.checkVisibility() && !versions.reportValidity()) return;
   if (!await f.check()) { toast("Please correct this first: " + f.problems().map(([k, e]) => `${k}: ${e}`).slice(0, 3).join(" "), "bad"); return; }
   const lacks = readsDatabase() ? await obstacles(draft.config()) : [];
@@ -159,7 +164,7 @@ try {
   choices.append(...all.map((p) => h("label", {}, h("input", {type: "radio", name: "class", value: p.class, checked: p.class === kind, onchange: () => {
     for (const key of Object.keys(values)) delete values[key]; // they belong to the other class
     choose(p.class);
-    f.look();
+    f.refresh();
   }}),
     h("span", {}, h("b", {}, told[p.class]?.[0] ?? p.class), h("small", {}, told[p.class]?.[1] ?? `A ${p.type} of version ${p.version}.`)))));
 } catch (e) {

@@ -1,5 +1,5 @@
 // The dialogs that add a tile to a dashboard, and change one.
-import {ask, h, notice, show} from "./ui.js";
+import {ask, confirm, h, notice, show} from "./ui.js";
 import {dialog} from "./kit.js";
 
 /** @typedef {import("./dashboard-tile.js").Tile} Tile */
@@ -16,7 +16,7 @@ export const choice = (name, options, chosen) =>
   h("select", {name}, options.map(([value, text]) => h("option", {value, selected: String(value) === String(chosen)}, text)));
 
 /**
- * form returns the form of a dialog. It closes with the result of save, or stays open and shows why that failed.
+ * form returns the form of a dialog. It closes with the result of save, unless that is null, or stays open and shows why it failed.
  * @param {(answer?: any) => void} close
  * @param {any[]} fields
  * @param {HTMLElement[]} buttons the first one is the default
@@ -30,7 +30,8 @@ export function form(close, fields, buttons, save) {
     if (busy) return;
     busy = true;
     try {
-      close(await save(e.submitter));
+      const answer = await save(e.submitter);
+      if (answer !== null) close(answer);
     } catch (why) {
       show(fault, notice(why.message, "bad")).hidden = false;
     } finally {
@@ -48,6 +49,18 @@ function looks(/** @type {Tile} */ tile) {
     fields: [field("Title of the tile", title),
       h("div", {class: "pair"}, field("Width", width), tile.chart !== "table" && field("Unit", unit))],
     value: () => ({...tile, title: title.value.trim(), width: Number(width.value) || undefined, unit: unit.value.trim() || undefined}),
+  };
+}
+
+/** queryFields returns the fields for the query of a tile and for the columns of its chart, and a function that returns their values. */
+function queryFields(/** @type {Tile} */ tile) {
+  const sql = h("textarea", {name: "sql", rows: 6, required: true, spellcheck: "false", value: tile.sql});
+  const roles = ["number", "table"].includes(tile.chart) ? {} : {x: "Along", y: "Measures", by: "Split by"};
+  const columns = Object.keys(roles).map((name) => h("input", {name, autocomplete: "off", spellcheck: "false", value: tile[name] ?? ""}));
+  return {
+    fields: [field("Query", sql), h("p", {}, h("a", {href: "/sql?dialect=sluice&sql=" + encodeURIComponent(tile.sql)}, "Open it in SQL")),
+      columns.length > 0 && h("div", {class: "pair"}, columns.map((input) => field(roles[input.name], input)))],
+    value: () => Object.fromEntries([sql, ...columns].map((input) => [input.name, input.value])),
   };
 }
 
@@ -82,22 +95,27 @@ export async function add(tile) {
  * @returns {Promise<boolean|undefined>} whether the dashboard was changed
  */
 export async function edit(name, shown, i) {
-  const read = async () => {
-    const spec = await ask(path(name));
-    if (JSON.stringify(spec.tiles.map((t) => ({...t, sql: undefined}))) === JSON.stringify(shown)) return spec;
+  const read = async (/** @type {Tile} */ expected) => {
+    const spec = await ask(path(name)), hasSameQuery = !expected || spec.tiles[i]?.sql === expected.sql;
+    if (hasSameQuery && JSON.stringify(spec.tiles.map((t) => ({...t, sql: undefined}))) === JSON.stringify(shown)) return spec;
     throw new Error("Somebody has changed this dashboard in the meantime. Look at it, and try again.");
   };
-  const tile = (await read()).tiles[i], look = looks(tile);
+  const tile = (await read()).tiles[i], look = looks(tile), query = queryFields(tile);
   const place = choice("place", shown.map((_, k) => [k, `${k + 1} of ${shown.length}`]), i);
   const remove = h("button", {}, shown.length === 1 ? "Delete the dashboard" : "Remove the tile");
-  const query = h("p", {}, h("a", {href: "/sql?sql=" + encodeURIComponent(tile.sql)}, "Open its query in SQL"));
+  const mayRemove = () => confirm({title: remove.textContent + "?", action: remove.textContent, danger: true,
+    text: `This deletes ${tile.title || "the tile"} with its query, and cannot be undone.`});
+
   return dialog("Change the tile", (close) =>
-    form(close, [look.fields, field("Place", place), query], [h("button", {class: "primary"}, "Save"), remove], async (pressed) => {
-      const spec = await read(), [{sql}] = spec.tiles.splice(i, 1);
-      if (pressed !== remove) spec.tiles.splice(Number(place.value), 0, {...look.value(), sql});
+    form(close, [look.fields, field("Place", place), query.fields], [h("button", {class: "primary"}, "Save"), remove], async (pressed) => {
+      if (pressed === remove && !await mayRemove()) return null;
+
+      const spec = await read(tile);
+      spec.tiles.splice(i, 1);
+      if (pressed !== remove) spec.tiles.splice(Number(place.value), 0, {...look.value(), ...query.value()});
       if (spec.tiles.length > 0) return !!await ask(path(name), {method: "PUT", body: spec});
       await ask(path(name), {method: "DELETE"});
       location.href = "/dashboards";
       return false;
-    }));
+    }), "medium");
 }

@@ -1,6 +1,7 @@
 // Draws the rows of a query as a number, a table or a chart. What a drawing cannot show is named below it.
 import {h, number, show} from "./ui.js";
-import {chart, withUnit} from "./chart.js";
+import {chart, moment, withUnit} from "./chart.js";
+import {cell, valueText} from "./value.js";
 
 /**
  * @typedef {{name: string, kind: "number"|"time"|"text"}} Column
@@ -29,9 +30,9 @@ function figure(body, t) {
   return {set({columns: [first, ...others], rows}) {
     if (rows.length === 0) { show(body, nothing()); return; }
     const v = rows[0][first.name];
-    show(body, h("p", {class: "figure"}, first.kind === "number" ? withUnit(v, t.unit) : cell(v, first.kind)),
+    show(body, h("p", {class: "figure", title: valueText(v)}, first.kind === "number" ? withUnit(v, t.unit) : cell(v)),
       others.length > 0 && h("p", {class: "legend"},
-        others.map((c) => h("span", {}, c.name, " ", h("b", {}, cell(rows[0][c.name], c.kind, c.name))))),
+        others.map((c) => h("span", {}, c.name, " ", h("b", {}, cell(rows[0][c.name]))))),
       rows.length > 1 && h("p", {class: "omitted"}, `The first of ${number(rows.length)} rows`));
   }};
 }
@@ -39,12 +40,7 @@ function figure(body, t) {
 /** identifies reports whether a column with numbers has identifiers rather than amounts. @param {string} name */
 export const identifies = (name) => /(^|_)(id|no|year|version|offset)$/i.test(name);
 
-function cell(v, kind, name = "") {
-  if (v === null || v === undefined) return "–";
-  if (kind === "number") return identifies(name) ? String(v) : number(v);
-  if (kind === "time") return v.replace("T", " ").replace(/(\.\d+)?Z?$/, "").replace(/ 00:00:00$/, "");
-  return typeof v === "object" ? JSON.stringify(v) : String(v);
-}
+const label = (v) => (v === null ? "NULL" : valueText(v));
 
 const mostRows = 500; // in a table
 
@@ -58,8 +54,8 @@ function table(body, t) {
       rows.length > mostRows && h("caption", {}, `The first ${mostRows} of ${number(rows.length)} rows`),
       h("thead", {}, h("tr", {}, columns.map((c) => h("th", {scope: "col", ...kind(c)}, c.name)))),
       h("tbody", {}, rows.slice(0, mostRows).map((r) => h("tr", {}, columns.map((c) => {
-        const text = cell(r[c.name], c.kind, c.name);
-        return h("td", {...kind(c), title: text.length > 30 && text}, text);
+        const text = label(r[c.name]);
+        return h("td", {...kind(c), title: text.length > 30 && text}, cell(r[c.name]));
       }))))));
     if (!scroll.isConnected) show(body, scroll);
   }};
@@ -105,9 +101,9 @@ function series({rows, x, measures, by, from}, kind) {
   let placeless = 0, covered = 0;
   for (const r of rows) {
     if (r[x] === null && kind !== "text") { placeless++; continue; }
-    const at = kind === "text" ? cell(r[x]) : kind === "time" ? Date.parse(utc(r[x])) / 1000 : Number(r[x]);
+    const at = kind === "text" ? label(r[x]) : kind === "time" ? Date.parse(utc(r[x])) / 1000 : Number(r[x]);
     if (kind === "time" && from && at < from) continue;
-    const group = by ? cell(r[by]) : "", heights = measures.map((m) => (r[m] === null ? null : Number(r[m])));
+    const group = by ? label(r[by]) : "", heights = measures.map((m) => (r[m] === null ? null : Number(r[m])));
     places.add(at);
     if (!groups.has(group)) groups.set(group, new Map());
     if (groups.get(group).has(at)) covered++;
@@ -123,17 +119,20 @@ function series({rows, x, measures, by, from}, kind) {
   })));
   return {
     x: all, names: lines.map((l) => l.name), series: lines.map((l) => l.heights), right: lines.map((l) => l.right), placeless, covered,
+    zone: kind === "time" && rows.some((r) => hasZone.test(r[x])) ? " UTC" : "",
   };
 }
 
-// utc parses the times that nodes write: dates, and timestamps with or without a zone.
+const hasZone = /[T ].*(Z|[+-]\d\d:?\d\d)$/;
+
+// utc reads the times that nodes write. Charts are in UTC, so a date or a timestamp without a zone is drawn as it is written.
 function utc(text) {
   const iso = text.replace(" ", "T");
-  return /T.*(Z|[+-]\d\d:?\d\d)$/.test(iso) || !iso.includes("T") ? iso : iso + "Z";
+  return hasZone.test(iso) || !iso.includes("T") ? iso : iso + "Z";
 }
 
-function said({x, names, series}, time, unit) {
+function said({x, names, series, zone}, time, unit) {
   const at = (i) => names.slice(0, 20).map((n, k) => n + " " + withUnit(series[k][i], unit)).join(", ");
   if (typeof x[0] === "string") return x.slice(0, 20).map((n, i) => n + ": " + at(i)).join("; ");
-  return (time ? new Date(x.at(-1) * 1000).toLocaleString() : number(x.at(-1))) + ": " + at(x.length - 1);
+  return (time ? moment(x.at(-1), zone) : number(x.at(-1))) + ": " + at(x.length - 1);
 }

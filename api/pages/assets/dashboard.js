@@ -1,5 +1,6 @@
 // One dashboard. A stream of events sends the rows of all tiles, and sends them again when they change.
-import {ago, exact, follow, h, linked, notice, show, title, toast} from "./ui.js";
+import {ago, follow, h, linked, notice, show, title, toast} from "./ui.js";
+import {parse} from "./value.js";
 import {view} from "./dashboard-tile.js";
 
 const main = document.getElementById("main");
@@ -41,7 +42,7 @@ function open() {
       state.title = why ?? "";
       if (ended || !connected && !drawn) show(main, h("h1", {}, name), notice(why, "bad"));
     },
-  }, stream.signal, exact);
+  }, stream.signal, parse);
 }
 
 /** @param {number[]} stale the tiles whose tables are not healthy @param {Record<number, string>} reasons for viewers who may see them */

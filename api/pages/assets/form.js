@@ -1,6 +1,6 @@
 // The form of a configuration: required keys first, then the others by group, validated while the user types. It can also be edited as text, in any format
 // that the command line reads.
-import {ask, h, notice, show} from "./ui.js";
+import {ask, h, notice, show, toast} from "./ui.js";
 import {matcher, text} from "./kit.js";
 
 const fixed = ["name", "connector.class"]; // these are on the page that has the form
@@ -20,7 +20,7 @@ function inert(/** @type {{name: string, documentation: string}} */ d, /** @type
 
 // form edits the keys of values. about() returns the current {name, class}, connector is the name of an existing connector, adopt takes
 // name and class from a pasted text, and changed gets the errors of each check, and {warnings, reached, masks, versions} unless it has failed.
-// sampled() returns the verdict of the preview, if there is one. form returns {element, values, check, problems, effects, look, warnOfMasks}.
+// sampled() returns the verdict of the preview, if there is one. The text and the fields show the same values.
 export function form({values, about, connector, adopt, changed, sampled}) {
   const top = h("div", {class: "fields"}), groups = h("div", {}), others = h("div", {class: "other"}), fault = h("div");
   const search = h("input", {type: "search", "aria-label": "Search properties", placeholder: "Search all properties", oninput: narrow});
@@ -35,37 +35,91 @@ export function form({values, about, connector, adopt, changed, sampled}) {
   const faults = h("ul", {class: "plain", id: "text-faults", "aria-live": "polite"});
   const asText = h("div", {class: "group-list", hidden: true}, h("p", {class: "small muted"}, "Paste a connector here, as JSON, YAML or .properties."), area, faults);
   const modes = h("div", {class: "row", role: "group", "aria-label": "How to edit"}, ["Fields", "Text"].map((t) =>
-    h("button", {type: "button", "aria-pressed": String(t === "Fields"), onclick: (e) => mode(t === "Text", e.target)}, t)));
+    h("button", {type: "button", "aria-pressed": String(t === "Fields"), onclick: (e) => mode(t === "Text", e.target).catch(refuse)}, t)));
   const review = h("div", {class: "group-list review", hidden: true});
   const element = h("div", {class: "panel group-list"}, modes, fault, review, fields, asText);
   const have = new Map(), sections = new Map(), extra = new Map();
   let strict = !!connector, asked = 0, report = null, quick = null, slow = null, drawn = null, reached = false, masks = {};
 
-  function mode(toText, pressed) {
+  // While the text has edits that are not in values, unread is set. If they cannot be parsed, textFault says why.
+  let unread = false, textFault = "", typing = null;
+  const refuse = (e) => toast(e.message, "bad");
+
+  async function mode(toText, pressed) {
+    await settle();
     for (const b of modes.children) b.setAttribute("aria-pressed", String(b === pressed));
     fields.hidden = toText;
     asText.hidden = !toText;
-    if (toText) area.value = JSON.stringify({name: about().name, "connector.class": about().class, ...values}, null, 2);
-    else for (const f of have.values()) f.load();
+    for (const f of have.values()) f.load();
+    refresh();
+  }
+
+  // refresh shows values that were changed elsewhere, and validates them.
+  function refresh() {
+    if (!unread) area.value = JSON.stringify({name: about().name, "connector.class": about().class, ...values}, null, 2);
     look();
   }
 
-  // typed parses the text like the command line parses files.
   function typed() {
-    clearTimeout(quick);
-    quick = setTimeout(async () => {
-      try {
-        const all = await ask("/sluice/v1/documents", {method: "POST", body: {text: area.value}});
-        if (all.length !== 1) throw new Error(`The text has ${all.length} connectors, but this form edits one. \`sluice connector apply -f FILE\` creates all of them.`);
-        const config = all[0].config;
-        adopt?.({name: all[0].name, class: config["connector.class"]});
-        for (const k of Object.keys(values)) delete values[k];
-        for (const [k, v] of Object.entries(config)) if (!fixed.includes(k)) values[k] = v;
-        look();
-      } catch (e) {
-        show(faults, h("li", {class: "error"}, e.message));
-      }
-    }, 250);
+    unread = true;
+    textFault = "";
+    asked++;
+    for (const timer of [typing, quick, slow]) clearTimeout(timer);
+    typing = setTimeout(readText, 250);
+  }
+
+  // readText parses the text like the command line parses files.
+  async function readText() {
+    clearTimeout(typing);
+    const whole = area.value, source = whole.replace(/^\s*\n/, "");
+    try {
+      const all = await ask("/sluice/v1/documents", {method: "POST", body: {text: source}});
+      if (area.value !== whole || !unread) return;
+
+      adoptDocuments(all);
+      unread = false;
+      textFault = "";
+      show(faults);
+    } catch (e) {
+      if (area.value !== whole || !unread) return;
+
+      const line = Number(/\bline (\d+)/.exec(e.message)?.[1]); // A missing comma is at the end of the line before.
+      const excerpt = source.split("\n").map((words, i) => `${i + 1}  ${words}`).slice(Math.max(0, line - 2), line).join("\n");
+      textFault = e.message;
+      show(faults, h("li", {class: "error"}, textFault, excerpt !== "" && h("pre", {tabindex: "0"}, excerpt)));
+    }
+    look();
+  }
+
+  function adoptDocuments(all) {
+    if (all.length !== 1) {
+      throw new Error(`The text has ${all.length} connectors, but this form edits one. \`sluice connector apply -f FILE\` creates all.`);
+    }
+    const [{name, config}] = all, kind = config["connector.class"];
+    if (connector && (name && name !== connector || kind && kind !== about().class)) {
+      throw new Error(`This form cannot change the name or the class: keep ${connector} and ${about().class}.`);
+    }
+
+    adopt?.({name, class: kind});
+    for (const k of Object.keys(values)) delete values[k];
+    for (const [k, v] of Object.entries(config)) if (!fixed.includes(k)) values[k] = v;
+  }
+
+  // settle waits until values has what the text says. It throws if the text cannot be parsed.
+  async function settle() {
+    if (unread) await readText();
+    if (!unread) return;
+
+    area.focus();
+    faults.scrollIntoView({block: "center"});
+    throw new Error("Please correct the text first: " + (textFault || "it has changed just now."));
+  }
+
+  // set changes properties for a button. It refuses while the text has other changes, since one of the two would be lost.
+  function set(/** @type {Record<string, string|null>} */ patch) {
+    if (unread) toast("Please correct the text first.", "bad");
+    else for (const [key, value] of Object.entries(patch)) if (value) values[key] = value; else delete values[key];
+    refresh();
   }
 
   // look validates the form: immediately without lake and broker, and with them after a pause in typing.
@@ -78,6 +132,11 @@ export function form({values, about, connector, adopt, changed, sampled}) {
 
   async function check(reach) {
     const turn = ++asked, {name, class: kind} = about();
+    if (unread) {
+      if (textFault) changed?.(problems(), null);
+      return false;
+    }
+
     const path = `/connector-plugins/${encodeURIComponent(kind)}/config/validate?warnings=true` + (connector ? "&connector=" + encodeURIComponent(connector) : "");
     try {
       const body = {...values, "connector.class": kind, ...(name && {name})};
@@ -109,11 +168,8 @@ export function form({values, about, connector, adopt, changed, sampled}) {
     review.dataset.said = said;
     review.hidden = !warning;
 
-    const begin = () => {
-      values["columns.new"] = "review";
-      if (approvals.length > 0) values["columns.approved"] = [values["columns.approved"], ...approvals].filter(Boolean).join(",");
-      mode(fields.hidden, modes.querySelector('[aria-pressed="true"]')); // this updates the text or the fields
-    };
+    const begin = () => set({"columns.new": "review",
+      "columns.approved": [values["columns.approved"], ...approvals].filter(Boolean).join(",")});
     show(review, warning && notice(warning + ".", "wait"), mayReview && !pending && h("div", {class: "row"},
       h("span", {}, "Under review, each column without a mask, including the key, stays out of silver until you list it in columns.approved.",
         approvals.length > 0 && ` The button also approves the columns of the preview: ${approvals.join(", ")}.`),
@@ -122,6 +178,7 @@ export function form({values, about, connector, adopt, changed, sampled}) {
 
   // problems returns the errors as [key, sentence]. The first error of a key usually causes the following ones.
   function problems() {
+    if (textFault) return [["text", textFault]];
     return (report?.configs ?? []).filter((c) => c.value.errors.length > 0).map((c) => [c.value.name, plain(c.value.name, c.value.errors[0])]);
   }
 
@@ -272,11 +329,13 @@ export function form({values, about, connector, adopt, changed, sampled}) {
 
   look();
   return {
-    element, values, problems, look, warnOfMasks,
+    element, values, problems, refresh, set, settle, warnOfMasks,
+    hasUnreadText: () => unread,
     // effects returns what the last check has found that the change does to existing tables.
     effects: () => (report?.effects ?? []).map((effect) => effect.text),
     // check validates everything, including lake and broker, and moves the focus to the first error.
     async check() {
+      await settle();
       strict = true;
       clearTimeout(quick);
       clearTimeout(slow);

@@ -1,7 +1,7 @@
 // @ts-check
 // The dialog that masks a column in silver, or excludes it. It shows the node's warnings before anything is saved.
 import {ask, h, notice, show} from "./ui.js";
-import {at, button, dialog, failed, how, sluice} from "./kit.js";
+import {at, button, concealed, dialog, failed, how, sluice} from "./kit.js";
 
 /** @typedef {{sink: string, topic: string, column: string, bronze: string, silver: string}} Column */
 
@@ -11,7 +11,7 @@ const ways = {
   Exclude: {key: "silver.columns.exclude", effect: "New rows in silver do not get the value, unless it identifies the row."},
 };
 
-const entriesOf = (list = "") => list.split(",").map((entry) => entry.trim()).filter(Boolean);
+export const entriesOf = (list = "") => list.split(",").map((entry) => entry.trim()).filter(Boolean);
 const override = (topic, key) => `topic.override.${topic}.${key}`;
 
 // listsWith returns the lists that hide a column in one topic, or in all if topic is empty. A topic's own list replaces the connector's.
@@ -69,7 +69,7 @@ export async function hideColumn(way, {sink, topic, column, bronze, silver}) {
     const {errors = [], warnings = []} = lacksSalt ? {} : await validate(sink, config, patch);
     if (mine !== turn) return;
 
-    const shown = Object.entries(patch).map(([name, value]) => [name, name === saltKey && !value.startsWith("${") ? "…" : value]);
+    const shown = Object.entries(patch).map(([name, value]) => [name, concealed(name, value)]);
     const words = shown.map(([name, value]) => `${name}=${value}`);
     show(verdict, errors.map((error) => notice(error, "bad")), warnings.map((warning) => notice(warning, "wait")),
       h("p", {class: "muted"}, "If a file defines the connector, add these lines to it, or applying it reveals the column again:"),

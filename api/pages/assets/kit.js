@@ -1,5 +1,6 @@
 // What the pages of the console share: the board that keeps them up to date, the caller's rights, and equivalent commands.
-import {ask, badge, exact, follow, h, linked, notice, number, Refused, show, textOf, toast} from "./ui.js";
+import {ask, badge, follow, h, linked, notice, number, Refused, show, textOf, toast} from "./ui.js";
+import {cell, membersOf, parse} from "./value.js";
 
 export const main = document.getElementById("main");
 
@@ -123,6 +124,15 @@ export const curl = (method, path, body) =>
 // how shows the commands that are equivalent to the buttons next to it.
 export const how = (...lines) => h("details", {class: "how"}, h("summary", {}, "Command line"), copyable(lines.flat().filter(Boolean).join("\n")));
 
+const secretKey = new RegExp("password|secret|token|jaas|credential|passphrase|user.info|mask.salt|key.pem|azure.sas|connection-string|" +
+  "(private|keystore|api|account).key|catalog.header|header.authorization", "i");
+
+// concealed returns the value of a property with dots in place of its secrets. A reference to a secret is not secret.
+export function concealed(/** @type {string} */ key, /** @type {string} */ value) {
+  if (/^\$\{[^}]*}$/.test(value)) return value;
+  return secretKey.test(key) ? "••••••" : value.replace(/(:\/\/[^\s/:@]*:)(?!\$\{)[^\s/]+@/g, "$1••••••@");
+}
+
 // copyable shows a text to paste, with a button that copies it.
 export function copyable(text) {
   return h("div", {}, h("pre", {tabindex: "0"}, linked(text, (path) => path)),
@@ -162,7 +172,7 @@ export function dialog(heading, fill, wide) {
     const d = h("dialog", {class: wide === true ? "wide" : wide, "aria-labelledby": "dialog"});
     let answer;
     const close = (with_) => { answer = with_; d.close(); };
-    d.append(h("h2", {id: "dialog"}, heading), ...[fill(close)].flat().filter(Boolean));
+    show(d, h("h2", {id: "dialog"}, heading), fill(close));
     d.addEventListener("close", () => { d.remove(); done(answer); });
     document.body.append(d);
     d.showModal();
@@ -172,10 +182,17 @@ export function dialog(heading, fill, wide) {
 
 // ---- queries ----
 
+// If a query fails after its answer has begun, the node ends the answer with this marker and the reason. No value contains it.
+const marker = "error-" + crypto.getRandomValues(new Uint32Array(4)).join("-");
+
+function brokenOff(/** @type {Error} */ e) {
+  throw e.name === "AbortError" ? e : new Refused(0, "The connection to the node broke before the result was complete. Try again.");
+}
+
 // answer sends a request whose answer is not JSON. ask handles the sign-in.
 async function answer(path, {accept, body, signal}) {
   for (let again = false; ; again = true) {
-    const headers = {Accept: accept, "Content-Type": "application/json", "X-Requested-With": "sluice"};
+    const headers = {Accept: accept, "Content-Type": "application/json", "X-Requested-With": "sluice", "Sluice-Error-Marker": marker};
     const access = sessionStorage.getItem("sluice.access");
     if (access) headers.Authorization = access;
     const got = await fetch(path, {method: "POST", headers, body: JSON.stringify(body), signal}).catch((e) => {
@@ -190,9 +207,16 @@ async function answer(path, {accept, body, signal}) {
   }
 }
 
-// rows runs a SELECT and returns at most so many rows: {rows, more, hint, warning}. Numbers keep all their digits. The queries that pages
-// write themselves are in the dialect "sluice", whatever the node's default is.
-export async function rows(sql, {params = [], most = 1000, signal, dialect = "sluice"} = {}) {
+/** withoutPosition removes from an error the place in the query at which it is. */
+export const withoutPosition = (/** @type {string} */ message) => message.replace(/ \(at character \d+(: .*|, .*)?\)$/s, "");
+
+// rows runs a SELECT that the page has written, in the dialect "sluice" whatever the node's default is. Its errors do not quote it.
+export const rows = (sql, options) => runQuery(sql, "sluice", options).catch((e) => {
+  throw e instanceof Refused ? new Refused(e.status, withoutPosition(e.message)) : e;
+});
+
+// runQuery runs a SELECT and returns at most so many rows: {rows, more, hint, warning}. Numbers keep all their digits.
+export async function runQuery(sql, dialect, {params = [], most = 1000, signal} = {}) {
   const stop = new AbortController();
   signal?.addEventListener("abort", () => stop.abort());
   const got = await answer("/sluice/v1/sql", {accept: "application/x-ndjson", body: {sql, params, dialect}, signal: stop.signal});
@@ -200,38 +224,40 @@ export async function rows(sql, {params = [], most = 1000, signal, dialect = "sl
   const warning = got.headers.get("Sluice-State-Warning");
   const out = [];
   for (let text = ""; ;) {
-    const {value, done} = await reader.read();
-    const lines = (text + (value ?? "")).split("\n");
+    const {value = "", done} = await reader.read().catch(brokenOff);
+    text += value;
+    if (text.includes(marker) && done) throw new Refused(500, text.split(marker)[1]);
+    if (text.includes(marker)) continue;
+
+    const lines = text.split("\n");
     text = done ? "" : lines.pop();
     for (const line of lines) {
       if (line === "") continue;
       if (out.length === most) { stop.abort(); return {rows: out, more: true, hint, warning}; }
-      out.push(JSON.parse(line, exact));
+      out.push(parse(line));
     }
     if (done) return {rows: out, more: false, hint, warning};
   }
 }
 
-// csv returns the complete result of a SELECT as a file for spreadsheets.
-export async function csv(sql, dialect) {
-  return (await answer("/sluice/v1/sql", {accept: "text/csv; spreadsheet=true", body: {sql, dialect}})).blob();
+// csv returns the complete result of a SELECT as a file.
+export async function csv(sql, dialect, /** @type {boolean} */ forSpreadsheets) {
+  const got = await answer("/sluice/v1/sql", {accept: "text/csv; spreadsheet=" + forSpreadsheets, body: {sql, dialect}});
+  const file = await got.blob().catch(brokenOff), [, why] = (await file.slice(-longestReason).text()).split(marker);
+  if (why !== undefined) throw new Refused(500, why);
+  return file;
 }
+
+const longestReason = 8192; // in bytes, with its marker
 
 // grid shows rows as a table.
 export function grid(list, label) {
-  const names = [...new Set(list.slice(0, 100).flatMap(Object.keys))];
+  const names = [...new Set(membersOf(list[0]).map(([name]) => name))];
   const number = new Set(names.filter((n) => list.every((r) => r[n] === null || typeof r[n] === "number" || /^-?\d+(\.\d+)?$/.test(r[n]))));
   const kind = (n) => number.has(n) && {class: "number"};
   return h("div", {class: "panel flush scroll tall", tabindex: "0", role: "region", "aria-label": label}, h("table", {class: "rows"},
     h("thead", {}, h("tr", {}, names.map((n) => h("th", {scope: "col", ...kind(n)}, n)))),
     h("tbody", {}, list.map((r) => h("tr", {}, names.map((n) => h("td", kind(n) || {}, cell(r[n]))))))));
-}
-
-// cell shows a value of a row.
-export function cell(v) {
-  if (v === null || v === undefined) return h("span", {class: "muted"}, "NULL");
-  const text = typeof v === "object" ? JSON.stringify(v) : String(v);
-  return text.length > 300 ? h("details", {class: "long"}, h("summary", {}, text.slice(0, 80) + "…"), text) : text;
 }
 
 // ---- small parts ----

@@ -72,7 +72,7 @@ function panels(/** @type {Group[]} */ groups) {
       h("div", {class: "head"}, h("h2", {}, h("a", {href: page}, connector), " / ", topic), state === "open" && h("div", {class: "row"},
         h("a", {class: "button", href: page + "#configuration"}, "Change the configuration"), button("Try again", "operator", () => retry(connector, topic)),
         button("Rebuild the table…", "operator", async () => { await remake(connector, {topic}); await load(); }),
-        button("Dismiss…", "operator", () => dismiss(connector, topic, total(list))))),
+        button("Dismiss…", "operator", () => dismiss(connector, topic, list)))),
       state === "open" && advice && [h("p", {}, advice.text), copyable(advice.repair)], list.map(reason));
   });
 }
@@ -89,10 +89,20 @@ async function retry(connector, topic) {
   await load();
 }
 
-async function dismiss(connector, topic, n) {
-  if (!await confirm({title: `Dismiss the open dead letters of ${topic}?`, action: "Dismiss", danger: true,
-    text: `The tables will go on lacking the changes of ${count(n, "record")}, and the connector will look healthy again.`})) return;
-  const {dismissed} = await ask(`${lettersOf(connector)}/dismiss?topic=${encodeURIComponent(topic)}`, {method: "POST"});
+// An address has room for this many records.
+const mostNamed = 50;
+
+// dismiss dismisses only the letters that its dialog has counted. It names those of the page if they are few. Otherwise it counts them
+// again, and the node refuses if there are others by then.
+async function dismiss(connector, topic, /** @type {Group[]} */ groups) {
+  const records = [...new Set(groups.flatMap((g) => g.records))], selection = new URLSearchParams({topic, state: "open"});
+  const areNamed = records.length <= mostNamed && groups.every((g) => g.count === g.records.length);
+  const n = areNamed ? records.length : (await ask(`${lettersOf(connector)}?${selection}&limit=0`)).open;
+  if (areNamed) records.forEach((record) => selection.append("record", record)); else selection.set("count", n);
+
+  if (!await confirm({title: `Dismiss ${count(n, "dead letter")} of ${topic}?`, action: "Dismiss", danger: true,
+    text: `The tables will go on lacking the changes of ${count(n, "record")}, and the connector will no longer report that.`})) return;
+  const {dismissed} = await ask(`${lettersOf(connector)}/dismiss?${selection}`, {method: "POST"});
   toast(`${count(dismissed, "letter")} dismissed.`);
   await load();
 }

@@ -1,7 +1,9 @@
 // @ts-check
 // The life of a row: each of its events, what it changed, and why it won or lost.
-import {ask, badge, exact, h, notice, show} from "./ui.js";
-import {at, cell, count, dialog, failed, how, ownColumn, sh, tablePage} from "./kit.js";
+import {ask, badge, h, notice, show} from "./ui.js";
+import {at, count, dialog, failed, how, ownColumn, sh, tablePage} from "./kit.js";
+import {aggregateEvents, isReadModel} from "./life-aggregate.js";
+import {cell, membersOf, parse, valueText} from "./value.js";
 
 /**
  * @typedef {object} StoryEvent an event of GET /sluice/v1/tables/{path}/why
@@ -26,17 +28,26 @@ const outcomes = {
   waiting: () => ["Waiting", "wait", "It is in bronze, and not merged yet."],
 };
 
-const pairs = (values) => Object.entries(values).map(([k, v]) => `${k} = ${v}`).join(", ");
+const pairs = (values) => membersOf(values).map(([k, v]) => `${k} = ${valueText(v)}`).join(", ");
 
 // life opens the life of a row of a table. Without a row it asks for a key.
 export function life(table, /** @type {Record<string, any>} */ row = {}) {
-  const inputs = table.key.map((k) => h("input", {value: row[k] ?? "", spellcheck: "false"})), story = h("div", {class: "group-list"});
+  const texts = table.key.map((k) => valueText(row[k] ?? "")), story = h("div", {class: "group-list"});
+  // A field changes the line breaks of its value, so its text counts only once the user has edited it.
+  const inputs = texts.map((value, i) => h(/[\r\n]/.test(value) ? "textarea" : "input",
+    {value, spellcheck: "false", oninput: (e) => { texts[i] = e.target.value; }}));
   let turn = 0;
   async function tell() {
-    const key = table.key.map((k, i) => `${k}=${inputs[i].value}`), mine = ++turn;
-    show(story, h("p", {class: "muted"}, "Reading its events from bronze…"));
+    const key = table.key.map((k, i) => `${k}=${texts[i]}`), mine = ++turn;
+    show(story, h("p", {class: "muted"}, "Reading its events…"));
     try {
-      const s = await ask(`/sluice/v1${at("tables", table.path, "why")}?${new URLSearchParams(key.map((k) => ["key", k]))}`, {revive: exact});
+      if (await isReadModel(table)) {
+        const events = await aggregateEvents(table, texts[table.key.indexOf("aggregate_id")]);
+        if (mine === turn) show(story, events);
+        return;
+      }
+
+      const s = await ask(`/sluice/v1${at("tables", table.path, "why")}?${new URLSearchParams(key.map((k) => ["key", k]))}`, {parse});
       if (mine === turn) show(story, summary(s), timeline(table, s.events ?? []), how(sh("sluice", "table", "why", table.url, ...key.flatMap((k) => ["--key", k]))));
     } catch (e) {
       if (mine === turn) failed(story, e);
@@ -87,7 +98,7 @@ function timeline(table, /** @type {StoryEvent[]} */ events) {
 
 function changes(/** @type {StoryEvent} */ e, before) {
   const carried = e.carried ?? {};
-  const changed = Object.entries(e.values ?? {})
+  const changed = (e.values ? membersOf(e.values) : [])
     .filter(([k, v]) => !ownColumn(k) && !(k in carried) && (!before || JSON.stringify(before[k] ?? null) !== JSON.stringify(v)));
   if (changed.length === 0 && !e.carried) return e.values && h("p", {class: "muted"}, "No column has changed.");
   return h("dl", {class: "facts mono"},

@@ -1,6 +1,7 @@
 // The task map: the tasks of each node, their moves, and what they wait for.
 import {ask, badge, h, number, show, toast} from "./ui.js";
-import {at, board, button, dialog, how, keyed, limits, main, sluice} from "./kit.js";
+import {at, board, button, count, dialog, how, keyed, limits, main, redraw, sluice} from "./kit.js";
+import {absence} from "./absence.js";
 import {compare} from "./names.js";
 import {paging} from "./paging.js";
 
@@ -9,6 +10,7 @@ const head = h("tr"), body = h("tbody"), table = h("div", {class: "panel flush s
 const waiting = h("ul", {class: "plain"}), moves = h("ul", {class: "plain", "aria-live": "polite"}), quiet = h("p", {class: "muted"}, "No task has moved since you opened this page.");
 const pages = paging("connectors", arrange);
 const search = h("input", {type: "search", "aria-label": "Filter connectors", placeholder: "Filter connectors", oninput: pages.restart});
+const away = h("div", {hidden: true});
 const nowhere = "";
 let nodes = [], tasks = new Map(), before = new Map(), byConnector = new Map(), lonely = false, first = true;
 
@@ -17,6 +19,9 @@ const {live, lost} = board({of: "place,node"}, (all) => {
   tasks = new Map([...all].filter(([id]) => id.startsWith("place/")));
   byConnector = Map.groupBy(tasks, ([, t]) => t.connector);
   lonely = [...tasks.values()].some((t) => !t.node);
+  const missing = absence(nodes);
+  away.hidden = !missing;
+  redraw(away, missing.textContent, () => missing);
   follow();
   heads();
   loads();
@@ -26,7 +31,7 @@ const {live, lost} = board({of: "place,node"}, (all) => {
 });
 
 const key = (kind, what) => h("span", {}, h("span", {class: "squares"}, h("i", {class: kind})), what);
-show(main, h("div", {class: "head"}, h("h1", {}, "Nodes and their tasks"), live), lost, limits("admin"),
+show(main, h("div", {class: "head"}, h("h1", {}, "Nodes and their tasks"), live), lost, limits("admin"), away,
   h("div", {class: "tools-row"}, search, h("div", {class: "key-row"}, key("", "partitions"), key("table", "table"), key("idle", "paused"), key("wait", "waits"), key("bad", "failed")), pages.element), table,
   h("div", {class: "halves"}, h("section", {class: "panel group-list"}, h("h2", {}, "Waiting or failed"), waiting), h("section", {class: "panel group-list"}, h("h2", {}, "Moves"), quiet, moves)),
   how(sluice("cluster", "status"), sluice("cluster", "drain", "NODE"), sluice("cluster", "undrain", "NODE")));
@@ -86,9 +91,13 @@ function busiest(here, used) {
 
 async function drain(n, on) {
   if (on) {
+    if (!nodes.some((m) => m.id !== n.id && m.alive && !m.draining)) {
+      throw new Error(`${n.id} was not drained, because no other node could take its tasks. Start or undrain another node first.`);
+    }
+
     const yes = await dialog(`Drain ${n.id}?`, (done) => [
-      h("p", {}, nodes.filter((m) => m.alive && !m.draining).length > 1 ? "Its tasks move to the other nodes, each after its current batch. The node gets no tasks until it is undrained." :
-        "No other node can take its tasks."), how(sluice("cluster", "drain", n.id)),
+      h("p", {}, "Its tasks move to the other nodes, each after its current batch. The node gets no tasks until it is undrained."),
+      how(sluice("cluster", "drain", n.id)),
       h("div", {class: "actions"}, h("button", {type: "button", onclick: () => done(false)}, "Cancel"), h("button", {type: "button", class: "primary", onclick: () => done(true)}, "Drain"))]);
     if (!yes) return;
   }
@@ -126,6 +135,14 @@ function arrange() {
 
 let told = "";
 
+// calm describes the tasks if none of them waits or has failed.
+function calm() {
+  const paused = [...tasks.values()].filter((t) => kindOf(t) === "idle").length;
+  if (tasks.size === 0) return "There are no tasks.";
+  if (paused === 0) return "All tasks are running.";
+  return `${number(paused)} of ${count(tasks.size, "task")} ${paused === 1 ? "is" : "are"} paused.`;
+}
+
 // troubles lists what tasks wait for, grouped by reason.
 function troubles() {
   const by = new Map();
@@ -136,11 +153,11 @@ function troubles() {
     by.set(k, [...(by.get(k) ?? []), t]);
   }
   const unfit = nodes.filter((n) => n.unfit).map((n) => `${n.id}: ${n.unfit}`);
-  const now = JSON.stringify([unfit, [...by].map(([k, list]) => [k, list.length])]);
+  const now = JSON.stringify([unfit, calm(), [...by].map(([k, list]) => [k, list.length])]);
   if (now === told) return;
   told = now;
   show(waiting, unfit.map((text) => h("li", {}, badge("unfit", "bad"), " ", text)),
-    by.size === 0 ? h("li", {class: "muted"}, "All tasks are running.") : [...by].slice(0, 100).map(([k, list]) => h("li", {}, badge(kindOf(list[0]) === "bad" ? list[0].health : "waits", kindOf(list[0])), " ",
+    by.size === 0 ? h("li", {class: "muted"}, calm()) : [...by].slice(0, 100).map(([k, list]) => h("li", {}, badge(kindOf(list[0]) === "bad" ? list[0].health : "waits", kindOf(list[0])), " ",
     h("a", {href: at("console", "connectors", list[0].connector)}, list[0].connector), list.length > 3 ? ` ${list.length} tasks: ` : ` ${list.map(what).join(", ")}: `, k.split("\0")[1])),
     by.size > 100 && h("li", {}, h("a", {href: "/console"}, `and ${number(by.size - 100)} more`)));
 }

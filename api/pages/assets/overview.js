@@ -2,6 +2,7 @@
 // The overview: what needs attention, the figures of the last hour, the flow of data, and the nodes.
 import {badge, bytes, compact, duration, h, notice, number, show} from "./ui.js";
 import {board, count, entries, joinMirrors, limits, main, redraw, severity, tableLink, text} from "./kit.js";
+import {absence} from "./absence.js";
 import {attention, hasOwnProblem} from "./attention.js";
 import {everyStep, figure, holdup} from "./figure.js";
 import {flow} from "./flow.js";
@@ -43,8 +44,9 @@ function draw() {
   if (!total) return;
   const connectors = entries(all, "connector"), tables = entries(all, "table"), members = entries(all, "node");
   const texts = entries(all, "problem").map((p) => p.text);
-  alarms.hidden = texts.length === 0;
-  redraw(alarms, texts, () => texts.map((t) => notice(t, "bad")));
+  const away = !doubt && absence(members);
+  alarms.hidden = texts.length === 0 && !away;
+  redraw(alarms, [texts, away.textContent], () => [texts.map((t) => notice(t, "bad")), away]);
   start.hidden = connectors.length > 0;
   verdict.hidden = running.hidden = connectors.length === 0;
   const ill = causes(connectors, tables), nameOf = distinctNames(tables);

@@ -1,5 +1,6 @@
 // The bytes of a Kafka record, as text or as hexadecimal numbers.
 import {h, number} from "./ui.js";
+import {parse, valueText} from "./value.js";
 
 // header returns the value of a header, which is Base64, in readable form.
 export const header = (base64) => read(bytesOf(base64)) ?? hex(bytesOf(base64));
@@ -26,18 +27,16 @@ export function payload(name, base64) {
   return h("div", {}, h("div", {class: "row"}, h("h3", {}, name), h("span", {class: "muted small"}, `${number(bytes.length)} bytes`), choice), pre);
 }
 
-// exactNumber returns a value that JSON.stringify writes with these digits.
-export const exactNumber = (text) => JSON.rawJSON?.(text) ?? text;
-
-// digits preserves digits that JavaScript's numbers would lose.
-const digits = (_, v, c) => (typeof v === "number" && c?.source && String(v) !== c.source ? exactNumber(c.source) : v);
-
-export const parseExactly = (text) => JSON.parse(text, digits);
+// parseExactly parses JSON like the rows of a table, and throws if the text is not JSON.
+export function parseExactly(text) {
+  JSON.parse(text);
+  return parse(text);
+}
 
 function withoutSchema(text) {
   try {
     const all = parseExactly(text);
-    return all && typeof all === "object" && "schema" in all && "payload" in all ? JSON.stringify(all.payload, null, 2) : null;
+    return all && typeof all === "object" && "schema" in all && "payload" in all ? pretty(valueText(all.payload)) : null;
   } catch {
     return null;
   }
@@ -54,13 +53,22 @@ export function read(bytes) {
   }
 }
 
+// pretty indents JSON, and changes nothing else in it.
 export function pretty(text) {
   if (!/^\s*[{[]/.test(text) || text.length > 1000000) return text;
   try {
-    return JSON.stringify(parseExactly(text), null, 2);
+    JSON.parse(text);
   } catch {
     return text;
   }
+
+  let depth = 0;
+  const line = (change) => "\n" + "  ".repeat(Math.min(depth += change, 50));
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*}|\[\s*]|[[\]{},:\s]/g, (token) => {
+    if (token === "{" || token === "[") return token + line(1);
+    if (token === "}" || token === "]") return line(-1) + token;
+    return token === "," ? token + line(0) : token === ":" ? ": " : token.trim();
+  });
 }
 
 function hex(bytes) {

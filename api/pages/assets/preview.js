@@ -1,6 +1,7 @@
 // What a new sink would make of the newest records of its topics: counts for all of them, and the rows of one.
 import {ask, h, notice, number, show} from "./ui.js";
 import {at, count, failed, ownColumn} from "./kit.js";
+import {cell} from "./value.js";
 import {payload} from "./payload.js";
 
 const typingPause = 750; // in milliseconds; a sample contacts the broker, the lake and the schema registry
@@ -123,7 +124,7 @@ function suggestions(topic, s, draft) {
 
 const grid = (label, headings, lines) => h("div", {class: "scroll", tabindex: "0", role: "region", "aria-label": label},
   h("table", {}, h("thead", {}, h("tr", {}, headings.map((heading) => h("th", {scope: "col"}, heading)))),
-    h("tbody", {}, lines.map((cells) => h("tr", {}, cells.map((cell) => h("td", {}, cell)))))));
+    h("tbody", {}, lines.map((cells) => h("tr", {}, cells.map((content) => h("td", {}, content)))))));
 
 function rows(s) {
   if (!s.columns) return null;
@@ -131,11 +132,11 @@ function rows(s) {
   // Of Sluice's own columns, only those are shown that change the meaning of a row.
   const matters = (c, i) => /^(_rescued_data|_cdc_deleted|__END_AT)$/.test(c.name) && values.some((row) => row[i] !== "null");
   const isShown = (_, i) => !ownColumn(s.columns[i].name) || matters(s.columns[i], i);
-  const cell = (json) => h("span", {title: json, class: json === "null" && "muted"}, /^".*"$/.test(json) ? JSON.parse(json) : json);
+  const value = (json) => h("span", {title: json}, cell(/^(".*"|null)$/s.test(json) ? JSON.parse(json) : json));
   const heading = (c) => [c.name, " ", h("small", {}, c.type), " ", s.key?.includes(c.name) && h("span", {class: "tag"}, "key")];
   return h("div", {class: "letter sample-rows"}, h("h3", {}, "Rows of " + s.table),
     s.preview.held && notice(`These columns are awaiting review. Approve, mask or exclude them: ${s.preview.held.join(", ")}.`, "wait"),
-    grid("Rows", s.columns.filter(isShown).map(heading), values.map((row) => row.filter(isShown).map(cell))));
+    grid("Rows", s.columns.filter(isShown).map(heading), values.map((row) => row.filter(isShown).map(value))));
 }
 
 function otherRecords(s) {

@@ -1,7 +1,8 @@
 // @ts-check
 // One record of a bronze table: where it is from, its fields, and what was sent.
 import {h} from "./ui.js";
-import {cell, count, dialog} from "./kit.js";
+import {count, dialog} from "./kit.js";
+import {cell} from "./value.js";
 import {localTime} from "./clock.js";
 import {header, payload, pretty} from "./payload.js";
 import {changeOf, keyFilter, keyText, operationBadge} from "./record.js";

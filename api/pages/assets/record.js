@@ -2,6 +2,7 @@
 // What a row of a bronze table says about its Kafka record: the key, the value, and the fields that the event has changed.
 import {badge} from "./ui.js";
 import {bytesOf, hexDigits, parseExactly, read} from "./payload.js";
+import {membersOf, valueText} from "./value.js";
 
 /** operations has the name and the colour of each value of the column operation. "undecoded" stands for NULL. */
 export const operations = new Map([
@@ -12,10 +13,7 @@ export const operations = new Map([
 
 export const operationBadge = (row) => badge(...operations.get(row.operation ?? "undecoded") ?? [row.operation]);
 
-const hasFields = (value) => value !== null && typeof value === "object" && !Array.isArray(value) && !JSON.isRawJSON?.(value);
-
-/** valueText returns a text as it is, and any other value as JSON. */
-export const valueText = (value) => (typeof value === "string" ? value : JSON.stringify(value));
+const hasFields = (value) => value !== null && typeof value === "object" && !Array.isArray(value);
 
 // parse returns the value of a JSON text, or the text itself if it is not JSON.
 function parse(/** @type {string} */ text) {
@@ -38,7 +36,7 @@ export function keyText(row) {
   if (!hasFields(key)) return valueText(key);
 
   const quoted = (text) => (/^$|^["\s]|[,\n\r]|\s$/.test(text) ? JSON.stringify(text) : text);
-  return Object.entries(key).map(([name, value]) => `${name}=${quoted(valueText(value))}`).join(", ");
+  return membersOf(key).map(([name, value]) => `${name}=${quoted(valueText(value))}`).join(", ");
 }
 
 /** keyFilter returns the filter for a record's key. Only the bytes identify a key with nested values. */
@@ -50,7 +48,7 @@ export const valueOf = (row) => (row.kafka_value == null ? undefined : content(r
 // imageOf returns the fields of a row image as a Map, or null. MongoDB's documents are JSON within a JSON string.
 function imageOf(value) {
   for (let depth = 0; depth < 2 && typeof value === "string"; depth++) value = parse(value);
-  return hasFields(value) ? new Map(Object.entries(value)) : null;
+  return hasFields(value) ? new Map(membersOf(value)) : null;
 }
 
 // Debezium sends these instead of a large value that an update has left as it was.

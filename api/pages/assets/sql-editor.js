@@ -21,6 +21,7 @@ export function editor(run) {
   /** @type {import("./sql-words.js").Completion|null} */
   let open = null;
   let chosen = 0, turn = 0;
+  let isBrowsing = false; // Enter stays a line break unless the user has asked for the offers, or has moved among them.
 
   // paint colours the text, and underlines the token at wrong.
   function paint(wrong = -1) {
@@ -45,6 +46,7 @@ export function editor(run) {
     const mine = turn, found = await complete(area.value, area.selectionEnd, wanted);
     if (mine !== turn || !found?.offers.length) return;
     open = found;
+    isBrowsing = wanted;
     list.hidden = false;
     choose(0);
     place();
@@ -96,8 +98,10 @@ export function editor(run) {
     if (e.isComposing) return;
     if (e.key === "Enter" && (e.ctrlKey || e.metaKey)) { close(); run(); }
     else if (e.key === " " && e.ctrlKey) offer(true);
-    else if (open && (e.key === "ArrowDown" || e.key === "ArrowUp")) choose(chosen + (e.key === "ArrowDown" ? 1 : -1));
-    else if (open && !e.shiftKey && (e.key === "Enter" || e.key === "Tab")) accept(open.offers[chosen]);
+    else if (open && (e.key === "ArrowDown" || e.key === "ArrowUp")) {
+      isBrowsing = true;
+      choose(chosen + (e.key === "ArrowDown" ? 1 : -1));
+    } else if (open && !e.shiftKey && (e.key === "Tab" || e.key === "Enter" && isBrowsing)) accept(open.offers[chosen]);
     else {
       if (/^(Escape|Arrow|Home|End|Page)/.test(e.key)) close();
       return;

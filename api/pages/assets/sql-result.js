@@ -1,6 +1,7 @@
 // The result of a query: its rows, and a chart of them.
 import {h, notice, number, show} from "./ui.js";
 import {grid} from "./kit.js";
+import {membersOf} from "./value.js";
 import {identifies, view} from "./dashboard-tile.js";
 import {choice} from "./dashboard-edit.js";
 
@@ -10,7 +11,7 @@ const charts = {table: "Table", number: "Number", bar: "Bars", line: "Lines", ar
 
 /** columnsOf infers the kinds of columns from their values, since JSON has no types. @type {(rows: object[]) => Column[]} */
 function columnsOf(rows) {
-  return Object.keys(rows[0] ?? {}).map((name) => {
+  return (rows.length > 0 ? membersOf(rows[0]) : []).map(([name]) => {
     const values = rows.map((r) => r[name]).filter((v) => v !== null);
     const all = (form) => values.length > 0 && values.every((v) => typeof v !== "object" && form.test(v));
     return {name, kind: all(/^-?(0|[1-9]\d*)(\.\d+)?(e[+-]?\d+)?$/i) ? "number" : all(/^\d{4}-\d\d-\d\d([T ]\d\d:|$)/) ? "time" : "text"};

@@ -114,8 +114,7 @@ export async function complete(text, cursor, wanted) {
   return matching([...offers.values(), ...words.filter((w) => bare(w.text).startsWith(bare(rest)))], rest, cursor - rest.length, to);
 }
 
-// matching returns the offers that begin with what is typed, then those with a part that does. A complete word needs none: Enter stays a
-// line break after it.
+// matching returns the offers that begin with what is typed, then those with a part that does. A complete word needs none.
 function matching(offers, typed, from, to) {
   const part = bare(typed), begins = (o) => bare(o.text).startsWith(part);
   const closed = /^[^"]*("[^"]*")+$/.test(typed);

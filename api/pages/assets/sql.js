@@ -1,6 +1,6 @@
 // Runs a SELECT over the lake, shows its result, and keeps it as a gold table or a tile.
 import {ask, confirm, h, notice, number, show} from "./ui.js";
-import {at, button, csv, curl, how, main, rows} from "./kit.js";
+import {at, button, csv, curl, dialog, how, main, runQuery, withoutPosition} from "./kit.js";
 import {add} from "./dashboard-edit.js";
 import {editor} from "./sql-editor.js";
 import {keep} from "./sql-gold.js";
@@ -23,12 +23,12 @@ let running = null;
 let answered = ""; // the query whose result is shown
 
 show(main, h("div", {class: "head"}, h("h1", {}, "SQL"),
-  h("span", {id: "keys", class: "muted small"}, kbd("Ctrl+Enter"), " runs, ", kbd("Ctrl+Space"), " completes")),
+  h("span", {id: "keys", class: "muted small"}, kbd("Ctrl+Enter"), " runs, ", kbd("Tab"), " completes")),
 h("div", {class: "sql"}, h("div", {class: "group-list"}, query.element,
   h("div", {class: "row"}, h("button", {type: "button", class: "primary", onclick: run}, "Run"),
     h("label", {class: "dialect"}, h("span", {class: "muted"}, "Dialect"), dialect), stop, said,
     h("div", {class: "row"}, button("Keep as a gold table…", "operator", gold), button("Add to a dashboard…", "operator", tile),
-      button("Download CSV", "nobody", download))),
+      button("Download CSV…", "nobody", download))),
   fault, hint, made, shown.element, command), lists.element));
 const linked = new URLSearchParams(location.search);
 query.load(linked.get("sql") ?? "");
@@ -59,7 +59,7 @@ async function run() {
   stop.hidden = false;
   answered = "";
   try {
-    const r = await rows(sent(text), {signal: mine.signal, dialect: dialect.value}), n = r.rows.length;
+    const r = await runQuery(sent(text), dialect.value, {signal: mine.signal}), n = r.rows.length;
     if (mine !== running) return;
     const seconds = ((performance.now() - began) / 1000).toFixed(2);
     said.textContent = `${r.more ? "The first " : ""}${number(n)} ${n === 1 ? "row" : "rows"} in ${seconds} s`;
@@ -98,7 +98,7 @@ function explain(/** @type {string} */ message, /** @type {string} */ text) {
   if (i < 0) { show(fault, notice(message, "bad")); return; }
   const lines = text.slice(0, i).split("\n"), before = lines.at(-1).slice(-30), after = text.slice(i).split("\n")[0].slice(0, 60);
   show(fault, h("div", {class: "notice bad"},
-    h("p", {}, h("b", {}, `Line ${lines.length}: `), message.replace(/ \(at character \d+(: .*|, .*)?\)$/s, "")),
+    h("p", {}, h("b", {}, `Line ${lines.length}: `), withoutPosition(message)),
     h("pre", {class: "fault", "aria-hidden": "true"}, before + after + "\n" + before.replace(/[^\t]/gu, " ") + "^")));
   if (text === query.text()) query.mark(i); // otherwise the user has gone on typing
 }
@@ -120,17 +120,20 @@ async function gold() {
     h("a", {href: at("console", "connectors", name)}, "Open the connector")));
 }
 
-// suitsTile reports whether a query may become a tile. Tiles are in Sluice's dialect, so it asks if the answer may be another one there.
-async function suitsTile(/** @type {string} */ sql) {
-  if (dialect.value === "sluice") return true;
-  const doubt = await rows(sent(sql), {most: 1}).then((r) => r.hint, (e) => e.message);
-  return !doubt || confirm({title: "Tiles use another dialect", action: "Add it anyway",
-    text: "A tile runs its query in Sluice's dialect, where the answer may differ. To be sure of this answer, keep the query as a gold " +
-      "table, and add that table to the dashboard. " + doubt});
+// offerDialectOfTiles offers to run the query as a tile would. That two dialects agree on today's rows says nothing about tomorrow's.
+async function offerDialectOfTiles() {
+  if (!await confirm({title: "Tiles use Sluice's dialect", action: "Run it in Sluice's dialect",
+    text: "The result can differ there: for example, 7/2 is 3.5 instead of 3. Check the result in that dialect, and then add it. " +
+      "To keep PostgreSQL's result, keep the query as a gold table, and add that table to the dashboard."})) return;
+
+  dialect.value = "sluice";
+  await run();
 }
 
 async function tile() {
-  const sql = await current(), name = sql && await suitsTile(sql) && await add({...shown.tile(), sql});
+  if (dialect.value !== "sluice") return offerDialectOfTiles();
+
+  const sql = await current(), name = sql && await add({...shown.tile(), sql});
   if (!name) return;
   show(made, h("p", {class: "notice done"}, `The tile is on ${name}. `, h("a", {href: at("dashboards", name)}, "Open the dashboard")));
 }
@@ -138,11 +141,19 @@ async function tile() {
 async function download() {
   const text = query.text();
   if (!text.trim()) { query.focus(); return; }
+
+  const forSpreadsheets = await dialog("Download CSV", (close) => [
+    h("p", {}, "A spreadsheet runs a text that begins with =, +, - or @ as a formula. The file for spreadsheets prevents that: " +
+      "it has ' before such a text, as in '+49 170. The exact file has every value as it is stored."),
+    h("div", {class: "actions"}, h("button", {type: "button", class: "primary", onclick: () => close(true)}, "For spreadsheets"),
+      h("button", {type: "button", onclick: () => close(false)}, "Exact"), h("button", {type: "button", onclick: () => close()}, "Cancel"))]);
+  if (forSpreadsheets === undefined) return;
+
   try {
-    const url = URL.createObjectURL(await csv(sent(text), dialect.value));
+    const url = URL.createObjectURL(await csv(sent(text), dialect.value, forSpreadsheets));
     h("a", {href: url, download: "rows.csv"}).click();
     setTimeout(() => URL.revokeObjectURL(url), 60000);
   } catch (e) {
-    explain(e.message, text);
+    explain("No file was saved: " + e.message, text);
   }
 }

@@ -3,14 +3,15 @@
 import {h, number, show} from "./ui.js";
 import {failed} from "./kit.js";
 import {localTime, zone} from "./clock.js";
-import {changeOf, keyText, operationBadge, valueOf, valueText} from "./record.js";
+import {changeOf, keyText, operationBadge, valueOf} from "./record.js";
+import {cell, valueText} from "./value.js";
 import {openRecord} from "./record-drawer.js";
 import {recordFilter} from "./record-filter.js";
 import {pageSize, readRecords} from "./record-query.js";
 
 const headings = [`Time (${zone})`, "Operation", "Key", "Partition", "Offset", "Value"];
 const mostFields = 12;
-const brief = (/** @type {string|null} */ text) => (text?.length > 100 ? text.slice(0, 100) + "…" : text ?? "NULL");
+const brief = (/** @type {string|null} */ text) => cell(text?.length > 100 ? text.slice(0, 100) + "…" : text);
 
 // gist returns one line about a record's value: the fields that have changed, or else its first fields.
 function gist(row) {

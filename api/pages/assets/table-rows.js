@@ -1,7 +1,8 @@
 // @ts-check
 // The rows of a table: filtered, sorted and a page at a time. The address keeps these choices.
 import {h, number, show} from "./ui.js";
-import {cell, failed, ownColumn, rows} from "./kit.js";
+import {failed, ownColumn, rows} from "./kit.js";
+import {cell, valueText} from "./value.js";
 import {life} from "./life.js";
 
 /** @typedef {[column: string, operator: string, value: string]} Filter */
@@ -18,6 +19,7 @@ const operators = {
 };
 const takesValue = (op) => !op.endsWith("NULL");
 const numeric = (c) => /^(byte|short|integer|long|float|double|decimal)/.test(c.type);
+const hasOrder = (c) => !/^(struct|array|map|variant)/.test(c.type);
 
 // rowBrowser returns the elements that show the rows of a table, which is an answer of GET /sluice/v1/tables/{path} with its key.
 export function rowBrowser(t) {
@@ -25,9 +27,10 @@ export function rowBrowser(t) {
   const [ops, values] = [address.getAll("op"), address.getAll("value")];
   /** @type {Filter[]} */
   let filters = address.getAll("column").map((c, i) => [c, ops[i], values[i] ?? ""]).filter(([c, op]) => names.includes(c) && Object.hasOwn(operators, op));
-  let sort = names.includes(address.get("sort")) ? address.get("sort") : "", down = address.has("down");
+  const sortable = t.columns.filter(hasOrder).map((c) => c.name);
+  let sort = sortable.includes(address.get("sort")) ? address.get("sort") : "", down = address.has("down");
   let page = Math.max(0, (parseInt(address.get("page") ?? "", 10) || 1) - 1), found = [], running = new AbortController();
-  const keyed = t.key.length > 0 && t.key.every((k) => names.includes(k)), lives = t.kind === "silver" && t.key.length > 0;
+  const keyed = t.key.length > 0 && t.key.every((k) => sortable.includes(k)), lives = t.kind === "silver" && t.key.length > 0;
 
   const column = h("select", {"aria-label": "Column"}, names.map((n) => h("option", {value: n}, n)));
   const operator = h("select", {"aria-label": "Comparison", onchange: () => { value.disabled = !takesValue(operator.value); }},
@@ -85,11 +88,11 @@ export function rowBrowser(t) {
     const columns = t.columns.filter((c) => own.checked || !ownColumn(c.name) || matters(c));
     const focused = place.contains(document.activeElement) && document.activeElement.dataset.column, left = place.firstElementChild?.scrollLeft;
     const heading = (c) => h("th", {scope: "col", class: numeric(c) && "number", "aria-sort": sort === c.name && (down ? "descending" : "ascending")},
-      h("button", {type: "button", class: "sort", "data-column": c.name, title: c.type,
-        onclick: () => { down = sort === c.name && !down; sort = c.name; change(filters); }},
+      h(hasOrder(c) ? "button" : "span", {title: c.type, ...hasOrder(c) && {type: "button", class: "sort", "data-column": c.name,
+        onclick: () => { down = sort === c.name && !down; sort = c.name; change(filters); }}},
       c.name, t.key.includes(c.name) && h("span", {class: "tag"}, "key")));
     const line = (r) => h("tr", lives && {class: "opens", onclick: (e) => { if (e.target.closest("button") || !e.target.closest("details") && getSelection().isCollapsed) life(t, r); }} || {},
-      lives && h("td", {}, h("button", {type: "button", class: "quiet", "aria-label": "Why? " + t.key.map((k) => `${k} ${r[k]}`).join(", ")}, "Why?")),
+      lives && h("td", {}, h("button", {type: "button", class: "quiet", "aria-label": "Why? " + t.key.map((k) => `${k} ${valueText(r[k])}`).join(", ")}, "Why?")),
       columns.map((c) => h("td", {class: numeric(c) && "number"}, cell(r[c.name]))));
     show(place, h("div", {class: "panel flush scroll tall", tabindex: "0", role: "region", "aria-label": "Rows"}, h("table", {class: "rows browse"},
       h("thead", {}, h("tr", {}, lives && h("th", {scope: "col"}, h("span", {class: "hidden"}, "Explain this row")), columns.map(heading))),

@@ -50,11 +50,11 @@ export function signedIn() { return sessionStorage.getItem(kept) !== null; }
 export function signOut() { sessionStorage.removeItem(kept); location.reload(); }
 
 // ask sends a request and returns the JSON of its answer, or null. A body that is not a string is sent as JSON. If the node requires a sign-in,
-// ask opens the dialog for it. Other refusals are thrown. revive is passed to JSON.parse.
-export async function ask(path, {method = "GET", body, type = "application/json", accept = "application/json", signal, revive} = {}) {
+// ask opens the dialog for it. Other refusals are thrown. parse replaces JSON.parse.
+export async function ask(path, {method = "GET", body, type = "application/json", accept = "application/json", signal, parse = JSON.parse} = {}) {
   const answer = await send(path, {method, body, type, accept, signal});
   const text = await answer.text();
-  return text === "" ? null : JSON.parse(text, revive);
+  return text === "" ? null : parse(text);
 }
 
 async function send(path, {method = "GET", body, type, accept, signal}) {
@@ -117,9 +117,9 @@ function signIn(why) {
 
 // follow reads a stream of server-sent events. on.NAME(data) gets the JSON of each event of that name, and on.state(connected, why, ended) the state of
 // the connection. It reconnects automatically, pauses while the page is hidden, and ends with signal or with a refusal that would repeat.
-// With exact as revive, numbers that JavaScript cannot represent become text. While too many pages are open for all to have a stream, it asks
+// parse replaces JSON.parse. While too many pages are open for all to have a stream, it asks
 // for the current state every few seconds instead.
-export async function follow(path, on, signal, revive) {
+export async function follow(path, on, signal, parse = JSON.parse) {
   let wait = 0, stop = () => {}, turn = null, once = false, connected = false;
   const leave = () => { turn?.leave(); turn = null; };
   while (!signal?.aborted) {
@@ -138,7 +138,7 @@ export async function follow(path, on, signal, revive) {
       if (!once || !connected) on.state?.(true);
       connected = true;
       const began = Date.now();
-      await read(answer.body.pipeThrough(new TextDecoderStream()).getReader(), on, revive);
+      await read(answer.body.pipeThrough(new TextDecoderStream()).getReader(), on, parse);
       wait = once ? pollEvery : Date.now() - began < 1000 ? 1000 : 0; // nodes end long answers, so ask again at once
     } catch (e) {
       if (e instanceof Refused && e.status >= 400 && e.status < 500 && e.status !== 429) { on.state?.(false, e.message, true); break; }
@@ -164,15 +164,10 @@ const seen = () => new Promise((go) => {
   document.addEventListener("visibilitychange", go, {once: true});
 });
 
-// exact is a reviver for JSON.parse.
-export function exact(_, value, context) {
-  return typeof value === "number" && context?.source && String(value) !== context.source ? context.source : value;
-}
-
 // A stream has a sign of life every 15 seconds. A node that hangs keeps its connections open, and sends none.
 const longestSilence = 40000;
 
-async function read(reader, on, revive) {
+async function read(reader, on, parse) {
   for (let text = ""; ;) {
     let timer;
     const silence = new Promise((_, lost) => { timer = setTimeout(() => lost(new Refused(0, "The node does not answer.")), longestSilence); });
@@ -187,7 +182,7 @@ async function read(reader, on, revive) {
         if (line.startsWith("event: ")) name = line.slice(7);
         else if (line.startsWith("data: ")) data += line.slice(6) + "\n";
       }
-      if (data) on[name]?.(JSON.parse(data, revive));
+      if (data) on[name]?.(parse(data));
     }
   }
 }
@@ -198,11 +193,11 @@ const grouped = [0, 1, 2].map((n) => new Intl.NumberFormat("en", {minimumFractio
 const tiny = new Intl.NumberFormat("en", {maximumSignificantDigits: 3});
 const short = new Intl.NumberFormat("en", {notation: "compact", maximumFractionDigits: 1});
 
-// number groups digits and rounds to two decimal places: 1,234,567.89. A string keeps all digits before the point.
+// number groups digits and rounds to two decimal places, or below 1 to three digits. A string keeps all digits before the point.
 export function number(n) {
   if (n == null) return "–";
   const size = Math.abs(Number(n));
-  if (size > 0 && size < 0.01) return tiny.format(n);
+  if (size > 0 && size < 1 && tiny.format(n).split(".")[1]?.length > 2) return tiny.format(n);
   return grouped[typeof n === "string" ? Math.min(2, n.split(".")[1]?.length ?? 0) : 0].format(n);
 }
 

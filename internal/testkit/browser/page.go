@@ -85,6 +85,12 @@ func (p *Page) Look(tb testing.TB, l Look) {
 	p.must(tb, p.call("Emulation.setEmulatedMedia", media, nil))
 }
 
+// SetZone moves the tab to a time zone, such as America/Los_Angeles.
+func (p *Page) SetZone(tb testing.TB, zone string) {
+	tb.Helper()
+	p.must(tb, p.call("Emulation.setTimezoneOverride", map[string]any{"timezoneId": zone}, nil))
+}
+
 // KeepVisible has the page count as visible while another tab is in front, like a page in a window of its own.
 func (p *Page) KeepVisible(tb testing.TB) {
 	tb.Helper()

@@ -225,7 +225,8 @@ func TestConsoleComesBack(t *testing.T) {
 	p.Wait(t, `document.querySelector(".head .badge").textContent === "Live" && !document.querySelector("main .notice:not([hidden])")`)
 }
 
-// TestConsoleOfAReader checks that actions that the user may not perform are visible, with the required role.
+// TestConsoleOfAReader checks that actions that the user may not perform are visible, with the required role, and that
+// a configuration can be read.
 func TestConsoleOfAReader(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, text string) string {
@@ -236,8 +237,9 @@ func TestConsoleOfAReader(t *testing.T) {
 		return path
 	}
 
-	base, start := cluster(t, broker.Start(t), "--access-tokens", file("tokens", "bi:"+access.HashToken("hush")+"\n"),
-		"--access-rules", file("rules", "roles: {reader: [bi]}\n"))
+	base, start := cluster(t, broker.Start(t), "--access-tokens", file("tokens", "bi:"+access.HashToken("hush")+"\nops:"+
+		access.HashToken("mighty")+"\n"),
+		"--access-rules", file("rules", "roles: {reader: [bi], operator: [ops]}\n"))
 	up(t, base, start())
 	p := browser.Start(t).Open(t, base+"/console", browser.Look{})
 	fill(t, p, "dialog [name=secret]", "hush")
@@ -248,4 +250,11 @@ func TestConsoleOfAReader(t *testing.T) {
 	click(t, p, "Create")
 	p.Wait(t, `/needs the role operator/.test(document.querySelector(".toast")?.textContent)`)
 	shots(t, p, "console-reader")
+
+	p.Eval(t, `fetch("/connectors/users/config", {method: "PUT", headers: {"Content-Type": "application/json", Authorization: "Bearer mighty"},
+		body: JSON.stringify({"connector.class": "LakehouseSink", topics: "users", "silver.columns.mask.salt": "pepper and salt"})})`, nil)
+	p.Go(t, base+"/console/connectors/users#configuration")
+	p.Wait(t, texts("section td")+` === "connector.class|LakehouseSink|name|users|silver.columns.mask.salt|[hidden]|topics|users"`)
+	p.Wait(t, `!document.querySelector("section :is(input, .notice.bad)")`)
+	shots(t, p, "reader-configuration")
 }

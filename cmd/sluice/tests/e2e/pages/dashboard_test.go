@@ -61,12 +61,15 @@ var sourceRestarts = regexp.MustCompile(`\b409 .*/source$`)
 // asksToReveal matches the answer with which a node makes the page ask before it reveals hidden data.
 var asksToReveal = regexp.MustCompile(`\b428 .*/config$`)
 
+// refusesText matches the answer to a text in a form that has a mistake.
+var refusesText = regexp.MustCompile(`\b400 .*/documents$`)
+
 // sound fails the test if there was an error in the page, if it sent requests to another host, or if axe finds
 // accessibility problems.
 func sound(t *testing.T, p *browser.Page, address string) {
 	t.Helper()
 	for _, f := range p.Faults() {
-		if !sourceRestarts.MatchString(f) && !asksToReveal.MatchString(f) {
+		if !sourceRestarts.MatchString(f) && !asksToReveal.MatchString(f) && !refusesText.MatchString(f) {
 			t.Errorf("the browser says: %s", f)
 		}
 	}

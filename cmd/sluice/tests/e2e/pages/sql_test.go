@@ -82,7 +82,7 @@ func fromQueryToTile(t *testing.T, b *browser.Browser, base string) {
 	p.Press(t, "Tab")
 	p.Type(t, " GROUP BY sta")
 	p.Wait(t, offered+`"status"`)
-	p.Press(t, "Enter")
+	p.Press(t, "Tab")
 	p.Wait(t, fmt.Sprintf(`document.activeElement.value === %q`, query))
 	p.Wait(t, texts(".sql-keyword")+` === "SELECT|AS|AS|FROM|GROUP|BY"`)
 	p.Press(t, "Tab", "Enter") // without offers, Tab leaves the editor for Run

@@ -34,7 +34,7 @@ func TestManyPages(t *testing.T) {
 
 // checkLabels calls the functions that shorten names and label time axes.
 func checkLabels(t *testing.T, p *browser.Page) {
-	at := func(dates string) string { return "[" + dates + `].map((d) => new Date(d) / 1000)` }
+	at := func(dates string) string { return "[" + dates + `].map((d) => new Date(d + "Z") / 1000)` }
 	for _, x := range []struct{ module, call, want string }{
 		{"names", `commonPrefix(["shop.public.orders", "shop.public.order_lines"])`, "shop.public."},
 		{"names", `commonPrefix(["shop.public.orders", "shop.public2.orders"])`, "shop."},
