@@ -60,8 +60,7 @@ export function configuration(section, name) {
     const said = Object.fromEntries(keys.map((k) => [k, k in f.values ? shown(k, f.values[k]) : null]));
     const command = keys.every((k) => k in f.values) ? sluice("connector", "put", name, "--patch", ...keys.map((k) => `${k}=${said[k]}`)) : curl("PATCH", rest + "/config", JSON.stringify(said));
     const yes = await dialog(`Change ${name}`, (done) => [
-      conflicts.map((k) => notice(`Somebody else has changed ${k} from ${shown(k, before[k])} to ${shown(k, now[k])} ` +
-        "since you opened this form. Saving replaces their change.", "bad")),
+      conflicts.map((k) => notice(`Somebody else has changed ${k} since you opened this form. Saving replaces their change.`, "bad")),
       table(["Key", "Now", "Then"], keys.map((k) =>
         [k, h("td", {class: "before stored"}, shown(k, now[k])), h("td", {class: "after stored"}, shown(k, f.values[k]))])),
       f.effects().map((effect) => notice(effect, "wait")),

@@ -13,8 +13,8 @@ const canApprove = (c) => c.silver === "held" && !/[,\\*]|\s$/.test(c.column);
 
 // approve resolves to true if it has added a held column to columns.approved.
 async function approve({sink, topic, column, reason}) {
-  if (!await confirm({title: `Approve ${column}?`, action: "Approve", danger: !!reason,
-    text: `Everybody who may read the tables of ${topic} will see its values.` + (reason ? ` It is held because ${reason}.` : "")})) return false;
+  const text = `Everybody who may read the tables of ${topic} will see its values.` + (reason ? ` It is held because ${reason}.` : "");
+  if (!await confirm({title: `Approve ${column}?`, text, action: "Approve", danger: !!reason})) return false;
 
   const route = at("connectors", sink, "config"), name = `${topic}.${column}`;
   const entries = entriesOf((await ask(route + "?secrets=hidden"))["columns.approved"]);

@@ -121,7 +121,8 @@ let shown = "";
 
 // say shows the command that creates the same connector.
 function say() {
-  const words = ["connector", "create", name.value || "NAME", "connector.class=" + kind, ...Object.entries(values).map(([k, v]) => `${k}=${concealed(k, v)}`)];
+  const words = ["connector", "create", name.value || "NAME", "connector.class=" + kind,
+    ...Object.entries(values).map(([k, v]) => `${k}=${concealed(k, v)}`)];
   if (words.join("\0") === shown) return;
   shown = words.join("\0");
   const open = command.querySelector("details")?.open;

@@ -157,7 +157,8 @@ function troubles() {
   if (now === told) return;
   told = now;
   show(waiting, unfit.map((text) => h("li", {}, badge("unfit", "bad"), " ", text)),
-    by.size === 0 ? h("li", {class: "muted"}, calm()) : [...by].slice(0, 100).map(([k, list]) => h("li", {}, badge(kindOf(list[0]) === "bad" ? list[0].health : "waits", kindOf(list[0])), " ",
+    by.size === 0 ? h("li", {class: "muted"}, calm()) : [...by].slice(0, 100).map(([k, list]) => h("li", {},
+    badge(kindOf(list[0]) === "bad" ? list[0].health : "waits", kindOf(list[0])), " ",
     h("a", {href: at("console", "connectors", list[0].connector)}, list[0].connector), list.length > 3 ? ` ${list.length} tasks: ` : ` ${list.map(what).join(", ")}: `, k.split("\0")[1])),
     by.size > 100 && h("li", {}, h("a", {href: "/console"}, `and ${number(by.size - 100)} more`)));
 }

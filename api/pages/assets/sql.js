@@ -146,7 +146,8 @@ async function download() {
     h("p", {}, "A spreadsheet runs a text that begins with =, +, - or @ as a formula. The file for spreadsheets prevents that: " +
       "it has ' before such a text, as in '+49 170. The exact file has every value as it is stored."),
     h("div", {class: "actions"}, h("button", {type: "button", class: "primary", onclick: () => close(true)}, "For spreadsheets"),
-      h("button", {type: "button", onclick: () => close(false)}, "Exact"), h("button", {type: "button", onclick: () => close()}, "Cancel"))]);
+      h("button", {type: "button", onclick: () => close(false)}, "Exact"),
+      h("button", {type: "button", onclick: () => close()}, "Cancel"))]);
   if (forSpreadsheets === undefined) return;
 
   try {

@@ -92,7 +92,8 @@ export function rowBrowser(t) {
         onclick: () => { down = sort === c.name && !down; sort = c.name; change(filters); }}},
       c.name, t.key.includes(c.name) && h("span", {class: "tag"}, "key")));
     const line = (r) => h("tr", lives && {class: "opens", onclick: (e) => { if (e.target.closest("button") || !e.target.closest("details") && getSelection().isCollapsed) life(t, r); }} || {},
-      lives && h("td", {}, h("button", {type: "button", class: "quiet", "aria-label": "Why? " + t.key.map((k) => `${k} ${valueText(r[k])}`).join(", ")}, "Why?")),
+      lives && h("td", {}, h("button", {type: "button", class: "quiet",
+        "aria-label": "Why? " + t.key.map((k) => `${k} ${valueText(r[k])}`).join(", ")}, "Why?")),
       columns.map((c) => h("td", {class: numeric(c) && "number"}, cell(r[c.name]))));
     show(place, h("div", {class: "panel flush scroll tall", tabindex: "0", role: "region", "aria-label": "Rows"}, h("table", {class: "rows browse"},
       h("thead", {}, h("tr", {}, lives && h("th", {scope: "col"}, h("span", {class: "hidden"}, "Explain this row")), columns.map(heading))),

@@ -51,7 +51,8 @@ export function signOut() { sessionStorage.removeItem(kept); location.reload(); 
 
 // ask sends a request and returns the JSON of its answer, or null. A body that is not a string is sent as JSON. If the node requires a sign-in,
 // ask opens the dialog for it. Other refusals are thrown. parse replaces JSON.parse.
-export async function ask(path, {method = "GET", body, type = "application/json", accept = "application/json", signal, parse = JSON.parse} = {}) {
+export async function ask(path, {method = "GET", body, type = "application/json", accept = "application/json", signal,
+  parse = JSON.parse} = {}) {
   const answer = await send(path, {method, body, type, accept, signal});
   const text = await answer.text();
   return text === "" ? null : parse(text);
