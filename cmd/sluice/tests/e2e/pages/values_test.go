@@ -144,7 +144,6 @@ func sortAndFilter(t *testing.T, s session) {
 	var message string
 	s.Eval(t, `document.querySelector("section .notice.bad").textContent`, &message)
 	expect.Equal(t, strings.Contains(message, "at character"), false, message)
-	t.Log(message)
 }
 
 func breakALine(t *testing.T, s session) {
