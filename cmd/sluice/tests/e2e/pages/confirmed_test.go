@@ -198,6 +198,7 @@ func dismissCountedLetters(t *testing.T, s session, br *broker.Broker) {
 func approveAColumn(t *testing.T, s session) {
 	s.patch(t, "users", "columns.approved", "users.id")
 	s.patch(t, "users", "columns.new", "review")
+	s.open(t, "/console")
 	s.open(t, "/console/connectors/users#columns")
 	press(t, s.Page, `[aria-label="Approve note of users"]`)
 	shots(t, s.Page, "approve")
