@@ -88,8 +88,9 @@ func (e *evaluation) checkSecretFile(written, path string) error {
 		return nil
 	}
 
-	return fmt.Errorf("the node's settings do not allow this file to be read: put it in %s, or set config.providers.file.paths",
-		strings.Join(s.Own.DefaultPaths, " or "))
+	return fmt.Errorf("the node's settings do not allow this file to be read: put it in %s, or set "+
+		"config.providers.file.paths=%s", strings.Join(s.Own.DefaultPaths, " or "),
+		strings.Join(append(slices.Clone(s.Own.DefaultPaths), filepath.Dir(path)), ","))
 }
 
 // referencedFile returns the file that a reference of the provider file or directory reads.

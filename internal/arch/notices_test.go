@@ -61,7 +61,7 @@ func noticeKinds(files []*ast.File) (kinds []string) {
 				kinds = append(kinds, text(n.Args[0]))
 			}
 		case *ast.CompositeLit:
-			if of, ok := n.Type.(*ast.SelectorExpr); !ok || lastName(of.X) != "notice" || of.Sel.Name != "Key" {
+			if of, ok := n.Type.(*ast.SelectorExpr); !ok || lastName(of.X) != "notice" || (of.Sel.Name != "Key" && of.Sel.Name != "Notice") {
 				return
 			}
 			for _, element := range n.Elts {

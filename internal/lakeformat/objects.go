@@ -22,6 +22,7 @@ const (
 	Erased          = Own + "erased/"
 	ErasureReceipts = Own + "erasures/receipts/"
 	ErasuresDue     = Own + "erasures/due/"
+	Dropped         = Own + "dropped/"
 	Copies          = Own + "copies/"
 	ErasureKeys     = Own + "erasures/keys/"
 )
@@ -89,6 +90,7 @@ var LakeObjects = []Object{
 	{Dismissed, Required, "the leader", "which notices of each connector were dismissed", "with the notices"},
 	{Activity, Derived, "each node", "what has happened to each connector", "when it is replaced, or 30 days after its connector"},
 	{Backup, Required, "`backup`, in its destination", "what the backup contains, and the rest of an interrupted run", "at a restore"},
+	{Dropped, Required, "`table drop`", "the IDs of dropped tables, by which a backup tells them from lost ones", "never"},
 	{Columns, Derived, "table tasks", "which configured columns have been seen, and the fingerprints of salts", "never"},
 	{Tables, Derived, "table tasks", "which tables look alike, to recognize renamed ones", "never"},
 	{Erased, Required, "erasures", "hashes and column names that keep erased values from returning", "never"},

@@ -154,7 +154,7 @@ func (r *replicator) checkOriginal(ctx context.Context, c *cut) error {
 	}
 
 	for _, path := range slices.Sorted(maps.Keys(r.original.Tables)) {
-		if c.byPath[path] != nil {
+		if c.byPath[path] != nil || slices.Contains(c.vanished, path) {
 			continue
 		}
 		advice := "To restore the other tables, delete its file " + manifestKey
@@ -206,8 +206,8 @@ func (r *replicator) update(ctx context.Context, l *lock) (Result, error) {
 	if err := r.check(ctx, next.cut); err != nil {
 		return Result{}, fmt.Errorf("the backup in %s has failed its check: %w. Take a new one in an empty location", r.destination.URL(), err)
 	}
-	if len(next.vanished) > 0 {
-		return Result{}, r.vanishedError(next.vanished)
+	if len(next.cut.vanished) > 0 {
+		return Result{}, r.vanishedError(next.cut.vanished, "the rest is up to date")
 	}
 	return r.result(next.cut), nil
 }
@@ -217,8 +217,6 @@ type staged struct {
 	manifest
 	cut     *cut
 	changes int64 // in all journals
-	// vanished are the tables that are kept from the previous backup, because the lake has lost them.
-	vanished []string
 }
 
 func (r *replicator) stageWithRetries(ctx context.Context) (*staged, error) {
@@ -257,6 +255,8 @@ func (r *replicator) stage(ctx context.Context, whole bool) (*staged, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	r.setAsideVanished(c)
 	if err := r.checkSameLake(c); err != nil {
 		return nil, err
 	}
@@ -392,7 +392,6 @@ func (t *table) group() int {
 func (r *replicator) finishJournals(ctx context.Context, c *cut, plans []*plan) (*staged, error) {
 	next := &staged{
 		cut:      c,
-		vanished: r.vanished(c),
 		Version:  lakejson.Backup.Version,
 		Lake:     r.lake.URL(),
 		Time:     c.time,

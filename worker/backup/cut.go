@@ -50,6 +50,8 @@ type cut struct {
 	objects map[string][]byte
 	// previous are the tables of the backup that the cut replaces, by path.
 	previous map[string]tableVersion
+	// vanished are the sorted paths of those that are kept, because the lake has lost them.
+	vanished []string
 }
 
 // takeCut chooses what to copy.

@@ -132,9 +132,8 @@ func (r *replicator) checkSameLake(c *cut) error {
 	if slices.ContainsFunc(c.tables, known) || (len(r.previous.Tables) == 0 && r.previous.Lake == r.lake.URL()) {
 		return nil
 	}
-	if lost := r.vanished(c); len(c.tables) == 0 && len(lost) > 0 {
-		return fmt.Errorf("the lake is missing all its tables, such as %s, so the backup was not changed. To restore them, stop Sluice, and "+
-			"copy their directories from %s to %s", lost[0], r.destination.URL(), r.lake.URL())
+	if len(c.vanished) > 0 && r.previous.Lake == r.lake.URL() {
+		return r.vanishedError(c.vanished, "was not changed, since the lake has none of its tables")
 	}
 
 	return fmt.Errorf("%s contains a backup of another lake, which was at %s and has no table in common with this one: %s",

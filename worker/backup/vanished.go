@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -17,23 +18,38 @@ import (
 )
 
 // A table that a connector writes cannot be dropped. If it is gone from the lake all the same, it was lost, and the backup has the only
-// copy.
+// copy. A running sink soon creates a new table in its place, which must not replace that copy either.
 
-// vanished returns the sorted tables that the destination has and the lake does not, although a saved connector still writes them.
-func (r *replicator) vanished(c *cut) []string {
-	gone := slices.DeleteFunc(slices.Sorted(maps.Keys(r.previous.Tables)), func(path string) bool {
-		return c.byPath[path] != nil || len(r.storedLogs[path]) == 0
-	})
+// setAsideVanished finds the tables that the destination has and the lake has lost, although a saved connector still writes them. It takes
+// the new tables in their places out of the cut.
+func (r *replicator) setAsideVanished(c *cut) {
+	gone := slices.DeleteFunc(slices.Sorted(maps.Keys(r.previous.Tables)), func(path string) bool { return !r.isLost(c, path) })
 	if len(gone) == 0 {
-		return nil
+		return
 	}
 
 	claims := c.savedClaims()
-	return slices.DeleteFunc(gone, func(path string) bool {
+	c.vanished = slices.DeleteFunc(gone, func(path string) bool {
 		return !slices.ContainsFunc(claims, func(claim lineage.Claim) bool {
 			return claim.Path == path || (claim.Covers != nil && claim.Covers(path, ""))
 		})
 	})
+
+	c.tables = c.where(func(t *table) bool { return !slices.Contains(c.vanished, t.path) })
+	for _, path := range c.vanished {
+		delete(c.byPath, path)
+	}
+}
+
+// isLost reports whether the destination has a table that the lake neither has nor has dropped.
+func (r *replicator) isLost(c *cut, path string) bool {
+	id := r.previous.Tables[path].ID
+	if _, isDropped := c.objects[lakeformat.Dropped+url.PathEscape(id)]; isDropped || len(r.storedLogs[path]) == 0 {
+		return false
+	}
+
+	now := c.byPath[path]
+	return now == nil || (now.Metadata.ID != id && !now.isGoldTable()) // A new gold table is computed from all rows again.
 }
 
 // savedClaims returns the claims of the saved connectors on tables of this lake.
@@ -125,12 +141,12 @@ func (c *cut) directTopics() (topics []string, found bool) {
 
 // keepVanished carries the vanished tables over to the next backup, and removes their objects from the obsolete ones.
 func (r *replicator) keepVanished(next *staged, obsolete map[string]int64) {
-	for _, table := range next.vanished {
+	for _, table := range next.cut.vanished {
 		next.Tables[table] = r.previous.Tables[table]
 	}
 
 	for key := range obsolete {
-		if !slices.Contains(next.vanished, r.previous.tableOf(key)) {
+		if !slices.Contains(next.cut.vanished, r.previous.tableOf(key)) {
 			continue
 		}
 		delete(obsolete, key)
@@ -150,9 +166,9 @@ func (m *manifest) tableOf(key string) string {
 	return ""
 }
 
-// vanishedError returns the error of a run that has kept some tables.
-func (r *replicator) vanishedError(tables []string) error {
-	return fmt.Errorf("the lake is missing %s, which a connector still writes. The backup keeps its copy, and the rest is up to date. To "+
-		"restore a table, stop Sluice, and copy the table's directory from %s to %s. To give it up, delete that directory in the backup",
-		strings.Join(tables, ", "), r.destination.URL(), r.lake.URL())
+// vanishedError returns the error of a run that has kept some tables. outcome says what has become of the others.
+func (r *replicator) vanishedError(tables []string, outcome string) error {
+	return fmt.Errorf("the lake has lost %s, which a connector still writes. The backup keeps its copy, and %s. To restore a table, stop "+
+		"Sluice, move the table's directory out of the lake if the connector has created it again, and copy it from %s to %s. To give it "+
+		"up, delete that directory in the backup", strings.Join(tables, ", "), outcome, r.destination.URL(), r.lake.URL())
 }

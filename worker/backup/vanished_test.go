@@ -51,7 +51,7 @@ func TestAVanishedTableStaysWhileAConnectorWritesIt(t *testing.T) {
 
 			for range 2 {
 				_, err := Run(t.Context(), lake, destination, nil)
-				lake.wantError(err, "the lake is missing bronze/db, silver/db")
+				lake.wantError(err, "the lake has lost bronze/db, silver/db")
 			}
 			destination.open("gold/new")
 			if !maps.Equal(want, destination.contents(silverPath)) {
@@ -66,6 +66,35 @@ func TestAVanishedTableStaysWhileAConnectorWritesIt(t *testing.T) {
 
 			destination.backUp(lake.replace(bronzePath, destination).replace(silverPath, destination))
 			destination.wantRows(3, 3, 3)
+		}
+	})
+}
+
+func TestANewTableReplacesOnlyTheCopyOfADroppedOne(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, _ *world) {
+		lake.must(lake.Put(lake.ctx, lakeformat.Clusters+"c.json", []byte(`{"cluster":"c","connectors":[{"tables":["silver/db"]}]}`)))
+		destination := newWorld(t, "destination")
+		destination.backUp(lake)
+		want := destination.contents(silverPath)
+		id := lake.open(silverPath).Metadata.ID
+
+		lake.remove(silverPath)
+		lake.create(silverPath)
+		lake.create("gold/new")
+		for range 2 {
+			_, err := Run(t.Context(), lake, destination, nil)
+			lake.wantError(err, "the lake has lost silver/db")
+		}
+
+		destination.open("gold/new")
+		if !maps.Equal(want, destination.contents(silverPath)) {
+			t.Error("the only copy has changed")
+		}
+
+		lake.must(lake.Put(lake.ctx, lakeformat.Dropped+id, []byte(silverPath)))
+		destination.backUp(lake)
+		if got := destination.open(silverPath).Metadata.ID; got != lake.open(silverPath).Metadata.ID {
+			t.Errorf("the backup still has the dropped table %s", got)
 		}
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta/vacuum"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/controlplane"
@@ -126,7 +127,10 @@ func TestAFormerBronzeTableIsListedAndCanBeDroppedOnceItsTopicHasSwitched(t *tes
 	offsets := l.progress(cfg, "u")
 	expect.Error(t, drop(), "connector s still needs bronze/u")
 	expect.NoError(t, bronze.SetInUse(t.Context(), offsets, true))
+
+	id := expect.Must(delta.Open(t.Context(), l.lake, "bronze/u")).Cached().Metadata.ID
 	expect.NoError(t, drop())
+	expect.Equal(t, string(expect.Must(l.lake.Get(t.Context(), lakeformat.Dropped+id))), "bronze/u", "the record for backups")
 }
 
 func TestOnlyASinkWithoutAnyBronzeIsSpreadOverTheNodes(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/classes"
@@ -80,6 +82,11 @@ func (cs *Connectors) DropTable(ctx context.Context, r DropRequest) (Dropped, er
 	d.graph = cs.Graph() // the survey of a large table takes a while
 	if _, err := cs.checkUnused(ctx, d, false); err != nil {
 		return Dropped{}, err
+	}
+	if out.ID != "" { // Otherwise a backup would take a new table in this place for a sign that this one was lost.
+		if err := d.lake.Put(ctx, lakeformat.Dropped+url.PathEscape(out.ID), []byte(d.place.Path)); err != nil {
+			return Dropped{}, fmt.Errorf("record the drop of %s: %w", d.place.Path, err)
+		}
 	}
 	if err := files.Delete(ctx); err != nil {
 		return Dropped{}, fmt.Errorf("%s was dropped only in part, so repeat the request: %w", d.place.Path, err)

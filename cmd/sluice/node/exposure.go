@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/coordinator/raftnode"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/sys/localuser"
 )
 
@@ -81,9 +82,12 @@ func exposureError(s *settings.Settings, cause string, needsSecret bool) error {
 	}
 
 	if needsSecret {
-		lines = append(lines,
-			"    cluster.secret: SECRET            # openssl rand -hex 32; the same on all nodes",
-			"    # peer.tls.optional: true         # only while other nodes still run without the secret")
+		lines = append(lines, "    cluster.secret: SECRET            # openssl rand -hex 32; the same on all nodes")
+	}
+
+	formerID, _ := cluster.ReadNodeID(filepath.Join(s.DataDir, "raft")) // A directory that cannot be read fails the next start.
+	if needsSecret && formerID != "" {
+		lines = append(lines, "    peer.tls.optional: true           # remove it in a second rolling restart, once all nodes have the secret")
 	}
 
 	lines = append(lines, "Or, to let in everybody who can reach the node:", "    access.required: false")
