@@ -261,28 +261,3 @@ func TestATableThatMovesBackLosesItsTime(t *testing.T) {
 		expect.Equal(t, strings.HasPrefix(n.traces()[n.tasks[silverLayer].ID], cluster.TraceBehind), true, n.traces())
 	})
 }
-
-func TestTasksOfTheLastReleaseRaiseNoAlarmAndCanBeAwaited(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		n := startObservedNode(t, mem.New("lake"))
-		n.catchUp()
-		n.answerWith(func(r health.Report) (health.Report, error) {
-			for task, run := range r.Runs {
-				run.Coverage = nil
-				r.Runs[task] = run
-			}
-			return r, nil
-		})
-
-		sent := n.insertAndNote()
-		n.staysOK(5*time.Minute, func() { n.insert(1) })
-		n.wantCompleteUpTo(silverLayer, sent)
-
-		for range 20 {
-			n.observer.Hurry()
-			pass(time.Second)
-		}
-		n.wantCompleteUpTo(len(n.tasks), sent)
-	})
-}

@@ -57,7 +57,6 @@ func TestStoredBytes(t *testing.T) {
 	}
 
 	expect.Equal(t, choice.Form("id:other", uuid("00")), "id:other")
-	expect.Equal(t, lakeformat.DocumentIDChoice{}.Form("id:other", uuid("04")), "id:other")
 	expect.Equal(t, lakeformat.DocumentIDChoice{AsText: true}.Form("id:other", uuid("04")), "id:uuid-as-text")
 }
 

@@ -1,6 +1,6 @@
 // The columns of a sink: whether bronze stores each, what silver does with it, and which property has decided that.
 import {ask, badge, confirm, h, show, toast} from "./ui.js";
-import {at, button, failed, how, matcher, sluice} from "./kit.js";
+import {at, button, failed, how, isLiteral, matcher, sluice} from "./kit.js";
 import {entriesOf, hideColumn} from "./hide-column.js";
 import {pattern} from "./pick.js";
 import {paging} from "./paging.js";
@@ -8,8 +8,7 @@ import {paging} from "./paging.js";
 // The properties separate names by commas, so they cannot list a name that contains one.
 const canHide = (c) => (c.silver === "shown" || c.silver === "held") && !c.column.includes(",");
 
-// With these characters, an entry of columns.approved would also approve other columns.
-const canApprove = (c) => c.silver === "held" && !/[,\\*]|\s$/.test(c.column);
+const canApprove = (c) => c.silver === "held" && isLiteral(c.column);
 
 // approve resolves to true if it has added a held column to columns.approved.
 async function approve({sink, topic, column, reason}) {

@@ -69,7 +69,8 @@ function plotted(body, t) {
     remove: () => plot?.remove(),
     set(now) {
       if (now.rows.length === 0) { show(body, nothing()); return; }
-      const {kind} = now.columns.find((c) => c.name === now.x), time = kind === "time";
+      const hasLongIDs = now.rows.some((r) => /^-?\d{16,}$/.test(r[now.x])); // As places on an axis, neighbors would fall together.
+      const kind = hasLongIDs ? "text" : now.columns.find((c) => c.name === now.x).kind, time = kind === "time";
       const data = series(now, kind);
       omitted.textContent = [
         data.placeless > 0 && `${count(data.placeless)} not drawn: ${now.x} is NULL.`,

@@ -1,7 +1,7 @@
 // The form of a configuration: required keys first, then the others by group, validated while the user types. It can also be edited as text, in any format
 // that the command line reads.
 import {ask, h, notice, show, toast} from "./ui.js";
-import {matcher, text} from "./kit.js";
+import {at, isLiteral, matcher, text} from "./kit.js";
 
 const fixed = ["name", "connector.class"]; // these are on the page that has the form
 const long = /\.(query|model|mapping)$/;
@@ -168,12 +168,19 @@ export function form({values, about, connector, adopt, changed, sampled}) {
     review.dataset.said = said;
     review.hidden = !warning;
 
-    const begin = () => set({"columns.new": "review",
-      "columns.approved": [values["columns.approved"], ...approvals].filter(Boolean).join(",")});
+    const begin = async () => set({"columns.new": "review",
+      "columns.approved": [values["columns.approved"], ...approvals, ...await shownColumns()].filter(Boolean).join(",")});
     show(review, warning && notice(warning + ".", "wait"), mayReview && !pending && h("div", {class: "row"},
       h("span", {}, "Under review, each column without a mask, including the key, stays out of silver until you list it in columns.approved.",
-        approvals.length > 0 && ` The button also approves the columns of the preview: ${approvals.join(", ")}.`),
-      h("button", {type: "button", onclick: begin}, "Set columns.new=review")));
+        approvals.length > 0 && ` The button also approves the columns of the preview: ${approvals.join(", ")}.`,
+        connector && " The button also approves the columns that its tables show now."),
+      h("button", {type: "button", onclick: () => begin().catch(refuse)}, "Set columns.new=review")));
+  }
+
+  // shownColumns returns the entries of columns.approved without which a review would stop the tables of an existing connector.
+  async function shownColumns() {
+    const columns = connector ? await ask("/sluice/v1" + at("connectors", connector, "columns")) : [];
+    return columns.filter((c) => c.silver === "shown" && isLiteral(c.column)).map((c) => `${c.topic}.${c.column}`);
   }
 
   // problems returns the errors as [key, sentence]. The first error of a key usually causes the following ones.

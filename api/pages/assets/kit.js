@@ -133,6 +133,9 @@ export function concealed(/** @type {string} */ key, /** @type {string} */ value
   return secretKey.test(key) ? "••••••" : value.replace(/(:\/\/[^\s/:@]*:)(?!\$\{)[^\s/]+@/g, "$1••••••@");
 }
 
+// isLiteral reports whether an entry of columns.approved can name a column without approving others too.
+export const isLiteral = (/** @type {string} */ column) => !/[,\\*]|\s$/.test(column);
+
 // copyable shows a text to paste, with a button that copies it.
 export function copyable(text) {
   return h("div", {}, h("pre", {tabindex: "0"}, linked(text, (path) => path)),

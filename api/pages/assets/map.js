@@ -138,6 +138,7 @@ let told = "";
 // calm describes the tasks if none of them waits or has failed.
 function calm() {
   const paused = [...tasks.values()].filter((t) => kindOf(t) === "idle").length;
+  if (!nodes.some((n) => n.leader)) return "Without a leader, it is not known which tasks are running.";
   if (tasks.size === 0) return "There are no tasks.";
   if (paused === 0) return "All tasks are running.";
   return `${number(paused)} of ${count(tasks.size, "task")} ${paused === 1 ? "is" : "are"} paused.`;

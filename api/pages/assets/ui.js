@@ -256,6 +256,7 @@ export function badge(state, kind = states[state] ?? "idle") {
 // toast reports that something was done, or with kind "bad" why not. Errors stay until they are closed.
 export function toast(text, kind = "ok") {
   const t = h("div", {class: "toast " + kind}, h("p", {}, text), h("button", {class: "quiet", "aria-label": "Close", onclick: () => t.remove()}, "×"));
+  if (kind === "bad") document.querySelector("#toasts .bad")?.remove(); // Errors stay until they are closed, and would pile up.
   document.getElementById("toasts").append(t);
   if (kind !== "bad") setTimeout(() => t.remove(), 5000);
 }

@@ -71,7 +71,6 @@ func TestAnEntryHasTransformsInPlaceOfDerivedColumns(t *testing.T) {
 
 		p.Periods = nil // The entry remembers them.
 		p.wantSettled()
-		p.isMixed = true
 		p.commit(func(c *delta.Commit) { c.Append(file("c", "", "", "", "", "", "")) })
 		expect.Equal(t, p.change("-a").history(), "|append a b, append a b c, delete b c")
 

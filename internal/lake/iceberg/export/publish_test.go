@@ -23,44 +23,41 @@ import (
 func TestEachStepHasItsFilesItsNumbersAndItsTime(t *testing.T) {
 	t.Parallel()
 
-	for _, isMixed := range []bool{false, true} {
-		publishing(t, delta.CreateOptions{}, func(p *published) {
-			p.isMixed = isMixed
-			start := time.Now().UnixMilli()
-			p.change("+a +b").publish()
-			time.Sleep(time.Second)
-			p.setProperty("note", "no files")
-			time.Sleep(time.Second)
-			p.change("+c +d").change("-a -c +e +f").change("-d").change("+g")
+	publishing(t, delta.CreateOptions{}, func(p *published) {
+		start := time.Now().UnixMilli()
+		p.change("+a +b").publish()
+		time.Sleep(time.Second)
+		p.setProperty("note", "no files")
+		time.Sleep(time.Second)
+		p.change("+c +d").change("-a -c +e +f").change("-d").change("+g")
 
-			expect.Equal(t, p.history(), "|append a b, append a b c d g, replace b d e f g, delete b e f g")
-			p.setProperty("note", "only this")
+		expect.Equal(t, p.history(), "|append a b, append a b c d g, replace b d e f g, delete b e f g")
+		p.setProperty("note", "only this")
 
-			var got []string
-			entry := p.publish()
-			for _, s := range entry.Snapshots {
-				got = append(got, fmt.Sprintf("#%d at %d since %d: v%s of %d, +%s -%s = %s bytes", s.Sequence, s.TimestampMs-start,
-					s.firstCommit().UnixMilli()-start, s.Summary[versionKey], s.oldestVersion(), s.Summary["added-data-files"],
-					s.Summary["deleted-data-files"], s.Summary["total-files-size"]))
-			}
+		var got []string
+		entry := p.publish()
+		for _, s := range entry.Snapshots {
+			got = append(got, fmt.Sprintf("#%d at %d since %d: v%s of %d, +%s -%s = %s bytes", s.Sequence, s.TimestampMs-start,
+				s.firstCommit().UnixMilli()-start, s.Summary[versionKey], s.oldestVersion(), s.Summary["added-data-files"],
+				s.Summary["deleted-data-files"], s.Summary["total-files-size"]))
+		}
 
-			expect.Equal(t, got, []string{
-				"#1 at 0 since 0: v1 of 1, +2 -0 = 200 bytes",
-				"#2 at 2000 since 1000: v of 1, +3 -0 = 500 bytes",
-				"#3 at 2001 since 1000: v of 1, +2 -2 = 500 bytes",
-				"#4 at 2002 since 1000: v6 of 6, +0 -1 = 400 bytes",
-				"#5 at 2003 since 2000: v7 of 7, +0 -0 = 400 bytes",
-			})
-
-			expect.Equal(t, len(p.manifestsOf(&entry.Snapshots[1])) == 1, isMixed, "an older node prevents reuse")
-			expect.Contains(t, jsonText(entry.Schemas), "_event_id")
-			expect.Equal(t, []any{entry.current().whole(), p.Overwrote, entry.LastColumnID}, []any{false, false, 3})
-			p.wantSettled()
-
-			// The second step may reuse the manifest of the first.
-			expect.Contains(t, p.change("+h").change("-b").history(), "append b e f g h, delete e f g h")
+		expect.Equal(t, got, []string{
+			"#1 at 0 since 0: v1 of 1, +2 -0 = 200 bytes",
+			"#2 at 2000 since 1000: v of 1, +3 -0 = 500 bytes",
+			"#3 at 2001 since 1000: v of 1, +2 -2 = 500 bytes",
+			"#4 at 2002 since 1000: v6 of 6, +0 -1 = 400 bytes",
+			"#5 at 2003 since 2000: v7 of 7, +0 -0 = 400 bytes",
 		})
-	}
+
+		expect.Equal(t, len(p.manifestsOf(&entry.Snapshots[1])) > 1, true, "a manifest is reused")
+		expect.Contains(t, jsonText(entry.Schemas), "_event_id")
+		expect.Equal(t, []any{entry.current().whole(), p.Overwrote, entry.LastColumnID}, []any{false, false, 3})
+		p.wantSettled()
+
+		// The second step may reuse the manifest of the first.
+		expect.Contains(t, p.change("+h").change("-b").history(), "append b e f g h, delete e f g h")
+	})
 }
 
 func TestTheSmallestManifestsAreMergedOnceThereAreTooMany(t *testing.T) {

@@ -30,7 +30,6 @@ type published struct {
 	// vends is the answer to MayVend, and refusal that to a commit with a data path.
 	vends   bool
 	refusal error
-	isMixed bool
 }
 
 var eventColumns = []schema.Field{

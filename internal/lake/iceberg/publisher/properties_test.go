@@ -82,19 +82,14 @@ func TestDataPathIsSetUnlessTheCatalogCertainlyVendsNothing(t *testing.T) {
 	}
 }
 
-func TestIdleEntriesLosePropertiesAfterAnUpgrade(t *testing.T) {
+func TestIdleEntriesLoseNeedlessProperties(t *testing.T) {
 	simulate(t, func(w *world) {
-		w.mixed.Store(true)
 		orders, outside := w.create("silver/orders").setFormat("1.0.0").addUntagged(100), w.create("silver/outside").add(1)
 		w.settle()
 		orders.setInEntry(catalog.DataPathProperty, root+"/silver/orders")
 		w.must(w.catalog.Update("silver.outside", object{"action": "set-location", "location": "s3://warehouse/outside"}))
-		w.pass(time.Hour)
-		orders.wantDataPath(true)
-		orders.wantProperty(vectorized, "false")
 
-		w.mixed.Store(false)
-		w.pass(20 * time.Minute)
+		w.pass(time.Hour)
 		orders.wantProperty(catalog.DataPathProperty, "")
 		orders.wantProperty(vectorized, "")
 		outside.wantDataPath(true)

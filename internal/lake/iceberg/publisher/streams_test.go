@@ -206,13 +206,6 @@ func TestSnapshotsStayForADayAndShareManifests(t *testing.T) {
 		if files := w.keys("silver/clicks/" + lakeformat.PublishedFolder); len(files) != 1+len(w.manifestsOf(clicks.entry().Current())) {
 			w.Errorf("one snapshot has the files %q", files)
 		}
-
-		w.mixed.Store(true) // Release 0.6 would delete the manifests of expired snapshots.
-		clicks.add(1)
-		w.settle()
-		if manifests := w.manifestsOf(clicks.entry().Current()); len(manifests) != 1 {
-			w.Errorf("beside an older node, the manifests are %q", manifests)
-		}
 	})
 }
 

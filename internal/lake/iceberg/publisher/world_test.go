@@ -2,7 +2,6 @@ package publisher
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -81,7 +80,7 @@ type world struct {
 	target           Target
 	spent, overwrote atomic.Int64
 	originalGone     atomic.Bool
-	deposed, mixed   atomic.Bool
+	deposed          atomic.Bool
 	state            *consistent.Object
 	raised           atomic.Pointer[notice.Notice]
 	tagNotices       chan string
@@ -126,7 +125,7 @@ func simulate(t *testing.T, test func(w *world)) {
 			Log:       slog.New(slog.DiscardHandler),
 
 			MemoryLimit: 1 << 30,
-			Admit:       w.admit,
+			Admit:       func(context.Context, Target, string) error { return nil },
 			Raise:       func(_ Target, n notice.Notice) { w.raised.Store(&n) },
 			RemovedTags: func(path string, t Target, tags []string) { w.tagNotices <- TagsRemoved(path, t.Name, tags).Text },
 		})
@@ -145,13 +144,6 @@ func (w *world) route(_, _ string, name lakeformat.CatalogName) Target {
 	t.Bronze = name.Namespace == "bronze"
 	t.Name = catalog.Identifier{Namespace: []string{name.Namespace}, Name: name.Table}
 	return t
-}
-
-func (w *world) admit(context.Context, Target, string) error {
-	if w.mixed.Load() {
-		return errors.New("a node is older")
-	}
-	return nil
 }
 
 // pass lets time pass, after the leader has learned of all changes.

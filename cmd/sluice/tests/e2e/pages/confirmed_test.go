@@ -32,6 +32,7 @@ func TestConsoleDoesWhatItConfirmed(t *testing.T) {
 	t.Run("text of a connector", func(t *testing.T) { saveFromText(t, s) })
 	t.Run("new salt", func(t *testing.T) { changeTheSalt(t, s) })
 	t.Run("conflict", func(t *testing.T) { saveAfterSomebodyElse(t, s) })
+	t.Run("beginning a review", func(t *testing.T) { beginAReview(t, s) })
 	t.Run("approval", func(t *testing.T) { approveAColumn(t, s) })
 	t.Run("tiles", func(t *testing.T) { keepTilesAsSeen(t, s) })
 	t.Run("dead letters", func(t *testing.T) { dismissCountedLetters(t, s, br) })
@@ -193,6 +194,18 @@ func dismissCountedLetters(t *testing.T, s session, br *broker.Broker) {
 	click(t, s.Page, "Dismiss…")
 	s.confirm(t, "Dismiss 38 ")
 	s.Wait(t, says("main", "No open dead letters"))
+}
+
+func beginAReview(t *testing.T, s session) {
+	s.open(t, "/console")
+	s.open(t, "/console/connectors/users#configuration")
+	click(t, s.Page, "Set columns.new=review")
+	s.Wait(t, `document.getElementById("key-columns.new").value === "review"`)
+
+	var approved string
+	s.Eval(t, `document.getElementById("key-columns.approved").value`, &approved)
+	discard(t, s)
+	expect.Equal(t, approved, "users.id,users.note")
 }
 
 func approveAColumn(t *testing.T, s session) {

@@ -40,6 +40,7 @@ func TestConsoleShowsValuesExactly(t *testing.T) {
 	t.Run("result", func(t *testing.T) { readAResult(t, s) })
 	t.Run("row and its events", func(t *testing.T) { followAnOddRow(t, s) })
 	t.Run("tiles", func(t *testing.T) { readTiles(t, s) })
+	t.Run("chart of long IDs", func(t *testing.T) { drawLongIDs(t, s) })
 	t.Run("read model", func(t *testing.T) { explainAnAggregate(t, s) })
 	t.Run("downloads", func(t *testing.T) { downloadFiles(t, s) })
 	t.Run("sorting and filters", func(t *testing.T) { sortAndFilter(t, s) })
@@ -71,6 +72,13 @@ func followAnOddRow(t *testing.T, s session) {
 	s.awaitTexts(t, ".record-fields tbody th", "id", "2027", "2026", "owner")
 	s.Wait(t, rendered(".record-fields td", oddOwner))
 	shots(t, s.Page, "odd-record")
+}
+
+func drawLongIDs(t *testing.T, s session) {
+	const query = `SELECT 9007199254740992 AS k, 1 AS n UNION ALL SELECT 9007199254740993, 2`
+	s.open(t, "/sql?sql="+url.QueryEscape(query))
+	click(t, s.Page, "Bars")
+	s.Wait(t, says("p.hidden", "9007199254740992: n 1; 9007199254740993: n 2"))
 }
 
 func readTiles(t *testing.T, s session) {
