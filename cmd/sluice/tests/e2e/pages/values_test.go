@@ -78,7 +78,7 @@ func drawLongIDs(t *testing.T, s session) {
 	const query = `SELECT 9007199254740992 AS k, 1 AS n UNION ALL SELECT 9007199254740993, 2`
 	s.open(t, "/sql?sql="+url.QueryEscape(query))
 	click(t, s.Page, "Bars")
-	s.Wait(t, says("p.hidden", "9007199254740992: n 1; 9007199254740993: n 2"))
+	s.Wait(t, says(".plot ~ p.hidden", "9007199254740992: n 1; 9007199254740993: n 2"))
 }
 
 func readTiles(t *testing.T, s session) {
