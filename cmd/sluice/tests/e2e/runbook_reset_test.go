@@ -19,7 +19,7 @@ import (
 // commandsOf returns the commands of a runbook by heading; those before the first one are under "".
 func commandsOf(t *testing.T, name string) map[string]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "deploy", "runbooks", name))
+	text, err := os.ReadFile(filepath.Join(proc.Root(t), "deploy", "runbooks", name))
 	if err != nil {
 		t.Fatal(err)
 	}

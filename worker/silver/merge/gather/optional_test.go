@@ -66,7 +66,8 @@ func TestPackedRowsKeepTheirOwnFields(t *testing.T) {
 	m.AddPack(packed.Of(rows)[0])
 	expect.Equal(t, m.Mentions("b"), true)
 	for i := range rows {
-		expect.Equal(t, m.Events[i].Prototype().After.Shape.Names, rows[i].After.Shape.Names)
+		after, _ := m.Events[i].shapes()
+		expect.Equal(t, after.Names, rows[i].After.Shape.Names)
 	}
 
 	m.Table.Columns.SetBackfill(m.Table.Columns.BySource("a"), &evolve.Backfill{Kind: schema.Long, Int: 7, Always: true})
