@@ -86,8 +86,9 @@ func createFromText(t *testing.T, s session) {
 	s.awaitTexts(t, formStatus, "The text has a mistake")
 	shots(t, s.Page, "text-fault")
 
+	s.Eval(t, `document.querySelectorAll(".toast").forEach((toast) => toast.remove())`, nil)
 	click(t, s.Page, "Fields")
-	s.Wait(t, `document.querySelectorAll(".toast").length === 2 && `+says("[aria-pressed=true]", "Text"))
+	s.Wait(t, says(".toast", "line 3")+" && "+says("[aria-pressed=true]", "Text"))
 
 	// The buttons of the preview and the list of topics change the text too.
 	fill(t, s.Page, formText, fmt.Sprintf(text, ","))
