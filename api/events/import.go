@@ -114,7 +114,7 @@ func firstRun(list []eventmodel.Event) []eventmodel.Event {
 func importSome(ctx context.Context, store Store, name string, run []eventmodel.Event) (n int, had bool, err error) {
 	first := run[0]
 	expected := first.Version - 1
-	a, err := store.Do(ctx, &ask.Request{
+	_, err = store.Do(ctx, &ask.Request{
 		Store:    name,
 		Type:     first.AggregateType,
 		ID:       first.AggregateID,
@@ -134,7 +134,7 @@ func importSome(ctx context.Context, store Store, name string, run []eventmodel.
 	// The last event that both have shows whether it is the same history. Reading all would scan the log between them.
 	n = int(min(no.Version-expected, int64(len(run))))
 	last := run[max(n, 1)-1]
-	a, err = store.Do(ctx, &ask.Request{Store: name, Type: last.AggregateType, ID: last.AggregateID, From: last.Version, Limit: 1})
+	a, err := store.Do(ctx, &ask.Request{Store: name, Type: last.AggregateType, ID: last.AggregateID, From: last.Version, Limit: 1})
 	switch {
 	case err != nil:
 		return 0, false, err

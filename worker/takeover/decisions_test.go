@@ -298,17 +298,3 @@ func TestCheckReportsAnEarlierCopy(t *testing.T) {
 		t.Errorf("the check reports %+v, want a note about the unread table", got)
 	}
 }
-
-type upgradedCluster struct{}
-
-func (upgradedCluster) Require(context.Context, uint32) error { return nil }
-
-// olderCluster has a node of release 0.7.
-type olderCluster struct{}
-
-func (olderCluster) Require(_ context.Context, version uint32) error {
-	if version > 11 {
-		return errors.ErrUnsupported
-	}
-	return nil
-}

@@ -201,7 +201,7 @@ func TestAnOpenClusterUpgrades(t *testing.T) {
 		}
 		expect.NoError(t, os.WriteFile(file, settings, 0o600))
 
-		n.rest = fmt.Sprintf("http://ana:slc_ana@%s:%d", ownAddress, 8083+i)
+		n.rest = "http://ana:slc_ana@" + net.JoinHostPort(ownAddress, strconv.Itoa(8083+i))
 		n.bin = old
 		n.start(t)
 		n.ready(t)

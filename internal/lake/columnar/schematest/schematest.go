@@ -77,7 +77,7 @@ func FromArrow(t arrow.DataType) (schema.Type, error) {
 		return FromArrow(t.StorageType())
 	}
 
-	return schema.Type{}, fmt.Errorf("Arrow type %s has no Delta equivalent", t)
+	return schema.Type{}, fmt.Errorf("type %s has no Delta equivalent", t)
 }
 
 // FromArrowSchema returns the Delta schema of an Arrow schema.
