@@ -74,8 +74,8 @@ func TestDeletedFileIsPermanentError(t *testing.T) {
 	}
 	defer b.Close()
 
-	if _, _, _, err = b.Next(); tableio.Transient(err) || !errors.Is(err, objstore.ErrNotFound) ||
-		!strings.Contains(err.Error(), "restore the file") {
+	_, _, _, err = b.Next()
+	if tableio.Transient(err) || !errors.Is(err, objstore.ErrNotFound) || !strings.Contains(err.Error(), "restore the file") {
 		t.Errorf("%v", err)
 	}
 

@@ -31,7 +31,10 @@ func TestAMergeReportsWhatItHasDone(t *testing.T) {
 	got := x.merge(row(uOp, 5, 1), row(cOp, 11, 2), rec(dOp, 20, 3), rec(dOp, 21, 4), row(cOp, 22, 6), row(cOp, 23, 7),
 		rec(uOp, 24, 8, "p", long(0), "a", connectors.UnavailableValue()), keyless)
 	expect.Equal(t, got.VectorBytes > 0, true)
-	got.VectorBytes, got.Complex, got.Listed, got.Took = 0, 0, 0, silver.Phases{}
+	got.VectorBytes = 0
+	got.Complex = 0
+	got.Listed = 0
+	got.Took = silver.Phases{}
 	expect.Equal(t, got, silver.Result{
 		Committed:   true,
 		Version:     2,
