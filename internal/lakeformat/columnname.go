@@ -2,6 +2,7 @@ package lakeformat
 
 import (
 	"fmt"
+	"hash/crc32"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -96,4 +97,10 @@ func escapeLen(s string) int {
 	}
 
 	return 0
+}
+
+// CaseVariant returns the name for a column that differs from an existing one only by case. It appends a hash of the exact name, so the
+// result does not depend on when the column appears.
+func CaseVariant(col string) string {
+	return fmt.Sprintf("%s_%08x", col, crc32.ChecksumIEEE([]byte(col)))
 }

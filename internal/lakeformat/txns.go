@@ -24,6 +24,7 @@ const (
 
 	TxnGoldResumable = "sluice-gold1-resumable/"
 	TxnGoldDiscards  = "sluice-gold1-discards"
+	TxnGoldRebuild   = "sluice-gold1-rebuild"
 )
 
 // Txns are the counters in Delta logs. A txn never falls and is never removed, so one that is restored continues under a new name.
@@ -49,6 +50,7 @@ var Txns = []Stored{
 	{TxnLoadTime, "0.10", withTable, "the merge", "the latest `_cdc_loaded_at`, in milliseconds"},
 	{TxnGoldResumable, "0.10", notInSilver, "gold", "the last progress of a writer that knows checkpoints"},
 	{TxnGoldDiscards, "0.10", notInSilver, "rebuilds and erasures", "invalidates the checkpoint of a gold table"},
+	{TxnGoldRebuild, "0.13", notInSilver, "rebuilds", "the discard with which a gold table was last asked to rebuild"},
 }
 
 // These are parts of the names of txns that begin with TxnProgress.

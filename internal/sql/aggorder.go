@@ -10,7 +10,7 @@ import (
 	"sluice.io/sluice/internal/sql/vec"
 )
 
-// This file orders the values of aggregates such as array_agg that have no ORDER BY. PostgreSQL gives them the rows as they arrive.
+// This file orders the values of aggregates such as array_agg that have no ORDER BY. PostgreSQL and DuckDB pass them rows as they arrive.
 
 // takesRowOrder reports whether the result of an aggregate depends on the order in which its rows arrive.
 func takesRowOrder(c *syntax.Call) bool {
@@ -18,13 +18,9 @@ func takesRowOrder(c *syntax.Call) bool {
 	return c.OrderBy == nil && !c.Distinct && slices.Contains([]string{"string_agg", "list", "jsonb_agg", "jsonb_object_agg"}, name)
 }
 
-// inOrder returns the call of an aggregate that gets its values in the order of its rows, as in PostgreSQL, unless it has its own.
+// inOrder returns the call of an aggregate that gets its values in the order of its rows, unless it has its own.
 func (g *groups) inOrder(c *syntax.Call) *syntax.Call {
 	if g.given == nil || !takesRowOrder(c) {
-		return c
-	}
-	if !g.in.Postgres {
-		g.rows.p.differs("gives " + c.Name + " its values in the order of the subquery")
 		return c
 	}
 
@@ -47,10 +43,8 @@ func (g *groups) shareOrder(s *syntax.Select) error {
 	if len(calls) < 2 {
 		return nil
 	}
-	if !g.in.Postgres {
-		if g.given == nil { // otherwise inOrder has the better hint
-			g.rows.p.differs("gives " + calls[0].Name + " and " + calls[1].Name + " their values in the same order")
-		}
+	if !g.in.Postgres && g.given == nil {
+		g.rows.p.differs("gives " + calls[0].Name + " and " + calls[1].Name + " their values in the same order")
 		return nil
 	}
 

@@ -149,7 +149,7 @@ func TestHintWhereTheAnswerMayDiffer(t *testing.T) {
 		"SELECT total::float FROM m":                                 "64 bits",
 		`SELECT id FROM m WHERE sku LIKE 'a\_%'`:                     "backslash",
 		"SELECT DISTINCT * FROM m":                                   "_cdc_",
-		"SELECT string_agg(sku) FROM (SELECT * FROM m ORDER BY p) q": "order of the subquery",
+		"SELECT string_agg(sku) FROM (SELECT * FROM m ORDER BY p) q": "",
 		"SELECT p, sum(total) FROM m WHERE id > 1 GROUP BY p":        "",
 		"SELECT id FROM m WHERE paid > '2026-02-01T00:00:00Z'":       "",
 		"SELECT id / 10 FROM plain":                                  "",

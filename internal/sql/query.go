@@ -48,6 +48,8 @@ type Options struct {
 	// Repeatable makes the result depend only on the rows of the tables, and not on their order in the files: rows that
 	// ORDER BY, LIMIT or a window cannot tell apart are ordered by their other columns.
 	Repeatable bool
+	// Coarse selects the types of release 0.12 for wide decimals and epochs, which gold tables keep until they are rebuilt.
+	Coarse bool
 	// Tables returns the paths of the lake's tables. With it, a table also answers to its name with _ for the dots after
 	// the folder. The Catalog is asked for the real name. For short names, use Names as the Catalog.
 	Tables func(context.Context) ([]string, error)
@@ -133,6 +135,7 @@ func bind(ctx context.Context, text string, s *syntax.Select, c Catalog, o Optio
 			NewViewer:     o.NewViewer,
 			MySQL:         o.MySQL,
 			WholeDecimals: o.Repeatable,
+			Coarse:        o.Coarse,
 			Postgres:      o.Dialect == Postgres && !o.MySQL,
 			Meter:         expr.NewBindMeter(ctx, share.reserveExpressions),
 		},

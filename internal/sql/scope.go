@@ -143,6 +143,10 @@ func (s *tables) memberHint(n *syntax.Name) string {
 func (s *tables) local(n *syntax.Name, key *syntax.Literal) (out *expr.Expr, err error) {
 	var found *source
 	search := func(src *source, name string, prefixed bool) error {
+		if n.Quoted {
+			name = storedName(src.schema, name)
+		}
+
 		path, t, err := rows.FindColumn(src.schema, name)
 		if err != nil && !lakeformat.IsColumnName(name) { // a table without column mapping stores it under another name
 			path, t, err = rows.FindColumn(src.schema, lakeformat.EscapeColumn(name, false))
@@ -194,6 +198,17 @@ func (s *tables) local(n *syntax.Name, key *syntax.Literal) (out *expr.Expr, err
 		}
 	}
 	return out, err
+}
+
+// storedName returns the path of the column or member that has exactly a name in the source, if the table had to give it another one
+// because a sibling differs only by case. Otherwise it returns the name.
+func storedName(sc schema.Schema, name string) string {
+	last := strings.LastIndexByte(name, '.') + 1
+	variant := name[:last] + lakeformat.CaseVariant(lakeformat.EscapeColumn(name[last:], false))
+	if _, _, err := rows.FindColumn(sc, variant); err != nil {
+		return name
+	}
+	return variant
 }
 
 // isTable reports whether the source is the table with a name that has a schema or a folder.
@@ -322,10 +337,12 @@ func (s *aliased) Replace(n syntax.Node) (*expr.Expr, error) {
 		}
 	}
 
-	for _, it := range s.items {
-		if it.expr != nil && strings.EqualFold(it.name, name.Parts[0]) {
-			return it.expr, nil
-		}
+	at := slices.IndexFunc(s.items, func(it item) bool { return it.expr != nil && name.Quoted && it.name == name.Parts[0] })
+	if at < 0 {
+		at = slices.IndexFunc(s.items, func(it item) bool { return it.expr != nil && strings.EqualFold(it.name, name.Parts[0]) })
+	}
+	if at >= 0 {
+		return s.items[at].expr, nil
 	}
 	return s.Scope.Replace(n)
 }

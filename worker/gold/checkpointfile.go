@@ -77,8 +77,20 @@ func decodeCheckpoint(data []byte, table *delta.Snapshot) (c checkpoint, err err
 
 // DiscardCheckpoint makes sure that the next Maintainer of a table computes all rows, whatever the present one still writes.
 func DiscardCheckpoint(ctx context.Context, t *delta.Table) error {
+	return discardCheckpoint(ctx, t, lakeformat.TxnGoldDiscards)
+}
+
+// requestRebuild is DiscardCheckpoint, and also lets the table have the types of a new one.
+func requestRebuild(ctx context.Context, t *delta.Table) error {
+	return discardCheckpoint(ctx, t, lakeformat.TxnGoldDiscards, lakeformat.TxnGoldRebuild)
+}
+
+// discardCheckpoint sets some txns to the number of the next discard.
+func discardCheckpoint(ctx context.Context, t *delta.Table, txns ...string) error {
 	_, err := tableio.Update(ctx, t, func(s *delta.Snapshot, c *delta.Commit) (bool, error) {
-		moveTxn(c, s, lakeformat.TxnGoldDiscards, generationOf(s).Discards+1)
+		for _, id := range txns {
+			moveTxn(c, s, id, generationOf(s).Discards+1)
+		}
 		c.Info(delta.CommitInfo{Operation: "DISCARD CHECKPOINT"})
 		return true, nil
 	})

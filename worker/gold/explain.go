@@ -24,13 +24,17 @@ func Explain(ctx context.Context, lake objstore.Bucket, query string, dialect sq
 	}
 
 	now := time.Now()
-	q, err := sql.Prepare(ctx, query, sql.Lake{Bucket: lake}, sql.Options{
+	options := sql.Options{
 		Now:        now,
 		Clock:      &now,
 		Repeatable: true,
 		Stored:     true,
 		Star:       starExpansionOf(table, query).allows(""),
 		Dialect:    dialect,
+	}
+
+	q, err := keepingTypes(table, query, options, func(o sql.Options) (*sql.Query, error) {
+		return sql.Prepare(ctx, query, sql.Lake{Bucket: lake}, o)
 	})
 	if err != nil && !sql.AtFault(err) {
 		return nil, err

@@ -202,7 +202,7 @@ func (g connector) Rebuild(ctx context.Context, n class.Node, table *delta.Snaps
 		return apitypes.RebuildAnswer{}, nil
 	}
 
-	if err := DiscardCheckpoint(ctx, table.Table()); err != nil {
+	if err := requestRebuild(ctx, table.Table()); err != nil {
 		return apitypes.RebuildAnswer{}, err
 	}
 	_, err := n.Cluster.Restart(ctx, g.Name, cluster.RestartOptions{IncludeTasks: true})

@@ -11,7 +11,8 @@ import (
 
 // prepare binds the query to its sources. It returns ErrWaiting while one of them replaces a table that base reflects, and is not complete.
 func (m *Maintainer) prepare(ctx context.Context, base *delta.Snapshot, o sql.Options) (*sql.Query, error) {
-	q, err := sql.Prepare(ctx, m.Query, m.sources, o)
+	bind := func(o sql.Options) (*sql.Query, error) { return sql.Prepare(ctx, m.Query, m.sources, o) }
+	q, err := keepingTypes(base, m.Query, o, bind)
 	if err != nil || base == nil {
 		return q, err
 	}
@@ -42,7 +43,7 @@ func (m *Maintainer) prepare(ctx context.Context, base *delta.Snapshot, o sql.Op
 	if !recreated {
 		return q, nil
 	}
-	return sql.Prepare(ctx, m.Query, m.sources, o)
+	return keepingTypes(base, m.Query, o, bind)
 }
 
 // awaitsFirstResult reports whether a table is a gold table that was created, and has not been computed yet.

@@ -64,15 +64,18 @@ func Verify(ctx context.Context, s *delta.Snapshot) (Verified, error) {
 	writer, _ := Writer(s)
 	seconds, _ := s.Txn(clockID(writer))
 	clock := time.Unix(seconds, 0)
-	query, err := sql.Bind(ctx, text, q, sql.Lake{Bucket: s.Table().Bucket(), Root: root},
-		sql.Options{
-			Now:        clock,
-			Clock:      &clock,
-			Repeatable: true,
-			Stored:     true,
-			Star:       starExpansionOf(s, text).allows(root),
-			Dialect:    computedIn(s),
-		})
+	options := sql.Options{
+		Now:        clock,
+		Clock:      &clock,
+		Repeatable: true,
+		Stored:     true,
+		Star:       starExpansionOf(s, text).allows(root),
+		Dialect:    computedIn(s),
+	}
+
+	query, err := keepingTypes(s, text, options, func(o sql.Options) (*sql.Query, error) {
+		return sql.Bind(ctx, text, q, sql.Lake{Bucket: s.Table().Bucket(), Root: root}, o)
+	})
 	if err != nil {
 		return v, err
 	}

@@ -44,6 +44,9 @@ func (b *Binder) cast(n *syntax.Cast, x *Expr) (e *Expr, err error) {
 	if x.unquoted != nil && n.Type.Kind != schema.String {
 		x = x.unquoted
 	}
+	if exact(n.Type) {
+		x = x.precisely()
+	}
 	b.castDiffers(n, x.Type)
 
 	switch {

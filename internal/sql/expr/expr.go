@@ -110,6 +110,7 @@ type Expr struct {
 
 	cost    int             // the number of expressions that are computed for it
 	literal *syntax.Literal // as it was written
+	precise *Expr           // the number that a double approximates, or nil
 	// In the dialect of MySQL: the value with the digits that are not shown, and 1 + the digits of a time's second if they are fixed.
 	unrounded *Expr
 	digits    int
@@ -325,6 +326,9 @@ type Binder struct {
 	// WholeDecimals makes a cast to decimal or numeric without digits one to decimal(10,0), the type that gold tables have for it.
 	// Otherwise it keeps the fraction.
 	WholeDecimals bool
+	// Coarse selects the types that gold tables had up to release 0.12: products and quotients of decimals are decimals with as few as six
+	// places, and the epoch of a time is a long.
+	Coarse bool
 	// Members returns the values of a query after IN. For the same query it returns the same values. It is nil if such
 	// queries are not allowed.
 	Members func(*syntax.Select) (*Members, error)

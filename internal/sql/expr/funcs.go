@@ -201,7 +201,11 @@ func (b *Binder) call(n *syntax.Call) (*Expr, error) {
 			if err != nil {
 				return nil, err
 			}
-			e, err := partOf(name, x)
+			part := exactPartOf
+			if b.Coarse {
+				part = partOf
+			}
+			e, err := part(name, x)
 			return b.located(n, e, err)
 		}
 	}
@@ -239,6 +243,11 @@ func (b *Binder) apply(n *syntax.Call, name string, f function) (*Expr, error) {
 	}
 	if name == "date_part" && hasInterval(args[1]) {
 		e, err := intervalPart(args[0], args[1], n.Extract)
+		return b.located(n, e, err)
+	}
+
+	if name == "date_part" && b.Coarse {
+		e, err := datePartWith(partOf, args)
 		return b.located(n, e, err)
 	}
 

@@ -177,6 +177,8 @@ func round(args []*Expr) (*Expr, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case x.precise != nil && digits >= 0 && digits <= maxProductScale:
+		return Cast(x.precise, schema.DecimalOf(maxPrecision, int(digits)))
 	case numeral.Is(x.Type):
 		return ofNumeral(fmt.Sprint("round ", digits), x, func(x numeral.Number) numeral.Number { return x.Round(int(digits)) })
 	case (whole(x.Type) || x.Type.Kind == schema.Void) && digits >= 0:

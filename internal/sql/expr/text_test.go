@@ -52,13 +52,3 @@ func TestMonthInPlaceOfMinutes(t *testing.T) {
 		}
 	}
 }
-
-// The epoch is whole seconds, and the manual's way to the fraction works.
-func TestEpochWithFraction(t *testing.T) {
-	t.Parallel()
-	const x = "TIMESTAMP '1970-01-01 00:01:00.25'"
-	whole, exact := value(t, "extract(epoch FROM "+x+")"), value(t, "date_diff('microsecond', TIMESTAMP '1970-01-01', "+x+") / 1e6")
-	if whole != "long 60" || exact != "double 60.25" {
-		t.Errorf("%s and %s", whole, exact)
-	}
-}

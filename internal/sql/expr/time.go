@@ -222,12 +222,30 @@ func dateTrunc(args []*Expr) (*Expr, error) {
 	return e, err
 }
 
-func datePart(args []*Expr) (*Expr, error) {
+func datePart(args []*Expr) (*Expr, error) { return datePartWith(exactPartOf, args) }
+
+func datePartWith(part func(unit string, x *Expr) (*Expr, error), args []*Expr) (*Expr, error) {
 	unit, err := textOf(args[0], "the part of a time")
 	if err != nil {
 		return nil, err
 	}
-	return partOf(unit, args[1])
+	return part(unit, args[1])
+}
+
+// exactPartOf is partOf, except that the epoch has the fraction of its second.
+func exactPartOf(unit string, x *Expr) (*Expr, error) {
+	if unitOf(unit) != "epoch" {
+		return partOf(unit, x)
+	}
+
+	x, err := micros(x)
+	if err != nil {
+		return nil, err
+	}
+	return converted("epoch", x, double, false, func(v *vec.Vec, i int, out *vec.Vec) bool {
+		out.Floats[i] = float64(v.Ints[i]) / 1e6
+		return true
+	}, nil)
 }
 
 func partOf(unit string, x *Expr) (*Expr, error) {

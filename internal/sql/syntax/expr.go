@@ -459,7 +459,7 @@ func (p *parser) startingWith(t token) (Node, error) {
 
 // name reads the rest of a column's path.
 func (p *parser) name(t token) (Node, error) {
-	n := &Name{At(t.at), []string{t.text}}
+	n := &Name{At: At(t.at), Parts: []string{t.text}, Quoted: t.kind == 'q'}
 	for p.peek().is(".") {
 		p.next()
 		m := p.next()
@@ -467,6 +467,7 @@ func (p *parser) name(t token) (Node, error) {
 			return nil, p.fail(m.at, "a name expected after the dot")
 		}
 		n.Parts = append(n.Parts, m.text)
+		n.Quoted = m.kind == 'q'
 	}
 
 	if len(n.Parts) == 2 && p.op("(") {

@@ -24,6 +24,8 @@ func (a At) Place() int { return int(a) }
 type Name struct {
 	At
 	Parts []string
+	// Quoted means that the last part is written in quotes.
+	Quoted bool
 }
 
 // String returns the name with dots.

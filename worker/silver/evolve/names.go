@@ -2,8 +2,6 @@ package evolve
 
 import (
 	"encoding/json"
-	"fmt"
-	"hash/crc32"
 	"maps"
 	"slices"
 	"strings"
@@ -73,12 +71,6 @@ func hasEscaped(fields []schema.Field, name string) bool {
 		}
 		return (strings.EqualFold(f.Name, name) && columnar.SourceName(&f) != f.Name) || hasEscaped(inner.Fields, name)
 	})
-}
-
-// caseName returns the name for a column that differs from an existing one only by case. It appends a hash of the exact name,
-// so the result does not depend on when the column appears.
-func caseName(col string) string {
-	return fmt.Sprintf("%s_%08x", col, crc32.ChecksumIEEE([]byte(col)))
 }
 
 // remember records a column's source name in its metadata.

@@ -354,7 +354,7 @@ func (c *Columns) name(others []schema.Field, source string) string {
 	}
 
 	if (schema.Schema{Fields: others}).IndexFold(name) >= 0 { // Delta forbids names that differ only by case, even with mapping
-		name = caseName(name)
+		name = lakeformat.CaseVariant(name)
 	}
 	return name
 }

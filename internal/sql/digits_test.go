@@ -1,0 +1,59 @@
+package sql
+
+import (
+	"strings"
+	"testing"
+
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/testkit/expect"
+)
+
+func TestResultsKeepTheirDigits(t *testing.T) {
+	t.Parallel()
+	for expression, want := range map[string]string{
+		"2::decimal(38,2) / 5000000::decimal(38,2) = 4e-7":               "true",
+		"1::decimal(38,2) / 3e20::decimal(38,2) * 1e20::decimal(38,0)":   "0.3333333333333333",
+		"1e30::decimal(38,2) / 0.01::decimal(38,2) = 1e32":               "true",
+		"1::decimal(38,2) / 0::decimal(38,2)":                            "null",
+		"round(2.01::decimal(38,2) / 2, 2)":                              `"1.01"`,
+		"round(2.01::decimal(38,2) / 200 * 100, 2)":                      `"1.01"`,
+		"(12345678901234567890.12::decimal(38,2) / 2)::decimal(38,2)":    `"6172839450617283945.06"`,
+		"0.0012::decimal(38,10) * 0.001::decimal(38,10)":                 `"0.00000120000000000000"`,
+		"0.0000012::decimal(38,18) * 0.000001::decimal(38,18) = 1.2e-12": "true",
+		"1000000::decimal(38,18) * 1000000::decimal(38,18) = 1e12":       "true",
+		"1::decimal(10,2) / 8::decimal(10,2)":                            `"0.1250000000000"`,
+		"extract(epoch FROM TIMESTAMP '1970-01-01 00:01:00.25')":         "60.25",
+		"epoch(TIMESTAMP '1969-12-31 23:59:59.5')":                       "-0.5",
+		"date_part('epoch', DATE '1970-01-02')":                          "86400",
+	} {
+		got, err := answer(Lake{Bucket: mem.New("lake")}, "SELECT "+expression, Options{})
+		expect.NoError(t, err)
+		expect.Equal(t, strings.Join(got, ""), want, expression)
+	}
+}
+
+func TestAggregatesFollowASortedSubquery(t *testing.T) {
+	t.Parallel()
+	const query = `SELECT string_agg(name, ','), array_agg(n) FROM
+		(SELECT * FROM (VALUES ('a', 1), ('c', 2), ('b', 3)) v(name, n) ORDER BY n DESC) q`
+	got, err := answer(Lake{Bucket: mem.New("lake")}, query, Options{})
+	expect.NoError(t, err)
+	expect.Equal(t, strings.Join(got, ""), `"b,c,a" [3,2,1]`)
+}
+
+func TestQuotedNameReadsTheFieldWithItsCase(t *testing.T) {
+	t.Parallel()
+	b := mem.New("lake")
+	makeTable(t, b, "silver/ticks", "b long, "+lakeformat.CaseVariant("B")+" long", "1|20\n2|10")
+
+	for query, want := range map[string]string{
+		`SELECT "b", "B", B FROM silver.ticks t WHERE t."B" = 20`: "1 20 1",
+		`SELECT "b", "B" FROM silver.ticks ORDER BY "B"`:          "2 10,1 20",
+		`SELECT sum("B") FROM (SELECT * FROM silver.ticks) q`:     "30",
+	} {
+		got, err := answer(Lake{Bucket: b}, query, Options{})
+		expect.NoError(t, err)
+		expect.Equal(t, strings.Join(got, ","), want, query)
+	}
+}
