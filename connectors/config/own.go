@@ -89,6 +89,8 @@ func (e *evaluation) keepOwn() {
 		if e.props[key] == nil {
 			continue
 		}
+		e.checkKeyFiles(key)
+
 		for _, ref := range reference.FindAllStringSubmatch(*e.props[key], -1) {
 			if e.refersToOwn(ref[1], ref[2]) {
 				e.message(key, fmt.Sprintf("%s refers to %s, a credential of the node: keep the connector's secret in a separate variable or file",

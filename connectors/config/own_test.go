@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func pairs(text string) map[string]string {
@@ -117,5 +119,26 @@ func TestSchemaFilesHaveTheLimitsOfReferences(t *testing.T) {
 		if _, err := Parse(props, d.ForTasks()); err != nil {
 			t.Errorf("an existing connector stops: %v", err)
 		}
+	}
+}
+
+func TestKeyStoresHaveTheLimitsOfReferences(t *testing.T) {
+	t.Parallel()
+	d := Defaults{LakeURL: "mem://lake", Secrets: Secrets{Own: &Own{}, Paths: []string{"/keys"}, Closed: []string{"/keys/peer.pem"}}}
+	for path, refused := range map[string]string{
+		"/keys/shop.pem":  "",
+		"/keys/peer.pem":  "belongs to the node",
+		"/other/shop.pem": "config.providers.file.paths",
+	} {
+		props := map[string]string{"name": "c", "connector.class": LakehouseClass, "topics": "t", "consumer.override.ssl.keystore.location": path}
+		if _, err := Parse(props, d); refused == "" {
+			expect.NoError(t, err)
+		} else {
+			expect.Error(t, err, refused)
+		}
+
+		stored := d
+		stored.Current = props
+		expect.Must(Parse(props, stored))
 	}
 }

@@ -93,6 +93,22 @@ func (e *evaluation) checkSecretFile(written, path string) error {
 		strings.Join(append(slices.Clone(s.Own.DefaultPaths), filepath.Dir(path)), ","))
 }
 
+// checkKeyFiles refuses a new key store or keytab that references could not read either. The connector would sign in with it.
+func (e *evaluation) checkKeyFiles(key string) {
+	if namesAddress(key) || e.resolved[key] == nil || e.alreadyHas(*e.props[key]) { // A file with a token is checked as a secret.
+		return
+	}
+
+	s := e.defaults.Secrets
+	for _, path := range keyFiles(key, *e.resolved[key]) {
+		if s.closed(path) {
+			e.fail(key, "this file belongs to the node, and connectors may not read it: keep their key files in a separate directory")
+		} else if !s.allowed(path) {
+			e.fail(key, "config.providers.file.paths does not allow this file to be read: put it in "+strings.Join(s.Paths, " or "))
+		}
+	}
+}
+
 // referencedFile returns the file that a reference of the provider file or directory reads.
 func referencedFile(provider, arg string) (string, error) {
 	path, key, _ := strings.CutLast(arg, ":")

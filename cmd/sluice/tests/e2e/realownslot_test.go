@@ -3,11 +3,15 @@
 package e2e
 
 import (
+	"encoding/json"
+	neturl "net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 func TestAMirrorUsesAndDropsOnlyItsOwnSlot(t *testing.T) {
@@ -43,6 +47,21 @@ func TestAMirrorUsesAndDropsOnlyItsOwnSlot(t *testing.T) {
 	run(first)
 	s.set(t, "shop", 1, 7)
 	refused(second)
+
+	other := newMirror(t, s.create(t, "other"))
+	other.start(t)
+	other.ready(t)
+	other.equalsDatabase(t, s, "other")
+	_, body := other.call(t, "GET", "/connectors/other/config", nil)
+	var added map[string]string
+	expect.NoError(t, json.Unmarshal([]byte(body), &added))
+	address := expect.Must(neturl.Parse(url))
+	added["database.password"], _ = address.User.Password()
+	added["name"], added["database.dbname"], added["topic.prefix"] = "shop", "shop", "shop"
+	_, body = other.call(t, "PUT", "/connectors/shop/config", added)
+	expect.Contains(t, body, "slot.name=sluice_shop")
+	expect.NoError(t, other.Stop(waitTimeout))
+	mustSluice(t, append(slices.Clone(other.args), "--drop")...)
 
 	// A kill just after the creation of the slot leaves no progress.
 	if err := os.RemoveAll(filepath.Join(first.lake, "_sluice", "sources")); err != nil {
