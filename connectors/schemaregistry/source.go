@@ -143,6 +143,6 @@ func doesNotExist(ref serde.Ref, err error) error {
 	return &connectors.DecodeError{
 		Class:  connectors.ClassUnknown,
 		Err:    err,
-		Reason: ref.String() + " " + phrase.NotInRegistry + ". Once it does, retry the dead letter",
+		Reason: ref.String() + " " + phrase.NotInRegistry + ". Once it does, the record is retried",
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/internal/apitypes"
 )
@@ -52,6 +53,17 @@ func newLetters(groups map[cause]*group, s *State, number int64) *Letters {
 // Skips reports whether a task that stops at dead letters goes on without a record.
 func (l *Letters) Skips(p apitypes.RecordPlace) bool {
 	return l.Dismissed.Has(p) || l.State.Dismissed.Has(p)
+}
+
+// OpenBecause returns the open letters whose reason contains a phrase.
+func (l *Letters) OpenBecause(phrase string) Set {
+	found := Set{}
+	for _, g := range l.groups {
+		if strings.Contains(g.reason, phrase) {
+			found.AddAll(g.records)
+		}
+	}
+	return found.Among(l.Open)
 }
 
 // Select returns the letters of a selection, whose state must be valid.

@@ -31,6 +31,8 @@ type letterStates struct {
 	decoders func(topic string) (connectors.Decoder, error) // those of the inputs are in use by merges
 	retry    *letterRetry                                   // nil: none is in progress
 
+	probe schemaProbe
+
 	readAt, lookedAt time.Time
 
 	// mu is taken by the methods that tables call side by side (see forEach and mergeOpenViews). Nothing else uses the states meanwhile.
@@ -303,6 +305,9 @@ func (s *letterStates) afterStep(ctx context.Context, _ []*silverTable) error {
 	err := s.save(ctx)
 	if err == nil && time.Since(s.readAt) > readLettersEvery && len(s.run.env.Notices.Keys(deadletter.KindOpen)) > 0 {
 		err = s.read(ctx, time.Now().Add(-readLettersEvery))
+	}
+	if err == nil {
+		err = s.retryLateSchemas(ctx)
 	}
 	if err == nil {
 		err = s.findRetry(ctx)
