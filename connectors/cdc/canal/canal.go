@@ -11,6 +11,7 @@ import (
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/cdc/internal/event"
 	"sluice.io/sluice/connectors/cdc/internal/pos"
+	"sluice.io/sluice/internal/notice"
 )
 
 // Name is the format's name in cdc.format.
@@ -32,6 +33,9 @@ type Decoder struct {
 	*event.Reader
 	types  map[string]*columns // keyed by the text of mysqlType
 	shapes map[shapeKey]*connectors.Shape
+
+	topic    string // of the current record
+	reported map[notice.Key]bool
 }
 
 // New returns a Decoder.
@@ -40,12 +44,13 @@ func New(o cdc.Options) (*Decoder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Decoder{Reader: e, types: map[string]*columns{}, shapes: map[shapeKey]*connectors.Shape{}}, nil
+	return &Decoder{Reader: e, types: map[string]*columns{}, shapes: map[shapeKey]*connectors.Shape{}, reported: map[notice.Key]bool{}}, nil
 }
 
 // Decode implements connectors.Decoder.
 func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]connectors.Change, error) {
 	c := connectors.Change{Record: rec}
+	d.topic = rec.Topic
 	f, none, err := d.Object(rec)
 	if err != nil {
 		return dst, err

@@ -12,14 +12,17 @@ import (
 	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/cdc/internal/typed"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/notice"
 )
 
 // columns are the declared types of a table's columns.
 type columns struct {
 	id    int
 	types map[string]schema.Type
-	words map[string]words  // labels of ENUM and SET columns
-	forms map[string]string // of decimals that are too wide for a decimal column, and are text
+	words map[string]words // labels of ENUM and SET columns
+	// unlabelled has the ENUM and SET columns whose labels are not declared.
+	unlabelled map[string]bool
+	forms      map[string]string // of decimals that are too wide for a decimal column, and are text
 }
 
 // words are the labels of an ENUM or SET column. The binary log, and so Canal, sends their numbers.
@@ -93,6 +96,7 @@ func (d *Decoder) columns(text string) (*columns, error) {
 		return c, nil
 	}
 	c := &columns{id: len(d.types), types: map[string]schema.Type{}, words: map[string]words{}, forms: map[string]string{}}
+	c.unlabelled = map[string]bool{}
 
 	if text != "" {
 		f, err := d.Split(text)
@@ -106,8 +110,11 @@ func (d *Decoder) columns(text string) (*columns, error) {
 			if base, _, _ := typeName(t); (base == "decimal" || base == "numeric") && typeOf(t).Kind == schema.String {
 				c.forms[strings.Clone(m.Name)] = connectors.FormScale + "any"
 			}
+
 			if w, ok := wordsOf(t); ok {
 				c.words[strings.Clone(m.Name)] = w
+			} else if strings.EqualFold(t, "enum") || w.set {
+				c.unlabelled[strings.Clone(m.Name)] = true
 			}
 		}
 	}
@@ -192,6 +199,9 @@ func (d *Decoder) row(text string, cols *columns) (connectors.Row, error) {
 			*v = connectors.Text(w.text(v.Str))
 			continue
 		}
+		if cols.unlabelled[sh.Names[i]] {
+			d.reportNumber(sh.Names[i], v.Str)
+		}
 
 		out, rescued, err := convert(v.Str, sh.Types[i], &d.R)
 		if err != nil {
@@ -204,6 +214,31 @@ func (d *Decoder) row(text string, cols *columns) (connectors.Row, error) {
 	}
 
 	return row, nil
+}
+
+// reportNumber raises a notice if the value of an ENUM or SET column without declared labels is a number, as TiCDC sends by default.
+func (d *Decoder) reportNumber(column, value string) {
+	key := notice.Key{Kind: "source-value-changed", Table: d.topic, Subject: column}
+	if _, err := strconv.ParseUint(value, 10, 64); err != nil {
+		return
+	}
+	if d.reported[key] {
+		return
+	}
+
+	if len(d.reported) >= maxTypes {
+		clear(d.reported)
+	}
+	key.Table, key.Subject = strings.Clone(key.Table), strings.Clone(column)
+	d.reported[key] = true
+
+	notice.Or(d.Options.Notices).Raise(notice.Notice{
+		Key:      key,
+		Standing: true,
+		Text:     "The ENUM or SET column " + column + " has numbers instead of its labels, because the events do not declare those.",
+		Repair: notice.Advise(notice.Command("sluice", "connector", "notices", d.Setting("name", "NAME"), "--dismiss", key.Kind),
+			"First add content-compatible=true to the sink URI of TiCDC's changefeed, and send the table's rows again."),
+	})
 }
 
 func number(v connectors.Value) string {

@@ -8,6 +8,8 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // TestOddValuesOfMySQL checks zero dates, dates with zeros in them and unsigned numbers, in the formats that send them
@@ -153,6 +155,24 @@ func TestTruncateOfTiCDC(t *testing.T) {
 
 	if at[0] >= at[1] || at[1] >= at[2] {
 		t.Errorf("positions %x", at)
+	}
+}
+
+func TestAnEnumWithoutLabelsIsReportedIfItIsANumber(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		declared, value string
+		notices         int
+	}{{"enum", "2", 1}, {"set", "3", 1}, {"enum", "paid", 0}, {"enum('new','paid')", "2", 0}} {
+		notices := &notice.List{}
+		d := expect.Must(Default().New("canal", cdc.Options{Notices: notices}))
+		const event = `{"database":"d","table":"t","type":"INSERT","pkNames":["id"],"mysqlType":{"id":"int","s":%q},"data":[{"id":"1","s":%q}]}`
+		expect.Must(d.Decode(nil, &connectors.Record{Topic: "t", Value: fmt.Appendf(nil, event, c.declared, c.value)}))
+
+		expect.Equal(t, len(notices.All()), c.notices, c)
+		for _, n := range notices.All() {
+			expect.Contains(t, n.Repair, "content-compatible=true")
+		}
 	}
 }
 

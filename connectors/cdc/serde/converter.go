@@ -5,6 +5,8 @@ import (
 	"errors"
 	"strings"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc/serde/jsonschema"
 	"sluice.io/sluice/connectors/cdc/serde/protobuf"
@@ -237,17 +239,29 @@ func (c *Converter) run(s *Schema, ref Ref, data []byte, err error) ([]byte, err
 		if ref.Subject == "" {
 			ref = Ref{Kind: ByFile, Subject: c.subject}
 		}
-		return nil, &connectors.DecodeError{
-			Class: connectors.ClassMalformed,
-			Reason: "the " + c.side + " is not what " + ref.String() +
-				" says",
-			Err: err,
+		reason := "the " + c.side + " is not what " + ref.String() + " says"
+		if s.protobuf != nil && isDelimited(data[s.skip:]) {
+			reason = "the " + c.side + " begins with its length, as delimited Protobuf does: let the producer write plain messages, with " +
+				"writeTo in Java, or the format ProtobufSingle in ClickHouse"
 		}
+		return nil, &connectors.DecodeError{Class: connectors.ClassMalformed, Reason: reason, Err: err}
 	}
 
 	out = append(out, s.tail...)
 	c.slab = out
 	return out[at:len(out):len(out)], nil
+}
+
+// isDelimited reports whether data consists of messages that each follow their length.
+func isDelimited(data []byte) bool {
+	for len(data) > 0 {
+		_, n := protowire.ConsumeBytes(data)
+		if n < 0 {
+			return false
+		}
+		data = data[n:]
+	}
+	return true
 }
 
 // grown converts a value that has a member which its schema does not name, and remembers that such members exist.

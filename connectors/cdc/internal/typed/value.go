@@ -108,6 +108,16 @@ func (t *Type) bad(r *js.Reader, s string, i int) int {
 	return r.Fail(connectors.ClassBadValue, "declared as %s, and its value is %s", name, value)
 }
 
+// nestedAsText decodes an array or an object as its JSON. RisingWave declares its lists and structs as strings.
+func nestedAsText(r *js.Reader, s string, i int, v *connectors.Value) int {
+	end := js.Skip(s, i)
+	if end < 0 {
+		return r.Malformed(s, i)
+	}
+	*v = connectors.Text(s[i:end])
+	return end
+}
+
 // Value decodes the value at i into v. col is the column that it belongs to, for rescued texts.
 func (t *Type) Value(r *js.Reader, s string, i int, v *connectors.Value, col int) int {
 	if i >= len(s) {
@@ -127,9 +137,13 @@ func (t *Type) Value(r *js.Reader, s string, i int, v *connectors.Value, col int
 	case convInt:
 		return t.integerValue(r, s, i, v, col)
 	case convText, convUUIDText:
+		if t.conv == convText && (s[i] == '[' || s[i] == '{') {
+			return nestedAsText(r, s, i, v)
+		}
 		if s[i] != '"' {
 			return t.bad(r, s, i)
 		}
+
 		end, escaped := js.String(s, i)
 		if end < 0 {
 			return r.Malformed(s, i)
