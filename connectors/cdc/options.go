@@ -92,7 +92,7 @@ func OptionsOf(c *config.Sink) Options {
 	}
 
 	o.NativeTypes = c.SilverMongoNative
-	if len(c.SilverKeys) > 0 { // an update may change columns of the key
+	if c.TakesKeyFromRow() {
 		o.Before = BeforeAlways
 	}
 	return o

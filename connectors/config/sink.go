@@ -196,6 +196,12 @@ func (s *Sink) InsertedFields() (names []string) {
 	return names
 }
 
+// TakesKeyFromRow reports whether columns of the row are the key, by silver.keys or ValueToKey. An update may then change it.
+func (s *Sink) TakesKeyFromRow() bool {
+	return len(s.SilverKeys) > 0 ||
+		slices.ContainsFunc(s.Transforms, func(t Transform) bool { return strings.HasSuffix(t.Class, "ValueToKey") })
+}
+
 // Transform is one transformation of transforms.
 type Transform struct {
 	Alias, Class string

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/text/spelling"
 )
 
 const classPrefix = "org.apache.kafka.connect.transforms."
@@ -27,6 +28,8 @@ type Chain struct {
 	typeMap  func(*connectors.Change) error
 	keep     func(*connectors.Change)
 	watch    func(Named, *connectors.Shape)
+	// hasOnlyKey is nil unless deletes are soft.
+	hasOnlyKey func(*connectors.Change) bool
 
 	destinations *destinations // nil unless the connector has the Iceberg sink's configuration
 	tableField   *tableField   // nil without format.append.table.field
@@ -109,6 +112,10 @@ func New(config map[string]string) (*Chain, error) {
 		}
 	}
 
+	if strings.EqualFold(strings.TrimSpace(config["silver.delete.mode"]), "soft") {
+		keys := list(config["silver.keys"])
+		c.hasOnlyKey = func(change *connectors.Change) bool { return deletesByKey(change, keys) }
+	}
 	if columns := list(config[keepKey]); len(columns) > 0 {
 		c.keep = newKeep(columns)
 	}
@@ -226,6 +233,10 @@ func (c *Chain) apply(change *connectors.Change) (keep bool, others []connectors
 		return c.distribute(change)
 	}
 
+	// A soft delete keeps the stored values if its old row has only the key. What the chain adds must not make that row look whole.
+	columns := len(change.Before.Values)
+	hadOnlyKey := c.hasOnlyKey != nil && c.hasOnlyKey(change)
+
 	keep, err = c.transform(change, false)
 	if !keep {
 		if err == nil && c.tableField != nil {
@@ -239,7 +250,11 @@ func (c *Chain) apply(change *connectors.Change) (keep bool, others []connectors
 			return false, nil, refused(TableFieldKey, err)
 		}
 	}
+
 	keep, err = c.finish(change)
+	if hadOnlyKey && len(change.Before.Values) > columns {
+		change.BeforeQuality = connectors.BeforePartial
+	}
 	return keep, nil, err
 }
 
@@ -331,6 +346,23 @@ func (c *Chain) finish(change *connectors.Change) (keep bool, err error) {
 		}
 	}
 	return true, nil
+}
+
+// deletesByKey reports whether a change is a delete whose old row counts as whole, but has only the record's key or some further columns.
+func deletesByKey(c *connectors.Change, keys []string) bool {
+	if c.Op != connectors.Delete || c.BeforeQuality != connectors.BeforeFull || c.Before.IsZero() {
+		return false
+	}
+
+	if !c.Key.IsZero() {
+		keys = slices.Concat(keys, c.Key.Shape.Names)
+	}
+	for i, name := range c.Before.Shape.Names {
+		if c.Before.Values[i].State != connectors.Absent && spelling.Index(keys, name) < 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // editImages edits both images of a change.

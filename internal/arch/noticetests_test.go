@@ -88,7 +88,7 @@ var noticeTests = map[string]string{
 	"table-has-two-writers":      "worker/controlplane.TestOverlapThatExists",
 	"table-renamed":              "worker/silver.TestOneCommandJoinsARenamedTable",
 	"time-unreadable":            "worker/silver.TestUnreadableTimesAreANoticeWithAFix",
-	"time-unset":                 "worker/silver.TestNewEventsWithUnsetTimesAreReported",
+	"time-unset":                 "worker/silver/checks.TestTheNoticeOfAFindingFollowsTheConfiguration",
 	"tombstones-ignored":         "worker/sink.TestTombstonesUnderUpserts",
 	"topic-gone":                 "worker.TestTopicThatAPatternNoLongerFinds",
 	"topic-unfinished":           "cmd/sluice/tests/simulation.TestTheBacklogOfARemovedTopic",

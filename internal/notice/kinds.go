@@ -307,7 +307,7 @@ var kinds = []Kind{
 		"Values in the time column of partitions or retention cannot be read.",
 		"The suggested rebuild finishes."},
 	{"time-unset", "Events dated before 1981 were left out", Rows, ByRebuild,
-		"Retention has left out new events whose time is before 1981.",
+		"Before 0.13, retention has left out new events whose time is before 1981.",
 		"The suggested rebuild finishes."},
 	{"tombstones-ignored", "Tombstones were ignored", Rows, ByRebuild,
 		"Under the Iceberg sink's class, a tombstone has an unsuitable key, or the source table of its row is ambiguous or unknown.",

@@ -213,6 +213,10 @@ func (p *expiryPass) read(ctx context.Context, file *delta.Add, column schema.Fi
 	oldUs, isContinued := p.m.oldRowsTime()
 
 	o := rows.Options{Columns: []string{column.Name}, Files: []*delta.Add{file}, Positions: true, Parallel: 1, Reuse: true}
+	if p.Column != "" {
+		o.Columns = append(o.Columns, lakeformat.ColTimestamp)
+	}
+
 	for batch, err := range rows.Scan(ctx, p.m.Snap, o) {
 		if err != nil {
 			return nil, span, err
@@ -220,7 +224,8 @@ func (p *expiryPass) read(ctx context.Context, file *delta.Add, column schema.Fi
 
 		for i, position := range batch.Positions {
 			v := columnar.ValueAt(batch.Record.Column(0), column.Type, i)
-			us, hasTime := p.TimeOf(v)
+			sent := columnar.ValueAt(batch.Record.Column(len(o.Columns)-1), schema.Of(schema.Timestamp), i)
+			us, hasTime := p.TimeOfRow(v, sent)
 			if p.Column == "" && isContinued && v.State != connectors.Present {
 				us = oldUs
 			} else if !hasTime {

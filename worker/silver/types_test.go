@@ -26,7 +26,7 @@ func (w *wire) declared(id int, typ, value string) []connectors.Change {
 			"before", "after", id, value, w.ts, w.off*8+8, w.off*8+16, w.off*8+16, w.ts))
 }
 
-// cells maps a value as the connector sends it to how it reads in the table. A value that does not fit its column is NULL,
+// cells maps a value as the connector sends it to how it reads in the table. A value that does not fit its column is
 // followed by ~ and its _rescued_data.
 type cells map[string]string
 
@@ -102,10 +102,10 @@ var semantic = []struct {
 			`-719162`:     `"0001-01-01"`,
 			`2932896`:     `"9999-12-31"`,
 			`2932897`:     `~"+10000-01-01"`,
-			`2146033979`:  `~"infinity"`,
-			`-2147472691`: `~"-infinity"`,
-			`-622191234`:  `~"infinity"`,
-			`-625821272`:  `~"-infinity"`,
+			`2146033979`:  `"9999-12-31"~"infinity"`,
+			`-2147472691`: `"0001-01-01"~"-infinity"`,
+			`-622191234`:  `"9999-12-31"~"infinity"`,
+			`-625821272`:  `"0001-01-01"~"-infinity"`,
 			`-719163`:     `~"0000-12-31"`,
 			`-735160`:     `~"-0043-03-15"`,
 		}},
@@ -116,10 +116,10 @@ var semantic = []struct {
 			`-719162`:     `"0001-01-01"`,
 			`2932896`:     `"9999-12-31"`,
 			`2932897`:     `~"+10000-01-01"`,
-			`2146033979`:  `~"infinity"`,
-			`-2147472691`: `~"-infinity"`,
-			`-622191234`:  `~"infinity"`,
-			`-625821272`:  `~"-infinity"`,
+			`2146033979`:  `"9999-12-31"~"infinity"`,
+			`-2147472691`: `"0001-01-01"~"-infinity"`,
+			`-622191234`:  `"9999-12-31"~"infinity"`,
+			`-625821272`:  `"0001-01-01"~"-infinity"`,
 			`-719163`:     `~"0000-12-31"`,
 			`-735160`:     `~"-0043-03-15"`,
 		}},
@@ -137,8 +137,8 @@ var semantic = []struct {
 			`-62135596800000`:      `"0001-01-01T00:00:00.000000"`,
 			`253402300799999`:      `"9999-12-31T23:59:59.999000"`,
 			`253402300800000`:      `~"+10000-01-01T00:00:00"`,
-			`9223372036825200000`:  `~"infinity"`,
-			`-9223372036832400000`: `~"-infinity"`,
+			`9223372036825200000`:  `"9999-12-31T23:59:59.999999"~"infinity"`,
+			`-9223372036832400000`: `"0001-01-01T00:00:00.000000"~"-infinity"`,
 		}},
 	{"io.debezium.time.Timestamp", `{"type":"int64","name":"io.debezium.time.Timestamp"}`, "timestamp_ntz",
 		cells{
@@ -147,15 +147,15 @@ var semantic = []struct {
 			`-62135596800000`:      `"0001-01-01T00:00:00.000000"`,
 			`253402300799999`:      `"9999-12-31T23:59:59.999000"`,
 			`253402300800000`:      `~"+10000-01-01T00:00:00"`,
-			`9223372036825200000`:  `~"infinity"`,
-			`-9223372036832400000`: `~"-infinity"`,
+			`9223372036825200000`:  `"9999-12-31T23:59:59.999999"~"infinity"`,
+			`-9223372036832400000`: `"0001-01-01T00:00:00.000000"~"-infinity"`,
 		}},
 	{"MicroTimestamp", `{"type":"int64","name":"io.debezium.time.MicroTimestamp"}`, "timestamp_ntz",
 		cells{
 			`-1`:                   `"1969-12-31T23:59:59.999999"`,
 			`1773480413123456`:     `"2026-03-14T09:26:53.123456"`,
-			`9223372036854775807`:  `~"infinity"`,
-			`-9223372036854775808`: `~"-infinity"`,
+			`9223372036854775807`:  `"9999-12-31T23:59:59.999999"~"infinity"`,
+			`-9223372036854775808`: `"0001-01-01T00:00:00.000000"~"-infinity"`,
 			`-62135596800001`:      `"1968-01-12T20:06:43.199999"`,
 			`-62135596800000001`:   `~"0000-12-31T23:59:59.999999"`,
 			`253402300800000000`:   `~"+10000-01-01T00:00:00"`,
@@ -166,7 +166,7 @@ var semantic = []struct {
 			`-1000`:               `"1969-12-31T23:59:59.999999"`,
 			`-1001`:               `"1969-12-31T23:59:59.999998"`,
 			`1773480413123456789`: `"2026-03-14T09:26:53.123456"`,
-			`9223372036854775807`: `~"infinity"`,
+			`9223372036854775807`: `"9999-12-31T23:59:59.999999"~"infinity"`,
 		}},
 	{"ZonedTime", `{"type":"string","name":"io.debezium.time.ZonedTime"}`, "string", cells{`"09:26:53.5Z"`: `"09:26:53.5Z"`}},
 	{"ZonedTimestamp", `{"type":"string","name":"io.debezium.time.ZonedTimestamp"}`, "timestamp",
@@ -174,8 +174,8 @@ var semantic = []struct {
 			`"2026-03-14T11:26:53.1234567+02:00"`: `"2026-03-14T09:26:53.123456Z"`,
 			`"1969-12-31T23:59:59.9999999Z"`:      `"1969-12-31T23:59:59.999999Z"`,
 			`"2026-03-14T09:26:53+00:00"`:         `"2026-03-14T09:26:53.000000Z"`,
-			`"infinity"`:                          `~"infinity"`,
-			`"-infinity"`:                         `~"-infinity"`,
+			`"infinity"`:                          `"9999-12-31T23:59:59.999999Z"~"infinity"`,
+			`"-infinity"`:                         `"0001-01-01T00:00:00.000000Z"~"-infinity"`,
 			`"+294247-01-01T00:00:00Z"`:           `~"+294247-01-01T00:00:00Z"`,
 			`"-0043-03-15T00:00:00Z"`:             `~"-0043-03-15T00:00:00Z"`,
 			`"2026-03-14T03:56:53.5-05:30"`:       `"2026-03-14T09:26:53.500000Z"`,
@@ -187,20 +187,25 @@ var semantic = []struct {
 	{"NanoDuration", `{"type":"int64","name":"io.debezium.time.NanoDuration"}`, "long", cells{`-1`: `-1`, `1999`: `1`}},
 	{"Interval", `{"type":"string","name":"io.debezium.time.Interval"}`, "string", cells{`"P1Y2M3DT4H5M6.78S"`: `"P1Y2M3DT4H5M6.78S"`}},
 	{"IsoDate", `{"type":"string","name":"io.debezium.time.IsoDate"}`, "date",
-		cells{`"2017-09-15Z"`: `"2017-09-15"`, `"1969-12-31"`: `"1969-12-31"`, `"infinity"`: `~"infinity"`, `"-0043-03-15Z"`: `~"-0043-03-15Z"`}},
+		cells{
+			`"2017-09-15Z"`:  `"2017-09-15"`,
+			`"1969-12-31"`:   `"1969-12-31"`,
+			`"infinity"`:     `"9999-12-31"~"infinity"`,
+			`"-0043-03-15Z"`: `~"-0043-03-15Z"`,
+		}},
 	{"IsoTime", `{"type":"string","name":"io.debezium.time.IsoTime"}`, "string", cells{`"09:26:53Z"`: `"09:26:53Z"`}},
 	{"IsoTimestamp", `{"type":"string","name":"io.debezium.time.IsoTimestamp"}`, "timestamp",
 		cells{
 			`"2017-09-15T09:26:53.5Z"`:      `"2017-09-15T09:26:53.500000Z"`,
 			`"1969-12-31T23:59:59.999999Z"`: `"1969-12-31T23:59:59.999999Z"`,
-			`"infinity"`:                    `~"infinity"`,
+			`"infinity"`:                    `"9999-12-31T23:59:59.999999Z"~"infinity"`,
 		}},
 	{"StructuredDate", `{"type":"struct","fields":[{"type":"int32","optional":true,"field":"year"},{"type":"int32","optional":true,` +
 		`"field":"month"},{"type":"int32","optional":true,"field":"day"},{"type":"string","optional":true,"field":"specialValue"}],` +
 		`"name":"io.debezium.time.StructuredDate"}`, "date", cells{
 		`{"year":2026,"month":3,"day":14,"specialValue":null}`:                     `"2026-03-14"`,
 		`{"year":0,"month":0,"day":0,"specialValue":null}`:                         `~"0000-00-00"`,
-		`{"year":null,"month":null,"day":null,"specialValue":"POSITIVE_INFINITY"}`: `~"infinity"`,
+		`{"year":null,"month":null,"day":null,"specialValue":"POSITIVE_INFINITY"}`: `"9999-12-31"~"infinity"`,
 		`{"year":1969,"month":12,"day":31}`:                                        `"1969-12-31"`,
 	}},
 	{"StructuredTime", `{"type":"struct","fields":[{"type":"int32","optional":true,"field":"hour"},{"type":"int32","optional":true,` +
@@ -213,7 +218,7 @@ var semantic = []struct {
 		"timestamp_ntz", cells{
 			`{"year":1969,"month":12,"day":31,"hour":23,"minute":59,"second":59,"nanos":999999999,` +
 				`"specialValue":null}`: `"1969-12-31T23:59:59.999999"`,
-			`{"specialValue":"NEGATIVE_INFINITY"}`:                                         `~"-infinity"`,
+			`{"specialValue":"NEGATIVE_INFINITY"}`:                                         `"0001-01-01T00:00:00.000000"~"-infinity"`,
 			`{"year":2026,"month":2,"day":30,"hour":1,"minute":0,"second":0,"nanos":5000}`: `~"2026-02-30T01:00:00.000005"`,
 		}},
 	{"StructuredZonedTimestamp", `{"type":"struct","fields":[{"type":"int32","optional":true,"field":"year"},{"type":"int32",` +

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"sluice.io/sluice/internal/lake/delta"
-	"sluice.io/sluice/internal/testkit/broker"
 )
 
 // unfitForEvents matches advice that cannot work for an appended table without bronze.
@@ -132,16 +131,6 @@ func TestTheFixFetchesEventsThatWereLeftOut(t *testing.T) {
 		s.run(0, "connector offsets set clicks clicks/0=4")
 		s.followEventAdvice("bronze-gap")
 		s.awaitRows("silver/clicks", 9)
-		s.awaitHealthy("clicks")
-	})
-
-	t.Run("by retention", func(t *testing.T) {
-		s := newClicks(t)
-		s.br.Put(broker.Rec("clicks", 0, "", `{"n":4,"at":"1970-01-01T00:00:00Z"}`))
-		s.run(0, "connector create clicks silver.retention.ms=86400000 silver.retention.column=at format.append.metadata=timestamp"+withoutBronze)
-		s.awaitRows("silver/clicks", 4)
-		s.followEventAdvice("time-unset")
-		s.awaitRows("silver/clicks", 5)
 		s.awaitHealthy("clicks")
 	})
 }

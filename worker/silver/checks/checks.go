@@ -45,7 +45,7 @@ var checks = []check{
 	{kind: kindOverwritten, look: (*Watcher).checkAppends, inspect: (*Watcher).recheckAppends, describe: describeOverwritten},
 	{kind: kindEncoded, look: (*Watcher).checkEncoded, describe: (*Watcher).describeEncoded},
 	{kind: kindColumnLimit, look: (*Watcher).checkColumnLimit, describe: (*Watcher).describeColumnLimit},
-	{kind: kindUnset, look: (*Watcher).checkUnset, describe: (*Watcher).describeUnset},
+	{kind: kindUnset, describe: (*Watcher).describeUnset},
 	{kind: kindUnreadable, look: (*Watcher).checkTimes, describe: (*Watcher).describeUnreadable},
 	{kind: kindTextOrder, look: (*Watcher).checkTextOrder, describe: (*Watcher).describeTextOrder},
 	{

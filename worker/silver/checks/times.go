@@ -28,7 +28,7 @@ import (
 const (
 	// kindUnreadable is about values that are no times. Its text is calendarDigits if they are mistaken for Unix times.
 	kindUnreadable = "time-unreadable"
-	// kindUnset is about new events that retention has left out.
+	// kindUnset is about new events that the retention of a release before 0.13 has left out.
 	kindUnset = "time-unset"
 
 	calendarDigits = "digits"
@@ -50,14 +50,6 @@ func timeColumns(c *config.Sink) (columns []string) {
 		columns = append(columns, c.SilverRetentionColumn)
 	}
 	return columns
-}
-
-// checkUnset notes that retention has left out new events, because their time is not set.
-func (wt *Watcher) checkUnset(w *decide.Work) {
-	c := wt.table.Config
-	if _, noted := w.State.Findings.Get(kindUnset, c.SilverRetentionColumn); !noted && w.UnsetTimeEvent != "" {
-		note(w, mergestate.Finding{Kind: kindUnset, Subject: c.SilverRetentionColumn, Values: []string{w.UnsetTimeEvent}})
-	}
 }
 
 // checkTimes notes the time columns whose values are not understood.
@@ -169,9 +161,9 @@ func (wt *Watcher) describeUnset(f mergestate.Finding) (text, repair string) {
 		return "", ""
 	}
 
-	text = fmt.Sprintf("Recent events are missing from the table, because their time in the column %s is before 1981, so %s treats them as "+
-		"expired (first seen in the event %s). The producer has probably not set the time.",
-		f.Subject, config.RetentionKey, f.Values[0])
+	text = fmt.Sprintf("Events are missing from the table, because their time in the column %s is before 1981, and an earlier release has "+
+		"treated them as expired (first seen in the event %s).", f.Subject, f.Values[0])
+
 	// A table without bronze is the only copy of its events, so the missing ones must come from Kafka.
 	fetch, effect := "", "Bronze still has the events, so a rebuild adds them."
 	if advice.IsOnlyCopy(wt.table.Snap) {
@@ -179,15 +171,7 @@ func (wt *Watcher) describeUnset(f mergestate.Finding) (text, repair string) {
 		effect = "After the rebuild, the fix fetches the events that Kafka still has."
 	}
 
-	if wt.table.Config.SilverRetentionColumn != f.Subject {
-		return text, notice.Advise(wt.rebuild()+fetch, effect)
-	}
-
-	command, change := wt.withoutTimeColumn(f)
-	if change == "" {
-		return text, command
-	}
-	return text, notice.Advise(command+fetch, change, effect, "If you do not need the events, dismiss this notice.")
+	return text, notice.Advise(wt.rebuild()+fetch, effect)
 }
 
 // withoutTimeColumn returns the command that makes the table stop using the column of a finding as a time, and a sentence about its

@@ -88,8 +88,6 @@ func TestTheNoticeOfAFindingFollowsTheConfiguration(t *testing.T) {
 		{appends + "silver.keys=a", limit, "!" + replaces, rebuilds},
 		{"", of(kindColumnLimit, "", "", "e7", "90000"), "90000", "columns.max=100000"},
 
-		{byA, unset, "column a is before 1981", "metadata=timestamp|column=_kafka_timestamp|!partition|!&&|Bronze still has|!fetches"},
-		{byA + noBronze, unset, "before 1981", "column=_kafka_timestamp && sluice connector stop|!Bronze still has|the fix fetches"},
 		{expires + noBronze, unset, "before 1981", "--yes && |After the rebuild, the fix fetches"},
 		{expires, unset, "before 1981", rebuilds + "|a rebuild adds them"},
 		{byA + "format.append.metadata=timestamp:sent", of(kindUnreadable, "a", "", "e7"), "cannot read as times", "column=sent|!metadata"},
@@ -164,14 +162,13 @@ func TestAFindingKeepsItsFirstEvent(t *testing.T) {
 	for i, event := range []string{"first", "second"} {
 		w := workOn(wt, "soon", "soon")
 		w.Events = w.Events[i:]
-		w.SurplusEvent, w.UnsetTimeEvent = event, event
+		w.SurplusEvent = event
 		wt.Look(t.Context(), w)
 		commit(w)
 	}
 
 	expect.Equal(t, wt.table.State.Findings, mergestate.Findings{
 		{Kind: kindColumnLimit, Values: []string{"first", "200"}},
-		{Kind: kindUnset, Subject: "a", Values: []string{"first"}},
 		{Kind: kindUnreadable, Subject: "a", Values: []string{"t-0-0"}},
 	})
 }

@@ -60,7 +60,7 @@ func (r *Runner) decoderOptions(cfg *config.Sink, reporter notice.Reporter) cdc.
 
 // MergesUnpacked reports whether a merge keeps every change unpacked, because it stores all of them or gives each another key.
 func MergesUnpacked(cfg *config.Sink) bool {
-	return cfg.SilverSCDType == 2 || len(cfg.SilverShards) > 0 || len(cfg.SilverKeys) > 0
+	return cfg.SilverSCDType == 2 || len(cfg.SilverShards) > 0 || cfg.TakesKeyFromRow()
 }
 
 // Digest identifies the settings by which the records of a topic are appended and transformed. Runs with the same digest share

@@ -58,12 +58,18 @@ func (h *Hasher) Hash(r Row) (key, row uint64) {
 	values := r.Values
 	h.columns = h.columns[:0]
 	for i := range values {
+		v := &values[i]
+		raw, rescued := r.Rescued[i]
+		if rescued && (len(h.Key) == 0 || slices.Contains(h.Key, i)) {
+			v = fold.Identifying(v, raw)
+		}
+
 		sum := uint64(0)
-		if values[i].State == connectors.Present {
-			h.buf = fold.AppendCanonical(binary.AppendUvarint(h.buf[:0], uint64(i)), &values[i])
+		if v.State == connectors.Present {
+			h.buf = fold.AppendCanonical(binary.AppendUvarint(h.buf[:0], uint64(i)), v)
 			sum = maphash.Bytes(h.Seed, h.buf)
 		}
-		if raw, rescued := r.Rescued[i]; rescued {
+		if rescued {
 			h.buf = fold.AppendRescued(binary.AppendUvarint(h.buf[:0], uint64(i)), raw)
 			sum += maphash.Bytes(h.Seed, h.buf)
 		}

@@ -97,9 +97,6 @@ func (w *Work) dropUnwanted() {
 
 		e.Drop = true
 		w.Counts.Expired++
-		if w.UnsetTimeEvent == "" && retention.LooksUnset(change) {
-			w.UnsetTimeEvent = change.Record.EventID()
-		}
 	}
 }
 

@@ -144,3 +144,11 @@ func appendDecimal(dst []byte, unscaled string, scale int) []byte {
 
 	return appendBigDecimal(dst, unscaled, scale)
 }
+
+// AppendKeyPart appends the canonical bytes of a key column, and its rescued JSON if it has any.
+func AppendKeyPart(dst []byte, v *connectors.Value, raw string) []byte {
+	if raw == "" {
+		return AppendCanonical(dst, v)
+	}
+	return AppendRescued(AppendCanonical(dst, Identifying(v, raw)), raw)
+}

@@ -113,9 +113,8 @@ type findings struct {
 	Reached      bool
 	NewEpochs    []string
 	StateChanged bool // the state must be written
-	// SurplusEvent is the ID of the first event with fields beyond silver.columns.max. UnsetTimeEvent is that of the first new event that
-	// has expired because its time is not set.
-	SurplusEvent, UnsetTimeEvent string
+	// SurplusEvent is the ID of the first event with fields beyond silver.columns.max.
+	SurplusEvent string
 	// mayShowOtherKeys reports whether a row has not had exactly the values of its record's key.
 	mayShowOtherKeys bool
 	// lackedKeys has the topics and columns that noteHiddenKey has examined.

@@ -530,12 +530,13 @@ func (g *Gatherer) KeyHash(key connectors.Row) (fold.Hash, string) {
 			}
 		}
 
-		b = fold.AppendCanonical(b, v)
+		raw := ""
 		for _, r := range key.Rescued() {
 			if r.Column == int(at) {
-				b = fold.AppendRescued(b, columnar.TextJSON(r.Text))
+				raw = columnar.TextJSON(r.Text)
 			}
 		}
+		b = fold.AppendKeyPart(b, v, raw)
 	}
 
 	g.KeyBuf = b

@@ -53,7 +53,8 @@ func (id *Identifier) Of(c *connectors.Change) (key, former fold.Hash) {
 	}
 
 	former = id.hash(c.OldKey())
-	if former.IsZero() && named && beforeIsReliable(c, w.Table.Keys) {
+	takesKeyFromRow := named || (w.Table.Config.TakesKeyFromRow() && id.hash(c.After) == key)
+	if former.IsZero() && takesKeyFromRow && beforeIsReliable(c, w.Table.Keys) {
 		former = id.hash(c.Before)
 	}
 	if former == key {

@@ -222,15 +222,31 @@ func (g *Gatherer) Image(c *connectors.Change, row, key connectors.Row) *fold.Im
 					img.Vals[i] = connectors.Text(r.Text) // an infinite date, or a number with all its digits
 					continue
 				}
+
 				if img.Vals[i].State == connectors.Unavailable {
 					img.Vals[i] = connectors.NullValue()
 				}
 				img.SetRescue(i, columnar.TextJSON(r.Text))
+				g.showInfinity(img, i)
 			}
 		}
 	}
 
 	return img
+}
+
+// showInfinity gives a column the time that stands for its rescued value, if that is infinite.
+func (g *Gatherer) showInfinity(img *fold.Image, col int) {
+	m := g.Table
+	bound, isInfinite := fold.Infinite(m.Columns.Source[col].Type.Kind, img.Rescue[col])
+	if !isInfinite {
+		return
+	}
+
+	identifies := m.IsKeyless() || m.IsKeyCol(col) // Release 0.12 would not recognize such a row.
+	if !identifies || m.MayUseNewForms == nil || m.MayUseNewForms() {
+		img.Vals[col] = bound
+	}
 }
 
 // convertExactly converts a value of another type that its column can hold exactly, such as "6.50" in a decimal column. Values that

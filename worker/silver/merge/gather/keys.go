@@ -50,14 +50,34 @@ type keyQuestion struct {
 	generation int
 }
 
-// movesKey reports whether an update changes the columns of silver.keys. The source's own key is unchanged, so it sends a single event.
+// movesKey reports whether an update changes the columns of silver.keys or ValueToKey. The source's own key is unchanged, so it sends a
+// single event.
 func (g *Gatherer) movesKey(c *connectors.Change, h fold.Hash) bool {
-	if len(g.Table.Config.SilverKeys) == 0 || (c.Op != connectors.Update && !c.Filtered) || c.HasHint() || c.Before.IsZero() ||
+	if !g.Table.Config.TakesKeyFromRow() || (c.Op != connectors.Update && !c.Filtered) || c.HasHint() || c.Before.IsZero() ||
 		!beforeIsReliable(c, g.Table.Keys) {
 		return false
 	}
-	was, why := g.KeyHash(c.Before)
+	if len(g.Table.Config.SilverKeys) == 0 {
+		if is, _ := g.KeyHash(g.keyIn(c, c.After)); is != h { // After ValueToKey, a transform has changed only the key, or only the row.
+			return false
+		}
+	}
+
+	was, why := g.KeyHash(g.keyIn(c, c.Before))
 	return why == "" && was != h
+}
+
+// keyIn returns the key of an image of c, in the form that KeyHash takes.
+func (g *Gatherer) keyIn(c *connectors.Change, image connectors.Row) connectors.Row {
+	if len(g.Table.Config.SilverKeys) > 0 {
+		return image
+	}
+
+	key := connectors.Row{Shape: c.Key.Shape}
+	for _, name := range c.Key.Shape.Names {
+		key.Values = append(key.Values, valueOf(image, name))
+	}
+	return key
 }
 
 // beforeIsReliable reports whether the before image has real values in the given columns. In a partial image, only values that no source
@@ -88,11 +108,16 @@ func valueOf(row connectors.Row, name string) connectors.Value {
 func (g *Gatherer) splitKeyChange(c *connectors.Change, st fold.Stamp) *connectors.Change {
 	from, to := *c, *c
 	from.Op, from.After = connectors.Delete, connectors.Row{}
-	if !c.Filtered { // a filtered row has no new key
-		from.SetKeyHints(connectors.Row{}, c.After)
-		to.SetKeyHints(c.Before, connectors.Row{})
+	oldKey := g.keyIn(c, c.Before)
+	if len(g.Table.Config.SilverKeys) == 0 {
+		from.Key = oldKey
 	}
-	if was, _ := g.KeyHash(c.Before); c.Filtered || g.Table.Config.SilverDeleteMode != "ignore" {
+
+	if !c.Filtered { // a filtered row has no new key
+		from.SetKeyHints(connectors.Row{}, g.keyIn(c, c.After))
+		to.SetKeyHints(oldKey, connectors.Row{})
+	}
+	if was, _ := g.KeyHash(oldKey); c.Filtered || g.Table.Config.SilverDeleteMode != "ignore" {
 		g.add(Event{Change: &from, Stamp: st, Hash: was, Op: connectors.Delete})
 	}
 	return &to

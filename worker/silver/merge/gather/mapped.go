@@ -3,7 +3,6 @@ package gather
 import (
 	"encoding/base64"
 	"slices"
-	"strings"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
@@ -26,9 +25,7 @@ func mappingOf(c *config.Sink) Mapping {
 		return Mapping{}
 	}
 	m := c.Mapping()
-	setsKey := func(t config.Transform) bool { return strings.HasSuffix(t.Class, "ValueToKey") }
-	keyed := len(c.SilverKeys) > 0 || slices.ContainsFunc(c.Transforms, setsKey)
-	return Mapping{Appends: m.Appends() && !keyed, anyValues: m.Values == "", plain: map[*connectors.Shape]*connectors.Shape{}}
+	return Mapping{Appends: m.Appends() && !c.TakesKeyFromRow(), anyValues: m.Values == "", plain: map[*connectors.Shape]*connectors.Shape{}}
 }
 
 // mapped returns c as the table takes it from a mapping.

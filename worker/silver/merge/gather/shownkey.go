@@ -161,10 +161,7 @@ func (g *Gatherer) ShowsKey(h fold.Hash, img *fold.Image, event int32) bool {
 			v, rescued = img.Vals[k], img.Rescue[k]
 		}
 
-		g.KeyBuf = fold.AppendCanonical(g.KeyBuf, &v)
-		if rescued != "" {
-			g.KeyBuf = fold.AppendRescued(g.KeyBuf, rescued)
-		}
+		g.KeyBuf = fold.AppendKeyPart(g.KeyBuf, &v, rescued)
 	}
 
 	return fold.Sum(g.KeyBuf) == h

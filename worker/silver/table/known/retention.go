@@ -39,14 +39,10 @@ func (r *Retention) ExpiresChange(c *connectors.Change) bool {
 // unsetBefore is later than the times that producers write for a time that is not set: the year 1, 1601, 1900, 1970 and 1980.
 var unsetBefore = time.Date(1981, 1, 1, 0, 0, 0, 0, time.UTC).UnixMicro()
 
-// LooksUnset reports whether a change that has expired is probably a new event whose time was not set.
-func (r *Retention) LooksUnset(c *connectors.Change) bool {
-	us, known := r.timeOfChange(c)
-	return known && us < unsetBefore && c.Record.TimestampMs*1000 >= r.BeforeUs
-}
-
 func (r *Retention) timeOfChange(c *connectors.Change) (us int64, known bool) {
-	v := connectors.Int(schema.Timestamp, c.Record.TimestampMs*1000)
+	sent := connectors.Int(schema.Timestamp, c.Record.TimestampMs*1000)
+	v := sent
+
 	if r.Column != "" {
 		if c.After.Shape != r.shape {
 			r.shape = c.After.Shape
@@ -58,7 +54,16 @@ func (r *Retention) timeOfChange(c *connectors.Change) (us int64, known bool) {
 		v = c.After.Values[r.at]
 	}
 
-	return r.TimeOf(v)
+	return r.TimeOfRow(v, sent)
+}
+
+// TimeOfRow is TimeOf, except that a time that is not set gives way to that of the row's record.
+func (r *Retention) TimeOfRow(v, sent connectors.Value) (us int64, known bool) {
+	us, known = r.TimeOf(v)
+	if known && r.Column != "" && us < unsetBefore {
+		return sent.Int, sent.State == connectors.Present && sent.Int >= 0
+	}
+	return us, known
 }
 
 // TimeOf returns the time from which the age of a row counts, given its value in the time column. A row without a time never expires.

@@ -70,6 +70,8 @@ type Rows struct {
 	// Inserted names columns that describe the Kafka record, not the row. They do not identify keyless rows.
 	Inserted []string
 	KeyPlans map[*connectors.Shape]*KeyPlan
+	// MayUseNewForms is the function of silver.Options, or nil.
+	MayUseNewForms func() bool
 	// Sharded reports whether the source table is a part of the key (silver.shards).
 	Sharded bool
 	// Shapes caches the shapes of rows whose key was completed or spelled anew.

@@ -278,14 +278,7 @@ func (r *KeyReader) appendKey(dst []byte, n int, v *connectors.Value, rescued ev
 		return AppendNamed(dst, r.names[n], r.types[r.keys[n]], v, raw)
 	}
 
-	return appendRescued(fold.AppendCanonical(dst, v), raw)
-}
-
-func appendRescued(dst []byte, raw string) []byte {
-	if raw == "" {
-		return dst
-	}
-	return fold.AppendRescued(dst, raw)
+	return fold.AppendKeyPart(dst, v, raw)
 }
 
 // AppendNamed appends one column of a keyless row to the hash input dst. t is the column's type and raw its rescued value. A
@@ -303,5 +296,5 @@ func AppendNamed(dst []byte, name string, t schema.Type, v *connectors.Value, ra
 
 	dst = append(dst, name...)
 	dst = append(dst, 0)
-	return appendRescued(fold.AppendCanonical(dst, v), raw)
+	return fold.AppendKeyPart(dst, v, raw)
 }

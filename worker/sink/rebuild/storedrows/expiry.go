@@ -39,6 +39,8 @@ type expiry struct {
 	isEnabled bool
 	// column is the index of the time column in the table's schema, or -1.
 	column int
+	// sent is the index of the record's timestamp.
+	sent int
 	// imported is the time of the imported rows, which have no record. It is NULL unless the record's timestamp counts.
 	imported connectors.Value
 }
@@ -48,6 +50,7 @@ func newExpiry(s *delta.Snapshot, r rebuildlog.Retention, now time.Time) *expiry
 		rule:      known.Retention{Column: r.Column, BeforeUs: (now.UnixMilli() - r.Ms) * 1000},
 		isEnabled: r.Ms > 0,
 		column:    -1,
+		sent:      s.Schema().Index(lakeformat.ColTimestamp),
 		imported:  connectors.NullValue(),
 	}
 
@@ -59,7 +62,7 @@ func newExpiry(s *delta.Snapshot, r rebuildlog.Retention, now time.Time) *expiry
 		return e
 	}
 
-	e.column = s.Schema().Index(lakeformat.ColTimestamp)
+	e.column = e.sent
 	// Rows that were imported from another writer's table (silver.continue) count as being as old as its last write.
 	if origin, err := lakeformat.TakeoverOf(s.Metadata.Configuration); err == nil && origin != nil {
 		e.imported = connectors.Int(schema.Timestamp, origin.LastWriteMs*1000)
@@ -80,7 +83,7 @@ func (e *expiry) expiresRow(row rowValues) bool {
 	if v.State != connectors.Present {
 		v = e.imported
 	}
-	us, hasTime := e.rule.TimeOf(v)
+	us, hasTime := e.rule.TimeOfRow(v, row(e.sent))
 	return hasTime && us < e.rule.BeforeUs
 }
 
@@ -102,11 +105,13 @@ func CountExpiring(ctx context.Context, s *delta.Snapshot, old, next rebuildlog.
 	}
 
 	fields := s.Schema().Fields
-	read := []int{after.column}
-	o := rows.Options{Columns: []string{fields[after.column].Name}, Reuse: true}
-	if before.column >= 0 && before.column != after.column {
-		read = append(read, before.column)
-		o.Columns = append(o.Columns, fields[before.column].Name)
+	var read []int
+	o := rows.Options{Reuse: true}
+	for _, column := range []int{after.column, before.column, after.sent} {
+		if column >= 0 && !slices.Contains(read, column) {
+			read = append(read, column)
+			o.Columns = append(o.Columns, fields[column].Name)
+		}
 	}
 
 	for batch, err := range rows.Scan(ctx, s, o) {
