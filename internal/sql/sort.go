@@ -46,6 +46,9 @@ type sorter struct {
 	rows   *expr.Batch
 	values *expr.Batch // of exprs
 	held   *holding    // the owner frees it
+
+	steps   int
+	stopped error
 }
 
 func (r *run) newSorter(what string, cols []int, order []ordering, more ...*expr.Expr) *sorter {
@@ -63,15 +66,15 @@ func (s *sorter) add(rows, values *expr.Batch) {
 }
 
 // sorted returns the positions of the rows in order. Equal rows keep their order, unless the query is repeatable.
-func (s *sorter) sorted() (places []int32, err error) {
-	places = sequence(0, s.rows.N)
-	compared := 0
+func (s *sorter) sorted() ([]int32, error) {
+	places := sequence(0, s.rows.N)
+	s.sortByRanks(places, make([]uint64, len(places)), 0)
+	return places, s.stopped
+}
+
+func (s *sorter) sortByValues(places []int32) {
 	slices.SortFunc(places, func(a, b int32) int {
-		compared++
-		if compared%256 == 0 {
-			err = effort.Check(s.r.ctx)
-		}
-		if err != nil {
+		if s.isStopped() {
 			return 0
 		}
 
@@ -81,7 +84,15 @@ func (s *sorter) sorted() (places []int32, err error) {
 		}
 		return cmp.Or(d, int(a-b))
 	})
-	return places, err
+}
+
+// isStopped counts a step of sorting, and reports whether the query has ended.
+func (s *sorter) isStopped() bool {
+	s.steps++
+	if s.steps%256 == 0 && s.stopped == nil {
+		s.stopped = effort.Check(s.r.ctx)
+	}
+	return s.stopped != nil
 }
 
 // compareOthers orders two rows by all that is kept of them.

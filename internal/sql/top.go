@@ -27,8 +27,7 @@ const (
 	fetchRows, parallelFetches = 100, 8
 )
 
-// cutoff finds the rows that may be within a limit, by the first value of their order. It converts that to a rank: a row with a lower
-// rank comes first, and rows with equal ranks are left to the sort.
+// cutoff finds the rows that may be within a limit, by the first value of their order. Rows with equal ranks are left to the sort.
 type cutoff struct {
 	ordering
 	limit int
@@ -37,56 +36,21 @@ type cutoff struct {
 	ranks []int64 // of the last batch
 }
 
-// cutoffOf returns nil unless a node is a sort with a small limit, whose order begins with a number or a time.
+// cutoffOf returns nil unless a node is a sort with a small limit, whose first value has ranks.
 func cutoffOf(n *node) *cutoff {
-	if n.op != opSort || len(n.order) == 0 || n.limit <= 0 || n.limit > maxTop-n.offset || vec.ClassOf(n.order[0].expr.Type) >= vec.Strs {
+	if n.op != opSort || len(n.order) == 0 || n.limit <= 0 || n.limit > maxTop-n.offset || !vec.HasNaturalOrder(n.order[0].expr.Type) {
 		return nil
 	}
 	return &cutoff{ordering: n.order[0], limit: int(n.limit + n.offset), worst: math.MaxInt64}
 }
 
-// rank sets the ranks to those of some values.
-func (c *cutoff) rank(v *vec.Vec) {
-	ranks := append(c.ranks[:0], v.Ints...)
-	for _, x := range v.Floats {
-		ranks = append(ranks, floatRank(x))
-	}
-
-	for _, x := range v.Decs {
-		rank := int64(x.LowBits())
-		if x.HighBits() != rank>>63 { // Beyond 64 bits, only the sign counts.
-			rank = x.HighBits()>>63 ^ math.MaxInt64
-		}
-		ranks = append(ranks, rank)
-	}
-
-	if c.desc {
-		for i := range ranks {
-			ranks[i] = ^ranks[i]
-		}
-	}
-
-	for i, null := range v.Null {
-		if null && c.nullsFirst {
-			ranks[i] = math.MinInt64
-		} else if null {
-			ranks[i] = math.MaxInt64
-		}
-	}
-	c.ranks = ranks
-}
-
-func floatRank(x float64) int64 {
-	bits := vec.FloatKey(x)
-	if bits < 0 {
-		return bits ^ math.MaxInt64
-	}
-	return bits
-}
-
 // admit takes the values of further rows, and returns the rows among them that may be within the limit.
 func (c *cutoff) admit(v *vec.Vec) (admitted []int32) {
-	c.rank(v)
+	c.ranks = c.ranks[:0]
+	for i := range v.Len() {
+		c.ranks = append(c.ranks, c.rank(v, i))
+	}
+
 	first, step := 0, 1
 	if last := len(c.ranks) - 1; last > 0 && c.ranks[last] < c.ranks[0] { // Rows are often nearly in order, so begin at the better end.
 		first, step = last, -1

@@ -43,13 +43,15 @@ function decoded(table) {
   };
 }
 
-// hasText looks for a text as it is and as JSON writes it, both in what was sent and in what is shown. Rows differ only in their digits.
+// hasText looks for a text as it is and as JSON writes it, both in what was sent and in what is shown. A row is shown as it was sent,
+// except for its numbers and times.
 function hasText(/** @type {string} */ text, {key, value, before, after}) {
   const sent = [sql`"after"`, sql`"before"`, sql`CAST(kafka_key AS string)`, sql`CAST(kafka_value AS string)`];
   const mayBeEscaped = /[^\w .,:@-]/.test(text);
   const matches = (column) =>
     (mayBeEscaped ? sql`regexp_matches(${column}, ${"(?i)" + spellings(text)})` : sql`contains(lower(${column}), lower(${text}))`);
-  return anyOf(...[...sent, key, value, .../\d/.test(text) ? [before, after] : []].map(matches));
+  const mayHaveShownValue = /\d/.test(text) && /^[\d\s.+TZ-]+$|[":,[\]{}]/i.test(text);
+  return anyOf(...[...sent, key, value, ...mayHaveShownValue ? [before, after] : []].map(matches));
 }
 
 /** readRecords returns {records, hasOlder}. previous is the last row of the page before, if there is one. */

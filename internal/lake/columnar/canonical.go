@@ -75,7 +75,7 @@ func appendCanonical(dst []byte, t schema.Type, a arrow.Array, row int) ([]byte,
 		return appendECMA(dst, a.Value(row), 64), nil
 	case *array.Decimal128:
 		dst = append(dst, '"')
-		dst = appendDecimal(dst, a.Value(row), t.Scale)
+		dst = AppendDecimal(dst, a.Value(row), t.Scale)
 		return append(dst, '"'), nil
 	case *array.String:
 		return appendJSONString(dst, a.Value(row)), nil
@@ -249,25 +249,32 @@ func appendClock(dst []byte, us int64, digits int) []byte {
 	return dst
 }
 
+// AppendTime appends a date or a timestamp as in canonical JSON, without quotes.
+func AppendTime(dst []byte, n int64, kind schema.Kind) []byte {
+	if kind == schema.Date {
+		return appendDate(dst, n)
+	}
+
+	days := schema.FloorDiv(n, 86_400_000_000)
+	dst = append(appendDate(dst, days), 'T')
+	dst = appendClock(dst, n-days*86_400_000_000, 6)
+	if kind == schema.Timestamp {
+		dst = append(dst, 'Z')
+	}
+	return dst
+}
+
 // FormatValue formats a decimal, date or timestamp as in canonical JSON, without quotes. Other values use Go's default
 // format.
 func FormatValue(v connectors.Value, t schema.Type) string {
 	switch t.Kind {
 	case schema.Decimal:
 		if n, ok := parseUnscaled(v.Str); ok {
-			return string(appendDecimal(nil, n, int(v.Int)))
+			return string(AppendDecimal(nil, n, int(v.Int)))
 		}
 		return "0x" + fmt.Sprintf("%x", v.Str)
-	case schema.Date:
-		return string(appendDate(nil, v.Int))
-	case schema.Timestamp, schema.TimestampNTZ:
-		days := schema.FloorDiv(v.Int, 86_400_000_000)
-		b := append(appendDate(nil, days), 'T')
-		b = appendClock(b, v.Int-days*86_400_000_000, 6)
-		if t.Kind == schema.Timestamp {
-			b = append(b, 'Z')
-		}
-		return string(b)
+	case schema.Date, schema.Timestamp, schema.TimestampNTZ:
+		return string(AppendTime(nil, v.Int, t.Kind))
 	case schema.Boolean:
 		return strconv.FormatBool(v.Int != 0)
 	case schema.Float, schema.Double:

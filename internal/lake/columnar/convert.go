@@ -191,7 +191,7 @@ func decimalConverter(n *parquet.Node, t schema.Type, refuse error) (converter, 
 	put := func(out []decimal128.Num, x decimal128.Num) ([]decimal128.Num, error) {
 		y, ok := rescale(x, scale, t.Scale)
 		if !ok || !fitsPrecision(y, t.Precision) {
-			return out, fmt.Errorf("%w: %s does not fit %s", ErrType, string(appendDecimal(nil, x, scale)), t)
+			return out, fmt.Errorf("%w: %s does not fit %s", ErrType, string(AppendDecimal(nil, x, scale)), t)
 		}
 		return append(out, y), nil
 	}

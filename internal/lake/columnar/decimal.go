@@ -113,8 +113,8 @@ func rescale(n decimal128.Num, from, to int) (decimal128.Num, bool) {
 	return q, r.Sign() == 0
 }
 
-// appendDecimal appends n with exactly scale digits after the point.
-func appendDecimal(dst []byte, n decimal128.Num, scale int) []byte {
+// AppendDecimal appends n with exactly scale digits after the point.
+func AppendDecimal(dst []byte, n decimal128.Num, scale int) []byte {
 	hi, lo := uint64(n.HighBits()), n.LowBits()
 	if n.Sign() < 0 {
 		dst = append(dst, '-')

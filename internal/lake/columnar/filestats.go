@@ -271,7 +271,7 @@ func AppendStat(b []byte, v connectors.Value, t schema.Type, upper bool) (_ []by
 		if !ok {
 			return b, false
 		}
-		return appendDecimal(b, n, int(v.Int)), true
+		return AppendDecimal(b, n, int(v.Int)), true
 	case schema.Date:
 		if y, _, _ := civil(v.Int); y < 0 || y > 9999 {
 			return b, false

@@ -25,7 +25,9 @@ func (b *Binder) decoding(name string, decode func(v connectors.RecordViewer, da
 		return growing(name, text, args, func(m *Meter, v []*vec.Vec, n int) (*vec.Vec, error) {
 			out := vec.New(text, n)
 			for i := range n {
-				out.Strs[i] = strings.ToValidUTF8(decode(viewer, textAt(v[0], i), textAt(v[1], i)), "\uFFFD")
+				if !v[0].IsNull(i) {
+					out.Strs[i] = strings.ToValidUTF8(decode(viewer, v[0].Strs[i], textAt(v[1], i)), "\uFFFD")
+				}
 				if out.Strs[i] == "" {
 					out.SetNull(i)
 				}

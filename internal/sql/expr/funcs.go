@@ -40,9 +40,7 @@ var functions = map[string]function{
 	}},
 	"log10": {1, 1, func(a []*Expr) (*Expr, error) { return floatFunc("log10", a, log10) }},
 	"power": {2, 2, func(a []*Expr) (*Expr, error) { return floatFunc("power", a, math.Pow) }},
-	"lower": {1, 1, func(a []*Expr) (*Expr, error) {
-		return textFunc("lower", 1, a, func(s []string, _ []int64) (string, error) { return strings.ToLower(s[0]), nil })
-	}},
+	"lower": {1, 1, lower},
 	"upper": {1, 1, func(a []*Expr) (*Expr, error) {
 		return textFunc("upper", 1, a, func(s []string, _ []int64) (string, error) { return strings.ToUpper(s[0]), nil })
 	}},
@@ -62,7 +60,7 @@ var functions = map[string]function{
 	"strpos":        {2, 2, func(a []*Expr) (*Expr, error) { return textCount("strpos", a, position) }},
 	"starts_with":   {2, 2, func(a []*Expr) (*Expr, error) { return textTest("starts_with", a, strings.HasPrefix) }},
 	"ends_with":     {2, 2, func(a []*Expr) (*Expr, error) { return textTest("ends_with", a, strings.HasSuffix) }},
-	"contains":      {2, 2, func(a []*Expr) (*Expr, error) { return textTest("contains", a, strings.Contains) }},
+	"contains":      {2, 2, containsText},
 	"concat":        {1, -1, concatSkippingNull},
 	"date_trunc":    {2, 3, dateTrunc},
 	"date_part":     {2, 2, datePart},
@@ -201,6 +199,7 @@ func (b *Binder) call(n *syntax.Call) (*Expr, error) {
 			if err != nil {
 				return nil, err
 			}
+
 			part := exactPartOf
 			if b.Coarse {
 				part = partOf

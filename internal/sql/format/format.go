@@ -249,14 +249,14 @@ func appendJSON(dst []byte, rec arrow.Record, s schema.Schema, cols []*vec.Vec, 
 	case t.Kind == schema.Boolean:
 		return strconv.AppendBool(dst, v.Ints[r] != 0), nil
 	case t.Kind == schema.Decimal, v.Floats != nil && !math.IsNaN(v.Floats[r]) && !math.IsInf(v.Floats[r], 0):
-		return append(dst, text(v, r)...), nil
+		return appendValue(dst, v, r), nil
 	case v.Ints != nil && (t.Kind == schema.Byte || t.Kind == schema.Short || t.Kind == schema.Integer || t.Kind == schema.Long):
 		return strconv.AppendInt(dst, v.Ints[r], 10), nil
 	case t.Kind == schema.Binary:
 		return appendNested(dst, rec, s, c, r)
 	}
 
-	return append(append(append(dst, '"'), text(v, r)...), '"'), nil
+	return append(appendValue(append(dst, '"'), v, r), '"'), nil
 }
 
 // appendNested appends a value as canonical JSON has it.
@@ -275,27 +275,39 @@ func appendNested(dst []byte, rec arrow.Record, s schema.Schema, c, r int) ([]by
 	return append(dst[:at], dst[at+len(`{"v":`):len(dst)-1]...), nil
 }
 
-// text prints a value that is not null.
-func text(v *vec.Vec, r int) string {
-	if v.Floats != nil {
-		bits := 64
-		if v.Type.Kind == schema.Float {
-			bits = 32
-		}
-
-		switch f := v.Floats[r]; {
-		case math.IsInf(f, 1):
-			return "Infinity"
-		case math.IsInf(f, -1):
-			return "-Infinity"
-		case f == math.Trunc(f) && math.Abs(f) < 1e15:
-			return strconv.FormatFloat(f+0, 'f', -1, bits)
-		default:
-			return strconv.FormatFloat(f, 'g', -1, bits)
-		}
+// appendValue appends a value that is neither null nor nested.
+func appendValue(dst []byte, v *vec.Vec, r int) []byte {
+	switch kind := v.Type.Kind; {
+	case v.Floats != nil:
+		return appendFloat(dst, v.Floats[r], kind)
+	case v.Decs != nil:
+		return columnar.AppendDecimal(dst, v.Decs[r], v.Type.Scale)
+	case v.Strs != nil:
+		return append(dst, v.Strs[r]...)
+	case kind == schema.Date, kind == schema.Timestamp, kind == schema.TimestampNTZ:
+		return columnar.AppendTime(dst, v.Ints[r], kind)
+	case kind == schema.Boolean:
+		return strconv.AppendBool(dst, v.Ints[r] != 0)
 	}
 
-	return columnar.FormatValue(v.Value(r), v.Type)
+	return strconv.AppendInt(dst, v.Ints[r], 10)
+}
+
+func appendFloat(dst []byte, f float64, kind schema.Kind) []byte {
+	bits := 64
+	if kind == schema.Float {
+		bits = 32
+	}
+
+	switch {
+	case math.IsInf(f, 1):
+		return append(dst, "Infinity"...)
+	case math.IsInf(f, -1):
+		return append(dst, "-Infinity"...)
+	case f == math.Trunc(f) && math.Abs(f) < 1e15:
+		return strconv.AppendFloat(dst, f+0, 'f', -1, bits)
+	}
+	return strconv.AppendFloat(dst, f, 'g', -1, bits)
 }
 
 // csvRows writes a header line and the rows. NULL is an empty field, and an empty text is "".
@@ -327,9 +339,9 @@ func csvRows(out *bufio.Writer, s schema.Schema, appendText func([]byte, string)
 					}
 					line = appendText(line, strings.Trim(string(b), `"`))
 				case v.Type.Kind == schema.String:
-					line = appendText(line, text(v, r))
+					line = appendText(line, v.Strs[r])
 				default:
-					line = appendCell(line, text(v, r))
+					line = appendValue(line, v, r)
 				}
 			}
 
@@ -343,10 +355,28 @@ func csvRows(out *bufio.Writer, s schema.Schema, appendText func([]byte, string)
 }
 
 func appendCell(dst []byte, s string) []byte {
-	if s != "" && !strings.ContainsAny(s, "\",\r\n") {
+	if s != "" && !needsQuotes(s) {
 		return append(dst, s...)
 	}
-	return append(append(append(dst, '"'), strings.ReplaceAll(s, `"`, `""`)...), '"')
+
+	dst = append(dst, '"')
+	for part := range strings.SplitAfterSeq(s, `"`) {
+		dst = append(dst, part...)
+		if strings.HasSuffix(part, `"`) {
+			dst = append(dst, '"')
+		}
+	}
+	return append(dst, '"')
+}
+
+// needsQuotes is several times faster for short texts than strings.ContainsAny, which builds its set of bytes for each call.
+func needsQuotes(s string) bool {
+	for i := range len(s) {
+		if c := s[i]; c <= ',' && (c == ',' || c == '"' || c == '\r' || c == '\n') {
+			return true
+		}
+	}
+	return false
 }
 
 // appendInert is appendCell with an apostrophe before a text that a spreadsheet would evaluate.
@@ -354,7 +384,7 @@ func appendInert(dst []byte, s string) []byte {
 	if strings.IndexAny(strings.TrimSpace(s), "=+-@＝＋－＠") == 0 || strings.IndexAny(s, "\t\r\n") == 0 {
 		s = "'" + s
 	}
-	if strings.ContainsAny(s, ";\t") && !strings.ContainsAny(s, "\",\r\n") { // spreadsheets may split at these, too
+	if strings.ContainsAny(s, ";\t") && !needsQuotes(s) { // spreadsheets may split at these, too
 		return append(append(append(dst, '"'), s...), '"')
 	}
 	return appendCell(dst, s)

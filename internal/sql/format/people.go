@@ -50,7 +50,7 @@ func cells(rec arrow.Record, s schema.Schema) func(row int) []string {
 			case v.Type.Kind == schema.Binary:
 				out[i] = fmt.Sprintf("X'%x'", v.Strs[row]) // the syntax of queries
 			default:
-				out[i] = text(v, row)
+				out[i] = string(appendValue(nil, v, row))
 			}
 		}
 

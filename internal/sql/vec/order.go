@@ -6,6 +6,7 @@ import (
 	"math"
 	"strings"
 
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/sql/internal/numeral"
 	"sluice.io/sluice/internal/sql/internal/pgtype"
 )
@@ -30,6 +31,11 @@ func (v *Vec) Compare(i int, o *Vec, j int) int {
 	}
 
 	return 0
+}
+
+// HasNaturalOrder reports whether Compare orders the values of a type as numbers, or by their bytes.
+func HasNaturalOrder(t schema.Type) bool {
+	return ClassOf(t) != Nested && t.Kind != schema.Void && !numeral.Is(t) && !pgtype.Collated(t)
 }
 
 // CompareFloats orders numbers with NaN above all and equal to itself.
