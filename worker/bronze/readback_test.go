@@ -313,7 +313,9 @@ func TestSearchReturnsTheRecordsOfSomeKeys(t *testing.T) {
 		first := slices.MinFunc(slices.Collect(s.Files()), optimize.Age)
 		asked := 0
 		keyA := func(r *connectors.Record) bool {
-			asked++
+			if string(r.Key) == "a" {
+				asked++
+			}
 			return string(r.Key) == "a"
 		}
 
@@ -325,8 +327,8 @@ func TestSearchReturnsTheRecordsOfSomeKeys(t *testing.T) {
 		} {
 			asked = 0
 			found := Search(t.Context(), s, &textDecoder{}, o)
-			if got := collectFound(t, found); got != want || asked > 2 {
-				t.Errorf("got %q after %d questions about two keys, want %q", got, asked, want)
+			if got := collectFound(t, found); got != want || asked > 1 {
+				t.Errorf("got %q after %d questions about the wanted key, want %q", got, asked, want)
 			}
 			for range found {
 				break // the iterator must not go on

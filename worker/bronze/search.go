@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"unique"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
@@ -13,14 +14,15 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/optimize"
 	deltarows "sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // SearchOptions select the records for Search.
 type SearchOptions struct {
 	// Topics selects topics; nil: all.
 	Topics func(string) bool
-	// Key reports whether records with the key of a record are wanted. It is called once for each key, with a record
-	// that has topic, key and the key's schema. nil: all records.
+	// Key reports whether records with the key of a record are wanted. It is not asked again about a key that it wants. The
+	// record has topic, key and the key's schema, and is valid during the call. nil: all records.
 	Key func(*connectors.Record) bool
 	// Sure declares that a record's key is always that of its row. Otherwise that is assumed only for
 	// Debezium envelopes, since other formats may have the key in the value.
@@ -40,7 +42,7 @@ type Found struct {
 // order in which they were appended.
 func Search(ctx context.Context, s *delta.Snapshot, dec connectors.Decoder, o SearchOptions) iter.Seq2[Found, error] {
 	return func(yield func(Found, error) bool) {
-		x := &search{s: s, o: o, r: reader{dec: dec, topics: o.Topics, every: true}, asked: map[askedKey]bool{}}
+		x := &search{s: s, o: o, r: reader{dec: dec, topics: o.Topics, every: true}, wanted: map[askedKey]bool{}}
 		for _, f := range slices.SortedFunc(s.Files(), optimize.Age) {
 			if o.File != nil && !o.File(f) {
 				continue
@@ -58,38 +60,43 @@ func Search(ctx context.Context, s *delta.Snapshot, dec connectors.Decoder, o Se
 }
 
 type search struct {
-	s     *delta.Snapshot
-	o     SearchOptions
-	r     reader
-	asked map[askedKey]bool
-	last  askedKey // topic and schema of the newest entry
+	s *delta.Snapshot
+	o SearchOptions
+	r reader
+	// wanted has the keys that are wanted. Decoding one of the many others again costs less than remembering it.
+	wanted map[askedKey]bool
+
+	record  connectors.Record
+	schemas connectors.Schemas
 }
 
 type askedKey struct{ topic, key, schema string }
 
-// askedMost limits the number of remembered answers.
-const askedMost = 1 << 18
+// wantedMost limits the number of remembered keys.
+const wantedMost = 1 << 18
 
 // wantedKey reports whether records with a key are wanted.
 func (x *search) wantedKey(k askedKey) bool {
-	yes, ok := x.asked[k]
-	if !ok {
-		r := &connectors.Record{Topic: k.topic, Key: []byte(k.key), TimestampMs: -1}
-		if k.schema != "" {
-			r.Schemas = &connectors.Schemas{Key: k.schema}
-		}
-
-		yes = x.o.Key(r)
-		if len(x.asked) >= askedMost {
-			clear(x.asked)
-		}
-		if k.topic != x.last.topic || k.schema != x.last.schema {
-			x.last = askedKey{topic: strings.Clone(k.topic), schema: strings.Clone(k.schema)}
-		}
-		x.asked[askedKey{x.last.topic, strings.Clone(k.key), x.last.schema}] = yes // copies, or each would hold on to its whole batch
+	if x.wanted[k] {
+		return true
 	}
 
-	return yes
+	x.record = connectors.Record{Topic: k.topic, Key: jsontext.View(k.key), TimestampMs: -1}
+	if k.schema != "" {
+		x.schemas = connectors.Schemas{Key: k.schema}
+		x.record.Schemas = &x.schemas
+	}
+	if !x.o.Key(&x.record) {
+		return false
+	}
+
+	if len(x.wanted) >= wantedMost {
+		clear(x.wanted)
+	}
+
+	// These are copies, or each entry would hold on to its whole batch.
+	x.wanted[askedKey{unique.Make(k.topic).Value(), strings.Clone(k.key), unique.Make(k.schema).Value()}] = true
+	return true
 }
 
 // file yields the wanted changes of a file and reports whether to continue.

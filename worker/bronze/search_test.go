@@ -56,7 +56,7 @@ func TestSearchAsksByTopic(t *testing.T) {
 	}
 
 	for sure, want := range map[bool][]int64{true: {1, 2}, false: {1, 2, 3}} {
-		x := &search{o: SearchOptions{Sure: sure, Key: func(r *connectors.Record) bool { return r.Topic == "b" }}, asked: map[askedKey]bool{}}
+		x := &search{o: SearchOptions{Sure: sure, Key: func(r *connectors.Record) bool { return r.Topic == "b" }}, wanted: map[askedKey]bool{}}
 		got, err := x.rows(ctx, f, func(int64) bool { return true })
 		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("sure %t: the rows of topic b are %v, want %v: %v", sure, got, want, err)

@@ -121,15 +121,17 @@ func indexArrivals(arrivals map[string]*arrival) arrivalIndex {
 	return index
 }
 
-// find returns an arrival that resembles a row, or nil.
-func (index arrivalIndex) find(row likeness) *arrival {
+// findArrival returns an arrival that resembles a row, or nil. Nearly all rows fail at their first telling value.
+func (s *twinSearch) findArrival(row connectors.Row) *arrival {
 	var fewest []*arrival
-	for name, byValue := range index {
-		if !has(row.all, name) {
+	for i := range row.Values {
+		byValue := s.index[row.Shape.Names[i]]
+		if byValue == nil || row.Values[i].State != connectors.Present {
 			continue
 		}
 
-		same := byValue[row.all[name]]
+		s.buffer = fold.AppendCanonical(s.buffer[:0], &row.Values[i])
+		same := byValue[fold.Sum(s.buffer)]
 		if len(same) == 0 {
 			return nil
 		}
@@ -138,8 +140,9 @@ func (index arrivalIndex) find(row likeness) *arrival {
 		}
 	}
 
+	values := s.likenessOf(row)
 	for _, a := range fewest {
-		if a.resembles(row) {
+		if a.resembles(values) {
 			return a
 		}
 	}
@@ -165,8 +168,9 @@ func (t *twin) vanished() bool {
 // twinSearch follows the events of one bronze table in their order.
 type twinSearch struct {
 	*search
-	index arrivalIndex
-	twins map[fold.Hash]*twin
+	index  arrivalIndex
+	twins  map[fold.Hash]*twin
+	buffer []byte
 	// snapshots counts those that have ended, and awaited the arrivals that are still to come.
 	snapshots, awaited int
 }
@@ -248,7 +252,7 @@ func (s *twinSearch) follow(c *connectors.Change) {
 		return
 	}
 
-	switch a := s.index.find(s.likenessOf(c.After)); {
+	switch a := s.findArrival(c.After); {
 	case known != nil && copied && (a == nil || !a.resembles(known.of.likeness)):
 		known.displaced = true
 	case a != nil:
