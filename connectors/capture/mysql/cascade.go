@@ -191,7 +191,7 @@ func (c *checker) cascades(ctx context.Context, schema string) error {
 				Cascades: c.keys.fingerprint(id),
 				Repair:   notice.Command("sluice", "source", "snapshot", c.o.Name, id.String()),
 				Text: fmt.Sprintf("table %s has a foreign key with %s, and this server does not log cascaded changes. Background verification "+
-					"(verify.interval.ms, which a mirror sets) repairs the table soon after a parent row is deleted or changes its key. If that is "+
+					"(verify.interval.ms) repairs the table soon after a parent row is deleted or changes its key. If that is "+
 					"off, or silver keeps rows that the database removes, copy the table again after such a change", id, keys[0].describe()),
 			})
 		}

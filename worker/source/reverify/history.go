@@ -27,6 +27,8 @@ type history struct {
 	// RestUntilMs is the end of the pause after the last comparison.
 	RestUntilMs int64             `json:"rest_until_ms,omitempty"`
 	Tables      map[string]record `json:"tables"`
+	// IsScheduled means that the tables have been verified in the background. Releases before 0.13 did not record that.
+	IsScheduled bool `json:"scheduled,omitempty"`
 
 	lake    objstore.Bucket
 	lakeURL string
@@ -130,6 +132,19 @@ func (h *history) keepOnly(tables []capture.TableStatus, add bool) {
 	h.unsaved = h.unsaved || len(h.Tables) < before
 }
 
+// beginSchedule starts the first interval of all tables now, unless that was done before. A comparison that a user asked for long ago must
+// not make a table due as soon as an upgrade turns the schedule on.
+func (h *history) beginSchedule() {
+	if h.IsScheduled {
+		return
+	}
+
+	h.IsScheduled = true
+	for name := range h.Tables {
+		h.change(name, func(r *record) { r.SinceMs = time.Now().UnixMilli() })
+	}
+}
+
 // key returns the name of the object. It is a hash, since the names of connectors may contain any character.
 func (h *history) key() string {
 	sum := sha256.Sum256([]byte(h.Source + "\x00" + h.Sink))
@@ -169,6 +184,7 @@ func (s *Schedule) load(ctx context.Context, sink *config.Sink) (*history, error
 	default:
 		h.RestUntilMs = stored.RestUntilMs
 		h.Tables = stored.Tables
+		h.IsScheduled = stored.IsScheduled
 	}
 
 	if h.Tables == nil {

@@ -137,6 +137,10 @@ func (s *Schedule) targets(ctx context.Context, st capture.Status) (targets []ta
 
 		used[h] = true
 		s.update(func() { h.keepOnly(tables, s.Config.Interval > 0) })
+		if s.Config.IsDefault {
+			s.update(h.beginSchedule)
+		}
+
 		for _, t := range tables {
 			targets = append(targets, target{table: t, sink: sink, history: h})
 		}

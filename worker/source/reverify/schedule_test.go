@@ -334,6 +334,29 @@ func TestWithoutAnIntervalOnlyUsersVerify(t *testing.T) {
 	})
 }
 
+func TestTheDefaultIntervalBeginsWithTheUpgrade(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.config.Interval = 0
+		r.restart()
+		r.schedule.Record(r.t.Context(), r.sink, r.Status().Tables[0], capture.Verdict{})
+		r.stop()
+		time.Sleep(30 * day)
+
+		r.config.Interval = 7 * day
+		r.config.IsDefault = true
+		var counts []int
+		for range 9 {
+			r.restart()
+			time.Sleep(10 * time.Minute)
+			r.stop()
+			time.Sleep(day - 10*time.Minute)
+			counts = append(counts, len(r.comparisons()))
+		}
+
+		r.expect("the comparisons after each day", counts, []int{0, 0, 0, 0, 0, 0, 0, 2, 2})
+	})
+}
+
 func TestTheStoredHistoryIsReadForever(t *testing.T) {
 	golden, err := os.ReadFile("testdata/history-v1.json")
 	if err != nil {

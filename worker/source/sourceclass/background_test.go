@@ -10,7 +10,9 @@ import (
 
 func TestTheSettingsOfBackgroundVerification(t *testing.T) {
 	plain := props("shop", config.PostgresSourceClass)
-	expect(t, "the defaults", config.VerificationOf(plain), config.Verification{Percent: 5, Timeout: 30 * time.Minute})
+	expect(t, "the defaults", config.VerificationOf(plain),
+		config.Verification{Interval: 7 * 24 * time.Hour, IsDefault: true, Percent: 5, Timeout: 30 * time.Minute})
+	expect(t, "the interval if it is off", config.VerificationOf(shop(t, "verify.interval.ms=0").props).Interval, 0)
 	set := shop(t, "verify.interval.ms=60000", "verify.time.percent=50", "verify.timeout.ms=1000").props
 	expect(t, "the settings", config.VerificationOf(set), config.Verification{Interval: time.Minute, Percent: 50, Timeout: time.Second})
 

@@ -78,7 +78,7 @@ func New(o Options) *Checker {
 	c := &Checker{
 		Options:  o,
 		source:   *o.Sink.DebeziumSource().Options,
-		pace:     config.VerificationOf(o.Sink.Raw),
+		pace:     config.GivenVerification(o.Sink.Raw),
 		interval: min(maxInterval, o.Sink.Debezium.Delay),
 		requests: reverify.NewRequests(),
 	}
