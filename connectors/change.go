@@ -96,6 +96,8 @@ type Source struct {
 	DB        string
 	Schema    string
 	Table     string
+	// SharesTopic means that the producer writes all its tables to one topic by default.
+	SharesTopic bool
 	// Origin is the table in the database if Table names a destination instead, as it does behind the Iceberg sink's transforms.
 	// Positions belong to the log of the origin. It is nil for other changes.
 	Origin *Source

@@ -281,6 +281,15 @@ func (c *Coordinator) RestartTask(ctx context.Context, name string, number int) 
 	return err
 }
 
+// SplitTopic adds a topic to the SplitTopics of a connector, and restarts its tasks. It requires cluster.SplitVersion.
+func (c *Coordinator) SplitTopic(ctx context.Context, name, topic string) error {
+	_, err := c.command(ctx, &raftv1.Command{
+		MinVersion: cluster.SplitVersion,
+		Body:       &raftv1.Command_SplitTopic{SplitTopic: &raftv1.SplitTopic{Connector: name, Topic: topic}},
+	})
+	return err
+}
+
 // AddActiveTopics records that a connector has received records from topics. Known topics cost nothing.
 func (c *Coordinator) AddActiveTopics(ctx context.Context, name string, topics ...string) error {
 	have := c.ActiveTopics(name)

@@ -28,6 +28,17 @@ func (p *ParseError) Error() string {
 // Parse parses the configuration of a LakehouseSink and resolves its references on this node. The error is a
 // *ParseError that lists all problems.
 func Parse(props map[string]string, d Defaults) (*Sink, error) {
+	s, err := parseSink(props, d)
+	if err != nil {
+		return nil, err
+	}
+	if d.SplitTopics == nil {
+		return s, nil
+	}
+	return s.Split(d.SplitTopics(s.Name)...)
+}
+
+func parseSink(props map[string]string, d Defaults) (*Sink, error) {
 	m := make(map[string]*string, len(props))
 	for k, v := range props {
 		m[k] = &v
@@ -163,6 +174,7 @@ func (e *evaluation) parsed() *Sink {
 	s.Debezium = e.parsedDebezium()
 	s.debeziumSource = e.debeziumSource
 	s.ignored = e.ignored
+	s.defaults = new(e.defaults)
 	if e.translation != nil {
 		s.destinations = &e.translation.rules
 		s.translation = e.translation

@@ -149,6 +149,10 @@ type Sink struct {
 
 	ignored []IgnoredProperty
 
+	// defaults and splitTopics let Split parse the configuration again.
+	defaults    *Defaults
+	splitTopics []string
+
 	columnTypes []smt.ColumnType
 	typeMap     smt.TypeMap
 	mapping     *mapping.Mapping

@@ -30,6 +30,8 @@ type Defaults struct {
 	NewLake func() bool
 	// NewLakeVersionsMax is like VersionsMax for a new lake, but spares the connectors that need their old versions. It may be nil.
 	NewLakeVersionsMax func() int64
+	// SplitTopics returns the topics of a sink that the cluster has recorded as split (Sink.Split). It may be nil.
+	SplitTopics func(connector string) []string
 	// Dialect is the node's query.dialect, which new gold tables get unless they set gold.dialect; empty: the default dialect.
 	Dialect string
 	// KeyConverter, ValueConverter and HeaderConverter apply to connectors without a converter class. The default is

@@ -151,6 +151,8 @@ func (a *applier) dispatch(cmd *raftv1.Command) Result {
 		return a.addActiveTopics(b.AddActiveTopics)
 	case *raftv1.Command_ResetActiveTopics:
 		return a.resetActiveTopics(b.ResetActiveTopics)
+	case *raftv1.Command_SplitTopic:
+		return a.splitTopic(b.SplitTopic)
 	case *raftv1.Command_PutDashboard:
 		return a.putDashboard(b.PutDashboard)
 	case *raftv1.Command_DeleteDashboard:

@@ -106,6 +106,28 @@ func (a *applier) configure(old *connector, config map[string]string, unaffected
 	a.emit(Event{Kind: ConnectorChanged, Connector: old.Name, Text: "configured"})
 }
 
+// splitTopic acts like a new configuration, since the connector's properties now mean other tables.
+func (a *applier) splitTopic(r *raftv1.SplitTopic) Result {
+	c, ok := a.connectors[r.GetConnector()]
+	if !ok {
+		return Result{Err: notFound(r.GetConnector())}
+	}
+	if slices.Contains(c.SplitTopics, r.GetTopic()) {
+		return Result{}
+	}
+
+	var unaffected []*raftv1.Task
+	for _, t := range c.sortedTasks() {
+		if t.ID.Topic != r.GetTopic() && !slices.Contains(t.Topics, r.GetTopic()) {
+			unaffected = append(unaffected, TaskToProto(t.Task))
+		}
+	}
+
+	c.SplitTopics = append(slices.Clip(c.SplitTopics), r.GetTopic())
+	a.configure(c, c.Config, unaffected)
+	return Result{}
+}
+
 // FailedTasks returns how many tasks of the connector have failed.
 func (s *State) FailedTasks(name string) int {
 	n := 0

@@ -145,6 +145,8 @@ func (c *connector) record() *snapshotv1.Connector {
 		Node:       c.node,
 		Trace:      c.trace,
 		Origin:     OriginToProto(c.Origin),
+
+		SplitTopics: c.SplitTopics,
 	}
 
 	for _, removal := range c.Removals {
@@ -294,6 +296,8 @@ func (s *State) loadConnector(r *snapshotv1.Connector) {
 		gone:       map[string]string{},
 		tasks:      map[cluster.TaskID]*task{},
 		active:     map[string]struct{}{},
+
+		SplitTopics: r.GetSplitTopics(),
 	}
 
 	for _, removal := range r.GetRemovals() {

@@ -50,7 +50,13 @@ type Connector struct {
 	Origin Origin
 	// Removals has the topics that earlier configurations read and that are not finished yet, the oldest first.
 	Removals []Removal `json:"-"`
+	// SplitTopics are the topics of a sink in which a task has found several source tables (config.Sink.Split). It is shared and must not be
+	// changed. A further topic raises Version.
+	SplitTopics []string `json:"-"`
 }
+
+// SplitVersion is the version of commands that a split topic requires. Older nodes would merge all its source tables into one.
+const SplitVersion = NextVersion
 
 // Origin says from which file in connectors.dir a connector comes.
 type Origin struct {

@@ -16,6 +16,7 @@ type Coordinator interface {
 	Standbys() []Standby
 	ReleaseAll(ctx context.Context, epochs map[TaskID]uint64) error
 	Patch(ctx context.Context, connector string, patch map[string]*string) (Connector, error)
+	SplitTopic(ctx context.Context, connector, topic string) error
 
 	ClusterID() string
 	Members() []Member

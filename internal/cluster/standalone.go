@@ -11,6 +11,8 @@ type Standalone struct{}
 
 var _ Coordinator = Standalone{}
 
+var errStandalone = errors.New("a worker without a cluster cannot change connectors")
+
 // Owned implements Cluster.
 func (Standalone) Owned() ([]Connector, []Assignment, <-chan struct{}) {
 	return nil, nil, nil
@@ -38,8 +40,11 @@ func (Standalone) ReleaseAll(context.Context, map[TaskID]uint64) error { return 
 
 // Patch implements Cluster.
 func (Standalone) Patch(context.Context, string, map[string]*string) (Connector, error) {
-	return Connector{}, errors.New("a worker without a cluster cannot change connectors")
+	return Connector{}, errStandalone
 }
+
+// SplitTopic implements Cluster.
+func (Standalone) SplitTopic(context.Context, string, string) error { return errStandalone }
 
 // ClusterID implements Cluster.
 func (Standalone) ClusterID() string { return "" }

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/rows"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/sink/dryrun"
 )
@@ -97,10 +98,14 @@ func (cs *Connectors) Sample(ctx context.Context, formats *cdc.Registry, cfg *co
 	}
 
 	if result.Table != nil && result.Table.Snapshot != nil {
+		if !layout.Of(cfg, topic).HasManyTables() { // The dry run may have split the topic.
+			s.Table = result.Table.Path
+		}
 		if err := s.addTable(ctx, result.Table); err != nil {
 			return nil, err
 		}
 	}
+
 	s.Timestamps = textTimestamps(s.Columns, changes)
 	return s, nil
 }

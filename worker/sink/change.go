@@ -295,7 +295,7 @@ func (s *connector) noteUnusedOverrides(n class.Node, found []cluster.Topic) {
 	}
 
 	unused := slices.DeleteFunc(s.Overridden(), func(topic string) bool {
-		return s.TopicsRegex == "" || len(names) == 0 || slices.Contains(names, topic)
+		return s.TopicsRegex == "" || len(names) == 0 || slices.Contains(names, topic) || slices.Contains(s.agreed.SplitTopics, topic)
 	})
 
 	var open []notice.Notice

@@ -321,6 +321,7 @@ func (n *Node) defaults() config.Defaults {
 
 		NewLake:            n.hasNewLake,
 		NewLakeVersionsMax: n.newLakeVersionsMax,
+		SplitTopics:        n.splitTopics,
 	}
 
 	if s.CatalogIntervalGiven {
@@ -339,6 +340,15 @@ func (n *Node) defaults() config.Defaults {
 
 	d.KeyConverter, d.ValueConverter = converter("key.converter"), converter("value.converter")
 	return d
+}
+
+// splitTopics implements config.Defaults.SplitTopics.
+func (n *Node) splitTopics(connector string) []string {
+	if n.coord == nil {
+		return nil
+	}
+	c, _ := n.coord.Connector(connector) // A new connector has none.
+	return c.SplitTopics
 }
 
 func (n *Node) apiOptions(d config.Defaults) api.Options {

@@ -55,7 +55,13 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 		return append(dst, c), nil
 	}
 
-	c.Source = d.Source(connectors.Source{Connector: "mysql", DB: d.Str(f.Get("database")), Table: d.TableOf(f.Get("table"), rec)})
+	c.Source = d.Source(connectors.Source{
+		Connector:   "mysql",
+		DB:          d.Str(f.Get("database")),
+		Table:       d.TableOf(f.Get("table"), rec),
+		SharesTopic: true,
+	})
+
 	es, ok1 := d.Int(f.Get("es"))
 	ts, ok2 := d.Int(f.Get("ts"))
 	if (!ok1 && f.Get("es") != "") || (!ok2 && f.Get("ts") != "") {

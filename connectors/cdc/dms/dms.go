@@ -76,7 +76,7 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 	}
 
 	schema, table := d.Str(m.Get("schema-name")), d.Str(m.Get("table-name"))
-	c.Source = d.Source(connectors.Source{Connector: Name, Schema: schema, Table: table})
+	c.Source = d.Source(connectors.Source{Connector: Name, Schema: schema, Table: table, SharesTopic: true})
 	c.CaptureTsNs, _ = d.Time(m.Get("timestamp"))
 	c.SourceTsNs, c.SourceTsDigits = d.Time(m.Get("commit-timestamp"))
 	var tx connectors.Tx

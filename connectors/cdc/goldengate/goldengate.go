@@ -113,7 +113,7 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 	if table == "" && f.Get("before") == "" && f.Get("after") == "" {
 		return dst, connectors.Poison(connectors.ClassIncomplete, "table is missing")
 	}
-	src := connectors.Source{Connector: Name, Table: d.TableOf(table, rec)} // Flink's ogg-json has only images and op_type
+	src := connectors.Source{Connector: Name, Table: d.TableOf(table, rec), SharesTopic: true} // Flink's ogg-json has only images and op_type
 
 	if parts := strings.Split(table, "."); len(parts) == 2 {
 		src.Schema, src.Table = parts[0], parts[1]

@@ -55,7 +55,13 @@ func (d *Decoder) Decode(dst []connectors.Change, rec *connectors.Record) ([]con
 			d.Str(f.Get("database")), d.Str(f.Get("table")), d.Str(f.Get("reason")))
 	}
 
-	c.Source = d.Source(connectors.Source{Connector: "mysql", DB: d.Str(f.Get("database")), Table: d.TableOf(f.Get("table"), rec)})
+	c.Source = d.Source(connectors.Source{
+		Connector:   "mysql",
+		DB:          d.Str(f.Get("database")),
+		Table:       d.TableOf(f.Get("table"), rec),
+		SharesTopic: true,
+	})
+
 	ts, ok := d.Int(f.Get("ts"))
 	if !ok && f.Get("ts") != "" {
 		return dst, connectors.Poison(connectors.ClassBadValue, "ts is %s", f.Get("ts"))

@@ -160,6 +160,7 @@ type Command struct {
 	//	*Command_ResetActiveTopics
 	//	*Command_PutDashboard
 	//	*Command_DeleteDashboard
+	//	*Command_SplitTopic
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -396,6 +397,15 @@ func (x *Command) GetDeleteDashboard() *DeleteDashboard {
 	return nil
 }
 
+func (x *Command) GetSplitTopic() *SplitTopic {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SplitTopic); ok {
+			return x.SplitTopic
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -480,6 +490,10 @@ type Command_DeleteDashboard struct {
 	DeleteDashboard *DeleteDashboard `protobuf:"bytes,35,opt,name=delete_dashboard,json=deleteDashboard,proto3,oneof"`
 }
 
+type Command_SplitTopic struct {
+	SplitTopic *SplitTopic `protobuf:"bytes,36,opt,name=split_topic,json=splitTopic,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Body() {}
 
 func (*Command_RatchetVersion) isCommand_Body() {}
@@ -519,6 +533,8 @@ func (*Command_ResetActiveTopics) isCommand_Body() {}
 func (*Command_PutDashboard) isCommand_Body() {}
 
 func (*Command_DeleteDashboard) isCommand_Body() {}
+
+func (*Command_SplitTopic) isCommand_Body() {}
 
 // InitCluster names the cluster. The first one wins; later ones change nothing.
 type InitCluster struct {
@@ -1676,6 +1692,59 @@ func (x *ResetActiveTopics) GetConnector() string {
 	return ""
 }
 
+// SplitTopic gives each source table in a topic of a sink its own silver table. From version 17.
+type SplitTopic struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Connector     string                 `protobuf:"bytes,1,opt,name=connector,proto3" json:"connector,omitempty"`
+	Topic         string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SplitTopic) Reset() {
+	*x = SplitTopic{}
+	mi := &file_raft_v1_command_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SplitTopic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SplitTopic) ProtoMessage() {}
+
+func (x *SplitTopic) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SplitTopic.ProtoReflect.Descriptor instead.
+func (*SplitTopic) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *SplitTopic) GetConnector() string {
+	if x != nil {
+		return x.Connector
+	}
+	return ""
+}
+
+func (x *SplitTopic) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
 // PutDashboard makes a dashboard, or replaces it.
 type PutDashboard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1688,7 +1757,7 @@ type PutDashboard struct {
 
 func (x *PutDashboard) Reset() {
 	*x = PutDashboard{}
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1769,7 @@ func (x *PutDashboard) String() string {
 func (*PutDashboard) ProtoMessage() {}
 
 func (x *PutDashboard) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[20]
+	mi := &file_raft_v1_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1782,7 @@ func (x *PutDashboard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDashboard.ProtoReflect.Descriptor instead.
 func (*PutDashboard) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{20}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PutDashboard) GetName() string {
@@ -1739,7 +1808,7 @@ type DeleteDashboard struct {
 
 func (x *DeleteDashboard) Reset() {
 	*x = DeleteDashboard{}
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1751,7 +1820,7 @@ func (x *DeleteDashboard) String() string {
 func (*DeleteDashboard) ProtoMessage() {}
 
 func (x *DeleteDashboard) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[21]
+	mi := &file_raft_v1_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1764,7 +1833,7 @@ func (x *DeleteDashboard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteDashboard.ProtoReflect.Descriptor instead.
 func (*DeleteDashboard) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{21}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeleteDashboard) GetName() string {
@@ -1787,7 +1856,7 @@ type Place_Move struct {
 
 func (x *Place_Move) Reset() {
 	*x = Place_Move{}
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1868,7 @@ func (x *Place_Move) String() string {
 func (*Place_Move) ProtoMessage() {}
 
 func (x *Place_Move) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[22]
+	mi := &file_raft_v1_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1846,7 +1915,7 @@ type Release_Item struct {
 
 func (x *Release_Item) Reset() {
 	*x = Release_Item{}
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +1927,7 @@ func (x *Release_Item) String() string {
 func (*Release_Item) ProtoMessage() {}
 
 func (x *Release_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[23]
+	mi := &file_raft_v1_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +1961,7 @@ var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\x0esluice.raft.v1\x1a\x13raft/v1/types.proto\"\xa3\v\n" +
+	"\x15raft/v1/command.proto\x12\x0esluice.raft.v1\x1a\x13raft/v1/types.proto\"\xe2\v\n" +
 	"\aCommand\x12\x1f\n" +
 	"\vmin_version\x18\x01 \x01(\rR\n" +
 	"minVersion\x12\x1d\n" +
@@ -1919,7 +1988,9 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x11add_active_topics\x18  \x01(\v2\x1f.sluice.raft.v1.AddActiveTopicsH\x00R\x0faddActiveTopics\x12S\n" +
 	"\x13reset_active_topics\x18! \x01(\v2!.sluice.raft.v1.ResetActiveTopicsH\x00R\x11resetActiveTopics\x12C\n" +
 	"\rput_dashboard\x18\" \x01(\v2\x1c.sluice.raft.v1.PutDashboardH\x00R\fputDashboard\x12L\n" +
-	"\x10delete_dashboard\x18# \x01(\v2\x1f.sluice.raft.v1.DeleteDashboardH\x00R\x0fdeleteDashboardB\x06\n" +
+	"\x10delete_dashboard\x18# \x01(\v2\x1f.sluice.raft.v1.DeleteDashboardH\x00R\x0fdeleteDashboard\x12=\n" +
+	"\vsplit_topic\x18$ \x01(\v2\x1a.sluice.raft.v1.SplitTopicH\x00R\n" +
+	"splitTopicB\x06\n" +
 	"\x04body\"Q\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
@@ -2017,7 +2088,11 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\"1\n" +
 	"\x11ResetActiveTopics\x12\x1c\n" +
-	"\tconnector\x18\x01 \x01(\tR\tconnector\"6\n" +
+	"\tconnector\x18\x01 \x01(\tR\tconnector\"@\n" +
+	"\n" +
+	"SplitTopic\x12\x1c\n" +
+	"\tconnector\x18\x01 \x01(\tR\tconnector\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\"6\n" +
 	"\fPutDashboard\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\"%\n" +
@@ -2038,7 +2113,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_raft_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_raft_v1_command_proto_goTypes = []any{
 	(PutConnector_Mode)(0),     // 0: sluice.raft.v1.PutConnector.Mode
 	(NoticeChange_Op)(0),       // 1: sluice.raft.v1.NoticeChange.Op
@@ -2062,20 +2137,21 @@ var file_raft_v1_command_proto_goTypes = []any{
 	(*NoticeChange)(nil),       // 19: sluice.raft.v1.NoticeChange
 	(*AddActiveTopics)(nil),    // 20: sluice.raft.v1.AddActiveTopics
 	(*ResetActiveTopics)(nil),  // 21: sluice.raft.v1.ResetActiveTopics
-	(*PutDashboard)(nil),       // 22: sluice.raft.v1.PutDashboard
-	(*DeleteDashboard)(nil),    // 23: sluice.raft.v1.DeleteDashboard
-	(*Place_Move)(nil),         // 24: sluice.raft.v1.Place.Move
-	(*Release_Item)(nil),       // 25: sluice.raft.v1.Release.Item
-	(*KeyValue)(nil),           // 26: sluice.raft.v1.KeyValue
-	(TargetState)(0),           // 27: sluice.raft.v1.TargetState
-	(*Task)(nil),               // 28: sluice.raft.v1.Task
-	(*Origin)(nil),             // 29: sluice.raft.v1.Origin
-	(*TaskID)(nil),             // 30: sluice.raft.v1.TaskID
-	(*Versions)(nil),           // 31: sluice.raft.v1.Versions
-	(*Topic)(nil),              // 32: sluice.raft.v1.Topic
-	(State)(0),                 // 33: sluice.raft.v1.State
-	(*TaskStatus)(nil),         // 34: sluice.raft.v1.TaskStatus
-	(*Notice)(nil),             // 35: sluice.raft.v1.Notice
+	(*SplitTopic)(nil),         // 22: sluice.raft.v1.SplitTopic
+	(*PutDashboard)(nil),       // 23: sluice.raft.v1.PutDashboard
+	(*DeleteDashboard)(nil),    // 24: sluice.raft.v1.DeleteDashboard
+	(*Place_Move)(nil),         // 25: sluice.raft.v1.Place.Move
+	(*Release_Item)(nil),       // 26: sluice.raft.v1.Release.Item
+	(*KeyValue)(nil),           // 27: sluice.raft.v1.KeyValue
+	(TargetState)(0),           // 28: sluice.raft.v1.TargetState
+	(*Task)(nil),               // 29: sluice.raft.v1.Task
+	(*Origin)(nil),             // 30: sluice.raft.v1.Origin
+	(*TaskID)(nil),             // 31: sluice.raft.v1.TaskID
+	(*Versions)(nil),           // 32: sluice.raft.v1.Versions
+	(*Topic)(nil),              // 33: sluice.raft.v1.Topic
+	(State)(0),                 // 34: sluice.raft.v1.State
+	(*TaskStatus)(nil),         // 35: sluice.raft.v1.TaskStatus
+	(*Notice)(nil),             // 36: sluice.raft.v1.Notice
 }
 var file_raft_v1_command_proto_depIdxs = []int32{
 	3,  // 0: sluice.raft.v1.Command.init_cluster:type_name -> sluice.raft.v1.InitCluster
@@ -2096,34 +2172,35 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	18, // 15: sluice.raft.v1.Command.report_tasks:type_name -> sluice.raft.v1.ReportTasks
 	20, // 16: sluice.raft.v1.Command.add_active_topics:type_name -> sluice.raft.v1.AddActiveTopics
 	21, // 17: sluice.raft.v1.Command.reset_active_topics:type_name -> sluice.raft.v1.ResetActiveTopics
-	22, // 18: sluice.raft.v1.Command.put_dashboard:type_name -> sluice.raft.v1.PutDashboard
-	23, // 19: sluice.raft.v1.Command.delete_dashboard:type_name -> sluice.raft.v1.DeleteDashboard
-	26, // 20: sluice.raft.v1.PutConnector.config:type_name -> sluice.raft.v1.KeyValue
-	0,  // 21: sluice.raft.v1.PutConnector.mode:type_name -> sluice.raft.v1.PutConnector.Mode
-	27, // 22: sluice.raft.v1.PutConnector.initial:type_name -> sluice.raft.v1.TargetState
-	28, // 23: sluice.raft.v1.PutConnector.keep:type_name -> sluice.raft.v1.Task
-	29, // 24: sluice.raft.v1.PutConnector.origin:type_name -> sluice.raft.v1.Origin
-	26, // 25: sluice.raft.v1.DeleteConnector.remember:type_name -> sluice.raft.v1.KeyValue
-	27, // 26: sluice.raft.v1.SetTarget.target:type_name -> sluice.raft.v1.TargetState
-	30, // 27: sluice.raft.v1.RestartTask.task:type_name -> sluice.raft.v1.TaskID
-	31, // 28: sluice.raft.v1.RegisterMember.versions:type_name -> sluice.raft.v1.Versions
-	32, // 29: sluice.raft.v1.SetTasks.topics:type_name -> sluice.raft.v1.Topic
-	28, // 30: sluice.raft.v1.SetTasks.tasks:type_name -> sluice.raft.v1.Task
-	33, // 31: sluice.raft.v1.SetConnectorStatus.state:type_name -> sluice.raft.v1.State
-	24, // 32: sluice.raft.v1.Place.moves:type_name -> sluice.raft.v1.Place.Move
-	25, // 33: sluice.raft.v1.Release.items:type_name -> sluice.raft.v1.Release.Item
-	34, // 34: sluice.raft.v1.ReportTasks.statuses:type_name -> sluice.raft.v1.TaskStatus
-	19, // 35: sluice.raft.v1.ReportTasks.notices:type_name -> sluice.raft.v1.NoticeChange
-	1,  // 36: sluice.raft.v1.NoticeChange.op:type_name -> sluice.raft.v1.NoticeChange.Op
-	35, // 37: sluice.raft.v1.NoticeChange.notice:type_name -> sluice.raft.v1.Notice
-	30, // 38: sluice.raft.v1.NoticeChange.task:type_name -> sluice.raft.v1.TaskID
-	30, // 39: sluice.raft.v1.Place.Move.task:type_name -> sluice.raft.v1.TaskID
-	30, // 40: sluice.raft.v1.Release.Item.task:type_name -> sluice.raft.v1.TaskID
-	41, // [41:41] is the sub-list for method output_type
-	41, // [41:41] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	23, // 18: sluice.raft.v1.Command.put_dashboard:type_name -> sluice.raft.v1.PutDashboard
+	24, // 19: sluice.raft.v1.Command.delete_dashboard:type_name -> sluice.raft.v1.DeleteDashboard
+	22, // 20: sluice.raft.v1.Command.split_topic:type_name -> sluice.raft.v1.SplitTopic
+	27, // 21: sluice.raft.v1.PutConnector.config:type_name -> sluice.raft.v1.KeyValue
+	0,  // 22: sluice.raft.v1.PutConnector.mode:type_name -> sluice.raft.v1.PutConnector.Mode
+	28, // 23: sluice.raft.v1.PutConnector.initial:type_name -> sluice.raft.v1.TargetState
+	29, // 24: sluice.raft.v1.PutConnector.keep:type_name -> sluice.raft.v1.Task
+	30, // 25: sluice.raft.v1.PutConnector.origin:type_name -> sluice.raft.v1.Origin
+	27, // 26: sluice.raft.v1.DeleteConnector.remember:type_name -> sluice.raft.v1.KeyValue
+	28, // 27: sluice.raft.v1.SetTarget.target:type_name -> sluice.raft.v1.TargetState
+	31, // 28: sluice.raft.v1.RestartTask.task:type_name -> sluice.raft.v1.TaskID
+	32, // 29: sluice.raft.v1.RegisterMember.versions:type_name -> sluice.raft.v1.Versions
+	33, // 30: sluice.raft.v1.SetTasks.topics:type_name -> sluice.raft.v1.Topic
+	29, // 31: sluice.raft.v1.SetTasks.tasks:type_name -> sluice.raft.v1.Task
+	34, // 32: sluice.raft.v1.SetConnectorStatus.state:type_name -> sluice.raft.v1.State
+	25, // 33: sluice.raft.v1.Place.moves:type_name -> sluice.raft.v1.Place.Move
+	26, // 34: sluice.raft.v1.Release.items:type_name -> sluice.raft.v1.Release.Item
+	35, // 35: sluice.raft.v1.ReportTasks.statuses:type_name -> sluice.raft.v1.TaskStatus
+	19, // 36: sluice.raft.v1.ReportTasks.notices:type_name -> sluice.raft.v1.NoticeChange
+	1,  // 37: sluice.raft.v1.NoticeChange.op:type_name -> sluice.raft.v1.NoticeChange.Op
+	36, // 38: sluice.raft.v1.NoticeChange.notice:type_name -> sluice.raft.v1.Notice
+	31, // 39: sluice.raft.v1.NoticeChange.task:type_name -> sluice.raft.v1.TaskID
+	31, // 40: sluice.raft.v1.Place.Move.task:type_name -> sluice.raft.v1.TaskID
+	31, // 41: sluice.raft.v1.Release.Item.task:type_name -> sluice.raft.v1.TaskID
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -2153,6 +2230,7 @@ func file_raft_v1_command_proto_init() {
 		(*Command_ResetActiveTopics)(nil),
 		(*Command_PutDashboard)(nil),
 		(*Command_DeleteDashboard)(nil),
+		(*Command_SplitTopic)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2160,7 +2238,7 @@ func file_raft_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

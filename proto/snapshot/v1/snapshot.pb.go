@@ -403,6 +403,7 @@ type Connector struct {
 	Notices       []*v1.Notice `protobuf:"bytes,14,rep,name=notices,proto3" json:"notices,omitempty"`
 	Origin        *v1.Origin   `protobuf:"bytes,15,opt,name=origin,proto3" json:"origin,omitempty"`
 	Removals      []*Removal   `protobuf:"bytes,16,rep,name=removals,proto3" json:"removals,omitempty"`
+	SplitTopics   []string     `protobuf:"bytes,17,rep,name=split_topics,json=splitTopics,proto3" json:"split_topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -545,6 +546,13 @@ func (x *Connector) GetOrigin() *v1.Origin {
 func (x *Connector) GetRemovals() []*Removal {
 	if x != nil {
 		return x.Removals
+	}
+	return nil
+}
+
+func (x *Connector) GetSplitTopics() []string {
+	if x != nil {
+		return x.SplitTopics
 	}
 	return nil
 }
@@ -972,7 +980,7 @@ const file_snapshot_v1_snapshot_proto_rawDesc = "" +
 	"\bversions\x18\x05 \x01(\v2\x18.sluice.raft.v1.VersionsR\bversions\x12\x14\n" +
 	"\x05alive\x18\x06 \x01(\bR\x05alive\x12\x1a\n" +
 	"\bdraining\x18\a \x01(\bR\bdraining\x12\x18\n" +
-	"\aleaving\x18\b \x01(\bR\aleaving\"\x80\x05\n" +
+	"\aleaving\x18\b \x01(\bR\aleaving\"\xa3\x05\n" +
 	"\tConnector\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x120\n" +
 	"\x06config\x18\x02 \x03(\v2\x18.sluice.raft.v1.KeyValueR\x06config\x123\n" +
@@ -993,7 +1001,8 @@ const file_snapshot_v1_snapshot_proto_rawDesc = "" +
 	"goneTopics\x120\n" +
 	"\anotices\x18\x0e \x03(\v2\x16.sluice.raft.v1.NoticeR\anotices\x12.\n" +
 	"\x06origin\x18\x0f \x01(\v2\x16.sluice.raft.v1.OriginR\x06origin\x127\n" +
-	"\bremovals\x18\x10 \x03(\v2\x1b.sluice.snapshot.v1.RemovalR\bremovals\"q\n" +
+	"\bremovals\x18\x10 \x03(\v2\x1b.sluice.snapshot.v1.RemovalR\bremovals\x12!\n" +
+	"\fsplit_topics\x18\x11 \x03(\tR\vsplitTopics\"q\n" +
 	"\aRemoval\x120\n" +
 	"\x06config\x18\x01 \x03(\v2\x18.sluice.raft.v1.KeyValueR\x06config\x12\x16\n" +
 	"\x06topics\x18\x02 \x03(\tR\x06topics\x12\x1c\n" +

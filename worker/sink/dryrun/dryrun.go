@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/hiding"
@@ -249,8 +250,34 @@ func (r *rehearsal) refuse(record *connectors.Record, dead connectors.DeadLetter
 	return verdict
 }
 
+// splitIfNeeded gives each source table its own silver table from now on, if the topic's task would do that for some changes.
+func (r *rehearsal) splitIfNeeded(ctx context.Context, changes []connectors.Change) error {
+	if len(r.tables) > 0 || !slices.ContainsFunc(changes, func(c connectors.Change) bool { return r.Config.NeedsSplit(&c) }) {
+		return nil
+	}
+
+	exists, err := class.TableExists(ctx, r.Lake, r.Config.SilverTable(r.Topic.Name))
+	if err != nil {
+		return err
+	}
+	if exists {
+		return nil
+	}
+
+	split, err := r.Config.Split(r.Topic.Name)
+	if err != nil {
+		return err
+	}
+	r.Config = split.For(r.Topic.Name)
+	return nil
+}
+
 // merge merges the changes of one record into their tables. The record becomes a row if any of them does.
 func (r *rehearsal) merge(ctx context.Context, record *connectors.Record, changes []connectors.Change) (Verdict, error) {
+	if err := r.splitIfNeeded(ctx, changes); err != nil {
+		return Verdict{}, err
+	}
+
 	topic := layout.Of(r.Config, r.Topic.Name)
 	verdict := Verdict{ForecastOutcome: skipped("they contain no event"), Record: record, Changes: changes}
 	byTable := map[string][]connectors.Change{}

@@ -140,6 +140,9 @@ func (c *Cluster) Patch(context.Context, string, map[string]*string) (cluster.Co
 	return cluster.Connector{}, errors.ErrUnsupported
 }
 
+// SplitTopic implements cluster.Coordinator. The simulated sink has a silver.path, so its tasks do not call it.
+func (*Cluster) SplitTopic(context.Context, string, string) error { return errors.ErrUnsupported }
+
 // Owned implements cluster.Coordinator.
 func (c *Cluster) Owned() ([]cluster.Connector, []cluster.Assignment, <-chan struct{}) {
 	return c.Connectors(), c.Assignments(), nil

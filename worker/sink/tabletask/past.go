@@ -153,6 +153,11 @@ func Why(ctx context.Context, o sinktask.WhyOptions, q silver.Question) (*silver
 		return nil, err
 	}
 
+	o.Config, err = withSplitTopics(ctx, o, inputs)
+	if err != nil {
+		return nil, err
+	}
+
 	o.Config = o.Config.ForTable(o.Table, slices.Collect(maps.Keys(inputs))...)
 	p := &past{lake: o.Lake, cfg: o.Config, asked: o.Table, bronzePaths: slices.Sorted(maps.Keys(inputs))}
 	p.decoder = decoderOf(ctx, o.Formats, o.Lake)

@@ -269,6 +269,10 @@ func (run *tableRun) mergeLoop(ctx context.Context) error {
 	backoff := minBackoff
 	for ctx.Err() == nil && !run.isBlocked() {
 		result, err := run.stepWithHooks(ctx, backoff)
+		if errors.Is(err, errSplit) {
+			<-ctx.Done()
+			return nil
+		}
 		if ctx.Err() != nil {
 			break
 		}

@@ -169,6 +169,10 @@ func (s *tableSet) registerBronze(ctx context.Context, input *bronzeInput) error
 // owner reads that version again. "orders" then skips it, because each table also stores its own progress (D1).
 func (s *tableSet) merge(ctx context.Context, batches []silver.Batch) error {
 	run := s.run
+	if err := run.splitTopics(ctx, batches); err != nil {
+		return err
+	}
+
 	parts, unroutable := run.router.split(batches)
 	if err := run.storeRefused(ctx, unroutable); err != nil {
 		return err

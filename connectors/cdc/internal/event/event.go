@@ -400,6 +400,8 @@ func (e *Reader) Source(s connectors.Source) *connectors.Source {
 		DB:        strings.Clone(s.DB),
 		Schema:    strings.Clone(s.Schema),
 		Table:     strings.Clone(s.Table),
+
+		SharesTopic: s.SharesTopic,
 	}
 
 	e.sources[*x] = x
