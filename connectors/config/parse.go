@@ -135,6 +135,7 @@ func (e *evaluation) parsed() *Sink {
 		Versions:                 e.versions(),
 		BronzeRetention:          ms("bronze.retention.ms"),
 		SilverMongoNative:        get(MongoTypesKey).text == "native" || get(MongoTypesKey).text == mongoTextIDs,
+		SilverMongoGiven:         strings.TrimSpace(raw[MongoTypesKey]) != "",
 		SilverMongoTextIDs:       get(MongoTypesKey).text == mongoTextIDs,
 		SilverCompatibility:      get("silver.compatibility").text,
 		SilverPartitionBy:        period.Columns(get("silver.partition.by").list),

@@ -103,6 +103,7 @@ type Sink struct {
 	TableProperties          map[string]string // table.properties
 	SilverMongoFlatten       bool              // silver.mongo.flatten
 	SilverMongoNative        bool              // silver.mongo.types is native or native-text-ids
+	SilverMongoGiven         bool              // silver.mongo.types is set, and so applies to existing tables too
 	SilverMongoTextIDs       bool              // silver.mongo.types is native-text-ids
 	SilverFilter             string            // silver.filter
 	SilverColumnsComputed    string            // silver.columns.computed

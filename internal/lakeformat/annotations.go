@@ -14,6 +14,8 @@ const (
 	ColumnJSON      = "sluice.json"
 	ColumnTimeOfDay = "sluice.time-of-day"
 	ColumnLoadTime  = "sluice.load-time"
+	ColumnDocuments = "sluice.documents"
+	ColumnNumberID  = "sluice.number-id"
 )
 
 // ColumnKeys are the keys in the metadata of columns.
@@ -30,6 +32,8 @@ var ColumnKeys = []Stored{
 	{ColumnJSON, "0.7", withRows, "the merge", "its nested type was inferred from JSON"},
 	{ColumnTimeOfDay, "0.8", withRows, "`silver.continue`", "it had Iceberg's type `time`"},
 	{ColumnLoadTime, "0.10", withRows, "the merge", "it is Sluice's `_cdc_loaded_at`, and not the source's"},
+	{ColumnDocuments, "0.13", withRows, "the merge", "how its table stores MongoDB's documents"},
+	{ColumnNumberID, "0.13", withRows, "the merge", "it is an `_id` whose first value was an integer"},
 }
 
 // These are tags of data files.

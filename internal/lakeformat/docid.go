@@ -3,6 +3,7 @@ package lakeformat
 import (
 	"encoding/base64"
 	"encoding/json"
+	"strconv"
 	"strings"
 )
 
@@ -98,6 +99,12 @@ func DocumentIDForm(strict string) string {
 		return formHex
 	}
 	return formText
+}
+
+// IsIntegerID reports whether a column of the given form stores an id as the digits of an integer.
+func IsIntegerID(strict, form string) bool {
+	_, err := strconv.ParseInt(strict, 10, 64)
+	return err == nil && form == formOther && !isObjectID(strict)
 }
 
 // StoredDocumentID returns the text or the bytes that a column of the given form has for an id in its strict form.

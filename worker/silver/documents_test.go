@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -18,7 +19,10 @@ import (
 	"sluice.io/sluice/worker/silver/evolve"
 )
 
-const nativeTypes = "silver.mongo.types=native"
+const (
+	nativeTypes = "silver.mongo.types=native"
+	strictTypes = "silver.mongo.types=strict"
+)
 
 // document returns a change of MongoDB. fields are those after _id, each with a comma before it.
 func (x *watched) document(op, id, fields string) []connectors.Change {
@@ -65,12 +69,12 @@ func (x *watched) formOf(column string) string {
 func TestTextIDsHaveNoQuotes(t *testing.T) {
 	t.Parallel()
 	flatten := []string{"transforms=f", "transforms.f.type=org.apache.kafka.connect.transforms.Flatten$Value"}
-	for _, settings := range [][]string{{nativeTypes}, {nativeTypes, "silver.keys=_id"}, append(flatten, nativeTypes)} {
+	for _, settings := range [][]string{{}, {nativeTypes, "silver.keys=_id"}, append(flatten, nativeTypes)} {
 		x := newWatched(t, settings...)
 		x.merge(all(x.document("c", `"17"`, `,"n":1`), x.document("c", `17`, `,"n":2`), x.document("c", `"u-1"`, `,"n":3`))...)
 		x.wantFields("n", map[string]string{"17": "1", `{"$numberLong":"17"}`: "2", "u-1": "3"})
 
-		x.set() // The table keeps its form without the setting.
+		x.set(strictTypes) // The table keeps its form.
 		x.open("silver/t")
 		x.merge(all(x.document("u", `"17"`, `,"n":4`), x.document("d", `{"$numberLong": "17"}`, ""), x.document("d", `"u-1"`, ""))...)
 		x.wantFields("n", map[string]string{"17": "4"})
@@ -94,7 +98,7 @@ func TestTextIDsOfMongoDBsOwnConnector(t *testing.T) {
 
 func TestExistingTablesKeepTheirIDsUntilTheyAreRebuilt(t *testing.T) {
 	t.Parallel()
-	x := newWatched(t)
+	x := newWatched(t, strictTypes)
 	x.merge(x.document("c", `"u-1"`, `,"n":1`)...)
 	x.set(nativeTypes)
 	x.open("silver/t")
@@ -104,6 +108,49 @@ func TestExistingTablesKeepTheirIDsUntilTheyAreRebuilt(t *testing.T) {
 	x.rebuild(later)
 	x.merge(x.document("u", `"u-2"`, `,"n":4`)...)
 	x.wantFields("n", map[string]string{"u-1": "2", "u-2": "4"})
+}
+
+func TestTheDefaultLeavesAStrictTableAsItIs(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t, strictTypes)
+	first := x.document("c", `"u-1"`, `,"n":1`)
+	x.merge(first...)
+
+	x.set()
+	x.open("silver/t")
+	later := all(x.document("u", `"u-1"`, `,"n":2`), x.document("c", `"u-2"`, `,"n":"3b"`))
+	x.merge(later...)
+	x.wantFields("n", map[string]string{`"u-1"`: "2", `"u-2"`: "null"})
+
+	x.rebuild(later)
+	x.merge(x.document("u", `"u-2"`, `,"n":4`)...)
+	x.wantFields("n", map[string]string{`"u-1"`: "2", `"u-2"`: "4"})
+}
+
+func TestNestedIDsAndDatesHaveTheFormOfTopLevelOnes(t *testing.T) {
+	t.Parallel()
+	const hex = "65a000000000000000000001"
+	fields := `,"buyer":{"id": {"$oid": "` + hex + `"}, "at": [{"$date": 1500}, {"$date": -1000}], "uuid": ` + uuidID +
+		`, "paid": {"$numberDecimal": "9.50"}, "note": "{\"$oid\":\"x\"}"}`
+	plain := strconv.Quote(`{"id":"` + hex + `","at":["1970-01-01T00:00:01.5Z","1969-12-31T23:59:59Z"],"uuid":"` + uuidBytes +
+		`","paid":"9.50","note":"{\"$oid\":\"x\"}"}`)
+
+	x := newWatched(t)
+	x.merge(x.document("c", "1", fields)...)
+	x.open("silver/t")
+	x.merge(x.document("c", "2", fields)...)
+	x.wantFields("buyer", map[string]string{"1": plain, "2": plain})
+
+	// An existing table does not mix the two forms.
+	x = newWatched(t, strictTypes)
+	x.merge(x.document("c", "1", "")...)
+	x.set(nativeTypes)
+	x.open("silver/t")
+	later := x.document("u", "1", `,"buyer":{"id": {"$oid": "`+hex+`"}}`)
+	x.merge(later...)
+	x.wantFields("buyer", map[string]string{"1": strconv.Quote(`{"id":{"$oid":"` + hex + `"}}`)})
+	x.rebuild(later)
+	x.wantFields("buyer", map[string]string{"1": strconv.Quote(`{"id":"` + hex + `"}`)})
 }
 
 const (
@@ -121,7 +168,7 @@ func TestAUUIDIsTheSameAsIDAndAsField(t *testing.T) {
 	other := encoded(strings.Replace(uuidAsText, `"04"`, `"03"`, 1))
 	x.wantFields("self", map[string]string{uuidBytes: `"` + uuidBytes + `"`, other: "null", encoded(`"u-1"`): "null"})
 
-	x.set() // The table keeps its form without the setting.
+	x.set(strictTypes) // The table keeps its form.
 	x.open("silver/t")
 	x.merge(all(x.document("u", uuidID, `,"n":1`), x.document("d", legacy, ""), x.document("d", `"u-1"`, ""))...)
 	x.wantFields("n", map[string]string{uuidBytes: "1"})
@@ -135,7 +182,7 @@ func TestTheFormOfAUUIDChangesOnlyWithTheProperty(t *testing.T) {
 	const textIDs = "silver.mongo.types=native-text-ids"
 	for _, step := range [][2]string{
 		{nativeTypes, uuidAsText}, {textIDs, uuidAsText}, {textIDs, uuidAsText}, {nativeTypes, uuidBytes}, {nativeTypes, uuidBytes},
-		{textIDs, uuidAsText}, {"silver.mongo.types=strict", uuidAsText}, {nativeTypes, uuidBytes},
+		{textIDs, uuidAsText}, {strictTypes, uuidAsText}, {nativeTypes, uuidBytes},
 	} {
 		x.set(step[0])
 		x.rebuild(x.document("c", uuidID, `,"n":1`))
@@ -200,7 +247,7 @@ func TestFieldsWithSeveralTypes(t *testing.T) {
 
 func TestFieldsThatKeepTheirType(t *testing.T) {
 	t.Parallel()
-	for _, settings := range [][]string{{}, {nativeTypes, "schema.evolution.type=ignore"}} {
+	for _, settings := range [][]string{{strictTypes}, {nativeTypes, "schema.evolution.type=ignore"}} {
 		x := newWatched(t, settings...)
 		x.merge(x.document("c", "1", `,"v":12`)...)
 		x.merge(x.document("c", "2", `,"v":"12b"`)...)
@@ -211,7 +258,7 @@ func TestFieldsThatKeepTheirType(t *testing.T) {
 
 func TestOptionalFieldsAreNoRename(t *testing.T) {
 	t.Parallel()
-	for _, settings := range [][]string{{}, {nativeTypes}} {
+	for _, settings := range [][]string{{strictTypes}, {nativeTypes}} {
 		x := newWatched(t, settings...)
 		x.merge(x.document("c", "1", `,"phone":"555"`)...)
 		x.merge(x.document("c", "2", `,"email":"b@example.org"`)...)
@@ -231,7 +278,7 @@ func TestFieldsThatDifferOnlyInCase(t *testing.T) {
 		format, prefix string // of the fields in a document, and of their columns
 	}{
 		"native":              {[]string{nativeTypes}, `,%s`, ""},
-		"strict":              {nil, `,%s`, ""},
+		"strict":              {[]string{strictTypes}, `,%s`, ""},
 		"nested":              {[]string{nativeTypes, "silver.mongo.flatten=true"}, `,"a":{%s}`, "a_"},
 		"nested, transformed": {flatten, `,"a":{%s}`, "a."},
 	} {

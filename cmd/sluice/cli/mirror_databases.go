@@ -105,7 +105,7 @@ func (a *app) mirroredDatabase(name string, d settings.Database, common map[stri
 
 // addDocumentDefaults adds the properties that the sink of a MongoDB has unless the user has given them.
 func addDocumentDefaults(source, sink map[string]string) {
-	sink[config.MongoTypesKey] = cmp.Or(sink[config.MongoTypesKey], "native")
+	sink[config.MongoTypesKey] = cmp.Or(sink[config.MongoTypesKey], "native") // The default would leave its existing tables strict.
 	if strings.EqualFold(source["schema.follow"], "false") && sink["schema.evolution"] == "" {
 		sink["schema.evolution.type"] = cmp.Or(sink["schema.evolution.type"], "ignore") // it is the sink that changes a field's type
 	}

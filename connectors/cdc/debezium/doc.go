@@ -34,5 +34,5 @@
 //   - A lone surrogate becomes U+FFFD in the column; the text as sent is rescued. Invalid UTF-8 is a dead letter.
 //   - MongoDB: fields of the document are columns; ObjectIds are 24 hex digits, nested documents and arrays relaxed
 //     extended JSON; the key is the column _id, where a text keeps its quotes ("1004" and 1004 are two keys). Silver
-//     removes them in tables that were created with silver.mongo.types=native.
+//     removes them in tables that were created with silver.mongo.types=native, the default.
 package debezium

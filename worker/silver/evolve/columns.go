@@ -76,6 +76,8 @@ type Policy struct {
 	Replaced func() schema.Schema
 	// IDChoice, if set, returns what decides the form of a new column with the _id of documents. Otherwise that is text.
 	IDChoice func(source string) lakeformat.DocumentIDChoice
+	// Documents decides how the table stores MongoDB's documents.
+	Documents DocumentPolicy
 }
 
 // Column is one column of the source in the table.
@@ -117,6 +119,7 @@ type Columns struct {
 	fresh   bool
 	begun   bool // a row that declares its columns was seen
 	formed  formed
+	mapping documentMapping
 	maxID   int
 	spelled spelled
 	limit   limit

@@ -81,20 +81,24 @@ func (c *Column) fieldForm(row connectors.Row, i int) string {
 }
 
 // firstID is the column _id of a table that does not have it yet.
-type firstID struct{ name, form string }
+type firstID struct {
+	name, form string
+	isInteger  bool
+}
 
 // ExpectID takes the form of a new column _id from the key and the images of a change. They must be converted alike, although a transform
 // may have removed the forms of some. A column that exists keeps its form, or its table would get a second row for a document.
 func (c *Columns) ExpectID(rows ...connectors.Row) {
 	c.formed.firstID = firstID{}
 	for _, row := range rows {
-		if row.IsZero() || !cdc.IsDocument(row.Shape) {
+		if row.IsZero() || !cdc.IsDocument(row.Shape) || !c.isNative() {
 			continue
 		}
 		i := slices.IndexFunc(row.Shape.Forms, lakeformat.IsDocumentIDForm)
 		if i >= 0 && c.BySource(row.Shape.Names[i]) < 0 {
 			name := row.Shape.Names[i]
-			c.formed.firstID = firstID{name, c.idChoice(name, rows).Form(row.Shape.Forms[i], row.Values[i].Str)}
+			form := c.idChoice(name, rows).Form(row.Shape.Forms[i], row.Values[i].Str)
+			c.formed.firstID = firstID{name, form, lakeformat.IsIntegerID(row.Values[i].Str, form)}
 			return
 		}
 	}

@@ -334,6 +334,7 @@ func (c *Columns) add(source string, t schema.Type, form string) {
 	if form != "" {
 		setForm(&f, form)
 	}
+	c.noteDocuments(&f, source)
 
 	c.by[source] = len(c.Source)
 	c.Source = append(c.Source, Column{Source: source, Name: f.Name, Type: f.Type, At: len(c.Schema.Fields), Form: form})

@@ -28,9 +28,10 @@ func Is(t schema.Type) bool { return t.Kind == schema.String && t.Precision != 0
 // metaForm is the key of a field's metadata under which silver records how the source encodes the column.
 const metaForm = lakeformat.ColumnForm
 
-// Marked reports whether a column of a table is text that the source sends as decimals.
+// Marked reports whether a column of a table is text that the source sends as decimals, or has the integers of MongoDB's _id.
 func Marked(f schema.Field) bool {
-	return f.Type.Kind == schema.String && strings.HasPrefix(string(f.Metadata[metaForm]), `"`+connectors.FormScale)
+	isDecimals := strings.HasPrefix(string(f.Metadata[metaForm]), `"`+connectors.FormScale)
+	return f.Type.Kind == schema.String && (isDecimals || f.Metadata[lakeformat.ColumnNumberID] != nil)
 }
 
 // Field returns a column of a result as tables have it.
