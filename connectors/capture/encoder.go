@@ -2,6 +2,7 @@ package capture
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"strconv"
 	"strings"
@@ -136,11 +137,12 @@ func (e *Encoder) Change(topic string, ev *Event) ([]Message, error) {
 	switch {
 	case op == 'u' && s.hasKey(before) && !s.sameKey(before, after):
 		e.delete(s, ev, before, position, Header{"__debezium.newkey", e.key(s, after, false)})
-		e.add(e.key(s, after, true), e.value(s, ev, 'c', nil, after, "false"), Header{"__debezium.oldkey", e.key(s, before, false)}, position)
+		e.add(e.key(s, after, true), e.value(s, ev, 'c', nil, after, "false"), Header{"__debezium.oldkey", e.key(s, before, false)}, position,
+			shapesOf(after))
 	case op == 'd':
 		e.delete(s, ev, before, position, Header{})
 	default:
-		e.add(e.key(s, after, true), e.value(s, ev, op, before, after, "false"), position)
+		e.add(e.key(s, after, true), e.value(s, ev, op, before, after, "false"), position, shapesOf(after))
 	}
 
 	return e.messages, nil
@@ -178,7 +180,7 @@ func (e *Encoder) Copy(topic string, c *Copied) ([]Message, error) {
 		e.add(nil, e.value(s, ev, 't', nil, nil, "false"), position)
 	default:
 		from := Header{logpos.HeaderFrom, strconv.AppendUint(nil, c.From, 10)}
-		e.add(e.key(s, c.Row, true), e.value(s, ev, 'r', nil, c.Row, "last_in_data_collection"), position, from)
+		e.add(e.key(s, c.Row, true), e.value(s, ev, 'r', nil, c.Row, "last_in_data_collection"), position, from, shapesOf(c.Row))
 	}
 
 	return e.messages, nil
@@ -200,7 +202,16 @@ func (e *Encoder) copyRow(s *shape, c *Copied) {
 
 	r.left--
 	key := e.key(s, c.Row, true)
-	e.add(key, e.keep(append(e.images(s, nil, c.Row), r.tail...)), Header{logpos.HeaderPosition, r.position})
+	e.add(key, e.keep(append(e.images(s, nil, c.Row), r.tail...)), Header{logpos.HeaderPosition, r.position}, shapesOf(c.Row))
+}
+
+// shapesOf returns logpos.HeaderShapes for a new row, or a header without a name if it needs none.
+func shapesOf(r *Row) Header {
+	if r == nil || len(r.Shapes) == 0 {
+		return Header{}
+	}
+	text, _ := json.Marshal(r.Shapes) // numbers cannot fail
+	return Header{logpos.HeaderShapes, text}
 }
 
 func (e *Encoder) delete(s *shape, ev *Event, before *Row, position, newKey Header) {
@@ -256,10 +267,15 @@ func (e *Encoder) fill(s *shape, before, after *Row) *Row {
 	e.filled.Reset()
 
 	for i := range after.Len() {
-		v := after.Value(i)
-		if len(v) == 0 && before != nil {
-			v = before.Value(i)
+		from := after
+		if len(after.Value(i)) == 0 && before != nil {
+			from = before
 		}
+		if name := s.table.Columns[i].Name; from.Shapes[name] != nil {
+			e.filled.SetShape(name, from.Shapes[name])
+		}
+
+		v := from.Value(i)
 		e.omitted = e.omitted || (len(v) == 0 && !s.table.Columns[i].Hidden)
 		e.filled.Add(append(e.filled.Buf(), v...))
 	}

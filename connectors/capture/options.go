@@ -54,6 +54,8 @@ type Options struct {
 	TopicPrefix string
 	// KeySchemas and ValueSchemas are {key,value}.converter.schemas.enable.
 	KeySchemas, ValueSchemas bool
+	// LosesShapes means that rows are compared with Debezium's records, which lack logpos.HeaderShapes.
+	LosesShapes bool
 	// Tombstones is tombstones.on.delete.
 	Tombstones bool
 	// Skipped is skipped.operations, as letters of "cudt".

@@ -2,6 +2,7 @@ package capture
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -85,6 +86,8 @@ type Row struct {
 	Ref []byte
 	// Losses has the values that the row holds only in part.
 	Losses []Loss
+	// Shapes has the content of logpos.HeaderShapes, or is empty.
+	Shapes map[string][]int
 
 	buf  []byte
 	ends []int
@@ -103,6 +106,15 @@ func (r *Row) Reset() {
 	r.ends = r.ends[:0]
 	r.Ref = r.Ref[:0]
 	r.Losses = r.Losses[:0]
+	r.Shapes = nil
+}
+
+// SetShape adds a column to Shapes.
+func (r *Row) SetShape(column string, shape []int) {
+	if r.Shapes == nil {
+		r.Shapes = map[string][]int{}
+	}
+	r.Shapes[column] = shape
 }
 
 // Buf returns the buffer to which the next value is to be appended.
@@ -131,5 +143,11 @@ func (r *Row) Value(i int) []byte {
 
 // Clone returns a copy that shares no memory with r.
 func (r *Row) Clone() *Row {
-	return &Row{Ref: slices.Clone(r.Ref), Losses: slices.Clone(r.Losses), buf: slices.Clone(r.buf), ends: slices.Clone(r.ends)}
+	return &Row{
+		Ref:    slices.Clone(r.Ref),
+		Losses: slices.Clone(r.Losses),
+		Shapes: maps.Clone(r.Shapes),
+		buf:    slices.Clone(r.buf),
+		ends:   slices.Clone(r.ends),
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -51,6 +52,8 @@ type shape struct {
 	members  []byte // see tableMembers
 	anyBytes bool   // as in conn
 	enums    []enum
+	// sendsShapes is false for a table without a key. Its rows are found by their values, and earlier releases have stored no shapes.
+	sendsShapes bool
 }
 
 func newShape(ctx context.Context, c *conn, o *capture.Options, id capture.TableID, oid uint32, from []attribute,
@@ -74,6 +77,7 @@ func newShape(ctx context.Context, c *conn, o *capture.Options, id capture.Table
 		return nil, err
 	}
 	s.describeTable(c, oid, from)
+	s.sendsShapes = !o.LosesShapes && len(s.table.Key) > 0
 
 	for i := range s.appends {
 		if !s.table.Needs(i) {
@@ -95,7 +99,8 @@ func (s *shape) fill(row *capture.Row, cells []cell) error {
 			row.AddOmitted()
 		default:
 			buf, err := s.appends[i](row.Buf(), c.text)
-			if err == nil && s.anyBytes && !utf8.Valid(c.text) {
+			hasResult := err == nil || errors.Is(err, errFlattened)
+			if hasResult && s.anyBytes && !utf8.Valid(c.text) {
 				err = errEncoding
 			}
 			if err != nil {
@@ -112,10 +117,17 @@ func (s *shape) fill(row *capture.Row, cells []cell) error {
 
 var errEncoding = errors.New("a text is not UTF-8")
 
-// noteLoss adds the error of a conversion to the row's losses. If the conversion has no result, it returns a Finding.
+// noteLoss adds the error of a conversion to the row's shapes or losses. If the conversion has no result, it returns a Finding.
 func (s *shape) noteLoss(row *capture.Row, i int, err error) error {
 	loss := capture.Loss{Column: s.table.Columns[i].Name}
+	if lost, hasShape := errors.AsType[*shapeError](err); hasShape && s.sendsShapes && !slices.Contains(s.table.Key, i) {
+		row.SetShape(loss.Column, lost.shape)
+		return nil
+	}
+
 	switch {
+	case errors.Is(err, errLeadingZeros):
+		loss.Text = "a bit string with leading zeros, which is sent without them"
 	case errors.Is(err, capture.ErrNotFinite):
 		loss.Text = "NaN or Infinity, which is sent as NULL"
 	case errors.Is(err, errEncoding):
@@ -243,7 +255,12 @@ func builtIn(modes capture.Modes, oid uint32, modifier, moneyScale int) (capture
 		if oid == oidBit && modifier == 1 {
 			return capture.Boolean, appendBool
 		}
-		return capture.Named("bytes", debeziumData+"Bits", "length", strconv.Itoa(modifier&(1<<31-1))), appendBits
+
+		bits := capture.Named("bytes", debeziumData+"Bits", "length", strconv.Itoa(modifier&(1<<31-1)))
+		if oid == oidVarbit {
+			return bits, appendVaryingBits
+		}
+		return bits, appendBits
 	case oidPoint:
 		return capture.Type{
 			Base: "struct",

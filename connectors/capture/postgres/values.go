@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/internal/lakeformat/logpos"
 )
 
 // The functions of this file turn PostgreSQL's text of a value into Kafka Connect's JSON. Readers call them at the same time.
@@ -66,6 +67,30 @@ func moneyOf(scale int, decimal capture.Append) capture.Append {
 		}
 		return decimal(dst, number)
 	}
+}
+
+// errLeadingZeros comes with a valid result, which does not show how long a bit string is.
+var errLeadingZeros = errors.New("a bit string has leading zeros")
+
+// shapeError comes with a valid result, from which shape restores the value. See logpos.HeaderShapes.
+type shapeError struct {
+	loss  error
+	shape []int
+}
+
+func (e *shapeError) Error() string { return e.loss.Error() }
+func (e *shapeError) Unwrap() error { return e.loss }
+
+// appendVaryingBits is appendBits for values whose type does not give their length.
+func appendVaryingBits(dst, text []byte) ([]byte, error) {
+	dst, err := appendBits(dst, text)
+	switch zeros := len(text) - len(bytes.TrimLeft(text, "0")); {
+	case zeros > logpos.MaxLeadingZeros:
+		return dst, errLeadingZeros
+	case zeros > 0:
+		return dst, &shapeError{errLeadingZeros, []int{zeros}}
+	}
+	return dst, err
 }
 
 // appendBits appends the bits as a number whose lowest byte comes first, without zeros at the end.
@@ -265,13 +290,19 @@ func arrayOf(element capture.Append) capture.Append {
 		var loss error
 		if start := bytes.IndexByte(text, '{'); start > 0 { // after bounds such as [0:2]=
 			text, loss = text[start:], errFlattened
-		} else if bytes.HasPrefix(text, []byte("{{")) {
-			loss = errFlattened
 		}
 
+		var sizes []int // of the slices of each dimension, up to the whole array
 		dst = append(dst, '[')
 		for n := 0; ; n++ {
+			for closed := len(text) - len(bytes.TrimLeft(text, "}")); closed > len(sizes); {
+				sizes = append(sizes, n)
+			}
+
 			text = bytes.TrimLeft(text, "{},")
+			if len(text) == 0 && loss == nil && len(sizes) > 1 {
+				loss = &shapeError{errFlattened, sizes[:len(sizes)-1]}
+			}
 			if len(text) == 0 {
 				return append(dst, ']'), loss
 			}
@@ -293,7 +324,9 @@ func arrayOf(element capture.Append) capture.Append {
 				dst = append(dst, "null"...)
 			} else {
 				dst, err = element(dst, value)
-				if errors.Is(err, capture.ErrNotFinite) || errors.Is(err, errFlattened) {
+				if inner, hasShape := errors.AsType[*shapeError](err); hasShape {
+					loss = inner.loss // Only a whole value has a shape.
+				} else if errors.Is(err, capture.ErrNotFinite) || errors.Is(err, errFlattened) || errors.Is(err, errLeadingZeros) {
 					loss = err
 				} else if err != nil {
 					return dst, err

@@ -5,7 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/cdc/debezium"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // showType returns a schema with the last part of each logical name. A question mark follows optional members.
@@ -173,6 +177,7 @@ func TestALossNamesItsCause(t *testing.T) {
 	}{
 		{arrayOf(decimal), "{NaN,0.01}", `[null,"AQ=="]`, "NaN or Infinity"},
 		{arrayOf(arrayOf(appendInteger)), `{"{{1},{2}}"}`, "[[1,2]]", "several dimensions"},
+		{appendVaryingBits, "01", `"AQ=="`, "leading zeros"},
 		{appendText, "\xff", "\"\uFFFD\"", "not UTF-8"},
 	} {
 		s.appends = []capture.Append{c.append}
@@ -181,6 +186,45 @@ func TestALossNamesItsCause(t *testing.T) {
 		if err != nil || string(row.Value(0)) != c.json || len(row.Losses) != 1 || !strings.Contains(row.Losses[0].Text, c.reason) {
 			t.Errorf("%q gives %s with the losses %v, %v", c.text, row.Buf(), row.Losses, err)
 		}
+	}
+}
+
+func TestMatricesAndBitStringsKeepTheirShapes(t *testing.T) {
+	options := &capture.Options{TopicPrefix: "shop", KeySchemas: true, ValueSchemas: true}
+	columns := []capture.Column{
+		{Name: "id", Type: capture.Int32},
+		{Name: "cells", Type: capture.ArrayOf(capture.String), Nullable: true},
+		{Name: "days", Type: capture.Named("bytes", debeziumData+"Bits", "length", "14"), Nullable: true},
+	}
+	table, err := options.NewTable(capture.TableID{Schema: "public", Name: "t"}, columns, []string{"id"})
+	expect.NoError(t, err)
+
+	decoder, err := debezium.New(cdc.Options{})
+	expect.NoError(t, err)
+	encoder := capture.NewEncoder(options, capture.Dialect{Connector: "postgresql"}, 1)
+	s := &shape{table: table, appends: []capture.Append{appendInteger, arrayOf(appendText), appendVaryingBits}, sendsShapes: true}
+
+	for _, c := range []struct{ cells, days, rescued string }{
+		{"{a,b}", "101", "[]"},
+		{"{}", "", "[]"},
+		{`{{a,"}",c},{d,NULL,f}}`, "1", `[{1 [["a","}","c"],["d",null,"f"]]}]`},
+		{"{{{a},{b}},{{c},{d}}}", "000", `[{1 [[["a"],["b"]],[["c"],["d"]]]} {2 000}]`},
+		{"{{a,b}}", "00100000001", `[{1 [["a","b"]]} {2 00100000001}]`},
+	} {
+		var row capture.Row
+		expect.NoError(t, s.fill(&row, []cell{{text: []byte("1")}, {text: []byte(c.cells)}, {text: []byte(c.days)}}))
+		expect.Equal(t, len(row.Losses), 0)
+
+		messages, err := encoder.Change("t", &capture.Event{Kind: capture.Insert, Table: table, After: &row})
+		expect.NoError(t, err)
+		record := &connectors.Record{Topic: "t", Key: messages[0].Key, Value: messages[0].Value}
+		for _, h := range messages[0].Headers {
+			record.Headers = append(record.Headers, connectors.Header{Key: h.Key, Value: h.Value})
+		}
+
+		changes, err := decoder.Decode(nil, record)
+		expect.NoError(t, err)
+		expect.Equal(t, fmt.Sprint(changes[0].After.Rescued()), c.rescued)
 	}
 }
 

@@ -81,10 +81,12 @@ func (d *Decoder) buildChange(c *connectors.Change, rec *connectors.Record, embe
 	if err = d.recordKey(c, rec, src.engine); err != nil {
 		return err
 	}
+
 	if c.Kind == connectors.RowChange {
 		if err = d.images(c, src, embedded); err != nil {
 			return err
 		}
+		rescueShapes(c, e.text[envAfter])
 	}
 
 	if c.Op == connectors.Message {

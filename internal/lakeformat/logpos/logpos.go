@@ -27,6 +27,12 @@ const (
 	HeaderPosition = "__sluice.position"
 	// HeaderFrom is on the last row of a table's copy: the COMMIT of the rows of its first cut, in decimal.
 	HeaderFrom = "__sluice.snapshot.from"
+	// HeaderShapes is on a record whose new row has values that lose their shape in Debezium's form. It is a JSON object with a list of
+	// numbers for each such column. For a bit string, that is the number of its leading zeros. For an array with several dimensions, it is
+	// the number of elements in a slice of each inner dimension, the innermost first: [3,6] for the dimensions [4][2][3].
+	HeaderShapes = "__sluice.shapes"
+	// MaxLeadingZeros limits that number, so that a small record cannot become a large row.
+	MaxLeadingZeros = 1 << 16
 	// LineagePrefix, followed by LOG, names the lineage of a log.
 	LineagePrefix = "sluice/"
 )

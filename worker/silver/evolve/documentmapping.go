@@ -147,6 +147,7 @@ func (c *Columns) mappedDocument(row connectors.Row) (connectors.Row, bool) {
 		}
 		row.Values[i] = connectors.JSON(plainScalars(v.Str))
 	}
+
 	return row, changed
 }
 

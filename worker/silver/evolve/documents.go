@@ -94,6 +94,7 @@ func (c *Columns) ExpectID(rows ...connectors.Row) {
 		if row.IsZero() || !cdc.IsDocument(row.Shape) || !c.isNative() {
 			continue
 		}
+
 		i := slices.IndexFunc(row.Shape.Forms, lakeformat.IsDocumentIDForm)
 		if i >= 0 && c.BySource(row.Shape.Names[i]) < 0 {
 			name := row.Shape.Names[i]

@@ -9,8 +9,9 @@ import (
 
 // extendedScalar matches an ObjectId, a decimal, a date or binary data as decoders write them inside an object or an array. It cannot
 // match inside a string, where quotes are escaped. The last group is a date outside the years 1970 to 9999.
-var extendedScalar = regexp.MustCompile(`\{"\$(?:(?:oid|numberDecimal|date)":("[^"\\]*")|binary":\{"base64":("[^"\\]*"),"subType":"\w*"\}|` +
-	`date":\{"\$numberLong":"(-?\d+)"\})\}`)
+var extendedScalar = regexp.MustCompile(
+	`\{"\$(?:(?:oid|numberDecimal|date)":("[^"\\]*")|binary":\{"base64":("[^"\\]*"),"subType":"\w*"\}|` +
+		`date":\{"\$numberLong":"(-?\d+)"\})\}`)
 
 // plainScalars replaces those scalars in a field's JSON with the strings that they are at the top of a document.
 func plainScalars(text string) string {
@@ -29,6 +30,7 @@ func plainScalars(text string) string {
 			out.WriteString(plainDate(text[at[6]:at[7]], text[at[0]:at[1]]))
 		}
 	}
+
 	return out.String() + text[end:]
 }
 

@@ -97,7 +97,7 @@ func (v *Converter) Convert(scan capture.Scan, row *capture.Row, each func(Row))
 			if err != nil {
 				return nil, redact.Errorf("%w: %w", ErrRejected, redact.Value(err))
 			}
-			each(Row{ViewRow: expected, Unfit: unfitColumns(v.view, expected, row.Losses)})
+			each(Row{ViewRow: expected, Unfit: unfitColumns(v.view, expected, row)})
 		}
 	}
 
@@ -132,12 +132,17 @@ func placeholderRow(t *capture.Table) *capture.Row {
 	return row
 }
 
-// unfitColumns returns the columns of a row of the database whose values silver rescues, or the source has changed.
-func unfitColumns(view *silver.View, row silver.ViewRow, losses []capture.Loss) (columns []int) {
+// unfitColumns returns the columns of a row of the database whose values silver rescues, or the source has changed. A value that
+// is rescued only for its shape is whole in silver.
+func unfitColumns(view *silver.View, row silver.ViewRow, sent *capture.Row) (columns []int) {
 	for i := range row.Rescued {
 		columns = append(columns, i)
 	}
-	for _, l := range losses {
+	for name := range sent.Shapes {
+		columns = slices.DeleteFunc(columns, func(i int) bool { return i == view.Supplied(name) && row.Values[i].State == connectors.Present })
+	}
+
+	for _, l := range sent.Losses {
 		if i := view.Supplied(l.Column); i >= 0 {
 			columns = append(columns, i)
 		}

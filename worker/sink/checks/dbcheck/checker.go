@@ -82,6 +82,7 @@ func New(o Options) *Checker {
 		interval: min(maxInterval, o.Sink.Debezium.Delay),
 		requests: reverify.NewRequests(),
 	}
+	c.source.LosesShapes = true
 
 	c.source.ViaPartitionRoot = false // The publication exists, so its own option decides.
 	c.stream = newStream(o, c.interval, c.hasChanges)
