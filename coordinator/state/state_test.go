@@ -315,6 +315,39 @@ func TestEveryCommandIsHandled(t *testing.T) {
 	}
 }
 
+func TestASplitTopicOutlastsSnapshotsAndNewProperties(t *testing.T) {
+	t.Parallel()
+	s := New()
+	apply := func(index uint64, cmd *raftv1.Command) {
+		if res, _, err := s.Apply(index, cmd); errors.Join(err, res.Err) != nil {
+			t.Fatal(err, res.Err)
+		}
+	}
+
+	put := func(value string) *raftv1.Command {
+		return &raftv1.Command{Body: &raftv1.Command_PutConnector{PutConnector: &raftv1.PutConnector{
+			Name:   "a",
+			Mode:   raftv1.PutConnector_MODE_UPSERT,
+			Config: []*raftv1.KeyValue{{Key: "topics", Value: value}},
+		}}}
+	}
+	split := &raftv1.Command{Body: &raftv1.Command_SplitTopic{SplitTopic: &raftv1.SplitTopic{Connector: "a", Topic: "t"}}}
+
+	apply(1, put("t"))
+	apply(2, split)
+	apply(3, split)
+	if c, _ := s.Connector("a"); c.Version != 2 {
+		t.Errorf("the version is %d, but only the first split changes the connector", c.Version)
+	}
+
+	apply(4, put("t,u"))
+	loaded := New()
+	loaded.loadConnector(s.connectors["a"].record())
+	if c, _ := loaded.Connector("a"); !slices.Equal(c.SplitTopics, []string{"t"}) {
+		t.Errorf("the split topics are %v", c.SplitTopics)
+	}
+}
+
 func TestRequestsActOnce(t *testing.T) {
 	t.Parallel()
 	s := New()

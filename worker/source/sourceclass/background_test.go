@@ -1,6 +1,7 @@
 package sourceclass
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -8,11 +9,21 @@ import (
 	"sluice.io/sluice/internal/cluster"
 )
 
+func TestASourceFollowsMigrationsUnlessItsPropertiesSayOtherwise(t *testing.T) {
+	expect(t, "the default", shop(t).Options.Follow, true)
+	for _, property := range []string{"schema.follow=false", "snapshot.mode=no_data", "snapshot.on.schema.change=false"} {
+		expect(t, property, shop(t, property).Options.Follow, false)
+
+		report := config.Validate(props("shop", config.PostgresSourceClass, property))
+		expect(t, "a warning with "+property, strings.Contains(strings.Join(report.Warnings, " "), "schema.follow"), false)
+	}
+}
+
 func TestTheSettingsOfBackgroundVerification(t *testing.T) {
 	plain := props("shop", config.PostgresSourceClass)
 	expect(t, "the defaults", config.VerificationOf(plain),
 		config.Verification{Interval: 7 * 24 * time.Hour, IsDefault: true, Percent: 5, Timeout: 30 * time.Minute})
-	expect(t, "the interval if it is off", config.VerificationOf(shop(t, "verify.interval.ms=0").props).Interval, 0)
+	expect(t, "the interval if it is off", config.VerificationOf(shop(t, "verify.interval.ms=0").props).Interval, time.Duration(0))
 	set := shop(t, "verify.interval.ms=60000", "verify.time.percent=50", "verify.timeout.ms=1000").props
 	expect(t, "the settings", config.VerificationOf(set), config.Verification{Interval: time.Minute, Percent: 50, Timeout: time.Second})
 

@@ -54,7 +54,7 @@ func samples(t *testing.T, metrics []prometheus.Metric) map[string]float64 {
 
 func TestATaskServesItsStatusTopicsAndMetricsWhileItRuns(t *testing.T) {
 	c := shop(t, "topic.creation.default.partitions=3", "topic.creation.default.replication.factor=1",
-		"topic.creation.default.retention.ms=1000000", "producer.override.client.id=mine")
+		"topic.creation.default.retention.ms=1000000", "producer.override.client.id=mine", "schema.follow=false")
 	db, n := newFakeDB(t, config.Postgres, "a", "b", "c"), newFakeNode(t)
 	db.entries[2].Problem = &capture.Finding{Text: "not on " + secretHost, Repair: "psql -h " + secretHost}
 	db.retention = capture.Retention{Behind: 11, Kept: 22}
@@ -111,7 +111,7 @@ func TestATaskServesItsStatusTopicsAndMetricsWhileItRuns(t *testing.T) {
 }
 
 func TestATaskTakesRequestsForCopies(t *testing.T) {
-	c := shop(t)
+	c := shop(t, "schema.follow=false") // Descriptions would count as events.
 	newFakeDB(t, config.Postgres, "a", "b", "c")
 	task := newFakeNode(t).start(t, c)
 	task.awaitStreaming()

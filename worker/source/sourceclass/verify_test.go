@@ -40,7 +40,7 @@ func (r *runningTask) verify(tables []string, others ...cluster.Connector) (resu
 }
 
 func TestEachTableIsComparedInEachSinkThatMergesIt(t *testing.T) {
-	c := shop(t)
+	c := shop(t, "schema.follow=false") // Otherwise an empty table needs a silver table, and no sink runs here.
 	db := newFakeDB(t, config.Postgres, "a", "b", "skipped", "gone")
 	n := newFakeNode(t)
 	db.entries[2].Problem = &capture.Finding{Text: "not on " + secretHost}
