@@ -85,6 +85,7 @@ func Preview(ctx context.Context, o sinktask.PreviewOptions) (_ sinktask.Preview
 		Past:        p.past,
 		IndexMemory: func() int64 { return previewIndex },
 		DeadLetters: p.reject,
+		Previews:    o.Present,
 	})
 	if err != nil {
 		return sinktask.Previewed{}, err
