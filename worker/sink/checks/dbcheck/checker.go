@@ -78,10 +78,11 @@ func New(o Options) *Checker {
 	c := &Checker{
 		Options:  o,
 		source:   *o.Sink.DebeziumSource().Options,
-		pace:     config.VerificationOf(o.Sink.Raw),
+		pace:     config.GivenVerification(o.Sink.Raw),
 		interval: min(maxInterval, o.Sink.Debezium.Delay),
 		requests: reverify.NewRequests(),
 	}
+	c.source.LosesShapes = true
 
 	c.source.ViaPartitionRoot = false // The publication exists, so its own option decides.
 	c.stream = newStream(o, c.interval, c.hasChanges)
