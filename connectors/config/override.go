@@ -414,10 +414,11 @@ func (s *Sink) Settings(key, value string) []string {
 	if s.mayListForAll(key) {
 		return []string{s.WrittenKey(key) + "=" + value}
 	}
-	return s.tableSettings(key, value)
+	return s.TableSettings(key, value)
 }
 
-func (s *Sink) tableSettings(key, value string) (words []string) {
+// TableSettings is like Settings, but never changes another table.
+func (s *Sink) TableSettings(key, value string) (words []string) {
 	if written := s.WrittenKey(key); written != key {
 		return []string{written + "=" + value}
 	}

@@ -34,7 +34,7 @@ var fitsAnyway = map[string][]string{
 	"a table with held columns has bronze":             {"hiding/held.go", "checks/masks.go heldNotices"},
 	"it has found a bronze table before": {
 		"sink/removalplan.go", "sink/change.go refusal", "sink/gaps.go gapNotice", "tabletask/transitions.go start",
-		"rebuild/losses.go checkMissingFiles", "keycopy/keycopy.go raiseInBronze",
+		"rebuild/losses.go checkMissingFiles", "keycopy/keycopy.go bronzeNotice",
 	},
 	"it means the snapshots of Iceberg":      {"internal/lake/iceberg/", "node/publish.go"},
 	"the users of these constants must ask":  {"checks/changed.go constants", "lifecycle/events.go constants"},

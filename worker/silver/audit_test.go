@@ -41,6 +41,8 @@ func (*audited) SilverTables(context.Context, func(string) bool) (map[string][]s
 	return nil, nil
 }
 
+func (*audited) KeyCopies(context.Context, string, string) ([]string, error) { return nil, nil }
+
 func (x *audited) Decode(r *connectors.Record) *connectors.Change {
 	d, err := debezium.New(cdc.Options{Before: cdc.BeforeAlways})
 	x.must(err)

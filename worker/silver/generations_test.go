@@ -362,7 +362,8 @@ func TestRepeatsFromBeforeAMigrationAreIgnored(t *testing.T) {
 
 func TestEmptyTableHasItsColumnsAndFollowsMigrations(t *testing.T) {
 	for _, scd := range []string{"1", "2"} {
-		eachBatching(t, map[string]string{"silver.scd.type": scd, "silver.columns.exclude": "secret"}, func(m *migrated) {
+		settings := map[string]string{"silver.scd.type": scd, "silver.columns.exclude": "secret", "columns.approved": "*.city"}
+		eachBatching(t, settings, func(m *migrated) {
 			m.migrate("*id:int32", "zip:int32", "secret:string")
 			m.copy()
 			m.expect(`id:integer zip:integer ["id"]`)
@@ -464,7 +465,7 @@ func TestRenamingAHiddenColumnDoesNotShowItsValues(t *testing.T) {
 }
 
 func TestTheOldNameOfAHiddenColumnMayStayInTheList(t *testing.T) {
-	eachBatching(t, map[string]string{"silver.columns.exclude": "zip,postcode"}, func(m *migrated) {
+	eachBatching(t, map[string]string{"silver.columns.exclude": "zip,postcode", "columns.approved": "*.b"}, func(m *migrated) {
 		m.migrate("*id:int32", "postcode:int32", "a:int32")
 		m.copy("1,10,5")
 		m.expect(`id:integer a:integer ["id"]`, "1,5")
@@ -477,7 +478,7 @@ func TestTheOldNameOfAHiddenColumnMayStayInTheList(t *testing.T) {
 func TestTableThatIsNotReplacedHoldsARenamedHiddenColumn(t *testing.T) {
 	for _, setting := range []string{"silver.scd.type=2", "silver.delete.mode=soft", "schema.evolution.widen=ignore"} {
 		key, value, _ := strings.Cut(setting, "=")
-		eachBatching(t, map[string]string{key: value, "silver.columns.exclude": "zip"}, func(m *migrated) {
+		eachBatching(t, map[string]string{key: value, "silver.columns.exclude": "zip", "columns.approved": "*.a"}, func(m *migrated) {
 			m.start()
 			m.migrate("*id:int32", "postcode:int32")
 			m.copy("1,10", "2,20")

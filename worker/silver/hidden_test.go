@@ -49,6 +49,18 @@ func (x *watched) heldAfter(changes []connectors.Change) string {
 	return strings.Join(paths, ",")
 }
 
+// guessedAfter is like heldAfter, without the columns that only await a review.
+func guessedAfter(x *watched, changes []connectors.Change) string {
+	x.t.Helper()
+	x.heldAfter(changes)
+
+	var paths []string
+	for _, hold := range x.m.Held.Holds() {
+		paths = append(paths, hold.Paths...)
+	}
+	return strings.Join(paths, ",")
+}
+
 // rowOf returns an insert with the text columns of a list. The column that is marked with * has the value "hidden".
 func rowOf(id int, columns string) pgEvent {
 	var values, fields []string
@@ -97,7 +109,7 @@ func TestHiddenColumnsThroughTheMigrationsOfDebezium(t *testing.T) {
 			t.Run(m.Name+", "+way, func(t *testing.T) {
 				x := newWatched(t, settings...)
 				x.play(rowWith(1, migrations.Before))
-				held := x.heldAfter(x.decode(rowWith(2, m.After)))
+				held := guessedAfter(x, x.decode(rowWith(2, m.After)))
 				if holds := m.Suspect != "" && (way != "include" || swaps); (held != "") != holds {
 					t.Fatalf("the table holds %q", held)
 				}
@@ -135,7 +147,7 @@ func TestHiddenColumnsThroughSeriesOfShapes(t *testing.T) {
 						rest = events[len(events)-1:]
 					}
 
-					if held := x.heldAfter(x.decode(rest...)); held != c.held {
+					if held := guessedAfter(x, x.decode(rest...)); held != c.held {
 						t.Fatalf("the table holds %q, want %q", held, c.held)
 					}
 					if rows := x.rows(); strings.Contains(rows, "hidden") || strings.Count(rows, `"id"`) != len(events) {

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/silver/table/memo"
 )
 
 // In a table without a key, table.PropMask is a hash of all the connector's masks, although most are meant for other tables. Earlier
@@ -34,6 +35,18 @@ func (m *Merger) checkKeyMask(snap *delta.Snapshot) error {
 		fmt.Errorf("%w: the columns that identify the rows of %s (its key, or all columns if it has none) were masked differently: "+
 			"existing rows would not be found. Set silver.columns.mask and its salt back, choose another silver.path, or rebuild the table "+
 			"(sluice table rebuild)", ErrConfig, m.Delta.URL())}
+}
+
+// loadOwnSalt refuses a table whose state has lost its own salt. An empty one goes on, since it may precede its first state.
+func (m *Merger) loadOwnSalt(snap *delta.Snapshot) error {
+	wasStored := memo.Has(m.State.Findings, memo.KeySalt, "")
+	if !m.Salting.LoadOwn(&m.State.Findings, snap.NumFiles() == 0) {
+		return fmt.Errorf("%w: %s has lost the salt of the hashes that identify its rows: rebuild the table (sluice table rebuild)",
+			ErrColumns, m.Path)
+	}
+
+	m.Unsaved = m.Unsaved || wasStored != memo.Has(m.State.Findings, memo.KeySalt, "")
+	return nil
 }
 
 // hasSameOwnMasks reports whether the masks behind a stored hash are known, and do the same to this table as the present ones.

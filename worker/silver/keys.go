@@ -23,6 +23,10 @@ func OpenKeys(ctx context.Context, o Options) (*Keys, error) {
 		return nil, err
 	}
 
+	if err := m.loadOwnSalt(m.Snap); err != nil {
+		return nil, err
+	}
+
 	salting := m.Salting
 	m.Salting = keyhash.Salting{}
 	w := gather.New(&m.Table, m.now())

@@ -58,7 +58,7 @@ func (m *Merger) CreateEmpty(ctx context.Context) error {
 	}
 
 	if mask, _ := old.snap.Property(table.PropMask); mask != keyhash.WithoutMark(mask) { // No first row will decide that.
-		m.Salting.Begin(m.Config)
+		m.Salting.Begin(m.Config, &m.State.Findings, m.MayMakeSalt)
 	}
 
 	if text, isDecided := old.snap.Property(table.PropKeys); isDecided {

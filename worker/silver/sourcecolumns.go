@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/worker/silver/checks/audit"
 	"sluice.io/sluice/worker/silver/evolve/drift"
 	"sluice.io/sluice/worker/silver/table/memo"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
 // ColumnReport has the source names of a table's columns.
@@ -23,6 +24,8 @@ type ColumnReport struct {
 	// LastHidden has the columns and members that the newest rows hide, whatever the configuration is now. It omits those that
 	// the table would hold at the request of its source, since they stay hidden.
 	LastHidden []string
+	// IsReviewed means that the table has a default review, and HidesNothing that no mask or exclusion is about a column it has ever had.
+	IsReviewed, HidesNothing bool
 }
 
 // SourceColumns returns what a table knows about the columns of its source. o is as for Open.
@@ -59,7 +62,20 @@ func (m *Merger) columnReport() ColumnReport {
 	}
 
 	report.LastHidden = slices.DeleteFunc(audit.LastHidden(&m.Table, report.All), m.wouldHold)
+	report.IsReviewed = slices.ContainsFunc(m.State.Topics, func(t mergestate.Topic) bool { return m.ReviewsByDefault(t.Name) })
+	report.HidesNothing = len(report.Held) == 0 && m.hidesNoneOf(report.All)
 	return report
+}
+
+// hidesNoneOf reports whether the table certainly hides none of its present and former columns.
+func (m *Merger) hidesNoneOf(present []string) bool {
+	_, gone := drift.Names(m.State.Findings)
+	last, _, showsRemoved := memo.LastColumns.Get(m.State.Findings) // No other list has the columns that a transform removes.
+	mayHide := func(t mergestate.Topic) bool {
+		mayRemove := !showsRemoved && len(hiding.ByTransforms(m.Config, t.Name)) > 0
+		return mayRemove || hiding.PolicyOf(m.Config, t.Name).HidesOneOf(slices.Concat(present, gone, last))
+	}
+	return len(present) > len(m.Keys) && len(m.State.Topics) > 0 && !slices.ContainsFunc(m.State.Topics, mayHide)
 }
 
 // wouldHold reports whether the next row would hold a column or member, because another table, such as its parent, still hides it.

@@ -62,6 +62,8 @@ func OptionsOf(cfg *config.Sink, topic string, lake objstore.Bucket, formats *cd
 type Topic struct {
 	opts  Options
 	cache banCache
+	// keySamples is shared by the Guards of all partitions.
+	keySamples keycopy.Samples
 }
 
 // NewTopic returns a Topic without reading the lake.
@@ -116,7 +118,7 @@ func (t *Topic) NewGuard(ctx context.Context, decode DecodeFunc) (*Guard, error)
 	}
 
 	if len(t.opts.Excluded.Names) > 0 && t.opts.Sink != nil {
-		g.keys = keycopy.New(t.opts.Sink, g.scrubber, notice.Or(t.opts.Notices))
+		g.keys = keycopy.New(t.opts.Sink, g.scrubber, notice.Or(t.opts.Notices), &t.keySamples)
 	}
 
 	clearSettled(&t.opts, bans.Columns())

@@ -173,7 +173,12 @@ func (h *Held) HasKey(column string) bool {
 }
 
 // Len returns the number of holds in force.
-func (h *Held) Len() int { return len(h.holds) }
+func (h *Held) Len() int {
+	if h == nil {
+		return 0
+	}
+	return len(h.holds)
+}
 
 // Holds returns the holds in force, in the order of their columns.
 func (h *Held) Holds() []Hold {

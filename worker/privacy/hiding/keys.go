@@ -1,9 +1,12 @@
 package hiding
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/config/approval"
 	"sluice.io/sluice/connectors/config/props"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/spelling"
@@ -31,11 +34,32 @@ func (p Policy) FieldCover(path string) Cover {
 	return Visible
 }
 
+// HidesByName is like FieldCover, but an include list does not count, since users need not list their keys there.
+func (p Policy) HidesByName(path string) bool {
+	p.included = nil
+	return p.FieldCover(path) != Visible
+}
+
 // HidesKey reports whether the transforms hide a key column in the rows, and leave its values in the records' keys. Silver then stores
 // only a hash of those keys. wasInRow means that the rows have the column before the transforms, so that an include list hides it.
 func (p Policy) HidesKey(column string, wasInRow bool) bool {
 	isLeftOut := wasInRow && p.Discards(column) && p.FieldCover(column) != Visible
 	return (isLeftOut || p.HidesInValue(column)) && !spelling.Covers(p.masked, column)
+}
+
+// ShownKeyAdvice returns the sentence and the commands for a new table that would show hidden values in some columns of its record keys.
+// The mask is for that table alone, since it would stop the others whose keys have those names.
+func ShownKeyAdvice(sink *config.Sink, topic string, columns []string) (text, repair string) {
+	var patterns []string
+	for _, column := range columns {
+		patterns = append(patterns, approval.Pattern(topic, column))
+	}
+
+	masks := sink.TableSettings(config.MaskKey, strings.Join(slices.Concat(sink.SilverColumnsMask, columns), ","))
+	repair = SaltedRebuild(sink, notice.Command("sluice", "connector", "put", sink.Name, "--patch"), masks...)
+	text = fmt.Sprintf("The record keys of %s contain hidden values, which the table would show in %s. Mask that too.",
+		topic, strings.Join(columns, ", "))
+	return text, repair + "\n# If the values may be visible: " + decision(sink, "--approve", patterns)
 }
 
 // SaltedRebuild returns the fix that rebuilds a table, with some settings and with a salt. sink has the table's settings.

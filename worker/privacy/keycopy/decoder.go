@@ -10,7 +10,8 @@ import (
 )
 
 // Watch returns a decoder that passes the results of a sink's decoder to a Detector, so that rebuilds are examined like new records.
-func Watch(inner connectors.Decoder, formats *cdc.Registry, sink *config.Sink, reporter notice.Reporter) (connectors.Decoder, error) {
+func Watch(inner connectors.Decoder, formats *cdc.Registry, sink *config.Sink, reporter notice.Reporter, samples *Samples,
+) (connectors.Decoder, error) {
 	ClearSettled(sink, reporter)
 	if !hiding.Any(sink) || !sink.SilverEnabled || sink.OfEventStore {
 		return inner, nil
@@ -21,7 +22,7 @@ func Watch(inner connectors.Decoder, formats *cdc.Registry, sink *config.Sink, r
 		return nil, err
 	}
 
-	d := &decoder{inner, New(sink, plain, reporter)}
+	d := &decoder{inner, New(sink, plain, reporter, samples)}
 	if r, ok := inner.(connectors.Rebuilder); ok {
 		return rebuilder{d, r}, nil
 	}

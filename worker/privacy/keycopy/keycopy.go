@@ -4,14 +4,12 @@
 // whichever column the key gets. No configuration shows that, so a Detector compares a sample of the records
 // before and after the transforms.
 //
-// It only raises a notice, whose fix masks those columns in all rows. A key cannot be hidden in some rows only: a tombstone has no row to
-// compare it with, and must still find its own.
+// It raises a notice, whose fix masks those columns in all rows, and a new table waits for that if there is no doubt. A key cannot be
+// hidden in some rows only: a tombstone has no row to compare it with, and must still find its own.
 package keycopy
 
 import (
-	"cmp"
 	"fmt"
-	"hash/maphash"
 	"maps"
 	"slices"
 	"strings"
@@ -37,9 +35,6 @@ const (
 // The sample has the first rows of each topic, and then one of every sampleEvery.
 const sampleFirst, sampleEvery = 100, 1000
 
-// A Detector remembers the samples of at most this many fields.
-const maxFields = 10_000
-
 // Detector examines the records of a sink. It belongs to one goroutine.
 type Detector struct {
 	sink     *config.Sink
@@ -48,28 +43,14 @@ type Detector struct {
 	plain *scrub.Scrubber
 	// rows counts the records with a row, by topic.
 	rows    map[string]*int
-	samples map[topicField]fieldSamples
-	seed    maphash.Seed
-}
-
-type topicField struct{ topic, field string }
-
-// fieldSamples is what the samples of a hidden field have shown.
-type fieldSamples struct {
-	firstMatch  uint64 // the hash of the first value that was in its record's key, or 0
-	hasDiffered bool   // a value was not in the key
+	samples *Samples
+	// Certain has the columns that repeat a hidden field beyond doubt: the first ten distinct keys have matched, or a key with its name has.
+	Certain []string
 }
 
 // New returns a Detector that raises its notices through a reporter.
-func New(sink *config.Sink, plain *scrub.Scrubber, reporter notice.Reporter) *Detector {
-	return &Detector{
-		sink:     sink,
-		reporter: reporter,
-		plain:    plain,
-		rows:     map[string]*int{},
-		samples:  map[topicField]fieldSamples{},
-		seed:     maphash.MakeSeed(),
-	}
+func New(sink *config.Sink, plain *scrub.Scrubber, reporter notice.Reporter, samples *Samples) *Detector {
+	return &Detector{sink: sink, reporter: reporter, plain: plain, rows: map[string]*int{}, samples: samples}
 }
 
 // Examine compares a record as Kafka has it with its changes after the transforms, if it belongs to the sample. stored is the record as
@@ -92,26 +73,30 @@ func (d *Detector) Examine(original, stored *connectors.Record, changes []connec
 
 	plain, err := d.plain.Decode(new(*original)) // A decoder may add schemas to its record.
 	if err == nil && len(plain) > 0 {
-		d.compare(&plain[0], &changes[0], stored)
+		d.Compare(&plain[0], &changes[0], stored)
 	}
 }
 
-// compare raises the notices about one change, given before and after the transforms.
-func (d *Detector) compare(plain, final *connectors.Change, stored *connectors.Record) {
+// Compare raises the notices about one change, given before and after the transforms.
+func (d *Detector) Compare(plain, final *connectors.Change, stored *connectors.Record) {
 	topic := strings.Clone(stored.Topic)
 	policy := hiding.PolicyOf(d.sink, topic)
 	fields := d.sourceFields(plain.After)
 	keys := slices.AppendSeq([]string{string(plain.Record.Key)}, maps.Values(columnsOf(final.Key)))
 
+	d.samples.mu.Lock()
+	defer d.samples.mu.Unlock()
+
 	for _, field := range slices.Sorted(maps.Keys(fields)) {
 		value := fields[field]
-		if !isEvidence(value) {
+		cover := policy.FieldCover(field)
+		if !isEvidence(value) || cover == hiding.Visible {
 			continue
 		}
 
-		cover := policy.FieldCover(field)
+		seen := d.samples.of(d.sink.Name, topic, field)
 		isInKey := slices.ContainsFunc(keys, func(key string) bool { return strings.Contains(key, value) })
-		if cover == hiding.Visible || !d.isCopy(topic, field, value, isInKey) {
+		if !seen.note(value, isInKey, d.reporter) {
 			continue
 		}
 
@@ -121,30 +106,17 @@ func (d *Detector) compare(plain, final *connectors.Change, stored *connectors.R
 		}
 
 		if copies := d.copiesOf(value, final, policy); len(copies) > 0 {
-			d.raiseCopies(final, field, copies)
+			seen.raise(d.copiesNotice(final, field, copies), d.reporter)
+			hasItsName := slices.Contains(copies, field[strings.LastIndexByte(field, '.')+1:])
+			if !seen.hasDiffered && (hasItsName || len(seen.matches) == certainKeys) && policy.HidesByName(field) {
+				d.Certain = slices.Compact(slices.Sorted(slices.Values(append(d.Certain, copies...))))
+			}
 		}
+
 		if !d.sink.SkipsBronze() && neverStores(d.sink, topic, field) && repeats(strings.Trim(string(stored.Key), `"`), value) {
-			d.raiseInBronze(topic, field)
+			seen.raise(bronzeNotice(topic, field), d.reporter)
 		}
 	}
-}
-
-// isCopy notes a sample, and reports whether it shows that keys repeat a field. One value among others that differ from their keys may be
-// chance, as when an administrator has created all accounts, including their own.
-func (d *Detector) isCopy(topic, field, value string, isInKey bool) bool {
-	of := topicField{topic, strings.Clone(field)}
-	seen, isKnown := d.samples[of]
-	hash := maphash.String(d.seed, value)
-	if isInKey {
-		seen.firstMatch = cmp.Or(seen.firstMatch, hash)
-	} else {
-		seen.hasDiffered = true
-	}
-
-	if isKnown || len(d.samples) < maxFields {
-		d.samples[of] = seen
-	}
-	return isInKey && (!seen.hasDiffered || hash != seen.firstMatch)
 }
 
 // sourceFields returns the texts of a row's fields by their paths, without the columns that Sluice makes of the record.
@@ -202,28 +174,28 @@ func (d *Detector) copiesOf(value string, c *connectors.Change, policy hiding.Po
 // identifiesByKey reports whether the tables of a sink are keyed by the keys of the records.
 func identifiesByKey(sink *config.Sink) bool { return len(sink.SilverKeys) == 0 && !sink.Appends() }
 
-func (d *Detector) raiseCopies(c *connectors.Change, field string, copies []string) {
+func (d *Detector) copiesNotice(c *connectors.Change, field string, copies []string) notice.Notice {
 	topic := strings.Clone(c.Record.Topic)
 	path := config.ResolvePath(d.sink.SilverPath, c.Topic(), c.Source, d.sink.Name)
 	masks := strings.Join(slices.Concat(hiding.ListsOf(d.sink).Masked, copies), ",")
 
-	d.reporter.Raise(notice.Notice{
+	return notice.Notice{
 		Key: notice.Key{Kind: kindReadable, Table: topic, Subject: subjectPrefix + field + "," + strings.Join(copies, ",")},
 		Text: fmt.Sprintf("The configuration hides %s, but the record keys of %s contain its values, so %s shows them in %s. Add that to %s.",
 			field, topic, path, strings.Join(copies, ", "), config.MaskKey),
 		Repair:   hiding.SaltedRebuild(d.sink, notice.Rebuild(d.sink.LakeURL, path, d.sink.Name), config.MaskKey+"="+masks),
 		Standing: true,
-	})
+	}
 }
 
-func (d *Detector) raiseInBronze(topic, field string) {
-	d.reporter.Raise(notice.Notice{
+func bronzeNotice(topic, field string) notice.Notice {
+	return notice.Notice{
 		Key: notice.Key{Kind: kindReadable, Table: topic, Subject: subjectPrefix + field + "," + inBronze},
 		Text: fmt.Sprintf("%s lists %s, but the record keys of %s contain its values, and bronze must keep those keys.",
 			config.BronzeExcludeKey, field, topic),
 		Repair:   "# Have the producer use another key, and let the earlier records expire with bronze.retention.ms. Then dismiss this notice.",
 		Standing: true,
-	})
+	}
 }
 
 // ClearSettled ends the notices whose fields a sink no longer hides, or whose copies it hides too. The tables then report their older rows.

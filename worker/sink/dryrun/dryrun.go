@@ -150,7 +150,7 @@ func newRehearsal(o Options) (*rehearsal, error) {
 	leaks := &notice.List{}
 	return &rehearsal{
 		Options: o,
-		keys:    keycopy.New(o.Config, plain, leaks),
+		keys:    keycopy.New(o.Config, plain, leaks, &keycopy.Samples{}),
 		leaks:   leaks,
 		decoder: decoder,
 		bans:    bans.NewTopic(guarding),

@@ -112,6 +112,7 @@ func (r *rehearsal) openMerger(ctx context.Context, table *Table, findings merge
 	gather.InheritLastColumns(&merger.State.Findings, findings)
 	merger.PutHolds(known.HoldsIn(findings))
 	merger.LoadHolds()
+	merger.KeysChecked = len(findings) > 0
 	return merger, nil
 }
 

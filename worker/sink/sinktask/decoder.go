@@ -46,7 +46,7 @@ func (r *Runner) newDecoder(cfg *config.Sink, chain *smt.Chain, o cdc.Options) (
 	if err != nil {
 		return nil, err
 	}
-	return keycopy.Watch(d, r.Options.Formats, cfg, notice.Or(o.Notices))
+	return keycopy.Watch(d, r.Options.Formats, cfg, notice.Or(o.Notices), &r.keySamples)
 }
 
 func (r *Runner) decoderOptions(cfg *config.Sink, reporter notice.Reporter) cdc.Options {

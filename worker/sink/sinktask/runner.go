@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/privacy/eventkeys"
+	"sluice.io/sluice/worker/privacy/keycopy"
 	"sluice.io/sluice/worker/silver/checks/lakeview"
 	"sluice.io/sluice/worker/silver/table/rowcache"
 	"sluice.io/sluice/worker/tableio"
@@ -91,6 +92,8 @@ type Runner struct {
 	Runs runs
 	// Salts has a Salt as its key for each salt with which a running task has opened a table.
 	Salts sync.Map
+	// keySamples is shared by the decoders of all tasks.
+	keySamples keycopy.Samples
 	// CorrectLags is health.Observer.CorrectLags, or nil. It is set before the Runner is used.
 	CorrectLags func(connector string, figures []cluster.TaskFigures) []cluster.TaskFigures
 

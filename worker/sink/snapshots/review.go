@@ -12,6 +12,8 @@ import (
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/hiding"
+	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/lifecycle"
 	silvertable "sluice.io/sluice/worker/silver/table"
 )
 
@@ -38,6 +40,7 @@ type facts struct {
 	isMissing, isUnpublished        bool
 	hasErasedRows, hasErasedColumns bool
 	mayHaveHiddenColumns            bool
+	isReviewed, hidesNothing        bool
 	version                         string
 }
 
@@ -69,12 +72,29 @@ func (l *Loop) askSilver(ctx context.Context, t target, f *facts) error {
 
 	rows, _ := table.NumRecords()
 	f.rows = max(f.rows, rows)
-	if text, isDecided := table.Property(silvertable.PropKeys); isDecided {
-		keys, err := silvertable.DecodeKeys(text)
-		f.lacksKey = len(keys) == 0
+	text, isDecided := table.Property(silvertable.PropKeys)
+	if !isDecided {
+		return nil
+	}
+
+	keys, err := silvertable.DecodeKeys(text)
+	if err != nil {
 		return err
 	}
-	return nil
+	f.lacksKey = len(keys) == 0
+
+	cfg := l.Sink.For(t.Topic)
+	if !hiding.Any(cfg) {
+		return nil
+	}
+	columns, err := silver.SourceColumnsAt(ctx, table, cfg)
+	if lifecycle.IsDamage(err) { // A snapshot may be the repair, and a command can still request it.
+		return nil
+	}
+
+	f.isReviewed = columns.IsReviewed
+	f.hidesNothing = columns.HidesNothing
+	return err
 }
 
 // askKafka looks at the newest event, whose key may differ from that of the silver table.
@@ -168,7 +188,7 @@ func exposure(cfg *config.Sink, table string, f facts) string {
 		return "it would bring back the erased rows that the database still has"
 	case len(hiding.ListsOf(cfg).NeverStored) > 0:
 		return "bronze would store all values of a column in " + config.BronzeExcludeKey + " if that was renamed"
-	case (hiding.Any(cfg) || f.mayHaveHiddenColumns) && !hiding.Reviews(cfg):
+	case ((hiding.Any(cfg) && !f.hidesNothing) || f.mayHaveHiddenColumns) && !hiding.Reviews(cfg) && !f.isReviewed:
 		return "it would reveal all values of a hidden column if that was renamed, which columns.new=review prevents"
 	}
 

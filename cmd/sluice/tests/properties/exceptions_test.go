@@ -9,7 +9,7 @@ import (
 
 // This file has all exceptions to the laws. Each names the page of the manual that makes it.
 //
-// No scenario renames a column in the source, since a renamed column is hidden only under review (erasure.md).
+// No scenario renames a column in the source, which hiddenmigrations_test.go does.
 
 // refusals are the combinations that Sluice refuses (event-topics.md, erasure.md).
 var refusals = []condition{
@@ -33,6 +33,8 @@ const (
 	storesBeforeHiding = "typo|hides-late"
 	// holdsNewColumn: an included column needs no approval (erasure.md).
 	holdsNewColumn = "review new-column !include|override"
+	// reviewsByDefault: a keyed table with a hidden column may hold a new one, if its events show all their columns (hiding.md).
+	reviewsByDefault = "hiding new-column !allow !keyless debezium|debezium-schemas|maxwell|avro"
 	// needsApprovalPerTopic: if topics share a table, the operator writes * for them, as the notice suggests (erasure.md).
 	needsApprovalPerTopic = "!by-topic !by-source !shared-topic"
 	// cannotRouteDeletes: a delete without its route is a dead letter once its topic is known to have several tables (migrating.md).

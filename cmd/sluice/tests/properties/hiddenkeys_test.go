@@ -4,11 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // The first topic of this sink is keyed by mail, which the transform blanks. The second one is keyed by id.
@@ -62,22 +65,91 @@ func TestAnotherSaltPausesOnlyTheTablesThatHashTheirKeysWithIt(t *testing.T) {
 	}
 }
 
-func TestATableKeepsItsHashesUntilItIsRebuiltWithASalt(t *testing.T) {
+func TestATableKeepsItsOwnSaltWhenTheSinkGetsOne(t *testing.T) {
 	tell(t, func(s story) {
 		s.run(createBlanking)
 		s.sendMembers("a", 1, 2)
-		s.run("connector notices c", "values-readable silver/shop.orders ", `mask.salt="\$\{SALT`, "!orders_eu")
+		s.run("connector notices c", "no open notices")
 
 		s.run("connector put c --patch silver.columns.mask.salt=pepper")
 		s.sendMembers("b", 1)
 		s.wantPlans(topics[0], "1,b 2,a")
-		s.run("connector notices c", "without a salt", "!SALT")
 
 		s.run("table rebuild silver/shop.orders --yes")
 		s.sendMembers("c", 2)
 		s.wantPlans(topics[0], "1,b 2,c")
-		s.run("connector notices c", "!without a salt", "old versions of the table have hashes")
+		s.run("connector notices c", "!salt")
 	})
+}
+
+func TestTheHashOfAKeyThatDebeziumHasMaskedIsSalted(t *testing.T) {
+	for _, settings := range []string{"", "silver.columns.mask.salt=s"} {
+		tell(t, func(s story) {
+			send := func(plan string, ids ...int) {
+				for _, id := range ids {
+					origin := object{"connector": "postgresql", "name": "shop", "table": "users", "lsn": time.Now().UnixMilli() + int64(id)}
+					value := object{"before": nil, "after": object{"id": id, "mail": "****", "plan": plan}, "op": "c", "source": origin}
+					record := &kgo.Record{Topic: topics[0], Key: toJSON(object{"mail": plantedValue(id)}), Value: toJSON(value)}
+					must(s.producer.ProduceSync(context.Background(), record).FirstErr())
+				}
+				time.Sleep(auditTime)
+			}
+
+			s.run("connector create c topics=shop.orders " + settings)
+			send("a", 1, 2, 3)
+			s.stopNode()
+			s.startNode()
+			send("b", 1)
+			s.run("table erase silver/shop.orders --yes --key mail="+plantedValue(3), "done", "!NOT FOUND")
+			s.wantPlans(topics[0], "1,b 2,a")
+
+			s.run("table rebuild silver/shop.orders --yes")
+			send("c", 2)
+			s.wantPlans(topics[0], "1,b 2,c")
+			expect.Equal(t, planting{}.holder(s.lake, "silver/"), "", settings)
+		})
+	}
+}
+
+func TestANewTableWaitsIfItsKeysCertainlyShowAHiddenColumn(t *testing.T) {
+	for _, c := range []struct {
+		planting
+		rows int
+	}{
+		{planting{format: "rows", key: "text", hiding: "mask"}, 10},
+		{planting{format: "debezium", key: "other-name", hiding: "drop-field"}, 12},
+		{planting{format: "avro", key: "prefixed", hiding: "exclude", table: "history"}, 10},
+		{planting{format: "debezium", key: "column", hiding: "exclude"}, 1},
+		{planting{format: "debezium", key: "column", hiding: "mask", transform: "flatten"}, 1},
+	} {
+		for _, confirms := range []bool{false, true} {
+			tell(t, func(s story) {
+				for id := 1; id <= c.rows; id++ {
+					must(s.producer.ProduceSync(context.Background(), c.record("c", id, id)).FirstErr())
+				}
+				must((&sink{run: &run{site: s.site}, name: "c"}).configureAs(c.configure(true)))
+
+				notices := s.notices()
+				i := slices.IndexFunc(notices, func(n notice) bool { return strings.Contains(n.Text, "the table would show") })
+				if i < 0 || c.holder(s.lake, "silver/") != "" {
+					t.Fatalf("%+v: the table does not wait, and the notices are %+v", c, notices)
+				}
+
+				fix := saltVariable.ReplaceAllLiteralString(notices[i].commands()[0], salt)
+				if confirms {
+					_, fix, _ = strings.Cut(notices[i].Repair, "visible: ")
+				}
+				s.run(strings.TrimPrefix(fix, "sluice "))
+
+				rows, _ := s.lake.read(plantedTable)
+				expect.Equal(t, len(rows), c.rows, c, fix)
+				expect.Equal(t, c.holder(s.lake, "silver/") != "", confirms, c, fix)
+				if !confirms {
+					s.run("connector notices c", "no open notices")
+				}
+			})
+		}
+	}
 }
 
 func TestAnErasureHoldsUnderAnotherSalt(t *testing.T) {
@@ -114,16 +186,23 @@ func TestAnErasureHoldsUnderAnotherSalt(t *testing.T) {
 }
 
 func TestAKeyThatEqualsAHiddenValueByChanceIsNoCopy(t *testing.T) {
-	tell(t, func(s story) {
-		for id, creator := range []string{"ann", "ann", "user2", "ann"} {
-			record := &kgo.Record{Topic: topics[0], Key: toJSON(fmt.Sprint("user", id)), Value: toJSON(object{"n": id, "creator": creator})}
-			must(s.producer.ProduceSync(context.Background(), record).FirstErr())
-		}
+	for _, users := range []string{"admin ann bob", "ann admin bob", "ann bob admin"} {
+		tell(t, func(s story) {
+			s.run("connector create c topics=shop.orders cdc.format=debezium-flat silver.columns.mask=creator silver.columns.mask.salt=s")
+			for user := range strings.FieldsSeq(users) {
+				record := &kgo.Record{Topic: topics[0], Key: toJSON(user), Value: toJSON(object{"n": 1, "creator": "admin"})}
+				if user == "admin" {
+					record.Partition = 1
+				}
+				must(s.producer.ProduceSync(context.Background(), record).FirstErr())
+				time.Sleep(auditTime)
+			}
 
-		s.run("connector create c topics=shop.orders cdc.format=debezium-flat silver.columns.mask=creator silver.columns.mask.salt=s")
-		s.run(`sql -o csv 'SELECT count(*) AS n FROM silver."shop.orders"'`, `n\n4\n`)
-		s.run("connector notices c", "!record keys")
-	})
+			s.run(`sql -o csv 'SELECT count(*) AS n FROM silver."shop.orders"'`, `n\n3\n`)
+			s.run("connector notices c", "no open notices")
+			s.run("connector validate name=c topics=shop.orders cdc.format=debezium-flat silver.columns.exclude=creator", "!record keys")
+		})
+	}
 }
 
 func TestAHiddenValueThatIsTheKeyOfOnlySomeRowsIsReported(t *testing.T) {

@@ -338,6 +338,10 @@ func (p planting) check(site *site) error {
 		return err
 	}
 
+	if err := p.maskWaitingKey(s); err != nil {
+		return err
+	}
+
 	if len(s.lake.tables(s.directory())) > 0 {
 		query := fmt.Sprintf(`'gold.query=SELECT * FROM "%s"'`, plantedTable)
 		if err := s.command("sluice connector create g connector.class=LakehouseGold " + query); err != nil {
@@ -373,6 +377,23 @@ func (p planting) check(site *site) error {
 		return fmt.Errorf("%s has a value or its hash, and the health is ok", holder)
 	}
 	return p.followFixes(s, o)
+}
+
+// maskWaitingKey runs the fix of a new table that waits because its keys have the values. It must not have stored any.
+func (p planting) maskWaitingKey(s *sink) error {
+	var notices []notice
+	s.get("/sluice/v1/connectors/c/notices", &notices)
+	i := slices.IndexFunc(notices, func(n notice) bool { return strings.Contains(n.Text, "the table would show") })
+	if i < 0 {
+		return nil
+	}
+	if holder := p.holder(s.lake, "silver/"); holder != "" {
+		return fmt.Errorf("the table waits, but %s has a value or its hash", holder)
+	}
+
+	err := s.command(saltVariable.ReplaceAllLiteralString(notices[i].commands()[0], salt))
+	time.Sleep(auditTime)
+	return err
 }
 
 func (s *sink) configureAs(p properties) error {

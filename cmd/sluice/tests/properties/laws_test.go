@@ -37,6 +37,9 @@ func (r *run) checkLaws() error {
 		if err := first.runAll(first.rebuildCommands()); err != nil {
 			return violated("a rebuild fails", "%v", err)
 		}
+		if approved := outcomes[0].config["columns.approved"]; first.meet(reviewsByDefault) { // The sinks may get other records first.
+			outcomes[0].config["columns.approved"] = strings.TrimPrefix(approved+",*.late", ",")
+		}
 		if err := r.createWith(first.features, outcomes[0].config); err != nil {
 			return err
 		}
@@ -182,7 +185,7 @@ var conditions = map[string]func(*sink, *outcome, notice) bool{
 	"dead-letters":  func(_ *sink, o *outcome, _ notice) bool { return len(o.letters) > 0 },
 	"column-erased": func(s *sink, _ *outcome, _ notice) bool { return s.meet("erases") },
 	"column-held": func(s *sink, _ *outcome, n notice) bool {
-		return s.meet(holdsNewColumn) && strings.Contains(n.Text, "late")
+		return (s.meet(holdsNewColumn) || s.meet(reviewsByDefault)) && strings.Contains(n.Text, "late")
 	},
 	"column-unknown": func(s *sink, _ *outcome, n notice) bool {
 		return (s.meet("typo") && !s.isAdvised) || (strings.HasSuffix(n.Subject, "late") && !s.hasStored("late"))

@@ -90,10 +90,14 @@ func (w *world) healthy() error {
 
 type shownNotice struct{ Kind, Table, Subject, Text, Repair string }
 
-// followAdvice runs the fixes for the only things that need a person: hidden values may have another name, or the salt has changed.
+// followAdvice runs the fixes for the only things that need a person: a table with hidden values has a new column, those may have another
+// name, or the salt has changed.
 func (w *world) followAdvice() {
 	t := w.db.table(masked)
-	if t == nil || w.decidesLast || (w.hiding == (hiding{}) && t.name == string(masked) && t.column("email").name == "email") {
+	if t == nil || w.decidesLast || w.approveHarmless() {
+		return
+	}
+	if w.hiding == (hiding{}) && t.name == string(masked) && t.column("email").name == "email" {
 		return
 	}
 

@@ -34,6 +34,32 @@ func (w *world) hideHeld(text, repair string) {
 // tell the two apart.
 var heldKeyAdvice = regexp.MustCompile(`--approve (?:\S+,)?([\w.]+\.id_\d+)`)
 
+// unreviewed finds the columns that a notice lists without a suspicion.
+var unreviewed = regexp.MustCompile(`[Tt]he columns? (\w+(?:, \w+)*) (?:is|are) awaiting review(?:\.|, and)`)
+
+// approveHarmless approves the columns that only await a review and have no hidden values, and reports whether there were any.
+func (w *world) approveHarmless() (found bool) {
+	var notices []shownNotice
+	_ = w.try("GET", "/sluice/v1/connectors/"+sinkName+"/notices", nil, &notices) // the next sample asks again
+
+	for _, n := range notices {
+		names := unreviewed.FindStringSubmatch(n.Text)
+		if names == nil {
+			continue
+		}
+
+		for name := range strings.SplitSeq(names[1], ", ") {
+			pattern := regexp.MustCompile(`--approve (?:\S+,)?([\w.]+\.` + name + `)\b`).FindStringSubmatch(n.Repair)
+			if pattern != nil && !strings.HasPrefix(name, "email") && !strings.HasPrefix(name, "ssn") {
+				w.approve(pattern[1])
+				found = true
+			}
+		}
+	}
+
+	return found
+}
+
 // approve lets the sink show a held column, as sluice connector columns does.
 func (w *world) approve(pattern string) {
 	list := append(approval.Entries(w.fixes[approval.ApprovedKey]), pattern)

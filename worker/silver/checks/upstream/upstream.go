@@ -15,6 +15,8 @@ type Topics interface {
 	Explain(context.Context, Missing) (Explanation, error)
 	// SilverTables returns the paths of the connector's silver tables by topic, for those topics with settings of their own that are wanted.
 	SilverTables(ctx context.Context, wanted func(topic string) bool) (map[string][]string, error)
+	// KeyCopies returns the columns into which the keys of a source table's oldest records certainly carry hidden values.
+	KeyCopies(ctx context.Context, topic, sourceTable string) ([]string, error)
 }
 
 // Reminder is implemented by the Topics of a table that is opened only when it has work.

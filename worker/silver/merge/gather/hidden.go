@@ -82,10 +82,11 @@ func Reviewed(l mergestate.Findings, hidden, column string) bool {
 // renameText returns a value of memo.ReviewedColumns.
 func renameText(from, to string) string { return strings.ToLower(fmt.Sprintf("%q to %q", from, to)) }
 
-// InheritReviewed passes the decisions of operators, and the IDs of hidden columns, on to a table that is rebuilt. It reports whether that
-// is a change.
+// InheritReviewed passes the decisions of operators, the default review and the IDs of hidden columns on to a table that is rebuilt. It
+// reports whether that is a change.
 func InheritReviewed(l *mergestate.Findings, old mergestate.Findings) bool {
 	changed := addReviewed(l, memo.ReviewedColumns.Get(old, ""))
+	changed = putReview(l, memo.ApprovedColumns.Get(old, ""), memo.SeenColumns.Get(old, "")) || changed
 	for _, column := range memo.Subjects(old, memo.ColumnIDs) {
 		changed = addIDs(l, column, memo.ColumnIDs.Get(old, column)...) || changed
 	}
@@ -143,8 +144,7 @@ func InheritLastColumns(l *mergestate.Findings, old mergestate.Findings) bool {
 }
 
 func addReviewed(l *mergestate.Findings, renames []string) bool {
-	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(memo.ReviewedColumns.Get(*l, ""), renames))))
-	return len(all) > 0 && memo.ReviewedColumns.Put(l, "", all)
+	return addToSet(l, memo.ReviewedColumns, renames)
 }
 
 // guardsColumns is known.Table.GuardsColumns with a cache.

@@ -20,7 +20,8 @@ import (
 // its events: under columns.new=review those that no property names, and otherwise those that one of Sluice's sources reports in a header.
 // If the table needs a held column, as its key for example, it must wait.
 
-// maxHolds limits the columns that a table records as awaiting a review. Further ones are held too, but no notice names them.
+// maxHolds limits the columns that a table records as awaiting a review. Further ones are held too, but no notice names them. Under a
+// default review, they make the table wait.
 const maxHolds = 1024
 
 // holding is what a Gatherer finds out about columns to hold.
@@ -36,6 +37,8 @@ type holding struct {
 	// ancestors is the value of hiding.HeaderAncestors that was last followed, for a row with childShape.
 	ancestors  string
 	childShape *connectors.Shape
+	// fullShapes has an entry for each series of rows that a default review must see.
+	fullShapes []fullShape
 }
 
 // Hold adds to Holds those that are new, and about which nobody has decided.
@@ -44,7 +47,7 @@ func (g *Gatherer) Hold(holds ...hiding.Hold) {
 	for _, hold := range holds {
 		i := slices.IndexFunc(g.Holds, func(other hiding.Hold) bool { return other.Column == hold.Column })
 		switch {
-		case m.Held.HasHold(hold.Column) || !hiding.Keeps(m.Config, hold):
+		case m.Held.HasHold(hold.Column) || !m.Keeps(hold):
 		case i < 0:
 			g.Holds = append(g.Holds, hold)
 		case len(g.Holds[i].Paths) > 0:
@@ -62,6 +65,9 @@ func (g *Gatherer) noteHolds(c *connectors.Change) {
 	case cdc.FromOwnSource(c):
 		g.followHeader(c)
 		g.followAncestors(c)
+		g.noteFullShapes(c)
+	default:
+		g.noteFullShapes(c)
 	}
 }
 

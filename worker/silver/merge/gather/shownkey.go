@@ -80,9 +80,24 @@ func (g *Gatherer) settleKey(c *connectors.Change, key connectors.Row) {
 
 	g.StateChanged = memo.KeysHashed.Set(&g.State.Findings, "") || g.StateChanged
 	policy := hiding.PolicyOf(m.Config, c.Record.Topic)
-	if slices.ContainsFunc(m.Keys, func(column string) bool { return policy.HidesKey(column, cdc.HadInRow(c, column)) }) {
-		m.Salting.Begin(m.Config)
+	isHidden := func(column string) bool {
+		return policy.HidesKey(column, cdc.HadInRow(c, column)) || seemsMasked(c, column)
 	}
+	if slices.ContainsFunc(m.Keys, isHidden) {
+		m.Salting.Begin(m.Config, &g.State.Findings, m.MayMakeSalt)
+	}
+}
+
+// seemsMasked reports whether a row has another text than its record's key in a key column. Debezium masks and truncates only the row.
+func seemsMasked(c *connectors.Change, column string) bool {
+	row := newestImage(c)
+	if row.IsZero() || cdc.FromMongoDB(c) {
+		return false
+	}
+
+	key, shown := c.Key.Get(column), row.Get(column)
+	isText := func(v connectors.Value) bool { return v.State == connectors.Present && v.Kind == schema.String }
+	return isText(key) && isText(shown) && key.Str != shown.Str
 }
 
 // findShown returns the index in s of the nth column of a key, or -1. It first tries the place that the column had in the last row.

@@ -1,6 +1,8 @@
 package known
 
 import (
+	"slices"
+
 	"sluice.io/sluice/connectors/config/approval"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/silver/table/memo"
@@ -10,7 +12,7 @@ import (
 // The table's state stores the holds, and the configuration has the decisions. A stored hold whose column has since been approved or masked
 // is *released*: the table then needs a rebuild, which fills in the values from bronze.
 //
-// Each hold is one of the state's findings. It is *in force* (hiding.Keeps) until the configuration approves, masks or excludes its column.
+// Each hold is one of the state's findings. It is *in force* (Table.Keeps) until the configuration approves, masks or excludes its column.
 
 // KindHeld is the kind of the notice about held columns.
 const KindHeld = "column-held"
@@ -39,11 +41,27 @@ func (m *Table) topics() (names []string) {
 	return names
 }
 
+// ReviewsByDefault reports whether the table has a default review. It ends when none of the table's columns is hidden any more.
+func (m *Table) ReviewsByDefault(topic string) bool {
+	seen := memo.SeenColumns.Get(m.State.Findings, "")
+	return len(seen) > 0 && hiding.Guesses(m.Config) && hiding.PolicyOf(m.Config, topic).HidesOneOf(seen)
+}
+
+// Keeps reports whether a hold is in force, by the configuration or by the table's default review.
+func (m *Table) Keeps(hold hiding.Hold) bool {
+	if len(hold.Paths) > 0 || !m.ReviewsByDefault(hold.Topic) {
+		return hiding.Keeps(m.Config, hold)
+	}
+
+	isApproved := slices.Contains(memo.ApprovedColumns.Get(m.State.Findings, ""), hold.Column)
+	return !isApproved && hiding.PolicyOf(m.Config, hold.Topic).Naming(hold.Column, nil) == ""
+}
+
 // PutHolds adds those of some holds to the state that are in force. They apply from the next LoadHolds. It reports whether that is a
 // change.
 func (m *Table) PutHolds(holds []hiding.Hold) (changed bool) {
 	for _, hold := range holds {
-		if hiding.Keeps(m.Config, hold) {
+		if m.Keeps(hold) {
 			changed = memo.Hold.Put(&m.State.Findings, hold.Column, hold) || changed
 		}
 	}
@@ -56,7 +74,7 @@ func (m *Table) PutHolds(holds []hiding.Hold) (changed bool) {
 func (m *Table) LoadHolds() {
 	var holds []hiding.Hold
 	for _, hold := range HoldsIn(m.State.Findings) {
-		if hiding.Keeps(m.Config, hold) {
+		if m.Keeps(hold) {
 			holds = append(holds, hold)
 		}
 	}
@@ -84,7 +102,7 @@ func (m *Table) AwaitsReview(column string) bool {
 // Released returns the columns that were held, and that the table should have now. Its rows lack their values.
 func (m *Table) Released() (columns []string) {
 	for _, hold := range HoldsIn(m.State.Findings) {
-		if !hiding.Keeps(m.Config, hold) && !m.omits(hold) {
+		if !m.Keeps(hold) && !m.omits(hold) {
 			columns = append(columns, hold.Column)
 		}
 	}

@@ -67,6 +67,8 @@ type Rows struct {
 	Decided bool
 	Keys    []string
 	Salting keyhash.Salting
+	// MayMakeSalt, if not nil, reports whether a new table may have a salt of its own, which release 0.12 cannot use.
+	MayMakeSalt func() bool
 	// Inserted names columns that describe the Kafka record, not the row. They do not identify keyless rows.
 	Inserted []string
 	KeyPlans map[*connectors.Shape]*KeyPlan

@@ -31,8 +31,13 @@ const (
 const (
 	// Hold has the hiding.Hold of the column that is its subject. 1 is the version of that format.
 	Hold JSON = "hold1"
+	// SeenColumns has all columns of a table whose default review has begun, and ApprovedColumns those that have passed it. Both are sorted.
+	SeenColumns     List = "seen-columns"
+	ApprovedColumns List = "approved-columns"
 	// AskedHolds has the holds for which the source's newest row has asked, whether or not they are in force. 1 is the version of that format.
 	AskedHolds JSON = "asked-holds1"
+	// KeySalt is the salt that a table has made for the hashes of its keys.
+	KeySalt Text = "key-salt"
 	// OnlyHashes has the excluded columns that are reported as readable only because earlier rows have their masks.
 	OnlyHashes List = "only-hashes"
 	// LastColumns has the source's columns in their order, and the time of the first event that had them.
