@@ -7,12 +7,11 @@ import (
 	"io/fs"
 	"math"
 	"os"
-	"path"
-	"slices"
 	"strconv"
 	"strings"
 
 	"sluice.io/sluice/internal/sys/memshare"
+	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/internal/text/textfile"
 )
 
@@ -104,21 +103,15 @@ func available(root fs.FS) (least int64) {
 		}
 	}
 
-	// A line is ID:CONTROLLERS:PATH, without controllers in version 2. A container may see its own cgroup at the top of the mount.
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
-	for line := range strings.Lines("0::/\n0:memory:/\n" + string(groups)) {
-		_, rest, _ := strings.Cut(strings.TrimSpace(line), ":")
-		controllers, group, _ := strings.Cut(rest, ":")
-		mount, file := "sys/fs/cgroup", "memory.max"
-		if slices.Contains(strings.Split(controllers, ","), "memory") {
-			mount, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
-		} else if controllers != "" {
-			continue
-		}
+	for _, dir := range resource.Cgroups(root, "memory") {
+		note(resource.CgroupFile(root, dir, "memory.max"), 1)
+		note(resource.CgroupFile(root, dir, "memory.limit_in_bytes"), 1)
 
-		for dir := path.Join(mount, path.Clean("/"+group)); strings.HasPrefix(dir, mount); dir = path.Dir(dir) {
-			limit, _ := fs.ReadFile(root, path.Join(dir, file))
-			note(string(limit), 1)
+		// In version 1, this includes the limits of cgroups that a container cannot see, such as that of a task of Amazon ECS.
+		for line := range strings.Lines(resource.CgroupFile(root, dir, "memory.stat")) {
+			if limit, ok := strings.CutPrefix(line, "hierarchical_memory_limit "); ok {
+				note(limit, 1)
+			}
 		}
 	}
 

@@ -202,6 +202,10 @@ func TestTheLowestCgroupLimitsTheMemory(t *testing.T) {
 		"a unit":    {"0::/a/b\n", map[string]string{v2 + "a/b/memory.max": "1073741824\n", v2 + "a/c/memory.max": "5\n"}, 1 << 30},
 		"its slice": {"0::/a/b\n", map[string]string{v2 + "a/b/memory.max": "2147483648\n", v2 + "a/memory.max": "1073741824\n"}, 1 << 30},
 		"version 1": {"5:cpu:/c\n4:memory:/a\n0::/\n", map[string]string{v1 + "a/memory.limit_in_bytes": "1073741824\n"}, 1 << 30},
+		"hidden parent": {"4:memory:/ecs/task/id\n", map[string]string{
+			v1 + "memory.limit_in_bytes": "9223372036854771712\n",
+			v1 + "memory.stat":           "rss 5\nhierarchical_memory_limit 1073741824\nhierarchical_memsw_limit 7\n",
+		}, 1 << 30},
 		"container": {"4:memory:/docker/id\n", map[string]string{v1 + "memory.limit_in_bytes": "1073741824\n"}, 1 << 30},
 	} {
 		root := fstest.MapFS{"proc/meminfo": {Data: []byte("MemTotal: 4194304 kB\n")}, "proc/self/cgroup": {Data: []byte(c.groups)}}

@@ -9,6 +9,10 @@ func statfs(path string) (DiskUsage, error) {
 	if err := syscall.Statfs(path, &s); err != nil {
 		return DiskUsage{}, err
 	}
-	block := uint64(s.Bsize)
-	return DiskUsage{FreeBytes: s.Bavail * block, Bytes: s.Blocks * block, FreeInodes: s.Ffree, Inodes: s.Files}, nil
+	return usageOf(&s), nil
+}
+
+func usageOf(s *syscall.Statfs_t) DiskUsage {
+	block := blockSize(s)
+	return DiskUsage{FreeBytes: s.Bavail * block, Bytes: s.Blocks * block, FreeInodes: s.Ffree, Inodes: s.Files}
 }

@@ -1,6 +1,7 @@
 package usage
 
 import (
+	"io/fs"
 	"os"
 	"runtime/metrics"
 	"strconv"
@@ -20,9 +21,15 @@ func ProcessTime() time.Duration {
 }
 
 // CPULimit returns the CPU that this process may use. Go rounds the limit of a container up to at least two cores, so it is read here.
-func CPULimit() int64 {
-	text, _ := os.ReadFile("/sys/fs/cgroup/cpu.max") // without the file there is no quota
-	return limitWith(string(text), int64(resource.Cores())*cluster.Core)
+func CPULimit() int64 { return limitIn(os.DirFS("/"), int64(resource.Cores())*cluster.Core) }
+
+// limitIn lowers a limit to the lowest quota among the cgroups of this process. root is the file system.
+func limitIn(root fs.FS, limit int64) int64 {
+	for _, dir := range resource.Cgroups(root, "cpu") {
+		limit = limitWith(resource.CgroupFile(root, dir, "cpu.max"), limit)
+		limit = limitWith(resource.CgroupFile(root, dir, "cpu.cfs_quota_us")+" "+resource.CgroupFile(root, dir, "cpu.cfs_period_us"), limit)
+	}
+	return limit
 }
 
 // limitWith lowers a limit to the quota in the text of cpu.max, if it has one.

@@ -2,6 +2,7 @@ package usage
 
 import (
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"sluice.io/sluice/internal/cluster"
@@ -65,6 +66,24 @@ func TestQuotaOfAContainerLowersTheLimit(t *testing.T) {
 	for text, want := range map[string]int64{"": machine, "max 100000\n": machine, "900000 100000\n": machine, "50000 100000\n": 500_000} {
 		if got := limitWith(text, machine); got != want {
 			t.Errorf("%q gives %d, want %d", text, got, want)
+		}
+	}
+}
+
+func TestTheLowestCgroupLimitsTheCPU(t *testing.T) {
+	for groups, files := range map[string]map[string]string{
+		"0::/":                {"cpu.max": "50000 100000"},
+		"0::/slice/unit":      {"slice/unit/cpu.max": "50000 100000", "slice/cpu.max": "max 100000", "other/cpu.max": "1000 100000"},
+		"0::/small/unit":      {"small/unit/cpu.max": "150000 100000", "small/cpu.max": "25000 50000"},
+		"3:cpu,cpuacct:/unit": {"cpu/unit/cpu.cfs_quota_us": "50000", "cpu/unit/cpu.cfs_period_us": "100000", "cpu/cpu.cfs_quota_us": "-1"},
+	} {
+		root := fstest.MapFS{"proc/self/cgroup": {Data: []byte(groups + "\n")}}
+		for name, text := range files {
+			root["sys/fs/cgroup/"+name] = &fstest.MapFile{Data: []byte(text + "\n")}
+		}
+
+		if got := limitIn(root, 2*cluster.Core); got != cluster.Core/2 {
+			t.Errorf("%s: the limit is %d", groups, got)
 		}
 	}
 }

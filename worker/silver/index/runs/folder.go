@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"os"
 	"path"
-	"syscall"
 	"time"
 
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/sys/resource"
 )
 
 // ErrDisk reports that the local copy of a run cannot be written.
@@ -66,8 +66,7 @@ func (f Folder) createLocal() (*os.File, error) {
 }
 
 func (f Folder) checkSpace() error {
-	var disk syscall.Statfs_t
-	if syscall.Statfs(f.dir(), &disk) == nil && float64(disk.Bavail)*float64(disk.Bsize) < spareDisk {
+	if disk, ok := resource.DiskUsageOf(f.dir()); ok && disk.FreeBytes < spareDisk {
 		return f.diskError(fmt.Errorf("%s has less than %d MiB of free space", f.dir(), spareDisk>>20))
 	}
 	return nil
