@@ -113,7 +113,7 @@ func (id *Identity) credentials(ctx context.Context) (region string, _ aws.Crede
 	if err != nil {
 		return "", aws.Credentials{}, err
 	}
-	creds, err := provider.Retrieve(ctx)
+	creds, err := Unexpired(ctx, provider)
 	if err == nil {
 		return region, creds, nil
 	}

@@ -60,7 +60,6 @@ func Start(tb testing.TB, kind string) *Server {
 	} else {
 		make = s.makeAzure
 		s.Process = proc.Start(tb, kind, nil, "node", at, "--blobHost", "127.0.0.1", "--blobPort", port, "--inMemoryPersistence", "--silent",
-			"--skipApiVersionCheck",
 			"--disableTelemetry")
 	}
 

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -84,7 +85,7 @@ func azureClient(parameters url.Values, name string, timeout time.Duration) (*co
 
 	pingIdle(t, timeout)
 	client := watched{(&http.Client{Transport: t}).Do, timeout}
-	o := &container.ClientOptions{Transport: client, PerCallPolicies: []policy.Policy{startFrom{}}}
+	o := &container.ClientOptions{Transport: client, PerCallPolicies: []policy.Policy{apiVersion{}, startFrom{}}}
 	containerURL := at.JoinPath(name).String()
 	account, key := os.Getenv("AZURE_STORAGE_ACCOUNT"), os.Getenv("AZURE_STORAGE_KEY")
 
@@ -108,6 +109,20 @@ func azureClient(parameters url.Values, name string, timeout time.Duration) (*co
 		return nil, err
 	}
 	return container.NewClient(containerURL, found, o)
+}
+
+// azureAPIVersion has all features that Sluice uses. The SDK's own is always the newest, which Azurite may not accept yet.
+const azureAPIVersion = "2026-02-06"
+
+// apiVersion sets azureAPIVersion. The SDK's option for that does not work with Blob Storage.
+type apiVersion struct{}
+
+// Do implements policy.Policy.
+func (apiVersion) Do(r *policy.Request) (*http.Response, error) {
+	const name = "x-ms-version"
+	maps.DeleteFunc(r.Raw().Header, func(key string, _ []string) bool { return strings.EqualFold(key, name) })
+	r.Raw().Header.Set(name, azureAPIVersion)
+	return r.Next()
 }
 
 // startFrom adds the name at which a listing begins to its requests, from the context. The SDK has an option for that,

@@ -9,6 +9,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/smithy-go"
+
+	"sluice.io/sluice/internal/auth/awsid"
 )
 
 // Codes with which S3 stores refuse credentials that used to be valid. With expiredCodes the error disappears once
@@ -48,7 +50,7 @@ func (r *renewing) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	r.mu.Lock()
 	from := r.from
 	r.mu.Unlock()
-	c, err := from.Retrieve(ctx)
+	c, err := awsid.Unexpired(ctx, from)
 	if err == nil {
 		r.mu.Lock()
 		r.last = c
