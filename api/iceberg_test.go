@@ -34,6 +34,10 @@ func (l icebergLake) Open(ctx context.Context, path string) (*delta.Table, error
 
 func (icebergLake) Root(context.Context) (string, error) { return "s3://lake", nil }
 
+func (icebergLake) ClientDefaults() map[string]string {
+	return map[string]string{"s3.endpoint": "http://minio:9000"}
+}
+
 func TestIcebergCatalog(t *testing.T) {
 	t.Parallel()
 	b := mem.New("lake")
@@ -69,6 +73,7 @@ func TestIcebergCatalog(t *testing.T) {
 	}
 
 	check("GET /config?warehouse=x", "ana", 200, `"GET /v1/{prefix}/namespaces"`)
+	check("GET /config", "ana", 200, `"defaults":{"s3.endpoint":"http://minio:9000"}`)
 	check("GET /namespaces", "ana", 200, `{"namespaces":[["silver"]]}`)
 	check("GET /namespaces?parent=silver", "ana", 200, `{"namespaces":[]}`)
 	check("GET /namespaces/silver/", "ana", 200, `"namespace":["silver"]`)

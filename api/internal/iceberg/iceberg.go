@@ -38,6 +38,8 @@ type Lake interface {
 	Open(ctx context.Context, path string) (*delta.Table, error)
 	// Root returns the URL at which other engines find the lake.
 	Root(ctx context.Context) (string, error)
+	// ClientDefaults returns the properties with which clients find the lake's storage. It is not nil, and has no credentials.
+	ClientDefaults() map[string]string
 }
 
 // Finding the tables of a lake takes a request for each. So a client that loads a known table may see an older list than one that looks
@@ -73,10 +75,10 @@ func New(lake Lake, sinks Sinks, may func(r *http.Request, table string) error, 
 	for i := range h.turns {
 		h.turns[i] = make(chan struct{}, 1)
 	}
-	h.handle(Prefix+"/v1/config", config)
+	h.handle(Prefix+"/v1/config", h.config)
 
 	// The state is not checked yet, because DuckDB hides the message if this request fails.
-	h.handle(statePrefix+"/v1/config", config)
+	h.handle(statePrefix+"/v1/config", h.config)
 	h.route("/v1/namespaces", (*catalog).listNamespaces)
 	h.route("/v1/namespaces/{namespace}", (*catalog).namespace)
 	h.route("/v1/namespaces/{namespace}/tables", (*catalog).listTables)
@@ -143,10 +145,11 @@ func writeJSON(w http.ResponseWriter, status int, body any) {
 	_ = json.NewEncoder(w).Encode(body) // the client is gone
 }
 
-func config(*http.Request) (any, error) {
+// config sends only defaults, so that a client which reaches the storage at another address keeps its own.
+func (h *Handler) config(*http.Request) (any, error) {
 	const namespace = "/v1/{prefix}/namespaces/{namespace}"
 	return object{
-		"defaults":  object{},
+		"defaults":  h.lake.ClientDefaults(),
 		"overrides": object{},
 		"endpoints": []string{"GET /v1/{prefix}/namespaces", "GET " + namespace,
 			"HEAD " + namespace, "GET " + namespace + "/tables", "GET " + namespace + "/tables/{table}",

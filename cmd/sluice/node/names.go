@@ -103,6 +103,25 @@ func (l *namedLake) Root(ctx context.Context) (string, error) {
 	return rootOf(l.url, b)
 }
 
+// ClientDefaults returns the properties with which clients of Iceberg find a lake on an S3-compatible service.
+func (l *namedLake) ClientDefaults() map[string]string {
+	defaults := map[string]string{}
+	u, err := url.Parse(l.url)
+	if err != nil {
+		return defaults
+	}
+	endpoint := storageEndpoint(l.url)
+	if !strings.HasPrefix(u.Scheme, "s3") || endpoint == "" {
+		return defaults
+	}
+
+	defaults["s3.endpoint"] = endpoint
+	if region := cmp.Or(u.Query().Get("region"), os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")); region != "" {
+		defaults["client.region"] = region // PyIceberg would ask Amazon for it.
+	}
+	return defaults
+}
+
 // rootOf returns the URL at which other engines find the bucket that was opened with a lake.url.
 func rootOf(lake string, b objstore.Bucket) (string, error) {
 	if !strings.HasPrefix(lake, "azblob://") {
