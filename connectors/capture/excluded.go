@@ -18,5 +18,15 @@ type Excluded struct {
 
 // Excludes reports whether an exclude list matches a table or its schema.
 func (o *Options) Excludes(id TableID) bool {
-	return o.Schemas.Excludes(id.Schema) || o.Tables.Excludes(id.String())
+	return !o.Added[id] && (o.Schemas.Excludes(id.Schema) || o.Tables.Excludes(id.String()))
+}
+
+// AddsIn reports whether Added has a table of a schema.
+func (o *Options) AddsIn(schema string) bool {
+	for id := range o.Added {
+		if id.Schema == schema {
+			return true
+		}
+	}
+	return false
 }

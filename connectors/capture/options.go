@@ -38,6 +38,8 @@ type Options struct {
 	// Schemas matches the schemas of PostgreSQL, and the databases of MySQL and MongoDB. Tables matches SCHEMA.TABLE, and Columns
 	// SCHEMA.TABLE.COLUMN.
 	Schemas, Tables, Columns List
+	// Added has tables that count as selected whatever the lists say. Only a sink behind Debezium sets it.
+	Added map[TableID]bool
 	// FollowsExclusion reports whether a column is left out because Columns excludes a former name. It takes the Identity of an Entry and
 	// the Number of its column. The source sets it, and it may be nil.
 	FollowsExclusion func(identity string, number int) bool
@@ -147,7 +149,7 @@ type KeyColumns struct {
 
 // Wants reports whether the lists select a table. The database's package leaves out its system tables itself.
 func (o *Options) Wants(id TableID) bool {
-	return o.Schemas.Matches(id.Schema) && o.Tables.Matches(id.String())
+	return o.Added[id] || (o.Schemas.Matches(id.Schema) && o.Tables.Matches(id.String()))
 }
 
 // KeyOf returns the names of the columns that are the key of a table's records: those of message.key.columns, or else primary.

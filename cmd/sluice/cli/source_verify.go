@@ -12,6 +12,9 @@ import (
 	"sluice.io/sluice/internal/sys/delay"
 )
 
+// source verify prints its progress after firstProgress, and then at intervals of progressEvery.
+const firstProgress, progressEvery = 4 * time.Second, 10 * time.Second
+
 func (a *app) sourceVerify(client clientFunc) *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify NAME [SCHEMA.TABLE…]",
@@ -33,8 +36,13 @@ func (a *app) sourceVerify(client clientFunc) *cobra.Command {
 			}
 
 			blockers := &verifyBlockers{client: r, source: args[0], printed: map[string]bool{}}
+			began, progressDue := time.Now(), firstProgress
 			for printed := 0; !c.Done; {
 				a.printBlockers(ctx, blockers)
+				if elapsed := time.Since(began); elapsed >= progressDue {
+					progressDue = elapsed + progressEvery
+					fmt.Fprintf(a.Err, "comparing table %d of %d, after %v\n", min(len(c.Verdicts)+1, c.Tables), c.Tables, elapsed.Round(time.Second))
+				}
 				if !delay.Sleep(ctx, 200*time.Millisecond) {
 					return ctx.Err()
 				}

@@ -280,7 +280,7 @@ func (d *database) selected(ctx context.Context, exists map[capture.TableID]bool
 	d.inventory = capture.Inventory{Schemas: slices.Concat(schemas, systemSchemas)}
 
 	for _, schema := range schemas {
-		if !d.o.Schemas.Matches(schema) && !d.o.Schemas.Excludes(schema) {
+		if !d.o.Schemas.Matches(schema) && !d.o.Schemas.Excludes(schema) && !d.o.AddsIn(schema) {
 			continue
 		}
 

@@ -103,7 +103,14 @@ func (c *Checker) connect(ctx context.Context) (capture.Observer, error) {
 
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	db, err := capture.OpenPrimary(open)(ctx, &c.source)
+	added, err := c.unlistedTables(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	options := c.source
+	options.Added = added
+	db, err := capture.OpenPrimary(open)(ctx, &options)
 	if err != nil {
 		return nil, err
 	}

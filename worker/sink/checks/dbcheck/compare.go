@@ -33,6 +33,8 @@ type comparison struct {
 	start time.Time
 	// readLimit limits each pass through the table, unless it is 0. busy is how long all passes have used the database.
 	readLimit, busy time.Duration
+	// isAwaited means that a user waits for the verdict. Commits may be a minute apart, so only the second pass then waits for the next one.
+	isAwaited bool
 	// doubtsOpaque means that opaque columns are compared too.
 	doubtsOpaque bool
 	// ignoresNulls means that they are not even compared as NULL or not NULL.
@@ -62,7 +64,7 @@ func (c *comparison) run(ctx context.Context) (capture.Verdict, error) {
 // attempt finds the keys that differ, and then rules out Debezium's lag as their cause. A key differs if it does in two passes, and has had
 // no event since the version of silver in the first, although Debezium has sent all that the first pass has read.
 func (c *comparison) attempt(ctx context.Context) (capture.Verdict, error) {
-	last, err := c.newPass(ctx)
+	last, err := c.newPass(ctx, c.isAwaited)
 	if err != nil {
 		return capture.Verdict{}, err
 	}
@@ -87,7 +89,7 @@ func (c *comparison) attempt(ctx context.Context) (capture.Verdict, error) {
 		if err != nil {
 			return capture.Verdict{}, err
 		}
-		next, err := c.newPass(ctx)
+		next, err := c.newPass(ctx, c.isAwaited && passes > 2)
 		if err != nil {
 			return capture.Verdict{}, err
 		}

@@ -23,7 +23,7 @@ func (c *comparison) reviewOpaque(ctx context.Context, d opaqueDoubt) (opaqueDou
 		return d, nil
 	}
 
-	p, err := c.newPass(ctx)
+	p, err := c.newPass(ctx, false)
 	if err != nil {
 		return d, err
 	}

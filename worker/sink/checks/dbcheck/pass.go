@@ -43,8 +43,11 @@ type pass struct {
 	filled map[int]bool
 }
 
-// newPass waits until silver has all that its topic contains now.
-func (c *comparison) newPass(ctx context.Context) (*pass, error) {
+// maxUnmerged is the number of records by which silver may be behind in a pass that need not wait. Each may add a suspect.
+const maxUnmerged = rowdiff.MaxExamined / 10
+
+// newPass waits until silver has all that its topic contains now, or with mayLag all but maxUnmerged records.
+func (c *comparison) newPass(ctx context.Context, mayLag bool) (*pass, error) {
 	t := c.table.silver
 	offsets, err := c.stream.offsets(ctx, t.Topic)
 	if err != nil {
@@ -62,7 +65,14 @@ func (c *comparison) newPass(ctx context.Context) (*pass, error) {
 		return p, err
 	}
 
-	p.view, p.merged, err = t.Await(ctx, c.ends)
+	required := offsets.ends()
+	if mayLag {
+		for partition, end := range required {
+			required[partition] = max(0, end-maxUnmerged/int64(len(required)))
+		}
+	}
+
+	p.view, p.merged, err = t.Await(ctx, required)
 	if err != nil {
 		return nil, err
 	}
@@ -309,7 +319,7 @@ func (p *pass) outdated() (changes []string) {
 
 // compareLayout compares only the columns and the key of the table, and reads none of its rows.
 func (c *comparison) compareLayout(ctx context.Context) (capture.Verdict, error) {
-	p, err := c.newPass(ctx)
+	p, err := c.newPass(ctx, false)
 	if err != nil {
 		return capture.Verdict{}, err
 	}

@@ -68,7 +68,7 @@ func (c *Checker) verify(ctx context.Context, t table, start time.Time) (capture
 	}
 	defer db.Close()
 
-	verdict, err := (&comparison{Checker: c, table: t, db: db, start: start}).runAndRecord(ctx)
+	verdict, err := (&comparison{Checker: c, table: t, db: db, start: start, isAwaited: true}).runAndRecord(ctx)
 	if err != nil {
 		return verdict, err
 	}

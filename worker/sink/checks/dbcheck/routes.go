@@ -56,6 +56,18 @@ func (c *Checker) tableIn(topic string) (id capture.TableID, ok bool) {
 	return id, ok && c.Sink.Debezium.Topic(id.String()) == topic
 }
 
+// unlistedTables returns the tables whose topics the sink merges although its copy of Debezium's lists, which may be outdated, omits them.
+func (c *Checker) unlistedTables(ctx context.Context) (map[capture.TableID]bool, error) {
+	topics, err := c.stream.topics(ctx)
+	tables := map[capture.TableID]bool{}
+	for _, topic := range topics {
+		if id, isTable := c.tableIn(topic); isTable && c.merges(topic) && !c.source.Wants(id) {
+			tables[id] = true
+		}
+	}
+	return tables, err
+}
+
 // hasChanges reports whether Debezium writes changes of rows or of tables to a topic.
 func (c *Checker) hasChanges(topic string) bool {
 	_, isTable := c.tableIn(topic)

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/sink/sinktest"
 )
 
 func nothing() {}
@@ -161,4 +163,47 @@ func TestVerifyAppliesTheSettingsOfTheSink(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestATableIsCheckedIfItsTopicIsReadWhateverTheListsSay(t *testing.T) {
+	for _, list := range []string{"table.include.list=p.b", "table.exclude.list=p.a,p.other", "schema.include.list=q"} {
+		simulate(t, "debezium."+list, func(w *world) {
+			w.create("other") // It has no topic.
+			w.edit(func() {
+				w.tables["a"].rows[9] = 7
+				w.tables["other"].rows[1] = 7
+			})
+
+			expect.Equal(w.T, summary(w.verify("a", nothing)), "[{missing id=9 []}], 0 undecided, unconfirmed: false", list)
+			minutes(5)
+			w.want("differs:a", "a")
+		})
+	}
+}
+
+func TestVerifyOfABusyTableWaitsForOneCommit(t *testing.T) {
+	simulate(t, "commit.interval.ms=24000", func(w *world) {
+		value := 100
+		change := func() {
+			value++
+			w.write("a", 1, value)
+			w.send()
+		}
+
+		for range 60 {
+			change()
+			sinktest.Pass(time.Second)
+		}
+
+		w.edit(func() {
+			w.tables["a"].rows[3] = 7
+			w.beforeRead = change
+		})
+		silver := expect.Must(delta.Open(w.T.Context(), w.Lake, "silver/s.p.a"))
+		before := silver.Cached().Version
+
+		verdict := w.verify("a", change)
+		expect.Equal(w.T, summary(verdict), "[{different id=3 [n]}], 1 undecided, unconfirmed: false")
+		expect.Equal(w.T, verdict.Version-before, 1)
+	})
 }

@@ -128,13 +128,13 @@ func (w *world) consume(name string) {
 }
 
 func (w *world) context() context.Context {
-	return testhook.With[capture.Opener](w.T.Context(), func(context.Context, *capture.Options) (db capture.Database, err error) {
+	return testhook.With[capture.Opener](w.T.Context(), func(_ context.Context, o *capture.Options) (db capture.Database, err error) {
 		w.edit(func() {
 			if w.isDown {
 				err = errors.New("connection refused: correct database.hostname")
 			}
 		})
-		return database{w: w}, err
+		return database{w: w, options: o}, err
 	})
 }
 
@@ -309,7 +309,8 @@ func (w *world) takeReads(name string) (n int) {
 // database has only the methods that a read-only account may call.
 type database struct {
 	capture.Database
-	w *world
+	w       *world
+	options *capture.Options
 }
 
 func (database) Close()                   {}
@@ -331,6 +332,10 @@ func (d database) Survey(context.Context) (all []capture.Observed, _ error) {
 	d.w.edit(func() {
 		for _, name := range slices.Sorted(maps.Keys(d.w.tables)) {
 			t := d.w.tables[name]
+			if !d.options.Wants(t.ID) {
+				continue
+			}
+
 			o := t.Observed
 			o.Stamp += fmt.Sprint(t.columns)
 			for _, column := range t.columns {
