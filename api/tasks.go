@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/activity"
+	"sluice.io/sluice/internal/lake/objstore/blob"
 )
 
 type taskInfo struct {
@@ -140,13 +141,17 @@ func plainText(status int, text string) (answer, error) {
 }
 
 func (s *Server) ownVersion(request) (answer, error) {
-	return ok(map[string]string{
+	about := map[string]string{
 		"version":         s.Version,
 		"commit":          s.Commit,
 		"connect_version": config.ConnectVersion,
 		"node":            s.Node,
 		"cluster":         s.Cluster.ClusterID(),
-	})
+	}
+	if host := blob.SilentHost(); host != "" {
+		about["silent_storage"] = host
+	}
+	return ok(about)
 }
 
 func (s *Server) members() []apitypes.Member {

@@ -25,6 +25,8 @@ type restClient struct {
 	server *server
 	// revealing is nil if the client cannot confirm anything.
 	revealing *revealing
+	// stalls may be nil.
+	stalls *stalls
 }
 
 // restError is an answer of 400 and above.
@@ -89,6 +91,7 @@ func (a *app) clientAt(at string, environ []string) (*restClient, error) {
 		own:       own,
 		server:    &a.server,
 		revealing: &a.revealing,
+		stalls:    &a.stalls,
 	}, nil
 }
 
@@ -151,7 +154,10 @@ func (r *restClient) open(ctx context.Context, method, path string, body any, he
 	}
 
 	r.own.sign(req)
+	answered := r.stalls.note(openRequest{r, req})
 	resp, err := r.http.Do(req)
+	answered()
+
 	if err != nil {
 		if errors.Is(ctx.Err(), context.Canceled) { // the client reports the cause instead, such as a signal
 			err = ctx.Err()

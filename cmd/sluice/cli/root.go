@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -55,6 +56,7 @@ type app struct {
 	lake      string // --lake
 	server    server
 	revealing revealing
+	stalls    stalls
 
 	// named is the table that the command's last argument has named, as its node or its lake lists it.
 	named lakeTable
@@ -93,7 +95,7 @@ func Main(s Streams, environ, args []string, version string) int {
 		return exitOK
 	}
 
-	c, err := root.ExecuteContextC(ctx)
+	c, err := a.execute(ctx, root, args)
 	err = a.explain(ctx, c, err)
 	var found foundError
 
@@ -115,6 +117,22 @@ func Main(s Streams, environ, args []string, version string) int {
 		return exitUsage
 	}
 	return exitFailure
+}
+
+// runGroup has the commands that run a node.
+const runGroup = "Run:"
+
+// execute runs a command, and meanwhile reports what it waits for. A node has its log for that.
+func (a *app) execute(ctx context.Context, root *cobra.Command, args []string) (*cobra.Command, error) {
+	var reporting sync.WaitGroup
+	defer reporting.Wait()
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+
+	if c, _, err := root.Find(args); err == nil && c.GroupID != runGroup {
+		reporting.Go(func() { a.stalls.report(running, a.Err) })
+	}
+	return root.ExecuteContextC(ctx)
 }
 
 func (a *app) root() *cobra.Command {
@@ -159,7 +177,7 @@ func (a *app) root() *cobra.Command {
 		root.AddCommand(commands...)
 	}
 
-	group("Run:", a.devCommand(), a.mirrorCommand(), a.serveCommand())
+	group(runGroup, a.devCommand(), a.mirrorCommand(), a.serveCommand())
 	group("Explore data:", a.statusCommand(), a.tableCommand(), a.sqlCommand(), a.dashboardCommand())
 	group("Move data:", a.connectorCommand(), a.sourceCommand(), a.eventsCommand())
 	group("Operate:", a.clusterCommand(), a.backupCommand(), a.contextCommand(), a.doctorCommand(), a.authCommand(), a.benchCommand())

@@ -68,7 +68,9 @@ func (c watched) Do(r *http.Request) (*http.Response, error) {
 		}
 	}
 
+	answered := noteOpen(r)
 	resp, err := c.send(r)
+	answered()
 	w.mu.Lock()
 	w.answered = true
 	w.timer.Stop()
