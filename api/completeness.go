@@ -40,6 +40,12 @@ func (s *Server) ServeCompleteness(check func(context.Context, apitypes.Complete
 func completenessQuery(r request) (q apitypes.CompletenessQuery, err error) {
 	given := r.URL.Query()
 	q = apitypes.CompletenessQuery{Lake: given.Get("lake"), Table: r.vars["table"], Version: -1}
+	if given.Has("check") {
+		q.Check, err = strconv.ParseBool(given.Get("check"))
+		if err != nil {
+			return q, fail(http.StatusBadRequest, "check is %q, but must be true or false", given.Get("check"))
+		}
+	}
 
 	var ageMs int64
 	for name, into := range map[string]*int64{"age_ms": &ageMs, "version": &q.Version} {

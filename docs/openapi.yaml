@@ -69,6 +69,9 @@ paths:
                   cluster:
                     type: string
                     description: The ID of the cluster.
+                  silent_storage:
+                    type: string
+                    description: The address of an object storage service, while it has left a request of the node unanswered for three seconds.
         default: {$ref: '#/components/responses/Error'}
 
   /sluice/v1/caller:
@@ -1311,7 +1314,7 @@ paths:
       summary: Check whether a table is complete as of a time
       description: >-
         Responds at once. To wait as `sluice table wait` does, repeat the request for the same time until `complete` is true or
-        there is a `problem`. Requires the reader role.
+        there is a `problem`. After a response with `blocked`, take a new time when the first one without it arrives. Requires the reader role.
       x-permission: reader
       parameters:
         - {$ref: '#/components/parameters/table'}
@@ -1328,6 +1331,10 @@ paths:
           in: query
           description: The `version` of an earlier response, for which the consistent states and the catalog are then checked.
           schema: {type: integer, format: int64}
+        - name: check
+          in: query
+          description: Whether the health of the table must also be ok.
+          schema: {type: boolean}
       responses:
         '200':
           description: How far the table is.
@@ -1344,6 +1351,7 @@ paths:
                     description: Whether the table is complete as of the time, also in the consistent states and the catalog.
                   waiting_for: {type: string, description: What is missing.}
                   problem: {type: string, description: Why waiting is useless.}
+                  blocked: {type: boolean, description: 'Whether the wait is for the end of a notice, or with `check` for the health.'}
                   complete_as_of_ms: {$ref: '#/components/schemas/CompleteAsOf'}
                   version:
                     type: [integer, 'null']

@@ -9,6 +9,9 @@ type Completeness struct {
 	Complete   bool   `json:"complete"`
 	WaitingFor string `json:"waiting_for,omitempty"`
 	Problem    string `json:"problem,omitempty"`
+	// Blocked reports that the wait is for the end of a problem. What fixes that may arrive later than the requested time, so the caller
+	// should ask for a new time once it has ended.
+	Blocked bool `json:"blocked,omitempty"`
 	// CompleteAsOfMs is the table's time in milliseconds since 1970, or nil if that is unknown.
 	CompleteAsOfMs *int64 `json:"complete_as_of_ms"`
 	// Version is nil until the Delta table is complete as of the requested time, and then a version that is. It stays nil
@@ -24,4 +27,6 @@ type CompletenessQuery struct {
 	UntilMs     int64
 	// Version is that of an earlier answer, or -1. Without it, the states and the catalog of a busy table might never be seen to catch up.
 	Version int64
+	// Check requires that the table is also ok.
+	Check bool
 }

@@ -33,7 +33,7 @@ func (cs *Connectors) Completeness(ctx context.Context, q apitypes.CompletenessQ
 	place := cs.placeOf(ctx, g, lake, path)
 	t, err := cs.Recent.Open(ctx, lake, path)
 	if errors.Is(err, delta.ErrNotTable) {
-		return completenessOfMissing(g, place, q)
+		return cs.completenessOfMissing(ctx, g, place, q)
 	}
 	if err != nil {
 		return out, err
@@ -41,7 +41,11 @@ func (cs *Connectors) Completeness(ctx context.Context, q apitypes.CompletenessQ
 
 	s := t.Cached()
 	about, w := cs.lineageOf(g, place, s), writerOf(g, place, s)
-	out = judgeCompleteness(w, about.report, place, q)
+	if w != nil && w.Matches != nil {
+		g = g.Knowing(place, feedsOf(s))
+	}
+
+	out = cs.judgeCompleteness(ctx, g, w, about.report, place, q)
 	out.Connector = about.connector
 	if out.Problem != "" || out.WaitingFor != "" {
 		return out, nil
@@ -61,26 +65,51 @@ func (cs *Connectors) Completeness(ctx context.Context, q apitypes.CompletenessQ
 	return out, err
 }
 
-// judgeCompleteness compares the time of a table with the requested one. w is nil if no connector writes the table.
-func judgeCompleteness(w *lineage.Writer, report *lineage.Report, place lineage.Place, q apitypes.CompletenessQuery) apitypes.Completeness {
+// judgeCompleteness compares the time of a table with the requested one, unless something is known to be missing in front of the table.
+// w is nil if no connector writes it.
+func (cs *Connectors) judgeCompleteness(ctx context.Context, g *lineage.Graph, w *lineage.Writer, report *lineage.Report,
+	place lineage.Place, q apitypes.CompletenessQuery) apitypes.Completeness {
 	out := apitypes.Completeness{Table: place.Path, CompleteAsOfMs: report.CompleteAsOfMs}
-	switch {
-	case w == nil || report.Abandoned || cluster.ParseHealth(report.Health) == cluster.HealthFailed:
+	health := cluster.ParseHealth(report.Health)
+	if w == nil || report.Abandoned || health == cluster.HealthFailed {
 		out.Problem = cmp.Or(report.HealthReason, "no connector writes "+place.Path+" from a topic or a query")
-	case time.Until(time.UnixMilli(q.UntilMs)) > time.Second:
-		out.WaitingFor = "the requested time is still in the future"
-	case out.CompleteAsOfMs == nil || *out.CompleteAsOfMs < q.UntilMs:
-		out.WaitingFor = "records wait for " + cmp.Or(w.Completeness().Awaited, "the tasks to start")
-		if report.HealthReason != "" {
-			out.WaitingFor += "; " + report.HealthReason
-		}
+		return out
 	}
 
+	stages := g.Upstream(place)
+	out.Problem = cs.abandonedUpstream(ctx, g, stages)
+	if out.Problem != "" {
+		return out
+	}
+
+	out.WaitingFor = awaitedNotice(stages)
+	if out.WaitingFor == "" && q.Check && health != cluster.HealthOK {
+		out.WaitingFor = "the table is not ok: " + report.HealthReason
+	}
+	out.Blocked = out.WaitingFor != ""
+	if out.Blocked {
+		return out
+	}
+
+	until := time.UnixMilli(q.UntilMs)
+	if time.Until(until) > time.Second {
+		out.WaitingFor = "the requested time is still in the future"
+		return out
+	}
+
+	until, out.WaitingFor = cs.awaitedDebezium(ctx, stages, until)
+	if out.WaitingFor == "" && (out.CompleteAsOfMs == nil || time.UnixMilli(*out.CompleteAsOfMs).Before(until)) {
+		out.WaitingFor = "records wait for " + cmp.Or(w.Completeness().Awaited, "the tasks to start")
+	}
+	if out.WaitingFor != "" && report.HealthReason != "" {
+		out.WaitingFor += "; " + report.HealthReason
+	}
 	return out
 }
 
 // completenessOfMissing is Completeness for a table that does not exist. It is complete as long as its topics have had no row.
-func completenessOfMissing(g *lineage.Graph, place lineage.Place, q apitypes.CompletenessQuery) (apitypes.Completeness, error) {
+func (cs *Connectors) completenessOfMissing(ctx context.Context, g *lineage.Graph, place lineage.Place,
+	q apitypes.CompletenessQuery) (apitypes.Completeness, error) {
 	w := g.Writer(place)
 	if w == nil || w.Matches != nil {
 		return apitypes.Completeness{}, cluster.Errorf(cluster.ErrNotFound, "there is no table %s in %s", place.Path, place.Lake)
@@ -91,7 +120,7 @@ func completenessOfMissing(g *lineage.Graph, place lineage.Place, q apitypes.Com
 		report.CompleteAsOfMs = new(asOf.UnixMilli())
 	}
 
-	out := judgeCompleteness(w, report, place, q)
+	out := cs.judgeCompleteness(ctx, g, w, report, place, q)
 	out.Connector = w.Connector
 	out.Complete = out.Problem == "" && out.WaitingFor == ""
 	return out, nil

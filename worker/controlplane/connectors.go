@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/controlround"
@@ -25,6 +26,8 @@ type Connectors struct {
 	class.Node
 	// Defaults are those for new configurations.
 	Defaults config.Defaults
+	// Formats decodes the records that show how far Debezium has come.
+	Formats *cdc.Registry
 
 	index   lineage.ClaimIndex
 	graphs  graphCache
@@ -34,6 +37,7 @@ type Connectors struct {
 	listing readSlots
 	shared  sync.Map // what noteOverlap has found (overlapNote), by connector
 	planned sync.Map // the version of each connector that was last planned
+	streams sync.Map // the *sinkStreams of the sinks that somebody has waited for, by connector
 
 	// parsedInNewLake replaces parsed once the node has learned that its lake has other defaults.
 	parsedInNewLake controlround.Memo[class.Connector]

@@ -19,7 +19,7 @@ import (
 const (
 	kindTopicGone      = "topic-gone"
 	kindSourceDeleted  = "source-deleted"
-	kindInputAbandoned = "input-abandoned"
+	kindInputAbandoned = lineage.KindInputAbandoned
 )
 
 // noteGoneTopics raises a notice for each topic that a pattern has matched so far and that is not among found. Its tasks end with
@@ -71,9 +71,16 @@ func inheritedTrace(g *lineage.Graph, connector string) error {
 // noteAbandonedInputs keeps a notice for each table that a connector reads and that Sluice has stopped writing. The graph cannot tell
 // such a table from that of another program, so the leader examines the table, and the notice tells all nodes.
 func (cs *Connectors) noteAbandonedInputs(ctx context.Context, g *lineage.Graph, c cluster.Connector) {
-	var open []notice.Notice
-	unreadable := map[string]bool{}
-	for _, input := range uncertainInputs(g, c.Name) {
+	open, unreadable := cs.abandonedInputs(ctx, g, c.Name)
+	examined := notice.Where(kindInputAbandoned, func(k notice.Key) bool { return !unreadable[k.Table] })
+	notice.Sync(cs.Cluster.Reporter(c.Name, c.Version), examined, open...)
+}
+
+// abandonedInputs returns those notices, and the paths of the inputs that could not be examined.
+func (cs *Connectors) abandonedInputs(ctx context.Context, g *lineage.Graph, connector string) (open []notice.Notice,
+	unreadable map[string]bool) {
+	unreadable = map[string]bool{}
+	for _, input := range uncertainInputs(g, connector) {
 		s, err := cs.Snapshot(ctx, input.Lake, input.Path)
 		if err != nil { // the task reports it
 			unreadable[input.Path] = !errors.Is(err, delta.ErrNotTable)
@@ -90,16 +97,18 @@ func (cs *Connectors) noteAbandonedInputs(ctx context.Context, g *lineage.Graph,
 		}
 
 		open = append(open, notice.Notice{
-			Kind:  kindInputAbandoned,
-			Table: input.Path,
-			Text:  "An input is not being updated: " + reason + ". " + fix + ", or read a different table.",
-			Repair: "# to keep its last rows as they are:\n# " +
-				notice.Command("sluice", "connector", "notices", c.Name, "--dismiss", kindInputAbandoned, "--table", input.Path),
+			Kind:   kindInputAbandoned,
+			Table:  input.Path,
+			Text:   "An input is not being updated: " + reason + ". " + fix + ", or read a different table.",
+			Repair: "# to keep its last rows as they are:\n# " + dismissAbandoned(connector, input.Path),
 		})
 	}
 
-	examined := notice.Where(kindInputAbandoned, func(k notice.Key) bool { return !unreadable[k.Table] })
-	notice.Sync(cs.Cluster.Reporter(c.Name, c.Version), examined, open...)
+	return open, unreadable
+}
+
+func dismissAbandoned(connector, path string) string {
+	return notice.Command("sluice", "connector", "notices", connector, "--dismiss", kindInputAbandoned, "--table", path)
 }
 
 // uncertainInputs returns the tables that a connector reads and that may be abandoned. Either their source has ended, or no flow names

@@ -2,6 +2,7 @@ package controlplane
 
 import (
 	"context"
+	"time"
 
 	"sluice.io/sluice/internal/cluster"
 )
@@ -14,4 +15,15 @@ func (d *DeadLetters) KnownOpenLetters(ctx context.Context, c cluster.Connector)
 		return 0, false
 	}
 	return index.Known(c.Name).Open.Len(), true
+}
+
+// OpenLetters is KnownOpenLetters, but reads the newest letters first.
+func (d *DeadLetters) OpenLetters(ctx context.Context, c cluster.Connector) int64 {
+	index, _, err := d.index(ctx, c)
+	if err != nil {
+		return 0
+	}
+
+	letters, _ := index.Read(ctx, c.Name, time.Now()) // With an error, it returns those that are known.
+	return letters.Open.Len()
 }

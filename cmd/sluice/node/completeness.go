@@ -24,10 +24,12 @@ func (n *Node) completeness(ctx context.Context, q apitypes.CompletenessQuery) (
 		return out, err
 	}
 
-	if out.Version == nil && out.Problem == "" {
+	if out.Version == nil && out.Problem == "" && !out.Blocked {
 		n.observer.Load().Hurry()
 	}
-	if c, err := n.coord.Connector(out.Connector); err == nil {
+	if c, err := n.coord.Connector(out.Connector); err == nil && out.Complete {
+		out.OpenLetters = n.letters.OpenLetters(ctx, c)
+	} else if err == nil {
 		out.OpenLetters, _ = n.letters.KnownOpenLetters(ctx, c) // a connector that keeps none has none
 	}
 	return out, nil

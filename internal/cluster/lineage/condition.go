@@ -226,10 +226,12 @@ type faults struct {
 	noticed   []string                  // the keys of notices, in the order of the status
 	gone      map[string]*notice.Notice // the topics and tables whose source tables are gone
 	times     map[cluster.TaskID]cluster.Completeness
+	all       []notice.Notice // including dismissed ones
 }
 
 func faultsOf(st cluster.ConnectorStatus) *faults {
 	out := &faults{tasks: map[cluster.TaskID]fault{}, notices: map[string]fault{}, gone: map[string]*notice.Notice{}}
+	out.all = st.Notices
 	next := func() string { return "`" + notice.Command("sluice", "connector", "status", st.Name) + "` shows why" }
 	switch {
 	case st.State == cluster.Failed:

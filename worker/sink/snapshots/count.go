@@ -47,7 +47,7 @@ func (l *Loop) count(ctx context.Context, e *entry, c *counter) error {
 	if err != nil {
 		return err
 	}
-	decoder, err := l.decoder(e.Topic)
+	decoder, err := l.Decoder(e.Topic)
 	if err != nil {
 		return err
 	}

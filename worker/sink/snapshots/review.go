@@ -84,7 +84,7 @@ func (l *Loop) askKafka(ctx context.Context, t target, f *facts) error {
 		return err
 	}
 
-	newest, err := l.tailOf(ctx, t.Topic, limits)
+	newest, err := l.tailOf(ctx, l.debezium.TopicPrefix, t.Topic, limits)
 	f.version = newest.version
 	if newest.table == t.Name {
 		f.lacksKey = !newest.hasKey && len(l.Sink.For(t.Topic).SilverKeys) == 0

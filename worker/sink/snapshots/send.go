@@ -9,6 +9,7 @@ import (
 	"uuid"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster/activity"
 )
 
@@ -107,7 +108,7 @@ func (l *Loop) lastChange(ctx context.Context) (time.Time, error) {
 		return l.changedAt, err
 	}
 
-	newest, err := l.tailOf(ctx, l.debezium.SchemaTopic(), limits)
+	newest, err := l.tailOf(ctx, l.debezium.TopicPrefix, l.debezium.SchemaTopic(), limits)
 	return newest.writtenAt, err
 }
 
@@ -123,15 +124,25 @@ func (l *Loop) whyBehind(ctx context.Context) (string, error) {
 
 	earlier := l.ends
 	l.ends = ends
-	hasMoved := func(topic string) bool { return !maps.Equal(endsOf(earlier[topic]), endsOf(ends[topic])) }
-	if earlier == nil || !hasMoved(heartbeats) {
+	if earlier == nil || !HasMoved(earlier[heartbeats], ends[heartbeats]) {
 		return "it needs Debezium's next heartbeat in the topic " + heartbeats + ". If this lasts, check that Debezium runs, and has " +
 			"heartbeat.interval.ms", nil
 	}
 
-	topics = slices.DeleteFunc(topics, func(topic string) bool { return !hasMoved(topic) })
+	return l.WhyLagging(ctx, l.debezium.TopicPrefix, topics, earlier, ends)
+}
+
+// HasMoved reports whether a topic has got records between two of its limits.
+func HasMoved(earlier, now map[int32]kafka.Offsets) bool {
+	return !maps.Equal(endsOf(earlier), endsOf(now))
+}
+
+// WhyLagging returns a reason if the connector with a topic prefix has sent an old change between two ends of some topics, or "".
+func (o *Options) WhyLagging(ctx context.Context, prefix string, topics []string,
+	earlier, ends map[string]map[int32]kafka.Offsets) (string, error) {
+	topics = slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !HasMoved(earlier[topic], ends[topic]) })
 	for _, topic := range topics[:min(len(topics), maxSamples)] {
-		newest, err := l.tailOf(ctx, topic, ends[topic])
+		newest, err := o.tailOf(ctx, prefix, topic, ends[topic])
 		if err != nil {
 			return "", err
 		}

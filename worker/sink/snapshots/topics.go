@@ -115,10 +115,10 @@ func (l *Loop) readNew(ctx context.Context, topic string, next offsets, each fun
 var errRecreated = errors.New("a topic was recreated")
 
 // read passes on the records between two offsets, and returns the offset at which to continue, also after an error.
-func (l *Loop) read(ctx context.Context, topic string, partition int32, from, to int64, each func(*connectors.Record) error,
+func (o *Options) read(ctx context.Context, topic string, partition int32, from, to int64, each func(*connectors.Record) error,
 ) (next int64, err error) {
 	next = from
-	err = l.Kafka.Scan(ctx, topic, partition, from, to, func(records []connectors.Record) error {
+	err = o.Kafka.Scan(ctx, topic, partition, from, to, func(records []connectors.Record) error {
 		for i := range records {
 			if err := each(&records[i]); err != nil {
 				return err
@@ -155,14 +155,14 @@ func endsOf(limits map[int32]kafka.Offsets) offsets {
 	return ends
 }
 
-// decoder returns a decoder for Debezium's events in a topic, without the sink's transforms.
-func (l *Loop) decoder(topic string) (connectors.Decoder, error) {
-	cfg := l.Sink.For(topic)
+// Decoder returns a decoder for Debezium's events in a topic, without the sink's transforms.
+func (o *Options) Decoder(topic string) (connectors.Decoder, error) {
+	cfg := o.Sink.For(topic)
 	format := cfg.Format
 	if cfg.Appends() || cfg.Upserts() {
 		format = "auto"
 	}
-	return l.Formats.New(format, cdc.OptionsOf(cfg))
+	return o.Formats.New(format, cdc.OptionsOf(cfg))
 }
 
 // tail describes the newest records of a topic.
@@ -179,9 +179,9 @@ type tail struct {
 // tailRecords reaches past a tombstone and the marker of a Kafka transaction.
 const tailRecords = 3
 
-// tailOf reads the last records of some partitions.
-func (l *Loop) tailOf(ctx context.Context, topic string, limits map[int32]kafka.Offsets) (newest tail, err error) {
-	decoder, err := l.decoder(topic)
+// tailOf reads the last records of some partitions, and describes those of the connector with a topic prefix.
+func (o *Options) tailOf(ctx context.Context, prefix, topic string, limits map[int32]kafka.Offsets) (newest tail, err error) {
+	decoder, err := o.Decoder(topic)
 	if err != nil {
 		return tail{}, err
 	}
@@ -197,7 +197,7 @@ func (l *Loop) tailOf(ctx context.Context, topic string, limits map[int32]kafka.
 			return unlessPoison(err)
 		}
 		c := &changes[0]
-		if c.Source == nil || c.Source.Name != l.debezium.TopicPrefix {
+		if c.Source == nil || c.Source.Name != prefix {
 			return nil
 		}
 
@@ -211,7 +211,7 @@ func (l *Loop) tailOf(ctx context.Context, topic string, limits map[int32]kafka.
 	}
 
 	for partition, limit := range limits {
-		if _, err := l.read(ctx, topic, partition, max(limit.Start, limit.End-tailRecords), limit.End, inspect); err != nil {
+		if _, err := o.read(ctx, topic, partition, max(limit.Start, limit.End-tailRecords), limit.End, inspect); err != nil {
 			return tail{}, err
 		}
 	}

@@ -34,11 +34,16 @@ func (f *fixture) sluice(args []string) result {
 		return f.runCommandLine(args)
 	}
 
-	job := make(chan result, 1)
-	f.job = job
-	f.background.Go(func() { job <- f.runCommandLine(args[:len(args)-1]) })
+	f.startInBackground(args[:len(args)-1])
 	f.awaitHold(nil)
 	return result{}
+}
+
+// startInBackground runs the command line until finish is called.
+func (f *fixture) startInBackground(args []string) {
+	job := make(chan result, 1)
+	f.job = job
+	f.background.Go(func() { job <- f.runCommandLine(args) })
 }
 
 // forEachTopic spells out the properties of a rebuild for each topic, including one that has no rows yet. A story avoids that with --.

@@ -136,6 +136,7 @@ func (r run) play(t *testing.T) (hasStruck bool) {
 var actions = map[string]func(*fixture, []string){
 	"start":          (*fixture).start,
 	"wait":           func(_ *fixture, args []string) { pass(expect.Must(time.ParseDuration(args[0]))) },
+	"background":     (*fixture).startInBackground,
 	"edit-file":      (*fixture).editFile,
 	"twin":           (*fixture).createTwin,
 	"restart":        (*fixture).restart,

@@ -37,6 +37,8 @@ type Rhythm struct {
 	Prefix   string
 	Last     time.Time
 	Interval time.Duration
+	// LastGap is the time before the last heartbeat.
+	LastGap time.Duration
 }
 
 // Heartbeats keeps a notice open while the heartbeats in a topic have ceased. It measures the silence at the broker and by its own clock,
@@ -138,8 +140,11 @@ func (h *Heartbeats) isOverdue() bool {
 	return s.rhythm.Interval > 0 && time.Since(s.since) >= limit
 }
 
-// key names no table, since transforms may send the connector's changes to any of the sink's topics.
-func (h *Heartbeats) key() notice.Key { return notice.Key{Kind: kindHeartbeats, Subject: h.Name} }
+// HeartbeatsKey returns the key of the notice about a topic's heartbeats. It names no table, since transforms may send the connector's
+// changes to any of the sink's topics.
+func HeartbeatsKey(topic string) notice.Key { return notice.Key{Kind: kindHeartbeats, Subject: topic} }
+
+func (h *Heartbeats) key() notice.Key { return HeartbeatsKey(h.Name) }
 
 func (h *Heartbeats) notice() notice.Notice {
 	r := h.silence.rhythm

@@ -43,9 +43,20 @@ type SinkTopic struct {
 
 var _ HeartbeatTopic = (*SinkTopic)(nil)
 
+func hasUsualName(topic string) bool { return strings.Contains(topic, "heartbeat") }
+
+// HeartbeatTopics returns the topics that may have heartbeats, judging by a sink's properties and by the names of its topics.
+func HeartbeatTopics(sink *config.Sink, topics []string) []string {
+	names := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !hasUsualName(topic) })
+	if sink.Debezium != nil && !slices.Contains(names, sink.Debezium.HeartbeatTopic()) {
+		names = append(names, sink.Debezium.HeartbeatTopic())
+	}
+	return names
+}
+
 // Likely implements HeartbeatTopic. A topic without the usual name is recognized by the statistics of any file in bronze.
 func (t *SinkTopic) Likely() bool {
-	if t.hasOthers || t.hasControls || strings.Contains(t.Name, "heartbeat") {
+	if t.hasOthers || t.hasControls || hasUsualName(t.Name) {
 		return !t.hasOthers
 	}
 	table := t.Tables.Opened(t.Lake, t.Config.BronzeTable(t.Name))
@@ -120,21 +131,33 @@ func (t *SinkTopic) Rhythm(ctx context.Context) (Rhythm, error) {
 		return Rhythm{}, errNotAppended
 	}
 
+	if slices.ContainsFunc(changes, isNoHeartbeat) {
+		t.hasOthers = true
+	}
+
+	r := rhythmIn(changes)
+	if time.UnixMilli(s.Metadata.CreatedTime).Sub(r.Last) > maxAge {
+		return Rhythm{}, nil
+	}
+	return r, nil
+}
+
+func isNoHeartbeat(c connectors.Change) bool { return c.ControlKind != connectors.Heartbeat }
+
+// rhythmIn returns the rhythm of the last changes of a topic, which is zero unless all of them are heartbeats.
+func rhythmIn(changes []connectors.Change) Rhythm {
+	if len(changes) < minBeats || slices.ContainsFunc(changes, isNoHeartbeat) {
+		return Rhythm{}
+	}
+
 	var times []time.Time
 	for _, c := range changes {
-		if c.ControlKind != connectors.Heartbeat {
-			t.hasOthers = true
-			return Rhythm{}, nil
-		}
 		times = append(times, time.UnixMilli(c.Record.TimestampMs))
 	}
 
 	r := rhythmOf(times)
-	if time.UnixMilli(s.Metadata.CreatedTime).Sub(r.Last) > maxAge {
-		return Rhythm{}, nil
-	}
 	r.Prefix = prefixOf(changes[len(changes)-1].Record)
-	return r, nil
+	return r
 }
 
 // newest returns the changes of the last records of each partition.
@@ -172,8 +195,9 @@ func rhythmOf(times []time.Time) Rhythm {
 	if len(intervals) < minBeats-1 {
 		return Rhythm{}
 	}
+	lastGap := intervals[len(intervals)-1]
 	slices.Sort(intervals)
-	return Rhythm{Last: times[len(times)-1], Interval: intervals[len(intervals)/2]}
+	return Rhythm{Last: times[len(times)-1], Interval: intervals[len(intervals)/2], LastGap: lastGap}
 }
 
 var serverName = regexp.MustCompile(`"serverName"\s*:\s*"([\w.-]+)"`)

@@ -1,5 +1,6 @@
 // Package upstreamcheck examines Kafka and bronze for signs of trouble in front of Kafka. Heartbeats reports a Debezium connector that has
-// stopped, and Topics tells the audit of a silver table whether a missing change has a harmless reason.
+// stopped, CatchUp finds when one has caught up, and Topics tells the audit of a silver table whether a missing change has a harmless
+// reason.
 package upstreamcheck
 
 import (
