@@ -93,6 +93,21 @@ type Withholder interface {
 	Withholding(ctx context.Context) (*Finding, error)
 }
 
+// Delayed is a Database whose log may lack transactions that the application has already committed.
+type Delayed interface {
+	// Delay returns what the log lacks. To relate it to the end of the log, call End afterwards.
+	Delay(ctx context.Context) (Delay, error)
+}
+
+// Delay describes the committed transactions that a log does not have yet.
+type Delay struct {
+	// Commit is above those that the server has yet to write. A Log reaches it without further changes. It may be 0.
+	Commit uint64
+	// Lag is how far a replica is behind its primary. IsUnknown means that it cannot tell, as while replication is stopped.
+	Lag       time.Duration
+	IsUnknown bool
+}
+
 // Dialect is what the member source of events has for one kind of database.
 type Dialect struct {
 	// Connector is source.connector: postgresql, mysql, mariadb or mongodb.

@@ -283,7 +283,7 @@ func (c *copier) copy(ctx context.Context, t *table, ranges bool) error {
 		return err
 	}
 
-	generation := t.Generation
+	topic, generation := t.Topic, t.Generation // a poll may change the table while it is read beside the log
 	var excluded []byte
 	if names := c.excludedNames(t); len(names) > 0 {
 		excluded = marshal(names)
@@ -302,12 +302,12 @@ func (c *copier) copy(ctx context.Context, t *table, ranges bool) error {
 		}
 
 		s := c.senders[reader]
-		messages, err := s.encoder.Copy(t.Topic,
+		messages, err := s.encoder.Copy(topic,
 			&capture.Copied{Table: scan.Table(), Row: row, Origin: scan.Origin(), Commit: c.commit, Last: last, From: from})
 		if err != nil {
 			return err
 		}
-		return s.sendCopied(ctx, t.Topic, generation, excluded, messages)
+		return s.sendCopied(ctx, topic, generation, excluded, messages)
 	}
 
 	for refs := range slices.Chunk(slices.Collect(maps.Keys(t.refs)), 1000) {
@@ -347,7 +347,7 @@ func (c *copier) copy(ctx context.Context, t *table, ranges bool) error {
 		t.To = c.commit
 		c.dirty[t.id] = true
 	}
-	if t.orders != orders { // the log has brought a reason to start again
+	if !t.continuesCopy(orders) {
 		return nil
 	}
 	if err == nil && complete && kept == nil && t.Cursor != "" {
@@ -390,8 +390,11 @@ func (c *copier) copy(ctx context.Context, t *table, ranges bool) error {
 	return nil
 }
 
-// besideLog calls read, and lets the log go on if that takes longer than the cut's time. That is for tables without a key, which must be
-// read in one cut, and whose records need no order.
+// continuesCopy reports whether nothing has restarted or ended the copy that the table had at a value of table.orders.
+func (t *table) continuesCopy(orders int) bool { return t.orders == orders && t.Copy != "" }
+
+// besideLog calls read, and lets the log and the polls go on if that takes longer than the cut's time. That is for tables without a key,
+// which must be read in one cut, and whose records need no order.
 func (c *copier) besideLog(ctx context.Context, t *table, read func(context.Context) error) error {
 	reading, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -412,7 +415,7 @@ func (c *copier) besideLog(ctx context.Context, t *table, read func(context.Cont
 	c.passed = true
 	sent, moved := t.sent.Load(), time.Now()
 	orders := t.orders
-	for c.logErr == nil && t.orders == orders {
+	for c.logErr == nil && t.continuesCopy(orders) {
 		select {
 		case <-done:
 			return g.Wait()
@@ -425,6 +428,9 @@ func (c *copier) besideLog(ctx context.Context, t *table, read func(context.Cont
 			break
 		}
 		c.logErr = c.advance(ctx, noLimit)
+		if c.logErr == nil && !c.within { // without polls, the time of all tables would stand still
+			c.logErr = c.pollIfDue(ctx)
+		}
 	}
 
 	cancel()

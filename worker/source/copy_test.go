@@ -505,6 +505,16 @@ func TestACopyBesideTheLogIsGivenUp(t *testing.T) {
 		r.expectEqual()
 	})
 
+	simulateCase(t, "a poll skips the table", func(r *rig) {
+		start(r)
+		r.db.setProblem("bag", &capture.Finding{Text: "it is unlogged"})
+		r.sleep(2 * usualPace.catalogue)
+		r.expect("the open cuts", r.opened("cut"), 0)
+
+		r.db.setProblem("bag", nil)
+		r.expectEqual()
+	})
+
 	simulateCase(t, "the log fails", func(r *rig) {
 		start(r)
 		r.failAt("Next", 1, errLost)

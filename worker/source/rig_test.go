@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/worker/task/lease"
+	"sluice.io/sluice/worker/task/watchdog"
 )
 
 // tb is what testing.T and rapid.T share.
@@ -43,8 +44,10 @@ type rig struct {
 	topics  kafka.TopicSpec
 	notices notice.List
 	watch   watchLog
-	owner   *owner
-	sinks   []*config.Sink
+	// observed, if it is not nil, gets what the source reports to the observers.
+	observed *watchdog.Watch
+	owner    *owner
+	sinks    []*config.Sink
 	// unreadable is the result of Config.UnreadableSinks, and lakeReads counts the calls of Config.OpenLake.
 	unreadable []string
 	mayHold    bool
@@ -205,6 +208,10 @@ func (r *rig) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	o := &owner{process: &process{world: r.world}, cancel: cancel, ended: make(chan struct{})}
 	ctx = lease.With(ctx, func() bool { return !o.lostLease.Load() })
+	if r.observed != nil {
+		ctx = watchdog.With(ctx, r.observed)
+	}
+
 	o.Source = New(r.configOf(o.process))
 	o.pace = r.pace
 	go func() {

@@ -406,9 +406,8 @@ func (r *session) advance(ctx context.Context, limit uint64) (err error) {
 	if err := r.tick(now); err != nil {
 		return err
 	}
-	if err := r.probeLog(ctx, now); err != nil {
-		return err
-	}
+
+	r.passProbes(now)
 	if err := r.serveMark(ctx, now); err != nil {
 		return err
 	}

@@ -171,6 +171,10 @@ func (c *simConn) End(ctx context.Context) (end uint64, err error) {
 	return end, err
 }
 
+func (c *simConn) Delay(context.Context) (capture.Delay, error) {
+	return locked(c.world, func() capture.Delay { return c.delay }), nil
+}
+
 func (c *simConn) Retained(ctx context.Context, at capture.Position) (r capture.Retention, err error) {
 	err = c.process.call(ctx, "Retained", func() error {
 		c.measuredAt = at

@@ -37,6 +37,7 @@ type simDB struct {
 	stubborn    bool          // connections are of the type stubbornConn
 	findings    []capture.Finding
 	retention   capture.Retention
+	delay       capture.Delay
 
 	// These record what the source has asked for.
 	openedWith map[capture.TableID][]string

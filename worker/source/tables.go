@@ -140,6 +140,11 @@ func (r *session) check(ctx context.Context, start bool) error {
 // refresh compares the catalogue with the progress, orders the copies that are needed, and publishes the tables. The orders are stored
 // first: once a table is published, nothing shows that its log is incomplete.
 func (r *session) refresh(ctx context.Context) error {
+	before, err := timed(ctx, r.takeProbe)
+	if err != nil {
+		return err
+	}
+
 	entries, err := timed(ctx, r.db.Tables)
 	if err != nil {
 		return err
@@ -185,6 +190,7 @@ func (r *session) refresh(ctx context.Context) error {
 		}
 	}
 	r.showTables()
+	r.probes.add(before)
 	return r.tellGone(ctx)
 }
 

@@ -52,6 +52,12 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 		return c.findings, nil
 	}
 
+	if engine := c.variables["binlog_storage_engine"]; engine != "" {
+		c.add("binlog_storage_engine is "+engine+", so the binary log has a format that the source cannot read: remove that setting from "+
+			"the server's configuration file, and restart the server", "")
+		return c.findings, nil
+	}
+
 	rds, err := readRDSRetention(ctx, d.conn)
 	if err != nil {
 		return nil, fmt.Errorf("read the server's settings: %w", err)
@@ -63,7 +69,7 @@ func (d *database) Check(ctx context.Context) ([]capture.Finding, error) {
 
 	c.settings()
 	c.retention(rds)
-	for _, step := range []func(context.Context) error{c.privileges, c.replica, c.tables} {
+	for _, step := range []func(context.Context) error{c.privileges, c.replica, c.delay, c.tables} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
@@ -120,6 +126,15 @@ func (c *checker) settings() {
 				SparesDebezium: s[0] == "binlog_row_metadata",
 			})
 		}
+	}
+
+	if is, ok := c.variables[fragmentThreshold]; ok && is != maxFragmentThreshold {
+		c.findings = append(c.findings, capture.Finding{
+			Warning: true,
+			Urgent:  true,
+			Text:    fmt.Sprintf("%s is %s, so the server splits larger rows into fragments, at which the source stops", fragmentThreshold, is),
+			Repair:  c.setting(fragmentThreshold, maxFragmentThreshold),
+		})
 	}
 
 	if id := strconv.FormatUint(uint64(c.o.ServerID), 10); c.o.ServerID != 0 && id == c.variables["server_id"] {

@@ -79,6 +79,8 @@ type conn struct {
 	timeout time.Duration
 	packet  []byte
 	row     [][]byte
+	// columns has the names of the columns of the last query.
+	columns []string
 }
 
 // dial opens a session in a database, or in none.
@@ -388,6 +390,7 @@ func (c *conn) query(ctx context.Context, statement string, each func(row [][]by
 		return err
 	}
 
+	c.columns = c.columns[:0]
 	for described := false; ; {
 		p, err = c.receive()
 		switch {
@@ -397,7 +400,9 @@ func (c *conn) query(ctx context.Context, statement string, each func(row [][]by
 			return nil
 		case isEOF(p):
 			described = true
-		case described:
+		case !described:
+			c.columns = append(c.columns, columnName(p))
+		default:
 			r := reader{rest: p}
 			for c.row = c.row[:0]; len(r.rest) > 0; {
 				c.row = append(c.row, r.nullable())
@@ -435,6 +440,15 @@ func (c *conn) texts(ctx context.Context, statement string) (rows [][]string, er
 		return nil
 	})
 	return rows, err
+}
+
+// columnName returns the name in the definition of a column. It follows those of the catalog, the database, the alias and the table.
+func columnName(definition []byte) string {
+	r := reader{rest: definition}
+	for range 4 {
+		r.counted()
+	}
+	return string(r.counted())
 }
 
 // one returns the first row of a statement that has one.

@@ -43,10 +43,17 @@ func table(rows ...string) (out [][]string) {
 	return out
 }
 
+// namedRows are rows with the names of their columns.
+type namedRows struct {
+	columns string // separated by bars
+	rows    [][]string
+}
+
 var usualAnswers = map[string]any{
 	"CURRENT_USER(), @@lower_case": table("7|app@%|0"),
 	"SELECT @@server_uuid":         table("7"),
 	"SELECT @@global.server_id":    table("7"),
+	"SELECT @@global.read_only":    table("0|0"),
 	"SELECT @@global.gtid":         table("|"),
 	"SHOW BINARY LOG STATUS":       table("b.000001|1000||"),
 	"SHOW MASTER STATUS":           table("b.000001|1000||"),
@@ -155,12 +162,21 @@ func (s *fakeServer) respond(request []byte) (out []byte) {
 		}
 	}
 
+	if rows, ok := result.([][]string); ok {
+		result = namedRows{rows: rows}
+	}
+
 	switch result := result.(type) {
 	case int:
 		return errorPacket(1, uint16(result), "the server refuses")
-	case [][]string:
-		out = slices.Concat(packet(1, []byte{1}), packet(2, []byte("\x03def")), packet(3, eofBody))
-		for _, row := range result {
+	case namedRows:
+		out = packet(1, []byte{1})
+		for name := range strings.SplitSeq(result.columns, "|") {
+			out = append(out, packet(2, append([]byte("\x03def\x00\x00\x00"), gomysql.PutLengthEncodedString([]byte(name))...))...)
+		}
+
+		out = append(out, packet(3, eofBody)...)
+		for _, row := range result.rows {
 			var b []byte
 			for _, value := range row {
 				b = append(b, gomysql.PutLengthEncodedString([]byte(value))...)

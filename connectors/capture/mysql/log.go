@@ -270,9 +270,16 @@ func (l *log) collect(e *event) error {
 			l.finish()
 		}
 		return err
+	case eventFragment:
+		return l.fatal("a row is larger than "+fragmentThreshold+", so the server has split it into fragments, which the source cannot read",
+			l.db.setting(fragmentThreshold, maxFragmentThreshold))
 	default:
 		if e.typ == eventMap || rowKinds[e.typ] != capture.Idle {
 			return tx.events.add(e.typ, e.body)
+		}
+		if !e.isSkippable() {
+			return l.fatal(fmt.Sprintf("the binary log has an event of type %d, which may change rows, and which this release cannot read. "+
+				"Upgrade Sluice, or turn off the server's feature that writes it", e.typ), "")
 		}
 	}
 

@@ -28,7 +28,8 @@ func TestReal(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			server := startServer(t, kind)
-			for _, run := range slices.Concat([]func(*fixture){cutsUnderLoad, busyTables, watchedLocks, authentication, observing}, scenarios) {
+			unrecorded := []func(*fixture){cutsUnderLoad, busyTables, watchedLocks, authentication, observing, stoppedReplica}
+			for _, run := range slices.Concat(unrecorded, scenarios) {
 				name := scenarioName(run)
 				t.Run(name, func(t *testing.T) {
 					run(newFixture(t, target{port: server.Port, mariaDB: server.MariaDB, server: server}, name))
@@ -36,6 +37,32 @@ func TestReal(t *testing.T) {
 			}
 		})
 	}
+}
+
+// stoppedReplica makes the server a replica that never starts, and reads it with the privileges that the manual and the check name.
+func stoppedReplica(f *fixture) {
+	o := f.reader()
+	f.exec("CREATE TABLE t (id int PRIMARY KEY)", "GRANT LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO "+o.User+"@'127.0.0.1'",
+		f.either("CHANGE MASTER TO MASTER_HOST = '127.0.0.1'", "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1'"))
+	f.Cleanup(func() { f.exec("RESET REPLICA ALL") })
+	delay := func() capture.Delay { return must(f.connect(o).(capture.Delayed).Delay(f.ctx))(f) }
+	warning := func(text string) capture.Finding {
+		findings := must(f.connect(o).Check(f.ctx))(f)
+		f.equal(len(findings), 1)
+		f.equal(findings[0].Ready(), true)
+		wantError[*capture.Finding](f, &findings[0], text)
+		return findings[0]
+	}
+	f.equal(delay(), capture.Delay{})
+
+	f.global("read_only", "ON")
+	if f.mariaDB {
+		f.equal(delay(), capture.Delay{})
+		f.exec(warning("may not ask how far it is behind").Repair)
+	}
+
+	f.equal(delay(), capture.Delay{IsUnknown: true})
+	warning("is not replicating")
 }
 
 // observing reads beside an open transaction, which would keep a cut waiting, with an account that may only select.

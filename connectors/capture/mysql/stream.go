@@ -19,7 +19,12 @@ const (
 	eventEnd   = replication.EventType(255) // a stream that does not wait has reached the end of the log
 	eventQuery = replication.QUERY_EVENT
 	eventMap   = replication.TABLE_MAP_EVENT
+	// eventFragment is a part of an event with rows. MariaDB 12.3 splits those that are larger than the setting fragmentThreshold.
+	eventFragment = replication.EventType(172)
 )
+
+// fragmentThreshold is a setting of MariaDB, and maxFragmentThreshold is its default.
+const fragmentThreshold, maxFragmentThreshold = "binlog_row_event_fragment_threshold", "1073741824"
 
 const (
 	headerLen      = 19
@@ -67,6 +72,18 @@ func (e *event) standsAlone() bool {
 		return true
 	}
 	return false
+}
+
+// isSkippable reports whether e is known to change no row by itself, as annotations, the variables and files of a statement, and the
+// markers of Group Replication.
+func (e *event) isSkippable() bool {
+	switch e.typ {
+	case replication.MARIADB_ANNOTATE_ROWS_EVENT, replication.ROWS_QUERY_EVENT, replication.INTVAR_EVENT, replication.RAND_EVENT,
+		replication.USER_VAR_EVENT, replication.BEGIN_LOAD_QUERY_EVENT, replication.APPEND_BLOCK_EVENT, replication.DELETE_FILE_EVENT,
+		replication.TRANSACTION_CONTEXT_EVENT, replication.VIEW_CHANGE_EVENT, replication.HEARTBEAT_LOG_EVENT_V2:
+		return true
+	}
+	return e.standsAlone() || e.flags&replication.LOG_EVENT_IGNORABLE_F != 0
 }
 
 // head is what the first event of a transaction says.

@@ -110,6 +110,8 @@ func TestUnusualStreams(t *testing.T) {
 	damaged.events[len(damaged.events)-2][headerLen+12]++
 	ignorable := newBinlog(false).begin().insert(1).commit().add(200, "")
 	ignorable.events[len(ignorable.events)-1][18] = 0x80
+	ignorableWithin := newBinlog(false).begin().insert(1).commit().begin().add(200, "x")
+	ignorableWithin.events[len(ignorableWithin.events)-1][18] = 0x80
 	load := strings.Repeat("\x00", 8) + "\x01\x00\x00\x00\x00" + strings.Repeat("\x01", 13) + "d\x00LOAD DATA INFILE 'f' INTO TABLE t"
 	payload := func(b *binlog) string { // Its header says that the events are not compressed.
 		text := "\x02\x01\xff\x00"
@@ -131,12 +133,18 @@ func TestUnusualStreams(t *testing.T) {
 			query("ROLLBACK TO s").commit(), "1 2", ended},
 		"file sent again": {start().add(replication.ROTATE_EVENT, "\x04\x00\x00\x00\x00\x00\x00\x00b.000001").
 			add(replication.FORMAT_DESCRIPTION_EVENT, "\x01").begin().insert(1).commit().begin().insert(2).commit(), "1 2", ended},
-		"unknown XA":         {start().begin().query("XA COMMIT X'78',X'',1").begin().insert(2).commit(), "1 2", ended},
-		"event without rows": {start().begin().rows("").insert(2).commit(), "1 2", ended},
-		"ignorable event":    {ignorable.begin().insert(2).commit(), "1 2", ended},
-		"encrypted file":     {start().add(replication.MARIADB_START_ENCRYPTION_EVENT, "").add(replication.STOP_EVENT, ""), "1", ended},
-		"wrong checksum":     {damaged, "1", "wrong checksum"},
-		"no transaction":     {start().insert(2).commit(), "1", "belongs to no transaction"},
+		"unknown XA":                 {start().begin().query("XA COMMIT X'78',X'',1").begin().insert(2).commit(), "1 2", ended},
+		"event without rows":         {start().begin().rows("").insert(2).commit(), "1 2", ended},
+		"ignorable event":            {ignorable.begin().insert(2).commit(), "1 2", ended},
+		"ignorable in a transaction": {ignorableWithin.insert(2).commit(), "1 2", ended},
+		"events without changes": {start().begin().add(replication.MARIADB_ANNOTATE_ROWS_EVENT, "x").add(replication.INTVAR_EVENT, "x").
+			add(replication.RAND_EVENT, "x").add(replication.USER_VAR_EVENT, "x").add(replication.TRANSACTION_CONTEXT_EVENT, "x").
+			add(replication.VIEW_CHANGE_EVENT, "x").add(replication.BEGIN_LOAD_QUERY_EVENT, "x").insert(2).commit(), "1 2", ended},
+		"unknown event":     {start().begin().insert(2).add(200, "x").commit(), "1", "an event of type 200"},
+		"fragment of a row": {start().begin().mapTable().add(172, "x").commit(), "1", "SET GLOBAL binlog_row_event_fragment_threshold"},
+		"encrypted file":    {start().add(replication.MARIADB_START_ENCRYPTION_EVENT, "").add(replication.STOP_EVENT, ""), "1", ended},
+		"wrong checksum":    {damaged, "1", "wrong checksum"},
+		"no transaction":    {start().insert(2).commit(), "1", "belongs to no transaction"},
 		"new file": {start().begin().insert(2).add(replication.FORMAT_DESCRIPTION_EVENT, "\x01").commit(), "1",
 			"belongs to no transaction"},
 		"map of another": {start().begin().rows("\x00\x02\x00\x00\x00").commit(), "1", "has not described"},

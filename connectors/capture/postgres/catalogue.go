@@ -248,12 +248,26 @@ func (c *catalogue) membership(r *relation) *member { return cmp.Or(c.entriesIn(
 
 // entriesIn returns the entries of a publication for a relation and for the tables of which it is a partition.
 func (c *catalogue) entriesIn(p *publication, r *relation) (entries []*member) {
+	if c.isExcepted(p, r) {
+		return nil
+	}
+
 	for n := c.names[r.OID]; n.OID != 0; n = c.names[n.Parent] {
 		if m := p.find(n.OID, n.Namespace); m != nil {
 			entries = append(entries, m)
 		}
 	}
 	return entries
+}
+
+// isExcepted reports whether the EXCEPT list of a publication has a relation, or a table of which it is a partition.
+func (c *catalogue) isExcepted(p *publication, r *relation) bool {
+	for n := c.names[r.OID]; n.OID != 0; n = c.names[n.Parent] {
+		if p.excepted[n.OID] != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // units returns the relations by which a table is published. A partitioned table whose primary key is missing or deferrable is
@@ -375,6 +389,12 @@ func (c *catalogue) problem(t *table) *capture.Finding {
 	all, p := c.defects(t), c.publication
 	if _, isSafe := c.harm(t); !isSafe {
 		return joinFindings(t.id(), all)
+	}
+
+	// The finding has no Repair, since that statement replaces the whole list, and may publish other tables before they are fit for it.
+	if slices.ContainsFunc(t.leaves, func(r *relation) bool { return c.isExcepted(p, r) }) {
+		all = append(all, &capture.Finding{Text: fmt.Sprintf("table %s is not in publication %s, whose EXCEPT list leaves it out: ask a "+
+			"superuser to set a list without it, using ALTER PUBLICATION %s SET ALL TABLES EXCEPT (…)", t.id(), p.name, ident(p.name))})
 	}
 
 	// A publication that is missing has a finding of its own, whose statement covers the tables without defects.

@@ -236,3 +236,21 @@ func testColumnLists(f *fixture) {
 		fails[*capture.Finding](f, f.entries()["t"].Problem, "generated or not published")
 	}
 }
+
+// testExceptedTables writes the rows that FOR ALL TABLES EXCEPT leaves in the catalog of PostgreSQL 19, so that it runs on any version.
+func testExceptedTables(f *fixture) {
+	f.sql(simple, `CREATE TABLE u (id int PRIMARY KEY); CREATE TABLE parts (id int PRIMARY KEY) PARTITION BY LIST (id);
+		CREATE TABLE part PARTITION OF parts DEFAULT; CREATE PUBLICATION pub FOR TABLE u, parts;
+		UPDATE pg_publication SET puballtables = true WHERE pubname = 'pub'`)
+	warning := finding{warning: true, text: "covers all tables"}
+	f.connect()
+	f.check(warning, finding{table: "parts", text: "EXCEPT list"}, finding{table: "u", text: `"pub" SET ALL TABLES EXCEPT`})
+
+	entries := f.entries()
+	f.equal([]bool{entries["t"].Unpublished, entries["u"].Unpublished, entries["parts"].Unpublished}, []bool{false, true, true})
+
+	f.options.ViaPartitionRoot = false
+	f.check(warning, finding{table: "part", text: "EXCEPT list"}, finding{table: "u", text: "EXCEPT list"})
+
+	f.sql("UPDATE pg_publication SET puballtables = false WHERE pubname = 'pub'")
+}

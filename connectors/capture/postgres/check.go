@@ -21,6 +21,8 @@ type server struct {
 	// PID is the process that serves the session. Configured means that it has received the settings of the startup message.
 	PID        uint32
 	Configured bool
+	// DecodesOnDemand means that wal_level=replica is enough, because the server logs more while it has a logical slot.
+	DecodesOnDemand bool `json:"-"`
 }
 
 func (d *database) loadServer(ctx context.Context) (*server, error) {
@@ -43,6 +45,8 @@ func (d *database) loadServer(ctx context.Context) (*server, error) {
 	}
 
 	s := &found[0]
+	s.DecodesOnDemand = d.conn.version >= 19 && !capture.IsForDebezium(ctx) // Debezium checks the setting itself
+
 	// A pooler makes up a process id and drops the settings. A proxy that only does the first, such as Neon's, is harmless.
 	if s.PID != d.conn.pg.PID() && !s.Configured {
 		return nil, pooler(o, usePostgresItself)
@@ -64,7 +68,7 @@ func (d *database) checkServer(s *server) (findings []capture.Finding) {
 	}
 
 	switch {
-	case s.Level == "logical":
+	case s.Level == "logical", s.Level == "replica" && s.DecodesOnDemand:
 	case s.atAmazon():
 		add(false, s.enableLogical(), "wal_level is %s, but the source needs logical: change the parameter group and reboot", s.Level)
 	default:

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 	"time"
 
 	"sluice.io/sluice/connectors/capture"
@@ -207,4 +208,17 @@ func testTextNumbers(f *fixture) {
 		CREATE TABLE other (id int PRIMARY KEY)`)
 	lister := f.connect().(capture.NumberLister)
 	f.equal(must(lister.TextNumbers(f.Context())), "map[public.t:[plain wide a]]")
+}
+
+func TestWhichWALLevelsSuffice(t *testing.T) {
+	d := &database{options: optionsFor(5432, "shop"), conn: &conn{}}
+	for _, test := range []struct {
+		level                  string
+		decodesOnDemand, ready bool
+	}{{"logical", false, true}, {"replica", false, false}, {"replica", true, true}, {"minimal", true, false}} {
+		s := &server{Level: test.level, DecodesOnDemand: test.decodesOnDemand, Slots: 10, Senders: 10, Replication: true}
+		if findings := d.checkServer(s); (len(findings) == 0) != test.ready {
+			t.Errorf("%+v has the findings %v", test, findings)
+		}
+	}
 }

@@ -175,6 +175,32 @@ func testStaleStatistics(f *fixture) {
 	f.equal(len(f.rows("t")), 2001)
 }
 
+// testAsynchronousCommits reads up to the commit of Delay, which must include an unflushed transaction, and be reached by an idle log.
+func testAsynchronousCommits(f *fixture) {
+	f.start(simple, "ALTER SYSTEM SET wal_writer_delay = '2s'", "SELECT pg_reload_conf()", "SET synchronous_commit = off")
+	delayed := f.db.(capture.Delayed)
+	for id := range 3 {
+		f.sql(fmt.Sprintf("INSERT INTO t (id) VALUES (%d)", id))
+		changes := 0
+		f.readTo(must(delayed.Delay(f.Context())).Commit, func(*capture.Event) { changes++ })
+		f.equal(changes, 1)
+	}
+
+	// The server writes a record of its own now and then, after which any position would be reached.
+	for range 20 {
+		f.sql("SELECT pg_switch_wal()")
+		flushed := must(f.db.End(f.Context()))
+		commit := must(delayed.Delay(f.Context())).Commit
+		if isIdle := must(parseLSN(f.sql("SELECT pg_current_wal_insert_lsn()"))) <= flushed+maxPageHeader; isIdle {
+			f.equal(commit, flushed)
+			f.readTo(commit, func(e *capture.Event) { f.Errorf("an idle log has the change %+v", e) })
+			return
+		}
+	}
+
+	f.Fatal("the server is never idle")
+}
+
 func testIdleAndShutdown(f *fixture) {
 	from := f.start(simple)
 	f.server.Exec(f, "template1", "CREATE TABLE elsewhere AS SELECT generate_series(1, 20000); DROP TABLE elsewhere")

@@ -30,6 +30,8 @@ type publication struct {
 	options         *capture.Options
 	version         int
 	tables, schemas map[uint32]*member
+	// excepted has the tables in the EXCEPT list of a publication for all tables, which PostgreSQL has from version 19 on.
+	excepted map[uint32]*member
 }
 
 // member is an entry of a publication: a table, a schema, or all tables.
@@ -71,6 +73,10 @@ func loadPublication(ctx context.Context, c *conn, o *capture.Options) (*publica
 	if err != nil {
 		return nil, err
 	}
+	if p.AllTables { // the catalog lists the exceptions in the same place as the members of other publications
+		p.excepted, p.tables = p.tables, nil
+	}
+
 	p.schemas, err = members("SELECT oid::int8, pnnspid::int8 AS target FROM pg_publication_namespace WHERE pnpubid = %d")
 	return p, err
 }

@@ -81,6 +81,7 @@ var scenarios = []scenario{
 	{name: "publishing", run: testPublishing},
 	{name: "publication of somebody else", run: testForeignPublication},
 	{name: "publication of a schema", run: testSchemaPublication},
+	{name: "publication with exceptions", run: testExceptedTables},
 	{name: "repairs", run: testRepairs},
 	{name: "settings", run: testSettings, ownServer: true},
 
@@ -93,6 +94,7 @@ var scenarios = []scenario{
 	{name: "taking over from Debezium", run: testTakeOver},
 	{name: "log that is not read", run: testUnreadLog, live: true},
 	{name: "idle and shutdown", run: testIdleAndShutdown, live: true, ownServer: true},
+	{name: "asynchronous commits", run: testAsynchronousCommits, live: true, ownServer: true},
 	{name: "shutdown with unconfirmed log", run: testShutdown, live: true, ownServer: true},
 
 	lifeCycle,

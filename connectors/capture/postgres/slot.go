@@ -339,6 +339,28 @@ func (d *database) End(ctx context.Context) (uint64, error) {
 	return found[0].Flushed, nil
 }
 
+var _ capture.Delayed = (*database)(nil)
+
+// maxPageHeader is the size of the header of the first page in a segment of the WAL. Other pages have shorter ones.
+const maxPageHeader = 40
+
+// Delay implements capture.Delayed. With synchronous_commit=off, a transaction is visible before it is flushed.
+func (d *database) Delay(ctx context.Context) (capture.Delay, error) {
+	found, err := query[struct{ Inserted, PageSize uint64 }](ctx, d.conn,
+		`SELECT pg_current_wal_insert_lsn() - '0/0' AS inserted, current_setting('wal_block_size')::int AS pagesize`)
+	if err != nil {
+		return capture.Delay{}, err
+	}
+
+	// If the last record has ended with its page, the position of inserts follows the next page's header, which an idle log never reaches.
+	// No record fits between a header and maxPageHeader, so a log that has reached the start of the page has passed all of them.
+	commit := found[0].Inserted
+	if inPage := commit % found[0].PageSize; inPage <= maxPageHeader {
+		commit -= inPage
+	}
+	return capture.Delay{Commit: commit}, nil
+}
+
 func (d *database) Retained(ctx context.Context, at capture.Position) (capture.Retention, error) {
 	found, err := query[capture.Retention](ctx, d.conn, `SELECT greatest(pg_current_wal_lsn() - '%s', 0) AS behind,
 		(SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots WHERE slot_name = %s) AS kept,
