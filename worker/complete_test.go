@@ -127,6 +127,82 @@ func TestTransactionMarkersWithdrawNoTime(t *testing.T) {
 	})
 }
 
+func TestAnOpenTransactionHoldsTheTimeButMakesNoTableBehind(t *testing.T) {
+	t.Parallel()
+	start := func(t *testing.T) (n *observedNode, producer *kgo.Client, sent time.Time) {
+		n = startObservedNode(t, mem.New("lake"))
+		n.catchUp()
+		producer = n.newProducer(kgo.TransactionalID("p"), kgo.TransactionTimeout(10*time.Minute))
+		n.must(producer.BeginTransaction())
+		n.insertWith(producer, 1)
+		return n, producer, n.insertAndNote() // Another producer has committed this row, but nobody can read it.
+	}
+
+	for name, end := range map[string]kgo.TransactionEndTry{"commit": kgo.TryCommit, "abort": kgo.TryAbort} {
+		observe(t, name, func(t *testing.T) {
+			n, producer, sent := start(t)
+			n.staysOK(4*time.Minute, func() { n.must(n.producer.ProduceSync(n.ctx, order(1, 900, 900)).FirstErr()) })
+			n.restartObserver(true)
+			n.staysOK(2*time.Minute, nil)
+			n.wantCompleteUpTo(0, sent)
+			status := n.observer.CorrectStatus(expect.Must(n.Status("c")))
+			expect.Contains(t, status.Tasks[silverLayer].Complete.Awaited, "open transaction in topic "+topic)
+
+			n.must(producer.EndTransaction(n.ctx, end))
+			n.staysOK(20*time.Second, nil)
+			n.wantCompleteUpTo(len(n.tasks), sent)
+		})
+	}
+
+	observe(t, "a table that lacks readable records is still behind", func(t *testing.T) {
+		n, _, _ := start(t)
+		n.run(n.tasks[silverLayer])
+		n.must(n.producer.ProduceSync(n.ctx, order(1, 900, 900)).FirstErr())
+		pass(2 * time.Minute)
+
+		tasks := n.observer.CorrectStatus(expect.Must(n.Status("c"))).Tasks
+		expect.Equal(t, []bool{tasks[bronzeLayer].Complete.Behind, tasks[silverLayer].Complete.Behind}, []bool{false, true})
+	})
+}
+
+func TestAPausedSinkLosesItsTimeWithItsTopic(t *testing.T) {
+	t.Parallel()
+	for name, isAgreed := range map[string]bool{"only Kafka has the new ID": false, "the leader has found the new ID": true} {
+		observe(t, name, func(t *testing.T) {
+			n := startObservedNode(t, mem.New("lake"))
+			agreeOnID := func() {
+				client := expect.Must(n.access.Kafka(n.ctx, nil))
+				id := expect.Must(client.Topics(n.ctx, topic))[0].ID
+				n.agreed.Store(&cluster.Topic{Name: topic, ID: id, Partitions: 2})
+			}
+
+			agreeOnID()
+			n.catchUp()
+
+			n.set(func() {
+				n.conns = slices.Clone(n.conns)
+				n.conns[0].Target = cluster.TargetPaused
+			})
+			paused := time.Now()
+			pass(20 * time.Second)
+			n.wantCompleteUpTo(len(n.tasks), paused)
+
+			expect.Must(kadm.NewClient(n.producer).DeleteTopic(n.ctx, topic))
+			n.must(n.broker.CreateTopic(topic, 2, nil))
+			n.insertWith(n.newProducer(), 1) // The new topic ends at the same offset as the old one.
+			if isAgreed {
+				agreeOnID()
+				n.restartObserver(false)
+			}
+
+			pass(30 * time.Second)
+			for layer := range n.tasks {
+				expect.Equal(t, n.asOf(layer), time.Time{})
+			}
+		})
+	}
+}
+
 func TestAGoldTableWithTheNewestRowsHasTheTimeOfItsInput(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

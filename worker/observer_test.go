@@ -58,6 +58,7 @@ type observedNode struct {
 
 	failed atomic.Pointer[string] // a connector that no node can load
 	owner  atomic.Pointer[string]
+	agreed atomic.Pointer[cluster.Topic]                              // the sink's topic as the leader has found it; nil for one without an ID
 	answer atomic.Pointer[func(health.Report) (health.Report, error)] // changes the report of n1
 }
 
@@ -154,6 +155,9 @@ func (n *observedNode) Connectors() []cluster.Connector {
 func (n *observedNode) Topics(name string) []cluster.Topic {
 	if name != "c" {
 		return nil
+	}
+	if agreed := n.agreed.Load(); agreed != nil {
+		return []cluster.Topic{*agreed}
 	}
 	return []cluster.Topic{{Name: topic, Partitions: 2}}
 }

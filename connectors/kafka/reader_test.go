@@ -279,5 +279,10 @@ func TestReadableOffsetsExcludeOpenTransactions(t *testing.T) {
 		})
 
 		expect.Equal(t, expect.Must(c.Readable(context10(t), "a"))["a"], map[int32]Offsets{2: {Start: 3, End: 7}})
+
+		ends := expect.Must(c.Ends(context10(t), "a"))["a"]
+		expect.Equal(t, ends.Readable, map[int32]Offsets{2: {Start: 3, End: 7}})
+		expect.Equal(t, ends.HighWater, map[int32]int64{2: 9})
+		expect.Equal(t, ends.ID, expect.Must(c.Topics(context10(t), "a"))[0].ID)
 	})
 }

@@ -36,9 +36,9 @@ func (w *Wait) Awaited() string {
 
 // Completeness says how up to date a table is.
 type Completeness struct {
-	// AsOf is a time at which a consumer could read no record that the table does not reflect now. It is zero if none is known.
+	// AsOf is a time at which no record had been committed that the table does not reflect now. It is zero if none is known.
 	AsOf time.Time
-	// Behind reports that AsOf is too old for the table to be ok.
+	// Behind reports that the table has lacked records that it could have had for too long to be ok.
 	Behind bool
 	// Awaited is like Wait.Reason, for the records after AsOf.
 	Awaited string

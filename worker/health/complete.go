@@ -6,13 +6,14 @@ import (
 	"strconv"
 	"time"
 
+	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/source/pipe"
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
-// A table is behind when its time is older than behindAfter plus two commit intervals.
+// A table is behind when it was last caught up more than behindAfter plus two commit intervals ago.
 const behindAfter = time.Minute
 
 // completeness has the time as of which a task's table is complete. DESIGN.md explains why that is never too late.
@@ -23,27 +24,42 @@ const behindAfter = time.Minute
 type completeness struct {
 	// inputs identifies what the table is made of. A time means nothing for other inputs.
 	inputs uint64
-	// asOf is the time, or zero. proven is the last one that this node has found itself.
-	asOf, proven time.Time
-	// provenIn has the versions of bronze with the records of a reader as of proven. It is nil if they are unknown.
-	provenIn map[string]int64
+	// asOf is the time, or zero.
+	asOf time.Time
 	// voidedAt is when the table was last seen to lack what it has had. No earlier time holds any more.
 	voidedAt time.Time
-	// excusedAt takes the place of an earlier asOf when the table is judged.
-	excusedAt time.Time
+	// caughtUpAt is when the table last had all that it could have, or was excused. It takes the place of an earlier asOf when the table is
+	// judged.
+	caughtUpAt time.Time
 	// watchedSince is when this node has first seen the task.
 	watchedSince time.Time
 	// mayLackInputs reports that a connector which this node cannot load may write an input. Only other nodes can then find a time.
 	mayLackInputs bool
-	// isExempt reports that the table is judged by the age of its waiting records, if at all. A new one is until it has a time.
-	isExempt, isNew bool
+	// awaitsTransaction reports that a producer has an open transaction in a partition of a reader.
+	awaitsTransaction bool
+	// isNew reports that the table has never had a time.
+	isNew bool
+	// mayStand reports that the time may stand still without a fault, because the table is new or its source is busy.
+	mayStand bool
+	// isExcused reports that the table may take as long as it needs.
+	isExcused       bool
 	interval, limit time.Duration
 
-	goals []goal // the oldest first
+	// all pursues all committed records, and yields asOf. readable pursues those that a reader can get, and yields caughtUpAt.
+	all, readable pursuit
 
 	// These are as a run has last reported them. They still hold while the task moves or is paused.
 	offsets, bronze map[string]int64
 	current         time.Time
+}
+
+// pursuit has the goals that a task has yet to meet.
+type pursuit struct {
+	goals []goal // the oldest first
+	// proven is the time of the last goal that was met, or zero.
+	proven time.Time
+	// provenIn has the versions of bronze with the records of a reader as of proven. It is nil if they are unknown.
+	provenIn map[string]int64
 }
 
 // goal says that a table is complete as of a time once it has reached some positions, or has been current since the goal was set.
@@ -66,28 +82,44 @@ func covers(reached, positions map[string]int64) bool {
 	return true
 }
 
-// pursue adds a goal unless it has no time, and advances to the last one that is met.
-func (c *completeness) pursue(next goal, reached map[string]int64) {
+// pursue adds a goal of a task unless it has no valid time, and advances to the last one that is met.
+func (w *watch) pursue(p *pursuit, next goal) {
+	c := &w.complete
 	if next.asOf.After(c.voidedAt) {
-		c.goals = append(c.goals, next)
+		p.goals = append(p.goals, next)
 	}
-	c.advance(reached, c.bronze)
+
+	if w.readsPartitions() {
+		p.advance(c.offsets, c.bronze, c.current)
+		if r := w.stored.reading; r != nil { // it stands in for the report of an owner that does not answer
+			p.advance(r.offsets(), r.bronze, c.current)
+		}
+	} else {
+		p.advance(c.bronze, c.bronze, c.current)
+	}
 
 	// As with arrivals, the goals of a long wait lie further and further apart.
-	if n := len(c.goals); n > 2 && c.goals[n-1].set.Sub(c.goals[n-2].set) <= c.goals[n-2].set.Sub(c.goals[0].set)/agePrecision {
-		c.goals = c.goals[:n-1]
+	if n := len(p.goals); n > 2 && p.goals[n-1].set.Sub(p.goals[n-2].set) <= p.goals[n-2].set.Sub(p.goals[0].set)/agePrecision {
+		p.goals = p.goals[:n-1]
 	}
 }
 
-func (c *completeness) advance(reached, bronze map[string]int64) {
-	for i, g := range slices.Backward(c.goals) {
-		if g.isMet(reached, c.current) {
-			c.proven = later(c.proven, g.asOf)
-			c.provenIn = bronze
-			c.asOf = later(c.asOf, g.asOf)
-			c.goals = c.goals[i+1:]
+func (p *pursuit) advance(reached, bronze map[string]int64, current time.Time) {
+	for i, g := range slices.Backward(p.goals) {
+		if g.isMet(reached, current) {
+			p.proven = later(p.proven, g.asOf)
+			p.provenIn = bronze
+			p.goals = p.goals[i+1:]
 			return
 		}
+	}
+}
+
+// void withdraws all times up to one.
+func (p *pursuit) void(at time.Time) {
+	p.goals = slices.DeleteFunc(p.goals, func(g goal) bool { return !g.asOf.After(at) })
+	if !p.proven.After(at) {
+		p.proven = time.Time{}
 	}
 }
 
@@ -98,12 +130,10 @@ func (c *completeness) void(at time.Time) {
 	}
 
 	c.voidedAt = at
-	c.goals = slices.DeleteFunc(c.goals, func(g goal) bool { return !g.asOf.After(at) })
-	if !c.proven.After(at) {
-		c.proven = time.Time{}
-	}
+	c.all.void(at)
+	c.readable.void(at)
 	if !c.asOf.After(at) {
-		c.excusedAt = later(c.excusedAt, c.asOf)
+		c.caughtUpAt = later(c.caughtUpAt, c.asOf)
 		c.asOf = time.Time{}
 	}
 }
@@ -117,7 +147,7 @@ func (c *completeness) reset(now time.Time) {
 
 // deadline returns until when the table is ok, or the zero time if nothing is known.
 func (c *completeness) deadline() time.Time {
-	if from := later(c.asOf, c.excusedAt); !from.IsZero() {
+	if from := later(c.asOf, c.caughtUpAt); !from.IsZero() {
 		return from.Add(c.limit)
 	}
 	return time.Time{}
@@ -155,67 +185,84 @@ func (w *watch) noteCompleteness(s *survey, isYoung bool) {
 	}
 	c.inputs = w.digest
 
-	ends, isKnown := w.goalInKafka(s)
+	all, readable, isKnown := w.goalsInKafka(s)
 	c.noteRun(w, run, s, isYoung)
 	c.adopt(w.status.ID.String(), s)
-
-	cause := run.Wait.Cause
 	c.isNew = c.isNew && c.asOf.IsZero()
-	isExcused := cause == watchdog.Rebuild || cause == watchdog.Reset || coverageOf(run).SetBack || coverageOf(run).Excused
-	c.isExempt = c.isNew || isExcused
 	from := w.inherit(s)
-	next := goal{set: s.ended}
-	if isKnown && !c.mayLackInputs {
-		next.asOf = from.asOf
+	if !isKnown || c.mayLackInputs {
+		from.asOf = time.Time{}
+		from.readableAsOf = time.Time{}
 	}
 
-	before := c.proven
-	if w.readsPartitions() {
-		next.positions = ends
-		c.pursue(next, c.offsets)
-		if r := w.stored.reading; r != nil { // it stands in for the report of an owner that does not answer
-			c.advance(r.offsets(), r.bronze)
-		}
-	} else {
-		next.positions = w.goalInBronze()
+	if !w.readsPartitions() {
+		all = w.goalInBronze(func(reader *completeness) pursuit { return reader.all })
+		readable = w.goalInBronze(func(reader *completeness) pursuit { return reader.readable })
 		c.current = later(c.current, w.inferCurrent(s))
-		c.pursue(next, c.bronze)
 	}
+
+	before := c.readable.proven
+	w.pursue(&c.all, goal{asOf: from.asOf, set: s.ended, positions: all})
+	w.pursue(&c.readable, goal{asOf: from.readableAsOf, set: s.ended, positions: readable})
+	c.asOf = later(c.asOf, c.all.proven)
+	c.caughtUpAt = later(c.caughtUpAt, c.readable.proven)
+	w.noteExcuse(run, from, isKnown, s.ended)
 
 	// The commit interval shrinks when other tables become quiet, which must not make a record late that has been queued behind them.
 	interval := max(w.stage.Interval, w.interval, run.Interval, coverageOf(run).Intervals[""], from.interval)
-	if c.proven.After(before) || interval > c.interval {
+	if c.readable.proven.After(before) || interval > c.interval {
 		c.interval = interval
 	}
 	c.limit = behindAfter + 2*c.interval + from.limit
-	if c.isExempt && !w.resting {
-		c.excusedAt = later(c.excusedAt, cmp.Or(w.lateSince(), s.ended))
+}
+
+// noteExcuse counts a table as caught up while it may take as long as it needs. That holds for a rebuild and a reset. While the time may
+// stand still, it also holds for a gold query, for a reader whose commits a source times, and for a task whose goal is unknown.
+func (w *watch) noteExcuse(run watchdog.Progress, from inheritance, hasGoal bool, now time.Time) {
+	c, coverage := &w.complete, coverageOf(run)
+	isRedone := run.Wait.Cause == watchdog.Rebuild || run.Wait.Cause == watchdog.Reset || coverage.SetBack
+	hasNoPace := w.stage.Kind == lineage.GoldClaim || w.isTimedBySource() || !hasGoal
+	c.mayStand = c.isNew || from.mayStand
+	c.isExcused = from.isExcused || isRedone || coverage.Excused || (c.mayStand && hasNoPace)
+
+	beginsToCount := c.mayStand && c.deadline().IsZero()
+	if (c.isExcused || beginsToCount) && !w.resting {
+		c.caughtUpAt = now
 	}
 }
 
-// inheritance is what a task takes from its inputs: their oldest time, their longest commit interval, and for gold their largest limit
-// instead.
+// inheritance is what a task takes from its inputs: their oldest times, their excuses, their longest commit interval, and for gold their
+// largest limit instead.
 type inheritance struct {
-	asOf            time.Time
-	interval, limit time.Duration
+	asOf, readableAsOf  time.Time
+	mayStand, isExcused bool
+	interval, limit     time.Duration
 }
 
-// inherit returns the inheritance of a task, which also shares the exemptions of its inputs, and loses the times that they have lost.
+// inherit returns the inheritance of a task, which also loses the times that its inputs have lost.
 func (w *watch) inherit(s *survey) inheritance {
-	c, out := &w.complete, inheritance{asOf: s.began}
+	c, out := &w.complete, inheritance{asOf: s.began, readableAsOf: s.began}
 	for _, input := range w.inputs {
 		if input.stage == nil { // a source
 			topic, source := w.stage.Topics[0].Name, coverageOf(s.runOf(input))
-			out.asOf = minTime(out.asOf, input.sent.asOf(topic, source))
+			sentAsOf := input.sent.asOf(topic, source)
+			out.asOf = minTime(out.asOf, sentAsOf)
 			out.interval = max(out.interval, source.Intervals[""], source.Intervals[w.status.ID.Connector])
-			c.isExempt = c.isExempt || source.Excused || slices.Contains(source.Omitted, topic)
+
+			if c.isNew || source.Excused || slices.Contains(source.Omitted, topic) {
+				out.mayStand = true
+			} else {
+				out.readableAsOf = minTime(out.readableAsOf, sentAsOf)
+			}
 			continue
 		}
 
 		from := &input.complete
-		out.asOf = minTime(out.asOf, from.proven)
+		out.asOf = minTime(out.asOf, from.all.proven)
+		out.readableAsOf = minTime(out.readableAsOf, from.readable.proven)
+		out.mayStand = out.mayStand || from.mayStand
+		out.isExcused = out.isExcused || from.isExcused
 		c.void(from.voidedAt)
-		c.isExempt = c.isExempt || from.isExempt
 
 		if w.stage.Kind == lineage.GoldClaim {
 			out.limit = max(out.limit, from.limit)
@@ -238,7 +285,7 @@ func (c *completeness) noteRun(w *watch, run watchdog.Progress, s *survey, isYou
 	// A node that loads its connectors from a lake sees their tasks appear, although their tables are not new.
 	if c.isNew && isYoung && c.offsets == nil && coverage.Resumed {
 		c.isNew = false
-		c.excusedAt = time.Time{}
+		c.caughtUpAt = time.Time{}
 	}
 
 	if w.readsPartitions() && len(run.Reached) > 0 {
@@ -250,51 +297,72 @@ func (c *completeness) noteRun(w *watch, run watchdog.Progress, s *survey, isYou
 	c.current = later(c.current, coverage.Current.Before(s.began))
 }
 
-// goalInKafka returns the offsets that a reader must reach. ok is false, for any task, if its table may have topics or partitions whose
-// ends the round does not know. It must be called before the offsets of this round are noted, which may be later than the ends.
-func (w *watch) goalInKafka(s *survey) (ends map[string]int64, ok bool) {
-	connector := w.status.ID.Connector
+// goalsInKafka returns the offsets that a reader must reach to have all committed records, and those that it can reach now. ok is false,
+// for any task, if its table may have topics or partitions whose ends the round does not know. It must be called before the offsets of this
+// round are noted, which may be later than the ends.
+func (w *watch) goalsInKafka(s *survey) (all, readable map[string]int64, ok bool) {
+	c, connector := &w.complete, w.status.ID.Connector
 	if len(w.stage.Topics) > 0 && s.unplanned[connector].mayFeed(w.stage) {
-		return nil, false
+		return nil, nil, false
 	}
 	if !w.readsPartitions() {
-		return nil, true
+		return nil, nil, true
 	}
 
 	topic := w.stage.Topics[0]
 	if topic.ID == pipe.TopicID { // A direct source reports its time only when bronze has committed all that it has sent.
 		if s.hub == nil {
-			return nil, false
+			return nil, nil, false
 		}
-		return map[string]int64{"0": s.hub.Acknowledged(pipe.Target{Sink: connector, Topic: topic.Name})}, w.complete.offsets != nil
+		all = map[string]int64{"0": s.hub.Acknowledged(pipe.Target{Sink: connector, Topic: topic.Name})}
+		return all, all, c.offsets != nil
 	}
 
-	all := s.ends[connector][topic.Name]
-	for id, offsets := range all {
-		if id >= topic.Partitions && offsets.End > 0 {
-			return nil, false
+	ends := s.ends[connector][topic.Name]
+	if w.hasLostRecords(ends) {
+		c.reset(s.ended)
+		return nil, nil, false
+	}
+
+	for id, end := range ends.HighWater {
+		if id >= topic.Partitions && end > 0 {
+			return nil, nil, false
 		}
 	}
 
-	ends = map[string]int64{}
+	all, readable = map[string]int64{}, map[string]int64{}
 	for _, id := range w.stage.Partitions {
-		input := strconv.Itoa(int(id))
-		offsets, known := all[id]
+		offsets, known := ends.Readable[id]
 		if !known {
-			return nil, false
+			return nil, nil, false
 		}
-		if offsets.End < w.complete.offsets[input] { // the topic was truncated, or created again
-			w.complete.reset(s.ended)
-			return nil, false
-		}
-		ends[input] = offsets.End
+
+		input := strconv.Itoa(int(id))
+		all[input] = ends.HighWater[id]
+		readable[input] = offsets.End
 	}
 
-	return ends, true
+	c.awaitsTransaction = !covers(readable, all)
+	return all, readable, true
 }
 
-// goalInBronze returns the versions of bronze that have the records as of the readers' times, or nil if they are unknown.
-func (w *watch) goalInBronze() map[string]int64 {
+// hasLostRecords reports whether the topic of a reader was truncated or created again. The leader does not find the new ID of a topic
+// whose sink is paused.
+func (w *watch) hasLostRecords(ends kafka.TopicEnds) bool {
+	for id, offsets := range ends.Readable {
+		if offsets.End < w.complete.offsets[strconv.Itoa(int(id))] {
+			return true
+		}
+	}
+
+	agreedID, r := w.stage.Topics[0].ID, w.stored.reading
+	hasOtherID := agreedID != "" && ends.ID != "" && agreedID != ends.ID
+	return hasOtherID || (r != nil && r.hasFormerTopic)
+}
+
+// goalInBronze returns the versions of bronze that have the records as of the times that one pursuit of the readers has proven, or nil if
+// they are unknown.
+func (w *watch) goalInBronze(pursuitOf func(reader *completeness) pursuit) map[string]int64 {
 	if w.stage.Kind != lineage.SilverClaim {
 		return nil
 	}
@@ -304,11 +372,12 @@ func (w *watch) goalInBronze() map[string]int64 {
 		if !layout.Of(reader.stage.Sink, reader.stage.Topics[0].Name).HasRawRecords() { // it commits to the table itself
 			continue
 		}
-		if reader.complete.provenIn == nil {
+		provenIn := pursuitOf(&reader.complete).provenIn
+		if provenIn == nil {
 			return nil
 		}
 
-		for id, version := range reader.complete.provenIn {
+		for id, version := range provenIn {
 			versions[id] = max(versions[id], version)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"sluice.io/sluice/worker/source/pipe"
 )
 
-// topicEnds has the offsets that can be read, by topic and partition.
-type topicEnds = map[string]map[int32]kafka.Offsets
+// topicEnds has the ends of topics by their names.
+type topicEnds = map[string]kafka.TopicEnds
 
 // partition is a partition of a topic.
 type partition struct {
@@ -82,7 +82,7 @@ func (ob *Observer) askBrokers(ctx context.Context, s *survey) error {
 		g.Go(func() error {
 			client, err := ob.o.Kafka(ctx, q.overrides)
 			if err == nil {
-				q.ends, err = client.Readable(ctx, slices.Sorted(maps.Keys(q.topics))...)
+				q.ends, err = client.Ends(ctx, slices.Sorted(maps.Keys(q.topics))...)
 			}
 			if err != nil {
 				ob.o.Logger.Debug("cannot find the ends of all partitions", "error", err)
@@ -117,7 +117,7 @@ func endsByConnector(requests map[string]*endsRequest, piped map[pipe.Target]int
 			maps.Copy(out[target.Sink], requests[target.Sink].ends)
 		}
 		if end >= 0 {
-			out[target.Sink][target.Topic] = map[int32]kafka.Offsets{0: {End: end}}
+			out[target.Sink][target.Topic] = kafka.TopicEnds{Readable: map[int32]kafka.Offsets{0: {End: end}}}
 		}
 	}
 

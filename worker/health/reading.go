@@ -32,6 +32,8 @@ type reading struct {
 	bronze map[string]int64
 	// behind reports that the tables that the stage reads have something that its own table lacks.
 	behind bool
+	// hasFormerTopic reports that the offsets of a reader's table are those of an earlier topic with the same name.
+	hasFormerTopic bool
 	// hasRecords has the partitions in which a record is known to follow next.
 	hasRecords map[partition]bool
 }
@@ -118,9 +120,13 @@ func read(ctx context.Context, lake objstore.Bucket, tables *openTables, stage *
 		if err := r.open(ctx, stage.Path); err != nil {
 			return nil, err
 		}
-		if err := r.readOffsets(stage.Topics[0].Name, r.snapshots[stage.Path]); err != nil {
+
+		topic, table := stage.Topics[0], r.snapshots[stage.Path]
+		if err := r.readOffsets(topic.Name, table); err != nil {
 			return nil, err
 		}
+		continuation := bronze.Continuation{Connector: stage.Task.Connector, Topic: kafka.Topic{Name: topic.Name, ID: topic.ID}}
+		r.hasFormerTopic = table != nil && continuation.Needed(table)
 	case lineage.GoldClaim:
 		r.compareVersions()
 	default:

@@ -16,7 +16,7 @@ type Handover struct {
 	Inputs   uint64        `json:"inputs"`
 	AsOf     watchdog.Age  `json:"as_of,omitempty"`
 	Voided   watchdog.Age  `json:"voided,omitempty"`
-	Excused  watchdog.Age  `json:"excused,omitempty"`
+	CaughtUp watchdog.Age  `json:"excused,omitempty"`
 	Interval time.Duration `json:"turn,omitempty"`
 }
 
@@ -41,7 +41,7 @@ func (c *completeness) adopt(task string, s *survey) {
 		}
 
 		c.void(h.Voided.Before(s.began))
-		c.excusedAt = later(c.excusedAt, h.Excused.Before(s.began))
+		c.caughtUpAt = later(c.caughtUpAt, h.CaughtUp.Before(s.began))
 		if asOf := h.AsOf.Before(s.began); asOf.After(later(c.asOf, c.voidedAt)) {
 			c.asOf = asOf
 			c.interval = max(c.interval, h.Interval)
@@ -51,8 +51,8 @@ func (c *completeness) adopt(task string, s *survey) {
 
 // shownTime is the published part of a task's completeness.
 type shownTime struct {
-	inputs                              uint64
-	asOf, voidedAt, excusedAt, deadline time.Time
+	inputs                               uint64
+	asOf, voidedAt, caughtUpAt, deadline time.Time
 	// behindFrom is the deadline. Without one, it leaves the table as long to get a time.
 	behindFrom time.Time
 	interval   time.Duration
@@ -77,7 +77,7 @@ func (ob *Observer) publishTimes() {
 			inputs:     c.inputs,
 			asOf:       c.asOf,
 			voidedAt:   c.voidedAt,
-			excusedAt:  c.excusedAt,
+			caughtUpAt: c.caughtUpAt,
 			deadline:   c.deadline(),
 			behindFrom: cmp.Or(c.deadline(), c.watchedSince.Add(max(c.limit, behindAfter))),
 			interval:   c.interval,
@@ -106,6 +106,10 @@ func (w *watch) awaitedText(depth int) string {
 		return w.describeWait("").Awaited()
 	}
 
+	if w.complete.awaitsTransaction {
+		return "a producer to end its open transaction in topic " + w.stage.Topics[0].Name
+	}
+
 	for _, input := range w.inputs {
 		if depth > 0 && !input.complete.asOf.After(w.complete.asOf) {
 			return input.awaitedText(depth - 1)
@@ -124,8 +128,8 @@ func (ob *Observer) Times() map[string]Handover {
 	out := make(map[string]Handover, len(*times))
 	for id, t := range *times {
 		h := Handover{Inputs: t.inputs, AsOf: watchdog.AgeOf(t.asOf), Voided: watchdog.AgeOf(t.voidedAt), Interval: t.interval}
-		if t.excusedAt.After(t.asOf) {
-			h.Excused = watchdog.AgeOf(t.excusedAt)
+		if t.caughtUpAt.After(t.asOf) {
+			h.CaughtUp = watchdog.AgeOf(t.caughtUpAt)
 		}
 		out[id.String()] = h
 	}

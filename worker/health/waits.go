@@ -59,8 +59,8 @@ func (ob *Observer) noteWaits(now time.Time, newest versions) {
 	for _, w := range tables {
 		arrived := now
 		for _, reader := range rs.of(w) {
-			if reader.wait.isShown {
-				arrived = earlier(arrived, reader.lateSince())
+			if reader.wait.isShown && reader.wait.interval > 0 && !reader.isTimedBySource() {
+				arrived = earlier(arrived, reader.wait.since)
 			}
 		}
 		w.noteWait(now, arrived, newest)
@@ -131,14 +131,9 @@ func (w *watch) explanation() watchdog.Wait {
 	return w.run.Wait
 }
 
-// lateSince returns since when the waiting records count against a table that is not judged by its time, or zero if they do not. A rebuild,
-// a reset and a gold query take as long as they need, and so does a source that times the commits of its sinks.
-func (w *watch) lateSince() time.Time {
-	isTimedBySource := w.readsPartitions() && (!w.readsKafka() || w.stage.Sink.TransactionsSource != "")
-	if w.wait.interval == 0 || isTimedBySource || w.stage.Kind == lineage.GoldClaim {
-		return time.Time{}
-	}
-	return w.wait.since
+// isTimedBySource reports whether a source decides when a reader commits.
+func (w *watch) isTimedBySource() bool {
+	return w.readsPartitions() && (!w.readsKafka() || w.stage.Sink.TransactionsSource != "")
 }
 
 // tableWaits returns the wait of each table, by the task that shows it. That is the table's own task, or one of the readers of a topic that

@@ -165,7 +165,7 @@ func (w *watch) noteEnds(all topicEnds) {
 
 	ends := map[partition]kafka.Offsets{}
 	for _, p := range partitionsOf(w.stage) {
-		offsets, known := all[p.topic][p.id]
+		offsets, known := all[p.topic].Readable[p.id]
 		if !known {
 			w.missedEnds++
 			if w.endsLost() {
