@@ -36,6 +36,8 @@ var silverTypes = map[string]string{
 	"decimal":                     "decimal(12,2)",
 	"character varying":           "string",
 	"varchar":                     "string",
+	"enum":                        "string",
+	"USER-DEFINED":                "string", // an enum of PostgreSQL
 	"date":                        "date",
 	"timestamp without time zone": "timestamp_ntz",
 	"datetime":                    "timestamp_ntz",
