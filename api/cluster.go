@@ -78,6 +78,11 @@ func (s *Server) restoreSnapshot(r request) (answer, error) {
 		return answer{}, fail(http.StatusBadRequest, "The body has no snapshot; send the response of GET /sluice/v1/cluster/snapshot")
 	}
 
+	reveals := func() []string { return s.SnapshotReveals(r.Context(), body.Snapshot) }
+	if err := s.refuseUnconfirmed(r.Context(), consentOf(r), reveals); err != nil {
+		return answer{}, err
+	}
+
 	doing(r.Context(), "waiting for the cluster to agree on the snapshot")
 	if err := s.Admin.Restore(r.Context(), bytes.NewReader(body.Snapshot)); err != nil {
 		return answer{}, fmt.Errorf("restore: %w", err)

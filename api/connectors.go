@@ -152,7 +152,7 @@ func (s *Server) createConnector(r request) (answer, error) {
 	}
 
 	if _, missing := s.Cluster.Connector(req.name); missing != nil { // Otherwise it is a conflict.
-		if err := s.refuseToReveal(r.Context(), consentOf(r), accepted); err != nil {
+		if err := s.refuseToReveal(r.Context(), connectConsent(r, req.initial), accepted); err != nil {
 			return answer{}, err
 		}
 	}
@@ -260,7 +260,7 @@ func (s *Server) putConfig(r request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	if err := s.refuseToReveal(r.Context(), consentOf(r), accepted); err != nil {
+	if err := s.refuseToReveal(r.Context(), connectConsent(r, ""), accepted); err != nil {
 		return answer{}, err
 	}
 
@@ -314,7 +314,7 @@ func (s *Server) patchConfig(r request) (answer, error) {
 	if err := s.qualifyGold(r, patch, old.Config); err != nil {
 		return answer{}, err
 	}
-	if err := s.checkPatch(r.Context(), old, patch, consentOf(r)); err != nil {
+	if err := s.checkPatch(r.Context(), old, patch, connectConsent(r, "")); err != nil {
 		return answer{}, err
 	}
 

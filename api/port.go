@@ -229,6 +229,8 @@ type Options struct {
 	// Reveals returns a phrase for everything that storing a configuration would reveal, after some connectors are deleted. If it is nil,
 	// no request is refused for that.
 	Reveals func(ctx context.Context, config map[string]string, deletes []string) []string
+	// SnapshotReveals is Reveals for restoring a snapshot. It must be set if Reveals is.
+	SnapshotReveals func(ctx context.Context, snapshot []byte) []string
 	// ConfirmsReveals makes every such request need the parameter reveal=true.
 	ConfirmsReveals bool
 	// KafkaClusterID returns the id of the Kafka cluster for GET /, or "" if it is not known; nil: never known.

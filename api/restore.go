@@ -9,10 +9,13 @@ import (
 
 // ServeRestore adds the route of `sluice cluster restore --from-lake`. restore gets the ID of the earlier cluster, which may be empty.
 // It creates connectors that the caller has not written, so it is for admins. It must be called before the first request.
-func (s *Server) ServeRestore(restore func(ctx context.Context, cluster string) (Adopted, error)) {
+func (s *Server) ServeRestore(restore func(ctx context.Context, cluster string, confirm Confirm) (Adopted, error)) {
 	handle := func(r request) (answer, error) {
 		doing(r.Context(), "restoring the connectors from the lake (repeat the request to continue)")
-		done, err := restore(r.Context(), r.URL.Query().Get("cluster"))
+		confirm := func(found []string) error {
+			return s.refuseUnconfirmed(r.Context(), consentOf(r), func() []string { return found })
+		}
+		done, err := restore(r.Context(), r.URL.Query().Get("cluster"), confirm)
 		if err != nil {
 			return answer{}, err
 		}

@@ -101,6 +101,15 @@ func (c *Coordinator) Restore(ctx context.Context, r io.Reader) error {
 	return c.admin(ctx, &peerv1.AdminRequest{Op: &peerv1.AdminRequest_Restore{Restore: data}})
 }
 
+// ConnectorsIn returns the connectors of a snapshot.
+func ConnectorsIn(snapshot []byte) ([]cluster.Connector, error) {
+	saved, err := state.Load(bytes.NewReader(snapshot))
+	if err != nil {
+		return nil, err
+	}
+	return saved.Connectors(), nil
+}
+
 func (c *Coordinator) admin(ctx context.Context, req *peerv1.AdminRequest) error {
 	resp, err := c.toLeader(ctx, &peerv1.Request{Body: &peerv1.Request_Admin{Admin: req}}, func(ctx context.Context) *peerv1.Response {
 		return c.serveAdmin(ctx, req)

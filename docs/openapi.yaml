@@ -272,6 +272,8 @@ paths:
       summary: Restore a cluster snapshot
       description: Replaces all connectors with those in a snapshot. Requires the admin role.
       x-permission: admin
+      parameters:
+        - {$ref: '#/components/parameters/reveal'}
       requestBody:
         required: true
         content:
@@ -398,6 +400,7 @@ paths:
         Requires the admin role.
       x-permission: admin
       parameters:
+        - {$ref: '#/components/parameters/reveal'}
         - name: cluster
           in: query
           description: The ID of the earlier cluster. It is only needed if the lake contains several.
@@ -716,6 +719,7 @@ paths:
                     bronze: {type: string, enum: [stored, excluded, erased, held, disabled]}
                     silver: {type: string, enum: [shown, masked, excluded, erased, held, disabled]}
                     hidden_members: {type: array, items: {type: string}}
+                    shown_in: {type: array, items: {type: string}, description: The tables of other sinks that show what this one hides.}
                     reason: {type: string, description: Why a column that may have hidden values awaits review.}
                     decided_by: {type: string, description: 'The property, if one has decided.'}
         default: {$ref: '#/components/responses/Error'}
@@ -1395,10 +1399,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/table'}
         - {$ref: '#/components/parameters/lake'}
-        - name: reveal
-          in: query
-          description: Confirms that the settings may reveal hidden data. See hiding.md.
-          schema: {type: boolean}
+        - {$ref: '#/components/parameters/reveal'}
       requestBody:
         required: false
         content:
@@ -2416,6 +2417,11 @@ components:
       in: query
       description: The lake of the table, as `GET /sluice/v1/tables` lists it. The default is the node's lake.
       schema: {type: string}
+    reveal:
+      name: reveal
+      in: query
+      description: Confirms that the change may reveal hidden data. See hiding.md.
+      schema: {type: boolean}
     letterState:
       name: state
       in: query

@@ -21,7 +21,7 @@ type Defaults struct {
 	Published bool
 	// CatalogInterval is the node's catalog.interval, or 0 unless the user has set it.
 	CatalogInterval time.Duration
-	// PublishesBronze reports whether the bronze tables of LakeURL are in any catalog.
+	// PublishesBronze reports whether the bronze tables of LakeURL get entries in a catalog even if their sink hides columns.
 	PublishesBronze bool
 	// VersionsMax is the versions.max of connectors that write to LakeURL and do not set it; 0: none.
 	VersionsMax int64

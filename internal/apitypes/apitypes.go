@@ -79,17 +79,18 @@ type Effect struct {
 
 // The kinds of an Effect. Earlier clients recognize them by the beginnings of their texts instead, which follow.
 const (
-	EffectReveal        = "reveal"
-	EffectUnknownColumn = "unknown-column"
-	EffectFilter        = "filter"
-	EffectConversion    = "conversion"
-	EffectOverridden    = "overridden"
-	EffectConflict      = "conflict"
-	EffectRetention     = "retention"
-	EffectSortOrder     = "sort-order"
-	EffectRollback      = "rollback"
-	EffectSharedTask    = "shared-task"
-	EffectUnchecked     = "unchecked"
+	EffectReveal         = "reveal"
+	EffectUnknownColumn  = "unknown-column"
+	EffectFilter         = "filter"
+	EffectConversion     = "conversion"
+	EffectOverridden     = "overridden"
+	EffectConflict       = "conflict"
+	EffectRetention      = "retention"
+	EffectSortOrder      = "sort-order"
+	EffectRollback       = "rollback"
+	EffectSharedTask     = "shared-task"
+	EffectShownElsewhere = "shown-elsewhere"
+	EffectUnchecked      = "unchecked"
 )
 
 // The beginnings of the texts of effects. NewRowsWarning is that of both filters and conversions.

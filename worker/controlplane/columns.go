@@ -87,6 +87,8 @@ func (cs *Connectors) sinkColumns(ctx context.Context, formats *cdc.Registry, c 
 		return nil, err
 	}
 
+	sightings, _ := cs.shownElsewhere(ctx, cfg) // A table of another sink that cannot be read must not prevent the list.
+
 	all := []apitypes.Column{}
 	reporter := cs.Cluster.Reporter(c.Name, c.Version)
 	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
@@ -100,6 +102,11 @@ func (cs *Connectors) sinkColumns(ctx context.Context, formats *cdc.Registry, c 
 		for _, name := range l.names {
 			column := l.describe(name)
 			column.Sink = c.Name
+			for _, s := range sightings {
+				if s.topic == topic && s.column == name {
+					column.ShownIn = append(column.ShownIn, s.table)
+				}
+			}
 			all = append(all, column)
 		}
 	}

@@ -27,12 +27,11 @@ func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *
 	if err != nil {
 		return nil, err
 	}
-	all, err := sampler.client.MatchingTopics(ctx, cmp.Or(cfg.TopicsRegex, ".*"))
+	all, err := sampler.topicsOf(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
 
-	all = slices.DeleteFunc(slices.Clone(all), func(t kafka.Topic) bool { return !cfg.Reads(t.Name) })
 	topics := sampler.chooseTopics(ctx, all)
 	runs := make([]dryrun.Result, len(topics))
 	errs := make([]error, len(topics))
@@ -74,6 +73,12 @@ func (cs *Connectors) Forecast(ctx context.Context, formats *cdc.Registry, cfg *
 	}
 	result.Doubts = append(result.Doubts, rescuedValues(result.Topics, runs)...)
 	return result, nil
+}
+
+// topicsOf returns the existing topics that a sink reads.
+func (s *sampler) topicsOf(ctx context.Context, cfg *config.Sink) ([]kafka.Topic, error) {
+	all, err := s.client.MatchingTopics(ctx, cmp.Or(cfg.TopicsRegex, ".*"))
+	return slices.DeleteFunc(slices.Clone(all), func(t kafka.Topic) bool { return !cfg.Reads(t.Name) }), err
 }
 
 func (s *sampler) tryNewest(ctx context.Context, topic kafka.Topic) (dryrun.Result, error) {

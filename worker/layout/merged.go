@@ -80,25 +80,6 @@ func (t Topic) TaskProgress(progressTable *delta.Snapshot) *progress.Progress {
 	return progress.OfTask(progressTable, t.sink.Name, t.Path())
 }
 
-// MayOmitTables reports whether the topic may feed a table that Tables does not return yet. A task lists a new one of many tables in
-// bronze only after its first rows, and at the latest together with its progress.
-func (t Topic) MayOmitTables(open Open) (bool, error) {
-	if !t.HasManyTables() || !t.HasRawRecords() {
-		return false, nil
-	}
-
-	progressTable, err := open(t.sink.BronzeTable(t.name))
-	if err != nil {
-		return false, err
-	}
-	if progressTable == nil {
-		return false, nil
-	}
-
-	// The commit that stores the progress is a version too, but has no records.
-	return progressTable.Version > t.TaskProgress(progressTable).At(progressTable.Table().Path())+1, nil
-}
-
 // rebuildNeedsAll reports whether a table of the topic is being rebuilt, and needs records that the stored progress has passed.
 func (t Topic) rebuildNeedsAll(ctx context.Context, progressTable *delta.Snapshot) (bool, error) {
 	for _, path := range t.TablesIn(progressTable) {

@@ -14,7 +14,6 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/expect"
 	"sluice.io/sluice/worker/class"
-	"sluice.io/sluice/worker/layout"
 )
 
 // reporters is a cluster of which only the connectors' notices are known.
@@ -101,43 +100,15 @@ func TestValidationWarnsBeforeHiddenValuesBecomeReadable(t *testing.T) {
 	})
 }
 
-func TestValidationWarnsOfATableThatBronzeDoesNotListYet(t *testing.T) {
-	t.Parallel()
-
-	const hides, shows = "topics=t silver.path=s/${table} silver.columns.exclude=zip", "silver.columns.exclude="
-	for _, c := range []struct {
-		name, history        string
-		hasRecords, isMerged bool
-		want                 string
-	}{
-		{"a table may be new", "", true, false, "**not checked may hide zip, but new rows will not**"},
-		{"the name is a typing error", "zip missed", true, false, "[]"},
-		{"all records are merged", "", true, true, "[]"},
-		{"there are no records", "", false, false, "[]"},
-	} {
-		s := newEmptyScene(t, hides).play(c.history)
-		records := s.progressOf("t")
-		if c.hasRecords {
-			s.storeInBronze("t", apitypes.RecordPlace{})
-		}
-		if c.isMerged {
-			s.addTxn(records, layout.TableProgressApp("c", "s/${table}"), expect.Must(records.Snapshot(t.Context())).Version)
-		}
-
-		wantText(t, fmt.Sprint(s.with(shows).Check(t.Context(), s.node)), c.want, c.name)
-	}
-}
-
 func TestValidationSaysWhatItCouldNotRead(t *testing.T) {
 	t.Parallel()
 
-	const hides, shows, mayHide = "silver.columns.exclude=zip", "silver.columns.exclude=", "**not checked may hide "
+	const hides, shows = "silver.columns.exclude=zip", "silver.columns.exclude="
 	for _, c := range []struct{ had, change, unreadable, want string }{
-		{hides, shows, "s/b/", "**hide zip in s/a; zip in s/c; zip in s/d, " + mayHide + "zip, **not checked: s/b could **"},
-		{hides, shows, "s/c/_sluice", mayHide + "zip, **not checked: s/c could **"},
-		{hides, shows, "bronze/w/", mayHide + "zip, **not checked: the tables of w could **"},
-		{hides, shows + " topics= topics.regex=.*", "nothing", mayHide + "zip, **not checked: the topics of topics.regex could **"},
-		{"silver.columns.include=n", "silver.columns.include=n,zip", "s/", mayHide + "the columns outside the include list**"},
+		{hides, shows, "s/b/", "**hide zip in s/a; zip in s/c; zip in s/d, **not checked: s/b could **"},
+		{hides, shows, "s/c/_sluice", "**not checked: s/c could **"},
+		{hides, shows, "bronze/w/", "**not checked: the tables of w could **"},
+		{hides, shows + " topics= topics.regex=.*", "nothing", "**not checked: the topics of topics.regex could **"},
 		{hides, hides + ",typo", "s/b/", "[{ not checked: s/b could *. *. true unchecked}]"},
 		{"", oneDayByAt, "s/d/", "**each may lose stored rows**s/a changes*deletes 4 rows**not checked: s/d could **"},
 	} {

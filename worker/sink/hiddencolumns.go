@@ -14,7 +14,6 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat/period"
 	"sluice.io/sluice/internal/text/spelling"
-	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/hiding"
 	"sluice.io/sluice/worker/silver/evolve"
 	silvertable "sluice.io/sluice/worker/silver/table"
@@ -97,36 +96,6 @@ func (g *topicGroup) hides(path string) bool {
 	return !policy.Shows(path) || (hiding.Reviews(g.own) && policy.Naming(column, nil) == "")
 }
 
-// outsideInclude stands for the columns that an include list hides, whose names only the tables know.
-const outsideInclude = "the columns outside the include list"
-
-// unlisted returns what only the old configuration hides, whether or not the tables have such columns.
-func (g *topicGroup) unlisted() []string {
-	lists, topic := hiding.ListsOf(g.before), g.topics[0]
-	names := slices.DeleteFunc(slices.Concat(lists.Masked, lists.Excluded, hiding.ByTransforms(g.before, topic)), g.hides)
-
-	had, has := hiding.Included(g.before, topic), hiding.Included(g.own, topic)
-	isAdded := func(name string) bool { return !spelling.Covers(had, name) }
-	if len(had) > 0 && (len(has) == 0 || slices.ContainsFunc(has, isAdded)) {
-		names = append(names, outsideInclude)
-	}
-	return names
-}
-
-// findUnconfirmed sets unconfirmed. It sends no requests unless the new configuration hides less than the old one.
-func (g *topicGroup) findUnconfirmed(ctx context.Context, open layout.Open) error {
-	names, topic := g.unlisted(), g.topics[0]
-	if len(names) == 0 || !g.isWritten() {
-		return nil
-	}
-
-	mayOmit, err := layout.Of(g.old, topic).MayOmitTables(open)
-	if mayOmit {
-		g.unconfirmed = slices.DeleteFunc(names, func(name string) bool { return g.HasNeverMatched(ctx, g.lake, name, topic) })
-	}
-	return err
-}
-
 // HasNeverMatched reports whether the tasks of some topics have looked for a hidden name, and none has found it. No row hides anything
 // under such a name, which is usually a typing error that has been corrected since. It reports false if the lake cannot be read.
 func (s *connector) HasNeverMatched(ctx context.Context, lake objstore.Bucket, name string, topics ...string) bool {
@@ -185,42 +154,22 @@ func hiddenPeriods(sink *config.Sink) (problems []config.Problem) {
 	return problems
 }
 
-// revealWarning warns of the hidden values that become readable. Where a table is unread, or may be too new to be listed, it
-// compares the two configurations.
-func (r *review) revealWarning() (warnings []config.Problem) {
-	var stored, revealed, unlisted []string
+// revealWarning warns of the values that the stored rows hide, and that become readable.
+func (r *review) revealWarning() []config.Problem {
+	var stored []string
 	for _, g := range r.groups {
-		if g.hasUnread {
-			unlisted = append(unlisted, g.unlisted()...)
-		}
 		for _, c := range g.tables {
 			if len(c.revealed) > 0 {
 				stored = append(stored, strings.Join(c.revealed, ", ")+" in "+c.path)
-				revealed = append(revealed, c.revealed...)
 			}
 		}
 	}
 
-	// A busy topic may always have a new table. That is only worth a warning for what no other table has shown.
-	for _, g := range r.groups {
-		for _, name := range g.unconfirmed {
-			isShown := spelling.Covers(revealed, name) || (name == outsideInclude && len(revealed) > 0)
-			if !isShown {
-				unlisted = append(unlisted, name)
-			}
-		}
+	if len(stored) == 0 {
+		return nil
 	}
-
-	warn := func(subject string, phrases []string) {
-		if len(phrases) > 0 {
-			warnings = append(warnings, warning(apitypes.EffectReveal, apitypes.RevealWarning+subject+listed(phrases, "; ")+", but new rows will "+
-				"not. To keep hiding these columns, list them in "+config.MaskKey+" or "+config.ExcludeKey))
-		}
-	}
-
-	warn("the stored rows hide ", stored)
-	warn("the tables that were not checked may hide ", unlisted)
-	return warnings
+	return []config.Problem{warning(apitypes.EffectReveal, apitypes.RevealWarning+"the stored rows hide "+listed(stored, "; ")+
+		", but new rows will not. To keep hiding these columns, list them in "+config.MaskKey+" or "+config.ExcludeKey)}
 }
 
 // routerWarnings warns of each transform that stops hiding columns because a router changes the name that its predicate sees.

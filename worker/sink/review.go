@@ -42,8 +42,6 @@ type topicGroup struct {
 	own, before *config.Sink
 	tables      []*tableCheck
 	hasUnread   bool
-	// unconfirmed is what only the old configuration hides, if a table may be too new to be among tables.
-	unconfirmed []string
 }
 
 // tableCheck has the findings about one table of a group.
@@ -145,12 +143,6 @@ func (r *review) readTables(ctx context.Context) {
 
 func (g *topicGroup) listTables(ctx context.Context) error {
 	open := layout.Through(ctx, g.lake, g.progress.Open)
-
-	// This comes first, so that a table which gets listed meanwhile is found by one of the two.
-	if err := g.findUnconfirmed(ctx, open); err != nil {
-		return err
-	}
-
 	paths, err := layout.Of(g.Sink, g.topics[0]).Tables(open)
 	for _, path := range paths {
 		g.tables = append(g.tables, &tableCheck{topicGroup: g, path: path})

@@ -41,6 +41,7 @@ func (a *app) clusterRestoreCommand(client clientFunc) *cobra.Command {
 	}
 
 	c.Flags().BoolVar(&fromLake, "from-lake", false, "restore what an earlier cluster saved in the lake")
+	a.revealFlag(c)
 	return c
 }
 

@@ -56,6 +56,7 @@ func (a *app) connectorColumns(client clientFunc) *cobra.Command {
 	c.Flags().StringSliceVar(&d.mask, "mask", nil, "mask this `COLUMN` in all tables of the connector")
 	c.Flags().StringSliceVar(&d.extend, "extend-erasure", nil, "keep columns awaiting review out of new records if they match this `PATTERN`")
 	c.Flags().StringSliceVar(&d.lift, "lift-erasure", nil, "store an erased column again; the notice column-erased has the `ID`")
+	a.revealFlag(c)
 	return c
 }
 
@@ -81,6 +82,9 @@ func (a *app) printSinkColumns(ctx context.Context, r *restClient, connector str
 		}
 		if len(c.Members) > 0 {
 			c.Silver += ", except " + strings.Join(c.Members, ", ")
+		}
+		if len(c.ShownIn) > 0 {
+			c.Silver += ", but shown in " + strings.Join(c.ShownIn, ", ")
 		}
 		rows = append(rows, []string{c.Topic, c.Name, c.Bronze, c.Silver, cmp.Or(c.DecidedBy, "-")})
 	}

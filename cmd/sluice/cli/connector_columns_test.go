@@ -137,11 +137,11 @@ func TestAReviewHoldsNewColumnsUntilTheyAreApprovedOrMasked(t *testing.T) {
 
 	o.run(0, "connector columns shop --mask phone", "silver.columns.mask=email,phone", "!warning")
 	o.until("table cat silver/shop.globex.users -o json", `"phone":"[0-9a-f]{64}"`)
-	o.run(0, "connector columns shop --mask mial", "warning: mial matches no present column")
+	o.run(0, "connector columns shop --reveal --mask mial", "warning: mial matches no present column")
 	for _, pattern := range []string{"shop.*.users.iban", "ib*", "shop.acme.users.iban"} {
 		o.run(1, "connector columns shop --mask "+pattern, "would mask nothing")
 	}
-	o.run(0, "connector columns shop --mask address.city", "mask=email,phone,mial,address.city")
+	o.run(0, "connector columns shop --reveal --mask address.city", "mask=email,phone,mial,address.city")
 	o.run(0, "connector columns shop --approve shop.globex.*", "warning: .* also approves columns that appear later")
 }
 
@@ -157,7 +157,7 @@ func TestTheExclusionOfAHeldColumnOfAQuietTableIsNotUnknown(t *testing.T) {
 	o.run(0, "connector put shop --patch silver.columns.exclude=email,phone,typo")
 	b.Put(broker.Rec("orders", 0, `{"no":1}`, `{"op":"c","after":{"no":1},"source":{"connector":"postgresql","table":"orders","lsn":1}}`))
 	o.until("connector notices shop", `the column "typo"`)
-	o.run(0, "connector put shop --patch silver.columns.exclude=email,phone")
+	o.run(0, "connector put shop --reveal --patch silver.columns.exclude=email,phone")
 	o.until("connector list", `shop .*\bok\b`)
 }
 
@@ -233,7 +233,7 @@ func TestBronzeCannotExcludeAKnownKey(t *testing.T) {
 	o.run(1, put+"bronze.columns.exclude=phone silver.columns.renames=phone:mobile silver.keys=mobile", "key column mobile")
 	o.run(0, put+"bronze.columns.exclude=phone,id.member")
 
-	o.run(0, put+"bronze.columns.exclude= silver.columns.mask=id silver.columns.mask.salt=s")
+	o.run(0, put+"--reveal bronze.columns.exclude= silver.columns.mask=id silver.columns.mask.salt=s")
 	o.run(0, "table rebuild silver/shop.acme.users --yes")
 	o.until("table cat silver/shop.acme.users -o json", `"id":"[0-9a-f]{64}"`)
 }
@@ -260,7 +260,7 @@ func TestRecordsWhoseKeyBronzeExcludesStayInKafka(t *testing.T) {
 			o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users bronze.columns.exclude="+c.excluded)
 			o.untilTaskFails("has stopped before that record")
 
-			o.run(0, "connector put shop --patch "+c.fix)
+			o.run(0, "connector put shop --reveal --patch "+c.fix)
 			o.until("table list", `silver/shop.acme.users +\d+ +2 `)
 			o.run(0, "table cat bronze/shop.acme.users -o json", c.want)
 		})
@@ -276,7 +276,7 @@ func TestAnExcludedColumnThatCannotLeaveItsKeyStopsThePartitionWithoutALoss(t *t
 	o.run(0, "connector create shop commit.interval.ms=10 topics=users cdc.format=canal bronze.columns.exclude=phone")
 	o.untilTaskFails("has stopped before that record")
 
-	o.run(0, "connector put shop --patch bronze.columns.exclude=")
+	o.run(0, "connector put shop --reveal --patch bronze.columns.exclude=")
 	o.until("table list", `silver/users +\d+ +1 `)
 }
 

@@ -29,11 +29,11 @@ func TestAColumnThatIsNoLongerExcludedHasANoticeUntilASnapshotArrives(t *testing
 	b.Topic("shop.globex.users", 1)
 	b.Put(tenantUser("acme", 1, "555-0101"))
 	b.Put(userWithoutPhone("globex", 1))
-	o.run(0, "connector create shop commit.interval.ms=10 topics=shop.acme.users,shop.globex.users columns.new=allow "+
+	o.run(0, "connector create shop --reveal commit.interval.ms=10 topics=shop.acme.users,shop.globex.users columns.new=allow "+
 		"bronze.columns.exclude=phone,email,fax")
 	o.until("table list", `(?s)silver/shop.acme.users +\d+ +1 .*silver/shop.globex.users +\d+ +1 `)
 
-	o.run(0, "connector put shop --patch bronze.columns.exclude=email")
+	o.run(0, "connector put shop --reveal --patch bronze.columns.exclude=email")
 	o.until("connector notices shop", `(?s)column-emptied.*phone of shop.acme.users`)
 	o.run(0, "connector notices shop", "!phone of shop.globex", "!column email of", "!column fax of")
 	o.until("connector status shop", "attention")
@@ -74,7 +74,7 @@ func TestANewExclusionSaysThatBronzeKeepsEarlierValues(t *testing.T) {
 
 	const warning = "remain readable in bronze.*table erase TABLE --column COLUMN"
 	o.run(0, "connector put shop --patch bronze.columns.exclude=phone", warning)
-	o.run(0, "connector put shop --patch topic.override.shop.acme.users.bronze.columns.exclude=phone,fax", warning)
+	o.run(0, "connector put shop --reveal --patch topic.override.shop.acme.users.bronze.columns.exclude=phone,fax", warning)
 	o.run(0, "connector put shop --patch commit.interval.ms=20", "!table erase")
 
 	o.run(0, "table erase silver/shop.acme.users --column phone --yes")

@@ -62,7 +62,7 @@ func TestAnApprovedColumnIsListedAsShownAfterADeclaredRename(t *testing.T) {
 	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
 
 	const shown, held = `mobile +stored +shown +columns.approved`, ` mail +stored +held`
-	o.run(0, "connector put shop --patch topic.override.shop.acme.users.silver.columns.renames=phone:mobile,email:mail")
+	o.run(0, "connector put shop --reveal --patch topic.override.shop.acme.users.silver.columns.renames=phone:mobile,email:mail")
 	o.run(0, "connector columns shop", shown, held)
 
 	o.run(0, "connector stop shop") // so that no task with the earlier configuration gets the record
@@ -88,7 +88,7 @@ func TestTheAdviceForAnExcludedKeySparesOtherTables(t *testing.T) {
 		t.Fatalf("the status is %s", text)
 	}
 
-	o.run(0, "connector put shop --patch "+ownList+"=phone")
+	o.run(0, "connector put shop --reveal --patch "+ownList+"=phone")
 	o.until("table list", `silver/shop.acme.users +\d+ +1 `)
 	o.run(0, "table cat bronze/shop.acme.users -o json", "!555-0101")
 }

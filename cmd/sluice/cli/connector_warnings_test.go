@@ -32,21 +32,21 @@ func TestTopicThatReturnsWithoutItsMaskCausesAWarning(t *testing.T) {
 		warning = "warning: .* hide mail in silver/shop.a; code in silver/shop.b; mail in silver/shop.c, but"
 	)
 
-	s.run(0, "connector create shop"+all+hidden, "!become readable")
+	s.run(0, "connector create shop --reveal"+all+hidden, "!become readable")
 	for _, table := range []string{"a", "b", "c"} {
 		s.awaitRows("silver/shop."+table, 3)
 	}
 
 	s.run(0, "connector validate name=shop"+all, warning)
-	s.run(0, "connector put shop --patch topics=shop.d"+mask+exclude+include, "!become readable")
+	s.run(0, "connector put shop --reveal --patch topics=shop.d"+mask+exclude+include, "!become readable")
 	s.run(0, "connector validate name=shop"+all, warning)
 	s.run(0, "connector validate name=shop"+all+hidden, "!become readable")
 	s.run(0, "connector validate name=shop"+all+" silver.columns.exclude=mail,code", "!become readable")
 	s.run(0, "connector validate name=shop"+all+" columns.new=review", "!become readable")
-	s.run(0, "connector put shop --patch topics=shop.a,shop.b,shop.c", warning)
+	s.run(0, "connector put shop --reveal --patch topics=shop.a,shop.b,shop.c", warning)
 
 	s.run(0, "connector delete shop")
-	s.run(0, "connector create other"+all, warning)
+	s.run(0, "connector create other --reveal"+all, warning)
 }
 
 const validationRoute = "PUT /connector-plugins/LakehouseSink/config/validate"

@@ -166,10 +166,10 @@ func onEmptyNode(t *testing.T) stage {
 	return stage{operator: o, broker: br}
 }
 
-// onGuardedNode starts an empty node that has a salt in its environment, and refuses unconfirmed changes that reveal data.
+// onGuardedNode starts an empty node that has a salt in its environment.
 func onGuardedNode(t *testing.T) stage {
 	t.Setenv("MASK_SALT", "pepper")
-	o, br := newOperator(t, "connectors.reveal.confirm", "true")
+	o, br := newOperator(t)
 	return stage{operator: o, broker: br}
 }
 

@@ -64,7 +64,7 @@ func (l *laidOut) awaitClicks(even, odd int) {
 }
 
 // awaitMarks waits until the bronze table of a topic lists some of its many tables. That takes a commit of its own, which follows a
-// table's first rows. Until then, a validation can only warn that a table may hide a column, without naming the table.
+// table's first rows. Until then, a validation cannot name the table that hides a column.
 func (l *laidOut) awaitMarks(topic string, tables ...string) {
 	l.t.Helper()
 	for _, table := range tables {
@@ -160,7 +160,7 @@ func (l *laidOut) erase(hasBronze bool) {
 
 func (l *laidOut) removeTopic() {
 	l.run(1, "table drop "+l.odd+" --yes", "connector shop writes "+l.odd)
-	l.run(0, "connector put shop --patch topics=views topic.override.clicks.silver.filter=")
+	l.run(0, "connector put shop --reveal --patch topics=views topic.override.clicks.silver.filter=")
 	l.view()
 	l.awaitRows(l.views, 2)
 

@@ -129,7 +129,7 @@ func TestSettingsForOneTable(t *testing.T) {
 	first := s.epochs("shop", 4)
 
 	// Another topic concerns no task.
-	s.run(0, "connector put shop --patch topics.exclude=shop.tmp")
+	s.run(0, "connector put shop --reveal --patch topics.exclude=shop.tmp")
 	s.awaitRows("silver/shop.late", 3)
 	second := s.epochs("shop", 6)
 	s.restarted(first, second, "")

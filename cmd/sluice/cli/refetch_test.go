@@ -116,7 +116,7 @@ func TestTheFixFetchesEventsThatWereLeftOut(t *testing.T) {
 		s := newClicks(t)
 		s.run(0, "connector create clicks silver.filter=after.n!=2"+withoutBronze)
 		s.awaitRows("silver/clicks", 3)
-		s.run(0, "connector put clicks --patch silver.filter=")
+		s.run(0, "connector put clicks --reveal --patch silver.filter=")
 		s.followEventAdvice("rows-lost")
 		s.awaitRows("silver/clicks", 4)
 		s.awaitHealthy("clicks")

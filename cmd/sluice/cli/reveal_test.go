@@ -3,23 +3,25 @@ package cli
 import (
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 const (
 	unmaskedShop = " topics=shop.a cdc.format=debezium-flat commit.interval.ms=50 silver.columns.mask.salt=secret"
 	maskedShop   = unmaskedShop + " silver.columns.mask=mail"
-	removesMask  = "would reveal hidden data: connector \\w+ removes mail from silver.columns.mask"
+	removesMask  = "would reveal hidden data: .*connector \\w+ removes mail from silver.columns.mask"
 )
 
-func TestANodeCanRequireConfirmationsOfRevealingChanges(t *testing.T) {
+func TestARevealingChangeNeedsAConfirmation(t *testing.T) {
 	t.Parallel()
-	o, br := newOperator(t, "connectors.reveal.confirm", "true")
+	o, br := newOperator(t)
 	br.Topic("shop.a", 1)
 	br.Put(broker.Rec("shop.a", 0, `{"id":1}`, `{"id":1,"mail":"ann@example.org"}`))
 	o.run(0, "connector create shop"+maskedShop)
@@ -50,7 +52,8 @@ func TestANodeCanRequireConfirmationsOfRevealingChanges(t *testing.T) {
 
 	o.run(1, "connector get a") // The refused files have changed nothing.
 	o.run(0, "connector apply --dry-run -f "+file)
-	o.run(0, "connector put shop --patch silver.columns.mask=mail,name")
+	o.run(1, "connector put shop --patch silver.columns.mask=mail,email", "lists email in silver.columns.mask.*the closest is mail")
+	o.run(0, "connector put shop --reveal --patch silver.columns.mask=mail,name")
 
 	o.run(0, "connector delete shop")
 	o.run(1, "connector create shop"+unmaskedShop, "removes mail, name from")
@@ -63,7 +66,7 @@ func TestANodeCanRequireConfirmationsOfRevealingChanges(t *testing.T) {
 
 func TestACancellationThatIsNotConfirmedLetsTheRebuildGoOn(t *testing.T) {
 	t.Parallel()
-	o, br := newOperator(t, "connectors.reveal.confirm", "true")
+	o, br := newOperator(t)
 	br.Topic("shop.a", 1)
 	br.Put(broker.Rec("shop.a", 0, `{"id":1}`, `{"id":1,"mail":"ann@example.org"}`))
 	o.run(0, "connector create shop"+unmaskedShop)
@@ -85,9 +88,9 @@ func TestACancellationThatIsNotConfirmedLetsTheRebuildGoOn(t *testing.T) {
 	o.run(0, "connector get shop", "!mail")
 }
 
-func TestOnlyAPersonIsAskedAboutARevealingChangeByDefault(t *testing.T) {
+func TestOnlyAPersonIsAskedIfTheNodeRequiresNoConfirmation(t *testing.T) {
 	t.Parallel()
-	o, _ := newOperator(t)
+	o, _ := newOperator(t, "connectors.reveal.confirm", "false")
 	o.run(0, "connector create shop"+maskedShop)
 
 	var questions []string
@@ -119,4 +122,84 @@ func TestOnlyAPersonIsAskedAboutARevealingChangeByDefault(t *testing.T) {
 
 	o.run(0, "connector put shop"+maskedShop, "!removed:")
 	o.run(0, "connector put shop topics=shop.a", "removed: silver.columns.mask=mail\n", "removed: silver.columns.mask.salt=", "!secret")
+}
+
+func TestTheCommandOfARefusalLetsAConnectClientPass(t *testing.T) {
+	t.Parallel()
+	o, _ := newOperator(t)
+	client := &restClient{base: o.url, http: http.DefaultClient}
+
+	const salt, own = "silver.columns.mask.salt", "topic.override.a.silver.columns.mask"
+	for _, config := range []map[string]string{
+		{"silver.columns.mask": "mail", own: "name", salt: "first-secret"},
+		{"silver.columns.mask": "mail", own: "", salt: "second-secret"},
+		{"silver.filter": "after.plan != 'a b'"},
+	} {
+		config["connector.class"] = "LakehouseSink"
+		config["topics"] = "a"
+		status, err := client.do(t.Context(), "PUT", connectorPath("shop", "/config"), config, nil)
+		if status != http.StatusPreconditionRequired || strings.Contains(err.Error(), "-secret") {
+			t.Fatalf("%v: %d %v", config, status, err)
+		}
+
+		_, line, _ := strings.Cut(err.Error(), "\nsluice ")
+		shell := exec.CommandContext(t.Context(), "sh", "-c", `printf '%s\n' `+line)
+		shell.Env = []string{"SILVER_COLUMNS_MASK_SALT=" + config[salt]}
+		words := strings.Split(strings.TrimSuffix(string(expect.Must(shell.Output())), "\n"), "\n")
+
+		var output strings.Builder
+		expect.Equal(t, Main(Streams{In: strings.NewReader(""), Out: &output, Err: &output}, o.env, words, ""), 0, line, &output)
+		expect.Must(client.do(t.Context(), "PUT", connectorPath("shop", "/config"), config, nil))
+	}
+}
+
+func TestARestoreThatRemovesAMaskNeedsAConfirmation(t *testing.T) {
+	t.Parallel()
+	o, _ := newOperator(t)
+	file := filepath.Join(o.dir, "snapshot")
+	o.run(0, "connector create shop"+unmaskedShop)
+	o.run(0, "cluster snapshot "+file)
+	o.run(0, "connector put shop"+maskedShop)
+
+	o.run(1, "cluster restore "+file, removesMask, "--reveal")
+	o.run(0, "connector get shop", "mask.*mail")
+	o.run(0, "cluster restore --reveal "+file)
+	o.run(0, "connector get shop", "!mail")
+
+	o.run(0, "connector put shop"+maskedShop)
+	o.run(0, "connector delete shop")
+	o.run(0, "cluster restore "+file) // The cluster is empty.
+}
+
+func TestATopicThatReturnsWithoutItsMaskNeedsAConfirmation(t *testing.T) {
+	t.Parallel()
+	o, br := newOperator(t)
+	br.Topic("shop.a", 1)
+	br.Put(broker.Rec("shop.a", 0, `{"id":1}`, `{"id":1,"mail":"ann@example.org"}`))
+	o.run(0, "connector create shop"+maskedShop)
+	(&shop{operator: o}).awaitRows("silver/shop.a", 1)
+
+	o.run(0, "connector put shop --reveal --patch topics=other silver.columns.mask=")
+	o.run(1, "connector put shop --patch topics=shop.a", "would reveal hidden data: .*the stored rows hide mail in silver/shop.a")
+	o.run(0, "connector put shop"+maskedShop)
+}
+
+func TestTheTablesOfOtherSinksThatShowAHiddenColumnAreNamed(t *testing.T) {
+	t.Parallel()
+	o, br := newOperator(t)
+	br.Topic("shop.a", 1)
+	br.Topic("shop.b", 2)
+	br.Put(broker.Rec("shop.a", 0, `{"id":1}`, `{"id":1,"mail":"ann@example.org"}`), broker.Rec("shop.b", 1, `{"id":1}`, `{"id":1,"n":2}`))
+
+	const both = unmaskedShop + " topics=shop.a,shop.b"
+	o.run(0, "connector create shop"+both)
+	o.run(0, "connector create history"+both+" silver.scd.type=2 bronze.path=raw/${topic} silver.path=history/${topic}")
+	for _, table := range []string{"silver/shop.a", "history/shop.a", "history/shop.b"} {
+		(&shop{operator: o}).awaitRows(table, 1)
+	}
+
+	o.run(0, "connector put shop --patch silver.columns.mask=mail", "history/shop.a shows mail", "!history/shop.b")
+	o.run(0, "connector columns shop", "mail +stored +masked, but shown in history/shop.a ", "!history/shop.b")
+	o.run(0, "connector put history --patch silver.columns.exclude=mail", "!shows mail")
+	o.run(0, "connector columns shop", "!shown in")
 }

@@ -221,7 +221,7 @@ func TestRebuildFromAnotherMachine(t *testing.T) {
 	s.run(1, "table info shop.a"+node, "cannot be read from this machine")
 	s.run(0, "table rebuild shop.a --yes silver.filter=after.id>1"+node, "2 rows. It had 3")
 	s.run(0, "table why "+s.table("silver/shop.a")+" --key id=1", "filtered out by silver.filter")
-	s.run(0, "table rebuild file:///of/another/machine/silver/shop.a --connector shop --yes silver.filter="+node, "3 rows. It had 2")
+	s.run(0, "table rebuild file:///of/another/machine/silver/shop.a --reveal --connector shop --yes silver.filter="+node, "3 rows. It had 2")
 }
 
 func TestRebuildOfJoinedTopics(t *testing.T) {
@@ -311,8 +311,8 @@ func TestCancelRebuild(t *testing.T) {
 	s.zeroFirstFile("bronze/shop.a")
 
 	for _, settings := range []map[string]string{{"silver.keys": "code", "silver.filter": "after.id>1"}, {"silver.filter": "after.id>9"}} {
-		if _, err := s.request("POST", "/sluice/v1/tables/silver%2Fshop.a/rebuild", apitypes.RebuildRequest{Settings: settings},
-			nil); err != nil {
+		if _, err := s.request("POST", "/sluice/v1/tables/silver%2Fshop.a/rebuild?reveal=true",
+			apitypes.RebuildRequest{Settings: settings}, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -321,7 +321,7 @@ func TestCancelRebuild(t *testing.T) {
 	s.until("connector status shop", `(?s)rebuild-running silver/shop.a.*being rebuilt`)
 	s.until("connector status shop", `task 1: .*--cancel`)
 
-	s.run(0, "table rebuild shop.a --cancel", "is cancelled", "silver.keys")
+	s.run(0, "table rebuild shop.a --reveal --cancel", "is cancelled", "silver.keys")
 	s.awaitRows("silver/shop.a", 4)
 	s.awaitHealthy("shop")
 	if now := fmt.Sprint(s.config("shop")); now != before {

@@ -6,13 +6,13 @@ import (
 	"testing"
 )
 
-const rebuildVisits = "table rebuild silver/visits --yes "
+const rebuildVisits = "table rebuild silver/visits --reveal --yes "
 
 func TestRebuildRefusesAWiderFilterAfterAnEarlierLoss(t *testing.T) {
 	t.Parallel()
 	s := newVisits(t, "bronze.enabled=false silver.filter=after.n!=12")
 	s.awaitRows("silver/visits", 11)
-	s.run(0, "connector put visits --patch silver.filter=")
+	s.run(0, "connector put visits --reveal --patch silver.filter=")
 	s.until("connector notices visits", "rows-lost")
 
 	s.run(0, rebuildVisits+"silver.filter=after.n>4", "7 copied")
@@ -23,6 +23,7 @@ func TestRebuildRefusesAWiderFilterAfterAnEarlierLoss(t *testing.T) {
 
 	refusal := s.run(1, rebuildVisits+"silver.filter=", "--undo", "offsets set")
 	fix := regexp.MustCompile("sluice connector put [^`]*").FindString(refusal)
+	fix = strings.Replace(fix, "--patch", "--patch --reveal", 1)
 	for command := range strings.SplitSeq(fix, " && ") {
 		s.run(0, strings.TrimPrefix(strings.ReplaceAll(command, "'", ""), "sluice "))
 	}
@@ -65,7 +66,7 @@ func TestFailedRebuildNeitherDropsNorConvertsNewEvents(t *testing.T) {
 			t.Parallel()
 			s := newFailedRebuild(t, key+"="+value+" silver.columns.computed={'ok':after.ok+'!'}")
 			s.until("connector notices visits", "conflicts with the current value of "+key)
-			s.run(0, "table rebuild silver/visits --cancel --yes")
+			s.run(0, "table rebuild silver/visits --reveal --cancel --yes")
 			s.awaitRows("silver/visits", 24)
 			s.wantMatches("zip LIKE '0%'", 18)
 		})
@@ -87,7 +88,7 @@ func TestOneOfManyTablesReportsWhatAFormerFilterHasDropped(t *testing.T) {
 
 	s.sendVisits(13, 36)
 	s.awaitRows("silver/others", 8)
-	s.run(0, "connector put visits --patch silver.filter=")
+	s.run(0, "connector put visits --reveal --patch silver.filter=")
 	s.until("connector notices visits", "(?s)rows-lost.*others")
 
 	for _, command := range []string{"stop", "offsets reset", "resume"} {

@@ -66,7 +66,7 @@ func TestFailedRebuildLeavesTheOldPropertiesButHidesColumns(t *testing.T) {
 	s.wantMatches("ok = 'yes'", 9)
 
 	// The same change is no longer deferred when it is made again.
-	s.run(0, "table rebuild silver/visits --cancel --yes")
+	s.run(0, "table rebuild silver/visits --reveal --cancel --yes")
 	s.run(0, "connector put visits --patch topic.override.visits.silver.partition.by=day(at)")
 	s.until("connector notices visits", "conflicts with the current value of silver.partition.by")
 }

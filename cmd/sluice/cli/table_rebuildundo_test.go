@@ -9,7 +9,7 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 )
 
-const undoVisits = "table rebuild silver/visits --undo "
+const undoVisits = "table rebuild silver/visits --reveal --undo "
 
 // wantVisits checks that a table has a number of events, once each and with their original values.
 func (s *shop) wantVisits(table string, n int) {
@@ -107,7 +107,7 @@ func TestUndoIsRefusedWithItsReason(t *testing.T) {
 
 	s.run(0, "connector put visits --patch silver.columns.exclude=zip")
 	s.run(1, undoVisits+"--yes", "properties have changed")
-	s.run(0, "connector put visits --patch silver.columns.exclude= commit.interval.ms=60")
+	s.run(0, "connector put visits --reveal --patch silver.columns.exclude= commit.interval.ms=60")
 
 	// Partition 2 has had two records before the rebuild.
 	deleteRecordsBelow := func(offset int64) {

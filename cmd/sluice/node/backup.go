@@ -89,7 +89,7 @@ func (n *Node) restoreBackup(ctx context.Context, lake objstore.Bucket, admit fu
 	}
 
 	if len(n.coord.Connectors()) == 0 {
-		restored, err := n.restoreRecord(ctx, "", mayBeDrill)
+		restored, err := n.restoreRecord(ctx, "", mayBeDrill, nil)
 		switch {
 		case errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrConflict), errors.Is(err, cluster.ErrInvalid):
 			n.log.Warn("the backup's connectors were not all restored; `sluice cluster restore --from-lake` tries again, but it also "+

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lakeformat"
@@ -114,8 +115,11 @@ func (r *registrar) round(ctx context.Context) map[string]error {
 	}
 
 	problems, registered := map[string]error{}, 0
+	graph, hidingSinks := r.n.connectors.Graph(), r.n.hidingSinks()
 	for name, path := range names {
-		err := r.register(ctx, name, path)
+		writer := cmp.Or(graph.Writer(lineage.Place{Lake: r.n.o.Settings.LakeURL, Path: path}), &lineage.Writer{})
+		mayBeBronze := writer.Kind == lineage.BronzeClaim || writer.Connector == ""
+		err := r.register(ctx, name, path, mayBeBronze && hidingSinks[writer.Connector] && !r.n.o.Settings.CopiesBronze)
 		switch {
 		case err == nil, errors.Is(err, delta.ErrNotTable):
 			registered++
@@ -137,7 +141,8 @@ func (r *registrar) round(ctx context.Context) map[string]error {
 	return problems
 }
 
-func (r *registrar) register(ctx context.Context, name lakeformat.CatalogName, path string) error {
+// register creates or updates the entry of a table. With withholdsRecords, a table of raw records gets no new one.
+func (r *registrar) register(ctx context.Context, name lakeformat.CatalogName, path string, withholdsRecords bool) error {
 	root, err := r.n.names.Root(ctx)
 	if err != nil {
 		return err
@@ -153,12 +158,14 @@ func (r *registrar) register(ctx context.Context, name lakeformat.CatalogName, p
 	}
 
 	m := s.Metadata
+	_, hasRecords := s.Property(delta.PropAppendOnly)
 	return r.catalog.Register(ctx, catalog.Table{
 		Name:             name,
 		ID:               m.ID,
 		Schema:           m.SchemaString,
 		PartitionColumns: m.PartitionColumns,
 		Location:         root + "/" + path,
+		UpdatesOnly:      withholdsRecords && hasRecords,
 	})
 }
 

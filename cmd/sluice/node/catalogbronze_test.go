@@ -1,10 +1,12 @@
 package node
 
 import (
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/internal/testkit/icebergrest"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -50,15 +53,76 @@ func TestBronzeCanStayOutOfCatalogs(t *testing.T) {
 	}
 }
 
+func TestTheBronzeOfASinkThatMasksGetsNoNewEntry(t *testing.T) {
+	t.Parallel()
+	var mu sync.Mutex
+	entries := map[string][]byte{}
+	unity := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+
+		body := expect.Must(io.ReadAll(r.Body))
+		var table struct {
+			Name   string
+			Schema string `json:"schema_name"`
+		}
+		if json.Unmarshal(body, &table) == nil {
+			entries[table.Schema+"."+table.Name] = body
+		} else if _, name, _ := strings.Cut(r.URL.Path, "/main."); entries[name] != nil {
+			expect.Must(w.Write(entries[name]))
+		} else {
+			http.NotFound(w, r)
+		}
+	}))
+	t.Cleanup(unity.Close)
+
+	var fake icebergrest.Fake
+	iceberg := httptest.NewServer(&fake)
+	t.Cleanup(iceberg.Close)
+
+	for url, has := range map[string]func(name string) bool{
+		"iceberg+" + iceberg.URL: func(name string) bool { return fake.Table(name).UUID != "" },
+		"unity+" + unity.URL + "/main": func(name string) bool {
+			mu.Lock()
+			defer mu.Unlock()
+			return entries[name] != nil
+		},
+	} {
+		b := broker.Start(t)
+		n := startNode(t, b.Servers(), nil, "catalog.url", url, "catalog.interval", "1s")
+		await := func(name string) {
+			proc.Eventually(t, 2*time.Minute, name+" has an entry in "+url, func() (bool, string) { return has(name), "" })
+		}
+		for _, topic := range []string{"early", "late"} {
+			b.Topic(topic, 1)
+			b.Put(broker.Rec(topic, 0, cdctest.ID(1), cdctest.Event{After: `{"id":1,"mail":"a"}`, LSN: 1}.String()))
+		}
+
+		n.createSink("shop", "early")
+		await("bronze.early")
+		n.call("PATCH", "/connectors/shop/config", object("topics", "early,late", "silver.columns.exclude", "mail"), http.StatusOK)
+		await("silver.late")
+
+		config := n.call("GET", "/connectors/shop/config", "", http.StatusOK)
+		report := n.call("PUT", "/connector-plugins/LakehouseSink/config/validate?warnings=true", config, http.StatusOK)
+		expect.Contains(t, report, "show the hidden columns: bronze.early. Drop")
+		expect.Equal(t, has("bronze.late"), false, url)
+
+		n.call("PATCH", "/connectors/shop/config?reveal=true", object("silver.columns.exclude", ""), http.StatusOK)
+		await("bronze.late")
+	}
+}
+
 func TestConnectorsKnowWhetherTheNodePublishesBronze(t *testing.T) {
 	t.Parallel()
 
 	unity := catalog.Config{URL: "unity+https://catalog.invalid/main"}
 	iceberg, copies := catalog.Config{URL: "iceberg+https://catalog.invalid"}, sinkcatalog.Entries{Storage: sinkcatalog.InCatalog}
 	for s, want := range map[*settings.Settings]bool{
-		{}:                                  false,
-		{Catalog: unity}:                    true,
-		{Catalog: unity, HidesBronze: true}: false,
+		{}:                                   false,
+		{Catalog: unity}:                     false,
+		{Catalog: unity, CopiesBronze: true}: true,
+		{Catalog: unity, HidesBronze: true}:  false,
 
 		{Catalog: iceberg, CatalogEntries: copies}:                     false,
 		{Catalog: iceberg, CatalogEntries: copies, CopiesBronze: true}: true,

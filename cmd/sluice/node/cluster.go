@@ -23,14 +23,17 @@ var _ api.Cluster = clusterPort{}
 // catchUpTimeout limits how long a follower tries to learn of the newest changes before it makes one.
 const catchUpTimeout = 200 * time.Millisecond
 
-// recorded calls write, which turns a copy of a connector into what it has stored, and records the difference as activity.
-func (p clusterPort) recorded(ctx context.Context, name string, write func(*cluster.Connector) error) (cluster.Connector, error) {
-	if !p.LeaderInfo().Self {
+func (n *Node) catchUp(ctx context.Context) {
+	if !n.coord.LeaderInfo().Self {
 		brief, cancel := context.WithTimeout(ctx, catchUpTimeout)
-		_ = p.Sync(brief) // At worst, the difference includes a change that was just made through another node.
+		_ = n.coord.Sync(brief) // At worst, the node misses a change that was just made through another one.
 		cancel()
 	}
+}
 
+// recorded calls write, which turns a copy of a connector into what it has stored, and records the difference as activity.
+func (p clusterPort) recorded(ctx context.Context, name string, write func(*cluster.Connector) error) (cluster.Connector, error) {
+	p.n.catchUp(ctx)
 	before, _ := p.Connector(name) // It is the zero value for a new one.
 	after := before
 	if err := write(&after); err != nil {

@@ -261,7 +261,7 @@ func TestImportedRowsAreAccountedForAndReturnWithAnUndo(t *testing.T) {
 			n.wantEvents(t, "db", 0, 2, 3, 4, 5, 7)
 
 			proc.Eventually(t, time.Minute, "the undo is accepted", func() (bool, string) {
-				status, body := n.try("POST", "/sluice/v1/tables/silver%2Fdb/rebuild", `{"undo":true}`)
+				status, body := n.try("POST", "/sluice/v1/tables/silver%2Fdb/rebuild?reveal=true", `{"undo":true}`)
 				return status == http.StatusAccepted, body
 			})
 			n.wantEvents(t, "db", 0, 1, 2, 3, 4, 5, 6, 7)

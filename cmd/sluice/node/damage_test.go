@@ -19,7 +19,7 @@ func TestNoticesOfDamageOutlastConfigurations(t *testing.T) {
 	}
 
 	put := func(status int, more ...string) {
-		n.call("PUT", "/connectors/c/config", object(append([]string{"connector.class", "LakehouseSink", "topics", "shards",
+		n.call("PUT", "/connectors/c/config?reveal=true", object(append([]string{"connector.class", "LakehouseSink", "topics", "shards",
 			"commit.interval.ms", "50", "silver.columns.exclude", "socal"}, more...)...), status)
 	}
 

@@ -101,7 +101,7 @@ func (r fileRules) Checker(planned []cluster.Connector) func(context.Context, cl
 	}
 }
 
-// ShareTables implements connectordir.Rules. Since next is valid, only an overlap makes its validation fail.
+// ShareTables implements reveal.Evidence. Since next is valid, only an overlap makes its validation fail.
 func (r fileRules) ShareTables(ctx context.Context, stored, next cluster.Connector) bool {
 	stored.Config = maps.Clone(stored.Config)
 	for key := range stored.Config {

@@ -13,6 +13,7 @@ import (
 
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/testkit/broker"
+	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/proc"
 )
 
@@ -96,6 +97,7 @@ func TestFilesInAClusterOfThree(t *testing.T) {
 	lead("n1")
 	setAll("shop.yaml", shopFile)
 	first := n2.awaitFiles(cluster.FilesApplied, "")
+	h.broker.Put(broker.Rec("orders", 0, cdctest.ID(0), cdctest.Event{After: `{"id":0,"email":"a"}`}.String())) // for the mask to match
 	h.flows(n1)
 
 	// The nodes differ for a while, also across a change of the leader.

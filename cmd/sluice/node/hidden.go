@@ -4,18 +4,23 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/connectors/cdc"
+	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/coordinator"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/privacy/hiding"
 )
 
 // This file has the node's part in hiding data. Bronze stores the values that silver masks, so the setting catalog.bronze=false keeps
-// bronze tables out of the catalogs.
+// bronze tables out of the catalogs. Without that setting, those of a sink that hides columns get no new entry in catalog.url.
 
 // ListColumns implements api.Lake.
 func (l lakePort) ListColumns(ctx context.Context, c cluster.Connector) ([]apitypes.Column, error) {
@@ -30,6 +35,60 @@ func (n *Node) staysOutOfCatalogs(graph *lineage.Graph, path string, name lakefo
 	}
 	writer := graph.Writer(lineage.Place{Lake: n.o.Settings.LakeURL, Path: path})
 	return name.Namespace == "bronze" || (writer != nil && writer.Kind == lineage.BronzeClaim)
+}
+
+// hidingSinks returns the names of the sinks whose bronze tables have columns that silver hides. It has the empty name too if there are
+// any, or have been, since that stands for the tables without a writer: dead letters, and those of removed topics.
+func (n *Node) hidingSinks() map[string]bool {
+	names := map[string]bool{}
+	for _, c := range slices.Concat(n.coord.Connectors(), n.coord.DeletedConnectors()) {
+		if reveal.HidesInSilver(c.Config) {
+			names[c.Name] = true
+			names[""] = true
+		}
+	}
+	return names
+}
+
+// entriesTimeout limits the search for the entries of bronze tables in catalog.url.
+const entriesTimeout = 2 * time.Second
+
+// shownElsewhereNotes warns of the other sinks' tables and of the entries in catalog.url that show what a sink hides.
+func (n *Node) shownElsewhereNotes(ctx context.Context, props map[string]string) []config.Problem {
+	if !hiding.Mentioned(props) {
+		return nil
+	}
+	sink, err := config.Parse(props, n.connectors.Defaults.ForTasks())
+	if err != nil { // It is no sink.
+		return nil
+	}
+
+	notes := n.connectors.ShownElsewhereNotes(ctx, sink)
+	if s := n.o.Settings; s.Catalog.URL == "" || s.CopiesBronze || sink.LakeURL != s.LakeURL || !reveal.HidesInSilver(props) {
+		return notes
+	}
+
+	var names []lakeformat.CatalogName
+	for _, flow := range n.connectors.Graph().Flows(sink.Name) {
+		if flow.Kind == lineage.BronzeClaim && flow.Matches == nil {
+			names = append(names, lakeformat.CatalogNameOf(flow.Output.Path))
+		}
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, entriesTimeout)
+	defer cancel()
+
+	entries, err := catalog.Existing(ctx, n.o.Settings.Catalog, names)
+	if len(entries) == 0 { // The notice catalog-incomplete reports a catalog that does not answer.
+		return notes
+	}
+	if err != nil {
+		entries = append(entries, "perhaps others")
+	}
+
+	text := "catalog.url has entries for bronze tables, which show the hidden columns: " + strings.Join(entries, ", ") +
+		". Drop them there without purging their files"
+	return append(notes, config.Problem{Note: true, Kind: apitypes.EffectShownElsewhere, Reason: text})
 }
 
 // catalogLake is the node's lake without the tables that stay out of catalogs.
@@ -55,19 +114,51 @@ func (l catalogLake) Names(ctx context.Context, maxAge time.Duration) (map[lakef
 }
 
 // reveals implements api.Options.Reveals.
-func (n *Node) reveals(ctx context.Context, config map[string]string, deletes []string) []string {
-	plan := reveal.Plan{
-		Puts:        []cluster.Connector{{Name: config["name"], Config: config}},
-		Current:     map[string]cluster.Connector{},
-		Deleted:     n.coord.DeletedConnectors(),
-		ShareTables: fileRules{n}.ShareTables,
+func (n *Node) reveals(ctx context.Context, props map[string]string, deletes []string) []string {
+	plan := reveal.Plan{Puts: []cluster.Connector{{Name: props["name"], Config: props}}}
+	return n.findRevealed(ctx, plan, func(name string) bool { return slices.Contains(deletes, name) })
+}
+
+// snapshotReveals implements api.Options.SnapshotReveals.
+func (n *Node) snapshotReveals(ctx context.Context, snapshot []byte) []string {
+	saved, err := coordinator.ConnectorsIn(snapshot)
+	if err != nil { // The restore reports it.
+		return nil
 	}
 
+	isDeleted := func(name string) bool {
+		return !slices.ContainsFunc(saved, func(c cluster.Connector) bool { return c.Name == name })
+	}
+	return n.findRevealed(ctx, reveal.Plan{Puts: saved, IsRestore: true}, isDeleted)
+}
+
+// findRevealed completes a plan with the cluster's connectors, and returns what it may reveal.
+func (n *Node) findRevealed(ctx context.Context, plan reveal.Plan, isDeleted func(name string) bool) []string {
+	n.catchUp(ctx)
+	plan.Current = map[string]cluster.Connector{}
+	plan.Deleted = n.coord.DeletedConnectors()
 	for _, c := range n.coord.Connectors() {
 		plan.Current[c.Name] = c
-		if slices.Contains(deletes, c.Name) {
+		if isDeleted(c.Name) {
 			plan.Deletes = append(plan.Deletes, c)
 		}
 	}
-	return reveal.Find(ctx, plan)
+
+	if plan.IsRestore && len(plan.Current) == 0 {
+		return nil
+	}
+	return reveal.Find(ctx, plan, fileRules{n})
+}
+
+// HasNeverMatched implements reveal.Evidence.
+func (r fileRules) HasNeverMatched(ctx context.Context, stored cluster.Connector, name string) bool {
+	return r.n.connectors.HasNeverMatched(ctx, stored, name)
+}
+
+// Exposures implements reveal.Evidence.
+func (r fileRules) Exposures(ctx context.Context, stored, next cluster.Connector) []string {
+	found, _ := withOwnFormats(func(all *cdc.Registry) ([]string, error) { // Without formats, there is no sample.
+		return r.n.connectors.Exposures(ctx, all, stored, next), nil
+	})
+	return found
 }

@@ -50,7 +50,7 @@ func (s routedSink) awaitIDs(table, want string) {
 
 func (s routedSink) patch(key, value string) {
 	s.t.Helper()
-	s.call("PATCH", "/connectors/r/config", object(key, value), http.StatusOK)
+	s.call("PATCH", "/connectors/r/config?reveal=true", object(key, value), http.StatusOK)
 }
 
 // rebuildWith requests the rebuild of a table with one setting, and checks that the answer contains some text.

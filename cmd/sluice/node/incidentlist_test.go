@@ -258,7 +258,7 @@ var incidents = []incident{
 			s.create("shop", "silver.filter=after.id!=2")
 			s.awaitLastMerged()
 		},
-		happen: func(s *scene) { s.run(0, "connector", "put", "shop", "--patch", "silver.filter=") },
+		happen: func(s *scene) { s.run(0, "connector", "put", "shop", "--patch", "--reveal", "silver.filter=") },
 	},
 	{
 		name:   "silver.keys is not unique in the source",

@@ -227,7 +227,7 @@ func TestRetryRestoresNoRowWhoseTombstonePrecededTheFirstRow(t *testing.T) {
 	c.awaitRows("silver/t", `[{"v":"3"}]`)
 	n.until(c.own+"/letters", `{"open":2,`)
 
-	n.call("PATCH", "/connectors/t/config", `{"silver.filter": null}`, 200)
+	n.call("PATCH", "/connectors/t/config?reveal=true", `{"silver.filter": null}`, 200)
 	c.retry(`"resolved":2`)
 	c.awaitRows("silver/t", `[{"v":"b"},{"v":"3"}]`)
 }

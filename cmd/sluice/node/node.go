@@ -317,7 +317,7 @@ func (n *Node) defaults() config.Defaults {
 		Dialect:     s.QueryDialect,
 		Published:   s.Catalog.IsIceberg(),
 
-		PublishesBronze: s.Catalog.URL != "" && !s.HidesBronze && (s.CopiesBronze || !s.CatalogEntries.Copies()),
+		PublishesBronze: s.Catalog.URL != "" && s.CopiesBronze,
 
 		NewLake:            n.hasNewLake,
 		NewLakeVersionsMax: n.newLakeVersionsMax,
@@ -352,6 +352,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 		Defaults:        d,
 		Reach:           n.reach,
 		Reveals:         n.reveals,
+		SnapshotReveals: n.snapshotReveals,
 		KafkaClusterID:  n.clients.clusterID,
 		Health:          n.health,
 		AdmitChange:     n.coord.RequireFloor,

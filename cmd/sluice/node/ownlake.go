@@ -191,5 +191,5 @@ func (n *Node) checkConnector(ctx context.Context, props map[string]string) []co
 	if recorder := n.recorder.Load(); recorder != nil && n.memory.Facts().Defaults == nil {
 		recorder.AwaitStart(ctx)
 	}
-	return n.connectors.Check(ctx, props)
+	return append(n.connectors.Check(ctx, props), n.shownElsewhereNotes(ctx, props)...)
 }

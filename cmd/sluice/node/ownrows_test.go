@@ -92,7 +92,7 @@ func TestAppendedTableChangesWithoutItsRecords(t *testing.T) {
 			if err := c.broker.DeleteRecords(c.topic, 0, 3); err != nil {
 				t.Fatal(err)
 			}
-			refusal := c.run("table", "rebuild", "silver/clicks", "--yes", "silver.columns.mask=")
+			refusal := c.run("table", "rebuild", "silver/clicks", "--yes", "--reveal", "silver.columns.mask=")
 			advice := regexp.MustCompile(`\n *sluice (connector put .*silver.path=silver/\$\{topic\}(\w+).*)`).FindStringSubmatch(refusal)
 			if advice == nil || !strings.Contains(refusal, "only hashes of email") || !strings.Contains(refusal, "offsets 3 to") {
 				t.Fatalf("the removal of the mask prints: %s", refusal)
@@ -102,7 +102,7 @@ func TestAppendedTableChangesWithoutItsRecords(t *testing.T) {
 			for _, word := range regexp.MustCompile(`(?:'[^']*'|\S)+`).FindAllString(advice[1], -1) {
 				words = append(words, strings.ReplaceAll(word, "'", ""))
 			}
-			t.Log(refusal, c.run(words...))
+			t.Log(refusal, c.run(append(words, "--reveal")...))
 			c.awaitAnswer(c.sent-3, "SELECT count(*) FROM silver.clicks"+advice[2]+" WHERE email = 'ann@a.org'")
 			c.awaitAnswer(c.sent, "SELECT count(*) FROM silver.clicks")
 		})

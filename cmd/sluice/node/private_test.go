@@ -83,7 +83,7 @@ func onlySilver(t *testing.T, key, columns string) {
 		}
 	}
 
-	ask("ops", "PUT", "/connectors/c/config", object("connector.class", "LakehouseSink", "topics", "other"))
+	ask("ops", "PUT", "/connectors/c/config?reveal=true", object("connector.class", "LakehouseSink", "topics", "other"))
 	sees("analyst", why, "masks and filters are not known")
 
 	ask("ops", "DELETE", "/connectors/c", "")

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/api"
 	"sluice.io/sluice/cmd/sluice/node/clusterstate"
 	"sluice.io/sluice/cmd/sluice/node/mirrorstate"
+	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/debeziumprops"
 	"sluice.io/sluice/internal/cluster"
@@ -18,19 +19,36 @@ import (
 )
 
 // restoreFromLake implements `sluice cluster restore --from-lake`. It only adds what the cluster does not have, so it can be repeated.
-func (n *Node) restoreFromLake(ctx context.Context, cluster string) (api.Adopted, error) {
-	return n.restoreRecord(ctx, cluster, func(clusterstate.Record) bool { return false })
+func (n *Node) restoreFromLake(ctx context.Context, cluster string, confirm api.Confirm) (api.Adopted, error) {
+	return n.restoreRecord(ctx, cluster, func(clusterstate.Record) bool { return false }, confirm)
 }
 
 // restoreRecord creates the connectors and dashboards of a cluster. If that may still run on another lake, the connectors that would
-// disturb it are stopped.
-func (n *Node) restoreRecord(ctx context.Context, clusterID string, mayStillRun func(clusterstate.Record) bool) (api.Adopted, error) {
+// disturb it are stopped. confirm is nil if the cluster is new.
+func (n *Node) restoreRecord(ctx context.Context, clusterID string, mayStillRun func(clusterstate.Record) bool,
+	confirm api.Confirm) (api.Adopted, error) {
 	record, err := n.lostRecord(ctx, clusterID)
 	if errors.Is(err, clusterstate.ErrRestored) {
 		return api.Adopted{Message: "This cluster has already taken over the connectors in the lake, so nothing has changed."}, nil
 	}
 	if err != nil {
 		return api.Adopted{}, err
+	}
+
+	var connectors, added []cluster.Connector
+	for _, saved := range record.Connectors {
+		c := saved.Restored(nil)
+		connectors = append(connectors, c)
+		if _, missing := n.coord.Connector(c.Name); missing != nil {
+			added = append(added, c)
+		}
+	}
+
+	if confirm != nil {
+		deletesNone := func(string) bool { return false }
+		if err := confirm(n.findRevealed(ctx, reveal.Plan{Puts: added, IsRestore: true}, deletesNone)); err != nil {
+			return api.Adopted{}, err
+		}
 	}
 
 	done := api.Adopted{Message: "Restored from cluster " + record.Cluster + ". The tasks continue from the progress in their tables."}
@@ -41,11 +59,6 @@ func (n *Node) restoreRecord(ctx context.Context, clusterID string, mayStillRun 
 
 	n.restoring.begin()
 	var refusals []string
-	var connectors []cluster.Connector
-	for _, saved := range record.Connectors {
-		connectors = append(connectors, saved.Restored(nil))
-	}
-
 	for _, c := range n.sourcesLast(connectors) {
 		interferes := mayStillRun(record) && n.actsOutsideLake(c)
 		if interferes {

@@ -148,8 +148,8 @@ var definitions = []Definition{
 	{
 		Name:    "connectors.reveal.confirm",
 		Kind:    Switch,
-		Default: "false",
-		Help:    "refuse each request that removes a mask or an exclusion, unless it is confirmed with --reveal; set it on all nodes",
+		Default: "true",
+		Help:    "refuse each request that may reveal hidden data, unless it is confirmed with --reveal; set it on all nodes",
 		set:     as(boolean, func(s *Settings) *bool { return &s.ConfirmsReveals }),
 	},
 	{
@@ -286,7 +286,7 @@ var definitions = []Definition{
 	{
 		Name:        "catalog.bronze",
 		Kind:        Switch,
-		DefaultText: "true, but they are copied to a catalog's storage only if you set it",
+		DefaultText: "true, but you must set it for copies, and for the entries of a sink that hides columns",
 		Help:        "whether bronze tables and dead letters, which masks do not cover, are in catalog.url and in the node's Iceberg catalog",
 		set: func(s *Settings, _, text string) error {
 			publishes, err := boolean(text)

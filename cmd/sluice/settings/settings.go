@@ -51,7 +51,8 @@ type Settings struct {
 	CatalogIntervalGiven bool
 	// HidesBronze is the opposite of catalog.bronze.
 	HidesBronze bool
-	// CopiesBronze reports whether catalog.bronze=true is explicit, without which bronze is not copied to a catalog's storage.
+	// CopiesBronze reports whether catalog.bronze=true is explicit, without which bronze is not copied to a catalog's storage,
+	// and gets no new entry in catalog.url if its sink hides columns.
 	CopiesBronze bool
 	// CatalogEntries has catalog.storage and catalog.format.version.
 	CatalogEntries sinkcatalog.Entries

@@ -95,15 +95,9 @@ func (p plan) outcome() []cluster.Connector {
 	return slices.SortedFunc(maps.Values(all), func(a, b cluster.Connector) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// revelations returns a phrase for each mask or exclusion that a plan removes.
+// revelations returns a phrase for everything that a plan may reveal.
 func (s *Syncer) revelations(ctx context.Context, p plan) []string {
-	return reveal.Find(ctx, reveal.Plan{
-		Puts:        p.puts,
-		Deletes:     p.deletes,
-		Current:     p.current,
-		Deleted:     s.Cluster.DeletedConnectors(),
-		ShareTables: s.Rules.ShareTables,
-	})
+	return reveal.Find(ctx, reveal.Plan{Puts: p.puts, Deletes: p.deletes, Current: p.current, Deleted: s.Cluster.DeletedConnectors()}, s.Rules)
 }
 
 // check validates all connectors that the plan writes.

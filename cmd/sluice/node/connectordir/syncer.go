@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
 )
@@ -57,8 +58,7 @@ type Rules interface {
 	Complete(ctx context.Context, props, current map[string]string) (map[string]string, error)
 	// Checker returns a function that validates a connector for a cluster that has the planned ones.
 	Checker(planned []cluster.Connector) func(context.Context, cluster.Connector) error
-	// ShareTables reports whether a valid connector may write a table that a stored one has written.
-	ShareTables(ctx context.Context, stored, next cluster.Connector) bool
+	reveal.Evidence
 }
 
 // Options configure a Syncer.

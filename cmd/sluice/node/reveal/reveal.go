@@ -1,6 +1,6 @@
-// Package reveal finds the changes of connectors that would let hidden values into the lake, whether they come from files or from requests.
-// Where it cannot tell, as for a changed filter, it assumes that they would. Selecting further topics or tables is an everyday change, and
-// does not count.
+// Package reveal decides whether a change of connectors may let hidden values into the lake, whether it comes from files, from a request
+// or from a snapshot. Where it cannot tell, as for a changed filter or transform, it assumes that it may. Selecting further topics or
+// tables is an everyday change, and does not count.
 package reveal
 
 import (
@@ -13,8 +13,8 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/config/approval"
 	"sluice.io/sluice/connectors/config/props"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/cluster"
-	"sluice.io/sluice/internal/text/spelling"
 )
 
 // Plan is a change of some connectors.
@@ -23,31 +23,46 @@ type Plan struct {
 	// Current has the cluster's connectors by name, and Deleted what it remembers of earlier ones.
 	Current map[string]cluster.Connector
 	Deleted []cluster.Connector
-	// ShareTables reports whether a valid connector may write a table that a stored one has written.
-	ShareTables func(ctx context.Context, stored, next cluster.Connector) bool
+	// IsRestore means that a cluster has accepted Puts before, so that they are only compared with the connectors that they replace.
+	IsRestore bool
 }
 
-// Find returns a phrase for each mask or exclusion that a plan removes. It also compares a connector with those whose work it takes over,
-// so that neither renaming one nor deleting it first gets around the confirmation.
-func Find(ctx context.Context, p Plan) (all []string) {
+// Evidence tells what the configurations alone do not show.
+type Evidence interface {
+	// ShareTables reports whether a valid connector may write a table that a stored one has written.
+	ShareTables(ctx context.Context, stored, next cluster.Connector) bool
+	// HasNeverMatched reports whether a sink has looked for a column that it hides, and has never found it.
+	HasNeverMatched(ctx context.Context, stored cluster.Connector, name string) bool
+	// Exposures returns a phrase for each way in which the records or the tables contradict what a sink newly hides or shows. stored is
+	// the zero value for a new sink.
+	Exposures(ctx context.Context, stored, next cluster.Connector) []string
+}
+
+// Find returns a phrase for everything that a plan may reveal. It also compares a connector with those whose work it takes over, so that
+// neither renaming one nor deleting it first gets around the confirmation.
+func Find(ctx context.Context, p Plan, evidence Evidence) (all []string) {
+	add := func(next cluster.Connector, found []string) {
+		for _, what := range found {
+			all = append(all, strings.TrimPrefix(fmt.Sprintf("%s: connector %s %s", next.Origin.File, next.Name, what), ": "))
+		}
+	}
+
 	compare := func(old cluster.Connector, continuedBy func(next cluster.Connector) bool) {
 		if !hides(old.Config) {
 			return
 		}
 
 		for _, next := range p.Puts {
-			found := revealed(old.Config, next.Config)
-			if len(found) == 0 || (old.Name != next.Name && !continuedBy(next)) {
-				continue
-			}
-			for _, what := range found {
-				all = append(all, strings.TrimPrefix(fmt.Sprintf("%s: connector %s %s", next.Origin.File, next.Name, what), ": "))
+			if old.Name == next.Name {
+				add(next, revealed(withoutTypos(ctx, evidence, old, next.Config), next.Config))
+			} else if found := revealed(old.Config, next.Config); len(found) > 0 && continuedBy(next) {
+				add(next, found)
 			}
 		}
 	}
 
 	takesOver := func(old, next cluster.Connector) bool {
-		return sameInput(old.Config, next.Config) || p.ShareTables(ctx, old, next)
+		return sameInput(old.Config, next.Config) || evidence.ShareTables(ctx, old, next)
 	}
 	for _, old := range p.Deletes {
 		compare(old, func(next cluster.Connector) bool { return takesOver(old, next) })
@@ -63,10 +78,75 @@ func Find(ctx context.Context, p Plan) (all []string) {
 
 	for _, put := range p.Puts {
 		old := p.Current[put.Name]
-		compare(old, func(next cluster.Connector) bool { return p.ShareTables(ctx, old, next) })
+		compare(old, func(next cluster.Connector) bool { return evidence.ShareTables(ctx, old, next) })
+
+		if !p.IsRestore {
+			add(put, props.ListWithout(lapses(put.Config), lapses(old.Config)))
+			add(put, evidence.Exposures(ctx, old, put))
+		}
 	}
+
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+// columnLists are the properties of a sink that list hidden columns.
+var columnLists = []string{config.MaskKey, config.ExcludeKey, config.BronzeExcludeKey}
+
+// withoutTypos returns the configuration of a sink without the misspelt names that next replaces. A name that is merely removed stays,
+// since it may be meant for a column that is yet to come.
+func withoutTypos(ctx context.Context, evidence Evidence, old cluster.Connector, next map[string]string) map[string]string {
+	out := maps.Clone(old.Config)
+	for key, value := range old.Config {
+		before, after := props.ListEntries(value), props.ListEntries(next[key])
+		if !slices.Contains(columnLists, config.PlainKey(key)) || len(props.ListWithout(after, before)) == 0 {
+			continue
+		}
+
+		isTypo := func(name string) bool {
+			return !slices.Contains(after, name) && evidence.HasNeverMatched(ctx, old, name)
+		}
+		out[key] = strings.Join(slices.DeleteFunc(before, isTypo), ",")
+	}
+
+	return out
+}
+
+// lapses returns a phrase for each entry of a sink's lists that a topic lacks, because its own list replaces the sink's.
+func lapses(properties map[string]string) (found []string) {
+	for _, topic := range overriddenTopics(properties) {
+		own := forTopic(properties, topic)
+		for _, key := range columnLists {
+			for _, name := range props.ListWithout(props.ListEntries(properties[key]), hiddenBy(own, key)) {
+				found = append(found, fmt.Sprintf("lacks %s in %s, which replaces %s", name, config.OverrideKey(topic, key), key))
+			}
+		}
+	}
+	return found
+}
+
+// HidesInSilver reports whether a sink keeps columns out of silver that bronze stores.
+func HidesInSilver(properties map[string]string) bool {
+	return setsAny(properties, config.MaskKey, config.ExcludeKey, config.IncludeKey) ||
+		slices.ContainsFunc(stepsOf(properties), step.hidesFields)
+}
+
+// hidesValues reports whether a sink hides any columns or rows of the topics that it reads.
+func hidesValues(properties map[string]string) bool {
+	isFiltered := setsAny(properties, "silver.filter") || slices.ContainsFunc(stepsOf(properties), step.isFilter)
+	return isFiltered || HidesInSilver(properties) || setsAny(properties, config.BronzeExcludeKey, approval.ModeKey, approval.ExtendedKey)
+}
+
+// setsAny reports whether one of some properties hides something, for the sink or for a topic.
+func setsAny(properties map[string]string, keys ...string) bool {
+	for key, value := range properties {
+		plain, value := config.PlainKey(key), strings.TrimSpace(value)
+		isOff := value == "" || (plain == approval.ModeKey && value == string(approval.Allow))
+		if !isOff && slices.Contains(keys, plain) {
+			return true
+		}
+	}
+	return false
 }
 
 // hides reports whether a configuration has a mask or an exclusion.
@@ -94,37 +174,35 @@ func sameInput(a, b map[string]string) bool {
 
 // revealed returns a phrase for everything that old hides and next does not.
 func revealed(old, next map[string]string) []string {
-	found := revealedBy(rulesOf(old), rulesOf(next))
+	found := revealedBy(forTopic(old, ""), forTopic(next, ""))
 	for _, topic := range overriddenTopics(old, next) {
-		for _, what := range revealedBy(rulesOf(forTopic(old, topic)), rulesOf(forTopic(next, topic))) {
+		for _, what := range revealedBy(forTopic(old, topic), forTopic(next, topic)) {
 			if !slices.Contains(found, what) {
 				found = append(found, what+" for the topic "+topic)
 			}
 		}
 	}
+
+	if change := changeOfTransforms(stepsOf(old), stepsOf(next)); change != "" && hidesValues(old) {
+		found = append(found, change+mayUndo)
+	}
 	return found
 }
 
-// rule is a property, or the lists of some transforms, that hides values.
-type rule struct {
-	how   config.Hiding
-	value string
-}
+// mayUndo ends the phrases about changes whose effect is not known.
+const mayUndo = ", which may undo what it hides"
 
-// revealedBy is revealed for the results of rulesOf.
-func revealedBy(old, next map[string]rule) (found []string) {
+// revealedBy is revealed for the properties of one topic, without the transforms.
+func revealedBy(old, next map[string]string) (found []string) {
 	for _, name := range slices.Sorted(maps.Keys(old)) {
-		before, after := props.ListEntries(old[name].value), props.ListEntries(next[name].value)
+		before, after := props.ListEntries(old[name]), props.ListEntries(next[name])
 		if len(before) == 0 {
 			continue
 		}
 
-		switch old[name].how {
+		switch config.HidingOf(name) {
 		case config.HidesListed:
-			for _, stricter := range stricterLists[name] {
-				after = append(after, props.ListEntries(next[stricter].value)...)
-			}
-			if gone := props.ListWithout(before, after); len(gone) > 0 {
+			if gone := props.ListWithout(before, hiddenBy(next, name)); len(gone) > 0 {
 				found = append(found, "removes "+strings.Join(gone, ", ")+" from "+name)
 			}
 		case config.HidesOtherColumns:
@@ -137,41 +215,41 @@ func revealedBy(old, next map[string]rule) (found []string) {
 				found = append(found, "removes "+name)
 			}
 		case config.HidesByRule:
-			was := strings.TrimSpace(old[name].value)
-			if was != strings.TrimSpace(next[name].value) && was != string(approval.Allow) {
+			was := strings.TrimSpace(old[name])
+			if was != strings.TrimSpace(next[name]) && was != string(approval.Allow) {
 				found = append(found, "changes or removes "+name)
 			}
 		case config.HidesNothing, config.ShowsListed: // an approval is the confirmation
 		}
 	}
 
-	if added := props.ListWithout(props.ListEntries(next[escapesRule].value), props.ListEntries(old[escapesRule].value)); len(added) > 0 {
-		found = append(found, "renames "+strings.Join(added, ", ")+" in some records before a transform can hide it")
+	isChanged := func(key string) bool { return !slices.Equal(props.ListEntries(old[key]), props.ListEntries(next[key])) }
+	if isChanged(smt.RenamesKey) && hidesValues(old) {
+		found = append(found, "changes "+smt.RenamesKey+mayUndo)
 	}
 
-	hides := func(r rule) bool {
-		return r.value != "" && (r.how == config.HidesListed || r.how == config.HidesOtherColumns)
+	// Columns are computed before any are masked or excluded.
+	const computedKey = "silver.columns.computed"
+	for _, path := range hiddenBy(old, config.MaskKey) {
+		column, _, _ := strings.Cut(path, ".")
+		if isChanged(computedKey) && strings.Contains(strings.ToLower(next[computedKey]), strings.ToLower(column)) {
+			found = append(found, "reads "+column+" in "+computedKey)
+		}
 	}
-	endsGuesses := old[approval.ModeKey].value == "" && strings.TrimSpace(next[approval.ModeKey].value) == string(approval.Allow)
-	if endsGuesses && slices.ContainsFunc(slices.Collect(maps.Values(old)), hides) {
+
+	endsGuesses := old[approval.ModeKey] == "" && strings.TrimSpace(next[approval.ModeKey]) == string(approval.Allow)
+	if endsGuesses && (HidesInSilver(old) || setsAny(old, config.BronzeExcludeKey, approval.ExtendedKey)) {
 		found = append(found, "shows unreviewed columns with "+approval.ModeKey+"=allow")
 	}
 
 	// Without a salt, the hash of a key column that a transform hides can confirm a guess.
-	hidesByTransform := func(name string) bool { return strings.HasPrefix(name, transformRule) && hides(next[name]) }
-	losesSalt := old[config.SaltKey].value != "" && next[config.SaltKey].value == ""
-	if losesSalt && slices.ContainsFunc(slices.Collect(maps.Keys(next)), hidesByTransform) {
+	losesSalt := old[config.SaltKey] != "" && next[config.SaltKey] == ""
+	if losesSalt && slices.ContainsFunc(stepsOf(next), step.hidesFields) {
 		found = append(found, "removes "+config.SaltKey+", which protects the hashes of hidden keys")
 	}
 
 	return found
 }
-
-// transformRule begins the names of the rules of transforms.
-const transformRule = "the transform "
-
-// escapesRule lists the fields that a transform hides only in some records, because an earlier one renames them in others.
-const escapesRule = "the fields that escape"
 
 // stricterLists has the lists to which a column can move without being revealed.
 var stricterLists = map[string][]string{
@@ -179,113 +257,13 @@ var stricterLists = map[string][]string{
 	config.ExcludeKey: {config.BronzeExcludeKey},
 }
 
-// hidingOptions has the options of transforms that list fields, with their current names.
-var hidingOptions = map[string]map[string]string{
-	"MaskField":    {"fields": "fields"},
-	"ReplaceField": {"exclude": "exclude", "blacklist": "exclude", "include": "include", "whitelist": "include"},
-}
-
-// rulesOf returns the rules of a configuration by their names in messages, without those of single topics. The name for a transform
-// does not depend on its alias, but contains its predicate, since another predicate may leave records out.
-func rulesOf(properties map[string]string) map[string]rule {
-	rules := map[string]rule{}
-	for key, value := range properties {
-		if config.PlainKey(key) == key {
-			rules[key] = rule{config.HidingOf(key), value}
-		}
+// hiddenBy returns the entries of a list, and those of the stricter ones.
+func hiddenBy(properties map[string]string, key string) []string {
+	entries := props.ListEntries(properties[key])
+	for _, stricter := range stricterLists[key] {
+		entries = append(entries, props.ListEntries(properties[stricter])...)
 	}
-
-	var routers strings.Builder
-	var renames, hidden []string // hidden has the renames to a name that is hidden afterwards
-
-	// These have the renames that apply to all records and to some, by their side: Key or Value.
-	renamedIn, partlyRenamedIn := map[string][]string{}, map[string][]string{}
-	var escapes []string
-	for _, alias := range props.ListEntries(properties["transforms"]) {
-		prefix := "transforms." + alias + "."
-		class := strings.TrimSpace(properties[prefix+"type"])
-		class = class[strings.LastIndexByte(class, '.')+1:]
-		kind, side, _ := strings.Cut(class, "$")
-		if kind == "RegexRouter" {
-			routers.WriteString(" after routing " + properties[prefix+"regex"] + " to " + properties[prefix+"replacement"] +
-				predicateOf(properties, prefix, ""))
-		}
-		if kind == "Filter" {
-			rules[transformRule+"Filter"+predicateOf(properties, prefix, routers.String())] = rule{config.HidesListed, "the dropped records"}
-		}
-
-		for option, current := range hidingOptions[kind] {
-			name := fmt.Sprintf(transformRule+"%s%s (%s)", class, predicateOf(properties, prefix, routers.String()), current)
-			fields, how := props.ListEntries(properties[prefix+option]), config.HidesOtherColumns
-			if current != "include" {
-				fields, how = withoutRenamed(fields, renamedIn[side]), config.HidesListed
-				hidden = append(hidden, renamesTo(fields, renames)...)
-				escapes = append(escapes, props.ListWithout(fields, withoutRenamed(slices.Clone(fields), partlyRenamedIn[side]))...)
-			}
-			rules[name] = rule{how, rules[name].value + "," + strings.Join(fields, ",")}
-		}
-
-		own := props.ListEntries(properties[prefix+"renames"])
-		renames = append(renames, own...)
-		if predicateOf(properties, prefix, "") == "" {
-			renamedIn[side] = append(renamedIn[side], own...)
-		} else {
-			partlyRenamedIn[side] = append(partlyRenamedIn[side], own...)
-		}
-	}
-
-	for name, r := range rules {
-		if r.how == config.HidesListed && !strings.HasPrefix(name, transformRule) {
-			hidden = append(hidden, renamesTo(props.ListEntries(r.value), renames)...)
-		}
-	}
-
-	hidden = slices.Compact(slices.Sorted(slices.Values(hidden)))
-	rules["the renames of hidden columns"] = rule{config.HidesListed, strings.Join(hidden, ",")}
-	rules[escapesRule] = rule{config.HidesNothing, strings.Join(escapes, ",")}
-	return rules
-}
-
-// renamesTo returns those renames that give a column a hidden name. Without them, it has a visible one.
-func renamesTo(hidden, renames []string) []string {
-	return slices.DeleteFunc(slices.Clone(renames), func(pair string) bool {
-		_, to, _ := strings.Cut(pair, ":")
-		return !spelling.Touches(hidden, strings.TrimSpace(to))
-	})
-}
-
-// withoutRenamed returns the fields that a transform can find, which are those that no earlier one has renamed.
-func withoutRenamed(fields, renames []string) []string {
-	isGone := map[string]bool{}
-	for _, pair := range renames {
-		from, to, _ := strings.Cut(pair, ":")
-		isGone[strings.TrimSpace(from)] = true
-		isGone[strings.TrimSpace(to)] = false
-	}
-	return slices.DeleteFunc(fields, func(field string) bool { return isGone[field] })
-}
-
-// predicateOf describes the predicate of a transform, if it has one. routers describes those that change the topic that it sees.
-func predicateOf(props map[string]string, transform, routers string) string {
-	alias := strings.TrimSpace(props[transform+"predicate"])
-	if alias == "" {
-		return ""
-	}
-	text := " if"
-	if strings.EqualFold(strings.TrimSpace(props[transform+"negate"]), "true") {
-		text = " unless"
-	}
-
-	for _, option := range []string{"type", "pattern", "name"} {
-		if value := props["predicates."+alias+"."+option]; value != "" {
-			text += " " + value
-		}
-	}
-
-	if props["predicates."+alias+".pattern"] != "" {
-		text += routers
-	}
-	return text
+	return entries
 }
 
 // overriddenTopics returns the sorted topics that have their own properties in any of some configurations.
@@ -301,13 +279,18 @@ func overriddenTopics(configs ...map[string]string) (topics []string) {
 	return slices.Compact(topics)
 }
 
-// forTopic returns the properties that apply to a topic.
+// forTopic returns the properties that apply to a topic, without any overrides.
 func forTopic(props map[string]string, topic string) map[string]string {
 	out := maps.Clone(props)
 	for name, value := range props {
-		if of, key, ok := config.SplitOverride(name); ok && of == topic {
+		of, key, isOverride := config.SplitOverride(name)
+		if isOverride {
+			delete(out, name)
+		}
+		if isOverride && of == topic {
 			out[key] = value
 		}
 	}
+
 	return out
 }

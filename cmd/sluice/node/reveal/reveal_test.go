@@ -1,28 +1,36 @@
 package reveal
 
 import (
+	"context"
 	"strings"
 	"testing"
+
+	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/testkit/expect"
 )
+
+func propertiesOf(text string) map[string]string {
+	out := map[string]string{}
+	for pair := range strings.FieldsSeq(text) {
+		key, value, _ := strings.Cut(pair, "=")
+		out[key] = value
+	}
+	return out
+}
 
 func TestRevealed(t *testing.T) {
 	const both = "transforms.r.type=ReplaceField$Value transforms.r.renames=A:a transforms.m.type=MaskField$Value "
 	t.Parallel()
-	props := func(text string) map[string]string {
-		out := map[string]string{}
-		for pair := range strings.FieldsSeq(text) {
-			key, value, _ := strings.Cut(pair, "=")
-			out[key] = value
-		}
-		return out
-	}
-
 	const (
 		mask      = "transforms.m.type=org.apache.kafka.connect.transforms.MaskField$Value transforms.m.fields=ssn "
 		replace   = "transforms=r transforms.r.type=ReplaceField$Value "
 		router    = " transforms.r.type=RegexRouter transforms.r.regex=a transforms.r.replacement=b transforms="
 		ofOrders  = "topic.override.orders.silver.columns.mask="
 		predicate = "transforms.m.predicate=p predicates.p.pattern=a"
+		flatten   = " transforms.r.type=Flatten$Value transforms="
+
+		addsR, changesM = "adds, moves or changes the transform r" + mayUndo, "removes or changes the transform m" + mayUndo
+		changesR        = "removes or changes the transform r" + mayUndo
 	)
 
 	for _, c := range []struct{ old, next, want string }{
@@ -62,28 +70,37 @@ func TestRevealed(t *testing.T) {
 		{ofOrders + "a topic.override.orders.silver.filter=b", "",
 			"removes a from silver.columns.mask for the topic orders; changes or removes silver.filter for the topic orders"},
 		{"silver.columns.mask=a", "silver.columns.mask=a " + ofOrders, "removes a from silver.columns.mask for the topic orders"},
-		{mask + "transforms=m", mask, "removes ssn from the transform MaskField$Value (fields)"},
-		{mask + "transforms=m", mask + "transforms=m " + predicate, "removes ssn from the transform MaskField$Value (fields)"},
+		{mask + "transforms=m", mask, changesM},
+		{mask + "transforms=m", mask + "transforms=m " + predicate, changesM},
+		{mask + "transforms=m", mask + "transforms=m transforms.m.fields=pin", changesM},
+		{mask + "transforms=m", mask + "transforms=m transforms.m.fields=pin,ssn", ""},
 		{mask + "transforms=m", "transforms=x transforms.x.type=MaskField$Value transforms.x.fields=ssn", ""},
-		{mask + predicate + router + "m", mask + predicate + router + "r,m", "removes ssn from the transform MaskField$Value if a (fields)"},
-		{mask + predicate + router + "m", mask + predicate + router + "m,r", ""},
+		{mask + "transforms=m " + predicate, mask + "transforms=m transforms.m.predicate=q predicates.q.pattern=a", ""},
+		{mask + "transforms=m " + predicate, mask + "transforms=m " + predicate + "b", changesM},
+		{mask + predicate + router + "m", mask + predicate + router + "r,m", addsR},
+		{mask + "transforms=m", mask + flatten + "r,m", addsR},
+		{mask + flatten + "r,m", mask + flatten + "m,r", changesM},
+		{mask + "transforms=m", mask + replace + "transforms.r.exclude=a transforms=r,m", ""},
+		{mask + "transforms=m", mask + "transforms.f.type=Filter transforms=f,m", ""},
+		{"silver.columns.exclude=a", "silver.columns.exclude=a" + flatten + "r", addsR},
+		{ofOrders + "a", ofOrders + "a" + flatten + "r", addsR},
+		{"silver.columns.mask=a" + flatten + "r", "silver.columns.mask=a", changesR},
+		{"topics.exclude=a columns.new=allow", "topics.exclude=a columns.new=allow" + flatten + "r", ""},
+		{flatten + "r", "", ""},
 		{replace + "transforms.r.blacklist=a", replace + "transforms.r.exclude=a", ""},
-		{both + "transforms=r,m transforms.m.fields=a", both + "transforms=m,r transforms.m.fields=a",
-			"removes A:a from the renames of hidden columns"},
-		{both + "transforms=r,m transforms.m.fields=A transforms.r.renames=A:b transforms.r.type=ReplaceField$Key", "",
-			"removes A from the transform MaskField$Value (fields)"},
-		{both + "transforms=r,m transforms.m.fields=A transforms.r.renames=A:b transforms.r.predicate=p predicates.p.pattern=a", "",
-			"removes A from the transform MaskField$Value (fields)"},
-		{both + "transforms=m transforms.m.fields=B", both + "transforms=r,m transforms.m.fields=B transforms.r.renames=B:c " +
-			"transforms.r.predicate=p predicates.p.pattern=a", "renames B in some records before a transform can hide it"},
-		{both + "transforms=m,r transforms.m.fields=A", both + "transforms=r,m transforms.m.fields=A",
-			"removes A from the transform MaskField$Value (fields)"},
-		{replace + "transforms.r.renames=A:a,B:b silver.columns.mask=a", replace + "silver.columns.mask=a",
-			"removes A:a from the renames of hidden columns"},
-		{replace + "transforms.r.renames=A:a,B:b silver.columns.mask=a", replace + "transforms.r.renames=A:a silver.columns.mask=a", ""},
-		{replace + "transforms.r.include=a", replace, "removes the transform ReplaceField$Value (include)"},
+		{both + "transforms=m transforms.m.fields=A", both + "transforms=r,m transforms.m.fields=A", addsR},
+		{replace + "transforms.r.renames=A:a silver.columns.mask=a", replace + "transforms.r.renames=A:b silver.columns.mask=a", addsR},
+		{replace + "transforms.r.renames=A:a", replace + "transforms.r.renames=A:b", ""},
+		{replace + "transforms.r.include=a,b", replace + "transforms.r.include=a", ""},
+		{replace + "transforms.r.include=a", replace + "transforms.r.include=a,b", changesR},
+		{replace + "transforms.r.include=a", replace, addsR},
+		{"silver.columns.mask=a", "silver.columns.mask=a silver.columns.renames=a:b", "changes silver.columns.renames" + mayUndo},
+		{ofOrders + "a", ofOrders + "a topic.override.items.silver.columns.renames=a:b", ""},
+		{"silver.columns.exclude=pin", "silver.columns.exclude=pin silver.columns.computed={'x':after.pin}",
+			"reads pin in silver.columns.computed"},
+		{"silver.columns.exclude=pin", "silver.columns.exclude=pin silver.columns.computed={'x':after.total}", ""},
 	} {
-		if got := strings.Join(revealed(props(c.old), props(c.next)), "; "); got != c.want {
+		if got := strings.Join(revealed(propertiesOf(c.old), propertiesOf(c.next)), "; "); got != c.want {
 			t.Errorf("from %s to %s: %q, want %q", c.old, c.next, got, c.want)
 		}
 	}
@@ -94,5 +111,40 @@ func TestRemovingAFilterRevealsRecords(t *testing.T) {
 	old := map[string]string{"transforms": "f", "transforms.f.type": "org.apache.kafka.connect.transforms.Filter"}
 	if removed, kept := revealed(old, nil), revealed(old, old); len(removed) != 1 || len(kept) != 0 {
 		t.Errorf("removing the filter reveals %q, and keeping it reveals %q", removed, kept)
+	}
+}
+
+// misspelt is the Evidence of a sink that has never found one name.
+type misspelt string
+
+func (misspelt) ShareTables(context.Context, cluster.Connector, cluster.Connector) bool { return false }
+
+func (misspelt) Exposures(context.Context, cluster.Connector, cluster.Connector) []string { return nil }
+
+func (m misspelt) HasNeverMatched(_ context.Context, _ cluster.Connector, name string) bool {
+	return name == string(m)
+}
+
+func TestFind(t *testing.T) {
+	t.Parallel()
+
+	const mask, own = " silver.columns.mask=", " topic.override.t.silver.columns.mask="
+	const lacksA = "connector c lacks a in topic.override.t.silver.columns.mask, which replaces silver.columns.mask"
+	for _, c := range []struct{ old, next, want string }{
+		{"", mask + "a" + own + "b", lacksA},
+		{"", mask + "a" + own, lacksA},
+		{"", mask + "a" + own + "a,b", ""},
+		{"", mask + "a" + own + "b topic.override.t.silver.columns.exclude=a", ""},
+		{own + "b", mask + "a" + own + "b", lacksA},
+		{mask + "a" + own + "b", mask + "a,c" + own + "b,c", ""},
+		{mask + "a,typo", mask + "a,b", ""},
+		{mask + "a,typo", mask + "a", "connector c removes typo from silver.columns.mask"},
+		{mask + "a,typo", mask + "b", "connector c removes a from silver.columns.mask"},
+	} {
+		plan := Plan{
+			Puts:    []cluster.Connector{{Name: "c", Config: propertiesOf(c.next)}},
+			Current: map[string]cluster.Connector{"c": {Name: "c", Config: propertiesOf(c.old)}},
+		}
+		expect.Equal(t, strings.Join(Find(t.Context(), plan, misspelt("typo")), "; "), c.want, c.old, c.next)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"os"
 	"regexp"
@@ -40,6 +41,12 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	s := t.site.Load()
 	switch r.URL.Host {
 	case nodeHost:
+		if s.isRemote {
+			r = r.Clone(r.Context())
+			r.URL.Host = "127.0.0.1:8083"
+			r.Host = r.URL.Host
+			return (&http.Transport{DialContext: s.listeners.DialContext, DisableKeepAlives: true}).RoundTrip(r)
+		}
 		return s.node.Client().Transport.RoundTrip(r)
 	case catalogHost:
 		if r.Body == nil {
@@ -62,6 +69,12 @@ type site struct {
 	dir      string
 	node     *node.Node
 	stopNode func()
+
+	// flags are further settings of the node, and listeners is the network of its ports.
+	flags     map[string]string
+	listeners *kfake.VirtualNetwork
+	// isRemote makes web use the node's port. Its own requests, which web sends otherwise, need no confirmations.
+	isRemote bool
 }
 
 // newSite starts a site, which ends with the test. The broker's port is reserved, in case a connection bypasses the simulated network.
@@ -98,15 +111,17 @@ func newSite(t *testing.T, port int) *site {
 }
 
 func (s *site) startNode() {
-	loaded, err := settings.Load(settings.Sources{Flags: map[string]string{
+	flags := map[string]string{
 		"node.id":                 "n",
 		"data.dir":                s.dir,
 		"memory.limit":            "4GiB",
 		"rest.listen":             "127.0.0.1:8083",
 		"peer.listen":             "127.0.0.1:8093",
 		"kafka.bootstrap.servers": s.broker.ListenAddrs()[0],
-	}})
+	}
+	maps.Copy(flags, s.flags)
 
+	loaded, err := settings.Load(settings.Sources{Flags: flags})
 	must(err)
 	loaded.LakeURL = s.lake.URL()
 
@@ -116,7 +131,8 @@ func (s *site) startNode() {
 	}
 
 	ctx := testhook.With(context.Background(), func(context.Context, string) (objstore.Bucket, error) { return s.lake, nil })
-	ctx = testhook.With[testhook.Listen](ctx, new(kfake.VirtualNetwork).Listen)
+	s.listeners = new(kfake.VirtualNetwork)
+	ctx = testhook.With[testhook.Listen](ctx, s.listeners.Listen)
 	ctx = testhook.With[testhook.Dial](ctx, s.network.DialContext)
 	s.node, err = node.Start(ctx, node.Options{Settings: loaded, Log: log})
 	must(err)

@@ -115,6 +115,7 @@ type program func(ctx context.Context, p *process, s *settings.Settings, source,
 func (w *world) launch(ctx context.Context, p *process, run program, flags map[string]string) {
 	p.client = &http.Client{Transport: &http.Transport{DialContext: p.network.DialContext}, Timeout: 2 * time.Minute}
 	maps.Copy(flags, map[string]string{"rest.listen": restAddress, "memory.limit": "256MiB", "data.dir": filepath.Join(p.dir, "node")})
+	flags["connectors.reveal.confirm"] = "false" // The simulated operator means each change.
 	s, err := settings.Load(settings.Sources{Flags: flags})
 	w.must(err)
 	s.LakeURL = w.lake.URL()

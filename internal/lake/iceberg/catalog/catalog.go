@@ -30,12 +30,16 @@ type Table struct {
 	ID, Schema       string
 	PartitionColumns []string
 	Location         string
+	// UpdatesOnly means that the table gets no entry unless it has one.
+	UpdatesOnly bool
 }
 
 // Catalog is a client of a catalog, for one goroutine.
 type Catalog interface {
 	// Check returns an error unless the catalog answers and accepts the credentials. It changes nothing.
 	Check(ctx context.Context) error
+	// Has reports whether there is an entry with a name.
+	Has(ctx context.Context, name lakeformat.CatalogName) (bool, error)
 	// Register creates the entry of a table, or brings it up to date.
 	Register(ctx context.Context, t Table) error
 }

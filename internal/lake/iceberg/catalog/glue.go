@@ -141,6 +141,10 @@ func (g *glue) Register(ctx context.Context, t Table) error {
 }
 
 func (g *glue) create(ctx context.Context, database string, t Table) error {
+	if t.UpdatesOnly {
+		return nil
+	}
+
 	// Partitions are in the log, and so the entry has none. Trino knows a Delta table by the provider, and Athena by table_type.
 	e := &glueEntry{
 		Name:          t.Name.Table,

@@ -169,6 +169,10 @@ func renameTypeKeys(typ document) {
 }
 
 func (u *unity) create(ctx context.Context, schema string, t Table, columns []unityColumn) error {
+	if t.UpdatesOnly {
+		return nil
+	}
+
 	create := func() error {
 		return u.call(ctx, http.MethodPost, "/tables", object{
 			"name":               t.Name.Table,

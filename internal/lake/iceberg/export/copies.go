@@ -138,9 +138,9 @@ func (a *attempt) target() target {
 	return target{Bucket: a.to.Lake, root: a.to.Root}
 }
 
-// admit asks the caller before anything is written for an entry with copies or of format version 3.
+// admit asks the caller before anything is written for an entry with copies, of format version 3, or that needs admission.
 func (a *attempt) admit(ctx context.Context, formatVersion int) error {
-	if a.to.Admit == nil || (!a.hasCopies() && formatVersion < 3) {
+	if a.to.Admit == nil || (!a.hasCopies() && formatVersion < 3 && !a.NeedsAdmission) {
 		return nil
 	}
 	if err := a.to.Admit(ctx, a.Publication); err != nil {

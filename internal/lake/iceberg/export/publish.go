@@ -63,6 +63,8 @@ type Publication struct {
 	Periods []string
 	// Copies makes a new entry list copies of the files, in the location that the catalog chooses.
 	Copies bool
+	// NeedsAdmission makes Destination.Admit decide about a new entry of any kind.
+	NeedsAdmission bool
 	// FormatVersion is that of a new entry; zero: 2.
 	FormatVersion int
 

@@ -147,6 +147,7 @@ func (a *attempt) isInTable(url string) bool {
 
 // create creates an entry without partitions or snapshots. It begins with the Delta table's field IDs, which the catalog may replace.
 func (a *attempt) create(ctx context.Context) error {
+	a.InLake = false // An earlier entry may have been.
 	if err := a.admit(ctx, a.FormatVersion); err != nil {
 		return err
 	}

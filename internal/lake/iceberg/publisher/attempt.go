@@ -128,6 +128,7 @@ func (t *table) begin() *draft {
 	d.Committed = false
 	d.Copies = t.target.Entries.Copies()
 	d.FormatVersion = t.target.Entries.FormatVersion
+	d.NeedsAdmission = t.target.HidesColumns
 	d.Inputs = t.target.Inputs
 	d.Periods = t.target.Periods
 	d.Abandoned = t.target.Connector == ""
@@ -245,7 +246,8 @@ func (d *draft) writeBack() {
 	t := d.original
 	t.Publication = d.Publication
 	t.changedAt = cmp.Or(d.changedAt, t.changedAt)
-	t.isWithheld = errors.Is(d.Err, errWithheld) && d.target.Connector == t.target.Connector
+	t.isWithheld = errors.Is(d.Err, errWithheld) && d.target.Connector == t.target.Connector &&
+		d.target.HidesColumns == t.target.HidesColumns
 	if d.purging.request == t.purging.request {
 		t.purging.outcome = d.purging.outcome
 	}

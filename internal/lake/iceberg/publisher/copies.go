@@ -20,13 +20,14 @@ import (
 
 // This file drives the entries that list copies of their tables' files (catalog.storage=catalog).
 
-// errWithheld means that a table is not published, because that would copy records which no mask covers.
-var errWithheld = errors.New("bronze and dead letters are copied only with catalog.bronze=true")
+// errWithheld means that a table is not published, because that would copy or show records which no mask covers.
+var errWithheld = errors.New("bronze and dead letters are published here only with catalog.bronze=true")
 
 // admit implements export.Destination.Admit for the tables of an attempt.
 func (w *worker) admit(ctx context.Context, a *attempt, p *export.Publication) error {
 	target := a.drafts[slices.IndexFunc(a.drafts, func(d *draft) bool { return p == &d.Publication })].target
-	if copies := p.CopiesAt != "" || (p.Copies && !p.InLake); copies && !w.CopiesBronze {
+	copies := p.CopiesAt != "" || (p.Copies && !p.InLake)
+	if (copies || (target.HidesColumns && !p.InLake)) && !w.CopiesBronze {
 		if err := w.withholdBronze(ctx, p.Path, target); err != nil {
 			return err
 		}

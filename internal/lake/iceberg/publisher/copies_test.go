@@ -179,6 +179,28 @@ func TestBronzeIsCopiedOnlyOnRequest(t *testing.T) {
 	})
 }
 
+func TestASinkThatHidesColumnsKeepsItsBronzeEntriesAndGetsNoNewOnes(t *testing.T) {
+	simulate(t, func(w *world) {
+		old := w.create("bronze/old").add(1)
+		w.settle()
+
+		w.Close()
+		w.target.HidesColumns = true
+		old.add(1)
+		bronze, silver := w.create("bronze/new").add(1), w.create("silver/new").add(1)
+		w.settle()
+		old.wantCurrent(2)
+		silver.wantCurrent(1)
+		w.wantProblem("")
+		expect.Equal(t, bronze.entry().UUID, "")
+
+		w.Close()
+		w.o.CopiesBronze = true
+		w.settle()
+		bronze.wantCurrent(1)
+	})
+}
+
 func TestARepeatedCopyIsReported(t *testing.T) {
 	simulate(t, func(w *world) {
 		w.useS3Tables()

@@ -41,6 +41,8 @@ type Target struct {
 	Prompt bool
 	Feeds  int
 	Bronze bool
+	// HidesColumns means that the table gets no new entry if it has raw records, since a sink hides some of their columns.
+	HidesColumns bool
 	// Entries is the kind of entry that the table gets if it has none.
 	Entries sinkcatalog.Entries
 	// InStates reports whether the table moves with the states of the Connector.
@@ -69,7 +71,7 @@ type Options struct {
 	Leads func(Destination) bool
 	// Admit returns an error unless a table may have copies or format version 3. copiesAt is their location, once that is known.
 	Admit func(ctx context.Context, t Target, copiesAt string) error
-	// CopiesBronze allows copies of bronze and dead letters.
+	// CopiesBronze allows copies of bronze and dead letters, and new entries for them in spite of Target.HidesColumns.
 	CopiesBronze bool
 	// Raise raises a notice at the connector of a table.
 	Raise func(Target, notice.Notice)

@@ -372,7 +372,8 @@ func (w *worker) route() {
 		if t == nil || t.Name.String() != target.Name.String() || t.target.InStates != target.InStates {
 			t = &table{Path: path, Name: target.Name, changedAt: time.Now()}
 		}
-		if t.target.Connector == "" && target.Connector != "" { // It may have no entry yet.
+		gainsWriter := t.target.Connector == "" && target.Connector != ""
+		if gainsWriter || (t.target.HidesColumns && !target.HidesColumns) { // It may have no entry yet.
 			t.isWithheld = false
 			t.noteChange(time.Now())
 		}

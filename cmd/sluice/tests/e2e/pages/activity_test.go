@@ -16,10 +16,10 @@ func TestActivityShowsAChange(t *testing.T) {
 	br.Topic("orders", 2)
 	s := newSession(t, br)
 	s.put(t, odd1, map[string]string{"topics": "orders", "silver.columns.exclude": "pin"})
-	s.put(t, odd1, map[string]string{"topics": "orders", "silver.columns.exclude": odd2})
+	s.put(t, odd1, map[string]string{"topics": "orders", "silver.columns.exclude": "pin," + odd2})
 
 	s.open(t, oddPage+"#activity")
-	s.Wait(t, says("table.activity", "silver.columns.exclude: pin → "+odd2+".*127.0.0.1.*created"))
+	s.Wait(t, says("table.activity", "silver.columns.exclude: pin → pin,"+odd2+".*127.0.0.1.*created"))
 	s.inspect(t, "activity-change")
 
 	// The page may not know the new connector yet, so only the answer proves that it is safe to leave.
