@@ -14,6 +14,7 @@ const (
 	ColumnJSON      = "sluice.json"
 	ColumnTimeOfDay = "sluice.time-of-day"
 	ColumnLoadTime  = "sluice.load-time"
+	ColumnTyping    = "sluice.typing"
 )
 
 // ColumnKeys are the keys in the metadata of columns.
@@ -30,6 +31,7 @@ var ColumnKeys = []Stored{
 	{ColumnJSON, "0.7", withRows, "the merge", "its nested type was inferred from JSON"},
 	{ColumnTimeOfDay, "0.8", withRows, "`silver.continue`", "it had Iceberg's type `time`"},
 	{ColumnLoadTime, "0.10", withRows, "the merge", "it is Sluice's `_cdc_loaded_at`, and not the source's"},
+	{ColumnTyping, "0.13", withRows, "the merge", "it is text because it has no type yet, or has outgrown another"},
 }
 
 // These are tags of data files.

@@ -108,7 +108,7 @@ func TestARowEncoderCountsLargeRowsAtOnceAndEncodesThemEarly(t *testing.T) {
 
 	const size = 400 << 10
 	a, _, _ := twoContributors(t)
-	a.append(`{"s":""}`)
+	a.append(`{"s":"a"}`)
 	large := `{"s":"` + strings.Repeat("a", size) + `"}`
 	ch, rowEncoders := a.encodeTogether(slices.Repeat([]string{large}, 2), slices.Repeat([]string{large}, 7), []string{`{"s":"a"}`})
 	if few, many := rowEncoders[0].Bytes(), rowEncoders[1].Bytes(); few < 2*size || many > 5*size || rowEncoders[2].Bytes() == 0 {

@@ -376,21 +376,16 @@ func TestEmptyTableHasItsColumnsAndFollowsMigrations(t *testing.T) {
 	}
 }
 
-func TestTableThatKeepsOldRowsWaitsAtAMigration(t *testing.T) {
+func TestTableThatKeepsOldRowsFollowsAChangeOfType(t *testing.T) {
 	eachBatching(t, map[string]string{"silver.delete.mode": "soft"}, func(m *migrated) {
 		m.start()
 		m.migrate("*id:int32", "zip:string")
 		m.copy(`1,"SW1"`)
-		conflict := m.merge()
-		if conflict == nil || !strings.Contains(conflict.Repair, "silver.columns.types=...,zip:string") {
-			m.t.Fatalf("the conflict is %v", conflict)
-		}
-
-		m.has(`id:integer zip:integer ["id"]`, "1,10", "2,20")
-		m.rebuild("silver.columns.types=zip:string")
 		m.expect(`id:integer zip:string ["id"]`, `1,"SW1"`, `2,"20"`)
 	})
+}
 
+func TestTableThatKeepsOldRowsWaitsAtAMigration(t *testing.T) {
 	eachBatching(t, map[string]string{"silver.scd.type": "2"}, func(m *migrated) {
 		m.start()
 		m.migrate("*id:int32", "*zip:int32")

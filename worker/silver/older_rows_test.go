@@ -82,7 +82,7 @@ func TestARebuildClearsTheNoticeOnlyIfItLeavesNoOlderRow(t *testing.T) {
 	for _, c := range decoded() {
 		x.merge(c)
 	}
-	x.expect("one command for both columns", 2, "also need a snapshot", "silver.columns.types=...,doc:string,n:string")
+	x.expect("only the bytes need a rebuild", 2, "also need a snapshot", "silver.columns.types=...,doc:string\n")
 
 	x.set("silver.columns.types=doc:string,n:string")
 	x.rebuild(decoded())
@@ -114,7 +114,7 @@ func TestTheFixForANewKeyCoversTheKeysInBetween(t *testing.T) {
 func TestTheNoticesOfOneMigrationShareTheirFix(t *testing.T) {
 	t.Parallel()
 
-	x := newWatched(t)
+	x := newWatched(t, "schema.evolution.type=ignore")
 	events := []pgEvent{
 		pg("c", 1, 1, `"mail":"a","n":1`, mailField, countField),
 		pg("c", 2, 2, `"email":"b","n":"two"`, emailField, `{"field":"n","type":"string"}`),

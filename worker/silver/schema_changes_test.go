@@ -118,7 +118,7 @@ func (x *watched) schemaHistory() (out []string) {
 
 func TestSchemaChangesAreNoticesAndHistory(t *testing.T) {
 	t.Parallel()
-	x := newWatched(t)
+	x := newWatched(t, "schema.evolution.type=ignore")
 	x.play(pg("c", 1, 1, `"n":1`, countField), pg("c", 2, 2, `"n":2`, countField))
 	x.expect("no change", 2)
 	const long, str = `{"field":"n","type":"int64","optional":true}`, `{"field":"n","type":"string","optional":true}`

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/config"
 )
 
 // After an upgrade, Debezium continues with a new slot in a log with lower positions. Its first transaction names no earlier commit.
@@ -71,7 +72,8 @@ func TestValuesThatFitExactly(t *testing.T) {
 		{micros, text, `"1970-01-01T00:00:01.5"`, `1500000`}, {micros, text, `"1970-01-01T00:00:01+02:00"`, `null`},
 		{micros, text, `"1970-01-01T00:00:01.000000001"`, `null`},
 	} {
-		got, want, w := newBench(t, nil), newBench(t, nil), newWire(t)
+		keepsTypes := func(k *config.Sink) { k.EvolveType = "ignore" }
+		got, want, w := newBench(t, keepsTypes), newBench(t, nil), newWire(t)
 		got.merge(w.declared(1, c.column, "null")...)
 		got.merge(w.declared(1, c.sent, c.value)...)
 		want.merge(w.declared(1, c.column, c.same)...)

@@ -19,11 +19,13 @@ import (
 	"sluice.io/sluice/worker/silver/compact"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index"
+	"sluice.io/sluice/worker/silver/table/memo"
 )
 
 // A table that is too large to be rewritten between two merges defers the widening of a column (evolve.MetaWiden). Merges continue with the
 // old type and rescue what does not fit, while a goroutine copies the files in passes (compact.Widening). When few are left, the Merger
-// copies those itself and commits.
+// copies those itself and commits. A column that becomes text takes this way in a table of any size, but a small one does not merge
+// meanwhile.
 
 const (
 	// passBytes limits the files of one pass, because compactions keep replacing those of the version that it reads.
@@ -90,7 +92,10 @@ func (m *Merger) deferForRescued(ctx context.Context) error {
 		if !checks.HasRescued(m.State.Findings, col.Source) {
 			continue
 		}
-		if declared, err := schema.ParsePrimitive(m.drift.DeclaredType(m.State.Findings, col.Source)); err == nil {
+
+		declared, err := schema.ParsePrimitive(m.drift.DeclaredType(m.State.Findings, col.Source))
+		losesDigits := declared.Kind != schema.Decimal && memo.Has(m.State.Findings, memo.LargeIntegers, col.Source)
+		if err == nil && !losesDigits {
 			changed = columns.Defer(k, declared) || changed
 		}
 	}
@@ -309,7 +314,8 @@ func (m *Merger) endRescued(ctx context.Context, plan *plannedWidening, c *delta
 }
 
 // needsWiderType reports whether the gathered events must wait for a deferred widening, because they may have a value that cannot be
-// rescued. One in the key has made its event a dead letter, and one in a partition column would put its row into the wrong file.
+// rescued. One in the key has made its event a dead letter, and one in a partition column would put its row into the wrong file. They
+// also wait for a column whose values have asked for another type, if that takes no longer than a widening between two merges.
 func (a *mergeAttempt) needsWiderType() bool {
 	m := a.merger
 	if !evolve.HasDeferred(m.Columns.Schema) {
@@ -319,6 +325,9 @@ func (a *mergeAttempt) needsWiderType() bool {
 	for k := range m.Columns.Source {
 		if _, waits := m.Columns.Deferred(k); !waits {
 			continue
+		}
+		if m.rewritesAtOnce() && m.MayRetype(k) {
+			return true
 		}
 		if (m.IsKeyCol(k) && len(a.Letters) > 0) || (m.PartitionedBy(k) && a.exceeds(&m.Columns.Source[k])) {
 			return true
@@ -346,6 +355,6 @@ func (m *Merger) widenNow(ctx context.Context) error {
 	if !m.sameSchema() {
 		return m.alter(ctx, m.metadataWith(m.Columns.Schema), "CHANGE COLUMN")
 	}
-	m.Log.Info("a key or partition value needs the wider column type, so changes wait until the table's files are rewritten")
+	m.Log.Info("a value needs the wider column type, so changes wait until the table's files are rewritten")
 	return m.completeWidening(ctx)
 }

@@ -168,14 +168,18 @@ func (wt *Watcher) explainDropped(c drift.Change, col *evolve.Column) explanatio
 }
 
 func (wt *Watcher) explainRetyped(c drift.Change, col *evolve.Column) explanation {
+	from, _ := schema.ParsePrimitive(c.From) // a nested type is neither a number nor a time
+	to, _ := schema.ParsePrimitive(c.To)
 	e := explanation{what: fmt.Sprintf("%s changed from %s to %s", c.Column, c.From, c.To), effect: "The table has the new type."}
+
 	if col != nil && col.Type.String() != c.To {
 		e.effect = "If a value does not fit the table's column, the notice " + kindRescued + " reports it."
+		if k := wt.table.Columns.BySource(c.Column); wt.table.MayRetype(k) && evolve.HoldsAsText(col.Type, to) {
+			e.effect = "The table's column changes its type if a value does not fit it."
+		}
 		e.kept = " in the source, but stays " + col.Type.String() + " in the table"
 	}
 
-	from, _ := schema.ParsePrimitive(c.From) // a nested type is neither a number nor a time
-	to, _ := schema.ParsePrimitive(c.To)
 	if isInteger(from) && isInteger(to) {
 		return e
 	}

@@ -22,7 +22,7 @@ import (
 // table has no such columns, if the source sends them as text, or if the table has their types from earlier events. So the notice rests on
 // columns without a declared type whose values look encoded.
 
-const kindEncoded = "schemas-missing"
+const kindEncoded = gather.KindEncoded
 
 // sampleEvents is about the most events of a merge whose values are looked at.
 const sampleEvents = 32

@@ -10,6 +10,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/checks/audit"
+	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/memo"
 	"sluice.io/sluice/worker/silver/table/record"
@@ -130,14 +131,21 @@ func (wt *Watcher) layoutChanges() (changes []string) {
 
 // outdatedColumns returns the columns that a new table would not have, or would give another type.
 func (wt *Watcher) outdatedColumns() []string {
-	columns := wt.table.Columns
-	return slices.DeleteFunc(wt.drift.Outdated(wt.table.State.Findings), func(name string) bool {
+	columns, findings := wt.table.Columns, wt.table.State.Findings
+	outdated := wt.drift.Outdated(findings)
+	for _, col := range columns.Source { // The migration may have spelled the older values differently.
+		if col.Typing == evolve.Retyped && wt.drift.DeclaredType(findings, col.Source) != "" && !slices.Contains(outdated, col.Source) {
+			outdated = append(outdated, col.Source)
+		}
+	}
+
+	return slices.DeleteFunc(outdated, func(name string) bool {
 		k := columns.BySource(name)
 		if k < 0 {
 			return true
 		}
 
-		_, isWidening := columns.Deferred(k)
-		return isWidening
+		to, waits := columns.Deferred(k)
+		return waits && !evolve.IsRetyping(columns.Source[k].Type, to)
 	})
 }

@@ -21,7 +21,7 @@ import (
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
-// Without a schema, a field of numbers may be stored as text: its first value was "" or "n/a", one of MongoDB's documents had such a value,
+// Without a schema, a field of numbers may be stored as text: its first value was text, one of MongoDB's documents had such a value,
 // or the producer puts amounts in quotes. A declared type corrects all that, because it reads "" as NULL and rescues other text.
 //
 // A field of text becomes a suspect when it gets a number or an amount in quotes, or has had numbers. Its tally begins with that merge and
@@ -29,7 +29,7 @@ import (
 // whose values are its column and its entry of silver.columns.types. A code, or enough other text, ends the suspicion for good.
 
 const (
-	// emptyHint is the Text of that finding, and of the one about a column of numbers that has only rescued "".
+	// emptyHint is the Text of that finding. Earlier releases also give it to the one about a column that has only rescued "".
 	emptyHint = "empty"
 	// quotedHint takes its place if the numbers are in quotes, which is only worth a suggestion.
 	quotedHint = "quoted"
@@ -140,11 +140,14 @@ func mayHideNumbers(col *evolve.Column, v connectors.Value, sampled bool) bool {
 	switch {
 	case col.JSON != nil:
 		return sampled
+	case col.Typing == evolve.Retyped: // It has had too many codes, or numbers that no other type holds.
+		return false
 	case col.Type.Kind != schema.String || (col.Form != "" && !col.IsMixed()): // Queries know what the text of another form means.
 		return false
 	case isNumber(v.Kind):
 		return true
 	}
+
 	return sampled && (col.IsMixed() || jsonNumber.MatchString(v.Str))
 }
 
@@ -242,22 +245,13 @@ func (wt *Watcher) describeNumbers(f mergestate.Finding) (text, repair string) {
 		wt.table.Rebuild(smt.TypesKey, admin.OtherTypes+strings.Join(entries, ","))
 }
 
-// hasOnlyEmpties reports whether the rescued values of a finding stand for missing numbers, and not for a new type in the source's schema.
-func (wt *Watcher) hasOnlyEmpties(f mergestate.Finding) bool {
-	return f.Text == emptyHint && wt.drift.DeclaredType(wt.table.State.Findings, f.Subject) != "string"
-}
-
 // numbersFix returns the rebuild that declares the types of all fields with "" among their numbers.
 func (wt *Watcher) numbersFix() string {
 	m := wt.table
 	var entries []string
 	for _, f := range m.State.Findings {
-		switch k := m.Columns.BySource(f.Subject); {
-		case f.Text != emptyHint:
-		case f.Kind == kindTextOrder:
+		if f.Kind == kindTextOrder && f.Text == emptyHint {
 			entries = append(entries, f.Values[1])
-		case f.Kind == kindRescued && k >= 0 && wt.hasOnlyEmpties(f):
-			entries = append(entries, f.Values[1]+f.Subject+":"+wt.holdingType(k))
 		}
 	}
 

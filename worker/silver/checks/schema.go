@@ -110,7 +110,11 @@ func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []strin
 		for k := range img.Rescue {
 			name := m.Columns.Source[k].Source
 			leavesNull := img.At(k).State != connectors.Present || m.Columns.Source[k].JSON != nil
-			if _, noted := w.State.Findings.Get(kindRescued, name); !noted && leavesNull {
+			if m.Columns.Source[k].IsRescuedPlaceholder(img.Rescue[k]) {
+				continue
+			}
+
+			if f, noted := w.State.Findings.Get(kindRescued, name); leavesNull && (!noted || f.Text == emptyHint) {
 				wt.reporter.Clear(wt.changeKey(name)) // the finding says more about a new type, and ends with the rebuild that applies it
 				note(w, mergestate.Finding{
 					Kind:    kindRescued,
@@ -119,11 +123,6 @@ func (wt *Watcher) Changed(w *decide.Work, d Drift, shown bool) (history []strin
 					Values:  []string{img.Meta.EventID, tableOf(w)},
 				})
 				history = append(history, fmt.Sprintf("column %s has its first value in %s", name, lakeformat.ColRescued))
-			}
-
-			if f, _ := w.State.Findings.Get(kindRescued, name); f.Text == emptyHint && img.Rescue[k] != emptyJSON && leavesNull {
-				f.Text = hint(m.Columns.Source[k].Type, img.Rescue[k])
-				note(w, f)
 			}
 
 			if col := &m.Columns.Source[k]; col.JSON != nil || col.Type.Kind == schema.Struct || col.Type.Kind == schema.Array {
@@ -156,9 +155,6 @@ func (wt *Watcher) endFilled(w *decide.Work, shape *connectors.Shape, shown bool
 
 // hint returns what a rescued value shows about the type that its column needs, without giving the value away.
 func hint(column schema.Type, rescued string) string {
-	if rescued == emptyJSON && isNumber(column.Kind) {
-		return emptyHint
-	}
 	if column.Kind == schema.Decimal {
 		return widerDecimal(column, rescued)
 	}
@@ -274,6 +270,10 @@ func (wt *Watcher) describeRescued(f mergestate.Finding) (text, repair string) {
 		return "", ""
 	}
 
+	if f.Text == emptyHint { // Earlier releases have noted empty strings among numbers.
+		return "", ""
+	}
+
 	col := &m.Columns.Source[k]
 	text = fmt.Sprintf("The column %s has the type %s, and a value does not fit it (first seen in the event %s). In such rows the column "+
 		"is NULL, and the value is stored in %s.", col.Name, col.Type, f.Values[0], lakeformat.ColRescued)
@@ -290,11 +290,6 @@ func (wt *Watcher) describeRescued(f mergestate.Finding) (text, repair string) {
 
 	if members, fix := describeMembers(m, col, f); members != "" {
 		return members, fix
-	}
-
-	if wt.hasOnlyEmpties(f) {
-		return text, notice.Advise(wt.numbersFix(), "These values are empty strings. The suggested fix keeps the numbers, with NULL for each "+
-			"empty string.")
 	}
 
 	// As text, the column of a continued table's hidden partition would break the time filters of its queries.
@@ -363,8 +358,6 @@ func (wt *Watcher) holdingType(k int) string {
 	switch t, differs := wt.configuredType(k); {
 	case differs:
 		return t.TypeText()
-	case wt.hasOnlyEmpties(f):
-		return col.Type.String()
 	case f.Text != "" && (t.Type.Kind == schema.Timestamp || t.Type.Kind == schema.TimestampNTZ) && !strings.HasSuffix(t.Text, f.Text+")"):
 		return t.Type.String() + "(" + f.Text + ")"
 	case col.Type.Kind == schema.Decimal && strings.HasPrefix(f.Text, "decimal("):

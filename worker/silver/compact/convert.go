@@ -62,8 +62,10 @@ func narrowed(s schema.Schema, grown map[string]schema.Type) schema.Schema {
 // and values that do not fit are rescued.
 func grow(rec arrow.Record, as, to schema.Schema, partition []string) (arrow.Record, error) {
 	layouts := make([]*nestedjson.Layout, len(to.Fields))
+	isRetyped := make([]bool, len(to.Fields))
 	for c := range layouts {
 		layouts[c] = evolve.LayoutOf(&to.Fields[c])
+		isRetyped[c] = evolve.TypingOf(&to.Fields[c]) == evolve.Retyped
 	}
 
 	return convert(rec, as, to, func(c int, v connectors.Value, r *evolve.Rescue) connectors.Value {
@@ -82,7 +84,13 @@ func grow(rec arrow.Record, as, to schema.Schema, partition []string) (arrow.Rec
 			return v
 		}
 
-		if name, raw, ok := r.Of(f); ok && f.Type.Kind != schema.String && !slices.Contains(partition, f.Name) {
+		name, raw, isRescued := r.Of(f)
+		if isRescued && isRetyped[c] {
+			delete(*r, name)
+			return evolve.RescuedText(raw)
+		}
+
+		if isRescued && f.Type.Kind != schema.String && !slices.Contains(partition, f.Name) {
 			if restored, fits := evolve.Restore(raw, f.Type); fits {
 				delete(*r, name)
 				return restored
@@ -90,7 +98,7 @@ func grow(rec arrow.Record, as, to schema.Schema, partition []string) (arrow.Rec
 		}
 
 		w, ok := evolve.Convert(v, to.Fields[c].Type)
-		if to.Fields[c].Type.Kind == schema.String { // only the fields of documents become text
+		if to.Fields[c].Type.Kind == schema.String {
 			w, ok = evolve.FieldText(v)
 		}
 		if !ok {

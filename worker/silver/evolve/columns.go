@@ -38,7 +38,7 @@ type Policy struct {
 	Widen string
 	// Drop: an event does not mention a column of the table. Evolve writes NULL; Ignore carries the last value over.
 	Drop string
-	// Type: a value's type is incompatible with its column's. Evolve and Ignore rescue the value.
+	// Type: a value's type is incompatible with its column's. Evolve may change the type (Columns.Retypes), and Ignore rescues the value.
 	Type string
 	// Include and Exclude name source columns; an empty Include means all.
 	Include, Exclude []string
@@ -85,6 +85,7 @@ type Column struct {
 	Type   schema.Type
 	At     int    // index in the table's schema
 	Form   string // the source's encoding without a schema; empty if implied by the type or unknown
+	Typing Typing
 	// Default reports whether the column has a default value for rows that omit it.
 	Default bool
 	// Names are those under MetaNames, or nil.
@@ -107,6 +108,8 @@ type Columns struct {
 	Undefined error
 	// Widened holds the old types of the columns that were widened in a way that affects existing files.
 	Widened map[string]schema.Type
+	// HadLargeInteger, if set, reports whether a column of longs has had a value that a double may not hold. It then never becomes one.
+	HadLargeInteger func(col int) bool
 	// policy decides which schema changes are applied.
 	policy  Policy
 	by      map[string]int
@@ -177,6 +180,7 @@ func New(s schema.Schema, p Policy) *Columns {
 			At:       i,
 			Default:  rows.HasDefault(&f),
 			Form:     form,
+			Typing:   TypingOf(&f),
 			Names:    getMeta[[]string](&f, MetaNames),
 			Backfill: getMeta[*Backfill](&f, MetaBackfill),
 		})

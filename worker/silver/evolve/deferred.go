@@ -40,6 +40,10 @@ func HasDeferred(s schema.Schema) bool {
 // Deferred returns the wider type that a source column waits for, if there is one and the policy allows it.
 func (c *Columns) Deferred(col int) (schema.Type, bool) {
 	want, _ := deferralOf(&c.Schema.Fields[c.Source[col].At])
+	if IsRetyping(c.Source[col].Type, want) {
+		return want, c.Retypes(col)
+	}
+
 	to, change := c.unify(&c.Source[col], want)
 	return to, change == Wider && c.widens()
 }
@@ -115,4 +119,9 @@ func (c *Columns) WidenDeferred() {
 	}
 
 	c.apply(needs)
+	for _, n := range needs {
+		if n.to.Kind == schema.String {
+			c.becomeText(n.col, n.form)
+		}
+	}
 }

@@ -242,6 +242,10 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 			continue
 		}
 
+		if change == Wider && row.Shape.Types == nil && !cdc.IsDocument(row.Shape) && isWholeFloat(row.Values[i], c.Source[k].Type) {
+			continue
+		}
+
 		switch change {
 		case None:
 			if f := c.Source[k].reform(form, !key && row.Shape.Types != nil && t.Kind == schema.String); f != "" {
@@ -254,6 +258,7 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 			case c.policy.Widen == Ignore:
 			case cdc.IsDocument(row.Shape): // A table of any size is rewritten, since a field's type is no fault of the source.
 				out = append(out, need{col: k, name: name, to: to})
+			case c.losesDigits(k, to):
 			case c.mayWidenNow(k, to):
 				out = append(out, need{col: k, name: name, to: to, form: form})
 			default:
@@ -276,6 +281,12 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 		}
 	}
 	return out, ""
+}
+
+// isWholeFloat reports whether a value is a number such as 42.0 that a column of integers holds.
+func isWholeFloat(v connectors.Value, column schema.Type) bool {
+	_, fits := Convert(v, column)
+	return fits && v.Kind == schema.Double && integral(column.Kind)
 }
 
 // unify is Unify for a column. A date that identifies rows or partitions the table stays a date, because a timestamp would not

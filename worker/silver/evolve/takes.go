@@ -6,6 +6,9 @@ import "sluice.io/sluice/connectors"
 // taken a row of the same shape before. If jsonFits is set, the texts of the nested columns are known to fit.
 func (c *Columns) Takes(row connectors.Row, isKnown bool) (takes, jsonFits bool) {
 	c.jsonFits = false
+	if c.typesColumn(row) {
+		return false, false
+	}
 	if plan := c.Plan(row); (isKnown || c.valuesDecide(row)) && (!plan.untyped || !c.surprises(plan, row)) {
 		return true, c.jsonFits
 	}

@@ -85,7 +85,8 @@ func followMigrations(t *testing.T, s *sqlServer) {
 	const health = "/sluice/v1/connectors/" + db + "-lake/health"
 	n.awaitAnswer(t, "GET", health, nil, `"health":"ok"`)
 
-	s.exec(t, db, "ALTER TABLE versions "+map[string]string{"postgres": "ALTER v TYPE text", "mysql": "MODIFY v text"}[s.scheme])
+	s.exec(t, db, "ALTER TABLE versions "+
+		map[string]string{"postgres": "ALTER v TYPE bytea USING int4send(v)", "mysql": "MODIFY v blob"}[s.scheme])
 	proc.Eventually(t, waitTimeout, "the history waits with a notice", func() (bool, string) {
 		out, _ := sluice(t, "connector", "notices", db+"-lake", "--url", n.rest)
 		return strings.Contains(out, "rebuild-needed") && strings.Contains(out, "silver.columns.types=...,v:string"), out

@@ -211,6 +211,10 @@ func (g *Gatherer) typeConflict(row connectors.Row) *Conflict {
 		if k < 0 || isDeclared || !m.Columns.Wants(name, row.Shape) || holds(m.Columns.Source[k].Type, row.Shape.Types[i]) {
 			continue
 		}
+		if m.MayRetype(k) && evolve.HoldsAsText(m.Columns.Source[k].Type, row.Shape.Types[i]) {
+			continue
+		}
+
 		changes = append(changes, fmt.Sprintf("%s from %s to %s", name, m.Columns.Source[k].Type, row.Shape.Types[i]))
 		entries = append(entries, name+":string")
 	}

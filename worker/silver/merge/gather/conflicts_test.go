@@ -46,7 +46,7 @@ func TestMigrationsForWhichATableWaits(t *testing.T) {
 func TestOnlyNewChangesOfASingleSourceMakeAHistoryWait(t *testing.T) {
 	t.Parallel()
 
-	usual, migrated := insert("id=1", "n=1", fromPostgres), insert("id=1", "n=x", fromPostgres, inGeneration("1-5-0"))
+	usual, migrated := insert("id=1", "n=1", fromPostgres), insert("id=1", "n=#x", fromPostgres, inGeneration("1-5-0"))
 	m := mergesWith("silver.scd.type=2 topics=t,u")
 	m.next(usual)
 	m.next(migrated)

@@ -69,6 +69,7 @@ type Gatherer struct {
 	shapes
 	unpacking
 	wholeRows  wholeRows
+	typing     typing
 	State      *mergestate.State
 	Partitions map[fold.PartKey]*Partition
 	NowMs      int64

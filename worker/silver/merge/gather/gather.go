@@ -367,7 +367,7 @@ func (g *Gatherer) rowChange(c *connectors.Change) {
 	}
 
 	isWhole := g.isKnownWhole(c)
-	if c.Op != connectors.Delete && !isWhole && !g.observeAfter(c) {
+	if c.Op != connectors.Delete && !g.admitAfter(c, isWhole) {
 		return
 	}
 

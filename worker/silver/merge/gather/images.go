@@ -181,7 +181,7 @@ func (g *Gatherer) Image(c *connectors.Change, row, key connectors.Row) *fold.Im
 			v, _ = evolve.FieldText(v)
 		}
 
-		if conv, ok := evolve.Convert(v, col.Type); ok && (!part || known.ValidPartitionValue(&conv, col.Type)) {
+		if conv, ok := col.Convert(v); ok && (!part || known.ValidPartitionValue(&conv, col.Type)) {
 			img.Vals[i] = conv
 			if lost {
 				img.SetRescue(i, string(columnar.AppendTypedJSON(nil, original, plan.From[i])))
@@ -395,6 +395,11 @@ func (g *Gatherer) putRescued(img *fold.Image, col int, raw string) {
 		return
 	}
 
+	if m.Columns.Source[col].Typing == evolve.Retyped {
+		img.Vals[col] = evolve.RescuedText(raw)
+		return
+	}
+
 	identifies := m.IsKeyless() || m.IsKeyCol(col) || m.PartitionedBy(col)
 	isText := strings.HasPrefix(raw, `"`) || t.Kind == schema.String
 	if v, fits := evolve.Restore(raw, t); fits && !identifies && !isText {
@@ -430,7 +435,7 @@ func (g *Gatherer) FromRow(r *mergestate.Row) *fold.Image {
 			continue
 		}
 
-		v, ok := evolve.Convert(r.Values[i], g.Table.Columns.Source[k].Type)
+		v, ok := g.Table.Columns.Source[k].Convert(r.Values[i])
 		if !ok {
 			v = connectors.NullValue()
 			img.SetRescue(k, string(columnar.AppendJSON(nil, r.Values[i])))

@@ -14,7 +14,7 @@ func (g *Gatherer) keyless(c *connectors.Change, p *Partition) {
 	}
 
 	isWhole := g.isKnownWhole(c)
-	if c.Op != connectors.Delete && !isWhole && !g.observeAfter(c) {
+	if c.Op != connectors.Delete && !g.admitAfter(c, isWhole) {
 		return
 	}
 	if c.Filtered && c.Snapshot != connectors.NotSnapshot {

@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat/sortorder"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table"
 )
@@ -56,3 +57,21 @@ func (m *Table) HasOwnType(source string) bool {
 	}
 	return m.Columns.Calls(names, source, nil)
 }
+
+// MayType reports whether values may decide the type of a source column. They may not if a setting gives it one, or if it identifies,
+// orders or partitions the rows. In a table of changes without a key, all columns identify them.
+func (m *Table) MayType(col int) bool {
+	column := &m.Columns.Source[col]
+	if m.Snap != nil {
+		if _, differs := m.MappedType(m.Snap, column); differs {
+			return false
+		}
+	}
+
+	isColumn := func(e sortorder.Entry) bool { return strings.EqualFold(e.Name, column.Source) }
+	sorts := slices.ContainsFunc(sortorder.Parse(m.Config.Raw[sortorder.Key]), isColumn)
+	return m.Columns.Retypes(col) && (m.Keyed() || m.Config.Appends()) && !sorts && !m.HasOwnType(column.Source)
+}
+
+// MayRetype reports whether a source column that has a type may get another one without a rebuild.
+func (m *Table) MayRetype(col int) bool { return m.Keyed() && !m.IsKeyCol(col) && m.MayType(col) }

@@ -12,6 +12,11 @@ const (
 	SourceColumns JSON = "source-columns"
 	// DeclaredTypes has the types that the source has declared after it had sent encoded values without them.
 	DeclaredTypes Types = "declared-types"
+	// ValueCounts has, for each column of numbers, how many values without a schema it has had and how many were codes. 1 is the version of
+	// that format.
+	ValueCounts JSON = "value-counts1"
+	// LargeIntegers says that a column of longs, which is its subject, has had a value that a double may not hold.
+	LargeIntegers Flag = "large-integers"
 	// RecordTypes has the names of the first two types of an appended table's events.
 	RecordTypes List = "record-types"
 	// SequenceFormat has the meaning and the pattern of the first text in a column of silver.sequence.by, which is its subject.
