@@ -16,7 +16,7 @@ func (g connector) noteFailure(t *class.Task, k *Maintainer, err error) {
 	status := notice.Command("sluice", "connector", "status", k.Connector)
 	n := notice.Notice{Kind: kindQueryFails, Table: k.Path, Standing: true, EndsWithConfig: true, Repair: status}
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, ErrColumnLost):
 		t.Notices.Clear(n.Key)
 	case errors.Is(err, ErrWaiting) && k.Table() != nil:
 		n.Text = "A table that the query reads is missing or is being recreated, so " + k.Path + " is not updated until that table has caught " +

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -14,56 +13,11 @@ import (
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
-	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
-	"sluice.io/sluice/worker/silver"
 )
-
-const kindColumnLost = "column-lost"
-
-// lostEvery is the number of intervals between two looks for lost columns. Each reads the state of the sources that have changed.
-const lostEvery = 10
-
-// noteLostColumns keeps a notice for each column that the query uses and that the database behind a silver table no longer has.
-// Silver keeps such a column with NULLs, so the query still runs. checked has the versions that have been examined, by path.
-func noteLostColumns(ctx context.Context, t *class.Task, k *Maintainer, checked map[string]int64) {
-	notice.ClearIf(t.Notices, kindColumnLost, func(key notice.Key) bool { return !k.Uses(key.Table, key.Subject) })
-	for _, s := range k.Inputs() {
-		path := s.Table().Path()
-		if was, ok := checked[path]; ok && was == s.Version {
-			continue
-		}
-
-		lost, err := silver.LostColumns(ctx, s)
-		if err != nil { // a newer state may have replaced this one
-			t.Log.Debug("cannot read the state of a source; retrying later", "table", path, "error", err)
-			continue
-		}
-		checked[path] = s.Version
-
-		var open []notice.Notice
-		for _, column := range lost {
-			if !k.Uses(path, column) {
-				continue
-			}
-
-			open = append(open, notice.Notice{
-				Kind:    kindColumnLost,
-				Table:   path,
-				Subject: column,
-				Text: fmt.Sprintf("The query uses the column %s of %s, which its source has dropped or renamed. Rows that have changed since "+
-					"then have NULL in it, so this table and those that read it may be wrong.", column, path),
-				Repair: "# Change gold.query, or restore the column. If NULL is right for these rows:\n# " +
-					notice.Command("sluice", "connector", "notices", k.Connector, "--dismiss", kindColumnLost, "--table", path),
-			})
-		}
-
-		notice.Sync(t.Notices, notice.OfTable(path, kindColumnLost), open...)
-	}
-}
 
 const wholeNameAdvice = "A short name works only if its table exists when the query is set. Set gold.query again once it does, or write " +
 	`the whole name, such as silver.shop.public.orders, or silver."kinds/click" for a table in a subfolder.`

@@ -19,10 +19,12 @@ import (
 	"sluice.io/sluice/internal/lake/delta/survey"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/notice/phrase"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/sql/expr"
 	"sluice.io/sluice/internal/sys/spill"
+	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/tableio"
 )
 
@@ -82,7 +84,9 @@ type Options struct {
 	Published func(context.Context) bool
 	// States chooses the versions of the sources that show whole transactions; nil: each step reads the newest versions.
 	States *sql.States
-	Logger *slog.Logger
+	// IsDismissed reports whether an operator has dismissed a notice about a lost column; nil: none is.
+	IsDismissed func(notice.Key) bool
+	Logger      *slog.Logger
 	// Crash is called at the phases of a commit, for tests that end there; nil: it is not.
 	Crash func(phase string)
 	// Now is the clock; nil: time.Now.
@@ -117,6 +121,9 @@ type Maintainer struct {
 	surveyed   survey.Files
 	// isReplacing reports whether the table may have more files that Spark misreads. Idle steps then go on replacing them.
 	isReplacing bool
+	// lost has the notices about the lost columns that the query uses, and lostIn finds such columns, by the paths of the sources.
+	lost   []notice.Key
+	lostIn map[string]*silver.LostColumns
 
 	query           *sql.Query // as it was last computed
 	dialect         sql.Dialect
@@ -167,7 +174,7 @@ func New(o Options) (*Maintainer, error) {
 		o.Now = time.Now
 	}
 	inputs := &sources{lake: o.Lake, states: o.States, tables: map[string]*delta.Table{}, missing: map[string]*missingSource{}}
-	return &Maintainer{Options: o, sources: inputs}, nil
+	return &Maintainer{Options: o, sources: inputs, lostIn: map[string]*silver.LostColumns{}}, nil
 }
 
 // Table returns the newest known version of the table, or nil if there is none. It must be called between Steps.
@@ -302,6 +309,8 @@ func (m *Maintainer) step(ctx context.Context, sourceVersions versions) (Result,
 			return result, err
 		case err == nil:
 			return result, m.maintain(ctx)
+		case errors.Is(err, ErrColumnLost): // The state stays, for the time after a dismissal.
+			return noCommit, err
 		}
 
 		m.Close()
@@ -350,6 +359,10 @@ func (m *Maintainer) applyChanges(ctx context.Context, chosen bool) (Result, err
 
 	snapshot, err := m.table.Snapshot(ctx)
 	if err != nil {
+		return noCommit, err
+	}
+
+	if err := m.checkLostColumns(ctx, snapshot); err != nil {
 		return noCommit, err
 	}
 

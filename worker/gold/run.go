@@ -12,6 +12,7 @@ import (
 
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/sql"
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/effort"
@@ -39,6 +40,7 @@ func (g connector) Run(ctx context.Context, t *class.Task) error {
 		Query:          g.Query,
 		MaxRows:        g.MaxGroups,
 		ChangeDataFeed: g.ChangeDataFeed,
+		IsDismissed:    isDismissed(t, g.Name),
 		Logger:         t.Log,
 		Crash:          t.Crash,
 		Memory:         t.Host.GoldMemory().Size,
@@ -101,7 +103,8 @@ type run struct {
 	every      time.Duration
 	shown      atomic.Pointer[delta.Snapshot]
 
-	currency currency
+	currency  currency
+	shownLost notice.Synced
 
 	// The next step begins neither before due, which follows from the interval, nor before restUntil.
 	due, restUntil time.Time
@@ -168,8 +171,6 @@ func (r *run) step(ctx context.Context, began time.Time) (Result, error) {
 func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
 	t, k, m := r.task, r.maintainer, r.metrics
 	t.Status.Doing("computing the query")
-	var polled time.Time // for lost columns
-	checked := map[string]int64{}
 	var files fileCheck
 
 	every := max(r.every, r.limit.poll())
@@ -191,6 +192,11 @@ func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
 			return tableio.Permanent(fmt.Errorf("%w; to continue, restart the connector or change gold.query", err))
 		case errors.Is(err, ErrForeign):
 			return tableio.Permanent(err)
+		case errors.Is(err, ErrColumnLost):
+			r.noteLostColumns()
+			pause = delay.Double(pause, 5*time.Second)
+			t.Status.Alive(max(pause, every))
+			t.Status.Waiting(err.Error())
 		case errors.Is(err, ErrWaiting):
 			pause = delay.Double(pause, 5*time.Second)
 			t.Status.Alive(max(pause, every))
@@ -205,10 +211,7 @@ func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
 		case err != nil:
 			return err // the next run begins from the table, after a pause that grows
 		default:
-			if time.Since(polled) >= min(lostEvery*every, time.Minute) {
-				polled = time.Now()
-				noteLostColumns(ctx, t, k, checked)
-			}
+			r.noteLostColumns()
 			noteLostState(t.Notices, k.Connector, k.Path, k.Choice())
 			files.step(ctx, t, k.Connector, k.Table())
 			reportProgress(t.Status, k.Choice(), m.currentAt(), max(every, time.Until(due)))

@@ -31,6 +31,11 @@ func (m *Maintainer) start(ctx context.Context) (Result, error) {
 		return noCommit, err
 	}
 
+	m.query = query
+	if err := m.checkLostColumns(ctx, base); err != nil {
+		return noCommit, err
+	}
+
 	if base == nil {
 		base, err = m.create(ctx, query.Schema())
 		if err != nil {
@@ -43,7 +48,6 @@ func (m *Maintainer) start(ctx context.Context) (Result, error) {
 		return noCommit, err
 	}
 
-	m.query = query
 	m.usesClock = query.Clocked()
 	m.advanceClock(base)
 	if err := m.checkVisible(base, versionsOf(query.Tables())); err != nil {
