@@ -33,7 +33,9 @@ func TestGoldWatchesItsInputs(t *testing.T) {
 	n.sink("sink")
 	create("names", "SELECT count(name) AS n FROM silver.db")
 	create("top", "SELECT n FROM gold.names")
+	create("totals", "SELECT count(*) AS n, max(name) AS name FROM silver.db")
 	n.answers("SELECT * FROM gold.top", `[{"n":1}]`)
+	n.answers("SELECT n FROM gold.totals", `[{"n":1}]`)
 
 	for query, want := range map[string]string{
 		"SELECT n FROM gold.top":                 "gold/names would read gold/top would read gold/names",
@@ -52,6 +54,12 @@ func TestGoldWatchesItsInputs(t *testing.T) {
 	br.Put(renamed(p.event("c", 4, "", "bo")))
 	n.until("/sluice/v1/connectors/names/notices", "The query uses the column name of silver/db")
 	n.until("/sluice/v1/connectors/top/health", "connector names, which writes gold/names, has the notice column-lost")
+
+	n.until("/sluice/v1/connectors/totals/notices", "gold/totals is not updated")
+	n.answers("SELECT n FROM gold.totals", `[{"n":1}]`)
+	n.call("POST", "/sluice/v1/connectors/totals/notices/column-lost/dismiss?table=silver/db", "", 200)
+	n.answers("SELECT n FROM gold.totals", `[{"n":2}]`)
+
 	n.call("PUT", "/connectors/names/config", gold("SELECT count(id) AS n FROM silver.db"), 200)
 	n.until("/sluice/v1/connectors/names/notices", "[]")
 
