@@ -16,6 +16,7 @@ const (
 	ColumnLoadTime  = "sluice.load-time"
 	ColumnDocuments = "sluice.documents"
 	ColumnNumberID  = "sluice.number-id"
+	ColumnTyping    = "sluice.typing"
 )
 
 // ColumnKeys are the keys in the metadata of columns.
@@ -34,6 +35,7 @@ var ColumnKeys = []Stored{
 	{ColumnLoadTime, "0.10", withRows, "the merge", "it is Sluice's `_cdc_loaded_at`, and not the source's"},
 	{ColumnDocuments, "0.13", withRows, "the merge", "how its table stores MongoDB's documents"},
 	{ColumnNumberID, "0.13", withRows, "the merge", "it is an `_id` whose first value was an integer"},
+	{ColumnTyping, "0.13", withRows, "the merge", "it is text because it has no type yet, or has outgrown another"},
 }
 
 // These are tags of data files.
