@@ -159,6 +159,10 @@ func (e *evaluation) parsed() *Sink {
 		s.CommitCostLimit = 0 // the interval applies as it is
 	}
 
+	if !e.isSet("silver.tombstone.retention.ms") {
+		s.keepTombstonesWithBronze()
+	}
+
 	s.Catalog = e.catalog()
 	s.Debezium = e.parsedDebezium()
 	s.debeziumSource = e.debeziumSource
@@ -266,4 +270,13 @@ func (s *Sink) Reads(topic string) bool {
 		return s.topics.MatchString(topic) && !s.excludes(topic) && !s.isSignalTopic(topic)
 	}
 	return slices.Contains(s.Topics, topic)
+}
+
+// keepTombstonesWithBronze applies the default of silver.tombstone.retention.ms.
+func (s *Sink) keepTombstonesWithBronze() {
+	s.SilverTombstoneRetention = 7 * 24 * time.Hour
+	s.SilverTombstoneLife = max(s.BronzeRetention, s.SilverTombstoneRetention)
+	if s.BronzeRetention <= 0 {
+		s.SilverTombstoneLife = -1
+	}
 }

@@ -95,6 +95,7 @@ type Sink struct {
 	SilverColumnsExclude     []string
 	SilverColumnsMask        []string
 	SilverTombstoneRetention time.Duration
+	SilverTombstoneLife      time.Duration // how long tombstones stop old events; 0: only for their retention; negative: for ever
 	SilverVacuumInterval     time.Duration // 0: never
 	SilverCompatibility      string        // widest, full
 	SilverPartitionBy        []string

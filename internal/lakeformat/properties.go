@@ -9,6 +9,7 @@ const (
 	PropSequence          = "sluice.sequence.by"
 	PropSequenceTimes     = "sluice.sequence.times"
 	PropHistoryTimes      = "sluice.history.times"
+	PropRules             = "sluice.rules"
 	PropAppend            = "sluice.append"
 	PropTransformConfigs  = "sluice.append.recipes"
 	PropTypeMap           = "sluice.types"
@@ -55,6 +56,7 @@ var Properties = []Stored{
 	{PropSequence, "0.1", withRows, "the merge", "the columns that order changes"},
 	{PropSequenceTimes, "0.7", withRows, "the merge", "those columns compare text as times"},
 	{PropHistoryTimes, "0.12", withRows, "the merge and rebuilds", "the history, or its replacement, takes its times from the first of them"},
+	{PropRules, "0.13", withRows, "the merge", "the version of the rules that match rows without a key, and order rows by columns"},
 	{PropAppend, "0.6", withRows, "the merge", "the table is appended"},
 	{PropTransformConfigs, "0.7", withRows, "the merge", "the settings with which its rows were made"},
 	{PropTypeMap, "0.5", withRows, "the merge", "the mapping of whole types"},

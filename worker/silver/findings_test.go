@@ -241,9 +241,9 @@ func TestASecondSnapshotOfATableWithoutAKeyIsReported(t *testing.T) {
 	x.merge(read(10)...)
 	x.expect("one snapshot", 2)
 	x.merge(read(20)...)
-	x.expect("two snapshots", 3, "they appear twice")
+	x.expect("two snapshots", 3, "contains both its older rows")
 	x.rebuild(append(read(10), read(20)...))
-	x.expect("rebuilt", 2, "they appear twice")
+	x.expect("rebuilt", 2, "contains both its older rows")
 }
 
 func TestAUniqueKeyRepairsADoubledTable(t *testing.T) {
@@ -257,7 +257,7 @@ func TestAUniqueKeyRepairsADoubledTable(t *testing.T) {
 		}
 
 		x.merge(changes...)
-		x.expect("doubled", 4, "they appear twice")
+		x.expect("doubled", 4, "contains both its older rows")
 		x.set("silver.keys=" + key)
 		x.rebuild(changes)
 		x.expect("rebuilt with "+key, 2-len(notices), notices...)
@@ -270,7 +270,7 @@ func TestASnapshotAfterTheFirstChangesOfATableWithoutAKeyIsReported(t *testing.T
 	x.merge(x.w.event("postgresql", "c", `"snapshot":"false","sequence":"[\"5\",\"5\"]","lsn":5`, "", "", `{"n":1}`)...)
 	x.w.ts = time.Now().Add(time.Hour).UnixMilli()
 	x.merge(x.w.event("postgresql", "r", `"snapshot":"true","sequence":"[null,\"9\"]","lsn":9`, "", "", `{"n":1}`)...)
-	x.expect("a snapshot", 2, "they appear twice")
+	x.expect("a snapshot", 2, "contains both its older rows")
 }
 
 func TestARareValueOfAHiddenColumnIsReported(t *testing.T) {

@@ -67,7 +67,7 @@ func (m *Merger) commitProgress(ctx context.Context) (outcome delta.Outcome, sta
 	c := m.Delta.NewCommit(m.Snap)
 	stateNumber = m.StateNumber
 	if m.Unsaved {
-		stateNumber, err = m.Store.Save(ctx, m.StateNumber+1, m.State, m.tombstoneFilter(nil), m.Expiry())
+		stateNumber, err = m.Store.Save(ctx, m.StateNumber+1, m.State, m.tombstoneFilter(nil), m.TombstoneExpiry())
 		if err != nil {
 			return outcome, stateNumber, err
 		}

@@ -34,7 +34,8 @@ func TestWhichSchemaChangesNeedAttention(t *testing.T) {
 		{name: "a nullable column has a default", after: integer + `,"default":7`, attention: true},
 		{name: "a required column has no default", after: `"type":"int32"`, attention: true},
 		{name: "values are rounded", before: `"type":"double"`, after: integer, attention: true},
-		{name: "a column is dropped without a key", before: integer, keyless: true, attention: true},
+		{name: "a column is dropped without a key", before: integer, keyless: true},
+		{name: "values are rounded without a key", before: `"type":"double"`, after: integer, keyless: true, attention: true},
 	} {
 		event := func(op string, lsn, id int, declaration string) pgEvent {
 			if c.keyless {
@@ -60,15 +61,14 @@ func TestWhichSchemaChangesNeedAttention(t *testing.T) {
 				x.notice("schema-changed")
 				x.wantAttention("after the change", c.attention)
 				for _, n := range x.reporter.All() {
-					if !c.keyless && n.NeedsAttention() && (!strings.Contains(n.Repair, "execute-snapshot") || strings.Contains(n.Repair, "\nsluice")) {
+					if n.NeedsAttention() && (!strings.Contains(n.Repair, "execute-snapshot") || strings.Contains(n.Repair, "\nsluice")) {
 						t.Errorf("the repair must ask for a snapshot, and pasting it must not dismiss the notice:\n%s", n.Repair)
 					}
 				}
 
 				x.open("silver/t")
 				x.merge(snapshot(300, c.after)...)
-				// Without a key, a snapshot of PostgreSQL replaces no rows. Only a history is meant to keep the older ones.
-				x.wantAttention("after a snapshot", c.keyless && (c.attention || scd == "silver.scd.type=1"))
+				x.wantAttention("after a snapshot", false)
 			})
 		}
 	}

@@ -213,10 +213,8 @@ func TestNewSnapshotWithoutKey(t *testing.T) {
 	}
 }
 
-// A new PostgreSQL snapshot cannot replace the rows of a keyless table, because the same events can have two outcomes. A row's
-// position consists of the commit before its transaction and its own place in the log; no event has the commit of its own
-// transaction. In one case that transaction committed before the snapshot, and the row has since been deleted. In the other it
-// was in progress, and the row exists although no snapshot contains it. Older rows are kept so that this row is not lost.
+// The position of a PostgreSQL row consists of the commit before its transaction and its own place in the log. It does not show whether
+// a snapshot has seen the transaction, so the commit time decides.
 func TestNewSnapshotOfPostgresWithoutKey(t *testing.T) {
 	t.Parallel()
 	source := *benchSource
@@ -242,12 +240,11 @@ func TestNewSnapshotOfPostgresWithoutKey(t *testing.T) {
 		"gone": {snapshot(1, connectors.SnapshotTrue, 50, "x"), at(row(cOp, 1, 70, 80, "y"), 1), snapshot(2, connectors.SnapshotLast, 100, "x")},
 		// Begun at 80, committed at 110: the snapshot does not see it.
 		"under way": {snapshot(1, connectors.SnapshotTrue, 50, "x"), snapshot(2, connectors.SnapshotLast, 100, "x"),
-			at(row(cOp, 1, 70, 80, "y"), 1)},
+			at(row(cOp, 3, 70, 80, "y"), 1)},
 	} {
 		x := newBench(t, nil)
 		x.merge(in...)
-		if rows := canonicalRows(t, x.b, "silver/t"); len(rows) != 3 || !strings.Contains(strings.Join(rows, ""), `"a":"y"`) {
-			t.Errorf("%s: %q", name, rows)
-		}
+		want := map[string][]string{"gone": {`{"a":"x","id":0}`}, "under way": {`{"a":"x","id":0}`, `{"a":"y","id":0}`}}
+		x.want(want[name]...)
 	}
 }

@@ -39,7 +39,8 @@ func (m *Merger) WhyNotLate(c *connectors.Change) string {
 		(m.History() && c.Snapshot.InitialSnapshot()):
 		return "a snapshot must be applied in order, since it also says which rows are gone"
 	case max(c.Record.TimestampMs, 0) < newestMs-m.Config.SilverTombstoneRetention.Milliseconds():
-		return "they are older than silver.tombstone.retention.ms, so the table no longer knows whether their rows were deleted since"
+		return "they are older than silver.tombstone.retention.ms, or than seven days if that is not set, so the table may no longer know " +
+			"what has happened to their rows since"
 	}
 
 	return m.whyNotLateInLog(c)

@@ -50,7 +50,7 @@ func (m *Merger) tombstoneFilter(work *decide.Work) func(*mergestate.Tomb) bool 
 		}
 	}
 
-	limit, cold := m.Expiry(), m.Runs.HasCold()
+	limit, cold := m.TombstoneExpiry(), m.Runs.HasCold()
 	return func(t *mergestate.Tomb) bool {
 		if t.AtMs < limit {
 			return false
@@ -87,9 +87,15 @@ func (m *Merger) expire() int {
 		return 0
 	}
 
-	n := m.Index.Expire(limit)
+	// A history has all its truncates, and they would pile up. Other tables have only the newest, which stand for tombstones.
+	truncateLimit := m.TombstoneExpiry()
+	if m.History() {
+		truncateLimit = limit
+	}
+
+	n := m.Index.Expire(m.TombstoneExpiry())
 	st, truncates := m.State, len(m.State.Truncates)
-	st.Truncates = slices.DeleteFunc(slices.Clone(st.Truncates), func(x mergestate.Truncate) bool { return x.AtMs < limit })
+	st.Truncates = slices.DeleteFunc(slices.Clone(st.Truncates), func(x mergestate.Truncate) bool { return x.AtMs < truncateLimit })
 	if st.Pending.Expire(limit) || len(st.Truncates) < truncates {
 		m.Unsaved = true
 	}

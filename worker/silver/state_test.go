@@ -60,7 +60,8 @@ func TestATombstoneIsStoredUntilItExpiresOrItsKeyChanges(t *testing.T) {
 
 	m := withoutTable(t, "cdc.format=debezium")
 	m.Keys = []string{"id"}
-	m.Watermarks[fold.PartKey{}] = 100 + m.Config.SilverTombstoneRetention.Milliseconds()
+	m.Config.SilverTombstoneLife = 2 * m.Config.SilverTombstoneRetention
+	m.Watermarks[fold.PartKey{}] = 100 + m.Config.SilverTombstoneLife.Milliseconds()
 
 	deleted, revived, live := fold.Hash{Lo: 1}, fold.Hash{Lo: 2}, fold.Hash{Lo: 3}
 	older, stored, newer := fold.Stamp{Epoch: 1, Off: 1}, fold.Stamp{Epoch: 1, Off: 2}, fold.Stamp{Epoch: 1, Off: 3}

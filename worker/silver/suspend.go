@@ -42,6 +42,7 @@ func (m *Merger) Suspend() bool {
 	m.Runs.Suspend()
 	m.SetIndex(m.Runs)
 	m.RowSizes, m.Shapes, m.KeyPlans = nil, nil, nil
+	m.NarrowHashes = nil
 	m.ReleaseBuffers()
 	return true
 }

@@ -301,7 +301,7 @@ func (m *Merger) endRescued(ctx context.Context, plan *plannedWidening, c *delta
 		c.Expect(m.progress.StateID(), m.StateNumber) // D2
 		return nil
 	}
-	number, err := m.Store.Save(ctx, m.StateNumber+1, m.State, m.tombstoneFilter(nil), m.Expiry())
+	number, err := m.Store.Save(ctx, m.StateNumber+1, m.State, m.tombstoneFilter(nil), m.TombstoneExpiry())
 	if err == nil {
 		c.Progress(m.progress.StateID(), m.StateNumber, number)
 	}

@@ -79,11 +79,7 @@ func (wt *Watcher) raiseChanged(w *decide.Work, c drift.Change, e explanation) {
 		Text:        "The source column " + e.what + ". " + e.effect,
 	}
 
-	switch {
-	case needsSnapshot && !wt.snapshotReplacesRows(w.Sightings()[0].Change.Source):
-		n.Repair = "# A snapshot of this database cannot replace rows without a key. To accept the older rows as they are:\n" +
-			wt.dismiss(kindChanged)
-	case needsSnapshot:
+	if needsSnapshot {
 		altered := w.Sightings()[slices.IndexFunc(w.Sightings(), altersSilently)]
 		// The dismissal is a comment, so that pasting the repair does not hide the wrong rows.
 		n.Repair = audit.SnapshotAdvice(w.Table.Config, altered.Change.Source) +
@@ -134,6 +130,9 @@ func (wt *Watcher) explain(c drift.Change) explanation {
 
 	switch c.Kind {
 	case drift.Dropped:
+		if wt.table.HasSecondRules() {
+			return wt.explainDropped(c, col)
+		}
 		return wt.warnIfKeyless(wt.explainDropped(c, col))
 	case drift.Retyped:
 		return wt.explainRetyped(c, col)

@@ -122,7 +122,7 @@ func TestASnapshotIsAdvisedOnlyWhereItReplacesOlderRows(t *testing.T) {
 		want                string
 	}{
 		{"", "postgresql", true, "That snapshot clears this notice"},
-		{"", "postgresql", false, "cannot replace rows without a key"},
+		{"", "postgresql", false, "That snapshot clears this notice"},
 		{"", "mysql", false, "That snapshot clears this notice"},
 		{appends, "mysql", false, ""},
 	} {

@@ -2,6 +2,7 @@ package checks
 
 import (
 	"encoding/hex"
+	"slices"
 	"strconv"
 
 	"sluice.io/sluice/connectors"
@@ -19,6 +20,9 @@ import (
 // schema.follow, another table is built instead.
 
 const kindDoubled = "snapshot-running"
+
+const bothSnapshots = "The table has no key, so it contains both its older rows and those of a new snapshot until that is complete. " +
+	"The older rows are then removed."
 
 // checkCopy notes whether a table without a key has rows of an unfinished snapshot of one of Sluice's sources beside older ones.
 func (wt *Watcher) checkCopy(w *decide.Work) {
@@ -47,16 +51,14 @@ func (wt *Watcher) checkCopy(w *decide.Work) {
 	markChanged(w, memo.MergingSnapshot.Put(&w.State.Findings, "", at))
 	if m.Snap != nil && m.Snap.NumFiles() > 0 {
 		note(w, mergestate.Finding{
-			Kind: kindDoubled,
-			Text: "The table has no key, so it contains both its older rows and those of a new snapshot " +
-				"until that is complete. The older rows are then removed.",
+			Kind:   kindDoubled,
+			Text:   bothSnapshots,
 			Values: []string{"# To let readers see only one of the two in future, set schema.follow=true on the source."},
 		})
 	}
 }
 
-// checkAddedSnapshot notes that a table without a key has received a second snapshot from Debezium's connector for PostgreSQL. Its
-// positions do not show which rows are older, so it removes none.
+// checkAddedSnapshot notes that a table without a key is receiving a second snapshot from Debezium's connector for PostgreSQL.
 func (wt *Watcher) checkAddedSnapshot(w *decide.Work) {
 	if !wt.table.IsKeyless() || w.SeveralSources() {
 		return
@@ -70,13 +72,13 @@ func (wt *Watcher) checkAddedSnapshot(w *decide.Work) {
 		}
 		last = e.Stamp.Pos
 		c := e.Unpack()
-		if !gather.ReadsLate(c) || !c.Snapshot.InitialSnapshot() {
+		if !gather.ReadsLate(c) || !c.Snapshot.InitialSnapshot() || hasEnded(w, e) {
 			continue
 		}
 
 		at := hex.EncodeToString([]byte(last))
 		first, isKnown := memo.MergingSnapshot.Get(w.State.Findings, "")
-		followsRows := snap != nil && snap.NumFiles() > 0 && c.Record.TimestampMs > snap.Metadata.CreatedTime
+		followsRows := snap != nil && snap.NumFiles() > 0 && (c.Record.TimestampMs > snap.Metadata.CreatedTime || len(w.State.Truncates) > 0)
 		if (isKnown && first != at) || (!isKnown && followsRows) {
 			note(w, wt.addedSnapshotFinding(c))
 			return
@@ -88,27 +90,18 @@ func (wt *Watcher) checkAddedSnapshot(w *decide.Work) {
 
 // addedSnapshotFinding returns the finding about the second snapshot, to which a row belongs.
 func (wt *Watcher) addedSnapshotFinding(c *connectors.Change) mergestate.Finding {
-	f := mergestate.Finding{
-		Kind: kindDoubled,
-		Text: "The table has no key, so a new snapshot of PostgreSQL has been added to its older rows, and they appear twice. ",
+	return mergestate.Finding{
+		Kind:   kindDoubled,
+		Text:   bothSnapshots,
+		Values: []string{"# If that snapshot has failed, take another one.", audit.SnapshotAdvice(wt.table.Config, c.Source)},
 	}
+}
 
-	switch {
-	case wt.table.Requested.Spans(c.Record):
-		f.Text += "The sink replaces the table once that snapshot is complete."
-		f.Values = []string{"# If the snapshot fails, request another one."}
-	case wt.isReplaceable():
-		f.Text += "The sink replaces the table only with a snapshot that it has requested, as the command below does."
-		f.Values = []string{audit.SnapshotAdvice(wt.table.Config, c.Source)}
-	default:
-		f.Text += "The sink cannot remove the older rows by itself."
-		f.Values = []string{
-			"# If some columns are unique, rebuild the table with them as silver.keys.",
-			"# Otherwise set up schema.follow, and let the sink request a snapshot, which replaces the older rows (docs/schema-changes.md).",
-		}
-	}
-
-	return f
+// hasEnded reports whether the end of a row's snapshot, or a newer truncate, has taken effect.
+func hasEnded(w *decide.Work, row *gather.Event) bool {
+	return slices.ContainsFunc(w.State.Truncates, func(t mergestate.Truncate) bool {
+		return t.Has(row.Stamp) || fold.Compare(row.Stamp, t.Stamp) < 0
+	})
 }
 
 // lastCopied returns the last row of a merge that one of Sluice's sources has copied without a generation, or nil. The repeated rows of a
@@ -120,16 +113,9 @@ func lastCopied(w *decide.Work) *connectors.Change {
 			continue
 		}
 		c := e.Unpack()
-		if _, follows := c.Record.Header(logpos.HeaderGeneration); follows || !logpos.Is(string(c.Position)) {
+		if _, follows := c.Record.Header(logpos.HeaderGeneration); follows || !logpos.Is(string(c.Position)) || hasEnded(w, e) {
 			return nil
 		}
-
-		for _, t := range w.State.Truncates {
-			if t.Has(e.Stamp) || fold.Compare(e.Stamp, t.Stamp) < 0 {
-				return nil
-			}
-		}
-
 		return c
 	}
 

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/notice"
@@ -75,11 +74,6 @@ func (wt *Watcher) snapshotFirst() string {
 		}
 	}
 	return ""
-}
-
-// snapshotReplacesRows reports whether a snapshot from a source would remove the table's older rows.
-func (wt *Watcher) snapshotReplacesRows(source *connectors.Source) bool {
-	return wt.table.Keyed() || gather.CommitOrdered(source) || wt.isReplaceable()
 }
 
 // isReplaceable reports whether the sink would replace the table with a snapshot that it requests from Debezium.

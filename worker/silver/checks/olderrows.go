@@ -102,7 +102,7 @@ func (wt *Watcher) noteAlteration(w *decide.Work, c drift.Change, n notice.Notic
 	if c.Kind == drift.Replaced || (c.Kind == drift.Added && !c.Again) {
 		a.NewColumn = c.Column
 	}
-	if c.Kind != drift.Replaced && wt.snapshotReplacesRows(c.First.Source) {
+	if c.Kind != drift.Replaced {
 		a.Snapshot = audit.SnapshotAdvice(w.Table.Config, c.First.Source)
 	}
 

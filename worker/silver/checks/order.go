@@ -11,11 +11,12 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/timetext"
 	"sluice.io/sluice/worker/silver/merge/decide"
+	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/memo"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
-// silver.sequence.by orders text by its bytes. Numbers and times in text have the right order only if all of them have the same format,
+// silver.sequence.by orders most text by its bytes. Numbers and times then have the right order only if all of them have the same format,
 // and that format begins with the most significant digit: "9" sorts after "10", and "31.01.2025" after "01.02.2025". So the table
 // remembers the format of each such column, and has a notice as soon as a value breaks this rule.
 
@@ -56,13 +57,14 @@ func (wt *Watcher) checkTextOrder(w *decide.Work) {
 
 		column := m.Columns.Source[k].Source
 		if _, noted := w.State.Findings.Get(kindTextOrder, column); !noted {
-			wt.compareFormats(w, column)
+			wt.compareFormats(w, column, w.OrdersByLength(name))
 		}
 	}
 }
 
-// compareFormats compares the format of a column in each event with the first one that the table has seen.
-func (wt *Watcher) compareFormats(w *decide.Work, column string) {
+// compareFormats compares the format of a column in each event with the first one that the table has seen. If the column is
+// ordered by length, digits are always right, and other numbers are not.
+func (wt *Watcher) compareFormats(w *decide.Work, column string, byLength bool) {
 	first := memo.SequenceFormat.Get(w.State.Findings, column)
 	// A table that compares ISO 8601 text as times orders it correctly in any format.
 	ordersTimes := wt.table.OrdersTimes()
@@ -73,7 +75,7 @@ func (wt *Watcher) compareFormats(w *decide.Work, column string) {
 			continue
 		}
 
-		if ordersTimes && timetext.HasISODate(v.Str) { // This usual case needs no parsing.
+		if (ordersTimes && timetext.HasISODate(v.Str)) || (byLength && gather.IsDigits(v.Str)) { // These usual cases need no parsing.
 			continue
 		}
 
@@ -87,7 +89,7 @@ func (wt *Watcher) compareFormats(w *decide.Work, column string) {
 			first = []string{format.meaning, format.pattern}
 			markChanged(w, memo.SequenceFormat.Put(&w.State.Findings, column, first))
 		}
-		if format.pattern != "" && format.pattern == first[1] {
+		if !byLength && format.pattern != "" && format.pattern == first[1] {
 			continue
 		}
 

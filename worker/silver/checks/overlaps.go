@@ -85,12 +85,23 @@ func (s *keylessSnapshot) findDoubled(w *decide.Work) (doubled *gather.Event) {
 
 	for i := range w.Events {
 		e := &w.Events[i]
-		if e.Op == connectors.Read || e.Op == connectors.Delete || !isFromDebezium(e) {
+		if e.Op == connectors.Read || !isFromDebezium(e) {
 			continue
 		}
 
 		c := w.Peek(e)
-		willBeSwept := gather.CommitOrdered(c.Source) && e.Stamp.Pos < string(s.Pos)
+		isBelow, wasCommitted := e.Stamp.Pos < string(s.Pos), gather.Micros(c) < s.Us
+
+		if e.Op == connectors.Delete {
+			// Its transaction was open, so the snapshot still has the row. But a removal only matches rows with lower positions.
+			isNewer := func(v index.Verdict) bool { return v == index.Older }
+			if isBelow && !wasCommitted && gather.ReadsLate(c) && (read[e.Hash] || hasEqualRow(w, e, isNewer)) {
+				suspect(e)
+			}
+			continue
+		}
+
+		willBeSwept := isBelow && (gather.CommitOrdered(c.Source) || (wasCommitted && !c.Position.First()))
 		if gather.Micros(c) > s.Us || willBeSwept {
 			continue
 		}
@@ -159,7 +170,7 @@ func overlapFinding(w *decide.Work, source *connectors.Source) mergestate.Findin
 	}
 
 	const useKeys = "# If some columns are unique, rebuild the table with them as silver.keys."
-	if (gather.CommitOrdered(source) || w.Table.Config.Debezium.Follows()) && !w.SeveralSources() {
+	if !w.SeveralSources() {
 		f.Values = []string{
 			audit.SnapshotAdvice(w.Table.Config, source),
 			"# Take this snapshot only after the database's next change, while nothing writes to this table.",

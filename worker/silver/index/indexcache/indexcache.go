@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/index/keyindex"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/table"
@@ -104,7 +105,7 @@ func (k *Index) Current(ctx context.Context, limit func() int64) (bool, error) {
 func (k *Index) Tend(m *known.Table, now time.Time, scrubEvery time.Duration) (scrub bool) {
 	if keep := m.Config.SilverTombstoneRetention.Milliseconds(); m.Expiry() > k.expired+keep/16 {
 		k.expired = m.Expiry()
-		m.Index.Expire(k.expired)
+		m.Index.Expire(m.TombstoneExpiry())
 	}
 	scrub = now.Sub(k.scrubbedAt) >= scrubEvery
 	if scrub {
@@ -117,8 +118,10 @@ func (k *Index) Tend(m *known.Table, now time.Time, scrubEvery time.Duration) (s
 func identity(m *known.Table, snap *delta.Snapshot) string {
 	id := fmt.Sprintf("%s %q %t", snap.Metadata.ID, m.Keys, m.History())
 	if !m.Keyed() {
+		id += snap.Metadata.Configuration[lakeformat.PropRules]
 		return fmt.Sprintf("%s %q %v %x", id, m.Inserted, m.State.Topics, fold.Sum([]byte(snap.Metadata.SchemaString)))
 	}
+
 	for _, key := range m.Keys {
 		if i := m.Columns.BySource(key); i >= 0 {
 			id += " " + m.Columns.Source[i].Type.String()

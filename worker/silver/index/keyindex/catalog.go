@@ -179,6 +179,7 @@ func (k *Index) define() runs.Definition {
 	}
 
 	d.Inserted = id.Inserted
+	d.ComparesJSON = id.ComparesJSON
 	for i := range columns.Source {
 		if c := &columns.Source[i]; !slices.Contains(id.Inserted, c.Source) {
 			hashed(c)

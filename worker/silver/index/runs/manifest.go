@@ -38,6 +38,8 @@ type Definition struct {
 	Topics  []string `json:"topics,omitempty"`
 	// Inserted are the columns of a table without key that are not hashed.
 	Inserted []string `json:"inserted,omitempty"`
+	// ComparesJSON reports whether texts with equal JSON have equal hashes.
+	ComparesJSON bool `json:"compares_json,omitempty"`
 	// Types has the names and the exact types of Columns. They matter only if rows may have rescued values, which Rescues reports.
 	Types   []string `json:"types,omitempty"`
 	Rescues bool     `json:"rescues,omitempty"`
@@ -51,7 +53,7 @@ func (d *Definition) Holds(now *Definition) bool {
 		rescuedAlike = slices.Equal(d.Types, now.Types)
 	}
 	sameTable := d.Table == now.Table && d.History == now.History
-	sameIdentity := slices.Equal(d.Keys, now.Keys) && slices.Equal(d.Inserted, now.Inserted)
+	sameIdentity := slices.Equal(d.Keys, now.Keys) && slices.Equal(d.Inserted, now.Inserted) && d.ComparesJSON == now.ComparesJSON
 	onlyExtended := hasPrefix(now.Columns, d.Columns) && hasPrefix(now.Topics, d.Topics)
 	return rescuedAlike && sameTable && sameIdentity && onlyExtended
 }

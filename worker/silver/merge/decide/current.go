@@ -86,6 +86,8 @@ func (w *Work) rules() replay.Rules {
 		Columns:  w.Table.Sequenced(),
 		Behind:   w.lateSnapshots,
 		TxLen:    w.txLenAny(),
+
+		DeletesWinTies: w.Table.DeletesWinTies(),
 	}
 }
 
@@ -113,6 +115,10 @@ func (w *Work) loadBases(ctx context.Context) error {
 	var requests []request
 	for i := range w.Replayed {
 		c := &w.Replayed[i]
+		if w.Groups[c.group].flags&isReused != 0 {
+			continue
+		}
+
 		if c.has && c.entry.File == index.Dead {
 			tombstone := w.Table.Index.Tombstone(c.entry)
 			c.base = &fold.Base{Stamp: tombstone.Stamp}

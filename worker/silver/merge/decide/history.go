@@ -180,7 +180,7 @@ func (w *Work) playHistory(tracked []int) {
 	}
 
 	// A history has all rows that have shared a key, unless a filter has left some out. Only then can a delete be that of an unknown row.
-	rules := replay.Rules{Columns: w.Table.Sequenced(), Behind: w.lateSnapshots, Versions: true}
+	rules := replay.Rules{Columns: w.Table.Sequenced(), Behind: w.lateSnapshots, Versions: true, DeletesWinTies: w.Table.DeletesWinTies()}
 	if w.Table.Config.SilverFilter != "" {
 		rules.TxLen = w.txLenAny()
 	}
@@ -363,7 +363,7 @@ func (w *Work) loadHistory(ctx context.Context) error {
 	// Whether a window is long enough shows only in the times of its rows, so it may have to be extended and read again.
 	again := false
 	for _, g := range fresh {
-		for g.arrange(w); g.reachesBack(); {
+		for g.arrange(w); g.reachesBack(w); {
 			g.floor = g.base.Image.Stamp // one version further back
 			g.arrange(w)
 			if g.base == nil && !g.all {
@@ -380,9 +380,10 @@ func (w *Work) loadHistory(ctx context.Context) error {
 }
 
 // reachesBack reports whether a change was committed before the base version began, so that older versions may have to end earlier.
-func (g *historyKey) reachesBack() bool {
+func (g *historyKey) reachesBack(w *Work) bool {
+	deletesMoveStarts := w.Table.Sequenced() && w.Table.TimeColumn() < 0 // See boundTimes.
 	return g.base != nil && slices.ContainsFunc(g.events, func(e fold.Event) bool {
-		return e.Op != connectors.Delete && e.TsUs < g.base.FromUs
+		return (e.Op != connectors.Delete || deletesMoveStarts) && e.TsUs < g.base.FromUs
 	})
 }
 

@@ -135,7 +135,7 @@ func (w *Work) appendHistory() {
 		g.appends = w.appendVersions(g)
 		if !g.appends {
 			w.addHistoryEvents(int32(i))
-			g.loaded = g.loaded && !g.reachesBack()
+			g.loaded = g.loaded && !g.reachesBack(w)
 		}
 	}
 }

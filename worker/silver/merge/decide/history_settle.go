@@ -166,7 +166,8 @@ func (g *historyKey) versions(back map[fold.Seq]int) []fold.Version {
 // capped.
 //
 // If the times come from the ordering column, a delete or an event without that value has only the time of its commit or record, which may
-// be far from them. That is moved between the starts of the neighboring versions.
+// be far from them. That is moved between the starts of the neighboring versions. If the column is no time, a version that has
+// arrived late starts no later than it ends.
 func (w *Work) boundTimes(versions []fold.Version) []fold.Version {
 	followsColumn := w.Table.TimeColumn() >= 0
 	for i := 1; followsColumn && i < len(versions); i++ {
@@ -181,6 +182,8 @@ func (w *Work) boundTimes(versions []fold.Version) []fold.Version {
 		if followsColumn {
 			v.FromUs = min(v.FromUs, next)
 			v.EndUs = max(v.EndUs, v.FromUs)
+		} else if v.Ended && w.Table.Sequenced() {
+			v.FromUs = min(v.FromUs, v.EndUs, next)
 		}
 		v.EndUs, next = min(v.EndUs, next), min(v.FromUs, next)
 	}

@@ -50,6 +50,7 @@ const cancelCheckInterval = 4096
 
 // decideGroups applies the rule to each key, and marks for replay those that it cannot decide.
 func (w *Work) decideGroups(ctx context.Context) error {
+	w.reuseKeys()
 	w.markRelated() // If a row has changed its key, the old and the new key depend on each other, and are replayed together.
 	w.Winners = slices.Grow(w.Winners, len(w.Groups))
 
@@ -165,6 +166,10 @@ func (w *Work) hasSimpleHistory(group *Group, entry index.Entry, found bool) boo
 	live := found && entry.File != index.Dead
 
 	switch {
+	case group.flags&isReused != 0:
+		return false
+	case group.flags&(hasDelete|hasRead) == hasDelete|hasRead && w.Table.Sequenced():
+		return false // A snapshot's row may be the version that was deleted.
 	case group.flags&hasUnpositioned != 0 && group.count > 1 && !orderedByOffset(w.Events, group):
 		return false
 	case w.isPending(group.hash):

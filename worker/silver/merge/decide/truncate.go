@@ -170,16 +170,18 @@ func (w *Work) replayTruncates() {
 	}
 }
 
-// truncatesWholeTable reports whether each truncate of this merge applies to the source table of every row.
+// truncatesWholeTable reports whether each truncate of this merge applies to the source table of every row, whatever its commit time.
 func (w *Work) truncatesWholeTable() bool {
 	if w.SeveralSources() {
 		return false
 	}
 	for i := range w.Truncates {
-		if w.Truncates[i].Stamp.Epoch > fold.FirstEpoch || !w.OfRows(w.StateTruncate(&w.Truncates[i]), w.State.Topics[0].Name, "") {
+		t := w.StateTruncate(&w.Truncates[i])
+		if t.Loose || t.Stamp.Epoch > fold.FirstEpoch || !w.OfRows(t, w.State.Topics[0].Name, "") {
 			return false
 		}
 	}
+
 	return true
 }
 

@@ -200,6 +200,8 @@ func (w *Work) prepend(group *Group, event int32) {
 		group.flags |= hasInsert
 	} else if e.Op == connectors.Delete {
 		group.flags |= hasDelete
+	} else if e.Op == connectors.Read {
+		group.flags |= hasRead
 	}
 
 	if e.Prototype().HasHint() {
@@ -207,6 +209,7 @@ func (w *Work) prepend(group *Group, event int32) {
 	}
 	if e.Stamp.Pos == "" {
 		group.flags |= hasUnpositioned
+		w.hasUnpositionedRead = w.hasUnpositionedRead || e.Op == connectors.Read
 	}
 }
 
@@ -245,6 +248,8 @@ const (
 	hasDelete
 	needsSorting   // an event whose position is not higher than that of the one before it
 	insertsOverRow // an insert that has arrived directly after an event other than a delete
+	hasRead
+	isReused // the events are those of a new row, so the stored row or tombstone does not count
 )
 
 // findGroup returns the index of a key's group, or -1.
@@ -290,6 +295,8 @@ type grouping struct {
 	order  []int32 // buffer for inOrder
 	// Listed counts the events that inOrder has returned, which shows whether a key with many events is examined again and again.
 	Listed int
+	// hasUnpositionedRead reports whether a snapshot's row has no position.
+	hasUnpositionedRead bool
 }
 
 // ghosts tracks the removal of ghost rows. A ghost row is older than a complete snapshot of the source that does not contain it, so it was

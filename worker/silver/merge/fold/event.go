@@ -13,6 +13,8 @@ type Event struct {
 	// Sub orders the changes of one record, which share its offset.
 	Sub int32
 	Op  connectors.Op // Insert, Update, Read, Delete, Truncate
+	// FollowsLog is set for a snapshot's row with a later log position than the changes before it, if columns order the table.
+	FollowsLog bool
 	// TsUs is when the source committed it, in µs, or the time in its ordering column if a history takes its times from that.
 	TsUs int64
 	// Tx identifies the event's transaction. It is empty if unknown.

@@ -82,6 +82,9 @@ type Gatherer struct {
 	// positioned caches positionedTopics.
 	positioned map[string]bool
 	Letters    []connectors.DeadLetter
+	// textOrders caches chooseTextOrder. earlyReads has the IDs of the records that noteEarlyRead has found.
+	textOrders []textOrder
+	earlyReads map[string]bool
 }
 
 // New returns a Gatherer that works on its own copy of the table's state.

@@ -43,6 +43,7 @@ func (g *Gatherer) FoldEvent(e *Event) fold.Event {
 	}
 
 	if e.Op != connectors.Delete {
+		fe.FollowsLog = e.Op == connectors.Read && g.followsLog(c)
 		fe.Image = g.Image(c, c.After, c.Key)
 		if us, ok := g.OwnStart(fe.Image); ok {
 			fe.TsUs = us

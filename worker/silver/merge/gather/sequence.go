@@ -5,6 +5,9 @@ import (
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/text/timetext"
 	"sluice.io/sluice/worker/silver/merge/fold"
+	"sluice.io/sluice/worker/silver/table/memo"
+	"strconv"
+	"strings"
 )
 
 // sequence returns the stamp of a change under silver.sequence.by. The position is the row's values in those columns; a delete uses
@@ -21,7 +24,7 @@ func (g *Gatherer) sequence(c *connectors.Change, p *Partition, epoch uint32) fo
 	}
 
 	var pos []byte
-	for _, name := range g.Table.Config.SilverSequenceBy {
+	for i, name := range g.Table.Config.SilverSequenceBy {
 		if row.IsZero() {
 			pos = nil
 			break
@@ -39,12 +42,13 @@ func (g *Gatherer) sequence(c *connectors.Change, p *Partition, epoch uint32) fo
 			break
 		}
 
-		if v.Kind == schema.String && g.Table.OrdersTimes() {
-			v.Str = sortableTime(v.Str)
+		if v.Kind == schema.String && v.Str != "" {
+			v.Str = g.sortableText(i, v.Str)
 		}
 		pos = fold.AppendOrdered(pos, &v)
 	}
 
+	g.noteEarlyRead(c, p, epoch)
 	again := !g.Merged && c.Kind == connectors.RowChange && c.Snapshot == connectors.NotSnapshot && p.lin.Passed(c, epoch)
 	s.Pos = string(pos)
 	if s.Pos != "" {
@@ -58,6 +62,56 @@ func (g *Gatherer) sequence(c *connectors.Change, p *Partition, epoch uint32) fo
 	}
 	return s
 }
+
+// textOrder says how the texts of a column of silver.sequence.by are compared.
+type textOrder uint8
+
+const (
+	undecided textOrder = iota
+	byBytes
+	byLength // and then by bytes
+)
+
+// sortableText returns a text of the i-th column of silver.sequence.by in a form whose bytes have the right order.
+func (g *Gatherer) sortableText(i int, text string) string {
+	if g.textOrders == nil {
+		g.textOrders = make([]textOrder, len(g.Table.Config.SilverSequenceBy))
+	}
+	if g.textOrders[i] == undecided {
+		g.textOrders[i] = g.chooseTextOrder(g.Table.Config.SilverSequenceBy[i], text)
+	}
+
+	if g.Table.OrdersTimes() && (g.textOrders[i] == byBytes || !IsDigits(text)) {
+		text = sortableTime(text)
+	}
+	if g.textOrders[i] == byBytes {
+		return text
+	}
+
+	// All texts of the column get their length, so that IDs of one width keep their order even if only some of them have letters.
+	text = strings.TrimLeft(text, "0")
+	return string(rune(len(text))) + text // UTF-8 sorts like the number that it encodes.
+}
+
+// chooseTextOrder returns the order of a column's texts. The first one that the table gets decides it.
+func (g *Gatherer) chooseTextOrder(column, text string) textOrder {
+	if g.Table.HasSecondRules() && !memo.Has(g.State.Findings, memo.SequenceDigits, strings.ToLower(column)) {
+		g.StateChanged = memo.SequenceDigits.Put(&g.State.Findings, strings.ToLower(column), strconv.FormatBool(IsDigits(text)))
+	}
+	if g.OrdersByLength(column) {
+		return byLength
+	}
+	return byBytes
+}
+
+// OrdersByLength reports whether the texts of a column of silver.sequence.by are compared by their lengths first.
+func (g *Gatherer) OrdersByLength(column string) bool {
+	isDigits, _ := memo.SequenceDigits.Get(g.State.Findings, strings.ToLower(column))
+	return isDigits == "true"
+}
+
+// IsDigits reports whether a text consists of decimal digits.
+func IsDigits(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
 
 // sortableTime returns a time in ISO 8601 as a text that sorts like the time: in UTC, and with all digits of the fraction. It returns any
 // other text as it is. The result is still a text, so that it can be compared with the stamps that earlier releases write.

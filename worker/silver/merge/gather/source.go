@@ -167,7 +167,7 @@ func (g *Gatherer) sawSnapshot(c *connectors.Change, st fold.Stamp) {
 	switch {
 	case g.Table.Keyed() && (!g.Table.History() || st.CommitOrdered()), g.mayStartLower(c, end.Stamp):
 		g.Ends = append(g.Ends, end)
-	case g.Table.Keyed() || st.CommitOrdered() || CommitOrdered(c.Source):
+	default:
 		// Keyless snapshot rows are added, not matched, so all older rows are removed. In a history, the replay spares
 		// the keys in the snapshot.
 		g.Truncates = append(g.Truncates, end)

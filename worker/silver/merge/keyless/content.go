@@ -27,7 +27,8 @@ type content struct {
 
 type event struct {
 	*gather.Event
-	image *fold.Image
+	image  *fold.Image
+	layout *layout // nil if it is not known
 }
 
 // removes reports whether the event removes a row. An update is two events: a removal and an insert.
@@ -36,6 +37,8 @@ func (e event) removes() bool { return e.Op == connectors.Delete }
 type row struct {
 	at    fold.Stamp
 	image *fold.Image // nil if not read
+	// layout is nil unless the row is from this merge.
+	layout *layout
 	// old marks a stored row, located by entry. truncated is set if a truncate in this merge ends it.
 	old, truncated bool
 	entry          index.Entry
@@ -61,6 +64,8 @@ type removal struct {
 	add              fold.Stamp
 	old              bool // it is in the index
 	entry            index.Entry
+	// event is nil unless the removal is from this merge.
+	event *event
 }
 
 // settle matches the removal with an insert, or with none if add is nil.
@@ -96,9 +101,10 @@ func (c *content) admit(m *merge) {
 		was.put(seenEvent{e.Stamp, e.Unpack().Sub})
 		fresh = append(fresh, e)
 		if e.removes() {
-			c.removals = append(c.removals, removal{at: e.Stamp, us: gather.Micros(e.Unpack()), atMs: e.TimestampMs(), changed: true})
+			g := removal{at: e.Stamp, us: gather.Micros(e.Unpack()), atMs: e.TimestampMs(), changed: true, event: &fresh[len(fresh)-1]}
+			c.removals = append(c.removals, g)
 		} else {
-			c.rows = append(c.rows, row{at: e.Stamp, image: e.image, fromUs: e.image.Meta.TsUs})
+			c.rows = append(c.rows, row{at: e.Stamp, image: e.image, layout: e.layout, fromUs: e.image.Meta.TsUs})
 		}
 	}
 

@@ -5,6 +5,7 @@
 //
 //   - An insert adds a row.
 //   - A removal removes the newest row. If there is none, it waits for its insert to arrive.
+//   - A removal that finds no row removes an older one that has other columns, and is equal in those that both have (shared.go).
 //   - A truncate removes the rows of its source table.
 //   - A repeated event changes nothing.
 //

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/evolve/nestedjson"
 	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -38,7 +39,7 @@ type Removal struct {
 
 // Decide plays the gathered events, and records in the state what the table's rows cannot hold.
 func Decide(ctx context.Context, g *gather.Gatherer, t *Truncated) (*Outcome, error) {
-	m := &merge{Gatherer: g, truncated: t, contents: map[fold.Hash]*content{}}
+	m := &merge{Gatherer: g, truncated: t, contents: map[fold.Hash]*content{}, hasSecondRules: g.Table.HasSecondRules()}
 	m.collect()
 	if g.Table.History() {
 		m.findTruncates()
@@ -65,6 +66,9 @@ func Decide(ctx context.Context, g *gather.Gatherer, t *Truncated) (*Outcome, er
 	if err := m.playAll(ctx, again); err != nil {
 		return nil, err
 	}
+	if err := m.matchAcrossLayouts(ctx); err != nil {
+		return nil, err
+	}
 	return m.settle(ctx)
 }
 
@@ -76,6 +80,9 @@ type merge struct {
 	// The truncates of a history, oldest first, and the set of their sequences.
 	truncates  []step
 	isTruncate map[fold.Seq]bool
+
+	hasSecondRules bool
+	layouts        layouts
 }
 
 // content returns the content with hash h, creating it if needed.
@@ -91,6 +98,9 @@ func (m *merge) content(h fold.Hash) *content {
 
 // collect groups the events by content, in stamp order.
 func (m *merge) collect() {
+	m.loadLayouts()
+	defer m.storeLayouts()
+
 	events := make([]event, 0, len(m.Events))
 	for i := range m.Events {
 		e := &m.Events[i]
@@ -104,8 +114,8 @@ func (m *merge) collect() {
 		}
 		img := m.Image(e.Unpack(), row, connectors.Row{})
 		img.Stamp = e.Stamp
-		e.Hash = m.hash(img)
-		events = append(events, event{e, img})
+		e.Hash = m.hash(img, nil)
+		events = append(events, event{e, img, m.layoutOf(e.Unpack(), row.Shape)})
 	}
 
 	slices.SortStableFunc(events, func(a, b event) int {
@@ -117,14 +127,17 @@ func (m *merge) collect() {
 	}
 }
 
-// hash returns the hash of a row's identifying columns and source table.
-func (m *merge) hash(img *fold.Image) fold.Hash {
+// hash returns the hash of a row's identifying columns and source table. If isShared is not nil, only the columns that it accepts count.
+func (m *merge) hash(img *fold.Image, isShared func(*evolve.Column) bool) fold.Hash {
 	b := m.KeyBuf[:0]
 	for i := range img.Vals {
-		if col := &m.Table.Columns.Source[i]; !slices.Contains(m.Table.Inserted, col.Source) {
+		if col := &m.Table.Columns.Source[i]; !slices.Contains(m.Table.Inserted, col.Source) && (isShared == nil || isShared(col)) {
 			v := img.Vals[i]
 			if col.JSON != nil {
 				v = nestedjson.Trim(v) // a new member must not change the hashes of stored rows
+			}
+			if m.hasSecondRules {
+				v = record.CanonicalJSON(v)
 			}
 			b = record.AppendNamed(b, col.Source, col.Type, &v, img.Rescue[i])
 		}

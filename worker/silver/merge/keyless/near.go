@@ -96,7 +96,12 @@ func (c *content) near(m *merge) {
 	c.nearest(0, removals, -1, x.Below, live)
 	c.rows = distinct(c.rows)
 	us := c.waitingUs(m)
-	c.nearest(index.Waiting, adds, 1, x.From, func(e index.Entry) { c.removals = append(c.removals, indexedRemoval(x, e, us)) })
+	c.nearest(index.Waiting, adds, 1, x.From, func(e index.Entry) {
+		// Without a position, nothing shows that an insert precedes an old removal.
+		if g := indexedRemoval(x, e, us); g.at.Pos != "" || g.atMs >= m.Table.Expiry() {
+			c.removals = append(c.removals, g)
+		}
+	})
 }
 
 // possibleStamps yields the stamps that an event has if it was merged before. Without a position, that stamp has the generation of the
@@ -130,7 +135,8 @@ func distinct(rows []row) []row {
 // indexedRemoval returns the removal for an index entry.
 func indexedRemoval(x *index.Index, e index.Entry, us map[fold.Seq]int64) removal {
 	g := x.Tombstone(e)
-	return removal{at: g.Stamp, us: us[g.Stamp.Seq()], atMs: g.AtMs, matched: index.Kind(e) == index.Dead, old: true, entry: e}
+	commitUs := cmp.Or(us[g.Stamp.Seq()], g.AtMs*1000) // The pending event may have expired.
+	return removal{at: g.Stamp, us: commitUs, atMs: g.AtMs, matched: index.Kind(e) == index.Dead, old: true, entry: e}
 }
 
 // waitingUs returns the source commit times of the waiting removals of a history.

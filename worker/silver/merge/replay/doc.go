@@ -8,6 +8,7 @@
 //     a key that another row leaves only later.
 //   - An update or a snapshot row continues the row of its key.
 //   - A delete removes the row that equals its before image or, without a full before image, the older row.
+//   - If columns order the events, a delete beats a snapshot's row with equal values, unless that follows it in the log.
 //   - An omitted value is carried over from the previous row or, in a key change, from the row that the first half removed.
 //   - A truncate removes the rows of its table. A complete snapshot removes those that it does not contain.
 //

@@ -81,6 +81,8 @@ type Rules struct {
 	Filtered bool
 	// Columns is set if positions are column values.
 	Columns bool
+	// DeletesWinTies is set if a delete beats a snapshot's row with equal values in those columns.
+	DeletesWinTies bool
 	// Behind is set if snapshots may have been read later than their position indicates.
 	Behind bool
 	// All is set if no event is missing. The row at a key is then certain to be the one that a key change moves.

@@ -47,6 +47,10 @@ func Play(lines []*Line, r Rules) {
 	p := &player{Rules: r, lines: make(map[fold.Hash]*Line, len(lines)), departures: map[keyChange]*Departure{}}
 	for _, l := range lines {
 		l.order(r.Columns, r.Versions)
+		if r.DeletesWinTies {
+			l.letDeletesWinTies()
+		}
+
 		p.lines[l.Key] = l
 		l.now.complete = true
 		for _, e := range l.Events {

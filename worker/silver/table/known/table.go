@@ -45,6 +45,8 @@ type Table struct {
 	LentBytes int64
 	// RowSizes caches the sizes of stored rows, by the path of their file.
 	RowSizes map[string]table.RowSizes
+	// NarrowHashes caches the hashes that the rows of a table without a key have if dropped columns are left out.
+	NarrowHashes map[NarrowFile][]uint64
 	// FileOffsets is only used if rows are appended and have no key.
 	FileOffsets FileOffsets
 	// SnapshotWait is how long the end of a complete snapshot waits for partitions that have not reached it.
@@ -52,6 +54,9 @@ type Table struct {
 	Recalls      bool   // whether unresolved values may be looked up in bronze
 	Touched      uint64 // keeps the compiler from eliminating prefetch reads
 }
+
+// NarrowFile is a key of Table.NarrowHashes: a file, the schema with which it was read, and the columns that were left out.
+type NarrowFile struct{ Path, Schema, Omitted string }
 
 // Rows describes the columns and the key of the table.
 type Rows struct {
@@ -111,6 +116,8 @@ type Version struct {
 	LogTook time.Duration
 	// GetsSequenceTimes reports whether the table gets the mark of package historytime if it is created.
 	GetsSequenceTimes bool
+	// MayUseNewForms, if not nil, reports whether a new table may get the second rules. Its answer never changes.
+	MayUseNewForms func() bool
 }
 
 // Indexes locates the rows of each key.
@@ -199,6 +206,7 @@ func (m *Table) TimeColumn() int {
 // Identity returns what identifies a row of the table.
 func (m *Table) Identity() record.Identity {
 	id := record.Identity{Keys: m.Keys, Inserted: m.Inserted, Unindexed: m.Unindexed()}
+	id.ComparesJSON = !m.Keyed() && m.recordsSecondRules()
 	if m.State != nil {
 		id.Topics = m.State.Topics
 	}
@@ -255,6 +263,15 @@ func (m *Table) Expiry() int64 {
 	}
 
 	return low - keep
+}
+
+// TombstoneExpiry is like Expiry for tombstones, which may last longer.
+func (m *Table) TombstoneExpiry() int64 {
+	expiry, life := m.Expiry(), m.Config.SilverTombstoneLife
+	if life < 0 || expiry == math.MinInt64 {
+		return math.MinInt64
+	}
+	return expiry - max(0, life-m.Config.SilverTombstoneRetention).Milliseconds()
 }
 
 // Due reports whether the end of a snapshot has waited long enough.

@@ -16,6 +16,10 @@ const (
 	RecordTypes List = "record-types"
 	// SequenceFormat has the meaning and the pattern of the first text in a column of silver.sequence.by, which is its subject.
 	SequenceFormat List = "sequence-format"
+	// SequenceDigits is "true" if the first text in such a column was all digits, and otherwise "false".
+	SequenceDigits Text = "sequence-digits"
+	// KeylessLayouts has the sets of columns that the rows of a table without a key have had. 1 is the version of that format.
+	KeylessLayouts JSON = "keyless-layouts1"
 	// SnapshotLandmarks has the rows that bound the last snapshots of MySQL or MariaDB in a topic, which is its subject. 1 is the version of
 	// that format.
 	SnapshotLandmarks JSON = "snapshot-landmarks1"

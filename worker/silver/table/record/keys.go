@@ -26,6 +26,8 @@ type Identity struct {
 	Topics   Topics
 	// Unindexed reports whether rows are never looked up, because they are appended and have no key. The index then lists only the files.
 	Unindexed bool
+	// ComparesJSON reports whether the texts of a keyless row count as their CanonicalJSON.
+	ComparesJSON bool
 }
 
 // Keyed reports whether the table has a key.
@@ -274,6 +276,9 @@ func (r *KeyReader) appendKey(dst []byte, n int, v *connectors.Value, rescued ev
 	if r.names != nil {
 		if r.grows[n] {
 			*v = nestedjson.Trim(*v)
+		}
+		if r.id.ComparesJSON {
+			*v = CanonicalJSON(*v)
 		}
 		return AppendNamed(dst, r.names[n], r.types[r.keys[n]], v, raw)
 	}
