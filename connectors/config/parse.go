@@ -134,6 +134,7 @@ func (e *evaluation) parsed() *Sink {
 		SilverColumnsComputed:    get("silver.columns.computed").text,
 		SilverColumnsKeepOnNull:  get("silver.columns.keep.on.null").list,
 		SilverStandbys:           int(get(StandbyKey).num),
+		SilverManualRebuilds:     get(AutomaticRebuildsKey).num == 0,
 		SilverShards:             get("silver.shards").list,
 		SilverSweepSpares:        100 - int(get("silver.snapshot.sweep.max.percent").num),
 

@@ -91,6 +91,7 @@ type Sink struct {
 	SilverTruncateMode       string   // apply, ignore, dead-letter
 	SilverIgnoreNullUpdates  bool
 	SilverSnapshotSweep      bool
+	SilverManualRebuilds     bool // silver.rebuild.automatic is false
 	SilverColumnsInclude     []string
 	SilverColumnsExclude     []string
 	SilverColumnsMask        []string
@@ -222,6 +223,9 @@ type Converter struct {
 
 // StandbyKey is the key of Sink.SilverStandbys.
 const StandbyKey = "silver.standby.replicas"
+
+// AutomaticRebuildsKey is the property that turns automatic rebuilds off.
+const AutomaticRebuildsKey = "silver.rebuild.automatic"
 
 // MongoTypesKey is the property that says how the values of MongoDB's documents become those of columns.
 const MongoTypesKey = "silver.mongo.types"

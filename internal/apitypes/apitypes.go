@@ -85,6 +85,7 @@ const (
 	EffectConversion    = "conversion"
 	EffectOverridden    = "overridden"
 	EffectConflict      = "conflict"
+	EffectRebuild       = "rebuild"
 	EffectRetention     = "retention"
 	EffectSortOrder     = "sort-order"
 	EffectRollback      = "rollback"

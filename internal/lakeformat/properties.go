@@ -36,6 +36,8 @@ const (
 	PropRebuildOrigin     = "sluice.rebuild1.origin"
 	PropUndo              = "sluice.rebuild1.undo"
 	PropUndoFailure       = "sluice.rebuild1.undo-failure"
+	PropRecipe            = "sluice.recipe1"
+	PropChosenKey         = "sluice.keys.chosen1"
 	PropRestorePoint      = "sluice.point1"
 	PropPace              = "sluice.pace"
 	PropGoldQuery         = "sluice.gold.query"
@@ -82,6 +84,8 @@ var Properties = []Stored{
 	{PropRebuildOrigin, "0.8", afterRebuild, "rebuilds", "what an undo returns to"},
 	{PropUndo, "0.8", Fate{Replaced, Replaced}, "undos", "the progress of an undo"},
 	{PropUndoFailure, "0.9", untilSwitch, "undos", "why the last undo has failed"},
+	{PropRecipe, "0.13", withRows, "the table task", "digests of the settings that its rows have had, and the corrections that were tried"},
+	{PropChosenKey, "0.13", withRows, "rebuilds", "the key or the shard that a correction has chosen"},
 	{PropRestorePoint, "0.9", notInSilver, "sinks", "the point to which a topic can return, in its offsets table"},
 	{PropPace, "0.2", notInSilver, "bronze", "commits are paced by their price"},
 	{PropGoldQuery, "0.2", notInSilver, "gold", "the query"},

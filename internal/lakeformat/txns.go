@@ -73,6 +73,7 @@ const (
 	ProgressSwitch           = "#switch1"
 	ProgressAudited          = "#audited1:"
 	ProgressFiltered         = "#filtered1:"
+	ProgressReviewed         = "#reviewed1:"
 	ProgressDeleted          = "#deleted1:"
 	ProgressSources          = "#sources1:"
 	ProgressCopyInput        = "#copy:input"
@@ -113,6 +114,7 @@ var ProgressKeys = []Stored{
 	{ProgressSwitch, "0.11", notInSilver, "the table task", "even while the progress depends on an unfinished rebuild"},
 	{ProgressAudited, "0.8", notInSilver, "the table task", "a table whose audit has waited"},
 	{ProgressFiltered, "0.8", notInSilver, "the table task", "a filter that has dropped a change"},
+	{ProgressReviewed, "0.13", notInSilver, "the table task", "the settings with which no table needs a correction"},
 	{ProgressDeleted, "0.7", notInSilver, "the table task", "the last delete of a partition"},
 	{ProgressSources, "0.7", notInSilver, "the table task", "counts a topic's source tables, up to two"},
 	{ProgressCopyInput, "0.7", inReplacement, "rebuilds", "a digest of what the copy depends on"},

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver/index/keyhash"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/merge/draft"
 	"sluice.io/sluice/worker/silver/merge/historytime"
 	"sluice.io/sluice/worker/silver/table"
@@ -65,6 +66,7 @@ func (m *Merger) adopt(snap *delta.Snapshot) error {
 	}
 
 	m.Keys, m.Decided, m.Shapes = keys, keys != nil, nil
+	m.useChosenKey(rebuildlog.Of(snap).ChosenKey())
 	if err := m.checkAppends(snap); err != nil {
 		return err
 	}

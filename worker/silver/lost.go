@@ -8,8 +8,6 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/silver/evolve/drift"
 	"sluice.io/sluice/worker/silver/table"
-	"sluice.io/sluice/worker/silver/table/mergestate"
-	"sluice.io/sluice/worker/silver/table/progress"
 )
 
 // LostColumns returns the columns of a table that its source has dropped or renamed, so that newer rows have NULL in them. There are
@@ -18,7 +16,7 @@ func LostColumns(ctx context.Context, s *delta.Snapshot) (columns []string, err 
 	if _, ok := s.Property(table.PropKeys); !ok {
 		return nil, nil
 	}
-	st, err := mergestate.NewStore(s.Table().Bucket(), s.Table().Path()).Peek(ctx, stateNumber(s, progress.Of(s, "")))
+	st, err := StateAt(ctx, s)
 	if err != nil {
 		return nil, err
 	}

@@ -124,8 +124,13 @@ func (m *Merger) inherit(ctx context.Context) error {
 	if err := m.inheritLosses(ctx, old); err != nil {
 		return err
 	}
-	if err := m.inheritGenerations(ctx, old); err != nil || old.state == nil || m.Migrating {
+	if err := m.inheritGenerations(ctx, old); err != nil {
 		return err
+	}
+
+	m.inheritChosenKey(old)
+	if old.state == nil || m.Migrating {
+		return nil
 	}
 
 	m.inheritKeys(ctx, old)

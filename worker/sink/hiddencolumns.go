@@ -52,7 +52,10 @@ func (c *tableCheck) checkMaskedTypes(table *delta.Snapshot) {
 	before, own := hiding.ListsOf(c.before).Masked, hiding.ListsOf(c.own).Masked
 	for _, column := range evolve.New(table.Schema(), evolve.Policy{}).Source {
 		isNew := spelling.Covers(own, column.Source) && !spelling.Covers(before, column.Source)
-		if isNew && column.Type.Kind != schema.String {
+		if isNew && column.Type.Kind != schema.String && c.isRebuilt {
+			text := fmt.Sprintf("a mask is text, so a gold table that computes with %s of %s will fail.", column.Name, c.path)
+			c.problems = append(c.problems, warning(apitypes.EffectConversion, text))
+		} else if isNew && column.Type.Kind != schema.String {
 			text := fmt.Sprintf("a mask is text, but %s of %s has the type %s, so changed rows may have NULL there until you rebuild the "+
 				"table. After that, a gold table that computes with the column fails.", column.Name, c.path, column.Type)
 			c.problems = append(c.problems, warning(apitypes.EffectConversion, apitypes.NewRowsWarning+text))

@@ -55,6 +55,8 @@ type tableCheck struct {
 	misfit   *silver.Misfit
 	table    *delta.Snapshot
 	obstacle error
+	// isRebuilt reports whether the table's task will rebuild it, and expiresVersions whether its earlier versions then expire early.
+	isRebuilt, expiresVersions bool
 	// columns are those that the table stores or hides. They are read only if a check needs them.
 	columns, revealed []string
 }
@@ -120,6 +122,9 @@ func (r *review) readTables(ctx context.Context) {
 				c.checkSortOrder(next)
 				c.findContradiction(next)
 			}
+			if next != nil && next == table {
+				err = cmp.Or(err, c.checkCorrection(ctx, table))
+			}
 
 			if table != nil {
 				c.checkConversions(table)
@@ -164,10 +169,10 @@ func (r *review) findings() []config.Problem {
 	var contradictions []*tableCheck
 	for _, g := range r.groups {
 		general = append(general, slices.Concat(g.filterWarning(), g.messageWarning(), g.loadTimeWarning(), g.unreadRetentionWarning())...)
-		general = append(general, g.leftoverKeyWarnings()...)
+		general = append(general, slices.Concat(g.leftoverKeyWarnings(), g.appendedWarning())...)
 		for _, c := range g.tables {
 			problems = append(problems, c.problems...)
-			if c.misfit != nil {
+			if c.misfit != nil && !c.isRebuilt {
 				contradictions = append(contradictions, c)
 			}
 		}
@@ -177,7 +182,7 @@ func (r *review) findings() []config.Problem {
 		return shortened(refusals)
 	}
 
-	problems = slices.Concat(conflicts(contradictions), r.revealWarning(), general, problems, r.unknownColumnWarnings())
+	problems = slices.Concat(conflicts(contradictions), r.revealWarning(), r.correctionNotes(), general, problems, r.unknownColumnWarnings())
 	return shortened(slices.Concat(problems, r.overriddenNotes(r.old), Unchecked(r.unread)))
 }
 

@@ -25,6 +25,9 @@ func (g *topicGroup) filterWarning() []config.Problem {
 	if filter := g.own.TransformConfig().Filter; !g.isWritten() || filter == "" || filter == g.before.TransformConfig().Filter {
 		return nil
 	}
+	if len(g.tables) > 0 && !slices.ContainsFunc(g.tables, func(c *tableCheck) bool { return !c.isRebuilt }) {
+		return nil
+	}
 
 	text := "silver.filter does not remove the stored rows that fail it. To remove them, run `sluice table rebuild TABLE` for each table."
 	return []config.Problem{warning(apitypes.EffectFilter, apitypes.NewRowsWarning+text)}

@@ -1,6 +1,7 @@
 package hiding
 
 import (
+	"fmt"
 	"iter"
 	"regexp"
 	"slices"
@@ -109,6 +110,22 @@ func AppliesToAll(sink *config.Sink, index int, topic string) bool {
 	}
 	isRouted := slices.ContainsFunc(sink.Transforms[:index], isRouter)
 	return !isRouted && hasTopicPredicate(sink, t) && mayApply(sink, t, topic)
+}
+
+// Condition reports whether the transform with an index may change the rows of some topics. It describes its predicate, unless that
+// certainly holds for all of them.
+func Condition(sink *config.Sink, index int, topics []string) (condition string, applies bool) {
+	t := sink.Transforms[index]
+	isRouted := slices.ContainsFunc(sink.Transforms[:index], isRouter)
+	applies = !isRouter(t) && slices.ContainsFunc(topics, func(topic string) bool { return isRouted || mayApply(sink, t, topic) })
+
+	isConditional := slices.ContainsFunc(topics, func(topic string) bool { return !AppliesToAll(sink, index, topic) })
+	for _, p := range sink.Predicates {
+		if isConditional && p.Alias == t.Predicate {
+			condition = fmt.Sprintln(p.Class, p.Options, t.Negate)
+		}
+	}
+	return condition, applies
 }
 
 // UsesPredicates reports whether any transform hides columns only in some topics.

@@ -105,6 +105,15 @@ func (wt *Watcher) checkEncoded(w *decide.Work) {
 	}
 }
 
+// NewlyDeclared returns the columns that a table stores undecoded, although the source has since sent their types.
+func NewlyDeclared(l mergestate.Findings) []string {
+	if !memo.Has(l, memo.DeclaredTypes, "") {
+		return nil
+	}
+	f, _ := l.Get(kindEncoded, "")
+	return f.Values
+}
+
 // declaredAsSent reports whether a schema shows that the values of a column were plain texts or numbers after all.
 func declaredAsSent(declared, column schema.Type) bool {
 	return declared.Kind == column.Kind || declared.Kind == schema.Integer || declared.Kind == schema.Short
@@ -125,7 +134,7 @@ func (wt *Watcher) describeEncoded(f mergestate.Finding) (text, repair string) {
 
 	return fmt.Sprintf("Debezium sends no schemas, and these columns look like decimals in Base64, or dates and times as numbers: %s. The "+
 			"table stores them undecoded.", names),
-		"# Set these on the source connector. After the next change, this notice shows the command that corrects the table.\n" +
+		"# Set these on the source connector. After the next change, the table is rebuilt, or this notice shows the command.\n" +
 			"key.converter.schemas.enable=true\nvalue.converter.schemas.enable=true\n" +
 			"# If you cannot change the source, set silver.columns.types (docs/types.md#declaring-types).\n" +
 			"# If the values are right as they are, dismiss this notice." + asText

@@ -2,6 +2,7 @@ package checks
 
 import (
 	"fmt"
+	"slices"
 
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/checks/advice"
@@ -99,4 +100,9 @@ func (wt *Watcher) ReportLostRows(cause string) {
 	text, repair := wt.describeLostRows(LostRows(cause))
 	key := notice.Key{Kind: kindLostRows, Table: wt.path}
 	wt.reporter.Raise(notice.Notice{Key: key, Text: text, Repair: repair, Standing: true, Reopens: true})
+}
+
+// HasLostRows reports whether another writer has taken rows from a table, or release 0.10 has left it with wrong ones.
+func HasLostRows(l mergestate.Findings) bool {
+	return slices.ContainsFunc(l, func(f mergestate.Finding) bool { return f.Kind == kindLostRows })
 }

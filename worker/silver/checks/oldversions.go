@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/index/keyhash"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/mergestate"
@@ -129,6 +132,24 @@ func (wt *Watcher) recheckOldVersions(ctx context.Context) error {
 	return wt.recheckBronze(ctx, f)
 }
 
+// HasOldVersions reports whether the versions before a table's last rebuild still exist, and show hidden values.
+func HasOldVersions(l mergestate.Findings) bool {
+	f, found := l.Get(kindReadable, subjectOldVersions)
+	return found && !strings.HasPrefix(f.Text, onlyInBronze)
+}
+
+// OldVersionsEnd returns the version with which the log must begin for those to be gone, or 0 if that is not known yet. The files of the
+// replaced table only expire together with the commit that has removed them, which follows the one in the finding.
+func OldVersionsEnd(l mergestate.Findings) int64 {
+	f, _ := l.Get(kindReadable, subjectOldVersions)
+	_, commit, _ := strings.Cut(f.Text, "\n")
+	version, err := strconv.ParseInt(strings.TrimSuffix(path.Base(commit), ".json"), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return version + 2
+}
+
 // describeOldVersions returns the text about those columns of a finding that are still hidden, or "". The erasure is not offered as the
 // fix, since it also removes the masks.
 func (wt *Watcher) describeOldVersions(f mergestate.Finding) (text, repair string) {
@@ -156,7 +177,10 @@ func (wt *Watcher) describeOldVersions(f mergestate.Finding) (text, repair strin
 
 	text = fmt.Sprintf("A rebuild has hidden %s in the current rows, but old versions of the table and of its gold tables show the values "+
 		"until they are vacuumed.", describeParts(m, columns))
-	return wt.withErasureAdvice(text, notice.Advise("",
-		"You can wait for that, or dismiss the notice to accept the values. The statistics in the logs may keep some until those expire.",
+	wait := "You can wait for that, or dismiss the notice to accept the values. The statistics in the logs may keep some until those expire."
+	if m.Snap != nil && rebuildlog.ExpiresOldVersions(m.Snap, m.Config) {
+		wait = "No action is needed for this table, whose old versions expire half an hour after the rebuild."
+	}
+	return wt.withErasureAdvice(text, notice.Advise("", wait,
 		"A gold table that is no longer updated keeps them until you correct its query or drop it."), columns)
 }

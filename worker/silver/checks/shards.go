@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"sluice.io/sluice/worker/silver/merge/decide"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/gather"
+	"sluice.io/sluice/worker/silver/table/memo"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/silver/table/record"
 )
@@ -52,6 +54,7 @@ type suspect struct {
 	first, second write
 	seen          time.Time
 	postgres      bool
+	isDeleted     bool // first has deleted the key, but too late for a move
 	stored        bool // an earlier run has found that it collides
 }
 
@@ -174,13 +177,23 @@ func (wt *Watcher) findCollisions(ctx context.Context, w *decide.Work, mayRead b
 			if sameServer, _ := c.compare(); sameServer {
 				limit += moveUs
 			}
-			if d := writeOf(w, e); d.source == c.first.source && d.us <= limit {
+
+			d := writeOf(w, e)
+			if d.source != c.first.source {
+				continue
+			}
+
+			markChanged(w, memo.Remove(&w.State.Findings, memo.ShardsProven, ""))
+			c.isDeleted = true
+			s.suspects[e.Hash] = c
+			if d.us <= limit {
 				delete(s.suspects, e.Hash)
 			}
 		}
 	}
 
 	wt.noteCollisions(w)
+	wt.noteShards(w)
 	return err
 }
 
@@ -235,6 +248,43 @@ func (s *shards) collides(c *suspect) bool {
 	}
 
 	return s.last[c.first.source] > c.second.us // the first table is still in use
+}
+
+// provesShards reports whether a suspect is from two tables of one name in different databases or schemas, and the first is still in use.
+func (s *shards) provesShards(c *suspect) bool {
+	a, b := record.SourceOf(c.first.source), record.SourceOf(c.second.source)
+	areNamesakes := a.Table != "" && a.Table == b.Table && (a.DB != b.DB || a.Schema != b.Schema) && !c.renamedDatabase()
+	return areNamesakes && !c.isDeleted && s.last[c.first.source] > c.second.us
+}
+
+// noteShards remembers since when the table is known to need shards.
+func (wt *Watcher) noteShards(w *decide.Work) {
+	if memo.Has(w.State.Findings, memo.ShardsProven, "") {
+		return
+	}
+
+	var proof *suspect
+	for _, c := range wt.shards.suspects {
+		if (proof == nil || c.seen.Before(proof.seen)) && wt.shards.provesShards(&c) {
+			proof = &c
+		}
+	}
+	if proof != nil {
+		markChanged(w, memo.ShardsProven.Put(&w.State.Findings, "", strconv.FormatInt(proof.seen.UnixMilli(), 10)))
+	}
+}
+
+// ShardsProvenAt reports whether a table needs shards, and returns the time until which a late delete may show that its rows only move.
+func ShardsProvenAt(l mergestate.Findings) (time.Time, bool) {
+	text, isProven := memo.ShardsProven.Get(l, "")
+	ms, _ := strconv.ParseInt(text, 10, 64) // The state has a checksum.
+	return time.UnixMilli(ms).Add(moveWait), isProven
+}
+
+// HasCollisions reports whether several source tables have overwritten each other's rows.
+func HasCollisions(l mergestate.Findings) bool {
+	_, isFound := l.Get(kindCollide, "")
+	return isFound
 }
 
 // noteCollisions keeps some colliding keys in the finding, so that a later run knows whether a late delete explains them.

@@ -76,6 +76,8 @@ type Policy struct {
 	Replaced func() schema.Schema
 	// IDChoice, if set, returns what decides the form of a new column with the _id of documents. Otherwise that is text.
 	IDChoice func(source string) lakeformat.DocumentIDChoice
+	// Kept, if not nil, returns the column of another table whose type a new column begins with, and reports whether there is one.
+	Kept func(source string) (Column, bool)
 }
 
 // Column is one column of the source in the table.

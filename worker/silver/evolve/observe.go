@@ -293,6 +293,7 @@ func (c *Columns) apply(needs []need) {
 	for _, n := range needs {
 		c.Gen++
 		if n.col < 0 {
+			n = c.withKeptType(n)
 			c.add(n.name, n.to, n.form)
 			c.updateLayout(&c.Source[len(c.Source)-1], n.notes)
 			c.extendEmptyPlan()

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
@@ -30,6 +31,12 @@ type (
 
 	// ColumnsReleased follows Opened if an operator has decided to store columns that the table, or its replacement, has held.
 	ColumnsReleased struct{}
+
+	// CorrectionDue reports that a rebuild would make the table right, and is safe.
+	CorrectionDue struct{ Correction *rebuildlog.Correction }
+
+	// CorrectionOutdated takes the place of Started if the configuration has changed since the table's correction was found to be safe.
+	CorrectionOutdated struct{}
 
 	// FirstMerge reports that the next merge may create the table, or its replacement.
 	FirstMerge struct{}
@@ -84,23 +91,25 @@ type (
 	}
 )
 
-func (Started) isEvent()           {}
-func (BronzeIncomplete) isEvent()  {}
-func (Opened) isEvent()            {}
-func (SettingsConflict) isEvent()  {}
-func (ColumnsReleased) isEvent()   {}
-func (FirstMerge) isEvent()        {}
-func (CaughtUp) isEvent()          {}
-func (CopyBegun) isEvent()         {}
-func (PassCopied) isEvent()        {}
-func (UndoRequested) isEvent()     {}
-func (Restored) isEvent()          {}
-func (Refetched) isEvent()         {}
-func (UndoFailed) isEvent()        {}
-func (RowsChanged) isEvent()       {}
-func (Replaced) isEvent()          {}
-func (SourceMigrated) isEvent()    {}
-func (MigrationConflict) isEvent() {}
+func (Started) isEvent()            {}
+func (BronzeIncomplete) isEvent()   {}
+func (Opened) isEvent()             {}
+func (SettingsConflict) isEvent()   {}
+func (ColumnsReleased) isEvent()    {}
+func (CorrectionDue) isEvent()      {}
+func (CorrectionOutdated) isEvent() {}
+func (FirstMerge) isEvent()         {}
+func (CaughtUp) isEvent()           {}
+func (CopyBegun) isEvent()          {}
+func (PassCopied) isEvent()         {}
+func (UndoRequested) isEvent()      {}
+func (Restored) isEvent()           {}
+func (Refetched) isEvent()          {}
+func (UndoFailed) isEvent()         {}
+func (RowsChanged) isEvent()        {}
+func (Replaced) isEvent()           {}
+func (SourceMigrated) isEvent()     {}
+func (MigrationConflict) isEvent()  {}
 
 // Action is a step that a task performs for a table. After a crash between or within Actions, the next run arrives at the same result.
 type Action string

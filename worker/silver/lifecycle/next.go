@@ -5,7 +5,10 @@ import "sluice.io/sluice/worker/silver/table/mergestate"
 // Next returns the Actions that an event calls for, in their order, and the state of the table after them. The order is part of the
 // stored format, since a node of another release may take over after any of them.
 func Next(s State, e Event, p Policy) (State, []Action) {
-	if s.Phase == Blocked { // Both ways out, a rebuild and a change of settings, restart the task.
+	if due, isDue := e.(CorrectionDue); isDue {
+		return s.correct(due)
+	}
+	if s.Phase == Blocked { // The other ways out, a request and a change of settings, restart the task.
 		return s, nil
 	}
 
@@ -17,6 +20,8 @@ func Next(s State, e Event, p Policy) (State, []Action) {
 			s.tried = true
 			return s.cancel(ReportRefusal, RequestCancel)
 		}
+	case CorrectionOutdated:
+		return s.cancel(RequestCancel)
 	case Opened:
 		s.opened = true
 	case SettingsConflict:
@@ -123,6 +128,19 @@ func (s State) refill() (State, []Action) {
 	}
 	s.Pending = Rebuild
 	return s, []Action{RepeatRebuild, ForgetHolds, Restart}
+}
+
+// correct begins the rebuild of a correction. It may also resolve the conflict of a blocked table, which is not open.
+func (s State) correct(e CorrectionDue) (State, []Action) {
+	actions := []Action{BeginRebuild, Restart}
+	if s.Phase != Blocked {
+		actions = append([]Action{Close}, actions...)
+	}
+
+	s = s.withReplacement("", nil)
+	s.Correction = e.Correction
+	s.Blocker = nil
+	return s, actions
 }
 
 func (s State) block(cause Blocker) State {

@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 )
 
 // Table identifies a table in notices and in the commands that they suggest.
@@ -66,6 +67,16 @@ func (e BronzeIncomplete) Notice(t Table) notice.Notice {
 		Reopens: true,
 		Repair:  notice.Advise(t.CancelCommand(), "This command reverts any properties that were set for the rebuild and clears this notice."),
 		Text:    fmt.Sprintf("%s was not rebuilt and keeps its rows, because %s.", t.Path, e.Reason),
+	}.Shortened()
+}
+
+// NotCorrected returns the notice about a correction that is left to an operator.
+func NotCorrected(t Table, c *rebuildlog.Correction, reason string) notice.Notice {
+	return notice.Notice{
+		Key:     apitypes.RebuildNoticeKey(apitypes.KindRebuildAbandoned, t.Path),
+		Reopens: true,
+		Repair:  c.Repair,
+		Text:    fmt.Sprintf("%s keeps its stored rows, although %s. It was not rebuilt automatically, because %s.", t.Path, c.Cause, reason),
 	}.Shortened()
 }
 

@@ -5,7 +5,10 @@
 // else calls Read to learn the State of a table, and Submit to leave a Request for its task. sink/rebuild/DESIGN.md has the diagram.
 package lifecycle
 
-import "sluice.io/sluice/worker/silver/admin"
+import (
+	"sluice.io/sluice/worker/silver/admin"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+)
 
 // Phase says where the changes of a table go.
 type Phase int
@@ -83,6 +86,8 @@ type State struct {
 	Dir string
 	// Migration is nil unless the source has caused the rebuild.
 	Migration *admin.Migration
+	// Correction is nil unless the task has decided on the rebuild itself. Only Recover reads it.
+	Correction *rebuildlog.Correction
 	// Incomplete reports whether the table that readers see has yet to catch up for the first time. That lasts through a rebuild. If the
 	// table takes the place of a deleted one, a gold table must not exchange its complete result for one that is made of these rows.
 	Incomplete bool
@@ -126,10 +131,12 @@ func (s State) withoutReplacement() State {
 	if s.Incomplete {
 		s.Phase = Filling
 	}
+
 	s.Dir = ""
 	s.Writers = NoWriters
 	s.slowPasses = 0
 	s.Migration = nil
+	s.Correction = nil
 	return s
 }
 
@@ -141,5 +148,6 @@ func (s State) withReplacement(dir string, cause *admin.Migration) State {
 	}
 	s.Dir = dir
 	s.Migration = cause
+	s.Correction = nil
 	return s
 }

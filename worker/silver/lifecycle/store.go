@@ -67,6 +67,11 @@ func Recover(ctx context.Context, lake objstore.Bucket, path string) (State, err
 	if s.Dir == "" {
 		return s.withoutReplacement(), err
 	}
+
+	s.Correction, err = admin.CorrectionOf(ctx, lake, path)
+	if err != nil {
+		return s, err
+	}
 	if s.Pending != None {
 		return s, nil
 	}
@@ -125,6 +130,10 @@ func write(ctx context.Context, lake objstore.Bucket, path string, s *State, a A
 	case DropRequest:
 		return remove(lakeformat.RebuildRequest)
 	case BeginRebuild:
+		if s.Correction != nil {
+			s.Dir, err = admin.BeginCorrection(ctx, lake, path, s.Correction)
+			return err
+		}
 		s.Dir, err = admin.BeginRebuild(ctx, lake, path, s.Migration)
 		return err
 	case RecordDropped:

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
+	"sluice.io/sluice/worker/sink/retention"
 	"sluice.io/sluice/worker/sink/sinktask"
 )
 
@@ -37,7 +38,7 @@ func startMaintenance(ctx context.Context, env *sinktask.TaskRun, cfg *config.Si
 	}
 
 	// Tidying vacuums the tables and expires their old versions.
-	env.Tidy(ctx, cfg, lake, c.appendedTables, cfg.BronzeVacuumInterval, nil, nil)
+	env.Tidy(ctx, cfg, lake, retention.Options{Tables: c.appendedTables, VacuumEvery: cfg.BronzeVacuumInterval})
 	env.Polls.Repeat(c.every, c.poll)
 	if layout.Of(cfg, env.Task.ID.Topic).HasRawRecords() {
 		expire(env, cfg, lake, c.paths[0])

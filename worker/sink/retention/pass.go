@@ -79,6 +79,9 @@ func (o *Options) pass(ctx context.Context, x *table, now time.Time) error {
 		x.afterCommit = now.Add(max(limit.MaxAge/8, o.MinAge))
 	}
 
+	if err := o.expireEarly(ctx, x, s, now); err != nil {
+		return err
+	}
 	if err := o.relieve(ctx, x, s, now); err != nil {
 		return err
 	}
@@ -104,6 +107,31 @@ func (o *Options) expire(ctx context.Context, x *table, s *delta.Snapshot, limit
 		o.Log.Debug("expired old versions", "table", x.path, "oldest", res.Oldest, "files", res.Files, "log files", res.LogFiles)
 	}
 	return res.LogFiles > 0, err
+}
+
+// expireEarly applies Options.ExpireBefore.
+func (o *Options) expireEarly(ctx context.Context, x *table, s *delta.Snapshot, now time.Time) error {
+	if x.expireBefore == 0 {
+		return nil
+	}
+	if x.expireBefore > s.Version {
+		x.withinCommits(1)
+		return nil
+	}
+
+	first, err := s.Table().SnapshotAt(ctx, x.expireBefore)
+	if errors.Is(err, delta.ErrVersionNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if _, err := s.Table().Checkpoint(ctx, first, delta.CheckpointOptions{Brief: true}); err != nil { // The log must begin with one.
+		return err
+	}
+
+	_, err = o.expire(ctx, x, s, delta.VersionLimit{Max: s.Version - first.Version + 1, MinAge: o.MinAge}, now)
+	return err
 }
 
 // relieve expires versions while the disk is nearly full, unless the user has asked to keep them all.

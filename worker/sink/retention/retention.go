@@ -38,6 +38,9 @@ type Options struct {
 	// Spares, if not nil, reports whether versions.max must wait, because an undo may return the table at a path to the restore point of its
 	// topic.
 	Spares func(path string, now time.Time) bool
+	// ExpireBefore, if not nil, returns the version of a table before which all others expire as soon as they may, or 0. It must not send
+	// requests.
+	ExpireBefore func(path string) int64
 	// Commits returns a number that grows with each commit to a table. It must not send requests.
 	Commits func(path string) int64
 	// DiskFull reports whether the lake is on a disk that is nearly full.
@@ -90,12 +93,13 @@ func (s *schedule) due(now time.Time, commits int64) bool {
 type table struct {
 	path string
 	schedule
-	counted    int64 // Options.Commits at the last pass
-	diskFull   bool  // at the last pass
-	stored     bool  // The settings were stored in this run.
-	shrunk     bool  // Versions have expired since the last measurement.
-	vacuumedMs int64 // in case the time could not be stored with the table
-	failures   int   // of consecutive passes
+	counted      int64 // Options.Commits at the last pass
+	diskFull     bool  // at the last pass
+	stored       bool  // The settings were stored in this run.
+	shrunk       bool  // Versions have expired since the last measurement.
+	vacuumedMs   int64 // in case the time could not be stored with the table
+	expireBefore int64 // Options.ExpireBefore at the last poll
+	failures     int   // of consecutive passes
 }
 
 // Start tidies the tables until polls is closed. It retries after errors; only a panic ends the Group.
@@ -114,6 +118,11 @@ func Start(polls *idle.Group, o Options) {
 				x = &table{path: path, counted: o.Commits(path)}
 				x.at = time.Now().Add(o.firstPass())
 				tables[path] = x
+			}
+
+			if o.ExpireBefore != nil && o.ExpireBefore(path) != x.expireBefore {
+				x.expireBefore = o.ExpireBefore(path)
+				x.noLaterThan(time.Now())
 			}
 			commits := o.Commits(path)
 

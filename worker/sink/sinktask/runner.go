@@ -88,7 +88,8 @@ type Runner struct {
 	Letters      *letterBoxes
 	Statistics   *statistics
 
-	Runs runs
+	Runs        runs
+	Corrections correctionTurn
 	// Salts has a Salt as its key for each salt with which a running task has opened a table.
 	Salts sync.Map
 	// CorrectLags is health.Observer.CorrectLags, or nil. It is set before the Runner is used.

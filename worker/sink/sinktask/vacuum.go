@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"sync"
-	"time"
 
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lake/delta"
@@ -79,18 +78,12 @@ func (r *Runner) startTidying(ctx context.Context, polls *idle.Group, o retentio
 	retention.Start(polls, o)
 }
 
-// Tidy starts to tidy tables of the run's connector. foreign and spares are those of retention.Options, and may be nil.
-func (u *TaskRun) Tidy(ctx context.Context, cfg *config.Sink, lake objstore.Bucket, tables func() []string, every time.Duration,
-	foreign func(*delta.Snapshot) bool, spares func(string, time.Time) bool) {
-	u.Runner.startTidying(ctx, u.Polls, retention.Options{
-		Connector:   cfg.Name,
-		Versions:    cfg.Versions,
-		VacuumEvery: every,
-		Lake:        lake,
-		Tables:      tables,
-		Notices:     u.Notices,
-		Log:         u.Log,
-		Foreign:     foreign,
-		Spares:      spares,
-	})
+// Tidy starts to tidy tables of the run's connector. It adds the options that belong to the run.
+func (u *TaskRun) Tidy(ctx context.Context, cfg *config.Sink, lake objstore.Bucket, o retention.Options) {
+	o.Connector = cfg.Name
+	o.Versions = cfg.Versions
+	o.Lake = lake
+	o.Notices = u.Notices
+	o.Log = u.Log
+	u.Runner.startTidying(ctx, u.Polls, o)
 }

@@ -23,6 +23,7 @@ import (
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sync/atomic"
 )
 
 // Without further settings, both topics have Debezium's events for the table s/a. These choose other layouts, and can be concatenated.
@@ -50,6 +51,8 @@ type Cluster struct {
 	Lake    objstore.Bucket
 	Notices notice.List
 	Config  *config.Sink
+	// IsUpgrading makes a node of the previous release a member, and MayRollBack keeps the way back to it open.
+	IsUpgrading, MayRollBack atomic.Bool
 	// Broker is nil until StartBroker is called.
 	Broker *broker.Simulated
 
@@ -173,11 +176,16 @@ func (*Cluster) Topics(string) []cluster.Topic {
 // ClusterID returns the id that fences contain.
 func (*Cluster) ClusterID() string { return "cluster" }
 
-// UsedVersion implements cluster.Coordinator. This release has founded the cluster.
-func (*Cluster) UsedVersion() uint32 { return cluster.NextVersion }
+// UsedVersion implements cluster.Coordinator. Usually this release has founded the cluster.
+func (c *Cluster) UsedVersion() uint32 {
+	if c.MayRollBack.Load() {
+		return cluster.NextVersion - 1
+	}
+	return cluster.NextVersion
+}
 
 // CanRequire implements cluster.Coordinator.
-func (*Cluster) CanRequire(uint32) bool { return true }
+func (c *Cluster) CanRequire(uint32) bool { return !c.IsUpgrading.Load() }
 
 // Require implements cluster.Coordinator.
 func (*Cluster) Require(context.Context, uint32) error { return nil }

@@ -22,7 +22,11 @@ import (
 //	-a1         deletes the row
 //	~1          is a tombstone
 //	{...        is the value itself, which need not be valid JSON
+//	KEY|VALUE   is the key and the value
 func (c *Cluster) Record(word string) (key, value string) {
+	if key, value, hasKey := strings.Cut(word, "|"); hasKey {
+		return key, value
+	}
 	if strings.HasPrefix(word, "{") {
 		return "", word
 	}

@@ -130,7 +130,7 @@ func TestABacklogBeginsAfterTheMergedRecords(t *testing.T) {
 			}
 
 			time.Sleep(time.Minute)
-			r.open(refusesEven).inputs[0].needsBacklog = true
+			r.open(refusesEven + manualRebuilds).inputs[0].needsBacklog = true
 			r.Must(r.stepUntilIdle())
 			r.WantRows("s/a", "1 3 5 7")
 			r.WantOpenLetters("t/1@1")

@@ -37,7 +37,7 @@ func newHooks(ctx context.Context, run *tableRun) (hooks, error) {
 	}
 
 	return append(all, run.letterStates, &fileChecks{run: run}, bronzeChecks{run}, newVacuums(ctx, run), names, run.router,
-		newJoinedTopics(run), newSaltCheck(run), &undos{run: run}, &maintenance{span: maintenanceSpan}, run.memory), nil
+		newJoinedTopics(run), newSaltCheck(run), &undos{run: run}, corrections{run}, &maintenance{span: maintenanceSpan}, run.memory), nil
 }
 
 type (
@@ -71,7 +71,7 @@ var (
 	_ = []tableHook{(*vacuums)(nil), (*latecomers)(nil)}
 	_ = []batchHook{(*columnNames)(nil)}
 	_ = []mergeHook{erasedRows{}, (*columnNames)(nil), (*unroutedRecords)(nil)}
-	_ = []stepHook{(*sharedTables)(nil), (*latecomers)(nil), (*overdueStops)(nil), (*undos)(nil), (*saltCheck)(nil)}
+	_ = []stepHook{(*sharedTables)(nil), (*latecomers)(nil), (*overdueStops)(nil), (*undos)(nil), (*saltCheck)(nil), corrections{}}
 	_ = []caughtUpHook{(*forgetful)(nil), (*undos)(nil)}
 	_ = []stepHook{(*publisher)(nil), (*letterStates)(nil), (*fileChecks)(nil), bronzeChecks{}, (*memoryHook)(nil)}
 	_ = []idleHook{(*columnNames)(nil), (*pathRouter)(nil), (*maintenance)(nil), (*unroutedRecords)(nil)}

@@ -33,6 +33,10 @@ func (run *tableRun) deadLetterWriter(table string) func(context.Context, []conn
 			return err
 		}
 
+		if err := run.refuseNewLetters(ctx, table, ls); err != nil {
+			return err
+		}
+
 		run.letterStates.mu.Lock() // Views are merged side by side, and also share the run's decoders.
 		defer run.letterStates.mu.Unlock()
 

@@ -15,6 +15,7 @@ import (
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/index/indexcache"
 	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/sink/sinktask"
 	"sluice.io/sluice/worker/tableio"
@@ -36,6 +37,8 @@ type merger struct {
 	metrics    *sinktask.TableFigures
 	// known has, for each bronze path, the records of a backlog that the table has merged before. See dropMergedRecords.
 	known map[string]knownRecords
+	// table is what the Merger knows of its table. The task only reads it.
+	table *known.Table
 	// layout is silver.Merger.Layout.
 	layout func(topic string) *silver.Layout
 	// hasRecordsOf reports whether the table has merged records of a topic.
@@ -95,6 +98,7 @@ func (table *silverTable) open(ctx context.Context) error {
 
 	m.TableMerger = resumed
 	m.hadTable = resumed.Snap != nil
+	m.table = &resumed.Table
 	m.layout = resumed.Layout
 	m.createEmpty = resumed.CreateEmpty
 	m.hasRecordsOf = func(topic string) bool {
@@ -108,6 +112,9 @@ func (table *silverTable) open(ctx context.Context) error {
 
 	if err := table.handle(ctx, lifecycle.Opened{}); err != nil {
 		return err
+	}
+	if err := table.recordRecipe(ctx); err != nil { // Only opening the table leads here, so an error must end the run.
+		return fmt.Errorf("%w: %w", errRestart, err)
 	}
 	if err := table.takeSnapshot(ctx, resumed); err != nil {
 		return err
@@ -138,6 +145,8 @@ func (table *silverTable) resumeMerger(ctx context.Context, kept *indexcache.Ind
 	opts.DeadLetters = run.deadLetterWriter(table.path)
 	opts.Behind = run.isBehind
 	opts.RowCache = run.env.Runner.RowCache
+	opts.Recipe = table.firstRecipe()
+	opts.Correction = table.state.Correction
 
 	// Without bronze, the partition tasks add the rows, and this Merger maintains the table as its Maintainer.
 	if run.isShared() && !table.state.Replacing() {

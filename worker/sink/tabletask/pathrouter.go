@@ -103,8 +103,11 @@ func (r *pathRouter) start(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		table.openWhenCaughtUp = slices.Contains(gone, path) || checks.Hides(table.cfg) || table.cfg.SilverRetention > 0 || table.mayMisfit(ctx)
 		table.openWhenCaughtUp = table.openWhenCaughtUp || slices.ContainsFunc(inputs[path], r.hadOtherFilter) || r.mayAuditWait(table)
+		table.review.isOpen = table.isCorrectable() && slices.ContainsFunc(inputs[path], r.needsReview)
+		table.openWhenCaughtUp = table.openWhenCaughtUp || table.review.isOpen
 		if table.openWhenCaughtUp {
 			continue
 		}
@@ -465,6 +468,8 @@ func (r *pathRouter) saveProgress(ctx context.Context) error {
 		r.progressByPath[input.path].noteRebuild(slices.ContainsFunc(r.run.tables.all, func(table *silverTable) bool {
 			return table.isReplacing() && slices.Contains(table.bronzePaths, input.path)
 		}))
+
+		r.noteReviews(input.path)
 
 		// The next run must read the changes of a blocked table again, and retention must keep them.
 		holdsInput := func(table *silverTable) bool {

@@ -85,6 +85,7 @@ type tableRun struct {
 // tableRun.
 func Run(env *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Policy) error {
 	defer withdrawSalts(env)
+	defer env.Runner.Corrections.Release(env)
 
 	for {
 		run, err := newTableRun(env, cfg, policy)
@@ -207,12 +208,18 @@ func (run *tableRun) openAndMerge(ctx context.Context) error {
 	if err := run.router.start(ctx); err != nil {
 		return err
 	}
+	if err := (corrections{run}).afterStep(ctx, run.tables.all); err != nil { // so that no merge mixes two configurations
+		return err
+	}
 	if err := run.mergeLoop(ctx); err != nil {
 		return err
 	}
 
 	// If ctx has not ended, the table is blocked. Whatever an operator does about that restarts the task.
 	for ctx.Err() == nil {
+		if err := (corrections{run}).afterStep(ctx, run.tables.all); err != nil {
+			return err
+		}
 		run.explainWait()
 		run.reportProgress(sinktask.RestingPoll)
 		delay.Sleep(ctx, sinktask.RestingPoll)
@@ -299,6 +306,7 @@ func (run *tableRun) mergeLoop(ctx context.Context) error {
 func (run *tableRun) stepWithHooks(ctx context.Context, backoff time.Duration) (stepResult, error) {
 	run.explainWait()
 	result, err := run.step(ctx)
+	err = discardIfBad(ctx, err)
 	if err == nil && !run.isBlocked() {
 		err = run.runHooks(ctx, result, backoff)
 	}

@@ -43,6 +43,7 @@ type silverTable struct {
 	former *config.Sink
 	// ordered is the table if it had the order of a rebuild when this run last read it, and otherwise nil.
 	ordered *delta.Table
+	review  review
 	// undone is a version with the table's undo, or nil.
 	undone *delta.Snapshot
 }

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/lifecycle"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/table/progress"
 	"sluice.io/sluice/worker/sink/rebuild"
@@ -48,7 +49,9 @@ func (table *silverTable) start(ctx context.Context) error {
 
 	var event lifecycle.Event = lifecycle.Started{}
 
-	if stored.NeedsCheck(table.run.policy) {
+	if c := stored.Correction; c != nil && stored.Pending == lifecycle.None && c.Config != rebuild.ConfigDigest(table.cfg) {
+		event = lifecycle.CorrectionOutdated{}
+	} else if stored.NeedsCheck(table.run.policy) {
 		if err := table.checkBronze(ctx); rebuild.IsRefusal(err) {
 			event = lifecycle.BronzeIncomplete{Reason: err.Error()}
 		} else if err != nil {
@@ -140,7 +143,7 @@ func (table *silverTable) handle(ctx context.Context, event lifecycle.Event) err
 
 	table.state = next
 	for _, action := range actions {
-		err := table.perform(ctx, action, event)
+		err := table.perform(ctx, action, event, before.Correction)
 		if err == nil {
 			continue
 		}
@@ -157,7 +160,9 @@ func (table *silverTable) handle(ctx context.Context, event lifecycle.Event) err
 	return nil
 }
 
-func (table *silverTable) perform(ctx context.Context, action lifecycle.Action, event lifecycle.Event) error {
+// perform performs one action. ending is the correction that the table had before the event, or nil.
+func (table *silverTable) perform(ctx context.Context, action lifecycle.Action, event lifecycle.Event,
+	ending *rebuildlog.Correction) error {
 	run := table.run
 	switch action {
 	case lifecycle.Close:
@@ -181,15 +186,19 @@ func (table *silverTable) perform(ctx context.Context, action lifecycle.Action, 
 	case lifecycle.ReportRefusal:
 		refusal := event.(lifecycle.BronzeIncomplete)
 		run.env.Log.Warn("abandoning the rebuild and keeping the old table", "table", table.path, "reason", refusal.Reason)
-		run.env.Notices.Raise(refusal.Notice(table.name()))
+		if ending != nil {
+			run.env.Notices.Raise(lifecycle.NotCorrected(table.name(), ending, refusal.Reason))
+		} else {
+			run.env.Notices.Raise(refusal.Notice(table.name()))
+		}
 		return nil
 	case lifecycle.Restart:
-		table.logRestart(event)
+		table.logRestart(ctx, event)
 		return errRestart
 	case lifecycle.BeginRebuild, lifecycle.Discard:
 		run.missingRecords.forget(table.path)
 		if action == lifecycle.Discard {
-			if err := table.keepOldTable(ctx); err != nil {
+			if err := errors.Join(table.keepOldTable(ctx), table.markTried(ctx, ending)); err != nil {
 				return err
 			}
 		}
@@ -199,7 +208,7 @@ func (table *silverTable) perform(ctx context.Context, action lifecycle.Action, 
 	}
 }
 
-func (table *silverTable) logRestart(event lifecycle.Event) {
+func (table *silverTable) logRestart(ctx context.Context, event lifecycle.Event) {
 	log := table.run.env.Log.With("table", table.path)
 	switch e := event.(type) {
 	case lifecycle.SourceMigrated:
@@ -208,6 +217,10 @@ func (table *silverTable) logRestart(event lifecycle.Event) {
 		log.Info("the source no longer has the table, so the old one is kept")
 	case lifecycle.ColumnsReleased:
 		log.Info("columns were reviewed, so the table is rebuilt with them")
+	case lifecycle.CorrectionDue:
+		log.Info("the table is rebuilt automatically", "cause", e.Correction.Cause)
+		text := "A rebuild of {tables} began, because " + e.Correction.Cause
+		activity.Report(ctx, table.cfg.Name, activity.New(activity.Rebuild, text, table.path))
 	case lifecycle.RowsChanged:
 		log.Info("the rows that were being copied, or their properties, have changed, so the rebuild starts over")
 	case lifecycle.SettingsConflict:
@@ -220,6 +233,11 @@ func (table *silverTable) replace(ctx context.Context) error {
 	run := table.run
 	if ready, err := table.mayReplace(ctx); !ready {
 		return err
+	}
+
+	// The rows that the end of a snapshot is about to delete would seem to have returned.
+	if state := table.merger.table.State; table.isCorrecting() && state != nil && len(state.Waits) > 0 {
+		return nil
 	}
 
 	ends, err := table.lastBatches(ctx)
@@ -237,8 +255,12 @@ func (table *silverTable) replace(ctx context.Context) error {
 	if err := table.close(ctx); err != nil {
 		return err
 	}
+
 	// The rebuild of an appended table is given up here if old rows are missing without an accepted reason.
 	if err := table.accountForRows(ctx); err != nil {
+		return err
+	}
+	if err := table.checkReplacement(ctx); err != nil {
 		return err
 	}
 
@@ -331,10 +353,14 @@ func (table *silverTable) handleMisfit(ctx context.Context, opening error) error
 	if err := table.handle(ctx, conflict); err != nil {
 		return err
 	}
-	if table.isBlocked() {
-		return nil
+	if !table.isBlocked() {
+		return opening
 	}
-	return opening
+
+	if err := table.recordRecipe(ctx); err != nil {
+		return fmt.Errorf("%w: %w", errRestart, err)
+	}
+	return nil
 }
 
 func (table *silverTable) isBlocked() bool { return table.state.Phase == lifecycle.Blocked }

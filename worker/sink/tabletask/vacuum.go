@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/worker/silver/table"
+	"sluice.io/sluice/worker/sink/retention"
 )
 
 // vacuums is the hook that has the tables of a run vacuumed and their versions expired, whatever their phase. That happens in the
@@ -15,15 +16,24 @@ import (
 type vacuums struct {
 	start func(tables func() []string, every time.Duration)
 
-	mu    sync.Mutex
-	paths map[time.Duration][]string // by the interval between two vacuums
+	mu      sync.Mutex
+	paths   map[time.Duration][]string // by the interval between two vacuums
+	reviews sync.Map                   // the *review of each path
 }
 
 func newVacuums(ctx context.Context, run *tableRun) *vacuums {
-	start := func(tables func() []string, every time.Duration) {
-		run.env.Tidy(ctx, run.cfg, run.lake, tables, every, isForeign, run.rebuilds.Spares)
+	v := &vacuums{paths: map[time.Duration][]string{}}
+	v.start = func(tables func() []string, every time.Duration) {
+		o := retention.Options{Tables: tables, VacuumEvery: every, Foreign: isForeign, Spares: run.rebuilds.Spares, ExpireBefore: v.expireBefore}
+		run.env.Tidy(ctx, run.cfg, run.lake, o)
 	}
-	return &vacuums{start: start, paths: map[time.Duration][]string{}}
+	return v
+}
+
+// expireBefore implements retention.Options.ExpireBefore.
+func (v *vacuums) expireBefore(path string) int64 {
+	r, _ := v.reviews.Load(path)
+	return r.(*review).expireBefore.Load()
 }
 
 // isForeign reports whether a table is not a silver table. A run adds a path before a Merger has checked what is there.
@@ -33,6 +43,7 @@ func isForeign(s *delta.Snapshot) bool {
 }
 
 func (v *vacuums) tableAdded(table *silverTable) {
+	v.reviews.Store(table.path, &table.review)
 	every := table.cfg.SilverVacuumInterval
 	if len(v.tables(every)) == 0 {
 		v.start(func() []string { return v.tables(every) }, every)

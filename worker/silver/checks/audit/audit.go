@@ -20,6 +20,7 @@ import (
 	"sluice.io/sluice/worker/silver/merge/gather"
 	"sluice.io/sluice/worker/silver/merge/routed"
 	"sluice.io/sluice/worker/silver/table/known"
+	"sluice.io/sluice/worker/silver/table/mergestate"
 	"sluice.io/sluice/worker/silver/table/record"
 )
 
@@ -249,6 +250,11 @@ func NoteEdit(t *known.Table, now time.Time) {
 	l := cache.load(t.State.Findings)
 	l.EditedMs = now.UnixMilli()
 	t.Unsaved = cache.store(&t.State.Findings, l) || t.Unsaved
+}
+
+// WasEdited reports whether NoteEdit was called for the table with some findings.
+func WasEdited(findings mergestate.Findings) bool {
+	return new(stateCache).load(findings).EditedMs != 0
 }
 
 // fromDebezium reports whether a change is in Debezium's envelope and comes from a relational database, so that its operation and its

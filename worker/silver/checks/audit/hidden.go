@@ -235,6 +235,12 @@ func describeHidden(m *known.Table) (text, repair string) {
 	return text, warning + "\n" + notice.Rebuild(m.Lake, m.Path, m.Connector)
 }
 
+// HasFormerCovers reports whether some rows of a table have covers that its configuration no longer has.
+func HasFormerCovers(m *known.Table) bool {
+	text, _ := describeHidden(m)
+	return text != ""
+}
+
 // LastHidden returns the sorted columns and members that were masked or left out in a table's newest rows. columns are those that its
 // source is known to have.
 func LastHidden(m *known.Table, columns []string) []string {

@@ -82,6 +82,8 @@ type Gatherer struct {
 	// positioned caches positionedTopics.
 	positioned map[string]bool
 	Letters    []connectors.DeadLetter
+
+	projections map[projectionID]projection
 }
 
 // New returns a Gatherer that works on its own copy of the table's state.

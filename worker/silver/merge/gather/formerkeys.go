@@ -135,7 +135,7 @@ func (g *Gatherer) withOwnKey(key connectors.Row, retyped int) string {
 
 	// A migration may pass through other keys, and the rebuilt table would adopt the first that is not listed.
 	entries := m.Config.FormerKeys()
-	for _, refused := range memo.RefusedKeys.Get(g.State.Findings, "") {
+	for _, refused := range slices.Concat(m.ChosenKey.Former, memo.RefusedKeys.Get(g.State.Findings, "")) {
 		if !slices.Contains(entries, refused) {
 			entries = append(entries, refused)
 		}
@@ -150,6 +150,14 @@ const maxRefusedKeys = 16
 
 // noteRefusedKey remembers that the source has had another key than the table.
 func (g *Gatherer) noteRefusedKey(key connectors.Row) {
+	var columns []string
+	if !key.IsZero() {
+		for _, name := range key.Shape.Names {
+			columns = append(columns, strings.Clone(name))
+		}
+	}
+	g.StateChanged = memo.NewestKey.Put(&g.State.Findings, "", columns) || g.StateChanged
+
 	refused, entry := memo.RefusedKeys.Get(g.State.Findings, ""), KeyEntry(key)
 	if len(refused) < maxRefusedKeys && !slices.Contains(refused, entry) {
 		g.StateChanged = memo.RefusedKeys.Put(&g.State.Findings, "", append(slices.Clone(refused), entry)) || g.StateChanged

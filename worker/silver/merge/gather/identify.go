@@ -4,25 +4,17 @@ import (
 	"slices"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 // Identifier finds the keys of changes. Unlike a merge it also does that for changes that the table refuses or ignores.
 type Identifier struct {
-	w      *Gatherer
-	shapes map[*connectors.Shape]projection
-}
-
-// projection locates the key columns in a shape. at is nil if one is missing.
-type projection struct {
-	to *connectors.Shape
-	at []int
+	w *Gatherer
 }
 
 // NewIdentifier returns an Identifier for the table of w, which must have a key.
 func NewIdentifier(w *Gatherer) *Identifier {
-	return &Identifier{w: w, shapes: map[*connectors.Shape]projection{}}
+	return &Identifier{w: w}
 }
 
 // OfKey returns the hash of a record's key, or the zero Hash if that does not have the table's key.
@@ -75,50 +67,12 @@ func (id *Identifier) hash(row connectors.Row) fold.Hash {
 	}
 
 	if !slices.Equal(row.Shape.Names, id.w.Table.Keys) {
-		p := id.project(row.Shape)
-		if p.at == nil {
-			return fold.Hash{}
-		}
-		values := make([]connectors.Value, len(p.at))
-		for i, at := range p.at {
-			values[i] = row.Values[at]
-		}
-		row = connectors.Row{Shape: p.to, Values: values}
+		row = id.w.projected(row, id.w.Table.Keys)
+	}
+	if row.IsZero() {
+		return fold.Hash{}
 	}
 
 	h, _ := id.w.KeyHash(row)
 	return h
-}
-
-// maxShapes limits the projections that are remembered.
-const maxShapes = 4096
-
-func (id *Identifier) project(from *connectors.Shape) projection {
-	p, ok := id.shapes[from]
-	if ok {
-		return p
-	}
-
-	p.to = &connectors.Shape{Names: id.w.Table.Keys}
-	for _, name := range id.w.Table.Keys {
-		i := spelling.Index(from.Names, name)
-		if i < 0 {
-			p = projection{}
-			break
-		}
-
-		p.at = append(p.at, i)
-		if from.Types != nil {
-			p.to.Types = append(p.to.Types, from.Types[i])
-		}
-		if from.Forms != nil {
-			p.to.Forms = append(p.to.Forms, from.Forms[i])
-		}
-	}
-
-	if len(id.shapes) >= maxShapes {
-		clear(id.shapes)
-	}
-	id.shapes[from] = p
-	return p
 }

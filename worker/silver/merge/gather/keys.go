@@ -52,11 +52,17 @@ type keyQuestion struct {
 
 // movesKey reports whether an update changes the columns of silver.keys. The source's own key is unchanged, so it sends a single event.
 func (g *Gatherer) movesKey(c *connectors.Change, h fold.Hash) bool {
-	if len(g.Table.Config.SilverKeys) == 0 || (c.Op != connectors.Update && !c.Filtered) || c.HasHint() || c.Before.IsZero() ||
+	mayMove := len(g.Table.Config.SilverKeys) > 0 || g.showsChosenKey()
+	if !mayMove || (c.Op != connectors.Update && !c.Filtered) || c.HasHint() || c.Before.IsZero() ||
 		!beforeIsReliable(c, g.Table.Keys) {
 		return false
 	}
-	was, why := g.KeyHash(c.Before)
+
+	oldKey := g.keyIn(c.Before)
+	if oldKey.IsZero() {
+		return false
+	}
+	was, why := g.KeyHash(oldKey)
 	return why == "" && was != h
 }
 
@@ -88,11 +94,15 @@ func valueOf(row connectors.Row, name string) connectors.Value {
 func (g *Gatherer) splitKeyChange(c *connectors.Change, st fold.Stamp) *connectors.Change {
 	from, to := *c, *c
 	from.Op, from.After = connectors.Delete, connectors.Row{}
-	if !c.Filtered { // a filtered row has no new key
-		from.SetKeyHints(connectors.Row{}, c.After)
-		to.SetKeyHints(c.Before, connectors.Row{})
+	oldKey := g.keyIn(c.Before)
+	if g.showsChosenKey() {
+		from.Key = oldKey
 	}
-	if was, _ := g.KeyHash(c.Before); c.Filtered || g.Table.Config.SilverDeleteMode != "ignore" {
+	if !c.Filtered { // a filtered row has no new key
+		from.SetKeyHints(connectors.Row{}, g.keyIn(c.After))
+		to.SetKeyHints(oldKey, connectors.Row{})
+	}
+	if was, _ := g.KeyHash(oldKey); c.Filtered || g.Table.Config.SilverDeleteMode != "ignore" {
 		g.add(Event{Change: &from, Stamp: st, Hash: was, Op: connectors.Delete})
 	}
 	return &to

@@ -14,7 +14,7 @@ import (
 // keyed returns c with its key as the table needs it: spelled like the table's columns, and with the shard if it has shards.
 func (g *Gatherer) keyed(c *connectors.Change) *connectors.Change {
 	m := g.Table
-	c = g.named(c)
+	c = g.withChosenKey(g.named(c))
 	named := len(m.Config.SilverKeys) > 0
 	if !named && (!m.Sharded || c.Key.IsZero()) {
 		return c

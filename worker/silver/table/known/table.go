@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/silver/index/follow"
 	"sluice.io/sluice/worker/silver/index/keyhash"
 	"sluice.io/sluice/worker/silver/index/keyindex"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/lifecycle/requested"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/historytime"
@@ -72,6 +73,8 @@ type Rows struct {
 	KeyPlans map[*connectors.Shape]*KeyPlan
 	// Sharded reports whether the source table is a part of the key (silver.shards).
 	Sharded bool
+	// ChosenKey is what corrections have decided about the key.
+	ChosenKey rebuildlog.ChosenKey
 	// Shapes caches the shapes of rows whose key was completed or spelled anew.
 	Shapes map[Reshaped]*connectors.Shape
 	// Compressed reports whether events that omit unchanged columns have been seen.

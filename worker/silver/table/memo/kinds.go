@@ -21,6 +21,10 @@ const (
 	SnapshotLandmarks JSON = "snapshot-landmarks1"
 	// RefusedKeys has the keys for which events have become dead letters, as entries of silver.keys.former.
 	RefusedKeys List = "refused-keys"
+	// NewestKey has the columns of the key for which an event has last become a dead letter.
+	NewestKey List = "newest-key"
+	// ShardsProven has the time, in milliseconds, since which two live source tables of one name have a key in common.
+	ShardsProven Text = "shards-proven"
 	// OwnValues says that a row has had another value than its record's key in a key column, which is its subject.
 	OwnValues Flag = "own-values"
 	// KeysHashed says that each row that differs from its record's key has _cdc_key_hash. Tables of releases before 0.12 do not say so.
