@@ -202,7 +202,7 @@ var kinds = []Kind{
 		"The query of a gold table fails on its tables, or one of them is being recreated.",
 		"The query succeeds."},
 	{"rebuild-abandoned", "A rebuild or an undo has failed", Rows, ByDecision,
-		"A rebuild was given up, because bronze cannot restore the table.",
+		"A rebuild was given up, or was not started automatically, because it could lose or reveal something.",
 		"The rebuild is cancelled, or another one starts."},
 	{"rebuild-needed", "A rebuild is needed", Rows, ByRebuild,
 		"A table is not updated, because it conflicts with its properties or cannot follow a migration.",

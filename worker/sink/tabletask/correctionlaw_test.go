@@ -54,6 +54,7 @@ func (s *story) change() string {
 	if s.keyColumns == 1 { // A table is left to the operator if such an update has changed a column of its later key.
 		next.org = old.org
 	}
+
 	s.accounts[i] = next
 	return s.event("u", s.keyOf(next), old.members(), next.members())
 }

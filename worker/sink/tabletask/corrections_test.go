@@ -289,6 +289,20 @@ func TestATableFollowsAKeyThatGainsAColumn(t *testing.T) {
 	}
 }
 
+func TestACorrectionResolvesTheDeadLettersThatHaveCausedIt(t *testing.T) {
+	withBothRouters(t, "", func(_ *testing.T, r *rig) {
+		r.send("t", 0, `a1,"org":"a"`)
+		r.start("")
+		r.settle()
+
+		r.send("t", 0, new(source).event("c", `"org":"b","id":1`, "", `"id":1,"org":"b"`))
+		r.settle()
+		r.WantRows("s/a", "a b", "org")
+		r.WantOpenLetters("")
+		r.WantNotices("")
+	})
+}
+
 func TestANewKeyIsLeftToTheOperatorIfEarlierEventsDoNotFit(t *testing.T) {
 	var s source
 	for name, c := range map[string]struct{ words, reason string }{

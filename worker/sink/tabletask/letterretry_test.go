@@ -73,7 +73,7 @@ func retryEachFate(t *testing.T, r *rig) {
 }
 
 func TestARetryFromBronzeReportsTheFateOfEachRecord(t *testing.T) {
-	withBothRouters(t, "", retryEachFate)
+	withBothRouters(t, manualRebuilds, retryEachFate)
 }
 
 func TestARetryWithoutBronzeReportsTheFateOfEachRecord(t *testing.T) {
@@ -164,7 +164,7 @@ func TestWhichDeadLettersARetryWithoutBronzeMerges(t *testing.T) {
 }
 
 func TestARetryLeavesOldChangesToARebuild(t *testing.T) {
-	simulate(t, manyTables+"silver.tombstone.retention.ms=60000", func(t *testing.T, r *rig) {
+	simulate(t, manyTables+manualRebuilds+"silver.tombstone.retention.ms=60000", func(t *testing.T, r *rig) {
 		r.send("t", 0, "a2 a4 b6")
 		time.Sleep(time.Hour)
 		r.send("t", 0, "a1 b3 b8")
@@ -187,7 +187,7 @@ func TestARetryLeavesOldChangesToARebuild(t *testing.T) {
 }
 
 func TestARetryIsLeftToTheNextRunIfTheTaskIsBeingRestarted(t *testing.T) {
-	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+	simulate(t, manualRebuilds, func(_ *testing.T, r *rig) {
 		r.send("t", 0, "a1 a2")
 		r.mergeAll(refusesEven)
 		r.requestRetry("t/0@1")
@@ -284,7 +284,7 @@ func TestARetryTellsARebuildOfATopicThatHadOnlyDeadLettersForItsTable(t *testing
 }
 
 func TestARetryMergesWheneverItsMemoryIsUsedUp(t *testing.T) {
-	simulate(t, oneTable, func(t *testing.T, r *rig) {
+	simulate(t, manualRebuilds, func(t *testing.T, r *rig) {
 		r.send("t", 0, "a1 a2")
 		r.send("t", 1, "a4")
 		r.mergeAll(refusesEven)
@@ -334,7 +334,7 @@ func (c revokingCluster) Owned() ([]cluster.Connector, []cluster.Assignment, <-c
 }
 
 func TestARetryIsLeftToTheNextOwnerOfARevokedTask(t *testing.T) {
-	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+	simulate(t, manualRebuilds, func(_ *testing.T, r *rig) {
 		r.send("t", 0, "a1 a2")
 		r.mergeAll(refusesEven)
 		r.requestRetry("t/0@1")
@@ -360,7 +360,7 @@ func TestOnlyAnAppendedTableWithoutAKeyRetriesARecordOfATimeWithoutBronze(t *tes
 }
 
 func TestARetryDoesNotWaitForRecordsThatArriveAfterItWasFound(t *testing.T) {
-	simulate(t, oneTable, func(_ *testing.T, r *rig) {
+	simulate(t, manualRebuilds, func(_ *testing.T, r *rig) {
 		r.send("t", 0, "a1 a2")
 		r.mergeAll(refusesEven)
 		states := r.open("").letterStates

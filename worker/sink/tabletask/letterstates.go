@@ -82,7 +82,12 @@ func (s *letterStates) track(ctx context.Context, table *silverTable, m *silver.
 
 	table.merger.TableMerger = tracked
 	s.tables[table.path] = tracked
-	err := s.read(ctx, s.run.env.Began)
+	since := s.run.env.Began
+	if table.isCorrecting() { // Its cause may be dead letters that an earlier run of this task has just written.
+		since = time.Now()
+	}
+
+	err := s.read(ctx, since)
 	s.unsaved = err != nil || len(s.known) > 0
 	if err == nil {
 		err = s.save(ctx)

@@ -122,7 +122,7 @@ func TestWhichQuietTablesARunOpens(t *testing.T) {
 		"a blocked order":         {before: manyAppended, now: manyAppended, prepare: raise(sortorder.BlockedKey("s/b")), want: "s/b"},
 		"the same filter":         {before: "silver.filter=after.id<3", now: "silver.filter=after.id<3"},
 		"a former filter":         {before: "silver.filter=after.id<3", want: "s/a s/b"},
-		"a filter without effect": {before: "silver.filter=after.id<9"},
+		"a filter without effect": {before: "silver.filter=after.id<9", want: "s/a s/b"},
 		"a former conflict":       {prepare: raise(apitypes.RebuildNoticeKey(apitypes.KindRebuildNeeded, "s/b")), want: "s/b"},
 		"a sweep that waits":      {prepare: askQuestion, want: "s/b"},
 		"an audit that waits":     {prepare: remindOfAudit, want: "s/b"},

@@ -18,9 +18,9 @@ import (
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
+	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/table/progress"
 	"sluice.io/sluice/worker/sink/rebuild/storedrows"
-	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
 // Each row names the record that it was made from. A record *vanishes* if only the old table has a row of it, and *returns* if only the
