@@ -156,3 +156,19 @@ func TestAChangeOfASourcesListsIsComparedWithTheDatabase(t *testing.T) {
 		expect.Equal(t, strings.Count(out, "warning: "+warning), want, line, out)
 	}
 }
+
+func TestAChangeNamesTheTablesThatWillBeRebuilt(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, "shop.a", "shop.b")
+	const sink = " topics=shop.a,shop.b silver.columns.mask.salt=s commit.interval.ms=50 topic.override.shop.b.silver.scd.type=2"
+	s.run(0, "connector create shop"+sink)
+	s.awaitRows("silver/shop.a", 3)
+	s.awaitRows("silver/shop.b", 3)
+
+	const rebuilt = `will be rebuilt .*: silver/shop.a\. Half an hour later, the earlier versions of silver/shop.a expire`
+	const kept = "silver/shop.b is not rebuilt automatically, because it is a history"
+	s.run(0, "connector validate name=shop"+sink+" silver.columns.mask=mail", rebuilt, kept)
+	s.run(0, "connector validate name=shop"+sink+" silver.columns.mask=mail silver.rebuild.automatic=false", "!will be rebuilt")
+	s.run(0, "connector validate name=shop"+sink+" silver.columns.types=other:long", "!will be rebuilt")
+	s.run(0, "connector put shop --patch silver.columns.mask=mail", rebuilt, kept)
+}

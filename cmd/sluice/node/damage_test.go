@@ -20,7 +20,7 @@ func TestNoticesOfDamageOutlastConfigurations(t *testing.T) {
 
 	put := func(status int, more ...string) {
 		n.call("PUT", "/connectors/c/config", object(append([]string{"connector.class", "LakehouseSink", "topics", "shards",
-			"commit.interval.ms", "50", "silver.columns.exclude", "socal"}, more...)...), status)
+			"commit.interval.ms", "50", "silver.columns.exclude", "socal", "silver.rebuild.automatic", "false"}, more...)...), status)
 	}
 
 	const notices = "/sluice/v1/connectors/c/notices"

@@ -167,7 +167,10 @@ func (table *silverTable) reviewCorrections(ctx context.Context) error {
 	due, mayFollow := t.Due(r.recipe, time.Now())
 	r.seenAt = table.mergedAt
 	r.isOpen = table.noteOldVersions(t) || mayFollow
-	if due == nil || len(t.State.Waits) > 0 || !run.env.Runner.MayCorrect(run.env, !due.Key.IsZero()) {
+	if due == nil || len(t.State.Waits) > 0 || len(run.env.RemovedTopics()) > 0 { // The task of a removed topic is about to end.
+		return nil
+	}
+	if !run.env.Runner.MayCorrect(run.env, !due.Key.IsZero()) {
 		return nil
 	}
 

@@ -36,10 +36,11 @@ func single(percent int, name string, needs condition, properties string) group 
 }
 
 var groups = []group{
+	// The laws follow the advice of notices, in whose place an automatic rebuild would come. That has a law in package tabletask.
 	{"class", 100, []feature{
-		{"lakehouse", "", "connector.class=LakehouseSink"},
-		{"apache", "", "connector.class=org.apache.iceberg.connect.IcebergSinkConnector"},
-		{"tabular", "", "connector.class=io.tabular.iceberg.connect.IcebergSinkConnector"},
+		{"lakehouse", "", "connector.class=LakehouseSink;silver.rebuild.automatic=false"},
+		{"apache", "", "connector.class=org.apache.iceberg.connect.IcebergSinkConnector;silver.rebuild.automatic=false"},
+		{"tabular", "", "connector.class=io.tabular.iceberg.connect.IcebergSinkConnector;silver.rebuild.automatic=false"},
 	}},
 	{"format", 100, []feature{
 		{"events", "", ""},
