@@ -3,9 +3,11 @@ package sink
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/notice"
@@ -84,9 +86,12 @@ func (r *review) correctionNotes() []config.Problem {
 
 // appendedWarning warns that the stored rows of appended tables keep their former transforms, renames and computed columns.
 func (g *topicGroup) appendedWarning() []config.Problem {
-	had, has := g.before.TransformConfig(), g.own.TransformConfig()
-	isSame := had.Decoding == has.Decoding && had.Renames == has.Renames && had.Computed == has.Computed
-	if isSame || !g.isWritten() || !g.own.Appends() || len(g.tables) == 0 {
+	hasOtherWarning := func(s rebuildlog.Step) bool {
+		return s.Hides || s.Property == "silver.filter" || s.Property == smt.TypesKey
+	}
+	had := slices.DeleteFunc(correction.Steps(g.before, g.topics), hasOtherWarning)
+	has := slices.DeleteFunc(correction.Steps(g.own, g.topics), hasOtherWarning)
+	if correction.Same(had, has) || !g.isWritten() || !g.own.Appends() || len(g.tables) == 0 {
 		return nil
 	}
 

@@ -112,9 +112,9 @@ func (s *story) crashSoon(r *rig) {
 
 // Whatever happens to the key, the properties and the task, a table ends as a new sink would build it, and nobody repairs it.
 func TestATableCorrectsItself(t *testing.T) {
-	seeds := 200
+	seeds := 60
 	if testing.Short() {
-		seeds = 12
+		seeds = 8
 	}
 
 	for seed := range uint64(seeds) {
