@@ -44,5 +44,6 @@ func (p Policy) adds(column string) bool {
 			}
 		}
 	}
-	return smt.Computes(p.sink.SilverColumnsComputed, column)
+	computed := smt.ComputedColumns(p.sink.SilverColumnsComputed)
+	return slices.ContainsFunc(computed, func(c smt.ComputedColumn) bool { return c.Name == column })
 }

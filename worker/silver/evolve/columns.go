@@ -78,6 +78,8 @@ type Policy struct {
 	IDChoice func(source string) lakeformat.DocumentIDChoice
 	// Documents decides how the table stores MongoDB's documents.
 	Documents DocumentPolicy
+	// Kept, if not nil, returns the column of another table whose type a new column begins with, and reports whether there is one.
+	Kept func(source string) (Column, bool)
 }
 
 // Column is one column of the source in the table.

@@ -89,7 +89,8 @@ type Runner struct {
 	Letters      *letterBoxes
 	Statistics   *statistics
 
-	Runs runs
+	Runs        runs
+	Corrections correctionTurn
 	// Salts has a Salt as its key for each salt with which a running task has opened a table.
 	Salts sync.Map
 	// keySamples is shared by the decoders of all tasks.

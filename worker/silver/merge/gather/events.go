@@ -86,6 +86,8 @@ type Gatherer struct {
 	// textOrders caches chooseTextOrder. earlyReads has the IDs of the records that noteEarlyRead has found.
 	textOrders []textOrder
 	earlyReads map[string]bool
+
+	projections map[projectionID]projection
 }
 
 // New returns a Gatherer that works on its own copy of the table's state.

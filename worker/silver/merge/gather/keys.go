@@ -53,31 +53,31 @@ type keyQuestion struct {
 // movesKey reports whether an update changes the columns of silver.keys or ValueToKey. The source's own key is unchanged, so it sends a
 // single event.
 func (g *Gatherer) movesKey(c *connectors.Change, h fold.Hash) bool {
-	if !g.Table.Config.TakesKeyFromRow() || (c.Op != connectors.Update && !c.Filtered) || c.HasHint() || c.Before.IsZero() ||
-		!beforeIsReliable(c, g.Table.Keys) {
+	mayMove := g.Table.Config.TakesKeyFromRow() || g.showsChosenKey()
+	if !mayMove || (c.Op != connectors.Update && !c.Filtered) || c.HasHint() || c.Before.IsZero() || !beforeIsReliable(c, g.Table.Keys) {
 		return false
 	}
-	if len(g.Table.Config.SilverKeys) == 0 {
-		if is, _ := g.KeyHash(g.keyIn(c, c.After)); is != h { // After ValueToKey, a transform has changed only the key, or only the row.
+
+	// After ValueToKey, a transform may have changed only the key, or only the row.
+	if len(g.Table.Config.SilverKeys) == 0 && !g.showsChosenKey() {
+		if is, hasKey := g.keyHashIn(c.After); !hasKey || is != h {
 			return false
 		}
 	}
 
-	was, why := g.KeyHash(g.keyIn(c, c.Before))
-	return why == "" && was != h
+	was, hasKey := g.keyHashIn(c.Before)
+	return hasKey && was != h
 }
 
-// keyIn returns the key of an image of c, in the form that KeyHash takes.
-func (g *Gatherer) keyIn(c *connectors.Change, image connectors.Row) connectors.Row {
-	if len(g.Table.Config.SilverKeys) > 0 {
-		return image
+// keyHashIn returns the hash of the key that an image has, and reports whether it has one.
+func (g *Gatherer) keyHashIn(image connectors.Row) (h fold.Hash, hasKey bool) {
+	key := g.keyIn(image)
+	if key.IsZero() {
+		return h, false
 	}
 
-	key := connectors.Row{Shape: c.Key.Shape}
-	for _, name := range c.Key.Shape.Names {
-		key.Values = append(key.Values, valueOf(image, name))
-	}
-	return key
+	h, why := g.KeyHash(key)
+	return h, why == ""
 }
 
 // beforeIsReliable reports whether the before image has real values in the given columns. In a partial image, only values that no source
@@ -108,13 +108,13 @@ func valueOf(row connectors.Row, name string) connectors.Value {
 func (g *Gatherer) splitKeyChange(c *connectors.Change, st fold.Stamp) *connectors.Change {
 	from, to := *c, *c
 	from.Op, from.After = connectors.Delete, connectors.Row{}
-	oldKey := g.keyIn(c, c.Before)
+	oldKey := g.keyIn(c.Before)
 	if len(g.Table.Config.SilverKeys) == 0 {
 		from.Key = oldKey
 	}
 
 	if !c.Filtered { // a filtered row has no new key
-		from.SetKeyHints(connectors.Row{}, g.keyIn(c, c.After))
+		from.SetKeyHints(connectors.Row{}, g.keyIn(c.After))
 		to.SetKeyHints(oldKey, connectors.Row{})
 	}
 	if was, _ := g.KeyHash(oldKey); c.Filtered || g.Table.Config.SilverDeleteMode != "ignore" {

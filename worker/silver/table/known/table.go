@@ -16,6 +16,7 @@ import (
 	"sluice.io/sluice/worker/silver/index/follow"
 	"sluice.io/sluice/worker/silver/index/keyhash"
 	"sluice.io/sluice/worker/silver/index/keyindex"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/lifecycle/requested"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/merge/historytime"
@@ -75,10 +76,12 @@ type Rows struct {
 	// Inserted names columns that describe the Kafka record, not the row. They do not identify keyless rows.
 	Inserted []string
 	KeyPlans map[*connectors.Shape]*KeyPlan
-	// MayUseNewForms is the function of silver.Options, or nil.
+	// MayUseNewForms repeats the first answer of the function in silver.Options. It is nil if that is.
 	MayUseNewForms func() bool
 	// Sharded reports whether the source table is a part of the key (silver.shards).
 	Sharded bool
+	// ChosenKey is what corrections have decided about the key.
+	ChosenKey rebuildlog.ChosenKey
 	// Shapes caches the shapes of rows whose key was completed or spelled anew.
 	Shapes map[Reshaped]*connectors.Shape
 	// Compressed reports whether events that omit unchanged columns have been seen.
@@ -118,8 +121,6 @@ type Version struct {
 	LogTook time.Duration
 	// GetsSequenceTimes reports whether the table gets the mark of package historytime if it is created.
 	GetsSequenceTimes bool
-	// MayUseNewForms, if not nil, reports whether a new table may get the second rules. Its answer never changes.
-	MayUseNewForms func() bool
 }
 
 // Indexes locates the rows of each key.
