@@ -44,6 +44,7 @@ func (p Policy) adds(column string) bool {
 			}
 		}
 	}
+
 	computed := smt.ComputedColumns(p.sink.SilverColumnsComputed)
 	return slices.ContainsFunc(computed, func(c smt.ComputedColumn) bool { return c.Name == column })
 }
