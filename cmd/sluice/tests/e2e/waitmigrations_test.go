@@ -40,19 +40,24 @@ var keylessTable = [2]string{
 const createOther = `CREATE TABLE other_TABLE_ (id int PRIMARY KEY, n int, note varchar(20));
 	INSERT INTO other_TABLE_ VALUES (10, 7, 'other');`
 
-// awaitedChanges has each kind of write, and each migration in docs/schema-changes.md, by the names of their tables.
-var awaitedChanges = map[string]awaitedChange{
+// awaitedWrites has each kind of write, by the name of its table.
+var awaitedWrites = map[string]awaitedChange{
 	"t_idle":     {postgres: "SELECT 1"},
 	"t_insert":   {postgres: "INSERT INTO TABLE_ VALUES (4, 40, 'd')"},
 	"t_update":   {postgres: "UPDATE TABLE_ SET id = id + 10, n = 0 WHERE id > 1"},
 	"t_delete":   {postgres: "DELETE FROM TABLE_ WHERE id = 2"},
 	"t_truncate": {postgres: "TRUNCATE TABLE TABLE_"},
-	"t_add":      {postgres: "ALTER TABLE TABLE_ ADD COLUMN more int"},
-	"t_default":  {postgres: "ALTER TABLE TABLE_ ADD COLUMN more int NOT NULL DEFAULT 7"},
-	"t_former":   {postgres: "ALTER TABLE TABLE_ DROP COLUMN n; ALTER TABLE TABLE_ ADD COLUMN n int"},
-	"t_drop":     {postgres: "ALTER TABLE TABLE_ DROP COLUMN n"},
-	"t_rename":   {postgres: "ALTER TABLE TABLE_ RENAME COLUMN n TO m"},
-	"t_keyless":  {create: keylessTable, postgres: "ALTER TABLE TABLE_ ADD COLUMN more int NOT NULL DEFAULT 7"},
+}
+
+// awaitedMigrations has each migration in docs/schema-changes.md. In PostgreSQL they come without writes, whose events could make the
+// source poll the catalog at once.
+var awaitedMigrations = map[string]awaitedChange{
+	"t_add":     {postgres: "ALTER TABLE TABLE_ ADD COLUMN more int"},
+	"t_default": {postgres: "ALTER TABLE TABLE_ ADD COLUMN more int NOT NULL DEFAULT 7"},
+	"t_former":  {postgres: "ALTER TABLE TABLE_ DROP COLUMN n; ALTER TABLE TABLE_ ADD COLUMN n int"},
+	"t_drop":    {postgres: "ALTER TABLE TABLE_ DROP COLUMN n"},
+	"t_rename":  {postgres: "ALTER TABLE TABLE_ RENAME COLUMN n TO m"},
+	"t_keyless": {create: keylessTable, postgres: "ALTER TABLE TABLE_ ADD COLUMN more int NOT NULL DEFAULT 7"},
 	"t_type": {
 		postgres: "ALTER TABLE TABLE_ ALTER n TYPE varchar(20) USING n || '!'",
 		mysql:    "ALTER TABLE TABLE_ MODIFY n varchar(20)",
@@ -62,7 +67,7 @@ var awaitedChanges = map[string]awaitedChange{
 		mysql:    "ALTER TABLE TABLE_ MODIFY note varchar(20) GENERATED ALWAYS AS (n * 100) STORED",
 	},
 	"t_key": {
-		postgres: "ALTER TABLE TABLE_ DROP CONSTRAINT TABLE__pkey, ADD PRIMARY KEY (n); UPDATE TABLE_ SET id = 1",
+		postgres: "ALTER TABLE TABLE_ DROP CONSTRAINT TABLE__pkey, ADD PRIMARY KEY (n), ALTER id TYPE int USING 1",
 		mysql:    "ALTER TABLE TABLE_ DROP PRIMARY KEY, ADD PRIMARY KEY (n); UPDATE TABLE_ SET id = 1",
 	},
 	"t_labels": {
@@ -88,8 +93,8 @@ var awaitedChanges = map[string]awaitedChange{
 	"t_dropped":   {postgres: "DROP TABLE TABLE_"},
 }
 
-// TestTableWaitAfterEachKindOfChange commits all changes at once. It waits for each table separately, so that a slow one cannot hide a wait
-// that ends too early, and has delta-rs read the table right afterwards.
+// TestTableWaitAfterEachKindOfChange commits the writes, and later the migrations. It waits for each table separately, so that a slow one
+// cannot hide a wait that ends too early, and has delta-rs read the table right afterwards.
 func TestTableWaitAfterEachKindOfChange(t *testing.T) {
 	t.Parallel()
 	reader := engines.Start(t, "delta-rs")
@@ -105,8 +110,8 @@ func TestTableWaitAfterEachKindOfChange(t *testing.T) {
 }
 
 // scriptsOfChanges returns the statements that create and fill the tables, and those that change them.
-func scriptsOfChanges(scheme string) (prepare, change string) {
-	for table, c := range awaitedChanges {
+func scriptsOfChanges(changes map[string]awaitedChange, scheme string) (prepare, change string) {
+	for table, c := range changes {
 		create, statements := c.create[0], c.postgres
 		if scheme == "mysql" {
 			create, statements = c.create[1], cmp.Or(c.mysql, c.postgres)
@@ -122,9 +127,10 @@ func scriptsOfChanges(scheme string) (prepare, change string) {
 
 func awaitChanges(t *testing.T, s *sqlServer, reader *engines.Engine) {
 	const db = "shop"
-	prepare, change := scriptsOfChanges(s.scheme)
+	prepareWrites, write := scriptsOfChanges(awaitedWrites, s.scheme)
+	prepareMigrations, migrate := scriptsOfChanges(awaitedMigrations, s.scheme)
 	s.exec(t, "", "CREATE DATABASE "+db)
-	s.exec(t, db, prepare)
+	s.exec(t, db, prepareWrites+prepareMigrations)
 	n := newMirror(t, s.scheme+"://app:"+sourcePassword+"@"+s.address+"/"+db)
 	n.start(t)
 	n.ready(t)
@@ -135,30 +141,38 @@ func awaitChanges(t *testing.T, s *sqlServer, reader *engines.Engine) {
 		n.awaitContent(t, pathOf(table), want)
 	}
 
-	s.exec(t, db, change)
-	after := s.contents(t, db)
-	all := maps.Clone(before)
-	maps.Copy(all, after)
+	// The waits begin at once, and the database is read meanwhile.
+	changeAndWait := func(statements string, tables []string) {
+		s.exec(t, db, statements)
+		after := sync.OnceValue(func() map[string]tableContent { return s.contents(t, db) })
 
-	var waits sync.WaitGroup
-	for table, want := range all {
-		waits.Go(func() {
-			t.Run(table, func(t *testing.T) {
-				_, existed := before[table]
-				_, exists := after[table]
-				if !existed { // the node must know the name
-					n.awaitAnswer(t, "GET", "/sluice/v1/connectors/"+db+"-lake/tasks", nil, pathOf(table))
-				}
+		var waits sync.WaitGroup
+		defer waits.Wait()
 
-				out, code := sluice(t, "table", "wait", pathOf(table), "--url", n.rest)
-				expect.Equal(t, code == 0, exists, out) // an abandoned table keeps its rows, but is never complete
-				lines := expect.Must(reader.Ask(engines.Request{Do: "read", Path: n.at(pathOf(table))}))
-				expectContent(t, lines, want)
+		for _, table := range tables {
+			waits.Go(func() {
+				t.Run(table, func(t *testing.T) {
+					if _, existed := before[table]; !existed { // the node must know the name
+						n.awaitAnswer(t, "GET", "/sluice/v1/connectors/"+db+"-lake/tasks", nil, pathOf(table))
+					}
+					out, code := sluice(t, "table", "wait", pathOf(table), "--url", n.rest)
+					lines := expect.Must(reader.Ask(engines.Request{Do: "read", Path: n.at(pathOf(table))}))
+
+					want, exists := after()[table]
+					if !exists { // an abandoned table keeps its rows, but is never complete
+						want = before[table]
+					}
+					expect.Equal(t, code == 0, exists, out)
+					expectContent(t, lines, want)
+				})
 			})
-		})
+		}
+
+		after()
 	}
 
-	waits.Wait()
+	changeAndWait(write, slices.Collect(maps.Keys(awaitedWrites)))
+	changeAndWait(migrate, append(slices.Collect(maps.Keys(awaitedMigrations)), "t_new_name"))
 }
 
 // expectContent compares the columns and values of rows in JSON with those of the database.
