@@ -65,7 +65,7 @@ var lifeCases = map[string]func(r *lifeRig){
 	},
 	"conflicting migration is followed by a rebuild": func(r *lifeRig) {
 		r.restart("silver.delete.mode", "ignore")
-		_, finish := r.source.migrate()
+		_, finish := r.source.migrateTo("bytes") // A column of integers could become text by itself.
 		finish()
 		rows := r.awaitBlocked()
 		r.arm()

@@ -71,8 +71,11 @@ func (tb *scriptedTable) row(id int) *capture.Row {
 	row := &capture.Row{}
 	for _, c := range tb.Columns {
 		text := strconv.Itoa(id)
-		if c.Type.Base == "string" {
+		switch c.Type.Base {
+		case "string":
 			text = `"n` + text + `"`
+		case "bytes":
+			text = `"bm90ZQ=="`
 		}
 		row.Add(append(row.Buf(), text...))
 	}
@@ -169,7 +172,10 @@ func (s *scriptedSource) insert() (rows int) {
 }
 
 // migrate makes the note of items a string, and sends the first row of the new copy. finish sends the rest.
-func (s *scriptedSource) migrate() (rowsBefore int, finish func()) {
+func (s *scriptedSource) migrate() (rowsBefore int, finish func()) { return s.migrateTo("string") }
+
+// migrateTo is like migrate for any new type of the column.
+func (s *scriptedSource) migrateTo(base string) (rowsBefore int, finish func()) {
 	tb := s.items
 	var from uint64
 	copyRow := func(id int) {
@@ -181,7 +187,7 @@ func (s *scriptedSource) migrate() (rowsBefore int, finish func()) {
 
 	s.send(func() {
 		rowsBefore = tb.rows
-		tb.Table = scriptedColumns("items", 0, "string")
+		tb.Table = scriptedColumns("items", 0, base)
 		tb.generation = logpos.Place{Log: 7, Commit: s.commit + 1}.String()
 		copyRow(1)
 		from = s.commit

@@ -479,14 +479,7 @@ func (m *Merger) rewriteJob(reason string, files []uint32, to schema.Schema) com
 	}
 }
 
-// rewriteAndCommit rewrites files in one step and commits the result.
-func (m *Merger) rewriteAndCommit(ctx context.Context, reason string, files []uint32, to schema.Schema,
-	grown map[string]schema.Type) error {
-	job := m.rewriteJob(reason, files, to)
-	job.Grown = grown
-	return m.runJob(ctx, reason, job)
-}
-
+// runJob rewrites files in one step and commits the result.
 func (m *Merger) runJob(ctx context.Context, reason string, job compact.Job) error {
 	w := compact.New(ctx, job)
 	if err := w.All(ctx); err != nil {
