@@ -79,6 +79,7 @@ func (tb *scriptedTable) row(id int) *capture.Row {
 		}
 		row.Add(append(row.Buf(), text...))
 	}
+
 	return row
 }
 

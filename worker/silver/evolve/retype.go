@@ -105,7 +105,7 @@ func (c *Columns) Outgrows(col int, row connectors.Row, i int) (to Target, outgr
 
 	if have.Type.Kind == schema.String {
 		_, isNumeral := asNumber(v)
-		return PlainText, have.Form == numbersAsText && row.Shape.Types == nil && !isNumeral && v.Kind == schema.String
+		return PlainText, have.Form == numbersAsText && v.Kind == schema.String && !isNumeral && !declaresNumbers(row.Shape, i)
 	}
 
 	if _, fits := ConvertExactly(v, have.Type); fits {
@@ -130,16 +130,23 @@ func (c *Columns) Outgrows(col int, row connectors.Row, i int) (to Target, outgr
 // holderOfTyped returns the type that holds a column's values and those that a shape declares in position i.
 func (c *Columns) holderOfTyped(col int, have schema.Type, sh *connectors.Shape, i int) Target {
 	declared := sh.Types[i]
-	hasNumbers := isNumber(declared.Kind) || (sh.Forms != nil && strings.HasPrefix(sh.Forms[i], connectors.FormScale))
 	wasBoolean := c.Source[col].Type.Kind == schema.Boolean
 
 	switch {
 	case wasBoolean && integral(declared.Kind):
 		return Target{Type: declared}
-	case hasNumbers && isNumber(have.Kind):
+	case declaresNumbers(sh, i) && isNumber(have.Kind):
 		return numberText
 	}
 	return PlainText
+}
+
+// declaresNumbers reports whether a shape has numbers in position i, which may be sent as text.
+func declaresNumbers(sh *connectors.Shape, i int) bool {
+	if sh.Types == nil {
+		return false
+	}
+	return isNumber(sh.Types[i].Kind) || (sh.Forms != nil && strings.HasPrefix(sh.Forms[i], connectors.FormScale))
 }
 
 // holderOfNumber returns the type that holds a column's numbers and another one.

@@ -113,8 +113,6 @@ func (m *priceModel) declare(declared string) {
 		m.typ = "long"
 	case declared == "double" && (m.typ == "integer" || (m.typ == "long" && !m.hadLarge)):
 		m.typ = "double"
-	case declared == "string" && m.typ == "numbers":
-		m.typ = "string"
 	}
 }
 
