@@ -3024,7 +3024,7 @@ components:
     CompleteAsOf:
       type: [integer, 'null']
       format: int64
-      description: The table reflects every record that could be read at this time. It is null if no such time is known.
+      description: The table reflects every record that was committed at this time. It is null if no such time is known.
     TableInput:
       type: object
       description: A topic or a table from which a table is built.

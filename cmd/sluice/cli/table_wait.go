@@ -43,7 +43,7 @@ func (a *app) tableWait() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait TABLE…",
 		Short: "Wait until tables have every record that was sent before now",
-		Long: "Wait until tables are complete as of a time: they reflect every record that could be read from their topics then, or\n" +
+		Long: "Wait until tables are complete as of a time: they reflect every record that was committed to their topics then, or\n" +
 			"every transaction that the database of a Sluice source had committed. The command also waits for the sink's\n" +
 			"consistent states and catalog, for a Debezium connector with regular heartbeats to catch up, and for the end of any\n" +
 			"notice that reports missing or stale rows. It fails at once if a table has failed, is abandoned or reads an abandoned\n" +
