@@ -19,7 +19,7 @@ func TestEachSettingHasItsOwnPlace(t *testing.T) {
 	}
 
 	empty := func() *Settings {
-		return &Settings{Kafka: map[string]string{}, Converters: map[string]string{}, AccessRequired: true}
+		return &Settings{Kafka: map[string]string{}, Converters: map[string]string{}, AccessRequired: true, ConfirmsReveals: true}
 	}
 	seen := map[string]string{fmt.Sprintf("%+v", empty()): "no setting"}
 	for _, name := range names {

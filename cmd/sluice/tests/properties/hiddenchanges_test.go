@@ -44,14 +44,14 @@ var (
 	interfaces    = []string{"put", "patch", "post", "console", "apply", "directory", "restore", "rebuild", "undo"}
 )
 
-// keptReconfigurations have each broken the law.
+// keptReconfigurations cover each interface, and each change that must be refused.
 var keptReconfigurations = []reconfiguration{
 	{"mask", "unhide", "put"},
 	{"mask", "unhide", "apply"},
 	{"exclude", "unhide", "post"},
 	{"mask", "unhide", "restore"},
 	{"mask", "unhide", "undo"},
-	{"exclude", "flatten", "patch"},
+	{"drop-field", "flatten", "patch"},
 	{"mask-field", "hoist", "directory"},
 	{"mask", "rename", "console"},
 	{"mask", "override", "rebuild"},
@@ -108,7 +108,7 @@ func (c reconfiguration) configs() (before, after properties) {
 		"rename":    inFront("ReplaceField$Value", "renames=contact:person"),
 		"override":  hiding + ";topic.override." + topics[0] + ".silver.columns.mask=plan",
 		"misspell":  strings.ReplaceAll(hiding, "contact", "contacts"),
-		"compute":   hiding + ";silver.columns.computed={'copy': after.contact.mail}",
+		"compute":   hiding + ";silver.columns.computed={'copy': string(after.contact.mail)}",
 		"append":    hiding + ";cdc.format=append",
 		"hide-more": inFront("MaskField$Value", "fields=plan"),
 	}[c.change])
@@ -235,8 +235,8 @@ func (c reconfiguration) prepare(s *site) (change func() error, err error) {
 		return func() error { return s.command(rebuildWith(changed)) }, create()
 	}
 
-	// A rebuild cannot set transforms, so the one to undo always adds a mask.
-	_, shown := reconfiguration{change: "unhide"}.configs()
+	// Only an appended table has an undo, and its rows are whole envelopes. The rebuild to undo always adds a mask.
+	_, shown := reconfiguration{change: "append"}.configs()
 	record := planting{format: "debezium", key: "id", transform: "flatten"}.record("c", 0, 0)
 	record.Value = bytes.ReplaceAll(record.Value, []byte(plantedValue(0)), []byte("public"))
 	must(s.producer.ProduceSync(context.Background(), record).FirstErr())
@@ -244,7 +244,7 @@ func (c reconfiguration) prepare(s *site) (change func() error, err error) {
 	time.Sleep(auditTime)
 
 	undo := func() error { return s.command("sluice table rebuild " + plantedTable + " --undo --yes") }
-	return undo, s.command(rebuildWith(properties{"silver.columns.mask": "contact"}))
+	return undo, s.command(rebuildWith(properties{"silver.columns.mask": "after"}))
 }
 
 // differences returns the properties that a change sets, with empty values for those that it removes.
