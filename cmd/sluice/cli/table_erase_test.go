@@ -93,7 +93,7 @@ func TestEraseCommand(t *testing.T) {
 	s.br.Topic("canal", 1)
 	s.br.Put(broker.Rec("canal", 0, "", `{"data":[{"id":"1"},{"id":"2"}],"database":"d","table":"t","es":1,"ts":1,"id":1,"isDdl":false,`+
 		`"mysqlType":{"id":"int"},"pkNames":["id"],"type":"INSERT"}`))
-	s.run(0, "connector create canal topics=canal commit.interval.ms=20")
+	s.run(0, "connector create canal topics=canal commit.interval.ms=20 silver.path=silver/canal")
 	s.awaitRows("silver/canal", 2)
 	s.run(1, "table erase silver/canal --key id=1 --yes", "canal-0-0 also contains changes to other rows")
 	s.awaitRows("silver/canal", 2)
