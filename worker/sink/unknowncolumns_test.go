@@ -22,7 +22,7 @@ func TestValidationWarnsOnceOfEachNewNameThatNoTableHas(t *testing.T) {
 		"many topics":          {routed, "", typo, unknown},
 		"a new table":          {"", "", typo + third, ""},
 		"a topic without rows": {"", "put " + third, typo, unknown},
-		"a transform adds it":  {"", "", typo + inserted, "note : new rows only: appended tables are not rebuilt automatically. *"},
+		"a transform adds it":  {"", "", typo + inserted, "note : new rows only: appended tables are not rebuilt automatically. **"},
 		"it is approved ahead": {"", "", typo + "silver.columns.include=n,zip,at,tags,tagz", ""},
 		"a period":             {"", "put silver.partition.by=n,day(at)", "silver.columns.types=at_day:date", ""},
 		"a member":             {"", "", "silver.columns.exclude=tags.id", ""},

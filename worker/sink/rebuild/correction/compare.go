@@ -97,9 +97,13 @@ func (c *Comparison) Fault(ctx context.Context) (string, error) {
 		return NewDeadLetter(*c.failed), nil
 	}
 
+	// Without a key, the changes that were merged with new steps have missed the rows that were made with the former ones.
+	recipe, _ := rebuildlog.Of(c.Old.Snapshot).Recipe()
+	hasMissedRows := len(c.Old.keys()) == 0 && len(recipe.Changed) > 0
+
 	vanished := c.vanished.unexplained(func(ch change) bool {
 		isDropped := ch.isFiltered && c.Correction.DropsRows
-		return isDropped || c.isEmptied || c.changed.Contains(ch.key) || c.returned.keys.Contains(ch.key)
+		return isDropped || hasMissedRows || c.isEmptied || c.changed.Contains(ch.key) || c.returned.keys.Contains(ch.key)
 	})
 	for place := range vanished.Places() {
 		return fmt.Sprintf("%d rows would vanish for another reason, such as that of the record %s", vanished.Len(), place), nil
