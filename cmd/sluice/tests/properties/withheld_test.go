@@ -238,7 +238,8 @@ func TestTheStatusHasTheReasonOfTheLastRetry(t *testing.T) {
 		time.Sleep(auditTime)
 		s.run("connector status c", "silver.keys", "!schema.registry.url", "!JSON")
 
-		s.run("connector put c --patch silver.keys=id transforms=c transforms.c.type=Cast$Value transforms.c.spec=name:int32")
+		s.run("connector put c --patch silver.keys=id transforms=c transforms.c.type=Cast$Value transforms.c.spec=name:int32 " +
+			"silver.rebuild.automatic=false")
 		s.retryInPart("3 refused", "not a number")
 		s.run("connector letters c", "3 open in", "last retry.*transform", "!silver.keys", "!not a number")
 	})
