@@ -155,7 +155,7 @@ func (x icebergExample) start(b *broker.Broker, n *testNode, catalogURL string) 
 	}
 
 	body, _ := json.Marshal(props) // strings marshal
-	n.call("PUT", "/connectors/"+x.name+"/config", string(body), http.StatusCreated)
+	n.call("PUT", "/connectors/"+x.name+"/config?reveal=true", string(body), http.StatusCreated)
 	return props
 }
 
