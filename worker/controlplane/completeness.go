@@ -82,22 +82,25 @@ func (cs *Connectors) judgeCompleteness(ctx context.Context, g *lineage.Graph, w
 		return out
 	}
 
+	until := time.UnixMilli(q.UntilMs)
+	awaitedPoll := cs.addPolls(ctx, stages, until)
 	out.WaitingFor = awaitedNotice(stages)
 	if out.WaitingFor == "" && q.Check && health != cluster.HealthOK {
 		out.WaitingFor = "the table is not ok: " + report.HealthReason
 	}
+
 	out.Blocked = out.WaitingFor != ""
 	if out.Blocked {
 		return out
 	}
 
-	until := time.UnixMilli(q.UntilMs)
 	if time.Until(until) > time.Second {
 		out.WaitingFor = "the requested time is still in the future"
 		return out
 	}
 
 	until, out.WaitingFor = cs.awaitedDebezium(ctx, stages, until)
+	out.WaitingFor = cmp.Or(out.WaitingFor, awaitedPoll)
 	if out.WaitingFor == "" && (out.CompleteAsOfMs == nil || time.UnixMilli(*out.CompleteAsOfMs).Before(until)) {
 		out.WaitingFor = "records wait for " + cmp.Or(w.Completeness().Awaited, "the tasks to start")
 	}

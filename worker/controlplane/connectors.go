@@ -2,6 +2,7 @@ package controlplane
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"maps"
@@ -28,6 +29,8 @@ type Connectors struct {
 	Defaults config.Defaults
 	// Formats decodes the records that show how far Debezium has come.
 	Formats *cdc.Registry
+	// AskTask sends a class.Request to the task that serves a connector.
+	AskTask func(ctx context.Context, c cluster.Connector, op string, tables []string, id string) (json.RawMessage, error)
 
 	index   lineage.ClaimIndex
 	graphs  graphCache

@@ -46,6 +46,36 @@ func (cs *Connectors) ShownElsewhereNotes(ctx context.Context, cfg *config.Sink)
 	return []config.Problem{{Note: true, Kind: apitypes.EffectShownElsewhere, Reason: text}}
 }
 
+// HiddenElsewhereNotes returns a warning for each other sink that hides columns which a sink would show.
+func (cs *Connectors) HiddenElsewhereNotes(cfg *config.Sink) (notes []config.Problem) {
+	for _, c := range cs.Cluster.Connectors() {
+		if c.Name == cfg.Name || !hiding.Mentioned(c.Config) {
+			continue
+		}
+		other, err := config.Parse(c.Named().Config, cs.Defaults.ForTasks())
+		if err != nil { // It is no sink.
+			continue
+		}
+
+		var shown []string
+		for _, topic := range cs.Cluster.Topics(c.Name) {
+			if cfg.Reads(topic.Name) && cfg.SilverTable(topic.Name) != "" {
+				theirs, own := hiding.PolicyOf(other, topic.Name), hiding.PolicyOf(cfg, topic.Name)
+				shown = append(shown, slices.DeleteFunc(theirs.Named(), func(name string) bool { return theirs.Shows(name) || !own.Shows(name) })...)
+			}
+		}
+
+		slices.Sort(shown)
+		if len(shown) > 0 {
+			text := "connector " + c.Name + " reads the same topics, and hides " + strings.Join(slices.Compact(shown), ", ") +
+				", which this sink shows. Hide the columns here too"
+			notes = append(notes, config.Problem{Note: true, Kind: apitypes.EffectShownElsewhere, Reason: text})
+		}
+	}
+
+	return notes
+}
+
 // shownElsewhere returns the columns that a sink hides in whole or in part, and that other sinks show. It goes on after an error.
 func (cs *Connectors) shownElsewhere(ctx context.Context, cfg *config.Sink) (all []sighting, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)

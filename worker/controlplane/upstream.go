@@ -3,15 +3,19 @@ package controlplane
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/internal/text/redact"
+	"sluice.io/sluice/worker/sink/checks/dbcheck"
 	"sluice.io/sluice/worker/sink/checks/upstreamcheck"
 	"sluice.io/sluice/worker/sink/snapshots"
 	"sluice.io/sluice/worker/source/pipe"
@@ -34,6 +38,54 @@ func awaitedNotice(stages []lineage.Stage) string {
 		}
 	}
 	return ""
+}
+
+// addPolls adds to some stages the notices that their sinks have just found in the catalogs of their databases. Debezium sends nothing for
+// a migration, so it returns a reason to wait unless each of those polls has begun after until.
+func (cs *Connectors) addPolls(ctx context.Context, stages []lineage.Stage, until time.Time) (reason string) {
+	for i, stage := range stages {
+		if stage.Kind != lineage.SilverClaim {
+			continue
+		}
+
+		asked := time.Now()
+		poll, err := cs.lastPoll(ctx, stage.Writer)
+		if err != nil {
+			reason = fmt.Sprintf("connector %s must read the catalog of its database: %s", stage.Connector, redact.Text(err))
+		} else if poll.Age > 0 && asked.Add(-poll.Age).Before(until) {
+			reason = fmt.Sprintf("connector %s must look for migrations in its database, which it does once a minute", stage.Connector)
+		}
+
+		for _, n := range poll.Notices {
+			if n.NeedsAttention() && !stage.HasDismissed(n.Key) {
+				stages[i].Notices = append(stages[i].Notices, n)
+			}
+		}
+	}
+
+	return reason
+}
+
+// lastPoll asks a sink about the topics of a flow. It returns the zero value if the sink does not poll, or cannot say when it has.
+func (cs *Connectors) lastPoll(ctx context.Context, w *lineage.Writer) (poll dbcheck.Poll, _ error) {
+	c, err := cs.Cluster.Connector(w.Connector)
+	if err != nil {
+		return poll, err
+	}
+	if sink := cs.streamsOf(c.Name).sink; sink == nil || sink.DebeziumSource() == nil || c.Target != cluster.TargetRunning {
+		return poll, nil
+	}
+
+	answer, err := cs.AskTask(ctx, c, "polled", w.Topics(), "")
+	if errors.Is(err, cluster.ErrInvalid) { // Its node runs the previous release.
+		return poll, nil
+	}
+	if err != nil {
+		return poll, err
+	}
+
+	err = json.Unmarshal(answer, &poll)
+	return poll, err
 }
 
 // abandonedUpstream describes an abandoned input of a gold table among some stages, or returns "". It also examines the inputs, since

@@ -130,13 +130,15 @@ func (r *debeziumRun) Answer(ctx context.Context, q class.Request, _ []cluster.C
 	case q.Op == "snapshot":
 		message, err := r.snapshots.Request(ctx, q.Tables)
 		return apitypes.Result{Message: message}, err
-	case (q.Op == "verify" || q.Op == "verified") && r.checker == nil:
+	case (q.Op == "verify" || q.Op == "verified" || q.Op == "polled") && r.checker == nil:
 		return nil, class.Invalidf("%s has no account in the database: set debezium.database.user and the other properties that "+
 			"`sluice source check FILE` prints", q.Connector)
 	case q.Op == "verify":
 		return r.checker.Verify(ctx, q.Tables)
 	case q.Op == "verified":
 		return r.checker.Verified(q.ID)
+	case q.Op == "polled": // Its tables are topics.
+		return r.checker.LastPoll(q.Tables), nil
 	}
 
 	return nil, class.Invalidf("the request %q requires a newer release: upgrade the node that runs the task", q.Op)

@@ -200,6 +200,7 @@ func TestTheTablesOfOtherSinksThatShowAHiddenColumnAreNamed(t *testing.T) {
 
 	o.run(0, "connector put shop --patch silver.columns.mask=mail", "history/shop.a shows mail", "!history/shop.b")
 	o.run(0, "connector columns shop", "mail +stored +masked, but shown in history/shop.a ", "!history/shop.b")
-	o.run(0, "connector put history --patch silver.columns.exclude=mail", "!shows mail")
+	o.run(0, "connector put history --patch commit.interval.ms=30", "connector shop reads the same topics, and hides mail,")
+	o.run(0, "connector put history --patch silver.columns.exclude=mail", "!shows mail", "!hides mail")
 	o.run(0, "connector columns shop", "!shown in")
 }

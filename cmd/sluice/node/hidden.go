@@ -53,17 +53,19 @@ func (n *Node) hidingSinks() map[string]bool {
 // entriesTimeout limits the search for the entries of bronze tables in catalog.url.
 const entriesTimeout = 2 * time.Second
 
-// shownElsewhereNotes warns of the other sinks' tables and of the entries in catalog.url that show what a sink hides.
+// shownElsewhereNotes warns of the other sinks' tables and of the entries in catalog.url that show what a sink hides, and the reverse.
 func (n *Node) shownElsewhereNotes(ctx context.Context, props map[string]string) []config.Problem {
-	if !hiding.Mentioned(props) {
-		return nil
-	}
 	sink, err := config.Parse(props, n.connectors.Defaults.ForTasks())
 	if err != nil { // It is no sink.
 		return nil
 	}
 
-	notes := n.connectors.ShownElsewhereNotes(ctx, sink)
+	notes := n.connectors.HiddenElsewhereNotes(sink)
+	if !hiding.Mentioned(props) {
+		return notes
+	}
+
+	notes = append(notes, n.connectors.ShownElsewhereNotes(ctx, sink)...)
 	if s := n.o.Settings; s.Catalog.URL == "" || s.CopiesBronze || sink.LakeURL != s.LakeURL || !reveal.HidesInSilver(props) {
 		return notes
 	}

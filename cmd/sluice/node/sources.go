@@ -51,7 +51,7 @@ func (p sourcesPort) AskSource(ctx context.Context, c cluster.Connector, op stri
 			strings.ToLower(string(c.Target)))
 	case len(st.Tasks) == 0 || st.Tasks[serving].Node == "" || st.Tasks[serving].State == cluster.Failed:
 		return nil, cluster.Errorf(cluster.ErrConflict, "the task of %s is not running: `sluice connector status %[1]s` shows why", c.Name)
-	case op == "status":
+	case op == "status" || op == "polled":
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, statusTimeout)
 		defer cancel()

@@ -88,9 +88,13 @@ func (s selfCheck) postgres() {
 	db.exec(t, "insert into kinds values (2"+values+"); insert into kinds (id) values (3)")
 	expect.Contains(t, s.verifyBesideWrites(db.psql, "busy", 0), "in its own way: c43, c44, c45\n")
 
+	s.wait(0, "public.quiet", "2m")
+
 	db.exec(t, `alter table quiet alter doc type jsonb using convert_from(doc, 'UTF8')::jsonb, add plan text default 'free';
 		alter table retyped alter n type int using n::int; truncate emptied; drop table doomed;
 		create table fresh (n int); insert into fresh values (1), (2)`)
+	expect.Contains(t, s.wait(1, "public.quiet", "20s"), "the notice source-table-")
+
 	const publish = `ALTER TABLE "public"."fresh" REPLICA IDENTITY FULL;` + "\n" +
 		`ALTER PUBLICATION "dbz_publication" ADD TABLE ONLY "public"."fresh";`
 	s.awaitNotices("missing columns (plan)", "column doc has another type", "column n has another type", "public.part is a partition",
@@ -185,6 +189,13 @@ func (s selfCheck) verify(wantStatus int, tables ...string) string {
 	s.t.Log(out)
 	expect.Equal(s.t, status, wantStatus)
 	expect.Equal(s.t, strings.Contains(out, "unconfirmed"), false)
+	return out
+}
+
+// wait waits for a table, and checks the exit status.
+func (s selfCheck) wait(wantStatus int, table, timeout string) string {
+	out, status := sluice(s.t, "table", "wait", "--url", s.node.rest, "--timeout", timeout, "silver/"+s.name+"."+table)
+	expect.Equal(s.t, status, wantStatus, out)
 	return out
 }
 

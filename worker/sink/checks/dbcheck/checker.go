@@ -65,6 +65,8 @@ type Checker struct {
 	mu     sync.Mutex
 	state  *state  // nil until it is loaded
 	tables []table // as of the last survey
+	// polledAt is when the last poll began that has read the catalog, or has raised a notice because it could not.
+	polledAt time.Time
 	// blocker is what keeps all comparisons in the background from starting.
 	blocker failure
 	// quickRestUntilMs is the end of the pause that isQuick describes.

@@ -41,12 +41,17 @@ type poller struct {
 
 func (p *poller) run(ctx context.Context) error {
 	for hasWorked := false; ctx.Err() == nil; delay.Sleep(ctx, p.interval) {
+		began := time.Now()
 		err := p.poll(ctx)
 		if err != nil && ctx.Err() == nil {
 			p.Log.Warn("cannot compare the tables with the database; retrying", "error", p.public(err))
 			if !hasWorked { // A single failure may be a restart of the database.
 				p.Notices.Raise(p.sinkNotice(err))
 			}
+		}
+
+		if err == nil || !hasWorked {
+			p.update(func() { p.polledAt = began })
 		}
 		hasWorked = err == nil
 	}

@@ -44,6 +44,28 @@ func (c *Checker) Verify(ctx context.Context, names []string) (capture.Compariso
 // Verified returns what a comparison has found so far.
 func (c *Checker) Verified(id string) (capture.Comparison, error) { return c.requests.Result(id) }
 
+// Poll is what the last poll of the catalog has found.
+type Poll struct {
+	// Age is the time since it began.
+	Age time.Duration `json:"age"`
+	// Notices may not have reached the cluster's status yet.
+	Notices []notice.Notice `json:"notices"`
+}
+
+// LastPoll returns what is known about the tables of some topics.
+func (c *Checker) LastPoll(topics []string) Poll {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	poll := Poll{Age: time.Since(c.polledAt)}
+	for _, t := range c.tables {
+		if slices.Contains(topics, t.silver.Topic) {
+			poll.Notices = append(poll.Notices, c.noticesOf(t)...)
+		}
+	}
+	return poll
+}
+
 // surveyNow is survey in a session of its own. Its error may be shown to users.
 func (c *Checker) surveyNow(ctx context.Context) (tables []table, captured []capture.Observed, err error) {
 	db, err := c.connect(ctx)

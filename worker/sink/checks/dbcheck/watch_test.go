@@ -12,6 +12,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore/storetest"
 	"sluice.io/sluice/internal/testkit/broker"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/sink/checks/dbcheck"
 	"sluice.io/sluice/worker/sink/partitiontask"
 	"sluice.io/sluice/worker/sink/sinktest"
 )
@@ -44,6 +45,28 @@ func TestANoticeEndsOnlyWhenTheTableIsRight(t *testing.T) {
 		w.send()
 		minutes(3)
 		w.want("", "")
+	})
+}
+
+func TestAPollShowsAMigrationAsSoonAsItCounts(t *testing.T) {
+	simulate(t, "", func(w *world) {
+		poll := func(table string) dbcheck.Poll {
+			return w.checker.LastPoll([]string{w.Config.Debezium.Topic("p." + table)})
+		}
+		w.edit(func() {
+			w.tables["a"].columns = []string{"id", "n", "added"}
+			w.tables["a"].Stamp = "altered"
+		})
+
+		for migrated := time.Now(); poll("a").Age > time.Since(migrated); {
+			sinktest.Pass(100 * time.Millisecond)
+		}
+		expect.Equal(w.T, len(poll("a").Notices), 1, "notices of the altered table")
+		expect.Equal(w.T, len(poll("b").Notices), 0, "notices of another table")
+
+		w.edit(func() { w.isDown = true })
+		minutes(3)
+		expect.Equal(w.T, poll("b").Age <= time.Minute, true, "a database that cannot be read is only a warning")
 	})
 }
 
