@@ -61,15 +61,10 @@ func (cs *Connectors) Exposures(ctx context.Context, formats *cdc.Registry, old,
 	}
 
 	for _, list := range hiddenLists(cfg, next.Named().Config) {
-		before := old
-		if format := cfg.For(list.topic).KeyName("cdc.format"); differs(format) { // Other rows may have other columns.
-			before = cluster.Connector{}
-		}
-
 		list.names = slices.DeleteFunc(list.names,
-			func(name string) bool { return slices.Contains(approval.Entries(before.Config[list.key]), name) })
+			func(name string) bool { return slices.Contains(approval.Entries(old.Config[list.key]), name) })
 		if len(list.names) > 0 {
-			found = append(found, cs.unmatched(ctx, formats, before, cfg, list)...)
+			found = append(found, cs.unmatched(ctx, formats, old, cfg, list)...)
 		}
 	}
 

@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/silver/table/known"
+	"sluice.io/sluice/worker/silver/table/memo"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
@@ -45,6 +46,12 @@ func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, o
 
 	// The old table may never have been inspected with this configuration. A new mask for its key, for example, keeps it from opening.
 	covers := coversAfterRebuild(t.Config, old, oldState)
+	for _, column := range memo.Subjects(t.State.Findings, memo.OwnValues) { // The old table may have filled it from the record's key.
+		if how := coverOf(t, column); how != nil && covers != nil {
+			covers[column] = how
+		}
+	}
+
 	sampled, err := sampleReadable(ctx, old, covers)
 	if err != nil { // There is no later chance to look.
 		sampled = slices.Collect(maps.Keys(covers))

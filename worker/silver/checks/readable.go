@@ -115,12 +115,14 @@ func coverOf(m *known.Table, column string) cover {
 	c := m.Config
 	identifies := m.IsKeyless() || slices.Contains(m.Keys, column)
 	namesColumn := func(t config.Transform) bool { return m.Columns.Lists(hiding.ByTransform(t), column, nil) }
+	hasOwnValues := m.State != nil && memo.Has(m.State.Findings, memo.OwnValues, column)
 	switch {
 	case !identifies && unlisted(m, column):
 		return dropped
 	case m.Columns.Lists(m.Lists().Masked, column, nil):
 		return hashed
-	case slices.Contains(m.Keys, column) && !slices.ContainsFunc(c.Transforms, namesColumn): // The record's key may supply it.
+	// The record's key may supply it.
+	case slices.Contains(m.Keys, column) && !hasOwnValues && !slices.ContainsFunc(c.Transforms, namesColumn):
 		return nil
 	}
 

@@ -4,6 +4,7 @@
 package reveal
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -228,12 +229,24 @@ func revealedBy(old, next map[string]string) (found []string) {
 		found = append(found, "changes "+smt.RenamesKey+mayUndo)
 	}
 
-	// Columns are computed before any are masked or excluded.
-	const computedKey = "silver.columns.computed"
-	for _, path := range hiddenBy(old, config.MaskKey) {
-		column, _, _ := strings.Cut(path, ".")
-		if isChanged(computedKey) && strings.Contains(strings.ToLower(next[computedKey]), strings.ToLower(column)) {
-			found = append(found, "reads "+column+" in "+computedKey)
+	// In another format, a record's row may be its whole envelope.
+	formatOf := func(properties map[string]string) string {
+		return cmp.Or(strings.TrimSpace(properties[formatKey]), "auto")
+	}
+	if len(next) > 0 && formatOf(old) != formatOf(next) && setsAny(old, columnLists...) {
+		found = append(found, "changes "+formatKey+mayUndo)
+	}
+
+	if isChanged(computedKey) {
+		found = append(found, hiddenReadBy(next[computedKey], hiddenBy(old, config.MaskKey))...)
+	}
+
+	// An include list also admits the columns that these properties name.
+	for _, key := range []string{"silver.partition.by", config.RetentionColumnKey} {
+		included := props.ListEntries(next[config.IncludeKey])
+		added := props.ListWithout(props.ListEntries(next[key]), slices.Concat(props.ListEntries(old[key]), included))
+		if len(added) > 0 && len(included) > 0 && old[config.IncludeKey] != "" {
+			found = append(found, "adds "+strings.Join(added, ", ")+" to "+key+", which "+config.IncludeKey+" then admits")
 		}
 	}
 
@@ -248,6 +261,23 @@ func revealedBy(old, next map[string]string) (found []string) {
 		found = append(found, "removes "+config.SaltKey+", which protects the hashes of hidden keys")
 	}
 
+	return found
+}
+
+const formatKey, computedKey = "cdc.format", "silver.columns.computed"
+
+// hiddenReadBy returns a phrase for each hidden column that some computed columns may read. They are computed before any is hidden.
+func hiddenReadBy(computed string, hidden []string) (found []string) {
+	readsRow := slices.ContainsFunc(smt.ComputedColumns(computed), func(c smt.ComputedColumn) bool {
+		return c.Reads(func(path string) bool { return path == "" })
+	})
+
+	for _, path := range hidden {
+		column, _, _ := strings.Cut(path, ".")
+		if readsRow || strings.Contains(strings.ToLower(computed), strings.ToLower(column)) {
+			found = append(found, "reads "+column+" in "+computedKey)
+		}
+	}
 	return found
 }
 

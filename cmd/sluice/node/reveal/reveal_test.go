@@ -99,6 +99,14 @@ func TestRevealed(t *testing.T) {
 		{"silver.columns.exclude=pin", "silver.columns.exclude=pin silver.columns.computed={'x':after.pin}",
 			"reads pin in silver.columns.computed"},
 		{"silver.columns.exclude=pin", "silver.columns.exclude=pin silver.columns.computed={'x':after.total}", ""},
+		{"silver.columns.exclude=pin", "silver.columns.exclude=pin silver.columns.computed={'x':after.map(k,string(after[k]))}",
+			"reads pin in silver.columns.computed"},
+		{"silver.columns.mask=a", "silver.columns.mask=a cdc.format=auto", ""},
+		{"silver.columns.mask=a", "silver.columns.mask=a topic.override.t.cdc.format=append",
+			"changes cdc.format" + mayUndo + " for the topic t"},
+		{"silver.columns.include=a", "silver.columns.include=a silver.partition.by=a", ""},
+		{"silver.columns.include=a", "silver.columns.include=a silver.partition.by=b",
+			"adds b to silver.partition.by, which silver.columns.include then admits"},
 	} {
 		if got := strings.Join(revealed(propertiesOf(c.old), propertiesOf(c.next)), "; "); got != c.want {
 			t.Errorf("from %s to %s: %q, want %q", c.old, c.next, got, c.want)
