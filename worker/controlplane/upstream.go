@@ -31,7 +31,7 @@ var blockingKinds = strings.Fields(`heartbeats-stopped bronze-gap source-log-los
 func awaitedNotice(stages []lineage.Stage) string {
 	for _, stage := range stages {
 		for _, n := range stage.Notices {
-			if slices.Contains(blockingKinds, n.Kind) {
+			if slices.Contains(blockingKinds, n.Kind) || dbcheck.IsUnpublished(n) {
 				return fmt.Sprintf("the notice %s of connector %s must end: %s `%s` shows the fix", n.Kind, stage.Connector, n.Text,
 					notice.Command("sluice", "connector", "notices", stage.Connector))
 			}

@@ -38,10 +38,12 @@ func (n *Node) staysOutOfCatalogs(graph *lineage.Graph, path string, name lakefo
 }
 
 // hidingSinks returns the names of the sinks whose bronze tables have columns that silver hides. It has the empty name too if there are
-// any, or have been, since that stands for the tables without a writer: dead letters, and those of removed topics.
+// any, or have been, since that stands for the tables without a writer: dead letters, and those of removed topics. A cluster
+// without any connectors may have lost its state, so it cannot know.
 func (n *Node) hidingSinks() map[string]bool {
-	names := map[string]bool{}
-	for _, c := range slices.Concat(n.coord.Connectors(), n.coord.DeletedConnectors()) {
+	all := slices.Concat(n.coord.Connectors(), n.coord.DeletedConnectors())
+	names := map[string]bool{"": len(all) == 0}
+	for _, c := range all {
 		if reveal.HidesInSilver(c.Config) {
 			names[c.Name] = true
 			names[""] = true

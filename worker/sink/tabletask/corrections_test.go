@@ -307,6 +307,7 @@ func TestANewKeyIsLeftToTheOperatorIfEarlierEventsDoNotFit(t *testing.T) {
 	var s source
 	for name, c := range map[string]struct{ words, reason string }{
 		"a delete lacks the column": {`a1,"org":"a" a2,"org":"a" -a2`, "would become a dead letter"},
+		"no row has the column":     {`a1`, "lack the key column org"},
 		"an update moves the row":   {`a1,"org":"a" +a1,"org":"c"`, "would return"},
 	} {
 		simulateCase(t, name, "", func(_ *testing.T, r *rig) {
@@ -318,6 +319,12 @@ func TestANewKeyIsLeftToTheOperatorIfEarlierEventsDoNotFit(t *testing.T) {
 			r.WantOpenLetters("t/1@0")
 		})
 	}
+
+	simulateCase(t, "only the key's type changes", "", func(_ *testing.T, r *rig) {
+		r.send("t", 0, `a1 `+s.event("c", `"id":"x"`, "", `"id":"x"`))
+		r.mergeAll("")
+		r.wantLive("s/a", 0)
+	})
 
 	simulateCase(t, "the column is excluded", "silver.columns.exclude=org", func(_ *testing.T, r *rig) {
 		r.send("t", 0, `a1,"org":"a" `+s.event("c", `"org":"b","id":1`, "", `"id":1,"org":"b"`))

@@ -26,6 +26,9 @@ const (
 	maxScript = 3700
 )
 
+// IsUnpublished reports whether a notice says that Debezium does not get the changes of a table.
+func IsUnpublished(n notice.Notice) bool { return n.Kind == kindSkipped && n.Subject == subject }
+
 // ClearNotices ends the notices of a sink that no longer has an account.
 func ClearNotices(reporter notice.Reporter) { syncNotices(reporter, nil) }
 

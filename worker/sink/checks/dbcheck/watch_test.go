@@ -78,8 +78,10 @@ func TestAnUnpublishedTableIsDueOnlyAfterItIsPublished(t *testing.T) {
 			w.tables["new"].rows[1] = 1
 			w.tables["new"].Problem = &capture.Finding{Text: "it is not published", Repair: "ALTER PUBLICATION"}
 		})
+
 		minutes(2)
 		w.want("skipped:new", "")
+		expect.Equal(w.T, dbcheck.IsUnpublished(w.reporter.All()[0]), true, "a wait is blocked")
 		expect.Contains(w.T, w.verify("new", nothing).Error, "ALTER PUBLICATION")
 
 		w.edit(func() { w.tables["new"].Problem = nil })

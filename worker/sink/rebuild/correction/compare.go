@@ -90,6 +90,13 @@ func (c *Comparison) Fault(ctx context.Context) (string, error) {
 		return "the column _id would get another form", nil
 	}
 
+	keys := Table{Snapshot: c.Replacement}.keys()
+	for _, column := range c.Correction.Key.Columns {
+		if !slices.Contains(keys, column) {
+			return "its earlier events lack the key column " + column, nil
+		}
+	}
+
 	if err := c.findDifferences(ctx); err != nil {
 		return "", err
 	}

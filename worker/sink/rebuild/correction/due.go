@@ -91,8 +91,13 @@ func (t Table) forKey() *rebuildlog.Correction {
 		return nil
 	}
 
-	key := rebuildlog.Of(t.Snapshot).ChosenKey()
 	newest := keyEntry(columns)
+	// Only its types have changed, and a rebuild would choose the old ones again.
+	if newest == keyEntry(slices.DeleteFunc(t.keys(), isShard)) {
+		return nil
+	}
+
+	key := rebuildlog.Of(t.Snapshot).ChosenKey()
 	for _, entry := range append([]string{keyEntry(t.keys())}, memo.RefusedKeys.Get(t.State.Findings, "")...) {
 		isLost := func(name string) bool { return !slices.Contains(columns, name) }
 		if entry != config.NoKey && slices.ContainsFunc(strings.Split(entry, "+"), isLost) {
