@@ -136,10 +136,10 @@ func TestFullTables(t *testing.T) {
 	put("d", grown, 19, row(twelve, "0", "null"))
 	caughtUp()
 
-	if others == nil { // v is still a number
+	if others == nil { // v was not dropped, so it has become text
 		want(map[string]string{
-			`"id":3,`: `"st":{"m,m":1099511627776,"s":"x"},"tags":[1099511627776,null],"unit price":1099511627776,"v":null`,
-			`"id":9,`: `"tags":[9,null],"unit price":9,"v":7`,
+			`"id":3,`: `"st":{"m,m":1099511627776,"s":"x"},"tags":[1099511627776,null],"unit price":1099511627776,"v":"a text"`,
+			`"id":9,`: `"tags":[9,null],"unit price":9,"v":"7"`,
 		})
 	} else {
 		want(map[string]string{
