@@ -205,6 +205,37 @@ func TestNoCorrectionLosesOrRevealsAnything(t *testing.T) {
 	}
 }
 
+func TestANewFilterLosesNoOmittedValues(t *testing.T) {
+	const filter = "silver.filter=after.n>0"
+	play := func(r *rig, last string) {
+		var s source
+		r.send("t", 0, s.event("c", `"id":1`, "", `"id":1,"n":1,"doc":"long"`)+
+			s.event("u", `"id":1`, "", `"id":1,"n":0,"doc":"__debezium_unavailable_value"`)+s.event("u", `"id":1`, "", `"id":1,"n":2,"doc":`+last))
+		r.mergeAll("")
+		r.mergeAll(filter)
+		r.WantRows("s/a", "long", "doc")
+	}
+
+	simulateCase(t, "the value stays omitted", "", func(_ *testing.T, r *rig) {
+		play(r, `"__debezium_unavailable_value"`)
+		r.wantNotCorrected("would lose large values")
+	})
+	simulateCase(t, "the value is sent again", "", func(_ *testing.T, r *rig) {
+		play(r, `"long"`)
+		r.wantLive("s/a", 1)
+	})
+}
+
+func TestANewFilterRemovesSoftDeletedRows(t *testing.T) {
+	const soft = "silver.delete.mode=soft"
+	simulateCase(t, "one table", soft, func(_ *testing.T, r *rig) {
+		r.send("t", 0, `a1,"n":0 a2,"n":1 -a1`)
+		r.mergeAll(soft)
+		r.mergeAll(soft + " silver.filter=after.n>0")
+		r.WantRows("s/a", "2")
+	})
+}
+
 func TestAFailingExpressionCostsNoTableItsRows(t *testing.T) {
 	withBothRouters(t, "", func(_ *testing.T, r *rig) {
 		r.send("t", 0, `a1,"n":5 b2,"n":5 b3,"n":6`)

@@ -59,6 +59,7 @@ type Comparison struct {
 	// changed has the keys of the changes that only the replacement has applied. isEmptied reports whether one may have deleted any row.
 	changed   roaring.Bitmap
 	isEmptied bool
+	omissions omissions
 	// failed is a vanishing record that cannot be decoded, or nil.
 	failed *apitypes.RecordPlace
 }
@@ -74,9 +75,10 @@ type difference struct {
 const maxCompared = 1 << 20
 
 type change struct {
-	place      apitypes.RecordPlace
-	key        uint32
-	isFiltered bool
+	place apitypes.RecordPlace
+	key   uint32
+	// mayBeFiltered is also true for a delete, whose row a filter may have removed before it became a soft-deleted one.
+	mayBeFiltered bool
 }
 
 // Fault returns a clause that says why the replacement must not take the table's place, or "".
@@ -104,12 +106,16 @@ func (c *Comparison) Fault(ctx context.Context) (string, error) {
 		return NewDeadLetter(*c.failed), nil
 	}
 
+	if count := c.omissions.lacking.GetCardinality(); count > 0 {
+		return fmt.Sprintf("%d rows would lose large values that the source has omitted since the filter last rejected them", count), nil
+	}
+
 	// Without a key, the changes that were merged with new steps have missed the rows that were made with the former ones.
 	recipe, _ := rebuildlog.Of(c.Old.Snapshot).Recipe()
 	hasMissedRows := len(c.Old.keys()) == 0 && len(recipe.Changed) > 0
 
 	vanished := c.vanished.unexplained(func(ch change) bool {
-		isDropped := ch.isFiltered && c.Correction.DropsRows
+		isDropped := ch.mayBeFiltered && c.Correction.DropsRows
 		return isDropped || hasMissedRows || c.isEmptied || c.changed.Contains(ch.key) || c.returned.keys.Contains(ch.key)
 	})
 	for place := range vanished.Places() {
@@ -152,7 +158,8 @@ func (d *difference) add(ch change) {
 	}
 }
 
-// findDifferences reads the records that vanish or return, and those that only the replacement has applied.
+// findDifferences reads the records that vanish or return, and those that only the replacement has applied. If a filter may
+// reject other rows than before, it reads all.
 func (c *Comparison) findDifferences(ctx context.Context) error {
 	before, _, err := storedrows.Records(ctx, c.Old.Snapshot, c.Moved)
 	if err != nil {
@@ -165,7 +172,7 @@ func (c *Comparison) findDifferences(ctx context.Context) error {
 
 	c.vanished.records = before.Without(after)
 	c.returned.records = after.Without(before)
-	if c.vanished.records.Len()+c.returned.records.Len() == 0 {
+	if c.vanished.records.Len()+c.returned.records.Len() == 0 && !c.Correction.DropsRows {
 		return nil
 	}
 
@@ -198,7 +205,7 @@ func (c *Comparison) read(ctx context.Context, topic string, keys *silver.Keys) 
 	isWanted := func(partition int32, offset int64) bool {
 		c.Moved()
 		place := apitypes.RecordPlace{Topic: topic, Partition: partition, Offset: offset}
-		return !isApplied(place) || c.vanished.records.Has(place) || c.returned.records.Has(place)
+		return c.Correction.DropsRows || !isApplied(place) || c.vanished.records.Has(place) || c.returned.records.Has(place)
 	}
 
 	for found, err := range bronze.Pick(ctx, records, decoder, bronze.PickOptions{Topic: topic, To: math.MaxInt64, Want: isWanted}) {
@@ -228,11 +235,14 @@ func (c *Comparison) read(ctx context.Context, topic string, keys *silver.Keys) 
 
 // add notes one change. All rows of a table without a key count as having the same one.
 func (c *Comparison) add(event *connectors.Change, place apitypes.RecordPlace, keys *silver.Keys, isApplied bool) {
-	ch, formerKey := change{place: place, isFiltered: event.Filtered}, uint32(0)
+	ch, formerKey := change{place: place, mayBeFiltered: event.Filtered || event.Op == connectors.Delete}, uint32(0)
 	isKeyed := len(keys.Columns()) > 0
 	if isKeyed && event.Kind != connectors.Control {
 		key, former := keys.Of(event)
 		ch.key, formerKey = uint32(key.Lo), uint32(former.Lo)
+		if c.Correction.DropsRows {
+			c.omissions.add(ch.key, event)
+		}
 	}
 
 	switch {
@@ -242,7 +252,7 @@ func (c *Comparison) add(event *connectors.Change, place apitypes.RecordPlace, k
 	case !isApplied:
 	case c.vanished.records.Has(place):
 		c.vanished.add(ch)
-	default:
+	case c.returned.records.Has(place):
 		c.returned.add(ch)
 	}
 }
