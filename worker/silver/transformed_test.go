@@ -18,10 +18,10 @@ func newTransformed(t *testing.T, settings ...string) *watched {
 }
 
 // send merges one event of the row with the ID 1.
-func (x *watched) send(op, before, after string) {
-	x.t.Helper()
+func (w *watched) send(op, before, after string) {
+	w.t.Helper()
 	const event = `{"op":%q,"before":%s,"after":%s,"source":{"connector":"mysql","db":"d","table":"t","file":"b.000001","pos":%d}}`
-	x.merge(x.w.record(`{"id":1}`, fmt.Sprintf(event, op, before, after, 100+x.w.off))...)
+	w.merge(w.w.record(`{"id":1}`, fmt.Sprintf(event, op, before, after, 100+w.w.off))...)
 }
 
 func TestAnUpdateMovesTheKeyOfValueToKey(t *testing.T) {
