@@ -37,6 +37,8 @@ func TestTabsOfAConnector(t *testing.T) {
 	seeAGoldTable(t, s)
 	tryATakenName(t, s)
 	searchTheConfiguration(t, s)
+
+	s.patch(t, url.PathEscape(odd1), "silver.rebuild.automatic", "false")
 	hideColumns(t, s)
 	seeThatARebuildBreaksGold(t, s)
 	findTheFailedTask(t, s, br)
