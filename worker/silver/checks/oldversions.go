@@ -22,7 +22,6 @@ import (
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/table"
 	"sluice.io/sluice/worker/silver/table/known"
-	"sluice.io/sluice/worker/silver/table/memo"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
 
@@ -46,12 +45,6 @@ func InheritReadable(ctx context.Context, t *known.Table, old *delta.Snapshot, o
 
 	// The old table may never have been inspected with this configuration. A new mask for its key, for example, keeps it from opening.
 	covers := coversAfterRebuild(t.Config, old, oldState)
-	for _, column := range memo.Subjects(t.State.Findings, memo.OwnValues) { // The old table may have filled it from the record's key.
-		if how := coverOf(t, column); how != nil && covers != nil {
-			covers[column] = how
-		}
-	}
-
 	sampled, err := sampleReadable(ctx, old, covers)
 	if err != nil { // There is no later chance to look.
 		sampled = slices.Collect(maps.Keys(covers))
@@ -102,6 +95,8 @@ func coversAfterRebuild(c *config.Sink, old *delta.Snapshot, oldState *mergestat
 			covers[col.Source] = dropped
 		} else if how := coverOf(m, col.Source); how != nil {
 			covers[col.Source] = how
+		} else if how, _ := coverOfTransforms(m, col.Source); how != nil && slices.Contains(m.Keys, col.Source) {
+			covers[col.Source] = how // Unlike the old table, the new one may not fill it from the record's key.
 		}
 	}
 
