@@ -129,7 +129,8 @@ func TestATableWaitsForANewColumnThatDiffersFromAMaskedOneInCase(t *testing.T) {
 	t.Parallel()
 	x := newWatched(t, masksSecret, anySalt)
 	x.play(rowOf(1, "a *secret"))
-	x.conflictOf(x.decode(rowOf(2, "a *secret *SECRET")))
+	conflict := x.conflictOf(x.decode(rowOf(2, "a *secret *SECRET")))
+	expect.Equal(t, conflict != nil, true, "the table waits")
 	expect.Equal(t, x.has("hidden"), false)
 }
 
