@@ -99,6 +99,9 @@ func (ob *Observer) publishTimes() {
 
 // awaitedText returns what keeps the time of a task from advancing, which may be a matter of its inputs. depth limits the search.
 func (w *watch) awaitedText(depth int) string {
+	if coverageOf(w.run).ReplicaStopped {
+		return "the replica that the source " + w.status.ID.Connector + " reads, whose replication has stopped: start it, or read the primary"
+	}
 	if w.stage == nil {
 		return "the source " + w.status.ID.Connector + " to read them from the database"
 	}

@@ -47,6 +47,7 @@ func (r *session) takeProbe(ctx context.Context) (_ probe, err error) {
 		}
 	}
 
+	r.probes.watch.Cover(func(c *watchdog.Coverage) { c.ReplicaStopped = delay.IsUnknown })
 	if delay.IsUnknown {
 		return probe{}, nil
 	}

@@ -86,12 +86,14 @@ func TestTheTimeAllowsForTheDelayOfTheLog(t *testing.T) {
 			delayed := time.Now()
 			r.sleep(5 * time.Minute)
 			r.expect("whether the time has advanced", r.isCompleteAsOf("a", delayed), false)
+			r.expect("whether the replica is blamed", r.observed.Progress().Coverage.ReplicaStopped, delay.IsUnknown)
 
 			r.do(func() { r.db.delay = capture.Delay{} })
 			for range delay.Commit {
 				r.db.commit(func() {})
 			}
 			r.awaitCompleteAsOf("a", time.Now())
+			r.expect("whether the replica is still blamed", r.observed.Progress().Coverage.ReplicaStopped, false)
 		})
 	}
 }

@@ -17,6 +17,8 @@ type Coverage struct {
 	// Excused reports that Current may stand still: a source copies tables, is in a long transaction or has finished, or a new gold table
 	// waits for its inputs to exist.
 	Excused bool `json:"excused,omitempty"`
+	// ReplicaStopped reports that a source reads a replica which gets no transactions from its primary.
+	ReplicaStopped bool `json:"replica_stopped,omitempty"`
 	// SetBack reports that a table may lack rows which it has had, as during an undo.
 	SetBack bool `json:"set_back,omitempty"`
 	// Resumed reports that the run has found offsets of an earlier one.

@@ -93,7 +93,11 @@ func (s *stream) step(ctx context.Context, o *snapshots.Options, heartbeats stri
 	if err != nil && !errors.Is(err, kafka.ErrUnknownTopic) && !errors.Is(err, kafka.ErrAuthorization) { // A sink need not read the topic.
 		return err
 	}
-	if s.reason != "" && !snapshots.HasMoved(s.ends[heartbeats], limits) && time.Since(s.last) <= maxAge {
+
+	// Old heartbeats may be the remains of a retired connector, unless the sink's properties name it.
+	isNamed := o.Sink.Debezium != nil && o.Sink.Debezium.HeartbeatTopic() == heartbeats
+	isRetired := func(last time.Time) bool { return !isNamed && time.Since(last) > maxAge }
+	if s.reason != "" && !snapshots.HasMoved(s.ends[heartbeats], limits) && !isRetired(s.last) {
 		s.steppedAt = began
 		return nil
 	}
@@ -102,7 +106,7 @@ func (s *stream) step(ctx context.Context, o *snapshots.Options, heartbeats stri
 	if err != nil {
 		return err
 	}
-	if rhythm.Interval == 0 || rhythm.Interval > maxHeartbeatInterval || time.Since(rhythm.Last) > maxAge {
+	if rhythm.Interval == 0 || rhythm.Interval > maxHeartbeatInterval || isRetired(rhythm.Last) {
 		*s = stream{steppedAt: began, passages: s.passages}
 		return nil
 	}
@@ -129,6 +133,9 @@ func (s *stream) step(ctx context.Context, o *snapshots.Options, heartbeats stri
 	s.steppedAt = began
 	s.last = rhythm.Last
 	s.reason = cmp.Or(lag, "Debezium's next heartbeat in the topic "+heartbeats+" must show that it has caught up")
+	if time.Since(s.last) > maxAge {
+		s.reason += ". The last one is over an hour old, so start Debezium. If you have turned its heartbeats off, delete that topic"
+	}
 	return nil
 }
 
