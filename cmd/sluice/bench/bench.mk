@@ -58,6 +58,13 @@ bench-rebuild: ## Rebuild a million rows without bronze, with a new type and int
 	SLUICE_BINARY=$(or $(SLUICE_BINARY),$(CURDIR)/bin/sluice) \
 		$(GO) test -v -count=1 -run '^$$' -bench 'Rebuild$$' -benchtime 1x -timeout 30m ./cmd/sluice/tests/e2e
 
+.PHONY: bench-waited
+# More variables are in cmd/sluice/tests/e2e/waited_bench_test.go.
+bench-waited: ## Erasures, searches, windows, gold, an export and a rebuild vs. DuckDB and Polars (Linux; installs servers; ARGS=mirror)
+	$(if $(SLUICE_BINARY),,$(BUILD) $(PACKAGEFLAGS) -o bin/sluice ./cmd/sluice)
+	. .ci/servers && SLUICE_BINARY=$(abspath $(or $(SLUICE_BINARY),bin/sluice)) \
+		$(GO) test -tags real,$(TAGS) -v -vet=off -run '^$$' -bench 'WaitedFor/$(ARGS)' -benchtime 1x -timeout 90m ./cmd/sluice/tests/e2e
+
 .PHONY: bench-connect
 # It measures the binary that make install builds, or SLUICE_BINARY. SLUICE_BENCH_EVENTS=1000000 sets the size of each of four backlogs.
 bench-connect: ## Appended events vs. Kafka Connect with Apache Iceberg's sink (installs them): CPU, memory, size, pause after a kill
