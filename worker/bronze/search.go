@@ -6,7 +6,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
-	"unique"
+
+	"github.com/apache/arrow/go/v17/arrow/array"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
@@ -14,6 +15,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/delta/optimize"
 	deltarows "sluice.io/sluice/internal/lake/delta/rows"
+	"sluice.io/sluice/internal/lake/parquet"
 	"sluice.io/sluice/internal/text/jsontext"
 )
 
@@ -24,6 +26,9 @@ type SearchOptions struct {
 	// Key reports whether records with the key of a record are wanted. It is not asked again about a key that it wants. The
 	// record has topic, key and the key's schema, and is valid during the call. nil: all records.
 	Key func(*connectors.Record) bool
+	// Copied, if set, takes the place of Key. It reports whether the record at an offset is wanted although it is a row in the midst of a
+	// snapshot of Debezium. All other records are wanted, and so are those that only decoding shows to be such a row.
+	Copied func(offset int64) bool
 	// Sure declares that a record's key is always that of its row. Otherwise that is assumed only for
 	// Debezium envelopes, since other formats may have the key in the value.
 	Sure bool
@@ -68,6 +73,7 @@ type search struct {
 
 	record  connectors.Record
 	schemas connectors.Schemas
+	pool    parquet.Pool
 }
 
 type askedKey struct{ topic, key, schema string }
@@ -81,9 +87,16 @@ func (x *search) wantedKey(k askedKey) bool {
 		return true
 	}
 
-	x.record = connectors.Record{Topic: k.topic, Key: jsontext.View(k.key), TimestampMs: -1}
+	// These are copies, since decoders keep them, and the memory of the batch is used again.
+	if k.topic != x.record.Topic {
+		x.record.Topic = strings.Clone(k.topic)
+	}
+	if k.schema != x.schemas.Key {
+		x.schemas.Key = strings.Clone(k.schema)
+	}
+
+	x.record = connectors.Record{Topic: x.record.Topic, Key: jsontext.View(k.key), TimestampMs: -1}
 	if k.schema != "" {
-		x.schemas = connectors.Schemas{Key: k.schema}
 		x.record.Schemas = &x.schemas
 	}
 	if !x.o.Key(&x.record) {
@@ -94,8 +107,7 @@ func (x *search) wantedKey(k askedKey) bool {
 		clear(x.wanted)
 	}
 
-	// These are copies, or each entry would hold on to its whole batch.
-	x.wanted[askedKey{unique.Make(k.topic).Value(), strings.Clone(k.key), unique.Make(k.schema).Value()}] = true
+	x.wanted[askedKey{x.record.Topic, strings.Clone(k.key), x.schemas.Key}] = true
 	return true
 }
 
@@ -141,6 +153,9 @@ func (x *search) file(ctx context.Context, a *delta.Add, yield func(Found, error
 
 // rows returns the wanted rows of a file.
 func (x *search) rows(ctx context.Context, f *columnar.File, live func(int64) bool) (rows []int64, err error) {
+	if x.o.Copied != nil {
+		return x.rowsBesideCopies(ctx, f, live)
+	}
 	if x.o.Key == nil {
 		for row := range f.NumRows() {
 			if live(row) {
@@ -164,7 +179,7 @@ func (x *search) rows(ctx context.Context, f *columnar.File, live func(int64) bo
 		return columnar.ValueAt(b.Record.Column(col), types[col], row).Str
 	}
 
-	for b, err := range f.Read(ctx, columnar.ReadOptions{Columns: columns, Target: &target}) {
+	for b, err := range f.Read(ctx, columnar.ReadOptions{Columns: columns, Target: &target, Pool: &x.pool}) {
 		if err != nil {
 			return nil, err
 		}
@@ -187,6 +202,28 @@ func (x *search) rows(ctx context.Context, f *columnar.File, live func(int64) bo
 				rows = append(rows, b.FirstRow+int64(i))
 			}
 		}
+		b.Done()
+	}
+
+	return rows, nil
+}
+
+// rowsBesideCopies is rows for SearchOptions.Copied.
+func (x *search) rowsBesideCopies(ctx context.Context, f *columnar.File, live func(int64) bool) (rows []int64, err error) {
+	target := bronzeSchema
+	for b, err := range f.Read(ctx, columnar.ReadOptions{Columns: []string{"operation", "source", "offset"}, Target: &target, Pool: &x.pool}) {
+		if err != nil {
+			return nil, err
+		}
+
+		operations, sources := b.Record.Column(0).(*array.String), b.Record.Column(1).(*array.String)
+		for i, offset := range b.Record.Column(2).(*array.Int64).Int64Values() {
+			isCopied := orEmpty(operations, i) == "r" && strings.Contains(orEmpty(sources, i), `"snapshot":"true"`)
+			if row := b.FirstRow + int64(i); live(row) && (!isCopied || x.o.Copied(offset)) {
+				rows = append(rows, row)
+			}
+		}
+		b.Done()
 	}
 
 	return rows, nil

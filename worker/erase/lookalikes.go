@@ -81,7 +81,7 @@ func (l likeness) resembles(other likeness) bool {
 // arrival is an erased row in a snapshot, with values that no earlier event of its key explains.
 type arrival struct {
 	likeness
-	us int64
+	us, offset int64
 	// snapshot counts the snapshots that have ended before this one. It is -1 until that is known.
 	snapshot int
 }
@@ -96,7 +96,7 @@ type sightings struct {
 func (sr *search) noteValues(c *connectors.Change, h fold.Hash) {
 	s, now := &sr.history.seen, sr.likenessOf(c.After)
 	if c.Snapshot.InitialSnapshot() && !now.resembles(s.last[h]) {
-		s.arrivals[c.Record.EventID()] = &arrival{likeness: now, us: gather.Micros(c), snapshot: -1}
+		s.arrivals[c.Record.EventID()] = &arrival{likeness: now, us: gather.Micros(c), offset: c.Record.Offset, snapshot: -1}
 	}
 	if !has(s.first, h) {
 		s.first[h] = now
@@ -173,22 +173,29 @@ type twinSearch struct {
 	buffer []byte
 	// snapshots counts those that have ended, and awaited the arrivals that are still to come.
 	snapshots, awaited int
+	// needsCopies means that the rows of snapshots matter: there has been a twin, or an arrival in another snapshot than the first.
+	needsCopies bool
 }
 
 // inRenumberedKeys notes the rows that have vanished in the snapshot in which an erased row with their values has arrived.
 func (sr *search) inRenumberedKeys(ctx context.Context) error {
-	arrivals := sr.history.seen.arrivals
-	if len(arrivals) == 0 {
+	offsets := map[int64]bool{}
+	for _, a := range sr.history.seen.arrivals {
+		offsets[a.offset] = true
+	}
+	if len(offsets) == 0 {
 		return nil
 	}
 
 	for _, t := range sr.sc.bronze {
-		for _, a := range arrivals {
-			a.snapshot = -1
-		}
-		s := &twinSearch{search: sr, index: indexArrivals(arrivals), twins: map[fold.Hash]*twin{}, awaited: len(arrivals)}
 		sr.step("searching %s for renumbered keys", t.Path())
-		if err := s.read(ctx, t.Cached()); err != nil {
+
+		// No row vanishes in the snapshot that has copied it, so the rows of a first copy are usually not decoded.
+		s, err := sr.findTwins(ctx, t.Cached(), func(offset int64) bool { return offsets[offset] })
+		if err == nil && s.needsCopies {
+			s, err = sr.findTwins(ctx, t.Cached(), nil)
+		}
+		if err != nil {
 			return err
 		}
 
@@ -210,12 +217,19 @@ func (sr *search) inRenumberedKeys(ctx context.Context) error {
 	return nil
 }
 
-// read reads a bronze table up to the end of the last snapshot with an arrival.
-func (s *twinSearch) read(ctx context.Context, table *delta.Snapshot) error {
-	o := bronze.SearchOptions{Topics: func(topic string) bool { return slices.Contains(s.sc.topics, topic) }}
+// findTwins reads a bronze table up to the end of the last snapshot with an arrival. With copied, which is as in bronze.SearchOptions, it
+// stops as soon as it needs the rows that this leaves out.
+func (sr *search) findTwins(ctx context.Context, table *delta.Snapshot, copied func(offset int64) bool) (*twinSearch, error) {
+	arrivals := sr.history.seen.arrivals
+	for _, a := range arrivals {
+		a.snapshot = -1
+	}
+	s := &twinSearch{search: sr, index: indexArrivals(arrivals), twins: map[fold.Hash]*twin{}, awaited: len(arrivals)}
+
+	o := bronze.SearchOptions{Topics: func(topic string) bool { return slices.Contains(s.sc.topics, topic) }, Copied: copied}
 	for piece, err := range bronze.Search(ctx, table, s.dec, o) {
 		if err != nil {
-			return err
+			return nil, err
 		}
 
 		for i := range piece.Changes {
@@ -224,17 +238,20 @@ func (s *twinSearch) read(ctx context.Context, table *delta.Snapshot) error {
 				continue
 			}
 			s.follow(c)
+			if copied != nil && s.needsCopies {
+				return s, nil
+			}
 
 			if c.Snapshot == connectors.SnapshotLast || c.Snapshot == connectors.SnapshotLastInCollection {
 				if s.awaited <= 0 {
-					return nil
+					return s, nil
 				}
 				s.snapshots++
 			}
 		}
 	}
 
-	return nil
+	return s, nil
 }
 
 func (s *twinSearch) follow(c *connectors.Change) {
@@ -243,6 +260,7 @@ func (s *twinSearch) follow(c *connectors.Change) {
 		if a := s.history.seen.arrivals[c.Record.EventID()]; a != nil {
 			a.snapshot = s.snapshots
 			s.awaited--
+			s.needsCopies = s.needsCopies || s.snapshots > 0
 		}
 		return
 	}
@@ -257,6 +275,7 @@ func (s *twinSearch) follow(c *connectors.Change) {
 		known.displaced = true
 	case a != nil:
 		s.twins[key] = &twin{of: a, event: c.Record.EventID(), us: gather.Micros(c), snapshot: s.snapshots, copied: copied}
+		s.needsCopies = true
 	default:
 		delete(s.twins, key)
 	}

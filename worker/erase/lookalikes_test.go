@@ -1,8 +1,15 @@
 package erase
 
 import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"sluice.io/sluice/internal/lake/objstore/mem"
+	"sluice.io/sluice/internal/testkit/expect"
 )
 
 // sendSnapshot sends a snapshot whose rows have the ids first, first+2 and so on, which are all in one partition.
@@ -43,6 +50,60 @@ func TestErasureNoticesKeysThatWereExchanged(t *testing.T) {
 		w.sendSnapshot(1, secret, "Ann")
 		w.wantNotReached(w.await(w.request("silver/db", "id=1"), Incomplete), "event_id db-1-1)")
 	})
+}
+
+// Only the usual spelling of source.snapshot lets the search leave out the rows of a snapshot.
+func TestLeavingOutCopiedRowsChangesNoReceipt(t *testing.T) {
+	t.Parallel()
+	play := func(w *world, seed uint64, copied string) []string {
+		random, names := rand.New(rand.NewPCG(seed, 0)), []string{"Ann", "Bob", secret}
+		w.sink("a")
+
+		inSnapshot := func(id int, name, mark string) {
+			w.produce(edited(w.person("r", id, "", name), `"row":0`, `"row":0,"snapshot":"`+mark+`"`))
+		}
+		for snapshots := 1 + random.IntN(2); snapshots > 0; snapshots-- {
+			for range random.IntN(6) {
+				time.Sleep(time.Second)
+				id, name := 1+2*random.IntN(4), names[random.IntN(3)]
+				switch random.IntN(5) {
+				case 0:
+					w.produce(w.insert(id, name))
+				case 1:
+					w.produce(w.update(id, "Ann", name))
+				default:
+					inSnapshot(id, name, copied)
+				}
+			}
+
+			time.Sleep(time.Second)
+			if snapshots == 1 {
+				inSnapshot(101, secret, copied)
+			}
+			inSnapshot(99, "Zoe", "last")
+		}
+
+		w.settle()
+		id := w.request("silver/db", "id=101")
+		w.stopEraser = w.start(w.eraser)
+		w.eventually("the erasure has ended", func() bool { return len(w.list(orderFolder+id)) == 0 })
+		return w.receipt(id).NotReached
+	}
+
+	incomplete := 0
+	for seed := range uint64(24) {
+		var reports [2][]string
+		for i, copied := range []string{"true", "TRUE"} {
+			synctest.Test(t, func(t *testing.T) { reports[i] = play(newWorld(t, mem.New("lake")), seed, copied) })
+		}
+
+		expect.Equal(t, reports[0], reports[1], "seed", seed)
+		if strings.Contains(fmt.Sprint(reports[1]), "renumbered") {
+			incomplete++
+		}
+	}
+
+	expect.Equal(t, incomplete > 3 && incomplete < 21, true, "both outcomes occur", incomplete)
 }
 
 func TestNamesakesAreNoRenumbering(t *testing.T) {
