@@ -34,24 +34,33 @@ function hasOffset(/** @type {string} */ range) {
   return allOf(first && sql`"offset" >= ${first}`, last && sql`"offset" <= ${last}`);
 }
 
-// decoded returns the clauses with which the node turns the parts of a record into JSON. Old tables have no column key_schema.
+// Old tables have no column key_schema.
+const keySchemaOf = (table) => (table.columns.some((column) => column.name === "key_schema") ? sql`key_schema` : sql`NULL`);
+
+// decoded returns the clauses with which the node turns the parts of a record into JSON.
 function decoded(table) {
-  const keySchema = table.columns.some((column) => column.name === "key_schema") ? sql`key_schema` : sql`NULL`;
   return {
-    key: sql`decode_record(kafka_key, ${keySchema})`, value: sql`decode_record(kafka_value, value_schema)`,
+    key: sql`decode_record(kafka_key, ${keySchemaOf(table)})`, value: sql`decode_record(kafka_value, value_schema)`,
     before: sql`decode_row("before", value_schema)`, after: sql`decode_row("after", value_schema)`,
   };
 }
 
 // hasText looks for a text as it is and as JSON writes it, both in what was sent and in what is shown. A row is shown as it was sent,
-// except for its numbers and times.
-function hasText(/** @type {string} */ text, {key, value, before, after}) {
+// except for its numbers and times. So are keys and values, unless some are encoded.
+function hasText(/** @type {string} */ text, {key, value, before, after}, /** @type {boolean} */ hasEncoded) {
   const sent = [sql`"after"`, sql`"before"`, sql`CAST(kafka_key AS string)`, sql`CAST(kafka_value AS string)`];
   const mayBeEscaped = /[^\w .,:@-]/.test(text);
   const matches = (column) =>
     (mayBeEscaped ? sql`regexp_matches(${column}, ${"(?i)" + spellings(text)})` : sql`contains(lower(${column}), lower(${text}))`);
   const mayHaveShownValue = /\d/.test(text) && /^[\d\s.+TZ-]+$|[":,[\]{}]/i.test(text);
-  return anyOf(...[...sent, key, value, ...mayHaveShownValue ? [before, after] : []].map(matches));
+  const shown = mayHaveShownValue ? [key, value, before, after] : hasEncoded ? [key, value] : [];
+  return anyOf(...[...sent, ...shown].map(matches));
+}
+
+// hasEncodedRecords reports whether a table has more than Debezium's JSON envelopes. The statistics of its files usually answer that.
+async function hasEncodedRecords(table, /** @type {AbortSignal} */ signal) {
+  const query = `SELECT 1 FROM ${table.query} WHERE kafka_value IS NOT NULL OR ${keySchemaOf(table).text} IS NOT NULL LIMIT 1`;
+  return (await rows(query, {signal})).rows.length > 0;
 }
 
 /** readRecords returns {records, hasOlder}. previous is the last row of the page before, if there is one. */
@@ -65,7 +74,7 @@ export async function readRecords(table, /** @type {Filter} */ filter, previous,
     filter.offset && hasOffset(filter.offset),
     previous && olderThan(previous),
     filter.key && hasKey(filter.key, json.key),
-    filter.text && hasText(filter.text, json));
+    filter.text && hasText(filter.text, json, await hasEncodedRecords(table, signal)));
 
   async function select(columns, condition, limit) {
     const query = `SELECT ${columns} FROM ${table.query} WHERE ${condition.text} ORDER BY ${order} LIMIT ${limit}`;

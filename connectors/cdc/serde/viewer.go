@@ -23,6 +23,9 @@ const (
 type Viewer struct {
 	views map[string]*view
 	size  int // of the keys of views
+	// envelope is what the last record with its own schema had before its payload, and enveloped is the view of that schema.
+	envelope  string
+	enveloped *view
 }
 
 // NewViewer returns a Viewer, as SQL needs it.
@@ -48,6 +51,9 @@ func (v *Viewer) Record(data, schema string) string {
 		data = jsontext.Text(text)
 	}
 
+	if payload, ok := v.payloadOf(data); ok && view.document == nil {
+		return v.enveloped.whole.apply(payload)
+	}
 	if !json.Valid(jsontext.View(data)) {
 		return ""
 	}
@@ -55,10 +61,19 @@ func (v *Viewer) Record(data, schema string) string {
 	data = strings.TrimSpace(data)
 	if sent := js.MemberText(data, "schema"); view.document == nil && js.MayBeSchema(sent) {
 		if payload := js.MemberText(data, "payload"); payload != "" {
-			return v.viewOf(sent).whole.apply(payload)
+			enveloped := v.viewOf(sent)
+			v.envelope, v.enveloped = `{"schema":`+sent+`,"payload":`, enveloped
+			return enveloped.whole.apply(payload)
 		}
 	}
 	return view.whole.apply(data)
+}
+
+// payloadOf returns the valid payload of a record that begins like the last one. That saves reading its schema again.
+func (v *Viewer) payloadOf(data string) (payload string, ok bool) {
+	payload, hasStart := strings.CutPrefix(data, v.envelope)
+	payload, hasEnd := strings.CutSuffix(payload, "}")
+	return strings.TrimSpace(payload), v.enveloped != nil && hasStart && hasEnd && json.Valid(jsontext.View(payload))
 }
 
 // Row is like Record for the row before or after a change, which is JSON already. schema is that of the whole value.
