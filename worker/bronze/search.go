@@ -156,6 +156,7 @@ func (x *search) rows(ctx context.Context, f *columnar.File, live func(int64) bo
 	if x.o.Copied != nil {
 		return x.rowsBesideCopies(ctx, f, live)
 	}
+
 	if x.o.Key == nil {
 		for row := range f.NumRows() {
 			if live(row) {
@@ -202,6 +203,7 @@ func (x *search) rows(ctx context.Context, f *columnar.File, live func(int64) bo
 				rows = append(rows, b.FirstRow+int64(i))
 			}
 		}
+
 		b.Done()
 	}
 
@@ -209,9 +211,10 @@ func (x *search) rows(ctx context.Context, f *columnar.File, live func(int64) bo
 }
 
 // rowsBesideCopies is rows for SearchOptions.Copied.
-func (x *search) rowsBesideCopies(ctx context.Context, f *columnar.File, live func(int64) bool) (rows []int64, err error) {
+func (s *search) rowsBesideCopies(ctx context.Context, f *columnar.File, live func(int64) bool) (rows []int64, err error) {
 	target := bronzeSchema
-	for b, err := range f.Read(ctx, columnar.ReadOptions{Columns: []string{"operation", "source", "offset"}, Target: &target, Pool: &x.pool}) {
+	read := columnar.ReadOptions{Columns: []string{"operation", "source", "offset"}, Target: &target, Pool: &s.pool}
+	for b, err := range f.Read(ctx, read) {
 		if err != nil {
 			return nil, err
 		}
@@ -219,7 +222,7 @@ func (x *search) rowsBesideCopies(ctx context.Context, f *columnar.File, live fu
 		operations, sources := b.Record.Column(0).(*array.String), b.Record.Column(1).(*array.String)
 		for i, offset := range b.Record.Column(2).(*array.Int64).Int64Values() {
 			isCopied := orEmpty(operations, i) == "r" && strings.Contains(orEmpty(sources, i), `"snapshot":"true"`)
-			if row := b.FirstRow + int64(i); live(row) && (!isCopied || x.o.Copied(offset)) {
+			if row := b.FirstRow + int64(i); live(row) && (!isCopied || s.o.Copied(offset)) {
 				rows = append(rows, row)
 			}
 		}

@@ -62,6 +62,7 @@ func TestLeavingOutCopiedRowsChangesNoReceipt(t *testing.T) {
 		inSnapshot := func(id int, name, mark string) {
 			w.produce(edited(w.person("r", id, "", name), `"row":0`, `"row":0,"snapshot":"`+mark+`"`))
 		}
+
 		for snapshots := 1 + random.IntN(2); snapshots > 0; snapshots-- {
 			for range random.IntN(6) {
 				time.Sleep(time.Second)

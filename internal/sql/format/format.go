@@ -3,6 +3,7 @@ package format
 
 import (
 	"bufio"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -332,12 +333,14 @@ func csvRows(out *bufio.Writer, s schema.Schema, appendText func([]byte, string)
 
 				switch {
 				case (v != nil && v.IsNull(r)) || (v == nil && rec.Column(i).IsNull(r)):
-				case v == nil || v.Type.Kind == schema.Binary:
+				case v == nil:
 					b, err := appendNested(nil, rec, s, i, r)
 					if err != nil {
 						return err
 					}
 					line = appendText(line, strings.Trim(string(b), `"`))
+				case v.Type.Kind == schema.Binary:
+					line = appendText(line, base64.StdEncoding.EncodeToString([]byte(v.Strs[r])))
 				case v.Type.Kind == schema.String:
 					line = appendText(line, v.Strs[r])
 				default:

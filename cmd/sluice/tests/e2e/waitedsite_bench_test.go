@@ -153,7 +153,8 @@ func (s *waitedSite) command(stdout io.Writer, args ...string) outcome {
 	}
 
 	state := cmd.ProcessState
-	return outcome{Seconds: (state.UserTime() + state.SystemTime()).Seconds(), Megabytes: int(state.SysUsage().(*syscall.Rusage).Maxrss >> 10)}
+	peakKB := state.SysUsage().(*syscall.Rusage).Maxrss
+	return outcome{Seconds: (state.UserTime() + state.SystemTime()).Seconds(), Megabytes: int(peakKB >> 10)}
 }
 
 // query runs sluice sql.
