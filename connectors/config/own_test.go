@@ -122,23 +122,39 @@ func TestSchemaFilesHaveTheLimitsOfReferences(t *testing.T) {
 	}
 }
 
+func TestTheKeyOfASourceMustBeInTheDefaultPaths(t *testing.T) {
+	t.Parallel()
+	d := Defaults{LakeURL: "mem://lake", Secrets: Secrets{Own: &Own{DefaultPaths: []string{"/keys"}}}}
+	const source = "name=s connector.class=PostgresSource topic.prefix=s database.hostname=db database.user=u database.dbname=d " +
+		"database.sslrootcert=/other/ca.pem database.sslcert=/other/shop.pem database.sslkey="
+
+	_, err := ParseSource(pairs(source+"/other/shop.key"), d)
+	expect.Error(t, err, "config.providers.file.paths")
+	expect.Must(ParseSource(pairs(source+"/keys/shop.key"), d))
+}
+
 func TestKeyStoresHaveTheLimitsOfReferences(t *testing.T) {
 	t.Parallel()
-	d := Defaults{LakeURL: "mem://lake", Secrets: Secrets{Own: &Own{}, Paths: []string{"/keys"}, Closed: []string{"/keys/peer.pem"}}}
-	for path, refused := range map[string]string{
-		"/keys/shop.pem":  "",
-		"/keys/peer.pem":  "belongs to the node",
-		"/other/shop.pem": "config.providers.file.paths",
-	} {
-		props := map[string]string{"name": "c", "connector.class": LakehouseClass, "topics": "t", "consumer.override.ssl.keystore.location": path}
-		if _, err := Parse(props, d); refused == "" {
-			expect.NoError(t, err)
-		} else {
-			expect.Error(t, err, refused)
-		}
+	keys, closed := []string{"/keys"}, []string{"/keys/peer.pem"}
+	byDefault, bySetting := Secrets{Own: &Own{DefaultPaths: keys}, Closed: closed}, Secrets{Own: &Own{}, Paths: keys, Closed: closed}
 
-		stored := d
-		stored.Current = props
-		expect.Must(Parse(props, stored))
+	for _, secrets := range []Secrets{byDefault, bySetting} {
+		for path, refused := range map[string]string{
+			"/keys/shop.pem":  "",
+			"/keys/peer.pem":  "belongs to the node",
+			"/other/shop.pem": "config.providers.file.paths",
+		} {
+			d := Defaults{LakeURL: "mem://lake", Secrets: secrets}
+			props := map[string]string{"name": "c", "connector.class": LakehouseClass, "topics": "t"}
+			props["consumer.override.ssl.keystore.location"] = path
+			if _, err := Parse(props, d); refused == "" {
+				expect.NoError(t, err)
+			} else {
+				expect.Error(t, err, refused)
+			}
+
+			d.Current = props
+			expect.Must(Parse(props, d))
+		}
 	}
 }

@@ -105,6 +105,8 @@ func (e *evaluation) checkKeyFiles(key string) {
 			e.fail(key, "this file belongs to the node, and connectors may not read it: keep their key files in a separate directory")
 		} else if !s.allowed(path) {
 			e.fail(key, "config.providers.file.paths does not allow this file to be read: put it in "+strings.Join(s.Paths, " or "))
+		} else if err := e.checkSecretFile(path, path); err != nil {
+			e.fail(key, err.Error())
 		}
 	}
 }

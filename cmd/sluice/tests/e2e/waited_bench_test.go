@@ -201,7 +201,7 @@ func (s *waitedSite) rewrites() []waitedWork {
 
 	// The peer leaves the decimals and the times as the events spell them.
 	newestRows := func(int) peerJob {
-		structure := s.peer(peerJob{SQL: `SELECT json_group_structure("after") FROM (FROM events LIMIT 1000)`}).Rows[0][0]
+		structure := s.peer(peerJob{SQL: `SELECT json_group_structure("after"::JSON) FROM (FROM events LIMIT 1000)`}).Rows[0][0]
 		return peerJob{
 			SQL: `COPY (SELECT unnest(from_json("after", '` + structure + `')) FROM events SEMI JOIN
 				(SELECT "partition", max("offset") AS "offset" FROM events GROUP BY kafka_key, "partition") USING ("partition", "offset")
