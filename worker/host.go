@@ -150,7 +150,7 @@ func (h host) Watch(lake objstore.Bucket, paths []string) (<-chan struct{}, func
 	return h.run.runtime.sinks.Watch(lake.URL(), paths)
 }
 
-func (h host) Vacuum(ctx context.Context, lake objstore.Bucket, path string, every time.Duration) error {
+func (h host) Vacuum(ctx context.Context, lake objstore.Bucket, path string, every time.Duration, expireBefore func() int64) error {
 	conn, _, err := classes.Parse(h.run.connector, h.run.runtime.opts.Defaults)
 	if err != nil {
 		return tableio.Permanent(err)
@@ -161,14 +161,15 @@ func (h host) Vacuum(ctx context.Context, lake objstore.Bucket, path string, eve
 	}
 
 	return h.run.runtime.sinks.Tidy(ctx, retention.Options{
-		Connector:   h.run.connector.Name,
-		Versions:    owner.KeptVersions(),
-		VacuumEvery: every,
-		Lake:        lake,
-		Tables:      func() []string { return []string{path} },
-		Foreign:     owner.IsForeign,
-		Notices:     h.run.notices,
-		Log:         h.run.log,
+		Connector:    h.run.connector.Name,
+		Versions:     owner.KeptVersions(),
+		VacuumEvery:  every,
+		Lake:         lake,
+		Tables:       func() []string { return []string{path} },
+		Foreign:      owner.IsForeign,
+		ExpireBefore: func(string) int64 { return expireBefore() },
+		Notices:      h.run.notices,
+		Log:          h.run.log,
 	})
 }
 

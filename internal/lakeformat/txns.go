@@ -21,10 +21,12 @@ const (
 	TxnDeferred    = "sluice-rebuild1-deferred/"
 	TxnUndo        = "sluice-undo1/"
 	TxnLoadTime    = "sluice-loaded1"
+	TxnHidden      = "sluice-hidden1"
 
 	TxnGoldResumable = "sluice-gold1-resumable/"
 	TxnGoldDiscards  = "sluice-gold1-discards"
 	TxnGoldRebuild   = "sluice-gold1-rebuild"
+	TxnGoldClean     = "sluice-gold1-clean/"
 )
 
 // Txns are the counters in Delta logs. A txn never falls and is never removed, so one that is restored continues under a new name.
@@ -48,9 +50,11 @@ var Txns = []Stored{
 	{TxnDeferred, "0.8", notInSilver, "rebuilds", "a table may have deferred settings"},
 	{TxnUndo, "0.8", notInSilver, "undos", "the offsets were reset for an undo"},
 	{TxnLoadTime, "0.10", withTable, "the merge", "the latest `_cdc_loaded_at`, in milliseconds"},
+	{TxnHidden, "0.13", withTable, "rebuilds and gold", "the last rebuild whose earlier versions expire, since they show hidden values"},
 	{TxnGoldResumable, "0.10", notInSilver, "gold", "the last progress of a writer that knows checkpoints"},
 	{TxnGoldDiscards, "0.10", notInSilver, "rebuilds and erasures", "invalidates the checkpoint of a gold table"},
 	{TxnGoldRebuild, "0.13", notInSilver, "rebuilds", "the discard with which a gold table was last asked to rebuild"},
+	{TxnGoldClean, "0.13", notInSilver, "gold", "the first version without the values that such a rebuild has hidden"},
 }
 
 // These are parts of the names of txns that begin with TxnProgress.

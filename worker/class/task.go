@@ -92,8 +92,8 @@ type Host interface {
 	Watch(lake objstore.Bucket, paths []string) (news <-chan struct{}, stop func())
 
 	// Vacuum vacuums a table in intervals (0: never) and applies the connector's settings versions.* to it, until ctx ends.
-	// It is a helper for Beside.
-	Vacuum(ctx context.Context, lake objstore.Bucket, path string, every time.Duration) error
+	// It is a helper for Beside. expireBefore returns the version before which all others expire early, or 0.
+	Vacuum(ctx context.Context, lake objstore.Bucket, path string, every time.Duration, expireBefore func() int64) error
 	// TryCompact calls compact, unless another table of the node has its turn.
 	TryCompact(compact func())
 	// GoldMemory returns the memory that the gold tables of the node share.

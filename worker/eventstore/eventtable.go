@@ -46,7 +46,9 @@ func (c *connector) keepEventTable(ctx context.Context, t *class.Task) error {
 
 	return class.Beside(ctx,
 		func(ctx context.Context) error { return eventSteps(ctx, t, k, lake, source, c.Path) },
-		func(ctx context.Context) error { return t.Host.Vacuum(ctx, lake, c.Path, cfg.BronzeVacuumInterval) })
+		func(ctx context.Context) error {
+			return t.Host.Vacuum(ctx, lake, c.Path, cfg.BronzeVacuumInterval, func() int64 { return 0 })
+		})
 }
 
 var _ class.Tidier = (*connector)(nil)

@@ -51,6 +51,7 @@ func (m *Maintainer) commit(ctx context.Context, next []*delta.Snapshot, first b
 	result := Result{Version: -1, Added: d.added, Deleted: d.deleted, Rows: f.rows}
 	described := m.describe(c, f.snap, f.query.Schema(), sourceVersions)
 	isRebuilt := addRebuilds(c, next, described, first)
+	markHidden(c, next)
 	if !described && !isRebuilt && result.Added+result.Deleted == 0 && len(dropped) == 0 {
 		delete(f.files, d.file)
 		m.reflectedVersions = sourceVersions

@@ -25,6 +25,8 @@ var Class = class.Class{Name: config.GoldClass, Parse: parse}
 type connector struct {
 	*config.Gold
 	defaults config.Defaults
+	// hasVersionsMax reports whether the user has set versions.max, and not a default.
+	hasVersionsMax bool
 }
 
 var (
@@ -39,7 +41,7 @@ var (
 
 func parse(c cluster.Connector, d config.Defaults) (class.Connector, error) {
 	g, err := config.ParseGold(c.Config, d)
-	return connector{g, d}, err
+	return connector{g, d, c.Config[config.VersionsMaxKey] != ""}, err
 }
 
 // Claims implements class.Connector.

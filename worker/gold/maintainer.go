@@ -274,6 +274,9 @@ func (m *Maintainer) Step(ctx context.Context) (Result, error) {
 	}
 	m.trace(start, before, result)
 
+	if err == nil {
+		m.purgeHidden(ctx)
+	}
 	if err == nil && m.follower != nil && m.isSaveDue() {
 		m.save(ctx)
 	}

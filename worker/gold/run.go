@@ -88,7 +88,9 @@ func (g connector) Run(ctx context.Context, t *class.Task) error {
 	steps := func(ctx context.Context) error { return r.steps(ctx, news) }
 	return class.Beside(ctx,
 		func(ctx context.Context) error { return class.Beside(ctx, steps, r.work.keepReporting) },
-		func(ctx context.Context) error { return t.Host.Vacuum(ctx, lake, g.Path, g.Vacuum) })
+		func(ctx context.Context) error {
+			return t.Host.Vacuum(ctx, lake, g.Path, g.Vacuum, r.oldVersions.expireBefore.Load)
+		})
 }
 
 // run is one run of the task.
@@ -103,8 +105,9 @@ type run struct {
 	every      time.Duration
 	shown      atomic.Pointer[delta.Snapshot]
 
-	currency  currency
-	shownLost notice.Synced
+	currency    currency
+	shownLost   notice.Synced
+	oldVersions oldVersions
 
 	// The next step begins neither before due, which follows from the interval, nor before restUntil.
 	due, restUntil time.Time
@@ -181,6 +184,7 @@ func (r *run) steps(ctx context.Context, news <-chan struct{}) error {
 		earliest := later(r.due, r.restUntil)
 		due := later(earliest, r.limitedUntil)
 		r.noteFailure(t, k, err)
+		r.watchOldVersions(ctx)
 		reportPositions(watchdog.From(ctx), k, err, later(due, m.currentAt()))
 
 		switch {

@@ -181,7 +181,7 @@ func (wt *Watcher) describeOldVersions(f mergestate.Finding) (text, repair strin
 		"until they are vacuumed.", describeParts(m, columns))
 	wait := "You can wait for that, or dismiss the notice to accept the values. The statistics in the logs may keep some until those expire."
 	if m.Snap != nil && rebuildlog.ExpiresOldVersions(m.Snap, m.Config) {
-		wait = "No action is needed for this table, whose old versions expire half an hour after the rebuild."
+		wait = "No action is needed, since the old versions expire half an hour after the rebuild."
 	}
 	return wt.withErasureAdvice(text, notice.Advise("", wait,
 		"A gold table that is no longer updated keeps them until you correct its query or drop it."), columns)

@@ -85,15 +85,20 @@ type Correction struct {
 	// DropsRows and AdmitsRows report whether filtered rows are expected to vanish, and any rows to return.
 	DropsRows  bool `json:"drops_rows,omitempty"`
 	AdmitsRows bool `json:"admits_rows,omitempty"`
+	// ExpiresVersions reports whether the earlier versions of the table and of its gold tables expire early.
+	ExpiresVersions bool `json:"expires_versions,omitempty"`
 }
 
 // KeepsOldVersions reports whether the versions that show newly hidden values must stay, because somebody may depend on them.
 func KeepsOldVersions(s *delta.Snapshot, cfg *config.Sink) bool {
-	hasFeed := cfg.SilverCDF || s.PropertyIs(delta.PropEnableCDF)
-	hasOwnRetention := Of(s)[delta.PropDeletedFileRetention] != "" || Of(s)[delta.PropLogRetention] != ""
-	keepsLog := strings.EqualFold(Of(s)["delta.enableExpiredLogCleanup"], "false")
 	hasRetention := cfg.Versions.Retention > 0 || cfg.Raw[config.VersionsMaxKey] != "" || cfg.SilverVacuumInterval <= 0
-	return hasFeed || hasOwnRetention || keepsLog || hasRetention || cfg.BronzeRetention > 0
+	return cfg.SilverCDF || hasRetention || cfg.BronzeRetention > 0 || WantsOldVersions(s)
+}
+
+// WantsOldVersions reports whether the properties of a table ask for a change feed or a retention.
+func WantsOldVersions(s *delta.Snapshot) bool {
+	hasRetention := Of(s)[delta.PropDeletedFileRetention] != "" || Of(s)[delta.PropLogRetention] != ""
+	return s.PropertyIs(delta.PropEnableCDF) || hasRetention || strings.EqualFold(Of(s)[delta.PropEnableLogCleanup], "false")
 }
 
 // ExpiresOldVersions reports whether the versions before a table's last correction expire early, because they show hidden values.

@@ -185,4 +185,6 @@ func (t Table) complete(c *rebuildlog.Correction, recipe rebuildlog.Recipe) {
 			}
 		}
 	}
+
+	c.ExpiresVersions = c.Recipe.HasHidden && !rebuildlog.KeepsOldVersions(t.Snapshot, t.Config)
 }
