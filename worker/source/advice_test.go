@@ -111,6 +111,27 @@ func TestAFixNamesNoMemberOfAColumnThatItHides(t *testing.T) {
 	})
 }
 
+func TestAFixNeedsNoFurtherConfirmation(t *testing.T) {
+	const fix = "sluice connector put lake --patch topic.override.db.public.b.silver.columns.mask="
+	for _, c := range []struct{ settings, want string }{
+		{"silver.columns.mask=big", fix + "big,large\n"},
+		{"silver.columns.mask=big.pin topic.override.db.public.a.silver.columns.mask=big.pin,big", fix + "big.pin,large\n"},
+		{"silver.columns.mask=big topic.override.db.public.a.silver.columns.renames=id:number", "renames=id:number --reveal\n"},
+	} {
+		simulateCase(t, c.settings, func(r *rig) {
+			r.incomplete = true
+			r.db.connector = "postgresql"
+			r.setSink(strings.Fields(c.settings)...)
+			r.run()
+			r.owner.kill()
+			r.db.rename("a", "b")
+			r.db.renameBig("b", "large")
+			r.start()
+			r.expectText(r.awaitNotice(kindSkipped).Repair+"\n", c.want)
+		})
+	}
+}
+
 func TestAnExtractWithAKeyWaitsIfItsNameIsSimilar(t *testing.T) {
 	simulateCase(t, "users_backup", func(r *rig) {
 		r.incomplete = true

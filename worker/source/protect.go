@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -311,7 +312,12 @@ func (r *session) exposure(t *table) *capture.Finding {
 					causes = append(causes, "it had a salt of its own, which you must write in place of "+hiding.SaltPlaceholder)
 					settings = append(settings, config.OverrideKey(t.Topic, config.SaltKey)+"="+hiding.SaltPlaceholder)
 				}
-				repairs = append(repairs, setCommand(sink.Name, append(settings, lostOverrides(sink, f.Topic, t.Topic)...)...))
+
+				settings = append(settings, lostOverrides(sink, f.Topic, t.Topic)...)
+				if slices.ContainsFunc(settings, mayMoveValues.MatchString) { // They were confirmed for the former name.
+					settings = append(settings, "--reveal")
+				}
+				repairs = append(repairs, setCommand(sink.Name, settings...))
 				break
 			}
 		}
@@ -333,6 +339,9 @@ func (r *session) exposure(t *table) *capture.Finding {
 	text += fmt.Sprintf(". If the values may be visible, run `%s` instead", release)
 	return &capture.Finding{Table: t.id, Repair: strings.Join(repairs, " && "), Text: text}
 }
+
+// mayMoveValues matches the overrides that a sink with hidden columns only accepts with a confirmation.
+var mayMoveValues = regexp.MustCompile(`^[^=]*\.(silver\.columns\.(renames|computed)|cdc\.format)=`)
 
 // unknownMasks returns why a table with a former name must wait for a sink that cannot be parsed, or "". No command fixes that.
 func (r *session) unknownMasks(t *table) (cause, repair string) {
@@ -404,7 +413,7 @@ func (t *table) missingMasks(sink *config.Sink, f formerName) (settings []string
 		settings = append(settings, config.OverrideKey(t.Topic, key)+"="+strings.Join(values, ","))
 	}
 	if lost := t.shown(was.Masked, f, sink); len(lost) > 0 {
-		set("silver.columns.mask", t.withoutCovered(slices.Concat(t.stillNeeded(now.Masked, f), lost))...)
+		set("silver.columns.mask", t.extended(now.Masked, lost)...)
 	}
 
 	leftOut := slices.Concat(was.Excluded, hiding.ByTransforms(sink, f.Topic))
@@ -423,7 +432,7 @@ func (t *table) missingMasks(sink *config.Sink, f formerName) (settings []string
 	case len(now.Included) > 0:
 		set(config.IncludeKey, hiding.Narrow(now.Included, withParents(lost...))...)
 	default:
-		set(config.ExcludeKey, t.withoutCovered(slices.Concat(t.stillNeeded(now.Excluded, f), lost))...)
+		set(config.ExcludeKey, t.extended(now.Excluded, lost)...)
 	}
 
 	return settings
@@ -481,20 +490,14 @@ func lostOverrides(sink *config.Sink, former, topic string) (settings []string) 
 	return settings
 }
 
-// stillNeeded returns a list of hidden columns without their former names, if the topic has no records that could have those.
-func (t *table) stillNeeded(hidden []string, f formerName) []string {
-	return slices.DeleteFunc(slices.Clone(hidden), func(name string) bool {
-		return t.Unsent && !t.mayHave(name) && (t.renamedFrom(name) || isWithin(name, f.Went))
-	})
-}
-
-// withoutCovered returns a list of hidden names without the members of columns that it hides as a whole. A sink would never see those
-// members, and would report them as mistakes.
-func (t *table) withoutCovered(hidden []string) []string {
-	return slices.DeleteFunc(slices.Clone(hidden), func(name string) bool {
-		isCovered := slices.ContainsFunc(evolve.Parents([]string{name}), func(outer string) bool { return slices.Contains(hidden, outer) })
+// extended returns a list of hidden names with more, except for members of columns that it hides as a whole. A sink would never see those,
+// and would report them as mistakes. All present entries stay, since dropping one needs a confirmation.
+func (t *table) extended(present, more []string) []string {
+	all := slices.Concat(present, more)
+	return slices.Concat(present, slices.DeleteFunc(slices.Clone(more), func(name string) bool {
+		isCovered := slices.ContainsFunc(evolve.Parents([]string{name}), func(outer string) bool { return slices.Contains(all, outer) })
 		return isCovered && spelling.Index(t.names(), name) < 0
-	})
+	}))
 }
 
 // shown returns the columns and members that a sink shows, although they may be among those that it hid under a former name of the table.
