@@ -178,6 +178,7 @@ func (s *Server) validate(r request) (answer, error) {
 	}
 
 	if r.flag("warnings", false) {
+		s.warnOfUncheckedNames(r.Context(), &rep, old, props)
 		body.Effects = []apitypes.Effect{} // Clients get a list, and not null.
 		for _, effect := range rep.Effects {
 			body.Effects = append(body.Effects, apitypes.Effect{Kind: effect.Kind, Text: effect.Reason})

@@ -231,6 +231,8 @@ type Options struct {
 	Reveals func(ctx context.Context, config map[string]string, deletes []string) []string
 	// SnapshotReveals is Reveals for restoring a snapshot. It must be set if Reveals is.
 	SnapshotReveals func(ctx context.Context, snapshot []byte) []string
+	// UnmatchedNames is the part of Reveals that needs Kafka, with the error that Reveals ignores. It may be nil.
+	UnmatchedNames func(ctx context.Context, stored, next cluster.Connector) ([]string, error)
 	// ConfirmsReveals makes every such request need the parameter reveal=true.
 	ConfirmsReveals bool
 	// KafkaClusterID returns the id of the Kafka cluster for GET /, or "" if it is not known; nil: never known.

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/text/redact"
 )
 
 // consent is what a request says about a change that would reveal hidden data.
@@ -73,6 +74,20 @@ func (s *Server) refuseToReveal(ctx context.Context, c consent, next map[string]
 	old, _ := s.Cluster.Connector(next["name"]) // It may be a new one.
 	return fail(http.StatusPreconditionRequired, "%v If your client cannot, make the change with this command first:\n%s", err,
 		confirmingCommand(old.Config, next, c.initial))
+}
+
+// warnOfUncheckedNames adds a warning to the report about a valid configuration if a misspelt name of a hidden column would pass.
+func (s *Server) warnOfUncheckedNames(ctx context.Context, rep *config.Report, old cluster.Connector, props map[string]*string) {
+	if s.UnmatchedNames == nil || rep.ErrorCount > 0 {
+		return
+	}
+
+	next := withName(props)
+	if _, err := s.UnmatchedNames(ctx, old, cluster.Connector{Name: next["name"], Config: next}); err != nil {
+		text := "not checked: " + redact.Text(err) + ". A misspelt name hides nothing, and only raises the notice column-unknown later."
+		rep.Warnings = append(rep.Warnings, text)
+		rep.Effects = append(rep.Effects, config.Problem{Note: true, Kind: apitypes.EffectUnchecked, Reason: text})
+	}
 }
 
 // confirmingCommand returns a command after which storing next reveals nothing. old is nil for a new connector. The command leaves a

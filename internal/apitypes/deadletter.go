@@ -72,10 +72,10 @@ type DeadLetterGroup struct {
 	Records []string `json:"records"`
 }
 
-// DeadLetterCount is a number of open letters, and their most frequent reason.
+// DeadLetterCount is a number of open letters, and their most frequent reason with its class.
 type DeadLetterCount struct {
-	Open   int64
-	Reason string
+	Open          int64
+	Reason, Class string
 }
 
 // DeadLetterRetry is the progress of a retry.

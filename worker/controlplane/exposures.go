@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,34 +42,50 @@ func (cs *Connectors) HasNeverMatched(ctx context.Context, c cluster.Connector, 
 	return err == nil && columns.HasNeverMatched(ctx, lake, name, cfg.Overridden()...)
 }
 
-// Exposures returns a phrase for each name that a sink newly hides although it matches no column, and for what the tables that it takes
-// over have hidden so far. old is the zero value for a new sink.
-func (cs *Connectors) Exposures(ctx context.Context, formats *cdc.Registry, old, next cluster.Connector) (found []string) {
-	cfg, err := config.Parse(next.Named().Config, cs.Defaults.ForTasks())
-	if err != nil { // It is no sink.
+// Exposures returns a phrase for what the tables that a sink takes over have hidden so far. old is the zero value for a new sink.
+func (cs *Connectors) Exposures(ctx context.Context, old, next cluster.Connector) (found []string) {
+	differs := func(key string) bool { return old.Config[key] != next.Config[key] }
+	if !slices.ContainsFunc([]string{"topics", "topics.regex", "topics.exclude", "silver.path", "lake.url"}, differs) {
 		return nil
+	}
+	if _, err := config.Parse(next.Named().Config, cs.Defaults.ForTasks()); err != nil { // It is no sink.
+		return nil
+	}
+
+	for _, problem := range cs.Check(ctx, next.Named().Config) {
+		if problem.Kind == apitypes.EffectReveal {
+			found = append(found, "lets "+problem.Reason)
+		}
+	}
+	return found
+}
+
+// UnmatchedNames returns a phrase for each name that a sink newly hides although it matches no column. The error is about a list that it
+// could not check. old is the zero value for a new sink.
+func (cs *Connectors) UnmatchedNames(ctx context.Context, formats *cdc.Registry, old, next cluster.Connector) (found []string, _ error) {
+	cfg, err := config.Parse(next.Named().Config, cs.Defaults.ForTasks())
+	if err != nil {
+		return nil, nil //nolint:nilerr // It is no sink.
 	}
 	ctx, cancel := context.WithTimeout(ctx, evidenceTimeout)
 	defer cancel()
 
-	differs := func(key string) bool { return old.Config[key] != next.Config[key] }
-	if slices.ContainsFunc([]string{"topics", "topics.regex", "topics.exclude", "silver.path", "lake.url"}, differs) {
-		for _, problem := range cs.Check(ctx, next.Named().Config) {
-			if problem.Kind == apitypes.EffectReveal {
-				found = append(found, "lets "+problem.Reason)
-			}
-		}
-	}
-
 	for _, list := range hiddenLists(cfg, next.Named().Config) {
 		list.names = slices.DeleteFunc(list.names,
 			func(name string) bool { return slices.Contains(approval.Entries(old.Config[list.key]), name) })
-		if len(list.names) > 0 {
-			found = append(found, cs.unmatched(ctx, formats, old, cfg, list)...)
+		if len(list.names) == 0 {
+			continue
+		}
+
+		columns, errSample := cs.sampleColumns(ctx, formats, cfg, list)
+		if errSample != nil {
+			err = fmt.Errorf("the new names in %s could not be compared with the records: %w", list.key, errSample)
+		} else if len(columns) > 0 {
+			found = append(found, cs.unmatched(ctx, formats, old, cfg, list, columns)...)
 		}
 	}
 
-	return found
+	return found, err
 }
 
 // hiddenList is a property that names hidden columns.
@@ -118,14 +135,9 @@ func hiddenLists(cfg *config.Sink, props map[string]string) (lists []hiddenList)
 	return lists
 }
 
-// unmatched returns a phrase for each name of a list that is neither in the newest records nor in the tables of old. It returns none
-// unless every topic has a sample.
+// unmatched returns a phrase for each name of a list that is neither among the sampled columns nor in the tables of old.
 func (cs *Connectors) unmatched(ctx context.Context, formats *cdc.Registry, old cluster.Connector, cfg *config.Sink,
-	list hiddenList) (found []string) {
-	columns, err := cs.sampleColumns(ctx, formats, cfg, list)
-	if err != nil {
-		return nil
-	}
+	list hiddenList, columns []string) (found []string) {
 	for _, r := range hiding.Renames(cfg) {
 		if r.KeepsAlias && spelling.Covers(columns, r.To) {
 			columns = append(columns, r.From)
@@ -154,10 +166,8 @@ func (cs *Connectors) unmatched(ctx context.Context, formats *cdc.Registry, old 
 // anyDistance is large enough for any column to be the closest one.
 const anyDistance = 1 << 10
 
-var errNoSample = errors.New("not every topic has a sample")
-
-// sampleColumns returns the columns that the newest rows and their keys have when they reach a list. It fails unless all topics of the list
-// have rows.
+// sampleColumns returns the columns that the newest rows and their keys have when they reach a list. It returns none unless all topics
+// of the list have rows.
 func (cs *Connectors) sampleColumns(ctx context.Context, formats *cdc.Registry, cfg *config.Sink, list hiddenList) ([]string, error) {
 	showing, err := config.Parse(list.unhidden, cs.Defaults.ForTasks())
 	if err != nil {
@@ -179,16 +189,17 @@ func (cs *Connectors) sampleColumns(ctx context.Context, formats *cdc.Registry, 
 		wanted = 1
 	}
 	if len(topics) < wanted || len(topics) > forecastCandidates {
-		return nil, errNoSample
+		return nil, nil
 	}
 
 	var mu sync.Mutex
 	var all []string
+	sampled := 0
 	errs := guard.Each(topics, forecastTopics, func(topic kafka.Topic) error {
 		run, err := sampler.tryNewest(ctx, topic)
 		columns := sampledColumns(run)
 		if len(columns) == 0 {
-			return errors.Join(errNoSample, err)
+			return err
 		}
 
 		for _, verdict := range run.Verdicts {
@@ -202,9 +213,13 @@ func (cs *Connectors) sampleColumns(ctx context.Context, formats *cdc.Registry, 
 		mu.Lock()
 		defer mu.Unlock()
 		all = append(all, columns...)
+		sampled++
 		return nil
 	})
 
+	if sampled < len(topics) {
+		return nil, cmp.Or(errs...)
+	}
 	slices.Sort(all)
-	return all, errors.Join(errs...)
+	return all, nil
 }

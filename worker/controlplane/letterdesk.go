@@ -21,6 +21,8 @@ import (
 	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/deadletter"
+	"sluice.io/sluice/worker/privacy/bans"
+	"sluice.io/sluice/worker/privacy/hiding"
 )
 
 // DeadLetters answers for the dead letters of all connectors, on any node. It is safe for concurrent use.
@@ -140,6 +142,9 @@ func (d *DeadLetters) CountLetters(ctx context.Context, c cluster.Connector) (ap
 	count := func(selects func(topic string, partition int32, stage string) bool) apitypes.DeadLetterCount {
 		n := l.Count(selects)
 		n.Reason = cmp.Or(explained[n.Reason], n.Reason)
+		if n.Open > 0 && hiding.Mentioned(c.Config) { // What a reason quotes may be a hidden value, and a status is shown unasked.
+			n.Reason = bans.ReasonWithoutValues(&connectors.DecodeError{Class: n.Class, Reason: n.Reason})
+		}
 		return n
 	}
 

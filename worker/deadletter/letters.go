@@ -147,7 +147,8 @@ func (l *Letters) Count(counts func(topic string, partition int32, stage string)
 
 		out.Open += n
 		if n > most {
-			most, out.Reason = n, g.reason
+			most = n
+			out.Reason, out.Class = g.reason, g.class
 		}
 	}
 

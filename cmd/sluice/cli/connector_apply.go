@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -58,7 +57,7 @@ func (a *app) applyCommand(client clientFunc) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := a.checkPlan(cmd.Context(), r, plan, dry); err != nil {
+			if err := a.checkPlan(cmd.Context(), r, plan); err != nil {
 				return err
 			}
 			if !dry {
@@ -225,8 +224,8 @@ func diffOf(old, now map[string]string) []string {
 
 // checkPlan validates the configurations, and has them confirmed, before anything is changed. If connectors are also deleted, it ignores
 // that a table has another writer already, since that may be one of those to delete; the change itself checks it.
-func (a *app) checkPlan(ctx context.Context, r *restClient, plan []change, dry bool) error {
-	options := url.Values{"confirm": {strconv.FormatBool(!dry)}}
+func (a *app) checkPlan(ctx context.Context, r *restClient, plan []change) error {
+	options := url.Values{"confirm": {"true"}}
 	for _, c := range plan {
 		if c.Action == "delete" {
 			options.Add("delete", c.Name)

@@ -51,7 +51,8 @@ func TestARevealingChangeNeedsAConfirmation(t *testing.T) {
 	}
 
 	o.run(1, "connector get a") // The refused files have changed nothing.
-	o.run(0, "connector apply --dry-run -f "+file)
+	o.run(1, "connector apply --dry-run -f "+file, removesMask, "--reveal")
+	o.run(0, "connector apply --dry-run --reveal -f "+file, "shop would be changed")
 	o.run(1, "connector put shop --patch silver.columns.mask=mail,email", "lists email in silver.columns.mask.*the closest is mail")
 	o.run(0, "connector put shop --reveal --patch silver.columns.mask=mail,name")
 
@@ -182,6 +183,45 @@ func TestATopicThatReturnsWithoutItsMaskNeedsAConfirmation(t *testing.T) {
 	o.run(0, "connector put shop --reveal --patch topics=other silver.columns.mask=")
 	o.run(1, "connector put shop --patch topics=shop.a", "would reveal hidden data: .*the stored rows hide mail in silver/shop.a")
 	o.run(0, "connector put shop"+maskedShop)
+}
+
+func TestARestoreThatContinuesATableWithoutItsMaskNeedsAConfirmation(t *testing.T) {
+	t.Parallel()
+	o, br := newOperator(t)
+	file := filepath.Join(o.dir, "snapshot")
+	o.run(0, "connector create shop"+unmaskedShop)
+	o.run(0, "cluster snapshot "+file)
+	o.run(0, "connector put shop"+maskedShop)
+
+	br.Topic("shop.a", 1)
+	br.Put(broker.Rec("shop.a", 0, `{"id":1}`, `{"id":1,"mail":"ann@example.org"}`))
+	(&shop{operator: o}).awaitRows("silver/shop.a", 1)
+
+	o.run(0, "connector put shop --reveal --patch topics=other silver.columns.mask=")
+	o.run(1, "cluster restore "+file, "would reveal hidden data: .*the stored rows hide mail in silver/shop.a")
+	o.run(0, "cluster restore --reveal "+file)
+}
+
+func TestAStatusQuotesNoRecordOfASinkThatHides(t *testing.T) {
+	t.Parallel()
+	o, br := newOperator(t)
+	br.Topic("shop.a", 1)
+	br.Put(broker.Rec("shop.a", 0, "ann@example.org", `{"id":1,"mail":"ann@example.org"}`))
+	o.run(0, "connector create shop"+maskedShop)
+
+	o.until("status", "the key is not JSON")
+	o.run(0, "status", "!ann@")
+	o.run(0, "connector status shop", "!ann@")
+}
+
+func TestNamesThatCannotBeCheckedGetAWarning(t *testing.T) {
+	t.Parallel()
+	o, br := newOperator(t)
+	br.Topic("shop.a", 1)
+	o.run(0, "connector create shop"+maskedShop, "!not checked") // The topic is empty.
+
+	br.Close()
+	o.run(0, "connector put shop --patch silver.columns.mask=mail,nmae", "not checked: the new names in silver.columns.mask", "is changed")
 }
 
 func TestTheTablesOfOtherSinksThatShowAHiddenColumnAreNamed(t *testing.T) {

@@ -118,8 +118,7 @@ func (r *registrar) round(ctx context.Context) map[string]error {
 	graph, hidingSinks := r.n.connectors.Graph(), r.n.hidingSinks()
 	for name, path := range names {
 		writer := cmp.Or(graph.Writer(lineage.Place{Lake: r.n.o.Settings.LakeURL, Path: path}), &lineage.Writer{})
-		mayBeBronze := writer.Kind == lineage.BronzeClaim || writer.Connector == ""
-		err := r.register(ctx, name, path, mayBeBronze && hidingSinks[writer.Connector] && !r.n.o.Settings.CopiesBronze)
+		err := r.register(ctx, name, path, writer, hidingSinks[writer.Connector])
 		switch {
 		case err == nil, errors.Is(err, delta.ErrNotTable):
 			registered++
@@ -141,8 +140,8 @@ func (r *registrar) round(ctx context.Context) map[string]error {
 	return problems
 }
 
-// register creates or updates the entry of a table. With withholdsRecords, a table of raw records gets no new one.
-func (r *registrar) register(ctx context.Context, name lakeformat.CatalogName, path string, withholdsRecords bool) error {
+// register creates or updates the entry of a table. It creates none for raw records that may show hidden columns.
+func (r *registrar) register(ctx context.Context, name lakeformat.CatalogName, path string, writer *lineage.Writer, hides bool) error {
 	root, err := r.n.names.Root(ctx)
 	if err != nil {
 		return err
@@ -157,15 +156,19 @@ func (r *registrar) register(ctx context.Context, name lakeformat.CatalogName, p
 		return err
 	}
 
+	mayReveal := writer.Kind == lineage.BronzeClaim && hides
+	if _, hasRecords := s.Property(delta.PropAppendOnly); hasRecords && writer.Connector == "" {
+		mayReveal = hides || r.n.hasOrphanedRecords(s)
+	}
+
 	m := s.Metadata
-	_, hasRecords := s.Property(delta.PropAppendOnly)
 	return r.catalog.Register(ctx, catalog.Table{
 		Name:             name,
 		ID:               m.ID,
 		Schema:           m.SchemaString,
 		PartitionColumns: m.PartitionColumns,
 		Location:         root + "/" + path,
-		UpdatesOnly:      withholdsRecords && hasRecords,
+		UpdatesOnly:      mayReveal && !r.n.o.Settings.CopiesBronze,
 	})
 }
 

@@ -53,8 +53,8 @@ func TestBronzeCanStayOutOfCatalogs(t *testing.T) {
 	}
 }
 
-func TestTheBronzeOfASinkThatMasksGetsNoNewEntry(t *testing.T) {
-	t.Parallel()
+// startCatalogs returns a function for the URL of each kind of catalog, which reports whether that has an entry.
+func startCatalogs(t *testing.T) map[string]func(name string) bool {
 	var mu sync.Mutex
 	entries := map[string][]byte{}
 	unity := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -80,14 +80,19 @@ func TestTheBronzeOfASinkThatMasksGetsNoNewEntry(t *testing.T) {
 	iceberg := httptest.NewServer(&fake)
 	t.Cleanup(iceberg.Close)
 
-	for url, has := range map[string]func(name string) bool{
+	return map[string]func(name string) bool{
 		"iceberg+" + iceberg.URL: func(name string) bool { return fake.Table(name).UUID != "" },
 		"unity+" + unity.URL + "/main": func(name string) bool {
 			mu.Lock()
 			defer mu.Unlock()
 			return entries[name] != nil
 		},
-	} {
+	}
+}
+
+func TestTheBronzeOfASinkThatMasksGetsNoNewEntry(t *testing.T) {
+	t.Parallel()
+	for url, has := range startCatalogs(t) {
 		b := broker.Start(t)
 		n := startNode(t, b.Servers(), nil, "catalog.url", url, "catalog.interval", "1s")
 		await := func(name string) {
@@ -110,6 +115,38 @@ func TestTheBronzeOfASinkThatMasksGetsNoNewEntry(t *testing.T) {
 
 		n.call("PATCH", "/connectors/shop/config?reveal=true", object("silver.columns.exclude", ""), http.StatusOK)
 		await("bronze.late")
+	}
+}
+
+func TestRecordsThatNoPresentSinkHasStoredGetNoNewEntry(t *testing.T) {
+	t.Parallel()
+	for _, isLost := range []bool{true, false} {
+		for url, has := range startCatalogs(t) {
+			h := newHosts(t, "n1")
+			h.broker.Put(broker.Rec("orders", 0, cdctest.ID(9), "no JSON"))
+			h.broker.Put(broker.Rec("items", 0, cdctest.ID(1), cdctest.Event{After: cdctest.ID(1), LSN: 1}.String()))
+			n := h.start("n1")
+			n.createSink("shop", "orders")
+			h.flows(n)
+			n.until("/rest/v1/bronze._dead_letters", "orders")
+			if isLost {
+				h.wipe("n1")
+			}
+
+			n = h.start("n1", "catalog.url", url, "catalog.interval", "1s")
+			n.createSink("unrelated", "items")
+			wanted := []string{"bronze.items", "silver.items", "silver.orders"}
+			if !isLost {
+				wanted = append(wanted, "bronze.orders", "bronze._dead_letters")
+			}
+			for _, name := range wanted {
+				proc.Eventually(t, 2*time.Minute, name+" has an entry in "+url, func() (bool, string) { return has(name), "" })
+			}
+
+			expect.Equal(t, has("bronze.orders"), !isLost, url)
+			expect.Equal(t, has("bronze._dead_letters"), !isLost, url)
+			h.stops["n1"]()
+		}
 	}
 }
 

@@ -101,21 +101,31 @@ func (r fileRules) Checker(planned []cluster.Connector) func(context.Context, cl
 	}
 }
 
-// ShareTables implements reveal.Evidence. Since next is valid, only an overlap makes its validation fail.
+// ShareTables implements reveal.Evidence. Since next is valid apart from its secrets, only an overlap makes its validation fail.
 func (r fileRules) ShareTables(ctx context.Context, stored, next cluster.Connector) bool {
-	stored.Config = maps.Clone(stored.Config)
-	for key := range stored.Config {
-		if config.SecretName(key) && config.HasReference(stored.Config[key]) { // it may have been removed together with the connector
-			stored.Config[key] = "unknown"
-		}
-	}
-
+	stored, next = r.withAnySecrets(stored), r.withAnySecrets(next)
 	others := []cluster.Connector{stored}
 	connectors := r.among(others)
 	if !connectors.CanRun(stored) { // Its tables are unknown, so they may be any.
 		return writesTables(stored) && writesTables(next)
 	}
 	return connectors.Validate(ctx, next, others) != nil
+}
+
+// withAnySecrets replaces the references to secrets in a connector that cannot run. They may have been removed together with it, or lost in
+// a restore.
+func (r fileRules) withAnySecrets(c cluster.Connector) cluster.Connector {
+	if r.n.connectors.CanRun(c) {
+		return c
+	}
+
+	c.Config = maps.Clone(c.Config)
+	for key, value := range c.Config {
+		if config.SecretName(key) && config.HasReference(value) {
+			c.Config[key] = "unknown"
+		}
+	}
+	return c
 }
 
 // writesTables reports whether a connector is no source, without parsing its configuration.

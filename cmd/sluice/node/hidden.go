@@ -14,8 +14,10 @@ import (
 	"sluice.io/sluice/internal/apitypes"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/privacy/hiding"
 )
 
@@ -38,18 +40,34 @@ func (n *Node) staysOutOfCatalogs(graph *lineage.Graph, path string, name lakefo
 }
 
 // hidingSinks returns the names of the sinks whose bronze tables have columns that silver hides. It has the empty name too if there are
-// any, or have been, since that stands for the tables without a writer: dead letters, and those of removed topics. A cluster
-// without any connectors may have lost its state, so it cannot know.
+// any, or have been, since that stands for the dead letters, which have no writer.
 func (n *Node) hidingSinks() map[string]bool {
-	all := slices.Concat(n.coord.Connectors(), n.coord.DeletedConnectors())
-	names := map[string]bool{"": len(all) == 0}
-	for _, c := range all {
+	names := map[string]bool{}
+	for _, c := range slices.Concat(n.coord.Connectors(), n.coord.DeletedConnectors()) {
 		if reveal.HidesInSilver(c.Config) {
 			names[c.Name] = true
 			names[""] = true
 		}
 	}
 	return names
+}
+
+// hasOrphanedRecords reports whether a table of raw records without a writer has any that no present connector has stored. Nothing tells
+// what their sink has hidden, as after the loss of the cluster's state.
+func (n *Node) hasOrphanedRecords(s *delta.Snapshot) bool {
+	if s.Table().Path() != deadletter.Path {
+		return true
+	}
+
+	for txn := range s.Txns() {
+		origin, isOfLetters := strings.CutPrefix(txn.AppID, lakeformat.TxnDeadLetters)
+		connector, rest, _ := strings.Cut(origin, "/")
+		isItsTopic := func(t cluster.Topic) bool { return strings.HasPrefix(rest, t.Name+"/") }
+		if isOfLetters && !slices.ContainsFunc(n.coord.Topics(connector), isItsTopic) {
+			return true
+		}
+	}
+	return false
 }
 
 // entriesTimeout limits the search for the entries of bronze tables in catalog.url.
@@ -161,8 +179,12 @@ func (r fileRules) HasNeverMatched(ctx context.Context, stored cluster.Connector
 
 // Exposures implements reveal.Evidence.
 func (r fileRules) Exposures(ctx context.Context, stored, next cluster.Connector) []string {
-	found, _ := withOwnFormats(func(all *cdc.Registry) ([]string, error) { // Without formats, there is no sample.
-		return r.n.connectors.Exposures(ctx, all, stored, next), nil
+	return r.n.connectors.Exposures(ctx, stored, r.withAnySecrets(next))
+}
+
+// UnmatchedNames implements reveal.Evidence.
+func (r fileRules) UnmatchedNames(ctx context.Context, stored, next cluster.Connector) ([]string, error) {
+	return withOwnFormats(func(all *cdc.Registry) ([]string, error) {
+		return r.n.connectors.UnmatchedNames(ctx, all, stored, next)
 	})
-	return found
 }

@@ -363,6 +363,7 @@ func (n *Node) apiOptions(d config.Defaults) api.Options {
 		Reach:           n.reach,
 		Reveals:         n.reveals,
 		SnapshotReveals: n.snapshotReveals,
+		UnmatchedNames:  fileRules{n}.UnmatchedNames,
 		KafkaClusterID:  n.clients.clusterID,
 		Health:          n.health,
 		AdmitChange:     n.coord.RequireFloor,

@@ -157,6 +157,10 @@ func TestRestoreFromLake(t *testing.T) {
 	n.until("/sluice/v1/connectors/shop/health", `"ok"`)
 	n.call("POST", "/sluice/v1/cluster/restore", "", http.StatusOK)
 
+	// The connector without its salt does not continue the work of this one.
+	n.createSink("filtered", "third", "silver.filter", "after.id > 0")
+	n.call("PUT", "/sluice/v1/cluster/snapshot", n.call("GET", "/sluice/v1/cluster/snapshot", "", http.StatusOK), http.StatusNoContent)
+
 	n.call("PATCH", "/connectors/masked/config", object("silver.columns.mask.salt", salt), http.StatusOK)
 	n.call("PUT", "/connectors/masked/resume", "", http.StatusAccepted)
 	n.until("/sluice/v1/connectors/masked/health", `"ok"`)

@@ -24,7 +24,7 @@ type Plan struct {
 	// Current has the cluster's connectors by name, and Deleted what it remembers of earlier ones.
 	Current map[string]cluster.Connector
 	Deleted []cluster.Connector
-	// IsRestore means that a cluster has accepted Puts before, so that they are only compared with the connectors that they replace.
+	// IsRestore means that a cluster has accepted Puts before, so that their own lists are not checked again.
 	IsRestore bool
 }
 
@@ -34,9 +34,10 @@ type Evidence interface {
 	ShareTables(ctx context.Context, stored, next cluster.Connector) bool
 	// HasNeverMatched reports whether a sink has looked for a column that it hides, and has never found it.
 	HasNeverMatched(ctx context.Context, stored cluster.Connector, name string) bool
-	// Exposures returns a phrase for each way in which the records or the tables contradict what a sink newly hides or shows. stored is
-	// the zero value for a new sink.
+	// Exposures returns a phrase for what a sink would show although its tables have hidden it. stored is the zero value for a new sink.
 	Exposures(ctx context.Context, stored, next cluster.Connector) []string
+	// UnmatchedNames returns a phrase for each name that a sink newly hides, and that matches no column. With an error, some may be missing.
+	UnmatchedNames(ctx context.Context, stored, next cluster.Connector) ([]string, error)
 }
 
 // Find returns a phrase for everything that a plan may reveal. It also compares a connector with those whose work it takes over, so that
@@ -57,7 +58,7 @@ func Find(ctx context.Context, p Plan, evidence Evidence) (all []string) {
 			if old.Name == next.Name {
 				add(next, revealed(withoutTypos(ctx, evidence, old, next.Config), next.Config))
 			} else if found := revealed(old.Config, next.Config); len(found) > 0 && continuedBy(next) {
-				add(next, found)
+				add(next, []string{strings.Join(found, ", and ") + " (compared with " + old.Name + ")"})
 			}
 		}
 	}
@@ -80,10 +81,12 @@ func Find(ctx context.Context, p Plan, evidence Evidence) (all []string) {
 	for _, put := range p.Puts {
 		old := p.Current[put.Name]
 		compare(old, func(next cluster.Connector) bool { return evidence.ShareTables(ctx, old, next) })
+		add(put, evidence.Exposures(ctx, old, put))
 
 		if !p.IsRestore {
 			add(put, props.ListWithout(lapses(put.Config), lapses(old.Config)))
-			add(put, evidence.Exposures(ctx, old, put))
+			unmatched, _ := evidence.UnmatchedNames(ctx, old, put) // A broker that is down must not prevent a new mask.
+			add(put, unmatched)
 		}
 	}
 
@@ -233,7 +236,8 @@ func revealedBy(old, next map[string]string) (found []string) {
 	formatOf := func(properties map[string]string) string {
 		return cmp.Or(strings.TrimSpace(properties[formatKey]), "auto")
 	}
-	if len(next) > 0 && formatOf(old) != formatOf(next) && setsAny(old, columnLists...) {
+	hidesByName := setsAny(old, columnLists...) || slices.ContainsFunc(stepsOf(old), step.hidesFields)
+	if len(next) > 0 && formatOf(old) != formatOf(next) && hidesByName {
 		found = append(found, "changes "+formatKey+mayUndo)
 	}
 

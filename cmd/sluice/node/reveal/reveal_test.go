@@ -129,6 +129,10 @@ func (misspelt) ShareTables(context.Context, cluster.Connector, cluster.Connecto
 
 func (misspelt) Exposures(context.Context, cluster.Connector, cluster.Connector) []string { return nil }
 
+func (misspelt) UnmatchedNames(context.Context, cluster.Connector, cluster.Connector) ([]string, error) {
+	return nil, nil
+}
+
 func (m misspelt) HasNeverMatched(_ context.Context, _ cluster.Connector, name string) bool {
 	return name == string(m)
 }

@@ -39,6 +39,9 @@ var (
 		"bronze":     "bronze.columns.exclude=contact",
 		"mask-field": "transforms=h;transforms.h.type=MaskField$Value;transforms.h.fields=contact",
 		"drop-field": "transforms=h;transforms.h.type=ReplaceField$Value;transforms.h.exclude=contact",
+		// No review holds the columns that a change brings, so only the refusal protects these.
+		"drop-unreviewed": "columns.new=allow;transforms=h;transforms.h.type=ReplaceField$Value;transforms.h.exclude=contact",
+		"mask-unreviewed": "columns.new=allow;silver.columns.mask=contact",
 	}
 	configChanges = []string{"unhide", "flatten", "hoist", "rename", "override", "misspell", "compute", "append", "hide-more"}
 	interfaces    = []string{"put", "patch", "post", "console", "apply", "directory", "restore", "rebuild", "undo"}
@@ -54,6 +57,9 @@ var keptReconfigurations = []reconfiguration{
 	{"drop-field", "flatten", "patch"},
 	{"mask-field", "hoist", "directory"},
 	{"mask", "rename", "console"},
+	{"drop-unreviewed", "flatten", "put"},
+	{"drop-unreviewed", "hoist", "patch"},
+	{"mask-unreviewed", "rename", "put"},
 	{"mask", "override", "rebuild"},
 	{"mask", "override", "create"},
 	{"mask", "misspell", "create"},
@@ -61,6 +67,7 @@ var keptReconfigurations = []reconfiguration{
 	{"drop-field", "misspell", "create"},
 	{"mask", "compute", "patch"},
 	{"exclude", "append", "put"},
+	{"drop-unreviewed", "append", "patch"},
 }
 
 func TestAChangeIsRefusedOrRevealsNothing(t *testing.T) {

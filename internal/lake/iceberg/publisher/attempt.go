@@ -128,7 +128,7 @@ func (t *table) begin() *draft {
 	d.Committed = false
 	d.Copies = t.target.Entries.Copies()
 	d.FormatVersion = t.target.Entries.FormatVersion
-	d.NeedsAdmission = t.target.HidesColumns
+	d.NeedsAdmission = t.target.HidesColumns || t.target.Connector == ""
 	d.Inputs = t.target.Inputs
 	d.Periods = t.target.Periods
 	d.Abandoned = t.target.Connector == ""

@@ -27,8 +27,8 @@ var errWithheld = errors.New("bronze and dead letters are published here only wi
 func (w *worker) admit(ctx context.Context, a *attempt, p *export.Publication) error {
 	target := a.drafts[slices.IndexFunc(a.drafts, func(d *draft) bool { return p == &d.Publication })].target
 	copies := p.CopiesAt != "" || (p.Copies && !p.InLake)
-	if (copies || (target.HidesColumns && !p.InLake)) && !w.CopiesBronze {
-		if err := w.withholdBronze(ctx, p.Path, target); err != nil {
+	if (copies || !p.InLake) && !w.CopiesBronze {
+		if err := w.withholdBronze(ctx, p.Path, target, copies || target.HidesColumns); err != nil {
 			return err
 		}
 	}
@@ -49,9 +49,10 @@ func recordOf(p *export.Publication) copied.Record {
 	return copied.Record{Table: p.Path, Entry: p.Name.String(), Location: p.CopiesAt, Publication: p.Digest}
 }
 
-// withholdBronze returns errWithheld for bronze and dead letters. If no connector is known to write a table, a property identifies them.
-func (w *worker) withholdBronze(ctx context.Context, path string, target Target) error {
-	if target.Bronze {
+// withholdBronze returns errWithheld for bronze and dead letters: for all, or else for orphaned ones. If no connector is known to write a
+// table, a property identifies them.
+func (w *worker) withholdBronze(ctx context.Context, path string, target Target, all bool) error {
+	if target.Bronze && all {
 		return errWithheld
 	}
 	if target.Connector != "" {
@@ -66,7 +67,8 @@ func (w *worker) withholdBronze(ctx context.Context, path string, target Target)
 		return err
 	}
 
-	if _, hasRecords := t.Cached().Property(delta.PropAppendOnly); hasRecords {
+	_, hasRecords := t.Cached().Property(delta.PropAppendOnly)
+	if hasRecords && (all || (w.IsOrphaned != nil && w.IsOrphaned(t.Cached()))) {
 		return errWithheld
 	}
 	return nil

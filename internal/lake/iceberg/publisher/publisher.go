@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lake/iceberg/export"
 	"sluice.io/sluice/internal/lake/objstore"
@@ -73,6 +74,8 @@ type Options struct {
 	Admit func(ctx context.Context, t Target, copiesAt string) error
 	// CopiesBronze allows copies of bronze and dead letters, and new entries for them in spite of Target.HidesColumns.
 	CopiesBronze bool
+	// IsOrphaned reports whether a table of raw records without a connector counts as if it had Target.HidesColumns; nil: none does.
+	IsOrphaned func(*delta.Snapshot) bool
 	// Raise raises a notice at the connector of a table.
 	Raise func(Target, notice.Notice)
 	// Spent is told of the writes that publications have made for a connector.
