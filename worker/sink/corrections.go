@@ -79,8 +79,8 @@ func (r *review) correctionNotes() []config.Problem {
 	}
 	text := "These tables will be rebuilt from bronze, so that the change applies to their stored rows: " + listed(rebuilt, ", ") + "."
 	if len(expiring) > 0 {
-		text += " Half an hour later, the earlier versions of " + listed(expiring, ", ") + " expire, since they show the hidden values. So do " +
-			"those of any gold tables that read them."
+		text += " Half an hour later, the earlier versions of " + listed(expiring, ", ") + " expire, since they show the hidden values. " +
+			"So do those of any gold tables that read them."
 	}
 	return []config.Problem{warning(apitypes.EffectRebuild, text)}
 }
