@@ -126,6 +126,22 @@ func TestARemovalMatchesTheColumnsThatBothHave(t *testing.T) {
 			[]connectors.Change{at(unkeyed(dOp, 3, 1), 1), unkeyed(cOp, 1, 1, "a", long(1)), unkeyed(cOp, 2, 1, "a", long(2))},
 			"id=1 a=2\n",
 		},
+		"the delete overtakes the insert from before the column": {
+			[]connectors.Change{unkeyed(cOp, 1, 2), at(unkeyed(dOp, 3, 1, "a", long(7)), 1), unkeyed(cOp, 2, 1)},
+			"id=2 a=null\n",
+		},
+		"the delete overtakes the update that fills the column": {
+			[]connectors.Change{
+				unkeyed(cOp, 1, 1), at(unkeyed(dOp, 4, 1, "a", long(7)), 1), unkeyed(dOp, 2, 1, "a", null), unkeyed(cOp, 3, 1, "a", long(7)),
+			},
+			"",
+		},
+		"a waiting NULL is a difference": {
+			[]connectors.Change{
+				unkeyed(cOp, 1, 2), at(unkeyed(dOp, 4, 1, "a", null), 1), unkeyed(cOp, 2, 1, "a", long(5)), unkeyed(cOp, 3, 1, "a", null),
+			},
+			"id=1 a=5\nid=2 a=null\n",
+		},
 		"a NULL of its own is a difference": {
 			[]connectors.Change{
 				unkeyed(cOp, 1, 2), unkeyed(cOp, 2, 3, "a", long(3)), unkeyed(cOp, 3, 1, "a", null),
@@ -141,7 +157,26 @@ func TestARemovalMatchesTheColumnsThatBothHave(t *testing.T) {
 	}
 }
 
-// TestKeylessMigrationLaws checks that a table without a key has as many rows of each id as its source, whose other columns come and go.
+func TestTheHashesWithoutADroppedColumnCountAsBuffers(t *testing.T) {
+	t.Parallel()
+
+	const rows = 1000
+	x := newBench(t, unchanged)
+	var inserts []connectors.Change
+	for id := range int64(rows) {
+		inserts = append(inserts, unkeyed(cOp, id+1, id, "a", long(id)))
+	}
+	x.merge(inserts...)
+	x.m.ReleaseBuffers()
+
+	x.merge(unkeyed(dOp, rows+1, 0))
+	expect.Equal(t, x.m.BufferBytes() >= 8*rows, true, x.m.BufferBytes())
+	x.m.ReleaseBuffers()
+	expect.Equal(t, x.m.BufferBytes(), 0)
+}
+
+// TestKeylessMigrationLaws checks that a table without a key has as many rows of each id as its source, whose other columns come and go,
+// and whose JSON has several spellings.
 func TestKeylessMigrationLaws(t *testing.T) {
 	t.Parallel()
 
@@ -155,8 +190,17 @@ func TestKeylessMigrationLaws(t *testing.T) {
 		columns := map[string]bool{"a": true}
 		var rows []row
 		var changes []connectors.Change
+		var layouts []string
 		emit := func(op connectors.Op, of row) {
-			var pairs []any
+			// If an earlier set of columns returns, an equal row may be another one than the source has deleted.
+			layout := fmt.Sprint(columns)
+			if i := slices.Index(layouts, layout); i >= 0 && i < len(layouts)-1 {
+				columns[fmt.Sprint("d", len(changes))] = true
+			}
+			layouts = slices.Compact(append(layouts, fmt.Sprint(columns)))
+
+			spelling := rapid.SampledFrom([]string{`{"n": %d, "s": "é"}`, `{"s":"\u00e9","n":%d}`}).Draw(r, "JSON")
+			pairs := []any{"j", text(fmt.Sprintf(spelling, of.id))}
 			for _, name := range slices.Sorted(maps.Keys(columns)) {
 				pairs = append(pairs, name, long(of.values[name])) // Older rows have the default 0.
 			}
@@ -207,6 +251,68 @@ func TestKeylessMigrationLaws(t *testing.T) {
 			got[strings.Fields(line)[0]]++
 		}
 		if !maps.Equal(got, want) {
+			r.Fatalf("got %v, want %v", got, want)
+		}
+	})
+}
+
+// TestKeylessAddedColumnLaws checks that rows with unique IDs survive a new column, however the partitions of their events are interleaved.
+func TestKeylessAddedColumnLaws(t *testing.T) {
+	t.Parallel()
+
+	rapid.Check(t, func(r *rapid.T) {
+		values := []connectors.Value{connectors.NullValue(), long(7), long(8)}
+		values = values[rapid.IntRange(0, 1).Draw(r, "not null"):]
+		byDefault := values[0]
+		steps := rapid.IntRange(2, 24).Draw(r, "steps")
+		addedAt := rapid.IntRange(0, steps-1).Draw(r, "added at")
+
+		rows := map[int64]connectors.Value{}
+		parts := make([][]connectors.Change, 3)
+		offset := int64(1)
+		emit := func(step int, op connectors.Op, id int64) {
+			offset++
+			c := unkeyed(op, offset, id)
+			if step >= addedAt {
+				c = unkeyed(op, offset, id, "a", rows[id])
+			}
+			p := rapid.IntRange(0, len(parts)-1).Draw(r, "partition")
+			parts[p] = append(parts[p], at(c, int32(p)))
+		}
+
+		for step := range steps {
+			id := rapid.Int64Range(1, 3).Draw(r, "id")
+			if _, exists := rows[id]; exists {
+				emit(step, dOp, id)
+				delete(rows, id)
+				continue
+			}
+
+			rows[id] = byDefault
+			if step >= addedAt {
+				rows[id] = rapid.SampledFrom(values).Draw(r, "value")
+			}
+			emit(step, cOp, id)
+		}
+
+		conf := sinkConfig()
+		conf.SilverSCDType = rapid.SampledFrom([]int{1, 2}).Draw(r, "scd")
+		rng := rand.New(rand.NewPCG(rapid.Uint64().Draw(r, "seed"), 1))
+		b := mem.New("lake")
+		run := &simRun{t: r, rng: rng, conf: conf, b: b, restarts: true, batch: 6}
+		in := append([]connectors.Change{unkeyed(cOp, 1, 0)}, interleaveParts(rng, parts)...)
+		run.merge("bronze/t", in)
+
+		want := []string{"id=0"}
+		for _, id := range slices.Sorted(maps.Keys(rows)) {
+			want = append(want, fmt.Sprint("id=", id))
+		}
+
+		var got []string
+		for line := range strings.Lines((&bench{t: t, b: b}).currentRows(conf.SilverSCDType)) {
+			got = append(got, strings.Fields(line)[0])
+		}
+		if !slices.Equal(got, want) {
 			r.Fatalf("got %v, want %v", got, want)
 		}
 	})

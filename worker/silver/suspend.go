@@ -42,7 +42,6 @@ func (m *Merger) Suspend() bool {
 	m.Runs.Suspend()
 	m.SetIndex(m.Runs)
 	m.RowSizes, m.Shapes, m.KeyPlans = nil, nil, nil
-	m.NarrowHashes = nil
 	m.ReleaseBuffers()
 	return true
 }
@@ -129,8 +128,12 @@ func (m *Merger) FitIndex(ctx context.Context) {
 // BufferBytes returns the size of the buffers that are kept for the next merge.
 func (m *Merger) BufferBytes() int64 {
 	s := &m.scratch
-	return m.Writer.Bytes() + capacityBytes(s.events) + capacityBytes(s.groups) +
+	bytes := m.Writer.Bytes() + capacityBytes(s.events) + capacityBytes(s.groups) +
 		capacityBytes(s.slots) + capacityBytes(s.winners) + capacityBytes(s.dels)
+	for _, hashes := range m.NarrowHashes {
+		bytes += capacityBytes(hashes)
+	}
+	return bytes
 }
 
 func capacityBytes[T any](s []T) int64 {
@@ -141,5 +144,6 @@ func capacityBytes[T any](s []T) int64 {
 // ReleaseBuffers frees those buffers.
 func (m *Merger) ReleaseBuffers() {
 	m.scratch = scratch{}
+	m.NarrowHashes = nil
 	m.Writer = &record.Writer{Now: m.now}
 }

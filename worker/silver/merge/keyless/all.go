@@ -51,9 +51,15 @@ func (c *content) load(m *merge) {
 		c.removals[i].matched, c.removals[i].add = false, fold.Stamp{}
 	}
 
-	x, us := m.Table.Index, c.waitingUs(m)
+	x, us, expiry := m.Table.Index, c.waitingUs(m), m.Table.Expiry()
 	x.Each(c.hash, func(e index.Entry) bool {
-		switch index.Kind(e) {
+		// Beyond the retention, matched removals and their inserts only stop repeats. Equal rows may have any number of them (D9).
+		kind := index.Kind(e)
+		if (kind == index.Dead || kind == index.Undone) && x.Tombstone(e).AtMs < expiry {
+			return true
+		}
+
+		switch kind {
 		case 0:
 			if !m.truncated.Row(e) {
 				c.rows = append(c.rows, row{old: true, entry: e})

@@ -66,6 +66,8 @@ type removal struct {
 	entry            index.Entry
 	// event is nil unless the removal is from this merge.
 	event *event
+	// tookOlderRow is set if it has removed a row that lacks some of its columns. It is not matched by that.
+	tookOlderRow bool
 }
 
 // settle matches the removal with an insert, or with none if add is nil.

@@ -79,7 +79,7 @@ func (m *merge) remember(c *content, out *Outcome) {
 		if g.old && g.matched {
 			m.Counts.Stale++ // its insert came late
 		}
-		if !g.matched && (m.Table.History() || g.old) {
+		if !g.matched && !g.tookOlderRow && (m.Table.History() || g.old) {
 			waiting = append(waiting, mergestate.Event{Kind: mergestate.Unmatched, Stamp: g.at, TsUs: g.us, AtMs: g.atMs})
 		}
 	}

@@ -2,6 +2,7 @@ package keyless
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"slices"
 
@@ -13,6 +14,9 @@ import (
 // After a column was added or dropped, the image of a removal differs from the row that it means. So a removal that has found no equal row
 // is compared with the rows of older layouts, in the columns that both have. The row is hashed without the columns that the removal lacks,
 // and the removal without those that the older layout lacks. Those are NULL in the row, and so no part of its hash either.
+//
+// Events overtake each other across partitions (D7). A removal that has taken an older row therefore still waits for an equal one, which an
+// update may have made of that row. And one that has found no row also waits for an older one, under its waitingHash.
 
 // search finds the rows for the unmatched removals of one layout.
 type search struct {
@@ -23,6 +27,8 @@ type search struct {
 	needsScan bool
 	claims    []claim
 	found     map[uint64][]candidate // by fold.Hash.Lo
+	// asked has the hashes under which stored removals have been looked up.
+	asked map[fold.Hash]bool
 }
 
 // claim is a removal that wants a row with a hash, which was committed no later than untilUs.
@@ -31,6 +37,8 @@ type claim struct {
 	removal int
 	hash    fold.Hash
 	untilUs int64
+	// older is the layout of that row if it lacks values of the removal, and otherwise nil.
+	older *layout
 }
 
 // candidate is a row that a removal may mean.
@@ -50,13 +58,14 @@ func (m *merge) matchAcrossLayouts(ctx context.Context) error {
 	}
 
 	for _, l := range m.layouts.all {
-		s := &search{layout: l, wanted: map[fold.Hash]int{}, found: map[uint64][]candidate{}}
+		s := &search{layout: l, wanted: map[fold.Hash]int{}, found: map[uint64][]candidate{}, asked: map[fold.Hash]bool{}}
 		m.claimRows(s)
 		m.offerNewRows(s)
 		if err := m.offerStoredRows(ctx, s); err != nil {
 			return err
 		}
 		s.match()
+		m.awaitOlderRows(s)
 	}
 
 	return nil
@@ -89,12 +98,15 @@ func (m *merge) claimFor(s *search, c *content, removal int) {
 		}
 
 		// A row that is newer than the next layout has NULLs of its own, which differ from the values that the hash leaves out.
-		untilUs := int64(math.MaxInt64)
+		wants := claim{of: c, removal: removal, hash: hash, untilUs: math.MaxInt64}
+		if hash != c.hash {
+			wants.older = older
+		}
 		if hash != c.hash && i+1 < len(all) {
-			untilUs = all[i+1].SinceUs[image.Table]
+			wants.untilUs = all[i+1].SinceUs[image.Table]
 		}
 
-		s.claims = append(s.claims, claim{c, removal, hash, untilUs})
+		s.claims = append(s.claims, wants)
 		s.wanted[hash]++
 		s.needsScan = s.needsScan || hasMore
 	}
@@ -109,23 +121,32 @@ func (m *merge) offerNewRows(s *search) {
 				continue
 			}
 
+			// The index does not show the layout of a removal. One that waits for a row of a newer layout has NULLs of its own.
+			isOlder := r.layout.SinceUs[r.image.Table] <= s.layout.SinceUs[r.image.Table]
+			if !isOlder && len(s.claims) == 0 {
+				continue
+			}
+
 			hash := m.hash(r.image, s.layout.has)
-			if hash != c.hash && len(s.found[hash.Lo]) == 0 {
-				m.claimForWaiting(s, hash)
+			if isOlder {
+				m.claimForWaiting(s, waitingHash(hash, r.layout, s.layout), hash)
+			}
+			if isOlder && hash != c.hash {
+				m.claimForWaiting(s, hash, hash)
 			}
 			s.found[hash.Lo] = append(s.found[hash.Lo], candidate{c, i, r.image.Meta.TsUs})
 		}
 	}
 }
 
-// claimForWaiting adds the claims of the stored removals that wait for a row with a hash. They have overtaken the insert of a row with a
-// column that was dropped in between.
-func (m *merge) claimForWaiting(s *search, hash fold.Hash) {
+// claimForWaiting lets the stored removals that wait under a hash claim the rows with the wanted one, whose inserts they have overtaken.
+func (m *merge) claimForWaiting(s *search, hash, wanted fold.Hash) {
 	x := m.Table.Index
-	if _, found, _ := x.Get(hash); !found {
+	if _, found, _ := x.Get(hash); !found || s.asked[hash] {
 		return
 	}
 
+	s.asked[hash] = true
 	c := m.content(hash)
 	loaded := map[fold.Seq]int{}
 	for i := range c.removals {
@@ -144,7 +165,7 @@ func (m *merge) claimForWaiting(s *search, hash fold.Hash) {
 			i = len(c.removals)
 			c.removals = append(c.removals, g)
 		}
-		s.claims = append(s.claims, claim{c, i, hash, math.MaxInt64})
+		s.claims = append(s.claims, claim{of: c, removal: i, hash: wanted, untilUs: math.MaxInt64})
 		return true
 	})
 }
@@ -164,7 +185,7 @@ func (s *search) match() {
 		s.found[wants.hash.Lo] = rows
 
 		g := wants.get()
-		if g.matched || len(rows) == 0 || rows[0].of == wants.of {
+		if g.matched || g.tookOlderRow || len(rows) == 0 || rows[0].of == wants.of {
 			continue
 		}
 		if rows[0].us > wants.untilUs || fold.Compare(rows[0].get().at, g.at) >= 0 {
@@ -174,7 +195,28 @@ func (s *search) match() {
 		// Both contents get a tombstone, so that a repeat of either event changes nothing.
 		r := rows[0].get()
 		r.end = &ending{g.at, g.us}
-		g.settle(&step{at: r.at})
+		g.tookOlderRow = wants.older != nil
+		if !g.tookOlderRow {
+			g.settle(&step{at: r.at})
+		}
 		rows[0].of.removals = append(rows[0].of.removals, removal{at: g.at, us: g.us, atMs: g.atMs, matched: true, changed: true, add: r.at})
 	}
+}
+
+// awaitOlderRows lets the removals that have found no row wait for those of the layouts that have ended within the retention before them.
+func (m *merge) awaitOlderRows(s *search) {
+	for _, wants := range s.claims {
+		g := *wants.get()
+		if wants.older == nil || g.matched || g.tookOlderRow || g.us-m.Table.Config.SilverTombstoneRetention.Microseconds() > wants.untilUs {
+			continue
+		}
+
+		c := m.content(waitingHash(wants.hash, wants.older, s.layout))
+		c.removals = append(c.removals, removal{at: g.at, us: g.us, atMs: g.atMs, changed: true})
+	}
+}
+
+// waitingHash returns the hash under which a removal of a layout waits for a row of an older one. No row has that hash.
+func waitingHash(wanted fold.Hash, older, own *layout) fold.Hash {
+	return fold.Sum(fmt.Appendf(nil, "%x %x %q %q", wanted.Hi, wanted.Lo, older.Names, own.Names))
 }
