@@ -8,7 +8,9 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/internal/testkit/expect"
+	"sluice.io/sluice/worker/silver"
 )
 
 // versioned returns a change of the row 1 with a version. Its offset, position and time are n.
@@ -61,6 +63,7 @@ func TestADeleteBeatsASnapshotsRowWithEqualValues(t *testing.T) {
 		"no row before":          {[]connectors.Change{deletion, backfilled(6, 0, 5)}, ""},
 		"a higher partition":     {[]connectors.Change{insert, deletion, at(backfilled(6, 0, 5), 1)}, ""},
 		"that is read first":     {[]connectors.Change{at(backfilled(6, 0, 5), 1), insert, deletion}, ""},
+		"a lower partition":      {[]connectors.Change{at(insert, 1), backfilled(6, 0, 5), at(deletion, 1), backfilled(7, 0, 5)}, ""},
 		"a later position":       {[]connectors.Change{insert, deletion, backfilled(6, 5, 5), backfilled(7, 5, 5)}, "id=1 v=5\n"},
 		"a higher version":       {[]connectors.Change{insert, deletion, backfilled(6, 0, 6)}, "id=1 v=6\n"},
 		"an insert":              {[]connectors.Change{deletion, at(backfilled(6, 0, 5), 1), versioned(cOp, 7, 5)}, "id=1 v=5\n"},
@@ -105,11 +108,52 @@ func TestTombstonesLastAsLongAsBronze(t *testing.T) {
 	}
 }
 
+func TestTombstonesThatLastForEverLeaveMemory(t *testing.T) {
+	t.Parallel()
+
+	const limit, perMerge = 256 << 10, 4000
+	noKey := func(int64) connectors.Row { return connectors.Row{} }
+	for name, keyOf := range map[string]func(int64) connectors.Row{"key": keyRow, "no key": noKey} {
+		x := &bench{t: t, b: mem.New("lake")}
+		options := silver.Options{Bucket: x.b, Path: "silver/t", Connector: "c", Config: sinkConfig(), DataDir: t.TempDir()}
+		options.Config.SilverTombstoneLife = -1
+		options.IndexMemory = func() int64 { return limit }
+		x.m = expect.Must(silver.Open(t.Context(), options))
+
+		for month := range int64(10) {
+			var changes []connectors.Change
+			for id := month * perMerge; id < (month+1)*perMerge; id++ {
+				for i, op := range []connectors.Op{cOp, dOp} {
+					offset := 2*id + int64(i) + 1
+					c := sentAt(unkeyed(op, offset, id), offset, 30*month)
+					c.Key = keyOf(id)
+					changes = append(changes, c)
+				}
+			}
+
+			x.merge(changes...)
+			expect.Equal(t, x.m.Runs.MemoryBytes() <= limit, true, name, month, x.m.Runs.MemoryBytes())
+		}
+
+		first := sentAt(unkeyed(cOp, 1, 0), 1<<20, 300)
+		first.Key = keyOf(0)
+		x.merge(first)
+		x.want()
+		expect.NoError(t, x.m.Close(t.Context()))
+	}
+}
+
 func TestAnOldTombstoneStopsOnlyWhatPredatesItsDelete(t *testing.T) {
 	t.Parallel()
 
 	insert, deletion := versioned(cOp, 2, 5), versioned(dOp, 4, 5)
-	again := sentAt(versioned(cOp, 8, 1), 8, 8)
+	again, deletedAgain := sentAt(versioned(cOp, 8, 1), 8, 8), sentAt(versioned(dOp, 9, 1), 9, 8)
+	sharing := []connectors.Change{versioned(cOp, 5, 6), versioned(cOp, 6, 7), versioned(dOp, 7, 7)}
+	backfill := backfilled(10, 0, 1)
+	for _, c := range []*connectors.Change{&again, &deletedAgain, &backfill} {
+		c.SourceTsNs += (8 * 24 * time.Hour).Nanoseconds()
+	}
+
 	for name, c := range map[string]struct {
 		later []connectors.Change
 		want  string
@@ -121,7 +165,13 @@ func TestAnOldTombstoneStopsOnlyWhatPredatesItsDelete(t *testing.T) {
 		"a backfill":                        {[]connectors.Change{sentAt(backfilled(7, 0, 4), 7, 8)}, ""},
 		"an old snapshot":                   {[]connectors.Change{sentAt(backfilled(7, 3, 4), 7, 8)}, ""},
 		"a new snapshot":                    {[]connectors.Change{sentAt(backfilled(7, 6, 1), 7, 8)}, "id=1 v=1\n"},
-		"the new row is deleted":            {[]connectors.Change{again, sentAt(versioned(dOp, 9, 1), 9, 8)}, ""},
+		"the new row is deleted":            {[]connectors.Change{again, deletedAgain}, ""},
+		"a repeat after a new row":          {[]connectors.Change{again, sentAt(insert, 9, 8)}, "id=1 v=1\n"},
+		"the delete is repeated too":        {[]connectors.Change{again, sentAt(insert, 9, 8), sentAt(deletion, 10, 8)}, "id=1 v=1\n"},
+		"a repeat after its delete":         {[]connectors.Change{again, deletedAgain, sentAt(insert, 10, 8)}, ""},
+		"a backfill of the deleted new row": {[]connectors.Change{again, deletedAgain, sentAt(backfill, 10, 8)}, ""},
+		"the old row has shared its key":    {append(sharing, again), "id=1 v=1\n"},
+		"a repeated delete is no new one":   {[]connectors.Change{sentAt(deletion, 7, 8), again}, "id=1 v=1\n"},
 	} {
 		changes := append([]connectors.Change{insert, deletion}, c.later...)
 		for cuts := range 1 << (len(changes) - 1) {
@@ -131,6 +181,22 @@ func TestAnOldTombstoneStopsOnlyWhatPredatesItsDelete(t *testing.T) {
 			expect.Equal(t, x.currentRows(1), c.want, name, cuts)
 		}
 	}
+}
+
+func TestAResentUpdateHidesNoChangeWithEqualValues(t *testing.T) {
+	t.Parallel()
+
+	update := versioned(uOp, 1, 5)
+	resent := []connectors.Change{update, rec(cOp, 2, 2, "v", long(1)), sentAt(update, 3, 0)}
+	inAnyBatches(t, byVersion, append(resent, versioned(dOp, 4, 5)), "id=2 v=1\n")
+	inAnyBatches(t, byVersion, append(resent, rec(uOp, 4, 1, "v", long(5), "a", long(7))), "id=1 a=7 v=5\nid=2 a=null v=1\n")
+}
+
+func TestAnEventFromEarlierInTheLogWinsByItsVersionWithinSevenDays(t *testing.T) {
+	t.Parallel()
+
+	set := func(c *config.Sink) { byVersion(c); c.SilverTombstoneLife = -1 }
+	inAnyBatches(t, set, []connectors.Change{versioned(cOp, 4, 1), sentAt(versioned(uOp, 2, 5), 5, 8)}, "id=1 v=5\n")
 }
 
 func TestALateVersionStartsBetweenItsNeighbors(t *testing.T) {

@@ -44,7 +44,8 @@ import (
 //	columns       TestColumnLaws: names, features and types of columns, and who changes them, change nothing
 //	partial       TestPartialUpdateLaws: updates that omit values, from several topics, with columns that appear late
 //	no key        TestKeylessLaws, TestKeylessOrderLaws, TestKeylessSourcesLaws: equal rows, rows that change, and truncates,
-//	              in any order of events at all
+//	              in any order of events at all; TestKeylessMigrationLaws, TestKeylessAddedColumnLaws: columns come and go
+//	versions      TestSequenceByLaws: backfills, events that are resent after weeks, and IDs that are used again, under silver.sequence.by
 //	sources       TestSourcesLaws: several databases feed one table, through one topic or each through its own
 //	maintenance   compactions, by the merger or by another writer, in between change nothing
 

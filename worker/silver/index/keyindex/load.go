@@ -96,7 +96,7 @@ func PutTombstone(x *index.Index, h fold.Hash, g index.Tombstone) {
 	switch e, ok, _ := x.Table.Get(h); {
 	case !ok:
 		x.Insert(x.AddTombstone(h, g))
-	case e.File == index.Dead && fold.Compare(x.Tombstone(e).TimedStamp(), g.TimedStamp()) < 0:
+	case e.File == index.Dead && g.Supersedes(x.Tombstone(e)):
 		x.ReplaceTombstone(e, g)
 	}
 }

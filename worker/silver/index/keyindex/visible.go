@@ -22,14 +22,14 @@ func (l *lake) Each(h fold.Hash, f func(index.Entry) bool) {
 	}
 
 	var newest index.Entry
-	var stamp fold.Stamp
+	var tombstone index.Tombstone
 	hasRow, goOn := false, true
 	see := func(e index.Entry) bool {
 		if !e.Gone() {
 			hasRow, goOn = true, f(e)
 		} else if !hasRow {
-			if g := l.rows.Tombstone(e); !newest.Gone() || fold.Compare(stamp, g.TimedStamp()) < 0 {
-				newest, stamp = e, g.TimedStamp()
+			if g := l.rows.Tombstone(e); !newest.Gone() || g.Supersedes(&tombstone) {
+				newest, tombstone = e, *g
 			}
 		}
 		return goOn

@@ -170,6 +170,9 @@ func (w *Work) line(c *currentKey) *replay.Line {
 	if c.base != nil && c.base.Image != nil && !reaches(pending, c.base.Stamp) {
 		pending = w.left(c.h) // the first release has changed the row without seeing the others
 	}
+	if w.Groups[c.group].flags&isReused != 0 {
+		pending = w.left(c.h)
+	}
 
 	for i := range pending {
 		l.Events = append(l.Events, w.restore(c.h, i))

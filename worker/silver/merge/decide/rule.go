@@ -50,7 +50,10 @@ const cancelCheckInterval = 4096
 
 // decideGroups applies the rule to each key, and marks for replay those that it cannot decide.
 func (w *Work) decideGroups(ctx context.Context) error {
-	w.reuseKeys()
+	if err := w.reuseKeys(ctx); err != nil {
+		return err
+	}
+
 	w.markRelated() // If a row has changed its key, the old and the new key depend on each other, and are replayed together.
 	w.Winners = slices.Grow(w.Winners, len(w.Groups))
 
@@ -193,8 +196,10 @@ func (w *Work) newestEvent(group *Group) int32 {
 
 	newest := group.head
 	for i := w.Events[newest].Next; i >= 0; i = w.Events[i].Next {
-		order := fold.Compare(w.Events[i].Stamp, w.Events[newest].Stamp)
-		if order > 0 || (order == 0 && w.Events[i].SameRecord(&w.Events[newest])) {
+		e, best := &w.Events[i], &w.Events[newest]
+		order := fold.Compare(e.Stamp, best.Stamp)
+		// Under silver.sequence.by a resent event equals all others with its values, such as the delete of its row.
+		if order > 0 || (order == 0 && (e.SameRecord(best) || (w.IsResent(best) && !w.IsResent(e)))) {
 			newest = i
 		}
 	}

@@ -2,7 +2,6 @@ package gather
 
 import (
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/worker/silver/index"
 	"sluice.io/sluice/worker/silver/merge/fold"
 )
 
@@ -29,21 +28,26 @@ func (g *Gatherer) followsLog(c *connectors.Change) bool {
 	return hasPosition(c) && (g.earlyReads == nil || !g.earlyReads[c.Record.EventID()])
 }
 
+// IsResent reports whether a change under silver.sequence.by has arrived after later ones of the log. sequence marks that in its stamp.
+func (g *Gatherer) IsResent(e *Event) bool {
+	return (e.Stamp.Exact || e.Stamp.Epoch < fold.FirstEpoch) && g.Table.Sequenced()
+}
+
 // Predates reports whether an event belongs to the row that a delete has removed, and not to a new one with its key. That takes an
-// earlier log position, or a snapshot's row that is not known to be newer.
-func (g *Gatherer) Predates(e *Event, deleted *index.Tombstone) bool {
+// earlier log position, or a snapshot's row that is not known to be newer. deletedMs is the Kafka time of the delete.
+func (g *Gatherer) Predates(e *Event, deleted fold.Stamp, deletedMs int64) bool {
 	c := g.Peek(e)
-	wasReadLater := c.SourceTsNs/1e6 > deleted.AtMs
+	wasReadLater := c.SourceTsNs/1e6 > deletedMs
 	switch {
 	case !g.Table.Sequenced():
-		return fold.Compare(e.Stamp, deleted.Stamp) <= 0 && (e.Stamp.Pos != "" || !wasReadLater)
+		return fold.Compare(e.Stamp, deleted) <= 0 && (e.Stamp.Pos != "" || !wasReadLater)
 	case e.Op != connectors.Read:
-		return e.Stamp.Exact || e.Stamp.Epoch < fold.FirstEpoch // That is how sequence marks a resent event.
-	case deleted.Stamp.Pos != "" && e.Stamp.Pos > deleted.Stamp.Pos:
+		return g.IsResent(e)
+	case deleted.Pos != "" && e.Stamp.Pos > deleted.Pos:
 		return false
 	case hasPosition(c):
 		return !g.followsLog(c)
 	}
 
-	return !wasReadLater || e.Stamp.Pos == deleted.Stamp.Pos
+	return !wasReadLater || e.Stamp.Pos == deleted.Pos
 }

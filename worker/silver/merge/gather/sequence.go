@@ -1,13 +1,14 @@
 package gather
 
 import (
+	"strconv"
+	"strings"
+
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/text/timetext"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/table/memo"
-	"strconv"
-	"strings"
 )
 
 // sequence returns the stamp of a change under silver.sequence.by. The position is the row's values in those columns; a delete uses
