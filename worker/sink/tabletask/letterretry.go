@@ -141,6 +141,7 @@ func (s *letterStates) doRetry(ctx context.Context) error {
 		s.refused.AddAll(r.needsRebuild[path]) // although another of their changes may have been applied
 	}
 
+	s.probe.decoded = s.probe.decoded.With(r.changes.Among(s.refused))
 	return s.endRetry(ctx, r, out)
 }
 

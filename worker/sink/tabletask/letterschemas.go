@@ -29,7 +29,7 @@ type schemaProbe struct {
 	// waiting is the number of letters that lacked their schemas in the last probe, and grown when that number last grew.
 	waiting int64
 	grown   time.Time
-	// decoded has the letters that have caused a retry. One that stays open nevertheless causes no further one.
+	// decoded has the letters that have caused a retry, or that one has decoded. Those that stay open nevertheless cause no further one.
 	decoded deadletter.Set
 }
 
