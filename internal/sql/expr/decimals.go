@@ -16,8 +16,9 @@ import (
 // maxProductScale is the number of places up to which a product of wide decimals is a decimal. That leaves 18 digits before the point.
 const maxProductScale = 20
 
-// minQuotientScale is the number of places that a quotient of wide decimals must keep to be a decimal.
-const minQuotientScale = 18
+// A quotient whose type would exceed 38 digits is a decimal only if it keeps minQuotientScale places, and its operands have at most
+// maxOperandDigits, as the sums of ordinary amounts do. Wider operands can have quotients that vanish in any number of places.
+const minQuotientScale, maxOperandDigits = 18, 28
 
 // decimalArithmetic computes with exact numbers, of which at least one is a decimal. If no decimal type has room for both the large and
 // the small results, the result is a double.
@@ -29,10 +30,15 @@ func (b *Binder) decimalArithmetic(op string, args []*Expr) (*Expr, error) {
 		return decimals(op, args, sparkScale)
 	case op == "*" && l.Scale+r.Scale <= maxProductScale:
 		return decimals(op, args, maxProductScale)
-	case op == "*" && !fitsDecimal(op, l, r), op == "/" && quotientType(l, r, sparkScale).Scale < min(quotientScale(l, r), minQuotientScale):
+	case op == "*" && !fitsDecimal(op, l, r), op == "/" && losesQuotient(l, r):
 		return approximated(op, args)
 	}
 	return decimals(op, args, sparkScale)
+}
+
+func losesQuotient(l, r schema.Type) bool {
+	kept := quotientType(l, r, sparkScale).Scale
+	return kept < quotientScale(l, r) && (kept < minQuotientScale || max(l.Precision, r.Precision) > maxOperandDigits)
 }
 
 // quotientScale returns the places that a quotient has unless its type would exceed 38 digits.
