@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/connectors/cdc/internal/js"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lakeformat"
 )
@@ -14,6 +15,9 @@ import (
 
 // IsDocument reports whether the rows of a shape are documents of MongoDB. Only they have forms without types.
 func IsDocument(s *connectors.Shape) bool { return s.Types == nil && s.Forms != nil }
+
+// PlainDecimal returns the text of a Decimal128 as a field at the top of a document has it.
+func PlainDecimal(text string) string { return js.PlainDecimal(text) }
 
 var relational = []string{"postgresql", "mysql", "mariadb", "sqlserver", "oracle", "db2", "informix", "vitess"}
 

@@ -131,9 +131,9 @@ func TestNestedIDsAndDatesHaveTheFormOfTopLevelOnes(t *testing.T) {
 	t.Parallel()
 	const hex = "65a000000000000000000001"
 	fields := `,"buyer":{"id": {"$oid": "` + hex + `"}, "at": [{"$date": 1500}, {"$date": -1000}], "uuid": ` + uuidID +
-		`, "paid": {"$numberDecimal": "9.50"}, "note": "{\"$oid\":\"x\"}"}`
-	plain := strconv.Quote(`{"id":"` + hex + `","at":["1970-01-01T00:00:01.5Z","1969-12-31T23:59:59Z"],"uuid":"` + uuidBytes +
-		`","paid":"9.50","note":"{\"$oid\":\"x\"}"}`)
+		`, "paid": [{"$numberDecimal": "9.50"}, {"$numberDecimal": "1E+3"}], "note": "{\"$oid\":\"x\"}"}`
+	plain := strconv.Quote(`{"id":"` + hex + `","at":["1970-01-01T00:00:01.500000Z","1969-12-31T23:59:59.000000Z"],"uuid":"` + uuidBytes +
+		`","paid":["9.50","1000"],"note":"{\"$oid\":\"x\"}"}`)
 
 	x := newWatched(t)
 	x.merge(x.document("c", "1", fields)...)

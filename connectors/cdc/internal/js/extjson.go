@@ -42,7 +42,7 @@ func (r *Reader) DocumentRow(s string, i int, slot *Slot) (connectors.Row, int) 
 				r.extended(raw, v, k)
 			}
 			if r.NativeTypes && v.Kind == schema.String && isDecimal(raw) {
-				*v = connectors.Text(plainDecimal(v.Str))
+				*v = connectors.Text(PlainDecimal(v.Str))
 				decimalFields = append(decimalFields, k)
 			}
 		}

@@ -51,9 +51,9 @@ func isDecimal(raw string) bool {
 // maxExponent is the largest magnitude of an exponent in the text of a Decimal128.
 const maxExponent = 6176
 
-// plainDecimal returns the text of a Decimal128 without an exponent, as queries need it: 1.5E+3 becomes 1500. NaN and the infinities
+// PlainDecimal returns the text of a Decimal128 without an exponent, as queries need it: 1.5E+3 becomes 1500. NaN and the infinities
 // stay as they are.
-func plainDecimal(text string) string {
+func PlainDecimal(text string) string {
 	mantissa, power, hasExponent := strings.Cut(text, "E")
 	if !hasExponent {
 		return text
