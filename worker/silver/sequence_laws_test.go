@@ -172,5 +172,6 @@ func describeVersions(sent []connectors.Change) string {
 		fmt.Fprintf(&b, "%s on day %d: %v of %d, a=%d v=%d%s, has position: %t\n", c.Record.EventID(),
 			c.Record.TimestampMs/(24*time.Hour).Milliseconds(), c.Op, row.Get("id").Int, row.Get("a").Int, v.Int, v.Str, c.Position != "")
 	}
+
 	return b.String()
 }

@@ -203,6 +203,7 @@ func (w *Work) newestEvent(group *Group) int32 {
 			newest = i
 		}
 	}
+
 	return newest
 }
 

@@ -245,8 +245,8 @@ func (p *player) upsert(l *Line, e *Event) {
 	case e.Kind == Base:
 		s.shadowed, s.tx, s.origin = nil, "", img.Origin
 	case insert:
-		isSameRow := p.DeletesWinTies && l.Row != nil && l.Row.By.Op == connectors.Read && tied(l.Row.By, e) // A backfill has copied it.
-		if l.Row != nil && s.complete && !isSameRow {                                                        // the old row is shadowed until its delete arrives
+		isBackfilled := p.DeletesWinTies && l.Row != nil && l.Row.By.Op == connectors.Read && tied(l.Row.By, e)
+		if l.Row != nil && s.complete && !isBackfilled { // the old row is shadowed until its delete arrives
 			if s.tx != e.Tx || e.Tx == "" {
 				s.tx, s.shadowed = e.Tx, nil
 			}
