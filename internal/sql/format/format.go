@@ -355,7 +355,7 @@ func csvRows(out *bufio.Writer, s schema.Schema, appendText func([]byte, string)
 }
 
 func appendCell(dst []byte, s string) []byte {
-	if s != "" && !needsQuotes(s) {
+	if s != "" && s != `\.` && !needsQuotes(s) { // PostgreSQL's COPY takes a line of \. for the end.
 		return append(dst, s...)
 	}
 

@@ -90,3 +90,10 @@ func TestBinaryFormats(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestCSVQuotesTheEndMarkerOfPostgres(t *testing.T) {
+	t.Parallel()
+	if got := string(appendCell(nil, `\.`)); got != `"\."` {
+		t.Errorf("the cell is %s", got)
+	}
+}
