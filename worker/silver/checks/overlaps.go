@@ -166,7 +166,7 @@ func overlapFinding(w *decide.Work, source *connectors.Source) mergestate.Findin
 		Kind:    kindDoubled,
 		Subject: subjectOverlap,
 		Text: "The table has no key, and a snapshot has sent rows that Debezium has also sent separately, so they probably appear twice. " +
-			"If the table has as many rows as the database, dismiss this notice.",
+			"Other rows may be missing, so the table can be wrong even if it has as many rows as the database.",
 	}
 
 	const useKeys = "# If some columns are unique, rebuild the table with them as silver.keys."
