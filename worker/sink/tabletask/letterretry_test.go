@@ -185,8 +185,8 @@ func TestARetryLeavesOldChangesToARebuild(t *testing.T) {
 		r.WantRows("s/b", "3 8")
 
 		r.requestRetry("t/0@0 t/0@1 t/0@2")
-		r.start("")
-		r.settle()
+		r.open("")
+		r.stepAfter(0)
 		expect.Equal(t, r.run.letterStates.probe.decoded, sinktest.Places("t/0@0 t/0@1 t/0@2"), "they cause no automatic retry")
 	})
 }
