@@ -18,10 +18,11 @@ import (
 )
 
 // A table that a connector writes cannot be dropped. If it is gone from the lake all the same, it was lost, and the backup has the only
-// copy. A running sink soon creates a new table in its place, which must not replace that copy either.
+// copy. A running sink soon creates a new table in its place, which must not replace that copy, even if the sink has since
+// stopped writing it.
 
-// setAsideVanished finds the tables that the destination has and the lake has lost, although a saved connector still writes them. It takes
-// the new tables in their places out of the cut.
+// setAsideVanished finds the tables that the destination has and the lake has lost, although a saved connector still writes them or has
+// created them again. It takes the new tables in their places out of the cut.
 func (r *replicator) setAsideVanished(c *cut) {
 	gone := slices.DeleteFunc(slices.Sorted(maps.Keys(r.previous.Tables)), func(path string) bool { return !r.isLost(c, path) })
 	if len(gone) == 0 {
@@ -30,6 +31,9 @@ func (r *replicator) setAsideVanished(c *cut) {
 
 	claims := c.savedClaims()
 	c.vanished = slices.DeleteFunc(gone, func(path string) bool {
+		if now := c.byPath[path]; now != nil && (now.isBronze() || now.isSilver()) {
+			return false
+		}
 		return !slices.ContainsFunc(claims, func(claim lineage.Claim) bool {
 			return claim.Path == path || (claim.Covers != nil && claim.Covers(path, ""))
 		})
@@ -168,7 +172,7 @@ func (m *manifest) tableOf(key string) string {
 
 // vanishedError returns the error of a run that has kept some tables. outcome says what has become of the others.
 func (r *replicator) vanishedError(tables []string, outcome string) error {
-	return fmt.Errorf("the lake has lost %s, which a connector still writes. The backup keeps its copy, and %s. To restore a table, stop "+
+	return fmt.Errorf("the lake has lost %s, which nobody has dropped. The backup keeps its copy, and %s. To restore a table, stop "+
 		"Sluice, move the table's directory out of the lake if the connector has created it again, and copy it from %s to %s. To give it "+
 		"up, delete that directory in the backup", strings.Join(tables, ", "), outcome, r.destination.URL(), r.lake.URL())
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"testing"
 
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
 )
 
@@ -66,6 +67,28 @@ func TestAVanishedTableStaysWhileAConnectorWritesIt(t *testing.T) {
 
 			destination.backUp(lake.replace(bronzePath, destination).replace(silverPath, destination))
 			destination.wantRows(3, 3, 3)
+		}
+	})
+}
+
+func TestATableThatASinkHasCreatedAgainNeverReplacesTheCopy(t *testing.T) {
+	inWorld(t, func(t *testing.T, lake, _ *world) {
+		destination := newWorld(t, "destination")
+		destination.backUp(lake)
+		want := destination.contents(silverPath)
+		lost := lake.open(silverPath)
+
+		lake.remove(silverPath)
+		_, err := delta.Create(lake.ctx, lake, silverPath, delta.CreateOptions{
+			Schema:        lost.Schema(),
+			Configuration: map[string]string{lakeformat.PropKeys: "id"},
+		})
+		lake.must(err)
+
+		_, err = Run(t.Context(), lake, destination, nil)
+		lake.wantError(err, "the lake has lost silver/db")
+		if !maps.Equal(want, destination.contents(silverPath)) {
+			t.Error("the only copy has changed")
 		}
 	})
 }

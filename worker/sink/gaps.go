@@ -180,8 +180,8 @@ func eventGapNotice(n notice.Notice, cfg *config.Sink, gaps []bronze.Gap) notice
 	return n
 }
 
-const onlyTheProducer = "They never reached the lake, so only the producer or a backup of Kafka can supply them. Add only the missing " +
-	"events, since others may be stored twice, and then dismiss this notice."
+const onlyTheProducer = "Unless a copy that `sluice backup` has made has them, only the producer or a backup of Kafka can supply them. " +
+	"Add only the missing events, since others may be stored twice, and then dismiss this notice."
 
 // describeCopies returns the sentences to append if some of the gaps consist of copies.
 func describeCopies(gaps []bronze.Gap) string {
