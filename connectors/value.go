@@ -168,6 +168,9 @@ type Declaration struct {
 	JSONTypes map[string]string
 	// Members are the members of the column that masks, exclusions and include lists have found in it.
 	Members []Member
+	// MaskedType and MaskedForm are the type and the form that a masked column had before its mask, in a shape with Types.
+	MaskedType schema.Type
+	MaskedForm string
 }
 
 // Member is a nested member that a property names.

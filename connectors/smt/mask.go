@@ -40,6 +40,7 @@ func newHash(columns []string, salt string) (editor, error) {
 			p.shape = copyShape(old)
 			for _, i := range p.at {
 				put(p.shape, old.Names[i], schema.Of(schema.String))
+				declareMasked(p.shape, old, i)
 			}
 		}
 		return p, nil
@@ -72,6 +73,27 @@ func newHash(columns []string, salt string) (editor, error) {
 		}
 		return out, nil
 	}, nil
+}
+
+// declareMasked keeps the type of column i of the shape old, if its values have other masks when they arrive without a schema.
+func declareMasked(masked, old *connectors.Shape, i int) {
+	if old.Types == nil || old.Types[i].Kind == schema.String || (formAt(old, i) == "" && old.Types[i].Kind != schema.Array) {
+		return
+	}
+
+	d := masked.Declared[old.Names[i]]
+	d.MaskedType = old.Types[i]
+	d.MaskedForm = formAt(old, i)
+	declare(masked, old.Names[i], d)
+}
+
+// BeforeMask makes silver.columns.mask hash the values that edit returns for each row or key of a change.
+func (c *Chain) BeforeMask(edit func(*connectors.Change, connectors.Row) connectors.Row) {
+	if mask := c.mask; mask != nil {
+		c.mask = func(change *connectors.Change, r connectors.Row) (connectors.Row, error) {
+			return mask(change, edit(change, r))
+		}
+	}
 }
 
 // MaskOf returns what silver.columns.mask makes of a text, or of the number or boolean that it spells.

@@ -76,6 +76,8 @@ func put(s *connectors.Shape, name string, t schema.Type) int {
 			Lifted:        d.Lifted,
 			TypedMemberOf: d.TypedMemberOf,
 			Members:       d.Members,
+			MaskedType:    d.MaskedType,
+			MaskedForm:    d.MaskedForm,
 			Postgres:      pgcolumn.Retyped(d.Postgres),
 		}
 	}

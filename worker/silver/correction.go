@@ -19,7 +19,7 @@ import (
 // useChosenKey makes the Merger follow what corrections have decided about the key. A key in the configuration takes precedence.
 func (m *Merger) useChosenKey(chosen rebuildlog.ChosenKey) {
 	if len(m.Config.SilverKeys) > 0 {
-		chosen.Columns, chosen.Former = nil, nil
+		chosen = rebuildlog.ChosenKey{Sharded: chosen.Sharded}
 	}
 	m.ChosenKey = chosen
 	m.Sharded = m.Sharded || chosen.Sharded
@@ -35,7 +35,7 @@ func (m *Merger) inheritChosenKey(old oldTable) {
 	if c := m.options.Correction; c != nil {
 		chosen = c.Key
 	} else if m.Migrating || len(m.Config.FormerKeys()) > 0 {
-		chosen.Columns, chosen.Former = nil, nil
+		chosen = rebuildlog.ChosenKey{Sharded: chosen.Sharded}
 	}
 	m.useChosenKey(chosen)
 }

@@ -28,6 +28,10 @@ func (g *topicGroup) filterWarning() []config.Problem {
 	if len(g.tables) > 0 && !slices.ContainsFunc(g.tables, func(c *tableCheck) bool { return !c.isRebuilt }) {
 		return nil
 	}
+	if g.hasUnread && !g.own.Appends() && !g.own.SilverManualRebuilds {
+		text := "The tables that were not checked will be rebuilt from bronze with the new silver.filter, or else get a notice that says why not."
+		return []config.Problem{warning(apitypes.EffectRebuild, text)}
+	}
 
 	text := "silver.filter does not remove the stored rows that fail it. To remove them, run `sluice table rebuild TABLE` for each table."
 	return []config.Problem{warning(apitypes.EffectFilter, apitypes.NewRowsWarning+text)}

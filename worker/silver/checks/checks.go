@@ -43,7 +43,7 @@ type check struct {
 var checks = []check{
 	{kind: kindDoubled, look: (*Watcher).checkCopy, looksWithoutEvents: true, describe: (*Watcher).describeDoubled},
 	{kind: kindOverwritten, look: (*Watcher).checkAppends, inspect: (*Watcher).recheckAppends, describe: describeOverwritten},
-	{kind: kindEncoded, look: (*Watcher).checkEncoded, describe: (*Watcher).describeEncoded},
+	{kind: kindEncoded, look: (*Watcher).checkEncoded, looksWithoutEvents: true, describe: (*Watcher).describeEncoded},
 	{kind: kindColumnLimit, look: (*Watcher).checkColumnLimit, describe: (*Watcher).describeColumnLimit},
 	{kind: kindUnset, describe: (*Watcher).describeUnset},
 	{kind: kindUnreadable, look: (*Watcher).checkTimes, describe: (*Watcher).describeUnreadable},

@@ -1,7 +1,6 @@
 package checks
 
 import (
-	"bytes"
 	"encoding/base64"
 	"fmt"
 	"regexp"
@@ -9,11 +8,9 @@ import (
 	"strings"
 
 	"sluice.io/sluice/connectors"
-	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/worker/silver/merge/decide"
 	"sluice.io/sluice/worker/silver/merge/gather"
-	"sluice.io/sluice/worker/silver/merge/routed"
 	"sluice.io/sluice/worker/silver/table/memo"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
@@ -63,7 +60,7 @@ func (wt *Watcher) checkEncoded(w *decide.Work) {
 		case c.After.IsZero():
 		case c.After.Shape.Types != nil:
 			lastTyped = &w.Events[i]
-		case (i == 0 || (n-1-i)%step == 0) && byDebezium(c):
+		case (i == 0 || (n-1-i)%step == 0) && gather.ByDebezium(c):
 			c = w.Peek(&w.Events[i])
 			for j, name := range c.After.Shape.Names {
 				k := cols.BySource(name)
@@ -82,7 +79,7 @@ func (wt *Watcher) checkEncoded(w *decide.Work) {
 		typed = lastTyped.Unpack().After
 	}
 
-	var names []string
+	names := slices.Clone(memo.Undecoded.Get(w.State.Findings, ""))
 	for name, l := range e.columns {
 		if k := cols.BySource(name); l != looksEncoded || k < 0 {
 			continue
@@ -99,9 +96,9 @@ func (wt *Watcher) checkEncoded(w *decide.Work) {
 		retract(w, kindEncoded)
 		return
 	}
-	note(w, mergestate.Finding{Kind: kindEncoded, Values: names})
+	note(w, mergestate.Finding{Kind: kindEncoded, Values: slices.Compact(names)})
 	if !typed.IsZero() {
-		noteTypes(w, typed.Shape)
+		w.NoteTypes(lastTyped.Unpack())
 	}
 }
 
@@ -138,24 +135,6 @@ func (wt *Watcher) describeEncoded(f mergestate.Finding) (text, repair string) {
 			"key.converter.schemas.enable=true\nvalue.converter.schemas.enable=true\n" +
 			"# If you cannot change the source, set silver.columns.types (docs/types.md#declaring-types).\n" +
 			"# If the values are right as they are, dismiss this notice." + asText
-}
-
-// byDebezium reports whether a change is from one of Debezium's connectors that encode decimals and times,
-// in an envelope or flattened. Maxwell and Canal also name mysql.
-func byDebezium(c *connectors.Change) bool {
-	if c.Source == nil {
-		return false
-	}
-	known := cdc.Relational(routed.InDatabase(c.Source))
-	if c.Raw.Source != "" || c.Source.Origin != nil || c.Source.Version != "" {
-		return known
-	}
-
-	marked := slices.ContainsFunc(c.Record.Headers, func(h connectors.Header) bool {
-		return h.Key == "__op" || strings.HasPrefix(h.Key, "__debezium.")
-	})
-	return (known || c.Source.Connector == "unknown") &&
-		(marked || bytes.Contains(c.Record.Value, []byte(`"__deleted"`)) || bytes.Contains(c.Record.Value, []byte(`"__op"`)))
 }
 
 // The words of names, as words joins them.

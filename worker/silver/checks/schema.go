@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/worker/silver/checks/advice"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/evolve/drift"
+	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/merge/decide"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/memo"
@@ -425,10 +426,15 @@ func (wt *Watcher) typeNotices() []notice.Notice {
 		return nil
 	}
 
+	repair := wt.rebuild()
+	if recipe, _ := rebuildlog.Of(m.Snap).Recipe(); recipe.Awaits(smt.TypesKey) && !m.Config.SilverManualRebuilds {
+		repair = "# No action is needed. Sluice rebuilds the table when it is its turn."
+	}
+
 	return []notice.Notice{{
 		Kind:   kindType,
 		Table:  wt.path,
-		Repair: wt.rebuild(),
+		Repair: repair,
 		Text: fmt.Sprintf("The table was created before %s was set: %s. New values that do not fit go to %s until it is rebuilt.",
 			smt.TypesKey, strings.Join(others, "; "), lakeformat.ColRescued),
 	}}

@@ -5,22 +5,12 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
-	"sluice.io/sluice/worker/silver/merge/decide"
+	"sluice.io/sluice/internal/text/spelling"
+	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table/known"
 	"sluice.io/sluice/worker/silver/table/memo"
 	"sluice.io/sluice/worker/silver/table/mergestate"
 )
-
-// noteTypes remembers the types of a shape for a rebuild.
-func noteTypes(w *decide.Work, shape *connectors.Shape) {
-	var s schema.Schema
-	for i, name := range shape.Names {
-		s.Fields = append(s.Fields, schema.Field{Name: name, Type: shape.Types[i], Nullable: true})
-	}
-	forms := make([]string, len(shape.Names))
-	copy(forms, shape.Forms)
-	markChanged(w, memo.DeclaredTypes.Put(&w.State.Findings, s, forms))
-}
 
 // InheritTypes gives a table that is about to be rebuilt the declared types among the findings of the old one. Bronze begins with the
 // events that lack them, which are then decoded.
@@ -50,4 +40,19 @@ func InheritTypes(t *known.Table, old mergestate.Findings) error {
 	memo.DeclaredTypes.Put(&t.State.Findings, s, forms) // for the next rebuild
 	t.Unsaved = true
 	return nil
+}
+
+// MaskedColumns returns the masked columns among the declared types of a table, with the types that they have before their masks. Their
+// method Typed decodes what a rebuild is about to mask.
+func MaskedColumns(l mergestate.Findings, masks []string) *evolve.Columns {
+	columns := evolve.New(schema.Schema{}, evolve.Policy{})
+	s, forms, _ := memo.DeclaredTypes.Get(l) // InheritTypes reports damage.
+	for i, field := range s.Fields[:min(len(s.Fields), len(forms))] {
+		if spelling.Lists(masks, field.Name, nil) {
+			shape := &connectors.Shape{Names: []string{field.Name}, Types: []schema.Type{field.Type}, Forms: forms[i : i+1]}
+			columns.Observe(connectors.Row{Shape: shape, Values: []connectors.Value{connectors.NullValue()}}, false)
+		}
+	}
+
+	return columns
 }

@@ -30,13 +30,17 @@ type (
 	}
 
 	// ColumnsReleased follows Opened if an operator has decided to store columns that the table, or its replacement, has held.
-	ColumnsReleased struct{}
+	ColumnsReleased struct {
+		// HasFailed reports whether a correction has already tried to rebuild the table with them.
+		HasFailed bool
+	}
 
 	// CorrectionDue reports that a rebuild would make the table right, and is safe.
 	CorrectionDue struct{ Correction *rebuildlog.Correction }
 
-	// CorrectionOutdated takes the place of Started if the configuration has changed since the table's correction was found to be safe.
-	CorrectionOutdated struct{}
+	// CorrectionPostponed follows Started if the configuration has changed since the table's correction was found to be safe, or if the
+	// node is correcting another table. The correction does not count as tried.
+	CorrectionPostponed struct{}
 
 	// FirstMerge reports that the next merge may create the table, or its replacement.
 	FirstMerge struct{}
@@ -91,25 +95,25 @@ type (
 	}
 )
 
-func (Started) isEvent()            {}
-func (BronzeIncomplete) isEvent()   {}
-func (Opened) isEvent()             {}
-func (SettingsConflict) isEvent()   {}
-func (ColumnsReleased) isEvent()    {}
-func (CorrectionDue) isEvent()      {}
-func (CorrectionOutdated) isEvent() {}
-func (FirstMerge) isEvent()         {}
-func (CaughtUp) isEvent()           {}
-func (CopyBegun) isEvent()          {}
-func (PassCopied) isEvent()         {}
-func (UndoRequested) isEvent()      {}
-func (Restored) isEvent()           {}
-func (Refetched) isEvent()          {}
-func (UndoFailed) isEvent()         {}
-func (RowsChanged) isEvent()        {}
-func (Replaced) isEvent()           {}
-func (SourceMigrated) isEvent()     {}
-func (MigrationConflict) isEvent()  {}
+func (Started) isEvent()             {}
+func (BronzeIncomplete) isEvent()    {}
+func (Opened) isEvent()              {}
+func (SettingsConflict) isEvent()    {}
+func (ColumnsReleased) isEvent()     {}
+func (CorrectionDue) isEvent()       {}
+func (CorrectionPostponed) isEvent() {}
+func (FirstMerge) isEvent()          {}
+func (CaughtUp) isEvent()            {}
+func (CopyBegun) isEvent()           {}
+func (PassCopied) isEvent()          {}
+func (UndoRequested) isEvent()       {}
+func (Restored) isEvent()            {}
+func (Refetched) isEvent()           {}
+func (UndoFailed) isEvent()          {}
+func (RowsChanged) isEvent()         {}
+func (Replaced) isEvent()            {}
+func (SourceMigrated) isEvent()      {}
+func (MigrationConflict) isEvent()   {}
 
 // Action is a step that a task performs for a table. After a crash between or within Actions, the next run arrives at the same result.
 type Action string

@@ -5,8 +5,9 @@ import "sluice.io/sluice/worker/silver/table/mergestate"
 // Next returns the Actions that an event calls for, in their order, and the state of the table after them. The order is part of the
 // stored format, since a node of another release may take over after any of them.
 func Next(s State, e Event, p Policy) (State, []Action) {
-	if due, isDue := e.(CorrectionDue); isDue {
-		return s.correct(due)
+	if due, isDue := e.(CorrectionDue); isDue { // It may also resolve the conflict of a blocked table.
+		s.Blocker = nil
+		return s.withReplacement("", nil, due.Correction), []Action{Close, BeginRebuild, Restart}
 	}
 	if s.Phase == Blocked { // The other ways out, a request and a change of settings, restart the task.
 		return s, nil
@@ -20,14 +21,14 @@ func Next(s State, e Event, p Policy) (State, []Action) {
 			s.tried = true
 			return s.cancel(ReportRefusal, RequestCancel)
 		}
-	case CorrectionOutdated:
-		return s.cancel(RequestCancel)
+	case CorrectionPostponed:
+		return s.cancel()
 	case Opened:
 		s.opened = true
 	case SettingsConflict:
 		return s.resolve(e, p)
 	case ColumnsReleased:
-		return s.refill()
+		return s.refill(e)
 	case FirstMerge:
 		if s.Phase == Live {
 			s.Phase = Filling
@@ -51,7 +52,7 @@ func Next(s State, e Event, p Policy) (State, []Action) {
 		s.tried = true
 		return s.withoutReplacement(), nil
 	case SourceMigrated:
-		return s.withReplacement("", &e.Migration), []Action{Close, BeginRebuild, Restart}
+		return s.withReplacement("", &e.Migration, nil), []Action{Close, BeginRebuild, Restart}
 	case MigrationConflict:
 		return s.block(e), []Action{Close}
 	}
@@ -68,7 +69,7 @@ func (s State) start() (State, []Action) {
 		return s.cancel()
 	case s.Pending == Rebuild:
 		s.Pending = None
-		return s.withReplacement("", nil), []Action{BeginRebuild, DropRequest, Rewind}
+		return s.withReplacement("", nil, s.Correction), []Action{BeginRebuild, DropRequest, Rewind}
 	case s.Replacing():
 		return s, []Action{Rewind}
 	}
@@ -122,25 +123,12 @@ func (s State) resolve(e SettingsConflict, p Policy) (State, []Action) {
 }
 
 // refill rebuilds a table, so that the rows that it has get the values of released columns.
-func (s State) refill() (State, []Action) {
-	if s.tried { // Bronze cannot restore the table, so only new rows get the values.
+func (s State) refill(e ColumnsReleased) (State, []Action) {
+	if s.tried || e.HasFailed { // Bronze cannot restore the table, so only new rows get the values.
 		return s, []Action{ForgetHolds}
 	}
 	s.Pending = Rebuild
 	return s, []Action{RepeatRebuild, ForgetHolds, Restart}
-}
-
-// correct begins the rebuild of a correction. It may also resolve the conflict of a blocked table, which is not open.
-func (s State) correct(e CorrectionDue) (State, []Action) {
-	actions := []Action{BeginRebuild, Restart}
-	if s.Phase != Blocked {
-		actions = append([]Action{Close}, actions...)
-	}
-
-	s = s.withReplacement("", nil)
-	s.Correction = e.Correction
-	s.Blocker = nil
-	return s, actions
 }
 
 func (s State) block(cause Blocker) State {

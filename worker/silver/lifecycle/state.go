@@ -86,7 +86,8 @@ type State struct {
 	Dir string
 	// Migration is nil unless the source has caused the rebuild.
 	Migration *admin.Migration
-	// Correction is nil unless the task has decided on the rebuild itself. Only Recover reads it.
+	// Correction is nil unless the task has decided on the rebuild itself. Only Recover reads it. It stays if the rebuild
+	// starts over, but a new request takes its place.
 	Correction *rebuildlog.Correction
 	// Incomplete reports whether the table that readers see has yet to catch up for the first time. That lasts through a rebuild. If the
 	// table takes the place of a deleted one, a gold table must not exchange its complete result for one that is made of these rows.
@@ -141,13 +142,13 @@ func (s State) withoutReplacement() State {
 }
 
 // withReplacement returns the state in which changes go to a replacement. cause is nil for a rebuild from all of bronze.
-func (s State) withReplacement(dir string, cause *admin.Migration) State {
+func (s State) withReplacement(dir string, cause *admin.Migration, correction *rebuildlog.Correction) State {
 	s.Phase = Rebuilding
 	if cause != nil {
 		s.Phase = AwaitingCopy
 	}
 	s.Dir = dir
 	s.Migration = cause
-	s.Correction = nil
+	s.Correction = correction
 	return s
 }

@@ -17,6 +17,8 @@ import (
 // directory of the replacement. Of the others, only the existence matters.
 const (
 	requestContent = "{}\n"
+	// repeatContent is that of a request which only makes a correction start over.
+	repeatContent  = `{"repeats":true}` + "\n"
 	fillingContent = `{"version":1}` + "\n"
 )
 
@@ -53,7 +55,7 @@ func Read(ctx context.Context, lake objstore.Bucket, path string) (State, error)
 	if err != nil || dir == "" {
 		return s, err
 	}
-	return s.withReplacement(dir, cause), nil
+	return s.withReplacement(dir, cause, nil), nil
 }
 
 // Recover is like Read, but first cleans up after a rebuild that has already replaced the table.
@@ -72,6 +74,18 @@ func Recover(ctx context.Context, lake objstore.Bucket, path string) (State, err
 	if err != nil {
 		return s, err
 	}
+
+	if s.Pending == Rebuild && s.Correction != nil {
+		request, err := lake.Get(ctx, objectKey(path, lakeformat.RebuildRequest))
+		if string(request) != repeatContent {
+			s.Correction = nil
+		}
+		if errors.Is(err, objstore.ErrNotFound) { // The task has taken it meanwhile.
+			return Recover(ctx, lake, path)
+		}
+		return s, err
+	}
+
 	if s.Pending != None {
 		return s, nil
 	}
@@ -94,9 +108,13 @@ func Submit(ctx context.Context, lake objstore.Bucket, path string, r Request) e
 	return Store(ctx, lake, path, &State{}, actions[r])
 }
 
-// Repeat is like submitting Rebuild, but leaves a cancellation in force.
+// Repeat is like submitting Rebuild, but leaves a cancellation in force, and a correction stays one.
 func Repeat(ctx context.Context, lake objstore.Bucket, path string) error {
-	return Store(ctx, lake, path, &State{}, RepeatRebuild)
+	correction, err := admin.CorrectionOf(ctx, lake, path)
+	if err != nil {
+		return err
+	}
+	return Store(ctx, lake, path, &State{Correction: correction}, RepeatRebuild)
 }
 
 // Store performs an Action on the objects of a table. s is the state that Next has returned with it. BeginRebuild sets its Dir.
@@ -121,7 +139,14 @@ func write(ctx context.Context, lake objstore.Bucket, path string, s *State, a A
 		}
 		return put(lakeformat.RebuildRequest, requestContent)
 	case RepeatRebuild:
-		return put(lakeformat.RebuildRequest, requestContent)
+		if s.Correction == nil {
+			return put(lakeformat.RebuildRequest, requestContent)
+		}
+		err := lake.PutIfAbsent(ctx, objectKey(path, lakeformat.RebuildRequest), []byte(repeatContent))
+		if errors.Is(err, objstore.ErrExists) { // Any request starts over.
+			return nil
+		}
+		return err
 	case RequestCancel:
 		if err := put(lakeformat.RebuildCancel, requestContent); err != nil {
 			return err

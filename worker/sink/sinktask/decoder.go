@@ -21,6 +21,9 @@ func (u *TaskRun) Decoder(cfg *config.Sink) (connectors.Decoder, error) {
 	if err != nil {
 		return nil, err
 	}
+	if u.BeforeMask != nil {
+		chain.BeforeMask(u.BeforeMask())
+	}
 
 	o := u.Runner.decoderOptions(cfg, u.Notices)
 	o.MayExtend = bans.ExtendUnerased(u.Hard, func() (objstore.Bucket, error) { return u.Runner.Host.Lake(u.Hard, cfg.LakeURL) }, "")

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster"
@@ -42,6 +43,8 @@ type TaskRun struct {
 	AwaitTopic func(c *kafka.Client, name string, partitions []int32) (kafka.Topic, error)
 	Ctx, Hard  context.Context
 	Polls      *idle.Group // set by WithPolls
+	// BeforeMask, if set, returns the argument of smt.Chain.BeforeMask for each new decoder.
+	BeforeMask func() func(*connectors.Change, connectors.Row) connectors.Row
 }
 
 // NewRun returns what packages partitiontask and tabletask need for a run.

@@ -31,7 +31,7 @@ var errNoMemory = errors.New("no room to read another version")
 func (run *tableRun) readVersion(ctx context.Context, input *bronzeInput, version, last int64,
 	holdsMemory bool) ([]silver.Batch, int64, error) {
 	cached, isCached := input.cache.Cached(input.identity.id, version)
-	if isCached && !run.containsErasedRows(cached) {
+	if isCached && !run.containsErasedRows(cached) && !run.decodesMasked() {
 		return batchesOf(input.path, version, run.ownPacks(cached.Packs)), cached.Bytes, nil
 	}
 

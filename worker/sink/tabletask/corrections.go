@@ -30,6 +30,8 @@ type review struct {
 	// isOpen reports whether the table may need a correction even if it gets no more changes. seenAt is its mergedAt at the last review.
 	isOpen bool
 	seenAt time.Time
+	// hasReleased reports whether released columns wait for a correction.
+	hasReleased bool
 	// expireBefore is the version before which all others expire early, or 0. The goroutine that vacuums reads it.
 	expireBefore atomic.Int64
 }
@@ -54,7 +56,7 @@ func (table *silverTable) firstRecipe() *rebuildlog.Recipe {
 
 // readersTable returns the table that readers see. Its Snapshot is nil if it does not exist, or if its Merger has to load it again.
 func (table *silverTable) readersTable(ctx context.Context) (t correction.Table, err error) {
-	t = correction.Table{Config: table.cfg, Topics: table.ownTopics()}
+	t = correction.Table{Config: table.cfg, Topics: table.ownTopics(), HasReleased: table.review.hasReleased}
 	if m := table.merger; m != nil && !m.rebuilding {
 		if t.State = m.table.State; t.State != nil {
 			t.Snapshot = m.table.Snap
@@ -68,6 +70,23 @@ func (table *silverTable) readersTable(ctx context.Context) (t correction.Table,
 	}
 	t.State, err = silver.StateAt(ctx, t.Snapshot)
 	return t, err
+}
+
+// noteAppendedChange raises a notice if the stored rows of an appended table were made with other properties than its next ones.
+func (table *silverTable) noteAppendedChange(s *delta.Snapshot) {
+	if !table.isAppended() || table.isReplacing() || table.cfg.SilverManualRebuilds || s == nil || s.NumFiles() == 0 {
+		return
+	}
+	c := correction.ForAppended(s, table.mergerConfig())
+	if c == nil {
+		return
+	}
+
+	n, notices := lifecycle.NotCorrected(table.name(), c, correction.IsAppended), table.run.env.Notices
+	n.Information = true
+	if !slices.Contains(notices.Keys(n.Kind), n.Key) { // That of a failed rebuild says more.
+		notices.Raise(n)
+	}
 }
 
 // recordRecipe stores the present configuration in the table's recipe. It must precede the first merge of a run.
@@ -129,12 +148,10 @@ type corrections struct{ run *tableRun }
 
 // afterStep implements stepHook.
 func (h corrections) afterStep(ctx context.Context, tables []*silverTable) error {
-	turn := &h.run.env.Runner.Corrections
 	if slices.ContainsFunc(tables, (*silverTable).isCorrecting) {
-		turn.Keep(h.run.env)
 		return nil
 	}
-	turn.Release(h.run.env)
+	h.run.env.Runner.Corrections.Release(h.run.env)
 
 	for _, table := range tables {
 		_, hasConflict := table.state.Blocker.(lifecycle.SettingsConflict)
@@ -151,6 +168,29 @@ func (h corrections) afterStep(ctx context.Context, tables []*silverTable) error
 }
 
 func (table *silverTable) isCorrecting() bool { return table.state.Correction != nil }
+
+// resumeCorrection goes on with the correction of an earlier run if it may. Otherwise the old table gets the changes until a later one.
+func (table *silverTable) resumeCorrection(ctx context.Context) error {
+	c, env := table.state.Correction, table.run.env
+	if c == nil || (c.Config == rebuild.ConfigDigest(table.cfg) && env.Runner.Corrections.Take(env)) {
+		return nil
+	}
+	return table.handle(ctx, lifecycle.CorrectionPostponed{})
+}
+
+// releaseColumns has the open table rebuilt with the columns that an operator has released.
+func (table *silverTable) releaseColumns(ctx context.Context) error {
+	isCorrection, hasFailed := correction.Table{Config: table.cfg}.Releases(table.review.recipe)
+	if table.isReplacing() {
+		isCorrection, hasFailed = false, false
+	}
+
+	table.review.hasReleased = isCorrection && !hasFailed
+	if table.review.hasReleased {
+		return nil
+	}
+	return table.handle(ctx, lifecycle.ColumnsReleased{HasFailed: hasFailed})
+}
 
 // reviewCorrections begins the table's next correction if it may, which ends the run.
 func (table *silverTable) reviewCorrections(ctx context.Context) error {
@@ -224,6 +264,8 @@ func (table *silverTable) leaveToOperator(ctx context.Context, due *rebuildlog.C
 type badReplacement struct {
 	table  *silverTable
 	reason string
+	// next is nil unless another attempt can succeed.
+	next *rebuildlog.Correction
 }
 
 // Error implements error.
@@ -250,7 +292,7 @@ func (run *tableRun) refuseNewLetters(ctx context.Context, path string, refused 
 	isApplied := correction.Table{Snapshot: old, Config: table.cfg, Topics: table.ownTopics()}.Applied(letters)
 	for _, l := range refused {
 		if place := deadletter.PlaceOf(l.Record); isApplied(place) {
-			return &badReplacement{table, correction.NewDeadLetter(place)}
+			return &badReplacement{table: table, reason: correction.NewDeadLetter(place)}
 		}
 	}
 	return nil
@@ -258,10 +300,19 @@ func (run *tableRun) refuseNewLetters(ctx context.Context, path string, refused 
 
 // discardIfBad gives up a correction if it is the cause of a step's error. It returns any other error as it is.
 func discardIfBad(ctx context.Context, err error) error {
-	if bad, ok := errors.AsType[*badReplacement](err); ok {
+	bad, isBad := errors.AsType[*badReplacement](err)
+	switch {
+	case !isBad:
+		return err
+	case bad.next == nil:
 		return bad.table.abandon(ctx, bad)
 	}
-	return err
+
+	err = bad.table.handle(ctx, lifecycle.CorrectionDue{Correction: bad.next})
+	if errors.Is(err, errRestart) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errRestart, err) // The table is closed.
 }
 
 // checkReplacement returns a *badReplacement unless the closed replacement differs from the table only as its correction intends.
@@ -279,7 +330,7 @@ func (table *silverTable) checkReplacement(ctx context.Context) error {
 
 	replacement, err := delta.Open(ctx, run.lake, table.mergePath())
 	if errors.Is(err, delta.ErrNotTable) {
-		return &badReplacement{table, "no record would result in a row"}
+		return &badReplacement{table: table, reason: "no record would result in a row"}
 	}
 	if err != nil {
 		return err
@@ -301,7 +352,7 @@ func (table *silverTable) checkReplacement(ctx context.Context) error {
 
 	fault, err := comparison.Fault(ctx)
 	if fault != "" {
-		return &badReplacement{table, fault}
+		return &badReplacement{table, fault, comparison.Next}
 	}
 	return err
 }

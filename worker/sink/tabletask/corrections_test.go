@@ -135,7 +135,7 @@ func TestANodeCorrectsOneTableAtATime(t *testing.T) {
 		r.mergeAll("")
 
 		other := r.owner.NewRun(sinktest.PartitionTask("u", 0)).TaskRun
-		r.owner.Corrections.Keep(other)
+		r.owner.Corrections.Take(other)
 		r.start(twice)
 		r.settle()
 		r.wantLive("s/a", 0)
@@ -449,4 +449,260 @@ func TestOldVersionsExpireAfterANewMask(t *testing.T) {
 			expect.Equal(t, len(r.Notices.All()) == 0, c.expires, r.Notices.All())
 		})
 	}
+}
+
+func TestATableWithDuplicatesGainsAKey(t *testing.T) {
+	// Each event is an operation, and its rows before and after as the digits of id and n.
+	for name, c := range map[string]struct{ events, want string }{
+		"an update that the snapshot has too":  {"r::12 u:11:12", "1:2"},
+		"a stale row that was updated":         {"r::12 u:11:12 u:12:13", "1:3"},
+		"a stale row that was deleted":         {"r::12 u:11:12 d:12:", ""},
+		"an equal row was deleted":             {"c::11 c::11 c::11 d:11: d:11:", "1:1"},
+		"the older row was deleted":            {"c::11 c::12 d:11:", "1:2"},
+		"the newer row was deleted":            {"c::11 c::12 u:12:13 d:13:", "1:1"},
+		"the newer row got another id":         {"c::11 c::12 u:12:22", "1:1 2:2"},
+		"a row got the id, and was deleted":    {"c::11 c::22 u:22:12 d:12:", "1:1"},
+		"a row is left beside a stale one too": {"r::22 u:21:22 d:22: c::11 c::11 d:11:", "1:1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withBothRouters(t, "", func(_ *testing.T, r *rig) {
+				row := func(digits string) string {
+					if digits == "" {
+						return ""
+					}
+					return fmt.Sprintf(`"id":%c,"n":%c`, digits[0], digits[1])
+				}
+
+				var s source
+				for event := range strings.FieldsSeq(c.events) {
+					parts := strings.Split(event, ":")
+					r.send("t", 0, s.event(parts[0], "", row(parts[1]), row(parts[2])))
+				}
+				r.mergeAll("")
+
+				r.send("t", 0, s.event("c", `"id":9`, "", row("99")))
+				r.mergeAll("")
+				want := strings.TrimSpace(c.want + " 9:9")
+				r.WantRows("s/a", want, "id", "n")
+				r.WantOpenLetters("")
+				r.WantNotices("")
+
+				r.submit("s/a", lifecycle.Rebuild)
+				r.mergeAll("")
+				r.WantRows("s/a", want, "id", "n")
+				r.wantLive("s/a", 2)
+			})
+		})
+	}
+}
+
+func TestATableWithTooManyDeletedDuplicatesKeepsItsRows(t *testing.T) {
+	simulate(t, "", func(_ *testing.T, r *rig) {
+		var s source
+		var words strings.Builder
+		words.WriteString(s.event("c", "", "", `"id":1,"n":0`))
+		for range 1001 {
+			words.WriteString(s.event("c", "", "", `"id":1,"n":1`) + s.event("d", "", `"id":1,"n":1`, ""))
+		}
+
+		r.send("t", 0, words.String()+s.event("c", `"id":9`, "", `"id":9,"n":9`))
+		r.mergeAll("")
+		r.wantNotCorrected("1 rows would vanish")
+		r.WantRows("s/a", "1")
+	})
+}
+
+// failsForFive makes a dead letter of a row whose n is 5.
+const failsForFive = " silver.columns.computed={'x':1/(after.n-5)} "
+
+func TestACorrectionThatStartsOverIsStillCompared(t *testing.T) {
+	begin := func(r *rig) {
+		r.send("t", 0, `a1,"n":5 a2,"n":6`)
+		r.mergeAll("")
+		r.open(failsForFive)
+		expect.Equal(r.T, r.stepUntilIdle(), errRestart)
+		r.stop()
+	}
+
+	simulateCase(t, "an erasure repeats it", "", func(_ *testing.T, r *rig) {
+		begin(r)
+		r.Must(lifecycle.Repeat(r.ctx, r.Lake, "s/a"))
+		r.mergeAll(failsForFive)
+		r.wantNotCorrected("would become a dead letter")
+		r.WantRows("s/a", "1 2")
+	})
+
+	simulateCase(t, "a request takes its place, and is repeated", "", func(_ *testing.T, r *rig) {
+		begin(r)
+		r.submit("s/a", lifecycle.Rebuild)
+		r.Must(lifecycle.Repeat(r.ctx, r.Lake, "s/a"))
+		r.mergeAll(failsForFive)
+		r.wantLive("s/a", 1)
+		r.WantRows("s/a", "2")
+	})
+}
+
+func TestAReleasedColumnAppliesNewPropertiesOnlyAfterAComparison(t *testing.T) {
+	const approves = " columns.approved=t.id,t.n,t.x,t.gross,t.pin "
+	play := func(r *rig, settings string, first func(settings string)) {
+		r.send("t", 0, `a1,"n":5`)
+		r.mergeAll("")
+		r.send("t", 0, `a2,"n":6,"pin":7`)
+		r.mergeAll("")
+
+		first(settings)
+		r.mergeAll(settings + approves)
+		r.mergeAll(settings + approves)
+	}
+
+	for name, first := range map[string]func(*rig) func(string){
+		"at once":              func(*rig) func(string) { return func(string) {} },
+		"after the correction": func(r *rig) func(string) { return r.mergeAll },
+		"during the correction": func(r *rig) func(string) {
+			return func(settings string) {
+				r.open(settings)
+				expect.Equal(r.T, r.stepUntilIdle(), errRestart)
+			}
+		},
+	} {
+		const reviews = "topics=t columns.new=review columns.approved=t.id,t.n,t.x,t.gross"
+		simulateCase(t, name+", with a loss", reviews, func(_ *testing.T, r *rig) {
+			play(r, failsForFive, first(r))
+			r.wantNotCorrected("would become a dead letter")
+			r.WantRows("s/a", "1 2")
+			r.WantNotices("rebuild-abandoned:s/a")
+		})
+
+		simulateCase(t, name+", without", reviews, func(_ *testing.T, r *rig) {
+			play(r, twice, first(r))
+			r.WantRows("s/a", "10:null 12:7", "gross", "pin")
+			r.WantNotices("")
+		})
+	}
+}
+
+func TestACorrectionFromAnotherNodeWaitsForItsTurn(t *testing.T) {
+	withBothRouters(t, "", func(_ *testing.T, r *rig) {
+		r.send("t", 0, `a1,"n":5`)
+		r.mergeAll("")
+		r.open(twice)
+		expect.Equal(r.T, r.stepUntilIdle(), errRestart)
+		r.stop()
+
+		other := r.owner.NewRun(sinktest.PartitionTask("u", 0)).TaskRun
+		expect.Equal(r.T, r.owner.Corrections.Take(other), false, "during a restart")
+		sinktest.Pass(time.Minute)
+		expect.Equal(r.T, r.owner.Corrections.Take(other), true)
+
+		r.send("t", 0, `a2,"n":6`)
+		r.start(twice)
+		r.settle()
+		r.wantLive("s/a", 0)
+		r.WantRows("s/a", "1:null 2:12", "id", "gross")
+
+		r.owner.Corrections.Release(other)
+		sinktest.Pass(time.Minute)
+		r.WantRows("s/a", "1:10 2:12", "id", "gross")
+	})
+}
+
+func TestANoticeAdvisesNoRebuildThatIsQueued(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		const typed = "silver.columns.types=n:decimal(5,1)"
+		advisesRebuild := func() bool { return strings.Contains(r.Notice("type-not-applied", "s/a").Repair, "table rebuild") }
+		r.send("t", 0, `a1,"n":5`)
+		r.mergeAll("")
+		r.expire("t")
+
+		r.IsUpgrading.Store(true)
+		r.mergeAll(typed)
+		r.WantNotices("type-not-applied:s/a")
+		expect.Equal(t, advisesRebuild(), false)
+
+		r.IsUpgrading.Store(false)
+		r.mergeAll(typed)
+		r.wantNotCorrected("would lose")
+		expect.Equal(t, advisesRebuild(), true)
+	})
+}
+
+func TestAnAppendedTableGetsANoticeInsteadOfACorrection(t *testing.T) {
+	withBothRouters(t, appended, func(t *testing.T, r *rig) {
+		r.send("t", 0, `a1,"n":5`)
+		r.mergeAll(twice)
+		r.mergeAll(twice + "commit.interval.ms=300")
+		r.WantNotices("")
+
+		r.Configure(thrice)
+		r.send("t", 0, `a2,"n":6`)
+		r.mergeAll(thrice)
+		r.wantNotCorrected("it is appended")
+		expect.Equal(t, r.Notice(apitypes.KindRebuildAbandoned, "s/a").Information, true)
+
+		r.submit("s/a", lifecycle.Rebuild)
+		r.mergeAll(thrice)
+		r.WantRows("s/a", "15 18", "gross")
+		r.WantNotices("")
+	})
+}
+
+func TestNewPropertiesRebuildUpToAHundredMillionRecords(t *testing.T) {
+	simulate(t, "", func(t *testing.T, r *rig) {
+		r.send("t", 0, `a1,"n":5`)
+		r.mergeAll("")
+		run := r.open(twice)
+		table := run.tables.all[0]
+		old := expect.Must(table.readersTable(r.ctx))
+		due, _ := old.Due(table.review.recipe, time.Now())
+
+		obstacleAt := func(records int) string {
+			s := r.Snapshot("bronze/t")
+			c := s.Table().NewCommit(s)
+			for f := range s.Files() {
+				larger := *f
+				larger.Path = fmt.Sprint(records) + f.Path
+				r.Must(r.Lake.Put(r.ctx, "bronze/t/"+larger.Path, expect.Must(r.Lake.Get(r.ctx, "bronze/t/"+f.Path))))
+				larger.Stats = strings.Replace(f.Stats, fmt.Sprintf(`"numRecords":%d`, numRecords(s)), fmt.Sprintf(`"numRecords":%d`, records), 1)
+				c.Remove(f)
+				c.Append(larger)
+			}
+
+			r.Must(c.Do(r.ctx).Err)
+			return expect.Must(old.Obstacle(r.ctx, due, table.review.recipe, table.restoreOf(old.Snapshot)))
+		}
+
+		expect.Equal(t, obstacleAt(100_000_000), "")
+		expect.Equal(t, strings.Contains(obstacleAt(100_000_001), "over 100 million"), true)
+		due.Decision = "shards"
+		expect.Equal(t, obstacleAt(100_000_002), "", "for another cause")
+	})
+}
+
+func numRecords(s *delta.Snapshot) int64 {
+	records, _ := s.NumRecords()
+	return records
+}
+
+func TestACorrectionKeepsTheFormOfID(t *testing.T) {
+	const document = `{"id":"\"x\""}|{"after":"{\"_id\":\"x\",\"n\":5}","op":"c",` +
+		`"source":{"connector":"mongodb","name":"s","db":"d","collection":"a","ts_ms":1,"ord":1}}`
+	play := func(r *rig, settings string) {
+		r.Configure("silver.mongo.types=strict")
+		r.send("t", 0, document)
+		r.mergeAll("silver.mongo.types=strict")
+		before := r.Snapshot("s/a").Schema()
+
+		r.mergeAll(settings + twice)
+		after := r.Snapshot("s/a").Schema()
+		expect.Equal(r.T, after.Fields[after.Index("_id")], before.Fields[before.Index("_id")])
+	}
+
+	simulateCase(t, "the default has changed", "", func(_ *testing.T, r *rig) {
+		play(r, "")
+		r.wantLive("s/a", 1)
+	})
+	simulateCase(t, "the property has changed", "", func(_ *testing.T, r *rig) {
+		play(r, "silver.mongo.types=native")
+		r.wantNotCorrected("_id would get another form")
+	})
 }

@@ -77,7 +77,7 @@ func TestARetryFromBronzeReportsTheFateOfEachRecord(t *testing.T) {
 }
 
 func TestARetryWithoutBronzeReportsTheFateOfEachRecord(t *testing.T) {
-	withBothRouters(t, noBronze, retryEachFate)
+	withBothRouters(t, noBronze+manualRebuilds, retryEachFate)
 }
 
 func TestARetryCommitsNothingThatANewErasureHasNotSeen(t *testing.T) {

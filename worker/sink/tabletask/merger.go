@@ -116,6 +116,8 @@ func (table *silverTable) open(ctx context.Context) error {
 	if err := table.recordRecipe(ctx); err != nil { // Only opening the table leads here, so an error must end the run.
 		return fmt.Errorf("%w: %w", errRestart, err)
 	}
+
+	table.noteAppendedChange(resumed.Snap)
 	if err := table.takeSnapshot(ctx, resumed); err != nil {
 		return err
 	}
@@ -125,7 +127,7 @@ func (table *silverTable) open(ctx context.Context) error {
 		return nil
 	}
 	m.forgetHolds = resumed.ForgetReleased
-	return table.handle(ctx, lifecycle.ColumnsReleased{})
+	return table.releaseColumns(ctx)
 }
 
 // resumeMerger opens the silver.Merger, with the key index that the node has kept.

@@ -144,7 +144,7 @@ func (r *rig) stop() {
 		r.run.discardStep()
 		r.run.releaseStepMemory(nil)
 		r.run.closeTables()
-		r.owner.Corrections.Release(r.task.TaskRun)
+		r.owner.Corrections.Leave(r.task.TaskRun)
 		r.Must(r.task.Polls.Close())
 		r.run = nil
 	}

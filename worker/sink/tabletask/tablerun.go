@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -66,6 +67,8 @@ type tableRun struct {
 	// rebuilds knows the former properties of the appended tables, and performs the steps of their undos.
 	rebuilds *rebuild.Task
 	switches switchPace
+	// maskedColumns has the maskedColumns of the tables that are being rebuilt, by their paths.
+	maskedColumns sync.Map
 	// missingRecords counts the records that a rebuild has to leave out.
 	missingRecords missingRecords
 	// letterStates tracks which dead letters are retried and resolved.
@@ -85,7 +88,7 @@ type tableRun struct {
 // tableRun.
 func Run(env *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Policy) error {
 	defer withdrawSalts(env)
-	defer env.Runner.Corrections.Release(env)
+	defer env.Runner.Corrections.Leave(env)
 
 	for {
 		run, err := newTableRun(env, cfg, policy)
@@ -122,6 +125,7 @@ func newTableRun(env *sinktask.TaskRun, cfg *config.Sink, policy lifecycle.Polic
 		missingRecords: missingRecords{reporter: env.Notices, connector: cfg.Name, topics: env.Task.Topics},
 	}
 
+	env.BeforeMask = run.newMaskDecoder
 	run.tables.run = run
 	run.router = newRouter(run)
 	run.memory = newMemoryHook(run)

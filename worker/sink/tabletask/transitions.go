@@ -49,9 +49,7 @@ func (table *silverTable) start(ctx context.Context) error {
 
 	var event lifecycle.Event = lifecycle.Started{}
 
-	if c := stored.Correction; c != nil && stored.Pending == lifecycle.None && c.Config != rebuild.ConfigDigest(table.cfg) {
-		event = lifecycle.CorrectionOutdated{}
-	} else if stored.NeedsCheck(table.run.policy) {
+	if stored.NeedsCheck(table.run.policy) {
 		if err := table.checkBronze(ctx); rebuild.IsRefusal(err) {
 			event = lifecycle.BronzeIncomplete{Reason: err.Error()}
 		} else if err != nil {
@@ -62,7 +60,13 @@ func (table *silverTable) start(ctx context.Context) error {
 	if err := table.handle(ctx, event); err != nil {
 		return err
 	}
+	if err := table.resumeCorrection(ctx); err != nil {
+		return err
+	}
 	if err := table.startAppended(ctx); err != nil {
+		return err
+	}
+	if err := table.loadMaskedColumns(ctx); err != nil {
 		return err
 	}
 
@@ -166,6 +170,9 @@ func (table *silverTable) perform(ctx context.Context, action lifecycle.Action, 
 	run := table.run
 	switch action {
 	case lifecycle.Close:
+		if table.merger == nil { // A correction may begin for a table that is blocked, or that its last attempt has closed.
+			return nil
+		}
 		return table.close(ctx)
 	case lifecycle.ForgetHolds:
 		return table.merger.forgetHolds(ctx)
@@ -197,7 +204,7 @@ func (table *silverTable) perform(ctx context.Context, action lifecycle.Action, 
 		return errRestart
 	case lifecycle.BeginRebuild, lifecycle.Discard:
 		run.missingRecords.forget(table.path)
-		if action == lifecycle.Discard {
+		if action == lifecycle.Discard && event != (lifecycle.CorrectionPostponed{}) {
 			if err := errors.Join(table.keepOldTable(ctx), table.markTried(ctx, ending)); err != nil {
 				return err
 			}
@@ -278,6 +285,7 @@ func (table *silverTable) replace(ctx context.Context) error {
 
 		table.check = fileCheck{} // so that a notice about a missing file ends at once
 		table.copy = rowCopy{}
+		run.maskedColumns.Delete(table.path)
 		if hasReplacement {
 			table.former = nil
 			err = run.rebuilds.Switched(ctx, table.path)

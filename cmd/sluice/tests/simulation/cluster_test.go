@@ -140,7 +140,6 @@ func (c *simCluster) createConnectors() {
 	sink := c.sinkProperties()
 	sink["connector.class"] = "LakehouseSink"
 	sink["cdc.format"] = "debezium"
-	sink[config.AutomaticRebuildsKey] = "false" // The operator follows the advice of the notices.
 	sink["silver.snapshot.sweep.max.percent"] = "100"
 	sink["topics.regex"] = regexp.QuoteMeta(topicPrefix) + ".+"
 	if !c.variablePath {

@@ -1,6 +1,7 @@
 package rebuildlog
 
 import (
+	"slices"
 	"strings"
 
 	"sluice.io/sluice/connectors/config"
@@ -32,6 +33,14 @@ type Recipe struct {
 	HasHidden bool `json:"has_hidden,omitempty"`
 }
 
+// ForProperties is the Decision of the correction that applies the Changed steps to all rows.
+const ForProperties = "properties"
+
+// Awaits reports whether a correction has yet to try to apply a property to all rows.
+func (r Recipe) Awaits(property string) bool {
+	return slices.ContainsFunc(r.Changed, func(s Step) bool { return s.Property == property }) && !slices.Contains(r.Tried, ForProperties)
+}
+
 // Recipe returns the table's recipe, and reports whether it has one.
 func (p Properties) Recipe() (r Recipe, isRecorded bool) {
 	isRecorded = p.get(lakeformat.PropRecipe, &r)
@@ -47,6 +56,10 @@ type ChosenKey struct {
 	// from their rows.
 	Columns []string `json:"columns,omitempty"`
 	Former  []string `json:"former,omitempty"`
+	// A source without a key may have had several rows with one value of the later key, and may have removed all but one. SkippedWrites
+	// and SkippedRemovals have the sorted IDs of the events that wrote and removed the others, which would take the place of that row.
+	SkippedWrites   []string `json:"skipped_writes,omitempty"`
+	SkippedRemovals []string `json:"skipped_removals,omitempty"`
 	// Sharded has the effect of silver.shards.
 	Sharded bool `json:"sharded,omitempty"`
 }

@@ -50,6 +50,17 @@ func completeHint(hint, key connectors.Row) connectors.Row {
 	return key
 }
 
+// isOfDuplicate reports whether an event writes or removes a duplicate that the source has removed before it got its key.
+func (g *Gatherer) isOfDuplicate(e *Event) bool {
+	skipped := g.Table.ChosenKey.SkippedWrites
+	if e.Op == connectors.Delete {
+		skipped = g.Table.ChosenKey.SkippedRemovals
+	}
+
+	_, isSkipped := slices.BinarySearch(skipped, e.Change.Record.EventID())
+	return isSkipped
+}
+
 // showsChosenKey reports whether an update may change a column of the key without the source saying so, and its images show that. Most
 // decoders only keep the before image of an update without a key.
 func (g *Gatherer) showsChosenKey() bool {

@@ -125,6 +125,8 @@ type findings struct {
 	mayShowOtherKeys bool
 	// lackedKeys has the topics and columns that noteHiddenKey has examined.
 	lackedKeys [][2]string
+	// hadTypes reports whether the last row had a schema, if hasSeenRow is set.
+	hasSeenRow, hadTypes bool
 }
 
 // lastLookup caches the lookups for the previous change, which the next one usually shares.

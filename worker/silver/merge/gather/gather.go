@@ -120,7 +120,9 @@ func (g *Gatherer) addChange(c *connectors.Change, former []string, pinned bool)
 	if p := g.partition(c.Record); c.Record.TimestampMs > p.MaxMs {
 		p.MaxMs = c.Record.TimestampMs
 	}
+
 	g.noteHolds(c)
+	g.followSchemas(c)
 	if g.conflicts(c) {
 		return false
 	}

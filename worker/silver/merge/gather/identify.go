@@ -45,7 +45,7 @@ func (id *Identifier) Of(c *connectors.Change) (key, former fold.Hash) {
 	}
 
 	former = id.hash(c.OldKey())
-	takesKeyFromRow := named || (w.Table.Config.TakesKeyFromRow() && id.hash(c.After) == key)
+	takesKeyFromRow := named || w.showsChosenKey() || (w.Table.Config.TakesKeyFromRow() && id.hash(c.After) == key)
 	if former.IsZero() && takesKeyFromRow && beforeIsReliable(c, w.Table.Keys) {
 		former = id.hash(c.Before)
 	}

@@ -48,6 +48,11 @@ func (g *Gatherer) retain(c *connectors.Change) *connectors.Change {
 
 // add stores an event. If its change is the one that AddPack has just unpacked, the event refers to the pack instead.
 func (g *Gatherer) add(e Event) {
+	if len(g.Table.ChosenKey.SkippedRemovals) > 0 && g.isOfDuplicate(&e) {
+		g.Counts.Stale++
+		return
+	}
+
 	if e.Change == g.current {
 		e.Change = nil
 		e.ref = g.ref

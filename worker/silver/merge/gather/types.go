@@ -195,7 +195,9 @@ func (g *Gatherer) followMisfit(k int, row connectors.Row, i int) {
 
 	// The first schema changes no type. It shows what the stored values mean, and a rebuild decodes them.
 	col := &m.Columns.Source[k]
-	if encoded, _ := g.State.Findings.Get(KindEncoded, ""); row.Shape.Types != nil && slices.Contains(encoded.Values, col.Source) {
+	encoded, _ := g.State.Findings.Get(KindEncoded, "")
+	isUndecoded := slices.Contains(memo.Undecoded.Get(g.State.Findings, ""), col.Source)
+	if row.Shape.Types != nil && (isUndecoded || slices.Contains(encoded.Values, col.Source)) {
 		return
 	}
 

@@ -69,6 +69,8 @@ type Rows struct {
 	Columns    *evolve.Columns
 	Held       *hiding.Held   // see LoadHolds
 	Writer     *record.Writer // reuses the buffers of the last merge
+	// Replaces reports whether this table is being rebuilt to take the place of the one at Path.
+	Replaces bool
 	// Decided reports whether Keys is final. If so, empty Keys means a keyless table.
 	Decided bool
 	Keys    []string

@@ -12,6 +12,10 @@ const (
 	SourceColumns JSON = "source-columns"
 	// DeclaredTypes has the types that the source has declared after it had sent encoded values without them.
 	DeclaredTypes Types = "declared-types"
+	// Schemaless says that Debezium's last row had no schema.
+	Schemaless Flag = "schemaless"
+	// Undecoded has the columns whose stored values, or masks, a later schema has shown to be those of encoded values.
+	Undecoded List = "undecoded"
 	// ValueCounts has, for each column of numbers, how many values without a schema it has had and how many were codes. 1 is the version of
 	// that format.
 	ValueCounts JSON = "value-counts1"

@@ -1,6 +1,7 @@
 package correction
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -16,6 +17,7 @@ import (
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/checks"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/merge/fold"
@@ -55,8 +57,15 @@ type Comparison struct {
 	// Moved is called whenever the comparison has advanced.
 	Moved func()
 
+	// Next is set with a fault if another attempt can avoid that.
+	Next *rebuildlog.Correction
+
+	keys *silver.Keys
+	// before and after have the records of which the table and its replacement have rows.
+	before, after      deadletter.Set
 	vanished, returned difference
-	// changed has the keys of the changes that only the replacement has applied. isEmptied reports whether one may have deleted any row.
+	// changed has the keys of the changes that only the replacement has applied to their rows. isEmptied reports whether one may have deleted
+	// any row.
 	changed   roaring.Bitmap
 	isEmptied bool
 	omissions omissions
@@ -66,10 +75,10 @@ type Comparison struct {
 
 // difference has the records that vanish, or those that return.
 type difference struct {
-	records deadletter.Set
-	keys    roaring.Bitmap
-	// changes has those of the records, up to maxCompared (D9).
-	changes []change
+	keys roaring.Bitmap
+	// open has up to maxCompared of them that await an explanation (D9). Any more count as unexplained.
+	open    []change
+	surplus int
 }
 
 const maxCompared = 1 << 20
@@ -77,8 +86,32 @@ const maxCompared = 1 << 20
 type change struct {
 	place apitypes.RecordPlace
 	key   uint32
-	// mayBeFiltered is also true for a delete, whose row a filter may have removed before it became a soft-deleted one.
-	mayBeFiltered bool
+}
+
+func (d *difference) add(ch change, isExplained bool) {
+	d.keys.Add(ch.key)
+	switch {
+	case isExplained:
+	case len(d.open) < maxCompared:
+		d.open = append(d.open, ch)
+	default:
+		d.surplus++
+	}
+}
+
+func (d *difference) explain(isExplained func(key uint32) bool) {
+	d.open = slices.DeleteFunc(d.open, func(ch change) bool { return isExplained(ch.key) })
+}
+
+// fault returns a clause that begins with the number of unexplained rows, or "".
+func (d *difference) fault(text string) string {
+	switch {
+	case len(d.open) > 0:
+		return fmt.Sprintf("%d %s, such as that of the record %s", len(d.open)+d.surplus, text, d.open[0].place)
+	case d.surplus > 0:
+		return "too many of its rows would change to compare them"
+	}
+	return ""
 }
 
 // Fault returns a clause that says why the replacement must not take the table's place, or "".
@@ -110,23 +143,20 @@ func (c *Comparison) Fault(ctx context.Context) (string, error) {
 		return fmt.Sprintf("%d rows would lose large values that the source has omitted since the filter last rejected them", count), nil
 	}
 
-	// Without a key, the changes that were merged with new steps have missed the rows that were made with the former ones.
+	c.returned.explain(c.vanished.keys.Contains)
+	c.vanished.explain(func(key uint32) bool { return c.isEmptied || c.changed.Contains(key) || c.returned.keys.Contains(key) })
+
 	recipe, _ := rebuildlog.Of(c.Old.Snapshot).Recipe()
-	hasMissedRows := len(c.Old.keys()) == 0 && len(recipe.Changed) > 0
-
-	vanished := c.vanished.unexplained(func(ch change) bool {
-		isDropped := ch.mayBeFiltered && c.Correction.DropsRows
-		return isDropped || hasMissedRows || c.isEmptied || c.changed.Contains(ch.key) || c.returned.keys.Contains(ch.key)
-	})
-	for place := range vanished.Places() {
-		return fmt.Sprintf("%d rows would vanish for another reason, such as that of the record %s", vanished.Len(), place), nil
+	switch hadKey := len(c.Old.keys()) > 0; {
+	case !hadKey && len(keys) > 0:
+		if err := c.explainDuplicates(ctx); err != nil {
+			return "", err
+		}
+	case !hadKey && len(recipe.Changed) > 0: // The changes that were merged with new steps have missed the rows that were made without.
+		c.vanished = difference{}
 	}
 
-	returned := c.returned.unexplained(func(ch change) bool { return c.Correction.AdmitsRows || c.vanished.keys.Contains(ch.key) })
-	for place := range returned.Places() {
-		return fmt.Sprintf("%d deleted or outdated rows would return, such as that of the record %s", returned.Len(), place), nil
-	}
-	return "", nil
+	return cmp.Or(c.vanished.fault("rows would vanish for another reason"), c.returned.fault("deleted or outdated rows would return")), nil
 }
 
 func (c *Comparison) changesDocumentID() bool {
@@ -139,120 +169,123 @@ func (c *Comparison) changesDocumentID() bool {
 	return old.Source[i].Form != next.Source[k].Form || !old.Source[i].Type.Equal(next.Source[k].Type)
 }
 
-// unexplained returns the records of which no change has an explanation.
-func (d *difference) unexplained(isExplained func(change) bool) deadletter.Set {
-	all, explained := deadletter.Set{}, deadletter.Set{}
-	for _, ch := range d.changes {
-		all.Add(ch.place)
-		if isExplained(ch) {
-			explained.Add(ch.place)
-		}
-	}
-	return all.Without(explained)
-}
-
-func (d *difference) add(ch change) {
-	d.keys.Add(ch.key)
-	if len(d.changes) < maxCompared {
-		d.changes = append(d.changes, ch)
-	}
-}
-
-// findDifferences reads the records that vanish or return, and those that only the replacement has applied. If a filter may
-// reject other rows than before, it reads all.
-func (c *Comparison) findDifferences(ctx context.Context) error {
-	before, _, err := storedrows.Records(ctx, c.Old.Snapshot, c.Moved)
-	if err != nil {
-		return err
-	}
-	after, _, err := storedrows.Records(ctx, c.Replacement, c.Moved)
+// findDifferences reads the records that vanish or return, and those that only the replacement has applied. If a filter may reject other
+// rows than before, or the key is decoded, it reads all.
+func (c *Comparison) findDifferences(ctx context.Context) (err error) {
+	c.before, _, err = storedrows.Records(ctx, c.Old.Snapshot, c.Moved)
 	if err != nil {
 		return err
 	}
 
-	c.vanished.records = before.Without(after)
-	c.returned.records = after.Without(before)
-	if c.vanished.records.Len()+c.returned.records.Len() == 0 && !c.Correction.DropsRows {
+	c.after, _, err = storedrows.Records(ctx, c.Replacement, c.Moved)
+	if err != nil {
+		return err
+	}
+	if c.before.Without(c.after).Len()+c.after.Without(c.before).Len() == 0 && !c.Correction.DropsRows {
 		return nil
 	}
 
-	cfg, replacement := c.Old.Config, c.Replacement.Table()
-	keys, err := silver.OpenKeys(ctx, silver.Options{Bucket: replacement.Bucket(), Path: replacement.Path(), Connector: cfg.Name, Config: cfg})
+	cfg, table := c.Old.Config, c.Replacement.Table()
+	c.keys, err = silver.OpenKeys(ctx, silver.Options{Bucket: table.Bucket(), Path: table.Path(), Connector: cfg.Name, Config: cfg})
 	if err != nil {
 		return err
 	}
 
+	isApplied, decodesKey := c.Old.Applied(c.Letters), c.Old.hasEncodedKey()
+	isWanted := func(place apitypes.RecordPlace) bool {
+		return c.Correction.DropsRows || decodesKey || !isApplied(place) || c.before.Has(place) != c.after.Has(place)
+	}
+
+	return c.read(ctx, isWanted, func(event *connectors.Change, ch change, formerKey uint32) {
+		isKeyed := len(c.keys.Columns()) > 0
+		if c.Correction.DropsRows && isKeyed && event.Kind != connectors.Control {
+			c.omissions.add(ch.key, event)
+		}
+
+		// The old table has taken a decoded key for another row than the encoded one.
+		hasMissedRow := !isApplied(ch.place) || (decodesKey && hasSchema(event))
+		if hasMissedRow && event.Kind != connectors.Control && (isKeyed || event.Op != connectors.Insert) {
+			c.changed.AddMany([]uint32{ch.key, formerKey})
+		}
+
+		switch {
+		case !isApplied(ch.place):
+			c.isEmptied = c.isEmptied || event.Kind == connectors.TruncateTable ||
+				(event.Snapshot.InitialSnapshot() && isKeyed && event.Kind != connectors.Control)
+		case c.before.Has(ch.place) && !c.after.Has(ch.place):
+			// A filter may have removed the row of a delete before it became a soft-deleted one.
+			c.vanished.add(ch, c.Correction.DropsRows && (event.Filtered || event.Op == connectors.Delete))
+		case c.after.Has(ch.place) && !c.before.Has(ch.place):
+			c.returned.add(ch, c.Correction.AdmitsRows)
+		}
+	})
+}
+
+// hasEncodedKey reports whether a column that identifies the table's rows has both encoded and decoded values.
+func (t Table) hasEncodedKey() bool {
+	isKey := func(column string) bool { return len(t.keys()) == 0 || slices.Contains(t.keys(), column) }
+	return slices.ContainsFunc(checks.NewlyDeclared(t.State.Findings), isKey)
+}
+
+func hasSchema(c *connectors.Change) bool {
+	return slices.ContainsFunc([]connectors.Row{c.After, c.Before}, func(r connectors.Row) bool { return !r.IsZero() && r.Shape.Types != nil })
+}
+
+// visitor gets a change with its key in the replacement, and with its former key if it moves the row. Without a key, both are 0.
+type visitor func(event *connectors.Change, ch change, formerKey uint32)
+
+// read visits the table's changes in some records of bronze.
+func (c *Comparison) read(ctx context.Context, isWanted func(apitypes.RecordPlace) bool, visit visitor) error {
 	for _, topic := range c.Old.Topics {
-		if err := c.read(ctx, topic, keys); err != nil {
+		want := func(partition int32, offset int64) bool {
+			c.Moved()
+			return isWanted(apitypes.RecordPlace{Topic: topic, Partition: partition, Offset: offset})
+		}
+
+		if err := c.readTopic(ctx, bronze.PickOptions{Topic: topic, To: math.MaxInt64, Want: want}, visit); err != nil {
 			return fmt.Errorf("compare %s with its replacement: %w", c.Old.Snapshot.Table().Path(), err)
 		}
 	}
+
 	return nil
 }
 
-func (c *Comparison) read(ctx context.Context, topic string, keys *silver.Keys) error {
+func (c *Comparison) readTopic(ctx context.Context, o bronze.PickOptions, visit visitor) error {
 	cfg, old := c.Old.Config, c.Old.Snapshot.Table()
-	records, err := layout.In(ctx, old.Bucket())(cfg.BronzeTable(topic))
+	records, err := layout.In(ctx, old.Bucket())(cfg.BronzeTable(o.Topic))
 	if records == nil {
 		return err
 	}
-	decoder, err := c.Decoder(cfg.For(topic))
+	decoder, err := c.Decoder(cfg.For(o.Topic))
 	if err != nil {
 		return err
 	}
 
-	isApplied := c.Old.Applied(c.Letters)
-	isWanted := func(partition int32, offset int64) bool {
-		c.Moved()
-		place := apitypes.RecordPlace{Topic: topic, Partition: partition, Offset: offset}
-		return c.Correction.DropsRows || !isApplied(place) || c.vanished.records.Has(place) || c.returned.records.Has(place)
-	}
-
-	for found, err := range bronze.Pick(ctx, records, decoder, bronze.PickOptions{Topic: topic, To: math.MaxInt64, Want: isWanted}) {
+	for found, err := range bronze.Pick(ctx, records, decoder, o) {
 		if err != nil {
 			return err
 		}
 
 		// If many tables share bronze, the correction of one may have made dead letters of the records of another.
 		for _, letter := range found.Letters {
-			if place := deadletter.PlaceOf(letter.Record); c.vanished.records.Has(place) {
+			if place := deadletter.PlaceOf(letter.Record); c.before.Has(place) && !c.after.Has(place) {
 				c.failed = &place
 			}
 		}
 
 		for i := range found.Changes {
 			event := &found.Changes[i]
-			mayBeOwn := event.Source == nil || event.Kind == connectors.Control || layout.Of(cfg, topic).TableOf(event) == old.Path()
-			if mayBeOwn {
-				place := deadletter.PlaceOf(event.Record)
-				c.add(event, place, keys, isApplied(place))
+			if event.Source != nil && event.Kind != connectors.Control && layout.Of(cfg, o.Topic).TableOf(event) != old.Path() {
+				continue
 			}
+
+			var key, former fold.Hash
+			if len(c.keys.Columns()) > 0 && event.Kind != connectors.Control {
+				key, former = c.keys.Of(event)
+			}
+			visit(event, change{deadletter.PlaceOf(event.Record), uint32(key.Lo)}, uint32(former.Lo))
 		}
 	}
 
 	return nil
-}
-
-// add notes one change. All rows of a table without a key count as having the same one.
-func (c *Comparison) add(event *connectors.Change, place apitypes.RecordPlace, keys *silver.Keys, isApplied bool) {
-	ch, formerKey := change{place: place, mayBeFiltered: event.Filtered || event.Op == connectors.Delete}, uint32(0)
-	isKeyed := len(keys.Columns()) > 0
-	if isKeyed && event.Kind != connectors.Control {
-		key, former := keys.Of(event)
-		ch.key, formerKey = uint32(key.Lo), uint32(former.Lo)
-		if c.Correction.DropsRows {
-			c.omissions.add(ch.key, event)
-		}
-	}
-
-	switch {
-	case !isApplied && event.Kind != connectors.Control && (isKeyed || event.Op != connectors.Insert):
-		c.changed.AddMany([]uint32{ch.key, formerKey})
-		c.isEmptied = c.isEmptied || event.Kind == connectors.TruncateTable || event.Snapshot.InitialSnapshot()
-	case !isApplied:
-	case c.vanished.records.Has(place):
-		c.vanished.add(ch)
-	case c.returned.records.Has(place):
-		c.returned.add(ch)
-	}
 }

@@ -8,9 +8,11 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/smt"
+	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/notice"
 	"sluice.io/sluice/worker/silver"
+	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/checks"
 	"sluice.io/sluice/worker/silver/lifecycle/rebuildlog"
 	"sluice.io/sluice/worker/silver/merge/gather"
@@ -20,10 +22,22 @@ import (
 )
 
 // These are the values of Correction.Decision. The last two are followed by columns.
-const forProperties, forShards, forKey, forSchemas = "properties", "shards", "key:", "schemas:"
+const forProperties, forRelease, forShards, forKey, forSchemas = rebuildlog.ForProperties, "release", "shards", "key:", "schemas:"
 
 // IsForProperties reports whether a new configuration is the cause of a correction. The other causes have notices of their own.
 func IsForProperties(c *rebuildlog.Correction) bool { return c.Decision == forProperties }
+
+// Releases reports whether the rebuild for released columns is a correction, because it would also apply a new configuration to the stored
+// rows. hasFailed reports whether that has been tried.
+func (t Table) Releases(recipe rebuildlog.Recipe) (isCorrection, hasFailed bool) {
+	isCorrection = !t.Config.SilverManualRebuilds && t.forProperties(recipe) != nil
+	return isCorrection, isCorrection && slices.Contains(recipe.Tried, forRelease)
+}
+
+// concernsProperties reports whether a decision may be tried again after a change of the configuration.
+func concernsProperties(decision string) bool {
+	return decision == forProperties || decision == forRelease
+}
 
 // earlierDecisions returns the corrections for which a table without a recipe already has a cause.
 func (t Table) earlierDecisions() (decisions []string) {
@@ -49,6 +63,9 @@ func (t Table) Due(recipe rebuildlog.Recipe, now time.Time) (due *rebuildlog.Cor
 
 	shardsAt, needsShards := checks.ShardsProvenAt(t.State.Findings)
 	candidates := []*rebuildlog.Correction{t.forProperties(recipe), t.forKey(), t.forSchemas()}
+	if t.HasReleased && candidates[0] != nil {
+		candidates[0].Decision = forRelease
+	}
 	if needsShards && !now.Before(shardsAt) {
 		candidates = append(candidates, t.forShards())
 	}
@@ -151,6 +168,28 @@ func (t Table) forShards() *rebuildlog.Correction {
 	}
 }
 
+// ForAppended returns the correction that an operator can apply to an appended table, or nil if its newest rows have had the transforms,
+// renames, computed columns and filter of a configuration. New types and hidden columns have notices of their own.
+func ForAppended(s *delta.Snapshot, cfg *config.Sink) *rebuildlog.Correction {
+	has := cfg.TransformConfig()
+	configs, err := admin.TransformConfigsOf(s, has)
+	if err != nil { // Opening the table reports a damaged property.
+		return nil
+	}
+
+	had := configs.Eras[len(configs.Eras)-1]
+	if had.Decoding == "" || (had.Decoding == has.Decoding && had.Renames == has.Renames && had.Computed == has.Computed &&
+		had.Filter == has.Filter) {
+		return nil
+	}
+	return &rebuildlog.Correction{Cause: "the sink has other transforms, renames, computed columns or filters", Repair: adviseRebuild(s, cfg)}
+}
+
+func adviseRebuild(s *delta.Snapshot, cfg *config.Sink) string {
+	return notice.Advise(notice.Rebuild(s.Table().Bucket().URL(), s.Table().Path(), cfg.Name),
+		"Check the result with --preview first. To keep the stored rows as they are, dismiss this notice.")
+}
+
 // complete adds what all corrections have in common. Each of them also applies the present configuration to the stored rows.
 func (t Table) complete(c *rebuildlog.Correction, recipe rebuildlog.Recipe) {
 	c.Config = rebuild.ConfigDigest(t.Config)
@@ -158,13 +197,12 @@ func (t Table) complete(c *rebuildlog.Correction, recipe rebuildlog.Recipe) {
 		c.Key = rebuildlog.Of(t.Snapshot).ChosenKey()
 	}
 	if c.Repair == "" {
-		c.Repair = notice.Advise(notice.Rebuild(t.Snapshot.Table().Bucket().URL(), t.Snapshot.Table().Path(), t.Config.Name),
-			"Check the result with --preview first. To keep the stored rows as they are, dismiss this notice.")
+		c.Repair = adviseRebuild(t.Snapshot, t.Config)
 	}
 
 	// The replacement may find the same cause again, which must not begin an endless series.
 	c.Recipe.Steps = recipe.Steps
-	c.Recipe.Tried = slices.DeleteFunc(append(slices.Clone(recipe.Tried), c.Decision), func(d string) bool { return d == forProperties })
+	c.Recipe.Tried = slices.DeleteFunc(append(slices.Clone(recipe.Tried), c.Decision), concernsProperties)
 	c.Recipe.HasHidden = recipe.HasHidden && checks.HasOldVersions(t.State.Findings)
 
 	for _, s := range recipe.Changed {

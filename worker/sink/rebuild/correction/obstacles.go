@@ -20,8 +20,11 @@ import (
 // maxRecords is the size of bronze up to which a new configuration rebuilds a table.
 const maxRecords = 100_000_000
 
-// IsHistory is the obstacle of a table for which a change may be meant to apply from now on.
-const IsHistory = "it is a history, for which the change may be meant from now on"
+// These are the obstacles of the tables for which a change may be meant to apply from now on.
+const (
+	IsHistory  = "it is a history, for which the change may be meant from now on"
+	IsAppended = "it is appended, so the change may be meant from now on"
+)
 
 const wasEdited = "another writer or an earlier release has changed its rows, which a rebuild would take back"
 
@@ -29,6 +32,8 @@ const wasEdited = "another writer or an earlier release has changed its rows, wh
 func (t Table) Obstacle(ctx context.Context, c *rebuildlog.Correction, recipe rebuildlog.Recipe, restore rebuild.Restore) (string, error) {
 	properties := rebuildlog.Of(t.Snapshot)
 	switch {
+	case c.Decision == forRelease: // The operator has asked for this rebuild.
+		return "", nil
 	case t.mayReveal(recipe) || t.hidesPartOf(c.Key.Columns):
 		return "that may show the values of a masked or excluded column in all rows", nil
 	case t.Config.SilverSCDType == 2 && len(recipe.Changed) > 0:

@@ -25,6 +25,8 @@ type Table struct {
 	State    *mergestate.State
 	Config   *config.Sink
 	Topics   []string
+	// HasReleased reports whether the table awaits a rebuild for columns that an operator has released.
+	HasReleased bool
 }
 
 type step = rebuildlog.Step
@@ -140,7 +142,7 @@ func (t Table) Recipe() (next rebuildlog.Recipe, isNew bool) {
 			continue
 		}
 
-		next.Tried = slices.DeleteFunc(next.Tried, func(decision string) bool { return decision == forProperties })
+		next.Tried = slices.DeleteFunc(next.Tried, concernsProperties)
 		if len(next.Changed) >= maxChanged && !s.Hides {
 			s = newStep(transformsKey, nil) // This one stands for any change.
 		}

@@ -1,4 +1,4 @@
-package checks
+package gather
 
 import (
 	"testing"
@@ -17,9 +17,9 @@ func TestAnySignOfDebeziumCountsForARelationalSource(t *testing.T) {
 			"an origin":      func(c *connectors.Change) { c.Source = &connectors.Source{Origin: c.Source} },
 		} {
 			c := &connectors.Change{Source: &connectors.Source{Connector: connector}, Record: &connectors.Record{}}
-			expect.Equal(t, byDebezium(c), false)
+			expect.Equal(t, ByDebezium(c), false)
 			mark(c)
-			expect.Equal(t, byDebezium(c), want, connector, name)
+			expect.Equal(t, ByDebezium(c), want, connector, name)
 		}
 	}
 }
