@@ -118,6 +118,20 @@ func TestValidationSaysWhatItCouldNotRead(t *testing.T) {
 	}
 }
 
+func TestValidationAdvisesNoRebuildOfUnreadTablesThatRebuildThemselves(t *testing.T) {
+	t.Parallel()
+
+	for settings, want := range map[string]string{
+		"cdc.format=debezium":                                "*The tables that were not checked will be rebuilt**",
+		"cdc.format=debezium silver.rebuild.automatic=false": "*new rows only: silver.filter does not remove**",
+		"": "*new rows only: silver.filter does not remove**",
+	} {
+		s := newFilledScene(t, "")
+		s.lake = storetest.Wrap(s.lake).Fail(storetest.Any, "s/", objstore.ErrPermission)
+		wantText(t, fmt.Sprint(s.with(settings+" silver.filter=after.n>0").Check(t.Context(), s.node)), "*"+want, settings)
+	}
+}
+
 func TestValidationRefusesToHideAKeyOrAPeriod(t *testing.T) {
 	t.Parallel()
 

@@ -67,6 +67,32 @@ func TestGoldWatchesItsInputs(t *testing.T) {
 	n.until("/sluice/v1/connectors/top/health", "connector names, which wrote gold/names, is deleted")
 }
 
+// TestGoldFollowsACorrection checks that a gold table ends right when its input is rebuilt automatically, also with another type.
+func TestGoldFollowsACorrection(t *testing.T) {
+	t.Parallel()
+	br := broker.Start(t)
+	br.Topic("db", 2)
+	n, p := startNode(t, br.Servers(), nil), &people{br: br}
+	put := func(status int, formula string) {
+		n.call("PUT", "/connectors/sink/config", object("connector.class", "LakehouseSink", "topics", "db", "commit.interval.ms", "50",
+			"silver.columns.computed", "{'gross': "+formula+"}"), status)
+	}
+
+	br.Put(p.event("c", 2, "", "ann"), p.event("c", 4, "", "bo"))
+	put(201, "after.id * 2")
+	n.call("PUT", "/connectors/sums/config", object("connector.class", "LakehouseGold", "gold.interval.ms", "50",
+		"gold.query", "SELECT sum(gross) AS total FROM silver.db"), 201)
+	n.answers("SELECT * FROM gold.sums", `[{"total":12}]`)
+
+	put(200, "after.id * 3")
+	n.answers("SELECT * FROM gold.sums", `[{"total":18}]`)
+
+	put(200, "double(after.id) * 0.25")
+	br.Put(p.event("c", 8, "", "cy"))
+	n.answers("SELECT * FROM gold.sums", `[{"total":3.5}]`)
+	n.until("/sluice/v1/connectors/sums/notices", "[]")
+}
+
 // TestGoldBehindAPausedSource checks that a gold table needs attention while the database behind its silver table is not read.
 func TestGoldBehindAPausedSource(t *testing.T) {
 	t.Parallel()
