@@ -655,32 +655,23 @@ func TestNewPropertiesRebuildUpToAHundredMillionRecords(t *testing.T) {
 		old := expect.Must(table.readersTable(r.ctx))
 		due, _ := old.Due(table.review.recipe, time.Now())
 
-		obstacleAt := func(records int) string {
-			s := r.Snapshot("bronze/t")
-			c := s.Table().NewCommit(s)
-			for f := range s.Files() {
-				larger := *f
-				larger.Path = fmt.Sprint(records) + f.Path
-				r.Must(r.Lake.Put(r.ctx, "bronze/t/"+larger.Path, expect.Must(r.Lake.Get(r.ctx, "bronze/t/"+f.Path))))
-				larger.Stats = strings.Replace(f.Stats, fmt.Sprintf(`"numRecords":%d`, numRecords(s)), fmt.Sprintf(`"numRecords":%d`, records), 1)
-				c.Remove(f)
-				c.Append(larger)
-			}
+		// A commit would check the number of records, so the test writes the log itself.
+		content := expect.Must(r.Lake.Get(r.ctx, r.Files("bronze/t")[0]))
+		obstacleAfter := func(records int) string {
+			version := r.Snapshot("bronze/t").Version + 1
+			entry := fmt.Sprintf(`{"add":{"path":"%d.parquet","partitionValues":{},"size":%d,"modificationTime":1,"dataChange":true,`+
+				`"stats":"{\"numRecords\":%d}"}}`, version, len(content), records)
 
-			r.Must(c.Do(r.ctx).Err)
+			r.Must(r.Lake.Put(r.ctx, fmt.Sprintf("bronze/t/%d.parquet", version), content))
+			r.Must(r.Lake.Put(r.ctx, fmt.Sprintf("bronze/t/_delta_log/%020d.json", version), []byte(entry+"\n")))
 			return expect.Must(old.Obstacle(r.ctx, due, table.review.recipe, table.restoreOf(old.Snapshot)))
 		}
 
-		expect.Equal(t, obstacleAt(100_000_000), "")
-		expect.Equal(t, strings.Contains(obstacleAt(100_000_001), "over 100 million"), true)
+		expect.Equal(t, obstacleAfter(99_999_999), "")
+		expect.Contains(t, obstacleAfter(1), "over 100 million")
 		due.Decision = "shards"
-		expect.Equal(t, obstacleAt(100_000_002), "", "for another cause")
+		expect.Equal(t, obstacleAfter(1), "", "for another cause")
 	})
-}
-
-func numRecords(s *delta.Snapshot) int64 {
-	records, _ := s.NumRecords()
-	return records
 }
 
 func TestACorrectionKeepsTheFormOfID(t *testing.T) {
