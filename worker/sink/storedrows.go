@@ -29,7 +29,7 @@ func (g *topicGroup) filterWarning() []config.Problem {
 		return nil
 	}
 	if g.hasUnread && !g.own.Appends() && !g.own.SilverManualRebuilds {
-		text := "The tables that were not checked will be rebuilt from bronze with the new silver.filter, or else get a notice that says why not."
+		text := "The tables that were not checked will be rebuilt from bronze with the new silver.filter, or else get a notice."
 		return []config.Problem{warning(apitypes.EffectRebuild, text)}
 	}
 

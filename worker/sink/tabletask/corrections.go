@@ -180,11 +180,11 @@ func (table *silverTable) resumeCorrection(ctx context.Context) error {
 
 // releaseColumns has the open table rebuilt with the columns that an operator has released.
 func (table *silverTable) releaseColumns(ctx context.Context) error {
-	isCorrection, hasFailed := correction.Table{Config: table.cfg}.Releases(table.review.recipe)
 	if table.isReplacing() {
-		isCorrection, hasFailed = false, false
+		return table.handle(ctx, lifecycle.ColumnsReleased{})
 	}
 
+	isCorrection, hasFailed := correction.Table{Config: table.cfg}.Releases(table.review.recipe)
 	table.review.hasReleased = isCorrection && !hasFailed
 	if table.review.hasReleased {
 		return nil

@@ -30,7 +30,8 @@ func (table *silverTable) loadMaskedColumns(ctx context.Context) error {
 		return nil
 	}
 	if old.State != nil && memo.Has(old.State.Findings, memo.DeclaredTypes, "") {
-		table.run.maskedColumns.Store(table.path, maskedColumns(func() *evolve.Columns { return checks.MaskedColumns(old.State.Findings, masks) }))
+		newColumns := func() *evolve.Columns { return checks.MaskedColumns(old.State.Findings, masks) }
+		table.run.maskedColumns.Store(table.path, maskedColumns(newColumns))
 	}
 	return err
 }

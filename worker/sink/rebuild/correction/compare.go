@@ -228,7 +228,8 @@ func (t Table) hasEncodedKey() bool {
 }
 
 func hasSchema(c *connectors.Change) bool {
-	return slices.ContainsFunc([]connectors.Row{c.After, c.Before}, func(r connectors.Row) bool { return !r.IsZero() && r.Shape.Types != nil })
+	isTyped := func(r connectors.Row) bool { return !r.IsZero() && r.Shape.Types != nil }
+	return isTyped(c.After) || isTyped(c.Before)
 }
 
 // visitor gets a change with its key in the replacement, and with its former key if it moves the row. Without a key, both are 0.
