@@ -87,7 +87,9 @@ func TestARebuildTakesNoEncodedMasksFromTheChangeCache(t *testing.T) {
 		r.open("")
 		expect.Equal(r.T, r.stepUntilIdle(), errRestart)
 
-		r.open("")
+		for _, input := range r.open("").inputs {
+			input.cache.Subscribe(&input.Subscriber)
+		}
 		r.owner.Append("t", 1, late)
 		r.Must(r.stepUntilIdle())
 		r.WantRows("s/a", strings.TrimSpace(strings.Repeat(smt.MaskOf("2022-02-14", salt)+" ", 3)), "v")
