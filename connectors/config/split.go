@@ -27,9 +27,10 @@ func (s *Sink) MaySplit(topic string) bool {
 	return s.hasDefaultPath(topic) && len(own.SilverShards) == 0 && !own.Appends() && own.TransactionsSource == ""
 }
 
-// NeedsSplit reports whether a change shows that its topic must be split, unless the topic's silver table exists.
+// NeedsSplit reports whether a change shows that its topic must be split, unless the topic's silver table has columns. It need not have a
+// row, since many topics begin with the creation of a table or the start of a bootstrap.
 func (s *Sink) NeedsSplit(c *connectors.Change) bool {
-	if c.Kind != connectors.RowChange || c.Source == nil || !c.Source.SharesTopic {
+	if c.Source == nil || !c.Source.SharesTopic {
 		return false
 	}
 

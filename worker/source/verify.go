@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/capture"
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/connectors/kafka"
-	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
@@ -20,7 +18,6 @@ import (
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/silver"
-	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/source/rowdiff"
 )
 
@@ -187,9 +184,7 @@ func (v *verification) hasNoColumnsYet(ctx context.Context) bool {
 	if err != nil {
 		return errors.Is(err, delta.ErrNotTable)
 	}
-
-	s := table.Cached()
-	return s.NumFiles() == 0 && !slices.ContainsFunc(s.Schema().Fields, func(f schema.Field) bool { return !evolve.IsOwn(f) })
+	return silver.IsBlank(table.Cached())
 }
 
 func (v *verification) attempt(ctx context.Context, wait time.Duration) (capture.Verdict, error) {

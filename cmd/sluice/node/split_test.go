@@ -64,6 +64,40 @@ func TestEachSourceTableOfATopicGetsItsOwnTable(t *testing.T) {
 	expect.Equal(t, n.hasTable("silver/maxwell"), false)
 }
 
+// A sink that runs before its producer merges the first record alone.
+func TestATopicIsSplitWhateverItBeginsWith(t *testing.T) {
+	t.Parallel()
+	b := broker.Start(t)
+	n := startNode(t, b.Servers(), nil)
+
+	firstRecords := map[string]string{
+		"maxwell": `{"database":"app","table":"users","type":"bootstrap-start","ts":1798761601,"data":{}}`,
+		"canal":   `{"database":"app","table":"canal_users","type":"TRUNCATE","isDdl":true,"es":1798761600000,"ts":1,"data":null}`,
+		"dms":     `{"metadata":{"record-type":"control","operation":"create-table","schema-name":"app","table-name":"users"}}`,
+	}
+
+	for producer, first := range firstRecords {
+		b.Topic(producer, 1)
+		n.createSink(producer, producer, "silver.keys", "id")
+		b.Put(broker.Rec(producer, 0, "", first))
+		n.until("/connectors/"+producer+"/offsets", `"kafka_offset":1`)
+	}
+
+	// A dead letter creates a table without columns, here in the directory of the tables that follow.
+	b.Topic("app", 1)
+	n.createSink("goldengate", "app", "silver.keys", "id", "errors.tolerance", "all")
+	b.Put(broker.Rec("app", 0, "", "{"))
+	n.answers("SELECT count(*) AS n FROM silver.app", `[{"n":0}]`)
+
+	for producer, topic := range map[string]string{"maxwell": "maxwell", "canal": "canal", "dms": "dms", "goldengate": "app"} {
+		for _, table := range []string{producer + "_users", producer + "_orders"} {
+			b.Put(broker.Rec(topic, 0, "", sharedTopicEvent(producer, table, 1)))
+			n.answers(fmt.Sprintf(`SELECT made_in FROM silver."app/%s"`, table), fmt.Sprintf(`[{"made_in":%q}]`, table))
+		}
+		expect.Equal(t, n.hasTable("silver/"+producer), false, producer)
+	}
+}
+
 func TestTopicsThatKeepTheirOwnTable(t *testing.T) {
 	t.Parallel()
 	b := broker.Start(t)

@@ -48,6 +48,8 @@ type Policy struct {
 	Held *hiding.Held
 	// Identity, if set, reports whether a column identifies rows. Such columns are always kept.
 	Identity func(source string) bool
+	// IsKey, if set, reports whether a column is in the table's key.
+	IsKey func(source string) bool
 	// Partition lists the source columns that the table is partitioned by.
 	Partition []string
 	// Named lists the columns that settings know by one name only. They keep it as their source name when it becomes an alias.

@@ -20,7 +20,6 @@ import (
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
-	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/privacy/bans"
 	"sluice.io/sluice/worker/privacy/hiding"
@@ -256,11 +255,11 @@ func (r *rehearsal) splitIfNeeded(ctx context.Context, changes []connectors.Chan
 		return nil
 	}
 
-	exists, err := class.TableExists(ctx, r.Lake, r.Config.SilverTable(r.Topic.Name))
+	existing, err := layout.In(ctx, r.Lake)(r.Config.SilverTable(r.Topic.Name))
 	if err != nil {
 		return err
 	}
-	if exists {
+	if !silver.IsBlank(existing) {
 		return nil
 	}
 

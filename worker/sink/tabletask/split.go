@@ -19,10 +19,14 @@ import (
 var errSplit = errors.New("the topic has several source tables, and each gets its own silver table")
 
 // splitTopics has the cluster split the topics in which some batches show several source tables (config.Sink.Split), and then returns
-// errSplit. A table that exists keeps its topics. So does any table while the cluster can return to a release that cannot split them.
+// errSplit. A table keeps its topics, unless only records such as dead letters have created it. So does any table while the cluster can
+// return to a release that cannot split them.
 func (run *tableRun) splitTopics(ctx context.Context, batches []silver.Batch) error {
 	table := run.router.singleTable()
-	if table == nil || table.merger == nil || table.merger.hadTable || table.merger.hasTable || table.merger.rebuilding {
+	if table == nil || table.merger == nil || table.merger.rebuilding {
+		return nil
+	}
+	if s, isKnown := table.merger.Final(); table.merger.hasTable && !(isKnown && silver.IsBlank(s)) {
 		return nil
 	}
 
