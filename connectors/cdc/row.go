@@ -48,12 +48,20 @@ func isRow(rec *connectors.Record, o Options) bool {
 	}
 	for name, text := range js.Members(key) {
 		n++
-		if js.MemberText(value, name) != text && (column(value, name) != "" || hides(value, name)) {
+		if asInteger(js.MemberText(value, name)) != asInteger(text) && (column(value, name) != "" || hides(value, name)) {
 			return false
 		}
 	}
 
 	return n > 0
+}
+
+// asInteger returns the JSON of a whole number such as 7.0 without its fraction, and any other JSON as it is.
+func asInteger(text string) string {
+	if whole, fraction, _ := strings.Cut(text, "."); strings.Trim(fraction, "0") == "" {
+		return whole
+	}
+	return text
 }
 
 // takesRows reports whether a transform makes the key or the row from a value, so that the record need not show them.

@@ -21,6 +21,7 @@ const (
 	TxnDeferred    = "sluice-rebuild1-deferred/"
 	TxnUndo        = "sluice-undo1/"
 	TxnLoadTime    = "sluice-loaded1"
+	TxnValues      = "sluice-values1/"
 
 	TxnGoldResumable = "sluice-gold1-resumable/"
 	TxnGoldDiscards  = "sluice-gold1-discards"
@@ -48,6 +49,7 @@ var Txns = []Stored{
 	{TxnDeferred, "0.8", notInSilver, "rebuilds", "a table may have deferred settings"},
 	{TxnUndo, "0.8", notInSilver, "undos", "the offsets were reset for an undo"},
 	{TxnLoadTime, "0.10", withTable, "the merge", "the latest `_cdc_loaded_at`, in milliseconds"},
+	{TxnValues, "0.13", withTable, "the merge", "counts the values without a schema in a column of numbers"},
 	{TxnGoldResumable, "0.10", notInSilver, "gold", "the last progress of a writer that knows checkpoints"},
 	{TxnGoldDiscards, "0.10", notInSilver, "rebuilds and erasures", "invalidates the checkpoint of a gold table"},
 	{TxnGoldRebuild, "0.13", notInSilver, "rebuilds", "the discard with which a gold table was last asked to rebuild"},

@@ -107,9 +107,28 @@ func TestTypesOfNestedJSON(t *testing.T) {
 		},
 		{
 			name:   "digits are not lost",
-			sent:   []string{`{"a":9007199254740993}`, `{"a":0.12345678901234567890123}`},
+			sent:   []string{`{"a":0.12345678901234567890123}`, `{"a":9007199254740993}`},
 			typ:    "struct<a: double>",
-			stored: []string{`{"a":null} rescued {"a":9007199254740993}`, `{"a":0.12345678901234568} rescued {"a":0.12345678901234567890123}`},
+			stored: []string{`{"a":0.12345678901234568} rescued {"a":0.12345678901234567890123}`, `{"a":null} rescued {"a":9007199254740993}`},
+		},
+		{
+			name: "a member with 64-bit IDs does not become a double",
+			sent: []string{`{"a":1,"b":1}`, `{"a":9007199254740993}`, `{"a":1.5,"b":1.5}`, `{"a":2.5}`},
+			typ:  "struct<a: long, b: double>",
+			stored: []string{`{"a":1,"b":1}`, `{"a":9007199254740993,"b":null}`, `{"a":null,"b":1.5} rescued {"a":1.5,"b":1.5}`,
+				`{"a":null,"b":null} rescued {"a":2.5}`},
+		},
+		{
+			name:   "nor does a list that begins with one",
+			sent:   []string{`[-9007199254740993]`, `[1.5]`},
+			typ:    "array<long>",
+			stored: []string{`[-9007199254740993]`, `[null] rescued [1.5]`},
+		},
+		{
+			name:   "a whole number changes no type",
+			sent:   []string{`{"a":1}`, `{"a":42.0,"b":1}`},
+			typ:    "struct<a: long, b: long>",
+			stored: []string{`{"a":1,"b":null}`, `{"a":42,"b":1}`},
 		},
 		{
 			name:   "a mixed array is a list of strings",

@@ -2,12 +2,15 @@ package silver_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/objstore/storetest"
+	"sluice.io/sluice/internal/testkit/cdctest"
 	"sluice.io/sluice/internal/testkit/expect"
 )
 
@@ -87,4 +90,58 @@ func TestStoredRowsCountForTheTypeOfAColumn(t *testing.T) {
 	expect.Prints(t, x.field("v").Type, "long")
 	x.merge(rec(cOp, 404, 404, "v", connectors.Float(1.5)))
 	expect.Equal(t, x.has(`"v":"1152921504606846977"`) && x.has(`"v":"1.5"`), true)
+}
+
+func TestEqualNumbersAreOneKey(t *testing.T) {
+	t.Parallel()
+	const large = "1850000000000000001"
+	for _, records := range []string{"7=7.0 8=8", "8=8 7=7.0", "8=8 7.0=7", "7=7.0 " + large + "=" + large, large + "=" + large + " 7=7.0"} {
+		x := newWatched(t)
+		for i, record := range strings.Fields(records) {
+			key, value, _ := strings.Cut(record, "=")
+			position := fmt.Sprintf(`"file":"b.1","pos":%d,"row":0,"server_id":1`, 100+i)
+			x.merge(x.w.event("mysql", "c", position, `{"id":`+key+`}`, "", `{"id":`+value+`}`)...)
+		}
+
+		expect.Equal(t, x.has(`"id":7`), true, records)
+		expect.Equal(t, x.has(`"id":`+large), strings.Contains(records, large), records, canonicalRows(t, x.b, "silver/t"))
+	}
+}
+
+// Each merge of a small table changes its counts, and a crash loses none of them.
+func TestCountingValuesTakesNoRequest(t *testing.T) {
+	t.Parallel()
+	x := newWatched(t)
+	requests := storetest.Wrap(x.b)
+	x.through = requests
+
+	sent := 0
+	mergeAndCrash := func(values ...string) {
+		x.m = nil
+		x.open("silver/t")
+
+		var changes []connectors.Change
+		for _, v := range values {
+			sent++
+			position := fmt.Sprintf(`"file":"b.1","pos":%d,"row":0,"server_id":1`, 100+sent)
+			changes = append(changes, x.w.event("mysql", "c", position, cdctest.ID(sent), "", fmt.Sprintf(`{"id":%d,"v":%s}`, sent, v))...)
+		}
+		x.merge(changes...)
+	}
+
+	mergeAndCrash(slices.Repeat([]string{"1"}, 290)...)
+	requests.TakeRequests()
+	for range 8 {
+		mergeAndCrash("1")
+	}
+
+	for _, r := range requests.TakeRequests() {
+		isWrite := r.Is(storetest.Put | storetest.PutIfAbsent)
+		expect.Equal(t, isWrite && !strings.HasSuffix(r.Key, ".parquet") && !strings.Contains(r.Key, "_delta_log"), false, r)
+	}
+
+	mergeAndCrash(`"a"`, `"b"`, `"c"`)
+	expect.Prints(t, x.field("v").Type, "long", "with 3 codes in 301 values")
+	mergeAndCrash(`"d"`)
+	expect.Prints(t, x.field("v").Type, "string")
 }

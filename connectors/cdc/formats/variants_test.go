@@ -21,6 +21,8 @@ func TestVariantsOfOtherTools(t *testing.T) {
 		{"a key object", "auto", "", `{"A":1,"B":"x"}`, `{"N":5}`, `u A=1 B="x" > N=5`},
 		{"a part of the key in both", "auto", "", `{"A":1,"B":"x"}`, `{"A":1,"N":5}`, `u A=1 B="x" > A=1 N=5`},
 		{"a key that contradicts", "auto", "", `{"A":1,"B":"x"}`, `{"A":2,"N":5}`, "dead"},
+		{"a whole number with a point", "auto", "", `{"A":7.0}`, `{"A":7}`, "u A=7 > A=7"},
+		{"a fraction that contradicts", "auto", "", `{"A":7}`, `{"A":7.05}`, "dead: plain record"},
 		{"a member of a union", "auto", "", `{"id":1}`, `{"Placed":{"id":1}}`, `u id=1 > Placed="{\"id\":1}"`},
 		{"an empty schema", "auto", "", `{"id":1}`, `{"schema":{},"payload":{"id":1}}`, `dead: it has no "type"`},
 		{"an unknown envelope", "auto", "", `{"id":1}`, `{"kind":"D","oldRow":{"id":1}}`, "dead: plain record"},

@@ -146,7 +146,7 @@ func (c *Columns) addsMembers() bool { return c.open() || c.policy.Add == "" || 
 // jsonSurprises reports whether a text with some findings may change the type of its nested column, or have its row rejected.
 func (c *Columns) jsonSurprises(col *Column, found nestedjson.Findings) bool {
 	switch {
-	case found.Has(nestedjson.Fraction | nestedjson.FirstElement):
+	case found.Has(nestedjson.Fraction | nestedjson.FirstElement | nestedjson.FirstLarge):
 		return true
 	case found.Has(nestedjson.Misfit) && c.policy.Type == Reject:
 		return true
@@ -213,7 +213,8 @@ func (c *Columns) growJSON(k int, text string, room int, declared map[string]str
 		grown = nestedjson.New(to, notes)
 	}
 
-	if !to.Equal(col.JSON.Type()) || !slices.Equal(notes.Guessed, col.JSON.Notes().Guessed) {
+	old := col.JSON.Notes()
+	if !to.Equal(col.JSON.Type()) || !slices.Equal(notes.Guessed, old.Guessed) || !slices.Equal(notes.Large, old.Large) {
 		out = append(out, need{col: k, name: col.Source, to: withStoredNames(to, col.Type), notes: &notes})
 	}
 	return grown, out

@@ -204,6 +204,9 @@ func (c *Columns) needs(row connectors.Row, key bool) (out []need, reason string
 		if !ok && !key {
 			t, notes = c.nestedType(t, row, i, room)
 		}
+		if !ok && c.isWholeID(row, i) {
+			t = schema.Of(schema.Long)
+		}
 		if t.Kind == schema.Void {
 			continue
 		}
@@ -289,6 +292,13 @@ func isWholeFloat(v connectors.Value, column schema.Type) bool {
 	return fits && v.Kind == schema.Double && integral(column.Kind)
 }
 
+// isWholeID reports whether value i of a row is a number such as 42.0 in the key. A column of doubles could not hold later 64-bit IDs.
+func (c *Columns) isWholeID(row connectors.Row, i int) bool {
+	name := row.Shape.Names[i]
+	isInferred := row.Shape.Types == nil && row.Shape.Declared[name].Type.Kind == schema.Void && !cdc.IsDocument(row.Shape)
+	return isInferred && isWholeFloat(row.Values[i], schema.Of(schema.Long)) && c.policy.IsKey != nil && c.policy.IsKey(name)
+}
+
 // unify is Unify for a column. A date that identifies rows or partitions the table stays a date, because a timestamp would not
 // compare equal to it.
 func (c *Columns) unify(col *Column, want schema.Type) (schema.Type, Change) {
@@ -304,10 +314,7 @@ func (c *Columns) apply(needs []need) {
 	for _, n := range needs {
 		c.Gen++
 		if n.col < 0 {
-			n = c.withKeptType(n)
-			c.add(n.name, n.to, n.form)
-			c.updateLayout(&c.Source[len(c.Source)-1], n.notes)
-			c.extendEmptyPlan()
+			c.addNeeded(n)
 			continue
 		}
 

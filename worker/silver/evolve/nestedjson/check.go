@@ -182,8 +182,10 @@ func (f Fixes) declare(t schema.Type, path string) (string, bool) {
 }
 
 // holds reports whether a part stores a value exactly, apart from new members.
-func (p *part) holds(raw string) bool {
+func (p *part) holds(raw string) bool { return !p.check(raw).Has(Misfit) }
+
+func (p *part) check(raw string) Findings {
 	r := Reader{text: raw}
 	r.check(p, 0)
-	return !r.findings.Has(Misfit)
+	return r.findings
 }

@@ -127,7 +127,10 @@ func (g *growth) grow(p *part, raw, path string, depth int) {
 		g.growStruct(p, raw, path, depth)
 	case p.kind == schema.Array && raw[0] == '[':
 		g.growList(p, raw, path, depth)
-	case p.kind == schema.Long && (g.Widens || p.isNew) && typeOfValue(raw).Kind == schema.Double:
+	case p.kind != schema.Long || p.large:
+	case p.check(raw).Has(FirstLarge):
+		p.large = true
+	case (g.Widens || p.isNew) && p.check(raw).Has(Fraction) && typeOfValue(raw).Kind == schema.Double:
 		p.kind = schema.Double
 		p.scalar.Type = schema.Of(schema.Double)
 	}
@@ -223,6 +226,9 @@ func (g *growth) typeOf(p *part, path string) schema.Type {
 
 	if p.guessed {
 		g.notes.Guessed = append(g.notes.Guessed, path)
+	}
+	if p.large {
+		g.notes.Large = append(g.notes.Large, path)
 	}
 	return p.scalar.Type
 }

@@ -27,6 +27,8 @@ type Notes struct {
 	Declared map[string]string `json:"declared,omitempty"`
 	// Guessed has the lists that have had no elements so far. They are lists of strings until they get one.
 	Guessed []string `json:"guessed,omitempty"`
+	// Large has the longs that have had a value which a double may not hold. They never become doubles.
+	Large []string `json:"large,omitempty"`
 }
 
 // Layout is the type of a nested column, prepared for reading JSON. It never changes.
@@ -55,6 +57,8 @@ type part struct {
 	declared bool
 	// guessed reports whether the part is the element of a list in Notes.Guessed.
 	guessed bool
+	// large reports whether the part is in Notes.Large.
+	large bool
 	// isNew reports whether the value that Grow is looking at has created the part.
 	isNew bool
 }
@@ -91,6 +95,7 @@ func (n Notes) compile(t schema.Type, path string) *part {
 	default:
 		p.scalar.Type = t
 		p.guessed = t.Kind == schema.String && slices.Contains(n.Guessed, path)
+		p.large = t.Kind == schema.Long && slices.Contains(n.Large, path)
 	}
 
 	return p

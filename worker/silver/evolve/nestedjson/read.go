@@ -21,10 +21,12 @@ const (
 	Misfit Findings = 1 << iota
 	// NewMember means that an object has a member which is not NULL, and which Grow may add to its struct.
 	NewMember
-	// Fraction means that an integer has got a number with a fraction or an exponent.
+	// Fraction means that an integer has got a number with a fraction or an exponent, which it does not hold.
 	Fraction
 	// FirstElement means that a list has got its first element.
 	FirstElement
+	// FirstLarge means that a long has got its first value that a double may not hold.
+	FirstLarge
 	// Malformed means that the text is not a JSON object or array. It implies Misfit.
 	Malformed
 )
@@ -174,9 +176,6 @@ func (r *Reader) unescape(raw string) string {
 	return jsontext.Text(text)
 }
 
-// maxExactInteger ends the range in which a double holds every integer.
-const maxExactInteger = 1 << 53
-
 // number reads a number into a long or a double.
 func (r *Reader) number(p *part, i int) (connectors.Value, int) {
 	if digits, scale, end := jsontext.ShortNumber(r.text, i); end >= 0 && p.kind == schema.Double {
@@ -194,21 +193,26 @@ func (r *Reader) number(p *part, i int) (connectors.Value, int) {
 	switch {
 	case fraction && p.kind == schema.Double:
 		return r.double(raw), end
-	case fraction && !p.declared:
-		r.findings |= Fraction
 	case fraction:
 	default:
 		n, err := strconv.ParseInt(raw, 10, 64)
 		if err == nil && p.kind == schema.Long {
+			if connectors.IsLargeInteger(n) && !p.large && !p.declared {
+				r.findings |= FirstLarge
+			}
 			return connectors.Int(schema.Long, n), end
 		}
-		if err == nil && n >= -maxExactInteger && n <= maxExactInteger {
+
+		if err == nil && !connectors.IsLargeInteger(n) {
 			return connectors.Float(float64(n)), end
 		}
 	}
 
 	// Even a declared double does not round an integer, which may be an ID.
 	v, fits := smt.ConvertExactly(connectors.Text(raw), p.scalar.Type)
+	if !fits && fraction && !p.declared {
+		r.findings |= Fraction
+	}
 	if !fits {
 		return r.misfit(), end
 	}

@@ -1,6 +1,8 @@
 package gather
 
 import (
+	"fmt"
+	"hash/crc32"
 	"maps"
 	"math/bits"
 	"slices"
@@ -8,18 +10,19 @@ import (
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/cdc"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/table/memo"
 )
 
 // This file decides when values change the type of their column. It judges each record by those before it, and keeps what it knows about
-// them in the table's state, so the types do not depend on batches (D7). Package evolve defines *placeholder* and *code*.
+// them in the table, so the types do not depend on batches (D7). Package evolve defines *placeholder* and *code*.
 
 const (
 	// A column becomes text once it has had minCodes codes, and they are one in valuesPerCode of its values.
 	minCodes, valuesPerCode = 3, 100
-	// Writing the state takes a request. Beyond exactValues, a count is only written when its leading countBits change, so a crash can lose
-	// less than 1% of it.
+	// A count of values is committed as a txn, which takes no request but lengthens the log. Beyond exactValues, that happens only when its
+	// leading countBits change, so a crash can lose less than 1% of it.
 	exactValues, countBits = 10_000, 8
 )
 
@@ -113,7 +116,7 @@ func (g *Gatherer) followRow(row connectors.Row, oldColumns int) {
 		col, v := &m.Columns.Source[k], &row.Values[i]
 		if evolve.IsPlaceholder(v) {
 			if k >= oldColumns && isInferred(row.Shape, col) && m.MayType(k) {
-				m.Columns.SetTyping(k, evolve.Untyped)
+				m.Columns.MarkUntyped(k)
 			}
 			continue
 		}
@@ -219,42 +222,59 @@ func (g *Gatherer) countOf(k int) valueCount {
 	return valueCount{before.Values + seen.Values, before.Codes + seen.Codes}
 }
 
-// storedCounts returns the counts in the state. In a table that has none yet, each column counts as having a value in every row.
-func (g *Gatherer) storedCounts() map[string]valueCount {
-	m := g.Table
-	if counts := memo.Decode[map[string]valueCount](g.State.Findings, memo.ValueCounts, ""); counts != nil {
-		return counts
-	}
+// countTxn returns the name of the txn with the number of values that a column has had. It does not show the column's name.
+func countTxn(source string) string {
+	return fmt.Sprintf("%s%08x", lakeformat.TxnValues, crc32.ChecksumIEEE([]byte(source)))
+}
 
-	counts := map[string]valueCount{}
+// storedCounts returns the counts in the state, or in the txns where those are higher. In a table that has none yet, each column counts
+// as having a value in every row.
+func (g *Gatherer) storedCounts() map[string]valueCount {
+	m, counts := g.Table, map[string]valueCount{}
+	inState := memo.Decode[map[string]valueCount](g.State.Findings, memo.ValueCounts, "")
 	for k := range m.Columns.Source {
-		if col := &m.Columns.Source[k]; g.isStored(k) && col.CountsCodes() {
-			rows, _ := m.Snap.NumRecords()
-			counts[col.Source] = valueCount{Values: rows}
+		col := &m.Columns.Source[k]
+		n := inState[col.Source]
+		if g.isStored(k) && col.CountsCodes() {
+			if inState == nil {
+				n.Values, _ = m.Snap.NumRecords()
+			}
+			committed, _ := m.Snap.Txn(countTxn(col.Source))
+			n.Values = max(n.Values, committed)
+		}
+
+		if n.Values > 0 {
+			counts[col.Source] = n
 		}
 	}
+
 	return counts
 }
 
-// SaveCounts adds the merge's values to the counts in the state. Call it once, unless the same changes will be gathered again.
-func (g *Gatherer) SaveCounts() {
+// SaveCounts adds the merge's values to the counts in the state, and returns the txns that its commit must move. Call it once, unless the
+// same changes will be gathered again.
+func (g *Gatherer) SaveCounts() (txns map[string]int64) {
 	if g.typing.before == nil {
-		return
+		return nil
 	}
 
-	counts := maps.Clone(g.typing.before)
-	isDue := !memo.Has(g.State.Findings, memo.ValueCounts, "")
+	counts, txns := maps.Clone(g.typing.before), map[string]int64{}
+	g.StateChanged = g.StateChanged || !memo.Has(g.State.Findings, memo.ValueCounts, "")
 	for k, seen := range g.typing.seen {
 		if seen.Values == 0 || g.Table.IsKeyCol(k) {
 			continue
 		}
 
-		n := g.countOf(k)
-		counts[g.Table.Columns.Source[k].Source] = n
+		source, n := g.Table.Columns.Source[k].Source, g.countOf(k)
+		counts[source] = n
+		g.StateChanged = g.StateChanged || seen.Codes > 0
+
 		shift := max(bits.Len64(uint64(n.Values))-countBits, 0)
-		isDue = isDue || seen.Codes > 0 || n.Values <= exactValues || n.Values>>shift != (n.Values-seen.Values)>>shift
+		if n.Values <= exactValues || n.Values>>shift != (n.Values-seen.Values)>>shift {
+			txns[countTxn(source)] = n.Values
+		}
 	}
 
 	memo.ValueCounts.Put(&g.State.Findings, "", counts)
-	g.StateChanged = g.StateChanged || isDue
+	return txns
 }
