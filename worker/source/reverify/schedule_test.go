@@ -334,6 +334,19 @@ func TestWithoutAnIntervalOnlyUsersVerify(t *testing.T) {
 	})
 }
 
+func TestTablesThatAreDueTogetherAreComparedWithPauses(t *testing.T) {
+	simulate(t, func(r *rig) {
+		r.config = config.VerificationOf(nil)
+		r.takes = 10 * time.Minute
+		r.restart()
+
+		time.Sleep(7*day + 19*r.takes)
+		r.expect("the comparisons until the first pause ends", r.comparisons(), []string{"public.a"})
+		time.Sleep(2 * r.takes)
+		r.expect("the comparisons after it", r.comparisons(), []string{"public.a", "public.b"})
+	})
+}
+
 func TestTheDefaultIntervalBeginsWithTheUpgrade(t *testing.T) {
 	simulate(t, func(r *rig) {
 		r.config.Interval = 0

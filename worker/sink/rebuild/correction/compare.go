@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -110,9 +111,9 @@ func (c *Comparison) Fault(ctx context.Context) (string, error) {
 		return fmt.Sprintf("%d rows would lose large values that the source has omitted since the filter last rejected them", count), nil
 	}
 
-	// Without a key, the changes that were merged with new steps have missed the rows that were made with the former ones.
+	// Without a key, the changes that were merged with new steps or with schemas have missed the rows from before.
 	recipe, _ := rebuildlog.Of(c.Old.Snapshot).Recipe()
-	hasMissedRows := len(c.Old.keys()) == 0 && len(recipe.Changed) > 0
+	hasMissedRows := len(c.Old.keys()) == 0 && (len(recipe.Changed) > 0 || strings.HasPrefix(c.Correction.Decision, forSchemas))
 
 	vanished := c.vanished.unexplained(func(ch change) bool {
 		isDropped := ch.mayBeFiltered && c.Correction.DropsRows
