@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"os"
@@ -69,15 +70,63 @@ var newForms = []newForm{
 	},
 }
 
-// partialUpdates notes in _cdc_carried which late events may still fill a row. Every table gets that with its next update.
-var partialUpdates = newForm{
-	properties: map[string]string{"silver.keys": "id", "cdc.absent": "unchanged"},
+// sharedForms are those that a table gets while the cluster can still roll back. The last release writes version 3 of their rows.
+var sharedForms = []newForm{
+	{
+		name:       "partial updates", // _cdc_carried notes which late events may still fill a row.
+		properties: map[string]string{"silver.keys": "id", "cdc.absent": "unchanged"},
+		record: func(id, n int) (string, string) {
+			return fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"id":%d,"n":%d,"field%[2]d":true}`, id, n)
+		},
+		isNew: func(row, _ string) bool {
+			return strings.Contains(row, `late`) && strings.Contains(row, `"field1":true`)
+		},
+	},
+	{
+		name:       "columns that follow their values",
+		properties: map[string]string{"silver.keys": "id", "silver.json.nested": "struct"},
+		record: func(id, n int) (string, string) {
+			return fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"id":%d,"n":%d,%s}`, id, n, followedValues[n-1].sent)
+		},
+		isNew: func(row, _ string) bool {
+			var stored struct {
+				N                   int
+				Code, Wide, Late, S json.RawMessage
+			}
+
+			err := json.Unmarshal([]byte(row), &stored)
+			return err == nil && fmt.Sprintf("%s %s %s %s", stored.Code, stored.Wide, stored.Late, stored.S) == followedValues[stored.N-1].stored
+		},
+	},
+	{
+		name: "MongoDB's default",
+		record: func(id, n int) (string, string) {
+			source := fmt.Sprintf(`{"connector":"mongodb","name":"shop","db":"shop","collection":"t","ts_ms":%d000,"ord":%d}`, n, id)
+			after := fmt.Sprintf(`{"_id": "u-%d", "n": %d, "by": {"id": {"$oid": "65f2b1c4e4b0a1b2c3d4e5f6"}}}`, id, n)
+			return fmt.Sprintf(`{"id":"\"u-%d\""}`, id), fmt.Sprintf(`{"after":%q,"source":%s,"op":"u"}`, after, source)
+		},
+		isNew: func(row, _ string) bool { return strings.Contains(row, `"_id":"u-`) && strings.Contains(row, "$oid") },
+	},
+	maxwellTopic,
+}
+
+// followedValues has the members of each version of a row, as they are sent and as they are stored. The column code becomes text, wide
+// becomes numbers as text, and late has no type until the last release writes a word.
+var followedValues = []struct{ sent, stored string }{
+	{`"code":1,"wide":9007199254740993,"late":"","s":{"a":9007199254740993}`, `1 9007199254740993 "" {"a":9007199254740993}`},
+	{`"code":"a","wide":1.5,"late":""`, `"a" "1.5" "" null`},
+	{`"code":2,"wide":9007199254740995,"late":"word","s":{"a":2}`, `"2" "9007199254740995" "word" {"a":2}`},
+	{`"code":"b","wide":2.5,"late":7,"s":{"a":3}`, `"b" "2.5" "7" {"a":3}`},
+}
+
+// maxwellTopic is split only if that ends no rollback. Until then, it has the table silver/t.
+var maxwellTopic = newForm{
+	name: "a topic of Maxwell",
 	record: func(id, n int) (string, string) {
-		return fmt.Sprintf(`{"id":%d}`, id), fmt.Sprintf(`{"id":%d,"n":%d,"field%[2]d":true}`, id, n)
+		const event = `{"database":"app","table":"users","type":"insert","ts":%d,"primary_key_columns":["id"],"data":{"id":%d,"n":%d}}`
+		return "", fmt.Sprintf(event, 1798761600+n, id, n)
 	},
-	isNew: func(row, _ string) bool {
-		return strings.Contains(row, `late`) && strings.Contains(row, `"field1":true`)
-	},
+	isNew: func(string, string) bool { return true },
 }
 
 // TestTheLastReleaseContinuesNewForms takes each form through an upgrade and a rollback. A table of release 0.11 keeps the old form until
@@ -106,7 +155,7 @@ func TestTheLastReleaseContinuesNewForms(t *testing.T) {
 
 			s.restartAs(released)
 			s.update(true)
-			s.wantRefusal(tooOld)
+			s.wantRefusal(tooOld, "version 16")
 		})
 
 		t.Run(form.name+", founded", func(t *testing.T) {
@@ -114,23 +163,37 @@ func TestTheLastReleaseContinuesNewForms(t *testing.T) {
 			s.restartAs(current)
 			s.createSink()
 			s.update(true)
-			s.wantRefusal(tooOld)
+			s.wantRefusal(tooOld, "version 16")
 
 			s.restartAs(current)
 			s.update(true)
 		})
 	}
 
-	t.Run("partial updates", func(t *testing.T) {
-		s := newFormStory(t, partialUpdates)
-		s.restartAs(released)
+	for _, form := range sharedForms {
+		t.Run(form.name, func(t *testing.T) {
+			s := newFormStory(t, form)
+			s.restartAs(released)
+			s.restartAs(current)
+			s.createSink()
+			s.update(true)
+			s.update(true)
+
+			s.restartAs(released)
+			s.update(true)
+			s.restartAs(current)
+			s.update(true)
+		})
+	}
+
+	t.Run("a split topic", func(t *testing.T) {
+		s := newFormStory(t, maxwellTopic)
+		s.path = "silver/app/users"
 		s.restartAs(current)
 		s.createSink()
 		s.update(true)
-		s.update(true)
+		s.wantRefusal(released, "version 17")
 
-		s.restartAs(released)
-		s.update(true)
 		s.restartAs(current)
 		s.update(true)
 	})
@@ -139,6 +202,7 @@ func TestTheLastReleaseContinuesNewForms(t *testing.T) {
 type formStory struct {
 	*releaseStory
 	form    newForm
+	path    string
 	version int
 }
 
@@ -146,7 +210,7 @@ func newFormStory(t *testing.T, form newForm) *formStory {
 	s := &releaseStory{t: t, broker: broker.Start(t)}
 	s.node = newNode(t, s.broker.Servers())
 	s.broker.Topic("t", 2)
-	return &formStory{releaseStory: s, form: form}
+	return &formStory{releaseStory: s, form: form, path: "silver/t"}
 }
 
 func (s *formStory) startAs(bin string) {
@@ -180,13 +244,13 @@ func (s *formStory) update(isNew bool) {
 
 	var current []string
 	proc.Eventually(s.t, time.Minute, fmt.Sprint("silver has each row once, in version ", s.version), func() (bool, string) {
-		out, err := s.run("table", "cat", s.node.at("silver/t"), "--output", "json")
+		out, err := s.run("table", "cat", s.node.at(s.path), "--output", "json")
 		current = slices.DeleteFunc(slices.Collect(strings.Lines(out)), func(row string) bool { return strings.Contains(row, `"__END_AT":"`) })
 		isOutdated := func(row string) bool { return string(members(s.t, row)["n"]) != fmt.Sprint(s.version) }
 		return err == nil && len(current) == rows && !slices.ContainsFunc(current, isOutdated), out
 	})
 
-	info, err := s.run("table", "info", s.node.at("silver/t"), "--output", "json")
+	info, err := s.run("table", "info", s.node.at(s.path), "--output", "json")
 	if err != nil {
 		s.t.Fatal(err, info)
 	}
@@ -196,7 +260,7 @@ func (s *formStory) update(isNew bool) {
 }
 
 // wantRefusal checks that a binary does not take the node's place.
-func (s *formStory) wantRefusal(bin string) {
+func (s *formStory) wantRefusal(bin, reason string) {
 	s.t.Helper()
 	s.startAs(bin)
 	select {
@@ -205,7 +269,7 @@ func (s *formStory) wantRefusal(bin string) {
 		s.t.Fatalf("the old release runs:\n%s", s.node.Output())
 	}
 
-	if !strings.Contains(s.node.Output(), "version 16") {
+	if !strings.Contains(s.node.Output(), reason) {
 		s.t.Errorf("the old release has ended for another reason:\n%s", s.node.Output())
 	}
 }
