@@ -22,6 +22,7 @@ const (
 	TxnUndo        = "sluice-undo1/"
 	TxnLoadTime    = "sluice-loaded1"
 	TxnHidden      = "sluice-hidden1"
+	TxnValues      = "sluice-values1/"
 
 	TxnGoldResumable = "sluice-gold1-resumable/"
 	TxnGoldDiscards  = "sluice-gold1-discards"
@@ -51,6 +52,7 @@ var Txns = []Stored{
 	{TxnUndo, "0.8", notInSilver, "undos", "the offsets were reset for an undo"},
 	{TxnLoadTime, "0.10", withTable, "the merge", "the latest `_cdc_loaded_at`, in milliseconds"},
 	{TxnHidden, "0.13", withTable, "rebuilds and gold", "the last rebuild whose earlier versions expire, since they show hidden values"},
+	{TxnValues, "0.13", withTable, "the merge", "counts the values without a schema in a column of numbers"},
 	{TxnGoldResumable, "0.10", notInSilver, "gold", "the last progress of a writer that knows checkpoints"},
 	{TxnGoldDiscards, "0.10", notInSilver, "rebuilds and erasures", "invalidates the checkpoint of a gold table"},
 	{TxnGoldRebuild, "0.13", notInSilver, "rebuilds", "the discard with which a gold table was last asked to rebuild"},

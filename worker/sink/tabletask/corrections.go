@@ -58,7 +58,8 @@ func (table *silverTable) firstRecipe() *rebuildlog.Recipe {
 func (table *silverTable) readersTable(ctx context.Context) (t correction.Table, err error) {
 	t = correction.Table{Config: table.cfg, Topics: table.ownTopics(), HasReleased: table.review.hasReleased}
 	if m := table.merger; m != nil && !m.rebuilding {
-		if t.State = m.table.State; t.State != nil {
+		t.State = m.table.State
+		if t.State != nil {
 			t.Snapshot = m.table.Snap
 		}
 		return t, nil

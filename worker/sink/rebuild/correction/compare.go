@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -152,7 +153,8 @@ func (c *Comparison) Fault(ctx context.Context) (string, error) {
 		if err := c.explainDuplicates(ctx); err != nil {
 			return "", err
 		}
-	case !hadKey && len(recipe.Changed) > 0: // The changes that were merged with new steps have missed the rows that were made without.
+	case !hadKey && (len(recipe.Changed) > 0 || strings.HasPrefix(c.Correction.Decision, forSchemas)):
+		// The changes that were merged with new steps or with schemas have missed the rows from before.
 		c.vanished = difference{}
 	}
 
