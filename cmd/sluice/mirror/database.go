@@ -71,11 +71,15 @@ func (d *Database) checkSlotFree() error {
 		return nil
 	}
 	slot, _ := config.SlotOf(d.name(), d.Source.Config)
-	fix := "add name=" + d.name() + "2"
+	return fmt.Errorf("another mirror or connector reads the replication slot %s: %s for a second mirror", slot, d.howToRename())
+}
+
+// howToRename says how the database gets another name, and thereby another slot.
+func (d *Database) howToRename() string {
 	if d.InSettings {
-		fix = "give the database another name in the settings"
+		return "give the database another name in the settings"
 	}
-	return fmt.Errorf("another mirror or connector reads the replication slot %s: %s for a second mirror", slot, fix)
+	return "add name=" + d.name() + "2"
 }
 
 // checkDatabases compares the databases with the state in the lake, which is nil at the first start.

@@ -56,8 +56,8 @@ func (m *Mirror) checkSlotsOwn(ctx context.Context, dropping bool) error {
 
 		source, _ := d.Checked()
 		return fmt.Errorf("the replication slot %s in %s is not recorded in the lake %s, so it may belong to another mirror: run the command "+
-			"in that mirror's directory, or with its --data and --lake-url. For a second mirror, choose another name, as in name=%s2. If "+
-			"nothing needs the slot's changes, add slot.name=%[1]s", sourceConfig(source).slot(), given.database(), m.shownLake(), d.name())
+			"in that mirror's directory, or with its --data and --lake-url. For a second mirror, %s. If nothing needs the slot's changes, "+
+			"add slot.name=%[1]s", sourceConfig(source).slot(), given.database(), m.shownLake(), d.howToRename())
 	}
 
 	return nil
