@@ -54,6 +54,13 @@ func TestQuotedNameReadsTheFieldWithItsCase(t *testing.T) {
 		`SELECT "b", "B", B FROM silver.ticks t WHERE t."B" = 20`: "1 20 1",
 		`SELECT "b", "B" FROM silver.ticks ORDER BY "B"`:          "2 10,1 20",
 		`SELECT sum("B") FROM (SELECT * FROM silver.ticks) q`:     "30",
+
+		`SELECT sum(q."B"), sum(b) FROM (SELECT b, "B" FROM silver.ticks) q`:          "30 3",
+		`SELECT b FROM silver.ticks ORDER BY "B"`:                                     "2,1",
+		`SELECT "B" FROM silver.ticks ORDER BY b`:                                     "20,10",
+		`SELECT -b AS "B" FROM silver.ticks ORDER BY b`:                               "-2,-1",
+		`SELECT t.b FROM silver.ticks t JOIN (SELECT 10 AS "B") q USING ("B")`:        "2",
+		`SELECT l."B" FROM silver.ticks l JOIN silver.ticks r USING ("B") ORDER BY 1`: "10,20",
 	} {
 		got, err := answer(Lake{Bucket: b}, query, Options{})
 		expect.NoError(t, err)

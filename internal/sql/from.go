@@ -129,7 +129,7 @@ func (p *planner) joinedSide(from *syntax.Source, members []syntax.Source, scope
 func (p *planner) using(from *syntax.Source, scope, right *tables) (conds []*expr.Expr, err error) {
 	at := from.Place()
 	for _, u := range from.Using {
-		name := &syntax.Name{At: from.At, Parts: []string{u}}
+		name := &syntax.Name{At: from.At, Parts: []string{u}, Quoted: true}
 		l, err := (&tables{p: p, sources: scope.sources}).Column(name)
 		if err != nil {
 			return nil, err
@@ -146,6 +146,7 @@ func (p *planner) using(from *syntax.Source, scope, right *tables) (conds []*exp
 
 		conds = append(conds, eq)
 		for _, left := range scope.sources {
+			u := left.storedName(u)
 			path, _, err := rows.FindColumn(left.schema, u)
 			if err != nil || hasName(left.using, u) || (from.Join != syntax.Right && from.Join != syntax.Full) {
 				continue
@@ -162,7 +163,9 @@ func (p *planner) using(from *syntax.Source, scope, right *tables) (conds []*exp
 	}
 
 	for _, src := range right.sources {
-		src.using = slices.Concat(src.using, from.Using)
+		for _, u := range from.Using {
+			src.using = append(src.using, src.storedName(u))
+		}
 	}
 	return conds, nil
 }
@@ -191,12 +194,19 @@ func (p *planner) source(from *syntax.Source, outer *expr.Binder) (*node, *sourc
 	if err != nil {
 		return nil, nil, err
 	}
-	src := p.sourceOf(from, uniqueNames(rel.items), cols)
+
+	names := uniqueNames(rel.items)
+	src := p.sourceOf(from, names, cols)
+	for i, it := range slices.Backward(rel.items) {
+		if names[i] != it.name && !slices.Contains(names, it.name) {
+			src.numbered[it.name] = names[i]
+		}
+	}
 	return n, src, p.rename(src, from)
 }
 
 func (p *planner) sourceOf(from *syntax.Source, names []string, cols []int) *source {
-	src := &source{names: []string{from.Alias}, cols: map[int]int{}}
+	src := &source{names: []string{from.Alias}, cols: map[int]int{}, numbered: map[string]string{}}
 	for i, c := range cols {
 		src.cols[i] = c
 		src.schema.Fields = append(src.schema.Fields, schema.Field{Name: names[i], Type: p.columns[c].Type, Nullable: true})

@@ -27,6 +27,8 @@ type source struct {
 	table  *scanned    // nil unless it is one
 	// merged has the values of columns that a RIGHT or FULL JOIN has in USING, by field. They hold without a prefix.
 	merged map[int]*expr.Expr
+	// numbered has the names of a query's columns that got a number because another differs only by case, by their exact names.
+	numbered map[string]string
 }
 
 func tableSource(t *scanned, sc schema.Schema, names ...string) *source {
@@ -144,7 +146,7 @@ func (s *tables) local(n *syntax.Name, key *syntax.Literal) (out *expr.Expr, err
 	var found *source
 	search := func(src *source, name string, prefixed bool) error {
 		if n.Quoted {
-			name = storedName(src.schema, name)
+			name = src.storedName(name)
 		}
 
 		path, t, err := rows.FindColumn(src.schema, name)
@@ -200,12 +202,13 @@ func (s *tables) local(n *syntax.Name, key *syntax.Literal) (out *expr.Expr, err
 	return out, err
 }
 
-// storedName returns the path of the column or member that has exactly a name in the source, if the table had to give it another one
-// because a sibling differs only by case. Otherwise it returns the name.
-func storedName(sc schema.Schema, name string) string {
+// storedName returns the path of the column or member that has exactly a name in the source, if it had to get another one because a
+// sibling differs only by case. Otherwise it returns the name.
+func (s *source) storedName(name string) string {
 	last := strings.LastIndexByte(name, '.') + 1
 	variant := name[:last] + lakeformat.CaseVariant(lakeformat.EscapeColumn(name[last:], false))
-	if _, _, err := rows.FindColumn(sc, variant); err != nil {
+	variant = cmp.Or(s.numbered[name], variant)
+	if _, _, err := rows.FindColumn(s.schema, variant); err != nil {
 		return name
 	}
 	return variant
@@ -339,12 +342,29 @@ func (s *aliased) Replace(n syntax.Node) (*expr.Expr, error) {
 
 	at := slices.IndexFunc(s.items, func(it item) bool { return it.expr != nil && name.Quoted && it.name == name.Parts[0] })
 	if at < 0 {
-		at = slices.IndexFunc(s.items, func(it item) bool { return it.expr != nil && strings.EqualFold(it.name, name.Parts[0]) })
+		at = slices.IndexFunc(s.items, func(it item) bool {
+			return it.expr != nil && strings.EqualFold(it.name, name.Parts[0]) && !s.isSibling(it, name)
+		})
 	}
 	if at >= 0 {
 		return s.items[at].expr, nil
 	}
 	return s.Scope.Replace(n)
+}
+
+// isSibling reports whether an item is a table's column, and a name that differs from it only by case means another one.
+func (s *aliased) isSibling(it item, name *syntax.Name) bool {
+	if it.name == name.Parts[0] {
+		return false
+	}
+
+	own, err := s.Scope.Column(&syntax.Name{At: name.At, Parts: []string{it.name}, Quoted: true})
+	if err != nil || own.ID != it.expr.ID {
+		return false
+	}
+
+	meant, err := s.Scope.Column(name)
+	return err == nil && meant.ID != own.ID
 }
 
 // item is a column of the result.
