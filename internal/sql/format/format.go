@@ -305,7 +305,7 @@ func appendFloat(dst []byte, f float64, kind schema.Kind) []byte {
 		return append(dst, "Infinity"...)
 	case math.IsInf(f, -1):
 		return append(dst, "-Infinity"...)
-	case f == math.Trunc(f) && math.Abs(f) < 1e15:
+	case f == 0, math.Abs(f) >= 1e-4 && math.Abs(f) < 1e15:
 		return strconv.AppendFloat(dst, f+0, 'f', -1, bits)
 	}
 	return strconv.AppendFloat(dst, f, 'g', -1, bits)
