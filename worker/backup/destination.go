@@ -128,8 +128,7 @@ func (m *manifest) explains(key string) bool {
 // checkSameLake refuses to replace the backup of another lake. A lake is known by the ids of its tables, so it may have moved, and a new
 // lake in the place of a lost one is another lake.
 func (r *replicator) checkSameLake(c *cut) error {
-	known := func(t *table) bool { return r.previous.Tables[t.path].ID == t.Metadata.ID }
-	if slices.ContainsFunc(c.tables, known) || (len(r.previous.Tables) == 0 && r.previous.Lake == r.lake.URL()) {
+	if slices.ContainsFunc(c.tables, r.isKnown) || (len(r.previous.Tables) == 0 && r.previous.Lake == r.lake.URL()) {
 		return nil
 	}
 	if len(c.vanished) > 0 && r.previous.Lake == r.lake.URL() {
@@ -139,6 +138,9 @@ func (r *replicator) checkSameLake(c *cut) error {
 	return fmt.Errorf("%s contains a backup of another lake, which was at %s and has no table in common with this one: %s",
 		r.destination.URL(), r.previous.Lake, useEmptyLocation)
 }
+
+// isKnown reports whether the destination has a copy of a table.
+func (r *replicator) isKnown(t *table) bool { return r.previous.Tables[t.path].ID == t.Metadata.ID }
 
 // announce records the tables whose files the run is about to copy, so that the next run recognizes them after an interruption.
 func (r *replicator) announce(ctx context.Context, c *cut) error {

@@ -30,8 +30,9 @@ func (r *replicator) setAsideVanished(c *cut) {
 	}
 
 	claims := c.savedClaims()
+	isSameLake := slices.ContainsFunc(c.tables, r.isKnown)
 	c.vanished = slices.DeleteFunc(gone, func(path string) bool {
-		if now := c.byPath[path]; now != nil && (now.isBronze() || now.isSilver()) {
+		if now := c.byPath[path]; isSameLake && now != nil && (now.isBronze() || now.isSilver()) {
 			return false
 		}
 		return !slices.ContainsFunc(claims, func(claim lineage.Claim) bool {
