@@ -11,6 +11,7 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/config"
+	"sluice.io/sluice/connectors/schema"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/mem"
 	"sluice.io/sluice/worker/silver"
@@ -76,6 +77,36 @@ func TestSequenceBy(t *testing.T) {
 		!strings.Contains(err.Error(), "silver.sequence.by") {
 		t.Fatalf("an epoch that would change nothing: %v", err)
 	}
+}
+
+func TestInfinityIsTheLatestTimeInASequence(t *testing.T) {
+	t.Parallel()
+	change := func(off int64, at connectors.Value) connectors.Change {
+		c := rec(uOp, off, 1, "at", at, "a", long(off))
+		c.After.Shape.Types = []schema.Type{schema.Of(schema.Long), schema.Of(schema.Date), schema.Of(schema.Long)}
+		return c
+	}
+	finite := connectors.Int(schema.Date, 20000)
+	infinite := change(2, finite)
+	column := infinite.After.Shape.Index("at")
+	infinite.After.Values[column] = connectors.NullValue()
+	infinite.After.Rescue(connectors.Rescued{Column: column, Text: "infinity"})
+
+	x := newBench(t, func(c *config.Sink) { c.SilverSequenceBy = []string{"at"} })
+	x.merge(change(1, finite))
+	x.merge(infinite)
+	x.merge(change(3, finite))
+	x.want(`{"a":2,"at":"9999-12-31","id":1}`)
+}
+
+func TestATruncateSparesTheLaterRowsOfOtherPartitions(t *testing.T) {
+	t.Parallel()
+	x := newBench(t, func(c *config.Sink) { c.SilverSequenceBy = []string{"v"} })
+
+	// Each change was committed in the second that its offset gives.
+	x.merge(seqRec(cOp, 1, 1, 1), at(seqRec(cOp, 2, 2, 1), 1), at(seqRec(cOp, 5, 5, 1), 1))
+	x.merge(at(seqRec(cOp, 6, 6, 1), 1), truncateAt(5), at(seqRec(cOp, 3, 3, 1), 2), seqRec(cOp, 7, 7, 1))
+	x.want(seqLine(5, 1), seqLine(6, 1), seqLine(7, 1))
 }
 
 func seqLine(id, v int64) string { return fmt.Sprintf(`{"a":%d,"id":%d,"v":%d}`, v*10, id, v) }

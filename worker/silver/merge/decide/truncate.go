@@ -17,11 +17,8 @@ import (
 func (w *Work) applyTruncates() {
 	for i := range w.Truncates {
 		t := &w.Truncates[i]
-		// Without a position, only the order of arrival says what came before the truncate, so it cannot be kept for late events.
 		if t.Stamp.Pos == "" {
-			for k := 0; k < t.After; k++ {
-				w.Events[k].Drop = w.Events[k].Drop || sameTable(w.Events[k].Prototype(), t.Change)
-			}
+			w.dropPreceding(t)
 			continue
 		}
 		w.putTruncate(w.StateTruncate(t))
@@ -50,6 +47,28 @@ func (w *Work) applyTruncates() {
 			}
 		}
 	}
+}
+
+// dropPreceding drops the events that came before a truncate without a position. Such a truncate cannot be kept for late events.
+func (w *Work) dropPreceding(t *gather.Truncate) {
+	for k := range w.Events {
+		e := &w.Events[k]
+		precedes := k < t.After
+		if w.isTimed(t) && !inPartitionOf(t, e.Stamp) {
+			precedes = gather.Micros(w.Peek(e)) < gather.Micros(t.Change)
+		}
+		e.Drop = e.Drop || (precedes && sameTable(e.Prototype(), t.Change))
+	}
+}
+
+// isTimed reports whether commit times say what came before a truncate in other partitions than its own. Under silver.sequence.by, rows
+// do not store their log positions. Equal times count as later, because a transaction often fills the table again.
+func (w *Work) isTimed(t *gather.Truncate) bool {
+	return w.Table.Sequenced() && !w.Table.History() && t.Change.SourceTsNs != 0
+}
+
+func inPartitionOf(t *gather.Truncate, at fold.Stamp) bool {
+	return at.Part&fold.PartitionMask == t.Stamp.Part&fold.PartitionMask
 }
 
 // sameTable reports whether a change is from the source table of a truncate. A truncate that names no table stands for its topic.
@@ -177,7 +196,7 @@ func (w *Work) truncatesWholeTable() bool {
 	}
 	for i := range w.Truncates {
 		t := w.StateTruncate(&w.Truncates[i])
-		if t.Loose || t.Stamp.Epoch > fold.FirstEpoch || !w.OfRows(t, w.State.Topics[0].Name, "") {
+		if t.Loose || t.Stamp.Epoch > fold.FirstEpoch || w.isTimed(&w.Truncates[i]) || !w.OfRows(t, w.State.Topics[0].Name, "") {
 			return false
 		}
 	}
@@ -227,10 +246,11 @@ func (w *Work) truncateByScan(ctx context.Context) error {
 	r, truncates := w.keyReader(), w.stateTruncates()
 	for _, o := range w.Table.IndexedFiles() {
 		if err := w.Table.Files().Keys(ctx, r, w.Table.Index.File(o).Path, nil, func(k *record.Key) error {
-			if slices.ContainsFunc(truncates, func(t *mergestate.Truncate) bool {
-				return w.takes(t, k) || (t.Stamp.Pos == "" && w.OfRows(t, k.Topic, k.Source))
-			}) {
-				w.truncatedRows.add(o, k.Row)
+			for i, t := range truncates {
+				isLater := w.isTimed(&w.Truncates[i]) && !inPartitionOf(&w.Truncates[i], k.Stamp) && k.Us >= t.Us
+				if !isLater && (w.takes(t, k) || (t.Stamp.Pos == "" && w.OfRows(t, k.Topic, k.Source))) {
+					w.truncatedRows.add(o, k.Row)
+				}
 			}
 			return nil
 		}); err != nil {

@@ -6,6 +6,8 @@ import (
 
 	"sluice.io/sluice/connectors"
 	"sluice.io/sluice/connectors/schema"
+	"sluice.io/sluice/internal/lake/columnar"
+	"sluice.io/sluice/internal/text/spelling"
 	"sluice.io/sluice/internal/text/timetext"
 	"sluice.io/sluice/worker/silver/merge/fold"
 	"sluice.io/sluice/worker/silver/table/memo"
@@ -43,6 +45,9 @@ func (g *Gatherer) sequence(c *connectors.Change, p *Partition, epoch uint32) fo
 			break
 		}
 
+		if bound, isInfinite := infinityIn(row, name); isInfinite && g.Table.HasSecondRules() {
+			v = bound
+		}
 		if v.Kind == schema.String && v.Str != "" {
 			v.Str = g.sortableText(i, v.Str)
 		}
@@ -62,6 +67,17 @@ func (g *Gatherer) sequence(c *connectors.Change, p *Partition, epoch uint32) fo
 		s.Epoch = fold.FirstEpoch - 1
 	}
 	return s
+}
+
+// infinityIn returns the time that stands for a column's value, and reports whether that is infinite.
+func infinityIn(row connectors.Row, name string) (connectors.Value, bool) {
+	for _, r := range row.Rescued() {
+		if row.Shape.Types != nil && r.Column == spelling.Index(row.Shape.Names, name) {
+			return fold.Infinite(row.Shape.Types[r.Column].Kind, columnar.TextJSON(r.Text))
+		}
+	}
+
+	return connectors.Value{}, false
 }
 
 // textOrder says how the texts of a column of silver.sequence.by are compared.

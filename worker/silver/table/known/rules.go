@@ -8,7 +8,8 @@ import (
 // in these points:
 //
 //   - Without a key, equal JSON is equal, and a removal can match a row that has other columns.
-//   - Under silver.sequence.by, digits are ordered by length, and a delete beats a snapshot's row with equal values.
+//   - Under silver.sequence.by, digits are ordered by length, infinity is the greatest time, and a delete beats a snapshot's row with
+//     equal values.
 const secondRules = "2"
 
 // HasSecondRules reports whether the table follows the second rules, or will when it is created.
