@@ -359,12 +359,15 @@ func (s *aliased) isSibling(it item, name *syntax.Name) bool {
 	}
 
 	own, err := s.Scope.Column(&syntax.Name{At: name.At, Parts: []string{it.name}, Quoted: true})
-	if err != nil || own.ID != it.expr.ID {
+	if err != nil {
 		return false
 	}
 
 	meant, err := s.Scope.Column(name)
-	return err == nil && meant.ID != own.ID
+	if err != nil {
+		return false
+	}
+	return own.ID == it.expr.ID && meant.ID != own.ID
 }
 
 // item is a column of the result.

@@ -86,6 +86,7 @@ func TestInfinityIsTheLatestTimeInASequence(t *testing.T) {
 		c.After.Shape.Types = []schema.Type{schema.Of(schema.Long), schema.Of(schema.Date), schema.Of(schema.Long)}
 		return c
 	}
+
 	finite := connectors.Int(schema.Date, 20000)
 	infinite := change(2, finite)
 	column := infinite.After.Shape.Index("at")
