@@ -103,7 +103,7 @@ export async function hideColumn(way, {sink, topic, column, bronze, silver}) {
   review();
   return dialog(`${way} ${column}?`, (done) => {
     close = done;
-    return [h("p", {}, effect, silver === "shown" && " Earlier rows stay readable until you rebuild the table.",
+    return [h("p", {}, effect, silver === "shown" && " Earlier rows stay readable until the table is rebuilt.",
       bronze === "stored" ? " Bronze keeps the values." : " Bronze does not store the values, so they cannot be restored."),
       h("label", {class: "field"}, h("span", {}, "Where"), scope), saltField, verdict,
       h("div", {class: "actions"}, h("button", {type: "button", onclick: () => done(false)}, "Cancel"), save)];

@@ -59,6 +59,7 @@ export async function ask(path, {method = "GET", body, type = "application/json"
 }
 
 async function send(path, {method = "GET", body, type, accept, signal}) {
+  let confirmed;
   for (;;) {
     const used = sessionStorage.getItem(kept);
     const headers = {Accept: accept, "X-Requested-With": "sluice", "Sluice-Reveal": "ask"};
@@ -73,9 +74,15 @@ async function send(path, {method = "GET", body, type, accept, signal}) {
     }
     if (answer.ok) return answer;
     const why = await sentence(answer);
-    if (answer.status === 428) { // The change would reveal hidden data.
-      if (!await confirm({title: "Reveal hidden data?", text: why, action: "Reveal", danger: true})) throw new Refused(428, "Nothing was changed.");
+    if (answer.status === 428 && why === confirmed) {
       path += (path.includes("?") ? "&" : "?") + "reveal=true";
+      continue;
+    }
+    // The change would reveal hidden data. More may get hidden while the dialog is open, so the node is asked again afterwards.
+    if (answer.status === 428) {
+      const agrees = await confirm({title: "Reveal hidden data?", text: why, action: "Reveal", danger: true});
+      if (!agrees) throw new Refused(428, "Nothing was changed.");
+      confirmed = why;
       continue;
     }
     if (answer.status !== 401) throw new Refused(answer.status, why);

@@ -140,8 +140,14 @@ func hideColumns(t *testing.T, s session) {
 		expect.Equal(t, list, c.want)
 	}
 
-	s.Eval(t, fmt.Sprintf(`import("/assets/ui.js").then((ui) => ui.ask(%s, {method: "PATCH", body: {%q: %q}}))`,
-		route, exclude, props[exclude]), nil)
+	// A column that somebody hides while the question is open gets a question of its own.
+	const patch = `import("/assets/ui.js").then((ui) => ui.ask(%s, {method: "PATCH", body: {%q: %q}}))`
+	s.Eval(t, "void "+fmt.Sprintf(patch, route, exclude, odd2)+".catch(String)", nil)
+	s.Wait(t, says("dialog", "removes pin from"))
+	s.Eval(t, fmt.Sprintf(patch, route, exclude, props[exclude]), nil)
+	click(t, s.Page, "Reveal")
+	s.Wait(t, says("dialog", "removes .*note"))
+	click(t, s.Page, "Cancel")
 }
 
 func seeThatARebuildBreaksGold(t *testing.T, s session) {
