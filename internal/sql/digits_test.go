@@ -28,6 +28,8 @@ func TestResultsKeepTheirDigits(t *testing.T) {
 		"1::decimal(10,2) / 8::decimal(10,2)":                            `"0.1250000000000"`,
 		"extract(epoch FROM TIMESTAMP '1970-01-01 00:01:00.25')":         "60.25",
 		"epoch(TIMESTAMP '1969-12-31 23:59:59.5')":                       "-0.5",
+		"'k-' || epoch(DATE '2020-01-01')":                               `"k-1577836800"`,
+		"epoch(TIMESTAMP '2020-01-01 00:00:00.5')::text":                 `"1577836800.5"`,
 		"date_part('epoch', DATE '1970-01-02')":                          "86400",
 	} {
 		got, err := answer(Lake{Bucket: mem.New("lake")}, "SELECT "+expression, Options{})

@@ -109,6 +109,10 @@ func castTo(x *Expr, t schema.Type, try bool) (*Expr, error) {
 
 // castAt is castTo with a function that completes the error of a value.
 func castAt(x *Expr, t schema.Type, try bool, complete func(error) error) (*Expr, error) {
+	if x.asText != nil && t.Kind == schema.String {
+		x = x.asText
+	}
+
 	from := x.Type
 	if same(from, t) {
 		return x, nil

@@ -112,6 +112,7 @@ type Expr struct {
 	literal *syntax.Literal // as it was written
 	lowered *Expr           // the argument if this is a call of lower, or nil
 	precise *Expr           // the number that a double approximates, or nil
+	asText  *Expr           // what a cast to text returns if that is not the usual form, or nil
 	// In the dialect of MySQL: the value with the digits that are not shown, and 1 + the digits of a time's second if they are fixed.
 	unrounded *Expr
 	digits    int

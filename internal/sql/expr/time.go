@@ -3,6 +3,7 @@ package expr
 import (
 	"fmt"
 	"math"
+	"strconv"
 	"strings"
 	"time"
 
@@ -242,10 +243,21 @@ func exactPartOf(unit string, x *Expr) (*Expr, error) {
 	if err != nil {
 		return nil, err
 	}
-	return converted("epoch", x, double, false, func(v *vec.Vec, i int, out *vec.Vec) bool {
+
+	e, err := converted("epoch", x, double, false, func(v *vec.Vec, i int, out *vec.Vec) bool {
 		out.Floats[i] = float64(v.Ints[i]) / 1e6
 		return true
 	}, nil)
+	if err != nil {
+		return nil, err
+	}
+
+	// Queries make keys of its text, which must not have the exponent of other large doubles.
+	e.asText, err = converted("epoch as text", e, text, false, func(v *vec.Vec, i int, out *vec.Vec) bool {
+		out.Strs[i] = strconv.FormatFloat(v.Floats[i], 'f', -1, 64)
+		return true
+	}, nil)
+	return e, err
 }
 
 func partOf(unit string, x *Expr) (*Expr, error) {
