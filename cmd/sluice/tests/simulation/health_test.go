@@ -101,6 +101,7 @@ func (w *world) followAdvice() {
 		return
 	}
 
+	w.acceptOldGoldVersions()
 	for _, connector := range []string{sourceName, sinkName} {
 		var notices []shownNotice
 		_ = w.try("GET", "/sluice/v1/connectors/"+connector+"/notices", nil, &notices) // the next sample asks again
@@ -145,6 +146,17 @@ func (w *world) followAdvice() {
 	}
 }
 
+// acceptOldGoldVersions dismisses the notice that would otherwise stay for half an hour after a column was hidden.
+func (w *world) acceptOldGoldVersions() {
+	const route = "/sluice/v1/connectors/" + goldName + "/notices"
+	var notices []shownNotice
+	_ = w.try("GET", route, nil, &notices) // the next sample asks again
+
+	if slices.ContainsFunc(notices, func(n shownNotice) bool { return n.Kind == "values-readable" }) {
+		w.note("the operator accepts the old versions of the gold table: %v", w.try("POST", route+"/values-readable/dismiss", nil, nil))
+	}
+}
+
 // dismissIncomplete dismisses the notices about the erasures of rows that were allowed to end as incomplete.
 func (w *world) dismissIncomplete() {
 	for _, id := range w.incomplete {
@@ -167,6 +179,7 @@ func (w *world) tidyUp(kind, subject, text, repair string) {
 	case kind == "override-unused" && w.isFormerTopic(subject):
 		w.note("the operator runs %s: %v", repair, w.runCommand("", expect.WithoutAdvice(repair)))
 	case kind == "column-unknown" && topic != nil && (w.isFormerTopic(topic[1]) || w.wasRenamedAgain(subject) || w.isOffTheList(subject)),
+		kind == "column-unknown" && topic != nil && w.precedesTopic(subject),
 		kind == "mask-lost" && subject == "silver.columns.mask.salt" && w.hasChangedSalt(), // A former table may keep the old salt.
 		kind == "values-readable" && subject == "old versions":
 		route := "/sluice/v1/connectors/" + sinkName + "/notices/" + kind + "/dismiss?subject=" + url.QueryEscape(subject)
@@ -203,6 +216,13 @@ var renamedColumn = regexp.MustCompile(`=(email_\d+)`)
 func (w *world) wasRenamedAgain(subject string) bool {
 	name := renamedColumn.FindStringSubmatch(subject)
 	return w.hiding.ssn == byGrant && name != nil && w.db.table(masked).column("email").name != name[1]
+}
+
+// precedesTopic reports whether the subject of a notice has the first name of the masked column, after both it and its table were renamed.
+// A fix keeps that name in the list, since dropping it needs a confirmation, although the new topic may never have it.
+func (w *world) precedesTopic(subject string) bool {
+	t := w.db.table(masked)
+	return strings.HasSuffix(subject, "=email") && t.name != string(masked) && t.column("email").name != "email"
 }
 
 // isOffTheList reports whether the subject of a notice has a new name of the masked column that the source's include list lacks. That
