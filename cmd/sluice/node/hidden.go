@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/iceberg/catalog"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/worker/bronze"
 	"sluice.io/sluice/worker/deadletter"
 	"sluice.io/sluice/worker/privacy/hiding"
 )
@@ -56,7 +57,7 @@ func (n *Node) hidingSinks() map[string]bool {
 // what their sink has hidden, as after the loss of the cluster's state.
 func (n *Node) hasOrphanedRecords(s *delta.Snapshot) bool {
 	if s.Table().Path() != deadletter.Path {
-		return true
+		return len(bronze.Topics(s)) > 0 // Other programs have append-only tables too.
 	}
 
 	for txn := range s.Txns() {
