@@ -221,7 +221,7 @@ func TestNamesThatCannotBeCheckedGetAWarning(t *testing.T) {
 	o.run(0, "connector create shop"+maskedShop, "!not checked") // The topic is empty.
 
 	br.Close()
-	o.run(0, "connector put shop --patch silver.columns.mask=mail,nmae", "not checked: the new names in silver.columns.mask", "is changed")
+	o.run(0, "connector put shop --patch silver.columns.mask=mail,nickname", "not checked: the new names in silver.columns.mask", "is changed")
 }
 
 func TestTheTablesOfOtherSinksThatShowAHiddenColumnAreNamed(t *testing.T) {
