@@ -205,7 +205,7 @@ func (s *waitedSite) rewrites() []waitedWork {
 		return peerJob{
 			SQL: `COPY (SELECT unnest(from_json("after", '` + structure + `')) FROM events SEMI JOIN
 				(SELECT "partition", max("offset") AS "offset" FROM events GROUP BY kafka_key, "partition") USING ("partition", "offset")
-				WHERE operation <> 'd') TO OUTPUT (FORMAT parquet, COMPRESSION zstd)`,
+				WHERE operation IN ('c', 'r', 'u')) TO OUTPUT (FORMAT parquet, COMPRESSION zstd)`,
 			Check: check + "read_parquet(OUTPUT)",
 		}
 	}
