@@ -1,7 +1,6 @@
 package sql
 
 import (
-	"encoding/binary"
 	"math"
 	"math/bits"
 	"slices"
@@ -9,38 +8,18 @@ import (
 	"sluice.io/sluice/internal/sql/vec"
 )
 
-// A *rank* is an integer that stands for a value in an order. A row with a lower rank comes first, but rows with equal ranks may differ.
-// Integers compare several times faster than values of any type.
-
-// rank returns the rank of value i of v.
-func (o ordering) rank(v *vec.Vec, i int) (rank int64) {
+// rank returns the rank of value i of v in an order. Package vec defines *rank*.
+func (o ordering) rank(v *vec.Vec, i int) int64 {
 	switch {
 	case v.IsNull(i) && o.nullsFirst:
 		return math.MinInt64
 	case v.IsNull(i):
 		return math.MaxInt64
-	case v.Ints != nil:
-		rank = v.Ints[i]
-	case v.Floats != nil:
-		rank = vec.FloatKey(v.Floats[i])
-		if rank < 0 {
-			rank ^= math.MaxInt64
-		}
-	case v.Decs != nil:
-		rank = int64(v.Decs[i].LowBits())
-		if high := v.Decs[i].HighBits(); high != rank>>63 { // Beyond 64 bits, only the sign counts.
-			rank = high>>63 ^ math.MaxInt64
-		}
-	default:
-		var start [8]byte
-		copy(start[:], v.Strs[i])
-		rank = int64(binary.BigEndian.Uint64(start[:])) ^ math.MinInt64
+	case o.desc:
+		return ^v.Rank(i)
 	}
 
-	if o.desc {
-		return ^rank
-	}
-	return rank
+	return v.Rank(i)
 }
 
 // minRanked is the number of rows from which sorting by ranks pays.

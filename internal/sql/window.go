@@ -242,7 +242,7 @@ func (r *run) window(n *node, in stream, emit func(*expr.Batch) error) error {
 		return err
 	}
 	by := s.values.Take(places).Cols
-	p := &partition{r: r, n: n, held: s.held, values: map[*expr.Expr]*vec.Vec{}}
+	p := &partition{r: r, n: n, held: s.held, values: map[*expr.Expr]*vec.Vec{}, zeros: []int32{0}}
 	for i, e := range s.exprs {
 		p.values[e] = by[i]
 	}
@@ -288,6 +288,10 @@ type partition struct {
 	acc    agg.Acc
 	lo, hi int
 	result *vec.Vec
+
+	// The arguments of the accumulator's calls are reused, since a running total makes two for each row. Its only group is 0.
+	fed   vec.Vec
+	zeros []int32
 }
 
 // compute appends the values of a function to out.
@@ -416,7 +420,7 @@ func (p *partition) aggregate(f *windowFunc, lo, hi int) (_ *vec.Vec, err error)
 	}
 
 	if err = cmp.Or(p.feed(f.agg, p.hi, hi, 1), p.feed(f.agg, p.lo, lo, -1)); err == nil {
-		p.result, err = p.acc.Result([]int32{0})
+		p.result, err = p.acc.Result(p.zeros[:1])
 	}
 
 	p.lo = lo
@@ -431,19 +435,29 @@ func (p *partition) aggregate(f *windowFunc, lo, hi int) (_ *vec.Vec, err error)
 	return p.result, p.held.set(p.held.bytes + p.result.Weight(p.r.opts.Memory))
 }
 
+// feed adds the rows from from up to to to the aggregate, or subtracts them.
 func (p *partition) feed(a *aggregate, from, to int, sign int64) error {
-	rows := sequence(from, to)
-	if filter := p.values[a.filter]; filter != nil {
-		rows = slices.DeleteFunc(rows, func(i int32) bool { return filter.Ints[i] == 0 || filter.IsNull(int(i)) })
-	}
-	if len(rows) == 0 {
+	if from == to {
 		return nil
 	}
-
-	v := &vec.Vec{}
-	if a.arg != nil {
-		v = p.values[a.arg].Take(rows)
+	if to-from > len(p.zeros) {
+		p.zeros = make([]int32, to-from)
 	}
-	clear(rows)
-	return p.acc.Add(rows, v, sign)
+
+	values, count := &p.fed, to-from
+	if a.arg == nil {
+		*values = vec.Vec{}
+	} else {
+		values.SetSlice(p.values[a.arg], from, to)
+	}
+
+	if a.filter != nil {
+		filter := p.values[a.filter].Slice(from, to)
+		rows := slices.DeleteFunc(sequence(0, count), func(i int32) bool { return filter.Ints[i] == 0 || filter.IsNull(int(i)) })
+		count = len(rows)
+		if a.arg != nil {
+			values = values.Take(rows)
+		}
+	}
+	return p.acc.Add(p.zeros[:count], values, sign)
 }

@@ -123,7 +123,7 @@ func plain(name string, of schema.Type, keep int) (Acc, error) {
 		}
 		return &variance{sample: name == "var_samp"}, nil
 	case Collect:
-		return &collect{}, nil
+		return newCollect(of), nil
 	case "min", "max":
 		if vec.ClassOf(of) == vec.Nested {
 			return nil, fmt.Errorf("%s needs values with an order, not %s", name, of)

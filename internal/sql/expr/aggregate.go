@@ -180,7 +180,13 @@ func (a *aggregate) all(name string, t schema.Type, x *Expr, needed int, put fun
 		return nil, fmt.Errorf("%s(DISTINCT x) can only be ordered by x", a.name)
 	}
 
-	e, err := packed(a.name, x, a.order, needed)
+	// Numbers in their own order are collected as they are, which is several times as fast.
+	e, decode, err := x, unpackRank, error(nil)
+	isOwnOrder := !slices.ContainsFunc(a.order, func(k sortKey) bool { return k.desc || k.x.ID != x.ID })
+	if needed == 0 || !isOwnOrder || !vec.HasExactRanks(x.Type) {
+		decode = unpack
+		e, err = packed(a.name, x, a.order, needed)
+	}
 	if err == nil {
 		e, err = a.add(agg.Collect, a.distinct, e)
 	}
@@ -200,7 +206,7 @@ func (a *aggregate) all(name string, t schema.Type, x *Expr, needed int, put fun
 			var rows []int64
 			for row, count := range agg.Collected(group) {
 				one.Null = nil
-				unpack(row, one, 0)
+				decode(row, one, 0)
 				values.AppendAll(one)
 				rows = append(rows, count)
 			}

@@ -96,3 +96,8 @@ func unpack(row string, out *vec.Vec, i int) {
 		out.Decs[i] = decimal128.New(int64(word(0)^top), word(8))
 	}
 }
+
+// unpackRank sets value i of out to one that agg.Collect has kept as its rank.
+func unpackRank(rank string, out *vec.Vec, i int) {
+	out.SetRank(i, int64(binary.BigEndian.Uint64([]byte(rank))))
+}

@@ -29,6 +29,7 @@ func (a *aggregate) percentile() (*Expr, error) {
 	}
 
 	x := a.args[0]
+	a.order[0].x = x // The conversion has kept the order.
 	return a.all(fmt.Sprint(a.name, at), x.Type, x, 1, func(_ *Meter, out *vec.Vec, i int, values *vec.Vec, rows []int64) error {
 		for k := 1; k < len(rows); k++ {
 			rows[k] += rows[k-1]

@@ -174,34 +174,54 @@ func (v *Vec) AppendAll(from *Vec) {
 		}
 	}
 
-	v.Ints = append(v.Ints, from.Ints...)
-	v.Floats = append(v.Floats, from.Floats...)
-	v.Decs = append(v.Decs, from.Decs...)
-	v.Strs = append(v.Strs, from.Strs...)
-	v.Nested = append(v.Nested, from.Nested...)
+	switch {
+	case from.Ints != nil:
+		v.Ints = extend(v.Ints, from.Ints)
+	case from.Floats != nil:
+		v.Floats = extend(v.Floats, from.Floats)
+	case from.Decs != nil:
+		v.Decs = extend(v.Decs, from.Decs)
+	case from.Strs != nil:
+		v.Strs = extend(v.Strs, from.Strs)
+	default:
+		v.Nested = extend(v.Nested, from.Nested)
+	}
+}
+
+// extend is append, but doubles a full slice. Growing by a quarter would copy a long column five times.
+func extend[T any](to, more []T) []T {
+	if need := len(to) + len(more); need > cap(to) {
+		to = append(make([]T, 0, max(need, 2*len(to))), to...)
+	}
+	return append(to, more...)
 }
 
 // Slice returns the values from from up to to.
 func (v *Vec) Slice(from, to int) *Vec {
-	out := &Vec{Type: v.Type}
-	if v.Null != nil {
-		out.Null = v.Null[from:to]
-	}
-
-	switch ClassOf(v.Type) {
-	case Ints:
-		out.Ints = v.Ints[from:to]
-	case Floats:
-		out.Floats = v.Floats[from:to]
-	case Decs:
-		out.Decs = v.Decs[from:to]
-	case Strs:
-		out.Strs = v.Strs[from:to]
-	case Nested:
-		out.Nested = v.Nested[from:to]
-	}
-
+	out := &Vec{}
+	out.SetSlice(v, from, to)
 	return out
+}
+
+// SetSlice makes v the same as of.Slice(from, to), without allocating.
+func (v *Vec) SetSlice(of *Vec, from, to int) {
+	*v = Vec{Type: of.Type}
+	if of.Null != nil {
+		v.Null = of.Null[from:to]
+	}
+
+	switch ClassOf(of.Type) {
+	case Ints:
+		v.Ints = of.Ints[from:to]
+	case Floats:
+		v.Floats = of.Floats[from:to]
+	case Decs:
+		v.Decs = of.Decs[from:to]
+	case Strs:
+		v.Strs = of.Strs[from:to]
+	case Nested:
+		v.Nested = of.Nested[from:to]
+	}
 }
 
 // Bytes returns about how much memory the values use.
