@@ -14,6 +14,7 @@ import (
 	"sluice.io/sluice/connectors/smt"
 	"sluice.io/sluice/internal/lake/columnar"
 	"sluice.io/sluice/internal/lakeformat"
+	"sluice.io/sluice/internal/text/jsontext"
 	"sluice.io/sluice/worker/silver/admin"
 	"sluice.io/sluice/worker/silver/evolve"
 	"sluice.io/sluice/worker/silver/merge/decide"
@@ -48,6 +49,8 @@ type textField struct {
 func eachText(col *evolve.Column, v connectors.Value, visit func(path, raw string)) {
 	switch {
 	case v.State != connectors.Present:
+	case col.JSON == nil && v.Kind == schema.String: // A new suspect visits each value of a backlog, so this must be cheap.
+		visit(col.Source, jsontext.Text(jsontext.AppendString(make([]byte, 0, len(v.Str)+len(emptyJSON)), v.Str)))
 	case col.JSON == nil:
 		visit(col.Source, string(columnar.AppendJSON(nil, v)))
 	case v.Kind == schema.String:
@@ -107,7 +110,7 @@ func (wt *Watcher) suspects(w *decide.Work) map[string]*textField {
 				if fields[path] != nil || memo.Has(w.State.Findings, memo.TextField, path) {
 					return
 				}
-				isSuspect := jsonNumber.MatchString(raw) || col.IsMixed() || (!hasModel && isQuotedAmount(path, raw))
+				isSuspect := isJSONNumber(raw) || col.IsMixed() || (!hasModel && isQuotedAmount(path, raw))
 				if isSuspect && !m.HasOwnType(path) && !m.Columns.Lists(exempt, path, nil) {
 					fields[path] = &textField{Column: col.Source, column: col, isNew: true}
 				}
@@ -148,7 +151,7 @@ func mayHideNumbers(col *evolve.Column, v connectors.Value, sampled bool) bool {
 		return true
 	}
 
-	return sampled && (col.IsMixed() || jsonNumber.MatchString(v.Str))
+	return sampled && (col.IsMixed() || isJSONNumber(v.Str))
 }
 
 func isNumber(k schema.Kind) bool { return k == schema.Long || k == schema.Double }

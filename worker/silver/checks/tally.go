@@ -4,18 +4,24 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"sluice.io/sluice/internal/text/jsontext"
 )
 
 // enoughValues is the number of values after which a field that does not look like a number counts as text for good.
 const enoughValues = 1000
 
 var (
-	jsonNumber  = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?$`)
 	leadingZero = regexp.MustCompile(`^0\d+(\.\d+)?$`)
 
 	// codeName matches the result of words.
 	codeName = regexp.MustCompile(`_(id|code|postcode|zipcode|zip|plz|phone|sku|no|nr|number|version|ver|release|icd\d*)$`)
 )
+
+func isJSONNumber(text string) bool {
+	end, _ := jsontext.Number(text, 0)
+	return end == len(text)
+}
 
 // lastWords is words for the last part of a path.
 func lastWords(path string) string { return words(path[strings.LastIndexByte(path, '.')+1:]) }
@@ -24,7 +30,7 @@ func lastWords(path string) string { return words(path[strings.LastIndexByte(pat
 // integers in quotes cannot be told from codes.
 func isQuotedAmount(path, raw string) bool {
 	text := strings.Trim(raw, `"`)
-	return jsonNumber.MatchString(text) && (strings.Contains(text, ".") || amountName.MatchString(lastWords(path)))
+	return isJSONNumber(text) && (strings.Contains(text, ".") || amountName.MatchString(lastWords(path)))
 }
 
 // tally says what a field of text has had. It is stored in memo.NumberTally.
@@ -53,7 +59,7 @@ func (t *tally) add(raw string, wasNumber bool) {
 	case raw == emptyJSON:
 		t.HasEmpty = true
 		return
-	case !jsonNumber.MatchString(text):
+	case !isJSONNumber(text):
 		t.HasCode = t.HasCode || leadingZero.MatchString(text)
 		t.Others++
 		return

@@ -107,36 +107,58 @@ func (g *Gatherer) followRow(row connectors.Row, oldColumns int) {
 	}
 	t.seen = append(t.seen, make([]seenValues, len(m.Columns.Source)-len(t.seen))...)
 
+	// This loop sees every value of a backlog, so the usual ones take a few comparisons.
 	plan := m.Columns.Plan(row)
 	for k, i := range plan.Src {
-		if i < 0 || row.Values[i].State != connectors.Present {
+		col := &m.Columns.Source[k]
+		isPlainText := col.Type.Kind == schema.String && col.Typing == "" && k < oldColumns
+		if i < 0 || isPlainText || row.Values[i].State != connectors.Present {
 			continue
 		}
 
-		col, v := &m.Columns.Source[k], &row.Values[i]
-		if evolve.IsPlaceholder(v) {
-			if k >= oldColumns && isInferred(row.Shape, col) && m.MayType(k) {
-				m.Columns.MarkUntyped(k)
-			}
-			continue
+		v := &row.Values[i]
+		isDirect := plan.Mask[k]&(1<<v.Kind) != 0
+		isUsual := isDirect && col.Typing == "" && v.Kind != schema.String && (v.Kind != schema.Long || !connectors.IsLargeInteger(v.Int))
+		if isUsual {
+			t.count(k, col, row.Shape)
+		} else {
+			g.followValue(k, row, int(i), isDirect, k >= oldColumns)
 		}
+	}
+}
 
-		if col.Typing == evolve.Untyped {
-			g.typeColumn(k, row.Shape, v)
-		}
-		if row.Shape.Types == nil && col.CountsCodes() {
-			t.seen[k].Values++
-		}
+// count counts a value of a column that is no placeholder.
+func (t *typing) count(k int, col *evolve.Column, shape *connectors.Shape) {
+	if shape.Types == nil && col.CountsCodes() {
+		t.seen[k].Values++
+	}
+}
 
-		fits := plan.Mask[k]&(1<<v.Kind) != 0 || connectors.IsWholeDouble(v, col.Type.Kind)
-		if col.Type.Kind == schema.String {
-			fits = !col.CountsCodes()
+// followValue examines value i of a row, which belongs to column k. isDirect means that it needs no conversion, and isNew that the column
+// was added for this row.
+func (g *Gatherer) followValue(k int, row connectors.Row, i int, isDirect, isNew bool) {
+	m := g.Table
+	col, v := &m.Columns.Source[k], &row.Values[i]
+	if evolve.IsPlaceholder(v) {
+		if isNew && isInferred(row.Shape, col) && m.MayType(k) {
+			m.Columns.MarkUntyped(k)
 		}
+		return
+	}
 
-		// A column may already wait to become a double.
-		if isFirstLarge := g.isFirstLargeInteger(k, v); isFirstLarge || !fits {
-			g.followMisfit(k, row, int(i))
-		}
+	if col.Typing == evolve.Untyped {
+		g.typeColumn(k, row.Shape, v)
+	}
+	g.typing.count(k, col, row.Shape)
+
+	fits := isDirect || connectors.IsWholeDouble(v, col.Type.Kind)
+	if col.Type.Kind == schema.String {
+		fits = !col.CountsCodes()
+	}
+
+	// A column may already wait to become a double.
+	if isFirstLarge := g.isFirstLargeInteger(k, v); isFirstLarge || !fits {
+		g.followMisfit(k, row, i)
 	}
 }
 
