@@ -24,7 +24,10 @@ func TestCollectHasTheNumbersThatRemainInTheirOrder(t *testing.T) {
 		empty := acc.Bytes()
 
 		change := func(x float64, sign int64) {
-			expect.Nil(t, acc.Add([]int32{0}, &vec.Vec{Type: double, Floats: []float64{x}}, sign))
+			if err := acc.Add([]int32{0}, &vec.Vec{Type: double, Floats: []float64{x}}, sign); err != nil {
+				t.Fatal(err)
+			}
+
 			model[x] += sign
 			if model[x] == 0 {
 				delete(model, x)
@@ -39,21 +42,27 @@ func TestCollectHasTheNumbersThatRemainInTheirOrder(t *testing.T) {
 			}
 		}
 
-		var got []float64
+		var got, want []counted[float64]
 		one := vec.New(double, 1)
 		for rank, rows := range Collected(expect.Must(acc.Result([]int32{0})).Strs[0]) {
 			one.SetRank(0, int64(binary.BigEndian.Uint64([]byte(rank))))
-			expect.Equal(t, rows, model[one.Floats[0]], "rows of", one.Floats[0])
-			got = append(got, one.Floats[0])
+			got = append(got, counted[float64]{one.Floats[0], rows})
 		}
-		expect.Equal(t, slices.Equal(got, slices.Sorted(maps.Keys(model))), true, "the order of", got)
+
+		for _, x := range slices.Sorted(maps.Keys(model)) {
+			want = append(want, counted[float64]{x, model[x]})
+		}
+		if !slices.Equal(got, want) {
+			t.Fatalf("it has %v, want %v", got, want)
+		}
 
 		for x, rows := range maps.Clone(model) {
 			for range rows {
 				change(x, -1)
 			}
 		}
-		expect.Equal(t, expect.Must(acc.Result([]int32{0})).IsNull(0), true, "an emptied group is NULL")
-		expect.Equal(t, acc.Bytes(), empty, "memory of an emptied group")
+		if result := expect.Must(acc.Result([]int32{0})); !result.IsNull(0) || acc.Bytes() != empty {
+			t.Fatalf("the emptied group has %q in %d bytes, want NULL in %d", result.Strs[0], acc.Bytes(), empty)
+		}
 	})
 }
