@@ -31,8 +31,8 @@ type (
 
 	// ColumnsReleased follows Opened if an operator has decided to store columns that the table, or its replacement, has held.
 	ColumnsReleased struct {
-		// HasFailed reports whether a correction has already tried to rebuild the table with them.
-		HasFailed bool
+		// KeepsRows reports whether a correction has already tried to rebuild the table with them, or a rebuild may reveal other columns.
+		KeepsRows bool
 	}
 
 	// CorrectionDue reports that a rebuild would make the table right, and is safe.

@@ -124,7 +124,7 @@ func (s State) resolve(e SettingsConflict, p Policy) (State, []Action) {
 
 // refill rebuilds a table, so that the rows that it has get the values of released columns.
 func (s State) refill(e ColumnsReleased) (State, []Action) {
-	if s.tried || e.HasFailed { // Bronze cannot restore the table, so only new rows get the values.
+	if s.tried || e.KeepsRows { // Only new rows get the values.
 		return s, []Action{ForgetHolds}
 	}
 	s.Pending = Rebuild

@@ -179,18 +179,27 @@ func (table *silverTable) resumeCorrection(ctx context.Context) error {
 	return table.handle(ctx, lifecycle.CorrectionPostponed{})
 }
 
-// releaseColumns has the open table rebuilt with the columns that an operator has released.
+// releaseColumns has the open table rebuilt with the columns that an operator has released, unless that may reveal others.
 func (table *silverTable) releaseColumns(ctx context.Context) error {
 	if table.isReplacing() {
 		return table.handle(ctx, lifecycle.ColumnsReleased{})
 	}
 
-	isCorrection, hasFailed := correction.Table{Config: table.cfg}.Releases(table.review.recipe)
+	t, err := table.readersTable(ctx)
+	if err != nil {
+		return err
+	}
+	if c := t.RevealingRelease(table.review.recipe); c != nil {
+		table.run.env.Notices.Raise(lifecycle.NotCorrected(table.name(), c, correction.MayReveal))
+		return table.handle(ctx, lifecycle.ColumnsReleased{KeepsRows: true})
+	}
+
+	isCorrection, hasFailed := t.Releases(table.review.recipe)
 	table.review.hasReleased = isCorrection && !hasFailed
 	if table.review.hasReleased {
 		return nil
 	}
-	return table.handle(ctx, lifecycle.ColumnsReleased{HasFailed: hasFailed})
+	return table.handle(ctx, lifecycle.ColumnsReleased{KeepsRows: hasFailed})
 }
 
 // reviewCorrections begins the table's next correction if it may, which ends the run.

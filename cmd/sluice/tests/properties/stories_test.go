@@ -150,3 +150,21 @@ func TestARetryPrintsNoVariableOfAPath(t *testing.T) {
 		s.run("connector letters c --retry", `silver/c/\*: 1 resolved`)
 	})
 }
+
+func TestAnApprovalRevealsNoOtherColumnOfTheStoredRows(t *testing.T) {
+	tell(t, func(s story) {
+		s.run(createSink + "cdc.format=upsert silver.keys=id silver.columns.mask=mail,phone columns.new=review columns.approved=shop.orders.id")
+		s.send(`{"id":1,"mail":"ada@example.com","phone":"555-0100"}`)
+		s.run("connector put c --patch silver.columns.mask=mail columns.approved=shop.orders.id,shop.orders.phone --reveal")
+		s.send(`{"id":2,"mail":"bo@example.com","phone":"555-0200","color":"red"}`)
+
+		s.run("connector columns c --approve shop.orders.color")
+		s.send(`{"id":3,"mail":"cy@example.com","phone":"555-0300","color":"blue"}`)
+		s.run("sql -o csv 'SELECT phone, color FROM silver.t'", "!555-0100", "555-0300,blue")
+		s.run("connector notices c", "keeps its stored rows, although columns no longer await review")
+
+		s.run("table rebuild silver/t --yes")
+		s.run("sql -o csv 'SELECT phone, color FROM silver.t'", "555-0100", "555-0200,red")
+		s.run("connector notices c", "!keeps its stored rows")
+	})
+}

@@ -34,6 +34,15 @@ func (t Table) Releases(recipe rebuildlog.Recipe) (isCorrection, hasFailed bool)
 	return isCorrection, isCorrection && slices.Contains(recipe.Tried, forRelease)
 }
 
+// RevealingRelease returns the rebuild for released columns if it may also reveal others, so that an operator must begin it. Otherwise it
+// returns nil.
+func (t Table) RevealingRelease(recipe rebuildlog.Recipe) *rebuildlog.Correction {
+	if t.Snapshot == nil || !t.mayReveal(recipe) {
+		return nil
+	}
+	return &rebuildlog.Correction{Cause: "columns no longer await review", Repair: adviseRebuild(t.Snapshot, t.Config)}
+}
+
 // concernsProperties reports whether a decision may be tried again after a change of the configuration.
 func concernsProperties(decision string) bool {
 	return decision == forProperties || decision == forRelease

@@ -26,16 +26,19 @@ const (
 	IsAppended = "it is appended, so the change may be meant from now on"
 )
 
+// MayReveal is the obstacle of a table whose stored rows may hide more than its configuration.
+const MayReveal = "that may show the values of a masked or excluded column in all rows"
+
 const wasEdited = "another writer or an earlier release has changed its rows, which a rebuild would take back"
 
 // Obstacle returns a clause that says why a correction could lose or reveal something, or take long. It is empty if there is no reason.
 func (t Table) Obstacle(ctx context.Context, c *rebuildlog.Correction, recipe rebuildlog.Recipe, restore rebuild.Restore) (string, error) {
 	properties := rebuildlog.Of(t.Snapshot)
 	switch {
-	case c.Decision == forRelease: // The operator has asked for this rebuild.
+	case c.Decision == forRelease: // The operator has asked for this rebuild, and RevealingRelease has let it pass.
 		return "", nil
 	case t.mayReveal(recipe) || t.hidesPartOf(c.Key.Columns):
-		return "that may show the values of a masked or excluded column in all rows", nil
+		return MayReveal, nil
 	case t.Config.SilverSCDType == 2 && len(recipe.Changed) > 0:
 		return IsHistory, nil
 	case properties[table.PropSequence] != "" && !t.Snapshot.PropertyIs(table.PropSequenceTimes):
