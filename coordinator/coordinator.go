@@ -142,7 +142,7 @@ func New(o Options) (*Coordinator, error) {
 		Dir:           dir,
 		Abstain:       c.empty,
 		Listener:      c.ln.Raft(),
-		DialServer:    c.dialRaft,
+		Dial:          c.dialRaft,
 		Network:       o.Network,
 		BeforeWrite:   o.BeforeWrite,
 		HoldSoleVote:  true,

@@ -33,12 +33,6 @@ type Options struct {
 	NativeTypes bool
 	// Before selects the before images to decode.
 	Before BeforeMode
-	// EmptyValueIsPoison makes an empty value (not null) a dead letter. Otherwise it is a tombstone, since some clients
-	// write it as one.
-	EmptyValueIsPoison bool
-	// SignalTables are the names of tables that control the connector and hold no data. nil means Debezium's usual
-	// names.
-	SignalTables []string
 	// KeyConverter and ValueConverter describe the bytes of keys and values; without a class they are JSON. Only
 	// Registry.New uses them: decoders read JSON.
 	KeyConverter, ValueConverter config.Converter

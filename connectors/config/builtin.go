@@ -12,18 +12,13 @@ import (
 // canRun refuses plugins that are known by name but not supported. For a misspelt transformation that error comes
 // first.
 func (e *evaluation) canRun() {
-	can := e.defaults.CanRun
-	if can == nil {
-		can = BuiltIn
-	}
-
 	refuse := func(key, stage string, kind PluginKind) {
 		v := e.get(key)
 		if v.null || v.text == "" || e.props[key] == nil || (stage != "" && e.wrong(stage)) {
 			return
 		}
-		if p := e.registry.find(v.text, kind); p != nil && !can(kind, p.Class) {
-			e.fail(key, "this "+string(kind)+" is recognised but not built into this version of Sluice; "+e.wayOut(kind, can))
+		if p := e.registry.find(v.text, kind); p != nil && !BuiltIn(kind, p.Class) {
+			e.fail(key, "this "+string(kind)+" is recognised but not built into this version of Sluice; "+e.wayOut(kind))
 		}
 	}
 
@@ -44,9 +39,8 @@ func (e *evaluation) canRun() {
 	}
 }
 
-// BuiltIn reports whether a plugin is supported, unless Defaults.CanRun decides otherwise. Change events are read from
-// text, so the converters are those of text, and for keys also those of numbers. Headers are kept as bytes, whatever
-// their converter is. Transformations are those of connectors/smt.
+// BuiltIn reports whether a plugin is supported. Change events are read from text, so the converters are those of text, and for keys also
+// those of numbers. Headers are kept as bytes, whatever their converter is. Transformations are those of connectors/smt.
 func BuiltIn(kind PluginKind, class string) bool {
 	switch kind {
 	case KindConverter:
@@ -66,13 +60,13 @@ func isScalar(class string) bool {
 }
 
 // wayOut lists what can be used instead.
-func (e *evaluation) wayOut(kind PluginKind, can func(PluginKind, string) bool) string {
+func (e *evaluation) wayOut(kind PluginKind) string {
 	if kind == KindConverter {
 		return "use " + JSONConverter + ", which reads JSON with and without schemas"
 	}
 	var names []string
 	for _, class := range e.registry.classes(kind) {
-		if can(kind, class) {
+		if BuiltIn(kind, class) {
 			names = append(names, class[strings.LastIndexByte(class, '.')+1:])
 		}
 	}

@@ -206,7 +206,6 @@ func TestParse(t *testing.T) {
 		"transforms", "t", "transforms.t.type", "org.apache.kafka.connect.transforms.RegexRouter", "transforms.t.regex", "a(.*)",
 		"transforms.t.replacement", "$1",
 		"owner", "me"), Defaults{
-		CanRun:       anything,
 		KeyConverter: Converter{Class: StringConverter, Options: map[string]string{"converter.encoding": "UTF-8"}},
 	})
 	if err != nil {
@@ -317,24 +316,6 @@ func TestReach(t *testing.T) {
 	}
 }
 
-func TestPolicyAndCode(t *testing.T) {
-	t.Parallel()
-	_, err := Parse(base("consumer.override.fetch.min.bytes", "1"), Defaults{OverridePolicy: "None"})
-	if err == nil || !strings.Contains(err.Error(),
-		"The 'None' policy does not allow 'fetch.min.bytes' to be overridden in the connector configuration.") {
-		t.Error(err)
-	}
-	if _, err = Parse(base("consumer.override.sasl.mechanism", "PLAIN"), Defaults{OverridePolicy: "Principal"}); err != nil {
-		t.Error(err)
-	}
-
-	none := func(PluginKind, string) bool { return false }
-	if _, err = Parse(base("value.converter", "StringConverter"), Defaults{CanRun: none}); err == nil ||
-		!strings.Contains(err.Error(), "not built into this version") {
-		t.Error(err)
-	}
-}
-
 const apache = "org.apache.kafka.connect.transforms."
 
 func TestTransformsThatRun(t *testing.T) {
@@ -406,8 +387,6 @@ func TestSilverTopic(t *testing.T) {
 		}
 	}
 }
-
-func anything(PluginKind, string) bool { return true }
 
 func TestResolvePath(t *testing.T) {
 	t.Parallel()

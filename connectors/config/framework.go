@@ -15,7 +15,7 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 		return new(fallback)
 	}
 
-	kc, vc, hc := d.key(), d.value(), d.header()
+	kc, vc := d.key(), d.value()
 	converters := r.classes(KindConverter)
 	headerConverters := r.classes(KindHeaderConverter)
 	known := func(c string) bool { return r.Plugin(c) != nil }
@@ -73,9 +73,9 @@ func (r *Registry) framework(p *Plugin, d Defaults) defs {
 			Low, vc.Class),
 		with(common("header.converter", Class, 10, WidthShort, Low, "Header converter class",
 			"Converter of record headers. Headers are kept as bytes in any case."),
-			converter(hc.Class, KindHeaderConverter, headerConverters)),
+			converter(SimpleHeaders, KindHeaderConverter, headerConverters)),
 		pluginVersion("header.converter.plugin.version", 11, "Header converter version", "Version of the header converter.", WidthShort,
-			Low, hc.Class),
+			Low, SimpleHeaders),
 		{
 			Name:        "transforms",
 			Type:        List,

@@ -94,15 +94,14 @@ func (e *evaluation) parsed() *Sink {
 	}
 
 	s := &Sink{
-		Name:            get("name").text,
-		Raw:             raw,
-		Warnings:        e.report.Warnings,
-		TasksMax:        int(get("tasks.max").num),
-		Topics:          e.listedTopics(),
-		TopicsRegex:     get("topics.regex").text,
-		KeyConverter:    e.converterOf("key.converter", KindConverter, e.defaults.key()),
-		ValueConverter:  e.converterOf("value.converter", KindConverter, e.defaults.value()),
-		HeaderConverter: e.converterOf("header.converter", KindHeaderConverter, e.defaults.header()),
+		Name:           get("name").text,
+		Raw:            raw,
+		Warnings:       e.report.Warnings,
+		TasksMax:       int(get("tasks.max").num),
+		Topics:         e.listedTopics(),
+		TopicsRegex:    get("topics.regex").text,
+		KeyConverter:   e.converterOf("key.converter", KindConverter, e.defaults.key()),
+		ValueConverter: e.converterOf("value.converter", KindConverter, e.defaults.value()),
 
 		LakeURL:            get("lake.url").text,
 		Format:             get("cdc.format").text,

@@ -19,7 +19,6 @@ func TestParseAndCheckAgree(t *testing.T) {
 	const hush = "hu5h-hu5h"
 	d := Defaults{
 		Registry: reg,
-		CanRun:   anything,
 		LakeURL:  "file:///lake",
 		Secrets:  Secrets{Lookup: func(k string) (string, bool) { return hush, k == "S" }},
 	}

@@ -33,7 +33,7 @@ type Sink struct {
 	Topics      []string // of "topics", without those of "topics.exclude"
 	TopicsRegex string   // of "topics.regex"; one of the two is set
 
-	KeyConverter, ValueConverter, HeaderConverter Converter
+	KeyConverter, ValueConverter Converter
 	// Transforms are applied in this order. Predicates are those that they refer to.
 	Transforms []Transform
 	Predicates []Predicate

@@ -132,7 +132,7 @@ func (e *evaluation) converter(name string, kind PluginKind) {
 	}
 }
 
-// overrides checks consumer.override.*, producer.override.* and admin.override.* against the policy of the node.
+// overrides checks consumer.override.*, producer.override.* and admin.override.*.
 func (e *evaluation) overrides() {
 	for _, k := range slices.Sorted(maps.Keys(e.props)) {
 		for _, client := range []string{"producer", "consumer", "admin"} {
@@ -155,9 +155,6 @@ func (e *evaluation) overrides() {
 
 			d.DisplayName = name
 			entry := e.one(&d, k)
-			if why := e.forbidden(name); why != "" {
-				entry.Errors = append(entry.Errors, why)
-			}
 			if len(entry.Errors) > 0 {
 				e.report.ErrorCount++
 			}
@@ -166,23 +163,4 @@ func (e *evaluation) overrides() {
 			e.known = append(e.known, k)
 		}
 	}
-}
-
-// forbidden applies connector.client.config.override.policy.
-func (e *evaluation) forbidden(name string) string {
-	d := e.defaults
-	allowed := true
-	switch d.OverridePolicy {
-	case "None":
-		allowed = false
-	case "Principal":
-		allowed = slices.Contains([]string{"sasl.jaas.config", "sasl.mechanism", "security.protocol"}, name)
-	case "Allowlist":
-		allowed = slices.Contains(d.OverrideAllow, name)
-	}
-
-	if allowed {
-		return ""
-	}
-	return fmt.Sprintf("The '%s' policy does not allow '%s' to be overridden in the connector configuration.", d.OverridePolicy, name)
 }

@@ -34,25 +34,17 @@ type Defaults struct {
 	SplitTopics func(connector string) []string
 	// Dialect is the node's query.dialect, which new gold tables get unless they set gold.dialect; empty: the default dialect.
 	Dialect string
-	// KeyConverter, ValueConverter and HeaderConverter apply to connectors without a converter class. The default is
-	// JSON with or without schemas for keys and values, and simple headers.
-	KeyConverter, ValueConverter, HeaderConverter Converter
+	// KeyConverter and ValueConverter apply to connectors without a converter class. The default is JSON with or without schemas.
+	KeyConverter, ValueConverter Converter
 	// LakeAllowed returns the reason why connectors may not write to a lake, or a warning. If it is nil they may write
 	// to any lake. It is called when a configuration is written, but not when a task starts, so existing connectors
 	// continue.
 	LakeAllowed func(url string) (refused, doubtful string)
 	// Secrets limits what references may read.
 	Secrets Secrets
-	// OverridePolicy is Kafka Connect's connector.client.config.override.policy: All (also when empty), None,
-	// Principal, or Allowlist with OverrideAllow.
-	OverridePolicy string
-	OverrideAllow  []string
 	// ClientProperty returns the reason why a property of a Kafka client (consumer, producer, admin) has no effect, or
 	// "". If it is nil all properties have one.
 	ClientProperty func(client, property string) string
-	// CanRun reports whether this binary implements a known plugin. The default is BuiltIn. Plugins without an
-	// implementation are refused.
-	CanRun func(PluginKind, string) bool
 	// Registry has the plugins. The default is NewRegistry("").
 	Registry *Registry
 	// Current is the configuration that the checked one replaces, or nil. Its values may keep their references to unknown providers,
@@ -79,9 +71,8 @@ func (d Defaults) mayRefer(key string) bool {
 	return MayRefer(key) || (d.accepted && !slices.Contains([]string{"name", "connector.class", "transforms", "predicates"}, key))
 }
 
-func (d Defaults) key() Converter    { return orElse(d.KeyConverter, JSONConverter) }
-func (d Defaults) value() Converter  { return orElse(d.ValueConverter, JSONConverter) }
-func (d Defaults) header() Converter { return orElse(d.HeaderConverter, SimpleHeaders) }
+func (d Defaults) key() Converter   { return orElse(d.KeyConverter, JSONConverter) }
+func (d Defaults) value() Converter { return orElse(d.ValueConverter, JSONConverter) }
 
 func (d Defaults) registry() *Registry {
 	if d.Registry != nil {

@@ -20,10 +20,7 @@ func (s streams) Addr() net.Addr { return advertised(s.opts.Address) }
 
 func (s streams) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	id, address, _ := strings.Cut(string(target), routeSeparator)
-	if s.opts.DialServer == nil {
-		return s.opts.Dial(address, timeout)
-	}
-	return s.opts.DialServer(id, address, timeout)
+	return s.opts.Dial(id, address, timeout)
 }
 
 type advertised string

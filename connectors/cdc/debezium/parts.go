@@ -78,9 +78,6 @@ func (d *Decoder) flat(rec *connectors.Record, detect bool) (row connectors.Row,
 	d.reader.Err = nil
 	s := strings.TrimPrefix(js.Text(rec.Value), "\uFEFF")
 	if len(s) == 0 {
-		if rec.Value != nil && d.options.EmptyValueIsPoison {
-			return row, false, connectors.Poison(connectors.ClassMalformed, "the value is empty (not null)")
-		}
 		return row, true, nil
 	}
 

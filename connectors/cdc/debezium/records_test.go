@@ -107,7 +107,7 @@ func TestTheFormsOfAValue(t *testing.T) {
 	const prefix = `{"schema":` + bytesEnvelope + `,"payload":`
 	const plain, typed = "insert t (id=AQI=)", "insert t (id=0102)"
 
-	checkMeanings(t, cdc.Options{EmptyValueIsPoison: true}, []meaning{
+	checkMeanings(t, cdc.Options{}, []meaning{
 		{"white space", value(" " + event + "\n"), plain},
 		{"a string", value(strconv.Quote(event)), plain},
 		{"a schema", value(embed(bytesEnvelope, event+" ")), typed},
@@ -119,13 +119,13 @@ func TestTheFormsOfAValue(t *testing.T) {
 		{"only a row behind it", &connectors.Record{Topic: "topic", ValuePrefix: prefix, Value: []byte(`{"after":{"id":"AQI="}}}`)},
 			"update topic (id=0102)"},
 		{"no value", value(""), "tombstone"},
+		{"empty", &connectors.Record{Value: []byte{}}, "tombstone"},
 		{"null", value(" null "), "tombstone"},
 		{"a null payload", value(embed("null", "null")), "tombstone"},
 		{"a named heartbeat", value(embed(`{"type":"struct","name":"a.Heartbeat","fields":[]}`, `{"ts_ms":1}`)), "heartbeat"},
 		{"a count of events", value(`{"status":"END","id":"1","event_count":1}`), "transaction end"},
 
 		{"no count of events", value(`{"status":"END","id":"1"}`), "dead: not a Debezium event"},
-		{"empty", &connectors.Record{Value: []byte{}}, "dead: empty (not null)"},
 		{"blank", value(" "), "dead: not a JSON object"},
 		{"text after null", value("null 1"), "dead: not a JSON object"},
 		{"a registry's frame", value("\x01abcd"), "dead: schema registry"},
@@ -186,11 +186,6 @@ func TestWhichTableAnEventIsFrom(t *testing.T) {
 		{"a number as the connector", from(`"source":{"connector":1},`), "dead: source.connector is missing"},
 		{"a broken source", from(`"source":{"connector":"a","table":"t2","n":},`), "dead: malformed"},
 		{"no operation", recordWith("", `{"after":{},"source":{"connector":"a","table":"t"}}`), "dead: op is missing"},
-	})
-
-	checkMeanings(t, cdc.Options{SignalTables: []string{"own"}}, []meaning{
-		{"configured signals", from(`"source":{"connector":"a","table":"own"},`), "signal own" + columns},
-		{"no longer signals", from(`"source":{"connector":"a","table":"dbz_signal"},`), "insert dbz_signal" + columns},
 	})
 }
 
@@ -307,7 +302,7 @@ func TestOnlyNativeTypesGiveTheKeyOfADocumentAForm(t *testing.T) {
 func TestWhatAFlattenedRowHasReallySent(t *testing.T) {
 	t.Parallel()
 
-	d := newDecoder(t, cdc.Options{EmptyValueIsPoison: true})
+	d := newDecoder(t, cdc.Options{})
 	for _, c := range []struct {
 		connector   string
 		op          connectors.Op
@@ -331,10 +326,7 @@ func TestWhatAFlattenedRowHasReallySent(t *testing.T) {
 		expect.Equal(t, mayDiffer, c.mayDiffer, c)
 	}
 
-	for want, value := range map[string][]byte{"": nil, "empty (not null)": {}} {
-		_, _, err := d.Flat(&connectors.Record{Value: value})
-		expect.Error(t, err, want)
-
+	for _, value := range [][]byte{nil, {}} {
 		_, isTombstone, err := newDecoder(t, always).Flat(&connectors.Record{Value: value})
 		expect.NoError(t, err)
 		expect.Equal(t, isTombstone, true)

@@ -73,7 +73,6 @@ type Commit struct {
 	vectorChanges []*vectorChange
 	cdc           []*AddCDC
 	metadata      *Metadata
-	protocol      *Protocol
 	features      []string
 	progress      []progress
 	expected      []progress
@@ -83,7 +82,6 @@ type Commit struct {
 	rearrange     bool
 	info          CommitInfo
 	rowGain       *int64
-	err           error
 	done          bool
 }
 
@@ -197,7 +195,7 @@ func (c *Commit) Preview() (*Actions, *Snapshot, error) {
 // isBlindAppend reports whether the commit only adds rows and depends on none.
 func (c *Commit) isBlindAppend() bool {
 	onlyAdds := len(c.adds) > 0 && len(c.removes) == 0 && len(c.vectorChanges) == 0 && !c.rearrange
-	altersTable := c.metadata != nil || c.protocol != nil || len(c.features) > 0 || len(c.domains) > 0
+	altersTable := c.metadata != nil || len(c.features) > 0 || len(c.domains) > 0
 	return onlyAdds && !c.readsAll && !altersTable
 }
 

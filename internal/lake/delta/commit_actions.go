@@ -15,10 +15,6 @@ import (
 
 // build returns the actions of the commit on its current base, after checking the rules of a commit.
 func (c *Commit) build(txnID string) (*Actions, error) {
-	if c.err != nil {
-		return nil, c.err
-	}
-
 	// A clock that is behind must not shorten the life of tombstones.
 	now := c.table.now().UnixMilli()
 	if !c.base.Timestamp.IsZero() {

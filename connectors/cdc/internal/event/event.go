@@ -92,9 +92,6 @@ func (e *Reader) Object(rec *connectors.Record) (f Fields, none bool, err error)
 	e.R.Err = nil
 	s := strings.TrimPrefix(js.Text(rec.Value), "\uFEFF")
 	if len(s) == 0 {
-		if rec.Value != nil && e.Options.EmptyValueIsPoison {
-			return nil, false, connectors.Poison(connectors.ClassMalformed, "the value is empty (not null)")
-		}
 		return nil, true, nil
 	}
 

@@ -48,8 +48,6 @@ type Options struct {
 	From, To int64
 	// Columns are the wanted columns of the table; nil: all. The three columns of the feed always follow.
 	Columns []string
-	// BatchRows limits the rows of a batch. The default is 20 000.
-	BatchRows int
 }
 
 // Batch is a part of the changes of one version: the table's columns, _change_type, _commit_version, _commit_timestamp.
@@ -313,7 +311,7 @@ func emptyMerge(i *delta.CommitInfo) bool {
 
 // file yields the rows of a file as changes of a type. If changeType is "" the file itself has the types.
 func (r *reader) file(ctx context.Context, c delta.CommitEntry, f rows.Single, changeType string, emit func(Batch, error) bool) bool {
-	o := rows.Options{Columns: r.opts.Columns, BatchRows: r.opts.BatchRows}
+	o := rows.Options{Columns: r.opts.Columns}
 	if o.Columns == nil {
 		o.Columns = []string{}
 		for _, x := range r.shape.Schema().Fields {

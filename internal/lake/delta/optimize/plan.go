@@ -25,8 +25,6 @@ type Options struct {
 	Recompress bool
 	// Keep, if set, reports whether a file may be rewritten.
 	Keep func(*delta.Add) bool
-	// MaxBytes limits the input of a run. 0: no limit.
-	MaxBytes int64
 	// Parallel limits the number of row groups decoded concurrently. 0: the number of processors.
 	Parallel int
 	// Name returns the name of a new file, relative to the table's folder. The default is part-<uuid>.parquet.
@@ -105,7 +103,6 @@ func Plan(s *delta.Snapshot, o Options) []Bin {
 
 	slices.Sort(order)
 	var out []Bin
-	var taken int64
 	for _, k := range order {
 		files := groups[k]
 		slices.SortFunc(files, Age)
@@ -114,7 +111,6 @@ func Plan(s *delta.Snapshot, o Options) []Bin {
 		flush := func() {
 			if len(bin.Files) > 1 || (len(bin.Files) == 1 && o.alone(bin.Files[0])) {
 				out = append(out, bin)
-				taken += size
 			}
 			bin, size = Bin{}, 0
 		}
@@ -123,17 +119,11 @@ func Plan(s *delta.Snapshot, o Options) []Bin {
 			if size > 0 && size+live(f) > o.TargetSize {
 				flush()
 			}
-			if o.MaxBytes > 0 && taken+size >= o.MaxBytes {
-				break
-			}
 			bin.Files = append(bin.Files, f)
 			size += live(f)
 		}
 
 		flush()
-		if o.MaxBytes > 0 && taken >= o.MaxBytes {
-			break
-		}
 	}
 
 	return out

@@ -22,8 +22,6 @@ type DiffOptions struct {
 	// MemoryRows limits the rows that are held in memory because they differ or have no match yet. The default is 8
 	// million (about 24 bytes each). Larger tables are read several times.
 	MemoryRows int
-	// Parallel limits the number of columns decoded concurrently.
-	Parallel int
 	// Progress, if not nil, is called from time to time with the number of rows read and the total (0: not known),
 	// always from the same goroutine.
 	Progress func(done, total int64)
@@ -262,7 +260,7 @@ func sameColumns(a, b schema.Schema) error {
 
 // eachLine calls fn with each row as canonical JSON. fn must not keep the line.
 func eachLine(ctx context.Context, s *delta.Snapshot, o DiffOptions, fn func([]byte)) error {
-	opts := Options{Columns: o.Columns, Parallel: o.Parallel}
+	opts := Options{Columns: o.Columns}
 	sc, err := opts.Schema(s)
 	if err != nil {
 		return err
