@@ -238,7 +238,7 @@ func TestTheLeaderShowsNoOlderStateThanAFollowerHasShown(t *testing.T) {
 	var isSlow [3]atomic.Bool
 	k := newCluster(t, 3, nil, func(i int, o *Options) {
 		o.Observe = func(e state.Event) {
-			if isSlow[i].Load() && e.Text == "deleted" {
+			if isSlow[i].Load() && e.Kind == state.ConnectorChanged {
 				<-stall.Done()
 			}
 		}

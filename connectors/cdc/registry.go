@@ -13,8 +13,6 @@ import (
 type Format struct {
 	// Name is the format's name in cdc.format.
 	Name string
-	// Doc describes the format in a sentence.
-	Doc string
 	// New returns a decoder, which is owned by one goroutine.
 	New func(Options) (connectors.Decoder, error)
 }

@@ -37,7 +37,6 @@ type aggregateType struct {
 }
 
 type command struct {
-	name    string
 	schema  *jsonschema.Schema // nil: any object
 	written any                // the schema as the model has it
 	rules   []rule
@@ -237,7 +236,7 @@ func literal(e celast.Expr) (string, bool) {
 }
 
 func (p *page) command(t *aggregateType, of member) *command {
-	c := &command{name: of.name}
+	c := &command{}
 	var rules, events *yaml.Node
 	compile := func(n *yaml.Node, what string) *expression {
 		x := p.compile(n, what, commandScope)

@@ -31,30 +31,19 @@ type Kind uint8
 const (
 	// ConnectorChanged: created, configured, targeted, restarted, deleted.
 	ConnectorChanged Kind = iota + 1
-	// TasksChanged: the set of tasks or of topics of a connector.
+	// TasksChanged: the tasks or the topics of a connector, or the node that has a task.
 	TasksChanged
-	// Assigned: Task has Epoch on Node.
-	Assigned
-	// Revoked: Node must release Task.
-	Revoked
-	// Released: Node has Task no more.
-	Released
 	// MemberChanged: registered, marked, drained, removed.
 	MemberChanged
-	// StatusChanged: of a connector or task; Text is the new state.
+	// StatusChanged: of a connector or task.
 	StatusChanged
-	// TopicRecreated: Text is the topic's name.
-	TopicRecreated
 )
 
-// Event describes a change made by a command, for logs, metrics and for waking waiting goroutines.
+// Event describes a change made by a command, for waking waiting goroutines.
 type Event struct {
-	Kind      Kind
-	Connector string
-	Task      cluster.TaskID
-	Node      string
-	Epoch     uint64
-	Text      string
+	Kind Kind
+	// Node is the member that has changed, for MemberChanged.
+	Node string
 }
 
 // applier is one Apply.

@@ -64,7 +64,7 @@ func (a *applier) putConnector(p *raftv1.PutConnector) Result {
 		c.state = idle(c.Target)
 		a.connectors[name] = c
 		a.forgetDeleted(name)
-		a.emit(Event{Kind: ConnectorChanged, Connector: name, Text: "created"})
+		a.emit(Event{Kind: ConnectorChanged})
 		out := c.Connector
 		return Result{Created: true, Connector: &out}
 	}
@@ -103,7 +103,7 @@ func (a *applier) configure(old *connector, config map[string]string, unaffected
 		}
 	}
 
-	a.emit(Event{Kind: ConnectorChanged, Connector: old.Name, Text: "configured"})
+	a.emit(Event{Kind: ConnectorChanged})
 }
 
 // splitTopic acts like a new configuration, since the connector's properties now mean other tables.
@@ -172,7 +172,7 @@ func (a *applier) deleteConnector(d *raftv1.DeleteConnector) Result {
 	if len(d.GetRemember()) > 0 {
 		a.rememberDeleted(c.Name, ConfigFromProto(d.GetRemember()))
 	}
-	a.emit(Event{Kind: ConnectorChanged, Connector: c.Name, Text: "deleted"})
+	a.emit(Event{Kind: ConnectorChanged})
 	return Result{}
 }
 
@@ -212,7 +212,7 @@ func (a *applier) setTarget(st *raftv1.SetTarget) Result {
 		}
 	}
 
-	a.emit(Event{Kind: ConnectorChanged, Connector: c.Name, Text: string(target)})
+	a.emit(Event{Kind: ConnectorChanged})
 	return Result{}
 }
 
@@ -246,7 +246,7 @@ func (a *applier) restart(r *raftv1.Restart) Result {
 	}
 
 	if res.RestartedConnector || len(res.RestartedTasks) > 0 {
-		a.emit(Event{Kind: ConnectorChanged, Connector: c.Name, Text: "restarted"})
+		a.emit(Event{Kind: ConnectorChanged})
 	}
 	return res
 }
@@ -282,7 +282,7 @@ func (a *applier) setConnectorStatus(r *raftv1.SetConnectorStatus) Result {
 	}
 
 	c.state, c.node, c.trace = state, r.GetNode(), r.GetTrace()
-	a.emit(Event{Kind: StatusChanged, Connector: c.Name, Node: c.node, Text: string(c.state)})
+	a.emit(Event{Kind: StatusChanged})
 	return Result{}
 }
 

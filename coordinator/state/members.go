@@ -34,7 +34,7 @@ func (a *applier) registerMember(r *raftv1.RegisterMember) Result {
 		a.reincarnate(m.ID)
 	}
 
-	a.emit(Event{Kind: MemberChanged, Node: m.ID, Text: "registered"})
+	a.emit(Event{Kind: MemberChanged, Node: m.ID})
 	return Result{}
 }
 
@@ -57,15 +57,13 @@ func (a *applier) markMember(r *raftv1.MarkMember) Result {
 		return Result{}
 	}
 	m.Alive = r.GetAlive()
-	text := "alive"
 
 	if !m.Alive {
-		text = "lost"
 		a.countDeath(m)
 		a.bereave(m.ID)
 	}
 
-	a.emit(Event{Kind: MemberChanged, Node: m.ID, Text: text})
+	a.emit(Event{Kind: MemberChanged, Node: m.ID})
 	return Result{}
 }
 
@@ -112,7 +110,7 @@ func (a *applier) drainMember(r *raftv1.DrainMember) Result {
 		}
 	}
 
-	a.emit(Event{Kind: MemberChanged, Node: m.ID, Text: "draining"})
+	a.emit(Event{Kind: MemberChanged, Node: m.ID})
 	return Result{}
 }
 
@@ -124,6 +122,6 @@ func (a *applier) removeMember(r *raftv1.RemoveMember) Result {
 	m.Alive = false
 	a.bereave(m.ID)
 	delete(a.members, m.ID)
-	a.emit(Event{Kind: MemberChanged, Node: m.ID, Text: "removed"})
+	a.emit(Event{Kind: MemberChanged, Node: m.ID})
 	return Result{}
 }

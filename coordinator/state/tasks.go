@@ -34,7 +34,7 @@ func (a *applier) assign(t *task, node string) {
 	as := &cluster.Assignment{Task: t.Task, Node: node, Epoch: a.index}
 	a.enter(as)
 	t.status = cluster.TaskStatus{ID: t.ID, Node: node, Epoch: a.index, State: cluster.Unassigned, Deaths: t.status.Deaths.AfterRun()}
-	a.emit(Event{Kind: Assigned, Task: t.ID, Node: node, Epoch: a.index})
+	a.emit(Event{Kind: TasksChanged})
 }
 
 func (s *State) enter(as *cluster.Assignment) {
@@ -68,7 +68,7 @@ func (a *applier) drop(as *cluster.Assignment) {
 	if t, ok := a.wanted(id); ok && t.status.Epoch == as.Epoch && !t.parked {
 		t.status = cluster.TaskStatus{ID: id, State: cluster.Unassigned, Deaths: t.status.Deaths.AfterRun()}
 	}
-	a.emit(Event{Kind: Released, Task: id, Node: as.Node, Epoch: as.Epoch})
+	a.emit(Event{Kind: TasksChanged})
 }
 
 // revoke asks the owner to release the task, which then goes to next.
@@ -78,14 +78,14 @@ func (a *applier) revoke(id cluster.TaskID, next string) {
 		return
 	}
 	as.Revoked, as.Next = true, next
-	a.emit(Event{Kind: Revoked, Task: id, Node: as.Node, Epoch: as.Epoch, Text: next})
+	a.emit(Event{Kind: TasksChanged})
 }
 
 // renew restarts a task on the same node, with a new epoch. A task that is moving to another node starts there.
 func (a *applier) renew(t *task, state cluster.State) {
 	if t.parked {
 		t.parked = false
-		a.emit(Event{Kind: TasksChanged, Connector: t.ID.Connector}) // so that the planner gives it an owner
+		a.emit(Event{Kind: TasksChanged}) // so that the planner gives it an owner
 	}
 
 	t.status.State, t.status.Trace = state, ""
@@ -100,7 +100,7 @@ func (a *applier) renew(t *task, state cluster.State) {
 
 	as.Epoch = a.index
 	t.status.Node, t.status.Epoch = as.Node, a.index
-	a.emit(Event{Kind: Assigned, Task: t.ID, Node: as.Node, Epoch: a.index})
+	a.emit(Event{Kind: TasksChanged})
 }
 
 // setTasks sets what the connector consists of. What the broker says enters the state only through this command (D10).
@@ -150,7 +150,7 @@ func (a *applier) setTasks(st *raftv1.SetTasks) Result {
 	c.markFinishing()
 
 	if changed || len(recreated) > 0 {
-		a.emit(Event{Kind: TasksChanged, Connector: c.Name})
+		a.emit(Event{Kind: TasksChanged})
 	}
 	return Result{}
 }
@@ -175,7 +175,7 @@ func (a *applier) setTopics(c *connector, topics []*raftv1.Topic) map[string]str
 			recreated[t.Name] = fmt.Sprintf("topic %s "+phrase.Recreated+" (its id was %s and is %s), so its offsets start over and no "+
 				"longer match the tables; an event store needs `sluice events restore`. For a sink to keep its tables and continue at the start of "+
 				"the new topic, run: %s", t.Name, was, t.ID, notice.ContinueAdvice(c.Name))
-			a.emit(Event{Kind: TopicRecreated, Connector: c.Name, Text: t.Name})
+			a.emit(Event{Kind: TasksChanged})
 		}
 
 		next[t.Name] = t
@@ -227,7 +227,7 @@ func (a *applier) park(t *task, why string) {
 	a.revoke(t.ID, "")
 	t.parked = true
 	t.status = cluster.TaskStatus{ID: t.ID, State: cluster.Failed, Trace: why}
-	a.emit(Event{Kind: StatusChanged, Connector: t.ID.Connector, Task: t.ID, Text: string(cluster.Failed)})
+	a.emit(Event{Kind: StatusChanged})
 }
 
 // place executes moves. It skips moves that are no longer valid, and the planner will plan again.
@@ -311,7 +311,7 @@ func (a *applier) reportTasks(r *raftv1.ReportTasks) Result {
 		}
 
 		t.status = st
-		a.emit(Event{Kind: StatusChanged, Connector: st.ID.Connector, Task: st.ID, Node: st.Node, Epoch: st.Epoch, Text: string(st.State)})
+		a.emit(Event{Kind: StatusChanged})
 	}
 
 	return Result{}

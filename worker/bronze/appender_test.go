@@ -64,7 +64,7 @@ func TestPartitionsShareACommitInEachInterval(t *testing.T) {
 	simulate(t, func(t *testing.T, lake objstore.Bucket) {
 		uploads := 0
 		n := startNode(t, lake, func(o *Options) { o.Uploaded = func() { uploads++ } })
-		if stats := n.Stats(); stats != (Stats{LastVersion: -1}) || n.TableRows() != 0 {
+		if stats := n.Stats(); stats != (Stats{}) || n.TableRows() != 0 {
 			t.Errorf("before the first commit: %+v, and %d rows", stats, n.TableRows())
 		}
 
@@ -81,7 +81,7 @@ func TestPartitionsShareACommitInEachInterval(t *testing.T) {
 		n.wantAnnounced()
 		pass(testInterval / 2)
 		wantTable(t, lake, "0@0 0@1 1@0 1@1", "map[0:2 1:2]")
-		want := Stats{Rows: 4, Commits: 2, Undecodable: 1, LastVersion: 2, LastCommit: time.UnixMilli(time.Now().UnixMilli())}
+		want := Stats{Rows: 4, Commits: 2, Undecodable: 1, LastCommit: time.UnixMilli(time.Now().UnixMilli())}
 		for f := range snapshotOf(t, lake).Files() {
 			want.Bytes += f.Size
 		}

@@ -103,7 +103,6 @@ type Node struct {
 	mysql      *mysqlEndpoint  // nil: there is none
 	traces     *trace.Exporter // nil: tracing is off
 	scheme     string          // of the REST address
-	up         atomic.Bool
 	kafkaProbe *probe
 	lakeProbe  *probe
 	configs    configcheck.Monitor
@@ -258,7 +257,6 @@ func (n *Node) Run(ctx context.Context) error {
 	workerDone := part("worker", workerHard, n.worker.Run)
 	n.log.Info("node is up", "node", n.o.Settings.NodeID, "rest", n.URL(), "peer", n.coord.PeerAddress(), "version", n.o.Version,
 		"data", n.o.Settings.DataDir, "lake", n.o.Settings.LakeURL)
-	n.up.Store(true)
 
 	<-soft.Done()
 	n.log.Info("draining", "timeout", n.o.Settings.ShutdownTimeout)

@@ -21,7 +21,6 @@ const Name = "canal"
 func Format() cdc.Format {
 	return cdc.Format{
 		Name: Name,
-		Doc:  "Alibaba Canal flat messages, TiCDC Canal-JSON",
 		New: func(o cdc.Options) (connectors.Decoder, error) {
 			return New(o)
 		},

@@ -19,7 +19,6 @@ const Name = "cloudevents"
 func Format() cdc.Format {
 	return cdc.Format{
 		Name: Name,
-		Doc:  "Debezium events as CloudEvents, structured JSON",
 		New:  func(o cdc.Options) (connectors.Decoder, error) { return New(o) },
 	}
 }

@@ -29,7 +29,6 @@ const Name = "dms"
 func Format() cdc.Format {
 	return cdc.Format{
 		Name: Name,
-		Doc:  "AWS Database Migration Service, JSON",
 		New: func(o cdc.Options) (connectors.Decoder, error) {
 			return New(o)
 		},

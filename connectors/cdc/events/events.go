@@ -41,7 +41,6 @@ const (
 func Format() cdc.Format {
 	return cdc.Format{
 		Name: Name,
-		Doc:  "Events of a Sluice event store",
 		New:  func(o cdc.Options) (connectors.Decoder, error) { return New(o) },
 	}
 }

@@ -37,7 +37,6 @@ const (
 func Format() cdc.Format {
 	return cdc.Format{
 		Name: Name,
-		Doc:  "Debezium events flattened by ExtractNewRecordState",
 		New:  func(o cdc.Options) (connectors.Decoder, error) { return New(o) },
 	}
 }

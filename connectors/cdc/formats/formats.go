@@ -28,7 +28,6 @@ func Default() *cdc.Registry {
 
 	all = append(all, cdc.Format{
 		Name: cdc.AutoName,
-		Doc:  "Detects the format of each record",
 		New: func(o cdc.Options) (connectors.Decoder, error) {
 			return cdc.NewAuto(r, debezium.Name, o)
 		},

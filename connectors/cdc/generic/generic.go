@@ -27,7 +27,6 @@ const Name = "generic"
 func Format() cdc.Format {
 	return cdc.Format{
 		Name: Name,
-		Doc:  "JSON events of any shape, by a mapping",
 		New: func(o cdc.Options) (connectors.Decoder, error) {
 			return New(o)
 		},

@@ -25,7 +25,6 @@ const Name = "goldengate"
 func Format() cdc.Format {
 	return cdc.Format{
 		Name: Name,
-		Doc:  "Oracle GoldenGate for Big Data, JSON",
 		New: func(o cdc.Options) (connectors.Decoder, error) {
 			return New(o)
 		},

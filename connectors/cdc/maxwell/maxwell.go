@@ -22,7 +22,7 @@ const Name = "maxwell"
 
 // Format is the entry for a registry.
 func Format() cdc.Format {
-	return cdc.Format{Name: Name, Doc: "Maxwell's daemon, JSON", New: func(o cdc.Options) (connectors.Decoder, error) { return New(o) }}
+	return cdc.Format{Name: Name, New: func(o cdc.Options) (connectors.Decoder, error) { return New(o) }}
 }
 
 // Decoder decodes Maxwell records. It is owned by one goroutine.

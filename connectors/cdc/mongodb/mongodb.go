@@ -34,7 +34,6 @@ const (
 func Format() cdc.Format {
 	return cdc.Format{
 		Name: Name,
-		Doc:  "MongoDB's own source connector, change stream events or documents",
 		New:  func(o cdc.Options) (connectors.Decoder, error) { return New(o) },
 	}
 }

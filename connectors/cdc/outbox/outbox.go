@@ -31,7 +31,6 @@ const Name = "outbox"
 func Format() cdc.Format {
 	return cdc.Format{
 		Name: Name,
-		Doc:  "Messages of Debezium's outbox event router",
 		New: func(o cdc.Options) (connectors.Decoder, error) {
 			return New(o)
 		},

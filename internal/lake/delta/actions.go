@@ -195,8 +195,6 @@ type CommitInfo struct {
 	UserMetadata      string
 	Tags              map[string]string
 	InCommitTimestamp *int64
-	// Raw is the whole JSON as it was read; it is empty in our own commits.
-	Raw string
 }
 
 // CheckpointMetadata is the first action of a V2 checkpoint.

@@ -87,7 +87,7 @@ func (t *Table) Checkpoint(ctx context.Context, s *Snapshot, o CheckpointOptions
 	}
 
 	if o.Format != CheckpointV1 && !s.Protocol.HasReaderFeature(FeatureV2Checkpoint) {
-		return fail(&UnsupportedError{Write: true, Protocol: s.Protocol, Reason: "V2 checkpoints need the feature " + FeatureV2Checkpoint})
+		return fail(&UnsupportedError{Write: true, Reason: "V2 checkpoints need the feature " + FeatureV2Checkpoint})
 	}
 	if o.SidecarActions <= 0 {
 		o.SidecarActions = 50_000

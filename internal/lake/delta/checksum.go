@@ -13,7 +13,6 @@ import (
 
 // Checksum is the content of a version checksum file (<v>.crc).
 type Checksum struct {
-	Version            int64
 	TxnID              string
 	TableSizeBytes     int64
 	NumFiles           int64
@@ -41,7 +40,6 @@ func (t *Table) ReadChecksum(ctx context.Context, version int64) (*Checksum, err
 	if err != nil {
 		return nil, corrupt(t.URL(), version, name, err)
 	}
-	c.Version = version
 	return c, nil
 }
 

@@ -89,8 +89,7 @@ func (c *Commit) buildFiles(actions *Actions, now int64) {
 func (c *Commit) checkProgress(metadata *Metadata, protocol *Protocol) error {
 	if retention, ok := metadata.Configuration[PropTxnRetention]; ok && len(c.progress) > 0 {
 		return &UnsupportedError{
-			Write:    true,
-			Protocol: protocol,
+			Write: true,
 			Reason: fmt.Sprintf("its property %s=%s allows writers to discard the recorded progress, so rows would be duplicated; "+
 				"remove it: ALTER TABLE … UNSET TBLPROPERTIES ('%s')", PropTxnRetention, retention, PropTxnRetention),
 		}

@@ -100,7 +100,6 @@ func TestWhatACommitStores(t *testing.T) {
 		IsBlindAppend:       new(false),
 		OperationParameters: got.CommitInfo.OperationParameters,
 		TxnID:               got.CommitInfo.TxnID,
-		Raw:                 got.CommitInfo.Raw,
 	})
 
 	expect.Equal(t, got.Protocol, nil)

@@ -176,7 +176,7 @@ func (c *Commit) assignRowIDs(a *Actions, p *Protocol, m *Metadata) error {
 	}
 
 	if c.rearrange && tracksRows(p, m) && c.losesRowIDs(a) {
-		return &UnsupportedError{Write: true, Protocol: p, Reason: "row tracking is enabled, and rows that only move would lose their row IDs"}
+		return &UnsupportedError{Write: true, Reason: "row tracking is enabled, and rows that only move would lose their row IDs"}
 	}
 
 	mark := int64(-1)

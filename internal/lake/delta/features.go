@@ -131,7 +131,6 @@ type UnsupportedError struct {
 	Write    bool     // the table can be read, but not written
 	Features []string // by name; empty if a version or a property is the reason
 	Reason   string
-	Protocol *Protocol
 }
 
 // Error implements error.
@@ -179,7 +178,6 @@ func (p *Protocol) Has(name string) bool {
 func readable(p *Protocol) error {
 	if p.MinReaderVersion > 3 {
 		return &UnsupportedError{
-			Protocol: p,
 			Reason: fmt.Sprintf(
 				"it requires reader protocol version %d, but Sluice supports versions up to 3 (try a newer release)", p.MinReaderVersion),
 		}
@@ -191,7 +189,6 @@ func readable(p *Protocol) error {
 
 	if p.MinWriterVersion < 7 {
 		return &UnsupportedError{
-			Protocol: p,
 			Reason: fmt.Sprintf(
 				"its protocol is not valid: reader version 3 with writer version %d", p.MinWriterVersion),
 		}
@@ -205,7 +202,7 @@ func readable(p *Protocol) error {
 	}
 
 	if len(bad) > 0 {
-		return &UnsupportedError{Features: bad, Protocol: p}
+		return &UnsupportedError{Features: bad}
 	}
 	return nil
 }
@@ -218,8 +215,7 @@ func maintainable(p *Protocol, s schema.Schema) error {
 
 	if p.MinWriterVersion > 7 {
 		return &UnsupportedError{
-			Write:    true,
-			Protocol: p,
+			Write: true,
 			Reason: fmt.Sprintf("it requires writer protocol version %d, but Sluice supports versions up to 7 (try a newer release)",
 				p.MinWriterVersion),
 		}
@@ -237,7 +233,7 @@ func maintainable(p *Protocol, s schema.Schema) error {
 	}
 
 	if len(bad) > 0 {
-		return &UnsupportedError{Write: true, Features: bad, Protocol: p}
+		return &UnsupportedError{Write: true, Features: bad}
 	}
 	return nil
 }
@@ -248,7 +244,7 @@ func writable(p *Protocol, m *Metadata, s schema.Schema) error {
 		return err
 	}
 	refuse := func(format string, args ...any) error {
-		return &UnsupportedError{Write: true, Protocol: p, Reason: fmt.Sprintf(format, args...)}
+		return &UnsupportedError{Write: true, Reason: fmt.Sprintf(format, args...)}
 	}
 
 	// Features that only matter when they are used, and then need SQL.

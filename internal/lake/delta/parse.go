@@ -66,7 +66,7 @@ func (p *parser) line(a *Actions, text []byte) error {
 				err = fmt.Errorf("%s must be an object, not %s", key, v.Type())
 				return
 			}
-			if e := p.action(a, string(key), v, text); e != nil {
+			if e := p.action(a, string(key), v); e != nil {
 				err = fmt.Errorf("%s: %w", key, e)
 			}
 		}
@@ -83,7 +83,7 @@ func shorten(err error) error {
 	return err
 }
 
-func (p *parser) action(a *Actions, kind string, v *fastjson.Value, text []byte) error {
+func (p *parser) action(a *Actions, kind string, v *fastjson.Value) error {
 	f := fields{v: v}
 	switch kind {
 	case "add":
@@ -136,7 +136,7 @@ func (p *parser) action(a *Actions, kind string, v *fastjson.Value, text []byte)
 		}
 		a.Metadata = readMetadata(&f)
 	case "commitInfo":
-		a.CommitInfo = readCommitInfo(v, text)
+		a.CommitInfo = readCommitInfo(v)
 	case "sidecar":
 		a.Sidecars = append(a.Sidecars, &Sidecar{
 			Path:             f.need("path"),
@@ -215,7 +215,7 @@ func readMetadata(f *fields) *Metadata {
 
 // readCommitInfo returns the members that it knows. The action has no fixed form, so it is never a reason to refuse a
 // commit.
-func readCommitInfo(v *fastjson.Value, text []byte) *CommitInfo {
+func readCommitInfo(v *fastjson.Value) *CommitInfo {
 	lenient := func(name string) string {
 		m := v.Get(name)
 		switch {
@@ -278,15 +278,6 @@ func readCommitInfo(v *fastjson.Value, text []byte) *CommitInfo {
 		}
 	}
 
-	// Only the object of this action, since the line may hold others.
-	var buf []byte
-	if raw, ok := bytes.CutPrefix(text, []byte(`{"commitInfo":`)); ok && bytes.HasSuffix(raw, []byte("}")) &&
-		fastjson.ValidateBytes(raw[:len(raw)-1]) == nil {
-		buf = raw[:len(raw)-1]
-	} else {
-		buf = v.MarshalTo(nil)
-	}
-	ci.Raw = string(buf)
 	return ci
 }
 

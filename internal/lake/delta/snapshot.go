@@ -318,16 +318,14 @@ func (r *replay) done(base *Snapshot) (*Snapshot, error) {
 	if base == nil || base.Metadata != s.Metadata {
 		if p := s.Metadata.Format.Provider; p != "" && !strings.EqualFold(p, "parquet") {
 			return nil, fmt.Errorf("open delta table %s: %w", s.table.URL(), &UnsupportedError{
-				Protocol: s.Protocol,
-				Reason:   fmt.Sprintf("its files are in the format %q, but Sluice reads only Parquet (use the engine that wrote the table)", p),
+				Reason: fmt.Sprintf("its files are in the format %q, but Sluice reads only Parquet (use the engine that wrote the table)", p),
 			})
 		}
 
 		sc, err := s.Metadata.parse()
 		if _, ok := errors.AsType[schema.UnknownTypeError](err); ok {
 			return nil, fmt.Errorf("open delta table %s: %w", s.table.URL(), &UnsupportedError{
-				Protocol: s.Protocol,
-				Reason:   fmt.Sprintf("%v (use a newer release, or the engine that wrote the table)", err),
+				Reason: fmt.Sprintf("%v (use a newer release, or the engine that wrote the table)", err),
 			})
 		}
 

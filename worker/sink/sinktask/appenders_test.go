@@ -115,7 +115,6 @@ func TestTheFiguresOfATopicAndOfItsTasks(t *testing.T) {
 		expect.Equal(t, stats.Topics, []sinktask.TopicStats{{
 			Connector:   "c",
 			Topic:       "t",
-			Bronze:      "bronze/t",
 			Rows:        4,
 			Appended:    3,
 			Bytes:       expect.Must(c.Lake.Stat(t.Context(), c.Files("bronze/t")[1])).Size,

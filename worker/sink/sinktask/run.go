@@ -39,7 +39,6 @@ type TaskRun struct {
 	Status     class.Status
 	Watchdog   *watchdog.Watch
 	Notices    notice.Reporter
-	Port       cluster.Coordinator
 	AwaitTopic func(c *kafka.Client, name string, partitions []int32) (kafka.Topic, error)
 	Ctx, Hard  context.Context
 	Polls      *idle.Group // set by WithPolls
@@ -63,7 +62,6 @@ func (r *Runner) NewRun(of Run) *TaskRun {
 		AwaitTopic: of.Host.AwaitTopic,
 		Ctx:        of.Finish,
 		Hard:       of.Hard,
-		Port:       of.Port,
 	}
 }
 

@@ -27,9 +27,8 @@ type Stats struct {
 // TopicStats describes a topic that this node reads, and its bronze table.
 type TopicStats struct {
 	Connector, Topic string
-	// Bronze is the table's path, Rows the rows that it has in all.
-	Bronze string
-	Rows   int64
+	// Rows is the number of rows in the bronze table.
+	Rows int64
 	// Appended, Bytes (of files) and Commits are totals since the start.
 	Appended, Bytes, Commits int64
 	// Undecodable is the number of records that became dead letters because they could not be decoded.
@@ -55,10 +54,9 @@ type PartitionStats struct {
 type TableStats struct {
 	Connector, Table string
 	Topics           []string
-	// Rows that the table has, Version of the table.
-	Rows, Version int64
-	// Events, Upserted, Deleted, DeadLetters and Merges are totals since the start.
-	Events, Upserted, Deleted, DeadLetters, Merges int64
+	Rows             int64
+	// Events, DeadLetters and Merges are totals since the start.
+	Events, DeadLetters, Merges int64
 	// Expired counts the events that were already older than silver.retention.ms, since the start.
 	Expired int64
 	// IndexBytes is the memory of the key index, and IndexDisk the size of its local files. IndexMismatches is how
@@ -461,7 +459,6 @@ func (r *Runner) ownStats() Stats {
 		x := TopicStats{
 			Connector:   k.connector,
 			Topic:       k.name,
-			Bronze:      t.path,
 			Rows:        t.appender.TableRows(),
 			Appended:    a.Rows,
 			Bytes:       a.Bytes,
@@ -510,11 +507,8 @@ func (t *TableFigures) snapshot(k topicKey) TableStats {
 		task:            t.task,
 		Topics:          t.topics,
 		Rows:            t.stats.Rows,
-		Version:         t.stats.Version,
 		Events:          t.events,
 		Expired:         t.expired,
-		Upserted:        t.stats.Upserted,
-		Deleted:         t.stats.Deleted,
 		DeadLetters:     t.bad,
 		Merges:          t.merges,
 		IndexBytes:      t.stats.IndexBytes,

@@ -91,9 +91,6 @@ func TestTheStatsOfATableAddUpItsMerges(t *testing.T) {
 	r := newRunner(t)
 	size := silver.Stats{
 		Rows:        11,
-		Version:     12,
-		Upserted:    13,
-		Deleted:     14,
 		IndexBytes:  15,
 		IndexDisk:   16,
 		Suspensions: 18,
@@ -110,9 +107,6 @@ func TestTheStatsOfATableAddUpItsMerges(t *testing.T) {
 		Table:           "s",
 		Topics:          taskOfTwoTopics.Topics,
 		Rows:            11,
-		Version:         12,
-		Upserted:        13,
-		Deleted:         14,
 		IndexBytes:      15,
 		IndexDisk:       16,
 		IndexMismatches: 17,

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"strings"
-	"time"
 
 	"github.com/apache/arrow/go/v17/arrow"
 	"github.com/apache/arrow/go/v17/arrow/array"
@@ -52,9 +51,8 @@ type Options struct {
 
 // Batch is a part of the changes of one version: the table's columns, _change_type, _commit_version, _commit_timestamp.
 type Batch struct {
-	Record    arrow.Record
-	Version   int64
-	Timestamp time.Time
+	Record  arrow.Record
+	Version int64
 }
 
 // reader is one reading of a feed.
@@ -329,7 +327,7 @@ func (r *reader) file(ctx context.Context, c delta.CommitEntry, f rows.Single, c
 			return false
 		}
 		rec, err := r.complete(b.Record, c, changeType)
-		if !emit(Batch{Record: rec, Version: c.Version, Timestamp: c.Timestamp}, err) {
+		if !emit(Batch{Record: rec, Version: c.Version}, err) {
 			return false
 		}
 	}

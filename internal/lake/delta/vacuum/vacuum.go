@@ -52,7 +52,6 @@ type Options struct {
 
 // Plan lists what Execute would delete.
 type Plan struct {
-	Version   int64           // the version that was examined
 	Retention time.Duration   // as used
 	Files     []objstore.Info // to delete, in the order of their keys
 	Bytes     int64
@@ -101,7 +100,7 @@ func Make(ctx context.Context, s *delta.Snapshot, o Options) (*Plan, error) {
 		return fail(err)
 	}
 
-	p := &Plan{Version: s.Version, Retention: retention}
+	p := &Plan{Retention: retention}
 	prefix := ""
 	if t.Path() != "" {
 		prefix = t.Path() + "/"
