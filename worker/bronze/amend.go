@@ -33,10 +33,7 @@ const amendedApp = lakeformat.TxnAmended
 // AmendedUpto returns the last version that may have appended a row which was amended since, or -1. The files of such versions have the
 // former rows, so whoever has not read them yet must use a Backlog.
 func AmendedUpto(s *delta.Snapshot) int64 {
-	if version, ok := s.Txn(amendedApp); ok {
-		return version
-	}
-	return -1
+	return s.TxnVersion(amendedApp)
 }
 
 // Amend passes those of some records to a gate that could not be decoded when they were stored, and replaces the rows that it changes. The

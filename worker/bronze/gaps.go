@@ -66,10 +66,7 @@ func (g Gap) appID(field string) string {
 
 // stored returns a field of the last gap in g's place, or -1.
 func (g Gap) stored(s *delta.Snapshot, field string) int64 {
-	if v, ok := s.Txn(g.appID(field)); ok {
-		return v
-	}
-	return -1
+	return s.TxnVersion(g.appID(field))
 }
 
 // raise returns the step that raises a field to a value, or none if it is that high already.

@@ -200,10 +200,7 @@ func (b *Box) append(ctx context.Context, t *delta.Table, letters []connectors.D
 		id := b.appID(l.Record.Topic, l.Record.Partition, l.Stage)
 		st := steps[id]
 		if st == nil {
-			v, ok := s.Txn(id)
-			if !ok {
-				v = -1
-			}
+			v := s.TxnVersion(id)
 			st = &tableio.Step{App: id, From: v, To: v + 1} // it always moves, so that one of two writers loses (D2)
 			steps[id] = st
 		}

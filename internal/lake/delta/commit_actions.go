@@ -97,10 +97,7 @@ func (c *Commit) checkProgress(metadata *Metadata, protocol *Protocol) error {
 
 	// The commit moves the txns in c.progress, and only depends on those in c.expected. The version -1 stands for a missing txn.
 	for _, p := range slices.Concat(c.progress, c.expected) {
-		got, ok := c.base.Txn(p.appID)
-		if !ok {
-			got = -1
-		}
+		got := c.base.TxnVersion(p.appID)
 		if want := max(p.from, -1); got != want {
 			return fmt.Errorf("%w: %s is at %d in version %d, not at %d", ErrProgress, p.appID, got, c.base.Version, want)
 		}

@@ -62,6 +62,14 @@ func (s *Snapshot) Txn(appID string) (version int64, ok bool) {
 	return t.Version, true
 }
 
+// TxnVersion is like Txn, but returns -1 for an application without progress.
+func (s *Snapshot) TxnVersion(appID string) int64 {
+	if version, ok := s.Txn(appID); ok {
+		return version
+	}
+	return -1
+}
+
 // Txns iterates over the progress of all applications.
 func (s *Snapshot) Txns() iter.Seq[*Txn] { return s.txns.all() }
 

@@ -219,10 +219,7 @@ type MergeState struct {
 
 // MergeStateNumber returns the number of the merge state that belongs to a version of a silver table, or -1 if it has none.
 func MergeStateNumber(s *delta.Snapshot) int64 {
-	if number, ok := s.Txn(progress.Of(s, "").StateID()); ok {
-		return number
-	}
-	return -1
+	return s.TxnVersion(progress.Of(s, "").StateID())
 }
 
 // ReadMergeState reads a merge state of a silver table.

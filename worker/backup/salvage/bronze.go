@@ -191,10 +191,7 @@ func (r *repair) appendStranded(ctx context.Context, t *table) error {
 	}
 
 	for _, app := range slices.Sorted(maps.Keys(offsets)) {
-		from, ok := t.Txn(app)
-		if !ok {
-			from = -1
-		}
+		from := t.TxnVersion(app)
 		if offsets[app] > from {
 			c.Progress(app, from, offsets[app])
 		}

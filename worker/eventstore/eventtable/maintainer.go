@@ -185,10 +185,7 @@ func (m *Maintainer) steps(upto, s *delta.Snapshot, offsets map[int32]int64, ver
 		steps = append(steps, bronze.InheritedSteps(upto)...)
 	}
 
-	from, ok := s.Txn(m.versionApp(upto))
-	if !ok {
-		from = -1
-	}
+	from := s.TxnVersion(m.versionApp(upto))
 	if version > from {
 		steps = append(steps, tableio.Step{App: m.versionApp(upto), From: from, To: version})
 	}

@@ -29,10 +29,7 @@ func PurgeIndex(ctx context.Context, t *delta.Table, dir string) error {
 // the table has become small or an earlier release merges it.
 func VacuumIndex(ctx context.Context, s *delta.Snapshot, now time.Time) error {
 	t := s.Table()
-	number, ok := s.Txn(progress.Of(s, "").StateID())
-	if !ok {
-		number = -1
-	}
+	number := s.TxnVersion(progress.Of(s, "").StateID())
 	st, err := mergestate.NewStore(t.Bucket(), t.Path()).Peek(ctx, number)
 	if err != nil {
 		st = nil // The owner has replaced it since s was read, or another connector has written the table.

@@ -78,8 +78,5 @@ func (next Contents) saveState(ctx context.Context, c *delta.Commit) error {
 
 // StateNumber returns the number of a version's state, which the txn app has, or -1.
 func StateNumber(s *delta.Snapshot, app string) int64 {
-	if number, ok := s.Txn(app); ok {
-		return number
-	}
-	return -1
+	return s.TxnVersion(app)
 }
