@@ -129,12 +129,7 @@ func (c *Coordinator) leadOnce(ctx context.Context) {
 	l.run(ctx)
 }
 
-func (l *leadership) wake() {
-	select {
-	case l.poke <- struct{}{}:
-	default:
-	}
-}
+func (l *leadership) wake() { delay.Wake(l.poke) }
 
 // establish gives the cluster an id if it has none, and registers this node.
 func (l *leadership) establish(ctx context.Context) error {

@@ -42,12 +42,7 @@ func newReporter(o Options, coord cluster.Coordinator) *reporter {
 	}
 }
 
-func (p *reporter) kick() {
-	select {
-	case p.poke <- struct{}{}:
-	default:
-	}
-}
+func (p *reporter) kick() { delay.Wake(p.poke) }
 
 func (p *reporter) report(s cluster.TaskStatus) {
 	p.mu.Lock()

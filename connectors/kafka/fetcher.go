@@ -59,12 +59,7 @@ type fetcher struct {
 }
 
 // wake ends a call of wait.
-func (f *fetcher) wake() {
-	select {
-	case f.wakeUp <- struct{}{}:
-	default:
-	}
-}
+func (f *fetcher) wake() { delay.Wake(f.wakeUp) }
 
 // attach adds a reader. It returns false if the fetcher has ended.
 func (f *fetcher) attach(r *Reader) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/IBM/sarama"
 
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 )
 
@@ -21,12 +22,7 @@ const (
 	idCheck = 10 * time.Second
 )
 
-func (c *Client) wakeRouter() {
-	select {
-	case c.kick <- struct{}{}:
-	default:
-	}
-}
+func (c *Client) wakeRouter() { delay.Wake(c.kick) }
 
 // returnToRouter returns a reader to the router, which finds its leader, after a pause if the reader has failed.
 func (c *Client) returnToRouter(r *Reader, failed bool) {

@@ -11,6 +11,7 @@ import (
 	"github.com/IBM/sarama"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 )
 
@@ -234,7 +235,7 @@ func (w *Writer) Add(ctx context.Context, topic string, records ...connectors.Re
 		return fmt.Errorf("write to topic %s: it was not opened", topic)
 	}
 	if len(w.waiting) == 0 {
-		signal(w.wake)
+		delay.Wake(w.wake)
 	}
 
 	for i := range records {
@@ -272,7 +273,7 @@ func (w *Writer) Flush(ctx context.Context) error {
 func (w *Writer) await(ctx context.Context, done func() bool) error {
 	for w.err == nil && !done() {
 		if len(w.waiting) > 0 {
-			signal(w.hurry)
+			delay.Wake(w.hurry)
 		}
 		changed := w.changed
 		w.mu.Unlock()
@@ -296,13 +297,6 @@ func (w *Writer) update(change func()) {
 	change()
 	close(w.changed)
 	w.changed = make(chan struct{})
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // send takes all waiting records and delivers them, again and again.

@@ -204,12 +204,7 @@ func (o *order) place(ctx context.Context, lake objstore.Bucket) error {
 }
 
 // Wake makes Run look for erasures now.
-func (e *Eraser) Wake() {
-	select {
-	case e.wake <- struct{}{}:
-	default:
-	}
-}
+func (e *Eraser) Wake() { delay.Wake(e.wake) }
 
 // Run carries out erasures until ctx ends, also those that were interrupted.
 func (e *Eraser) Run(ctx context.Context) {

@@ -8,6 +8,7 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/internal/cluster/lineage"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/layout"
 	"sluice.io/sluice/worker/source/pipe"
 	"sluice.io/sluice/worker/task/watchdog"
@@ -107,7 +108,7 @@ func (w *watch) pursue(p *pursuit, next goal) {
 func (p *pursuit) advance(reached, bronze map[string]int64, current time.Time) {
 	for i, g := range slices.Backward(p.goals) {
 		if g.isMet(reached, current) {
-			p.proven = later(p.proven, g.asOf)
+			p.proven = delay.Later(p.proven, g.asOf)
 			p.provenIn = bronze
 			p.goals = p.goals[i+1:]
 			return
@@ -133,7 +134,7 @@ func (c *completeness) void(at time.Time) {
 	c.all.void(at)
 	c.readable.void(at)
 	if !c.asOf.After(at) {
-		c.caughtUpAt = later(c.caughtUpAt, c.asOf)
+		c.caughtUpAt = delay.Later(c.caughtUpAt, c.asOf)
 		c.asOf = time.Time{}
 	}
 }
@@ -147,7 +148,7 @@ func (c *completeness) reset(now time.Time) {
 
 // deadline returns until when the table is ok, or the zero time if nothing is known.
 func (c *completeness) deadline() time.Time {
-	if from := later(c.asOf, c.caughtUpAt); !from.IsZero() {
+	if from := delay.Later(c.asOf, c.caughtUpAt); !from.IsZero() {
 		return from.Add(c.limit)
 	}
 	return time.Time{}
@@ -198,14 +199,14 @@ func (w *watch) noteCompleteness(s *survey, isYoung bool) {
 	if !w.readsPartitions() {
 		all = w.goalInBronze(func(reader *completeness) pursuit { return reader.all })
 		readable = w.goalInBronze(func(reader *completeness) pursuit { return reader.readable })
-		c.current = later(c.current, w.inferCurrent(s))
+		c.current = delay.Later(c.current, w.inferCurrent(s))
 	}
 
 	before := c.readable.proven
 	w.pursue(&c.all, goal{asOf: from.asOf, set: s.ended, positions: all})
 	w.pursue(&c.readable, goal{asOf: from.readableAsOf, set: s.ended, positions: readable})
-	c.asOf = later(c.asOf, c.all.proven)
-	c.caughtUpAt = later(c.caughtUpAt, c.readable.proven)
+	c.asOf = delay.Later(c.asOf, c.all.proven)
+	c.caughtUpAt = delay.Later(c.caughtUpAt, c.readable.proven)
 	w.noteExcuse(run, from, isKnown, s.ended)
 
 	// The commit interval shrinks when other tables become quiet, which must not make a record late that has been queued behind them.
@@ -294,7 +295,7 @@ func (c *completeness) noteRun(w *watch, run watchdog.Progress, s *survey, isYou
 	} else if len(coverage.Bronze) > 0 {
 		c.bronze = coverage.Bronze
 	}
-	c.current = later(c.current, coverage.Current.Before(s.began))
+	c.current = delay.Later(c.current, coverage.Current.Before(s.began))
 }
 
 // goalsInKafka returns the offsets that a reader must reach to have all committed records, and those that it can reach now. ok is false,
@@ -433,13 +434,6 @@ func (s sent) asOf(topic string, now watchdog.Coverage) time.Time {
 // coverageOf returns the zero value if there is no run.
 func coverageOf(run watchdog.Progress) watchdog.Coverage {
 	return *cmp.Or(run.Coverage, &watchdog.Coverage{})
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }
 
 // minTime returns the earlier of two times. Unlike for earlier, the zero time counts.

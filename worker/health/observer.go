@@ -143,10 +143,7 @@ func (ob *Observer) rest(ctx context.Context, pause time.Duration) {
 // Hurry reports that somebody is waiting for the time of a table. It has an effect for the length of a round.
 func (ob *Observer) Hurry() {
 	ob.hurriedAt.Store(new(time.Now()))
-	select {
-	case ob.hurried <- struct{}{}:
-	default:
-	}
+	delay.Wake(ob.hurried)
 }
 
 func (ob *Observer) isAwaited() bool {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/task/watchdog"
 )
 
@@ -41,8 +42,8 @@ func (c *completeness) adopt(task string, s *survey) {
 		}
 
 		c.void(h.Voided.Before(s.began))
-		c.caughtUpAt = later(c.caughtUpAt, h.CaughtUp.Before(s.began))
-		if asOf := h.AsOf.Before(s.began); asOf.After(later(c.asOf, c.voidedAt)) {
+		c.caughtUpAt = delay.Later(c.caughtUpAt, h.CaughtUp.Before(s.began))
+		if asOf := h.AsOf.Before(s.began); asOf.After(delay.Later(c.asOf, c.voidedAt)) {
 			c.asOf = asOf
 			c.interval = max(c.interval, h.Interval)
 		}

@@ -18,6 +18,7 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/text/redact"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/source/pipe"
@@ -233,9 +234,7 @@ func (s *Source) Run(ctx context.Context) error {
 			_, _ = s.connectAndMeasure(ctx, s.position)
 		}
 
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

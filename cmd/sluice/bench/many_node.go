@@ -22,6 +22,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/node"
 	"sluice.io/sluice/cmd/sluice/settings"
 	"sluice.io/sluice/internal/cluster"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // nodeJob is the job of a node's process.
@@ -189,14 +190,10 @@ func say(out io.Writer, p part) error {
 }
 
 func nap(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
+	if !delay.Sleep(ctx, d) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 func put(ctx context.Context, url string, conf map[string]string) error {

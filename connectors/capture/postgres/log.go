@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"sluice.io/sluice/connectors/capture"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 )
 
@@ -240,12 +241,7 @@ func (l *log) waited(d time.Duration) error {
 	return nil
 }
 
-func (l *log) poke() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
-}
+func (l *log) poke() { delay.Wake(l.wake) }
 
 // report sends the status, also while nobody calls Next. If it cannot, it closes the socket, so that Next fails.
 func (l *log) report() error {

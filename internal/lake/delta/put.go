@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // putKind is the result of an attempt to create a version.
@@ -108,12 +109,8 @@ func (t *Table) readBack(ctx context.Context, version int64, txnID string) (putR
 // pause waits longer after every attempt, with jitter.
 func pause(ctx context.Context, try int) error {
 	d := 10 * time.Millisecond << min(try, 7)
-	timer := time.NewTimer(d/2 + rand.N(d/2))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
+	if !delay.Sleep(ctx, d/2+rand.N(d/2)) {
 		return ctx.Err()
 	}
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors/eventmodel/ask"
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // deletedBefore reports whether an error means that Kafka has deleted the start of the log, and returns where the log starts.
@@ -34,9 +35,4 @@ func (p *Partition) unreadable(err error) error {
 }
 
 // Save has the owner save what it knows in a snapshot soon, since the next one could not read it from the log. It does not wait.
-func (p *Partition) Save() {
-	select {
-	case p.hurry <- struct{}{}:
-	default:
-	}
-}
+func (p *Partition) Save() { delay.Wake(p.hurry) }

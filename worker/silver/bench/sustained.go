@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/silver"
 	"sluice.io/sluice/worker/silver/compact"
 )
@@ -260,7 +261,7 @@ func stream(ctx context.Context, dir string, keys, rate, seconds int, interval t
 	began := time.Now()
 
 	in := make([]connectors.Change, 0, 2*rate)
-	for next := began.Add(interval); out.Changes < total; next = later(next.Add(interval), time.Now()) {
+	for next := began.Add(interval); out.Changes < total; next = delay.Later(next.Add(interval), time.Now()) {
 		wait := time.Until(next)
 		if unpaced {
 			wait = 0
@@ -383,11 +384,4 @@ func sustainedStep(ctx context.Context, dir string, nums [3]int, more []string) 
 		return err
 	}
 	return json.NewEncoder(os.Stdout).Encode(out)
-}
-
-func later(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return b
-	}
-	return a
 }

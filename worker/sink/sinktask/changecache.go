@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/class"
 	"sluice.io/sluice/worker/packed"
 )
@@ -64,12 +65,7 @@ type Subscriber struct {
 	taken  int64         // the last version that takeOut has given to the task; guarded by ChangeCache.mu
 }
 
-func (subscriber *Subscriber) wakeUp() {
-	select {
-	case subscriber.Wake <- struct{}{}:
-	default:
-	}
-}
+func (subscriber *Subscriber) wakeUp() { delay.Wake(subscriber.Wake) }
 
 // expectedVersion is a commit whose changes are about to be offered. It gets a higher version if another writer is faster.
 type expectedVersion struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/connectors/kafka"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/task/idle"
 )
 
@@ -135,12 +136,7 @@ func (g *groupOffsets) Set(c *kafka.Client, group, topic string, next map[int32]
 	g.wake()
 }
 
-func (g *groupOffsets) wake() {
-	select {
-	case g.wakeUp <- struct{}{}:
-	default:
-	}
-}
+func (g *groupOffsets) wake() { delay.Wake(g.wakeUp) }
 
 func (g *groupOffsets) run(ctx context.Context) {
 	for {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/memshare"
 )
 
@@ -167,7 +168,7 @@ func (s *IndexShare) demand() <-chan struct{} {
 	if s.demanded == nil {
 		s.demanded = make(chan struct{})
 	}
-	signal(s.due)
+	delay.Wake(s.due)
 	return s.demanded
 }
 
@@ -197,11 +198,11 @@ func (b *indexBudget) reclaim() {
 	}
 
 	b.reclaimedAt = time.Now()
-	signal(b.kept.short)
+	delay.Wake(b.kept.short)
 	var idle []*IndexShare
 	for s := range b.shares {
 		if s.Exceeded() {
-			signal(s.due)
+			delay.Wake(s.due)
 		}
 		// One that was asked before and is still open has unfinished work. Its memory cannot be counted on.
 		if !s.unwanted && time.Since(s.usedAt) >= CloseSoonAfter {
@@ -216,14 +217,6 @@ func (b *indexBudget) reclaim() {
 		}
 		excess -= s.bytes.Load()
 		s.unwanted = true
-		signal(s.due)
-	}
-}
-
-// signal sends on a channel with a buffer, unless a signal is waiting there.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
+		delay.Wake(s.due)
 	}
 }

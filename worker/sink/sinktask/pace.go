@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/resource"
 	"sluice.io/sluice/worker/task/usage"
 )
@@ -25,7 +26,7 @@ type pacer struct {
 func (p *pacer) take(now time.Time) time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	at := later(p.free, now)
+	at := delay.Later(p.free, now)
 	p.free = at.Add(p.price)
 	return at
 }
@@ -136,11 +137,4 @@ func (p *paces) writersOf(connector, topic string) writers {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.writers[topicKey{connector, topic}]
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/consistent"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/class"
 )
@@ -60,10 +61,7 @@ func (v *TableVersions) answer(limits, empty barrier.Ends) barrier.Answer {
 // expect tells the task that its bronze tables are about to get new versions. The caller holds rounds.mu.
 func (v *TableVersions) expect() {
 	v.expectedAt = time.Now()
-	select {
-	case v.wake <- struct{}{}:
-	default:
-	}
+	delay.Wake(v.wake)
 }
 
 // Publish stores the newest version of the table. m is nil if its rows are not final.

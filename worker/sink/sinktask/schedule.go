@@ -7,6 +7,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/barrier"
 	"sluice.io/sluice/worker/class"
 )
@@ -131,7 +132,7 @@ func (s *schedule) due(first time.Time) Pace {
 	}
 
 	interval, paid := s.costInterval()
-	ready := later(s.processed, paid)
+	ready := delay.Later(s.processed, paid)
 	s.at = s.cutTime(ready)
 
 	pace := Pace{Until: s.at, Interval: max(interval, s.cfg.CommitInterval)}
@@ -184,7 +185,7 @@ func (s *schedule) endOfPause(pause time.Duration) time.Time {
 // cutTime returns when to cut the current chunk, if it has its turns at the given time. A chunk fills for half of the interval, since
 // encoding, upload and commit need the rest. Object stores charge for each commit, so there a node commits only once in an interval.
 func (s *schedule) cutTime(ready time.Time) time.Time {
-	at := later(ready, s.first.Add(s.cfg.CommitInterval/2))
+	at := delay.Later(ready, s.first.Add(s.cfg.CommitInterval/2))
 	if s.bill == nil {
 		return at
 	}
@@ -193,7 +194,7 @@ func (s *schedule) cutTime(ready time.Time) time.Time {
 	if w := s.paces.writersOf(s.cfg.Name, s.topic); w.takeTurns() {
 		return w.slot(ready, s.cfg.CommitInterval, s.path)
 	}
-	return later(at, s.written.Add(s.cfg.CommitInterval))
+	return delay.Later(at, s.written.Add(s.cfg.CommitInterval))
 }
 
 // release gives back the current chunk's turn at the processors, unless it has waited for it. It has not if it was full before, if a

@@ -13,6 +13,7 @@ import (
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lake/objstore"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/internal/sys/memshare"
 	"sluice.io/sluice/internal/sys/testhook"
@@ -102,10 +103,7 @@ func (s *standbys) reconcile(conns []cluster.Connector) {
 
 		f.wanted = now
 		if was := f.order.Swap(&standbyOrder{want, conns[at]}); was == nil || was.Next != want.Next {
-			select {
-			case f.wake <- struct{}{}:
-			default:
-			}
+			delay.Wake(f.wake)
 		}
 	}
 

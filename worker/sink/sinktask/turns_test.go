@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/lake/delta"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // cuts returns the times at which a node cuts the chunks of a topic whose records never stop, until end. An upload takes 70 ms.
@@ -23,7 +24,7 @@ func cuts(cfg *config.Sink, bill *account, w writers, now, end time.Time) (out [
 	}
 
 	for first := now; ; {
-		at := later(s.due(first).Until, now)
+		at := delay.Later(s.due(first).Until, now)
 		if at.After(end) {
 			return out
 		}

@@ -6,6 +6,7 @@ import (
 
 	"sluice.io/sluice/connectors/kafka"
 	"sluice.io/sluice/connectors/recordbuf"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/worker/source/checkpoint"
 )
 
@@ -57,10 +58,7 @@ func (q *queue) wake() {
 	if q.reader == nil {
 		return
 	}
-	select {
-	case q.reader.wake <- struct{}{}:
-	default:
-	}
+	delay.Wake(q.reader.wake)
 }
 
 // Reader receives the records for one bronze table, and gives them their offsets. Next must be called by one goroutine.

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"math"
 	"time"
+
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // Progress is what a run shows to those who examine it from outside. They do not believe that it has no input. They compare Reached with
@@ -85,10 +87,10 @@ func (w *Watch) Progress() Progress {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	stepBegan := later(w.done, w.began)
+	stepBegan := delay.Later(w.done, w.began)
 	due := w.due
 	if w.failing.IsZero() && w.moved.Sub(stepBegan) > w.least/longWorkFraction {
-		due = later(due, w.moved)
+		due = delay.Later(due, w.moved)
 	}
 
 	limit := w.limit()
@@ -97,7 +99,7 @@ func (w *Watch) Progress() Progress {
 		Due:      max(time.Until(due), -limit),
 		Interval: w.interval,
 		Slack:    limit - w.least,
-		Stuck:    time.Since(later(stepBegan, w.moved)) > limit,
+		Stuck:    time.Since(delay.Later(stepBegan, w.moved)) > limit,
 		Wait:     w.wait(),
 	}
 

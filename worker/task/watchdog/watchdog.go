@@ -11,6 +11,8 @@ import (
 	"hash/maphash"
 	"sync"
 	"time"
+
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // ErrStalled is the cause with which the contexts of a stalled run end.
@@ -121,7 +123,7 @@ func (w *Watch) Done(rest time.Duration) {
 	defer w.mu.Unlock()
 
 	now := time.Now()
-	if took := now.Sub(later(w.done, w.began)); took > 0 && took < w.limit() && w.failing.IsZero() {
+	if took := now.Sub(delay.Later(w.done, w.began)); took > 0 && took < w.limit() && w.failing.IsZero() {
 		w.pace += (took - w.pace) / 8
 	}
 
@@ -267,9 +269,9 @@ func (w *Watch) Check() Verdict {
 	defer w.mu.Unlock()
 
 	now, limit := time.Now(), w.limit()
-	v := Verdict{Since: later(w.done, w.moved), Doing: w.doing, Unanswered: w.unanswered()}
+	v := Verdict{Since: delay.Later(w.done, w.moved), Doing: w.doing, Unanswered: w.unanswered()}
 	if w.failing.IsZero() {
-		v.Since = later(v.Since, w.began) // it may have been paused
+		v.Since = delay.Later(v.Since, w.began) // it may have been paused
 	}
 
 	// Each new attempt makes requests that count as progress, so those say nothing if the attempts keep hanging.
@@ -291,8 +293,8 @@ func (w *Watch) Check() Verdict {
 		patience = retryFactor * limit
 	}
 
-	hangs := now.Sub(later(later(w.done, w.moved), later(w.failed, w.began))) > patience
-	v.Restart = hangs || w.failed.Sub(later(w.failing, w.began)) > retryFactor*limit
+	hangs := now.Sub(delay.Later(delay.Later(w.done, w.moved), delay.Later(w.failed, w.began))) > patience
+	v.Restart = hangs || w.failed.Sub(delay.Later(w.failing, w.began)) > retryFactor*limit
 	if v.Restart {
 		w.restarts++
 		w.began = now
@@ -301,10 +303,3 @@ func (w *Watch) Check() Verdict {
 }
 
 func (w *Watch) limit() time.Duration { return max(w.least, paceFactor*w.pace) }
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
-}

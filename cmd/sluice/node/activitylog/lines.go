@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sluice.io/sluice/internal/cluster/activity"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 const (
@@ -93,7 +94,7 @@ func (l *line) absorb(e line) {
 
 	l.Names = names
 	l.Time = earlier(l.Time, e.Time)
-	l.Until = later(l.Until, e.Until)
+	l.Until = delay.Later(l.Until, e.Until)
 }
 
 // observe closes the conditions that have ended, and opens the new ones.
@@ -112,7 +113,7 @@ func (all *lines) observe(o observation) {
 		}
 
 		if len(remaining) < len(l.Open) {
-			l.Until = later(l.Until, o.at)
+			l.Until = delay.Later(l.Until, o.at)
 			l.IsHalted = o.isHalted
 		}
 		l.Open = remaining
@@ -166,8 +167,8 @@ func (l *line) open(name string, c condition) {
 
 	l.Names = union(l.Names, []string{name})
 	l.Open = union(l.Open, []string{name})
-	l.Until = later(l.Until, c.since)
-	l.Joined = later(l.Joined, c.since)
+	l.Until = delay.Later(l.Until, c.since)
+	l.Joined = delay.Later(l.Joined, c.since)
 	l.addCause(c.cause)
 }
 
@@ -230,4 +231,3 @@ func union(a, b []string) []string {
 }
 
 func earlier(a, b time.Time) time.Time { return slices.MinFunc([]time.Time{a, b}, time.Time.Compare) }
-func later(a, b time.Time) time.Time   { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }

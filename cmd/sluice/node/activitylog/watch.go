@@ -186,7 +186,7 @@ func (p *poll) addNotice(n notice.Notice, before poll) {
 	} else if n.Dismissed || n.Kind == "schema-changed" { // The task has reported the columns themselves.
 		return
 	}
-	p.add(conditionKey{s, n.Table}, condition{since: later(time.UnixMilli(n.FirstMs), before.at)}, before)
+	p.add(conditionKey{s, n.Table}, condition{since: delay.Later(time.UnixMilli(n.FirstMs), before.at)}, before)
 }
 
 // tableNamer returns a function for the name under which a task is listed. That is the table which it writes or feeds, or else its topic.

@@ -19,6 +19,7 @@ import (
 	"sluice.io/sluice/cmd/sluice/node/reveal"
 	"sluice.io/sluice/internal/cluster"
 	"sluice.io/sluice/internal/notice"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 const (
@@ -127,9 +128,7 @@ func (s *Syncer) currentStatus() cluster.FilesStatus {
 func (s *Syncer) Run(ctx context.Context) error {
 	for {
 		s.round(ctx)
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, interval) {
 			return nil
 		}
 	}

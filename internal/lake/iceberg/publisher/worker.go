@@ -17,6 +17,7 @@ import (
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lakeformat"
 	"sluice.io/sluice/internal/lakeformat/sinkcatalog"
+	"sluice.io/sluice/internal/sys/delay"
 	"sluice.io/sluice/internal/sys/guard"
 	"sluice.io/sluice/internal/sys/memshare"
 )
@@ -132,12 +133,7 @@ func (w *worker) note(r Report) {
 	}
 }
 
-func (w *worker) wakeUp() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
-}
+func (w *worker) wakeUp() { delay.Wake(w.wake) }
 
 func (w *worker) flush(ctx context.Context, c Change) {
 	w.mu.Lock()

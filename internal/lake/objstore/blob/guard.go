@@ -9,6 +9,7 @@ import (
 
 	"sluice.io/sluice/internal/lake/objstore"
 	"sluice.io/sluice/internal/lake/objstore/middleware"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // Guard returns b with a check before the first conditional write: none is sent to a store that ignores the condition
@@ -100,9 +101,7 @@ func whenAllowed(ctx context.Context, request func() error) error {
 		if !throttled(err) || attempt == probeAttempts {
 			return err
 		}
-		select {
-		case <-time.After(time.Duration(attempt) * throttlePause):
-		case <-ctx.Done():
+		if !delay.Sleep(ctx, time.Duration(attempt)*throttlePause) {
 			return ctx.Err()
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"sluice.io/sluice/connectors/config"
 	"sluice.io/sluice/internal/lake/delta"
 	"sluice.io/sluice/internal/lakeformat/sortorder"
+	"sluice.io/sluice/internal/sys/delay"
 )
 
 // A slot is usually sorted once its time has ended and rows have stopped arriving.
@@ -108,7 +109,7 @@ func (p *planning) plan(files []*file, fingerprint string) Plan {
 			groups[f.slot] = g
 		}
 
-		p.lastWrite = later(p.lastWrite, f.written())
+		p.lastWrite = delay.Later(p.lastWrite, f.written())
 		if f.Tags[sortorder.Tag] == fingerprint {
 			g.sorted = append(g.sorted, f)
 			p.Sorted[f.Path] = true
@@ -154,7 +155,7 @@ func (p *planning) isDue(g *group) bool {
 	if p.lastWrite.Before(complete) {
 		complete = g.end.Add(longGrace)
 	}
-	return isFull || p.hasCome(later(complete, lastBusy(g.unsorted).Add(p.quiet)))
+	return isFull || p.hasCome(delay.Later(complete, lastBusy(g.unsorted).Add(p.quiet)))
 }
 
 // hasCome reports whether a time has come. Otherwise it notes that the plan changes then.
@@ -250,13 +251,6 @@ func isWorn(f *file) bool {
 
 func byArrival(a, b *file) int {
 	return cmp.Or(cmp.Compare(a.ModificationTime, b.ModificationTime), cmp.Compare(a.Path, b.Path))
-}
-
-func later(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return b
-	}
-	return a
 }
 
 func divideUp(a, b int64) int64 { return (a + b - 1) / b }
